@@ -40,7 +40,7 @@ import {
 export const KEPT_MS = 120_000;
 /**
  * The same for a connection whose end flow offload has forwarded. Conntrack still has it in the state of an open one, with
- * a longer timeout. `offload/forward.c` has the same value.
+ * a longer timeout. `offload/connections.h` has the same value.
  */
 export const CLOSED_MS = 65_000;
 

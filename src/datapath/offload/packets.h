@@ -25,6 +25,27 @@ struct ipv4 {
 	__be32 from;
 	__be32 to;
 };
+struct ipv6 {
+	__be32 version_and_class;
+	__be16 payload_length;
+	__u8 protocol;
+	__u8 hop_limit;
+	__be32 from[4];
+	__be32 to[4];
+};
+/* The common start of TCP and UDP headers, and fields of TCP. */
+struct transport {
+	__be16 from;
+	__be16 to;
+	__be32 sequence;
+	__be32 acknowledged;
+	__u8 length;
+	__u8 flags;
+	__be16 window;
+	__u16 check;
+	__be16 urgent;
+};
+enum { UDP_HEADER = 8, UDP_CHECK = 6, TCP_CHECK = 16, FIN = 0x01, SYN = 0x02, RST = 0x04, ACK = 0x10 };
 
 #define ETHERNET_HEADER 14
 /* Passes the packet on to other programs at this link, and then to the host's hooks. */

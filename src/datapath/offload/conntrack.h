@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: MIT OR GPL-2.0-only */
+/* What the programs use of the kernel's conntrack: parts of its entries, and its functions for eBPF. */
+#include <bpf/bpf_core_read.h>
+
+/* Parts of kernel structures. libbpf adapts the offsets to the running kernel. */
+#pragma clang attribute push(__attribute__((preserve_access_index)), apply_to = record)
+union nf_inet_addr {
+	__be32 all[4];
+};
+struct nf_conntrack_man {
+	union nf_inet_addr u3;
+	union {
+		__be16 all;
+	} u;
+};
+struct nf_conntrack_tuple {
+	struct nf_conntrack_man src;
+	struct {
+		union nf_inet_addr u3;
+		union {
+			__be16 all;
+		} u;
+	} dst;
+};
+struct nf_conntrack_tuple_hash {
+	struct nf_conntrack_tuple tuple;
+};
+struct nf_conntrack_zone {
+	__u16 id;
+};
+struct ip_ct_tcp {
+	__u8 state;
+	/* Direction and kind of the last packet that conntrack has seen. */
+	__u8 last_dir;
+	__u8 last_index;
+};
+union nf_conntrack_proto {
+	struct ip_ct_tcp tcp;
+};
+struct nf_conn {
+	possible_net_t ct_net;
+	__u32 timeout;
+	struct nf_conntrack_zone zone;
+	struct nf_conntrack_tuple_hash tuplehash[2];
+	unsigned long status;
+	__u32 mark;
+	union nf_conntrack_proto proto;
+};
+#pragma clang attribute pop
+
+struct bpf_ct_opts {
+	__s32 netns_id;
+	__s32 error;
+	__u8 l4proto;
+	__u8 dir;
+	__u8 reserved[2];
+};
+extern struct nf_conn *bpf_skb_ct_lookup(struct __sk_buff *skb, struct bpf_sock_tuple *tuple, __u32 tuple_size,
+					 struct bpf_ct_opts *opts, __u32 opts_size) __ksym;
+extern int bpf_ct_change_timeout(struct nf_conn *ct, __u32 milliseconds) __ksym;
+extern int bpf_ct_change_status(struct nf_conn *ct, __u32 status) __ksym;
+extern void bpf_ct_release(struct nf_conn *ct) __ksym;
+
+enum direction { ORIGINAL, REPLY };
+/* include/uapi/linux/netfilter/nf_conntrack_common.h */
+enum { IPS_SEEN_REPLY = 1 << 1, IPS_ASSURED = 1 << 2, IPS_DST_NAT = 1 << 5, IPS_SEQ_ADJUST = 1 << 6, IPS_HELPER = 1 << 13 };
+enum { TCP_CONNTRACK_SYN_RECV = 2, TCP_CONNTRACK_ESTABLISHED, TCP_CONNTRACK_FIN_WAIT };
+/* In `last_index`, for a packet without SYN, FIN and RST. */
+enum { TCP_ACK_SET = 3 };
+
+/* Source and destination. An IPv4 address is in the first word. */
+struct ends {
+	__be32 from[4];
+	__be32 to[4];
+	__be16 from_port;
+	__be16 to_port;
+};
+
+#define COPY(to, from, words)                              \
+	for (int word = 0; word < (words); word++)         \
+		(to)[word] = (from)[word]
+
+/* `source` and `destination`: src and dst, or turned for the packets in the other direction. */
+#define ENDS(ends, tuple, source, destination, words)                \
+	do {                                                         \
+		COPY((ends)->from, (tuple)->source.u3.all, words);   \
+		COPY((ends)->to, (tuple)->destination.u3.all, words); \
+		(ends)->from_port = (tuple)->source.u.all;           \
+		(ends)->to_port = (tuple)->destination.u.all;        \
+	} while (0)
+
+/* Searches conntrack for a packet's flow, or with `is_turned` for the flow of its answer. */
+static __always_inline struct nf_conn *look_up(struct __sk_buff *skb, const struct ends *ends, int family, int is_turned,
+					       struct bpf_ct_opts *opts)
+{
+	struct bpf_sock_tuple tuple = {};
+	const __be32 *from = is_turned ? ends->to : ends->from, *to = is_turned ? ends->from : ends->to;
+	__be16 from_port = is_turned ? ends->to_port : ends->from_port;
+	__be16 to_port = is_turned ? ends->from_port : ends->to_port;
+	if (family == AF_INET) {
+		tuple.ipv4.saddr = from[0];
+		tuple.ipv4.daddr = to[0];
+		tuple.ipv4.sport = from_port;
+		tuple.ipv4.dport = to_port;
+		return bpf_skb_ct_lookup(skb, &tuple, sizeof(tuple.ipv4), opts, sizeof(*opts));
+	}
+	COPY(tuple.ipv6.saddr, from, 4);
+	COPY(tuple.ipv6.daddr, to, 4);
+	tuple.ipv6.sport = from_port;
+	tuple.ipv6.dport = to_port;
+	return bpf_skb_ct_lookup(skb, &tuple, sizeof(tuple.ipv6), opts, sizeof(*opts));
+}
+
+/* Whether the host has IPsec policies. Only its own hooks know which packets must be encrypted. */
+static __always_inline int has_policies(struct nf_conn *ct)
+{
+	return has_ipsec(ct->ct_net.net);
+}

@@ -1,0 +1,163 @@
+/* SPDX-License-Identifier: MIT OR GPL-2.0-only */
+/* Finds the flow of a packet in conntrack, and the addresses that the packet gets. */
+
+/* By conntrack zone: the overlay address of the node that forwarded a flow here. Its MAC address is 02:42 and these four bytes. */
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 1 << 14);
+	__type(key, __u32);
+	__type(value, __be32);
+} entries SEC(".maps");
+
+/* The flow of a packet in conntrack. */
+struct flow {
+	struct ends led;		/* the packet's addresses after translation */
+	struct port_of_endpoint port;	/* the published port and the endpoint */
+	__u32 zone;
+	__be32 entry;			/* the overlay address of the node that the zone identifies */
+	enum direction direction;	/* of the packet */
+	int is_led;			/* whether this node has forwarded it to an endpoint */
+};
+
+/* What is known of a packet before its flow is. */
+struct packet {
+	struct ends ends;
+	__u8 protocol;
+	__u8 flags;			/* of TCP */
+	enum direction direction;	/* the only one that is forwarded from where the packet comes */
+	/*
+	 * The overlay address of the node that has forwarded the packet here, or 0. Such a flow has the zone of that node, but
+	 * its replies have none. So it is searched by the reply's tuple.
+	 */
+	__be32 sender;
+};
+
+/*
+ * Flows to local tasks for which conntrack has given the client another port, because the client uses one port through two
+ * nodes. By the packets' addresses and the node that forwards them. The task's answers fill it.
+ */
+struct moved_flow {
+	struct ends ends;
+	__be32 sender;
+};
+struct {
+	__uint(type, BPF_MAP_TYPE_LRU_HASH);
+	__uint(max_entries, 1 << 14);
+	__type(key, struct moved_flow);
+	__type(value, __be16);
+} moved SEC(".maps");
+
+static __always_inline __be32 entry_of(const struct nf_conn *ct)
+{
+	__u32 zone = ct->zone.id;
+	__be32 *entry = zone ? bpf_map_lookup_elem(&entries, &zone) : 0;
+	return entry ? *entry : 0;
+}
+
+/* Searches conntrack for a flow that another node has forwarded here. Such a flow is found by its answer's addresses. */
+static __always_inline struct nf_conn *look_up_led(struct __sk_buff *skb, const struct packet *packet, int family,
+						   struct bpf_ct_opts *opts)
+{
+	/* A SYN may begin another flow. */
+	if (packet->flags & SYN)
+		return look_up(skb, &packet->ends, family, 1, opts);
+	struct nf_conn *ct = look_up(skb, &packet->ends, family, 1, opts);
+	if (ct) {
+		if (ct->tuplehash[ORIGINAL].tuple.src.u.all == packet->ends.from_port && entry_of(ct) == packet->sender)
+			return ct;
+		bpf_ct_release(ct);
+	}
+	struct moved_flow flow = { .ends = packet->ends, .sender = packet->sender };
+	__be16 *port = bpf_map_lookup_elem(&moved, &flow);
+	if (port)
+		flow.ends.from_port = *port;
+	return look_up(skb, &flow.ends, family, 1, opts);
+}
+
+/* Remembers the client's other port of a flow for the next packet to the task. */
+static __always_inline void note_moved(const struct flow *flow, __be16 port)
+{
+	struct moved_flow key = { .sender = flow->entry };
+	/* The answer's addresses, turned. */
+	COPY(key.ends.from, flow->led.to, 4);
+	COPY(key.ends.to, flow->led.from, 4);
+	key.ends.from_port = flow->led.to_port;
+	key.ends.to_port = flow->led.from_port;
+	__be16 *known = bpf_map_lookup_elem(&moved, &key);
+	if (!known || *known != port)
+		bpf_map_update_elem(&moved, &key, &port, BPF_ANY);
+}
+
+enum found {
+	UNKNOWN,	/* the host handles the packet */
+	FOR_RULES,	/* its flow is known, but the rules have to see it */
+	OPEN,
+};
+
+/*
+ * Finds the flow of a packet. It is OPEN if the packet needs no attention by conntrack: the flow is established in both
+ * directions, and its timeout was renewed recently.
+ */
+static __always_inline enum found find_flow(struct __sk_buff *skb, const struct packet *packet, int family,
+					    const struct mesh *here, struct flow *flow)
+{
+	const int words = family == AF_INET ? 1 : 4, is_turned = packet->sender != 0;
+	struct bpf_ct_opts opts = { .netns_id = -1, .l4proto = packet->protocol };
+	struct nf_conn *ct = is_turned ? look_up_led(skb, packet, family, &opts) : look_up(skb, &packet->ends, family, 0, &opts);
+	if (!ct)
+		return UNKNOWN;
+	if (has_policies(ct)) {
+		bpf_ct_release(ct);
+		return UNKNOWN;
+	}
+	unsigned long status = ct->status;
+	flow->zone = ct->zone.id;
+	flow->direction = is_turned ? !opts.dir : opts.dir;
+	flow->is_led = (status & IPS_DST_NAT) != 0;
+	if (flow->direction == ORIGINAL)
+		ENDS(&flow->led, &ct->tuplehash[REPLY].tuple, dst, src, words);
+	else
+		ENDS(&flow->led, &ct->tuplehash[ORIGINAL].tuple, dst, src, words);
+	COPY(flow->port.address, ct->tuplehash[REPLY].tuple.src.u3.all, words);
+	flow->port.published_port = ct->tuplehash[ORIGINAL].tuple.dst.u.all;
+	flow->port.protocol = packet->protocol;
+	flow->port.family = family;
+
+	/* A routing rule may depend on the mark, which the kernel's search for a route leaves out. */
+	int is_marked = bpf_core_field_exists(ct->mark) && ct->mark;
+	int is_ours = flow->direction == packet->direction && !(status & (IPS_SEQ_ADJUST | IPS_HELPER)) && !is_marked;
+	flow->entry = entry_of(ct);
+	is_ours = is_ours && (flow->zone ? flow->entry : flow->is_led);
+	/* This may be another flow of the same client, see `moved`. */
+	if (is_turned && (ct->tuplehash[ORIGINAL].tuple.src.u.all != packet->ends.from_port || flow->entry != packet->sender))
+		is_ours = 0;
+
+	int is_open = is_ours && (packet->protocol == IPPROTO_TCP ? is_open_tcp(ct, words, flow->direction, packet->flags, here)
+								  : is_open_udp(ct, here));
+	bpf_ct_release(ct);
+	return is_open ? OPEN : FOR_RULES;
+}
+
+/* A bit for each port from which tasks have answered through this node. Packets for other ports need only this lookup. */
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, (1 << 16) / 64);
+	__type(key, __u32);
+	__type(value, __u64);
+} answered SEC(".maps");
+
+static __always_inline int is_answered(__be16 port)
+{
+	__u32 word = bpf_ntohs(port) / 64;
+	__u64 *ports = bpf_map_lookup_elem(&answered, &word);
+	return ports && (*ports & (1ULL << (bpf_ntohs(port) % 64)));
+}
+
+/* Of two simultaneous updates, one may be lost. The next answer repeats it. */
+static __always_inline void note_answered(__be16 port)
+{
+	__u32 word = bpf_ntohs(port) / 64;
+	__u64 *ports = bpf_map_lookup_elem(&answered, &word);
+	if (ports && !(*ports & (1ULL << (bpf_ntohs(port) % 64))))
+		*ports |= 1ULL << (bpf_ntohs(port) % 64);
+}
