@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { ACCEPT_RULES } from "../../src/datapath/firewalls/engine-firewall.ts";
+import { ACCEPT_RULES } from "../../src/datapath/firewalls/engine-rules.ts";
 import type { MeshView } from "../../src/datapath/mesh-view.ts";
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";

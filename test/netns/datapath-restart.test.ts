@@ -1,7 +1,7 @@
 /** A running mesh: restarts of the daemon, changes, damage, access limits and reset. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { ACCEPT_RULES, WAY_RULES } from "../../src/datapath/firewalls/engine-firewall.ts";
+import { ACCEPT_RULES, WAY_RULES } from "../../src/datapath/firewalls/engine-rules.ts";
 import { until } from "../../src/lab/until.ts";
 import { CLIENT, inNamespace, Lab, type Place, whyNot } from "./datapath/lab.ts";
 import { Mesh } from "./datapath/mesh.ts";

@@ -11,7 +11,7 @@ import {
 export interface FilterChain {
   /** Undefined for a chain without a hook. */
   readonly policy: string | undefined;
-  /** Rules that match only links or a mark, in the format of `iptables -S` without the chain. */
+  /** In the format of `iptables -S` without the chain. Empty for a rule that matches more than links or a mark. */
   readonly rules: readonly string[];
   /** Outgoing links that any rule matches. */
   readonly outputs: readonly string[];
@@ -36,7 +36,7 @@ export function decodeChains(listing: unknown): ReadonlyMap<string, FilterChain>
     const expressions = objectsOf(rule["expr"] ?? [], "a rule");
     chains.set(name, {
       policy,
-      rules: [...rules, ...[ruleOf(expressions) ?? []].flat()],
+      rules: [...rules, ruleOf(expressions) ?? ""],
       outputs: [...outputs, ...expressions.flatMap(outputOf)],
     });
   }

@@ -4,15 +4,14 @@ import type { Nft } from "../nft/nft.ts";
 import { spawnedNft } from "../nft/open-nft.ts";
 import type { RunTool } from "../run.ts";
 import {
-  ACCEPT_RULES,
   lacksEngineRules,
   missingRules,
   readEngineFirewall,
   readInput6,
   removeAccepts,
   repairRules,
-  WAY_RULES,
 } from "./engine-firewall.ts";
+import { ACCEPT_RULES, WAY_RULES } from "./engine-rules.ts";
 
 /** A host with these chains in nft's listing. Records the input of iptables-restore. */
 function hostWith(chains: Readonly<Record<string, unknown>>) {
@@ -54,8 +53,8 @@ const ACCEPT = { accept: null };
 /** The rules of `iptables-nft -I DOCKER-USER …` as nft 1.0.6 lists them. */
 const OURS = [
   [match("oifname", "wv*"), COUNTER, ACCEPT],
-  [match("iifname", "wv*"), COUNTER, ACCEPT],
   [match("oifname", "weft0"), COUNTER, ACCEPT],
+  [match("iifname", "wv*"), COUNTER, ACCEPT],
   [match("iifname", "weft0"), COUNTER, ACCEPT],
   [match("iifname", "wb*"), match("oifname", "wb*"), COUNTER, ACCEPT],
 ];
@@ -95,25 +94,34 @@ describe("the Engine's firewall", () => {
       const [lines = ""] = restored;
       return lines.split("\n").slice(1, -2);
     };
-    const inserts = RETURNS.map((rule) => `-I DOCKER-USER ${rule}`);
+    const insertsAt = (at: number) => RETURNS.map((rule) => `-I DOCKER-USER ${at} ${rule}`);
     const deletes = RETURNS.map((rule) => `-D DOCKER-USER ${rule}`);
 
     for (const [version, name] of Object.entries(ENGINES)) {
       it(`with Engine ${version}`, async () => {
-        assert.deepEqual(await repaired(name, ...OURS, RETURN), inserts);
+        assert.deepEqual(await repaired(name, ...OURS, RETURN), insertsAt(3));
         assert.deepEqual(await repaired(name, ...RETURNS_LISTED, ...OURS, RETURN), []);
+        const between = OURS.toSpliced(2, 0, ...RETURNS_LISTED);
+        assert.deepEqual(await repaired(name, ...between, RETURN), []);
       });
     }
 
     it("when the rules stand in the wrong order", async () => {
       const lines = await repaired("DOCKER-CT", ...OURS, ...RETURNS_LISTED, RETURN);
-      assert.deepEqual(lines, [...deletes, ...inserts]);
+      assert.deepEqual(lines, [...deletes, ...insertsAt(3)]);
+    });
+
+    it("after the user's own rules", async () => {
+      const user = [from("10.1.1.1"), COUNTER, { drop: null }];
+      assert.deepEqual(await repaired("DOCKER-CT", user, ...OURS, RETURN), insertsAt(4));
     });
 
     it("when a missing accept rule is inserted at the head", async () => {
-      const [, ...others] = OURS;
-      const lines = await repaired("DOCKER-CT", ...RETURNS_LISTED, ...others, RETURN);
-      assert.deepEqual(lines, [...deletes, `-I DOCKER-USER ${ACCEPT_RULES.at(-1)}`, ...inserts]);
+      const without = (at: number) =>
+        repaired("DOCKER-CT", ...RETURNS_LISTED, ...OURS.toSpliced(at, 1), RETURN);
+      assert.deepEqual(await without(0), ["-I DOCKER-USER -o wv+ -j ACCEPT"]);
+      const fromTasks = "-I DOCKER-USER -i wv+ -j ACCEPT";
+      assert.deepEqual(await without(2), [...deletes, fromTasks, ...insertsAt(1)]);
     });
 
     it("until the bridge is gone", async () => {

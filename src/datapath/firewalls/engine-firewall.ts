@@ -13,38 +13,25 @@
  */
 import { readFileSync } from "node:fs";
 import { SystemError } from "../../base/errors.ts";
-import { BRIDGE_PREFIX } from "../../base/overlay-links.ts";
-import { LINK, TASK_LINK_PREFIX } from "../kernel-names.ts";
 import { LastReading } from "../nft/generation.ts";
 import type { Nft } from "../nft/nft.ts";
 import type { RunTool, ToolResult } from "../run.ts";
 import { decodeChain, decodeChains, type FilterChain, withMark } from "./engine-chain.ts";
+import {
+  ACCEPT_RULES,
+  inChain,
+  isReturnRule,
+  repairsOf,
+  returnRules,
+  TARGET,
+  USER_CHAIN,
+  WAY_RULES,
+} from "./engine-rules.ts";
 
-const CHAIN = "DOCKER-USER";
 const FORWARD = "FORWARD";
 const INPUT = "INPUT";
-/** The rules have no comment. A comment is a match that costs as much per packet as the rule itself. */
-const TARGET = "-j ACCEPT";
-/** Bridges of overlay networks. With br_netfilter, frames between their ports pass FORWARD. */
-const BRIDGES = `${BRIDGE_PREFIX}+`;
 
-/**
- * In the format of `iptables -S`, without chain and target. Each rule is inserted before the last one, so the tasks'
- * rules come first.
- */
-const BY_LINKS: readonly string[] = [
-  `-i ${BRIDGES} -o ${BRIDGES}`,
-  ...[LINK, `${TASK_LINK_PREFIX}+`].flatMap((link) => [`-i ${link}`, `-o ${link}`]),
-];
-
-export const ACCEPT_RULES: readonly string[] = BY_LINKS.map((links) => `${links} ${TARGET}`);
-/**
- * When the Engine makes a network, it removes its `-j DOCKER-USER` from FORWARD, and inserts it again with the next run
- * of iptables.
- */
-export const WAY_RULES: readonly string[] = BY_LINKS.map((links) => `${links} -j ${CHAIN}`);
-
-const ACCEPTS = inChain(CHAIN, ACCEPT_RULES);
+const ACCEPTS = inChain(USER_CHAIN, ACCEPT_RULES);
 const WAYS = inChain(FORWARD, WAY_RULES);
 /** For hosts without a chain of the Engine's. */
 const FORWARD_ACCEPTS = inChain(FORWARD, ACCEPT_RULES);
@@ -92,10 +79,10 @@ export async function readEngineFirewall(
   const chains = await lastChains[tool].of(nft, async () =>
     decodeChains(await nft.list(`table ${FAMILIES[tool]} filter`)),
   );
-  const users = chains.get(CHAIN);
+  const users = chains.get(USER_CHAIN);
   const forward = chains.get(FORWARD);
   if (users !== undefined) {
-    const rules = [...inChain(CHAIN, users.rules), ...inChain(FORWARD, forward?.rules ?? [])];
+    const rules = [...inChain(USER_CHAIN, users.rules), ...inChain(FORWARD, forward?.rules ?? [])];
     const bridges = [...chains].flatMap(([name, { outputs }]) =>
       isEngineChain(name) ? outputs : [],
     );
@@ -110,7 +97,7 @@ export async function readEngineFirewall(
 
 /** Each Engine since 20.10 has such chains with rules for every bridge. Their names depend on the version. */
 function isEngineChain(name: string): boolean {
-  return name.startsWith("DOCKER-") && name !== CHAIN;
+  return name.startsWith("DOCKER-") && name !== USER_CHAIN;
 }
 
 /**
@@ -118,7 +105,7 @@ function isEngineChain(name: string): boolean {
  * next container, and the other chains only at its start.
  */
 export async function lacksEngineRules(nft: Nft): Promise<boolean> {
-  const users = await nft.list(`chain ip filter ${CHAIN}`);
+  const users = await nft.list(`chain ip filter ${USER_CHAIN}`);
   return users !== undefined && (await nft.list("chain ip nat DOCKER")) === undefined;
 }
 
@@ -168,26 +155,9 @@ function engineChain(
   isDropping: boolean,
   bridges: readonly string[],
 ): EngineFirewall {
-  const returns = inChain(CHAIN, returnRules(new Set(bridges)));
+  const returns = inChain(USER_CHAIN, returnRules(new Set(bridges)));
   const needed = [...ACCEPTS, ...returns, ...(isDropping ? WAYS : [])];
   return { kind: "chain", tool, rules, needed };
-}
-
-/**
- * Rules that pass packets from Weft's links to the Engine's bridges on to the Engine's own rules. Without them, a task
- * could reach every port of every container on its host, with Engines up to 28.1.
- */
-function returnRules(bridges: ReadonlySet<string>): readonly string[] {
-  return [...bridges].flatMap((bridge) =>
-    [LINK, `${TASK_LINK_PREFIX}+`].map((link) => `-i ${link} -o ${bridge} -j RETURN`),
-  );
-}
-
-const RETURN_RULE = new RegExp(`^${CHAIN} -i (${LINK}|${TASK_LINK_PREFIX}\\+) -o \\S+ -j RETURN$`);
-
-/** Whether the rule is from `returnRules`, also for a removed bridge. */
-export function isReturnRule(rule: string): boolean {
-  return RETURN_RULE.test(rule);
 }
 
 const NOTHING: EngineFirewall = { kind: "none" };
@@ -197,7 +167,7 @@ async function readLegacy(run: RunTool, family: FirewallTool): Promise<EngineFir
   const { stdout = "" } = (await tryRun(run, tool, ["-w", "-S"])) ?? {};
   const lines = stdout.split("\n");
   const isDropping = lines.includes(`-P ${FORWARD} DROP`);
-  if (lines.includes(`-N ${CHAIN}`)) {
+  if (lines.includes(`-N ${USER_CHAIN}`)) {
     return engineChain(tool, rulesOf(stdout), isDropping, lines.flatMap(bridgeOf));
   }
   return isDropping && family === "iptables" ? { kind: "drops" } : NOTHING;
@@ -211,7 +181,7 @@ export async function closeForEngine(run: RunTool): Promise<void> {
   const { status, stderr } = await run("iptables", ["-w", "-P", FORWARD, "DROP"]);
   if (status !== 0) throw new SystemError(`cannot close the host's firewall: ${stderr.trim()}`);
   // Fails if the chain exists.
-  await run("iptables", ["-w", "-N", CHAIN]);
+  await run("iptables", ["-w", "-N", USER_CHAIN]);
 }
 
 /**
@@ -231,27 +201,8 @@ export function missingRules(firewall: EngineFirewall): readonly string[] {
 
 /** Adds missing rules at the head of their chains, before Docker's final RETURN. */
 export async function repairRules(run: RunTool, firewall: EngineFirewall): Promise<void> {
-  await restore(run, firewall, repairsOf(firewall));
-}
-
-/** Lines for `iptables-restore`. An inserted rule comes first, so the return rules are inserted last. */
-function repairsOf(firewall: EngineFirewall): readonly string[] {
-  if (firewall.kind !== "chain") return [];
-  const { needed, rules } = firewall;
-  const missing = missingRules(firewall);
-  const present = rules.filter(isReturnRule);
-  const wanted = needed.filter(isReturnRule);
-  const lastReturn = rules.findLastIndex(isReturnRule);
-  const firstAccept = rules.findIndex((rule) => ACCEPTS.includes(rule));
-  const isInOrder = lastReturn < firstAccept && missing.every((rule) => !ACCEPTS.includes(rule));
-  const isSame = present.length === wanted.length && wanted.every((rule) => present.includes(rule));
-  const inserted = missing.filter((rule) => !isReturnRule(rule)).map((rule) => `-I ${rule}`);
-  if (isSame && (isInOrder || wanted.length === 0)) return inserted;
-  return [
-    ...present.map((rule) => `-D ${rule}`),
-    ...inserted,
-    ...wanted.map((rule) => `-I ${rule}`),
-  ];
+  if (firewall.kind !== "chain") return;
+  await restore(run, firewall, repairsOf(firewall.rules, firewall.needed));
 }
 
 /** Removes Weft's rules, including duplicates. */
@@ -273,10 +224,6 @@ async function restore(run: RunTool, firewall: EngineFirewall, lines: readonly s
   const input = ["*filter", ...lines, "COMMIT", ""].join("\n");
   const { status, stderr } = await run(`${firewall.tool}-restore`, ["-w", "--noflush"], input);
   if (status !== 0) throw new SystemError(`cannot change the Engine's firewall: ${stderr.trim()}`);
-}
-
-function inChain(chain: string, rules: readonly string[]): readonly string[] {
-  return rules.map((rule) => `${chain} ${rule}`);
 }
 
 function rulesOf(listing: string): readonly string[] {
