@@ -166,7 +166,11 @@ const STATEMENTS: readonly Statement[] = [
     ({ table, packet }, [not, set]) =>
       matches(has(table, set, portOf(packet)) === (not === undefined)),
   ],
-  [/^meta l4proto (\w+)/, ({ packet }, [protocol]) => matches(packet.protocol === protocol)],
+  [
+    /^meta l4proto (!= )?(\w+)/,
+    ({ packet }, [not, protocol]) =>
+      matches((packet.protocol === protocol) === (not === undefined)),
+  ],
   [
     /^meta l4proto \{ ([\w, ]+) \}/,
     ({ packet }, [protocols = ""]) => matches(protocols.split(", ").includes(packet.protocol)),

@@ -3,7 +3,6 @@ import { isLinkName } from "../../base/link-name.ts";
 import { BRIDGE_PREFIX } from "../../base/overlay-links.ts";
 import { LINK, NOWHERE6, TASK_LINKS } from "../kernel-names.ts";
 import type { MeshView } from "../mesh-view.ts";
-import type { Family } from "../nft/family.ts";
 import { baseChain, chain, PRIORITY } from "../nft/ruleset.ts";
 import {
   intoEither,
@@ -119,19 +118,16 @@ const IPV6_AND_TCP = 60;
  * drop the kernel's message about a packet that is too long. Then most connections to tasks need no other rule.
  */
 function opening({ subnet, subnet6 }: MeshView, { mtu }: RulesetInit): string[] {
-  const toTask = `ip daddr ${subnet} oif != "lo"`;
-  const clamped = ([family, network, headers]: readonly [Family, string, number]) => {
-    // The route's MTU costs the kernel another route lookup.
-    const size = mtu === undefined ? "rt mtu" : mtu - headers;
-    return ["daddr", "saddr"].map(
-      (end) => `${family} ${end} ${network} tcp option maxseg size set ${size}`,
-    );
-  };
+  // The route's MTU costs the kernel another route lookup.
+  const clamp = (headers: number) =>
+    `tcp option maxseg size set ${mtu === undefined ? "rt mtu" : mtu - headers}`;
   return [
-    ...clamped(["ip", subnet, IPV4_AND_TCP]),
-    ...(subnet6 === undefined ? [] : clamped(["ip6", subnet6, IPV6_AND_TCP])),
-    `${toTask} ct status dnat accept`,
-    `${toTask} ct original zone != 0 accept`,
+    `ip daddr ${subnet} ${clamp(IPV4_AND_TCP)} oif != "lo" ct status dnat accept`,
+    `ip daddr ${subnet} oif != "lo" ct original zone != 0 accept`,
+    `ip saddr ${subnet} ${clamp(IPV4_AND_TCP)} oif != "lo" ${KNOWN}`,
+    ...(subnet6 === undefined
+      ? []
+      : ["daddr", "saddr"].map((end) => `ip6 ${end} ${subnet6} ${clamp(IPV6_AND_TCP)}`)),
   ];
 }
 

@@ -19,15 +19,16 @@ export function natChains(view: MeshView): readonly NamedChain[] {
     [
       "nat_prerouting",
       baseChain("nat", "prerouting", PRIORITY.dstnat, [
-        ...NO_LOOPBACK,
-        ...ONE_PATH,
         `iifname "${LINK}" jump from_entry`,
+        ...NO_LOOPBACK,
+        "meta l4proto sctp jump one_path",
         ...FORBIDDEN_ADDRESS,
         ...FORBIDDEN_CLIENT,
         ...TO_SERVICE,
       ]),
     ],
     ["no_loopback", chain(FROM_EITHER.map((link) => `${link} drop`))],
+    ["one_path", chain(ONE_PATH)],
     ["from_entry", chain(fromEntry(view))],
     [
       "nat_output",

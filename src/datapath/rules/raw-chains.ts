@@ -11,7 +11,7 @@ export function rawChains(view: MeshView): readonly NamedChain[] {
   return [
     ["raw_prerouting", baseChain("filter", "prerouting", PRIORITY.raw, rawPrerouting())],
     ["raw_output", baseChain("filter", "output", PRIORITY.raw, [`${ofTunnel(view)} notrack`])],
-    ["udp_prerouting", chain(udpPrerouting(view))],
+    ["not_tcp", chain(notTCP(view))],
     ["from_member", chain(fromMember())],
     ["late_answer", chain(LATE_ANSWER)],
   ];
@@ -29,16 +29,19 @@ const SET_ZONE = "ct original zone set ether saddr map @peer_zone";
  */
 function rawPrerouting(): string[] {
   return [
-    "meta l4proto udp jump udp_prerouting",
+    "meta l4proto != tcp jump not_tcp",
     `${TASK_REFUSAL} jump first_refusal`,
-    ...UNHEARD.map((message) => `${message} iifname "${TASK_LINKS}" drop`),
     `iifname "${LINK}" ${SET_ZONE}`,
   ];
 }
 
 /** "w*" covers the mesh's links in one comparison. An uplink with such a name costs one more lookup. */
-function udpPrerouting(view: MeshView): string[] {
-  return [`${ofTunnel(view)} jump from_member`, ...PASS_BY.map((rule) => `iifname "w*" ${rule}`)];
+function notTCP(view: MeshView): string[] {
+  return [
+    `${ofTunnel(view)} jump from_member`,
+    ...PASS_BY.map((rule) => `iifname "w*" ${rule}`),
+    ...UNHEARD.map((message) => `${message} iifname "${TASK_LINKS}" drop`),
+  ];
 }
 
 /**
