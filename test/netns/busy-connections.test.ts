@@ -6,6 +6,7 @@ import { after, before, describe, it } from "node:test";
 import { taskRequests } from "../../src/agent/tasks/task-requests.ts";
 import { createLogger } from "../../src/base/logger.ts";
 import { until } from "../../src/lab/until.ts";
+import { offloadCommand } from "../support/link-offload.ts";
 import { whyNot } from "./datapath/lab.ts";
 
 const DATE = "Date: Tue, 15 Nov 1994 08:12:31 GMT\r\n";
@@ -89,14 +90,6 @@ cases.forEach(([name, talk], index) => {
   });
 });`;
 
-/** Like `ethtool -K eth0 tx off`: the server's kernel calculates the sums of its packets. */
-const WITH_CHECKSUMS = `
-import array, fcntl, socket, struct
-value = array.array("B", struct.pack("II", 0x17, 0))
-request = struct.pack("16sP", b"eth0", value.buffer_info()[0]).ljust(40, b"\\0")
-fcntl.ioctl(socket.socket(), 0x8946, request)
-`;
-
 describe("a client that never pauses", { skip: whyNot() }, () => {
   const names = ["server", "client"].map((role) => `weft-busy-${process.pid}-${role}`);
   const [server = "", client = ""] = names;
@@ -114,7 +107,7 @@ describe("a client that never pauses", { skip: whyNot() }, () => {
     ip("-n", client, "address", "add", "10.98.0.1/24", "dev", "eth0");
     for (const name of names) ip("-n", name, "link", "set", "eth0", "up");
     // The client's kernel checks the sums of changed packets.
-    ip("netns", "exec", server, "python3", "-c", WITH_CHECKSUMS);
+    ip("netns", "exec", server, ...offloadCommand("eth0", "off"));
   });
   after(() => {
     for (const child of children) child.kill("SIGKILL");

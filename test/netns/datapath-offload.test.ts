@@ -6,6 +6,7 @@ import { after, before, describe, it } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { isLinuxSince } from "../../src/base/kernel-release.ts";
 import { until } from "../../src/lab/until.ts";
+import { offloadCommand } from "../support/link-offload.ts";
 import { CLIENT, type Host, inNamespace, Lab, lan6, type Place, whyNot } from "./datapath/lab.ts";
 import { Mesh, TARGET_PORT } from "./datapath/mesh.ts";
 
@@ -72,6 +73,18 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
       for (const host of lab.hosts) await noneOpen(host, port);
     });
   }
+
+  it("to a remote task carries a stream over uplinks that leave segments and checksums to the kernel", async () => {
+    const setOffload = (state: "on" | "off") =>
+      Promise.all(lab.hosts.map((host) => host.run(...offloadCommand("eth0", state))));
+    await setOffload("off");
+    try {
+      const echo = { protocol: "tcp", address: H1, port: REMOTE, bytes: MUCH } as const;
+      assert.equal(await client.call({ call: "echo", ...echo }), MUCH);
+    } finally {
+      await setOffload("on");
+    }
+  });
 
   for (const { task, port, address } of WAYS) {
     it(`to ${task} by ${address} skips rules that would drop it`, async () => {

@@ -14,14 +14,8 @@ export interface LoadedObject {
   map(name: string): number;
 }
 
-/**
- * Programs and maps exist as long as this process, or as something that uses them. Throws if the kernel refuses one.
- * `without`: programs that this kernel does not support.
- */
-export async function loadObject(
-  bytes: Buffer,
-  without: readonly string[] = [],
-): Promise<LoadedObject> {
+/** Programs and maps exist as long as this process, or as something that uses them. Throws if the kernel refuses one. */
+export async function loadObject(bytes: Buffer): Promise<LoadedObject> {
   const library = koffi.load(LIBRARY);
   const call = (prototype: string) => library.func(prototype);
   // Turns off the library's messages on stderr.
@@ -36,10 +30,6 @@ export async function loadObject(
   const guard = new CrashGuard(LIBRARY);
   const object: unknown = guard.run(() => openObject(bytes, bytes.length, null));
   if (object === null) throw new SystemError("libbpf cannot read the compiled program");
-  const setAutoload = call("int bpf_program__set_autoload(void *program, bool autoload)");
-  for (const name of without) {
-    done(`leave out ${name}`, setAutoload(findProgram(object, name), false));
-  }
   // The kernel checks all paths through the program, which takes long.
   const answer = await guard.runAsync(
     () =>

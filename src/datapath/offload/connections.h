@@ -30,13 +30,13 @@ static __always_inline int is_fresh(struct nf_conn *ct, enum direction direction
 }
 
 /*
- * Connections that the server has closed, by the addresses of its packets. The value is the timeout that this program has
- * given to conntrack's entry. While that is unchanged, conntrack has seen no later packet.
+ * Connections that the server has closed, by the address of conntrack's entry. The value is the timeout that this program
+ * has given to the entry. While that is unchanged, conntrack has seen no later packet, and no other connection has the address.
  */
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 1 << 13);
-	__type(key, struct ends);
+	__type(key, __u64);
 	__type(value, __u32);
 } ending SEC(".maps");
 
@@ -47,12 +47,11 @@ struct {
  * If the client closes first, the rules handle the end, because its last packet may arrive by a link without a program. That
  * packet alone would make conntrack keep the connection for days.
  */
-static __always_inline int is_ending(struct nf_conn *ct, int words, enum direction direction, __u8 flags, __s32 left,
+static __always_inline int is_ending(struct nf_conn *ct, enum direction direction, __u8 flags, __s32 left,
 				     const struct mesh *here)
 {
-	struct ends answer = {};
-	ENDS(&answer, &ct->tuplehash[REPLY].tuple, src, dst, words);
-	__u32 *known = bpf_map_lookup_elem(&ending, &answer);
+	__u64 entry = (__u64)ct;
+	__u32 *known = left <= (__s32)here->half_closed ? bpf_map_lookup_elem(&ending, &entry) : 0;
 	int is_known = known && *known == ct->timeout, is_by_client = (flags & FIN) && direction == ORIGINAL;
 	int is_closed = is_known && left <= (__s32)here->closed;
 	/* Its timeout is right already, or nearly. */
@@ -64,7 +63,10 @@ static __always_inline int is_ending(struct nf_conn *ct, int words, enum directi
 	if (bpf_ct_change_timeout(ct, is_closed || is_by_client ? CLOSED_MS : HALF_CLOSED_MS))
 		return 0;
 	__u32 timeout = ct->timeout;
-	return !bpf_map_update_elem(&ending, &answer, &timeout, BPF_ANY);
+	if (!known)
+		return !bpf_map_update_elem(&ending, &entry, &timeout, BPF_ANY);
+	*known = timeout;
+	return 1;
 }
 
 /*
@@ -77,8 +79,7 @@ static __always_inline int completes(struct nf_conn *ct, enum direction directio
 	       !bpf_ct_change_status(ct, ct->status | IPS_ASSURED) && !bpf_ct_change_timeout(ct, KEPT_MS);
 }
 
-static __always_inline int is_open_tcp(struct nf_conn *ct, int words, enum direction direction, __u8 flags,
-				       const struct mesh *here)
+static __always_inline int is_open_tcp(struct nf_conn *ct, enum direction direction, __u8 flags, const struct mesh *here)
 {
 	__s32 left = ct->timeout - (__u32)bpf_jiffies64();
 	__u8 state = ct->proto.tcp.state;
@@ -92,7 +93,7 @@ static __always_inline int is_open_tcp(struct nf_conn *ct, int words, enum direc
 	}
 	if (state != TCP_CONNTRACK_SYN_RECV && state != TCP_CONNTRACK_ESTABLISHED)
 		return 0;
-	if (((flags & FIN) || left <= (__s32)here->half_closed) && is_ending(ct, words, direction, flags, left, here))
+	if (((flags & FIN) || left <= (__s32)here->half_closed) && is_ending(ct, direction, flags, left, here))
 		return 1;
 	return !(flags & FIN) && is_fresh(ct, direction, left, here);
 }

@@ -132,7 +132,7 @@ static __always_inline enum found find_flow(struct __sk_buff *skb, const struct 
 	if (is_turned && (ct->tuplehash[ORIGINAL].tuple.src.u.all != packet->ends.from_port || flow->entry != packet->sender))
 		is_ours = 0;
 
-	int is_open = is_ours && (packet->protocol == IPPROTO_TCP ? is_open_tcp(ct, words, flow->direction, packet->flags, here)
+	int is_open = is_ours && (packet->protocol == IPPROTO_TCP ? is_open_tcp(ct, flow->direction, packet->flags, here)
 								  : is_open_udp(ct, here));
 	bpf_ct_release(ct);
 	return is_open ? OPEN : FOR_RULES;

@@ -34,9 +34,36 @@ static __always_inline __u32 difference(const struct ends *before, const struct 
 	return (sum & 0xffffffff) + (sum >> 32);
 }
 
-static __always_inline __u32 words_of(__be32 address)
+/* What the way of a packet depends on besides its addresses. */
+struct departure {
+	__u32 arrival;		/* the link by which the packet came */
+	__u32 length;
+	__be32 traffic_class;	/* IPv4's TOS, or IPv6's class and flow label */
+	__u8 protocol;
+	__u32 flags;		/* of bpf_fib_lookup */
+};
+
+/* Finds the way of a packet with these addresses. Returns 0 if the host has to forward it. */
+static __always_inline int way_of(struct __sk_buff *skb, const struct ends *ends, int family,
+				  const struct departure *departure, struct way *way)
 {
-	return (address & 0xffff) + (address >> 16);
+	if (family == AF_INET) {
+		struct route route = { ends->from[0], ends->to[0], departure->arrival, departure->traffic_class };
+		const struct way *found = find_way(skb, route, departure->protocol, departure->length, departure->flags);
+		if (found)
+			*way = *found;
+		return found != 0;
+	}
+	struct bpf_fib_lookup question = {
+		.family = AF_INET6,
+		.ifindex = departure->arrival,
+		.l4_protocol = departure->protocol,
+		.tot_len = departure->length,
+		.flowinfo = departure->traffic_class,
+	};
+	COPY(question.ipv6_src, ends->from, 4);
+	COPY(question.ipv6_dst, ends->to, 4);
+	return ask_way(skb, &question, departure->flags, way);
 }
 
 /* `outer`: the size of the tunnel's headers, if the packet still has them. */
@@ -54,10 +81,7 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 		return NEXT;
 	struct packet packet = {};
 	struct ends *ends = &packet.ends;
-	__u32 link = skb->ifindex;
-	/* Otherwise clang computes an address in the context, which the kernel refuses. */
-	barrier_var(link);
-	struct bpf_fib_lookup way = { .family = family, .ifindex = origin == TUNNEL ? here->tunnel : link };
+	__be32 traffic_class;
 	__u8 protocol;
 	__u32 length;
 	if (family == AF_INET) {
@@ -66,7 +90,7 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 			return NEXT;
 		protocol = ip->protocol;
 		length = bpf_ntohs(ip->length);
-		way.tos = ip->tos;
+		traffic_class = ip->tos;
 		ends->from[0] = ip->from;
 		ends->to[0] = ip->to;
 	} else {
@@ -74,15 +98,21 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 			return NEXT;
 		protocol = ip6->protocol;
 		length = bpf_ntohs(ip6->payload_length) + sizeof(struct ipv6);
-		way.flowinfo = ip6->version_and_class & bpf_htonl(0x0fffffff);
+		traffic_class = ip6->version_and_class & bpf_htonl(0x0fffffff);
 		COPY(ends->from, ip6->from, 4);
 		COPY(ends->to, ip6->to, 4);
 	}
 	__u32 headers = header - ETHERNET_HEADER + UDP_HEADER;
 	if (protocol == IPPROTO_TCP) {
-		if ((void *)(transport + 1) > end || (transport->flags & RST) ||
-		    ((transport->flags & SYN) && (origin == TASK || (!outer && (transport->flags & ACK)))))
+		if ((void *)(transport + 1) > end || (transport->flags & RST))
 			return NEXT;
+		if (transport->flags & SYN) {
+			/* `weft_tunnel` sees it next. */
+			if (outer && !may_need_ipsec(skb))
+				return unwrap(skb, here);
+			if (origin == TASK || (!outer && (transport->flags & ACK)))
+				return NEXT;
+		}
 		packet.flags = transport->flags;
 		headers = header - ETHERNET_HEADER + (transport->length >> 4) * 4;
 	} else if (protocol != IPPROTO_UDP) {
@@ -99,51 +129,34 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 	const __be32 *mask = family == AF_INET ? here->mask : here->mask6;
 	int is_led_here = origin == TUNNEL && !is_within(ends->from, subnet, mask, words);
 	if (is_led_here)
-		packet.sender = overlay_of(ethernet->from);
+		packet.sender = overlay_of(&ethernet->from);
 	packet.protocol = protocol;
 	packet.direction = origin == CLIENT || is_led_here ? ORIGINAL : REPLY;
 	struct flow flow = {};
 	enum found found = find_flow(skb, &packet, family, here, &flow);
-	if (found != OPEN) {
-		if (outer && found == FOR_RULES)
-			return unwrap(skb, here);
-		if (outer)
-			bpf_tail_call(skb, &openings, 0);
-		return NEXT;
-	}
+	if (found != OPEN)
+		return outer && (found == FOR_RULES || !may_need_ipsec(skb)) ? unwrap(skb, here) : NEXT;
 
-	struct ethernet frame = { .protocol = ethernet->protocol };
-	__u32 out;
+	struct way way;
 	int is_for_task = flow.direction == ORIGINAL && is_within(flow.led.to, subnet, mask, words);
 	if (origin == TASK && flow.entry) {
 		if (flow.led.to_port != ends->to_port)
 			note_moved(&flow, ends->to_port);
 		/* The reply returns through the entry node, which undoes its address translation. */
-		out = here->tunnel;
-		frame.to[0] = 0x02;
-		frame.to[1] = 0x42;
-		__builtin_memcpy(frame.to + 2, &flow.entry, sizeof(flow.entry));
-		__builtin_memcpy(frame.from, here->address, sizeof(frame.from));
+		way = (struct way){ .link = here->tunnel, .to = mac_of(flow.entry), .from = here->address };
 	} else {
-		way.l4_protocol = protocol;
-		/* For a packet that is segmented later, the length of a segment counts. */
-		way.tot_len = skb->gso_size ? skb->gso_size + headers : length;
-		if (family == AF_INET) {
-			way.ipv4_src = flow.led.from[0];
-			way.ipv4_dst = flow.led.to[0];
-		} else {
-			COPY(way.ipv6_src, flow.led.from, 4);
-			COPY(way.ipv6_dst, flow.led.to, 4);
-		}
-		/* Routes to tasks are in the main table. So the host's routing rules need no evaluation. */
-		if (find_way(skb, &way, is_for_task ? BPF_FIB_LOOKUP_DIRECT : 0) != BPF_FIB_LKUP_RET_SUCCESS)
+		struct departure departure = {
+			.arrival = origin == TUNNEL ? here->tunnel : link_of(skb),
+			/* For a packet that is segmented later, the length of a segment counts. */
+			.length = skb->gso_size ? skb->gso_size + headers : length,
+			.traffic_class = traffic_class,
+			.protocol = protocol,
+			/* Routes to tasks are in the main table. So the host's routing rules need no evaluation. */
+			.flags = is_for_task ? BPF_FIB_LOOKUP_DIRECT : 0,
+		};
+		/* lo has the route for removed tasks. The rules answer such packets. */
+		if (!way_of(skb, &flow.led, family, &departure, &way) || way.link == LOOPBACK)
 			return NEXT;
-		/* The route for removed tasks. The rules answer such packets. */
-		if (way.ifindex == LOOPBACK)
-			return NEXT;
-		out = way.ifindex;
-		__builtin_memcpy(frame.to, way.dmac, sizeof(frame.to));
-		__builtin_memcpy(frame.from, way.smac, sizeof(frame.from));
 	}
 	if (outer && bpf_skb_adjust_room(skb, -outer, BPF_ADJ_ROOM_MAC, 0))
 		return NEXT;
@@ -172,7 +185,9 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 	transport = data + header;
 	if ((void *)transport + UDP_HEADER > end)
 		return DROP;
-	*(struct ethernet *)data = frame;
+	ethernet = data;
+	ethernet->to = way.to;
+	ethernet->from = way.from;
 	transport->from = flow.led.from_port;
 	transport->to = flow.led.to_port;
 	if (family == AF_INET) {
@@ -195,13 +210,13 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 		COPY(ip6->from, flow.led.from, 4);
 		COPY(ip6->to, flow.led.to, 4);
 	}
-	if (out == here->tunnel) {
+	if (way.link == here->tunnel) {
 		int sent = family == AF_INET ? wrap(skb, here) : NEXT;
 		if (sent != NEXT)
 			return sent;
 	}
 	/* The packet is at once where the task's own end of the link would receive it. */
-	return is_for_task && out != here->tunnel ? bpf_redirect_peer(out, 0) : bpf_redirect(out, 0);
+	return is_for_task && way.link != here->tunnel ? bpf_redirect_peer(way.link, 0) : bpf_redirect(way.link, 0);
 }
 
 static __always_inline int forward_any(struct __sk_buff *skb, enum origin origin)
@@ -211,10 +226,8 @@ static __always_inline int forward_any(struct __sk_buff *skb, enum origin origin
 	if (!here || skb->pkt_type != PACKET_HOST || skb->vlan_present)
 		return NEXT;
 	if (skb->protocol == bpf_htons(ETH_P_IP)) {
-		if (origin == CLIENT && is_wrapped(skb, here))
+		if (origin == CLIENT && is_of_tunnels(skb, here) && is_wrapped(skb, here))
 			return forward(skb, here, TUNNEL, AF_INET, TUNNEL_HEADERS);
-		if (origin == CLIENT)
-			leave_to_overlays(skb, here);
 		return forward(skb, here, origin, AF_INET, 0);
 	}
 	if (skb->protocol == bpf_htons(ETH_P_IPV6))
@@ -243,15 +256,6 @@ int weft_tunnel(struct __sk_buff *skb)
 	return forward_any(skb, TUNNEL);
 }
 
-/* For tunnel packets of flows that conntrack does not know here yet. Since Linux 6.2. */
-SEC("tc")
-int weft_opening(struct __sk_buff *skb)
-{
-	__u32 only = 0;
-	struct mesh *here = bpf_map_lookup_elem(&mesh, &only);
-	return here && !may_need_ipsec(skb) ? unwrap(skb, here) : NEXT;
-}
-
 /* For packets that the rules send to the VXLAN device. */
 SEC("tc")
 int weft_out(struct __sk_buff *skb)
@@ -263,6 +267,8 @@ int weft_out(struct __sk_buff *skb)
 	void *end = (void *)(long)skb->data_end;
 	if (!here || skb->protocol != bpf_htons(ETH_P_IP) || (void *)transport + UDP_HEADER > end || !is_plain(ip, end))
 		return NEXT;
+	if (SEES_POLICIES)
+		return may_need_ipsec(skb) ? NEXT : wrap(skb, here);
 	struct ends ends = { .from = { ip->from }, .to = { ip->to }, .from_port = transport->from, .to_port = transport->to };
 	struct bpf_ct_opts opts = { .netns_id = -1, .l4proto = ip->protocol };
 	/* A client's packet has the task's address already. Conntrack knows that from the answer. */
@@ -275,9 +281,6 @@ int weft_out(struct __sk_buff *skb)
 	return must_pass ? NEXT : wrap(skb, here);
 }
 
-/* The placeholder source address of frames that the daemon repeats. */
-static const __u8 NOBODY[6] = { 0x02, 0x42, 0, 0, 0, 0 };
-
 /*
  * For packets that leave by lo, while the daemon repeats packets of waiting clients. Redirects each to the input of the
  * link in its mark, so that it passes all rules like the client's own packet.
@@ -287,11 +290,10 @@ int weft_again(struct __sk_buff *skb)
 {
 	void *data = (void *)(long)skb->data, *end = (void *)(long)skb->data_end;
 	struct ethernet *ethernet = data;
-	if ((void *)(ethernet + 1) > end)
+	/* The placeholder source address of these frames. */
+	struct mac nobody = mac_of(0);
+	if ((void *)(ethernet + 1) > end || !is_same_mac(&ethernet->from, &nobody))
 		return NEXT;
-	for (int at = 0; at < 6; at++)
-		if (ethernet->from[at] != NOBODY[at])
-			return NEXT;
 	__u32 link = skb->mark;
 	skb->mark = 0;
 	return bpf_redirect(link, BPF_F_INGRESS);

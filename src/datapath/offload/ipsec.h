@@ -23,17 +23,22 @@ struct sk_buff {
 	struct net_device *dev;
 };
 #pragma clang attribute pop
-/* Since Linux 6.2. The daemon loads programs that need it only there. */
 extern void *bpf_cast_to_kern_ctx(void *skb) __ksym __weak;
+extern __u32 LINUX_KERNEL_VERSION __kconfig;
+
+/* Whether the kernel has `bpf_cast_to_kern_ctx`. It removes the other case when it loads a program. */
+#define SEES_POLICIES (LINUX_KERNEL_VERSION >= KERNEL_VERSION(6, 2, 0))
 
 static __always_inline int has_ipsec(const struct net *net)
 {
 	return (net->xfrm.policy_count[0] | net->xfrm.policy_count[1] | net->xfrm.policy_count[2]) != 0;
 }
 
-/* For a packet without a known flow. Since Linux 6.2. */
+/* For a packet without a known flow. Without SEES_POLICIES, every packet may need it. */
 static __always_inline int may_need_ipsec(struct __sk_buff *skb)
 {
+	if (!SEES_POLICIES)
+		return 1;
 	struct sk_buff *packet = bpf_cast_to_kern_ctx(skb);
 	return has_ipsec(packet->dev->nd_net.net);
 }

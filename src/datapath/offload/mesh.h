@@ -13,7 +13,7 @@ struct mesh {
 	__be32 mask[4];
 	__be32 subnet6[4];
 	__be32 mask6[4];
-	__u8 address[6];	/* this node's MAC address in the tunnel */
+	struct mac address;	/* this node's MAC address in the tunnel */
 	/* For tunnel.h. */
 	__be16 port;		/* the tunnel's UDP port */
 	__be32 host;		/* this node's address in the underlay */

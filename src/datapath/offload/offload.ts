@@ -25,10 +25,8 @@ import {
 } from "./layout.ts";
 import type { OffloadPlaces } from "./places.ts";
 import { type Direction, u32 } from "./program-hook.ts";
-import { type Programs, programs, SEES_POLICIES } from "./programs.ts";
+import { type Programs, programs } from "./programs.ts";
 
-/** The program for the first tunnel packet of a flow. */
-const OPENING = "weft_opening";
 const CLOCK_REALTIME_COARSE = 5;
 const TIMESPEC_BYTES = 16;
 const NANOSECONDS = 1e9;
@@ -50,9 +48,7 @@ export async function loadOffload(
   ingress: Programs = programs("ingress"),
   egress: Programs = programs("egress"),
 ): Promise<Omit<OffloadComponents, "log">> {
-  const without = SEES_POLICIES ? [] : [OPENING];
-  const object = await ingress.load(gunzipSync(Buffer.from(OBJECT, "base64")), without);
-  if (SEES_POLICIES) ingress.put(object.map("openings"), ONLY, u32(object.program(OPENING)));
+  const object = await ingress.load(gunzipSync(Buffer.from(OBJECT, "base64")));
   return { ingress, egress, object };
 }
 

@@ -8,9 +8,13 @@
 enum { AF_INET = 2, AF_INET6 = 10, ETH_P_IP = 0x0800, ETH_P_IPV6 = 0x86dd, IPPROTO_TCP = 6, IPPROTO_UDP = 17 };
 enum { PACKET_HOST = 0 };
 
+/* The compiler copies bytes one by one, so an address consists of larger parts. */
+struct mac {
+	__be16 parts[3];
+};
 struct ethernet {
-	__u8 to[6];
-	__u8 from[6];
+	struct mac to;
+	struct mac from;
 	__be16 protocol;
 };
 struct ipv4 {
@@ -57,4 +61,24 @@ static __always_inline __u16 folded(__u32 sum)
 {
 	sum = (sum & 0xffff) + (sum >> 16);
 	return (sum & 0xffff) + (sum >> 16);
+}
+
+/* The sum of both halves of an address, for `folded`. */
+static __always_inline __u32 words_of(__be32 address)
+{
+	return (address & 0xffff) + (address >> 16);
+}
+
+/* The index of the link at which the program runs. */
+static __always_inline __u32 link_of(const struct __sk_buff *skb)
+{
+	__u32 link = skb->ifindex;
+	/* Otherwise clang may compute an address in the context, which the kernel refuses. */
+	barrier_var(link);
+	return link;
+}
+
+static __always_inline int is_same_mac(const struct mac *one, const struct mac *other)
+{
+	return one->parts[0] == other->parts[0] && one->parts[1] == other->parts[1] && one->parts[2] == other->parts[2];
 }

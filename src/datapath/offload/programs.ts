@@ -3,7 +3,6 @@
  * without its process, and disappears with the link. All calls are fast, except loading.
  */
 import { constants } from "node:os";
-import { isLinuxSince } from "../../base/kernel-release.ts";
 import koffi from "../../base/koffi.ts";
 import { libc } from "../../base/libc.ts";
 import { done, LIBRARY, type LoadedObject, loadObject } from "./bpf-object.ts";
@@ -11,8 +10,6 @@ import { clsactHook } from "./clsact-hook.ts";
 import { type Direction, type ProgramHook, u32, u32At } from "./program-hook.ts";
 import { tcxHook } from "./tcx-hook.ts";
 
-/** Whether programs can find out if the host has IPsec policies, also for packets without a known flow. */
-export const SEES_POLICIES = isLinuxSince(6, 2);
 /** Size of struct bpf_prog_info up to the name. */
 const INFO_BYTES = 80;
 const INFO_ID_AT = 4;
@@ -27,11 +24,8 @@ export interface Program {
 }
 
 export interface Programs {
-  /**
-   * The programs exist as long as this process. Attached ones stay, with their maps. `without`: programs that
-   * this kernel does not support.
-   */
-  load(object: Buffer, without?: readonly string[]): Promise<LoadedObject>;
+  /** The programs exist as long as this process. Attached ones stay, with their maps. */
+  load(object: Buffer): Promise<LoadedObject>;
   describe(program: number): Program;
   /** The programs of a link, by its index. None if the link is gone. */
   at(link: number): readonly Program[];

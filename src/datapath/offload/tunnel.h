@@ -19,20 +19,20 @@ struct {
 	__type(value, __u32);
 } overlays SEC(".maps");
 
-/* The program `weft_opening`. Empty before Linux 6.2, where the VXLAN device handles such packets. */
-struct {
-	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
-	__uint(max_entries, 1);
-	__type(key, __u32);
-	__type(value, __u32);
-} openings SEC(".maps");
-
 /* The overlay address in a MAC address of the tunnel. */
-static __always_inline __be32 overlay_of(const __u8 *mac)
+static __always_inline __be32 overlay_of(const struct mac *mac)
 {
 	__be32 address;
-	__builtin_memcpy(&address, mac + 2, sizeof(address));
+	__builtin_memcpy(&address, &mac->parts[1], sizeof(address));
 	return address;
+}
+
+/* The MAC address of the node with this overlay address. */
+static __always_inline struct mac mac_of(__be32 address)
+{
+	struct mac mac = { { bpf_htons(0x0242) } };
+	__builtin_memcpy(&mac.parts[1], &address, sizeof(address));
+	return mac;
 }
 
 static __always_inline struct underlay underlay_of(const struct mesh *here)
@@ -51,45 +51,44 @@ static __always_inline int wrap(struct __sk_buff *skb, const struct mesh *here)
 	struct ethernet *inner = (void *)(long)skb->data;
 	if ((void *)(inner + 1) > (void *)(long)skb->data_end)
 		return NEXT;
-	__be32 peer = overlay_of(inner->to);
+	__be32 peer = overlay_of(&inner->to);
 	__be32 *host = bpf_map_lookup_elem(&hosts, &peer);
 	struct underlay underlay = underlay_of(here);
 	return host ? add_headers(skb, &underlay, *host, here->vni) : NEXT;
 }
 
-/* Whether this is a packet of another node for this one whose outer headers need not pass the device. */
-static __always_inline int is_wrapped(struct __sk_buff *skb, const struct mesh *here)
+/* Whether a packet has the tunnels' port and room for their headers. */
+static __always_inline int is_of_tunnels(struct __sk_buff *skb, const struct mesh *here)
 {
-	struct tunneled *packet = (void *)(long)skb->data;
-	struct underlay underlay = underlay_of(here);
-	if ((void *)(packet + 1) > (void *)(long)skb->data_end || packet->vni != here->vni || !has_headers(skb, &underlay))
-		return 0;
-	__be32 sender = overlay_of(packet->inner.from);
-	__be32 *host = bpf_map_lookup_elem(&hosts, &sender);
-	return overlay_of(packet->inner.to) == overlay_of(here->address) && host && *host == packet->ip.from;
+	void *data = (void *)(long)skb->data;
+	return (void *)INNER_IP(data) <= (void *)(long)skb->data_end && OUTER(data)->to == here->port &&
+	       OUTER(data)->ip.protocol == IPPROTO_UDP;
 }
 
-/* Passes a tunnel packet of an overlay network on to its program. Returns for other packets, and without that program. */
-static __always_inline void leave_to_overlays(struct __sk_buff *skb, const struct mesh *here)
+/*
+ * Whether such a packet is from another node for this one, and its outer headers need not pass the device. Does not return
+ * for packets of overlay networks, if their program is there.
+ */
+static __always_inline int is_wrapped(struct __sk_buff *skb, const struct mesh *here)
 {
-	struct tunneled *packet = (void *)(long)skb->data;
-	if ((void *)(packet + 1) <= (void *)(long)skb->data_end && packet->to == here->port && packet->vni != here->vni &&
-	    packet->ip.protocol == IPPROTO_UDP)
+	void *data = (void *)(long)skb->data;
+	struct underlay underlay = underlay_of(here);
+	if ((void *)INNER_IP(data) > (void *)(long)skb->data_end)
+		return 0;
+	if (OUTER(data)->vni != here->vni) {
 		bpf_tail_call(skb, &overlays, 0);
+		return 0;
+	}
+	if (!has_headers(skb, &underlay) || is_bulk(skb, OUTER(data)) ||
+	    overlay_of(&INNER(data)->to) != overlay_of(&here->address))
+		return 0;
+	__be32 sender = overlay_of(&INNER(data)->from);
+	__be32 *host = bpf_map_lookup_elem(&hosts, &sender);
+	return host && *host == OUTER(data)->ip.from;
 }
 
 /* Passes the packet inside a packet of the tunnel to the device's input, so that the rules see it. */
 static __always_inline int unwrap(struct __sk_buff *skb, const struct mesh *here)
 {
-	struct tunneled *packet = (void *)(long)skb->data;
-	if ((void *)(packet + 1) > (void *)(long)skb->data_end)
-		return NEXT;
-	struct ethernet inner = packet->inner;
-	if (bpf_skb_adjust_room(skb, -TUNNEL_HEADERS, BPF_ADJ_ROOM_MAC, 0))
-		return NEXT;
-	struct ethernet *link = (void *)(long)skb->data;
-	if ((void *)(link + 1) > (void *)(long)skb->data_end)
-		return DROP;
-	*link = inner;
-	return bpf_redirect(here->tunnel, BPF_F_INGRESS);
+	return remove_headers(skb) ?: bpf_redirect(here->tunnel, BPF_F_INGRESS);
 }

@@ -9,16 +9,25 @@
 enum { KNOWN_JIFFIES = 250 };
 enum { WAY_BITS = 10 };
 
-struct known_way {
+struct way {
+	__u32 link;
+	struct mac to;
+	struct mac from;
+};
+
+/* What an IPv4 packet's way depends on. */
+struct route {
 	__be32 from;
 	__be32 to;
-	__u32 arrival;		/* the link by which the packets come */
-	__u32 found;		/* in jiffies */
-	__u32 link;
-	__u8 smac[6];		/* as in struct bpf_fib_lookup */
-	__u8 dmac[6];
-	__u16 mtu;
+	__u32 arrival;		/* the link by which the packet came; 0 for tunnel packets, which the host itself sends */
 	__u8 tos;
+};
+
+struct known_way {
+	struct route route;
+	struct way way;
+	__u32 found;		/* in jiffies */
+	__u32 mtu;
 };
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
@@ -27,32 +36,42 @@ struct {
 	__type(value, struct known_way);
 } ways SEC(".maps");
 
-/* As bpf_fib_lookup. Only IPv4 ways are remembered. */
-static __always_inline int find_way(struct __sk_buff *skb, struct bpf_fib_lookup *way, __u32 flags)
+/* Asks the kernel. Returns 0 if the host has to forward the packet. */
+static __always_inline int ask_way(struct __sk_buff *skb, struct bpf_fib_lookup *question, __u32 flags, struct way *way)
 {
-	if (way->family != AF_INET)
-		return bpf_fib_lookup(skb, way, sizeof(*way), flags);
-	__u32 slot = ((way->ipv4_src * 31 + way->ipv4_dst) * 0x9e3779b1) >> (32 - WAY_BITS);
+	if (bpf_fib_lookup(skb, question, sizeof(*question), flags) != BPF_FIB_LKUP_RET_SUCCESS)
+		return 0;
+	way->link = question->ifindex;
+	way->to = *(struct mac *)question->dmac;
+	way->from = *(struct mac *)question->smac;
+	return 1;
+}
+
+/* The way of an IPv4 packet, or 0. It is valid until the next call. `flags`: of bpf_fib_lookup. */
+static __always_inline const struct way *find_way(struct __sk_buff *skb, struct route route, __u8 protocol, __u32 length,
+						  __u32 flags)
+{
+	__u32 slot = (((route.from * 31 + route.to) ^ route.arrival) * 0x9e3779b1) >> (32 - WAY_BITS);
 	struct known_way *known = bpf_map_lookup_elem(&ways, &slot);
+	__u32 now = bpf_jiffies64();
 	if (!known)
-		return -1;
-	struct known_way found = {
-		.from = way->ipv4_src, .to = way->ipv4_dst, .arrival = way->ifindex, .tos = way->tos, .found = bpf_jiffies64()
+		return 0;
+	if (known->route.from == route.from && known->route.to == route.to && known->route.arrival == route.arrival &&
+	    known->route.tos == route.tos && now - known->found < KNOWN_JIFFIES && length <= known->mtu)
+		return &known->way;
+	struct bpf_fib_lookup question = {
+		.family = AF_INET,
+		.ifindex = route.arrival ? route.arrival : link_of(skb),
+		.l4_protocol = protocol,
+		.tot_len = length,
+		.tos = route.tos,
+		.ipv4_src = route.from,
+		.ipv4_dst = route.to,
 	};
-	if (known->from == found.from && known->to == found.to && known->arrival == found.arrival &&
-	    known->tos == found.tos && found.found - known->found < KNOWN_JIFFIES && way->tot_len <= known->mtu) {
-		way->ifindex = known->link;
-		__builtin_memcpy(way->smac, known->smac, sizeof(known->smac));
-		__builtin_memcpy(way->dmac, known->dmac, sizeof(known->dmac));
-		return BPF_FIB_LKUP_RET_SUCCESS;
-	}
-	int result = bpf_fib_lookup(skb, way, sizeof(*way), flags);
-	if (result == BPF_FIB_LKUP_RET_SUCCESS) {
-		found.link = way->ifindex;
-		found.mtu = way->mtu_result;
-		__builtin_memcpy(found.smac, way->smac, sizeof(found.smac));
-		__builtin_memcpy(found.dmac, way->dmac, sizeof(found.dmac));
-		*known = found;
-	}
-	return result;
+	if (!ask_way(skb, &question, flags, &known->way))
+		return 0;
+	known->route = route;
+	known->found = now;
+	known->mtu = question.mtu_result;
+	return &known->way;
 }

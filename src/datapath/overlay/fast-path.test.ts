@@ -15,17 +15,8 @@ import { FastPath } from "./fast-path.ts";
 import { FrameForwarder } from "./frame-forwarder.ts";
 import { EMPTY_OVERLAYS } from "./overlay-state.ts";
 
-/** The programs and maps of frames.c. The kernel's version decides between the first two, and the next two. */
-const NAMES = [
-  "weft_frame",
-  "weft_frame_out",
-  "weft_frame_in",
-  "weft_frame_any",
-  "ports",
-  "exits",
-  "links",
-  "own_end",
-];
+/** The programs and maps of frames.c. */
+const NAMES = ["weft_frame", "weft_frame_in", "ports", "exits", "links", "own_end"];
 const FIRST = { bridges: new Set(["wb001001"]) };
 const EARLIER = { id: 50, name: "weft_frame_out" };
 const OTHERS = { id: 51, name: "somebodys" };

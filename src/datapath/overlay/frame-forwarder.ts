@@ -3,14 +3,13 @@ import { gunzipSync } from "node:zlib";
 import { attachAlone } from "../offload/attached-programs.ts";
 import type { LoadedObject } from "../offload/bpf-object.ts";
 import { u32At } from "../offload/program-hook.ts";
-import { type Programs, programs, SEES_POLICIES } from "../offload/programs.ts";
+import { type Programs, programs } from "../offload/programs.ts";
 import { type FastEntries, type FastNetworks, NO_ENTRIES } from "./fast-entries.ts";
 import { OBJECT } from "./gen/frames.ts";
 
-/** The programs for links and for tunnel packets. The newer ones do more of the VXLAN devices' work. */
-const NEWER = ["weft_frame_out", "weft_frame_any"] as const;
-const OLDER = ["weft_frame", "weft_frame_in"] as const;
-const [PROGRAM, FROM_TUNNELS] = SEES_POLICIES ? NEWER : OLDER;
+/** The programs for links and for tunnel packets. */
+const PROGRAM = "weft_frame";
+const FROM_TUNNELS = "weft_frame_in";
 const ONLY = Buffer.alloc(4);
 /** In this order, new entries exist before another one or a program uses them. */
 const MAPS = ["links", "exits", "ports"] as const;
@@ -34,8 +33,7 @@ export class FrameForwarder {
   static async load(open: () => Programs = () => programs("ingress")): Promise<FrameForwarder> {
     const kernel = open();
     const object = gunzipSync(Buffer.from(OBJECT, "base64"));
-    const loaded = await kernel.load(object, SEES_POLICIES ? OLDER : NEWER);
-    return new FrameForwarder(kernel, loaded);
+    return new FrameForwarder(kernel, await kernel.load(object));
   }
 
   /** The file descriptor of the program for tunnel packets. */

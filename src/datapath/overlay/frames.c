@@ -7,6 +7,7 @@
 #include "../offload/packets.h"
 #include "../offload/ipsec.h"
 #include "../offload/vxlan.h"
+#include "streams.h"
 
 enum { IP_AND_TCP_HEADERS = 40, TCP_SYN = 0x02, TCP_FLAGS_AT = 13 };
 
@@ -20,7 +21,7 @@ struct {
 /* Links of all networks, by index. */
 struct port {
 	__u32 network;
-	__u8 address[6];	/* the only one from which a container may send; zero for a tunnel */
+	struct mac address;	/* the only one from which a container may send; zero for a tunnel */
 	__u8 is_tunnel;
 	__u8 unused;
 };
@@ -35,8 +36,8 @@ struct {
 /* The bridges' entries: the link to each address. */
 struct target {
 	__u32 network;
-	__u8 address[6];
-	__u8 unused[2];
+	struct mac address;
+	__u16 unused;
 };
 struct exit {
 	__u32 link;
@@ -63,14 +64,6 @@ struct {
 	__type(value, __u32);
 } links SEC(".maps");
 
-static __always_inline int is_same(const __u8 *one, const __u8 *other)
-{
-	__u8 differs = 0;
-	for (int at = 0; at < 6; at++)
-		differs |= one[at] ^ other[at];
-	return differs == 0;
-}
-
 /* `at`: the offset of the IP header. */
 static __always_inline int is_later_tcp(struct __sk_buff *skb, const int at)
 {
@@ -89,8 +82,9 @@ static __always_inline int enter(struct __sk_buff *skb, __u32 link)
 	return bpf_redirect_peer(link, 0);
 }
 
-/* `adds`: whether the program adds the tunnel's headers itself. */
-static __always_inline int forward_frame(struct __sk_buff *skb, const int adds)
+/* For the links of containers and tunnels. */
+SEC("tc")
+int weft_frame(struct __sk_buff *skb)
 {
 	if (skb->protocol != bpf_htons(ETH_P_IP) && skb->protocol != bpf_htons(ETH_P_IPV6))
 		return NEXT;
@@ -101,10 +95,9 @@ static __always_inline int forward_frame(struct __sk_buff *skb, const int adds)
 	struct port *port = bpf_map_lookup_elem(&ports, &from);
 	if (!port)
 		return NEXT;
-	if (!port->is_tunnel && !is_same(ethernet->from, port->address))
+	if (!port->is_tunnel && !is_same_mac(&ethernet->from, &port->address))
 		return NEXT;
-	struct target target = { .network = port->network };
-	__builtin_memcpy(target.address, ethernet->to, sizeof(target.address));
+	struct target target = { .network = port->network, .address = ethernet->to };
 	struct exit *exit = bpf_map_lookup_elem(&exits, &target);
 	/* Two hosts that both consider the other one the owner of an address would send its frames back and forth. */
 	if (!exit || exit->link == from || !bpf_map_lookup_elem(&links, &exit->link))
@@ -115,7 +108,8 @@ static __always_inline int forward_frame(struct __sk_buff *skb, const int adds)
 	__u32 length = skb->gso_size ? skb->gso_size + IP_AND_TCP_HEADERS : skb->len - ETHERNET_HEADER;
 	if (length > exit->mtu)
 		return NEXT;
-	if (adds && exit->host && !may_need_ipsec(skb)) {
+	answer_for(skb, stream_of((void *)(ethernet + 1), (void *)(long)skb->data_end, port->network, 1));
+	if (exit->host && !may_need_ipsec(skb)) {
 		__u32 only = 0;
 		struct underlay *here = bpf_map_lookup_elem(&own_end, &only);
 		int sent = here && here->host ? add_headers(skb, here, exit->host, bpf_htonl(port->network << 8)) : NEXT;
@@ -125,59 +119,29 @@ static __always_inline int forward_frame(struct __sk_buff *skb, const int adds)
 	return bpf_redirect(exit->link, 0);
 }
 
-/* For the links of containers and tunnels, before Linux 6.2. */
-SEC("tc")
-int weft_frame(struct __sk_buff *skb)
-{
-	return forward_frame(skb, 0);
-}
-
-/* The same since Linux 6.2. */
-SEC("tc")
-int weft_frame_out(struct __sk_buff *skb)
-{
-	return forward_frame(skb, 1);
-}
-
-/* `sees_policies`: whether the program finds out if IPsec should have encrypted the packet. */
-static __always_inline int receive_frame(struct __sk_buff *skb, const int sees_policies)
-{
-	__u32 only = 0;
-	struct underlay *here = bpf_map_lookup_elem(&own_end, &only);
-	struct tunneled *packet = (void *)(long)skb->data;
-	if (!here || (void *)(packet + 1) > (void *)(long)skb->data_end || !has_headers(skb, here))
-		return NEXT;
-	if (sees_policies ? may_need_ipsec(skb) : !is_later_tcp(skb, sizeof(*packet)))
-		return NEXT;
-	struct target sender = { .network = bpf_ntohl(packet->vni) >> 8 }, target = sender;
-	struct ethernet inner = packet->inner;
-	__be32 host = packet->ip.from;
-	__builtin_memcpy(sender.address, inner.from, sizeof(sender.address));
-	__builtin_memcpy(target.address, inner.to, sizeof(target.address));
-	struct exit *origin = bpf_map_lookup_elem(&exits, &sender), *exit = bpf_map_lookup_elem(&exits, &target);
-	if (!origin || !host || origin->host != host || !exit || exit->mtu || !bpf_map_lookup_elem(&links, &exit->link))
-		return NEXT;
-	if (bpf_skb_adjust_room(skb, -(int)TUNNEL_HEADERS, BPF_ADJ_ROOM_MAC, 0))
-		return NEXT;
-	struct ethernet *ethernet = (void *)(long)skb->data;
-	if ((void *)(ethernet + 1) > (void *)(long)skb->data_end)
-		return DROP;
-	*ethernet = inner;
-	return enter(skb, exit->link);
-}
-
-/* For tunnel packets at the host's links, before Linux 6.2. The program for published ports calls it (../offload/tunnel.h). */
+/* For tunnel packets at the host's links. The program for published ports calls it (../offload/tunnel.h). */
 SEC("tc")
 int weft_frame_in(struct __sk_buff *skb)
 {
-	return receive_frame(skb, 0);
-}
-
-/* The same since Linux 6.2. */
-SEC("tc")
-int weft_frame_any(struct __sk_buff *skb)
-{
-	return receive_frame(skb, 1);
+	__u32 only = 0;
+	struct underlay *here = bpf_map_lookup_elem(&own_end, &only);
+	void *data = (void *)(long)skb->data;
+	if (!here || (void *)INNER_IP(data) > (void *)(long)skb->data_end || !has_headers(skb, here))
+		return NEXT;
+	/* A connection whose SYN has passed the host's IPsec policies needs no other check. */
+	if (SEES_POLICIES ? may_need_ipsec(skb) : !is_later_tcp(skb, TUNNEL_HEADERS + ETHERNET_HEADER))
+		return NEXT;
+	__u32 network = bpf_ntohl(OUTER(data)->vni) >> 8;
+	struct target sender = { .network = network, .address = INNER(data)->from };
+	struct target target = { .network = network, .address = INNER(data)->to };
+	__be32 host = OUTER(data)->ip.from;
+	struct exit *origin = bpf_map_lookup_elem(&exits, &sender), *exit = bpf_map_lookup_elem(&exits, &target);
+	if (!origin || !host || origin->host != host || !exit || exit->mtu || !bpf_map_lookup_elem(&links, &exit->link))
+		return NEXT;
+	if (is_bulk(skb, OUTER(data)) &&
+	    (OUTER(data)->check || !ends_here(stream_of(INNER_IP(data), (void *)(long)skb->data_end, network, 0))))
+		return NEXT;
+	return remove_headers(skb) ?: enter(skb, exit->link);
 }
 
 char LICENSE[] SEC("license") = "Dual MIT/GPL";

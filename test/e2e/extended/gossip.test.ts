@@ -11,6 +11,7 @@ import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { unixHttp } from "../../../src/lab/unix-http.ts";
 import { until } from "../../../src/lab/until.ts";
+import { offloadCommand } from "../../support/link-offload.ts";
 import { type Probe, probe } from "../../support/probing.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 
@@ -417,14 +418,6 @@ describe("gossip between nodes", { skip }, () => {
   }
 });
 
-/** Like `ethtool -K weft0 tx on|off`: whether the link calculates checksums of tunnel packets. */
-const SET_OFFLOAD = `
-import array, fcntl, socket, struct, sys
-value = array.array("B", struct.pack("II", 0x17, int(sys.argv[1])))
-request = struct.pack("16sP", b"weft0", value.buffer_info()[0]).ljust(40, b"\\0")
-fcntl.ioctl(socket.socket(), 0x8946, request)
-`;
-
 /** Drops or changes matching packets until `endFault`. */
 async function fault(host: Host, hook: string, rule: string): Promise<void> {
   const chain = `chain c { type filter hook ${hook}; ${rule}; }`;
@@ -441,5 +434,5 @@ function stateAsSeen({ Members }: GossipAnswer, hostname: string): string | unde
 
 /** Returns 0 if the tunnel exists. */
 async function setOffload(host: Host, on: boolean): Promise<number | null> {
-  return (await host.exec(["python3", "-c", SET_OFFLOAD, on ? "1" : "0"])).code;
+  return (await host.exec(offloadCommand("weft0", on ? "on" : "off"))).code;
 }
