@@ -229,6 +229,25 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
       }
     });
 
+    it(`over ${family} is kept for seconds only after a reset by either end`, async () => {
+      const from = CLIENT_PORT + 4;
+      const kept = { name: `reset ${family}`, protocol: "tcp", address, port: REMOTE } as const;
+      const resets = [
+        () => mesh.place("b2").call({ call: "resetServed" }),
+        () => client.call({ call: "reset", name: kept.name }),
+      ];
+      for (const reset of resets) {
+        await client.call({ call: "open", ...kept, from });
+        await client.call({ call: "say", name: kept.name });
+        await reset();
+        for (const host of ["h1", "h2"] as const) {
+          const isShort = async () =>
+            /^$|^tcp +6 (\d|10) /.test(await flowsOf(lab.host(host), "--orig-port-src", `${from}`));
+          await until(isShort, { what: `a short timeout at ${host}` });
+        }
+      }
+    });
+
     it(`over ${family} leaves its client's port to the next one, which may reach another task`, async () => {
       mesh.publish(MOVING, ["b2"]);
       await mesh.apply();

@@ -12,6 +12,10 @@ enum { KEPT_MS = 432000000 };
 enum { CLOSED_MS = 65000 };
 /* The same after only the server has closed it. layout.ts has the same value. */
 enum { HALF_CLOSED_MS = 3600000 };
+/* The same after a reset by the task. The entry is gone before a client repeats a SYN, as with `keptLong`. */
+enum { RESET_BY_TASK_MS = 1000 };
+/* The same after a reset by the client. It may be forged, and the connection's next packet then renews the entry. */
+enum { RESET_BY_CLIENT_MS = 10000 };
 
 /* Whether a packet of an established TCP connection needs no attention by conntrack. `left`: of the timeout. */
 static __always_inline int is_fresh(struct nf_conn *ct, enum direction direction, __s32 left, const struct mesh *here)
@@ -75,7 +79,7 @@ static __always_inline int is_ending(struct nf_conn *ct, enum direction directio
  */
 static __always_inline int completes(struct nf_conn *ct, enum direction direction, __u8 flags)
 {
-	return direction == ORIGINAL && (flags & (ACK | FIN)) == ACK && (ct->status & IPS_SEEN_REPLY) &&
+	return direction == ORIGINAL && (flags & (ACK | FIN | RST)) == ACK && (ct->status & IPS_SEEN_REPLY) &&
 	       !bpf_ct_change_status(ct, ct->status | IPS_ASSURED) && !bpf_ct_change_timeout(ct, KEPT_MS);
 }
 
@@ -93,6 +97,9 @@ static __always_inline int is_open_tcp(struct nf_conn *ct, enum direction direct
 	}
 	if (state != TCP_CONNTRACK_SYN_RECV && state != TCP_CONNTRACK_ESTABLISHED)
 		return 0;
+	/* Conntrack has missed the sequence numbers, so it would doubt the reset. Newer kernels then keep the entry for minutes. */
+	if (flags & RST)
+		return !bpf_ct_change_timeout(ct, direction == REPLY ? RESET_BY_TASK_MS : RESET_BY_CLIENT_MS);
 	if (((flags & FIN) || left <= (__s32)here->half_closed) && is_ending(ct, direction, flags, left, here))
 		return 1;
 	return !(flags & FIN) && is_fresh(ct, direction, left, here);

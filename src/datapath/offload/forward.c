@@ -104,7 +104,8 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 	}
 	__u32 headers = header - ETHERNET_HEADER + UDP_HEADER;
 	if (protocol == IPPROTO_TCP) {
-		if ((void *)(transport + 1) > end || (transport->flags & RST))
+		/* A refusal has no sequence number. The rules drop the first one. */
+		if ((void *)(transport + 1) > end || ((transport->flags & RST) && !transport->sequence))
 			return NEXT;
 		if (transport->flags & SYN) {
 			/* `weft_tunnel` sees it next. */

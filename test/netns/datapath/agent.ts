@@ -48,7 +48,7 @@ export type AgentCall =
   /** Dual-stack listeners without answers, like the keeper's. */
   | { readonly call: "hold"; readonly ports: readonly string[] }
   | ({ readonly call: "open"; readonly name: string } & Ask)
-  | { readonly call: "say"; readonly name: string }
+  | { readonly call: "say" | "reset"; readonly name: string }
   /** Waits for the end of an idle connection. Returns the error's code, or "closed". */
   | { readonly call: "ended"; readonly name: string }
   /** Sends this many bytes and reads as many back. */
@@ -137,6 +137,9 @@ async function perform(request: AgentCall): Promise<unknown> {
     case "open":
       kept.set(request.name, await open(request));
       return await say(request.name);
+    case "reset":
+      kept.get(request.name)?.resetAndDestroy();
+      return {};
     case "say":
       return await say(request.name);
     case "ended":
