@@ -101,7 +101,7 @@ describe("the Engine's firewall", () => {
       it(`with Engine ${version}`, async () => {
         assert.deepEqual(await repaired(name, ...OURS, RETURN), insertsAt(3));
         assert.deepEqual(await repaired(name, ...RETURNS_LISTED, ...OURS, RETURN), []);
-        const between = OURS.toSpliced(2, 0, ...RETURNS_LISTED);
+        const between = [...OURS.slice(0, 2), ...RETURNS_LISTED, ...OURS.slice(2)];
         assert.deepEqual(await repaired(name, ...between, RETURN), []);
       });
     }
