@@ -107,7 +107,7 @@ describe("a client that never pauses", { skip: whyNot() }, () => {
     ip("-n", client, "address", "add", "10.98.0.1/24", "dev", "eth0");
     for (const name of names) ip("-n", name, "link", "set", "eth0", "up");
     // The client's kernel checks the sums of changed packets.
-    ip("netns", "exec", server, ...offloadCommand("eth0", "off"));
+    ip("netns", "exec", server, ...offloadCommand("eth0", "tx", false));
   });
   after(() => {
     for (const child of children) child.kill("SIGKILL");

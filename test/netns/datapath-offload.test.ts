@@ -6,7 +6,6 @@ import { after, before, describe, it } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { isLinuxSince } from "../../src/base/kernel-release.ts";
 import { until } from "../../src/lab/until.ts";
-import { offloadCommand } from "../support/link-offload.ts";
 import { CLIENT, type Host, inNamespace, Lab, lan6, type Place, whyNot } from "./datapath/lab.ts";
 import { Mesh, TARGET_PORT } from "./datapath/mesh.ts";
 
@@ -74,15 +73,13 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
     });
   }
 
-  it("to a remote task carries a stream over uplinks that leave segments and checksums to the kernel", async () => {
-    const setOffload = (state: "on" | "off") =>
-      Promise.all(lab.hosts.map((host) => host.run(...offloadCommand("eth0", state))));
-    await setOffload("off");
+  it("to a remote task carries a stream that is cut into segments and combined again", async () => {
+    await lab.setWire(true);
     try {
       const echo = { protocol: "tcp", address: H1, port: REMOTE, bytes: MUCH } as const;
       assert.equal(await client.call({ call: "echo", ...echo }), MUCH);
     } finally {
-      await setOffload("on");
+      await lab.setWire(false);
     }
   });
 

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { isLinuxSince } from "../../src/base/kernel-release.ts";
-import { offloadCommand } from "../support/link-offload.ts";
 import { type Host, inNamespace, Lab, whyNot } from "./datapath/lab.ts";
 import { Overlays } from "./datapath/overlays.ts";
 
@@ -76,9 +75,10 @@ describe("a stream in an overlay network", { skip }, () => {
     assert.ok(toClient < LITTLE, `${toClient} bytes`);
   });
 
-  it("arrives over uplinks that leave segments and checksums to the kernel", async () => {
-    for (const host of lab.hosts) await host.run(...offloadCommand("eth0", "off"));
-    assert.ok((await echo(SERVER)).sent < LITTLE);
+  it("skips them also if it is cut into segments and combined again", async () => {
+    await lab.setWire(true);
+    const bytes = await echo(SERVER);
+    assert.ok(Math.max(...Object.values(bytes)) < LITTLE, JSON.stringify(bytes));
     assert.equal(await counterOf(overlays.place("client").namespace, "TcpInCsumErrors"), 0);
   });
 });

@@ -434,5 +434,5 @@ function stateAsSeen({ Members }: GossipAnswer, hostname: string): string | unde
 
 /** Returns 0 if the tunnel exists. */
 async function setOffload(host: Host, on: boolean): Promise<number | null> {
-  return (await host.exec(offloadCommand("weft0", on ? "on" : "off"))).code;
+  return (await host.exec(offloadCommand("weft0", "tx", on))).code;
 }

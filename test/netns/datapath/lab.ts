@@ -15,6 +15,7 @@ import { ipv6Of } from "../../../src/datapath/ipv6.ts";
 import type { MeshView } from "../../../src/datapath/mesh-view.ts";
 import { runTool } from "../../../src/datapath/run.ts";
 import type { MeshNode } from "../../../src/mesh/mesh.ts";
+import { offloadCommand } from "../../support/link-offload.ts";
 import type { AgentCall, Ask } from "./agent.ts";
 import { viewToJSON } from "./view-json.ts";
 
@@ -319,6 +320,15 @@ export class Lab implements AsyncDisposable {
     return this.#place(namespace);
   }
 
+  /** Makes the LAN carry single segments with checksums, like a wire. Hosts combine arriving segments again. */
+  async setWire(isWire: boolean): Promise<void> {
+    for (const { namespace, address } of this.hosts) {
+      await inNamespace(namespace, offloadCommand("eth0", "tx", !isWire));
+      await inNamespace(namespace, offloadCommand("eth0", "gro", isWire));
+      await inNamespace(`${this.#prefix}-lan`, offloadCommand(portOf(address), "tx", !isWire));
+    }
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([
       ...this.hosts.map((host) => host.killDaemon()),
@@ -343,7 +353,7 @@ export class Lab implements AsyncDisposable {
   }
 
   async #attach(namespace: string, address: string): Promise<void> {
-    const port = `p${address.split(".").at(-1)}`;
+    const port = portOf(address);
     const lan = `${this.#prefix}-lan`;
     await ip([`link add ${port} netns ${lan} type veth peer name eth0 netns ${namespace}`]);
     await ip([`link set ${port} master br0 up`], lan);
@@ -459,4 +469,9 @@ export async function isOpenTo(client: Place, address: string, port: number): Pr
     () => true,
     () => false,
   );
+}
+
+/** The LAN's link to the machine with this address. */
+function portOf(address: string): string {
+  return `p${address.split(".").at(-1)}`;
 }
