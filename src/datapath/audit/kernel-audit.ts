@@ -49,11 +49,15 @@ export class KernelAudit {
     this.#settings.close();
   }
 
-  /** Whether a setting differs from the applied one. Reads one file per setting, and none during a change. */
+  /** Whether a setting without events differs from the applied one. Reads a few files, and none during a change. */
   haveSettingsDrifted(): boolean {
+    return this.#differ((wanted) => this.#settings.poll(wanted));
+  }
+
+  #differ(compare: (wanted: ReadonlyMap<string, string>) => boolean): boolean {
     const { known, firewalls } = this.#parts;
     if (known.network === undefined || this.#mesh().view === undefined) return false;
-    return firewalls.mayHaveDrifted() || this.#settings.differFrom(known.network.sysctls);
+    return firewalls.mayHaveDrifted() || compare(known.network.sysctls);
   }
 
   /** Returns the repaired differences. `isQuiet`: the kernel has reported no change since the last audit. */
@@ -94,7 +98,7 @@ export class KernelAudit {
     const { view } = this.#mesh();
     if (view === undefined) return [];
     // The reading replaces the applied settings, so they are compared before.
-    const haveSettingsDrifted = this.haveSettingsDrifted();
+    const haveSettingsDrifted = this.#differ((wanted) => this.#settings.differFrom(wanted));
     const reading = this.#kernel.use(seen);
     const on = {
       view,
