@@ -98,6 +98,8 @@ interface GossipEvents {
 
 /** Node.js fires timers up to this much too early. */
 const EARLY_MS = 2;
+/** A timer stays if its deadline moves by less. Otherwise constant packets could keep it from firing. */
+const SAME_DEADLINE_MS = 50;
 /** A TCP connection that is not finished after this time is closed. */
 const STREAM_TIMEOUT_MS = 5_000;
 /** The same problem with the same address is logged at most this often. */
@@ -262,16 +264,13 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
     this.#setTimer();
   }
 
-  /**
-   * Sets the timer for the next deadline. A timer that fires earlier stays, because most packets postpone the deadline, and
-   * Node.js wakes up for a cancelled timer as well.
-   */
+  /** Sets the timer for the next deadline. Most packets postpone it, and a new timer costs less than waking up too early. */
   #setTimer(): void {
     if (this.#state === undefined || this.#stopping.signal.aborted) return;
     const now = this.#clock.monotonic();
     const at = nextDeadline(this.#state, now);
-    if (at === Number.POSITIVE_INFINITY || (this.#timer !== undefined && this.#timer.at <= at))
-      return;
+    const laterMs = at - (this.#timer?.at ?? Number.NEGATIVE_INFINITY);
+    if (at === Number.POSITIVE_INFINITY || (laterMs >= 0 && laterMs < SAME_DEADLINE_MS)) return;
     this.#timer?.timer.cancel();
     const delayMs = Math.max(0, Math.ceil(at - now) + EARLY_MS);
     const timer = this.#clock.timer("gossip", delayMs, () => this.#wake());
