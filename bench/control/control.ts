@@ -5,8 +5,9 @@ import { Cluster, type ClusterKind } from "./cluster.ts";
 import { type ControlResult, type ControlSizes, measureControl } from "./measure.ts";
 
 const KINDS: readonly ClusterKind[] = ["Weft", "Docker Swarm"];
-const SIZES: ControlSizes = { creates: 3, services: 100, tasks: 1_000 };
-const SIZES_QUICK: ControlSizes = { creates: 1, services: 10, tasks: 1_000 };
+/** An idle Engine collects garbage every two minutes. */
+const SIZES: ControlSizes = { creates: 9, services: 100, tasks: 1_000, restMs: 120_000 };
+const SIZES_QUICK: ControlSizes = { creates: 1, services: 10, tasks: 1_000, restMs: 5_000 };
 
 export interface ControlReport {
   readonly clusters: readonly ControlResult[];

@@ -1,6 +1,7 @@
 /** Memory and CPU time of a cluster's own programs on an idle worker. */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Host } from "../../src/lab/host.ts";
+import { parseSchedstat } from "../cpu.ts";
 import type { ClusterKind } from "./cluster.ts";
 
 /** Matches the command lines of the programs and of their monitors, but not of containers' shims. */
@@ -8,8 +9,6 @@ const PROGRAMS: Readonly<Record<ClusterKind, RegExp>> = {
   Weft: /(^|\/)(weft|cli\/main\.(js|ts)|keeper\/main\.(js|ts))\b.*\b(daemon|keeper)|keeper\/main\.(js|ts)|^(nft|ip) .*\bmonitor\b/,
   "Docker Swarm": /^(\S*\/)?(dockerd|containerd)( |$)/,
 };
-const REST_MS = 5_000;
-const TICKS_PER_SECOND = 100;
 
 export interface Footprint {
   /** Resident bytes by command. */
@@ -22,18 +21,21 @@ export interface Footprint {
   readonly cpuShare: number;
 }
 
-export async function footprintOf(host: Host, kind: ClusterKind): Promise<Footprint> {
+export async function footprintOf(
+  host: Host,
+  kind: ClusterKind,
+  restMs: number,
+): Promise<Footprint> {
   const before = await programsOf(host, kind);
   const start = performance.now();
-  await pause(REST_MS);
+  await pause(restMs);
   const after = await programsOf(host, kind);
   const seconds = (performance.now() - start) / 1_000;
-  const ticks = sum(after, "ticks") - sum(before, "ticks");
   return {
     programs: after.map(({ program, residentBytes }) => ({ program, residentBytes })),
     residentBytes: sum(after, "residentBytes"),
     proportionalBytes: sum(after, "proportionalBytes"),
-    cpuShare: ticks / TICKS_PER_SECOND / seconds,
+    cpuShare: (sum(after, "cpuS") - sum(before, "cpuS")) / seconds,
   };
 }
 
@@ -41,12 +43,12 @@ interface Program {
   readonly program: string;
   readonly residentBytes: number;
   readonly proportionalBytes: number;
-  readonly ticks: number;
+  readonly cpuS: number;
 }
 
 function sum(
   programs: readonly Program[],
-  key: "residentBytes" | "proportionalBytes" | "ticks",
+  key: "residentBytes" | "proportionalBytes" | "cpuS",
 ): number {
   return programs.reduce((total, program) => total + program[key], 0);
 }
@@ -63,7 +65,7 @@ async function programsOf(host: Host, kind: ClusterKind): Promise<Program[]> {
       program: args,
       residentBytes: Number(kilobytes) * 1_024,
       proportionalBytes: pssOf(await host.execOk(["cat", `/proc/${pid}/smaps_rollup`])),
-      ticks: ticksOf(await host.execOk(["cat", `/proc/${pid}/stat`])),
+      cpuS: await cpuSecondsOf(host, pid),
     })),
   );
 }
@@ -72,8 +74,10 @@ function pssOf(rollup: string): number {
   return Number(/^Pss: +(\d+) kB$/m.exec(rollup)?.[1]) * 1_024;
 }
 
-/** utime and stime, fields 14 and 15. The name before them may contain spaces. */
-export function ticksOf(stat: string): number {
-  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  return Number(fields[11]) + Number(fields[12]);
+/** The CPU time of a process' threads. Its `stat` counts in hundredths of a second, which is too coarse at rest. */
+async function cpuSecondsOf(host: Host, pid: string): Promise<number> {
+  const threads = (await host.execOk(["ls", `/proc/${pid}/task`])).trim().split("\n");
+  const files = threads.map((thread) => `/proc/${pid}/task/${thread}/schedstat`);
+  const lines = (await host.execOk(["cat", ...files])).trim().split("\n");
+  return lines.reduce((total, line) => total + parseSchedstat(line), 0);
 }

@@ -34,6 +34,8 @@ export interface ControlSizes {
   readonly creates: number;
   readonly services: number;
   readonly tasks: number;
+  /** How long the CPU time at rest is measured. */
+  readonly restMs: number;
 }
 
 const SERVICE = "bench";
@@ -70,7 +72,11 @@ export async function measureControl(
   const hasMesh = answering.length > 0;
   step("at rest");
   await pause(SETTLE_MS);
-  const footprint = await footprintOf(cluster.hosts[1] ?? cluster.manager, cluster.kind);
+  const footprint = await footprintOf(
+    cluster.hosts[1] ?? cluster.manager,
+    cluster.kind,
+    sizes.restMs,
+  );
   step("a task is killed");
   const killed = hasMesh ? await killTask(cluster, client) : undefined;
   step("three of six tasks are stopped");

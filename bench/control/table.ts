@@ -68,7 +68,7 @@ const ROWS: readonly Row[] = [
   {
     title: "  CPU time, of one core",
     bound: "≤ 1 %",
-    cell: ({ footprint }) => `${(100 * footprint.cpuShare).toFixed(1)} %`,
+    cell: ({ footprint }) => `${(100 * footprint.cpuShare).toFixed(2)} %`,
   },
 ];
 

@@ -7,7 +7,6 @@ import type { Service } from "../../src/lab/process.ts";
 import { timed } from "../../src/lab/timed.ts";
 import { unixHttp } from "../../src/lab/unix-http.ts";
 import { until } from "../../src/lab/until.ts";
-import { ticksOf } from "../control/footprint.ts";
 import type { Progress } from "../progress.ts";
 import { type Summary, summarize } from "../stats.ts";
 import { linesOf, PROBE, totalsIn } from "./lines.ts";
@@ -168,4 +167,10 @@ async function programsOf(host: Host) {
     daemon: await program(/(weft|main\.[jt]s) daemon\b/),
     etcd: await program(/etcd --name=/),
   };
+}
+
+/** utime and stime, fields 14 and 15. The name before them may contain spaces. */
+function ticksOf(stat: string): number {
+  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+  return Number(fields[11]) + Number(fields[12]);
 }

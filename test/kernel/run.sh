@@ -3,7 +3,7 @@
 # QEMU emulates the processor. A test takes ten times as long there, and tests of small costs fail.
 # The guest sees this machine's files and cannot change them.
 # With COUNTING=1, a nanosecond in the guest is one instruction of its only processor: what a program costs there does
-# not depend on this machine's load. A file that is no test runs as a program, and its output is printed.
+# not depend on this machine's load, and idle time is skipped. A file that is no test runs as a program, and its output is printed.
 set -euo pipefail
 here=$(dirname "$(readlink -f "$0")")
 root=${here%/test/kernel}
@@ -55,7 +55,7 @@ make_initrd() {
 run_on() {
   local package=$1 files=$2
   local processor=(-accel "tcg,thread=multi" -smp 2)
-  [ -z "${COUNTING:-}" ] || processor=(-accel "tcg,thread=single,tb-size=1024" -icount "shift=0,sleep=on" -rtc clock=vm -smp 1)
+  [ -z "${COUNTING:-}" ] || processor=(-accel "tcg,thread=single,tb-size=1024" -icount "shift=0,sleep=off" -rtc clock=vm -smp 1)
   echo "Starting $package"
   qemu-system-x86_64 -machine q35 "${processor[@]}" -m 6G -no-reboot \
     -cpu Haswell-noTSX,-pcid,-x2apic,-tsc-deadline,-invpcid -display none -serial stdio -monitor none \
