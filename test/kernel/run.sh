@@ -2,8 +2,9 @@
 # run.sh [FILE…]: runs tests on the kernels of Debian 12 and Debian 13, which users have. KERNELS=trixie names one.
 # QEMU emulates the processor. A test takes ten times as long there, and tests of small costs fail.
 # The guest sees this machine's files and cannot change them.
-# With COUNTING=1, a nanosecond in the guest is one instruction of its only processor: what a program costs there does
-# not depend on this machine's load, and idle time is skipped. A file that is no test runs as a program, and its output is printed.
+# With COUNTING=1, a nanosecond in the guest is one instruction of its only processor, and idle time is skipped. So a
+# program's cost there does not depend on this machine's load.
+# A file that is no test runs as a program, and its output is printed.
 set -euo pipefail
 here=$(dirname "$(readlink -f "$0")")
 root=${here%/test/kernel}

@@ -1,11 +1,10 @@
 /** Established connections skip the host's rules, but begin and end like others. */
 import assert from "node:assert/strict";
-import { release } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
-import { isLinuxSince } from "../../src/base/kernel-release.ts";
 import { until } from "../../src/lab/until.ts";
+import { isLinuxSince } from "../support/kernel-release.ts";
 import { CLIENT, type Host, inNamespace, Lab, lan6, type Place, whyNot } from "./datapath/lab.ts";
 import { Mesh, TARGET_PORT } from "./datapath/mesh.ts";
 
@@ -42,8 +41,7 @@ function mostPackets(flows: string): number {
 }
 /** The reason if the kernel is too old. All newer ones must accept the programs. */
 function noOffload(): string | false {
-  const [major = 0, minor = 0] = release().split(".").map(Number);
-  return major * 100 + minor < 601 && "needs Linux 6.1";
+  return !isLinuxSince(6, 1) && "needs Linux 6.1";
 }
 const AT_LINKS = join(import.meta.dirname, "datapath/offload-at-links.ts");
 const AT_H1 =

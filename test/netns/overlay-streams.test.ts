@@ -1,7 +1,7 @@
 /** TCP streams between containers on two hosts. Their packets are larger than the MTU until a link cuts them into segments. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { isLinuxSince } from "../../src/base/kernel-release.ts";
+import { isLinuxSince } from "../support/kernel-release.ts";
 import { type Host, inNamespace, Lab, whyNot } from "./datapath/lab.ts";
 import { Overlays } from "./datapath/overlays.ts";
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT OR GPL-2.0-only */
-/* What the programs use of the kernel's conntrack: parts of its entries, and its functions for eBPF. */
+/* The kernel's conntrack as the programs use it: parts of its entries, and its functions for eBPF. */
 #include <bpf/bpf_core_read.h>
 
 /* Parts of kernel structures. libbpf adapts the offsets to the running kernel. */

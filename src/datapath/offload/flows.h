@@ -19,7 +19,7 @@ struct flow {
 	int is_led;			/* whether this node has forwarded it to an endpoint */
 };
 
-/* What is known of a packet before its flow is. */
+/* A packet whose flow is not known yet. */
 struct packet {
 	struct ends ends;
 	__u8 protocol;

@@ -34,7 +34,7 @@ static __always_inline __u32 difference(const struct ends *before, const struct 
 	return (sum & 0xffffffff) + (sum >> 32);
 }
 
-/* What the way of a packet depends on besides its addresses. */
+/* A packet's way depends on these values besides its addresses. */
 struct departure {
 	__u32 arrival;		/* the link by which the packet came */
 	__u32 length;

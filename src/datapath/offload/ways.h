@@ -15,7 +15,7 @@ struct way {
 	struct mac from;
 };
 
-/* What an IPv4 packet's way depends on. */
+/* An IPv4 packet's way depends on these values. */
 struct route {
 	__be32 from;
 	__be32 to;

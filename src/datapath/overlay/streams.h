@@ -7,7 +7,7 @@
  * The first large packet asks the question, and the container's acknowledgement answers it.
  */
 
-enum { STREAM_BITS = 12 };
+enum { STREAM_BITS = 14 };
 enum { ASKED = 1, ENDS_HERE = 2 };
 
 /* The hash of a connection with one of these states in its last bits. */

@@ -6,13 +6,13 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
 import { systemClock } from "../../../src/base/clock.ts";
-import { isLinuxSince } from "../../../src/base/kernel-release.ts";
 import { bridgeName, macOf, tunnelName } from "../../../src/base/overlay-links.ts";
 import { NftError } from "../../../src/datapath/nft/nft.ts";
 import { spawnedNft } from "../../../src/datapath/nft/open-nft.ts";
 import { sandboxAccess } from "../../../src/datapath/overlay/sandbox-access.ts";
 import { runTool } from "../../../src/datapath/run.ts";
 import { until } from "../../../src/lab/until.ts";
+import { isLinuxSince } from "../../support/kernel-release.ts";
 import type { Ask } from "../datapath/agent.ts";
 import {
   CLIENT,

@@ -2,7 +2,9 @@
 import { release } from "node:os";
 
 /** Whether the kernel has this version or a newer one. */
-export function isLinuxSince(major: number, minor: number, running = release()): boolean {
-  const [ownMajor = 0, ownMinor = 0] = running.split(".").map((part) => Number.parseInt(part, 10));
+export function isLinuxSince(major: number, minor: number): boolean {
+  const [ownMajor = 0, ownMinor = 0] = release()
+    .split(".")
+    .map((part) => Number.parseInt(part, 10));
   return ownMajor > major || (ownMajor === major && ownMinor >= minor);
 }
