@@ -77,18 +77,19 @@ static __always_inline int is_ending(struct nf_conn *ct, enum direction directio
  * Whether the client's answer to the SYN-ACK completes a connection here. Conntrack stays in SYN_RECV until it sees the next
  * packet of the client, a minute later or at the end.
  */
-static __always_inline int completes(struct nf_conn *ct, enum direction direction, __u8 flags)
+static __always_inline int completes(struct nf_conn *ct, unsigned long status, enum direction direction, __u8 flags)
 {
-	return direction == ORIGINAL && (flags & (ACK | FIN | RST)) == ACK && (ct->status & IPS_SEEN_REPLY) &&
-	       !bpf_ct_change_status(ct, ct->status | IPS_ASSURED) && !bpf_ct_change_timeout(ct, KEPT_MS);
+	return direction == ORIGINAL && (flags & (ACK | FIN | RST)) == ACK && (status & IPS_SEEN_REPLY) &&
+	       !bpf_ct_change_status(ct, status | IPS_ASSURED) && !bpf_ct_change_timeout(ct, KEPT_MS);
 }
 
-static __always_inline int is_open_tcp(struct nf_conn *ct, enum direction direction, __u8 flags, const struct mesh *here)
+static __always_inline int is_open_tcp(struct nf_conn *ct, unsigned long status, enum direction direction, __u8 flags,
+				       const struct mesh *here)
 {
 	__s32 left = ct->timeout - (__u32)bpf_jiffies64();
 	__u8 state = ct->proto.tcp.state;
-	if (!(ct->status & IPS_ASSURED))
-		return state == TCP_CONNTRACK_SYN_RECV && completes(ct, direction, flags);
+	if (!(status & IPS_ASSURED))
+		return state == TCP_CONNTRACK_SYN_RECV && completes(ct, status, direction, flags);
 	if (flags & SYN) {
 		/* The client has closed or reset its last connection from this port. Conntrack would continue that one. */
 		if (!(flags & ACK) && state <= TCP_CONNTRACK_FIN_WAIT && left <= (__s32)here->closed)
@@ -105,9 +106,8 @@ static __always_inline int is_open_tcp(struct nf_conn *ct, enum direction direct
 	return !(flags & FIN) && is_fresh(ct, direction, left, here);
 }
 
-static __always_inline int is_open_udp(struct nf_conn *ct, const struct mesh *here)
+static __always_inline int is_open_udp(struct nf_conn *ct, unsigned long status, const struct mesh *here)
 {
 	__s32 left = ct->timeout - (__u32)bpf_jiffies64();
-	unsigned long status = ct->status;
 	return (status & IPS_SEEN_REPLY) && left > (__s32)(status & IPS_ASSURED ? here->fresh_udp : here->fresh_young_udp);
 }

@@ -47,9 +47,8 @@ struct {
 	__type(value, __be16);
 } moved SEC(".maps");
 
-static __always_inline __be32 entry_of(const struct nf_conn *ct)
+static __always_inline __be32 entry_of(__u32 zone)
 {
-	__u32 zone = ct->zone.id;
 	__be32 *entry = zone ? bpf_map_lookup_elem(&entries, &zone) : 0;
 	return entry ? *entry : 0;
 }
@@ -63,7 +62,7 @@ static __always_inline struct nf_conn *look_up_led(struct __sk_buff *skb, const 
 		return look_up(skb, &packet->ends, family, 1, opts);
 	struct nf_conn *ct = look_up(skb, &packet->ends, family, 1, opts);
 	if (ct) {
-		if (ct->tuplehash[ORIGINAL].tuple.src.u.all == packet->ends.from_port && entry_of(ct) == packet->sender)
+		if (ct->tuplehash[ORIGINAL].tuple.src.u.all == packet->ends.from_port && entry_of(ct->zone.id) == packet->sender)
 			return ct;
 		bpf_ct_release(ct);
 	}
@@ -118,22 +117,23 @@ static __always_inline enum found find_flow(struct __sk_buff *skb, const struct 
 		ENDS(&flow->led, &ct->tuplehash[REPLY].tuple, dst, src, words);
 	else
 		ENDS(&flow->led, &ct->tuplehash[ORIGINAL].tuple, dst, src, words);
-	COPY(flow->port.address, ct->tuplehash[REPLY].tuple.src.u3.all, words);
-	flow->port.published_port = ct->tuplehash[ORIGINAL].tuple.dst.u.all;
+	/* The kernel checks each read of the entry, so these values come from the packet. */
+	COPY(flow->port.address, flow->direction == ORIGINAL ? flow->led.to : packet->ends.from, words);
+	flow->port.published_port = flow->direction == ORIGINAL ? packet->ends.to_port : flow->led.from_port;
 	flow->port.protocol = packet->protocol;
 	flow->port.family = family;
 
 	/* A routing rule may depend on the mark, which the kernel's search for a route leaves out. */
 	int is_marked = bpf_core_field_exists(ct->mark) && ct->mark;
 	int is_ours = flow->direction == packet->direction && !(status & (IPS_SEQ_ADJUST | IPS_HELPER)) && !is_marked;
-	flow->entry = entry_of(ct);
+	flow->entry = entry_of(flow->zone);
 	is_ours = is_ours && (flow->zone ? flow->entry : flow->is_led);
 	/* This may be another flow of the same client, see `moved`. */
 	if (is_turned && (ct->tuplehash[ORIGINAL].tuple.src.u.all != packet->ends.from_port || flow->entry != packet->sender))
 		is_ours = 0;
 
-	int is_open = is_ours && (packet->protocol == IPPROTO_TCP ? is_open_tcp(ct, flow->direction, packet->flags, here)
-								  : is_open_udp(ct, here));
+	int is_open = is_ours && (packet->protocol == IPPROTO_TCP ? is_open_tcp(ct, status, flow->direction, packet->flags, here)
+								  : is_open_udp(ct, status, here));
 	bpf_ct_release(ct);
 	return is_open ? OPEN : FOR_RULES;
 }

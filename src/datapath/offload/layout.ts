@@ -81,11 +81,15 @@ export function hostsOf({
     return new Map();
   return new Map(
     peers.flatMap((peer) => {
-      const [key, value] = [addressBytes(peer.overlayAddress), underlayOf(peer)];
-      return key === undefined || value === undefined ? [] : [[key.toString("hex"), value]];
+      const [overlay, underlay] = [addressBytes(peer.overlayAddress), underlayOf(peer)];
+      if (overlay === undefined || underlay === undefined) return [];
+      return [[words(overlay.readUInt16BE(2)).toString("hex"), Buffer.concat([overlay, underlay])]];
     }),
   );
 }
+
+/** The value of an empty place in `hosts`. */
+export const NO_HOST = Buffer.alloc(8);
 
 /** An address and its mask. An IPv4 address has the first word. */
 function networkValue(network: string): [Buffer, Buffer] {

@@ -20,6 +20,7 @@ import {
   hostsOf,
   meshValue,
   NO_ENTRY,
+  NO_HOST,
   TRAFFIC_KEY_BYTES,
   trafficValueBytes,
 } from "./layout.ts";
@@ -198,7 +199,7 @@ export class Offload {
       this.#programs.put(map, Buffer.from(key, "hex"), value);
     }
     for (const key of this.#hosts.keys()) {
-      if (!hosts.has(key)) this.#programs.delete(map, Buffer.from(key, "hex"));
+      if (!hosts.has(key)) this.#programs.put(map, Buffer.from(key, "hex"), NO_HOST);
     }
     this.#hosts = hosts;
   }

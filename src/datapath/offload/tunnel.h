@@ -2,13 +2,19 @@
 /* The tunnel of published ports: which of its packets skip the VXLAN device. */
 #include "vxlan.h"
 
-/* By overlay address: the addresses of the other nodes in the underlay. Empty if the device handles all packets. */
+/*
+ * The other nodes' addresses, by the last 16 bits of the overlay address. Empty if the device handles all packets. It also
+ * handles those of a node that has lost its place to another one, which needs a subnet larger than /16.
+ */
+struct host {
+	__be32 overlay;
+	__be32 underlay;
+};
 struct {
-	__uint(type, BPF_MAP_TYPE_HASH);
-	__uint(map_flags, BPF_F_NO_PREALLOC);
-	__uint(max_entries, 1 << 14);
-	__type(key, __be32);
-	__type(value, __be32);
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 1 << 16);
+	__type(key, __u32);
+	__type(value, struct host);
 } hosts SEC(".maps");
 
 /* The program for tunnel packets of overlay networks (../overlay/frames.c). Empty without such networks. */
@@ -35,6 +41,14 @@ static __always_inline struct mac mac_of(__be32 address)
 	return mac;
 }
 
+/* The underlay address of the node with this MAC address, or 0. */
+static __always_inline __be32 host_of(const struct mac *mac)
+{
+	__u32 place = bpf_ntohs(mac->parts[2]);
+	struct host *host = bpf_map_lookup_elem(&hosts, &place);
+	return host && host->overlay == overlay_of(mac) ? host->underlay : 0;
+}
+
 static __always_inline struct underlay underlay_of(const struct mesh *here)
 {
 	return (struct underlay){
@@ -51,10 +65,9 @@ static __always_inline int wrap(struct __sk_buff *skb, const struct mesh *here)
 	struct ethernet *inner = (void *)(long)skb->data;
 	if ((void *)(inner + 1) > (void *)(long)skb->data_end)
 		return NEXT;
-	__be32 peer = overlay_of(&inner->to);
-	__be32 *host = bpf_map_lookup_elem(&hosts, &peer);
+	__be32 host = host_of(&inner->to);
 	struct underlay underlay = underlay_of(here);
-	return host ? add_headers(skb, &underlay, *host, here->vni) : NEXT;
+	return host ? add_headers(skb, &underlay, host, here->vni) : NEXT;
 }
 
 /* Whether a packet has the tunnels' port and room for their headers. */
@@ -82,9 +95,8 @@ static __always_inline int is_wrapped(struct __sk_buff *skb, const struct mesh *
 	if (!has_headers(skb, &underlay) || is_bulk(skb, OUTER(data)) ||
 	    overlay_of(&INNER(data)->to) != overlay_of(&here->address))
 		return 0;
-	__be32 sender = overlay_of(&INNER(data)->from);
-	__be32 *host = bpf_map_lookup_elem(&hosts, &sender);
-	return host && *host == OUTER(data)->ip.from;
+	__be32 host = host_of(&INNER(data)->from);
+	return host && host == OUTER(data)->ip.from;
 }
 
 /* Passes the packet inside a packet of the tunnel to the device's input, so that the rules see it. */

@@ -34,7 +34,7 @@ export function natChains(view: MeshView): readonly NamedChain[] {
       "nat_output",
       baseChain("nat", "output", PRIORITY.dstnat, [...FORBIDDEN_ADDRESS, ...TO_SERVICE]),
     ],
-    ["nat_postrouting", baseChain("nat", "postrouting", PRIORITY.srcnat, natPostrouting(view))],
+    ...sourceChains(view),
   ];
 }
 
@@ -85,17 +85,23 @@ function fromEntry({ subnet, self }: MeshView): string[] {
 }
 
 /** Keeps the client's address, except where its own host would drop the packet as a martian. */
-function natPostrouting(view: MeshView): string[] {
-  const asThisNode = `snat ip to ${view.self.overlayAddress}`;
-  return [
+function sourceChains(view: MeshView): readonly NamedChain[] {
+  const { self, subnet, subnet6 } = view;
+  const asThisNode = `snat ip to ${self.overlayAddress}`;
+  const rules = [
+    ...(subnet6 === undefined ? [] : ["meta nfproto ipv6 goto nat_postrouting6"]),
     // A member's own address would return to it through the tunnel as a local source.
     `oifname "${LINK}" ip saddr . rt ip nexthop @own_hosts ${asThisNode}`,
-    ...intoEither(asThisNode).map((rule) => `ip saddr 127.0.0.0/8 ${rule}`),
-    // A task that connects to itself.
-    `ip saddr ${view.subnet} ip saddr . ip daddr @hairpin ${asThisNode}`,
-    // Connections of tasks to the outside.
-    `ip saddr ${view.subnet} ${TO_THE_WORLD}`,
-    ...(view.subnet6 === undefined ? [] : natPostrouting6(view, view.subnet6)),
+    "ip saddr 127.0.0.0/8 goto from_loopback",
+    `ip saddr ${subnet} goto from_task`,
+  ];
+  // A task that connects to itself, and one that connects to the outside.
+  const fromTask = [`ip saddr . ip daddr @hairpin ${asThisNode}`, TO_THE_WORLD];
+  return [
+    ["nat_postrouting", baseChain("nat", "postrouting", PRIORITY.srcnat, rules)],
+    ["nat_postrouting6", chain(subnet6 === undefined ? [] : natPostrouting6(view, subnet6))],
+    ["from_loopback", chain(intoEither(asThisNode))],
+    ["from_task", chain(fromTask)],
   ];
 }
 
