@@ -30,7 +30,7 @@ const FIELDS = [
 
 /** What a program can find out about its container. */
 const LOOK = `
-  env | sort; id; hostname; pwd; ulimit -n; ulimit -p
+  env | sort; id; hostname; pwd; ulimit -Hn; ulimit -p
   grep -E 'Cap|NoNewPrivs|Seccomp' /proc/1/status
   grep -v ip6 /etc/hosts | awk '{$1 = ""; print}' | sort; cat /etc/resolv.conf
   for f in /run/secrets/* /etc/site.conf /etc/db.conf; do [ ! -e $f ] || { stat -c '%n %a %u %g' $f; cat $f; }; done
