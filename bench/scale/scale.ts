@@ -25,7 +25,6 @@ const WORKER = new URL("./worker.ts", import.meta.url).pathname;
 const DAEMON_LIKE = [
   ...["env", "MALLOC_ARENA_MAX=1"],
   ...[process.execPath, "--max-semi-space-size=1"],
-  ...["--invocation-count-for-maglev=10000", "--invocation-count-for-turbofan=30000"],
 ];
 const WORKER_TIMEOUT_MS = 300_000;
 const GATEWAY = "169.254.1.1";

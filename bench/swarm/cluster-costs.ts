@@ -30,8 +30,8 @@ http {
 const SERVICE = "web";
 /** Enough connections that the only processor never waits. */
 const CONNECTIONS = 8;
-/** After the last change, the daemons audit the kernel and collect garbage for some minutes. */
-const SETTLE_MS = 300_000;
+/** V8 goes on compiling the daemons' periodic work for this long. */
+const SETTLE_MS = 600_000;
 /** Covers the daemons' periodic work. Go collects garbage every two minutes, which is a third of an idle Engine's work. */
 const REST_MS = 240_000;
 /** Docker's daemons take each other for dead if they are stopped again at once. */
