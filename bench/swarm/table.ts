@@ -13,12 +13,12 @@ const TITLES: Readonly<Record<PathName, string>> = {
 
 /** Weft's instructions divided by Docker Swarm's. A change that exceeds one of these is a regression. */
 const RATIOS_MAX: Readonly<Record<Release, Readonly<Record<PathName, number>>>> = {
-  bookworm: { "kept-local": 0.64, "kept-remote": 0.64, "new-local": 0.66, "new-remote": 0.7 },
-  trixie: { "kept-local": 0.63, "kept-remote": 0.61, "new-local": 0.63, "new-remote": 0.67 },
+  bookworm: { "kept-local": 0.64, "kept-remote": 0.64, "new-local": 0.65, "new-remote": 0.68 },
+  trixie: { "kept-local": 0.63, "kept-remote": 0.61, "new-local": 0.62, "new-remote": 0.64 },
 };
 
 /** The same for the daemons at rest. */
-const REST_RATIOS_MAX: Readonly<Record<Release, number>> = { bookworm: 1.9, trixie: 1.8 };
+const REST_RATIOS_MAX: Readonly<Record<Release, number>> = { bookworm: 1.15, trixie: 1.15 };
 const REST_TITLE = "all daemons at rest, millions in a second";
 
 export function renderSwarm({ kernels }: SwarmReport): string {
