@@ -52,6 +52,7 @@ export class Draft {
   remove(node: string): void {
     this.#ownMembers().delete(node);
     this.state.ring = this.state.ring.filter((each) => each !== node);
+    this.state.turns = new Map([...this.state.turns].filter(([each]) => each !== node));
     this.suspect(node, undefined);
   }
 

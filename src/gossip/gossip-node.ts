@@ -17,6 +17,7 @@ import { encodeMessage, type Message, type PushPull } from "./messages.ts";
 import { DecodeError } from "./msgpack.ts";
 import { decodePacket, encodePacket } from "./packet.ts";
 import { type GossipProblem, PeerProblems } from "./peer-problems.ts";
+import { hasFewMembers } from "./probe-schedule.ts";
 import { encodeStream, StreamDecoder, type StreamMessage } from "./stream.ts";
 import { step } from "./swim.ts";
 import {
@@ -217,7 +218,8 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
   /** The member with this name or host has just sent something over another connection. */
   noteContact(peer: string): void {
     // Only then it changes anything, and managers of large clusters have many sessions.
-    if (this.#state?.ring.length === 1) this.#step({ kind: "contact", peer });
+    if (this.#state === undefined || !hasFewMembers(this.#state)) return;
+    this.#step({ kind: "contact", peer });
   }
 
   /** Starts a full exchange with this member. */

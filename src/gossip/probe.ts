@@ -1,27 +1,19 @@
 /**
- * Finds out whether members are alive. One member is pinged in each interval. If it does not answer, other
- * members ping it too, and TCP is tried. Without any answer by the end of the interval it becomes suspect. A
+ * Finds out whether members are alive. If a member does not answer a ping, other
+ * members ping it too, and TCP is tried. Without any answer within an interval it becomes suspect. A
  * member that finds itself slow or cut off waits longer before it suspects others.
  */
-import { type Address, sameAddress } from "./address.ts";
+import type { Address } from "./address.ts";
 import type { Draft } from "./draft.ts";
 import { receiveSuspect } from "./membership.ts";
 import type { Message } from "./messages.ts";
+import { noteAnswer, notePing, takeTarget } from "./probe-schedule.ts";
 import { type IndirectProbe, isLive, type Member, type Probe } from "./swim-state.ts";
 
 /** Probes for other members at one time. Further requests are ignored, without a nack. */
 export const INDIRECT_PROBES_MAX = 256;
 /** A helper sends its nack after this share of the probe timeout, so that it arrives in time. */
 const NACK_SHARE = 0.6;
-/** The other member's pings have ended if none came for this many intervals. */
-const PINGS_LATE = 1.25;
-/**
- * After a contact over another connection the next ping comes later by this share of an interval. A contact and a ping then take
- * as long as the pause between two heartbeats, and the second ping of each second is not needed.
- */
-const CONTACT_LATE = 0.02;
-/** For so many intervals, the other member's pings replace this one's. */
-const PINGS_LEFT_MAX = 10;
 /** Members support pings over TCP, and nacks, from these protocol versions on. */
 const STREAM_PING_PROTOCOL_MIN = 3;
 const NACK_PROTOCOL_MIN = 4;
@@ -61,47 +53,7 @@ export function receivePing(draft: Draft, sequence: number, node: string, from: 
   if (node !== "" && node !== draft.state.self) return;
   const { digest } = draft.state;
   draft.send(from, { kind: "ack", sequence, ...(digest.length > 0 && { payload: digest }) });
-  leaveProbesTo(draft, from);
-}
-
-/**
- * With a single other member, one of the two sends the pings. While they arrive, they prove as much as an answer. This
- * member begins to ping when they end.
- */
-function leaveProbesTo(draft: Draft, from: Address): void {
-  const member = onlyPeer(draft);
-  if (member === undefined || !sameAddress(member.address, from)) return;
-  draft.state.pingedAt = draft.now;
-  postponeProbe(draft, PINGS_LATE);
-}
-
-/**
- * The only other member has sent something over another connection. That proves as much as an answer to a ping, so it
- * postpones the next one.
- */
-export function noteContact(draft: Draft, peer: string): void {
-  const member = onlyPeer(draft);
-  if (member === undefined || (member.node !== peer && member.address.host !== peer)) return;
-  const { pingedAt, probedAt } = draft.state;
-  postponeProbe(draft, pingedAt > probedAt ? PINGS_LATE : 1 + CONTACT_LATE);
-}
-
-/** The other member of a cluster of two, unless there are doubts about it. */
-export function onlyPeer({ state: { ring, members } }: Draft): Member | undefined {
-  const [only = "", ...others] = ring;
-  const member = members.get(only);
-  return others.length === 0 && member?.state === "alive" ? member : undefined;
-}
-
-/** Sends the next ping after so many intervals, but some seconds after the last one in any case: packets may not arrive. */
-function postponeProbe(draft: Draft, intervals: number): void {
-  const { timings, probeAt, probedAt } = draft.state;
-  const { probeIntervalMsFew } = timings;
-  const at = Math.min(
-    draft.now + probeIntervalMsFew * intervals,
-    probedAt + probeIntervalMsFew * PINGS_LEFT_MAX,
-  );
-  draft.state.probeAt = Math.max(probeAt, at);
+  notePing(draft, from);
 }
 
 export function receivePingReq(
@@ -126,6 +78,8 @@ export function receiveAck(draft: Draft, sequence: number, digest?: Buffer): voi
   if (probe?.sequence === sequence) {
     draft.effects.push({ kind: "digest", node: probe.node, digest: digest ?? NO_DIGEST });
     draft.state.probe = undefined;
+    draft.state.probeAt = Math.max(draft.state.probeAt, draft.now);
+    if (probe.nacksExpected === undefined) noteAnswer(draft, probe.node);
     draft.addAwareness(-1);
     return;
   }
@@ -141,11 +95,8 @@ export function receiveNack(draft: Draft, sequence: number): void {
 }
 
 function begin(draft: Draft): void {
-  const { timings, awareness, ring } = draft.state;
-  draft.state.probedAt = draft.now;
-  const isFew = ring.length - 1 <= timings.confirmations;
-  draft.state.probeAt = draft.now + (isFew ? timings.probeIntervalMsFew : timings.probeIntervalMs);
-  const target = nextTarget(draft);
+  const { timings, awareness } = draft.state;
+  const target = takeTarget(draft);
   if (target === undefined) return;
   const sequence = draft.nextSequence();
   const intervalMs = timings.probeIntervalMs * (awareness + 1);
@@ -165,16 +116,6 @@ function accusations(draft: Draft, { node, incarnation, state }: Member): Messag
   return state === "suspect"
     ? [{ kind: "suspect", node, incarnation, from: draft.state.self }]
     : [];
-}
-
-function nextTarget(draft: Draft): Member | undefined {
-  const { ring, members } = draft.state;
-  for (let tries = 0; tries < ring.length; tries++) {
-    const member = members.get(ring[draft.state.ringAt % ring.length] ?? "");
-    draft.state.ringAt = (draft.state.ringAt + 1) % ring.length;
-    if (member !== undefined && isLive(member)) return member;
-  }
-  return undefined;
 }
 
 function askOthers(draft: Draft, probe: Probe): void {

@@ -22,6 +22,13 @@ export interface Probe {
   readonly nacks: number;
 }
 
+/** When a member is probed next. */
+export interface Turn {
+  readonly dueAt: number;
+  /** When it answered the last probe. Absent if that answer is missing, was late, or came another way. */
+  readonly answeredAt?: number;
+}
+
 /** A probe on behalf of another member. */
 export interface IndirectProbe {
   readonly origin: Address;
@@ -57,10 +64,8 @@ export interface SwimState {
   /** Addresses where members may be. They are tried now and then while no known member has them. */
   readonly seeds: readonly Address[];
   readonly probeAt: number;
-  /** When the last probe began. */
-  readonly probedAt: number;
-  /** When the only other member's last ping arrived. */
-  readonly pingedAt: number;
+  /** By member, in a small cluster. */
+  readonly turns: ReadonlyMap<string, Turn>;
   readonly pushPullAt: number;
   readonly reconnectAt: number;
   readonly sweepAt: number;
@@ -177,8 +182,7 @@ export function initialState(init: SwimInit, now: number, random: Random): SwimS
     gossipRingAt: 0,
     seeds: [],
     probeAt: now + random.next() * timings.probeIntervalMs,
-    probedAt: now,
-    pingedAt: Number.NEGATIVE_INFINITY,
+    turns: new Map(),
     pushPullAt: now + random.next() * timings.pushPullIntervalMs,
     reconnectAt: now + random.next() * timings.reconnectIntervalMs,
     sweepAt: now + timings.forgetMs,
@@ -188,7 +192,7 @@ export function initialState(init: SwimInit, now: number, random: Random): SwimS
 
 /**
  * When the next tick is due. Exchanges, attempts to reconnect and the removal of old members wait for the tick of the
- * next probe, which comes within an interval. So an idle process wakes up less often.
+ * next probe, which comes within an interval, or within some seconds in a small cluster. So an idle process wakes up less often.
  */
 export function nextDeadline(state: SwimState, now: number): number {
   if (state.phase === "left") return Number.POSITIVE_INFINITY;

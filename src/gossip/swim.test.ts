@@ -119,29 +119,6 @@ test("an answer by any way ends the probe", () => {
   }
 });
 
-test("with one other member, its pings replace this one's until they end", () => {
-  const member = new Member("n2");
-  const intervalMs = timings.probeIntervalMsFew;
-  const pinged = (intervals: number) => {
-    for (let interval = 0; interval < intervals; interval++) {
-      member.hear("n2", { kind: "ping", sequence: interval, node: "n1" });
-      member.pass(intervalMs);
-      const sequence = member.state.probe?.sequence;
-      if (sequence !== undefined) member.hear("n2", { kind: "ack", sequence });
-    }
-  };
-  pinged(40);
-  const pings = member.sent("ping").length;
-  assert.ok(pings >= 3 && pings <= 5, `${pings} pings in 40 intervals`);
-  member.pass(intervalMs);
-  assert.ok(member.sent("ping").length > pings, "the other member is silent");
-
-  const among = new Member("n2", "n3");
-  among.hear("n2", { kind: "ping", sequence: 1, node: "n1" });
-  among.pass(intervalMs);
-  assert.ok(among.sent("ping").length > 0, "with more members, each sends its own");
-});
-
 /** Lets time pass. The others answer all pings. Returns the number of pings. */
 function pingsWithin(member: Member, ms: number): number {
   const before = member.sent("ping").length;
@@ -153,62 +130,74 @@ function pingsWithin(member: Member, ms: number): number {
   return member.sent("ping").length - before;
 }
 
-test("two members exchange their state once a minute, and more members every 15 seconds", () => {
+const MANY = ["n2", "n3", "n4", "n5", "n6"];
+
+test("a few members exchange their state once a minute, and more members every 15 seconds", () => {
   const exchangesOf = (member: Member) => {
     pingsWithin(member, 600_000);
     return member.effects.filter(({ kind }) => kind === "pushPull").length;
   };
-  assert.equal(exchangesOf(new Member("n2")), 10);
-  assert.ok(exchangesOf(new Member("n2", "n3")) >= 38);
+  assert.equal(exchangesOf(new Member("n2", "n3")), 10);
+  assert.ok(exchangesOf(new Member(...MANY)) >= 38);
 });
 
-test("what the only other member sends over another connection replaces an answer to a ping", () => {
-  const intervalMs = timings.probeIntervalMsFew;
-  for (const peer of ["n2", addressOf("n2").host]) {
-    const member = new Member("n2");
-    pingsWithin(member, intervalMs);
-    for (let contact = 0; contact < 20; contact++) {
-      member.step({ kind: "contact", peer });
-      assert.equal(pingsWithin(member, intervalMs * 0.85), 0);
-      assert.equal(
-        pingsWithin(member, intervalMs * 0.2),
-        1,
-        "the next ping comes after an interval",
-      );
-      pingsWithin(member, intervalMs / 2);
-    }
+test("pings of a member that does not get the answers replace only every second probe", () => {
+  const member = new Member("n2");
+  let pings = 0;
+  for (let sequence = 0; sequence < 80; sequence++) {
+    member.hear("n2", { kind: "ping", sequence, node: "n1" });
+    pings += pingsWithin(member, timings.silenceMs / 2);
   }
+  assert.equal(pings, 20);
 });
 
-test("with more members, and from unknown ones, such a contact replaces nothing", () => {
-  const intervalMs = timings.probeIntervalMsFew;
-  const cases = [
-    { peer: "n3", member: new Member("n2") },
-    { peer: "n2", member: new Member("n2", "n3") },
-  ];
-  for (const { peer, member } of cases) {
-    let pings = 0;
-    for (let contact = 0; contact < 20; contact++) {
-      member.step({ kind: "contact", peer });
-      pings += pingsWithin(member, intervalMs / 2);
-    }
-    assert.ok(pings >= 9, `${pings} pings in 10 intervals`);
+/** The pings within 40 heartbeats of `peer`. */
+function pingsBesideSession(member: Member, peer: string): number {
+  let pings = 0;
+  for (let contact = 0; contact < 40; contact++) {
+    member.step({ kind: "contact", peer });
+    pings += pingsWithin(member, timings.silenceMs);
   }
+  return pings;
+}
+
+test("a session replaces nine of ten probes, by the member's name or host", () => {
+  assert.equal(pingsBesideSession(new Member("n2"), "n2"), 4);
+  assert.equal(pingsBesideSession(new Member("n2"), addressOf("n2").host), 4);
+});
+
+test("a session replaces no probes of other members, and none in a large cluster", () => {
+  assert.ok(pingsBesideSession(new Member("n2"), "n3") >= 37);
+  assert.ok(pingsBesideSession(new Member("n2", "n3"), "n2") >= 37 + 4);
+  assert.ok(pingsBesideSession(new Member(...MANY), "n2") >= 159);
+});
+
+test("a session replaces no probes of a member that answers only over TCP", () => {
+  const member = new Member("n2");
+  for (let step = 0; step < 400; step++) {
+    if (step % 20 === 0) member.step({ kind: "contact", peer: "n2" });
+    member.pass(timings.silenceMs / 20);
+    const { probe } = member.state;
+    if (probe?.nacksExpected === undefined) continue;
+    member.step({ kind: "streamAck", sequence: probe.sequence });
+  }
+  assert.equal(member.sent("ping").length, 20);
+  assert.equal(member.state.awareness, 0);
 });
 
 test("an idle member wakes up for probes only", () => {
   const member = new Member("n2", "n3");
   let wakes = 0;
-  for (const until = member.now + 60_000; member.now < until; wakes++) {
+  for (const until = member.now + 120_000; member.now < until; wakes++) {
     member.now = nextDeadline(member.state, member.now);
     member.step({ kind: "tick" });
     const sequence = member.state.probe?.sequence;
     if (sequence !== undefined) member.hear("n2", { kind: "ack", sequence });
   }
-  const probes = 60_000 / timings.probeIntervalMsFew;
+  const probes = member.sent("ping").length;
   assert.ok(wakes < probes * 1.1, `${wakes} times for ${probes} probes`);
   const exchanges = member.effects.filter(({ kind }) => kind === "pushPull").length;
-  assert.ok(exchanges >= 3, `${exchanges} exchanges`);
+  assert.ok(exchanges >= 2, `${exchanges} exchanges`);
 });
 
 test("missing nacks raise the local health score, received ones do not", () => {

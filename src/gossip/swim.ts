@@ -18,15 +18,14 @@ import {
 import type { Message } from "./messages.ts";
 import {
   indirectProbeTick,
-  noteContact,
   notifySuspect,
-  onlyPeer,
   probeTick,
   receiveAck,
   receiveNack,
   receivePing,
   receivePingReq,
 } from "./probe.ts";
+import { hasFewMembers, noteContact } from "./probe-schedule.ts";
 import { notifiesSuspectAt, remainingSuspicionTime } from "./suspicion.ts";
 import {
   isLive,
@@ -41,10 +40,10 @@ import {
 /** Each doubling of the cluster above this size adds one interval between exchanges. */
 const PUSH_PULL_SCALE_MEMBERS = 32;
 /**
- * Two members exchange their state this many times less often. Nothing reaches them through others, and the digests in their
- * pings' answers show what they lack.
+ * The members of a small cluster exchange their state this many times less often. Updates reach each of them many times, and
+ * the digests in their pings' answers show what they lack.
  */
-const PAIR_INTERVALS = 4;
+const FEW_INTERVALS = 4;
 /** Further seeds are dropped. */
 const SEEDS_MAX = 64;
 /** A join contacts this many seeds. One answer brings all other members. */
@@ -238,10 +237,15 @@ function gossipTick(draft: Draft): void {
 function pushPullTick(draft: Draft): void {
   const { timings, pushPullAt, members } = draft.state;
   if (draft.now < pushPullAt) return;
-  const intervals = onlyPeer(draft) === undefined ? 1 : PAIR_INTERVALS;
+  const intervals = areFewAndAlive(draft.state) ? FEW_INTERVALS : 1;
   const everyMs = pushPullEveryMs(timings.pushPullIntervalMs, members.size);
   draft.state.pushPullAt = draft.now + intervals * everyMs;
   for (const { address } of draft.pickLive(1)) exchange(draft, address, false);
+}
+
+function areFewAndAlive(state: SwimState): boolean {
+  const isAlive = (node: string) => state.members.get(node)?.state === "alive";
+  return hasFewMembers(state) && state.ring.length > 0 && state.ring.every(isAlive);
 }
 
 /** The interval between full exchanges in a cluster of this size. */

@@ -5,11 +5,8 @@
 export interface Timings {
   /** One member is probed per interval. A probe without an answer by the end of the interval has failed. */
   readonly probeIntervalMs: number;
-  /**
-   * The interval with so few members that no other one could confirm a suspicion. That saves time, so probes can
-   * be rarer.
-   */
-  readonly probeIntervalMsFew: number;
+  /** In a small cluster, a member is probed after this time without a sign of life instead. */
+  readonly silenceMs: number;
   /** After this time without a direct answer, helpers are asked and TCP is tried. */
   readonly probeTimeoutMs: number;
   /** How many helpers are asked. */
@@ -47,7 +44,7 @@ export const TIMINGS = {
   /** A crashed node is dead within 3 s. A node that sleeps for a second is not. */
   lan: {
     probeIntervalMs: 250,
-    probeIntervalMsFew: 500,
+    silenceMs: 1_000,
     probeTimeoutMs: 100,
     indirectChecks: 3,
     awarenessMax: 4,
@@ -67,7 +64,7 @@ export const TIMINGS = {
   /** For tests with all members on one machine: faster, without tolerance for sleep. */
   local: {
     probeIntervalMs: 100,
-    probeIntervalMsFew: 100,
+    silenceMs: 200,
     probeTimeoutMs: 50,
     indirectChecks: 3,
     awarenessMax: 4,
