@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { FakeClock } from "./clock.ts";
-import { releaseCode, unchangedIn } from "./release-code.ts";
+import koffi from "./koffi.ts";
+import { releaseMemory, unchangedIn } from "./release-memory.ts";
 import { ResidentCode } from "./resident.ts";
 
 const SMAPS = `00400000-00741000 r--p 00000000 fe:00 5309682    /usr/bin/node
@@ -66,12 +67,28 @@ describe("resident code", () => {
 
   it("is a large part of a Node.js process, and returns when it runs", () => {
     const before = process.memoryUsage.rss();
-    releaseCode();
+    releaseMemory();
     const after = process.memoryUsage.rss();
     assert.ok(after < before * 0.9, `${before} -> ${after}`);
     const manifest: unknown = JSON.parse(
       readFileSync(new URL("../../package.json", import.meta.url), "utf8"),
     );
     assert.equal(typeof manifest, "object");
+  });
+});
+
+describe("the C library's heap", () => {
+  it("returns free pages that lie between used ones", () => {
+    const library = koffi.load(null);
+    const malloc = library.func("void *malloc(size_t size)");
+    const memset = library.func("void *memset(void *to, int byte, size_t size)");
+    const free = library.func("void free(void *block)");
+    const anonymousKiB = () =>
+      Number(/^RssAnon:\s+(\d+)/m.exec(readFileSync("/proc/self/status", "utf8"))?.[1]);
+    const blocks = Array.from({ length: 1_000 }, () => memset(malloc(64_000), 1, 64_000));
+    for (const block of blocks.filter((_, index) => index % 2 === 0)) free(block);
+    const before = anonymousKiB();
+    releaseMemory();
+    assert.ok(before - anonymousKiB() > 20_000, `${before} -> ${anonymousKiB()}`);
   });
 });

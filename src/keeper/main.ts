@@ -30,7 +30,7 @@ export async function runKeeper(options: RunKeeperOptions): Promise<void> {
   process.on("SIGHUP", () => {});
   const keeper = new Keeper({ clock: systemClock, log }, init);
   await keeper.start();
-  const code = new ResidentCode({ clock: systemClock, release: releaseLoadedCode });
+  const code = new ResidentCode({ clock: systemClock, release: loadAndRelease });
   code.start();
   await Promise.race([keeper.stopRequested, ...SIGNALS.map(signalled)]);
   // Stopping may wait for open connections. A second signal exits at once.
@@ -40,9 +40,9 @@ export async function runKeeper(options: RunKeeperOptions): Promise<void> {
 }
 
 /** Loads the calls for this when the start is over. Without them the code stays. */
-function releaseLoadedCode(): void {
-  import("../base/release-code.ts").then(
-    ({ releaseCode }) => releaseCode(),
+function loadAndRelease(): void {
+  import("../base/release-memory.ts").then(
+    ({ releaseMemory }) => releaseMemory(),
     () => {},
   );
 }

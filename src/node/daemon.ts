@@ -16,7 +16,7 @@ import type { Logger, LogLevel } from "../base/logger.ts";
 import { Meters } from "../base/meters.ts";
 import { programDigest } from "../base/program-digest.ts";
 import { systemRandom } from "../base/random.ts";
-import { releaseCode } from "../base/release-code.ts";
+import { releaseMemory } from "../base/release-memory.ts";
 import { ResidentCode } from "../base/resident.ts";
 import { VERSION } from "../base/version.ts";
 import type { GenericResource } from "../cluster/objects.ts";
@@ -200,7 +200,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
     await metrics.start();
     started.defer(() => metrics.stop());
   }
-  const code = new ResidentCode({ clock: systemClock, release: releaseCode });
+  const code = new ResidentCode({ clock: systemClock, release: releaseMemory });
   code.start();
   started.defer(() => code.stop());
   log.info("the daemon is up", { version: VERSION, pid: process.pid });

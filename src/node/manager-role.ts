@@ -10,6 +10,7 @@ import { type Clock, delay, within } from "../base/clock.ts";
 import { messageOf, UnavailableError } from "../base/errors.ts";
 import { type Startable, stopAll } from "../base/lifecycle.ts";
 import type { Logger } from "../base/logger.ts";
+import { endMemorySaver } from "../base/memory-saver.ts";
 import type { MetricFamily } from "../base/metrics.ts";
 import type { Random } from "../base/random.ts";
 import { NodeCA } from "../ca/node-ca.ts";
@@ -117,6 +118,7 @@ export class ManagerRole implements Startable {
    * stopped again.
    */
   async start(): Promise<void> {
+    endMemorySaver();
     try {
       this.#unsubscribe = this.#store.keys.onChanged(() => this.#onKeys());
       this.#onKeys();

@@ -1,4 +1,4 @@
-/** Unmaps the code of this process, until it runs again. */
+/** Returns memory to the kernel that this process needs only when it works again: its code, and free parts of its heap. */
 import { readFileSync } from "node:fs";
 import koffi from "./koffi.ts";
 
@@ -9,19 +9,33 @@ const READ_ONLY = /^([0-9a-f]+)-([0-9a-f]+) r-[x-]p [0-9a-f]+ \S+ [1-9]\d* +\//;
 /** The linker wrote to some of them before they became read-only. Those pages would be lost. */
 const UNCHANGED = /^Anonymous: +0 kB$/m;
 
-type Madvise = (from: bigint, length: bigint, advice: number) => number;
+interface Calls {
+  readonly madvise: (from: bigint, length: bigint, advice: number) => number;
+  readonly mallocTrim: (keptBytes: number) => number;
+}
 
-let madvise: Madvise | undefined;
+let calls: Calls | undefined;
 
 /**
  * Unmaps the code and the constants of the program and its libraries. This takes some milliseconds, and what is used next
- * about as long to map.
+ * about as long to map. The C library would keep the free pages between used ones, most of which V8's compilers have left.
  */
-export function releaseCode(): void {
-  madvise ??= koffi.load(null).func("int madvise(uintptr_t from, size_t length, int advice)");
+export function releaseMemory(): void {
+  calls ??= loadCalls();
+  calls.mallocTrim(0);
   for (const { from, to } of unchangedIn(readFileSync("/proc/self/smaps", "utf8"))) {
     // If the kernel refuses, nothing has changed.
-    madvise(from, to - from, MADV_DONTNEED);
+    calls.madvise(from, to - from, MADV_DONTNEED);
+  }
+}
+
+function loadCalls(): Calls {
+  const library = koffi.load(null);
+  const madvise = library.func("int madvise(uintptr_t from, size_t length, int advice)");
+  try {
+    return { madvise, mallocTrim: library.func("int malloc_trim(size_t kept)") };
+  } catch {
+    return { madvise, mallocTrim: () => 0 }; // only glibc has it
   }
 }
 

@@ -1,0 +1,11 @@
+/**
+ * V8's memory saver keeps the heap small by collecting garbage more often. bin/weft turns it on for the keeper, and for the
+ * daemon of a node that is no manager.
+ */
+import { setFlagsFromString } from "node:v8";
+
+/** For a process that begins to allocate much. A busy manager would need up to twice the CPU time. */
+export function endMemorySaver(): void {
+  if (process.execArgv.includes("--memory-saver-mode"))
+    setFlagsFromString("--no-memory-saver-mode");
+}
