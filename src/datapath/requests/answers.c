@@ -222,6 +222,31 @@ static __always_inline void ask_to_close(struct __sk_buff *skb, __u32 tcp_at, __
 	}
 }
 
+/* `closes_itself` looks for its header within so many bytes. */
+enum { CLOSE_WITHIN = 256 };
+
+/* Whether a segment begins a response with "Connection: close". `at` and `length`: of the payload. */
+static __always_inline int closes_itself(struct __sk_buff *skb, __u32 at, __u32 length)
+{
+	const int header = sizeof("\nConnection: close") - 1;
+	__u8 text[CLOSE_WITHIN] = {};
+	__u64 bytes = length;
+
+	AT_LEAST(bytes, 1);
+	AT_MOST(bytes, CLOSE_WITHIN);
+	if (bpf_skb_load_bytes(skb, at, text, bytes) || !is_http(text) || text[9] == '1')
+		return 0;
+	for (const __u8 *line = text + 14; line < text + CLOSE_WITHIN - header; line++) {
+		if (*line > '\n')
+			continue;
+		if (*line == 0 || line[1] == '\r')
+			return 0;
+		if ((line[1] | ' ') == 'c' && (line[3] | ' ') == 'n' && line[11] == ':')
+			return word_at(line + 10) == WORD('n', ':', ' ', 'c', 'l', 'o', 's', 'e');
+	}
+	return 0;
+}
+
 static __always_inline int remember(struct __sk_buff *skb, const int is_stopping)
 {
 	__u8 *data = (void *)(long)skb->data, *data_end = (void *)(long)skb->data_end;
@@ -258,7 +283,14 @@ static __always_inline int remember(struct __sk_buff *skb, const int is_stopping
 		return TC_ACT_UNSPEC;
 	__u32 received = client->bytes_received;
 
-	struct answer *answer = bpf_sk_storage_get(&weft_answers, sk, 0, BPF_SK_STORAGE_GET_F_CREATE);
+	struct answer *answer = bpf_sk_storage_get(&weft_answers, sk, 0, 0);
+	/* Whether the task has sent nothing on this connection before. */
+	int is_opening = !answer && !client->bytes_acked && start == client->snd_una;
+	/* Such a connection is never idle, and memory for it costs a fiftieth of its whole work. */
+	if (is_opening && closes_itself(skb, at, length))
+		return TC_ACT_UNSPEC;
+	if (!answer)
+		answer = bpf_sk_storage_get(&weft_answers, sk, 0, BPF_SK_STORAGE_GET_F_CREATE);
 	if (!answer)
 		return TC_ACT_UNSPEC;
 	int is_first = answer->magic != MAGIC;
@@ -271,7 +303,7 @@ static __always_inline int remember(struct __sk_buff *skb, const int is_stopping
 	 */
 	int is_interim = answer->head[9] == '1';
 	int is_upgraded = is_interim && answer->head[11] == '1';
-	if (!is_upgraded && (is_first || is_interim || answer->received != received)) {
+	if (!is_upgraded && (is_first ? is_opening : is_interim || answer->received != received)) {
 		__u8 text[8];
 
 		if (length >= sizeof(text) && !bpf_skb_load_bytes(skb, at, text, sizeof(text)) && is_http(text)) {

@@ -31,14 +31,14 @@ export function guardChains(view: MeshView, init: RulesetInit): readonly NamedCh
 
 /**
  * Drops packets for unpublished ports of tasks. Packets for a removed task leave by lo, or in IPv6 by its placeholder
- * next hop, and must not reach the LAN. The next rule handles most packets. Answers to a SYN still need their MSS
- * clamped and continue.
+ * next hop, and must not reach the LAN. With flow offload, most packets here begin a connection. Without it, most belong to an
+ * assured flow.
  */
 function guardForward(view: MeshView, { isRouter, isRouter6 }: RulesetInit): string[] {
   return [
+    "tcp flags syn jump opening",
     ...(view.subnet6 === undefined ? [] : [`rt ip6 nexthop ${NOWHERE6} jump gone`]),
     'ct status assured oif != "lo" accept',
-    "tcp flags syn jump opening",
     `meta l4proto sctp iifname "${TASK_LINKS}" ct direction reply jump sctp_of_task`,
     `oif != "lo" ${KNOWN}`,
     `udp dport ${view.dataPathPort} @th,96,24 >= ${VNI_FIRST} jump in_our_name`,
