@@ -1,6 +1,6 @@
 /**
  * A program for a guest whose clock counts instructions (test/kernel/run.sh). It measures Docker Swarm and then Weft, each
- * on two hosts: the cost of a request to a published port, and of the daemons at rest.
+ * on three hosts: the cost of a request to a published port, and of the daemons at rest.
  */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
@@ -30,8 +30,8 @@ http {
 const SERVICE = "web";
 /** Enough connections that the only processor never waits. */
 const CONNECTIONS = 8;
-/** V8 goes on compiling the daemons' periodic work for this long. */
-const SETTLE_MS = 600_000;
+/** The daemons read the ends of the requests' connections within this time. */
+const SETTLE_MS = 120_000;
 /** Covers the daemons' periodic work. Go collects garbage every two minutes, which is a third of an idle Engine's work. */
 const REST_MS = 240_000;
 /** Docker's daemons take each other for dead if they are stopped again at once. */
@@ -55,7 +55,7 @@ for (const kind of ["Docker Swarm", "Weft"] as const) {
 process.exit();
 
 async function costsOf(kind: ClusterKind): Promise<ClusterCosts> {
-  const lab = await Lab.create({ hosts: 2, clients: 1, images: ["nginx"] });
+  const lab = await Lab.create({ hosts: 3, clients: 1, images: ["nginx"] });
   const cluster = new Cluster(kind, lab.hosts);
   await cluster.form();
   const server = lab.host(2);

@@ -28,7 +28,7 @@ const IN_GUEST = "bench/swarm/cluster-costs.ts";
 
 export async function benchSwarm(progress: Progress): Promise<SwarmReport> {
   progress.part(
-    "Swarm: two hosts with Docker Swarm and two with Weft, on each of two emulated kernels",
+    "Swarm: three hosts with Docker Swarm and three with Weft, on each of two emulated kernels",
   );
   return { kernels: await Promise.all(RELEASES.map(costsOn)) };
 }
