@@ -225,24 +225,27 @@ static __always_inline void ask_to_close(struct __sk_buff *skb, __u32 tcp_at, __
 /* `closes_itself` looks for its header within so many bytes. */
 enum { CLOSE_WITHIN = 256 };
 
-/* Whether a segment begins a response with "Connection: close". `at` and `length`: of the payload. */
+/*
+ * Whether a segment begins a response with "Connection: close". `at` and `length`: of the payload. Another header that ends
+ * like this one only makes its connection count as busy.
+ */
 static __always_inline int closes_itself(struct __sk_buff *skb, __u32 at, __u32 length)
 {
-	const int header = sizeof("\nConnection: close") - 1;
 	__u8 text[CLOSE_WITHIN] = {};
-	__u64 bytes = length;
+	/* `last`: the latest eight bytes, in lower case. More branches would make the kernel's check of the loop slow. */
+	__u64 bytes = length, last = 0;
 
 	AT_LEAST(bytes, 1);
 	AT_MOST(bytes, CLOSE_WITHIN);
 	if (bpf_skb_load_bytes(skb, at, text, bytes) || !is_http(text) || text[9] == '1')
 		return 0;
-	for (const __u8 *line = text + 14; line < text + CLOSE_WITHIN - header; line++) {
-		if (*line > '\n')
-			continue;
-		if (*line == 0 || line[1] == '\r')
+	/* The status line has at least this length. */
+	for (__u64 index = 14; index < CLOSE_WITHIN; index++) {
+		last = last >> 8 | (__u64)(text[index] | ' ') << 56;
+		if (last == WORD('n', ':', ' ', 'c', 'l', 'o', 's', 'e'))
+			return 1;
+		if (last >> 32 == WORD(0, 0, 0, 0, '\r', '\n', '\r', '\n') >> 32)
 			return 0;
-		if ((line[1] | ' ') == 'c' && (line[3] | ' ') == 'n' && line[11] == ':')
-			return word_at(line + 10) == WORD('n', ':', ' ', 'c', 'l', 'o', 's', 'e');
 	}
 	return 0;
 }
