@@ -201,6 +201,8 @@ export function nextDeadline(state: SwimState, now: number): number {
   if (probe === undefined) at = Math.min(at, state.probeAt);
   else at = Math.min(at, probe.nacksExpected === undefined ? probe.timeoutAt : probe.deadlineAt);
   if (!isEmpty(queue)) at = Math.min(at, state.gossipedAt + timings.gossipIntervalMs);
+  // An idle member asks this after each packet.
+  if (state.suspicions.size + state.indirectProbes.size === 0) return at;
   for (const suspicion of state.suspicions.values()) {
     at = Math.min(at, now + remainingSuspicionTime(suspicion, now));
     if (!suspicion.suspectNotified) at = Math.min(at, notifiesSuspectAt(suspicion));

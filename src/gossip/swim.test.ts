@@ -132,13 +132,21 @@ function pingsWithin(member: Member, ms: number): number {
 
 const MANY = ["n2", "n3", "n4", "n5", "n6"];
 
-test("a few members exchange their state once a minute, and more members every 15 seconds", () => {
-  const exchangesOf = (member: Member) => {
-    pingsWithin(member, 600_000);
-    return member.effects.filter(({ kind }) => kind === "pushPull").length;
+test("a few members exchange their state once a minute while that works, and else every 15 seconds", () => {
+  const exchangesOf = (member: Member, isAnswered: boolean) => {
+    let exchanges = 0;
+    for (let second = 0; second < 600; second++) {
+      member.effects = [];
+      pingsWithin(member, 1_000);
+      if (!member.effects.some(({ kind }) => kind === "pushPull")) continue;
+      exchanges += 1;
+      if (isAnswered) member.step({ kind: "pushPull", from: addressOf("n2"), members: [] });
+    }
+    return exchanges;
   };
-  assert.equal(exchangesOf(new Member("n2", "n3")), 10);
-  assert.ok(exchangesOf(new Member(...MANY)) >= 38);
+  assert.equal(exchangesOf(new Member("n2", "n3"), true), 10);
+  assert.ok(exchangesOf(new Member("n2", "n3"), false) >= 38);
+  assert.ok(exchangesOf(new Member(...MANY), true) >= 38);
 });
 
 test("pings of a member that does not get the answers replace only every second probe", () => {
@@ -197,7 +205,7 @@ test("an idle member wakes up for probes only", () => {
   const probes = member.sent("ping").length;
   assert.ok(wakes < probes * 1.1, `${wakes} times for ${probes} probes`);
   const exchanges = member.effects.filter(({ kind }) => kind === "pushPull").length;
-  assert.ok(exchanges >= 2, `${exchanges} exchanges`);
+  assert.ok(exchanges >= 7, `${exchanges} exchanges`);
 });
 
 test("missing nacks raise the local health score, received ones do not", () => {

@@ -43,7 +43,7 @@ const PUSH_PULL_SCALE_MEMBERS = 32;
  * The members of a small cluster exchange their state this many times less often. Updates reach each of them many times, and
  * the digests in their pings' answers show what they lack.
  */
-const FEW_INTERVALS = 4;
+export const FEW_INTERVALS = 4;
 /** Further seeds are dropped. */
 const SEEDS_MAX = 64;
 /** A join contacts this many seeds. One answer brings all other members. */
@@ -76,7 +76,7 @@ function handle(draft: Draft, event: SwimEvent): void {
       return;
     case "pushPull":
       receiveState(draft, event.members, event.from);
-      if (event.stream === undefined) return;
+      if (event.stream === undefined) return postponePushPull(draft);
       draft.effects.push({ kind: "reply", stream: event.stream, message: push(draft, false) });
       return;
     case "streamPing":
@@ -237,15 +237,15 @@ function gossipTick(draft: Draft): void {
 function pushPullTick(draft: Draft): void {
   const { timings, pushPullAt, members } = draft.state;
   if (draft.now < pushPullAt) return;
-  const intervals = areFewAndAlive(draft.state) ? FEW_INTERVALS : 1;
-  const everyMs = pushPullEveryMs(timings.pushPullIntervalMs, members.size);
-  draft.state.pushPullAt = draft.now + intervals * everyMs;
+  draft.state.pushPullAt = draft.now + pushPullEveryMs(timings.pushPullIntervalMs, members.size);
   for (const { address } of draft.pickLive(1)) exchange(draft, address, false);
 }
 
-function areFewAndAlive(state: SwimState): boolean {
+/** A member has answered an exchange. After one without an answer, the next comes at the usual time. */
+function postponePushPull({ state, now }: Draft): void {
   const isAlive = (node: string) => state.members.get(node)?.state === "alive";
-  return hasFewMembers(state) && state.ring.length > 0 && state.ring.every(isAlive);
+  if (!hasFewMembers(state) || !state.ring.every(isAlive)) return;
+  state.pushPullAt = now + state.timings.pushPullIntervalMs * FEW_INTERVALS;
 }
 
 /** The interval between full exchanges in a cluster of this size. */

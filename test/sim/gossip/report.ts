@@ -7,7 +7,8 @@
  * Exchanges over TCP are too rare to measure in ten seconds, so their bytes are calculated.
  */
 import { encodeMemberView, OUR_VERSIONS } from "../../../src/gossip/messages.ts";
-import { pushPullEveryMs } from "../../../src/gossip/swim.ts";
+import { hasFewMembers } from "../../../src/gossip/probe-schedule.ts";
+import { FEW_INTERVALS, pushPullEveryMs } from "../../../src/gossip/swim.ts";
 import { TIMINGS } from "../../../src/gossip/timings.ts";
 import { SimulatedGossip } from "./simulated-gossip.ts";
 
@@ -55,7 +56,9 @@ function row(nodes: number, seed: number): void {
   cluster.run(REST_MS);
   const perNodeSecond = (REST_MS / 1_000) * nodes;
   const bytes = cluster.bytes / perNodeSecond;
-  const exchangedEveryS = pushPullEveryMs(TIMINGS.lan.pushPullIntervalMs, nodes) / 1_000;
+  const intervals = hasFewMembers(cluster.node("n1").state) ? FEW_INTERVALS : 1;
+  const exchangedEveryS =
+    (intervals * pushPullEveryMs(TIMINGS.lan.pushPullIntervalMs, nodes)) / 1_000;
   const exchanged = (2 * nodes * MEMBER_BYTES) / exchangedEveryS;
   const packets = cluster.packets / perNodeSecond;
   const crashedAt = cluster.now;
