@@ -3,6 +3,7 @@ import { parseListenHost } from "../api/address.ts";
 import { messageOf } from "../base/errors.ts";
 import { installation } from "../base/installation.ts";
 import { createLogger } from "../base/logger.ts";
+import { keepTickShape } from "../base/tick-shape.ts";
 import { parseGenericResources } from "../cluster/generic-resources.ts";
 import { parsePlaces } from "../cluster/publish-labels.ts";
 import { isDomainName, parseListener } from "../keeper/dns/name-sets.ts";
@@ -39,6 +40,7 @@ export const daemonCommand: Command = {
     const logLevel = logLevelOf(options["log-level"]);
     // The daemon survives the end of the process that reads its log from a pipe.
     process.stderr.on("error", () => {});
+    keepTickShape();
     const { runDaemon } = await import("../node/daemon.ts");
     const { parseMetricsAddr } = await import("../api/metrics.ts");
     const { "metrics-addr": metrics } = options;
