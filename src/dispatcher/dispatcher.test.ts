@@ -7,7 +7,6 @@ import { FakeClock } from "../base/clock.ts";
 import { UnavailableError } from "../base/errors.ts";
 import type { NodeID, ServiceID, TaskID } from "../base/ids.ts";
 import { createLogger } from "../base/logger.ts";
-import { seededRandom } from "../base/random.ts";
 import type { Service, Task, TaskState, TaskStatus } from "../cluster/objects.ts";
 import { createMemoryStore } from "../cluster/open-store.ts";
 import type { Store } from "../cluster/store.ts";
@@ -566,11 +565,9 @@ test("a manager whose store is read-only starts nevertheless, with the nodes' st
   };
   const lines: string[] = [];
   const log = createLogger({ write: (line) => void lines.push(line) });
-  const random = seededRandom(1);
   const dispatcher = new Dispatcher({
     store: full,
     clock: new FakeClock(),
-    random,
     log,
     onGone() {},
   });

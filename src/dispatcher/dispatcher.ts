@@ -11,7 +11,6 @@ import { isTemporary } from "../base/errors.ts";
 import type { NodeID } from "../base/ids.ts";
 import type { Startable } from "../base/lifecycle.ts";
 import type { Logger } from "../base/logger.ts";
-import type { Random } from "../base/random.ts";
 import { rootsOf } from "../ca/cluster-ca.ts";
 import type { NodeIdentity } from "../ca/identity.ts";
 import { memberOf } from "../ca/node-ca.ts";
@@ -49,7 +48,6 @@ import { DriverSecrets } from "./secrets/driver-secrets.ts";
 export interface DispatcherComponents {
   readonly store: Store;
   readonly clock: Clock;
-  readonly random: Random;
   readonly log: Logger;
   /** This manager's own node. */
   readonly nodeID?: string;
@@ -83,13 +81,13 @@ export class Dispatcher implements Startable {
   #unsubscribe: (() => void) | undefined;
 
   constructor(components: DispatcherComponents) {
-    const { store, clock, random, log } = components;
+    const { store, clock, log } = components;
     const { probe = tcpEndpointProbe, plugins = NO_PLUGINS } = components;
     const sessions = this.#sessions;
     this.#store = store;
     this.#clock = clock;
     this.#log = log;
-    this.#heartbeats = new Heartbeats(store, random, components.nodeID);
+    this.#heartbeats = new Heartbeats(store, components.nodeID);
     this.#reports = new ReportWriter({ store, clock, log });
     this.#survey = new KernelSurvey(clock);
     this.#diagnosis = new NetworkDiagnosis({ store, clock, log });

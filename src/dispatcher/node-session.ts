@@ -18,6 +18,7 @@ import {
   type ManagerFrame,
   ManagerFrameSchema,
 } from "../protocol/gen/weft_pb.ts";
+import { repeated } from "../protocol/message-codec.ts";
 import { toGrpcError } from "../protocol/rpc.ts";
 import { encodeNetwork, encodeSubscription } from "../protocol/wire/objects.ts";
 import { encodeTunnelKeys } from "../protocol/wire/tunnel-keys.ts";
@@ -73,6 +74,8 @@ export class NodeSession {
   readonly #cutConnection: () => void;
   readonly #onWritable: () => void;
   readonly #onOversized: NodeSessionInit["onOversized"];
+  /** The last answer to a heartbeat. The next one is mostly the same. */
+  #answer: ManagerFrame | undefined;
   #sent: SentMesh | undefined;
   /** The revision of the last mesh with a change for this node. */
   #assignedRevision = 0;
@@ -123,7 +126,16 @@ export class NodeSession {
   }
 
   answerHeartbeat(value: HeartbeatAnswer): void {
-    this.#send({ case: "heartbeat", value });
+    const last = this.#answer?.kind.case === "heartbeat" ? this.#answer.kind.value : undefined;
+    if (
+      this.#answer === undefined ||
+      last?.nextMs !== value.nextMs ||
+      last?.graceMs !== value.graceMs
+    ) {
+      const frame = create(ManagerFrameSchema, { kind: { case: "heartbeat", value } });
+      this.#answer = repeated(ManagerFrameSchema, frame);
+    }
+    this.#write(this.#answer);
   }
 
   acknowledge(sequence: number): void {

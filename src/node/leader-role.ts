@@ -6,7 +6,6 @@ import type { Clock } from "../base/clock.ts";
 import { defined } from "../base/defined.ts";
 import { type Startable, stopAll } from "../base/lifecycle.ts";
 import type { Logger } from "../base/logger.ts";
-import type { Random } from "../base/random.ts";
 import { RootRotator } from "../ca/root-rotation.ts";
 import type { DriverStore } from "../cluster/store/driver-store.ts";
 import type { StoreKeys } from "../cluster/store/store-keys.ts";
@@ -26,7 +25,6 @@ export interface LeaderComponents {
   readonly store: DriverStore;
   readonly keys: StoreKeys;
   readonly clock: Clock;
-  readonly random: Random;
   readonly log: Logger;
   /** This manager's own node. */
   readonly nodeID: string;
@@ -55,12 +53,11 @@ export class LeaderRole implements Startable {
   #members: ManagerMembers | undefined;
 
   constructor(components: LeaderComponents) {
-    const { store, clock, random, log, nodeID, plugins, others, onContact } = components;
+    const { store, clock, log, nodeID, plugins, others, onContact } = components;
     this.#components = components;
     this.dispatcher = new Dispatcher({
       store,
       clock,
-      random,
       log,
       nodeID,
       ...defined({ plugins, onContact }),

@@ -12,7 +12,6 @@ import { type Startable, stopAll } from "../base/lifecycle.ts";
 import type { Logger } from "../base/logger.ts";
 import { endMemorySaver } from "../base/memory-saver.ts";
 import type { MetricFamily } from "../base/metrics.ts";
-import type { Random } from "../base/random.ts";
 import { NodeCA } from "../ca/node-ca.ts";
 import { NO_LEADER_MESSAGE } from "../cluster/not-leader.ts";
 import { storeDirectory } from "../cluster/open-store.ts";
@@ -44,7 +43,6 @@ const LEADING_POLL_MS = 250;
 
 export interface ManagerComponents {
   readonly clock: Clock;
-  readonly random: Random;
   readonly log: Logger;
   /** Docker's plugins of this host. Absent in tests. */
   readonly plugins?: Plugins;

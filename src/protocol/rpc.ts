@@ -2,8 +2,7 @@
  * Connects the descriptors of protobuf-es with grpc-js: service definitions for the server, a typed client for the nodes,
  * and the translation of errors.
  */
-import type { DescMessage, DescMethod, DescService, MessageShape } from "@bufbuild/protobuf";
-import { fromBinary, toBinary } from "@bufbuild/protobuf";
+import type { DescMethod, DescService, MessageShape } from "@bufbuild/protobuf";
 import {
   ChannelCredentials,
   type ChannelOptions,
@@ -28,7 +27,7 @@ import {
   UnavailableError,
   WeftError,
 } from "../base/errors.ts";
-import { countFields } from "./wire/field-count.ts";
+import { deserializer, requestDeserializer, serializer } from "./message-codec.ts";
 
 /** A larger message ends the call. Weft's own messages are far smaller, so its sender is broken or hostile. */
 export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
@@ -36,12 +35,6 @@ export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
 export const FRAME_BYTES_MAX = 1024 * 1024;
 /** A single item that is larger cannot be sent: with the rest of its frame it might exceed MESSAGE_BYTES_MAX. */
 export const ITEM_BYTES_MAX = MESSAGE_BYTES_MAX - 2 * FRAME_BYTES_MAX;
-
-/**
- * Fields in one message to a manager, counted before it is decoded. A message with more ends the call. A report of 65,536
- * port conflicts has fewer.
- */
-const REQUEST_FIELDS_MAX = 300_000;
 
 type Input<M extends DescMethod> = MessageShape<M["input"]>;
 type Output<M extends DescMethod> = MessageShape<M["output"]>;
@@ -250,36 +243,4 @@ function methodDefinition<M extends DescMethod>(method: M): MethodDefinition<Inp
     responseSerialize: serializer<Output<M>>(method.output),
     responseDeserialize: deserializer<Output<M>>(method.output),
   };
-}
-
-/** An encoded message. */
-interface Encoded {
-  encode(): Buffer;
-}
-
-function serializer<T>(schema: DescMessage): (message: T | Encoded) => Buffer {
-  return (message) => {
-    if (isEncoded(message)) return message.encode();
-    const bytes = toBinary(schema, message as MessageShape<DescMessage>);
-    return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  };
-}
-
-function isEncoded(message: unknown): message is Encoded {
-  return typeof (message as Partial<Encoded>).encode === "function";
-}
-
-/** For managers, which check messages before they decode them. */
-function requestDeserializer<T>(schema: DescMessage): (bytes: Buffer) => T {
-  const deserialize = deserializer<T>(schema);
-  return (bytes) => {
-    if (countFields(schema, bytes, REQUEST_FIELDS_MAX) <= REQUEST_FIELDS_MAX) {
-      return deserialize(bytes);
-    }
-    throw new InvalidParameterError(`a message of more than ${REQUEST_FIELDS_MAX} fields`);
-  };
-}
-
-function deserializer<T>(schema: DescMessage): (bytes: Buffer) => T {
-  return (bytes) => fromBinary(schema, bytes) as T;
 }

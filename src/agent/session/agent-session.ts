@@ -55,7 +55,7 @@ const LOST_AGAIN_MS = 60_000;
  * Heartbeats compare the node's address no more often than this. An address that will disappear works for hours more,
  * and a lost address changes the description.
  */
-const ADDRESS_CHECK_MS = 30_000;
+const ADDRESS_CHECK_MS = 120_000;
 /** A leaving node waits this long for its manager's answer. */
 const LEAVE_MS_MAX = 2_000;
 

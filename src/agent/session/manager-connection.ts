@@ -16,11 +16,20 @@ import {
   type HelloSchema,
   type ManagerFrame,
 } from "../../protocol/gen/weft_pb.ts";
+import { repeated } from "../../protocol/message-codec.ts";
 import { RpcClient } from "../../protocol/rpc.ts";
 import { LogPublisher } from "./log-publisher.ts";
 import { SessionPulse } from "./pulse.ts";
 
 type FrameKind = NonNullable<MessageInitShape<typeof AgentFrameSchema>["kind"]>;
+
+/** Of so many heartbeats, the first two have this node's time. The manager reports a wrong clock when two agree on it. */
+const CLOCK_ROUND = 30;
+const CLOCKS_IN_ROUND = 2;
+const BARE_HEARTBEAT = repeated(
+  AgentFrameSchema,
+  create(AgentFrameSchema, { kind: { case: "heartbeat", value: {} } }),
+);
 
 export interface ManagerConnectionComponents {
   readonly certificates: NodeCertificates;
@@ -61,6 +70,7 @@ export class ManagerConnection {
   readonly #client: RpcClient;
   readonly #stream: ClientDuplexStream<AgentFrame, ManagerFrame>;
   #isClosed = false;
+  #beats = 0;
 
   constructor(components: ManagerConnectionComponents, init: ManagerConnectionInit) {
     const { certificates, handler, clock, meters, log } = components;
@@ -79,7 +89,7 @@ export class ManagerConnection {
     this.pulse = new SessionPulse({
       ...{ clock, meters, onSilent: onEnd },
       beat: () => {
-        this.send({ case: "heartbeat", value: { clockMs: BigInt(Math.round(clock.now())) } });
+        this.#beat(clock);
         onHeartbeat();
       },
     });
@@ -93,6 +103,13 @@ export class ManagerConnection {
   /** Sends nothing after `close`. */
   send(kind: FrameKind): void {
     if (!this.#isClosed) this.#stream.write(create(AgentFrameSchema, { kind }));
+  }
+
+  #beat(clock: Clock): void {
+    const hasClock = this.#beats++ % CLOCK_ROUND < CLOCKS_IN_ROUND;
+    if (hasClock)
+      this.send({ case: "heartbeat", value: { clockMs: BigInt(Math.round(clock.now())) } });
+    else if (!this.#isClosed) this.#stream.write(BARE_HEARTBEAT);
   }
 
   close(): void {

@@ -3,8 +3,8 @@
  * periods, 15 s by default. Weft detects a dead node within 3 s, so its nodes send heartbeats more often, in proportion to
  * the user's setting (docs/decisions/0005).
  */
+import { crc32 } from "node:zlib";
 import { millisecondsOf } from "../../base/duration.ts";
-import type { Random } from "../../base/random.ts";
 import { findCluster } from "../../cluster/finders.ts";
 import type { ClusterSpec } from "../../cluster/objects.ts";
 import type { Store } from "../../cluster/store.ts";
@@ -31,7 +31,7 @@ const PERIOD_MS_MAX = 60_000;
  * periods are longer by this factor.
  */
 const OWN_PERIODS = 10;
-/** Each pause is drawn from the last quarter of the period, so that nodes do not send at the same moment. */
+/** Each node has a pause of its own in the last quarter of the period, so that nodes do not send at the same moment. */
 const JITTER = 0.25;
 
 /** By default 1 s, 2.25 s and 15 s. */
@@ -48,20 +48,18 @@ export function heartbeatTiming(spec: ClusterSpec | undefined): HeartbeatTiming 
 }
 
 /** The pause before a node's next heartbeat. */
-export function nextHeartbeatMs(timing: HeartbeatTiming, random: Random): number {
-  return Math.round(timing.periodMs * (1 - JITTER * random.next()));
+export function nextHeartbeatMs(timing: HeartbeatTiming, nodeID: string): number {
+  return Math.round(timing.periodMs * (1 - (JITTER * crc32(nodeID)) / 2 ** 32));
 }
 
 /** The heartbeats that the cluster's present spec wants. */
 export class Heartbeats {
   readonly #store: Store;
-  readonly #random: Random;
   readonly #self: string | undefined;
 
   /** `self`: this manager's own node. */
-  constructor(store: Store, random: Random, self?: string) {
+  constructor(store: Store, self?: string) {
     this.#store = store;
-    this.#random = random;
     this.#self = self;
   }
 
@@ -77,7 +75,7 @@ export class Heartbeats {
   answer(nodeID: string): { readonly nextMs: number; readonly graceMs: number } {
     const timing = this.timing(nodeID);
     return {
-      nextMs: nextHeartbeatMs(timing, this.#random),
+      nextMs: nextHeartbeatMs(timing, nodeID),
       graceMs: Math.round(timing.graceMs),
     };
   }

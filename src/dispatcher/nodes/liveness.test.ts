@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FakeClock } from "../../base/clock.ts";
 import type { TaskID } from "../../base/ids.ts";
-import { seededRandom } from "../../base/random.ts";
 import { createMemoryStore } from "../../cluster/open-store.ts";
 import { makeClusterSpec } from "../../cluster/testing/factories.ts";
 import { Heartbeats, heartbeatTiming, nextHeartbeatMs } from "./heartbeat.ts";
@@ -68,15 +67,13 @@ test("by default a node sends a heartbeat each second and is probed after 2.25 s
     graceMs: 9_000,
     patienceMs: 60_000,
   });
-  const random = seededRandom(1);
-  for (let i = 0; i < 100; i++) {
-    const next = nextHeartbeatMs(TIMING, random);
-    assert.ok(next > 749 && next <= 1_000);
-  }
+  const pauses = Array.from({ length: 100 }, (_, index) => nextHeartbeatMs(TIMING, `n${index}`));
+  assert.ok(pauses.every((pause) => pause > 749 && pause <= 1_000));
+  assert.ok(new Set(pauses).size > 50, "nodes have different pauses");
 });
 
 test("the leading manager's own node sends a tenth of the heartbeats, and stays alive with them", async () => {
-  const heartbeats = new Heartbeats(createMemoryStore(), seededRandom(1), "n1");
+  const heartbeats = new Heartbeats(createMemoryStore(), "n1");
   assert.ok(heartbeats.answer("n2").nextMs <= 1_000);
   assert.ok(heartbeats.answer("n1").nextMs > 7_000);
   const { liveness, verdicts, pass } = setUp({ timing: (nodeID) => heartbeats.timing(nodeID) });

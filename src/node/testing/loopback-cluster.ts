@@ -153,7 +153,6 @@ export class LoopbackCluster {
     const dispatcher = new Dispatcher({
       store,
       clock,
-      random: systemRandom,
       log,
       probe: { answers: async (address) => this.#init.answers?.(address) ?? false },
       ...defined({ plugins: this.#init.plugins, onContact: this.#init.onContact }),
