@@ -1,6 +1,6 @@
 /**
- * V8's memory saver keeps the heap small by collecting garbage more often. bin/weft turns it on for the keeper, and for the
- * daemon of a node that is no manager.
+ * V8's memory saver keeps the heap small by collecting garbage more often. The script bin/weft turns it on for the keeper,
+ * and for the daemon of a worker.
  */
 import { setFlagsFromString } from "node:v8";
 

@@ -191,8 +191,8 @@ export function initialState(init: SwimInit, now: number, random: Random): SwimS
 }
 
 /**
- * When the next tick is due. Exchanges, attempts to reconnect and the removal of old members wait for the tick of the
- * next probe, which comes within an interval, or within some seconds in a small cluster. So an idle process wakes up less often.
+ * When the next tick is due. Exchanges, attempts to reconnect and the removal of old members wait for the next probe or
+ * heartbeat. So an idle process wakes up less often.
  */
 export function nextDeadline(state: SwimState, now: number): number {
   if (state.phase === "left") return Number.POSITIVE_INFINITY;

@@ -193,6 +193,17 @@ test("a session replaces no probes of a member that answers only over TCP", () =
   assert.equal(member.state.awareness, 0);
 });
 
+test("a dead member is tried again as often beside a session, which leaves few probes", () => {
+  const member = new Member("n2", "n3");
+  member.hear("n2", { kind: "dead", node: "n3", incarnation: 1, from: "n2" });
+  pingsBesideSession(member, "n2");
+  const attempts = member.effects.filter(
+    (effect) => effect.kind === "pushPull" && effect.to.host === addressOf("n3").host,
+  );
+  // Each of the two living members tries in every second interval.
+  assert.ok(attempts.length >= 7, `${attempts.length} attempts in 20 intervals`);
+});
+
 test("an idle member wakes up for probes only", () => {
   const member = new Member("n2", "n3");
   let wakes = 0;

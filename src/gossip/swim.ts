@@ -109,7 +109,8 @@ function handle(draft: Draft, event: SwimEvent): void {
       draft.state.digest = event.digest;
       return;
     case "contact":
-      return noteContact(draft, event.peer);
+      noteContact(draft, event.peer);
+      return upkeep(draft);
     case "exchange": {
       const known = draft.state.members.get(event.node);
       return known !== undefined && isLive(known)
@@ -160,6 +161,11 @@ function tick(draft: Draft): void {
   suspicionTick(draft);
   probeTick(draft);
   indirectProbeTick(draft);
+  upkeep(draft);
+}
+
+/** Periodic work without a timer of its own. */
+function upkeep(draft: Draft): void {
   pushPullTick(draft);
   reconnectTick(draft);
   sweepTick(draft);

@@ -23,7 +23,7 @@ import { SessionPulse } from "./pulse.ts";
 
 type FrameKind = NonNullable<MessageInitShape<typeof AgentFrameSchema>["kind"]>;
 
-/** Of so many heartbeats, the first two have this node's time. The manager reports a wrong clock when two agree on it. */
+/** The first two heartbeats of each round have this node's time. The manager needs two to report a wrong clock. */
 const CLOCK_ROUND = 30;
 const CLOCKS_IN_ROUND = 2;
 const BARE_HEARTBEAT = repeated(
