@@ -17,7 +17,6 @@ import { LinkedPair } from "./datapath/linked-pair.ts";
 
 const OK = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 const CHUNKED = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
-const CLOSING = "HTTP/1.1 200 OK\r\nconnection: Close\r\n\r\n";
 const ask = (path: string, more = "") => `GET ${path} HTTP/1.1\r\nHost: web\r\n${more}\r\n`;
 /** The client sends each question when it has the answer to the one before. No answer: the server still works on it. */
 const CASES: readonly {
@@ -45,25 +44,6 @@ const CASES: readonly {
       ["", OK],
     ],
     idle: ["http", "answered"],
-  },
-  {
-    name: "kept after a response that says so",
-    talk: [[ask("/"), "HTTP/1.1 200 OK\r\nConnection: keep-alive\r\nContent-Length: 0\r\n\r\n"]],
-    idle: ["http", "answered"],
-  },
-  {
-    name: "kept after a response whose body names the header for closing",
-    talk: [[ask("/"), "HTTP/1.1 200 OK\r\nContent-Length: 20\r\n\r\n\nConnection: close\r\n"]],
-    idle: ["http", "answered"],
-  },
-  { name: "that its server is about to close", talk: [[ask("/"), `${CLOSING}ok`]], idle: [] },
-  {
-    name: "that closes after a body whose first part looks like a response",
-    talk: [
-      [ask("/"), CLOSING],
-      ["", OK],
-    ],
-    idle: ["answered"],
   },
   { name: "new, before its first request", talk: [], idle: [] },
   { name: "with a request that takes long", talk: [[ask("/"), ""]], idle: [] },

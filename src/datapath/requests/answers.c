@@ -222,34 +222,6 @@ static __always_inline void ask_to_close(struct __sk_buff *skb, __u32 tcp_at, __
 	}
 }
 
-/* `closes_itself` looks for its header within so many bytes. */
-enum { CLOSE_WITHIN = 256 };
-
-/*
- * Whether a segment begins a response with "Connection: close". `at` and `length`: of the payload. Another header that ends
- * like this one only makes its connection count as busy.
- */
-static __always_inline int closes_itself(struct __sk_buff *skb, __u32 at, __u32 length)
-{
-	__u8 text[CLOSE_WITHIN] = {};
-	/* `last`: the latest eight bytes, in lower case. More branches would make the kernel's check of the loop slow. */
-	__u64 bytes = length, last = 0;
-
-	AT_LEAST(bytes, 1);
-	AT_MOST(bytes, CLOSE_WITHIN);
-	if (bpf_skb_load_bytes(skb, at, text, bytes) || !is_http(text) || text[9] == '1')
-		return 0;
-	/* The status line has at least this length. */
-	for (__u64 index = 14; index < CLOSE_WITHIN; index++) {
-		last = last >> 8 | (__u64)(text[index] | ' ') << 56;
-		if (last == WORD('n', ':', ' ', 'c', 'l', 'o', 's', 'e'))
-			return 1;
-		if (last >> 32 == WORD(0, 0, 0, 0, '\r', '\n', '\r', '\n') >> 32)
-			return 0;
-	}
-	return 0;
-}
-
 static __always_inline int remember(struct __sk_buff *skb, const int is_stopping)
 {
 	__u8 *data = (void *)(long)skb->data, *data_end = (void *)(long)skb->data_end;
@@ -286,14 +258,7 @@ static __always_inline int remember(struct __sk_buff *skb, const int is_stopping
 		return TC_ACT_UNSPEC;
 	__u32 received = client->bytes_received;
 
-	struct answer *answer = bpf_sk_storage_get(&weft_answers, sk, 0, 0);
-	/* Whether the task has sent nothing on this connection before. */
-	int is_opening = !answer && !client->bytes_acked && start == client->snd_una;
-	/* Such a connection is never idle, and memory for it costs a fiftieth of its whole work. */
-	if (is_opening && closes_itself(skb, at, length))
-		return TC_ACT_UNSPEC;
-	if (!answer)
-		answer = bpf_sk_storage_get(&weft_answers, sk, 0, BPF_SK_STORAGE_GET_F_CREATE);
+	struct answer *answer = bpf_sk_storage_get(&weft_answers, sk, 0, BPF_SK_STORAGE_GET_F_CREATE);
 	if (!answer)
 		return TC_ACT_UNSPEC;
 	int is_first = answer->magic != MAGIC;
@@ -306,7 +271,7 @@ static __always_inline int remember(struct __sk_buff *skb, const int is_stopping
 	 */
 	int is_interim = answer->head[9] == '1';
 	int is_upgraded = is_interim && answer->head[11] == '1';
-	if (!is_upgraded && (is_first ? is_opening : is_interim || answer->received != received)) {
+	if (!is_upgraded && (is_first || is_interim || answer->received != received)) {
 		__u8 text[8];
 
 		if (length >= sizeof(text) && !bpf_skb_load_bytes(skb, at, text, sizeof(text)) && is_http(text)) {
