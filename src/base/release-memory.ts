@@ -1,4 +1,4 @@
-/** Returns memory to the kernel that this process needs only when it works again: its code, and free parts of its heap. */
+/** Returns the memory that an idle process does not need to the kernel: its code, and the free pages of its heap. */
 import { readFileSync } from "node:fs";
 import koffi from "./koffi.ts";
 

@@ -39,7 +39,7 @@ export async function runKeeper(options: RunKeeperOptions): Promise<void> {
   await keeper.stop();
 }
 
-/** Loads the calls for this when the start is over. Without them the code stays. */
+/** Loads koffi only when the keeper is idle. If that fails, no memory is released. */
 function loadAndRelease(): void {
   import("../base/release-memory.ts").then(
     ({ releaseMemory }) => releaseMemory(),

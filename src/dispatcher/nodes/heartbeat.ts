@@ -71,7 +71,7 @@ export class Heartbeats {
     return { ...timing, periodMs: periodMs * OWN_PERIODS, graceMs: graceMs * OWN_PERIODS };
   }
 
-  /** Tells a node when to send the next one. */
+  /** The times for the answer to a heartbeat of this node. */
   answer(nodeID: string): { readonly nextMs: number; readonly graceMs: number } {
     const timing = this.timing(nodeID);
     return {
