@@ -8,6 +8,7 @@ import type { NetworkID } from "../base/ids.ts";
 import type { PortConfig, Task, TaskState } from "../cluster/objects.ts";
 import { makeOverlay, mapServices, withOverlays } from "../mesh/testing/mesh-parts.ts";
 import type { TaskLogMessage } from "../protocol/assignment.ts";
+import { FactTable } from "./facts.ts";
 import { STOPPED } from "./tasks/step.ts";
 import type { TaskSockets } from "./tasks/task-sockets.ts";
 import { FakeNode } from "./testing/fake-node.ts";
@@ -43,6 +44,18 @@ const NOTHING_SEEN: TaskSockets = {
 };
 
 describe("a task on its node", () => {
+  it("is published together with the others of its assignment", async (t) => {
+    const node = await makeNode().start();
+    const set = t.mock.method(FactTable.prototype, "set");
+    const assigning = node.assign(makeTask("t1"), makeTask("t2"), makeTask("t3"));
+    const published = set.mock.calls.filter((call) => call.arguments[0] === "tasks");
+    assert.deepEqual(
+      published.map((call) => [...(call.arguments[1] as Map<string, unknown>).keys()]),
+      [["t1", "t2", "t3"]],
+    );
+    await assigning;
+  });
+
   it("goes through all states, with Docker's messages", async () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));

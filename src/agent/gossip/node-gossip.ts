@@ -7,6 +7,7 @@
  *     only this node does not reach another one ─▶ its silent endpoints get no new connections here if there are others
  */
 
+import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "../../base/clock.ts";
 import type { EndpointProbe } from "../../base/endpoint-probe.ts";
 import { stopAll } from "../../base/lifecycle.ts";
@@ -126,6 +127,7 @@ export class NodeGossip implements AgentGossip {
   }
 
   setOwn(own: readonly AnnouncedEndpoint[]): void {
+    if (isDeepStrictEqual(own, this.#own)) return;
     this.#own = own;
     const announcement = this.#book.setOwn(own);
     if (announcement !== undefined) {

@@ -48,6 +48,8 @@ export class Worker implements Startable {
   #assignments: readonly TaskAssignment[] = [];
   /** The assignments come from a manager, not from the last daemon's files. */
   #isCurrent = false;
+  /** The changed tasks, while assignments are compared. They are published together, since each watcher reads all tasks. */
+  #unpublished: Set<string> | undefined;
   /** Resolved and replaced when a task or an orphan is gone. */
   #changed = Promise.withResolvers<void>();
 
@@ -236,6 +238,17 @@ export class Worker implements Startable {
   #reconcile(): void {
     const containers = this.#containers;
     if (containers === undefined) return;
+    const changed = new Set<string>();
+    this.#unpublished = changed;
+    try {
+      this.#assignAll(containers);
+    } finally {
+      this.#unpublished = undefined;
+      if (changed.size > 0) this.#publishAll(changed);
+    }
+  }
+
+  #assignAll(containers: ReadonlyMap<string, ContainerState>): void {
     const assigned = new Set<string>();
     for (const assignment of this.#assignments) {
       assigned.add(assignment.task.id);
@@ -272,13 +285,20 @@ export class Worker implements Startable {
     this.#notify();
   }
 
-  /** Writes the task's present state into the table of facts. */
   #publish(taskID: string): void {
+    if (this.#unpublished === undefined) this.#publishAll([taskID]);
+    else this.#unpublished.add(taskID);
+  }
+
+  /** Writes the tasks' present states into the table of facts. */
+  #publishAll(taskIDs: Iterable<string>): void {
     const { facts } = this.#components;
-    const local = this.#machines.get(taskID)?.local;
     const tasks = new Map(facts.now.tasks);
-    if (local === undefined) tasks.delete(taskID);
-    else tasks.set(taskID, local);
+    for (const taskID of taskIDs) {
+      const local = this.#machines.get(taskID)?.local;
+      if (local === undefined) tasks.delete(taskID);
+      else tasks.set(taskID, local);
+    }
     facts.set("tasks", tasks);
   }
 
