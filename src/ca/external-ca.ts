@@ -3,10 +3,9 @@
  * managers. It has the key of the cluster's root, and the managers do not need it.
  */
 import { X509Certificate } from "node:crypto";
-import { request as httpRequest } from "node:http";
-import { request as httpsRequest } from "node:https";
 import { rootCertificates } from "node:tls";
 import { InvalidParameterError, messageOf, UnavailableError } from "../base/errors.ts";
+import { request as httpRequest } from "../base/node-http.ts";
 import type { ExternalCASpec } from "../cluster/objects.ts";
 import { CA_SERVER_NAME, identityOfCertificate, organizationalUnit } from "./identity.ts";
 import { certificatesIn } from "./pem.ts";
@@ -125,7 +124,7 @@ export class ExternalCA {
 
   async #post(url: string, body: string): Promise<string> {
     const isTls = new URL(url).protocol === "https:";
-    const send = isTls ? httpsRequest : httpRequest;
+    const send = isTls ? process.getBuiltinModule("node:https").request : httpRequest;
     const { promise, resolve, reject } = Promise.withResolvers<string>();
     const request = send(
       url,

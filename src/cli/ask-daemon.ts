@@ -1,6 +1,7 @@
 /** Calls a daemon's API over its unix socket. */
-import { request } from "node:http";
+
 import { UnavailableError } from "../base/errors.ts";
+import { request } from "../base/node-http.ts";
 import { UsageError } from "./command.ts";
 
 const TIMEOUT_MS = 10_000;

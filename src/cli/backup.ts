@@ -1,6 +1,7 @@
 /** `weft backup` */
-import { type IncomingMessage, request } from "node:http";
+import type { IncomingMessage } from "node:http";
 import { UnavailableError } from "../base/errors.ts";
+import { request } from "../base/node-http.ts";
 import { writeUserFile } from "../base/user-files.ts";
 import { recordOf } from "../runtime/docker/decode.ts";
 import { noAnswer } from "./ask-daemon.ts";

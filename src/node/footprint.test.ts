@@ -4,9 +4,9 @@ import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
 
-/** Loads the daemon's modules as `weft daemon` does, and lists the packages that came with them. */
-const PROGRAM = `
-await import(${JSON.stringify(new URL("./daemon.ts", import.meta.url).href)});
+/** Loads modules as `weft daemon` does, and lists the packages that came with them. */
+const programFor = (module: string) => `
+await import(${JSON.stringify(new URL(module, import.meta.url).href)});
 const { createRequire } = process.getBuiltinModule("node:module");
 const { cache } = createRequire(process.cwd() + "/x.js");
 const packages = Object.keys(cache).flatMap((path) => /.*node_modules\\/((@[^/]+\\/)?[^/]+)/.exec(path)?.[1] ?? []);
@@ -14,11 +14,23 @@ const undici = process.moduleLoadList.filter((name) => name.includes("undici"));
 console.log(JSON.stringify({ packages: [...new Set(packages)], undici }));
 `;
 
-test("a daemon loads neither the signing library nor Node's own HTTP client before it needs them", async () => {
-  const args = ["--disable-warning=ExperimentalWarning", "--input-type=module", "-e", PROGRAM];
+async function loadedBy(module: string) {
+  const options = ["--disable-warning=ExperimentalWarning", "--input-type=module"];
+  const args = [...options, "-e", programFor(module)];
   const { stdout } = await promisify(execFile)(process.execPath, args);
-  const { packages, undici } = JSON.parse(stdout) as { packages: string[]; undici: string[] };
-  assert.ok(packages.includes("@grpc/grpc-js"), `the list is not of what is loaded: ${stdout}`);
+  return JSON.parse(stdout) as { packages: string[]; undici: string[] };
+}
+
+test("a manager does not load Node's own HTTP client", async () => {
+  assert.deepEqual((await loadedBy("./manager-role.ts")).undici, []);
+});
+
+test("a daemon loads neither the signing library nor Node's own HTTP client before it needs them", async () => {
+  const { packages, undici } = await loadedBy("./daemon.ts");
+  assert.ok(
+    packages.includes("@grpc/grpc-js"),
+    `the list is not of what is loaded: ${packages.join()}`,
+  );
   assert.deepEqual(
     packages.filter((name) => /peculiar|reflect-metadata|tsyringe|asn1/.test(name)),
     [],

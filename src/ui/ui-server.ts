@@ -3,12 +3,13 @@
  * loopback, clients need a certificate of the API's CA.
  */
 import { randomBytes, timingSafeEqual } from "node:crypto";
-import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import type { AddressInfo, Server } from "node:net";
 import type { TlsFiles } from "../api/server.ts";
 import type { TraceAnswer } from "../api/trace.ts";
 import { ConflictError, messageOf } from "../base/errors.ts";
+import { createServer } from "../base/node-http.ts";
 import type { ClusterFeed } from "./cluster-feed.ts";
 import type { FeedMessage } from "./ui-state.ts";
 
