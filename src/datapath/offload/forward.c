@@ -9,6 +9,7 @@
 #include "packets.h"
 #include "ipsec.h"
 #include "conntrack.h"
+#include "checksums.h"
 #include "mesh.h"
 #include "tunnel.h"
 #include "traffic.h"
@@ -19,20 +20,6 @@
 enum { LOOPBACK = 1 };
 
 enum origin { CLIENT, TASK, TUNNEL };
-
-/* How other addresses change a checksum: the one's complement sum of the differences. 0 if they are the same. */
-static __always_inline __u32 difference(const struct ends *before, const struct ends *after, int words)
-{
-	__u64 sum = 0;
-	for (int word = 0; word < words; word++) {
-		if (before->from[word] != after->from[word])
-			sum += (__u64)(__u32)~before->from[word] + after->from[word];
-		if (before->to[word] != after->to[word])
-			sum += (__u64)(__u32)~before->to[word] + after->to[word];
-	}
-	sum = (sum & 0xffffffff) + (sum >> 32);
-	return (sum & 0xffffffff) + (sum >> 32);
-}
 
 /* A packet's way depends on these values besides its addresses. */
 struct departure {
@@ -167,18 +154,10 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 		count(&flow.port, flow.direction, skb->len - ETHERNET_HEADER);
 	}
 
-	/* Checksums that hardware completes stay incomplete, and a datagram without a checksum gets none. */
-	const int check = header + (protocol == IPPROTO_TCP ? TCP_CHECK : UDP_CHECK);
-	const __u64 datagram = protocol == IPPROTO_UDP ? BPF_F_MARK_MANGLED_0 : 0;
-	const __u64 pseudo = BPF_F_PSEUDO_HDR | (family == AF_INET ? 0 : BPF_F_IPV6);
 	__u32 changed = difference(ends, &flow.led, words);
-	/* Some kernels do not support the flag for IPv6. They return an error and change nothing. */
-	if (changed && bpf_l4_csum_replace(skb, check, 0, changed, pseudo | datagram) < 0)
+	enum summed summed = changed && protocol == IPPROTO_TCP ? summed_of(skb) : CHECKSUM_COMPLETE;
+	if (summed == CHECKSUM_COMPLETE && !adapt_by_kernel(skb, header, family, protocol, changed, ends, &flow.led))
 		return outer ? DROP : NEXT;
-	if (ends->from_port != flow.led.from_port)
-		bpf_l4_csum_replace(skb, check, ends->from_port, flow.led.from_port, datagram | 2);
-	if (ends->to_port != flow.led.to_port)
-		bpf_l4_csum_replace(skb, check, ends->to_port, flow.led.to_port, datagram | 2);
 
 	/* The kernel may have moved the packet's data. */
 	data = (void *)(long)skb->data;
@@ -186,6 +165,11 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 	transport = data + header;
 	if ((void *)transport + UDP_HEADER > end)
 		return DROP;
+	if (summed != CHECKSUM_COMPLETE) {
+		if ((void *)(transport + 1) > end)
+			return DROP;
+		transport->check = adapted(transport->check, summed, changed, ends, &flow.led);
+	}
 	ethernet = data;
 	ethernet->to = way.to;
 	ethernet->from = way.from;
@@ -196,9 +180,7 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 		__u16 *ttl = (__u16 *)&ip->ttl;
 		__u32 sum = (__u16)~ip->check + (__u16)~*ttl;
 		ip->ttl -= 1;
-		sum += *ttl + words_of(~ends->from[0]) + words_of(~ends->to[0]);
-		sum += words_of(flow.led.from[0]) + words_of(flow.led.to[0]);
-		ip->check = ~folded(sum);
+		ip->check = ~folded(sum + *ttl + words_of(changed));
 		ip->from = flow.led.from[0];
 		ip->to = flow.led.to[0];
 	} else {
@@ -268,7 +250,7 @@ int weft_out(struct __sk_buff *skb)
 	void *end = (void *)(long)skb->data_end;
 	if (!here || skb->protocol != bpf_htons(ETH_P_IP) || (void *)transport + UDP_HEADER > end || !is_plain(ip, end))
 		return NEXT;
-	if (SEES_POLICIES)
+	if (SEES_PACKETS)
 		return may_need_ipsec(skb) ? NEXT : wrap(skb, here);
 	struct ends ends = { .from = { ip->from }, .to = { ip->to }, .from_port = transport->from, .to_port = transport->to };
 	struct bpf_ct_opts opts = { .netns_id = -1, .l4proto = ip->protocol };

@@ -10,6 +10,8 @@
 
 enum { ECN = 0x03, ECN_CE = 0x03, ECN_ECT_0 = 0x02 };
 enum { TTL = 64, IP_LENGTH_MAX = 0xffff };
+/* Linux accepts no smaller MTU for a path. So shorter packets are not fragmented, and their IDs may repeat. */
+enum { MTU_MIN = 552 };
 /* Describes the headers to the kernel and the network card, which compute checksums and cut large packets into segments. */
 #define AS_VXLAN                                                                                    \
 	(BPF_F_ADJ_ROOM_ENCAP_L3_IPV4 | BPF_F_ADJ_ROOM_ENCAP_L4_UDP | BPF_F_ADJ_ROOM_ENCAP_L2_ETH | \
@@ -83,6 +85,7 @@ static __always_inline int add_headers(struct __sk_buff *skb, const struct under
 			return NEXT;
 		on_wire = TUNNEL_HEADERS + sizeof(*ip) + (tcp->length >> 4) * 4 + skb->gso_size;
 	}
+	__u16 inner_id = ip->id;
 	__u8 tos = (ip->tos & ECN) == ECN_CE ? ECN_ECT_0 : ip->tos & ECN;
 	const struct way *way = find_way(skb, (struct route){ .from = here->host, .to = host }, IPPROTO_UDP, on_wire, 0);
 	if (!way)
@@ -90,7 +93,7 @@ static __always_inline int add_headers(struct __sk_buff *skb, const struct under
 	/* Like the device, so that all packets of a flow take the same path through the underlay. */
 	__u32 hash = bpf_get_hash_recalc(skb);
 	hash ^= hash << 16;
-	__u16 id = bpf_get_prandom_u32();
+	__u16 id = length > MTU_MIN ? bpf_get_prandom_u32() : hash + inner_id;
 	if (bpf_skb_adjust_room(skb, TUNNEL_HEADERS, BPF_ADJ_ROOM_MAC, AS_VXLAN))
 		return NEXT;
 	struct ethernet *link = data = (void *)(long)skb->data;

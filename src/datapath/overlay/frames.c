@@ -129,7 +129,7 @@ int weft_frame_in(struct __sk_buff *skb)
 	if (!here || (void *)INNER_IP(data) > (void *)(long)skb->data_end || !has_headers(skb, here))
 		return NEXT;
 	/* A connection whose SYN has passed the host's IPsec policies needs no other check. */
-	if (SEES_POLICIES ? may_need_ipsec(skb) : !is_later_tcp(skb, TUNNEL_HEADERS + ETHERNET_HEADER))
+	if (SEES_PACKETS ? may_need_ipsec(skb) : !is_later_tcp(skb, TUNNEL_HEADERS + ETHERNET_HEADER))
 		return NEXT;
 	__u32 network = bpf_ntohl(OUTER(data)->vni) >> 8;
 	struct target sender = { .network = network, .address = INNER(data)->from };
