@@ -177,11 +177,19 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
     }
   }
 
-  for (const [family, ofFamily] of [
-    ["IPv4", (address: string) => address],
-    ["IPv6", lan6],
+  // With a fault of the tunnel, the programs find flows as on kernels that cannot search conntrack's zones.
+  for (const [how, ofFamily, tunnelFault, first] of [
+    ["over IPv4", (address: string) => address, false, CLIENT_PORT],
+    ["over IPv6", lan6, false, CLIENT_PORT],
+    ["through the VXLAN device", (address: string) => address, true, CLIENT_PORT + 30],
   ] as const) {
-    it(`over ${family} is not confused with another one that conntrack has given its client's port`, async () => {
+    it(`${how} is not confused with another one that conntrack has given its client's port`, async (t) => {
+      const setFault = async (isFaulty: boolean) => {
+        mesh.tunnelFault = isFaulty;
+        await mesh.apply();
+      };
+      await setFault(tunnelFault);
+      t.after(() => setFault(false));
       const open = async (address: string, from: number) => {
         const kept = { protocol: "tcp", address: ofFamily(address), port: REMOTE, from } as const;
         const name = `${address} ${from}`;
@@ -189,15 +197,16 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
         assert.equal(await client.call({ call: "say", name }), answer);
         return Number(String(answer).split(" ").at(-1));
       };
-      assert.equal(await open(H2, CLIENT_PORT), CLIENT_PORT);
+      assert.equal(await open(H2, first), first);
       // The task has a connection from this port already, so conntrack assigns another one.
-      const given = await open(H1, CLIENT_PORT);
-      assert.notEqual(given, CLIENT_PORT);
+      const given = await open(H1, first);
+      assert.notEqual(given, first);
       assert.notEqual(await open(H1, given), given);
       for (let request = 0; request < BUSY_REQUESTS; request++)
-        await client.call({ call: "say", name: `${H1} ${CLIENT_PORT}` });
+        await client.call({ call: "say", name: `${H1} ${first}` });
       const flow = await flowsOf(lab.host("h2"), "--reply-port-dst", `${given}`);
-      assert.ok(mostPackets(flow) < BUSY_REQUESTS, flow);
+      if (isLinuxSince(6, 11) && !tunnelFault) assert.equal(mostPackets(flow), 1, flow);
+      else assert.ok(mostPackets(flow) < BUSY_REQUESTS, flow);
     });
   }
 

@@ -53,8 +53,13 @@ struct bpf_ct_opts {
 	__s32 error;
 	__u8 l4proto;
 	__u8 dir;
-	__u8 reserved[2];
+	__u16 ct_zone_id;
+	__u8 ct_zone_dir;	/* 0 for both directions */
+	__u8 reserved[3];
 };
+/* Whether the kernel can search conntrack's zones. Older ones accept only the options before `ct_zone_dir`. */
+#define SEES_ZONES (LINUX_KERNEL_VERSION >= KERNEL_VERSION(6, 11, 0))
+enum { OPTS_WITHOUT_ZONE = 12 };
 extern struct nf_conn *bpf_skb_ct_lookup(struct __sk_buff *skb, struct bpf_sock_tuple *tuple, __u32 tuple_size,
 					 struct bpf_ct_opts *opts, __u32 opts_size) __ksym;
 extern int bpf_ct_change_timeout(struct nf_conn *ct, __u32 milliseconds) __ksym;
@@ -94,6 +99,7 @@ static __always_inline struct nf_conn *look_up(struct __sk_buff *skb, const stru
 					       struct bpf_ct_opts *opts)
 {
 	struct bpf_sock_tuple tuple = {};
+	const __u32 opts_size = SEES_ZONES ? sizeof(*opts) : OPTS_WITHOUT_ZONE;
 	const __be32 *from = is_turned ? ends->to : ends->from, *to = is_turned ? ends->from : ends->to;
 	__be16 from_port = is_turned ? ends->to_port : ends->from_port;
 	__be16 to_port = is_turned ? ends->from_port : ends->to_port;
@@ -102,13 +108,13 @@ static __always_inline struct nf_conn *look_up(struct __sk_buff *skb, const stru
 		tuple.ipv4.daddr = to[0];
 		tuple.ipv4.sport = from_port;
 		tuple.ipv4.dport = to_port;
-		return bpf_skb_ct_lookup(skb, &tuple, sizeof(tuple.ipv4), opts, sizeof(*opts));
+		return bpf_skb_ct_lookup(skb, &tuple, sizeof(tuple.ipv4), opts, opts_size);
 	}
 	COPY(tuple.ipv6.saddr, from, 4);
 	COPY(tuple.ipv6.daddr, to, 4);
 	tuple.ipv6.sport = from_port;
 	tuple.ipv6.dport = to_port;
-	return bpf_skb_ct_lookup(skb, &tuple, sizeof(tuple.ipv6), opts, sizeof(*opts));
+	return bpf_skb_ct_lookup(skb, &tuple, sizeof(tuple.ipv6), opts, opts_size);
 }
 
 /* Whether the host has IPsec policies. Only its own hooks know which packets must be encrypted. */

@@ -25,16 +25,18 @@ struct packet {
 	__u8 protocol;
 	__u8 flags;			/* of TCP */
 	enum direction direction;	/* the only one that is forwarded from where the packet comes */
+	__u16 zone;			/* of the node that has forwarded the packet here, or 0 */
 	/*
-	 * The overlay address of the node that has forwarded the packet here, or 0. Such a flow has the zone of that node, but
-	 * its replies have none. So it is searched by the reply's tuple.
+	 * The overlay address of that node, if its zone cannot be searched. The flow's replies have no zone. So it is searched
+	 * by the reply's tuple.
 	 */
 	__be32 sender;
 };
 
 /*
  * Flows to local tasks for which conntrack has given the client another port, because the client uses one port through two
- * nodes. By the packets' addresses and the node that forwards them. The task's answers fill it.
+ * nodes. By the packets' addresses and the node that forwards them. The task's answers fill it, unless the node's zone can be
+ * searched.
  */
 struct moved_flow {
 	struct ends ends;
@@ -101,7 +103,7 @@ static __always_inline enum found find_flow(struct __sk_buff *skb, const struct 
 					    const struct mesh *here, struct flow *flow)
 {
 	const int words = family == AF_INET ? 1 : 4, is_turned = packet->sender != 0;
-	struct bpf_ct_opts opts = { .netns_id = -1, .l4proto = packet->protocol };
+	struct bpf_ct_opts opts = { .netns_id = -1, .l4proto = packet->protocol, .ct_zone_id = packet->zone };
 	struct nf_conn *ct = is_turned ? look_up_led(skb, packet, family, &opts) : look_up(skb, &packet->ends, family, 0, &opts);
 	if (!ct)
 		return UNKNOWN;

@@ -116,8 +116,10 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 	const __be32 *subnet = family == AF_INET ? here->subnet : here->subnet6;
 	const __be32 *mask = family == AF_INET ? here->mask : here->mask6;
 	int is_led_here = origin == TUNNEL && !is_within(ends->from, subnet, mask, words);
-	if (is_led_here)
-		packet.sender = overlay_of(&ethernet->from);
+	if (is_led_here) {
+		packet.zone = zone_of(&ethernet->from);
+		packet.sender = packet.zone ? 0 : overlay_of(&ethernet->from);
+	}
 	packet.protocol = protocol;
 	packet.direction = origin == CLIENT || is_led_here ? ORIGINAL : REPLY;
 	struct flow flow = {};
@@ -128,10 +130,10 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 	struct way way;
 	int is_for_task = flow.direction == ORIGINAL && is_within(flow.led.to, subnet, mask, words);
 	if (origin == TASK && flow.entry) {
-		if (flow.led.to_port != ends->to_port)
-			note_moved(&flow, ends->to_port);
 		/* The reply returns through the entry node, which undoes its address translation. */
 		way = (struct way){ .link = here->tunnel, .to = mac_of(flow.entry), .from = here->address };
+		if (flow.led.to_port != ends->to_port && !zone_of(&way.to))
+			note_moved(&flow, ends->to_port);
 	} else {
 		struct departure departure = {
 			.arrival = origin == TUNNEL ? here->tunnel : link_of(skb),

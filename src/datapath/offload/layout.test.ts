@@ -40,7 +40,7 @@ describe("values that the daemon shares with its kernel program", { skip }, () =
   test("the other nodes' addresses in the underlay, if no packet has to take the device", () => {
     const view = makeView();
     const [first] = hostsOf(view);
-    assert.deepEqual(first, ["03000000", Buffer.from("0aff0003c0a86365", "hex")]);
+    assert.deepEqual(first, ["03000000", Buffer.from("0aff0200c0a86365", "hex")]);
     const over6 = { ...view.self, underlayAddress: "2001:db8::1" };
     const barred = [{ encrypted: true }, { tunnelFault: true }, { self: over6 }] as const;
     for (const one of barred) assert.equal(hostsOf({ ...view, ...one }).size, 0);

@@ -83,7 +83,9 @@ export function hostsOf({
     peers.flatMap((peer) => {
       const [overlay, underlay] = [addressBytes(peer.overlayAddress), underlayOf(peer)];
       if (overlay === undefined || underlay === undefined) return [];
-      return [[words(overlay.readUInt16BE(2)).toString("hex"), Buffer.concat([overlay, underlay])]];
+      const zone = Buffer.from(new Uint16Array([peer.index]).buffer);
+      const value = Buffer.concat([overlay.subarray(0, 2), zone, underlay]);
+      return [[words(overlay.readUInt16BE(2)).toString("hex"), value]];
     }),
   );
 }

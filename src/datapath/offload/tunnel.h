@@ -7,7 +7,8 @@
  * handles those of a node that has lost its place to another one, which needs a subnet larger than /16.
  */
 struct host {
-	__be32 overlay;
+	__be16 network;		/* the first 16 bits of the overlay address */
+	__u16 zone;		/* in conntrack, of the flows that the node forwards here */
 	__be32 underlay;
 };
 struct {
@@ -41,12 +42,26 @@ static __always_inline struct mac mac_of(__be32 address)
 	return mac;
 }
 
-/* The underlay address of the node with this MAC address, or 0. */
-static __always_inline __be32 host_of(const struct mac *mac)
+/* The node with this MAC address, or 0. */
+static __always_inline const struct host *node_of(const struct mac *mac)
 {
 	__u32 place = bpf_ntohs(mac->parts[2]);
 	struct host *host = bpf_map_lookup_elem(&hosts, &place);
-	return host && host->overlay == overlay_of(mac) ? host->underlay : 0;
+	return host && host->network == mac->parts[1] ? host : 0;
+}
+
+/* Its underlay address, or 0. */
+static __always_inline __be32 host_of(const struct mac *mac)
+{
+	const struct host *host = node_of(mac);
+	return host ? host->underlay : 0;
+}
+
+/* Its zone, or 0 if the programs cannot search that. */
+static __always_inline __u16 zone_of(const struct mac *mac)
+{
+	const struct host *host = SEES_ZONES ? node_of(mac) : 0;
+	return host ? host->zone : 0;
 }
 
 static __always_inline struct underlay underlay_of(const struct mesh *here)
