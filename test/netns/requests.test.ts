@@ -130,7 +130,7 @@ describe("a container's connection", { skip: whyNot() }, () => {
   const requests = taskRequests(createLogger({ level: "error" }));
   const closed = new Set<number>();
   let serving: ChildProcess;
-  let connecting: ChildProcess;
+  const children: ChildProcess[] = [];
   let pair: LinkedPair;
 
   before(async () => {
@@ -139,6 +139,7 @@ describe("a container's connection", { skip: whyNot() }, () => {
       const program = `const cases = ${JSON.stringify(CASES)};${code}`;
       const argv = ["netns", "exec", namespace, process.execPath, "-e", program];
       const child = spawn("ip", argv, { stdio: ["ignore", "pipe", "inherit"] });
+      children.push(child);
       let ready = 0;
       createInterface({ input: child.stdout }).on("line", (line) => {
         if (line === "ready") ready += 1;
@@ -149,10 +150,10 @@ describe("a container's connection", { skip: whyNot() }, () => {
     };
     serving = await start(pair.server, SERVE, 1);
     await requests.observe(serving.pid ?? 0, []);
-    connecting = await start(pair.client, CONNECT, CASES.length);
+    await start(pair.client, CONNECT, CASES.length);
   });
   after(() => {
-    for (const child of [connecting, serving]) child?.kill("SIGKILL");
+    for (const child of children) child.kill("SIGKILL");
     pair?.[Symbol.dispose]();
   });
 
