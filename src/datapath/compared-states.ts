@@ -3,7 +3,8 @@
  * services then compares a digest instead of a million values, and decodes nothing.
  *
  * The digest covers the kernel's answers as they are, the view, the host's facts and the program. After any difference,
- * everything is compared.
+ * everything is compared. The elements of sets have a digest of their own, which holds until nftables' next transaction.
+ * So they need not even be read.
  */
 import { createHash, type Hash } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -29,49 +30,75 @@ export interface ComparedStatesInit {
   readonly program: string;
 }
 
+interface Compared {
+  readonly digest: string;
+  /** The digest of the elements in the kernel's form. */
+  readonly elements: string;
+  /** The program, and the generation of nftables in which it has read these elements. */
+  readonly readAt: string | undefined;
+}
+
 export class ComparedStates {
   readonly #init: ComparedStatesInit;
-  /** The digest in the file. Undefined before the first look, and without a file. */
-  #known: string | undefined;
+  /** The file's content. Undefined without a file. */
+  #known: Compared | undefined;
 
   constructor(init: ComparedStatesInit) {
     this.#init = init;
+    this.#known = this.#read();
+  }
+
+  /** Whether a reading in this generation can be compared without its elements. */
+  knowsElements(generation: number | undefined): boolean {
+    return generation !== undefined && this.#known?.readAt === this.#markOf(generation);
   }
 
   /** Whether an earlier comparison of the same states found no difference. An earlier process may have made it. */
   areKnownEqual(reading: KernelReading, on: ViewOnHost): boolean {
-    if (!isLarge(reading)) return false;
-    this.#known ??= this.#read();
-    return this.#known !== undefined && this.#known === this.#digestOf(reading, on);
+    if (this.#known === undefined || !isLarge(reading)) return false;
+    const found = this.#digestsOf(reading, on);
+    if (found.digest !== this.#known.digest) return false;
+    // A transaction has changed something else.
+    if (found.readAt !== this.#known.readAt) this.#keep(found);
+    return true;
   }
 
   /** A comparison has found no difference. Small states are compared in less time than this takes. */
   note(reading: KernelReading, on: ViewOnHost): void {
-    if (!isLarge(reading)) return;
-    this.#known = this.#digestOf(reading, on);
+    if (isLarge(reading)) this.#keep(this.#digestsOf(reading, on));
+  }
+
+  #keep(compared: Compared): void {
+    this.#known = compared;
     const { path } = this.#init;
-    const text = `${JSON.stringify({ ...formatFields(FORMAT), digest: this.#known })}\n`;
     try {
       mkdirSync(dirname(path), { recursive: true });
-      writeFileSync(path, text);
+      writeFileSync(path, `${JSON.stringify({ ...formatFields(FORMAT), ...compared })}\n`);
     } catch {
       // Without the file, the next process compares everything.
     }
   }
 
   /** An unreadable file counts as absent. */
-  #read(): string | undefined {
+  #read(): Compared | undefined {
     const { path } = this.#init;
     try {
-      const { digest } = readFormatted(path, readFileSync(path, "utf8"), FORMAT);
-      return typeof digest === "string" ? digest : undefined;
+      const { digest, elements, readAt } = readFormatted(path, readFileSync(path, "utf8"), FORMAT);
+      if (typeof digest !== "string" || typeof elements !== "string") return undefined;
+      return { digest, elements, readAt: typeof readAt === "string" ? readAt : undefined };
     } catch {
       return undefined;
     }
   }
 
-  #digestOf({ listing, state }: KernelReading, { view, facts }: ViewOnHost): string {
-    const hash = createHash("sha256").update(this.#init.program);
+  #markOf(generation: number): string {
+    return `${this.#init.program} ${generation}`;
+  }
+
+  #digestsOf({ listing, state, generation }: KernelReading, { view, facts }: ViewOnHost): Compared {
+    const known = this.knowsElements(generation) ? this.#known?.elements : undefined;
+    const elements = known ?? digestOfElements(state.ruleset);
+    const hash = createHash("sha256").update(this.#init.program).update(elements);
     addRuleset(hash, state.ruleset);
     for (const routes of listing.routes) {
       if (routes instanceof DumpedRoutes) for (const part of routes.parts) hash.update(part);
@@ -80,7 +107,8 @@ export class ComparedStates {
     const { routes: _routes, ...network } = state.network;
     hash.update(textOf(network)).update(textOf(factsFor(view, facts)));
     addView(hash, view);
-    return hash.digest("base64");
+    const readAt = generation === undefined ? undefined : this.#markOf(generation);
+    return { digest: hash.digest("base64"), elements, readAt };
   }
 }
 
@@ -90,15 +118,23 @@ function isLarge({ state }: KernelReading): boolean {
   return [...sets].some(({ elements }) => elements instanceof DumpedElements);
 }
 
+/** Covers the elements that are in the kernel's form. */
+function digestOfElements(ruleset: Ruleset): string {
+  const hash = createHash("sha256");
+  for (const [set, { elements }] of ruleset.get(TABLE)?.sets ?? []) {
+    if (!(elements instanceof DumpedElements)) continue;
+    hash.update(textOf(set));
+    for (const body of elements.bodies()) hash.update(body);
+  }
+  return hash.digest("base64");
+}
+
+/** Adds all the rest. */
 function addRuleset(hash: Hash, ruleset: Ruleset): void {
   for (const [name, { chains, sets }] of ruleset) {
     hash.update(textOf([name, chains]));
-    for (const [set, { kind, elements }] of sets) {
-      hash.update(textOf([set, kind]));
-      if (elements instanceof DumpedElements)
-        for (const body of elements.bodies()) hash.update(body);
-      else hash.update(textOf(elements));
-    }
+    for (const [set, { kind, elements }] of sets)
+      hash.update(textOf([set, kind, elements instanceof DumpedElements ? [] : elements]));
   }
 }
 

@@ -89,6 +89,11 @@ export class KnownState {
     this.#compared?.note(reading, on);
   }
 
+  /** Whether the main table's elements were found equal to a view's in this generation of nftables. */
+  knowsElements(generation: number): boolean {
+    return this.#compared?.knowsElements(generation) === true;
+  }
+
   changeTo(wanted: ViewOnHost): StateChange {
     const last = this.#last ?? NOTHING;
     const isRecognized = this.#isKnownEqual(last, wanted);

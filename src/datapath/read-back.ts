@@ -26,7 +26,7 @@ import {
 import { type KernelState } from "./kernel-state.ts";
 import { decodeTable } from "./nft/decode.ts";
 import { LastReading } from "./nft/generation.ts";
-import { readLargeTable } from "./nft/large-table.ts";
+import { readDeferredTable, readLargeTable } from "./nft/large-table.ts";
 import type { Nft } from "./nft/nft.ts";
 import type { Ruleset, Table } from "./nft/ruleset.ts";
 
@@ -42,10 +42,19 @@ export interface KernelReading extends Omit<NetworkReading, "state"> {
   readonly state: KernelState;
   /** The listing that the links were decoded from. */
   readonly listing: HostListing;
+  /** The number of nftables' last transaction before the reading. Undefined if it is unknown. */
+  readonly generation: number | undefined;
 }
 
-export async function readKernel(nft: Nft, list: ListHost): Promise<KernelReading> {
-  const [listing, ruleset] = await Promise.all([list(), readRuleset(nft)]);
+/** `knowsElements`: whether the caller has a digest of the main table's elements in this generation, and may not use them. */
+export async function readKernel(
+  nft: Nft,
+  list: ListHost,
+  knowsElements: (generation: number) => boolean = () => false,
+): Promise<KernelReading> {
+  const generation = nft.generation?.();
+  const defers = generation !== undefined && knowsElements(generation);
+  const [listing, ruleset] = await Promise.all([list(), readRuleset(nft, defers)]);
   const { state, ...host } = decodeNetwork(listing);
   const sysctls = readSysctls([
     SYSCTL_IP_FORWARD,
@@ -60,13 +69,17 @@ export async function readKernel(nft: Nft, list: ListHost): Promise<KernelReadin
   return {
     ...host,
     listing,
+    generation,
     state: { ruleset, network, endpoints: new LazyMap(() => endpointsOf(ruleset, network)) },
   };
 }
 
-async function readRuleset(nft: Nft): Promise<Ruleset> {
+async function readRuleset(nft: Nft, defers: boolean): Promise<Ruleset> {
   const tables = new Map<string, Table>();
-  const main = await lastMain.of(nft, () => readMainTable(nft));
+  const deferred = defers
+    ? await readDeferredTable(nft, TABLE_NAME).catch(() => undefined)
+    : undefined;
+  const main = deferred ?? (await lastMain.of(nft, () => readMainTable(nft)));
   if (main !== undefined) tables.set(TABLE, main);
   const egress = await lastEgress.of(nft, () => readTable(nft, EGRESS_TABLE), LINK);
   if (egress !== undefined) tables.set(EGRESS_TABLE, egress);

@@ -7,11 +7,13 @@ import { whyNot } from "./datapath/lab.ts";
 const sourceOf = (path: string) =>
   JSON.stringify(new URL(`../../src/${path}`, import.meta.url).pathname);
 
-/** Runs in a namespace of its own. Prints what each start logged about the mesh, and how much it changed. */
+/** Runs in a namespace of its own. Prints what each start logged about the mesh, whether it read sets, and whether it changed something. */
 const PROGRAM = `
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
+import { mock } from "node:test";
+import { libc } from ${sourceOf("base/libc.ts")};
 import { createLogger, silentLogger } from ${sourceOf("base/logger.ts")};
 import { Datapath } from ${sourceOf("datapath/datapath.ts")};
 import { conntrackTool } from ${sourceOf("datapath/conntrack/open-conntrack.ts")};
@@ -42,30 +44,39 @@ const open = (program, lines = []) => new Datapath(
   },
   { memoPath: directory + "/memo.json", compared: { path: directory + "/compared.json", program } },
 );
+const sends = ["send", "sendAside"].map((name) => mock.method(libc(), name).mock);
 const start = async (program = "one", wanted = view) => {
   const lines = [];
-  const datapath = open(program, lines);
-  const { changes } = await datapath.apply(wanted);
+  for (const send of sends) send.resetCalls();
+  const { changes } = await open(program, lines).apply(wanted);
   const isKnown = lines.some((line) => line.includes("the kernel has this mesh"));
-  return { isKnown, changes: Math.min(changes, 1) };
+  const reads = sends.some(({ calls }) => calls.some((call) => call.arguments[1].includes("hairpin")));
+  return { isKnown, reads, changes: Math.min(changes, 1) };
 };
-const first = open("one");
-await first.apply(view);
-await first.audit();
-const found = { same: await start(), again: await start(), other: await start("other") };
+const settle = async () => {
+  const datapath = open("one");
+  await datapath.apply(view);
+  await datapath.audit();
+};
+await settle();
+// Each start opens the gate, which is a transaction.
+const found = { same: await start(), again: await start() };
+await settle();
+found.audited = await start();
+await settle();
+found.other = await start("other");
+await settle();
 const [gone, ...rest] = services;
 found.view = await start("one", { ...view, services: rest });
-await first.apply(view);
-await start("one");
+await settle();
 ip("route", "del", "10.255.10.5");
 found.route = await start();
+await settle();
 execFileSync("nft", ["delete", "element", "inet", "weft", "hairpin", "{ 10.255.10.5 . 10.255.10.5 }"]);
 found.element = await start();
+await settle();
 execFileSync("nft", ["flush", "chain", "inet", "weft", "nat_postrouting"]);
 found.rule = await start();
-const last = open("one");
-await last.apply(view);
-await last.audit();
 found.repaired = await start();
 await nft.close();
 rmSync(directory, { recursive: true });
@@ -75,11 +86,12 @@ it("a successor recognizes a large mesh, and finds each difference", { skip: why
   const argv = ["--net", process.execPath, "--disable-warning=ExperimentalWarning"];
   const options = { encoding: "utf8", cwd: import.meta.dirname } as const;
   const output = execFileSync("unshare", [...argv, "--input-type=module", "-e", PROGRAM], options);
-  const known = { isKnown: true, changes: 0 };
-  const changed = { isKnown: false, changes: 1 };
+  const known = { isKnown: true, reads: true, changes: 0 };
+  const unread = { ...known, reads: false };
+  const changed = { isKnown: false, reads: true, changes: 1 };
   assert.deepEqual(JSON.parse(output), {
-    ...{ same: known, again: known, repaired: known },
-    other: { isKnown: false, changes: 0 },
+    ...{ same: unread, audited: unread, again: known, repaired: known },
+    other: { isKnown: false, reads: true, changes: 0 },
     ...{ view: changed, route: changed, element: changed, rule: changed },
   });
 });

@@ -28,7 +28,7 @@ export class DumpedRoutes implements Iterable<Route> {
       this.#part = Buffer.allocUnsafeSlow(PART_BYTES);
     }
     bytes.copy(this.#part, this.#length, start, body.end);
-    this.#part.fill(0, this.#length + VARYING.at, this.#length + VARYING.end);
+    for (let at = VARYING.at; at < VARYING.end; at++) this.#part[this.#length + at] = 0;
     this.#length += size;
   }
 

@@ -3,23 +3,9 @@
  * twenty times the work and memory for them. They stay in the kernel's form, and become text when somebody reads them.
  */
 import { addressOfBytes } from "../../base/ip-address.ts";
-import { CallError, libc } from "../../base/libc.ts";
-import {
-  aligned,
-  attribute,
-  find,
-  messagesIn,
-  NLM_F_DUMP,
-  readU32,
-  request,
-  type Span,
-} from "../netlink/message.ts";
-import { NETLINK_NETFILTER, openNetlinkSocket } from "../netlink/netlink-socket.ts";
+import { aligned, find, messagesIn, readU32, type Span } from "../netlink/message.ts";
+import { dumpSet, dumpSetAtOnce } from "./set-dump.ts";
 
-const NFNL_SUBSYS_NFTABLES = 10;
-const NFT_MSG_GETSETELEM = 13;
-const NFTA_SET_ELEM_LIST_TABLE = 1;
-const NFTA_SET_ELEM_LIST_SET = 2;
 const NFTA_SET_ELEM_LIST_ELEMENTS = 3;
 const NFTA_LIST_ELEM = 1;
 const NFTA_SET_ELEM_KEY = 1;
@@ -29,10 +15,6 @@ const NFTA_DATA_VERDICT = 2;
 const NFTA_VERDICT_CHAIN = 2;
 /** struct nfgenmsg. */
 const GENERIC_BYTES = 4;
-const NFPROTO_INET = 1;
-const LIST_BYTES = 65_536;
-/** Other programs may change rules during a list. */
-const ATTEMPTS_MAX = 5;
 
 const PROTOCOLS: Readonly<Record<number, string>> = { 6: "tcp", 17: "udp", 132: "sctp" };
 
@@ -94,14 +76,19 @@ const LAYOUTS: Readonly<Record<string, Layout>> = {
 /** Values by key, in the spelling of `decode.ts`. */
 export class DumpedElements implements ReadonlyMap<string, string> {
   readonly #layout: Layout;
-  readonly #parts: readonly Buffer[];
+  readonly #read: () => readonly Buffer[];
+  #answers: readonly Buffer[] | undefined;
+  #size: number | undefined;
   #map: ReadonlyMap<string, string> | undefined;
-  readonly size: number;
 
-  constructor(layout: Layout, parts: readonly Buffer[]) {
+  /** `read` returns the kernel's answers. It is called at the first use. */
+  constructor(layout: Layout, read: () => readonly Buffer[]) {
     this.#layout = layout;
-    this.#parts = parts;
-    this.size = parts.reduce((sum, part) => sum + countOf(part), 0);
+    this.#read = read;
+  }
+
+  get size(): number {
+    return (this.#size ??= this.#parts.reduce((sum, part) => sum + countOf(part), 0));
   }
 
   /** The kernel's answers without the parts that differ each time. */
@@ -143,6 +130,10 @@ export class DumpedElements implements ReadonlyMap<string, string> {
     return this.entries();
   }
 
+  get #parts(): readonly Buffer[] {
+    return (this.#answers ??= this.#read());
+  }
+
   get #all(): ReadonlyMap<string, string> {
     return (this.#map ??= new Map(this.entries()));
   }
@@ -155,42 +146,13 @@ export function isDumped(set: string): boolean {
 
 /** The elements of a set in the table of this name and the family inet. Throws if the kernel does not list them. */
 export async function dumpElements(table: string, set: string): Promise<DumpedElements> {
-  const layout = LAYOUTS[set] ?? PORTS;
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const parts = await dump(table, set);
-    if (parts !== undefined) return new DumpedElements(layout, parts);
-  }
-  throw new CallError(`set ${set} changes while it is read`, 0);
+  const parts = await dumpSet(table, set);
+  return new DumpedElements(LAYOUTS[set] ?? PORTS, () => parts);
 }
 
-/** Undefined if the set was changed meanwhile. */
-async function dump(table: string, set: string): Promise<readonly Buffer[] | undefined> {
-  const { sendAside, recvAside, close } = libc();
-  const fd = openNetlinkSocket(libc(), NETLINK_NETFILTER);
-  try {
-    const type = (NFNL_SUBSYS_NFTABLES << 8) | NFT_MSG_GETSETELEM;
-    const text = (kind: number, value: string) => attribute(kind, Buffer.from(`${value}\0`));
-    const body = [
-      Buffer.from([NFPROTO_INET, 0, 0, 0]),
-      text(NFTA_SET_ELEM_LIST_TABLE, table),
-      text(NFTA_SET_ELEM_LIST_SET, set),
-    ];
-    const sent = await sendAside(fd, request(type, NLM_F_DUMP, 1, body), 0);
-    if (sent < 0) throw new CallError(`cannot ask for set ${set}`, sent);
-    const parts: Buffer[] = [];
-    const buffer = Buffer.allocUnsafeSlow(LIST_BYTES);
-    for (;;) {
-      const length = await recvAside(fd, buffer, 0);
-      if (length < 0) throw new CallError(`cannot list set ${set}`, length);
-      const part = Buffer.from(buffer.subarray(0, length));
-      const messages = [...messagesIn(part)];
-      if (messages.some(({ isInterrupted }) => isInterrupted)) return undefined;
-      parts.push(part);
-      if (messages.some(({ isLast }) => isLast)) return parts;
-    }
-  } finally {
-    close(fd);
-  }
+/** The same, but the kernel is asked only when the elements are used. That blocks the process. */
+export function deferredElements(table: string, set: string): DumpedElements {
+  return new DumpedElements(LAYOUTS[set] ?? PORTS, () => dumpSetAtOnce(table, set));
 }
 
 function countOf(part: Buffer): number {

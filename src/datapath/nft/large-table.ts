@@ -1,7 +1,7 @@
 /** Reads Weft's main table when it has many elements: its outline from nftables, and the elements from the kernel. */
 import { isObject, objectOf, objectsOf, stringOf } from "../tool-json.ts";
 import { decodeTable } from "./decode.ts";
-import { dumpElements, isDumped } from "./element-dump.ts";
+import { type DumpedElements, deferredElements, dumpElements, isDumped } from "./element-dump.ts";
 import type { Nft } from "./nft.ts";
 import type { ElementSet, Table } from "./ruleset.ts";
 
@@ -19,29 +19,40 @@ export async function readLargeTable(
   if (nft.outline === undefined) return undefined;
   const first = await dumpElements(name, largest);
   if (first.size < sizeMin) return undefined;
-  const outline = await nft.outline(FAMILY);
-  const objects = isObject(outline) ? outline["nftables"] : outline;
-  const own = objectsOf(objects, "nft's listing").filter((object) =>
-    Object.values(object).some((one) => isObject(one) && stringOf(one, "table") === name),
+  return await withElements(nft, name, (set) =>
+    set === largest ? first : dumpElements(name, set),
   );
-  const { chains, sets } = decodeTable(own);
-  const timed = new Set(own.filter(isTimed).map((object) => nameOf(object)));
-  const filled = new Map<string, ElementSet>();
-  for (const [set, found] of sets) {
-    const isRead = found.kind === "ct timeout" || timed.has(set);
-    if (set === largest) filled.set(set, { ...found, elements: first });
-    else filled.set(set, isRead ? found : await withElements(nft, name, set, found));
-  }
-  return { chains, sets: filled };
+}
+
+/** For a table that is known to be large. Most of its elements are read only if they are used. */
+export async function readDeferredTable(nft: Nft, name: string): Promise<Table | undefined> {
+  return await withElements(nft, name, (set) => deferredElements(name, set));
 }
 
 async function withElements(
   nft: Nft,
   table: string,
-  name: string,
-  set: ElementSet,
-): Promise<ElementSet> {
-  if (isDumped(name)) return { ...set, elements: await dumpElements(table, name) };
+  dump: (set: string) => DumpedElements | Promise<DumpedElements>,
+): Promise<Table | undefined> {
+  if (nft.outline === undefined) return undefined;
+  const outline = await nft.outline(FAMILY);
+  const objects = isObject(outline) ? outline["nftables"] : outline;
+  const own = objectsOf(objects, "nft's listing").filter((object) =>
+    Object.values(object).some((one) => isObject(one) && stringOf(one, "table") === table),
+  );
+  if (own.length === 0) return undefined;
+  const { chains, sets } = decodeTable(own);
+  const timed = new Set(own.filter(isTimed).map((object) => nameOf(object)));
+  const filled = new Map<string, ElementSet>();
+  for (const [name, set] of sets) {
+    if (set.kind === "ct timeout" || timed.has(name)) filled.set(name, set);
+    else if (isDumped(name)) filled.set(name, { ...set, elements: await dump(name) });
+    else filled.set(name, await listed(nft, table, name, set));
+  }
+  return { chains, sets: filled };
+}
+
+async function listed(nft: Nft, table: string, name: string, set: ElementSet): Promise<ElementSet> {
   const listing = await nft.list(`${set.kind} ${FAMILY} ${table} ${name}`);
   return (listing === undefined ? undefined : decodeTable(listing).sets.get(name)) ?? set;
 }
