@@ -1,4 +1,4 @@
-/** What a worker's daemon has in memory is what a worker needs: a stray import of a manager's library costs each host megabytes. */
+/** A daemon loads only the libraries that its role needs. A stray import costs each host megabytes. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { test } from "node:test";

@@ -1,6 +1,6 @@
 /**
- * Reads the elements of Weft's large sets directly from the kernel (linux/netfilter/nf_tables.h). libnftables needs
- * twenty times the work and memory for them. They stay in the kernel's form, and become text when somebody reads them.
+ * Decodes the elements of Weft's large sets as the kernel lists them (linux/netfilter/nf_tables.h). libnftables needs
+ * twenty times the work and memory for them. They stay in the kernel's form, and become text on use.
  */
 import { addressOfBytes } from "../../base/ip-address.ts";
 import { aligned, find, messagesIn, readU32, type Span } from "../netlink/message.ts";
