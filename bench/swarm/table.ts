@@ -14,7 +14,7 @@ const TITLES: Readonly<Record<PathName, string>> = {
 /** Weft's instructions divided by Docker Swarm's. A change that exceeds one of these is a regression. */
 const RATIOS_MAX: Readonly<Record<Release, Readonly<Record<PathName, number>>>> = {
   bookworm: { "kept-local": 0.64, "kept-remote": 0.64, "new-local": 0.65, "new-remote": 0.68 },
-  trixie: { "kept-local": 0.63, "kept-remote": 0.61, "new-local": 0.62, "new-remote": 0.64 },
+  trixie: { "kept-local": 0.63, "kept-remote": 0.61, "new-local": 0.62, "new-remote": 0.61 },
 };
 
 /** The same for the daemons at rest. */
