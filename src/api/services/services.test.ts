@@ -190,7 +190,8 @@ describe("services", () => {
     });
     const scaled = { ...spec, Mode: { Replicated: { Replicas: 3 } } };
     // The end of the previous update does not count as a change of the spec.
-    await post(`/services/web/update?version=${seen}`, scaled);
+    // Docker's CLI 29 sends `rollback=none` with every update.
+    await post(`/services/web/update?version=${seen}&rollback=none`, scaled);
     assert.deepEqual(
       await refusal(`/services/web/update?version=${seen}`, {
         method: "POST",

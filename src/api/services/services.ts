@@ -170,7 +170,7 @@ function registryAuthFromParam(query: URLSearchParams): "spec" | "previous-spec"
 
 function rollbackParam(query: URLSearchParams): boolean {
   const value = query.get("rollback") ?? "";
-  if (value === "" || value === "previous") return value === "previous";
+  if (["", "none", "previous"].includes(value)) return value === "previous";
   throw new SystemError(`unrecognized rollback option ${value}`);
 }
 
