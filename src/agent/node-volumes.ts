@@ -20,7 +20,7 @@ import { type FactTable, type NodeFacts, statusOf } from "./facts.ts";
 
 /** The capability of plugins that nodes call, and the type under which the node's description lists them. */
 export const CSI_NODE = "csinode";
-const FORMAT: FileFormat = { current: 1, since: "0.1.0", migrations: [] };
+const FORMAT: FileFormat = { current: 1, since: "0.2.0", migrations: [] };
 /** A plugin that fails is called again after this. */
 const RETRY_MS = 5_000;
 /** The plugin's answer while an earlier call for the volume has not ended. */

@@ -19,7 +19,7 @@ import { DumpedElements } from "./nft/element-dump.ts";
 import type { Ruleset } from "./nft/ruleset.ts";
 import type { KernelReading } from "./read-back.ts";
 
-const FORMAT: FileFormat = { current: 1, since: "0.1.0", migrations: [] };
+const FORMAT: FileFormat = { current: 1, since: "0.2.0", migrations: [] };
 /** Services in one text, so that no text is large. */
 const SERVICES_AT_ONCE = 100;
 

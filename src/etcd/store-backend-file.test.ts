@@ -14,7 +14,7 @@ test("the managers' addresses come back, also from a file without a format numbe
   file.write(managers);
   assert.deepEqual(file.read(), managers);
   const { format, needs, ...earlier } = JSON.parse(readFileSync(path, "utf8"));
-  assert.deepEqual([format, needs], [1, "0.1.0"]);
+  assert.deepEqual([format, needs], [1, "0.2.0"]);
   writeFileSync(path, JSON.stringify(earlier));
   assert.deepEqual(file.read(), managers);
   writeFileSync(path, JSON.stringify({ ...earlier, format: 2, needs: "0.9.0" }));

@@ -11,7 +11,7 @@ import { readIfPresent, removeFile, writeFileAtomic } from "../base/files.ts";
 import type { Node } from "../cluster/objects.ts";
 import type { Change, Snapshot } from "../cluster/store.ts";
 
-const FORMAT: FileFormat = { current: 1, since: "0.1.0", migrations: [] };
+const FORMAT: FileFormat = { current: 1, since: "0.2.0", migrations: [] };
 
 /** The directory of etcd's data. `storeDir` is the directory of the cluster's store. */
 export function etcdDirectory(storeDir: string): string {

@@ -16,7 +16,7 @@ import { makePrivateDirectory, readIfPresent, writeFileAtomic } from "../../base
 import { isSealed, SealedTextError, SealingKey, sealedWith } from "../../base/sealing-key.ts";
 import type { ValueCodec } from "./value-codec.ts";
 
-const FORMAT: FileFormat = { current: 1, since: "0.1.0", migrations: [] };
+const FORMAT: FileFormat = { current: 1, since: "0.2.0", migrations: [] };
 const UNLOCK_KEY_PREFIX = "SWMKEY-1-";
 
 /** The keys and settings that all managers of a cluster share. */
