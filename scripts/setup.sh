@@ -34,7 +34,7 @@ bench="wrk:wrk iperf3:iperf3 dnsperf:dnsperf $stream"
 main() {
   case "${1:-}" in
     "") need_root; install_packages "$required $(npm_package)" ;;
-    test) need_root; install_packages "$required $test $(npm_package)" ;;
+    test) need_root; install_packages "$required $test $(npm_package)"; install_docker_cli ;;
     bench) need_root; install_packages "$required $bench $(npm_package)" ;;
     deps) install_modules; install_node; return ;;
     *) fail "unknown argument $1; it takes none, 'test', 'bench' or 'deps'" ;;
@@ -151,6 +151,22 @@ install_etcd() {
   say "Fetching etcd for clusters with several managers (Debian 13's package, 11 MB)"
   scripts/fetch-etcd.sh "$(dpkg --print-architecture)" .weft-lab ||
     say "etcd could not be fetched: this host can be the only manager, or a worker. Run this again"
+}
+
+# --- Docker's newest CLI ---------------------------------------------------
+
+# Many users have a newer CLI than Debian's, and it sends other requests.
+docker_cli_version=29.5.2
+install_docker_cli() {
+  local prefix=$PWD/.weft-lab/docker-cli
+  local without="the tests use this machine's docker command, and skip those of Docker's newest CLI"
+  [[ "$("$prefix/bin/docker" --version 2>/dev/null)" != *" $docker_cli_version,"* ]] || return 0
+  command -v micromamba >/dev/null || { say "micromamba is not installed: $without"; return; }
+  say "Installing Docker's CLI $docker_cli_version from conda-forge (10 MB)"
+  rm -rf "$prefix"
+  micromamba create --quiet --yes --prefix "$prefix" --override-channels \
+    --channel "${WEFT_CONDA_FORGE:-conda-forge}" "docker-cli==$docker_cli_version" ||
+    say "It could not be installed: $without"
 }
 
 # --- npm packages and Node.js ----------------------------------------------
