@@ -68,14 +68,16 @@ export interface KeyKernelComponents {
 }
 
 export function openKeyKernel({ nft, run }: KeyKernelComponents): KeyKernel {
+  // `ip -n` would also create a mount namespace, which the systemd unit forbids.
+  const runInside: RunTool = (tool, args, input) =>
+    run("nsenter", [`--net=${keyNamespacePath()}`, "--", tool, ...args], input);
   const change = async (lines: readonly string[]) => {
     if (lines.length === 0) return;
     const input = `${lines.join("\n")}\n`;
-    const { status, stderr } = await run("ip", ["-n", KEY_NAMESPACE, "-batch", "-"], input);
+    const { status, stderr } = await runInside("ip", ["-batch", "-"], input);
     if (status !== 0) throw new SystemError(`ip refused "${lines[0]}": ${stderr.trim()}`);
   };
-  const inside = (...args: readonly string[]) =>
-    listing(run, "ip", ["-n", KEY_NAMESPACE, "-json", ...args]);
+  const inside = (...args: readonly string[]) => listing(runInside, "ip", ["-json", ...args]);
 
   return {
     async keys() {
