@@ -19,7 +19,7 @@ on_exit() { restore_policy; [ -z "${apt_log:-}" ] || rm -f "$apt_log"; }
 
 # program:package. Where releases differ, program:package|package: the script installs the first that apt knows.
 required="nft:nftables ip:iproute2 iptables:iptables dockerd:docker.io docker:docker-cli|docker.io
-  conntrack:conntrack ping:iputils-ping
+  conntrack:conntrack ping:iputils-ping systemd-analyze:systemd
   busybox:busybox-static nginx:nginx-light dnsmasq:dnsmasq-base curl:curl ps:procps
   nsenter:util-linux tar:tar serf:serf haproxy:haproxy dig:bind9-dnsutils openssl:openssl
   /usr/lib/python3/dist-packages/docker/__init__.py:python3-docker"

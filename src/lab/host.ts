@@ -12,6 +12,7 @@ import { NetworkOf, type Place } from "./place.ts";
 import { lastLines, type RunOptions, type RunResult, type Service } from "./process.ts";
 import { releasesAskedFor } from "./releases.ts";
 import { traced } from "./trace.ts";
+import { underUnit } from "./under-unit.ts";
 import { answersPing, unixHttp } from "./unix-http.ts";
 import { until } from "./until.ts";
 
@@ -113,7 +114,7 @@ export class Host extends Machine {
       const argv = ["dockerd", ...(PATIENCE > 1 ? await this.#startContainerd() : [])];
       const engine = await this.spawn(argv, { name: "engine" });
       this.#engine = engine;
-      await answering(engine, this.engineSocket, ENGINE_START_MS);
+      await answering("dockerd", engine, this.engineSocket, ENGINE_START_MS);
     });
   }
 
@@ -190,16 +191,16 @@ export class Host extends Machine {
     return this.#daemon?.running === true;
   }
 
-  /** Starts `weft daemon`; resolves when its socket answers. */
+  /** Starts `weft daemon` with the restrictions of its systemd unit. Resolves when its socket answers. */
   async startDaemon(options: DaemonOptions = {}): Promise<void> {
     if (this.daemonRunning) throw new ConflictError(`the daemon of ${this.name} already runs`);
     this.#daemonOptions = options;
     await traced(`${this.name}: daemon up`, async () => {
       const { program = join(REPOSITORY, "bin/weft"), flags = [] } = options;
-      const argv = [program, "daemon", ...flags];
+      const argv = await underUnit(this, "weft.service", [program, "daemon", ...flags]);
       const daemon = await this.spawn(argv, { name: "daemon", env: options.env ?? {} });
       this.#daemon = daemon;
-      await answering(daemon, this.weftSocket, DAEMON_START_MS);
+      await answering("weft daemon", daemon, this.weftSocket, DAEMON_START_MS);
     });
   }
 
@@ -262,8 +263,12 @@ function started(service: Service | undefined, what: string): Service {
 }
 
 /** Waits until the server answers. Throws if it ends first. */
-async function answering(server: Service, socket: string, timeoutMs: number): Promise<void> {
-  const [program] = server.argv.slice(server.argv.indexOf("--") + 1);
+async function answering(
+  program: string,
+  server: Service,
+  socket: string,
+  timeoutMs: number,
+): Promise<void> {
   const what = `${program} to answer on ${socket}`;
   await until(async () => !server.running || (await answersPing(socket)), { what, timeoutMs });
   if (server.running) return;

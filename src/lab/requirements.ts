@@ -13,6 +13,8 @@ const PROGRAMS: Readonly<Record<string, string>> = {
   unshare: "util-linux",
   setpriv: "util-linux",
   curl: "curl",
+  perl: "perl-base",
+  "systemd-analyze": "systemd",
 };
 const ENGINE_PROGRAMS: Readonly<Record<string, string>> = {
   dockerd: "docker.io",

@@ -3,17 +3,19 @@
  * failed daemon exits.
  */
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
+import { underUnit } from "../../src/lab/under-unit.ts";
 import { until } from "../../src/lab/until.ts";
 import { weft } from "../support/swarm.ts";
 
 const skip = (await labUnavailable()) ?? false;
 const MANAGER_PORT = 2377;
+const [CAP_NET_ADMIN, CAP_SYS_MODULE] = [1n << 12n, 1n << 16n];
 const ANEW = ["swarm", "init", "--force-new-cluster"];
 
 test("ports in use, a killed keeper, a stopped Engine", {
@@ -23,6 +25,23 @@ test("ports in use, a killed keeper, a stopped Engine", {
   const host = lab.host(1);
   const state = (name: string) => existsSync(host.path(join("/var/lib/weft", name)));
   await host.startDaemon();
+
+  await t.test("the daemon has the restrictions of its systemd unit", async () => {
+    const status = readFileSync(`/proc/${host.daemonPid()}/status`, "utf8");
+    assert.match(status, /^NoNewPrivs:\s1\nSeccomp:\s2$/m);
+    const capabilities = BigInt(`0x${/^CapEff:\s(\w+)/m.exec(status)?.[1]}`);
+    assert.equal(capabilities & (CAP_NET_ADMIN | CAP_SYS_MODULE), CAP_NET_ADMIN);
+
+    const asDaemon = async (...argv: readonly string[]) =>
+      (await host.exec(await underUnit(host, "weft.service", argv))).stderr;
+    assert.equal(await asDaemon("unshare", "--net", "true"), "");
+    assert.match(await asDaemon("unshare", "--mount", "true"), /not permitted/);
+    assert.match(await asDaemon("chmod", "u+s", "/etc/hostname"), /not permitted/);
+    const packetSocket = ["perl", "-e", "socket my $socket, 17, 3, 0 or die $!"];
+    assert.equal(await asDaemon(...packetSocket), "");
+    const asKeeper = await host.exec(await underUnit(host, "weft-keeper.service", packetSocket));
+    assert.match(asKeeper.stderr, /Address family not supported/);
+  });
 
   await t.test("an init whose port is in use is refused and leaves nothing", async () => {
     const other = await listener(host);

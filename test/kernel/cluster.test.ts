@@ -10,6 +10,7 @@ import { REPOSITORY } from "../../src/lab/directories.ts";
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
+import { underUnit } from "../../src/lab/under-unit.ts";
 import { until } from "../../src/lab/until.ts";
 import { Swarm } from "../support/swarm.ts";
 import { encryptedIngress, encryptedNetwork } from "./encrypted-networks.ts";
@@ -61,7 +62,8 @@ describe("a cluster on this kernel", { skip }, () => {
 
 /** Starts the keeper as its systemd unit does. A daemon gives a keeper of its own only 20 s to start. */
 async function startKeeper(host: Host): Promise<void> {
-  await host.spawn([join(REPOSITORY, "bin/weft"), "keeper"], { name: "keeper" });
+  const keeper = [join(REPOSITORY, "bin/weft"), "keeper"];
+  await host.spawn(await underUnit(host, "weft-keeper.service", keeper), { name: "keeper" });
   const socket = host.path(KEEPER_SOCKET);
   await until(() => existsSync(socket), { what: `the keeper of ${host.name} to start` });
 }

@@ -2,6 +2,7 @@
 import { HTTPKeeperClient } from "../../../src/keeper/client.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import type { Service } from "../../../src/lab/process.ts";
+import { underUnit } from "../../../src/lab/under-unit.ts";
 import { until } from "../../../src/lab/until.ts";
 
 const PROGRAM = new URL("./keeper-program.ts", import.meta.url).pathname;
@@ -24,7 +25,8 @@ export class KeeperHost {
   }
 
   async start(): Promise<void> {
-    this.#keeper = await this.host.spawn(this.argv, { name: "keeper" });
+    const argv = await underUnit(this.host, "weft-keeper.service", this.argv);
+    this.#keeper = await this.host.spawn(argv, { name: "keeper" });
     await until(async () => (await this.client.status()).pid > 0, { what: "the keeper to answer" });
   }
 
