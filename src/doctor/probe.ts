@@ -7,9 +7,11 @@ import { join } from "node:path";
 import { engineSocketOf } from "../base/engine-socket.ts";
 import { messageOf } from "../base/errors.ts";
 import type { Logger } from "../base/logger.ts";
-import { lacksEngineRules, readEngineFirewall } from "../datapath/firewalls/engine-firewall.ts";
+import { dropsWithoutEngine, forwardLacks } from "../datapath/firewalls/accept-rules.ts";
+import { lacksEngineRules } from "../datapath/firewalls/engine-firewall.ts";
+import { FilterTables } from "../datapath/firewalls/filter-table.ts";
 import { readFirewalld } from "../datapath/firewalls/firewalld.ts";
-import { DROPS, FLUSHED, lacksOf } from "../datapath/firewalls/host-firewalls.ts";
+import { chainOf, DROPS, FLUSHED } from "../datapath/firewalls/host-firewalls.ts";
 import { readSysctl } from "../datapath/host/sysctl.ts";
 import { openNft } from "../datapath/nft/open-nft.ts";
 import { refusalsOf } from "../datapath/nft/refusals.ts";
@@ -113,20 +115,19 @@ async function readKernel(
 ): Promise<Pick<HostFacts, "mesh" | "firewallLacks" | "firewallProblems">> {
   const nft = await openNft(log, runTool);
   try {
-    const engine = await readEngineFirewall({ nft, run: runTool });
-    const engine6 = await readEngineFirewall({ nft, run: runTool }, "ip6tables");
+    const tables = await new FilterTables(nft, runTool).read();
     const firewalld = await readFirewalld(nft);
     const untrusted = firewalld?.untrusted ?? [];
     return {
       mesh: await probeMesh(nft, runTool, canPing),
       firewallLacks: [
-        ...[...lacksOf("iptables", engine), ...lacksOf("ip6tables", engine6)].map(
-          ({ chain, rule }) => `${chain} lacks ${rule}`,
+        ...tables.flatMap((table) =>
+          forwardLacks(table).map((lack) => `${chainOf(table, lack)} lacks ${lack.rule}`),
         ),
         ...untrusted.map((link) => `firewalld has ${link} in no zone`),
       ],
       firewallProblems: [
-        ...(engine.kind === "drops" ? [DROPS] : []),
+        ...(tables.some(dropsWithoutEngine) ? [DROPS] : []),
         // An Engine that uses nftables has its rules in tables of its own. Old chains of it may be left in iptables.
         ...(engineFacts?.usesNftables !== true && (await lacksEngineRules(nft)) ? [FLUSHED] : []),
       ],

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { ACCEPT_RULES } from "../../src/datapath/firewalls/engine-rules.ts";
 import type { MeshView } from "../../src/datapath/mesh-view.ts";
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
@@ -20,20 +19,11 @@ describe("beside an Engine", { skip: (await labUnavailable()) ?? false }, () => 
     assert.match(before, /^-P FORWARD DROP/m);
 
     await tell(host, { call: "apply", view: viewToJSON(viewOf(host)) });
-    assert.deepEqual(await missing(host), []);
+    await assertPlaced(host);
 
     await host.restartEngine();
     await tell(host, { call: "apply", view: viewToJSON(viewOf(host)) }, { call: "audit" });
-    assert.deepEqual(await missing(host), []);
-    const rules = (await host.execOk(["iptables", "-S", "DOCKER-USER"])).trim().split("\n");
-    const untouched = before.split("\n").filter((line) => line.startsWith("-A DOCKER-USER"));
-    assert.deepEqual(rules.slice(rules.length - untouched.length), untouched);
-    // The Engine's own rules decide which ports of its containers a task reaches.
-    const [returned, accepted] = ["-i wv+ -o docker0 -j RETURN", "-i wv+ -j ACCEPT"].map((rule) =>
-      rules.indexOf(`-A DOCKER-USER ${rule}`),
-    );
-    assert(returned !== undefined && accepted !== undefined);
-    assert(returned >= 0 && returned < accepted, rules.join("\n"));
+    await assertPlaced(host);
 
     await tell(host, { call: "reset" });
     const after = await host.execOk(["iptables", "-S"]);
@@ -41,10 +31,14 @@ describe("beside an Engine", { skip: (await labUnavailable()) ?? false }, () => 
   });
 });
 
-/** The accept rules that the Engine's chain lacks. */
-async function missing(host: Host): Promise<string[]> {
-  const listed = await host.execOk(["iptables", "-S", "DOCKER-USER"]);
-  return ACCEPT_RULES.filter((rule) => !listed.includes(`-A DOCKER-USER ${rule}`));
+/** The Engine's own rules come first, and decide which ports of its containers a task reaches. */
+async function assertPlaced(host: Host): Promise<void> {
+  const listed = await host.execOk(["iptables", "-S"]);
+  assert.match(listed, /^-A FORWARD -j DOCKER-USER$.*^-A FORWARD -j WEFT-FORWARD$/ms);
+  assert.match(
+    listed,
+    /^-A WEFT-FORWARD -o docker0 -j RETURN$.*^-A WEFT-FORWARD -i wv\+ -j ACCEPT$/ms,
+  );
 }
 
 /** Runs these calls in a daemon of their own on the host. */

@@ -1,7 +1,6 @@
 /** A running mesh: restarts of the daemon, changes, damage, access limits and reset. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { ACCEPT_RULES, WAY_RULES } from "../../src/datapath/firewalls/engine-rules.ts";
 import { until } from "../../src/lab/until.ts";
 import { CLIENT, inNamespace, Lab, type Place, whyNot } from "./datapath/lab.ts";
 import { Mesh } from "./datapath/mesh.ts";
@@ -368,7 +367,7 @@ describe("a running mesh", { skip: whyNot() }, () => {
     const host = lab.host("h3");
     await host.run("iptables", "-F", "DOCKER-USER");
     await host.run("iptables", "-A", "DOCKER-USER", "-j", "RETURN");
-    assert.equal((await host.audit()).length, ACCEPT_RULES.length);
+    assert.deepEqual(await host.audit(), ["DOCKER-USER lacked -i wb+ -o wb+ -j ACCEPT"]);
     assert.deepEqual(await host.audit(), []);
     const rules = await host.run("iptables", "-S", "DOCKER-USER");
     assert.match(rules.trim().split("\n").at(-1) ?? "", /-j RETURN$/);
@@ -382,7 +381,7 @@ describe("a running mesh", { skip: whyNot() }, () => {
     await host.audit();
     await host.run("iptables", "-N", "DOCKER-USER");
     assert.deepEqual(await host.audit(), []);
-    assert.match(await host.run("iptables", "-S", "DOCKER-USER"), /-i weft0 -j ACCEPT/);
+    assert.match(await host.run("iptables", "-S", "WEFT-FORWARD"), /-i weft0 -j ACCEPT/);
     await inNamespace(host.namespace, ["iptables-restore"], rules);
     assert.deepEqual(await host.audit(), []);
   });
@@ -397,12 +396,11 @@ describe("a running mesh", { skip: whyNot() }, () => {
     assert.deepEqual(await host.audit(), []);
   });
 
-  it("repairs the jumps to the Engine's chain", async () => {
+  it("repairs the jump to its own chain", async () => {
     const host = lab.host("h3");
     const rules = await host.run("iptables-save", "-t", "filter");
     await host.run("iptables", "-F", "FORWARD");
-    const lacked = WAY_RULES.map((rule) => `FORWARD lacked ${rule}`);
-    assert.deepEqual(await host.audit(), lacked);
+    assert.deepEqual(await host.audit(), ["FORWARD lacked -j WEFT-FORWARD"]);
     assert.deepEqual(await host.audit(), []);
     await inNamespace(host.namespace, ["iptables-restore"], rules);
     assert.deepEqual(await host.audit(), []);

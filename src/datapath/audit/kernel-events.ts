@@ -30,7 +30,8 @@ const TABLES = [TABLE, EGRESS_TABLE, OVERLAY_TABLE];
 const TABLE_IS_GONE: ReadonlySet<string> = new Set(TABLES.map((table) => `delete table ${table}`));
 const OWN_TABLES = new RegExp(` (${TABLES.join("|")})( |$)`);
 /** Chains and tables of other programs that contain Weft's rules, or have to accept its packets. */
-const OTHERS = / ip6? filter (DOCKER-[\w-]+|FORWARD|INPUT)\b|^(add|delete) table inet firewalld\b/;
+const OTHERS =
+  / ip6? filter (DOCKER-[\w-]+|WEFT-FORWARD|FORWARD|INPUT)\b|^(add|delete) table inet firewalld\b/;
 /** The kernel's event buffer was full, and events are lost. */
 const EVENTS_LOST = "# ERROR";
 

@@ -1,18 +1,16 @@
-/** Opens the host's firewalls for the mesh: the Docker Engine's chains and firewalld. */
+/** Opens the host's firewalls for the mesh: iptables and firewalld. */
 import type { Drift } from "../audit/describe.ts";
 import type { Nft } from "../nft/nft.ts";
 import type { RunTool } from "../run.ts";
-import type { EngineFirewall } from "./engine-firewall.ts";
 import {
-  FIREWALL_TOOLS,
-  type FirewallTool,
-  missingRules,
-  readEngineFirewall,
-  readForward6,
-  readInput6,
-  removeAccepts,
-  repairRules,
-} from "./engine-firewall.ts";
+  dropsInput6,
+  dropsWithoutEngine,
+  type Lack,
+  needsForward,
+  removalOf,
+  repairOf,
+} from "./accept-rules.ts";
+import { changeTable, type FilterTable, FilterTables } from "./filter-table.ts";
 import type { Firewalld } from "./firewalld.ts";
 import { readFirewalld, trustLinks, untrustLinks } from "./firewalld.ts";
 import { LegacyTables } from "./legacy-tables.ts";
@@ -25,35 +23,16 @@ export const DROPS =
 export const FLUSHED =
   "the Docker Engine's own rules are gone, as after 'nft flush ruleset': containers have no way out of this host, and tasks in overlay networks may not start; start the Engine again";
 
-/** Chains with Weft's rules: FORWARD of both families, and INPUT of IPv6. */
-export type FirewallScope = FirewallTool | "input6";
-
-/** Missing rules with their chains. */
-export function lacksOf(
-  scope: FirewallScope,
-  engine: EngineFirewall,
-): readonly { readonly chain: string; readonly rule: string }[] {
-  const family = scope === "iptables" ? "" : " of IPv6";
-  return missingRules(engine).map((missing) => {
-    const [chain = "", ...rule] = missing.split(" ");
-    return { chain: `${chain}${family}`, rule: rule.join(" ") };
-  });
-}
-
-/** A missing rule about one of the Engine's bridges is no damage, since the bridge may be new. */
-function isDamage({ rule }: { readonly rule: string }): boolean {
-  return !rule.endsWith("-j RETURN");
-}
-
-function driftOf({ chain, rule }: { readonly chain: string; readonly rule: string }): Drift {
-  return { text: `${chain} lacked ${rule}` };
+/** The chain of a missing rule, for messages. */
+export function chainOf({ isIPv6 }: FilterTable, { chain }: Lack): string {
+  return isIPv6 ? `${chain} of IPv6` : chain;
 }
 
 /** Result of reading the firewalls once. */
 export interface FirewallsFound {
   /** The state of legacy iptables before the rest was read. */
   readonly outlines: string;
-  readonly chains: ReadonlyMap<FirewallScope, EngineFirewall>;
+  readonly tables: readonly FilterTable[];
   readonly firewalld: Firewalld;
 }
 
@@ -61,10 +40,11 @@ export class HostFirewalls {
   readonly #nft: Nft;
   readonly #run: RunTool;
   readonly #relayedFlag: number;
-  #chains: ReadonlyMap<FirewallScope, EngineFirewall> = new Map();
+  readonly #reader: FilterTables;
+  #tables: readonly FilterTable[] = [];
   #firewalld: Firewalld;
-  /** Chains that have had Weft's rules. A chain that the Engine makes again has not. */
-  readonly #filled = new Set<FirewallScope>();
+  /** The scopes that the last repair has filled. In other scopes a missing rule is no damage. */
+  #filled: ReadonlySet<string> = new Set();
   #isRepaired = false;
   readonly #legacy: LegacyTables;
 
@@ -78,6 +58,7 @@ export class HostFirewalls {
     this.#relayedFlag = components.relayedFlag;
     this.#nft = components.nft;
     this.#run = components.run;
+    this.#reader = new FilterTables(components.nft, components.run);
     this.#legacy = components.legacy ?? new LegacyTables();
   }
 
@@ -100,37 +81,32 @@ export class HostFirewalls {
   async look(): Promise<FirewallsFound> {
     // Read first, so that a change during the rest is noticed later.
     const outlines = this.#legacy.outlines();
-    const host = { nft: this.#nft, run: this.#run };
-    const [engine, input6, firewalld] = await Promise.all([
-      Promise.all(
-        FIREWALL_TOOLS.map(async (tool) => [tool, await readEngineFirewall(host, tool)] as const),
-      ),
-      readInput6(host, this.#relayedFlag),
-      readFirewalld(this.#nft),
-    ]);
-    return { outlines, chains: new Map([...engine, ["input6", input6]]), firewalld };
+    const [tables, firewalld] = await Promise.all([this.#reader.read(), readFirewalld(this.#nft)]);
+    return { outlines, tables, firewalld };
   }
 
   /** Sets the state that was read. */
-  update({ outlines, chains, firewalld }: FirewallsFound): void {
+  update({ outlines, tables, firewalld }: FirewallsFound): void {
     this.#isRepaired = false;
     this.#legacy.note(outlines);
-    this.#chains = chains;
+    this.#tables = tables;
     this.#firewalld = firewalld;
-    for (const [scope, { kind }] of chains) if (kind !== "chain") this.#filled.delete(scope);
   }
 
   /** Adds everything that is missing, and returns what had been there before. */
   async repair(): Promise<Drift[]> {
     const drifts: Drift[] = [];
-    for (const [scope, chain] of this.#chains) {
-      await repairRules(this.#run, chain);
-      const lacks = lacksOf(scope, chain);
+    for (const table of this.#tables) {
+      const { lines, lacks } = repairOf(table, this.#relayedFlag);
+      await changeTable(this.#run, table, lines);
       // Another flush before the next read would restore the noted state.
-      if (lacks.length > 0) this.#legacy.invalidate();
-      if (this.#filled.has(scope)) drifts.push(...lacks.filter(isDamage).map(driftOf));
-      if (chain.kind === "chain") this.#filled.add(scope);
+      if (lines.length > 0) this.#legacy.invalidate();
+      const damage = lacks.filter(({ chain }) => this.#filled.has(scopeOf(table, chain)));
+      drifts.push(
+        ...damage.map((lack) => ({ text: `${chainOf(table, lack)} lacked ${lack.rule}` })),
+      );
     }
+    this.#filled = new Set(this.#tables.flatMap(scopesOf));
     const untrusted = this.#firewalld?.untrusted ?? [];
     await trustLinks(this.#run, untrusted);
     this.#isRepaired = true;
@@ -139,9 +115,10 @@ export class HostFirewalls {
 
   /** Removes Weft's rules. */
   async reset(): Promise<void> {
-    for (const chain of this.#chains.values()) await removeAccepts(this.#run, chain);
-    // If an Engine with IPv6 chains has come since, both chains may have them.
-    await removeAccepts(this.#run, await readForward6({ nft: this.#nft, run: this.#run }));
+    for (const table of this.#tables) {
+      await changeTable(this.#run, table, removalOf(table, this.#relayedFlag));
+    }
+    this.#filled = new Set();
     if (this.#firewalld !== undefined) await untrustLinks(this.#run);
   }
 
@@ -152,12 +129,23 @@ export class HostFirewalls {
 
   /** Whether the host drops incoming IPv6 packets that no rule accepts, as ufw does. */
   get dropsInput6(): boolean {
-    const input6 = this.#chains.get("input6");
-    return input6?.kind === "chain" && input6.needed.length > 0;
+    return this.#tables.some(dropsInput6);
   }
 
   /** Problems that Weft cannot repair, each as a sentence. */
   problems(): readonly string[] {
-    return this.#chains.get("iptables")?.kind === "drops" ? [DROPS] : [];
+    return this.#tables.some(dropsWithoutEngine) ? [DROPS] : [];
   }
+}
+
+/** A table has two scopes that need Weft's rules independently: incoming and forwarded packets. */
+function scopeOf({ program }: FilterTable, chain: string): string {
+  return `${program} ${chain === "INPUT" ? "input" : "forward"}`;
+}
+
+function scopesOf(table: FilterTable): readonly string[] {
+  return [
+    ...(dropsInput6(table) ? [scopeOf(table, "INPUT")] : []),
+    ...(needsForward(table) ? [scopeOf(table, "FORWARD")] : []),
+  ];
 }

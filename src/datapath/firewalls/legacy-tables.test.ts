@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import type { FirewallTool } from "./engine-firewall.ts";
+import type { FirewallTool } from "./filter-table.ts";
 import { LegacyTables } from "./legacy-tables.ts";
 
 it("notices a changed, new or removed table of both address families", () => {

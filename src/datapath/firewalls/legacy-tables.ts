@@ -6,7 +6,7 @@
 import { libc } from "../../base/libc.ts";
 import { PolledFiles } from "../../base/polled-files.ts";
 import { AF_INET, AF_INET6, SOCK_CLOEXEC, SOCK_DGRAM } from "../../base/sockets.ts";
-import { FIREWALL_TOOLS, type FirewallTool, LEGACY_TABLES } from "./engine-firewall.ts";
+import { FIREWALL_TOOLS, type FirewallTool, LEGACY_TABLES } from "./filter-table.ts";
 
 /** IPT_SO_GET_INFO and IP6T_SO_GET_INFO. Of struct ipt_getinfo, only the table's name is set. */
 const GET_INFO = 64;

@@ -74,17 +74,15 @@ describe("beside other firewalls", { skip: (await labUnavailable()) ?? false }, 
 
   it("Weft restores its rules after the Engine restarts and each time its chain is flushed", async () => {
     const isRestored = async () =>
-      acceptedLinks(await legacy.execOk(["iptables-legacy", "-S", "DOCKER-USER"])) === 5;
+      acceptedLinks(await legacy.execOk(["iptables-legacy", "-S", "WEFT-FORWARD"])) === 5;
     await legacy.restartEngine();
     await swarm.converged("web");
     assert.ok(await isRestored());
     // Three times, and each time faster than the regular audit.
     for (let flush = 0; flush < 3; flush += 1) {
-      await legacy.execOk(["iptables-legacy", "-F", "DOCKER-USER"]);
+      await legacy.execOk(["iptables-legacy", "-F", "WEFT-FORWARD"]);
       await until(isRestored, { what: "the mesh's rules in the chain", timeoutMs: 25_000 });
     }
-    // The flush removed this rule too, and only the Engine creates it.
-    await legacy.execOk(["iptables-legacy", "-A", "DOCKER-USER", "-j", "RETURN"]);
     await assertServed();
   });
 

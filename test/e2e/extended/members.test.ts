@@ -280,7 +280,7 @@ describe("a member", { skip: (await labUnavailable()) ?? false }, () => {
       "ip rule del priority 1000",
       "ip route flush proto 147",
       "ip link del weft0",
-      "iptables -D DOCKER-USER -i weft0 -j ACCEPT",
+      "iptables -D WEFT-FORWARD -i weft0 -j ACCEPT",
     ]) {
       // Some of it may not exist after a boot, which makes the test harder.
       await worker.exec(damage.split(" "));
@@ -376,7 +376,7 @@ async function packetsOf(host: Machine, link: string, way: "in" | "out"): Promis
 }
 
 async function isAccepted(host: Host): Promise<boolean> {
-  return (await host.execOk(["iptables", "-S", "DOCKER-USER"])).includes("-i weft0 -j ACCEPT");
+  return (await host.execOk(["iptables", "-S"])).includes("-i weft0 -j ACCEPT");
 }
 
 async function keeperPid(host: Host): Promise<number> {

@@ -50,6 +50,8 @@ const DAMAGES: readonly (readonly [what: string, ...commands: string[]])[] = [
   ["a setting that is told of", "sysctl -qw net.ipv4.conf.weft0.rp_filter=1"],
   ["a setting that nobody tells of", "sysctl -qw net.ipv4.conf.wva1.route_localnet=0"],
   ["the Engine's chain", "iptables -F DOCKER-USER"],
+  ["its chain in iptables", "iptables -F WEFT-FORWARD"],
+  ["the jump to that chain", "iptables -D FORWARD -j WEFT-FORWARD"],
   ["everything at once", "nft flush ruleset", "ip link del weft0", "ip rule del priority 1000"],
 ];
 
@@ -87,7 +89,7 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
       for (const command of commands) await host.run(...command.split(" "));
       // A flush removes the Engine's rules too. Here the test restores them.
       if (commands.includes("nft flush ruleset")) {
-        const others = engine.split("\n").filter((line) => !line.includes("weft"));
+        const others = engine.split("\n").filter((line) => !/weft/i.test(line));
         await inNamespace(host.namespace, ["iptables-restore"], others.join("\n"));
       }
       await untilSound();
@@ -247,7 +249,7 @@ async function stateOf(host: Host): Promise<string> {
   const shown = await Promise.all([
     quiet(host.run("nft", "-s", "list", "table", "inet", "weft")),
     quiet(host.run("nft", "-s", "list", "table", "netdev", "weft")),
-    quiet(host.run("iptables", "-S", "DOCKER-USER")),
+    quiet(host.run("iptables", "-S")),
     quiet(inNamespace(namespace, ["ip", "-4", "-force", "-batch", "-"], SHOWN_BY_IP)),
     quiet(host.run("bridge", "fdb", "show", "dev", "weft0")),
     quiet(host.run("sysctl", ...settings.map((name) => `net.ipv4.${name}`))),

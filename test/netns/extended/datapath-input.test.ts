@@ -54,6 +54,12 @@ describe("a host that drops incoming IPv6 packets", { skip: whyNot() }, () => {
     assert.deepEqual(await host.audit(), []);
   });
 
+  it("leaves the decision to a rule that the user appends", async () => {
+    await host.run("ip6tables", "-A", "INPUT", "-s", lan6(CLIENT), "-j", "REJECT");
+    assert.deepEqual(await host.audit(), []);
+    assert.equal(await isOpen(PORT), false);
+  });
+
   it("has its original rules after a reset", async () => {
     await host.reset();
     assert.doesNotMatch(await host.run("ip6tables", "-S", "INPUT"), /mark/);
