@@ -85,6 +85,16 @@ test("a manager that does not lead forwards writes and answers reads", () =>
     assert.equal(again.status, 409, "the leader's refusal is passed on");
   }));
 
+test("the leader accepts the API version of another manager's newer Engine", () =>
+  withManagers(async (leader, follower) => {
+    const newer = JSON.stringify({ ApiVersion: "1.54", MinAPIVersion: "1.40" });
+    follower.engine.answers.set("GET /version", [200, newer]);
+    const request = { method: "POST", body: CONFIG };
+    assert.equal((await ask(leader.host, "/v1.54/configs/create", request)).status, 400);
+    const { status, text } = await ask(follower.host, "/v1.54/configs/create", request);
+    assert.equal(status, 201, text);
+  }));
+
 test("a change does not wait for the newest state of a manager that does not lead", () =>
   withManagers(async (_leader, follower, backend) => {
     const request = { method: "POST", body: CONFIG };

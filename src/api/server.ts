@@ -27,7 +27,7 @@ import { Engine } from "./engine/engine.ts";
 import { checkClientVersion, EngineVersionCache } from "./engine/engine-version.ts";
 import { ImagePorts } from "./engine/image-ports.ts";
 import { MAX_HEADER_BYTES, sendError, sendJson } from "./http.ts";
-import { answerByLeader } from "./leader.ts";
+import { answerByLeader, isFromManager } from "./leader.ts";
 import { listenTcp, listenUnix } from "./listeners.ts";
 import type { MetricsPage } from "./metrics.ts";
 import { type RouteMatch, Router } from "./router.ts";
@@ -234,7 +234,7 @@ export class ApiServer implements Startable {
     response.once("close", () => gone.abort());
     this.#context.events.follow();
     try {
-      await this.#checkVersion(url, response);
+      await this.#checkVersion(url, request, response);
       const answer = await answerByLeader(route, {
         context: this.#context,
         params,
@@ -259,12 +259,18 @@ export class ApiServer implements Startable {
     else this.#log.error("a request failed", { method, path, error });
   }
 
-  async #checkVersion(url: string, response: ServerResponse): Promise<void> {
+  async #checkVersion(
+    url: string,
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> {
     const engine = await this.#engineVersion.current();
     response.setHeader("Server", `Weft/${this.#init.version} (linux)`);
     response.setHeader("Ostype", "linux");
     const { advertised } = this.#engineVersion;
     if (advertised !== undefined) response.setHeader("Api-Version", advertised);
+    // The other manager has checked the version with its own Engine, which may be newer or older.
+    if (isFromManager({ request })) return;
     const { version } = unversioned(url);
     if (version !== undefined && engine !== undefined) checkClientVersion(version, engine);
   }
