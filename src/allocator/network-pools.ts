@@ -102,7 +102,7 @@ export class NetworkPool {
  * The addresses that the user keeps for other purposes, as numbers. An IPv6 address is allocated with the IPv4 address of
  * the same offset.
  */
-function auxiliaryAddresses(
+export function auxiliaryAddresses(
   ipv4: readonly IPAMConfig[],
   ipv6: readonly IPAMConfig[],
 ): readonly number[] {

@@ -23,7 +23,7 @@ interface EngineEvent {
 }
 
 /** Filters that match only the Engine's events. */
-const ENGINE_FILTERS = ["container", "image", "label", "daemon", "plugin", "volume"];
+const ENGINE_FILTERS = ["container", "image", "daemon", "plugin", "volume"];
 
 export async function streamEvents(call: ApiCall): Promise<Answer> {
   const { engine, events, clock } = call.context;
@@ -38,7 +38,7 @@ export async function streamEvents(call: ApiCall): Promise<Answer> {
   call.response.writeHead(200, { "Content-Type": "application/json" });
   call.response.flushHeaders();
   const matches = matcherOf(call.query);
-  const isOfThePast = call.query.has("since") || call.query.has("until");
+  const isOfThePast = Boolean(call.query.get("since") || call.query.get("until"));
   const past = isOfThePast ? events.remembered().filter(matches) : [];
   const pastUntil = (timeNano = Number.POSITIVE_INFINITY) => {
     const later = past.findIndex((event) => event.timeNano > timeNano);
@@ -134,7 +134,7 @@ function rewriterOf(
 function matcherOf(query: URLSearchParams): (event: ClusterEvent) => boolean {
   const filters = new Filters(readFilters(query));
   const since = Number(query.get("since") ?? 0);
-  const until = Number(query.get("until") ?? Number.POSITIVE_INFINITY);
+  const until = Number(query.get("until") || Number.POSITIVE_INFINITY);
   return (event) => {
     const at = event.timeNano / 1e9;
     if (at < since || at > until) return false;
@@ -143,6 +143,7 @@ function matcherOf(query: URLSearchParams): (event: ClusterEvent) => boolean {
       filters.some("type", (type) => type === event.Type) &&
       filters.some("scope", (scope) => scope === event.scope) &&
       filters.some("event", (action) => action === event.Action) &&
+      filters.labels("label", event.Actor.Attributes) &&
       ["service", "node", "network", "secret", "config"].every((type) =>
         isAbout(event, type, filters),
       )

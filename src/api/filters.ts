@@ -1,7 +1,11 @@
 /** The `filters` parameter of lists: `{"name":["web"]}`, or as old clients have it `{"name":{"web":true}}`. */
+import { runInNewContext } from "node:vm";
 import { InvalidParameterError } from "../base/errors.ts";
 import type { Labels } from "../cluster/objects.ts";
 import { parseJson } from "./wire/go-json.ts";
+
+/** A filter's regular expressions are refused after this time. Go's take linear time, and JavaScript's may never end. */
+const MATCHING_MS_MAX = 1_000;
 
 export class Filters {
   readonly #values: ReadonlyMap<string, readonly string[]>;
@@ -26,6 +30,19 @@ export class Filters {
     return this.some(name, (value) => candidates.some((candidate) => candidate.startsWith(value)));
   }
 
+  /** The items whose text matches a value as a regular expression. All items when the filter is absent. */
+  matching<T>(name: string, items: readonly T[], textOf: (item: T) => string): readonly T[] {
+    if (this.get(name).length === 0) return items;
+    const patterns = this.get(name).flatMap(patternOf);
+    const select = () => items.filter((item) => patterns.some((each) => each.test(textOf(item))));
+    try {
+      return runInNewContext("select()", { select }, { timeout: MATCHING_MS_MAX }) as readonly T[];
+    } catch (cause) {
+      const message = `the filter ${name} takes too long: use a simpler regular expression`;
+      throw new InvalidParameterError(message, { cause });
+    }
+  }
+
   /** Whether the labels match all values, each `key` or `key=value`. */
   labels(name: string, labels: Labels): boolean {
     return this.get(name).every((wanted) => {
@@ -33,6 +50,15 @@ export class Filters {
       const actual = Object.hasOwn(labels, key) ? labels[key] : undefined;
       return actual !== undefined && (value.length === 0 || actual === value.join("="));
     });
+  }
+}
+
+/** As in Docker, an invalid expression matches nothing. `(?i)` is Go's way to ignore case. */
+function patternOf(value: string): readonly RegExp[] {
+  try {
+    return [value.startsWith("(?i)") ? new RegExp(value.slice(4), "i") : new RegExp(value)];
+  } catch {
+    return [];
   }
 }
 
@@ -49,11 +75,11 @@ export function parseFilters(query: URLSearchParams, known: readonly string[]): 
 export function readFilters(query: URLSearchParams): ReadonlyMap<string, readonly string[]> {
   const text = query.get("filters") ?? "";
   if (text === "") return new Map();
-  const value = parseJson(text);
-  if (typeof value !== "object" || value === null || Array.isArray(value)) {
+  const value = parseJson(text) ?? {};
+  if (typeof value !== "object" || Array.isArray(value)) {
     throw new InvalidParameterError("invalid filter: expected an object of lists");
   }
-  return new Map(Object.entries(value).map(([name, values]) => [name, valuesOf(values)]));
+  return new Map(Object.entries(value).map(([name, values]) => [name, valuesOf(values ?? [])]));
 }
 
 function valuesOf(values: unknown): readonly string[] {

@@ -81,15 +81,15 @@ function isListed(node: Node, filters: Filters): boolean {
     filters.prefix("name", [node.description?.hostname ?? "", node.spec.name ?? ""]) &&
     filters.labels("label", node.description?.engine.labels ?? {}) &&
     filters.labels("node.label", node.spec.labels) &&
-    filters.some("role", (role) => role.toLowerCase() === node.spec.role) &&
+    filters.some("role", (role) => ["", node.spec.role].includes(role.toLowerCase())) &&
     // Every member is accepted. There are no pending members.
-    filters.some("membership", (membership) => membership.toLowerCase() === "accepted")
+    filters.some("membership", (membership) => ["", "accepted"].includes(membership.toLowerCase()))
   );
 }
 
 function checkWords(filters: Filters, name: string, known: readonly string[]): void {
   for (const word of filters.get(name)) {
-    if (!known.includes(word.toLowerCase())) {
+    if (word !== "" && !known.includes(word.toLowerCase())) {
       throw new SystemError(`Invalid ${name} filter: '${word}'`);
     }
   }

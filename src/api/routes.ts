@@ -80,6 +80,7 @@ export const API_ROUTES: readonly ApiRoute[] = [
   ),
   merged("GET", "/events", streamEvents, "streams the events of the Engine and of the cluster"),
   merged("GET", "/networks", listNetworks, "lists the networks of the cluster and of the Engine"),
+  merged("GET", "/networks/", listNetworks, "like `/networks`"),
   merged("GET", "/networks/:id", inspectNetwork, "describes a network"),
   merged("DELETE", "/networks/:id", deleteNetwork, "removes an unused network"),
   merged(

@@ -50,7 +50,8 @@ export async function listVolumes(call: ApiCall): Promise<Answer> {
     return { status: answer.status, body };
   }
   const filters = new Filters(readFilters(call.query));
-  const found = snapshot.list("volume").filter((volume) => isListed(volume, filters));
+  const named = filters.matching("name", snapshot.list("volume"), ({ spec }) => spec.name);
+  const found = named.filter((volume) => isListed(volume, filters));
   const listed = recordOf(body);
   const volumes = [...listOf(listed["Volumes"]), ...found.map(encodeVolume)];
   return { status: 200, body: { ...listed, Volumes: volumes } };
@@ -199,7 +200,6 @@ function hasVolume(snapshot: Snapshot, reference: string): boolean {
 function isListed({ spec, publishStatus = [] }: Volume, filters: Filters): boolean {
   const isDangling = publishStatus.length === 0;
   return (
-    filters.some("name", (name) => spec.name.includes(name)) &&
     filters.some("driver", (driver) => driver === spec.driver.name) &&
     filters.some("dangling", (wanted) => ["1", "true"].includes(wanted) === isDangling) &&
     filters.labels("label", spec.labels)

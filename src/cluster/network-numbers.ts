@@ -5,7 +5,7 @@
 
 import { isIPv4, isIPv6 } from "node:net";
 import { InvalidParameterError, messageOf } from "../base/errors.ts";
-import { byFamily } from "../base/ip-address.ts";
+import { byFamily, isOfIPv6 } from "../base/ip-address.ts";
 import {
   type Cidr,
   contains,
@@ -26,6 +26,7 @@ import { subnetsOverlap } from "./subnet-overlap.ts";
 const PREFIX_LENGTH_MAX = 29;
 /** The pool for networks with --ipv6 and no named subnet: `fd77:6566:7400:<number>::/64`. */
 const IPV6_POOL = "fd77:6566:7400::/48";
+const UNSPECIFIED = /^(0\.0\.0\.0|::)\//;
 
 /** The user's request for a network's addresses. Every field may be empty. */
 export interface SubnetsRequest {
@@ -72,15 +73,39 @@ export function claimVNI(snapshot: Snapshot, text: string): number {
  */
 export function subnetsOf(snapshot: Snapshot, request: SubnetsRequest): readonly IPAMConfig[] {
   const named = request.config.filter(({ subnet }) => subnet !== undefined && subnet !== "");
-  const families = byFamily(named, ({ subnet = "" }) => subnet);
+  const taken = [...subnetsInUse(snapshot), ...request.hostRoutes];
+  const families = byFamily(withPoolSubnets(snapshot, named, taken), ({ subnet = "" }) => subnet);
   const ipv6 = families.ipv6.map(namedIPv6);
   const ipv4 = families.ipv4.map(namedIPv4);
   checkDisjoint([...ipv4, ...ipv6]);
-  const own = ipv4.length > 0 ? ipv4 : [poolSubnet(snapshot, request.hostRoutes)];
+  const own = ipv4.length > 0 ? ipv4 : [poolSubnet(snapshot, taken)];
   if (!request.ipv6Enabled) return own;
-  const beside = ipv6.length > 0 ? ipv6 : [poolSubnet6(snapshot, request.hostRoutes)];
+  const beside = ipv6.length > 0 ? ipv6 : [poolSubnet6(taken)];
   checkRoom(own, beside);
   return [...own, ...beside];
+}
+
+/** Replaces each subnet such as `0.0.0.0/22` or `::/96` by one of that size from the pools, as Docker 29 does. */
+function withPoolSubnets(
+  snapshot: Snapshot,
+  named: SubnetsRequest["config"],
+  taken: readonly string[],
+): SubnetsRequest["config"] {
+  const own = named.flatMap(({ subnet = "" }) => (UNSPECIFIED.test(subnet) ? [] : [subnet]));
+  return named.map((config) => {
+    const { subnet: asked = "", ipRange, gateway, auxAddresses = {} } = config;
+    if (!UNSPECIFIED.test(asked)) return config;
+    if (ipRange || gateway || Object.keys(auxAddresses).length > 0) {
+      throw new InvalidParameterError(
+        `${asked} asks for a subnet from the pools: name a subnet to set a gateway, a range or auxiliary addresses`,
+      );
+    }
+    const { subnet } = isOfIPv6(asked)
+      ? poolSubnet6([...taken, ...own], parseCidr6(asked).prefixLength)
+      : poolSubnet(snapshot, [...taken, ...own], parseNamed(asked).prefixLength);
+    own.push(subnet);
+    return { subnet };
+  });
 }
 
 function namedIPv4(config: SubnetsRequest["config"][number]): IPAMConfig {
@@ -169,14 +194,15 @@ function checkRoom(ipv4: readonly IPAMConfig[], ipv6: readonly IPAMConfig[]): vo
 }
 
 /**
- * The next subnet of the cluster's pools that overlaps neither a network nor the host's routes. A pool's first subnet
- * is used last, since hosts and resolvers often use it.
+ * The next subnet of the cluster's pools that overlaps none of `subnets`. A pool's first subnet is used last, since
+ * hosts and resolvers often use it.
  */
-function poolSubnet(snapshot: Snapshot, hostRoutes: readonly string[]): IPAMConfig {
+function poolSubnet(snapshot: Snapshot, subnets: readonly string[], length?: number): IPAMConfig {
   const cluster = findCluster(snapshot);
-  const taken = byFamily([...subnetsInUse(snapshot), ...hostRoutes]).ipv4.map(parseCidr);
+  const taken = byFamily(subnets).ipv4.map(parseCidr);
   for (const pool of (cluster?.defaultAddrPool ?? []).map(parseCidr)) {
-    const free = freeSubnet(pool, cluster?.subnetSize ?? pool.prefixLength, taken);
+    if (length !== undefined && length < pool.prefixLength) continue;
+    const free = freeSubnet(pool, length ?? cluster?.subnetSize ?? pool.prefixLength, taken);
     if (free !== undefined) {
       return { subnet: formatCidr(free), gateway: formatAddress(free.base + 1) };
     }
@@ -210,11 +236,14 @@ function subnetsInUse(snapshot: Snapshot): readonly string[] {
   return snapshot.list("network").flatMap(({ ipam }) => ipam.config.map(({ subnet }) => subnet));
 }
 
-function poolSubnet6(snapshot: Snapshot, hostRoutes: readonly string[]): IPAMConfig {
-  const taken = byFamily([...subnetsInUse(snapshot), ...hostRoutes]).ipv6.map(parseCidr6);
+/** A subnet that is smaller than a /64 begins where a /64 would. */
+function poolSubnet6(subnets: readonly string[], prefixLength = 64): IPAMConfig {
+  const taken = byFamily(subnets).ipv6.map(parseCidr6);
   const pool = parseCidr6(IPV6_POOL);
-  for (let number = 1n; number < 65_536n; number++) {
-    const candidate = { base: pool.base + (number << 64n), prefixLength: 64 };
+  const step = 1n << BigInt(128 - Math.min(prefixLength, 64));
+  const end = pool.base + (1n << BigInt(128 - pool.prefixLength));
+  for (let base = pool.base + step; base < end; base += step) {
+    const candidate = { base, prefixLength };
     if (taken.some((each) => overlaps6(each, candidate))) continue;
     const subnet = formatCidr6(candidate);
     return { subnet, gateway: ipv6At(subnet, 1) };

@@ -60,6 +60,24 @@ describe("a container of a user's own", () => {
     assert.deepEqual(api.backend.calls, [`attach ${JSON.stringify(asked)}`, "settle a1"]);
   });
 
+  it("is refused with an address that it would not get", async () => {
+    api.engine.answers.set("POST /containers/create?name=mine", [201, '{"Id":"c1"}']);
+    const create = (IPAMConfig: object) =>
+      post("/containers/create?name=mine", {
+        NetworkingConfig: { EndpointsConfig: { lan: { IPAMConfig } } },
+      });
+    assert.deepEqual(await create({ IPv4Address: "db" }), [
+      400,
+      { message: "invalid IPv4 address: db" },
+    ]);
+    api.backend.attachedIPv6 = ["fd00::a"];
+    assert.equal((await create({ IPv6Address: "FD00:0::A" }))[0], 201);
+    const [status, answer] = await create({ IPv6Address: "fd00::b" });
+    assert.equal(status, 400);
+    assert.match(JSON.stringify(answer), /cannot have the address fd00::b.*--ip/);
+    assert.equal(api.backend.calls.at(-1), "settle a1");
+  });
+
   it("gets its name before it is created, because the cluster's DNS needs it", async () => {
     await post("/containers/create", { Image: "bb:1", HostConfig: { NetworkMode: "lan" } });
     const name = new URL(api.engine.seen.at(-1)?.url ?? "", "http://e").searchParams.get("name");

@@ -4,15 +4,17 @@
  * aliases, because the Engine's would answer them on this host only.
  */
 
+import { isIPv4 } from "node:net";
 import { delay } from "../../base/clock.ts";
 import {
   ConflictError,
   ForbiddenError,
+  InvalidParameterError,
   NotFoundError,
   UnavailableError,
   WeftError,
 } from "../../base/errors.ts";
-import { isOfIPv6 } from "../../base/ip-address.ts";
+import { canonicalAddress, isOfIPv6 } from "../../base/ip-address.ts";
 import { systemRandom } from "../../base/random.ts";
 import type { AssignedAttachment, AttachmentRequest } from "../../protocol/assignment.ts";
 import { type Json, recordOf, stringOf, stringsOf } from "../../runtime/docker/decode.ts";
@@ -116,6 +118,9 @@ async function attach(
   endpoint: Json,
 ): Promise<AssignedAttachment | undefined> {
   const address = textOf(recordOf(endpoint["IPAMConfig"])["IPv4Address"]);
+  if (address !== "" && !isIPv4(address)) {
+    throw new InvalidParameterError(`invalid IPv4 address: ${address}`);
+  }
   const request = {
     network,
     containerName,
@@ -210,6 +215,12 @@ function endpointConfig(endpoint: Json, { addresses, localNetwork }: AssignedAtt
   // The Engine assigns the address, and answers the names on this host.
   if (localNetwork !== undefined) return { ...endpoint, NetworkID: "" };
   const ipv6 = addresses.find(isOfIPv6);
+  const wanted = textOf(recordOf(endpoint["IPAMConfig"])["IPv6Address"]);
+  if (wanted !== "" && ipv6 !== undefined && canonicalAddress(wanted) !== ipv6) {
+    throw new InvalidParameterError(
+      `the container cannot have the address ${wanted}: in overlay networks both addresses have the same offset in their subnets, as ${addresses[0]} and ${ipv6}. Set the matching IPv4 address with --ip`,
+    );
+  }
   return {
     ...endpoint,
     ...hiddenAliases(endpoint),

@@ -1,6 +1,9 @@
-/** The hosts, services and tasks of a network, for `network inspect`. Every manager answers the same. */
+/** The hosts, services, tasks and addresses of a network, for `network inspect`. Every manager answers the same. */
 
-import { withoutPrefixLength } from "../../base/ip-address.ts";
+import { addressRange } from "../../allocator/address-pool.ts";
+import { auxiliaryAddresses } from "../../allocator/network-pools.ts";
+import { byFamily, withoutPrefixLength } from "../../base/ip-address.ts";
+import { addressNumber } from "../../cluster/cidr.ts";
 import type { Attachment, Network, Node, Service, Task } from "../../cluster/objects.ts";
 import { serviceNetworks } from "../../cluster/service-networks.ts";
 import type { Snapshot } from "../../cluster/store.ts";
@@ -41,6 +44,39 @@ export function networkServices(snapshot: Snapshot, network: Network) {
       .map((service) => [service.spec.name, encodeService(snapshot, service, network)])
       .concat(attached.length === 0 ? [] : [["", encodeAttached(snapshot, attached)]]),
   );
+}
+
+/** Docker's `Status`. An IPv6 address is allocated with an IPv4 address, so both subnets have the same numbers. */
+export function networkStatus(snapshot: Snapshot, network: Network) {
+  const { ipv4, ipv6 } = byFamily(network.ipam.config, ({ subnet }) => subnet);
+  const allocated = allocatedAddresses(snapshot, network).map(addressNumber);
+  const held = [...allocated, ...auxiliaryAddresses(ipv4, ipv6)];
+  const numbers = ipv4.map((config) => {
+    const { first, last, lowest, highest, gateway } = addressRange(config);
+    const used = [...new Set([gateway, ...held])];
+    const usedIn = (from: number, to: number) => used.filter((n) => n >= from && n <= to).length;
+    return {
+      // Docker counts the network's and the broadcast address too.
+      IPsInUse: usedIn(lowest, highest) + 2,
+      DynamicIPsAvailable: last - first + 1 - usedIn(first, last),
+    };
+  });
+  const subnets = [
+    ...ipv4.map(({ subnet }, at) => [subnet, numbers[at]] as const),
+    ...ipv6.map(({ subnet }) => [subnet, numbers[0]] as const),
+  ];
+  return { IPAM: { Subnets: Object.fromEntries(subnets) } };
+}
+
+/** The IPv4 addresses of the network's nodes, services, tasks and containers. */
+function allocatedAddresses(snapshot: Snapshot, network: Network): readonly string[] {
+  const virtualIPs = snapshot.list("service").flatMap(({ endpoint }) => endpoint?.virtualIPs ?? []);
+  return [
+    ...(network.spec.ingress ? snapshot.list("node") : []).map((node) => node.ingressAddress),
+    ...virtualIPs.filter(({ networkID }) => networkID === network.id).map(({ addr }) => addr),
+    ...snapshot.list("task").map((task) => addressIn(task, network)),
+    ...attachmentsIn(snapshot, network).map(({ addresses }) => addresses[0]),
+  ].filter((address) => address !== undefined);
 }
 
 function attachmentsIn(snapshot: Snapshot, network: Network): readonly Attachment[] {

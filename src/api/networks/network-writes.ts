@@ -31,6 +31,7 @@ import { networkUsers } from "./network-users.ts";
 /** Drivers of the Engine that connect only the containers of one host. */
 const LOCAL_DRIVERS = ["bridge", "host", "macvlan", "ipvlan"];
 const VNI_OPTION = "com.docker.network.driver.overlay.vxlanid_list";
+const IPV4_OPTION = "com.docker.network.enable_ipv4";
 
 /** Checks a request without the rest of the cluster. */
 export function validateNetwork(request: NetworkCreateRequest): void {
@@ -40,6 +41,9 @@ export function validateNetwork(request: NetworkCreateRequest): void {
   checkDefinitionSize(`network ${name}`, request);
   if (request.ingress && request.attachable) {
     throw invalid("ingress network cannot be attachable");
+  }
+  if (!(request.enableIPv4 ?? !/^(0|f|false)$/i.test(options[IPV4_OPTION] ?? ""))) {
+    throw new InvalidParameterError("IPv4 cannot be disabled in a Swarm scoped network");
   }
   const { configFrom } = request;
   const hasSettings = ipam.config.length > 0 || Object.keys(options).length > 0;
@@ -89,11 +93,12 @@ export function createNetwork(
   const free = () => (request.ingress ? INGRESS_VNI : freeVNI(tx, lastVNI));
   checkObjectCount(tx, "network");
   const id = newID<NetworkID>();
+  const { options } = request.ipam;
   const number = vni === undefined ? free() : claimVNI(tx, vni);
   tx.put("network", {
     id,
     spec: specOf(request, driverOptions),
-    ipam: { driver: "default", config },
+    ipam: { driver: "default", config, ...(Object.keys(options).length === 0 ? {} : { options }) },
     vni: number,
   });
   return { id, vni: number };

@@ -59,7 +59,7 @@ describe("networks of the cluster", () => {
 
   it("are created with their own number and subnet", async () => {
     const id = await make("lan", { CheckDuplicate: true });
-    const { Created, ...lan } = await inspect("lan");
+    const { Created, Status: _, ...lan } = await inspect("lan");
     assert.ok(typeof Created === "string");
     assert.deepEqual(lan, {
       Name: "lan",
@@ -243,7 +243,7 @@ describe("networks of the cluster", () => {
     api.engine.answers.set("GET /networks", [200, JSON.stringify([behind, bridge])]);
     const Containers = { c1: { Name: "mine", IPv4Address: "10.0.1.9/32" } };
     api.engine.answers.set("GET /networks/lan", [200, JSON.stringify({ ...behind, Containers })]);
-    const onManager = await inspect("lan");
+    const { Status: _, ...onManager } = await inspect("lan");
     api.backend.part = "worker";
     const [, listed] = await send("GET", "/networks");
     const ingress = api.backend.store.view().list("network")[0]?.id;

@@ -17,6 +17,7 @@ import { isLocal } from "../../cluster/service-networks.ts";
 import type { Snapshot, Store } from "../../cluster/store.ts";
 import { type Json, recordOf, stringsOf } from "../../runtime/docker/decode.ts";
 import { type Answer, type ApiCall, bodyOf, boolParam, param, passOn } from "../call.ts";
+import { knowsVersion } from "../client-version.ts";
 import { jsonOf } from "../engine/engine.ts";
 import {
   engineNetwork,
@@ -31,10 +32,13 @@ import { encodeNetwork } from "../wire/network.ts";
 import { networkCreateRequest } from "../wire/network-create.ts";
 import { decodeValue } from "../wire/schema.ts";
 import { untilDetached, untilRemovalsReported } from "./detaching.ts";
-import { encodePeers, networkServices, peersInStore } from "./details.ts";
+import { encodePeers, networkServices, networkStatus, peersInStore } from "./details.ts";
 import { withoutGateway } from "./gateway-network.ts";
 import { networkUsers } from "./network-users.ts";
 import { createNetwork, nameTaken, removeNetwork, validateNetwork } from "./network-writes.ts";
+
+/** The first API version whose networks have a `Status`. */
+const STATUS_SINCE = 52;
 
 export async function listNetworks(call: ApiCall): Promise<Answer> {
   const answer = await call.context.engine.get(call.url, call.signal);
@@ -45,7 +49,10 @@ export async function listNetworks(call: ApiCall): Promise<Answer> {
   const snapshot = backend.manager()?.store.view();
   const known = backend.networks();
   const isDangling = filters.get("dangling").length > 0 ? danglingIn(snapshot) : () => false;
-  const cluster = known.filter((each) => isListed(each, filters, isDangling));
+  const named = filters.matching("name", known, ({ spec }) => spec.name);
+  const cluster = filters
+    .matching("id", named, ({ id }) => id)
+    .filter((each) => isListed(each, filters, isDangling));
   // Hides the placeholder of a removed network. A node that knows no networks of the cluster yet shows its
   // placeholders.
   const isHidden = (network: Json) =>
@@ -100,6 +107,9 @@ async function describe(call: ApiCall, network: Network): Promise<unknown> {
       : {}),
     ...(snapshot !== undefined && isVerbose
       ? { Services: networkServices(snapshot, network) }
+      : {}),
+    ...(snapshot !== undefined && !isLocal(network) && knowsVersion(call.url, STATUS_SINCE)
+      ? { Status: networkStatus(snapshot, network) }
       : {}),
   };
 }
@@ -218,7 +228,10 @@ function predefinedNetwork(call: ApiCall) {
 /** Creates a network. The Engine creates local ones, if the cluster has none with the same name. */
 export async function postNetwork(call: ApiCall): Promise<Answer> {
   const body = await bodyOf(call);
-  const request = decodeValue(networkCreateRequest, jsonOf({ body }));
+  const given = decodeValue(networkCreateRequest, jsonOf({ body }));
+  // SDKs send no driver unless their caller names one.
+  const request =
+    given.driver === "" && given.scope === "swarm" ? { ...given, driver: "overlay" } : given;
   if (call.context.backend.networks().some(({ spec }) => spec.name === request.name))
     throw nameTaken(request.name);
   const isClusters = request.driver === "overlay" || request.scope === "swarm";
@@ -277,10 +290,8 @@ function isListed(
   filters: Filters,
   isDangling: (network: Network) => boolean,
 ): boolean {
-  const { id, spec } = network;
+  const { spec } = network;
   return (
-    filters.some("id", (wanted) => id.includes(wanted)) &&
-    filters.some("name", (wanted) => spec.name.includes(wanted)) &&
     filters.some("driver", (wanted) => wanted === spec.driver) &&
     filters.some("scope", (wanted) => wanted === "swarm") &&
     // Networks have two types. "builtin" are the Engine's bridge, host and none.

@@ -3,7 +3,7 @@ import { defined } from "../../base/defined.ts";
 import { ForbiddenError, InvalidParameterError, SystemError } from "../../base/errors.ts";
 import { systemRandom } from "../../base/random.ts";
 import { findService } from "../../cluster/finders.ts";
-import type { Service, ServiceSpec } from "../../cluster/objects.ts";
+import type { Node, Service, ServiceSpec } from "../../cluster/objects.ts";
 import { isPredefined } from "../../cluster/predefined-networks.ts";
 import { isPublishLabel, publishLabelWarnings } from "../../cluster/publish-labels.ts";
 import { misplacedLabels } from "../../cluster/service-labels.ts";
@@ -24,6 +24,7 @@ import { inventName, isNamedLike } from "../service-names.ts";
 import { knowsClusterVolumes } from "../volumes.ts";
 import { serviceSpec } from "../wire/service.ts";
 import { hostNetworkWarnings, withTaskNetworks } from "./host-network.ts";
+import { oldEngineWarnings, refuseIgnoredRestrictions } from "./old-engines.ts";
 import { encodeService, statusOfService, withDefaults } from "./service-view.ts";
 import {
   createService,
@@ -68,6 +69,8 @@ export async function postService(call: ApiCall): Promise<Answer> {
   checkMountTypes(call, given);
   refuseMisplacedLabels(given);
   const { store } = requireManager(call.context);
+  const nodes = store.view().list("node");
+  refuseIgnoredRestrictions(given, nodes);
   const now = nowOf(call);
   await checkNetworksSpan(call, given);
   const id = await store.update((tx) => {
@@ -75,7 +78,7 @@ export async function postService(call: ApiCall): Promise<Answer> {
     validateServiceSpec(spec);
     return createService(tx, { spec, now, ...registryAuthOf(call) });
   });
-  return { status: 201, body: { ID: id, ...defined({ Warnings: warningsOf(given) }) } };
+  return { status: 201, body: { ID: id, ...defined({ Warnings: warningsOf(given, nodes) }) } };
 }
 
 export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
@@ -94,7 +97,7 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
     if (rollback) rollBackService(tx, update);
     else updateService(tx, { ...update, spec });
   });
-  return { status: 200, body: { Warnings: warningsOf(spec) ?? null } };
+  return { status: 200, body: { Warnings: warningsOf(spec, store.view().list("node")) ?? null } };
 }
 
 /**
@@ -132,10 +135,15 @@ async function checkNetworksSpan(call: ApiCall, { taskTemplate }: ServiceSpec): 
 }
 
 /** Warnings for the CLI to print. Undefined without any. */
-function warningsOf(spec: ServiceSpec): readonly string[] | undefined {
+function warningsOf(spec: ServiceSpec, nodes: readonly Node[]): readonly string[] | undefined {
   const labelWarnings = publishLabelWarnings(spec.labels, spec.endpointSpec?.ports ?? []);
   const ineffective = misplacedLabels(spec.labels, spec.taskTemplate.containerSpec.labels);
-  const warnings = [...labelWarnings, ...ineffective.map(misplaced), ...hostNetworkWarnings(spec)];
+  const warnings = [
+    ...labelWarnings,
+    ...ineffective.map(misplaced),
+    ...hostNetworkWarnings(spec),
+    ...oldEngineWarnings(spec, nodes),
+  ];
   return warnings.length === 0 ? undefined : warnings;
 }
 

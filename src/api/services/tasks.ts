@@ -73,7 +73,7 @@ function isListed(task: Task, filters: Filters, snapshot: Snapshot): boolean {
     filters.labels("label", task.serviceAnnotations.labels) &&
     filters.some(
       "desired-state",
-      (state) => state.toLowerCase() === shownDesiredState(task, snapshot),
+      (state) => state === "" || state.toLowerCase() === shownDesiredState(task, snapshot),
     ) &&
     filters.some("runtime", (runtime) => runtime === "container") &&
     filters.some("_up-to-date", (wanted) => String(isCurrent(task, snapshot)) === wanted)
@@ -89,7 +89,7 @@ function isCurrent(task: Task, snapshot: Snapshot): boolean {
 
 function checkDesiredStates(filters: Filters): void {
   for (const state of filters.get("desired-state")) {
-    if (!TASK_STATES.includes(state.toLowerCase() as TaskState)) {
+    if (state !== "" && !TASK_STATES.includes(state.toLowerCase() as TaskState)) {
       throw new SystemError(`Invalid desired-state filter: '${state}'`);
     }
   }

@@ -169,6 +169,8 @@ export class FakeBackend implements NodeBackend {
 
   /** Addresses of other containers. `settle("")` frees them. */
   readonly taken = new Set<string>();
+  /** The IPv6 address of each attached container. None by default. */
+  attachedIPv6: readonly string[] = [];
 
   async attach(request: AttachmentRequest): Promise<AssignedAttachment> {
     await this.#record(`attach ${JSON.stringify(request)}`);
@@ -179,7 +181,7 @@ export class FakeBackend implements NodeBackend {
         `rpc error: code = PermissionDenied desc = network ${network.spec.name} not manually attachable`,
       );
     }
-    const addresses = [request.address ?? "10.0.1.9"];
+    const addresses = [request.address ?? "10.0.1.9", ...this.attachedIPv6];
     const networkName = network.spec.name;
     return { attachmentID: "a1", networkID: network.id, networkName, addresses };
   }

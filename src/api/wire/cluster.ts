@@ -102,7 +102,7 @@ const encryptionConfig = struct<ClusterSpec["encryptionConfig"]>("swarm.Encrypti
 
 /** A decoded spec may contain the user's own root. `separateSigningMaterial` removes it. */
 export const clusterSpec: Codec<ClusterSpec> = struct<ClusterSpec>("swarm.Spec", {
-  name: required("Name", text, DEFAULT_CLUSTER_SPEC.name),
+  name: requiredNonZero("Name", text, DEFAULT_CLUSTER_SPEC.name),
   labels: required("Labels", labels, {}),
   orchestration: required("Orchestration", orchestration, DEFAULT_CLUSTER_SPEC.orchestration),
   raft: required("Raft", raft, DEFAULT_CLUSTER_SPEC.raft),

@@ -1,6 +1,6 @@
 /** The body of `POST /networks/create` (api/types/network: NetworkCreateRequest). */
 import type { Labels } from "../../cluster/objects.ts";
-import { type Codec, flag, labels, list, required, struct, text } from "./schema.ts";
+import { type Codec, flag, labels, list, optional, required, struct, text } from "./schema.ts";
 
 /** A requested subnet. Fields that the driver should choose are empty. */
 export interface RequestedIPAMConfig {
@@ -25,6 +25,7 @@ export interface NetworkCreateRequest {
   readonly ingress: boolean;
   readonly configOnly: boolean;
   readonly configFrom: { readonly network: string };
+  readonly enableIPv4?: boolean;
   readonly enableIPv6: boolean;
   readonly ipam: RequestedIPAM;
   readonly options: Labels;
@@ -67,6 +68,7 @@ export const networkCreateRequest: Codec<NetworkCreateRequest> = struct<NetworkC
       }),
       { network: "" },
     ),
+    enableIPv4: optional("EnableIPv4", flag),
     enableIPv6: required("EnableIPv6", flag, false),
     ipam: required("IPAM", ipam, NO_IPAM),
     options: required("Options", labels, {}),

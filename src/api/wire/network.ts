@@ -21,7 +21,11 @@ export function encodeNetwork(network: Network, path: string, containers: unknow
     Driver: spec.driver,
     ...(knowsVersion(path, IPV4_SINCE) ? { EnableIPv4: true } : {}),
     EnableIPv6: spec.ipv6Enabled,
-    IPAM: { Driver: ipam.driver, Options: null, Config: ipamConfigs(network, "IPRange") },
+    IPAM: {
+      Driver: ipam.driver,
+      Options: ipam.options ?? null,
+      Config: ipamConfigs(network, "IPRange"),
+    },
     Internal: spec.internal,
     Attachable: spec.attachable,
     Ingress: spec.ingress,

@@ -55,8 +55,28 @@ export const uint32 = integer("uint32", 0, 2 ** 32 - 1);
 export const uint64 = integer("uint64", 0, Number.MAX_SAFE_INTEGER);
 export const int64 = integer("int64", Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
 export const int = integer("int", Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
-/** Nanoseconds in Go's range. Values above 100 days are rounded, by less than a microsecond. */
-export const duration = integer("time.Duration", -(2 ** 63), 2 ** 63);
+/** Nanoseconds. Values above 100 days are rounded, by about a microsecond at most. */
+export const duration = roundedInt64("time.Duration");
+
+/** An integer in Go's whole range, rounded. The greatest one would be rounded up to 2^63, which no Go client reads. */
+export function roundedInt64(goType: string): Codec<number> {
+  const number = integer(goType, -(2 ** 63), 2 ** 63);
+  const most = 2 ** 63 - 1_024;
+  const inRange = (value: number) => Math.max(-most, Math.min(value, most));
+  return { goType, encode: inRange, decode: (value, at) => inRange(number.decode(value, at)) };
+}
+
+/**
+ * A number of which only changes count. Some clients write the time in nanoseconds. Its lower bits are kept, so that
+ * another client can still add 1.
+ */
+export const counter: Codec<number> = {
+  ...uint64,
+  decode(value, at) {
+    const number = integer("uint64", 0, 2 ** 64).decode(value, at);
+    return Number.isSafeInteger(number) ? number : number % 2 ** 52;
+  },
+};
 
 /**
  * One of several words. An empty word means the first one. `refusal` returns Docker's error for any other. Without
@@ -154,12 +174,12 @@ export function required<T>(wire: string, codec: Codec<T>, fallback: T): Field<T
   };
 }
 
-/** Like `required`, but `fallback` also replaces 0. */
-export function requiredNonZero(
+/** Like `required`, but `fallback` also replaces 0 and "". */
+export function requiredNonZero<T extends number | string>(
   wire: string,
-  codec: Codec<number>,
-  fallback: number,
-): Field<number> {
+  codec: Codec<T>,
+  fallback: T,
+): Field<T> {
   const field = required(wire, codec, fallback);
   return { ...field, read: (value, at) => field.read(value, at) || fallback };
 }

@@ -27,6 +27,7 @@ import { configReference, secretReference } from "./payload.ts";
 import { privileges } from "./privileges.ts";
 import {
   type Codec,
+  counter,
   defaulted,
   dictionary,
   duration,
@@ -40,6 +41,7 @@ import {
   oneOf,
   optional,
   required,
+  roundedInt64,
   struct,
   text,
   textOf,
@@ -200,8 +202,8 @@ const dnsConfig: Codec<DNSConfig> = struct<DNSConfig>("swarm.DNSConfig", {
 
 const ulimit: Codec<Ulimit> = struct<Ulimit>("units.Ulimit", {
   name: required("Name", text, ""),
-  hard: required("Hard", int64, 0),
-  soft: required("Soft", int64, 0),
+  hard: required("Hard", roundedInt64("int64"), 0),
+  soft: required("Soft", roundedInt64("int64"), 0),
 });
 
 export const containerSpec: Codec<ContainerSpec> = struct<ContainerSpec>("swarm.ContainerSpec", {
@@ -346,7 +348,7 @@ export const taskSpec: Codec<TaskSpec> = struct<TaskSpec>("swarm.TaskSpec", {
   placement: optional("Placement", placement),
   networks: unlessEmpty("Networks", list(networkAttachment)),
   logDriver: optional("LogDriver", logDriver),
-  forceUpdate: required("ForceUpdate", uint64, 0),
+  forceUpdate: required("ForceUpdate", counter, 0),
   runtime: defaulted("Runtime", textOf("swarm.RuntimeType"), "container"),
   pluginSpec: optional("PluginSpec", struct<Record<string, never>>("runtime.PluginSpec", {})),
 });

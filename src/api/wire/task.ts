@@ -141,6 +141,7 @@ function encodeSwarmNetwork(network: Network) {
       Name: spec.name,
       Labels: spec.labels,
       DriverConfiguration: driverConfiguration(network),
+      ...(spec.ipv6Enabled ? { IPv6Enabled: true } : {}),
       ...(spec.ingress ? { Ingress: true } : {}),
       ...(spec.attachable ? { Attachable: true } : {}),
       ...(spec.internal ? { Internal: true } : {}),

@@ -34,7 +34,12 @@ export interface LocalNetwork extends Omit<NetworkSpec, "attachable" | "ingress"
 export interface Network extends ObjectMeta {
   readonly id: NetworkID;
   readonly spec: NetworkSpec;
-  readonly ipam: { readonly driver: string; readonly config: readonly IPAMConfig[] };
+  readonly ipam: {
+    readonly driver: string;
+    readonly config: readonly IPAMConfig[];
+    /** Only shown. Programs such as Terraform compare them with their request. */
+    readonly options?: Labels;
+  };
   /** VXLAN network identifier; 4096 is the ingress network's, and 0 that of networks with a local driver. */
   readonly vni: number;
 }
