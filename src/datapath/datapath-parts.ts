@@ -81,6 +81,7 @@ export interface DatapathParts {
   readonly executor: KernelExecutor;
   readonly offload: MeshOffload;
   readonly overlays: OverlayDatapath;
+  readonly sandboxes: Sandboxes;
   /** The tunnels of encrypted networks. */
   readonly encryption: EncryptedTunnels;
 }
@@ -107,9 +108,10 @@ export function datapathParts(components: DatapathComponents, init: DatapathInit
   const executor = new KernelExecutor({
     ...{ log, nft, run, conntrack, flows, unanswered, settings, clock, meters },
   });
+  const access = sandboxAccess(run, clock);
+  const sandboxes = new Sandboxes({ access, clock, log, keepsUnanswered });
   const overlays = new OverlayDatapath({
-    ...{ nft, run, list },
-    sandboxes: new Sandboxes({ access: sandboxAccess(run, clock), clock, log, keepsUnanswered }),
+    ...{ nft, run, list, sandboxes },
     fastPath: new FastPath({
       ...{ nft, log, offload: components.offload },
       indexesOf: (names) => linkIndexes(run, names),
@@ -121,7 +123,7 @@ export function datapathParts(components: DatapathComponents, init: DatapathInit
   });
   return {
     ...{ log, clock, meters, nft, run, list, flows, turns },
-    ...{ settings, firewalls, host, executor, overlays },
+    ...{ settings, firewalls, host, executor, overlays, sandboxes },
     known: new KnownState(mark, init.compared && new ComparedStates(init.compared)),
     offload: new MeshOffload({ offload: components.offload, host, meters }),
     encryption: new EncryptedTunnels({ kernel: openKeyKernel({ nft, run }), clock, log }),

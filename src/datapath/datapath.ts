@@ -126,9 +126,10 @@ export class Datapath {
     return await this.#audit.run(isQuiet);
   }
 
-  /** Calls back when an audit finds other addresses on interfaces that the view names, or IPv6 turned on or off. */
+  /** Calls back when `apply` would report other addresses of interfaces, IPv6 on or off, or other refused rules. */
   watchHost(onChange: () => void): void {
     this.#audit.watchHost(onChange);
+    this.#parts.sandboxes.watchProblems(onChange);
   }
 
   /** Whether a kernel setting differs from the applied one. Reads one file per setting, and none during a change. */
@@ -250,7 +251,7 @@ export class Datapath {
       ipv6: facts.ipv6 && view.subnet6 !== undefined,
       problems: host.problems(view, facts),
       interfaces: facts.interfaces,
-      refused: known.refused.problems,
+      refused: [...known.refused.problems, ...this.#parts.sandboxes.problems],
     };
   }
 }

@@ -1,12 +1,12 @@
 /**
  * Late answers in a container's namespace: UDP answers whose flow was deleted from conntrack still come from the
  * virtual IP. late-answers.ts does the same for published ports. Client and endpoint talk directly with unchanged
- * ports, so one map for each address family is enough.
+ * ports, so only the answer's source address changes.
  */
 import { isOfIPv6 } from "../../base/ip-address.ts";
 import type { Flow } from "../conntrack/listed-flows.ts";
 import { addressTypeOf, FAMILIES, type Family, suffixOf } from "../nft/family.ts";
-import { type ElementSet, mapOf } from "../nft/ruleset.ts";
+import { type ElementSet, mapOf, setOf } from "../nft/ruleset.ts";
 
 /** Flows of one container in one change. Late answers of further flows are lost. */
 export const SANDBOX_LATE_FLOWS_MAX = 4_096;
@@ -14,24 +14,43 @@ export const SANDBOX_LATE_FLOWS_MAX = 4_096;
 /** Longer than the timeouts of DNS resolvers. A full map accepts no more elements. */
 const BOUNDS = `flags timeout; timeout 5s; size ${SANDBOX_LATE_FLOWS_MAX}`;
 
-/** Maps an answer's addresses and ports to the virtual IP that must be its source. */
-export const LATE_ANSWERS = FAMILIES.map((family): readonly [name: string, map: ElementSet] => {
+/** Keyed by an answer's addresses and ports: a set of late answers, and a map to the virtual IP that is their source. */
+export const LATE_ANSWERS = FAMILIES.flatMap((family): (readonly [string, ElementSet])[] => {
   const address = addressTypeOf(family);
   const key = `${address} . inet_service . ${address} . inet_service`;
-  return [nameOf(family), mapOf(`type ${key} : ${address}; ${BOUNDS}`, [])];
+  return [
+    [setNameOf(family), setOf(`type ${key}; ${BOUNDS}`, [])],
+    [mapNameOf(family), mapOf(`type ${key} : ${address}; ${BOUNDS}`, [])],
+  ];
 });
+
+/** The last 16 bits of the source address. */
+const END_OF_SOURCE = { ip: "@nh,112,16", ip6: "@nh,176,16" } as const;
 
 /**
- * Runs before conntrack, which may have given the client's port to another flow. The protocol comes first, since it
- * excludes most packets.
+ * Runs before conntrack. The client's port may have a flow to the virtual IP again, and late answers of other endpoints.
+ * A zone for each endpoint keeps these apart, so that NAT changes no port. The protocol comes first, since it excludes
+ * most packets.
  */
-export const FROM_VIRTUAL_IP: readonly string[] = FAMILIES.map((family) => {
-  const answer = `${family} saddr . udp sport . ${family} daddr . udp dport`;
-  // Without an element for the answer, the rule ends before `notrack`.
-  return `meta l4proto udp ${family} saddr set ${answer} map @${nameOf(family)} notrack`;
-});
+export const INTO_OWN_ZONE: readonly string[] = FAMILIES.map(
+  (family) =>
+    `meta l4proto udp ${answerOf(family)} @${setNameOf(family)} ct zone set ${END_OF_SOURCE[family]}`,
+);
 
-function nameOf(family: Family): string {
+/** Uses NAT, because newer kernels refuse to set a packet's fields in a container that has a user namespace. */
+export const FROM_VIRTUAL_IP: readonly string[] = FAMILIES.map(
+  (family) => `meta l4proto udp snat ${family} to ${answerOf(family)} map @${mapNameOf(family)}`,
+);
+
+function answerOf(family: Family): string {
+  return `${family} saddr . udp sport . ${family} daddr . udp dport`;
+}
+
+function setNameOf(family: Family): string {
+  return `late_flows${suffixOf(family)}`;
+}
+
+function mapNameOf(family: Family): string {
   return `late_answers${suffixOf(family)}`;
 }
 
@@ -45,6 +64,9 @@ export function sandboxLateAnswers(table: string, flows: readonly Flow[]): strin
   return FAMILIES.flatMap((family) => {
     const list = [...elements[family]].map(([key, server]) => `${key} : ${server}`);
     if (list.length === 0) return [];
-    return `add element ${table} ${nameOf(family)} { ${list.join(", ")} }\n`;
+    return [
+      `add element ${table} ${setNameOf(family)} { ${[...elements[family].keys()].join(", ")} }\n`,
+      `add element ${table} ${mapNameOf(family)} { ${list.join(", ")} }\n`,
+    ];
   }).join("");
 }

@@ -16,7 +16,7 @@ import { addressTypeOf, FAMILIES, type Family, suffixOf } from "../nft/family.ts
 import type { Chain, ElementSet, Ruleset, Table } from "../nft/ruleset.ts";
 import { baseChain, chain, mapOf, PRIORITY, setOf } from "../nft/ruleset.ts";
 import { LOG_UNANSWERED } from "../unanswered/packet-log.ts";
-import { FROM_VIRTUAL_IP, LATE_ANSWERS } from "./sandbox-late-answers.ts";
+import { FROM_VIRTUAL_IP, INTO_OWN_ZONE, LATE_ANSWERS } from "./sandbox-late-answers.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
 
 export const SANDBOX_TABLE = "inet weft_vip";
@@ -98,7 +98,8 @@ const USUAL_OUTPUT = [
 ];
 
 const BASE_CHAINS: readonly [string, Chain][] = [
-  ["late_prerouting", baseChain("filter", "prerouting", PRIORITY.raw, FROM_VIRTUAL_IP)],
+  ["late_prerouting", baseChain("filter", "prerouting", PRIORITY.raw, INTO_OWN_ZONE)],
+  ["late_input", baseChain("nat", "input", PRIORITY.srcnat, FROM_VIRTUAL_IP)],
   [
     "nat_output",
     baseChain("nat", "output", PRIORITY.dstnat, [NOT_TO_ITSELF, ...FAMILIES.map(toOneOf)]),

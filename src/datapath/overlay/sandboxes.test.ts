@@ -184,8 +184,8 @@ describe("containers' virtual IPs", () => {
       namespaces.transactions.splice(0);
       await namespaces.apply(list([one], [two]), PATH);
       const element = `${two} . 53 . ${of} . 40000 : ${virtualIPAddress}`;
-      const expected = `${PATH}: add element inet weft_vip ${map} { ${element} }\n`;
-      assert.equal(namespaces.transactions.at(-1), expected);
+      const added = namespaces.transactions.at(-1)?.split("\n");
+      assert.equal(added?.[1], `add element inet weft_vip ${map} { ${element} }`);
       namespaces.transactions.splice(0);
       await namespaces.apply(list([one]), PATH);
       assert.doesNotMatch(
@@ -206,6 +206,20 @@ describe("containers' virtual IPs", () => {
     assert.deepEqual(namespaces.changed, [PATH]);
     await namespaces.apply(virtualIP(["10.0.1.11"]), PATH, OTHER);
     assert.deepEqual(namespaces.changed, [PATH, PATH, OTHER]);
+  });
+
+  it("are a problem of the node while a container lacks them", async () => {
+    const namespaces = new Namespaces();
+    const { sandboxes } = namespaces;
+    const seen: (readonly string[])[] = [];
+    sandboxes.watchProblems(() => seen.push(sandboxes.problems));
+    namespaces.refusals = Number.POSITIVE_INFINITY;
+    const list = virtualIP([]);
+    await namespaces.apply(list, PATH);
+    await namespaces.apply(list, PATH);
+    namespaces.refusals = 0;
+    await namespaces.apply(list, PATH);
+    assert.deepEqual(seen, [["1 container reaches no virtual IP: refused"], []]);
   });
 
   it("are restored after a deletion", async () => {

@@ -69,6 +69,8 @@ interface Sandbox {
   /** Whether the namespace was missing at first. Then it has nothing of Weft's yet. */
   isNew: boolean;
   readAt: number;
+  /** The error of the last change, if it failed. */
+  problem?: string | undefined;
   /** Exists while a virtual IP has no task and the next one is starting. */
   unanswered: ReturnType<SandboxAccess["unanswered"]> | undefined;
   turn: Promise<unknown>;
@@ -80,12 +82,26 @@ export class Sandboxes {
   readonly #sandboxes = new Map<string, Sandbox>();
   #free = AT_ONCE_MAX;
   readonly #waiting: (() => void)[] = [];
+  #onProblems: () => void = () => {};
 
   constructor(components: SandboxesComponents) {
     this.#components = components;
   }
 
-  /** Resolves when all existing namespaces have their rules. A failure in one is logged and does not delay others. */
+  /** One sentence about the containers that lack their rules, or none. */
+  get problems(): readonly string[] {
+    const reasons = [...this.#sandboxes.values()].flatMap(({ problem }) => problem ?? []);
+    if (reasons.length === 0) return [];
+    const subject = reasons.length === 1 ? "container reaches" : "containers reach";
+    return [`${reasons.length} ${subject} no virtual IP: ${reasons[0]}`];
+  }
+
+  /** Calls back when changes of a container begin or cease to fail. That also happens outside of `apply`. */
+  watchProblems(onChange: () => void): void {
+    this.#onProblems = onChange;
+  }
+
+  /** Resolves when all existing namespaces have their rules. A failure in one is among `problems`, and delays no other. */
   async apply(wanted: ReadonlyMap<string, readonly VirtualIP[]>): Promise<void> {
     for (const [path, sandbox] of this.#sandboxes) {
       if (!wanted.has(path)) this.#drop(sandbox);
@@ -189,6 +205,7 @@ export class Sandboxes {
       await this.#enter();
       try {
         if (this.#isLive(sandbox)) await work();
+        this.#setProblem(sandbox, undefined);
       } catch (error) {
         sandbox.held = undefined;
         if (!this.#isLive(sandbox)) return;
@@ -197,12 +214,19 @@ export class Sandboxes {
           sandbox: sandbox.path,
           reason,
         });
+        this.#setProblem(sandbox, reason.split("\n", 1)[0]);
       } finally {
         this.#leave();
       }
     });
     sandbox.turn = turn;
     await turn;
+  }
+
+  #setProblem(sandbox: Sandbox, problem: string | undefined): void {
+    if ((sandbox.problem === undefined) === (problem === undefined)) return;
+    sandbox.problem = problem;
+    this.#onProblems();
   }
 
   #isLive(sandbox: Sandbox): boolean {

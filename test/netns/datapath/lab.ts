@@ -4,6 +4,7 @@
  */
 
 import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -270,8 +271,8 @@ export class Lab implements AsyncDisposable {
   }
 
   /** A namespace without links. */
-  async place(name: string): Promise<Place> {
-    return this.#place(await this.#namespace(name));
+  async place(name: string, isRemapped = false): Promise<Place> {
+    return this.#place(await this.#namespace(name, isRemapped));
   }
 
   /** Like a task that the keeper has connected: a veth pair, a /32 address, and an off-link gateway. */
@@ -362,9 +363,10 @@ export class Lab implements AsyncDisposable {
     await ip([...added, "link set eth0 up"], namespace);
   }
 
-  async #namespace(name: string): Promise<string> {
+  async #namespace(name: string, isRemapped = false): Promise<string> {
     const namespace = `${this.#prefix}-${name}`;
-    await ip([`netns add ${namespace}`]);
+    if (isRemapped) await addInUserNamespace(namespace);
+    else await ip([`netns add ${namespace}`]);
     this.#namespaces.push(namespace);
     await ip(["link set lo up"], namespace);
     return namespace;
@@ -374,6 +376,17 @@ export class Lab implements AsyncDisposable {
     const place = new Place(namespace);
     this.#places.push(place);
     return place;
+  }
+}
+
+/** Adds a network namespace that a user namespace owns, as the Engine does with `userns-remap`. */
+async function addInUserNamespace(namespace: string): Promise<void> {
+  const holder = spawn("unshare", ["--user", "--net", "sh", "-c", "echo ready; read end"]);
+  try {
+    await once(holder.stdout, "readable");
+    await ip([`netns attach ${namespace} ${holder.pid}`]);
+  } finally {
+    holder.stdin.end();
   }
 }
 

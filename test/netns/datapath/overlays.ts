@@ -18,6 +18,8 @@ export interface OverlayTask {
   readonly vni: number;
   /** IPv4 first. */
   readonly addresses: readonly string[];
+  /** The task has a user namespace of its own, in which the kernel permits fewer kinds of rules. */
+  readonly isRemapped?: true;
 }
 
 /** A test changes it and calls `apply`. */
@@ -42,7 +44,7 @@ export class Overlays {
   /** Connects a container like the keeper and the Engine: a port on the bridge, and the other end with its address. */
   async start(task: OverlayTask): Promise<Place> {
     const host = this.#lab.host(task.host);
-    const place = await this.#lab.place(task.name);
+    const place = await this.#lab.place(task.name, task.isRemapped);
     const [bridge, link] = [bridgeName(task.vni), linkOf(task)];
     const isThere = (await host.run("ip", "-o", "link")).includes(`${bridge}:`);
     const mac = macOf(task.addresses[0] ?? "");

@@ -30,7 +30,7 @@ const ONE = 4097;
 const TWO = 4098;
 const TASKS = [
   { name: "a1", host: "h1", vni: ONE, addresses: ["10.0.1.11", "fd00:1::11"] },
-  { name: "b1", host: "h1", vni: ONE, addresses: ["10.0.1.12", "fd00:1::12"] },
+  { name: "b1", host: "h1", vni: ONE, addresses: ["10.0.1.12", "fd00:1::12"], isRemapped: true },
   { name: "c2", host: "h2", vni: ONE, addresses: ["10.0.1.13", "fd00:1::13"] },
   { name: "d3", host: "h3", vni: ONE, addresses: ["10.0.1.14", "fd00:1::14"] },
   { name: "e2", host: "h2", vni: ONE, addresses: ["10.0.1.15", "fd00:1::15"] },
