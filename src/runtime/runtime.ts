@@ -36,7 +36,7 @@ export interface ContainerConfig {
   readonly init?: boolean;
   readonly stopSignal?: string;
   readonly stopGraceMs: number;
-  readonly mounts: readonly Mount[];
+  readonly mounts: readonly ContainerMount[];
   /** Mounts of /var/run/docker.sock give access to the Engine's own API, not to the cluster's. */
   readonly engineSocket?: true;
   readonly healthcheck?: HealthConfig;
@@ -58,6 +58,17 @@ export interface ContainerConfig {
   readonly hostNetwork?: boolean;
   /** The container's networks with its addresses. Without networks it is on the Engine's default bridge. */
   readonly networks?: readonly ContainerNetwork[];
+}
+
+export interface ContainerMount extends Mount {
+  /** A file that Weft has made for this container alone. The runtime may change its SELinux label. */
+  readonly isOwnFile?: true;
+}
+
+/** A user and a group of the host. */
+export interface FileOwner {
+  readonly uid: number;
+  readonly gid: number;
 }
 
 /** A container's addresses in one network. */
@@ -156,6 +167,8 @@ export interface Runtime {
   describe(): Promise<RuntimeDescription>;
   /** Whether plugins were installed, enabled or removed since the last description. */
   hasOtherPlugins(): Promise<boolean>;
+  /** The host's IDs of root in containers. Their other users and groups count from there. */
+  containerRoot(): Promise<FileOwner>;
   /** Pulls the image, unless its reference has a digest and it is local. Falls back to the local image. */
   ensureImage(image: string, init?: EnsureImageInit): Promise<void>;
   ensureNetwork(network: RuntimeNetwork): Promise<void>;

@@ -69,6 +69,21 @@ test("a task reads its secrets and configs where it asked for them, with their m
   assert.equal(statSync(join(directory, "secrets")).mode & 0o7777, 0o700);
 });
 
+test("with remapped users, owners count from the host's IDs of the container's root", async () => {
+  // Only root may give a file to another user.
+  const isRoot = me.uid === "0";
+  node.runtime.root = isRoot ? { uid: 300_000, gid: 400_000 } : { uid: +me.uid, gid: +me.gid };
+  const [uid, gid] = isRoot ? [33, 44] : [0, 0];
+  node.secrets.set("s1", Buffer.from("hush"));
+  const file = { name: "key", uid: `${uid}`, gid: `${gid}`, mode: 0o400 };
+  await node.assign(reading([{ ...secret("s1", "key"), file }]));
+  const [mount] = node.runtime.containerOf("t1")?.config.mounts ?? [];
+  const found = statSync(mount?.source ?? "");
+  const { root } = node.runtime;
+  assert.deepEqual([found.uid, found.gid], [root.uid + uid, root.gid + gid]);
+  assert.equal(mount?.isOwnFile, true);
+});
+
 test("a template is filled in for the task that reads it, with what it has: its fields, variables, secrets and configs", async () => {
   const template = `{{ .Task.Name }} {{ env "GREETING" }}: {{ secret "key" }}, {{ config "app.conf" }}`;
   node.secrets.set("s1", Buffer.from("hush"));
@@ -145,6 +160,7 @@ test("a task that comes while the files of others are swept keeps its own", asyn
   const own = join(directory, "own");
   const files = new TaskFiles({
     ...{ directory: own, log: silentLogger, ensureInMemory: async () => {} },
+    runtime: node.runtime,
   });
   files.setPayloads({
     ...NO_PAYLOADS,

@@ -9,10 +9,11 @@ import { promisify } from "node:util";
 import { InvalidParameterError, SystemError, UnavailableError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { Serial } from "../../base/serial.ts";
-import type { FileTarget, Mount, Task } from "../../cluster/objects.ts";
+import type { FileTarget, Task } from "../../cluster/objects.ts";
 import { expandPayload, type ReadPayload } from "../../cluster/payload-template.ts";
 import type { TemplateNode } from "../../cluster/template.ts";
 import type { Payloads } from "../../protocol/assignment.ts";
+import type { ContainerMount, FileOwner, Runtime } from "../../runtime/runtime.ts";
 
 /** Readable by root only, on a file system in memory. */
 export const SECRETS_DIRECTORY = "/run/weft/secrets";
@@ -29,6 +30,7 @@ const run = promisify(execFile);
 export interface TaskFilesInit {
   readonly directory: string;
   readonly log: Logger;
+  readonly runtime: Pick<Runtime, "containerRoot">;
   /** Makes sure that the directory is in memory; mounts a tmpfs if necessary when absent. */
   readonly ensureInMemory?: ((directory: string) => Promise<void>) | undefined;
 }
@@ -52,12 +54,14 @@ export class TaskFiles {
   readonly #directory: string;
   readonly #ensureInMemory: (directory: string) => Promise<void>;
   readonly #log: Logger;
+  readonly #runtime: TaskFilesInit["runtime"];
   readonly #removals = new Serial();
   #payloads: Payloads | undefined;
 
   constructor(init: TaskFilesInit) {
     this.#directory = init.directory;
     this.#log = init.log;
+    this.#runtime = init.runtime;
     this.#ensureInMemory = init.ensureInMemory ?? ensureInMemory;
   }
 
@@ -67,7 +71,7 @@ export class TaskFiles {
   }
 
   /** Writes the task's files unless they are there. Resolves with the mounts for its container. */
-  async provide(task: Task, node: TemplateNode): Promise<readonly Mount[]> {
+  async provide(task: Task, node: TemplateNode): Promise<readonly ContainerMount[]> {
     const files = filesOf(task);
     if (files.length === 0) return [];
     const directory = join(this.#directory, task.id);
@@ -77,6 +81,7 @@ export class TaskFiles {
       source: join(directory, entry),
       target: posix.resolve(kind === "secret" ? "/run/secrets" : "/", target.name),
       readOnly: true,
+      isOwnFile: true,
     }));
   }
 
@@ -118,13 +123,15 @@ export class TaskFiles {
 
   async #write(directory: string, files: readonly TaskFile[], reader: Reader): Promise<void> {
     const contents = files.map((file) => this.#textOf(file, files, reader));
+    const root = await this.#runtime.containerRoot();
     await mkdir(this.#directory, { recursive: true, mode: DIRECTORY_MODE });
     await this.#ensureInMemory(this.#directory);
     const unfinished = `${directory}${UNFINISHED}`;
     await rm(unfinished, { recursive: true, force: true });
     await mkdir(unfinished, { mode: DIRECTORY_MODE });
     for (const [index, file] of files.entries()) {
-      await writeOne(join(unfinished, file.entry), file.target, contents[index] as Uint8Array);
+      const content = contents[index] as Uint8Array;
+      await writeOne(join(unfinished, file.entry), file.target, content, root);
     }
     await rename(unfinished, directory);
   }
@@ -179,8 +186,13 @@ function filesOf(task: Task): readonly TaskFile[] {
   );
 }
 
-async function writeOne(path: string, target: FileTarget, content: Uint8Array): Promise<void> {
-  const [uid, gid] = [ownerOf(target.uid), ownerOf(target.gid)];
+async function writeOne(
+  path: string,
+  target: FileTarget,
+  content: Uint8Array,
+  root: FileOwner,
+): Promise<void> {
+  const [uid, gid] = [root.uid + ownerOf(target.uid), root.gid + ownerOf(target.gid)];
   const file = await open(path, "wx", 0o600);
   try {
     await file.writeFile(content);

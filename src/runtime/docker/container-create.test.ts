@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { Privileges } from "../../cluster/objects.ts";
 import type { ContainerConfig } from "../runtime.ts";
-import { createBody, type DockerSockets, inOrder } from "./container-create.ts";
+import { type CreatingHost, createBody, inOrder } from "./container-create.ts";
 
 const PLAIN: ContainerConfig = {
   name: "web.1.abc",
@@ -95,7 +95,7 @@ it("a part of an image is mounted where its subpath is given", () => {
 });
 
 it("a task that mounts Docker's socket reaches the cluster's API", () => {
-  const sourcesOf = (config: Partial<ContainerConfig>, sockets: DockerSockets = {}) => {
+  const sourcesOf = (config: Partial<ContainerConfig>, sockets: CreatingHost = {}) => {
     const sources = ["/var/run/docker.sock", "/run/docker.sock", "/srv/docker.sock"];
     const target = "/var/run/docker.sock";
     const mounts = sources.map(

@@ -1,5 +1,6 @@
 /** Converts a task's container to the body of `POST /containers/create`. Pure. */
 import { defined } from "../../base/defined.ts";
+import { InvalidParameterError } from "../../base/errors.ts";
 import { isOfIPv6 } from "../../base/ip-address.ts";
 import type { HealthConfig, Mount, Privileges } from "../../cluster/objects.ts";
 import { INTERFACE_OPTION } from "../../keeper/plugin/network-options.ts";
@@ -12,17 +13,15 @@ export const TASK_LABEL = "weft.task.id";
 /** Where programs expect Docker's API. */
 const DOCKER_SOCKETS = ["/var/run/docker.sock", "/run/docker.sock"];
 
-/** The paths on this host. Absent if the usual path is right. */
-export interface DockerSockets {
+export interface CreatingHost {
+  /** The sockets that replace Docker's usual one when a task mounts it. Absent if the usual path is right. */
   readonly cluster?: string | undefined;
   readonly engine?: string | undefined;
+  readonly usesSELinux?: boolean;
 }
 
-/**
- * Names only the first network, because Engine 20.10 accepts no more. The others are connected before the start.
- * `sockets`: what replaces Docker's usual socket when a task mounts it.
- */
-export function createBody(config: ContainerConfig, sockets: DockerSockets = {}): Json {
+/** Names only the first network, because Engine 20.10 accepts no more. The others are connected before the start. */
+export function createBody(config: ContainerConfig, host: CreatingHost = {}): Json {
   const first = config.networks?.[0];
   return defined({
     Image: config.image,
@@ -39,10 +38,7 @@ export function createBody(config: ContainerConfig, sockets: DockerSockets = {})
     // For a stop by hand. Weft names the grace period in each stop.
     StopTimeout: Math.ceil(config.stopGraceMs / 1000),
     Healthcheck: config.healthcheck && healthcheckOf(config.healthcheck),
-    HostConfig: hostConfigOf(
-      config,
-      config.engineSocket === true ? sockets.engine : sockets.cluster,
-    ),
+    HostConfig: hostConfigOf(config, host),
     NetworkingConfig: first && { EndpointsConfig: { [first.name]: endpointConfigOf(first) } },
   });
 }
@@ -80,7 +76,10 @@ export function inOrder(
   return [mesh === sorted[0] ? mesh : { ...mesh, interfacePrefix: MESH_PREFIX }, ...others];
 }
 
-function hostConfigOf(config: ContainerConfig, dockerSocket: string | undefined): Json {
+function hostConfigOf(config: ContainerConfig, host: CreatingHost): Json {
+  const dockerSocket = config.engineSocket === true ? host.engine : host.cluster;
+  const labelled = config.mounts.filter(({ isOwnFile }) => isOwnFile && host.usesSELinux);
+  const others = config.mounts.filter((mount) => !labelled.includes(mount));
   return defined({
     // An ended task is replaced by another one and never started again.
     RestartPolicy: { Name: "no" },
@@ -114,8 +113,18 @@ function hostConfigOf(config: ContainerConfig, dockerSocket: string | undefined)
       Type: config.logDriver.name ?? "",
       Config: config.logDriver.options ?? {},
     },
-    Mounts: config.mounts.map((mount) => mountOf(withSocket(mount, dockerSocket))),
+    Mounts: others.map((mount) => mountOf(withSocket(mount, dockerSocket))),
+    Binds: labelled.length === 0 ? undefined : labelled.map(labellingBindOf),
   });
+}
+
+/** With `Z`, the Engine gives the file the container's own SELinux label at each start. `Mounts` has no such option. */
+function labellingBindOf({ source = "", target, readOnly }: Mount): string {
+  const path = [source, target].find((each) => each.includes(":"));
+  if (path === undefined) return `${source}:${target}:${readOnly === true ? "ro" : "rw"},Z`;
+  throw new InvalidParameterError(
+    `an Engine with selinux-enabled cannot label ${path}: use a path without a colon`,
+  );
 }
 
 /** The Engine's limit is for memory and swap together, and the service's for swap alone. */

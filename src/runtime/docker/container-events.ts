@@ -31,6 +31,7 @@ export class ContainerEvents {
   /** That event's text. */
   #newest = "";
   #pluginChanges = 0;
+  #readings = 0;
   /** Whether the Engine reports events now. */
   #isFollowed = false;
 
@@ -45,7 +46,13 @@ export class ContainerEvents {
     return this.#isFollowed ? this.#pluginChanges : undefined;
   }
 
+  /** Differs after the Engine may have restarted. Undefined while nobody reads the events. */
+  get reading(): number | undefined {
+    return this.#isFollowed ? this.#readings : undefined;
+  }
+
   async *read(signal: AbortSignal): AsyncIterable<RuntimeEvent> {
+    this.#readings += 1;
     this.#pluginChanges += 1;
     this.#isFollowed = true;
     try {

@@ -3,6 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import type { ServerResponse } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { json } from "node:stream/consumers";
 import { it, type TestContext } from "node:test";
 import { FakeClock } from "../../base/clock.ts";
 import { ConflictError, SystemError, UnavailableError } from "../../base/errors.ts";
@@ -159,6 +160,62 @@ it("a task in several networks has a hosts file of its own, as long as it has a 
   rows = [];
   await runtime.list();
   assert.deepEqual(readdirSync(hostsDir), []);
+  runtime.close();
+});
+
+it("with SELinux, the Engine is asked to label Weft's files for their container, and no others", async (t) => {
+  let SecurityOptions = ["name=seccomp,profile=default", "name=selinux"];
+  let asked: { Binds?: string[]; Mounts: { Target: string }[] } = { Mounts: [] };
+  await using engine = await FakeEngine.serve((request, response) => {
+    const answer = () => response.end(JSON.stringify({ Id: "c1", SecurityOptions }));
+    if (request.url?.includes("/containers/create") !== true) return void answer();
+    void json(request).then((body) => {
+      asked = (body as { HostConfig: typeof asked }).HostConfig;
+      answer();
+    });
+  });
+  const hostsDir = hostsDirOf(t);
+  const init = { socketPath: engine.socketPath, hostsDir };
+  const runtime = new DockerRuntime({ clock: new FakeClock() }, init);
+  t.after(() => runtime.close());
+  const create = (target: string) =>
+    runtime.create({
+      ...{ name: "db", taskID: "t1", image: "db", labels: {}, env: [], stopGraceMs: 1_000 },
+      networks: APP_AND_MESH,
+      mounts: [
+        { type: "bind", source: "/srv", target: "/data" },
+        { type: "bind", source: "/run/t1/secret-0", target, readOnly: true, isOwnFile: true },
+      ],
+    });
+  const targets = () => asked.Mounts.map(({ Target }) => Target);
+  await create("/key");
+  assert.deepEqual(asked.Binds, ["/run/t1/secret-0:/key:ro,Z", `${hostsDir}/t1:/etc/hosts:rw,Z`]);
+  assert.deepEqual(targets(), ["/data"]);
+  await assert.rejects(create("/a:b"), /selinux-enabled cannot label \/a:b/);
+  SecurityOptions = [];
+  await create("/a:b");
+  assert.deepEqual([asked.Binds, targets()], [undefined, ["/data", "/a:b", "/etc/hosts"]]);
+});
+
+it("asks for the containers' root once, and again when the Engine may have restarted", async () => {
+  let info = { SecurityOptions: ["name=userns"], DockerRootDir: "/srv/1.2/docker/300000.400000" };
+  await using engine = await FakeEngine.serve((request, response) => {
+    if (request.url?.includes("/events") === true) response.flushHeaders();
+    else response.end(JSON.stringify(info));
+  });
+  const runtime = new DockerRuntime({ clock: new FakeClock() }, { socketPath: engine.socketPath });
+  const rootsInOneReading = async () => {
+    const stopped = new AbortController();
+    const reading = runtime.events(stopped.signal)[Symbol.asyncIterator]().next();
+    const roots = await Promise.all([runtime.containerRoot(), runtime.containerRoot()]);
+    stopped.abort();
+    await reading.catch(() => {});
+    return roots;
+  };
+  assert.deepEqual(await rootsInOneReading(), Array(2).fill({ uid: 300_000, gid: 400_000 }));
+  info = { SecurityOptions: [], DockerRootDir: "/srv/1.2" };
+  assert.deepEqual(await rootsInOneReading(), Array(2).fill({ uid: 0, gid: 0 }));
+  assert.equal(engine.asked.filter(({ call }) => call === "GET /info").length, 2);
   runtime.close();
 });
 

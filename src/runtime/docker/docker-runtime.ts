@@ -15,6 +15,7 @@ import type {
   ContainerNetwork,
   ContainerState,
   EnsureImageInit,
+  FileOwner,
   LogFrame,
   LogOptions,
   Runtime,
@@ -34,6 +35,7 @@ import {
 import { listOf, recordOf, stringOf } from "./decode.ts";
 import { type CallInit, EngineClient } from "./engine-client.ts";
 import { descriptionOf } from "./engine-description.ts";
+import { containerRootOf, type EngineSettings, settingsOf } from "./engine-settings.ts";
 import { hostGatewayOf } from "./host-gateway.ts";
 import { isHostsPath, needsHostGateway, needsHostsFile } from "./hosts-file.ts";
 import { HostsFiles } from "./hosts-files.ts";
@@ -83,6 +85,8 @@ export class DockerRuntime implements Runtime {
   #plugins = "";
   /** The events' count of changes at that time. */
   #pluginChanges: number | undefined;
+  /** The Engine's settings during one reading of its events. */
+  #known: { readonly reading: number; readonly settings: Promise<EngineSettings> } | undefined;
   /** The states in the last list of containers. */
   #listed: string | undefined;
   /** When the Engine last aborted a start. */
@@ -117,6 +121,10 @@ export class DockerRuntime implements Runtime {
     const isOther = JSON.stringify(await this.#client.call("GET", "/plugins")) !== this.#plugins;
     this.#pluginChanges = changes;
     return isOther;
+  }
+
+  async containerRoot(): Promise<FileOwner> {
+    return containerRootOf(await this.#settings());
   }
 
   ensureImage(image: string, init: EnsureImageInit = {}): Promise<void> {
@@ -278,7 +286,17 @@ export class DockerRuntime implements Runtime {
     if (this.#hosts === undefined || !needsHostsFile(config)) return;
     const hostname = config.hostname ?? containerID.slice(0, HOSTNAME_CHARACTERS);
     const hostGateway = needsHostGateway(config) ? await hostGatewayOf(this.#client) : undefined;
-    await this.#hosts.write(config, { hostname, hostGateway });
+    await this.#hosts.write(config, { hostname, hostGateway }, await this.containerRoot());
+  }
+
+  /** Tasks share one answer until the Engine may have restarted, because it starts two programs for each. */
+  #settings(): Promise<EngineSettings> {
+    const { reading } = this.#events;
+    if (reading !== undefined && reading === this.#known?.reading) return this.#known.settings;
+    const settings = this.#client.call("GET", "/info").then(settingsOf);
+    this.#known = reading === undefined ? undefined : { reading, settings };
+    settings.catch(() => (this.#known = undefined));
+    return settings;
   }
 
   /** A daemon that crashed may have left a container without some of its networks. Its hosts file is empty. */
@@ -320,12 +338,15 @@ export class DockerRuntime implements Runtime {
 
   /** The container's name belongs to the task. So a conflict shows that an earlier attempt has created it. */
   async #createOrAdopt(config: ContainerConfig): Promise<string> {
+    const hasOwnFiles = config.mounts.some(({ isOwnFile }) => isOwnFile === true);
+    const usesSELinux = hasOwnFiles && (await this.#settings()).usesSELinux;
     try {
       const created = await this.#client.call("POST", "/containers/create", {
         query: { name: config.name },
         body: createBody(config, {
           cluster: this.#clusterSocket,
           engine: isClusterSocket(this.#socketPath) ? movedSocketOf(this.#socketPath) : undefined,
+          usesSELinux,
         }),
       });
       return containerIDOf(created);

@@ -3,11 +3,10 @@
  * is written after the container is created, since it has the container's ID as a name.
  */
 import { rmSync } from "node:fs";
-import { chmod, readdir, stat, writeFile } from "node:fs/promises";
+import { chmod, chown, readdir, stat, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { makePrivateDirectory, writeFailure } from "../../base/files.ts";
-import type { Mount } from "../../cluster/objects.ts";
-import type { ContainerConfig } from "../runtime.ts";
+import type { ContainerConfig, ContainerMount, FileOwner } from "../runtime.ts";
 import { type HostsFileInit, hostsFile, needsHostsFile } from "./hosts-file.ts";
 
 const READABLE_BY_ALL = 0o644;
@@ -24,17 +23,21 @@ export class HostsFiles {
     if (!needsHostsFile(config)) return config;
     const source = this.#pathOf(config.taskID);
     await replaceContent(source, "");
-    const mount: Mount = {
+    const mount: ContainerMount = {
       type: "bind",
       source,
       target: "/etc/hosts",
       readOnly: config.readOnly === true,
+      isOwnFile: true,
     };
     return { ...config, mounts: [...config.mounts, mount] };
   }
 
-  async write(config: ContainerConfig, init: HostsFileInit): Promise<void> {
-    await replaceContent(this.#pathOf(config.taskID), hostsFile(config, init));
+  /** The container's root may change the file, like the Engine's own. */
+  async write(config: ContainerConfig, init: HostsFileInit, root: FileOwner): Promise<void> {
+    const path = this.#pathOf(config.taskID);
+    if (root.uid !== 0 || root.gid !== 0) await chown(path, root.uid, root.gid);
+    await replaceContent(path, hostsFile(config, init));
   }
 
   /** Whether the file of this path is one of these, and was never written: its container is incomplete. */

@@ -10,6 +10,7 @@ import type {
   ContainerHealth,
   ContainerState,
   EnsureImageInit,
+  FileOwner,
   LogFrame,
   LogOptions,
   Runtime,
@@ -67,6 +68,7 @@ export class FakeRuntime implements Runtime {
   readonly networks = new Map<string, { subnet: string; ours: boolean }>();
   /** The managed plugins. Tests replace the list. */
   plugins: RuntimeDescription["engine"]["plugins"] = [];
+  root: FileOwner = { uid: 0, gid: 0 };
   #described = this.plugins;
   /** The containers in the last list. */
   #listed = "";
@@ -96,6 +98,11 @@ export class FakeRuntime implements Runtime {
   async hasOtherPlugins(): Promise<boolean> {
     this.#check();
     return this.plugins !== this.#described;
+  }
+
+  async containerRoot(): Promise<FileOwner> {
+    this.#check();
+    return this.root;
   }
 
   async ensureImage(image: string, init: EnsureImageInit = {}): Promise<void> {
