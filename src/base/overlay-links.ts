@@ -39,18 +39,14 @@ export function macOf(address: string): string {
 
 /** For `ip`: the bridge has no address, and forwards multicast without a querier. */
 export function bridgeCommands(name: string): readonly string[] {
-  return [
-    `link add ${name} type bridge mcast_snooping 0`,
-    `link set ${name} addrgenmode none`,
-    `link set ${name} up`,
-  ];
+  return [`link add ${name} type bridge mcast_snooping 0`, `link set ${name} up`];
 }
 
-/**
- * Paths below /proc/sys, in order. The host does not route from the bridge and does not answer on it, not even for its
- * own addresses.
- */
-export function bridgeSettings(name: string): readonly (readonly [path: string, value: string])[] {
+/** A path below /proc/sys with its value. A link without IPv6 has no settings for IPv6, and needs none. */
+export type LinkSetting = readonly [path: string, value: string];
+
+/** The host does not route from the bridge and does not answer on it, not even for its own addresses. */
+export function bridgeSettings(name: string): readonly LinkSetting[] {
   return [
     [`net/ipv4/conf/${name}/forwarding`, "0"],
     [`net/ipv4/conf/${name}/arp_ignore`, "8"],
@@ -58,10 +54,14 @@ export function bridgeSettings(name: string): readonly (readonly [path: string, 
   ];
 }
 
+/** Keeps a port of a bridge from getting a link-local IPv6 address. */
+export function noLinkLocal(port: string): LinkSetting {
+  return [`net/ipv6/conf/${port}/addr_gen_mode`, "1"];
+}
+
 /** For `ip`: makes the link a port of the bridge. */
 export function portCommands(port: string, bridge: string): readonly string[] {
   return [
-    `link set ${port} addrgenmode none`,
     // A port does not learn addresses, so no container can take another one's frames with a forged address.
     `link set ${port} master ${bridge}`,
     `link set ${port} type bridge_slave learning off`,

@@ -40,14 +40,19 @@ export function desiredNetwork(
   mark: MarkLayout,
 ): NetworkState {
   const { subnet6 } = view;
-  const gateways = { up: true, gateway: true, gateway6: subnet6 !== undefined };
+  const links6 = new Set(links6Of(view, facts));
+  const gateways = (link: string): TaskLink => ({
+    up: true,
+    gateway: true,
+    gateway6: links6.has(link),
+  });
   // A host without tasks needs no routing rule, and the kernel evaluates each rule for every routed packet.
   const rules = (
     view.localLinks.length === 0 ? [] : [view.subnet, ...(subnet6 === undefined ? [] : [subnet6])]
   ).map((subnet) => replyRule(subnet, mark));
   return {
     links: new Map([[LINK, tunnel(view, facts)]]),
-    taskLinks: new Map(linksOf(view, facts).map((link): [string, TaskLink] => [link, gateways])),
+    taskLinks: new Map(linksOf(view, facts).map((link) => [link, gateways(link)])),
     addresses: new Map(ownAddresses(view).map((address) => [`${LINK} ${address}`, true])),
     routes: routes(view, ways),
     rules: new Map(rules.map((rule) => [ruleKey(rule), rule])),
@@ -176,6 +181,13 @@ function linksOf(view: MeshView, facts: HostFacts): string[] {
   return view.localLinks.map(({ link }) => link).filter((link) => facts.links.has(link));
 }
 
+/** The links of tasks with an IPv6 address. The others may have an MTU that is too small for IPv6. */
+function links6Of(view: MeshView, facts: HostFacts): string[] {
+  if (view.subnet6 === undefined) return [];
+  const localLinks = view.localLinks.filter(({ address6 }) => address6 !== undefined);
+  return linksOf({ ...view, localLinks }, facts);
+}
+
 /**
  * Loose reverse-path filtering. The kernel uses the larger value of the link and of `all`, so 0 would have no effect
  * where `all` is 1.
@@ -211,7 +223,7 @@ function sysctls(view: MeshView, facts: HostFacts): Map<string, string> {
     ]),
   ];
   if (view.subnet6 !== undefined) {
-    const links = [LINK, ...linksOf(view, facts)];
+    const links = [LINK, ...links6Of(view, facts)];
     settings.push(...links.map((link): [string, string] => [disableIPv6(link), "0"]));
   }
   if (!facts.forwarding) return new Map(settings);

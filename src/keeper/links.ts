@@ -9,9 +9,11 @@ import {
   bridgeCommands,
   bridgeName,
   bridgeSettings,
+  noLinkLocal,
   portCommands,
   portEntryCommand,
 } from "../base/overlay-links.ts";
+import { IPV6_MTU_MIN } from "../datapath/ipv6.ts";
 import { TASK_GATEWAY, TASK_GATEWAY6 } from "../datapath/kernel-names.ts";
 import { bridgeBatch, ip, ipBatch } from "./ip.ts";
 import type { EndpointRecord } from "./keeper-state.ts";
@@ -94,6 +96,8 @@ async function createPort(
       await writeSetting(path, value);
     const made = [...(await pairCommands(effect)), ...portCommands(link, bridge)];
     await ipBatch(made);
+    // The port gets no address before its other end is up.
+    await writeSetting(...noLinkLocal(link));
     await bridgeBatch([portEntryCommand(link, mac)]);
   } catch (error) {
     // The datapath may have removed or created the bridge at the same moment.
@@ -105,7 +109,7 @@ async function createPort(
 /** Creating or removing a bridge takes one step, so one retry after a lost race is enough. */
 const ATTEMPTS_MAX = 3;
 
-/** A kernel without IPv6 has no such settings and needs none. */
+/** A link without IPv6 has no such settings and needs none. */
 async function writeSetting(path: string, value: string): Promise<void> {
   if (existsSync(`${SYSCTL}/${path}`)) await writeFile(`${SYSCTL}/${path}`, value);
 }
@@ -115,12 +119,15 @@ async function pairCommands({
   kind,
   link,
   peer,
+  addressIPv6,
   mtu,
   encryptionOverhead = 0,
 }: Exclude<LinkEffect, { kind: "link.delete" }>): Promise<readonly string[]> {
   if (linkExists(link) && linkExists(peer)) return [];
   if (linkExists(link)) await deleteLink(link);
-  const bytes = mtu ?? (await tunnelMTU()) - encryptionOverhead;
+  const fitting = mtu ?? (await tunnelMTU()) - encryptionOverhead;
+  // The Engine does not start a container whose link refuses its IPv6 address.
+  const bytes = addressIPv6 === undefined ? fitting : Math.max(fitting, IPV6_MTU_MIN);
   // Only the first end can get an index.
   const index = kind === "link.create" ? `index ${lastIndex(peer)} ` : "";
   return [`link add ${peer} ${index}mtu ${bytes} type veth peer name ${link} mtu ${bytes}`];

@@ -100,9 +100,11 @@ export class Host {
     }
     const hasIPv6 = view.subnet6 !== undefined;
     const { isEnabled, ...ipv6 } = await settings.readIPv6(isLink, hasIPv6, innerBridges);
+    // The tunnel's own MTU is about to follow the uplink's.
+    const others = [...holders.values()].filter(({ link }) => link !== LINK);
     return {
       uplinkMTU,
-      narrowestMTU: Math.min(uplinkMTU, ...Array.from(holders.values(), ({ mtu }) => mtu)),
+      narrowestMTU: Math.min(uplinkMTU, ...others.map(({ mtu }) => mtu)),
       links,
       filtersPaths: readSysctl(SYSCTL_FILTER_ALL) !== "0",
       // Forwarding that is on already needs no permission.

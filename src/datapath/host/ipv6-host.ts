@@ -1,4 +1,5 @@
 /** Reads the host's IPv6 settings: whether it has IPv6, forwards it, and accepts router advertisements. */
+import { existsSync } from "node:fs";
 import { readdir } from "node:fs/promises";
 import { LINK, TASK_LINK_PREFIX } from "../kernel-names.ts";
 import { acceptRA, SYSCTL_IP6_FORWARD } from "./facts.ts";
@@ -39,6 +40,11 @@ export async function readIPv6Host(
   const takers = isToForward && !isForwarding ? await linksWithAdvertisements() : [];
   const advertised = takers.filter((link) => !innerBridges.has(link));
   return { isEnabled: true, isForwarding, advertised };
+}
+
+/** False for a kernel that was started with `ipv6.disable=1`. It refuses all requests about IPv6. */
+export function kernelHasIPv6(): boolean {
+  return existsSync(CONF);
 }
 
 /** Works without a datapath. A kernel without IPv6 lacks the setting. */

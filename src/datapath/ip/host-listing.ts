@@ -3,6 +3,7 @@
  * most.
  */
 
+import { kernelHasIPv6 } from "../host/ipv6-host.ts";
 import { ROUTE_PROTOCOL } from "../kernel-names.ts";
 import type { RunTool } from "../run.ts";
 import { type JsonObject, stringOf } from "../tool-json.ts";
@@ -37,7 +38,7 @@ const LISTINGS = [
 export async function listHost(run: RunTool): Promise<HostListing> {
   const [listed, rules6, fdb] = await Promise.all([
     listing(run, "ip", ["-details", "-json", "-batch", "-"], `${LISTINGS.join("\n")}\n`),
-    listing(run, "ip", ["-6", "-json", "rule", "show"]),
+    kernelHasIPv6() ? listing(run, "ip", ["-6", "-json", "rule", "show"]) : [],
     listing(run, "bridge", ["-json", "fdb", "show"]),
   ]);
   // The fields of an object show which listing it belongs to.

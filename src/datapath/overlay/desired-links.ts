@@ -6,9 +6,17 @@
 
 import { defined } from "../../base/defined.ts";
 import { byFamily, canonicalIPv6, isOfIPv6 } from "../../base/ip-address.ts";
-import { bridgeName, bridgeSettings, macOf, tunnelName } from "../../base/overlay-links.ts";
+import {
+  bridgeName,
+  bridgeSettings,
+  type LinkSetting,
+  macOf,
+  noLinkLocal,
+  tunnelName,
+} from "../../base/overlay-links.ts";
 import { addressesOf, endpointsOf, type OverlayNetwork } from "../../mesh/mesh.ts";
 import { encryptionOverhead } from "../encryption/key-namespace.ts";
+import { disableIPv6 } from "../host/facts.ts";
 import { IPV6_MTU_MIN } from "../ipv6.ts";
 import type { OverlayLink } from "../mesh-view.ts";
 import type { BridgePort, OverlayState, TunnelLink } from "./overlay-state.ts";
@@ -45,11 +53,20 @@ export function spelled(address: string): string {
   return isOfIPv6(address) ? canonicalIPv6(address) : address;
 }
 
+/** A tunnel keeps IPv6 without an address, because it takes IPv6 neighbours only then. */
+export function tunnelSettings(name: string): readonly LinkSetting[] {
+  return [noLinkLocal(name), [disableIPv6(name), "0"]];
+}
+
 /** The links that this node should have. */
 export function desiredLinks(place: OverlayHost, networks: readonly LocalNetwork[]): OverlayState {
   const made = new Draft(place);
   for (const network of networks) made.add(network);
   return made.state;
+}
+
+function usesIPv6(network: OverlayNetwork | undefined): boolean {
+  return network?.subnets.some(isOfIPv6) === true;
 }
 
 interface RemoteWay {
@@ -103,6 +120,9 @@ class Draft {
       ...defined({ encrypted: network.encrypted }),
     });
     this.state.ports.set(tunnel, { bridge, learning: false, flood: false, up: true });
+    for (const [path, value] of this.#hasIPv6(network) ? tunnelSettings(tunnel) : []) {
+      if (path !== disableIPv6(tunnel) || usesIPv6(network)) this.state.sysctls.set(path, value);
+    }
     for (const endpoint of endpointsOf(network)) {
       const peer = peers.get(endpoint.nodeIndex);
       if (endpoint.nodeIndex !== selfIndex && peer !== undefined) {
@@ -113,10 +133,11 @@ class Draft {
     }
   }
 
+  /** A network with IPv6 has IPv6's smallest MTU on any path. The host fragments the tunnel's packets that are too long. */
   #mtuOf(network: OverlayNetwork | undefined): number {
     const { mtu, tunnelAddress } = this.#place;
     const encryption = network?.encrypted === true ? encryptionOverhead(tunnelAddress) : 0;
-    return network?.mtu ?? mtu - encryption;
+    return Math.max(network?.mtu ?? mtu - encryption, usesIPv6(network) ? IPV6_MTU_MIN : 0);
   }
 
   /** Linux turns IPv6 off on a link with a small MTU. */

@@ -98,13 +98,11 @@ function entryLine({ kind, key, value }: EntryCommand): string {
   }
 }
 
-/** IPv6 stays on without an address, because the device answers neighbour solicitations only then. */
 function addTunnel(name: string, tunnel: TunnelLink): readonly string[] {
   const { mtu, vni, port, local, encrypted } = tunnel;
   const words = ["nolearning", "proxy", `ttl ${VXLAN_TTL}`].join(" ");
   return [
     `link add ${name} mtu ${mtu}${within(encrypted)} type vxlan id ${vni} dstport ${port} local ${local} ${words}`,
-    `link set ${name} addrgenmode none`,
   ];
 }
 
@@ -115,7 +113,6 @@ function setTunnel(name: string, { mtu, vni, local }: TunnelLink): readonly stri
 
 function setPort(name: string, { bridge, flood }: BridgePort): readonly string[] {
   return [
-    `link set ${name} addrgenmode none`,
     `link set ${name} master ${bridge}`,
     `link set ${name} type bridge_slave learning off flood ${flood ? "on" : "off"}`,
     `link set ${name} up`,

@@ -3,12 +3,12 @@
  * namespaces. The datapath calls it, one call at a time. The cost depends on the changes.
  */
 
-import { existsSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import { BRIDGE_PREFIX, PORT_PREFIX, TUNNEL_PREFIX } from "../../base/overlay-links.ts";
 import { tunnelAddressOf } from "../../mesh/mesh.ts";
 import type { Drift } from "../audit/describe.ts";
 import { driftsOf } from "../audit/describe.ts";
+import { kernelHasIPv6 } from "../host/ipv6-host.ts";
 import type { HostListing, ListHost } from "../ip/host-listing.ts";
 import { isLink, linkNames } from "../ip/links.ts";
 import { nameOf } from "../ip/listing.ts";
@@ -237,7 +237,7 @@ function placeOf(view: MeshView, mtu: number): OverlayHost {
     selfIndex: view.self.index,
     tunnelAddress: tunnelAddressOf(view.self),
     dataPathPort: view.dataPathPort,
-    ipv6: existsSync("/proc/sys/net/ipv6"),
+    ipv6: kernelHasIPv6(),
     mtu,
     peers: new Map(view.peers.map((peer) => [peer.index, tunnelAddressOf(peer)])),
   };

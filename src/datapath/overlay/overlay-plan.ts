@@ -48,7 +48,7 @@ function mustRemake(actual: TunnelLink | undefined, desired: TunnelLink): boolea
   );
 }
 
-/** A deleted tunnel takes its entries along. */
+/** A deleted tunnel takes its entries and settings along. */
 function without(state: OverlayState, gone: ReadonlySet<string>): OverlayState {
   const kept = <T>(map: ReadonlyMap<string, T>, linkOf: (key: string, value: T) => string) =>
     new Map([...map].filter(([key, value]) => !gone.has(linkOf(key, value))));
@@ -60,6 +60,7 @@ function without(state: OverlayState, gone: ReadonlySet<string>): OverlayState {
     entries: kept(state.entries, (_, port) => port),
     remotes: kept(state.remotes, device),
     neighbours: kept(state.neighbours, device),
+    sysctls: kept(state.sysctls, (path) => path.split("/").at(-2) ?? ""),
   };
 }
 

@@ -6,18 +6,18 @@ import {
   TUNNEL_PREFIX,
   vniOfLink,
 } from "../../base/overlay-links.ts";
-import { readSysctls } from "../host/sysctl.ts";
+import { readSysctl, readSysctls } from "../host/sysctl.ts";
 import type { HostListing } from "../ip/host-listing.ts";
 import { detailsOf, hasWord, isUp, nameOf, vxlanOf } from "../ip/listing.ts";
 import type { JsonObject } from "../tool-json.ts";
 import { stringOf } from "../tool-json.ts";
+import { tunnelSettings } from "./desired-links.ts";
 import type { BridgePort, OverlayState, TunnelLink } from "./overlay-state.ts";
 
 export function decodeLinks({ links, neighbours, fdb }: HostListing): OverlayState {
   const bridges = links.filter((link) => isNetworkLink(link, BRIDGE_PREFIX));
   const tunnels = links.filter((link) => isNetworkLink(link, TUNNEL_PREFIX));
   const ports = links.filter((link) => nameOf(link).startsWith(PORT_PREFIX));
-  const settings = bridges.flatMap((bridge) => bridgeSettings(nameOf(bridge)));
   return {
     bridges: new Map(bridges.map((link) => [nameOf(link), isUp(link)])),
     tunnels: new Map(tunnels.map((link) => [nameOf(link), tunnelOf(link)])),
@@ -39,9 +39,17 @@ export function decodeLinks({ links, neighbours, fdb }: HostListing): OverlaySta
           stringOf(one, "lladdr") ?? "",
         ]),
     ),
-    // A kernel without IPv6 lacks these settings.
-    sysctls: readSysctls(settings.map(([path]) => path)),
+    sysctls: settingsOf(bridges.map(nameOf), tunnels.map(nameOf)),
   };
+}
+
+/** A bridge has the MTU of its smallest port. If that leaves it without IPv6, it is as it should be. */
+function settingsOf(bridges: readonly string[], tunnels: readonly string[]): Map<string, string> {
+  const found = readSysctls(tunnels.flatMap(tunnelSettings).map(([path]) => path));
+  for (const [path, wanted] of bridges.flatMap(bridgeSettings)) {
+    found.set(path, readSysctl(path) ?? wanted);
+  }
+  return found;
 }
 
 function isNetworkLink(link: JsonObject, prefix: string): boolean {

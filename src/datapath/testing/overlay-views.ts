@@ -2,7 +2,6 @@
 
 import * as fc from "fast-check";
 import { unreachable } from "../../base/assert.ts";
-import { bridgeSettings } from "../../base/overlay-links.ts";
 import type { MeshEndpoint, MeshService, OverlayNetwork } from "../../mesh/mesh.ts";
 import type { LocalNetwork, OverlayHost } from "../overlay/desired-links.ts";
 import type { OverlayCommand } from "../overlay/overlay-command.ts";
@@ -198,7 +197,7 @@ function deleteLink(links: Mutable, name: string): void {
   for (const map of [remotes, neighbours]) {
     for (const key of map.keys()) if (wordsOf(key)[0] === name) map.delete(key);
   }
-  for (const [path] of bridgeSettings(name)) sysctls.delete(path);
+  for (const path of sysctls.keys()) if (path.includes(`/${name}/`)) sysctls.delete(path);
 }
 
 function must(condition: boolean, what: string): void {

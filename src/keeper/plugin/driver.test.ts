@@ -164,6 +164,7 @@ test("an endpoint of an overlay network joins a bridge, and the Engine provides 
       peer: "wca10000000000",
       vni: 4097,
       mac: "02:42:0a:00:01:05",
+      addressIPv6: "fd00:1::5",
       mtu: 1400,
     },
   ]);

@@ -32,6 +32,7 @@ export type LinkEffect =
       readonly peer: string;
       readonly vni: number;
       readonly mac: string;
+      readonly addressIPv6?: string;
       /** Defaults to the uplink's MTU minus the tunnel's overhead. */
       readonly mtu?: number;
       /** Bytes that encryption adds to each packet. The default MTU is smaller by this. */
@@ -207,7 +208,8 @@ function joinBridge(
   network: KeeperNetwork | undefined,
 ): PluginResult {
   const { port: link, peer } = linkNames(endpointID);
-  const { vni = 0, address } = endpoint;
+  const { vni = 0, address, addressIPv6 } = endpoint;
+  const addresses = { mac: macOf(address), ...defined({ addressIPv6 }) };
   const others = (network?.subnets ?? []).filter((subnet) => !isWithin(address, subnet));
   return {
     state: withEndpoint(state, { ...endpoint, state: "joined", sandboxKey, gateway: false }),
@@ -216,7 +218,7 @@ function joinBridge(
       // All subnets of a network are in one LAN.
       ...(others.length === 0 ? {} : { StaticRoutes: others.map(onLink) }),
     },
-    effects: [{ kind: "port.create", link, peer, vni, mac: macOf(address), ...mtuOf(network) }],
+    effects: [{ kind: "port.create", link, peer, vni, ...addresses, ...mtuOf(network) }],
   };
 }
 

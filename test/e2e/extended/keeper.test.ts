@@ -107,8 +107,17 @@ describe("the keeper beside an Engine", { skip }, () => {
   test("containers of one overlay network share a LAN, and no other container reaches it", async () => {
     const ipv6 = ["--ipv6", "--subnet", "fd00:1::/64"];
     await keeper.createOverlay("one", 4097, "--subnet", "10.0.1.0/24", ...ipv6);
-    await keeper.createOverlay("two", 4098, "--subnet", "10.0.1.0/24");
-    await keeper.createOverlay("shut", 4099, "--subnet", "10.0.3.0/24", "--internal");
+    const narrow = ["-o", "com.docker.network.driver.mtu=1200"];
+    await keeper.createOverlay("two", 4098, "--subnet", "10.0.1.0/24", ...narrow);
+    await keeper.createOverlay(
+      "shut",
+      4099,
+      "--subnet",
+      "10.0.3.0/24",
+      "--internal",
+      ...narrow,
+      ...ipv6,
+    );
     const run = async (name: string, ...network: string[]) => {
       await host.engineOk(["run", "-d", "--name", name, ...network, "busybox", "sleep", "1000"]);
       return await host.container(name);
@@ -116,7 +125,7 @@ describe("the keeper beside an Engine", { skip }, () => {
     const a = await run("first", ...at("10.0.1.5", "one"), "--ip6", "fd00:1::5");
     await run("second", ...at("10.0.1.6", "one"), "--ip6", "fd00:1::6");
     const other = await run("other", ...at("10.0.1.6", "two"));
-    const shut = await run("shut", ...at("10.0.3.5", "shut"));
+    const shut = await run("shut", ...at("10.0.3.5", "shut"), "--ip6", "fd00:1::5");
     const reaches = async (from: typeof a, address: string, seconds = 10) =>
       (await from.exec(["ping", "-c", "1", "-W", `${seconds}`, address])).code === 0;
 
@@ -126,6 +135,9 @@ describe("the keeper beside an Engine", { skip }, () => {
     assert.ok(await reaches(a, "fd00:1::6"));
     assert.ok(await reaches(a, host.ip), "the Engine's own bridge is the way out");
     assert.match((await a.exec(["ip", "-o", "link"])).stdout, /eth0@.* mtu 1450 /);
+    const narrowLinks = (await shut.exec(["ip", "-o", "link"])).stdout;
+    assert.match(narrowLinks, /eth0@.* mtu 1280 /, "IPv6 needs more than the network's MTU");
+    assert.match((await other.exec(["ip", "-o", "link"])).stdout, /eth0@.* mtu 1200 /);
     assert.match((await a.exec(["ip", "-o", "addr"])).stdout, /inet 10\.0\.1\.5\/24 /);
     assert.match((await a.exec(["ip", "route"])).stdout, /^default via .* dev eth1/m);
     assert.equal(await reaches(other, "10.0.1.5", 1), false, "the same subnet, another network");

@@ -20,6 +20,8 @@ export interface OverlayTask {
   readonly addresses: readonly string[];
   /** The task has a user namespace of its own, in which the kernel permits fewer kinds of rules. */
   readonly isRemapped?: true;
+  /** 1450 when absent. */
+  readonly mtu?: number;
 }
 
 /** A test changes it and calls `apply`. */
@@ -48,9 +50,10 @@ export class Overlays {
     const [bridge, link] = [bridgeName(task.vni), linkOf(task)];
     const isThere = (await host.run("ip", "-o", "link")).includes(`${bridge}:`);
     const mac = macOf(task.addresses[0] ?? "");
+    const { mtu = 1450 } = task;
     await batch(host.namespace, "ip", [
       ...(isThere ? [] : bridgeCommands(bridge)),
-      `link add ${link} mtu 1450 type veth peer name eth0 mtu 1450 netns ${place.namespace}`,
+      `link add ${link} mtu ${mtu} type veth peer name eth0 mtu ${mtu} netns ${place.namespace}`,
       ...portCommands(link, bridge),
     ]);
     await batch(host.namespace, "bridge", [portEntryCommand(link, mac)]);
