@@ -56,6 +56,21 @@ describe("a task on its node", () => {
     await assigning;
   });
 
+  it("shows a failed pull while it runs the local image, unless no registry should have it", async () => {
+    const node = await makeNode().start();
+    node.agent.onMesh(makeMesh(1));
+    node.runtime.pullFailure = ["no such repository", true];
+    await node.assign(makeTask("t1"));
+    assert.equal(node.reporter.said.at(-1), "t1 running");
+    node.runtime.pullFailure = ["timeout", false];
+    await node.assign(makeTask("t1"), makeTask("t2"));
+    const shown = "t2 running: the pull failed, so the node's own image is used: timeout";
+    assert.equal(node.reporter.said.at(-1), shown);
+    node.runtime.exit("t2", 1);
+    await node.settle();
+    assert.equal(node.reporter.said.at(-1), "t2 failed: task: non-zero exit (1)");
+  });
+
   it("goes through all states, with Docker's messages", async () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));

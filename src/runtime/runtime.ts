@@ -136,8 +136,11 @@ export interface EnsureImageInit {
   readonly onProgress?: (text: string) => void;
   /** Uses a local image without a pull, also for a tag: set when this task has pulled it already. */
   readonly acceptLocal?: boolean;
-  /** The pull failed and the local image is used, which may be older than the registry's. */
-  readonly onPullFailed?: (reason: string) => void;
+  /**
+   * The pull failed and the local image is used, which may be older than the registry's. `isExpected`: nothing suggests
+   * that a registry has the image.
+   */
+  readonly onPullFailed?: (reason: string, isExpected: boolean) => void;
 }
 
 export interface LogOptions {

@@ -24,11 +24,14 @@ export interface ContainerPreparationComponents {
 
 export class ContainerPreparation {
   readonly #components: ContainerPreparationComponents;
+  readonly #onPullFailed: (reason: string) => void;
   /** The image is on this node: a repeated preparation does not pull it again. */
   #hasImage = false;
 
-  constructor(components: ContainerPreparationComponents) {
+  /** `onPullFailed`: the task gets the local image, which may be out of date. */
+  constructor(components: ContainerPreparationComponents, onPullFailed: (reason: string) => void) {
     this.#components = components;
+    this.#onPullFailed = onPullFailed;
   }
 
   /** Resolves with the configuration of the container, which can then be created. */
@@ -67,9 +70,10 @@ export class ContainerPreparation {
       onProgress: (text) => log.debug("pulling", { image, text }),
       registryAuth,
       acceptLocal: this.#hasImage,
-      onPullFailed: (reason) => {
+      onPullFailed: (reason, isExpected) => {
         const fields = { task: task.id, image, reason };
         log.warn("the image cannot be pulled; the local one is used", fields);
+        if (!isExpected) this.#onPullFailed(reason);
       },
     });
     this.#hasImage = true;

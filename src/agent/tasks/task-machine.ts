@@ -25,7 +25,7 @@ import {
 import { linksOf } from "./link-watch.ts";
 import { isStopSignal, type TaskProcessReader } from "./processes.ts";
 import { nextStep, START_FAILED, type TaskStep } from "./step.ts";
-import { newerStatus, reported } from "./task-status.ts";
+import { newerStatus, reported, withLocalImage } from "./task-status.ts";
 import type { TrafficWatch } from "./traffic-watch.ts";
 import { TaskWaits } from "./waits.ts";
 
@@ -103,7 +103,9 @@ export class TaskMachine {
     this.#containerID = container?.containerID;
     this.#ranBefore = container?.phase === "running";
     this.#loop = new Reconciler({ pass: () => this.#pass(), onError: failHard });
-    this.#preparation = new ContainerPreparation(components);
+    this.#preparation = new ContainerPreparation(components, (reason) =>
+      this.#setStatus(withLocalImage(this.#status, reason)),
+    );
     this.#waits = new TaskWaits({
       machine: this,
       traffic,

@@ -9,6 +9,9 @@ import type { TaskStep } from "./step.ts";
 /** Precedes the list of ports in the status message. */
 const IPV4_ALONE = "; IPv6 clients are relayed, as nothing listens on IPv6 at";
 
+/** Precedes the reason of a failed pull in `err`. */
+const LOCAL_IMAGE = "the pull failed, so the node's own image is used: ";
+
 /** The container's part of a status. */
 export interface SeenContainer {
   readonly containerID: string;
@@ -27,7 +30,8 @@ export function reported(
   step: Extract<TaskStep, { kind: "report" }>,
   container: SeenContainer | undefined,
 ): TaskStatus {
-  const { state, message = status.message, err, ...marks } = step;
+  const pullError = status.err?.startsWith(LOCAL_IMAGE) === true ? status.err : undefined;
+  const { state, message = status.message, err = pullError, ...marks } = step;
   const { unhealthy, interrupted, unchecked } = marks;
   const { err: _before, unhealthy: _sick, renewed: _last, unchecked: _start, ...kept } = status;
   return {
@@ -37,6 +41,11 @@ export function reported(
     ...defined({ err, unhealthy, interrupted, unchecked }),
     ...(container === undefined ? {} : { containerStatus: containerStatusOf(container) }),
   };
+}
+
+/** The status of a task whose image may be out of date. `err` says so until the task has another error. */
+export function withLocalImage(status: TaskStatus, reason: string): TaskStatus {
+  return { ...status, err: `${LOCAL_IMAGE}${reason}` };
 }
 
 /** The status of a draining task. `err` has the text as well, because `service ps` shows it. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { it } from "node:test";
+import { it, type TestContext } from "node:test";
 import { FakeClock } from "../../base/clock.ts";
 import { NotFoundError, UnavailableError } from "../../base/errors.ts";
 import { FakeEngine } from "../testing/fake-engine.ts";
@@ -119,32 +119,105 @@ it("uses the local image after ten seconds without an answer, and the next time 
   assert.equal(pullsOf(engine).length, 2);
 });
 
-it("waits for a slow download as long as it makes progress", async () => {
+/** Pulls of local images, whose answers the test writes line by line. */
+async function slowPulls(t: TestContext) {
   const clock = new FakeClock();
-  let answer: ServerResponse | undefined;
-  const asked = Promise.withResolvers<void>();
-  await using engine = await FakeEngine.serve(
-    having((response) => {
-      answer = response;
-      asked.resolve();
-    }),
-  );
-  let seen = Promise.withResolvers<void>();
-  const ensured = imagePulls(engine, clock).ensure("web", {
-    onProgress: () => seen.resolve(),
-    onPullFailed: (reason) => assert.fail(`the pull failed: ${reason}`),
-  });
-  await asked.promise;
+  let asked = Promise.withResolvers<ServerResponse>();
+  const engine = await FakeEngine.serve(having((response) => asked.resolve(response)));
+  t.after(() => engine[Symbol.asyncDispose]());
+  const pulls = imagePulls(engine, clock);
+  const begin = async (image: string) => {
+    let seen = Promise.withResolvers<void>();
+    let failure: string | undefined;
+    asked = Promise.withResolvers();
+    const ensured = pulls.ensure(image, {
+      onProgress: () => seen.resolve(),
+      onPullFailed: (reason) => (failure = reason),
+    });
+    const answer = await asked.promise;
+    return {
+      async report(id: string, status: string): Promise<void> {
+        seen = Promise.withResolvers();
+        answer.write(`${JSON.stringify({ id, status })}\n`);
+        await Promise.race([seen.promise, ensured]);
+      },
+      /** Resolves with the reason for which the local image is used. */
+      async end(): Promise<string | undefined> {
+        answer.end();
+        await ensured;
+        return failure;
+      },
+    };
+  };
+  return { clock, begin };
+}
+
+const HOUR_MS = 3_600_000;
+
+it("waits for a slow download as long as it makes progress", async (t) => {
+  const { clock, begin } = await slowPulls(t);
+  const pull = await begin("web");
   clock.advance(9_000);
   for (let line = 0; line < 4; line += 1) {
-    answer?.write('{"status":"Downloading"}\n');
-    await seen.promise;
-    seen = Promise.withResolvers();
-    clock.advance(50_000);
+    await pull.report("a1", "Downloading");
+    clock.advance(290_000);
   }
-  answer?.end();
-  await ensured;
+  assert.equal(await pull.end(), undefined);
 });
+
+for (const status of ["Pulling fs layer", "Waiting", "Download complete", "Extracting"]) {
+  it(`waits without a limit while the only missing layer is at "${status}"`, async (t) => {
+    const { clock, begin } = await slowPulls(t);
+    const pull = await begin("web");
+    await pull.report("latest", "Pulling from library/web");
+    await pull.report("a1", "Downloading");
+    await pull.report("b2", status);
+    await pull.report("a1", "Pull complete");
+    clock.advance(HOUR_MS);
+    assert.equal(await pull.end(), undefined);
+  });
+}
+
+for (const [what, layers] of [
+  ["before it names the layers", []],
+  ["within a layer", ["Downloading", "Waiting"]],
+] as const) {
+  it(`uses the local image when the registry falls silent ${what}`, async (t) => {
+    const { clock, begin } = await slowPulls(t);
+    const pull = await begin("web");
+    await pull.report("latest", "Pulling from library/web");
+    for (const [at, status] of layers.entries()) await pull.report(`layer${at}`, status);
+    clock.advance(300_000);
+    assert.equal(await pull.end(), "the download makes no progress");
+  });
+}
+
+it("waits for the first answer of a registry that is busy with another pull", async (t) => {
+  const { clock, begin } = await slowPulls(t);
+  const large = await begin("lan:5000/large");
+  await large.report("a1", "Downloading");
+  const [late, elsewhere] = [await begin("lan:5000/web"), await begin("web")];
+  clock.advance(60_000);
+  assert.equal(await elsewhere.end(), "the registry docker.io does not answer");
+  assert.equal(await late.end(), undefined);
+  await large.end();
+});
+
+for (const [image, RepoDigests, expected] of [
+  ["me/web", [], true],
+  ["me/web", [`me/web@${DIGEST}`], false],
+  ["lan:5000/web", [], false],
+] as const) {
+  it(`expects a failed pull of ${image} with ${RepoDigests.length} digests: ${expected}`, async () => {
+    await using engine = await FakeEngine.serve((request, response) => {
+      const failure = { errorDetail: { message: "denied" } };
+      response.end(JSON.stringify(request.method === "GET" ? { RepoDigests } : failure));
+    });
+    const failures: unknown[] = [];
+    await imagePulls(engine).ensure(image, { onPullFailed: (...all) => failures.push(all) });
+    assert.deepEqual(failures, [["denied", expected]]);
+  });
+}
 
 it("fails when the Engine ends during a pull: the local image may be an old one", async () => {
   await using engine = await FakeEngine.serve(

@@ -2,10 +2,10 @@
  * Images on the local Engine. As in Docker Swarm, an image named by a tag is pulled for each task, since the tag may
  * have moved. The local image is used only if the pull fails.
  */
-import type { Clock, Timer } from "../../base/clock.ts";
+import type { Clock } from "../../base/clock.ts";
 import { messageOf, NotFoundError, SystemError, UnavailableError } from "../../base/errors.ts";
 import type { EnsureImageInit } from "../runtime.ts";
-import { type Json, recordOf, stringOf } from "./decode.ts";
+import { type Json, listOf, recordOf, stringOf } from "./decode.ts";
 import { type EngineClient, EngineConnectionError } from "./engine-client.ts";
 import {
   formatImageReference,
@@ -19,8 +19,11 @@ import { jsonLines } from "./json-lines.ts";
 
 /** With a local image at hand, a registry that sends nothing for this long counts as absent. */
 const FIRST_ANSWER_MS = 10_000;
-/** With a local image at hand, a pull without any progress for this long is given up. */
-const STALL_MS = 60_000;
+/**
+ * With a local image at hand, a pull is given up when the registry owes data and the Engine reports nothing for this
+ * long. The Engine may report only every 512 kB.
+ */
+const STALL_MS = 300_000;
 /** For this long after a registry did not answer, local images are used without another attempt. */
 const ABSENT_MS = 60_000;
 
@@ -29,6 +32,8 @@ export class ImagePulls {
   readonly #clock: Clock;
   /** When each registry last failed to answer, by the monotonic clock. */
   readonly #silentSince = new Map<string, number>();
+  /** The pulls in progress that their registries have answered. */
+  readonly #answered = new Set<ImageReference>();
 
   constructor(client: EngineClient, clock: Clock) {
     this.#client = client;
@@ -36,12 +41,17 @@ export class ImagePulls {
   }
 
   async ensure(image: string, init: EnsureImageInit): Promise<void> {
-    const isLocal = await this.#isLocal(image);
+    const local = await this.#inspect(image);
+    const isLocal = local !== undefined;
     const reference = parseImageReference(image);
     const isFixed = isImageID(image) || reference.digest !== undefined;
     if (isLocal && (isFixed || init.acceptLocal === true)) return;
     if (isImageID(image)) throw new NotFoundError(`No such image: ${image}`);
-    if (isLocal) return await this.#refresh(reference, init);
+    if (isLocal) {
+      const reason = await this.#refresh(reference, init);
+      if (reason !== undefined) init.onPullFailed?.(reason, isUnpublished(reference, local));
+      return;
+    }
     try {
       await this.#pull(reference, init);
     } catch (cause) {
@@ -55,67 +65,97 @@ export class ImagePulls {
     }
   }
 
-  /** Pulls an image that is also local. Only an Engine that goes away makes this fail. */
-  async #refresh(reference: ImageReference, init: EnsureImageInit): Promise<void> {
+  /** Pulls an image that is also local. Resolves with the reason of a failure. Only an Engine that goes away makes this reject. */
+  async #refresh(reference: ImageReference, init: EnsureImageInit): Promise<string | undefined> {
     const registry = registryOf(reference);
     const silentSince = this.#silentSince.get(registry) ?? Number.NEGATIVE_INFINITY;
-    if (this.#clock.monotonic() - silentSince < ABSENT_MS) {
-      return init.onPullFailed?.(silenceOf(registry));
-    }
+    if (this.#clock.monotonic() - silentSince < ABSENT_MS) return silenceOf(registry);
     const stalled = new AbortController();
     const signal = AbortSignal.any([stalled.signal, ...(init.signal ? [init.signal] : [])]);
-    let hasAnswered = false;
-    let timer = this.#stallTimer(FIRST_ANSWER_MS, stalled);
-    const onProgress = (text: string) => {
-      hasAnswered = true;
+    const giveUp = (reason: string) => stalled.abort(new SystemError(reason));
+    const onSilence = () => {
+      // The answer may be late because the registry's other downloads fill the link.
+      if ([...this.#answered].some((other) => registryOf(other) === registry)) {
+        timer = this.#clock.timer("image-pull", FIRST_ANSWER_MS, onSilence);
+        return;
+      }
+      this.#silentSince.set(registry, this.#clock.monotonic());
+      giveUp(silenceOf(registry));
+    };
+    let timer = this.#clock.timer("image-pull", FIRST_ANSWER_MS, onSilence);
+    const layers = new Map<string, string>();
+    const onLine = (line: Json) => {
       timer.cancel();
-      timer = this.#stallTimer(STALL_MS, stalled);
-      init.onProgress?.(text);
+      const [id, status = ""] = [stringOf(line["id"]), stringOf(line["status"])];
+      if (id !== undefined && !status.startsWith("Pulling from ")) layers.set(id, status);
+      if (!isRegistrysTurn([...layers.values()])) return;
+      timer = this.#clock.timer("image-pull", STALL_MS, () =>
+        giveUp("the download makes no progress"),
+      );
     };
     try {
-      await this.#pull(reference, { ...init, signal, onProgress });
-      this.#silentSince.delete(registry);
+      await this.#pull(reference, { ...init, signal }, onLine);
+      return undefined;
     } catch (error) {
       init.signal?.throwIfAborted();
+      if (stalled.signal.aborted) return messageOf(stalled.signal.reason);
       if (error instanceof EngineConnectionError) throw error;
-      const isSilent = stalled.signal.aborted && !hasAnswered;
-      if (isSilent) this.#silentSince.set(registry, this.#clock.monotonic());
-      init.onPullFailed?.(isSilent ? silenceOf(registry) : messageOf(error));
+      return messageOf(error);
     } finally {
       timer.cancel();
     }
   }
 
-  #stallTimer(delayMs: number, stalled: AbortController): Timer {
-    return this.#clock.timer("image-pull", delayMs, () => {
-      stalled.abort(new SystemError("the download makes no progress"));
-    });
-  }
-
-  /** The Engine gets the name as the user wrote it, since it may also be an image's ID. */
-  async #isLocal(image: string): Promise<boolean> {
+  /** The Engine gets the name as the user wrote it, since it may also be an image's ID. Undefined if it lacks the image. */
+  async #inspect(image: string): Promise<Json | undefined> {
     try {
-      await this.#client.call("GET", `/images/${encodeURIComponent(image)}/json`);
-      return true;
+      return recordOf(await this.#client.call("GET", `/images/${encodeURIComponent(image)}/json`));
     } catch (error) {
-      if (error instanceof NotFoundError) return false;
+      if (error instanceof NotFoundError) return undefined;
       throw error;
     }
   }
 
-  async #pull(reference: ImageReference, init: EnsureImageInit): Promise<void> {
+  async #pull(
+    reference: ImageReference,
+    init: EnsureImageInit,
+    onLine?: (line: Json) => void,
+  ): Promise<void> {
     const answer = await this.#client.stream("POST", "/images/create", {
       query: { fromImage: reference.name, tag: pullTagOf(reference) },
       headers: init.registryAuth === undefined ? {} : { "X-Registry-Auth": init.registryAuth },
       signal: init.signal,
     });
-    for await (const line of jsonLines(answer)) {
-      const error = stringOf(line["error"]);
-      if (error !== undefined) throw new SystemError(error);
-      init.onProgress?.(progressText(line));
+    try {
+      for await (const line of jsonLines(answer)) {
+        // `error` is deprecated.
+        const error = stringOf(recordOf(line["errorDetail"])["message"]) ?? stringOf(line["error"]);
+        if (error !== undefined) throw new SystemError(error);
+        this.#answered.add(reference);
+        this.#silentSince.delete(registryOf(reference));
+        onLine?.(line);
+        init.onProgress?.(progressText(line));
+      }
+    } finally {
+      this.#answered.delete(reference);
     }
     init.signal?.throwIfAborted();
   }
+}
+
+/**
+ * Whether a pull waits for the registry, by the last status of each layer. In every other status a layer may be silent
+ * for long: it waits for other pulls, or is extracted. The containerd image store calls a waiting layer "Pulling fs
+ * layer" and not "Waiting".
+ */
+function isRegistrysTurn(layers: readonly string[]): boolean {
+  return layers.length === 0 || layers.includes("Downloading");
+}
+
+/** Whether the local image was built or loaded on this host, under a name without a registry. */
+function isUnpublished({ name }: ImageReference, local: Json): boolean {
+  const namesRegistry = name.startsWith(`${registryOf({ name })}/`);
+  return !namesRegistry && listOf(local["RepoDigests"]).length === 0;
 }
 
 function silenceOf(registry: string): string {

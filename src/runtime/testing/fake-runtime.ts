@@ -68,6 +68,8 @@ export class FakeRuntime implements Runtime {
   readonly networks = new Map<string, { subnet: string; ours: boolean }>();
   /** The managed plugins. Tests replace the list. */
   plugins: RuntimeDescription["engine"]["plugins"] = [];
+  /** How pulls of images on the node fail. */
+  pullFailure: [reason: string, isExpected: boolean] | undefined;
   root: FileOwner = { uid: 0, gid: 0 };
   #described = this.plugins;
   /** The containers in the last list. */
@@ -109,7 +111,10 @@ export class FakeRuntime implements Runtime {
     await this.#init.before?.("ensureImage", image);
     init.signal?.throwIfAborted();
     this.#check();
-    if (this.#images.has(withTag(image))) return;
+    if (this.#images.has(withTag(image))) {
+      if (this.pullFailure !== undefined) init.onPullFailed?.(...this.pullFailure);
+      return;
+    }
     throw new NotFoundError(`No such image: ${withTag(image)} (the fake has no registry)`);
   }
 
