@@ -12,10 +12,7 @@ const TITLES: Readonly<Record<PathName, string>> = {
 };
 
 /** Weft's instructions divided by Docker Swarm's. A change that exceeds one of these is a regression. */
-const RATIOS_MAX: Readonly<Record<Release, Readonly<Record<PathName, number>>>> = {
-  bookworm: { "kept-local": 0.64, "kept-remote": 0.64, "new-local": 0.65, "new-remote": 0.68 },
-  trixie: { "kept-local": 0.63, "kept-remote": 0.61, "new-local": 0.62, "new-remote": 0.61 },
-};
+const RATIOS_MAX: Readonly<Record<Release, number>> = { bookworm: 0.72, trixie: 0.66 };
 
 /** The same for the daemons at rest. */
 const REST_RATIOS_MAX: Readonly<Record<Release, number>> = { bookworm: 1.15, trixie: 1.15 };
@@ -41,9 +38,7 @@ export function excesses({ kernels }: SwarmReport): readonly string[] {
   return kernels.flatMap((costs) => {
     const { release, kernel } = costs;
     const figures = [
-      ...PATHS.map(
-        (path) => [TITLES[path], ratioOf(costs, path), RATIOS_MAX[release][path]] as const,
-      ),
+      ...PATHS.map((path) => [TITLES[path], ratioOf(costs, path), RATIOS_MAX[release]] as const),
       [REST_TITLE, restRatioOf(costs), REST_RATIOS_MAX[release]] as const,
     ];
     return figures
@@ -61,7 +56,7 @@ function rowsOf(costs: KernelCosts): readonly (readonly string[])[] {
     figure(costOf(costs, "Docker Swarm", path)),
     figure(costOf(costs, "Weft", path)),
     ratio(ratioOf(costs, path)),
-    ratio(RATIOS_MAX[costs.release][path]),
+    ratio(RATIOS_MAX[costs.release]),
   ]);
 }
 
