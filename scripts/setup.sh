@@ -29,6 +29,9 @@ test="ufw:ufw firewall-cmd:firewalld chromium:chromium mmdebstrap:mmdebstrap $st
 # Debian 12's docker command has BuildKit built in.
 grep -qs "^VERSION_CODENAME=bookworm$" /etc/os-release ||
   test="$test /usr/libexec/docker/cli-plugins/docker-buildx:docker-buildx"
+# The committed eBPF programs come from Debian 12's compiler, which Debian 13 does not have.
+! grep -qs "^VERSION_CODENAME=bookworm$" /etc/os-release ||
+  test="$test clang-14:clang-14 llvm-strip-14:llvm-14 /usr/include/bpf/bpf_helpers.h:libbpf-dev"
 bench="wrk:wrk iperf3:iperf3 dnsperf:dnsperf $stream"
 
 main() {
