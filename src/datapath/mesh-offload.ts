@@ -27,13 +27,13 @@ export class MeshOffload {
   }
 
   attach(on: ViewOnHost): void {
-    this.#offload?.bring(on.view, offloadPlaces(on, this.#host.outer));
+    this.#offload?.bring(on.view, offloadPlaces(on, this.#host));
     this.#countLinks();
   }
 
   /** Attaches missing programs and returns what was missing. */
   repair(on: ViewOnHost): readonly Drift[] {
-    const repairs = this.#offload?.repair(on.view, offloadPlaces(on, this.#host.outer)) ?? [];
+    const repairs = this.#offload?.repair(on.view, offloadPlaces(on, this.#host)) ?? [];
     this.#countLinks();
     return repairs;
   }

@@ -352,7 +352,7 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
     }
   });
 
-  it("is kept for days if its client's link has no program, so that only its answers skip the rules", async () => {
+  it("is kept for days if its client's link has no program", async () => {
     const address = "203.0.113.8";
     const place = await joined("up1", address);
     const host = lab.host("h1");
@@ -364,10 +364,11 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
       for (let request = 0; request < 3; request++)
         await place.call({ call: "say", name: `${port}` });
     }
-    const flows = await host.run("conntrack", "-L", "-p", "tcp", "--orig-src", address);
-    const kept = Array.from(flows.matchAll(/^tcp\s+6 (\d+)/gm), ([, left]) => Number(left));
-    assert.equal(kept.length, 2);
-    assert.ok(Math.min(...kept) > 400_000, flows);
+    const areKept = async () => {
+      const flows = await host.run("conntrack", "-L", "-p", "tcp", "--orig-src", address);
+      return flows.match(/^tcp\s+6 4\d{5} /gm)?.length === 2;
+    };
+    await until(areKept, { what: "timeouts of days" });
   });
 
   it("takes the way that its mark in conntrack chooses", async () => {
@@ -410,24 +411,56 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
     return place;
   }
 
-  it("follows the host's own routing rules", async () => {
+  for (const [packets, selector] of [
+    ["replies", `to ${CLIENT}`],
+    ["requests", `from ${CLIENT} to 10.255.0.10`],
+  ] as const) {
+    it(`follows the host's own routing rules for ${packets}`, async () => {
+      const host = lab.host("h1");
+      const kept = { name: packets, protocol: "tcp", address: H1, port: LOCAL } as const;
+      await client.call({ call: "open", ...kept });
+      const before = await client.call({ call: "say", name: kept.name });
+      const rule = `${selector} priority 900 blackhole`.split(" ");
+      await host.run("ip", "rule", "add", ...rule);
+      let answer = client.call({ call: "say", name: kept.name });
+      // The programs remember routes for a second.
+      const isSilent = async () => {
+        const isAnswered = answer.then(() => true);
+        if (!(await Promise.race([isAnswered, delay(300, false)]))) return true;
+        answer = client.call({ call: "say", name: kept.name });
+        return false;
+      };
+      try {
+        await until(isSilent, { what: "packets to follow the rule" });
+      } finally {
+        await host.run("ip", "rule", "delete", ...rule);
+      }
+      assert.equal(await answer, before);
+    });
+  }
+
+  it("skips the rules beside the routing rules of Tailscale, wg-quick and a cloud", async () => {
     const host = lab.host("h1");
-    const kept = { name: "routed", protocol: "tcp", address: H1, port: LOCAL } as const;
+    const rules = [
+      `priority 100 from ${H1} lookup 100`,
+      "priority 5210 fwmark 0x80000/0xff0000 lookup main",
+      "priority 5250 fwmark 0x80000/0xff0000 unreachable",
+      "priority 5270 lookup 52",
+      "priority 32764 lookup main suppress_prefixlength 0",
+      "priority 32765 not fwmark 51820 lookup 51820",
+    ].map((rule) => rule.split(" "));
+    for (const rule of rules) await host.run("ip", "rule", "add", ...rule);
+    await host.audit();
+    const kept = { name: "vpn", protocol: "tcp", address: H1, port: REMOTE } as const;
     await client.call({ call: "open", ...kept });
     const before = await client.call({ call: "say", name: kept.name });
-    const rule = ["from", "all", "to", CLIENT, "priority", "900", "unreachable"] as const;
-    await host.run("ip", "rule", "add", ...rule);
-    let answer = client.call({ call: "say", name: kept.name });
-    // The programs remember routes for a second.
-    const isSilent = async () => {
-      const isAnswered = answer.then(() => true);
-      if (!(await Promise.race([isAnswered, delay(300, false)]))) return true;
-      answer = client.call({ call: "say", name: kept.name });
-      return false;
-    };
-    await until(isSilent, { what: "answers to follow the rule" });
-    await host.run("ip", "rule", "delete", ...rule);
-    assert.equal(await answer, before);
+    await dropAll(host);
+    try {
+      assert.equal(await client.call({ call: "say", name: kept.name }), before);
+    } finally {
+      await dropNothing(host);
+      for (const rule of rules) await host.run("ip", "rule", "delete", ...rule);
+    }
   });
 
   it("passes the rules on a host with IPsec policies, which only the host's hooks apply", async () => {

@@ -54,6 +54,9 @@ batch("ip", [
     "route add 10.254." + (n >> 8) + "." + (n & 255) + " dev weft0 ${PROTO}"),
   "rule add priority 4200 from 10.255.0.0/16 fwmark 0x10000/0xff0000 lookup 4097 protocol 147",
   "rule add priority 4300 from 10.1.0.0/16 lookup main",
+  "rule add priority 4400 fwmark 7 lookup 100", "rule add priority 4500 fwmark 0/0xff lookup 100",
+  "rule add priority 5210 fwmark 0x80000/0xff0000 lookup main",
+  "rule add priority 32765 not fwmark 51820 lookup 51820",
   "neighbour add 10.255.0.2 lladdr 02:42:0a:ff:00:02 dev weft0 nud permanent",
   "neighbour add fd12::aff:2 lladdr 02:42:0a:ff:00:02 dev weft0 nud permanent",
   "neighbour add 10.0.1.7 lladdr 02:42:0a:00:01:07 dev wx001001 nud permanent",
@@ -76,6 +79,7 @@ console.log(JSON.stringify(told, plain));
 `;
 
 interface Told {
+  readonly markRules: readonly number[];
   readonly state: Readonly<Record<string, object>>;
   readonly overlays: Readonly<Record<string, object>>;
 }
@@ -86,6 +90,7 @@ describe("a host's listing", { skip: whyNot() }, () => {
     const output = execFileSync("unshare", program, { encoding: "utf8", maxBuffer: 1 << 26 });
     const { byTools, byKernel } = JSON.parse(output) as { byTools: Told; byKernel: Told };
     assert.deepEqual(byKernel, byTools);
+    assert.deepEqual(byKernel.markRules, [4400, 4500]);
     const parts = { ...byKernel.state, ...byKernel.overlays };
     const sizes = Object.entries(parts).map(([name, part]) => [name, Object.keys(part).length]);
     assert.deepEqual(Object.fromEntries(sizes), {

@@ -41,6 +41,8 @@ const NETWORK: readonly (readonly [string, "changed" | undefined])[] = [
   ["Deleted 192.168.99.101 dev weft0 lladdr 02:42:0a:ff:00:03 NOARP PERMANENT ", "changed"],
   ["2: weft0: <BROADCAST,MULTICAST> mtu 1450 qdisc noqueue state DOWN group default ", "changed"],
   ["Deleted 7: wv0123456789ab@if6: <BROADCAST,MULTICAST> mtu 1450 qdisc noop ", "changed"],
+  ["2000:\tfrom all fwmark 0x7 lookup 100 ", "changed"],
+  ["Deleted 2000:\tfrom all fwmark 0x7 lookup 100 ", "changed"],
   ["inet weft0 rp_filter off ", "changed"],
   ["inet all rp_filter strict ", "changed"],
   ["inet all forwarding on rp_filter off ", "changed"],

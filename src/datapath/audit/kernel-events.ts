@@ -83,6 +83,8 @@ const USUAL = [...USUAL_OF_TASK_LINKS, ...USUAL_OF_OVERLAYS];
 const BY_THE_KERNEL = new RegExp(
   `\\bproto kernel\\b|\\bff0[0-9a-f]::|\\binet6 fe80::(?!${TASK_GATEWAY6.slice("fe80::".length)}/)`,
 );
+/** Flow offload pauses while the host has such a routing rule. */
+const RULE_BY_MARK = /\bfwmark /;
 /** Settings for all links: forwarding and reverse-path filtering. */
 const FOR_ALL_LINKS = /^inet6? all (forwarding|.*rp_filter)/;
 
@@ -90,6 +92,7 @@ const FOR_ALL_LINKS = /^inet6? all (forwarding|.*rp_filter)/;
 export function urgencyOfNetwork(line: string, uplink: Uplink | undefined): Urgency | undefined {
   if (FOR_ALL_LINKS.test(line)) return "changed";
   if (BY_THE_KERNEL.test(line)) return undefined;
+  if (RULE_BY_MARK.test(line)) return "changed";
   if (USUAL.some((usual) => usual.test(line))) return undefined;
   if (OWN_LINKS.test(line) || OWN_NUMBERS.test(line)) return "changed";
   return uplink !== undefined && isOfUplink(line, uplink) ? "changed" : undefined;

@@ -15,7 +15,13 @@ it("logs a problem of the host once, and its end", () => {
   const { underlayAddress: address } = view.self;
   const problem = `no link of this host has ${address}, which is this node's address for its peers`;
   for (const holders of [new Map(), new Map(), new Map([[address, { link: "eth0", mtu: 1500 }]])]) {
-    host.update({ holders, addresses: new Map(), outer: new Set(), innerBridges: new Set() });
+    host.update({
+      holders,
+      addresses: new Map(),
+      outer: new Set(),
+      innerBridges: new Set(),
+      markRules: [],
+    });
     host.reportHostProblems(view, makeFacts(view));
   }
   assert.deepEqual(logged, [

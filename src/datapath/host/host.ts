@@ -43,7 +43,10 @@ export interface HostComponents {
 }
 
 /** The part of the state that concerns the host's other links. */
-type HostReading = Pick<NetworkReading, "holders" | "addresses" | "outer" | "innerBridges">;
+type HostReading = Pick<
+  NetworkReading,
+  "holders" | "addresses" | "outer" | "innerBridges" | "markRules"
+>;
 
 export class Host {
   readonly #components: HostComponents;
@@ -52,6 +55,7 @@ export class Host {
     addresses: new Map(),
     outer: new Set(),
     innerBridges: new Set(),
+    markRules: [],
   };
   #hostProblems: readonly string[] = [];
 
@@ -67,6 +71,11 @@ export class Host {
   /** Links by which clients may arrive. */
   get outer(): ReadonlySet<string> {
     return this.#read.outer;
+  }
+
+  /** Priorities of the host's routing rules that depend on a packet's mark. */
+  get markRules(): readonly number[] {
+    return this.#read.markRules;
   }
 
   /** The link with this address. Undefined if none has it. */

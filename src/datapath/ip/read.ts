@@ -17,6 +17,7 @@ import { type HostListing, listHost } from "./host-listing.ts";
 import type { NetworkState, Route, RoutingRule, TaskLink, VxlanLink } from "./ip-state.ts";
 import { routeKey, ruleKey } from "./ip-state.ts";
 import { isUp, kindOf, nameOf, vxlanOf } from "./listing.ts";
+import { markRulesOf } from "./mark-rules.ts";
 
 /** The network state without the settings, which are files. */
 export type LinkState = Omit<NetworkState, "sysctls">;
@@ -35,6 +36,8 @@ export interface NetworkReading {
    * left out.
    */
   readonly innerBridges: ReadonlySet<string>;
+  /** Priorities of the host's routing rules that depend on a packet's mark. */
+  readonly markRules: readonly number[];
 }
 
 export interface AddressHolder {
@@ -73,6 +76,7 @@ export function decodeNetwork(listing: HostListing): NetworkReading {
     addresses: new Map(others.map((link) => [nameOf(link), bareAddressesOf(link)])),
     outer: new Set(others.filter(isOuter).map(nameOf)),
     innerBridges: innerBridgesOf(others),
+    markRules: markRulesOf(rules.filter((rule) => !isOurs(rule))),
   };
 }
 

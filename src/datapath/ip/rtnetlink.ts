@@ -61,6 +61,7 @@ export const RTA_OIF = 4;
 export const RTA_GATEWAY = 5;
 export const RTA_TABLE = 15;
 export const RT_TABLE_MAIN = 254;
+const FIB_RULE_INVERT = 2;
 const FRA_SRC = 2;
 const FRA_PRIORITY = 6;
 const FRA_FWMARK = 10;
@@ -174,6 +175,7 @@ export function rulesOf(family: typeof AF_INET | typeof AF_INET6): Listing {
       const protocol = find(bytes, attributes, FRA_PROTOCOL);
       return {
         priority: number(FRA_PRIORITY) ?? 0,
+        ...((readU32(bytes, body.at + 8) & FIB_RULE_INVERT) === 0 ? {} : { not: null }),
         src: addressIn(bytes, find(bytes, attributes, FRA_SRC)) ?? "all",
         srclen: bytes[body.at + 2],
         fwmark: `${number(FRA_FWMARK) ?? 0}`,

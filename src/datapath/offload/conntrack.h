@@ -73,18 +73,6 @@ enum { TCP_CONNTRACK_SYN_RECV = 2, TCP_CONNTRACK_ESTABLISHED, TCP_CONNTRACK_FIN_
 /* In `last_index`, for a packet without SYN, FIN and RST. */
 enum { TCP_ACK_SET = 3 };
 
-/* Source and destination. An IPv4 address is in the first word. */
-struct ends {
-	__be32 from[4];
-	__be32 to[4];
-	__be16 from_port;
-	__be16 to_port;
-};
-
-#define COPY(to, from, words)                              \
-	for (int word = 0; word < (words); word++)         \
-		(to)[word] = (from)[word]
-
 /* `source` and `destination`: src and dst, or turned for the packets in the other direction. */
 #define ENDS(ends, tuple, source, destination, words)                \
 	do {                                                         \

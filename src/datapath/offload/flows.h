@@ -22,6 +22,8 @@ struct flow {
 /* A packet whose flow is not known yet. */
 struct packet {
 	struct ends ends;
+	__u32 length;			/* from the IP header on; of one segment, if it is segmented later */
+	__be32 traffic_class;		/* IPv4's TOS, or IPv6's class and flow label */
 	__u8 protocol;
 	__u8 flags;			/* of TCP */
 	enum direction direction;	/* the only one that is forwarded from where the packet comes */

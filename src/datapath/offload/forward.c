@@ -15,43 +15,7 @@
 #include "traffic.h"
 #include "connections.h"
 #include "flows.h"
-
-/* The index of `lo` in every network namespace. */
-enum { LOOPBACK = 1 };
-
-enum origin { CLIENT, TASK, TUNNEL };
-
-/* A packet's way depends on these values besides its addresses. */
-struct departure {
-	__u32 arrival;		/* the link by which the packet came */
-	__u32 length;
-	__be32 traffic_class;	/* IPv4's TOS, or IPv6's class and flow label */
-	__u8 protocol;
-	__u32 flags;		/* of bpf_fib_lookup */
-};
-
-/* Finds the way of a packet with these addresses. Returns 0 if the host has to forward it. */
-static __always_inline int way_of(struct __sk_buff *skb, const struct ends *ends, int family,
-				  const struct departure *departure, struct way *way)
-{
-	if (family == AF_INET) {
-		struct route route = { ends->from[0], ends->to[0], departure->arrival, departure->traffic_class };
-		const struct way *found = find_way(skb, route, departure->protocol, departure->length, departure->flags);
-		if (found)
-			*way = *found;
-		return found != 0;
-	}
-	struct bpf_fib_lookup question = {
-		.family = AF_INET6,
-		.ifindex = departure->arrival,
-		.l4_protocol = departure->protocol,
-		.tot_len = departure->length,
-		.flowinfo = departure->traffic_class,
-	};
-	COPY(question.ipv6_src, ends->from, 4);
-	COPY(question.ipv6_dst, ends->to, 4);
-	return ask_way(skb, &question, departure->flags, way);
-}
+#include "next-hop.h"
 
 /* `outer`: the size of the tunnel's headers, if the packet still has them. */
 static __always_inline int forward(struct __sk_buff *skb, const struct mesh *here, enum origin origin, int family,
@@ -68,7 +32,6 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 		return NEXT;
 	struct packet packet = {};
 	struct ends *ends = &packet.ends;
-	__be32 traffic_class;
 	__u8 protocol;
 	__u32 length;
 	if (family == AF_INET) {
@@ -77,7 +40,7 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 			return NEXT;
 		protocol = ip->protocol;
 		length = bpf_ntohs(ip->length);
-		traffic_class = ip->tos;
+		packet.traffic_class = ip->tos;
 		ends->from[0] = ip->from;
 		ends->to[0] = ip->to;
 	} else {
@@ -85,7 +48,7 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 			return NEXT;
 		protocol = ip6->protocol;
 		length = bpf_ntohs(ip6->payload_length) + sizeof(struct ipv6);
-		traffic_class = ip6->version_and_class & bpf_htonl(0x0fffffff);
+		packet.traffic_class = ip6->version_and_class & bpf_htonl(0x0fffffff);
 		COPY(ends->from, ip6->from, 4);
 		COPY(ends->to, ip6->to, 4);
 	}
@@ -106,6 +69,7 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 	} else if (protocol != IPPROTO_UDP) {
 		return NEXT;
 	}
+	packet.length = skb->gso_size ? skb->gso_size + headers : length;
 	ends->from_port = transport->from;
 	ends->to_port = transport->to;
 	/* An earlier daemon's programs may have forwarded the end of the connection that a SYN replaces. */
@@ -128,26 +92,8 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 		return outer && (found == FOR_RULES || !may_need_ipsec(skb)) ? unwrap(skb, here) : NEXT;
 
 	struct way way;
-	int is_for_task = flow.direction == ORIGINAL && is_within(flow.led.to, subnet, mask, words);
-	if (origin == TASK && flow.entry) {
-		/* The reply returns through the entry node, which undoes its address translation. */
-		way = (struct way){ .link = here->tunnel, .to = mac_of(flow.entry), .from = here->address };
-		if (flow.led.to_port != ends->to_port && !zone_of(&way.to))
-			note_moved(&flow, ends->to_port);
-	} else {
-		struct departure departure = {
-			.arrival = origin == TUNNEL ? here->tunnel : link_of(skb),
-			/* For a packet that is segmented later, the length of a segment counts. */
-			.length = skb->gso_size ? skb->gso_size + headers : length,
-			.traffic_class = traffic_class,
-			.protocol = protocol,
-			/* Routes to tasks are in the main table. So the host's routing rules need no evaluation. */
-			.flags = is_for_task ? BPF_FIB_LOOKUP_DIRECT : 0,
-		};
-		/* lo has the route for removed tasks. The rules answer such packets. */
-		if (!way_of(skb, &flow.led, family, &departure, &way) || way.link == LOOPBACK)
-			return NEXT;
-	}
+	if (!find_next_hop(skb, &packet, &flow, family, origin == TUNNEL ? here->tunnel : link_of(skb), here, &way))
+		return outer ? unwrap(skb, here) : NEXT;
 	if (outer && bpf_skb_adjust_room(skb, -outer, BPF_ADJ_ROOM_MAC, 0))
 		return NEXT;
 	if (!flow.zone) {
@@ -197,18 +143,20 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 	}
 	if (way.link == here->tunnel) {
 		int sent = family == AF_INET ? wrap(skb, here) : NEXT;
-		if (sent != NEXT)
-			return sent;
+		return sent == NEXT ? bpf_redirect(way.link, 0) : sent;
 	}
 	/* The packet is at once where the task's own end of the link would receive it. */
-	return is_for_task && way.link != here->tunnel ? bpf_redirect_peer(way.link, 0) : bpf_redirect(way.link, 0);
+	if (flow.direction == ORIGINAL)
+		return bpf_redirect_peer(way.link, 0);
+	/* The kernel checks a stale neighbour only if a packet uses its entry. */
+	return bpf_redirect_neigh(way.link, &way.hop, sizeof(way.hop), 0);
 }
 
 static __always_inline int forward_any(struct __sk_buff *skb, enum origin origin)
 {
 	__u32 only = 0;
 	struct mesh *here = bpf_map_lookup_elem(&mesh, &only);
-	if (!here || skb->pkt_type != PACKET_HOST || skb->vlan_present)
+	if (!here || here->routes_by_mark || skb->pkt_type != PACKET_HOST || skb->vlan_present)
 		return NEXT;
 	if (skb->protocol == bpf_htons(ETH_P_IP)) {
 		if (origin == CLIENT && is_of_tunnels(skb, here) && is_wrapped(skb, here))
@@ -250,7 +198,9 @@ int weft_out(struct __sk_buff *skb)
 	struct ipv4 *ip = (void *)(long)skb->data + ETHERNET_HEADER;
 	struct transport *transport = (void *)(ip + 1);
 	void *end = (void *)(long)skb->data_end;
-	if (!here || skb->protocol != bpf_htons(ETH_P_IP) || (void *)transport + UDP_HEADER > end || !is_plain(ip, end))
+	if (!here || here->routes_by_mark)
+		return NEXT;
+	if (skb->protocol != bpf_htons(ETH_P_IP) || (void *)transport + UDP_HEADER > end || !is_plain(ip, end))
 		return NEXT;
 	if (SEES_PACKETS)
 		return may_need_ipsec(skb) ? NEXT : wrap(skb, here);

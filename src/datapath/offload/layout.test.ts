@@ -10,6 +10,7 @@ const HOST = {
   hz: 100,
   ports: [32_768, 60_999],
   udpKeptS: [120, 30],
+  routesByMark: true,
 } as const;
 const skip = endianness() === "LE" ? false : "the bytes below are of little-endian machines";
 
@@ -25,6 +26,7 @@ describe("values that the daemon shares with its kernel program", { skip }, () =
       ...["fd5a9c3e", "71b20000", ZERO, ZERO, "ffffffff", "ffffffff", ZERO, ZERO],
       // MAC address, UDP port and underlay address, VNI, source ports.
       ...["02420aff", "000212b5", "c0a86364", "00100000", "0080476e"],
+      "01000000",
     ]);
   });
 

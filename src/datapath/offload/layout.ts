@@ -30,12 +30,14 @@ export interface HostValues {
   readonly ports: readonly [first: number, last: number];
   /** How long conntrack keeps a UDP flow after a packet, and in its first two seconds. In seconds. */
   readonly udpKeptS: readonly [number, number];
+  /** Whether the host has routing rules by packet mark. */
+  readonly routesByMark: boolean;
 }
 
 /** struct mesh. */
 export function meshValue(
   view: Pick<MeshView, "self" | "subnet" | "subnet6" | "dataPathPort" | "vni">,
-  { tunnel, hz, ports: [first, last], udpKeptS }: HostValues,
+  { tunnel, hz, ports: [first, last], udpKeptS, routesByMark }: HostValues,
 ): Buffer {
   const { self, subnet, subnet6, dataPathPort, vni } = view;
   // A host's own timeout may be shorter than the time between two packets for conntrack.
@@ -52,6 +54,7 @@ export function meshValue(
     underlayOf(self) ?? Buffer.alloc(4),
     bigEndian(4, vni * (1 << BYTE_BITS)),
     Buffer.from(new Uint16Array([first, last - first]).buffer),
+    words(Number(routesByMark)),
   ]);
 }
 
@@ -116,6 +119,14 @@ function addressValue(bytes: Iterable<number>): Buffer {
 /** Key and value of the map `entries` for a node that forwards clients here. */
 export function entryOf({ index, overlayAddress }: Pick<MeshNode, "index" | "overlayAddress">) {
   return { key: words(index), value: addressBytes(overlayAddress) ?? Buffer.alloc(0) };
+}
+
+/** enum origin, by the program of a link. */
+const ORIGINS = { weft_client: 1, weft_task: 2, weft_tunnel: 3 } as const;
+
+/** Key and value of the map `links`. */
+export function linkOf(index: number, program: keyof typeof ORIGINS): [string, Buffer] {
+  return [words(index).toString("hex"), words(ORIGINS[program])];
 }
 
 /** The value for a removed node. */

@@ -21,6 +21,8 @@ struct mesh {
 	/* The source ports of tunnel packets: the first one, and their number. */
 	__u16 first_port;
 	__u16 ports;
+	/* Whether the host has routing rules by packet mark. Only its hooks know which mark a packet gets. */
+	__u32 routes_by_mark;
 };
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);

@@ -14,7 +14,7 @@ const AT_LO: OffloadPlaces = { ...NO_PLACES, ingress: new Map([["lo", "weft_clie
 const OTHERS: Program = { id: 50, name: "somebodys" };
 const EARLIER: Program = { id: 51, name: "weft_client" };
 /** The programs and maps of forward.c. */
-const NAMES = ["weft_client", "weft_task", "weft_tunnel", "mesh", "entries", "hosts", "traffic"];
+const NAMES = ["weft_client", "weft_task", "weft_tunnel", "mesh", "entries", "hosts", "links"];
 
 describe("flow offload", () => {
   const view = makeView();

@@ -18,6 +18,7 @@ import {
   endpointIn,
   entryOf,
   hostsOf,
+  linkOf,
   meshValue,
   NO_ENTRY,
   NO_HOST,
@@ -27,6 +28,7 @@ import {
 import type { OffloadPlaces } from "./places.ts";
 import { type Direction, u32 } from "./program-hook.ts";
 import { type Programs, programs } from "./programs.ts";
+import { WrittenMap } from "./written-map.ts";
 
 const CLOCK_REALTIME_COARSE = 5;
 const TIMESPEC_BYTES = 16;
@@ -77,9 +79,8 @@ export class Offload {
   /** Set for good after the kernel has refused something. */
   #isOff = false;
   readonly #attached: Readonly<Record<Direction, AttachedPrograms>>;
-  #mesh: Buffer = Buffer.alloc(0);
-  #entries = new Map<string, Buffer>();
-  #hosts: ReadonlyMap<string, Buffer> = new Map();
+  readonly #maps: Readonly<Record<"mesh" | "entries" | "hosts" | "links", WrittenMap>>;
+  #markRules: readonly number[] = [];
 
   constructor({ ingress, egress, object, log }: OffloadComponents) {
     this.#programs = ingress;
@@ -88,12 +89,23 @@ export class Offload {
       ingress: new AttachedPrograms(ingress, object),
       egress: new AttachedPrograms(egress, object),
     };
+    this.#maps = {
+      mesh: new WrittenMap(ingress, object.map("mesh")),
+      entries: new WrittenMap(ingress, object.map("entries"), NO_ENTRY),
+      hosts: new WrittenMap(ingress, object.map("hosts"), NO_HOST),
+      links: new WrittenMap(ingress, object.map("links")),
+    };
     this.#log = log.child("offload");
   }
 
   /** Number of links with a program. */
   get links(): number {
     return this.#attached.ingress.size;
+  }
+
+  /** Whether the host has routing rules by packet mark, so that all packets have to pass its hooks. */
+  get routesByMark(): boolean {
+    return this.#markRules.length > 0;
   }
 
   /** Sets the program for tunnel packets of overlay networks. It is lost with this process. */
@@ -144,8 +156,20 @@ export class Offload {
   }
 
   #bring(view: MeshView, places: OffloadPlaces): void {
+    this.#noteMarkRules(places.markRules);
     this.#tell(view, libc().if_nametoindex(LINK));
     for (const direction of DIRECTIONS) this.#attached[direction].bring(places[direction]);
+    this.#tellLinks(places);
+  }
+
+  #noteMarkRules(priorities: readonly number[]): void {
+    if (priorities.length > 0 && !this.routesByMark) {
+      this.#log.info("flow offload pauses while the host has routing rules by mark", {
+        priorities,
+      });
+    }
+    if (priorities.length === 0 && this.routesByMark) this.#log.info("flow offload continues");
+    this.#markRules = priorities;
   }
 
   /** Forwarded traffic, which conntrack does not count. */
@@ -171,41 +195,25 @@ export class Offload {
       tunnel,
       hz: jiffiesPerSecond(),
       ports: localPorts(),
+      routesByMark: this.routesByMark,
       udpKeptS: [
         Number(readSysctl(SYSCTL_UDP) ?? UDP_KEPT_S),
         Number(readSysctl(SYSCTL_YOUNG_UDP) ?? YOUNG_UDP_KEPT_S),
       ],
     });
-    if (!mesh.equals(this.#mesh)) this.#programs.put(this.#object.map("mesh"), ONLY, mesh);
-    this.#mesh = mesh;
-    const entries = new Map(
-      view.peers.map((peer) => {
-        const { key, value } = entryOf(peer);
-        return [key.toString("hex"), value] as const;
-      }),
+    const entries = view.peers.map(entryOf);
+    this.#maps.mesh.replace(new Map([[ONLY.toString("hex"), mesh]]));
+    this.#maps.entries.replace(
+      new Map(entries.map(({ key, value }) => [key.toString("hex"), value])),
     );
-    for (const [key, value] of entries) {
-      if (this.#entries.get(key)?.equals(value) !== true) this.#putEntry(key, value);
-    }
-    for (const key of this.#entries.keys()) if (!entries.has(key)) this.#putEntry(key, NO_ENTRY);
-    this.#entries = entries;
-    this.#tellHosts(hostsOf(view));
+    this.#maps.hosts.replace(hostsOf(view));
   }
 
-  #tellHosts(hosts: ReadonlyMap<string, Buffer>): void {
-    const map = this.#object.map("hosts");
-    for (const [key, value] of hosts) {
-      if (this.#hosts.get(key)?.equals(value) === true) continue;
-      this.#programs.put(map, Buffer.from(key, "hex"), value);
-    }
-    for (const key of this.#hosts.keys()) {
-      if (!hosts.has(key)) this.#programs.put(map, Buffer.from(key, "hex"), NO_HOST);
-    }
-    this.#hosts = hosts;
-  }
-
-  #putEntry(key: string, value: Buffer): void {
-    this.#programs.put(this.#object.map("entries"), Buffer.from(key, "hex"), value);
+  #tellLinks({ ingress }: OffloadPlaces): void {
+    const links = Array.from(ingress, ([link, program]) =>
+      linkOf(libc().if_nametoindex(link), program),
+    );
+    this.#maps.links.replace(new Map(links));
   }
 }
 

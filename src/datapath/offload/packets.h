@@ -51,6 +51,18 @@ struct transport {
 };
 enum { UDP_HEADER = 8, UDP_CHECK = 6, TCP_CHECK = 16, FIN = 0x01, SYN = 0x02, RST = 0x04, ACK = 0x10 };
 
+/* Source and destination. An IPv4 address is in the first word. */
+struct ends {
+	__be32 from[4];
+	__be32 to[4];
+	__be16 from_port;
+	__be16 to_port;
+};
+
+#define COPY(to, from, words)                              \
+	for (int word = 0; word < (words); word++)         \
+		(to)[word] = (from)[word]
+
 #define ETHERNET_HEADER 14
 /* Passes the packet on to other programs at this link, and then to the host's hooks. */
 #define NEXT -1

@@ -3,13 +3,13 @@ import { test } from "node:test";
 import { makeFacts, makeService, makeView } from "../testing/datapath-views.ts";
 import { NO_PLACES, offloadPlaces } from "./places.ts";
 
-const OUTER = ["eth0", "docker0"];
+const HOST = { outer: ["eth0", "docker0"], markRules: [] };
 
 const localLinks = [{ address: "10.255.0.9", link: "wv9" }];
 
 test("each link has the program of who comes by it", () => {
   const view = makeView({ services: [makeService(8080)], localLinks });
-  const places = offloadPlaces({ view, facts: makeFacts(view) }, OUTER);
+  const places = offloadPlaces({ view, facts: makeFacts(view) }, HOST);
   assert.deepEqual(Object.fromEntries(places.ingress), {
     ...{ eth0: "weft_client", docker0: "weft_client" },
     ...{ wv9: "weft_task", weft0: "weft_tunnel" },
@@ -21,15 +21,15 @@ test("a host with overlay networks only has the program for their tunnels", () =
   const view = makeView({
     overlayLinks: [{ vni: 4097, address: "10.0.1.5", link: "wo1", sandbox: "" }],
   });
-  const { ingress, egress } = offloadPlaces({ view, facts: makeFacts(view) }, OUTER);
+  const { ingress, egress } = offloadPlaces({ view, facts: makeFacts(view) }, HOST);
   assert.deepEqual(Object.fromEntries(ingress), { eth0: "weft_client", docker0: "weft_client" });
   assert.equal(egress.size, 0);
 });
 
 test("a host that publishes nothing, or whose conntrack is strict, has none", () => {
   const idle = makeView();
-  assert.deepEqual(offloadPlaces({ view: idle, facts: makeFacts(idle) }, OUTER), NO_PLACES);
+  assert.deepEqual(offloadPlaces({ view: idle, facts: makeFacts(idle) }, HOST), NO_PLACES);
   const view = makeView({ services: [makeService(8080)], localLinks });
   const facts = { ...makeFacts(view), isOffloading: false };
-  assert.deepEqual(offloadPlaces({ view, facts }, OUTER), NO_PLACES);
+  assert.deepEqual(offloadPlaces({ view, facts }, HOST), NO_PLACES);
 });

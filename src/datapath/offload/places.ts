@@ -8,22 +8,28 @@ export interface OffloadPlaces {
   readonly ingress: ReadonlyMap<string, "weft_client" | "weft_task" | "weft_tunnel">;
   /** For packets that leave by it. */
   readonly egress: ReadonlyMap<string, "weft_out">;
+  /** Priorities of the host's routing rules by mark. With one of these, the programs leave all packets to the host. */
+  readonly markRules: readonly number[];
 }
 
-export const NO_PLACES: OffloadPlaces = { ingress: new Map(), egress: new Map() };
+/** The properties of a host that flow offload depends on. */
+export interface OffloadHost {
+  /** Links by which clients and tunnel packets may arrive. */
+  readonly outer: Iterable<string>;
+  readonly markRules: readonly number[];
+}
 
-/**
- * `outer`: links by which clients and tunnel packets may arrive. A host without services and overlay networks has no
- * programs.
- */
+export const NO_PLACES: OffloadPlaces = { ingress: new Map(), egress: new Map(), markRules: [] };
+
+/** A host without services and overlay networks has no programs. */
 export function offloadPlaces(
   { view: { services, hostPorts, localLinks, overlayLinks }, facts }: ViewOnHost,
-  outer: Iterable<string>,
+  { outer, markRules }: OffloadHost,
 ): OffloadPlaces {
   const isIdle = services.length + hostPorts.length + localLinks.length === 0;
   if ((isIdle && overlayLinks.length === 0) || !facts.isOffloading) return NO_PLACES;
   const atOuter = Array.from(outer, (link) => [link, "weft_client"] as const);
-  if (isIdle) return { ...NO_PLACES, ingress: new Map(atOuter) };
+  if (isIdle) return { ...NO_PLACES, ingress: new Map(atOuter), markRules };
   return {
     ingress: new Map([
       ...atOuter,
@@ -31,5 +37,6 @@ export function offloadPlaces(
       [LINK, "weft_tunnel"],
     ]),
     egress: new Map([[LINK, "weft_out"]]),
+    markRules,
   };
 }

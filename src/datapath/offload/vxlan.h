@@ -87,8 +87,14 @@ static __always_inline int add_headers(struct __sk_buff *skb, const struct under
 	}
 	__u16 inner_id = ip->id;
 	__u8 tos = (ip->tos & ECN) == ECN_CE ? ECN_ECT_0 : ip->tos & ECN;
-	const struct way *way = find_way(skb, (struct route){ .from = here->host, .to = host }, IPPROTO_UDP, on_wire, 0);
-	if (!way)
+	struct route route = {
+		.ends = { .from = { here->host }, .to = { host }, .to_port = here->port },
+		.arrival = LOOPBACK,
+		.protocol = IPPROTO_UDP,
+		.family = AF_INET,
+	};
+	struct way way;
+	if (!find_way(skb, &route, 1, on_wire, &way))
 		return NEXT;
 	/* Like the device, so that all packets of a flow take the same path through the underlay. */
 	__u32 hash = bpf_get_hash_recalc(skb);
@@ -101,8 +107,8 @@ static __always_inline int add_headers(struct __sk_buff *skb, const struct under
 		return DROP;
 	/* The room is behind the link header. */
 	*INNER(data) = *link;
-	link->to = way->to;
-	link->from = way->from;
+	link->to = way.to;
+	link->from = way.from;
 	struct outer *outer = OUTER(data);
 	__u32 sum = bpf_htons(0x4500 | tos) + bpf_htons(length) + id + bpf_htons(TTL << 8 | IPPROTO_UDP);
 	outer->ip.version_and_length = 0x45;
@@ -121,7 +127,7 @@ static __always_inline int add_headers(struct __sk_buff *skb, const struct under
 	outer->check = 0;
 	outer->flags = VXLAN_FLAGS;
 	outer->vni = vni;
-	return bpf_redirect(way->link, 0);
+	return bpf_redirect(way.link, 0);
 }
 
 /*

@@ -103,7 +103,8 @@ export class FastPath {
       const indexes = await this.#components.indexesOf(state.ports.keys());
       const lost = bridges === undefined ? forwarder.takeLost(indexes) : [];
       this.#end = ownEnd(state, localPorts()) ?? this.#end;
-      forwarder.setOwnEnd(tunnelFault ? NO_END : this.#end);
+      const needsDevices = tunnelFault || this.#components.offload?.routesByMark === true;
+      forwarder.setOwnEnd(needsDevices ? NO_END : this.#end);
       forwarder.bring(fastNetworks(state, indexes), bridges);
       this.#failure = undefined;
       return lost.map((link) => ({ text: `link ${link} had lost its program of the fast path` }));

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: MIT OR GPL-2.0-only */
+/* Finds the next hop of a flow's packet, and decides whether the programs may send the packet there. */
+
+/* The kind of a link by which packets arrive. layout.ts has the same values. */
+enum origin { CLIENT = 1, TASK, TUNNEL };
+
+/* The kinds of the links that have a program, by index. */
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__uint(max_entries, 1 << 16);
+	__type(key, __u32);
+	__type(value, __u32);
+} links SEC(".maps");
+
+/* 0 for a link without a program. */
+static __always_inline enum origin kind_of(__u32 link)
+{
+	__u32 *kind = bpf_map_lookup_elem(&links, &link);
+	return kind ? *kind : 0;
+}
+
+/* `arrival`: the link by which the packet came. Returns 0 if the host has to forward it. */
+static __always_inline int find_next_hop(struct __sk_buff *skb, const struct packet *packet, const struct flow *flow,
+					 int family, __u32 arrival, const struct mesh *here, struct way *way)
+{
+	const int words = family == AF_INET ? 1 : 4;
+	if (flow->direction == REPLY && flow->entry) {
+		/* The reply returns through the entry node, which undoes its address translation. */
+		*way = (struct way){ .link = here->tunnel, .to = mac_of(flow->entry), .from = here->address };
+		if (flow->led.to_port != packet->ends.to_port && !zone_of(&way->to))
+			note_moved(flow, packet->ends.to_port);
+		return 1;
+	}
+	struct route route = {
+		.ends = { .from_port = packet->ends.from_port, .to_port = flow->led.to_port },
+		.arrival = arrival,
+		.traffic_class = packet->traffic_class,
+		.protocol = packet->protocol,
+		.family = family,
+	};
+	COPY(route.ends.from, packet->ends.from, words);
+	COPY(route.ends.to, flow->led.to, words);
+	if (!find_way(skb, &route, words, packet->length, way))
+		return 0;
+	if (flow->direction == REPLY)
+		return kind_of(way->link) == CLIENT;
+	/* A routing rule may lead elsewhere, and lo has the route for removed tasks. */
+	return way->link == here->tunnel || kind_of(way->link) == TASK;
+}
