@@ -28,7 +28,8 @@ it("shows nodes, services and tasks, and what each node's ports carried", async 
     timestamp: new Date(NOW - minutesAgo * 60_000).toISOString(),
   });
   await store.update((tx) => {
-    tx.put("node", { ...makeNode({ id: "n1" }), networkProblems: ["7946/udp is closed"] });
+    const node = makeNode({ id: "n1", description: { version: "0.2.0" } });
+    tx.put("node", { ...node, networkProblems: ["7946/udp is closed"] });
     tx.put("service", service);
     tx.put("task", { ...makeTask({ id: "t1", serviceID: "web" }), status: ended(1) });
     tx.put("task", { ...makeTask({ id: "t2", serviceID: "web" }), status: ended(20) });
@@ -39,6 +40,7 @@ it("shows nodes, services and tasks, and what each node's ports carried", async 
   ]);
   const overview = overviewOf(store.view(), kernels, NOW);
   assert.equal(overview.Nodes[0]?.Message, "7946/udp is closed");
+  assert.equal(overview.Nodes[0]?.Version, "0.2.0");
   assert.equal(overview.Services[0]?.Image, "nginx:1");
   assert.deepEqual(
     overview.Tasks.map(({ ID, Message }) => [ID, Message]),

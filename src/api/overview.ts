@@ -2,6 +2,7 @@
  * `/weft/overview`: nodes, services, tasks and traffic of the whole cluster in one answer, for `weft ui`. It holds neither
  * environments nor labels, so that every member may read it.
  */
+import { defined } from "../base/defined.ts";
 import { isJob, isTerminal, type Node, type Service, type Task } from "../cluster/objects.ts";
 import { publishedPorts } from "../cluster/predefined-networks.ts";
 import type { Snapshot } from "../cluster/store.ts";
@@ -64,6 +65,7 @@ function nodeOf(node: Node): OverviewNode {
     State: node.status.state,
     Availability: node.spec.availability,
     Addr: node.status.addr,
+    ...defined({ Version: node.description?.version }),
     Message: statusMessage(node),
   };
 }

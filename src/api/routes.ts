@@ -208,7 +208,7 @@ export const API_ROUTES: readonly ApiRoute[] = [
     "GET",
     "/weft/overview",
     getOverview,
-    "describes nodes, services, tasks and traffic, for `weft ui`",
+    "describes nodes, services, tasks and traffic, for `weft ui` and `weft nodes`",
   ),
   weft("GET", "/metrics", getMetrics, "this node's metrics for Prometheus"),
   weft(

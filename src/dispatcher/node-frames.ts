@@ -32,6 +32,7 @@ import type { NodeUpdates } from "./node-updates.ts";
 import type { Heartbeats } from "./nodes/heartbeat.ts";
 import type { NodeLiveness } from "./nodes/liveness.ts";
 import type { NetworkDiagnosis } from "./nodes/network-diagnosis.ts";
+import { versionOfNode } from "./nodes/node-version.ts";
 import type { Verdicts } from "./nodes/verdicts.ts";
 import type { ReportWriter } from "./report-writer.ts";
 
@@ -199,7 +200,9 @@ export class NodeFrames {
       session.remove(messageOf(error));
       return;
     }
-    const description = decodeDescription(hello.description);
+    const version = versionOfNode(hello.version);
+    session.version = version;
+    const description = { ...decodeDescription(hello.description), version };
     const addresses = nodeAddressesOf(hello, accepted.remoteAddress);
     liveness.connected(session.nodeID);
     // `docker swarm join` ends with the welcome, and the next command may name the node.
@@ -216,7 +219,6 @@ export class NodeFrames {
     keys.sendTo(session);
     updates.markNode(node.id);
     updates.markSession(node.id);
-    const { version } = hello;
     log.info("session open", { nodeID: node.id, addr: addresses.addr, version });
     diagnosis.noteSession(node.id, accepted.remoteAddress);
     if (!isNew) await verdicts.setReachable(node.id, { addresses, description });
@@ -268,7 +270,9 @@ export class NodeFrames {
       nodeID: session.nodeID,
       ...decodeStatuses(report.statuses),
       ...(portProblems === undefined ? {} : { portProblems: decodePortProblems(portProblems) }),
-      ...(description === undefined ? {} : { description: decodeDescription(description) }),
+      ...(description === undefined
+        ? {}
+        : { description: { ...decodeDescription(description), version: session.version } }),
     });
     session.acknowledge(report.sequence);
   }

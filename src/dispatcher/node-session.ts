@@ -58,6 +58,8 @@ export class NodeSession {
   readonly id: string = newID();
   readonly nodeID: string;
   readonly remoteAddress: string;
+  /** The node's version of Weft, from its hello. */
+  version = "";
   /** The endpoint revision that the node's kernel has confirmed in this session. */
   applied = 0;
   /** Overlay networks that the node takes part in. The dispatcher sets them. */

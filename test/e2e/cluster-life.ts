@@ -1,8 +1,10 @@
 /** Creating, joining and leaving a cluster. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { VERSION } from "../../src/base/version.ts";
 import { DOCKER_CLIS, type Host } from "../../src/lab/host.ts";
 import { until } from "../../src/lab/until.ts";
+import { weft } from "../support/swarm.ts";
 import { assertSameTraces, type Traces, tracesOf } from "../support/traces.ts";
 
 const TOKEN = /^SWMTKN-1-[0-9a-z]{50}-[0-9a-z]{25}$/;
@@ -175,6 +177,14 @@ function lifeOf(hosts: () => readonly [Host, Host]): void {
       await refused(n1, "node", "inspect", "nosuch"),
       /node nosuch not found|No such node: nosuch/,
     );
+  });
+
+  test("weft nodes lists each node's version, on a worker too", async () => {
+    const [, n2] = hosts();
+    const { stdout } = await weft(n2, "nodes");
+    for (const node of ["n1 +leader", "n2 +worker"]) {
+      assert.match(stdout, new RegExp(`^${ID} +${node} +ready +${VERSION}$`, "m"));
+    }
   });
 
   test("node update sets labels and availability", async () => {

@@ -62,6 +62,8 @@ export interface NodeCSIInfo {
 /** The node's own description, sent when its session begins and after each change. */
 export interface NodeDescription {
   readonly hostname: string;
+  /** The node's version of Weft. The dispatcher adds it from the node's hello. Managers before 0.3.0 do not. */
+  readonly version?: string;
   readonly platform: { readonly architecture: string; readonly os: string };
   readonly resources: Resources;
   readonly engine: {
