@@ -16,6 +16,8 @@ const ANSWER_MS_MAX = 5_000;
 /** cfssl takes the extension from its own field, and not from the request. The value is DER in hex: CA:TRUE. */
 const BASIC_CONSTRAINTS = "2.5.29.19";
 const IS_AUTHORITY = "30030101ff";
+/** Docker's name of the profile that signs authorities. A server without it uses its default one. */
+const AUTHORITY_PROFILE = "CA";
 /** A certificate with its chain has some kilobytes. */
 const ANSWER_BYTES_MAX = 1_000_000;
 
@@ -71,7 +73,8 @@ export class ExternalCA {
     const certificate_request = await authorityRequest(other);
     const extensions = [{ id: BASIC_CONSTRAINTS, critical: true, value: IS_AUTHORITY }];
     const authority = new X509Certificate(other.certificate);
-    return await this.#ask(JSON.stringify({ certificate_request, extensions }), async (pem) => {
+    const body = JSON.stringify({ certificate_request, extensions, profile: AUTHORITY_PROFILE });
+    return await this.#ask(body, async (pem) => {
       const signed = new X509Certificate(pem);
       const isOfOther = signed.subject === authority.subject && signed.ca;
       if (this.#isIssuerOf(signed) && isOfOther && isSameKey(signed, authority)) return;

@@ -16,6 +16,7 @@ interface SignRequest {
     readonly CN: string;
     readonly names: readonly { readonly O: string; readonly OU: string }[];
   };
+  readonly profile?: string;
   readonly extensions?: readonly { readonly id: string; readonly value: string }[];
 }
 
@@ -35,7 +36,8 @@ export class CfsslServer implements AsyncDisposable {
   static async start(root: RootCAMaterial): Promise<CfsslServer> {
     const answer = async (request: IncomingMessage, response: ServerResponse) => {
       const asked = JSON.parse(await text(request)) as SignRequest;
-      const errors = started.refusal === undefined ? [] : [{ code: 1, message: started.refusal }];
+      const message = started.refusal ?? policyRefusal(asked);
+      const errors = message === undefined ? [] : [{ code: 1, message }];
       const certificate = errors.length === 0 ? await sign(root, asked) : undefined;
       if (certificate !== undefined) started.signed += 1;
       const success = certificate !== undefined;
@@ -56,6 +58,11 @@ export class CfsslServer implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#close();
   }
+}
+
+/** As on a server that was set up for Docker Swarm, only the profile `CA` allows extensions. */
+function policyRefusal({ extensions, profile }: SignRequest): string | undefined {
+  return extensions === undefined || profile === "CA" ? undefined : "Invalid certificate request";
 }
 
 async function sign(root: RootCAMaterial, asked: SignRequest): Promise<string> {
