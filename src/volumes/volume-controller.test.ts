@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { systemClock } from "../base/clock.ts";
-import type { SecretID, VolumeID } from "../base/ids.ts";
+import type { SecretID, TaskID, VolumeID } from "../base/ids.ts";
 import { createLogger } from "../base/logger.ts";
 import type { Task, Volume } from "../cluster/objects.ts";
 import { createMemoryStore } from "../cluster/open-store.ts";
@@ -98,6 +98,31 @@ test("a volume is created, follows its task from node to node, and is deleted", 
   ]);
   assert.deepEqual(readdirSync(cluster.storage), []);
 });
+
+for (const isStored of [true, false]) {
+  const which = isStored ? "" : ", also if an earlier version has published it";
+  test(`the removal of a node leaves a shared volume on the others${which}`, async (t) => {
+    const accessMode = { scope: "multi", sharing: "all", mountVolume: {} } as const;
+    const { store, plugin, found } = await clusterWith(t, { spec: { accessMode } });
+    const published = () => found()?.publishStatus?.filter(({ state }) => state === "published");
+    await store.update((tx) => {
+      tx.put("task", userOn("n1"));
+      tx.put("task", { ...userOn("n2"), id: "t2" as TaskID });
+    });
+    await eventually("the volume on both nodes", () => published()?.length === 2);
+    await store.update((tx) => {
+      const publishStatus = (published() ?? []).map(({ nodeID, state }) => ({ nodeID, state }));
+      if (!isStored) tx.put("volume", { ...(found() as Volume), publishStatus });
+      tx.delete("task", "t1");
+      tx.delete("node", "n1");
+    });
+    await eventually("the volume on n2 alone", () => found()?.publishStatus?.length === 1);
+    assert.deepEqual(
+      plugin.calls.filter((call) => call.startsWith("ControllerUnpublishVolume")),
+      isStored ? ["ControllerUnpublishVolume vol-data c1"] : [],
+    );
+  });
+}
 
 test("a failed call names its reason, and succeeds later", async (t) => {
   const { store, plugin, found } = await clusterWith(t, {});

@@ -186,15 +186,24 @@ export class VolumeController implements Startable {
     const { nodeID } = step;
     const known = nodeInPlugin(store.view(), nodeID, spec.driver.name);
     if (step.kind === "unpublish") {
-      // The plugin's ID of a removed node is unknown. Without one, the volume is taken from all nodes.
-      await plugin.unpublish(info, known ?? "", secrets);
+      const stored = volume.publishStatus?.find((each) => each.nodeID === nodeID)?.pluginNodeID;
+      const from = stored ?? known ?? "";
+      // Without a node's ID, the plugin takes the volume from all nodes (CSI, ControllerUnpublishVolumeRequest).
+      if (from !== "" || otherStatuses(volume, nodeID).length === 0) {
+        await plugin.unpublish(info, from, secrets);
+      } else this.#log.warn("a volume may stay attached to a node", { volume: spec.name, nodeID });
       return (tx, current) => putStatus(tx, current, otherStatuses(current, nodeID));
     }
     if (known === undefined) throw new SystemError(`node ${nodeID} does not have the plugin`);
     const target = { nodeID: known, accessMode: spec.accessMode };
     const context = await plugin.publish(info, target, secrets);
     const publishContext = Object.keys(context).length === 0 ? {} : { publishContext: context };
-    const published: PublishStatus = { nodeID, state: "published", ...publishContext };
+    const published: PublishStatus = {
+      nodeID,
+      state: "published",
+      pluginNodeID: known,
+      ...publishContext,
+    };
     return (tx, current) => putStatus(tx, current, [...otherStatuses(current, nodeID), published]);
   }
 }

@@ -122,7 +122,7 @@ export const volumeUpdateRequest: Codec<VolumeUpdateRequest> = struct<VolumeUpda
   },
 );
 
-const publishStatus: Codec<PublishStatus> = struct<PublishStatus>("volume.PublishStatus", {
+const publishStatus = struct<Omit<PublishStatus, "pluginNodeID">>("volume.PublishStatus", {
   nodeID: required("NodeID", text as Codec<PublishStatus["nodeID"]>, "" as PublishStatus["nodeID"]),
   state: required(
     "State",

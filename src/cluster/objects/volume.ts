@@ -66,6 +66,8 @@ export type PublishState =
 export interface PublishStatus {
   readonly nodeID: NodeID;
   readonly state: PublishState;
+  /** The plugin's own ID of the node, which is needed after the node's removal. Versions before 0.3.0 store none. */
+  readonly pluginNodeID?: string;
   /** From the plugin, for the node. */
   readonly publishContext?: Labels;
 }
