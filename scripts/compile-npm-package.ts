@@ -10,8 +10,8 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 
-/** The packages that build.ts leaves out of the bundle, and those of fetch-node.mjs. */
-const NOT_BUNDLED = ["koffi", "fflate", "fzstd"];
+/** The packages that build.ts leaves out of the bundle. */
+const NOT_BUNDLED = ["koffi"];
 
 const { INIT_CWD = ".", npm_config_pack_destination: destination = "." } = process.env;
 const manifest = JSON.parse(readFileSync("package.json", "utf8")) as {
@@ -38,7 +38,7 @@ function compileArchive(): void {
       ...manifest,
       dependencies,
       man: ["dist/share/man/man8/weft.8"],
-      scripts: { install: "node scripts/fetch-node.mjs" },
+      scripts: {},
     };
     writeFileSync(join(directory, "package.json"), `${JSON.stringify(compiled, undefined, 2)}\n`);
     execFileSync("tar", ["-czf", archive, "--owner=0", "--group=0", "-C", work, "package"]);

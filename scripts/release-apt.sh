@@ -5,9 +5,8 @@ set -euo pipefail
 release=$1 program=$2; shift 2
 own=/var/cache/weft-lab/apt/$release
 mkdir -p "$own/lists/partial" "$own/cache/archives/partial"
-format='$(ORIGIN) $(LABEL) $(COMPONENT) $(REPO_URI)'
-mirror=$(apt-get indextargets --format "$format" | awk '/^Debian Debian main / { print $4; exit }')
+mirror=$("$(dirname "$0")/apt-mirror.sh")
 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
-echo "deb [signed-by=$keyring] ${mirror:-http://deb.debian.org/debian} $release main" >"$own/sources.list"
+echo "deb [signed-by=$keyring] $mirror $release main" >"$own/sources.list"
 exec "$program" -q -o "Dir::Etc::SourceList=$own/sources.list" -o Dir::Etc::SourceParts=/dev/null \
   -o "Dir::State::Lists=$own/lists" -o "Dir::Cache=$own/cache" -o APT::Sandbox::User=root "$@"

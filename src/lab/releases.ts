@@ -17,7 +17,8 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { ConflictError, InvalidParameterError } from "../base/errors.ts";
 import { type Lock, lockFile } from "../base/lock.ts";
-import { run, runOk } from "./process.ts";
+import { REPOSITORY } from "./directories.ts";
+import { type RunOptions, run, runOk } from "./process.ts";
 import { traced } from "./trace.ts";
 import { until } from "./until.ts";
 
@@ -26,7 +27,7 @@ export const RELEASES = ["bookworm", "trixie", "forky"] as const;
 export type Release = (typeof RELEASES)[number];
 
 const CACHE_DIR = "/var/cache/weft-lab";
-const DEFAULT_MIRROR = "http://deb.debian.org/debian";
+const MIRROR_SCRIPT = join(REPOSITORY, "scripts/apt-mirror.sh");
 /** Time limit of a build. It takes about a minute, and longer with a slow mirror or on a busy machine. */
 const BUILD_MS = 900_000;
 
@@ -77,7 +78,9 @@ export async function releaseUnavailable(release: Release): Promise<string | und
   if (!existsSync("/usr/bin/mmdebstrap")) {
     return `a host with Debian's release ${release} needs mmdebstrap; 'make test' installs it`;
   }
-  const url = `${await mirror()}/dists/${release}/InRelease`;
+  const mirror = await run([MIRROR_SCRIPT], mirrorOptions());
+  if (mirror.code !== 0) return mirror.stderr.trim();
+  const url = `${mirror.stdout.trim()}/dists/${release}/InRelease`;
   const file = join(mkdtempSync(join(tmpdir(), "weft-release-")), "InRelease");
   const { code } = await run(["/usr/lib/apt/apt-helper", "download-file", url, file]);
   rmSync(dirname(file), { recursive: true });
@@ -154,6 +157,7 @@ async function build({ release, packages, directory }: Plan): Promise<void> {
     rmSync(unfinished, { recursive: true });
   const settings = join(CACHE_DIR, "apt.conf");
   writeFileSync(settings, await aptSettings());
+  const mirror = (await runOk([MIRROR_SCRIPT], mirrorOptions())).trim();
   const inRoot = '"$1"/var/cache/apt/archives';
   const argv = [
     // The mount of apt's downloads ends with this namespace, however the build ends.
@@ -166,11 +170,9 @@ async function build({ release, packages, directory }: Plan): Promise<void> {
     `--setup-hook=mkdir -p ${inRoot} && mount --bind ${archives} ${inRoot}`,
     `--customize-hook=umount ${inRoot}`,
     `--customize-hook=rm -rf "$1"/usr/share/doc "$1"/usr/share/man "$1"/usr/share/locale`,
-    ...[release, `${directory}.new`, await mirror()],
+    ...[release, `${directory}.new`, mirror],
   ];
-  const { http_proxy: proxy } = process.env;
-  const env = proxy === undefined ? {} : { http_proxy: proxy };
-  await runOk(argv, { timeoutMs: BUILD_MS, env });
+  await runOk(argv, mirrorOptions());
   renameSync(`${directory}.new`, directory);
 }
 
@@ -183,10 +185,8 @@ async function aptSettings(): Promise<string> {
     .join("\n");
 }
 
-/** The mirror that this machine's apt uses. */
-async function mirror(): Promise<string> {
-  const format = "$(ORIGIN) $(LABEL) $(COMPONENT) $(REPO_URI)";
-  const { stdout } = await run(["apt-get", "indextargets", "--format", format]);
-  const found = /^Debian Debian main (\S+?)\/?$/m.exec(stdout)?.[1];
-  return found ?? DEFAULT_MIRROR;
+/** For programs that download from the mirror. */
+function mirrorOptions(): RunOptions {
+  const { http_proxy: proxy } = process.env;
+  return { timeoutMs: BUILD_MS, env: proxy === undefined ? {} : { http_proxy: proxy } };
 }

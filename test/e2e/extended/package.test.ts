@@ -46,12 +46,22 @@ describe("an installed Weft", { skip: (await labUnavailable()) ?? false }, () =>
 
   it("runs with an empty environment", async () => {
     const { stdout } = await bare(program, "version");
-    assert.match(stdout, new RegExp(`^Weft ${version} \\([0-9a-f]{7}.*\\), Node\\.js 26\\.`));
+    const { node } = process.versions;
+    assert.match(stdout, new RegExp(`^Weft ${version} \\([0-9a-f]{7}.*\\), Node\\.js ${node}\n`));
     assert.match((await bare(program, "--help")).stdout, /^Usage: weft COMMAND/m);
     const doctor = await bare(program, "doctor", "--format", "json");
     const findings = JSON.parse(doctor.stdout) as readonly { readonly about: string }[];
     assert.ok(findings.some(({ about }) => about === "tools"));
     assert.doesNotMatch(doctor.stdout, /\bmake\b/, "a package has no Makefile");
+  });
+
+  it("has a Node.js whose OpenSSL reads its configuration and certificates below /etc", () => {
+    const lib = join(root, "usr/lib/weft");
+    const [openssl = join(lib, "node")] = globSync(join(lib, "lib/libcrypto.so.*"));
+    assert.match(
+      /OPENSSLDIR: "(.*?)"/.exec(readFileSync(openssl, "latin1"))?.[1] ?? "",
+      /^\/etc\//,
+    );
   });
 
   it("depends on the packages of all tools that it needs", async () => {

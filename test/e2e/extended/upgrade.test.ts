@@ -1,9 +1,14 @@
-/** A running cluster goes from the first version of the stored formats to this one, and back. */
+/** A running cluster goes from the first version to this one, to the previous release and back, and to the first again. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
-import { createOneOfEach, EarlierVersion, FORMATS_BASE } from "../../support/earlier-version.ts";
+import {
+  createOneOfEach,
+  EarlierVersion,
+  FORMATS_BASE,
+  PREVIOUS_RELEASE,
+} from "../../support/earlier-version.ts";
 import { unharmed } from "../../support/load.ts";
 import { Swarm } from "../../support/swarm.ts";
 
@@ -14,6 +19,7 @@ test("a cluster is upgraded and downgraded without a lost request or object", {
   skip,
 }, async () => {
   await using earlier = await EarlierVersion.extract(FORMATS_BASE);
+  await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
   await using swarm = new Swarm(await Lab.create({ hosts: 2, clients: 1, images: ["nginx"] }));
   const { program } = earlier;
   await Promise.all(swarm.hosts.map((host) => host.startDaemon({ program })));
@@ -25,16 +31,28 @@ test("a cluster is upgraded and downgraded without a lost request or object", {
     for (const host of swarm.hosts) await host.replaceDaemon(next);
     await swarm.allReady();
   };
+  const scale = async (replicas: number) => {
+    await swarm.docker("service", "scale", "--detach", `later=${replicas}`);
+    await swarm.converged("later");
+  };
   const urls = swarm.hosts.map(({ ip }) => `http://${ip}:${PORT}/`);
   const tasks = (await swarm.running("web")).map(({ id }) => id).sort();
   await unharmed([swarm.client()], urls, async () => {
     await replaceAll(present);
     assert.deepEqual(await namesOf(swarm), ["backend", "password", "settings", "web"]);
     await swarm.create("later", "--secret", "password", "--network", "backend", "nginx");
+    // The manager is replaced first, so it works with a newer worker, and later with an older one.
+    for (const next of [previous.program, present]) {
+      for (const host of swarm.hosts) {
+        await host.replaceDaemon(next);
+        await swarm.allReady();
+        await scale(host === swarm.manager ? 2 : 0);
+      }
+    }
+    await scale(1);
     await replaceAll(program);
     assert.deepEqual(await namesOf(swarm), ["backend", "later", "password", "settings", "web"]);
-    await swarm.docker("service", "scale", "--detach", "later=2");
-    await swarm.converged("later");
+    await scale(2);
   });
   const after = (await swarm.running("web")).map(({ id }) => id).sort();
   assert.deepEqual(after, tasks, "no task is replaced");
