@@ -16,18 +16,9 @@ import {
 } from "./host/facts.ts";
 import type { NetworkState, Route, RoutingRule, TaskLink, VxlanLink } from "./ip/ip-state.ts";
 import { routeKey, ruleKey } from "./ip/ip-state.ts";
+import { replyRoute, replyRule } from "./ip/reply-routes.ts";
 import { ipv6Of } from "./ipv6.ts";
-import {
-  LINK,
-  NOWHERE,
-  NOWHERE6,
-  REPLY_NEXT_HOP,
-  REPLY_NEXT_HOP_MAC,
-  REPLY_NEXT_HOP6,
-  REPLY_RULE_PRIORITY,
-  REPLY_TABLE,
-  vxlanOverhead,
-} from "./kernel-names.ts";
+import { LINK, NOWHERE, NOWHERE6, vxlanOverhead } from "./kernel-names.ts";
 import { type MeshView } from "./mesh-view.ts";
 import type { Ways } from "./reachable-endpoints.ts";
 import { endpointsByAddress } from "./reachable-endpoints.ts";
@@ -39,23 +30,18 @@ export function desiredNetwork(
   facts: HostFacts,
   mark: MarkLayout,
 ): NetworkState {
-  const { subnet6 } = view;
   const links6 = new Set(links6Of(view, facts));
   const gateways = (link: string): TaskLink => ({
     up: true,
     gateway: true,
     gateway6: links6.has(link),
   });
-  // A host without tasks needs no routing rule, and the kernel evaluates each rule for every routed packet.
-  const rules = (
-    view.localLinks.length === 0 ? [] : [view.subnet, ...(subnet6 === undefined ? [] : [subnet6])]
-  ).map((subnet) => replyRule(subnet, mark));
   return {
     links: new Map([[LINK, tunnel(view, facts)]]),
     taskLinks: new Map(linksOf(view, facts).map((link) => [link, gateways(link)])),
     addresses: new Map(ownAddresses(view).map((address) => [`${LINK} ${address}`, true])),
     routes: routes(view, ways),
-    rules: new Map(rules.map((rule) => [ruleKey(rule), rule])),
+    rules: new Map(replyRules(view, mark).map((rule) => [ruleKey(rule), rule])),
     neighbours: new Map(neighbours(view)),
     fdb: new Map(view.peers.map((peer) => [macOf(peer.overlayAddress), tunnelAddressOf(peer)])),
     sysctls: sysctls(view, facts),
@@ -91,8 +77,7 @@ function ownAddresses({ self, subnet, subnet6 }: MeshView): string[] {
 }
 
 function neighbours({ peers, subnet, subnet6 }: MeshView): [string, string][] {
-  const found: [string, string][] = [[REPLY_NEXT_HOP, REPLY_NEXT_HOP_MAC]];
-  if (subnet6 !== undefined) found.push([REPLY_NEXT_HOP6, REPLY_NEXT_HOP_MAC]);
+  const found: [string, string][] = [];
   for (const { overlayAddress } of peers) {
     const mac = macOf(overlayAddress);
     found.push([overlayAddress, mac]);
@@ -123,12 +108,7 @@ function routes(view: MeshView, ways: Ways): Map<string, Route> {
   // Packets for a removed task must reach the rules. Without a matching route the kernel drops them first, on hosts
   // that have no default route.
   made.push({ table: "main", destination: view.subnet, device: NOWHERE });
-  made.push({
-    table: `${REPLY_TABLE}`,
-    destination: "default",
-    device: LINK,
-    via: REPLY_NEXT_HOP,
-  });
+  for (const peer of view.peers) made.push(replyRoute(peer.index, peer.overlayAddress));
   const all = view.subnet6 === undefined ? made : [...made, ...routes6(view, view.subnet6, ways)];
   const byKey = new Map<string, Route>();
   for (const route of all) byKey.set(routeKey(route), route);
@@ -157,23 +137,15 @@ function routes6(view: MeshView, subnet6: string, ways: Ways): Route[] {
     made.push({ table: "main", destination: address6, device: way.link });
   }
   made.push({ ...main, destination: subnet6, via: NOWHERE6 });
-  const table = `${REPLY_TABLE}`;
-  made.push({ table, destination: "::/0", device: LINK, via: REPLY_NEXT_HOP6 });
+  for (const peer of view.peers) made.push(replyRoute(peer.index, of(peer.overlayAddress)));
   return made;
 }
 
-/**
- * One routing rule for all nodes. The next hop is a placeholder, and the egress hook writes the MAC address of the
- * right node.
- */
-function replyRule(subnet: string, mark: MarkLayout): RoutingRule {
-  return {
-    priority: REPLY_RULE_PRIORITY,
-    from: subnet,
-    mark: mark.flag,
-    mask: mark.flag,
-    table: `${REPLY_TABLE}`,
-  };
+/** A host without tasks needs no routing rule, and the kernel evaluates each rule for every routed packet. */
+function replyRules(view: MeshView, mark: MarkLayout): RoutingRule[] {
+  if (view.localLinks.length === 0) return [];
+  const subnets = [view.subnet, ...(view.subnet6 === undefined ? [] : [view.subnet6])];
+  return subnets.flatMap((subnet) => view.peers.map(({ index }) => replyRule(index, subnet, mark)));
 }
 
 /** Links of local tasks that exist. */

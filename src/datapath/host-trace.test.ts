@@ -112,7 +112,7 @@ describe("a packet on one host", () => {
   });
 
   it("has the kernel's actual way beside the desired one", () => {
-    const trace = ask({}, withSet("tcp_endpoints", [["8080 . 0", "10.255.0.9 . 81"]]));
+    const trace = ask({}, withSet("tcp_choices", [["8080 . 9338:0", "10.255.0.9 . 81"]]));
     assert.match(trace.ways[0]?.steps[0] ?? "", /forwarded to 10\.255\.0\.9:81/);
     assert.match(trace.wanted?.[0]?.steps[0] ?? "", /forwarded to 10\.255\.0\.8:80/);
     const unforwarded = ask({}, withSet("services", []));

@@ -7,6 +7,7 @@ import type { HistoryStep } from "./conntrack/flow-history.ts";
 import { TABLE } from "./kernel-names.ts";
 import { type KernelState } from "./kernel-state.ts";
 import type { EndpointTraffic, PortTraffic } from "./port-traffic.ts";
+import { endpointsMap } from "./rules/served-ports.ts";
 
 /** A published port with the endpoints of new connections. */
 export interface KernelPort {
@@ -73,7 +74,7 @@ function portsOf({ ruleset }: KernelState): readonly KernelPort[] {
   const sets = ruleset.get(TABLE)?.sets;
   const live = new Map<string, string[]>();
   for (const protocol of PORT_PROTOCOLS) {
-    for (const [key, target] of sets?.get(`${protocol}_endpoints`)?.elements ?? []) {
+    for (const [key, target] of sets?.get(endpointsMap(protocol))?.elements ?? []) {
       const port = `${protocol} . ${key.split(" . ")[0]}`;
       const addresses = live.get(port) ?? [];
       addresses.push(target.split(" . ")[0] ?? "");

@@ -4,8 +4,8 @@ import { isOfIPv6 } from "../base/ip-address.ts";
 /** The main nftables table, without and with its family. */
 export const TABLE_NAME = "weft";
 export const TABLE = `inet ${TABLE_NAME}`;
-/** The table of packets that leave by the VXLAN device. */
-export const EGRESS_TABLE = "netdev weft";
+/** A table of version 0.2.0, which this version removes. */
+export const EARLIER_TABLE = "netdev weft";
 /** The VXLAN device of the ingress network. */
 export const LINK = "weft0";
 /** Prefix of the host's ends of the tasks' veth pairs. The keeper makes them. */
@@ -21,29 +21,15 @@ export const TASK_GATEWAY = "169.254.1.1";
 /** The same for IPv6. The kernel does not use a link-local address as a source on other links. */
 export const TASK_GATEWAY6 = "fe80::1";
 
-/**
- * Protocol number of Weft's routes and routing rules, by which they are recognized. It is free in
- * /etc/iproute2/rt_protos.
- */
+/** Protocol number of Weft's routes, by which they are recognized. It is free in /etc/iproute2/rt_protos. */
 export const ROUTE_PROTOCOL = 147;
 /** The device for addresses of the mesh without a task. The rules answer such packets. */
 export const NOWHERE = "lo";
-/** The routing table with the default route for replies, back through the node by which the request came. */
-export const REPLY_TABLE = 9338;
-/** Before the main table and the rules of other programs. The rule matches only packets of tasks with Weft's mark. */
-export const REPLY_RULE_PRIORITY = 1000;
-/**
- * The next hop of that route, with a permanent neighbour entry. No host has this address: the egress hook writes the
- * real MAC address.
- */
-export const REPLY_NEXT_HOP = "169.254.147.1";
-export const REPLY_NEXT_HOP6 = "fe80::147:1";
 /**
  * The next hop for IPv6 addresses of the mesh without a task. The kernel refuses packets with an IPv6 route to lo
  * before any rule sees them. No host has this address, and the rules let no packet get there.
  */
 export const NOWHERE6 = "fe80::147:2";
-export const REPLY_NEXT_HOP_MAC = "02:42:00:00:00:00";
 
 /** Bytes that VXLAN adds over IPv4: IPv4 header (20), UDP (8), VXLAN (8) and the inner Ethernet header (14). */
 export const VXLAN_OVERHEAD = 50;

@@ -239,13 +239,6 @@ describe("a plan", () => {
     assert.equal(sizeOf(small), 8);
   });
 
-  it("makes the egress hook again with its link", () => {
-    const from = makeView({ vni: 4096 });
-    const to = makeView({ vni: 4097 });
-    const { transaction } = plan(stateOf(from), stateOf(to));
-    assert.deepEqual(transaction[0], { kind: "table.delete", table: "netdev weft" });
-  });
-
   const DRAINS = [
     ["draining", "live", []],
     ["live", "draining", [{ kind: "udp-to", address: "10.255.0.9" }]],

@@ -7,11 +7,10 @@ import type { Forget } from "./conntrack/forget.ts";
 import { planForget, planGone } from "./conntrack/forget.ts";
 import type { NetworkCommand } from "./ip/ip-command.ts";
 import { planNetwork } from "./ip/ip-plan.ts";
-import { EGRESS_TABLE, LINK } from "./kernel-names.ts";
+import { LINK } from "./kernel-names.ts";
 import { elementsOf, type KernelState } from "./kernel-state.ts";
 import { planTransaction } from "./nft/nft-plan.ts";
-import type { Ruleset } from "./nft/ruleset.ts";
-import type { NftCommand, NftTransaction } from "./nft/transaction.ts";
+import type { NftTransaction } from "./nft/transaction.ts";
 import { planLateAnswers } from "./rules/late-answers.ts";
 
 /** Steps in the order of execution. */
@@ -34,7 +33,7 @@ export function plan(actual: KernelState, desired: KernelState): Plan {
   const forget = planForget(actual, desired);
   return {
     additions,
-    transaction: planRules(actual.ruleset, desired.ruleset, additions),
+    transaction: planTransaction(actual.ruleset, desired.ruleset),
     late: planLateAnswers(actual, desired, forget),
     forget,
     removals,
@@ -66,21 +65,4 @@ export function startsEncrypting({ additions }: Pick<Plan, "additions">): boolea
 function isWaitOver(actual: KernelState, desired: KernelState): boolean {
   const awaited = elementsOf(desired, "awaited");
   return [...elementsOf(actual, "awaited").keys()].some((port) => !awaited.has(port));
-}
-
-/**
- * When a device is deleted, some kernels delete the chains on its hooks and others keep them. So the table is made
- * again.
- */
-function planRules(
-  actual: Ruleset,
-  desired: Ruleset,
-  additions: readonly NetworkCommand[],
-): NftTransaction {
-  const isLinkNew = additions.some((one) => one.kind === "link.add" && one.name === LINK);
-  if (!isLinkNew || !actual.has(EGRESS_TABLE)) return planTransaction(actual, desired);
-  const kept = new Map(actual);
-  kept.delete(EGRESS_TABLE);
-  const remove: NftCommand = { kind: "table.delete", table: EGRESS_TABLE };
-  return [remove, ...planTransaction(kept, desired)];
 }

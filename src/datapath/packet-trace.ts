@@ -78,7 +78,7 @@ const NO_PACKET: Omit<Packet, "source" | "destination" | "protocol" | "port"> = 
   oif: "",
   nextHop: "",
   etherSource: "",
-  etherDestination: "",
+  priority: 0,
   mark: 0,
   zone: 0,
   direction: "original",
@@ -157,7 +157,7 @@ class PacketWalk {
   #throughTunnel(host: TracedHost, packet: Packet): Trace {
     const next = this.#nextNode(host, packet);
     if (next === undefined)
-      return this.#end({ kind: "dropped", at: host.node.nodeID, in: "egress" });
+      return this.#end({ kind: "dropped", at: host.node.nodeID, in: "postrouting" });
     this.#say(host, `to ${next.nodeID} by ${LINK}`);
     const arriving = {
       ...packet,
@@ -182,11 +182,10 @@ class PacketWalk {
     });
   }
 
-  /** Follows the MAC address of the neighbour table, or the one that the egress hook writes. */
+  /** Follows the next hop through the neighbour table and the tunnel's forwarding entries. */
   #nextNode(host: TracedHost, packet: Packet): MeshNode | undefined {
-    packet.etherDestination = host.state.network.neighbours.get(packet.nextHop) ?? "";
-    this.#hook(host, "egress", packet);
-    const underlay = host.state.network.fdb.get(packet.etherDestination);
+    const { fdb, neighbours } = host.state.network;
+    const underlay = fdb.get(neighbours.get(packet.nextHop) ?? "");
     const members = [...this.#hosts.map(({ node }) => node), ...this.#others];
     return members.find((one) => tunnelAddressOf(one) === underlay);
   }
@@ -267,12 +266,12 @@ function isLocal({ node, state }: TracedHost, address: string): boolean {
   return [...known, ...own].includes(address);
 }
 
-/** The reply table's route for marked packets, else the main table's. Undefined if the host's own routes apply. */
+/** A reply table's route for marked packets, else the main table's. Undefined if the host's own routes apply. */
 function routeOf(host: TracedHost, packet: Packet): Route | undefined {
   const { rules, routes } = host.state.network;
   const isIPv6 = isOfIPv6(packet.destination);
   for (const { mark, mask, table, from } of rules.values()) {
-    if ((packet.mark & mask) !== mark || !isWithin(packet.source, from)) continue;
+    if ((packet.mark & mask) >>> 0 !== mark || !isWithin(packet.source, from)) continue;
     return routes.get(`${table} ${isIPv6 ? "::/0" : "default"}`);
   }
   return routes.get(packet.destination) ?? subnetRoute(routes.values(), packet);

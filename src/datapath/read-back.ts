@@ -16,7 +16,7 @@ import type { HostListing, ListHost } from "./ip/host-listing.ts";
 import type { NetworkState } from "./ip/ip-state.ts";
 import { decodeNetwork, type NetworkReading } from "./ip/read.ts";
 import {
-  EGRESS_TABLE,
+  EARLIER_TABLE,
   LINK,
   NOWHERE6,
   TABLE,
@@ -36,7 +36,7 @@ const KEPT_MAX = 1_000;
 const lastMain = new LastReading<Table | undefined>(
   (table) => (table?.sets.get(LARGEST_SET)?.elements.size ?? 0) <= KEPT_MAX,
 );
-const lastEgress = new LastReading<Table | undefined>();
+const lastEarlier = new LastReading<Table | undefined>();
 
 export interface KernelReading extends Omit<NetworkReading, "state"> {
   readonly state: KernelState;
@@ -81,8 +81,8 @@ async function readRuleset(nft: Nft, defers: boolean): Promise<Ruleset> {
     : undefined;
   const main = deferred ?? (await lastMain.of(nft, () => readMainTable(nft)));
   if (main !== undefined) tables.set(TABLE, main);
-  const egress = await lastEgress.of(nft, () => readTable(nft, EGRESS_TABLE), LINK);
-  if (egress !== undefined) tables.set(EGRESS_TABLE, egress);
+  const earlier = await lastEarlier.of(nft, () => readTable(nft, EARLIER_TABLE));
+  if (earlier !== undefined) tables.set(EARLIER_TABLE, earlier);
   return tables;
 }
 

@@ -21,7 +21,7 @@ const mesh: MeshFacts = {
   tunnelPort: 4789,
   uplinkMTU: 1500,
   tunnelUp: true,
-  tables: ["inet weft", "netdev weft"],
+  hasTable: true,
   placeless: [],
   peers: [peer],
 };
@@ -245,7 +245,7 @@ const PROBLEMS: readonly (readonly [string, HostFacts, "warn" | "fail", RegExp])
   ],
   [
     "a missing table",
-    { ...well, mesh: { ...mesh, tables: ["netdev weft"] } },
+    { ...well, mesh: { ...mesh, hasTable: false } },
     "fail",
     /table inet weft is missing/,
   ],

@@ -1,7 +1,7 @@
 /** Judges the facts about a host's cluster: its managers, its nodes, and the packets between them. Pure. */
 import { subnetsOverlap } from "../cluster/subnet-overlap.ts";
 import { LEFT_MESSAGE } from "../cluster/task-lifecycle.ts";
-import { EGRESS_TABLE, LINK, TABLE, vxlanOverhead } from "../datapath/kernel-names.ts";
+import { LINK, TABLE, vxlanOverhead } from "../datapath/kernel-names.ts";
 import type {
   EncryptionFacts,
   GossipFacts,
@@ -162,12 +162,11 @@ const NEW_ADDRESS = {
 };
 
 function drift(
-  { tables, tunnelUp, tunnelMTU, uplinkMTU, local }: MeshFacts,
+  { hasTable, tunnelUp, tunnelMTU, uplinkMTU, local }: MeshFacts,
   isManager: boolean,
 ): Finding[] {
   const cure = REPAIRED_BY_DAEMON;
-  const missing = [TABLE, EGRESS_TABLE].filter((table) => !tables.includes(table));
-  const findings = missing.map((table) => fail("kernel state", `table ${table} is missing`, cure));
+  const findings = hasTable ? [] : [fail("kernel state", `table ${TABLE} is missing`, cure)];
   if (!tunnelUp) findings.push(fail("kernel state", `${LINK} is down`, cure));
   if (uplinkMTU === undefined) {
     findings.push(

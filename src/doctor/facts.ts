@@ -72,7 +72,7 @@ export interface MeshFacts {
   /** Undefined when no link of the host has the address that peers know it by. */
   readonly uplinkMTU: number | undefined;
   readonly tunnelUp: boolean;
-  readonly tables: readonly string[];
+  readonly hasTable: boolean;
   /** Published ports, as "8080/tcp", that are limited to addresses which this host does not have. */
   readonly placeless: readonly string[];
   readonly peers: readonly PeerFacts[];

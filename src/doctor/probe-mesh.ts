@@ -4,7 +4,7 @@ import { isWithin } from "../base/ip-address.ts";
 import { macOf } from "../base/overlay-links.ts";
 import type { LinkState } from "../datapath/ip/read.ts";
 import { readNetwork } from "../datapath/ip/read.ts";
-import { LINK, TABLE, TABLE_LISTING } from "../datapath/kernel-names.ts";
+import { LINK, TABLE, TABLE_LISTING, TABLE_NAME } from "../datapath/kernel-names.ts";
 import { decodeTable } from "../datapath/nft/decode.ts";
 import type { Nft } from "../datapath/nft/nft.ts";
 import type { RunTool } from "../datapath/run.ts";
@@ -23,23 +23,21 @@ export async function probeMesh(
   const uplinkMTU = holders.get(link.local)?.mtu;
   const sizes = { tunnel: link.mtu, uplink: uplinkMTU ?? link.mtu };
   return {
-    subnets: [...state.rules.values()].map(({ from }) => from),
+    subnets: [...new Set(Array.from(state.rules.values(), ({ from }) => from))],
     local: link.local,
     tunnelMTU: link.mtu,
     tunnelPort: link.port,
     uplinkMTU,
     tunnelUp: link.up,
-    tables: await ownTables(nft),
+    hasTable: await hasTable(nft),
     placeless: await portsWithoutAddress(nft, [...holders.keys()]),
     peers: canPing ? await probeEach(peersOf(state), (peer) => probePeer(run, peer, sizes)) : [],
   };
 }
 
-async function ownTables(nft: Nft): Promise<string[]> {
+async function hasTable(nft: Nft): Promise<boolean> {
   const listing = JSON.stringify(await nft.list(TABLE_LISTING));
-  return ["inet", "netdev"].flatMap((family) =>
-    new RegExp(`"family":"${family}","table":"weft"`).test(listing) ? [`${family} weft`] : [],
-  );
+  return listing.includes(`"family":"inet","table":"${TABLE_NAME}"`);
 }
 
 /** Compares the host's addresses with the networks that the kernel's sets allow for each port. */

@@ -329,16 +329,22 @@ describe("a running mesh", { skip: whyNot() }, () => {
 
   const DAMAGES: readonly (readonly [what: string, command: string, found: RegExp])[] = [
     ["its table", "nft delete table inet weft", /table inet weft was missing/],
-    ["everybody's rules", "nft flush ruleset", /table netdev weft was missing/],
+    ["everybody's rules", "nft flush ruleset", /table inet weft was missing/],
     [
       "a chain's rules",
       "nft flush chain inet weft nat_prerouting",
       /rules of chain nat_prerouting/,
     ],
-    ["an element", "nft flush map inet weft reply_mark", /reply_mark lacked/],
+    ["an element", "nft flush map inet weft senders", /senders lacked/],
     ["its link", "ip link del weft0", /link weft0 was missing/],
     ["a route", `ip route del ${B2}`, /route 10.255.0.11 via 10.255.0.3 dev weft0 was missing/],
-    ["its rule", "ip rule del priority 1000", /routing rule 1000/],
+    ["its rule", "ip rule del priority 999", /routing rule for table 9338000/],
+    ["its order: the table of version 0.2.0", "nft add table netdev weft", /netdev weft/],
+    [
+      "its order: the routing rule of version 0.2.0",
+      "ip rule add priority 1000 from 10.255.0.0/16 fwmark 0x40000000/0x40000000 lookup 9338 protocol 147",
+      /routing rule for table 9338 was unexpected/,
+    ],
     ["a neighbour", "ip neigh flush dev weft0 nud permanent", /neighbour 10.255.0.3 was missing/],
     ["an entry", `bridge fdb del 02:42:0a:ff:00:03 dev weft0 dst ${H2}`, /forwarding entry/],
     ["the link's state", "ip link set weft0 down", /link weft0 was down/],

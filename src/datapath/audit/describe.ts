@@ -64,9 +64,9 @@ function describeNetwork(command: NetworkCommand): string {
     case "route.delete":
       return `route ${wayOf(command.route)} was unexpected`;
     case "rule.add":
-      return `routing rule ${command.rule.priority} was missing or different`;
+      return `routing rule for table ${command.rule.table} was missing or different`;
     case "rule.delete":
-      return `routing rule ${command.rule.priority} was unexpected or different`;
+      return `routing rule for table ${command.rule.table} was unexpected or different`;
     case "neighbour.replace":
       return `neighbour ${command.address} was missing or different`;
     case "neighbour.delete":

@@ -6,12 +6,10 @@ const UPLINK = { link: "eth0", address: "192.168.99.100", published: new Set(["e
 
 const RULES: readonly (readonly [string, "lost" | "changed" | undefined])[] = [
   ["delete table inet weft", "lost"],
-  ["delete table netdev weft", "lost"],
   ["delete table inet weft2", undefined],
   ["delete element inet weft held { tcp . 80 }", "changed"],
   ["add element inet weft peers { 192.168.99.200 }", "changed"],
   ["delete chain inet weft nat_prerouting", "changed"],
-  ["delete rule netdev weft egress handle 3", "changed"],
   ["insert rule ip filter DOCKER-USER counter packets 0 bytes 0 return", "changed"],
   [
     "add chain ip filter FORWARD { type filter hook forward priority filter; policy drop; }",
@@ -34,7 +32,7 @@ const NETWORK: readonly (readonly [string, "changed" | undefined])[] = [
   ["Deleted 10.255.0.9 via 10.255.0.3 dev weft0 proto 147 onlink ", "changed"],
   ["Deleted 10.255.0.9 dev wv0123456789ab proto 147 scope global ", "changed"],
   [
-    "Deleted 1000:\tfrom 10.255.0.0/16 fwmark 0x40000000/0x40000000 lookup 9338 proto 147",
+    "Deleted 999:\tfrom 10.255.0.0/16 fwmark 0x40020000/0x7fff0000 lookup 93380002 proto kernel",
     "changed",
   ],
   ["10.255.0.3 dev weft0 FAILED ", "changed"],

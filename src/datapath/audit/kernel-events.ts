@@ -3,15 +3,8 @@
  * costs one audit. A missed line delays the repair until the next regular audit.
  */
 import { BRIDGE_PREFIX, PORT_PREFIX, TUNNEL_PREFIX } from "../../base/overlay-links.ts";
-import {
-  EGRESS_TABLE,
-  LINK,
-  REPLY_TABLE,
-  ROUTE_PROTOCOL,
-  TABLE,
-  TASK_GATEWAY6,
-  TASK_LINK_PREFIX,
-} from "../kernel-names.ts";
+import { REPLY_TABLES } from "../ip/reply-routes.ts";
+import { LINK, ROUTE_PROTOCOL, TABLE, TASK_GATEWAY6, TASK_LINK_PREFIX } from "../kernel-names.ts";
 import { OVERLAY_TABLE } from "../overlay/host-rules.ts";
 
 /** `lost`: a whole table is gone, and packets are misrouted. `changed`: a single object differs. */
@@ -26,7 +19,7 @@ export interface Uplink {
   readonly published: ReadonlySet<string>;
 }
 
-const TABLES = [TABLE, EGRESS_TABLE, OVERLAY_TABLE];
+const TABLES = [TABLE, OVERLAY_TABLE];
 const TABLE_IS_GONE: ReadonlySet<string> = new Set(TABLES.map((table) => `delete table ${table}`));
 const OWN_TABLES = new RegExp(` (${TABLES.join("|")})( |$)`);
 /** Chains and tables of other programs that contain Weft's rules, or have to accept its packets. */
@@ -47,9 +40,7 @@ export function urgencyOfRules(line: string): Urgency | undefined {
 
 const OVERLAY_LINKS = `(?:${BRIDGE_PREFIX}|${TUNNEL_PREFIX}|${PORT_PREFIX})[0-9a-f]{6,}`;
 const OWN_LINKS = new RegExp(`\\b(${LINK}|${TASK_LINK_PREFIX}[0-9a-z]+|${OVERLAY_LINKS})\\b`);
-const OWN_NUMBERS = new RegExp(
-  `\\b(proto|protocol) ${ROUTE_PROTOCOL}\\b|\\b(lookup|table) ${REPLY_TABLE}\\b`,
-);
+const OWN_NUMBERS = new RegExp(`\\b(proto|protocol) ${ROUTE_PROTOCOL}\\b`);
 /**
  * Lines about a task's link in its normal life: creation, going up, the gateway's address, the task as its own next
  * hop, and neighbour entries from traffic. So the start of a container causes no audit.
@@ -90,7 +81,7 @@ const FOR_ALL_LINKS = /^inet6? all (forwarding|.*rp_filter)/;
 
 /** Undefined for lines that do not concern Weft. */
 export function urgencyOfNetwork(line: string, uplink: Uplink | undefined): Urgency | undefined {
-  if (FOR_ALL_LINKS.test(line)) return "changed";
+  if (FOR_ALL_LINKS.test(line) || REPLY_TABLES.test(line)) return "changed";
   if (BY_THE_KERNEL.test(line)) return undefined;
   if (RULE_BY_MARK.test(line)) return "changed";
   if (USUAL.some((usual) => usual.test(line))) return undefined;

@@ -6,6 +6,7 @@ import { within } from "../encryption/key-namespace.ts";
 import { LINK, ROUTE_PROTOCOL, TASK_GATEWAY, TASK_GATEWAY6, VXLAN_TTL } from "../kernel-names.ts";
 import { type Batch, joined, type Tool } from "./batch.ts";
 import type { Route, RoutingRule, TaskLink, VxlanLink } from "./ip-state.ts";
+import { REPLY_RULE_PROTOCOL } from "./reply-routes.ts";
 
 export type NetworkCommand =
   | { readonly kind: "link.add"; readonly name: string; readonly link: VxlanLink }
@@ -88,7 +89,7 @@ function linesOf(command: Exclude<NetworkCommand, SettingCommand>): string[] {
     case "route.delete":
       return [`route delete ${routeOf(command.route)}`];
     case "rule.add":
-      return [`rule add ${ruleOf(command.rule)}`];
+      return [`rule add ${ruleOf(command.rule)} protocol ${REPLY_RULE_PROTOCOL}`];
     case "rule.delete":
       return [`rule delete ${ruleOf(command.rule)}`];
     case "neighbour.replace":
@@ -138,5 +139,5 @@ function routeOf(route: Route): string {
 }
 
 function ruleOf({ priority, from, mark, mask, table }: RoutingRule): string {
-  return `priority ${priority} from ${from} fwmark ${mark}/${mask} lookup ${table} protocol ${ROUTE_PROTOCOL}`;
+  return `priority ${priority} from ${from} fwmark ${mark}/${mask} lookup ${table}`;
 }

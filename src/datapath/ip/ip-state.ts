@@ -77,9 +77,9 @@ export const EMPTY_NETWORK: NetworkState = {
   sysctls: new Map(),
 };
 
-/** The IPv4 and the IPv6 rule have the same priority. */
-export function ruleKey({ priority, from }: RoutingRule): string {
-  return isOfIPv6(from) ? `${priority} ipv6` : `${priority}`;
+/** A table has one rule for each address family. */
+export function ruleKey({ table, from }: RoutingRule): string {
+  return isOfIPv6(from) ? `${table} ipv6` : table;
 }
 
 /** Endpoints have a route in the main table each. Their address is the key, and needs no copy. */

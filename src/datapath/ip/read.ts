@@ -3,13 +3,7 @@
 import { isOfIPv6, withoutPrefixLength } from "../../base/ip-address.ts";
 import { LazyMap } from "../../base/lazy-map.ts";
 import { BRIDGE_PREFIX } from "../../base/overlay-links.ts";
-import {
-  LINK,
-  ROUTE_PROTOCOL,
-  TASK_GATEWAY,
-  TASK_GATEWAY6,
-  TASK_LINK_PREFIX,
-} from "../kernel-names.ts";
+import { LINK, TASK_GATEWAY, TASK_GATEWAY6, TASK_LINK_PREFIX } from "../kernel-names.ts";
 import type { RunTool } from "../run.ts";
 import type { JsonObject } from "../tool-json.ts";
 import { numberOf, objectsOf, stringOf } from "../tool-json.ts";
@@ -18,6 +12,7 @@ import type { NetworkState, Route, RoutingRule, TaskLink, VxlanLink } from "./ip
 import { routeKey, ruleKey } from "./ip-state.ts";
 import { isUp, kindOf, nameOf, vxlanOf } from "./listing.ts";
 import { markRulesOf } from "./mark-rules.ts";
+import { isOwnRule } from "./reply-routes.ts";
 
 /** The network state without the settings, which are files. */
 export type LinkState = Omit<NetworkState, "sysctls">;
@@ -61,7 +56,7 @@ export function decodeNetwork(listing: HostListing): NetworkReading {
     routes: new LazyMap(() => routesByKey(routes)),
     rules: new Map(
       rules
-        .filter(isOurs)
+        .filter(isOwnRule)
         .map(decodeRule)
         .map((rule) => [ruleKey(rule), rule]),
     ),
@@ -76,7 +71,7 @@ export function decodeNetwork(listing: HostListing): NetworkReading {
     addresses: new Map(others.map((link) => [nameOf(link), bareAddressesOf(link)])),
     outer: new Set(others.filter(isOuter).map(nameOf)),
     innerBridges: innerBridgesOf(others),
-    markRules: markRulesOf(rules.filter((rule) => !isOurs(rule))),
+    markRules: markRulesOf(rules.filter((rule) => !isOwnRule(rule))),
   };
 }
 
@@ -145,10 +140,6 @@ function routesByKey(lists: Iterable<Iterable<Route>>): Map<string, Route> {
   const byKey = new Map<string, Route>();
   for (const routes of lists) for (const route of routes) byKey.set(routeKey(route), route);
   return byKey;
-}
-
-function isOurs(rule: JsonObject): boolean {
-  return stringOf(rule, "protocol") === `${ROUTE_PROTOCOL}`;
 }
 
 function decodeRule(rule: JsonObject): RoutingRule {

@@ -1,6 +1,10 @@
 /**
- * Rules that distribute new connections over endpoints. Published ports and virtual IPs use the same ones. `map`
- * contains the endpoints by key and number.
+ * Rules that distribute new connections over endpoints. Published ports and virtual IPs use the same ones.
+ *
+ * One rule chooses the number of an endpoint, and the next one looks it up in a map, together with the service. nftables
+ * before 1.0.3 accepts no computed number in such a key, but any field of the packet. So the number passes through the
+ * priority of the connection's first packet. Weft's bits of the mark cannot carry it, because nftables cannot combine
+ * it with the bits of other programs.
  */
 import { type Family, suffixOf } from "./family.ts";
 import { type ElementSet, setOf } from "./ruleset.ts";
@@ -9,34 +13,47 @@ export interface Balance {
   readonly family: Family;
   /** The packet's property that selects the service, as `tcp dport` or `ip daddr`. */
   readonly key: string;
+  /** The map of the endpoints, by key and `choiceOf`. */
   readonly map: string;
+  /** Whether the endpoints have a port besides their address. */
+  readonly hasPorts: boolean;
   /** The packet's property that selects the endpoint, as `ip saddr . tcp sport`. Random when absent. */
   readonly by?: string;
-  /** A statement for the connection's first packet, with a space at its end. */
-  readonly first?: string;
 }
 
-/**
- * The rules of the chain for `count` endpoints. The last rule always finds the first endpoint. It is for packets that
- * are in the chain while a service shrinks to one endpoint.
- */
-export function oneOf({ family, key, map, by, first = "" }: Balance, count: number): string[] {
-  const numberOf = (n: number) =>
-    by === undefined ? `numgen random mod ${n}` : `jhash ${by} mod ${n} seed ${SEED}`;
-  return [...new Set([count, 1])].map(
-    (n) => `${first}dnat ${family} to ${key} . ${numberOf(n)} map @${map}`,
-  );
-}
-
+/** The priority that stands for the first endpoint. It is a class of tc whose queue, 9338, is unlikely to exist. */
+export const FIRST_CHOICE = 0x9338_0000;
 /** Equal on all nodes, so that each can compute the others' choices. */
 const SEED = "0x77656674";
 
+/** The number of an endpoint as a priority, in the spelling of nftables: "9338:a" for 10. */
+export function choiceOf(number: number): string {
+  const priority = FIRST_CHOICE + number;
+  return `${(priority >>> 16).toString(16)}:${(priority & 0xffff).toString(16)}`;
+}
+
+/** Chooses one of `count` endpoints. The chain `next` has the rules of `toChosen`. */
+export function oneOf({ by }: Balance, count: number, next: string): string {
+  const number =
+    by === undefined ? `numgen random mod ${count}` : `jhash ${by} mod ${count} seed ${SEED}`;
+  return `meta priority set ${number} offset ${FIRST_CHOICE} goto ${next}`;
+}
+
 /**
- * The type of that map. `target` is the new destination, as `ip daddr . tcp dport`. The type of a number does not
- * depend on how it is computed.
+ * Forwards the connection to the chosen endpoint. The last rule always finds the first endpoint. It is for packets
+ * that are in the chain while their service shrinks.
  */
+export function toChosen({ family, key, map, hasPorts }: Balance): string[] {
+  const forward = `dnat ${family}${hasPorts ? " addr . port" : ""} to ${key} . meta priority map @${map}`;
+  return [forward, `meta priority set ${choiceOf(0)} ${forward}`];
+}
+
+/** Removes the choice from a packet, before a queue of the host could take it for a priority. */
+export const FORGET_CHOICE = `meta priority ${choiceOf(0)}-${choiceOf(0xffff)} meta priority set none`;
+
+/** The type of the endpoints' map. The arguments are types of nftables, as `inet_service`. */
 export function endpointsType(key: string, target: string): string {
-  return `typeof ${key} . numgen random mod 2 : ${target}`;
+  return `type ${key} . classid : ${target}`;
 }
 
 /**

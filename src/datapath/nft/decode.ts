@@ -1,5 +1,4 @@
 /** Decodes a table from nft's JSON listing (libnftables-json(5)) into the form that plans compare. */
-import { defined } from "../../base/defined.ts";
 import { SystemError } from "../../base/errors.ts";
 import type { JsonObject } from "../tool-json.ts";
 import { isObject, numberOf, objectOf, objectsOf, stringOf } from "../tool-json.ts";
@@ -34,12 +33,10 @@ function nameOf(object: JsonObject): string {
 function decodeChain(chain: JsonObject): Chain {
   const hook = stringOf(chain, "hook");
   if (hook === undefined) return { rules: [] };
-  const device = stringOf(chain, "dev");
   const base = {
     type: stringOf(chain, "type") as BaseChain["type"],
     hook: hook as BaseChain["hook"],
     priority: numberOf(chain, "prio") ?? 0,
-    ...defined({ device }),
   };
   return { base, rules: [] };
 }

@@ -4,6 +4,7 @@
  */
 import { addressOfBytes } from "../../base/ip-address.ts";
 import { aligned, find, messagesIn, readU32, type Span } from "../netlink/message.ts";
+import { choiceOf, FIRST_CHOICE } from "./balance.ts";
 import { dumpSet, dumpSetAtOnce } from "./set-dump.ts";
 
 const NFTA_SET_ELEM_LIST_ELEMENTS = 3;
@@ -29,7 +30,7 @@ const protocol: Part = {
   text: (bytes, at) => PROTOCOLS[bytes[at] ?? 0] ?? `${bytes[at]}`,
 };
 const port: Part = { bytes: 2, text: (bytes, at) => `${bytes.readUInt16BE(at)}` };
-const number: Part = { bytes: 4, text: (bytes, at) => `${readU32(bytes, at)}` };
+const choice: Part = { bytes: 4, text: (bytes, at) => choiceOf(readU32(bytes, at) - FIRST_CHOICE) };
 const ipv4: Part = {
   bytes: 4,
   text: (bytes, at) => `${bytes[at]}.${bytes[at + 1]}.${bytes[at + 2]}.${bytes[at + 3]}`,
@@ -63,14 +64,14 @@ const LAYOUTS: Readonly<Record<string, Layout>> = {
   services6: PORTS,
   hairpin: { key: [ipv4, ipv4] },
   hairpin6: { key: [ipv6, ipv6] },
-  tcp_endpoints: { key: [port, number], value: [ipv4, port] },
-  udp_endpoints: { key: [port, number], value: [ipv4, port] },
+  tcp_choices: { key: [port, choice], value: [ipv4, port] },
+  udp_choices: { key: [port, choice], value: [ipv4, port] },
   sctp_targets: { key: [ipv4, port] },
   sctp_targets6: { key: [ipv6, port] },
-  sctp_endpoints: { key: [port, number], value: [ipv4, port] },
-  tcp_endpoints6: { key: [port, number], value: [ipv6, port] },
-  udp_endpoints6: { key: [port, number], value: [ipv6, port] },
-  sctp_endpoints6: { key: [port, number], value: [ipv6, port] },
+  sctp_choices: { key: [port, choice], value: [ipv4, port] },
+  tcp_choices6: { key: [port, choice], value: [ipv6, port] },
+  udp_choices6: { key: [port, choice], value: [ipv6, port] },
+  sctp_choices6: { key: [port, choice], value: [ipv6, port] },
 };
 
 /** Values by key, in the spelling of `decode.ts`. */

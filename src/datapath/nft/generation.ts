@@ -44,7 +44,7 @@ function generationIn(answer: Buffer): number {
 }
 
 interface Reading<T> {
-  readonly mark: string;
+  readonly generation: number;
   readonly value: T;
 }
 
@@ -58,19 +58,15 @@ export class LastReading<T> {
     this.#isKept = isKept;
   }
 
-  /**
-   * Calls `read` only if nftables has changed since the last time. `link`: the one whose hooks the chains use. The kernel
-   * removes them with the link, and without a transaction.
-   */
-  async of(nft: Nft, read: () => Promise<T>, link?: string): Promise<T> {
+  /** Calls `read` only if nftables has changed since the last time. */
+  async of(nft: Nft, read: () => Promise<T>): Promise<T> {
     // Asked first, so that a change during the reading is noticed the next time.
     const generation = nft.generation?.();
     if (generation === undefined) return await read();
-    const mark = `${generation} ${link === undefined ? "" : libc().if_nametoindex(link)}`;
     const known = this.#known.get(nft);
-    if (known?.mark === mark) return known.value;
+    if (known?.generation === generation) return known.value;
     const value = await read();
-    if (this.#isKept(value)) this.#known.set(nft, { mark, value });
+    if (this.#isKept(value)) this.#known.set(nft, { generation, value });
     else this.#known.delete(nft);
     return value;
   }

@@ -5,7 +5,9 @@
 import { assert } from "../../base/assert.ts";
 import { isOfIPv6, isWithin } from "../../base/ip-address.ts";
 import type { MeshProtocol } from "../../mesh/mesh.ts";
+import { choiceOf, FIRST_CHOICE } from "./balance.ts";
 import type { BaseChain, Ruleset, Table } from "./ruleset.ts";
+import { CHUNK_TYPES } from "./sctp-chunks.ts";
 
 export interface Packet {
   iif: string;
@@ -16,7 +18,7 @@ export interface Packet {
   port: number;
   nextHop: string;
   etherSource: string;
-  etherDestination: string;
+  priority: number;
   mark: number;
   zone: number;
   direction: "original" | "reply";
@@ -160,7 +162,8 @@ const STATEMENTS: readonly Statement[] = [
       return matches(!networks.some((key) => isWithin(address, key.slice(head.length))));
     },
   ],
-  [/^meta l4proto \. th dport vmap @(\w+)/, (walk, [set]) => goToVerdict(walk, set)],
+  [/^meta l4proto \. th dport vmap @(\w+)/, (walk, [set]) => goToService(walk, set)],
+  [/^ether saddr vmap @(\w+)/, (walk, [map]) => goToVerdict(walk, map, walk.packet.etherSource)],
   [
     /^meta l4proto \. th dport (!= )?@(\w+)/,
     ({ table, packet }, [not, set]) =>
@@ -176,24 +179,18 @@ const STATEMENTS: readonly Statement[] = [
     ({ packet }, [protocols = ""]) => matches(protocols.split(", ").includes(packet.protocol)),
   ],
   [
-    /^sctp chunk (\w+) (exists|missing)\b/,
-    ({ packet }, [chunk, how]) => {
+    /^@th,96,8 ([=!])= (\d+)/,
+    ({ packet }, [how, chunk]) => {
       // Only the first packets are simulated, and simulated tasks do not refuse.
-      const isFirst = packet.protocol === "sctp" && packet.direction === "original";
-      return matches((isFirst && chunk === "init") === (how === "exists"));
+      const isInit = packet.direction === "original" && chunk === `${CHUNK_TYPES.init}`;
+      return matches(isInit === (how === "="));
     },
   ],
   // Only the packets inside the tunnel are simulated.
   [/^udp dport \d+ @th,96,24 (>= )?\d+\b/, () => "next"],
   [/^icmp(v6)? type [\w-]+\b/, () => "next"],
   [/^tcp flags syn\b/, () => "next"],
-  [
-    /^ct original zone set ether saddr map @(\w+)/,
-    ({ table, packet }, [map]) => {
-      const zone = lookUp(table, map, packet.etherSource);
-      return zone === undefined ? "next" : change(packet, { zone: Number(zone) });
-    },
-  ],
+  [/^ct original zone set (\d+)/, ({ packet }, [zone]) => change(packet, { zone: Number(zone) })],
   [/^ct original zone != 0\b/, ({ packet }) => matches(packet.zone !== 0)],
   [
     /^ct original zone & (\d+) == (\d+)/,
@@ -210,13 +207,6 @@ const STATEMENTS: readonly Statement[] = [
   [/^ct status assured\b/, () => "next"],
   [/^ct status dnat\b/, ({ packet }) => matches(packet.isDNATed)],
   [/^ct status & dnat == 0\b/, ({ packet }) => matches(!packet.isDNATed)],
-  [
-    /^meta mark set ct original zone \. ct original zone map @(\w+)/,
-    ({ table, packet }, [map]) => {
-      const mark = lookUp(table, map, `${packet.zone} . ${packet.zone}`);
-      return mark === undefined ? "next" : change(packet, { mark: Number(mark) });
-    },
-  ],
   [
     /^meta mark set meta mark & (0x\w+) \| (0x\w+)/,
     ({ packet }, [mask, bits]) =>
@@ -236,12 +226,13 @@ const STATEMENTS: readonly Statement[] = [
     ({ packet }, [mask, value]) => matches((packet.mark & Number(mask)) >>> 0 === Number(value)),
   ],
   [
-    /^ether daddr set meta mark & (0x\w+) map @(\w+)/,
-    ({ table, packet }, [mask, map]) => {
-      const mac = lookUp(table, map, `${(packet.mark & Number(mask)) >>> 0}`);
-      return mac === undefined ? "next" : change(packet, { etherDestination: mac });
-    },
+    /^meta priority set jhash [\w .]+ mod (\d+) seed \w+ offset (\d+)/,
+    ({ packet, around }, [n, offset]) =>
+      change(packet, { priority: Number(offset) + around.pick(Number(n)) }),
   ],
+  [/^meta priority set \w+:0\b/, ({ packet }) => change(packet, { priority: FIRST_CHOICE })],
+  // Queues are not simulated.
+  [/^meta priority \S+ meta priority set none/, () => "continue"],
   [/^ct timeout set "\w+"/, () => "continue"],
   [/^ct event set \w+/, () => "continue"],
   // Simulated tasks do not refuse connections.
@@ -257,9 +248,10 @@ const STATEMENTS: readonly Statement[] = [
   [/^log group \d+/, () => "continue"],
   [/^tcp option maxseg size set rt mtu/, () => "continue"],
   [
-    /^dnat ip6? to (?:tcp|udp|sctp) dport \. jhash [\w .]+ mod (\d+) seed \w+ map @(\w+)/,
-    ({ table, packet, around }, [n, map]) => {
-      const target = lookUp(table, map, `${packet.port} . ${around.pick(Number(n))}`);
+    /^dnat ip6? addr \. port to (?:tcp|udp|sctp) dport \. meta priority map @(\w+)/,
+    ({ table, packet }, [map]) => {
+      const choice = choiceOf(packet.priority - FIRST_CHOICE);
+      const target = lookUp(table, map, `${packet.port} . ${choice}`);
       if (target === undefined) return "next";
       const [destination = "", port] = target.split(" . ");
       change(packet, { destination, port: Number(port), isDNATed: true });
@@ -282,10 +274,13 @@ function translateSource(packet: Packet, source: string): Step {
   return "accept";
 }
 
-function goToVerdict(walk: Walk, map: string | undefined): Step {
+function goToService(walk: Walk, map: string | undefined): Step {
   // NAT chains do not see packets of known connections.
-  if (walk.packet.direction === "reply") return "next";
-  const verdict = lookUp(walk.table, map, portOf(walk.packet));
+  return walk.packet.direction === "reply" ? "next" : goToVerdict(walk, map, portOf(walk.packet));
+}
+
+function goToVerdict(walk: Walk, map: string | undefined, key: string): Step {
+  const verdict = lookUp(walk.table, map, key);
   const target = /^goto (\w+)$/.exec(verdict ?? "")?.[1];
   return target === undefined ? "next" : leave(runChain(walk, target));
 }

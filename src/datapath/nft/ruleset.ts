@@ -6,17 +6,8 @@ import { hash } from "node:crypto";
 
 export interface BaseChain {
   readonly type: "filter" | "nat";
-  readonly hook:
-    | "prerouting"
-    | "input"
-    | "forward"
-    | "output"
-    | "postrouting"
-    | "ingress"
-    | "egress";
+  readonly hook: "prerouting" | "input" | "forward" | "output" | "postrouting";
   readonly priority: number;
-  /** The device of a netdev chain. */
-  readonly device?: string;
 }
 
 export interface Rule {
@@ -108,9 +99,7 @@ export function mapOf(
   return { type, kind: "map", elements: entries instanceof Map ? entries : new Map(entries) };
 }
 
-/** Compares the device only if both chains have it, because nft 1.0.6 leaves it out of its JSON listing. */
 export function sameBase(a: BaseChain | undefined, b: BaseChain | undefined): boolean {
-  if (a?.device !== undefined && b?.device !== undefined && a.device !== b.device) return false;
   return a?.type === b?.type && a?.hook === b?.hook && a?.priority === b?.priority;
 }
 

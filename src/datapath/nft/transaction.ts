@@ -86,8 +86,7 @@ function renderCommand(command: NftCommand): string {
 
 function renderBase(base: BaseChain | undefined): string {
   if (base === undefined) return "";
-  const device = base.device === undefined ? "" : ` device "${base.device}"`;
-  return ` { type ${base.type} hook ${base.hook}${device} priority ${base.priority}; policy accept; }`;
+  return ` { type ${base.type} hook ${base.hook} priority ${base.priority}; policy accept; }`;
 }
 
 function renderElement([key, value]: readonly [string, string]): string {

@@ -49,19 +49,15 @@ describe("virtual IPs", () => {
       [["10.0.1.2", "goto ip_one_of_2"]],
     );
     assert.deepEqual(
-      [...(table?.sets.get("endpoints6")?.elements ?? [])],
+      [...(table?.sets.get("choices6")?.elements ?? [])],
       [
-        ["fd00:1::2 . 0", "fd00:1::b"],
-        ["fd00:1::2 . 1", "fd00:1::c"],
+        ["fd00:1::2 . 9338:0", "fd00:1::b"],
+        ["fd00:1::2 . 9338:1", "fd00:1::c"],
       ],
     );
     assert.deepEqual(
       table?.chains.get("ip_one_of_2")?.rules.map(({ text }) => text),
-      [
-        'meta l4proto tcp ct timeout set "led_tcp"',
-        "dnat ip to ip daddr . numgen random mod 2 map @endpoints",
-        "dnat ip to ip daddr . numgen random mod 1 map @endpoints",
-      ],
+      ["meta priority set numgen random mod 2 offset 2469920768 goto ip_to_chosen"],
     );
     assert.deepEqual(knownOf(rules), ["10.0.1.2", "10.0.1.3", "fd00:1::2"]);
     assert.deepEqual(reachedOf(rules).slice(0, 3), ["10.0.1.11", "10.0.1.12", "10.0.1.13"]);

@@ -4,17 +4,21 @@
  */
 import { isOfIPv6 } from "../../base/ip-address.ts";
 import {
+  type Balance,
+  choiceOf,
   endpointsType,
   IS_REFUSAL,
   keepLong,
   keptLong,
   oneOf,
   recentRefusals,
+  toChosen,
   UNHEARD,
 } from "../nft/balance.ts";
 import { addressTypeOf, FAMILIES, type Family, suffixOf } from "../nft/family.ts";
 import type { Chain, ElementSet, Ruleset, Table } from "../nft/ruleset.ts";
 import { baseChain, chain, mapOf, PRIORITY, setOf } from "../nft/ruleset.ts";
+import { beginsWith } from "../nft/sctp-chunks.ts";
 import { LOG_UNANSWERED } from "../unanswered/packet-log.ts";
 import { FROM_VIRTUAL_IP, INTO_OWN_ZONE, LATE_ANSWERS } from "./sandbox-late-answers.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
@@ -36,10 +40,10 @@ export function sandboxRules(
   for (const family of FAMILIES) {
     const ofFamily = virtualIPs.filter(({ address }) => isOfIPv6(address) === (family === "ip6"));
     sets.push(...setsOf(family, ofFamily));
-    for (const count of countsOf(family, ofFamily, found)) {
-      const kept = `meta l4proto tcp ${keepLong(family)}`;
-      chains.push([chainOf(family, count), chain([kept, ...oneOf(balanceOf(family), count)])]);
-    }
+    const [balance, forwarder] = [balanceOf(family), `${family}_to_chosen`];
+    chains.push([forwarder, chain([`meta l4proto tcp ${keepLong(family)}`, ...toChosen(balance)])]);
+    for (const count of countsOf(family, ofFamily, found))
+      chains.push([chainOf(family, count), chain([oneOf(balance, count, forwarder)])]);
   }
   return new Map([[SANDBOX_TABLE, { sets: new Map(sets), chains: new Map(chains) }]]);
 }
@@ -52,7 +56,7 @@ export function withNewChains(found: Ruleset, wanted: Ruleset): Ruleset {
   const before = found.get(SANDBOX_TABLE);
   const after = wanted.get(SANDBOX_TABLE);
   if (before === undefined || after === undefined) return found;
-  const added = [...after.chains].filter(([name]) => !before.chains.has(name) && isOneOf(name));
+  const added = [...after.chains].filter(([name]) => !before.chains.has(name) && isBalancing(name));
   const needed = [...after.sets].filter(([name]) => !before.sets.has(name));
   const table: Table = {
     sets: new Map([...before.sets, ...needed.map(([name, set]) => [name, emptied(set)] as const)]),
@@ -88,7 +92,7 @@ function elementsOf(rules: Ruleset, name: string): string[] {
  * An SCTP peer on another host may have an address of this container too, because each Engine assigns those of its
  * bridge. This container would try that address with a HEARTBEAT, and abort the association itself.
  */
-const NOT_TO_ITSELF = "sctp chunk heartbeat exists fib daddr type local drop";
+const NOT_TO_ITSELF = `${beginsWith("heartbeat")} fib daddr type local drop`;
 
 /** Most packets need no other rule: those of published ports, answers, and packets to live or draining endpoints. */
 const USUAL_OUTPUT = [
@@ -134,8 +138,8 @@ function guard(family: Family): string[] {
 function refuse(): string[] {
   return [
     "meta l4proto tcp reject with tcp reset",
-    "meta l4proto udp reject with icmpx port-unreachable",
-    "reject with icmpx host-unreachable",
+    "meta l4proto udp reject with icmpx type port-unreachable",
+    "reject with icmpx type host-unreachable",
   ];
 }
 
@@ -169,20 +173,20 @@ function setsOf(
   virtualIPs: readonly VirtualIP[],
 ): (readonly [string, ElementSet])[] {
   const suffix = suffixOf(family);
-  const type = `type ${addressTypeOf(family)}`;
-  const target = `${family} daddr`;
+  const addressType = addressTypeOf(family);
+  const type = `type ${addressType}`;
   const verdicts = virtualIPs
     .filter(({ live }) => live.length > 0)
     .map(({ address, live }) => [address, `goto ${chainOf(family, live.length)}`] as const);
   const endpoints = virtualIPs.flatMap(({ address, live }) =>
-    live.map((endpoint, index) => [`${address} . ${index}`, endpoint] as const),
+    live.map((endpoint, index) => [`${address} . ${choiceOf(index)}`, endpoint] as const),
   );
   const known = virtualIPs.map(({ address }) => address);
   const awaited = virtualIPs.filter((one) => one.awaited).map(({ address }) => address);
   const reached = virtualIPs.flatMap(({ live, draining }) => [...live, ...draining]);
   return [
     [`virtual_ips${suffix}`, mapOf(`${type} : verdict`, verdicts)],
-    [balanceOf(family).map, mapOf(endpointsType(target, target), endpoints)],
+    [balanceOf(family).map, mapOf(endpointsType(addressType, addressType), endpoints)],
     [`known${suffix}`, setOf(type, known)],
     [`awaited${suffix}`, setOf(type, awaited)],
     [`reached${suffix}`, setOf(type, reached)],
@@ -191,9 +195,9 @@ function setsOf(
   ];
 }
 
-function balanceOf(family: Family) {
+function balanceOf(family: Family): Balance {
   const key = `${family} daddr`;
-  return { family, key, map: `endpoints${suffixOf(family)}` };
+  return { family, key, map: `choices${suffixOf(family)}`, hasPorts: false };
 }
 
 function chainOf(family: Family, count: number): string {
@@ -202,8 +206,8 @@ function chainOf(family: Family, count: number): string {
 
 const ONE_OF = /^(ip6?)_one_of_(\d+)$/;
 
-function isOneOf(name: string): boolean {
-  return ONE_OF.test(name);
+function isBalancing(chainName: string): boolean {
+  return ONE_OF.test(chainName) || chainName.endsWith("_to_chosen");
 }
 
 /** Numbers of endpoints that need a chain, or have one. */

@@ -15,11 +15,11 @@ function meshTable() {
   return table;
 }
 
-it("no map has a single conntrack zone as its key: nftables 1.1.7 swaps the bytes of such a key", () => {
+it("no map has a conntrack zone: nftables 0.9.8 swaps the bytes of such a value, and 1.1.7 those of such a key", () => {
   const types = [...meshTable().sets.values()].map(({ type }) => type);
-  assert(types.some((type) => type.includes("ct zone")));
+  assert(types.length > 0);
   assert.deepEqual(
-    types.filter((type) => /^typeof ct zone :/.test(type)),
+    types.filter((type) => type.includes("ct zone")),
     [],
   );
 });

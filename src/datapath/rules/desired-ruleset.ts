@@ -2,7 +2,7 @@
  * The nftables rules of this node. Each file of chains covers one part of a packet's way, which README.md describes. The
  * sets are in desired-sets.ts, and the targets of published ports in served-ports.ts.
  */
-import { EGRESS_TABLE, TABLE } from "../kernel-names.ts";
+import { TABLE } from "../kernel-names.ts";
 import type { MeshView } from "../mesh-view.ts";
 import type { Ruleset, Table } from "../nft/ruleset.ts";
 import type { Ways } from "../reachable-endpoints.ts";
@@ -10,7 +10,7 @@ import type { RulesetInit } from "./chain-parts.ts";
 import { desiredSets } from "./desired-sets.ts";
 import { guardChains } from "./guard-chains.ts";
 import { inputChains } from "./input-chains.ts";
-import { egressTable, markChains } from "./mark-chains.ts";
+import { markChains } from "./mark-chains.ts";
 import { natChains } from "./nat-chains.ts";
 import { rawChains } from "./raw-chains.ts";
 import { servedPorts } from "./served-ports.ts";
@@ -18,10 +18,9 @@ import { refusalChains } from "./task-refusals.ts";
 
 /** Equal views give equal rulesets in the same order. */
 export function desiredRuleset(view: MeshView, ways: Ways, init: RulesetInit): Ruleset {
-  const { mark } = init;
   const ports = servedPorts(view, ways);
   const main: Table = {
-    sets: new Map([...desiredSets(view, mark), ...ports.sets]),
+    sets: new Map([...desiredSets(view), ...ports.sets]),
     chains: new Map([
       ...rawChains(view),
       ...refusalChains(),
@@ -32,8 +31,5 @@ export function desiredRuleset(view: MeshView, ways: Ways, init: RulesetInit): R
       ...ports.chains,
     ]),
   };
-  return new Map([
-    [TABLE, main],
-    [EGRESS_TABLE, egressTable(view, mark)],
-  ]);
+  return new Map([[TABLE, main]]);
 }

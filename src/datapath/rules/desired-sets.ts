@@ -4,42 +4,26 @@
  */
 
 import { byFamily, isOfIPv6 } from "../../base/ip-address.ts";
-import { macOf } from "../../base/overlay-links.ts";
 import { keyOfPort, type MeshEndpoint, type MeshPort, tunnelAddressOf } from "../../mesh/mesh.ts";
 import { ipv6Of } from "../ipv6.ts";
 import { type MeshView } from "../mesh-view.ts";
 import { keptLong, recentRefusals } from "../nft/balance.ts";
 import { addressTypeOf, FAMILIES, type Family, suffixOf } from "../nft/family.ts";
-import { type ElementSet, mapOf, setOf } from "../nft/ruleset.ts";
+import { type ElementSet, setOf } from "../nft/ruleset.ts";
 import { endpointsByAddress } from "../reachable-endpoints.ts";
 import { LATE_ANSWER_SETS } from "./late-answers.ts";
-import type { MarkLayout } from "./mark.ts";
-import { replyMark } from "./mark.ts";
+import { zoneMap } from "./raw-chains.ts";
 
 const REFUSALS_MAX = 65_535;
 
 /** The sets and maps of this node's rules, by name. */
-export function desiredSets(view: MeshView, mark: MarkLayout): [string, ElementSet][] {
+export function desiredSets(view: MeshView): [string, ElementSet][] {
   const { peers } = view;
   return [
     ["held", setOf("type inet_proto . inet_service", heldKeys(view))],
     ["awaited", setOf("type inet_proto . inet_service", awaitedKeys(view))],
     ...bothFamilies("peers", ["ipv4_addr"], peers.map(tunnelAddressOf)),
-    [
-      "peer_zone",
-      mapOf(
-        "typeof ether saddr : ct zone",
-        peers.map((peer) => [macOf(peer.overlayAddress), `${peer.index}`]),
-      ),
-    ],
-    [
-      "reply_mark",
-      // The zone stands twice, because nftables 1.1.7 writes a single zone as a key in the wrong byte order.
-      mapOf(
-        "typeof ct zone . ct zone : meta mark",
-        peers.map(({ index }) => [`${index} . ${index}`, `${replyMark(mark, index)}`]),
-      ),
-    ],
+    zoneMap(view),
     ...accessSets(view),
     ...bothFamilies("own_hosts", ["ipv4_addr", "ipv4_addr"], ownHosts(view)),
     ...bothFamilies("hairpin", ["ipv4_addr", "ipv4_addr"], hairpins(view)),

@@ -105,7 +105,7 @@ function gone(): string[] {
     "ct status dnat tcp flags & (fin | syn | rst | ack) == syn drop",
     "meta l4proto tcp ct state established reject with tcp reset",
     "ct status dnat drop",
-    "reject with icmpx host-unreachable",
+    "reject with icmpx type host-unreachable",
   ];
 }
 

@@ -26,7 +26,7 @@ const FORBIDDEN_IPV6 = [
   `${limited("bound")} ${outside("ip6", "daddr", "bound_to6")}`,
 ].map(
   (limit) =>
-    `meta nfproto ipv6 iifname != "lo" ct state new ${limit} reject with icmpx port-unreachable`,
+    `meta nfproto ipv6 iifname != "lo" ct state new ${limit} reject with icmpx type port-unreachable`,
 );
 
 /**
@@ -52,7 +52,7 @@ function refuseInput(): string[] {
 const REFUSE = [
   `${limited("awaited")} goto unanswered`,
   "meta l4proto tcp reject with tcp reset",
-  "reject with icmpx port-unreachable",
+  "reject with icmpx type port-unreachable",
 ];
 
 /**

@@ -1,11 +1,10 @@
 /** Chains that send replies back through the node that has forwarded the request, by a mark. */
-import { macOf } from "../../base/overlay-links.ts";
 import { NODE_INDEX_BITS } from "../../mesh/mesh.ts";
 import { LINK, TASK_LINKS } from "../kernel-names.ts";
 import type { MeshView } from "../mesh-view.ts";
 import type { Family } from "../nft/family.ts";
-import type { Chain, Table } from "../nft/ruleset.ts";
-import { baseChain, chain, mapOf, PRIORITY } from "../nft/ruleset.ts";
+import type { Chain } from "../nft/ruleset.ts";
+import { baseChain, chain, PRIORITY } from "../nft/ruleset.ts";
 import { type NamedChain, type RulesetInit } from "./chain-parts.ts";
 import type { MarkLayout } from "./mark.ts";
 import { hex } from "./mark.ts";
@@ -17,7 +16,8 @@ export function markChains(view: MeshView, init: RulesetInit): readonly NamedCha
     ["mark_prerouting", baseChain("filter", "prerouting", PRIORITY.mangle, rules)],
     ...markInput(init),
     ["mark_reply", chain(markReply(mark))],
-    ["mark_bits", chain(markBits(mark))],
+    ["mark_postrouting", baseChain("filter", "postrouting", PRIORITY.mangle, afterRouting(mark))],
+    ["unmark", chain(unmark(mark))],
   ];
 }
 
@@ -26,19 +26,19 @@ function markPrerouting(view: MeshView, init: RulesetInit): string[] {
   const { subnet, subnet6 } = view;
   return [
     `ct direction reply ct original zone != 0 iifname "${TASK_LINKS}" jump mark_reply`,
-    ...(init.filtersPaths ? [hasWayBack("ip", subnet, init.mark)] : []),
-    ...(init.filtersPaths6 && subnet6 !== undefined ? [hasWayBack("ip6", subnet6, init.mark)] : []),
+    ...(init.filtersPaths ? [hasWayBack("ip", subnet)] : []),
+    ...(init.filtersPaths6 && subnet6 !== undefined ? [hasWayBack("ip6", subnet6)] : []),
   ];
 }
 
 /**
- * The host may have no route to a client whose packets arrive by the tunnel. With the flag in the mark, the
+ * The host may have no route to a client whose packets arrive by the tunnel. With the mark of its reply, the
  * reverse-path filter finds the route through the tunnel. The packet's own route does not change.
  */
-function hasWayBack(family: Family, subnet: string, mark: MarkLayout): string {
+function hasWayBack(family: Family, subnet: string): string {
   const isOfFamily = `meta nfproto ${family === "ip" ? "ipv4" : "ipv6"}`;
   const isClients = `iifname "${LINK}" ct direction original ${family} saddr != ${subnet}`;
-  return `${isOfFamily} ${isClients} meta mark set meta mark | ${hex(mark.flag)}`;
+  return `${isOfFamily} ${isClients} jump mark_reply`;
 }
 
 /** Marks clients that the keeper relays, so that the host's firewall can accept them (../firewalls). */
@@ -50,50 +50,25 @@ function markInput({ mark, dropsInput6 }: RulesetInit): [string, Chain][] {
   return [["mark_input", baseChain("filter", "input", PRIORITY.mangle, rules)]];
 }
 
-/**
- * One lookup if no other program has marked the packet. Otherwise bit by bit, because nft cannot combine a map's value
- * with a mark.
- */
+/** Copies the zone, which is the index of a node, to the mark. Bit by bit, because nft cannot combine two values. */
 function markReply(mark: MarkLayout): string[] {
-  return [
-    `meta mark & ${hex(mark.others)} == 0 meta mark set ct original zone . ct original zone map @reply_mark accept`,
-    `meta mark set meta mark & ${hex(mark.others)} | ${hex(mark.flag)} goto mark_bits`,
-  ];
-}
-
-function markBits(mark: MarkLayout): string[] {
-  return Array.from({ length: NODE_INDEX_BITS }, (_, bit) => {
+  const bits = Array.from({ length: NODE_INDEX_BITS }, (_, bit) => {
     const inZone = 1 << bit;
     const inMark = hex((1 << (bit + mark.shift)) >>> 0);
     return `ct original zone & ${inZone} == ${inZone} meta mark set meta mark | ${inMark}`;
   });
+  return [`meta mark set meta mark & ${hex(mark.others)} | ${hex(mark.flag)}`, ...bits];
 }
 
-/** The last rules before the tunnel. A reply gets the MAC address of the node in its mark, and the mark is removed. */
-export function egressTable(view: MeshView, mark: MarkLayout): Table {
-  const macs = view.peers.map((peer): [string, string] => [
-    `${(peer.index << mark.shift) >>> 0}`,
-    macOf(peer.overlayAddress),
-  ]);
-  const sendBack = [
-    `ether daddr set meta mark & ${hex(mark.indexMask)} map @peer_mac`,
-    // The encapsulated packet would inherit the mark, and be routed into the tunnel again.
-    `meta mark set meta mark & ${hex(mark.others)}`,
+function afterRouting({ flag }: MarkLayout): string[] {
+  return [`meta mark & ${hex(flag)} == ${hex(flag)} jump unmark`];
+}
+
+function unmark({ others }: MarkLayout): string[] {
+  return [
+    // The encapsulated packet would inherit the mark.
+    `oifname "${LINK}" meta mark set meta mark & ${hex(others)} accept`,
+    // The node of this reply has left the cluster. The reply must not leave by an uplink with the task's address.
+    `iifname "${TASK_LINKS}" ct direction reply ct original zone != 0 drop`,
   ];
-  const toReplies = `meta mark & ${hex(mark.flag)} == ${hex(mark.flag)} jump send_back`;
-  return {
-    sets: new Map([["peer_mac", mapOf("typeof meta mark : ether daddr", macs)]]),
-    chains: new Map([
-      [
-        "egress",
-        chain([toReplies], {
-          type: "filter",
-          hook: "egress",
-          priority: PRIORITY.filter,
-          device: LINK,
-        }),
-      ],
-      ["send_back", chain(sendBack)],
-    ]),
-  };
 }

@@ -2,9 +2,10 @@
 import { ipv6Of } from "../ipv6.ts";
 import { LINK, TASK_LINKS } from "../kernel-names.ts";
 import type { MeshView } from "../mesh-view.ts";
-import { keepLong } from "../nft/balance.ts";
+import { FORGET_CHOICE, keepLong } from "../nft/balance.ts";
 import { FAMILIES, suffixOf } from "../nft/family.ts";
 import { baseChain, chain, PRIORITY } from "../nft/ruleset.ts";
+import { beginsWith } from "../nft/sctp-chunks.ts";
 import {
   intoEither,
   leavesMesh,
@@ -47,7 +48,7 @@ const FROM_EITHER = [LINK, TASK_LINKS].map((name) => `iifname "${name}"`);
  */
 const ONE_PATH = FAMILIES.map(
   (family) =>
-    `sctp chunk heartbeat exists iifname "${TASK_LINKS}" ${family} saddr . sctp sport @sctp_targets${suffixOf(family)} drop`,
+    `${beginsWith("heartbeat")} iifname "${TASK_LINKS}" ${family} saddr . sctp sport @sctp_targets${suffixOf(family)} drop`,
 );
 
 /** Clients outside a port's allowed networks are not forwarded, and are refused like those of an unused port. */
@@ -89,6 +90,7 @@ function sourceChains(view: MeshView): readonly NamedChain[] {
   const { self, subnet, subnet6 } = view;
   const asThisNode = `snat ip to ${self.overlayAddress}`;
   const rules = [
+    FORGET_CHOICE,
     ...(subnet6 === undefined ? [] : ["meta nfproto ipv6 goto nat_postrouting6"]),
     // A member's own address would return to it through the tunnel as a local source.
     `oifname "${LINK}" ip saddr . rt ip nexthop @own_hosts ${asThisNode}`,

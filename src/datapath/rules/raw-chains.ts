@@ -1,8 +1,9 @@
 /** Chains that run before conntrack. */
+import { macOf } from "../../base/overlay-links.ts";
 import { LINK, TASK_LINKS } from "../kernel-names.ts";
 import type { MeshView } from "../mesh-view.ts";
 import { UNHEARD } from "../nft/balance.ts";
-import { baseChain, chain, PRIORITY } from "../nft/ruleset.ts";
+import { baseChain, chain, type ElementSet, mapOf, PRIORITY } from "../nft/ruleset.ts";
 import { type NamedChain, ofTunnel } from "./chain-parts.ts";
 import { LATE_ANSWER, PASS_BY } from "./late-answers.ts";
 import { TASK_REFUSAL } from "./task-refusals.ts";
@@ -14,14 +15,29 @@ export function rawChains(view: MeshView): readonly NamedChain[] {
     ["not_tcp", chain(notTCP(view))],
     ["from_member", chain(fromMember())],
     ["late_answer", chain(LATE_ANSWER)],
+    ...zoneChains(view),
   ];
 }
 
 /**
  * Connections from one client port through two nodes to one task have equal addresses and ports here. The zone tells
- * them apart.
+ * them apart. Each node has a chain, because versions of nftables differ in the byte order of a zone in a map.
  */
-const SET_ZONE = "ct original zone set ether saddr map @peer_zone";
+function zoneChains({ peers }: MeshView): NamedChain[] {
+  return peers.map(({ index }) => [zoneChainOf(index), chain([`ct original zone set ${index}`])]);
+}
+
+/** The map from a node's MAC address to its chain. */
+export function zoneMap({ peers }: MeshView): [name: string, map: ElementSet] {
+  const verdicts = peers.map(
+    ({ overlayAddress, index }) => [macOf(overlayAddress), `goto ${zoneChainOf(index)}`] as const,
+  );
+  return ["senders", mapOf("type ether_addr : verdict", verdicts)];
+}
+
+function zoneChainOf(nodeIndex: number): string {
+  return `zone_${nodeIndex}`;
+}
 
 /**
  * Runs before conntrack. It drops forbidden packets, exempts some from conntrack, and sets the zone that identifies the
@@ -31,7 +47,7 @@ function rawPrerouting(): string[] {
   return [
     "meta l4proto != tcp jump not_tcp",
     `${TASK_REFUSAL} jump first_refusal`,
-    `iifname "${LINK}" ${SET_ZONE}`,
+    `iifname "${LINK}" ether saddr vmap @senders`,
   ];
 }
 

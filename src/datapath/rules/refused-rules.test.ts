@@ -62,8 +62,8 @@ describe("a rule that the host refuses", () => {
 
   it("leads connections on without a timeout of their own, if the kernel has none", () => {
     const { ruleset } = acceptedBy(/ct timeout/);
-    const [first] = textsOf(ruleset, "tcp_one_of_1");
-    assert.match(first ?? "", /^dnat ip to /);
+    const [first] = textsOf(ruleset, "tcp_to_chosen");
+    assert.match(first ?? "", /^dnat ip /);
     assert(!ruleset.get("inet weft")?.sets.has("led_tcp"));
   });
 

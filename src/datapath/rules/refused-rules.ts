@@ -77,7 +77,8 @@ export class RefusedRules {
   #accepted(place: string, text: string): Rule | undefined {
     if (!this.#isRefused(place, text)) return rule(text);
     const part = DISPENSABLE.find((one) => one.test(text));
-    return part && this.#accepted(place, text.replace(part, "").trim());
+    const rest = part && text.replace(part, "").trim();
+    return rest === undefined || rest === "" ? undefined : this.#accepted(place, rest);
   }
 
   #isRefused(place: string, text: string): boolean {

@@ -4,7 +4,14 @@ import { PORT_PROTOCOLS } from "../../cluster/objects/ports.ts";
 import type { MeshPort, MeshProtocol } from "../../mesh/mesh.ts";
 import { TABLE } from "../kernel-names.ts";
 import type { MeshView } from "../mesh-view.ts";
-import { type Balance, endpointsType, keepLong, oneOf } from "../nft/balance.ts";
+import {
+  type Balance,
+  choiceOf,
+  endpointsType,
+  keepLong,
+  oneOf,
+  toChosen,
+} from "../nft/balance.ts";
 import { addressTypeOf, FAMILIES, type Family, suffixOf } from "../nft/family.ts";
 import {
   type Chain,
@@ -63,9 +70,7 @@ export function udpWays(rules: Ruleset, families: readonly Family[] = FAMILIES):
 }
 
 function waysOf(protocol: MeshProtocol, rules: Ruleset, families: readonly Family[]): Targets {
-  const sets = families.map((family) =>
-    rules.get(TABLE)?.sets.get(`${protocol}_endpoints${suffixOf(family)}`),
-  );
+  const sets = families.map((family) => rules.get(TABLE)?.sets.get(endpointsMap(protocol, family)));
   return new Map(
     sets.flatMap((set) =>
       Array.from(set?.elements ?? [], ([key, target]) => {
@@ -104,11 +109,10 @@ class PortTargets {
     const turned = (this.#nodeIndex - 1) % targets.length;
     targets.toSorted().forEach((target, place) => {
       const number = (place + turned) % targets.length;
-      this.#endpoints[protocol].set(`${publishedPort} . ${number}`, target);
+      this.#endpoints[protocol].set(`${publishedPort} . ${choiceOf(number)}`, target);
     });
-    if (!this.#chains.has(name)) {
-      this.#chains.set(name, chain(oneOf(balanceOf(protocol, this.#family), targets.length)));
-    }
+    if (!this.#chains.has(name))
+      this.#chains.set(name, chooser(protocol, targets.length, this.#family));
   }
 
   /** Addresses and ports, which are the values of the endpoints' map. */
@@ -119,12 +123,13 @@ class PortTargets {
 
   sets(): [string, ElementSet][] {
     const suffix = suffixOf(this.#family);
+    const target = `${addressTypeOf(this.#family)} . inet_service`;
     return [
       [`services${suffix}`, mapOf("type inet_proto . inet_service : verdict", this.#verdicts)],
       [`sctp_targets${suffix}`, this.#sctpTargets()],
       ...PORT_PROTOCOLS.map((protocol): [string, ElementSet] => [
-        `${protocol}_endpoints${suffix}`,
-        mapOf(endpointsOf(protocol, this.#family), this.#endpoints[protocol]),
+        endpointsMap(protocol, this.#family),
+        mapOf(endpointsType("inet_service", target), this.#endpoints[protocol]),
       ]),
     ];
   }
@@ -135,6 +140,25 @@ export function chainOf(protocol: MeshProtocol, endpoints: number, family: Famil
   return `${protocol}${suffixOf(family)}_one_of_${endpoints}`;
 }
 
+/** The name of the map from a published port and a choice to an endpoint. */
+export function endpointsMap(protocol: MeshProtocol, family: Family = "ip"): string {
+  return `${protocol}_choices${suffixOf(family)}`;
+}
+
+function chooser(protocol: MeshProtocol, count: number, family: Family): Chain {
+  return chain([oneOf(balanceOf(protocol, family), count, forwarderOf(protocol, family))]);
+}
+
+/** The name of the chain that forwards to the chosen endpoint. */
+function forwarderOf(protocol: MeshProtocol, family: Family): string {
+  return `${protocol}${suffixOf(family)}_to_chosen`;
+}
+
+function forwarder(protocol: MeshProtocol, family: Family): Chain {
+  const timeouts = protocol === "tcp" ? [keepLong(family)] : [];
+  return chain([...timeouts, ...toChosen(balanceOf(protocol, family))]);
+}
+
 /**
  * Chains that always exist. During a transaction, a packet may see the new verdict with the old rules. A new chain has
  * no old rules, so the packet would be refused.
@@ -142,15 +166,12 @@ export function chainOf(protocol: MeshProtocol, endpoints: number, family: Famil
 function keptChains(protocols: readonly MeshProtocol[]): readonly (readonly [string, Chain])[] {
   const counts = Array.from({ length: KEPT_CHAINS }, (_, index) => index + 1);
   return FAMILIES.flatMap((family) =>
-    protocols.flatMap((protocol) =>
-      counts.map(
-        (count) =>
-          [
-            chainOf(protocol, count, family),
-            chain(oneOf(balanceOf(protocol, family), count)),
-          ] as const,
+    protocols.flatMap((protocol) => [
+      [forwarderOf(protocol, family), forwarder(protocol, family)] as const,
+      ...counts.map(
+        (count) => [chainOf(protocol, count, family), chooser(protocol, count, family)] as const,
       ),
-    ),
+    ]),
   );
 }
 
@@ -161,20 +182,13 @@ const CHAINS_KEPT = keptChains(["tcp", "udp"]);
 const SCTP_CHAINS_KEPT = keptChains(["sctp"]);
 
 /**
- * One map for each protocol, because nft 1.0.6 cannot read its own `typeof th dport` back.
- *
  * The client's port selects the endpoint. After a server closes a connection, it takes a new one from the same port for
  * a continuation of the old one for a minute, unless the timestamps increase (RFC 7323 §5.2). They do through the same
  * node, so the same port reaches the same endpoint there. Other nodes number the endpoints from another start, and
  * reach another endpoint. With more nodes than endpoints, some nodes share one.
  */
 function balanceOf(protocol: MeshProtocol, family: Family): Balance {
-  const first = protocol === "tcp" ? `${keepLong(family)} ` : "";
-  const map = `${protocol}_endpoints${suffixOf(family)}`;
+  const map = endpointsMap(protocol, family);
   const by = `${family} saddr . ${protocol} sport`;
-  return { family, key: `${protocol} dport`, map, by, first };
-}
-
-function endpointsOf(protocol: MeshProtocol, family: Family): string {
-  return endpointsType(`${protocol} dport`, `${family} daddr . ${protocol} dport`);
+  return { family, key: `${protocol} dport`, map, hasPorts: true, by };
 }

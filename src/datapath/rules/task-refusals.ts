@@ -3,6 +3,7 @@ import { TASK_LINKS } from "../kernel-names.ts";
 import { IS_REFUSAL } from "../nft/balance.ts";
 import { type Family, suffixOf } from "../nft/family.ts";
 import { chain } from "../nft/ruleset.ts";
+import { beginsWithout } from "../nft/sctp-chunks.ts";
 import type { NamedChain } from "./chain-parts.ts";
 
 /** Matches refusals by a task. Managers connect to port 1 to provoke a refusal, which must pass. */
@@ -32,7 +33,7 @@ function firstRefusal(): string[] {
  */
 function sctpOfTask(): string[] {
   return [
-    "sctp chunk abort missing return",
+    `${beginsWithout("abort")} return`,
     "meta nfproto ipv6 goto sctp_of_task6",
     ...keptBack("ip", "sctp"),
   ];

@@ -2,7 +2,6 @@
 import type { MeshNode } from "../../mesh/mesh.ts";
 import { desired } from "../desired.ts";
 import type { HostFacts } from "../host/facts.ts";
-import { LINK } from "../kernel-names.ts";
 import type { MeshView } from "../mesh-view.ts";
 import { planTransaction } from "../nft/nft-plan.ts";
 import { renderTransaction } from "../nft/transaction.ts";
@@ -67,10 +66,9 @@ const FACTS: HostFacts = {
   keepsUnanswered: true,
 };
 
-/** One transaction for an empty network namespace. The rules of the tunnel's device use lo there. */
+/** One transaction for an empty network namespace. */
 export function trialRules(): string {
-  const text = renderTransaction(planTransaction(new Map(), desired(VIEW, FACTS).ruleset));
-  return text.replaceAll(`device "${LINK}"`, 'device "lo"');
+  return renderTransaction(planTransaction(new Map(), desired(VIEW, FACTS).ruleset));
 }
 
 function node(index: number): MeshNode {

@@ -18,13 +18,14 @@ import {
   uintOf,
 } from "../netlink/message.ts";
 import { NETLINK_NETFILTER, openNetlinkSocket, SOL_NETLINK } from "../netlink/netlink-socket.ts";
+import { beginsWithout } from "../nft/sctp-chunks.ts";
 
 /** The group of all log rules of Weft. Each network namespace has its own groups. */
 const GROUP = 9338;
 /** Rules that log packets of waiting clients. They exclude packets of old connections. */
 export const LOG_UNANSWERED: readonly string[] = [
   "tcp flags & (fin | syn | rst | ack) != syn drop",
-  "meta l4proto sctp sctp chunk init missing drop",
+  `${beginsWithout("init")} drop`,
   `log group ${GROUP}`,
 ];
 

@@ -14,7 +14,7 @@ import {
   wrong,
 } from "./json.ts";
 
-const HOOKS = ["prerouting", "input", "forward", "output", "postrouting", "egress"] as const;
+const HOOKS = ["prerouting", "input", "forward", "output", "postrouting"] as const;
 
 /** Throws an InvalidParameterError for an invalid question. */
 export function decodeTraceQuestion(bytes: Uint8Array): TraceQuestion {
@@ -121,7 +121,9 @@ function decodeOutcome(value: Readonly<Record<string, unknown>>): Outcome {
     case "refused":
       return { kind: "refused", at };
     case "dropped": {
-      const hook = HOOKS.find((one) => one === value["in"]);
+      // Nodes of version 0.2.0 have a hook after postrouting.
+      const hook =
+        value["in"] === "egress" ? "postrouting" : HOOKS.find((one) => one === value["in"]);
       if (hook === undefined) throw wrong(value);
       return { kind: "dropped", at, in: hook };
     }

@@ -277,7 +277,7 @@ describe("a member", { skip: (await labUnavailable()) ?? false }, () => {
     await worker.stopDaemon();
     for (const damage of [
       "nft delete table inet weft",
-      "ip rule del priority 1000",
+      "ip rule del priority 999",
       "ip route flush proto 147",
       "ip link del weft0",
       "iptables -D WEFT-FORWARD -i weft0 -j ACCEPT",

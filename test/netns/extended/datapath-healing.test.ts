@@ -24,7 +24,6 @@ const SILENT_MS_MAX = 60_000;
 const DAMAGES: readonly (readonly [what: string, ...commands: string[]])[] = [
   ["everybody's rules", "nft flush ruleset"],
   ["its table", "nft delete table inet weft"],
-  ["the tunnel's table", "nft delete table netdev weft"],
   ["a chain", "nft flush chain inet weft nat_output", "nft delete chain inet weft nat_output"],
   ["a chain's rules", "nft flush chain inet weft nat_prerouting"],
   ["a set's elements", "nft flush set inet weft held"],
@@ -37,9 +36,9 @@ const DAMAGES: readonly (readonly [what: string, ...commands: string[]])[] = [
   ["the tunnel's MTU", "ip link set weft0 mtu 1200"],
   ["a route", `ip route del ${B2}`],
   ["a route's next hop", `ip route replace ${B2} via 10.255.0.4 dev weft0 onlink proto 147`],
-  ["the way of replies", "ip route flush table 9338"],
-  ["its routing rule", "ip rule del priority 1000"],
-  ["all routing rules of its own table", "ip rule flush protocol 147"],
+  ["the way of replies", "ip route flush table 93380002"],
+  ["its routing rule", "ip rule del priority 999"],
+  ["the routing rule for one node", "ip rule del lookup 93380003"],
   ["a neighbour", "ip neigh del 10.255.0.3 dev weft0"],
   ["all neighbours", "ip neigh flush dev weft0 nud permanent"],
   ["a forwarding entry", `bridge fdb del 02:42:0a:ff:00:03 dev weft0 dst ${H2}`],
@@ -52,7 +51,7 @@ const DAMAGES: readonly (readonly [what: string, ...commands: string[]])[] = [
   ["the Engine's chain", "iptables -F DOCKER-USER"],
   ["its chain in iptables", "iptables -F WEFT-FORWARD"],
   ["the jump to that chain", "iptables -D FORWARD -j WEFT-FORWARD"],
-  ["everything at once", "nft flush ruleset", "ip link del weft0", "ip rule del priority 1000"],
+  ["everything at once", "nft flush ruleset", "ip link del weft0", "ip rule del priority 999"],
 ];
 
 describe("a damaged mesh", { skip: whyNot() }, () => {
@@ -248,7 +247,6 @@ async function stateOf(host: Host): Promise<string> {
   // One process for each tool, because starting them takes most of the time.
   const shown = await Promise.all([
     quiet(host.run("nft", "-s", "list", "table", "inet", "weft")),
-    quiet(host.run("nft", "-s", "list", "table", "netdev", "weft")),
     quiet(host.run("iptables", "-S")),
     quiet(inNamespace(namespace, ["ip", "-4", "-force", "-batch", "-"], SHOWN_BY_IP)),
     quiet(host.run("bridge", "fdb", "show", "dev", "weft0")),
