@@ -18,6 +18,7 @@ class FakeLibrary {
 
   open(): EnteredNft {
     const library: Library = {
+      hasSeparateContexts: true,
       create: () => {
         const context = { of: this.where };
         this.contexts.add(context);

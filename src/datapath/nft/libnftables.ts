@@ -20,6 +20,8 @@ const OUTPUT_TERSE = 1 << 11;
 export type Context = object;
 
 export interface Library {
+  /** Before version 1.0, freeing a context frees memory that the others use. */
+  readonly hasSeparateContexts: boolean;
   readonly create: (flags: number) => Context | null;
   readonly free: (context: Context) => void;
   readonly bufferOutput: (context: Context) => number;
@@ -146,6 +148,8 @@ function load(): Library {
   koffi.opaque("nft_ctx");
   const run = library.func("int nft_run_cmd_from_buffer(nft_ctx *ctx, const char *buf)");
   return {
+    // This function came with version 1.0.
+    hasSeparateContexts: hasSymbol(library, "nft_ctx_add_var"),
     create: library.func("nft_ctx *nft_ctx_new(uint32_t flags)"),
     free: library.func("void nft_ctx_free(nft_ctx *ctx)"),
     bufferOutput: library.func("int nft_ctx_buffer_output(nft_ctx *ctx)"),
@@ -164,4 +168,13 @@ function load(): Library {
           }),
       ),
   };
+}
+
+function hasSymbol(library: ReturnType<typeof koffi.load>, name: string): boolean {
+  try {
+    library.symbol(name, "void *");
+    return true;
+  } catch {
+    return false;
+  }
 }

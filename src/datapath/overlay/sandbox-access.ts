@@ -59,12 +59,14 @@ function closedLater(conntrack: Conntrack, clock: Clock): Conntrack {
   };
 }
 
-/** Undefined if the library cannot be loaded. */
+/** Undefined if the library cannot be loaded, or is too old for a second context. */
 function enteredNft(path: string, clock: Clock): Nft | undefined {
   try {
+    const library = libnftables();
+    if (!library.hasSeparateContexts) return undefined;
     const within = inNetworkNamespace;
     const isBusy = isLibnftablesBusy;
-    return new EnteredNft({ library: libnftables(), within, clock, isBusy }, path);
+    return new EnteredNft({ library, within, clock, isBusy }, path);
   } catch {
     // The reason was logged for the host's own namespace.
     return undefined;
