@@ -61,7 +61,7 @@ hosts: ## tests on hosts of other Debian releases, before a release of Weft: REL
 	@scripts/setup.sh test
 	@test/run-releases.sh $(RELEASES)
 
-kernel: setup ## tests on the kernels of Debian 12 and 13, emulated: KERNELS=trixie FILES='test/kernel/cluster.test.ts' (root)
+kernel: setup ## tests on the kernels of Debian 11, 12 and 13, emulated: KERNELS=trixie FILES='test/kernel/cluster.test.ts' (root)
 	@KERNELS='$(KERNELS)' test/kernel/run.sh $(FILES)
 
 soak: setup ## operations under load, and what clients lost: make soak SOAK='--minutes 10 --seed 7' (root)

@@ -5,6 +5,7 @@ for word in $(cat /proc/cmdline); do
   case $word in
   weft.root=*) root=${word#*=} ;;
   weft.modules=*) modules=${word#*=} ;;
+  weft.tools=*) tools=${word#*=} ;;
   weft.files=*) files=${word#*=} ;;
   weft.counting=*) counting=${word#*=} ;;
   esac
@@ -17,13 +18,14 @@ mount -t tmpfs tmpfs /dev/shm
 mount -t devpts devpts /dev/pts
 mount --bind "$modules/lib/modules" /lib/modules
 mountpoint -q /sys/fs/cgroup || mount -t cgroup2 cgroup2 /sys/fs/cgroup
+[ ! -e "$tools" ] || tar -xf "$tools" -C / --keep-directory-symlink
 ip link set lo up
 # V8's threads crash the process in the emulator.
 export NODE_COMPILE_CACHE=/tmp/compiled GOGC=400 NODE_OPTIONS=--v8-pool-size=0
 # The clock of a guest that counts instructions is as slow as its processor.
 [ -n "$counting" ] || export WEFT_LAB_PATIENCE=10
 cd "$root" || exit
-echo "The kernel is up: Linux $(uname -r)"
+echo "The kernel is up: Linux $(uname -r), $(nft --version), $(ip -V)"
 failed=0
 for file in ${files//,/ }; do
   if [[ $file != *.test.ts ]]; then
