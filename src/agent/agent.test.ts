@@ -792,6 +792,29 @@ describe("the node", () => {
     assert.equal(problem(), undefined);
   });
 
+  it("names the tasks that survive a runtime with live-restore, also after the daemon's restart", async () => {
+    const node = await makeNode().start();
+    node.agent.onMesh(makeMesh(1));
+    const job = makeTask("t3", { jobIteration: 0 });
+    await node.assign(makeTask("t1"), makeTask("t2"), job);
+    const survivorsAfter = async (event: () => Promise<void> | void) => {
+      await event();
+      await node.wait();
+      await node.wait();
+      return node.reporter.description?.survivingTasks;
+    };
+    const setAvailable = (isAvailable: boolean) => () => node.runtime.setAvailable(isAvailable);
+    assert.equal(await survivorsAfter(setAvailable(false)), undefined, "without live-restore");
+    await survivorsAfter(setAvailable(true));
+    await survivorsAfter(() => node.runtime.keepContainers());
+    assert.deepEqual(await survivorsAfter(setAvailable(false)), ["t1", "t2", "t3"]);
+    node.runtime.exit("t3", 0);
+    assert.deepEqual(await survivorsAfter(() => node.runtime.exit("t2", 1)), ["t1", "t3"]);
+    assert.deepEqual(await survivorsAfter(() => node.restart()), ["t1"]);
+    assert.equal(await survivorsAfter(setAvailable(true)), undefined);
+    assert.equal(node.reporter.statesOf("t1").at(-1), "running");
+  });
+
   it("lets the hosts' firewalls see all tunnel packets while a peer gets none", async () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));

@@ -50,6 +50,7 @@ import { SessionReports } from "./session-reports.ts";
 import { LinkWatch } from "./tasks/link-watch.ts";
 import { type TaskProcessReader, taskProcesses } from "./tasks/processes.ts";
 import { SilentTasks } from "./tasks/silent-tasks.ts";
+import { SurvivingTasks } from "./tasks/surviving-tasks.ts";
 import { removeTaskFiles, TaskFiles } from "./tasks/task-files.ts";
 import { TaskLogs } from "./tasks/task-logs.ts";
 import { type TaskRequests, taskRequests } from "./tasks/task-requests.ts";
@@ -117,6 +118,7 @@ export class Agent implements Startable, SessionHandler {
   readonly #files: TaskFiles;
   readonly #applier: MeshApplier;
   readonly #silent: SilentTasks;
+  readonly #surviving: SurvivingTasks;
   readonly #reports: SessionReports;
   readonly #announcement: OwnAnnouncement | undefined;
   readonly #worker: Worker;
@@ -174,6 +176,7 @@ export class Agent implements Startable, SessionHandler {
     this.#networks = new NetworkSweeper(shared);
     this.attachments = new NodeAttachments(shared);
     this.#links = new LinkWatch(shared);
+    this.#surviving = new SurvivingTasks(shared);
     this.#describer = new NodeDescriber({ ...shared, hostname: init.hostname });
     this.#encryptor = new NodeEncryptor({ ...shared, tunnels: datapath.encryption });
     this.#memory = new MemoryFiles({
@@ -211,6 +214,7 @@ export class Agent implements Startable, SessionHandler {
       () => this.#announcement?.stop(),
       () => this.#encryptor.stop(),
       () => this.#describer.stop(),
+      () => this.#surviving.stop(),
       () => this.#links.stop(),
       () => this.#networks.stop(),
       () => this.attachments.stop(),

@@ -41,6 +41,8 @@ export interface NodeFacts {
   readonly claims: ReadonlyMap<string, PortClaim>;
   /** Local tasks that stopped serving although their runtime does not say so. Writer: SilentTasks. */
   readonly silent: ReadonlySet<string>;
+  /** Local tasks that still run while the runtime has a problem. Undefined if it would end them. Writer: SurvivingTasks. */
+  readonly surviving: readonly string[] | undefined;
   /** The mesh that the kernel has. Set again by each pass. Writer: MeshApplier. */
   readonly applied: AppliedMesh | undefined;
   /** The mesh has IPv6 on this host. Undefined until the kernel has a mesh. Writer: MeshApplier. */
@@ -132,6 +134,7 @@ const NOTHING_KNOWN: NodeFacts = {
   holds: new Map(),
   claims: new Map(),
   silent: new Set(),
+  surviving: undefined,
   applied: undefined,
   ipv6: undefined,
   reachable: new Set(),

@@ -61,7 +61,7 @@ export class NodeDescriber implements Startable {
     this.#interfaces = components.interfaces ?? networkInterfaces;
     components.facts.watch(["runtime"], () => void this.#onRuntime());
     // Other nodes wait for a new key or a volume, and tasks for a plugin.
-    components.facts.watch(["encryption", "csi", "volumes"], () => this.#look());
+    components.facts.watch(["encryption", "csi", "volumes", "surviving"], () => this.#look());
   }
 
   /** From the last daemon. It describes a node whose runtime does not start with the host. */
@@ -164,8 +164,11 @@ export class NodeDescriber implements Startable {
     const { engine, description, kernelProblems, encryption, csi, volumes } = facts.now;
     if (engine === undefined || encryption === undefined || !this.#isKnown) return;
     const found = this.#interfaces();
+    const { keepsContainers: _keeps, ...ofEngine } = engine;
+    const runtimeProblem = this.#runtimeProblem;
+    const survivingTasks = runtimeProblem === undefined ? undefined : facts.now.surviving;
     const next: NodeDescription = {
-      ...engine,
+      ...ofEngine,
       hostname,
       addresses: hostAddresses(found),
       interfaces: hostInterfaces(found),
@@ -176,7 +179,7 @@ export class NodeDescriber implements Startable {
       encryption,
       csi,
       ...(volumes.length === 0 ? {} : { volumes }),
-      ...defined({ runtimeProblem: this.#runtimeProblem }),
+      ...defined({ runtimeProblem, survivingTasks }),
       ...(kernelProblems.length === 0 ? {} : { kernelProblems }),
     };
     if (JSON.stringify(next) !== JSON.stringify(description)) facts.set("description", next);

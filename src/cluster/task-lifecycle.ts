@@ -31,6 +31,31 @@ export function isAway(node: Node | undefined): boolean {
   return node?.status.state === "down" && !hasLeft(node);
 }
 
+/** Whether the node is in touch, and down only because its runtime is away. */
+export function lacksRuntime({ status, description }: Node): boolean {
+  const problem = description?.runtimeProblem;
+  return status.state === "down" && problem !== undefined && status.message === problem;
+}
+
+/** Whether the node is down and serves nothing. With `live-restore`, a node serves while its runtime is away. */
+export function isOutOfService(node: Node): boolean {
+  return node.status.state === "down" && survivorsOn(node) === undefined;
+}
+
+/** Whether the task's node is down, and does not report that the task still runs. */
+export function isDownWith(task: Task, node: Node | undefined): boolean {
+  return node?.status.state === "down" && survivorsOn(node)?.includes(task.id) !== true;
+}
+
+/** Whether the task is unreachable with its node, and may return. */
+export function isAwayWith(task: Task, node: Node | undefined): boolean {
+  return isAway(node) && isDownWith(task, node);
+}
+
+function survivorsOn(node: Node): readonly string[] | undefined {
+  return lacksRuntime(node) ? node.description?.survivingTasks : undefined;
+}
+
 /**
  * The status message of a node that has left. It stays in the list until it is removed, and joins again as a new node.
  */

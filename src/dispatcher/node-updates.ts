@@ -11,7 +11,7 @@ import type { TaskID } from "../base/ids.ts";
 import { Reconciler } from "../base/lifecycle.ts";
 import type { Logger } from "../base/logger.ts";
 import type { Change, Snapshot, Store } from "../cluster/store.ts";
-import { isAway } from "../cluster/task-lifecycle.ts";
+import { isAway, lacksRuntime } from "../cluster/task-lifecycle.ts";
 import type { TunnelKeys } from "../protocol/assignment.ts";
 import type { Attachments } from "./attachments.ts";
 import { DirtySet, type TakenChanges } from "./dirty-set.ts";
@@ -25,7 +25,6 @@ import { networksShownTo, overlaysOfNode, stoppingEndpoints } from "./mesh/queri
 import { assignmentsOfNode, payloadsOfNode } from "./node-assignments.ts";
 import type { NodeSession } from "./node-session.ts";
 import type { NodeLiveness } from "./nodes/liveness.ts";
-import { lacksRuntime } from "./nodes/node-writes.ts";
 import type { DriverSecrets } from "./secrets/driver-secrets.ts";
 
 /** Beyond this the list is cleared, and faults that persist are logged again. */

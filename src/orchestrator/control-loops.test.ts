@@ -7,7 +7,13 @@ import type { Task } from "../cluster/objects.ts";
 import { createMemoryStore } from "../cluster/open-store.ts";
 import type { Store } from "../cluster/store.ts";
 import { isWanted, LEFT_MESSAGE } from "../cluster/task-lifecycle.ts";
-import { makeNetwork, makeNode, makePort, makeService } from "../cluster/testing/factories.ts";
+import {
+  makeNetwork,
+  makeNode,
+  makePort,
+  makeService,
+  withoutRuntime,
+} from "../cluster/testing/factories.ts";
 import { mustStop } from "../protocol/assignment.ts";
 import { Orchestrator } from "./orchestrator.ts";
 import { SimulatedCluster } from "./testing/simulated-cluster.ts";
@@ -230,6 +236,29 @@ test("a dead node's tasks start elsewhere at once, and stop there when it return
     stopped.map(({ serviceID }) => serviceID),
     ["t"],
   );
+});
+
+test("tasks that survive their Engine stay, and are replaced when they end or are updated", async () => {
+  await using cluster = await SimulatedCluster.of(THREE);
+  await cluster.createService({ id: "s", replicas: 9 });
+  const wantedOnN3 = () => cluster.running("s").filter(({ nodeID }) => nodeID === "n3");
+  const before = wantedOnN3().map(({ id }) => id);
+  const survive = async (survivingTasks: readonly string[]) => {
+    await cluster.store.update((tx) => {
+      tx.put("node", withoutRuntime(tx.get("node", "n3") ?? assert.fail(), survivingTasks));
+    });
+    return (await cluster.advance(600_000)).tasksOfService("s").length;
+  };
+  assert.equal(await survive(before), 9, "no task is added");
+  assert.equal(cluster.spread("s"), "n1:3 n2:3 n3:3");
+  assert.equal(await survive(before.slice(1)), 10);
+  assert.deepEqual([cluster.running("s").length, wantedOnN3().length], [9, 2]);
+  await cluster.updateService("s", (spec) => ({
+    ...spec,
+    taskTemplate: { ...spec.taskTemplate, forceUpdate: 1 },
+  }));
+  await cluster.settle();
+  assert.deepEqual([cluster.running("s").length, wantedOnN3().length], [9, 0]);
 });
 
 test("a removed node's tasks are replaced and deleted", async () => {

@@ -11,7 +11,7 @@ import {
   type Task,
   type TaskSpec,
 } from "../cluster/objects.ts";
-import { isWanted } from "../cluster/task-lifecycle.ts";
+import { isDownWith, isWanted } from "../cluster/task-lifecycle.ts";
 import type { PlacementRules, ServiceContext } from "./service-context.ts";
 import { hasEnded, isOutOfReach, isRunning, isServing, type Slot } from "./slots.ts";
 
@@ -161,5 +161,5 @@ export function keepsData({ containerSpec }: TaskSpec): boolean {
 const KEEPING_DATA: ReadonlySet<Mount["type"]> = new Set(["volume", "bind", "cluster"]);
 
 function serves(task: Task, node: Node | undefined): boolean {
-  return isRunning(task) && node !== undefined && node.status.state !== "down";
+  return isRunning(task) && node !== undefined && !isDownWith(task, node);
 }

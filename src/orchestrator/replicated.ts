@@ -1,6 +1,6 @@
 /** Replicated services: as many slots as the spec has replicas, on any node. */
 import type { Task } from "../cluster/objects.ts";
-import { isUsable } from "../cluster/task-lifecycle.ts";
+import { isDownWith } from "../cluster/task-lifecycle.ts";
 import { mayStay } from "./constraint-enforcer.ts";
 import { isSettled } from "./restart.ts";
 import {
@@ -22,7 +22,9 @@ export function replicatedRules({ nodes, service, tasksOfNode }: ServiceContext)
       if (task.nodeID === undefined) return false;
       const { nodeID } = task;
       const node = nodes.get(nodeID);
-      return !isUsable(node) || !mayStay(task, service, node, () => tasksOfNode(nodeID));
+      if (node === undefined || isDownWith(task, node)) return true;
+      const isDrained = node.spec.availability === "drain";
+      return isDrained || !mayStay(task, service, node, () => tasksOfNode(nodeID));
     },
     mayReplace: () => true,
   };

@@ -3,7 +3,7 @@ import { assert } from "../base/assert.ts";
 import type { InParts } from "../base/in-parts.ts";
 import { onceForEach } from "../base/memo.ts";
 import { isTerminal, type Node, type Task, type TaskState } from "../cluster/objects.ts";
-import { isAway, isOver, isWanted } from "../cluster/task-lifecycle.ts";
+import { isAwayWith, isOver, isWanted } from "../cluster/task-lifecycle.ts";
 import type { SlotOrNode } from "./service-context.ts";
 
 export interface Slot {
@@ -102,8 +102,8 @@ export function hasStopped(task: Task, nodes: ReadonlyMap<string, Node>): boolea
 }
 
 /** Whether the task's node is unreachable. It may return with the task. */
-export function isOutOfReach({ nodeID }: Task, nodes: ReadonlyMap<string, Node>): boolean {
-  return nodeID !== undefined && isAway(nodes.get(nodeID));
+export function isOutOfReach(task: Task, nodes: ReadonlyMap<string, Node>): boolean {
+  return task.nodeID !== undefined && isAwayWith(task, nodes.get(task.nodeID));
 }
 
 export function isRunning({ status }: Task): boolean {

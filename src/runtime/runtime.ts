@@ -120,7 +120,7 @@ export interface ContainerState {
   readonly oomKilled?: boolean;
 }
 
-export interface RuntimeEvent {
+export interface ContainerEvent {
   readonly taskID: string;
   readonly containerID: string;
   /** `signal`: the container got a signal and may end. */
@@ -128,6 +128,9 @@ export interface RuntimeEvent {
   /** As "15". */
   readonly signal?: string;
 }
+
+/** `reload`: the runtime has read its settings again, so its description may differ. */
+export type RuntimeEvent = ContainerEvent | { readonly kind: "reload" };
 
 export interface EnsureImageInit {
   /** The CLI's X-Registry-Auth: base64url of JSON. */
@@ -163,7 +166,10 @@ export interface LogFrame {
 }
 
 /** The runtime's description of itself and its host. */
-export type RuntimeDescription = Omit<NodeDescription, "addresses">;
+export interface RuntimeDescription extends Omit<NodeDescription, "addresses"> {
+  /** Containers continue while the runtime is stopped, and it adopts them when it returns. */
+  readonly keepsContainers?: true;
+}
 
 export interface Runtime {
   /** Describes the node. Throws UnavailableError if the runtime does not answer. */
@@ -199,7 +205,7 @@ export interface Runtime {
   list(): Promise<readonly ContainerState[]>;
   /** Whether containers of tasks came, went, or have another state than in the last list. Costs the runtime little. */
   hasOtherContainers(): Promise<boolean>;
-  /** Events of tasks' containers until the signal. Throws UnavailableError when the runtime goes away. */
+  /** Events of the runtime and of tasks' containers until the signal. Throws UnavailableError when the runtime goes away. */
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent>;
   /** Events since the last read one, such as those from before the runtime answered again. */
   missedEvents(): Promise<readonly RuntimeEvent[]>;

@@ -10,7 +10,7 @@ import type {
 } from "../cluster/objects.ts";
 import { isSamePlugin } from "../cluster/plugin-names.ts";
 import type { Snapshot } from "../cluster/store.ts";
-import { isOver } from "../cluster/task-lifecycle.ts";
+import { isDownWith, isOver } from "../cluster/task-lifecycle.ts";
 
 /** The beginning of a mount's source that names a group of volumes. */
 const GROUP = "group:";
@@ -124,7 +124,7 @@ export class VolumeUses {
   /** A dead node's tasks give their volumes free, so that others can replace them. */
   #counts(task: Task): boolean {
     const node = this.#snapshot.get("node", task.nodeID ?? "");
-    return !isOver(task) && node !== undefined && node.status.state !== "down";
+    return !isOver(task) && node !== undefined && !isDownWith(task, node);
   }
 }
 

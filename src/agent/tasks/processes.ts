@@ -1,4 +1,5 @@
 /** Reads the state of a task's first process from the kernel. */
+import { readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { constants } from "node:os";
 import { socketCountsOf, socketsOf, type TaskSockets } from "./task-sockets.ts";
@@ -15,6 +16,8 @@ export interface TaskProcessReader {
   workedMs(pid: number): Promise<number | undefined>;
   /** Whether the process reacts to this signal, by default SIGTERM. A process that ignores it has to be killed. */
   hears(pid: number, signal?: string): Promise<boolean>;
+  /** Whether the process exists and belongs to this container. Another process may have got its ID. */
+  runsIn(pid: number, containerID: string): boolean;
 }
 
 /** From /proc. */
@@ -31,6 +34,16 @@ export const taskProcesses: TaskProcessReader = {
   hears: async (pid, signal) => {
     const status = await readFile(`/proc/${pid}/status`, "latin1").catch(() => "");
     return hearsSignal(status, signal);
+  },
+  runsIn: (pid, containerID) => {
+    try {
+      // Each of the Engine's cgroup drivers names a container's group after its ID.
+      return readFileSync(`/proc/${pid}/cgroup`, "latin1").includes(containerID);
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      // Other errors, such as a lack of file descriptors, are no reason to replace a task.
+      return code !== "ENOENT" && code !== "ESRCH";
+    }
   },
 };
 

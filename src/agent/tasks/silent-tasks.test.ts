@@ -3,6 +3,7 @@ import { it } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import { FakeClock } from "../../base/clock.ts";
 import type { TaskStatus } from "../../cluster/objects.ts";
+import { FakeRuntime } from "../../runtime/testing/fake-runtime.ts";
 import { FactTable } from "../facts.ts";
 import { makeTask } from "../testing/fakes.ts";
 import { SilentTasks } from "./silent-tasks.ts";
@@ -18,6 +19,16 @@ it("finds a task that stopped serving as quickly on a busy host", async () => {
   clock.advance(100);
   await turn();
   assert.deepEqual([...facts.now.silent], ["t1"]);
+  await silent.stop();
+});
+
+it("keeps a task without a listener while an Engine with live-restore is away", async () => {
+  const { facts, silent, served } = checked();
+  served.clear();
+  facts.set("engine", { ...(await new FakeRuntime().describe()), keepsContainers: true });
+  facts.set("runtime", { state: "silent" });
+  await turn();
+  assert.deepEqual([...facts.now.silent], []);
   await silent.stop();
 });
 
@@ -65,6 +76,7 @@ function checked() {
       counts: async () => undefined,
       hears: async () => true,
       workedMs: async () => 0,
+      runsIn: () => true,
     },
   });
   return { clock, facts, silent, served, look };

@@ -108,7 +108,9 @@ export class SilentTasks {
       checked += 1;
       // One listening socket is enough: a task need not serve every port that its service publishes.
       const served = (await processes.sockets(pid).catch(() => undefined))?.served;
-      if (served === undefined || served.size === 0) silent.add(id);
+      // With live-restore nothing stops the task, so it may be one that has never listened.
+      const mayBeStopping = facts.now.engine?.keepsContainers !== true || this.#signalled.has(id);
+      if (served === undefined || (served.size === 0 && mayBeStopping)) silent.add(id);
     }
     this.#isChecking = false;
     if (this.#isStopped) return;

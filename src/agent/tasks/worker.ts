@@ -190,7 +190,10 @@ export class Worker implements Startable {
     }
   }
 
-  #onEvent({ taskID, kind, signal }: RuntimeEvent): void {
+  #onEvent(event: RuntimeEvent): void {
+    // Parts that watch this field ask the runtime again.
+    if (event.kind === "reload") return this.#components.facts.set("runtime", { state: "answers" });
+    const { taskID, kind, signal } = event;
     const machine = this.#machines.get(taskID);
     if (kind === "signal") machine?.noteSignal(signal);
     else machine?.markDirty();

@@ -99,6 +99,8 @@ export class FakeNode {
           },
           hears: async () => this.hearsSignals,
           workedMs: async () => this.workedMs,
+          runsIn: (_pid, containerID) =>
+            this.runtime.containers.get(containerID)?.state.phase === "running",
         },
         requests: {
           observe: async () => {},

@@ -9,7 +9,7 @@ import {
 import { publishedPorts } from "../../cluster/predefined-networks.ts";
 import { localNetworks } from "../../cluster/service-networks.ts";
 import type { Snapshot } from "../../cluster/store.ts";
-import { isAway } from "../../cluster/task-lifecycle.ts";
+import { isAwayWith } from "../../cluster/task-lifecycle.ts";
 import { encodeIteration, encodeMeta } from "../wire/meta.ts";
 import { endpoint, serviceSpec, updateStatus } from "../wire/service.ts";
 
@@ -88,7 +88,8 @@ export function statusOfService(service: Service, snapshot: Snapshot) {
     .filter((task) => task.jobIteration === service.jobStatus?.jobIteration)
     .filter(
       (task) =>
-        task.status.state === "complete" || !isAway(snapshot.get("node", task.nodeID ?? "")),
+        task.status.state === "complete" ||
+        !isAwayWith(task, snapshot.get("node", task.nodeID ?? "")),
     );
   const inState = (state: TaskState) =>
     counted.filter((task) => task.status.state === state).length;

@@ -12,7 +12,7 @@ import {
 } from "../../cluster/objects.ts";
 import { hidesIngress, isLocal } from "../../cluster/service-networks.ts";
 import type { Snapshot } from "../../cluster/store.ts";
-import { isAway, isWanted } from "../../cluster/task-lifecycle.ts";
+import { isAwayWith, isWanted } from "../../cluster/task-lifecycle.ts";
 import { encodeIteration, encodeMeta } from "./meta.ts";
 import {
   type Codec,
@@ -118,7 +118,7 @@ export function shownDesiredState(task: Task, snapshot: Snapshot): TaskState {
 /** Whether the task should run, but its node is unavailable. A complete task stays complete. */
 function isLost(task: Task, snapshot: Snapshot): boolean {
   const isToRun = isWanted(task) && task.status.state !== "complete";
-  return isToRun && isAway(snapshot.get("node", task.nodeID ?? ""));
+  return isToRun && isAwayWith(task, snapshot.get("node", task.nodeID ?? ""));
 }
 
 function encodeAttachment(attachment: NetworkAttachment, snapshot: Snapshot) {

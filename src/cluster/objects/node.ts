@@ -98,6 +98,8 @@ export interface NodeDescription {
   readonly volumes?: readonly string[];
   /** Why the node cannot run tasks, for example without its Docker Engine. Its status is then down. */
   readonly runtimeProblem?: string;
+  /** With `runtimeProblem` and the Engine's `live-restore`: the tasks that still run. They keep their slots and clients. */
+  readonly survivingTasks?: readonly string[];
   /** Rules of the mesh that the node's kernel refuses, one sentence each. */
   readonly kernelProblems?: readonly string[];
 }

@@ -235,3 +235,14 @@ export function makeCluster(
     ...rest,
   };
 }
+
+/** The node while its Engine, which has `live-restore`, is away. */
+export function withoutRuntime(node: Node, survivingTasks: readonly string[]): Node {
+  const runtimeProblem = "its container runtime is away: no answer";
+  const description = { ...node.description, runtimeProblem, survivingTasks } as NodeDescription;
+  return {
+    ...node,
+    description,
+    status: { ...node.status, state: "down", message: runtimeProblem },
+  };
+}

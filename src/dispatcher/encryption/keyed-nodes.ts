@@ -4,7 +4,7 @@ import { wantedGeneration } from "../../cluster/encryption.ts";
 import { findCluster } from "../../cluster/finders.ts";
 import type { Node } from "../../cluster/objects.ts";
 import type { Snapshot } from "../../cluster/store.ts";
-import { hasLeft } from "../../cluster/task-lifecycle.ts";
+import { hasLeft, isOutOfService } from "../../cluster/task-lifecycle.ts";
 import { dataPathAddrOf } from "../../cluster/underlay.ts";
 import type { KeyedNode } from "../../datapath/encryption/wanted-keys.ts";
 import type { TunnelKeys } from "../../protocol/assignment.ts";
@@ -45,10 +45,8 @@ function ownersOf(nodes: readonly Node[]): ReadonlyMap<string, Node> {
   return owners;
 }
 
-function keyedNode(
-  { id, status, description }: Node,
-  owners: ReadonlyMap<string, Node>,
-): KeyedNode {
+function keyedNode(node: Node, owners: ReadonlyMap<string, Node>): KeyedNode {
+  const { id, status, description } = node;
   const { keys = [], sendsWith = 0 } = description?.encryption ?? {};
   const address = dataPathAddrOf(status);
   return {
@@ -56,6 +54,6 @@ function keyedNode(
     address,
     keys: new Map(keys.map(({ generation, publicKey }) => [generation, publicKey])),
     sendsWith,
-    isDown: status.state === "down" || owners.get(address)?.id !== id,
+    isDown: isOutOfService(node) || owners.get(address)?.id !== id,
   };
 }

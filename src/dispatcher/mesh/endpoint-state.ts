@@ -1,9 +1,14 @@
 /** Decides whether a task gets new connections, for published ports and overlay networks alike. Pure. */
 import type { AttachmentID, TaskID } from "../../base/ids.ts";
 import { isTaskStateAtLeast, type Node, type Task } from "../../cluster/objects.ts";
-import { isOver, isSucceededAtOnce, isWanted } from "../../cluster/task-lifecycle.ts";
+import {
+  isDownWith,
+  isOver,
+  isSucceededAtOnce,
+  isWanted,
+  lacksRuntime,
+} from "../../cluster/task-lifecycle.ts";
 import type { OnFault } from "../faults.ts";
-import { lacksRuntime } from "../nodes/node-writes.ts";
 import type { LastTasks } from "./last-tasks.ts";
 
 /** Results of probing the endpoints of nodes whose daemon does not answer. */
@@ -31,7 +36,7 @@ export function endpointState(
   facts: EndpointFacts,
 ): "live" | "draining" | undefined {
   if (facts.lost.has(task.id)) return undefined;
-  if (node.status.state === "down") {
+  if (isDownWith(task, node)) {
     return facts.answering.has(task.id) || lacksRuntime(node) ? "draining" : undefined;
   }
   if (task.status.unhealthy === true) return "draining";

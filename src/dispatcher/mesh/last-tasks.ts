@@ -7,7 +7,7 @@
 import type { TaskID } from "../../base/ids.ts";
 import type { Task } from "../../cluster/objects.ts";
 import type { Snapshot } from "../../cluster/store.ts";
-import { isOver, isWanted } from "../../cluster/task-lifecycle.ts";
+import { isDownWith, isOver, isWanted } from "../../cluster/task-lifecycle.ts";
 import { guarded, type OnFault } from "../faults.ts";
 import type { EndpointEvidence } from "./endpoint-state.ts";
 import type { MeshChange } from "./mesh-of-store.ts";
@@ -60,7 +60,7 @@ function lastOfService(
   const nodeOf = ({ nodeID }: Task) => snapshot.get("node", nodeID ?? "");
   const serving = tasks.filter((task) => {
     const { state, unhealthy } = task.status;
-    const isDown = nodeOf(task)?.status.state === "down";
+    const isDown = isDownWith(task, nodeOf(task));
     return state === "running" && unhealthy !== true && !lost.has(task.id) && !isDown;
   });
   // A successor without a node may get one when this task has made room.

@@ -22,6 +22,7 @@ import {
   makeService,
   makeTask,
   type TaskInit,
+  withoutRuntime,
 } from "../../cluster/testing/factories.ts";
 import { ingressOf, type Mesh } from "../../mesh/mesh.ts";
 import { ingressTable, meshOf as listed, type MeshTable } from "../../mesh/mesh-table.ts";
@@ -241,6 +242,24 @@ test("connections to a node's tasks continue while only its Engine is away, and 
   const problem = "its container runtime is away: it is killed";
   assert.equal(await stateOn(problem, problem), "draining");
   assert.equal(await stateOn(problem, "heartbeat failure"), undefined, "the host has died since");
+});
+
+test("a task that survives its Engine gets new connections, while it runs and its node answers", async () => {
+  const store = await storeWithMesh();
+  const ready = makeNode({ id: "n1", index: 1, ingressAddress: "10.255.0.2" });
+  const stateOn = async (node: Node) => {
+    await store.update((tx) => {
+      tx.put("node", node);
+      tx.put("task", meshTask({ id: "t1", state: "running" }));
+    });
+    const mesh = meshOf(store);
+    return [webOf(mesh)?.endpoints[0]?.state, mesh.nodes.get("n1")?.down];
+  };
+  const away = withoutRuntime(ready, ["t1"]);
+  assert.deepEqual(await stateOn(away), ["live", undefined]);
+  assert.deepEqual(await stateOn(withoutRuntime(ready, [])), ["draining", undefined]);
+  const dead = { ...away, status: { ...away.status, message: "heartbeat failure" } };
+  assert.deepEqual(await stateOn(dead), [undefined, true]);
 });
 
 test("during an update, tasks of the earlier spec get traffic at their own ports", async () => {

@@ -14,7 +14,7 @@ import { MTU_OPTION } from "../../cluster/network-constants.ts";
 import type { Network, Node } from "../../cluster/objects.ts";
 import { isLocal } from "../../cluster/service-networks.ts";
 import type { Snapshot } from "../../cluster/store.ts";
-import { hasLeft } from "../../cluster/task-lifecycle.ts";
+import { hasLeft, isOutOfService } from "../../cluster/task-lifecycle.ts";
 import { dataPathAddrOf, dataPathFamily } from "../../cluster/underlay.ts";
 import {
   INGRESS,
@@ -226,7 +226,7 @@ function meshNodeOf(node: Node | undefined, family: 4 | 6 | undefined): MeshNode
     ...defined({
       tunnelAddress: tunnelAddress === underlayAddress ? undefined : tunnelAddress,
       ...{ publishDefault, interfaces },
-      down: node.status.state === "down" ? (true as const) : undefined,
+      down: isOutOfService(node) ? (true as const) : undefined,
     }),
   };
 }

@@ -11,7 +11,7 @@ import { isOnHostNetwork, publishedPorts } from "../../cluster/predefined-networ
 import { publishAccess } from "../../cluster/publish-labels.ts";
 import type { Snapshot } from "../../cluster/store.ts";
 import { isTaskDirty } from "../../cluster/task-dirty.ts";
-import { isAway, isOver, isWanted } from "../../cluster/task-lifecycle.ts";
+import { isAwayWith, isOver, isWanted } from "../../cluster/task-lifecycle.ts";
 import { type MeshPort, type PublishedTask, portKey } from "../../mesh/mesh.ts";
 import { type EndpointFacts, endpointState } from "./endpoint-state.ts";
 
@@ -22,7 +22,9 @@ export function routedPorts(
   tasks: readonly Task[],
 ): readonly PortConfig[] {
   // Tasks on absent nodes serve no clients, and the node may never return.
-  const reached = tasks.filter(({ nodeID }) => !isAway(snapshot.get("node", nodeID ?? "")));
+  const reached = tasks.filter(
+    (task) => !isAwayWith(task, snapshot.get("node", task.nodeID ?? "")),
+  );
   const ports = service?.endpoint?.ports ?? [];
   return ports.filter((port) => isIngress(port) || isLeaving(port, service, reached));
 }

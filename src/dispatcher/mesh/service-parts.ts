@@ -5,6 +5,7 @@ import { type Node, portsOverIPv6, type Service, type Task } from "../../cluster
 import { publishedPorts } from "../../cluster/predefined-networks.ts";
 import { serviceNetworks } from "../../cluster/service-networks.ts";
 import type { Snapshot } from "../../cluster/store.ts";
+import { lacksRuntime } from "../../cluster/task-lifecycle.ts";
 import { shortID, taskName } from "../../cluster/task-names.ts";
 import { expandHostname } from "../../cluster/template.ts";
 import {
@@ -14,7 +15,6 @@ import {
   type MeshService,
 } from "../../mesh/mesh.ts";
 import { attachmentsOfNetwork } from "../attachment-index.ts";
-import { lacksRuntime } from "../nodes/node-writes.ts";
 import {
   asEndpoint,
   type EndpointFacts,

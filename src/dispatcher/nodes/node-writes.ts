@@ -57,12 +57,6 @@ export function statusOfReachable(node: Node, addresses?: NodeAddresses): NodeSt
   return statusOf(node, problem === undefined ? "ready" : "down", problem, addresses);
 }
 
-/** Whether the node is in touch, and down only because its runtime is away. */
-export function lacksRuntime({ status, description }: Node): boolean {
-  const problem = description?.runtimeProblem;
-  return status.state === "down" && problem !== undefined && status.message === problem;
-}
-
 /** A manager that has just started does not know which nodes live. Nodes that were down stay down until they connect. */
 export async function markAllUnknown(store: Store): Promise<void> {
   await store.update((tx) => {

@@ -88,6 +88,9 @@ export function decodeDescription(bytes: Uint8Array): NodeDescription {
     ...(root["runtimeProblem"] === undefined
       ? {}
       : { runtimeProblem: textOf(root["runtimeProblem"], "runtimeProblem") }),
+    ...(root["survivingTasks"] === undefined
+      ? {}
+      : { survivingTasks: textsOf(root["survivingTasks"], "survivingTasks") }),
     ...(root["kernelProblems"] === undefined
       ? {}
       : { kernelProblems: textsOf(root["kernelProblems"], "kernelProblems") }),

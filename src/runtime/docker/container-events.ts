@@ -1,5 +1,5 @@
 /**
- * Events of tasks' containers and of plugins, from the Engine's `/events`. A reader that returns continues where the last
+ * Events of tasks' containers, of plugins and of the Engine itself, from the Engine's `/events`. A reader that returns continues where the last
  * one ended: the Engine keeps its latest 256 events and replays those since a given nanosecond. The newest known event is
  * among them and is left out, since it would count twice. The caller's next list() finds what a restarted Engine has
  * forgotten.
@@ -7,7 +7,7 @@
 import type { Clock } from "../../base/clock.ts";
 import { defined } from "../../base/defined.ts";
 import { UnavailableError } from "../../base/errors.ts";
-import type { RuntimeEvent } from "../runtime.ts";
+import type { ContainerEvent, RuntimeEvent } from "../runtime.ts";
 import { TASK_LABEL } from "./container-create.ts";
 import { type Json, numberOf, recordOf, stringOf } from "./decode.ts";
 import type { CallInit, EngineClient } from "./engine-client.ts";
@@ -15,8 +15,18 @@ import { jsonLines } from "./json-lines.ts";
 
 /** Without a filter for the tasks' label, which plugins lack. */
 const FILTERS = JSON.stringify({
-  type: ["container", "plugin"],
-  event: ["start", "kill", "die", "health_status", "destroy", "enable", "disable", "remove"],
+  type: ["container", "plugin", "daemon"],
+  event: [
+    "start",
+    "kill",
+    "die",
+    "health_status",
+    "destroy",
+    "enable",
+    "disable",
+    "remove",
+    "reload",
+  ],
 });
 /** JSON.parse rounds the Engine's nanoseconds to multiples of 256, upwards too. */
 const ROUNDING_NANOSECONDS = 256n;
@@ -84,7 +94,7 @@ export class ContainerEvents {
       if (line["Type"] === "plugin") this.#pluginChanges += 1;
       const at = BigInt(numberOf(line["timeNano"]) ?? 0);
       const event = eventOf(line);
-      const name = `${at} ${event?.kind} ${event?.containerID}`;
+      const name = `${at} ${event?.kind} ${stringOf(recordOf(line["Actor"])["ID"])}`;
       if (name === this.#newest) continue;
       if (at > this.#since) [this.#since, this.#newest] = [at, name];
       if (event !== undefined) yield event;
@@ -98,6 +108,7 @@ function secondsText(nanoseconds: bigint): string {
 }
 
 function eventOf(line: Json): RuntimeEvent | undefined {
+  if (line["Type"] === "daemon") return { kind: "reload" };
   const actor = recordOf(line["Actor"]);
   const attributes = recordOf(actor["Attributes"]);
   const taskID = stringOf(attributes[TASK_LABEL]);
@@ -108,7 +119,7 @@ function eventOf(line: Json): RuntimeEvent | undefined {
   return { taskID, containerID, kind, ...(signal === undefined ? {} : { signal }) };
 }
 
-function kindOf(action: string): RuntimeEvent["kind"] | undefined {
+function kindOf(action: string): ContainerEvent["kind"] | undefined {
   if (action === "start" || action === "die") return action;
   if (action === "kill") return "signal";
   if (action === "destroy") return "remove";

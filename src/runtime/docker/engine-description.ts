@@ -4,6 +4,7 @@ import { mergedResources } from "../../cluster/generic-resources.ts";
 import type { GenericResource, NodeDescription } from "../../cluster/objects.ts";
 import type { RuntimeDescription } from "../runtime.ts";
 import { listOf, numberOf, recordOf, stringOf, stringsOf } from "./decode.ts";
+import { settingsOf } from "./engine-settings.ts";
 
 const NANO_CPUS_PER_CPU = 1_000_000_000;
 const PLUGIN_TYPES = ["Volume", "Network", "Authorization", "Log"] as const;
@@ -37,6 +38,7 @@ export function descriptionOf(
       labels: Object.fromEntries(stringsOf(info["Labels"]).map(labelOf)),
       plugins: [...pluginsOf(info["Plugins"]), ...listOf(managed).flatMap(managedPluginOf)],
     },
+    ...(settingsOf(info).keepsContainers && { keepsContainers: true }),
   };
 }
 

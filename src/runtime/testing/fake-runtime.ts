@@ -7,6 +7,7 @@ import type { LocalNetwork } from "../../cluster/objects.ts";
 import type { ContainerNames } from "../../cluster/task-names.ts";
 import type {
   ContainerConfig,
+  ContainerEvent,
   ContainerHealth,
   ContainerState,
   EnsureImageInit,
@@ -78,6 +79,7 @@ export class FakeRuntime implements Runtime {
   readonly #init: FakeRuntimeInit;
   readonly #events = new FakeEvents();
   #available = true;
+  #keepsContainers = false;
   #hanging: Promise<void> | undefined;
   #containersMade = 0;
 
@@ -94,7 +96,14 @@ export class FakeRuntime implements Runtime {
       platform: { architecture: "x86_64", os: "linux" },
       resources: { nanoCPUs: 2_000_000_000, memoryBytes: 2 ** 31 },
       engine: { engineVersion: "fake", labels: {}, plugins: this.plugins },
+      ...(this.#keepsContainers && { keepsContainers: true }),
     };
+  }
+
+  /** Turns `live-restore` on without a restart. */
+  keepContainers(): void {
+    this.#keepsContainers = true;
+    this.#events.emit({ kind: "reload" });
   }
 
   async hasOtherPlugins(): Promise<boolean> {
@@ -308,7 +317,7 @@ export class FakeRuntime implements Runtime {
     this.#emit(container, "die");
   }
 
-  #emit({ state }: FakeContainer, kind: RuntimeEvent["kind"], signal?: string): void {
+  #emit({ state }: FakeContainer, kind: ContainerEvent["kind"], signal?: string): void {
     const { taskID, containerID } = state;
     this.#events.emit({ taskID, containerID, kind, ...(signal === undefined ? {} : { signal }) });
   }

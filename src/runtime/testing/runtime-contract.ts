@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { NotFoundError } from "../../base/errors.ts";
-import type { ContainerConfig, ContainerState, Runtime, RuntimeEvent } from "../runtime.ts";
+import type { ContainerConfig, ContainerEvent, ContainerState, Runtime } from "../runtime.ts";
 
 export const CONTRACT_PROGRAMS = [
   "forever",
@@ -147,7 +147,7 @@ export function runtimeContract(name: string, harness: ContractHarness): void {
     });
 
     it("tells of starts, signals, ends and removals, and of those meanwhile to a reader that comes back", async () => {
-      const heard: RuntimeEvent[] = [];
+      const heard: ContainerEvent[] = [];
       const first = await started("forever");
       await listen(harness.runtime(), heard, { containerID: first, kind: "start" });
       await harness.runtime().stop(first, { graceMs: 10_000 });
@@ -205,8 +205,8 @@ export function runtimeContract(name: string, harness: ContractHarness): void {
 /** Reads events until the wanted one arrives. */
 async function listen(
   runtime: Runtime,
-  heard: RuntimeEvent[],
-  wanted: Omit<RuntimeEvent, "taskID">,
+  heard: ContainerEvent[],
+  wanted: Omit<ContainerEvent, "taskID">,
 ): Promise<void> {
   const reading = new AbortController();
   const deadline = setTimeout(
@@ -214,6 +214,7 @@ async function listen(
     DEADLINE_MS,
   );
   for await (const event of runtime.events(reading.signal)) {
+    if (event.kind === "reload") continue;
     heard.push(event);
     if (event.containerID === wanted.containerID && event.kind === wanted.kind) reading.abort();
   }
