@@ -70,6 +70,12 @@ const withPeer = (overrides: Partial<PeerFacts>): HostFacts => ({
   mesh: { ...mesh, peers: [{ ...peer, ...overrides }] },
 });
 
+it("fails for a setting of the Engine that cannot work", () => {
+  const info = { SecurityOptions: ["name=rootless"] };
+  const findings = findingsOf({ ...well, engine: { version: "28.5.2", swarm: "inactive", info } });
+  assert.match(renderFindings(findings), /^fail +Engine +the Engine is rootless/m);
+});
+
 /** The old entry of a host that has joined again. */
 it("a host in a Docker Swarm is ready to move if nothing else is wrong", () => {
   const engine = { version: "20.10.24", swarm: "active" };

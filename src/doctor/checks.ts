@@ -2,6 +2,7 @@
 import { installation } from "../base/installation.ts";
 import { LEAVE_SWARM_MODE } from "../node/engine-swarm-mode.ts";
 import { clusterFindings } from "./cluster-checks.ts";
+import { settingFindings } from "./engine-setting-checks.ts";
 import { type HostFacts, KERNEL_EXTRAS, KERNEL_FEATURES, type KernelFeature } from "./facts.ts";
 import { type Finding, fail, ok, REPAIRED_BY_DAEMON, warn } from "./finding.ts";
 
@@ -17,6 +18,7 @@ export function findingsOf(facts: HostFacts): Finding[] {
     ...kernel(facts),
     ...tools(facts),
     ...engine(facts),
+    ...settingFindings(facts.engine?.info),
     ...clock(facts),
     ...connections(facts),
     ...daemon(facts),

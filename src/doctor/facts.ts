@@ -11,6 +11,8 @@ export interface EngineFacts {
   readonly swarm: string;
   /** Whether its rules are in nftables' own tables. Absent for iptables. */
   readonly usesNftables?: boolean;
+  /** Its answer to `GET /info`, which has its settings. */
+  readonly info?: unknown;
 }
 
 export interface MemberFacts {

@@ -238,6 +238,7 @@ async function readEngine(socketPath: string): Promise<EngineFacts | undefined> 
     version: stringOf(info["ServerVersion"]) ?? "of unknown version",
     swarm: swarm === "" ? "inactive" : swarm,
     usesNftables: isNftables(info),
+    info,
   };
 }
 
