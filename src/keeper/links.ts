@@ -9,6 +9,7 @@ import {
   bridgeCommands,
   bridgeName,
   bridgeSettings,
+  macOf,
   noLinkLocal,
   portCommands,
   portEntryCommand,
@@ -115,14 +116,10 @@ async function writeSetting(path: string, value: string): Promise<void> {
 }
 
 /** No commands if the pair exists, as when the Engine repeats a call. */
-async function pairCommands({
-  kind,
-  link,
-  peer,
-  addressIPv6,
-  mtu,
-  encryptionOverhead = 0,
-}: Exclude<LinkEffect, { kind: "link.delete" }>): Promise<readonly string[]> {
+async function pairCommands(
+  effect: Exclude<LinkEffect, { kind: "link.delete" }>,
+): Promise<readonly string[]> {
+  const { kind, link, peer, addressIPv6, mtu, encryptionOverhead = 0 } = effect;
   if (linkExists(link) && linkExists(peer)) return [];
   if (linkExists(link)) await deleteLink(link);
   const fitting = mtu ?? (await tunnelMTU()) - encryptionOverhead;
@@ -130,7 +127,16 @@ async function pairCommands({
   const bytes = addressIPv6 === undefined ? fitting : Math.max(fitting, IPV6_MTU_MIN);
   // Only the first end can get an index.
   const index = kind === "link.create" ? `index ${lastIndex(peer)} ` : "";
-  return [`link add ${peer} ${index}mtu ${bytes} type veth peer name ${link} mtu ${bytes}`];
+  const mac = kind === "link.create" ? ` address ${gatewayMacOf(effect.address)}` : "";
+  return [`link add ${peer} ${index}mtu ${bytes} type veth peer name ${link} mtu ${bytes}${mac}`];
+}
+
+/**
+ * The task's own MAC address with another prefix. udev replaces a random address, possibly after the task has learned
+ * it. The Engine sets the address of the task's end.
+ */
+function gatewayMacOf(taskAddress: string): string {
+  return macOf(taskAddress).replace("02:42", "02:43");
 }
 
 /**

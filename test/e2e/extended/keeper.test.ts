@@ -71,6 +71,7 @@ describe("the keeper beside an Engine", { skip }, () => {
     assert.equal(await host.execOk(["sysctl", "-n", "net.ipv4.conf.all.route_localnet"]), "0\n");
     const show = await host.execOk(["ip", "addr", "show", "dev", link]);
     assert.match(show, /mtu 1450 /);
+    assert.match(show, /link\/ether 02:43:0a:ff:00:05 /);
     assert.match(show, /inet 169\.254\.1\.1\/32 scope link/);
 
     await host.engineOk(["rm", "-f", "web"]);
