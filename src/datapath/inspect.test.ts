@@ -10,7 +10,7 @@ tcp      6 100 TIME_WAIT src=1.1.1.1 dst=192.168.99.100 sport=3 dport=8080 src=1
 tcp      6 119 FIN_WAIT src=1.1.1.1 dst=192.168.99.100 sport=4 dport=8080 src=10.255.0.9 dst=1.1.1.1 sport=80 dport=4 [ASSURED] use=1
 tcp      6 9 FIN_WAIT src=1.1.1.1 dst=192.168.99.100 sport=5 dport=8080 src=10.255.0.9 dst=1.1.1.1 sport=80 dport=5 [ASSURED] use=1
 tcp      6 431990 SYN_RECV src=1.1.1.1 dst=192.168.99.100 sport=6 dport=8080 src=10.255.0.9 dst=1.1.1.1 sport=80 dport=6 [ASSURED] use=1
-tcp      6 9 SYN_RECV src=1.1.1.1 dst=192.168.99.100 sport=7 dport=8080 src=10.255.0.9 dst=1.1.1.1 sport=80 dport=7 use=1
+tcp      6 59 SYN_RECV src=1.1.1.1 dst=192.168.99.100 sport=7 dport=8080 src=10.255.0.9 dst=1.1.1.1 sport=80 dport=7 use=1
 tcp      6 9 ESTABLISHED src=1.1.1.1 dst=192.168.99.100 sport=8 dport=8080 src=10.255.0.9 dst=1.1.1.1 sport=80 dport=8 [ASSURED] use=1
 `;
 

@@ -2,7 +2,7 @@
 
 import { PORT_PROTOCOLS } from "../cluster/objects/ports.ts";
 import type { MeshProtocol } from "../mesh/mesh.ts";
-import { CLOSED_MS } from "./conntrack/flow-counts.ts";
+import { RESET_MS } from "./conntrack/flow-counts.ts";
 import type { HistoryStep } from "./conntrack/flow-history.ts";
 import { TABLE } from "./kernel-names.ts";
 import { type KernelState } from "./kernel-state.ts";
@@ -93,17 +93,17 @@ function portsOf({ ruleset }: KernelState): readonly KernelPort[] {
 
 /**
  * States of open and half-closed connections, after the rest of their timeout in seconds. Conntrack also lists closed ones
- * for a while. If flow offload has forwarded the beginning or the end of a connection, conntrack does not know that. Then
- * the timeout tells whether it is open.
+ * for a while. If flow offload has forwarded a reset, only the timeout shows that. Version 0.2.0 leaves open connections in
+ * SYN_RECV.
  */
-const OPEN = /\b(?:\d+ CLOSE_WAIT|(\d+) (?:SYN_RECV|ESTABLISHED|FIN_WAIT)) /;
+const OPEN = /\b(?:\d+ CLOSE_WAIT|(\d+) (?:SYN_RECV(?= .*ASSURED)|ESTABLISHED|FIN_WAIT)) /;
 
 /** Counts flows by the source of their reply, which is the task for every kind of forwarding. */
 function connectionsOf(flows: string): Record<string, number> {
   const connections: Record<string, number> = {};
   for (const line of flows.split("\n")) {
     const [isOpen, leftS] = OPEN.exec(line) ?? [];
-    if (isOpen === undefined || Number(leftS) * 1_000 <= CLOSED_MS) continue;
+    if (isOpen === undefined || Number(leftS) * 1_000 <= RESET_MS) continue;
     const replySource = [...line.matchAll(/ src=(\S+)/g)][1]?.[1];
     if (replySource !== undefined) connections[replySource] = (connections[replySource] ?? 0) + 1;
   }

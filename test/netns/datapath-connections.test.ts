@@ -103,7 +103,7 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
   ] as const) {
     it(`to ${name} may be idle for days`, async () => {
       await client.call({ call: "open", name, protocol: "tcp", address: H1, port });
-      for (const host of hosts) await ofAge(host, /ESTABLISHED|SYN_RECV/, 4 * DAY_S);
+      for (const host of hosts) await ofAge(host, /ESTABLISHED/, 4 * DAY_S);
     });
 
     it(`to ${name} may be half closed for long`, async () => {

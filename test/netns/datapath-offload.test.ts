@@ -112,7 +112,7 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
   }
 
   for (const [index, { task, port, address }] of WAYS.entries()) {
-    it(`to ${task} by ${address} shows the rules only its SYN and the answer to that`, async () => {
+    it(`to ${task} by ${address} shows the rules only its handshake`, async () => {
       const from = CLIENT_PORT + 6 + index;
       const name = `new ${from}`;
       // The first answer registers the task's port with the offload.
@@ -122,7 +122,7 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
       const hosts = port === LOCAL ? (["h1"] as const) : (["h1", "h2"] as const);
       for (const host of hosts) {
         const flow = await flowsOf(lab.host(host), "--reply-port-dst", `${from}`);
-        assert.match(flow, /^tcp .* packets=1 .* packets=1 .*\n$/);
+        assert.match(flow, /^tcp .* ESTABLISHED .* packets=2 .* packets=1 .*\n$/);
       }
     });
   }
@@ -205,7 +205,7 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
       for (let request = 0; request < BUSY_REQUESTS; request++)
         await client.call({ call: "say", name: `${H1} ${first}` });
       const flow = await flowsOf(lab.host("h2"), "--reply-port-dst", `${given}`);
-      if (isLinuxSince(6, 11) && !tunnelFault) assert.equal(mostPackets(flow), 1, flow);
+      if (isLinuxSince(6, 11) && !tunnelFault) assert.equal(mostPackets(flow), 2, flow);
       else assert.ok(mostPackets(flow) < BUSY_REQUESTS, flow);
     });
   }
@@ -214,25 +214,6 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
     ["IPv4", H1],
     ["IPv6", lan6(H1)],
   ] as const) {
-    it(`over ${family} skips the rules when its client closes it after the server`, async () => {
-      for (const { name, host } of TASKS) {
-        mesh.publish(MOVING, [name]);
-        await mesh.apply();
-        const kept = { name: `${family} ${name}`, protocol: "tcp", address, port: MOVING } as const;
-        const from = CLIENT_PORT + 1;
-        await client.call({ call: "open", ...kept, from });
-        await client.call({ call: "say", name: kept.name });
-        await mesh.place(name).call({ call: "closeServed" });
-        assert.equal(await client.call({ call: "ended", name: kept.name }), "closed");
-        // Without the program, conntrack sees the end, and lists it in TIME_WAIT.
-        for (const one of new Set([lab.host("h1"), lab.host(host)]))
-          assert.match(
-            await flowsOf(one, "--orig-port-src", `${from}`),
-            / 6\d (SYN_RECV|ESTABLISHED) /,
-          );
-      }
-    });
-
     it(`over ${family} is kept for seconds only after a reset by either end`, async () => {
       const from = CLIENT_PORT + 4;
       const kept = { name: `reset ${family}`, protocol: "tcp", address, port: REMOTE } as const;

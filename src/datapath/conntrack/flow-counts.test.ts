@@ -109,10 +109,9 @@ test("what is cut short, or is no message, says nothing and ends", () => {
 test("a connection that conntrack lists as open is closed if little of its timeout is left", () => {
   const [synReceived, established, finWait, closeWait, timeWait] = [2, 3, 4, 5, 7];
   const assured = { status: 0x04 };
-  for (const state of [synReceived, established, finWait]) {
-    assert.equal(closedMsAgo({ state, leftS: 119, ...assured }), undefined);
-    assert.equal(closedMsAgo({ state, leftS: 8, ...assured }), 57_000);
-  }
+  assert.equal(closedMsAgo({ state: established, leftS: 11, ...assured }), undefined);
+  assert.equal(closedMsAgo({ state: established, leftS: 8, ...assured }), 2_000);
+  assert.equal(closedMsAgo({ state: finWait, leftS: 8, ...assured }), undefined);
   assert.equal(closedMsAgo({ state: synReceived, leftS: 8, status: 0 }), undefined);
   assert.equal(closedMsAgo({ state: closeWait, leftS: 8, ...assured }), undefined);
   assert.equal(closedMsAgo({ state: timeWait, leftS: 110, ...assured }), 10_000);

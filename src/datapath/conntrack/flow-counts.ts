@@ -39,10 +39,10 @@ import {
  */
 export const KEPT_MS = 120_000;
 /**
- * The same for a connection whose end flow offload has forwarded. Conntrack still has it in the state of an open one, with
- * a longer timeout. `offload/connections.h` has the same value.
+ * The same at most for a connection whose reset flow offload has forwarded. Conntrack still lists it as established.
+ * `offload/connections.h` has the same value.
  */
-export const CLOSED_MS = 65_000;
+export const RESET_MS = 10_000;
 
 /** Packets and bytes are 0 if the host's conntrack does not count them. */
 export interface FlowCount {
@@ -116,8 +116,8 @@ function flowCount(bytes: Buffer, flow: Span): FlowCount | undefined {
   };
 }
 
-/** SYN_RECV, ESTABLISHED and FIN_WAIT: states that conntrack may have missed the end of. */
-const OFFLOADED_STATES = new Set([2, 3, 4]);
+/** Of enum tcp_conntrack. */
+const ESTABLISHED = 3;
 
 /** A TCP connection in conntrack: state, bits of enum ip_conntrack_status, and the rest of its timeout. */
 export interface TrackedConnection {
@@ -127,12 +127,12 @@ export interface TrackedConnection {
 }
 
 /**
- * How long ago both ends have closed a connection. Undefined if it is open. A flow whose end is reported has no timeout
+ * How long ago a connection was closed or reset. Undefined if it is open. A flow whose end is reported has no timeout
  * left.
  */
 export function closedMsAgo({ state, status, leftS }: TrackedConnection): number | undefined {
   const leftMs = leftS * 1_000;
   if (state === TCP_CONNTRACK_TIME_WAIT) return Math.max(0, KEPT_MS - leftMs);
-  const isListedOpen = OFFLOADED_STATES.has(state) && (status & IPS_ASSURED) !== 0;
-  return isListedOpen && leftMs <= CLOSED_MS ? CLOSED_MS - leftMs : undefined;
+  const isListedOpen = state === ESTABLISHED && (status & IPS_ASSURED) !== 0;
+  return isListedOpen && leftMs <= RESET_MS ? RESET_MS - leftMs : undefined;
 }

@@ -144,7 +144,7 @@ export function listingsOf(forget: readonly Forget[]): readonly (readonly string
 }
 
 const UDP = ["-p", "udp"];
-/** Flow offload keeps established connections in SYN_RECV for their first minute. */
+/** Without SYN_RECV, in which version 0.2.0 leaves open connections. */
 const HALF_OPEN = [["-p", "tcp", "--state", "SYN_SENT"]];
 const HALF_OPEN_SCTP = ["CLOSED", "COOKIE_WAIT", "COOKIE_ECHOED"].map((state) => [
   ...["-p", "sctp"],

@@ -131,7 +131,7 @@ export function openFlowOf(protocol: MeshProtocol): DecodeFlow<Flow> {
         status: uintOf(bytes, find(bytes, flow, CTA_STATUS)),
         leftS: uintOf(bytes, find(bytes, flow, CTA_TIMEOUT)),
       };
-      // Flow offload completes connections while conntrack has them in SYN_RECV.
+      // Version 0.2.0 leaves open connections in SYN_RECV.
       const isAssured = (found.status & IPS_ASSURED) !== 0;
       const isOpen = OPEN_STATES.has(found.state) || (found.state === SYN_RECV && isAssured);
       if (!isOpen || closedMsAgo(found) !== undefined) return [];

@@ -19,6 +19,7 @@ it("logs a problem of the host once, and its end", () => {
       holders,
       addresses: new Map(),
       outer: new Set(),
+      bridges: new Set(),
       innerBridges: new Set(),
       markRules: [],
     });

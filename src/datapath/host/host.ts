@@ -45,7 +45,7 @@ export interface HostComponents {
 /** The part of the state that concerns the host's other links. */
 type HostReading = Pick<
   NetworkReading,
-  "holders" | "addresses" | "outer" | "innerBridges" | "markRules"
+  "holders" | "addresses" | "outer" | "bridges" | "innerBridges" | "markRules"
 >;
 
 export class Host {
@@ -54,6 +54,7 @@ export class Host {
     holders: new Map(),
     addresses: new Map(),
     outer: new Set(),
+    bridges: new Set(),
     innerBridges: new Set(),
     markRules: [],
   };
@@ -71,6 +72,10 @@ export class Host {
   /** Links by which clients may arrive. */
   get outer(): ReadonlySet<string> {
     return this.#read.outer;
+  }
+
+  get bridges(): ReadonlySet<string> {
+    return this.#read.bridges;
   }
 
   /** Priorities of the host's routing rules that depend on a packet's mark. */

@@ -26,6 +26,7 @@ export interface NetworkReading {
   readonly addresses: ReadonlyMap<string, readonly string[]>;
   /** Ethernet links by which clients may arrive: those with addresses, except Weft's own. */
   readonly outer: ReadonlySet<string>;
+  readonly bridges: ReadonlySet<string>;
   /**
    * Bridges without a port to a network outside. They belong to containers and virtual machines. Weft's own bridges are
    * left out.
@@ -70,6 +71,7 @@ export function decodeNetwork(listing: HostListing): NetworkReading {
     holders: holdersOf(links),
     addresses: new Map(others.map((link) => [nameOf(link), bareAddressesOf(link)])),
     outer: new Set(others.filter(isOuter).map(nameOf)),
+    bridges: new Set(others.filter((link) => kindOf(link) === "bridge").map(nameOf)),
     innerBridges: innerBridgesOf(others),
     markRules: markRulesOf(rules.filter((rule) => !isOwnRule(rule))),
   };

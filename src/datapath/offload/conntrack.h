@@ -30,9 +30,6 @@ struct nf_conntrack_zone {
 };
 struct ip_ct_tcp {
 	__u8 state;
-	/* Direction and kind of the last packet that conntrack has seen. */
-	__u8 last_dir;
-	__u8 last_index;
 };
 union nf_conntrack_proto {
 	struct ip_ct_tcp tcp;
@@ -63,15 +60,12 @@ enum { OPTS_WITHOUT_ZONE = 12 };
 extern struct nf_conn *bpf_skb_ct_lookup(struct __sk_buff *skb, struct bpf_sock_tuple *tuple, __u32 tuple_size,
 					 struct bpf_ct_opts *opts, __u32 opts_size) __ksym;
 extern int bpf_ct_change_timeout(struct nf_conn *ct, __u32 milliseconds) __ksym;
-extern int bpf_ct_change_status(struct nf_conn *ct, __u32 status) __ksym;
 extern void bpf_ct_release(struct nf_conn *ct) __ksym;
 
 enum direction { ORIGINAL, REPLY };
 /* include/uapi/linux/netfilter/nf_conntrack_common.h */
 enum { IPS_SEEN_REPLY = 1 << 1, IPS_ASSURED = 1 << 2, IPS_DST_NAT = 1 << 5, IPS_SEQ_ADJUST = 1 << 6, IPS_HELPER = 1 << 13 };
-enum { TCP_CONNTRACK_SYN_RECV = 2, TCP_CONNTRACK_ESTABLISHED, TCP_CONNTRACK_FIN_WAIT };
-/* In `last_index`, for a packet without SYN, FIN and RST. */
-enum { TCP_ACK_SET = 3 };
+enum { TCP_CONNTRACK_ESTABLISHED = 3 };
 
 /* `source` and `destination`: src and dst, or turned for the packets in the other direction. */
 #define ENDS(ends, tuple, source, destination, words)                \

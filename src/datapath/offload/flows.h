@@ -25,7 +25,7 @@ struct packet {
 	__u32 length;			/* from the IP header on; of one segment, if it is segmented later */
 	__be32 traffic_class;		/* IPv4's TOS, or IPv6's class and flow label */
 	__u8 protocol;
-	__u8 flags;			/* of TCP */
+	struct segment segment;		/* of TCP */
 	enum direction direction;	/* the only one that is forwarded from where the packet comes */
 	__u16 zone;			/* of the node that has forwarded the packet here, or 0 */
 	/*
@@ -62,7 +62,7 @@ static __always_inline struct nf_conn *look_up_led(struct __sk_buff *skb, const 
 						   struct bpf_ct_opts *opts)
 {
 	/* A SYN may begin another flow. */
-	if (packet->flags & SYN)
+	if (packet->segment.flags & SYN)
 		return look_up(skb, &packet->ends, family, 1, opts);
 	struct nf_conn *ct = look_up(skb, &packet->ends, family, 1, opts);
 	if (ct) {
@@ -80,6 +80,9 @@ static __always_inline struct nf_conn *look_up_led(struct __sk_buff *skb, const 
 /* Remembers the client's other port of a flow for the next packet to the task. */
 static __always_inline void note_moved(const struct flow *flow, __be16 port)
 {
+	struct mac entry = mac_of(flow->entry);
+	if (zone_of(&entry))
+		return;
 	struct moved_flow key = { .sender = flow->entry };
 	/* The answer's addresses, turned. */
 	COPY(key.ends.from, flow->led.to, 4);
@@ -91,6 +94,30 @@ static __always_inline void note_moved(const struct flow *flow, __be16 port)
 		bpf_map_update_elem(&moved, &key, &port, BPF_ANY);
 }
 
+/* A bit for each port from which tasks have answered through this node. Packets for other ports need only this lookup. */
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, (1 << 16) / 64);
+	__type(key, __u32);
+	__type(value, __u64);
+} answered SEC(".maps");
+
+static __always_inline int is_answered(__be16 port)
+{
+	__u32 word = bpf_ntohs(port) / 64;
+	__u64 *ports = bpf_map_lookup_elem(&answered, &word);
+	return ports && (*ports & (1ULL << (bpf_ntohs(port) % 64)));
+}
+
+/* Of two simultaneous updates, one may be lost. The next answer repeats it. */
+static __always_inline void note_answered(__be16 port)
+{
+	__u32 word = bpf_ntohs(port) / 64;
+	__u64 *ports = bpf_map_lookup_elem(&answered, &word);
+	if (ports && !(*ports & (1ULL << (bpf_ntohs(port) % 64))))
+		*ports |= 1ULL << (bpf_ntohs(port) % 64);
+}
+
 enum found {
 	UNKNOWN,	/* the host handles the packet */
 	FOR_RULES,	/* its flow is known, but the rules have to see it */
@@ -99,7 +126,7 @@ enum found {
 
 /*
  * Finds the flow of a packet. It is OPEN if the packet needs no attention by conntrack: the flow is established in both
- * directions, and its timeout was renewed recently.
+ * directions, and its timeout is renewed.
  */
 static __always_inline enum found find_flow(struct __sk_buff *skb, const struct packet *packet, int family,
 					    const struct mesh *here, struct flow *flow)
@@ -136,32 +163,15 @@ static __always_inline enum found find_flow(struct __sk_buff *skb, const struct 
 	if (is_turned && (ct->tuplehash[ORIGINAL].tuple.src.u.all != packet->ends.from_port || flow->entry != packet->sender))
 		is_ours = 0;
 
-	int is_open = is_ours && (packet->protocol == IPPROTO_TCP ? is_open_tcp(ct, status, flow->direction, packet->flags, here)
+	int is_open = is_ours && (packet->protocol == IPPROTO_TCP ? is_open_tcp(ct, status, flow->direction, packet->segment, here)
 								  : is_open_udp(ct, status, here));
 	bpf_ct_release(ct);
+	/* Also if the rules get this reply. Otherwise they would get the next request too, and so on. */
+	if (is_ours && flow->direction == REPLY) {
+		if (!flow->zone)
+			note_answered(flow->port.published_port);
+		else if (flow->led.to_port != packet->ends.to_port)
+			note_moved(flow, packet->ends.to_port);
+	}
 	return is_open ? OPEN : FOR_RULES;
-}
-
-/* A bit for each port from which tasks have answered through this node. Packets for other ports need only this lookup. */
-struct {
-	__uint(type, BPF_MAP_TYPE_ARRAY);
-	__uint(max_entries, (1 << 16) / 64);
-	__type(key, __u32);
-	__type(value, __u64);
-} answered SEC(".maps");
-
-static __always_inline int is_answered(__be16 port)
-{
-	__u32 word = bpf_ntohs(port) / 64;
-	__u64 *ports = bpf_map_lookup_elem(&answered, &word);
-	return ports && (*ports & (1ULL << (bpf_ntohs(port) % 64)));
-}
-
-/* Of two simultaneous updates, one may be lost. The next answer repeats it. */
-static __always_inline void note_answered(__be16 port)
-{
-	__u32 word = bpf_ntohs(port) / 64;
-	__u64 *ports = bpf_map_lookup_elem(&answered, &word);
-	if (ports && !(*ports & (1ULL << (bpf_ntohs(port) % 64))))
-		*ports |= 1ULL << (bpf_ntohs(port) % 64);
 }

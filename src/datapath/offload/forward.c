@@ -3,7 +3,7 @@
 /*
  * Forwards packets of established connections of the mesh directly at the link by which they arrive. One lookup in
  * conntrack replaces the host's hooks, rules and routes. All other packets pass on to the host, including each connection's
- * SYN and the answer to it. The state of connections is conntrack's: after the deletion of an entry, the rules decide
+ * handshake and its end. The state of connections is conntrack's: after the deletion of an entry, the rules decide
  * again. README.md has the reasons. `npm run generate:offload` compiles this into gen/.
  */
 #include "packets.h"
@@ -64,22 +64,20 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 			if (origin == TASK || (!outer && (transport->flags & ACK)))
 				return NEXT;
 		}
-		packet.flags = transport->flags;
 		headers = header - ETHERNET_HEADER + (transport->length >> 4) * 4;
+		packet.segment = (struct segment){ .flags = transport->flags, .has_data = length != headers };
 	} else if (protocol != IPPROTO_UDP) {
 		return NEXT;
 	}
 	packet.length = skb->gso_size ? skb->gso_size + headers : length;
 	ends->from_port = transport->from;
 	ends->to_port = transport->to;
-	/* An earlier daemon's programs may have forwarded the end of the connection that a SYN replaces. */
-	if (origin == CLIENT && !(packet.flags & SYN) && !is_answered(ends->to_port))
+	/* An earlier daemon's programs may have forwarded the reset of the connection that a SYN replaces. */
+	if (origin == CLIENT && !(packet.segment.flags & SYN) && !is_answered(ends->to_port))
 		return NEXT;
 
 	/* The tunnel carries replies of remote tasks, and packets that other nodes forward to local tasks. */
-	const __be32 *subnet = family == AF_INET ? here->subnet : here->subnet6;
-	const __be32 *mask = family == AF_INET ? here->mask : here->mask6;
-	int is_led_here = origin == TUNNEL && !is_within(ends->from, subnet, mask, words);
+	int is_led_here = origin == TUNNEL && !is_of_mesh(ends->from, family, here);
 	if (is_led_here) {
 		packet.zone = zone_of(&ethernet->from);
 		packet.sender = packet.zone ? 0 : overlay_of(&ethernet->from);
@@ -96,11 +94,8 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 		return outer ? unwrap(skb, here) : NEXT;
 	if (outer && bpf_skb_adjust_room(skb, -outer, BPF_ADJ_ROOM_MAC, 0))
 		return NEXT;
-	if (!flow.zone) {
-		if (flow.direction == REPLY)
-			note_answered(flow.port.published_port);
+	if (!flow.zone)
 		count(&flow.port, flow.direction, skb->len - ETHERNET_HEADER);
-	}
 
 	__u32 changed = difference(ends, &flow.led, words);
 	enum summed summed = changed && protocol == IPPROTO_TCP ? summed_of(skb) : CHECKSUM_COMPLETE;
@@ -207,7 +202,7 @@ int weft_out(struct __sk_buff *skb)
 	struct ends ends = { .from = { ip->from }, .to = { ip->to }, .from_port = transport->from, .to_port = transport->to };
 	struct bpf_ct_opts opts = { .netns_id = -1, .l4proto = ip->protocol };
 	/* A client's packet has the task's address already. Conntrack knows that from the answer. */
-	int is_turned = !is_within(ends.from, here->subnet, here->mask, 1);
+	int is_turned = !is_of_mesh(ends.from, AF_INET, here);
 	struct nf_conn *ct = look_up(skb, &ends, AF_INET, is_turned, &opts);
 	if (!ct)
 		return NEXT;

@@ -20,8 +20,8 @@ describe("values that the daemon shares with its kernel program", { skip }, () =
     const words = value.toString("hex").match(/.{8}/g) ?? [];
     assert.deepEqual(words, [
       "07000000",
-      // 431,940, 90, 29, 65 and 3,600 seconds.
-      ...[43_194_000, 9_000, 2_900, 6_500, 360_000].map((jiffies) => hexOf(jiffies)),
+      // 90, 29, 10 and 300 seconds.
+      ...[9_000, 2_900, 1_000, 30_000].map((jiffies) => hexOf(jiffies)),
       ...["0aff0000", ZERO, ZERO, ZERO, "ffff0000", ZERO, ZERO, ZERO],
       ...["fd5a9c3e", "71b20000", ZERO, ZERO, "ffffffff", "ffffffff", ZERO, ZERO],
       // MAC address, UDP port and underlay address, VNI, source ports.
@@ -33,7 +33,7 @@ describe("values that the daemon shares with its kernel program", { skip }, () =
   test("times after which conntrack must see a UDP flow again, within the host's own timeouts", () => {
     const times = (...udpKeptS: [number, number]) => {
       const value = meshValue(makeView(), { ...HOST, hz: 1, udpKeptS });
-      return [value.readUInt32LE(8), value.readUInt32LE(12)];
+      return [value.readUInt32LE(4), value.readUInt32LE(8)];
     };
     assert.deepEqual(times(600, 60), [570, 59]);
     assert.deepEqual(times(20, 2), [15, 1]);
@@ -51,7 +51,7 @@ describe("values that the daemon shares with its kernel program", { skip }, () =
   test("without IPv6 no address is a task's", () => {
     const { subnet6: _none, ...view } = makeView();
     const value = meshValue(view, HOST);
-    const [subnet6, mask6] = [value.subarray(56, 72), value.subarray(72, 88)];
+    const [subnet6, mask6] = [value.subarray(52, 68), value.subarray(68, 84)];
     assert.equal(subnet6.toString("hex"), ZERO.repeat(4));
     assert.equal(mask6.toString("hex"), "f".repeat(32));
   });

@@ -4,17 +4,13 @@ import { endianness } from "node:os";
 import { addressBytes, addressOfBytes, isOfIPv6 } from "../../base/ip-address.ts";
 import { macOf } from "../../base/overlay-links.ts";
 import { type MeshNode, type MeshProtocol, tunnelAddressOf } from "../../mesh/mesh.ts";
-import { CLOSED_MS, type FlowCount, flowKey } from "../conntrack/flow-counts.ts";
+import { type FlowCount, flowKey, RESET_MS } from "../conntrack/flow-counts.ts";
 import type { MeshView } from "../mesh-view.ts";
 
-/** How long conntrack keeps an open TCP connection after a packet. In seconds, as in `keptLong`. */
-const TCP_KEPT_S = 432_000;
-/** How often conntrack must see a packet of a flow. In seconds, for TCP, UDP, and UDP in its first two seconds. */
-const SHOWN_S = [60, 30, 1] as const;
-
-/** Conntrack's timeouts after both ends have closed a connection, and after only the server has. */
-const CLOSED_S = CLOSED_MS / 1_000;
-const HALF_CLOSED_S = 3_600;
+/** How often conntrack must see a packet of a UDP flow, and of one in its first two seconds. In seconds. */
+const SHOWN_S = [30, 1] as const;
+/** The default of nf_conntrack_tcp_timeout_unacknowledged. */
+const AWAITING_S = 300;
 
 const ADDRESS_BYTES = 16;
 const IPV4_BITS = 32;
@@ -41,10 +37,8 @@ export function meshValue(
 ): Buffer {
   const { self, subnet, subnet6, dataPathPort, vni } = view;
   // A host's own timeout may be shorter than the time between two packets for conntrack.
-  const fresh = [TCP_KEPT_S, ...udpKeptS].map(
-    (keptS, flow) => keptS - Math.min(SHOWN_S[flow] ?? 0, keptS / 4),
-  );
-  const seconds = [...fresh, CLOSED_S, HALF_CLOSED_S];
+  const fresh = udpKeptS.map((keptS, flow) => keptS - Math.min(SHOWN_S[flow] ?? 0, keptS / 4));
+  const seconds = [...fresh, RESET_MS / 1_000, AWAITING_S];
   return Buffer.concat([
     words(tunnel, ...seconds.map((time) => time * hz)),
     ...networkValue(subnet),

@@ -3,12 +3,11 @@
 
 struct mesh {
 	__u32 tunnel;		/* index of the VXLAN device */
-	/* If conntrack would keep a flow for fewer jiffies than this, it gets the packet to renew the timeout. */
-	__u32 fresh_tcp;
+	/* If conntrack would keep a UDP flow for fewer jiffies than this, it gets the packet to renew the timeout. */
 	__u32 fresh_udp;
 	__u32 fresh_young_udp;	/* for a new flow, which conntrack keeps for a shorter time */
-	__u32 closed;		/* CLOSED_MS in jiffies */
-	__u32 half_closed;	/* HALF_CLOSED_MS in jiffies */
+	__u32 reset;		/* RESET_BY_CLIENT_MS in jiffies */
+	__u32 awaiting;		/* conntrack's timeout in jiffies while it waits for an acknowledgement */
 	__be32 subnet[4];	/* the tasks' subnet; an IPv4 one is in the first word */
 	__be32 mask[4];
 	__be32 subnet6[4];
@@ -37,4 +36,11 @@ static __always_inline int is_within(const __be32 *address, const __be32 *subnet
 	for (int word = 0; word < words; word++)
 		differs |= (address[word] & mask[word]) ^ subnet[word];
 	return differs == 0;
+}
+
+/* Whether an address is in the tasks' subnet. */
+static __always_inline int is_of_mesh(const __be32 *address, int family, const struct mesh *here)
+{
+	return family == AF_INET ? is_within(address, here->subnet, here->mask, 1) :
+				   is_within(address, here->subnet6, here->mask6, 4);
 }

@@ -1,10 +1,16 @@
 /* SPDX-License-Identifier: MIT OR GPL-2.0-only */
-/* Finds the next hop of a flow's packet, and decides whether the programs may send the packet there. */
+/*
+ * Finds the next hop of a flow's packet, and decides whether the programs may send the packet there. They forward both
+ * directions of a flow or neither, because conntrack cannot follow a connection of which it sees only one.
+ */
 
 /* The kind of a link by which packets arrive. layout.ts has the same values. */
 enum origin { CLIENT = 1, TASK, TUNNEL };
 
-/* The kinds of the links that have a program, by index. */
+/*
+ * The kinds of the links that have a program, by index. Bridges are missing: with br_netfilter, conntrack gets their packets
+ * before any program.
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
@@ -13,11 +19,26 @@ struct {
 	__type(value, __u32);
 } links SEC(".maps");
 
-/* 0 for a link without a program. */
+/* 0 for other links. */
 static __always_inline enum origin kind_of(__u32 link)
 {
 	__u32 *kind = bpf_map_lookup_elem(&links, &link);
 	return kind ? *kind : 0;
+}
+
+/* Whether the programs forward the replies to a request that leaves by this link. */
+static __always_inline int has_way_back(struct __sk_buff *skb, const struct route *request, int words, __u32 link)
+{
+	struct route reply = {
+		.ends = { .from_port = request->ends.to_port, .to_port = request->ends.from_port },
+		.arrival = link,
+		.protocol = request->protocol,
+		.family = request->family,
+	};
+	COPY(reply.ends.from, request->ends.to, words);
+	COPY(reply.ends.to, request->ends.from, words);
+	struct way way;
+	return find_way(skb, &reply, words, UDP_HEADER, &way) && kind_of(way.link) == CLIENT;
 }
 
 /* `arrival`: the link by which the packet came. Returns 0 if the host has to forward it. */
@@ -28,9 +49,8 @@ static __always_inline int find_next_hop(struct __sk_buff *skb, const struct pac
 	if (flow->direction == REPLY && flow->entry) {
 		/* The reply returns through the entry node, which undoes its address translation. */
 		*way = (struct way){ .link = here->tunnel, .to = mac_of(flow->entry), .from = here->address };
-		if (flow->led.to_port != packet->ends.to_port && !zone_of(&way->to))
-			note_moved(flow, packet->ends.to_port);
-		return 1;
+		/* Requests from an address of the mesh take the rules, because they look like replies. */
+		return !is_of_mesh(flow->led.to, family, here);
 	}
 	struct route route = {
 		.ends = { .from_port = packet->ends.from_port, .to_port = flow->led.to_port },
@@ -46,5 +66,7 @@ static __always_inline int find_next_hop(struct __sk_buff *skb, const struct pac
 	if (flow->direction == REPLY)
 		return kind_of(way->link) == CLIENT;
 	/* A routing rule may lead elsewhere, and lo has the route for removed tasks. */
-	return way->link == here->tunnel || kind_of(way->link) == TASK;
+	if (way->link != here->tunnel && kind_of(way->link) != TASK)
+		return 0;
+	return flow->entry || has_way_back(skb, &route, words, way->link);
 }

@@ -209,10 +209,10 @@ export class Offload {
     this.#maps.hosts.replace(hostsOf(view));
   }
 
-  #tellLinks({ ingress }: OffloadPlaces): void {
-    const links = Array.from(ingress, ([link, program]) =>
-      linkOf(libc().if_nametoindex(link), program),
-    );
+  #tellLinks({ ingress, bridges }: OffloadPlaces): void {
+    const links = [...ingress]
+      .filter(([link]) => !bridges.has(link))
+      .map(([link, program]) => linkOf(libc().if_nametoindex(link), program));
     this.#maps.links.replace(new Map(links));
   }
 }

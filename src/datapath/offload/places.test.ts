@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { makeFacts, makeService, makeView } from "../testing/datapath-views.ts";
 import { NO_PLACES, offloadPlaces } from "./places.ts";
 
-const HOST = { outer: ["eth0", "docker0"], markRules: [] };
+const HOST = { outer: ["eth0", "docker0"], bridges: new Set(["docker0"]), markRules: [] };
 
 const localLinks = [{ address: "10.255.0.9", link: "wv9" }];
 

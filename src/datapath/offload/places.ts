@@ -8,6 +8,8 @@ export interface OffloadPlaces {
   readonly ingress: ReadonlyMap<string, "weft_client" | "weft_task" | "weft_tunnel">;
   /** For packets that leave by it. */
   readonly egress: ReadonlyMap<string, "weft_out">;
+  /** At these links the programs handle only tunnel packets. Their clients take the rules. */
+  readonly bridges: ReadonlySet<string>;
   /** Priorities of the host's routing rules by mark. With one of these, the programs leave all packets to the host. */
   readonly markRules: readonly number[];
 }
@@ -16,20 +18,26 @@ export interface OffloadPlaces {
 export interface OffloadHost {
   /** Links by which clients and tunnel packets may arrive. */
   readonly outer: Iterable<string>;
+  readonly bridges: ReadonlySet<string>;
   readonly markRules: readonly number[];
 }
 
-export const NO_PLACES: OffloadPlaces = { ingress: new Map(), egress: new Map(), markRules: [] };
+export const NO_PLACES: OffloadPlaces = {
+  ingress: new Map(),
+  egress: new Map(),
+  bridges: new Set(),
+  markRules: [],
+};
 
 /** A host without services and overlay networks has no programs. */
 export function offloadPlaces(
   { view: { services, hostPorts, localLinks, overlayLinks }, facts }: ViewOnHost,
-  { outer, markRules }: OffloadHost,
+  { outer, bridges, markRules }: OffloadHost,
 ): OffloadPlaces {
   const isIdle = services.length + hostPorts.length + localLinks.length === 0;
   if ((isIdle && overlayLinks.length === 0) || !facts.isOffloading) return NO_PLACES;
   const atOuter = Array.from(outer, (link) => [link, "weft_client"] as const);
-  if (isIdle) return { ...NO_PLACES, ingress: new Map(atOuter), markRules };
+  if (isIdle) return { ...NO_PLACES, ingress: new Map(atOuter), bridges, markRules };
   return {
     ingress: new Map([
       ...atOuter,
@@ -37,6 +45,7 @@ export function offloadPlaces(
       [LINK, "weft_tunnel"],
     ]),
     egress: new Map([[LINK, "weft_out"]]),
+    bridges,
     markRules,
   };
 }

@@ -6,6 +6,7 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
 import { createInterface } from "node:readline";
+import type { Turn } from "../fast-path/conversations.ts";
 import type { Association } from "./sctp.ts";
 
 export interface Ask {
@@ -55,6 +56,10 @@ export type AgentCall =
   | ({ readonly call: "echo"; readonly bytes: number } & Ask)
   /** Sends a router advertisement with this lifetime. 0 ends it. */
   | { readonly call: "advertise"; readonly lifetimeS: number }
+  /** A step of a connection whose client scripts both ends. */
+  | { readonly call: "turn"; readonly turn: Turn }
+  /** Makes two tun links that lead to each other. */
+  | { readonly call: "joinTuns"; readonly links: readonly [string, string] }
   /** The number of served datagrams. */
   | { readonly call: "served" }
   /** Sends datagrams without waiting for answers. */
@@ -149,6 +154,10 @@ async function perform(request: AgentCall): Promise<unknown> {
     case "advertise":
       // Loaded on demand, because it takes long.
       return (await import("./router.ts")).advertise("eth0", request.lifetimeS);
+    case "turn":
+      return await (await import("../fast-path/conversations.ts")).takeTurn(request.turn);
+    case "joinTuns":
+      return (await import("../fast-path/tun.ts")).joinTuns(...request.links);
     case "served":
       return served;
     case "send":

@@ -9,10 +9,16 @@ import { Auditor } from "../../../src/datapath/audit/auditor.ts";
 import { conntrackTool, openConntrack } from "../../../src/datapath/conntrack/open-conntrack.ts";
 import { Datapath } from "../../../src/datapath/datapath.ts";
 import { inProcess } from "../../../src/datapath/ip/in-process.ts";
+import { linkNames } from "../../../src/datapath/ip/links.ts";
 import { openHostLister } from "../../../src/datapath/ip/route-socket.ts";
 import { openNft, openSpawned } from "../../../src/datapath/nft/open-nft.ts";
 import { clsactHook } from "../../../src/datapath/offload/clsact-hook.ts";
-import { loadOffload, Offload, openOffload } from "../../../src/datapath/offload/offload.ts";
+import {
+  loadOffload,
+  Offload,
+  openOffload,
+  removeOffload,
+} from "../../../src/datapath/offload/offload.ts";
 import { openPrograms } from "../../../src/datapath/offload/programs.ts";
 import { runTool } from "../../../src/datapath/run.ts";
 import { openUnanswered } from "../../../src/datapath/unanswered/unanswered.ts";
@@ -27,7 +33,7 @@ const links =
   nftKind === "spawn"
     ? { run: runTool }
     : { run: inProcess(log, runTool), list: openHostLister(log, runTool) };
-const offload = hook === "clsact" ? await openOlderOffload() : await openOffload(log);
+const offload = await offloadAtHook();
 const offloading = offload === undefined ? {} : { offload };
 const unanswered = await openUnanswered(log, nft, offload);
 const components = { log, nft, conntrack, unanswered, ...links, ...offloading };
@@ -44,8 +50,13 @@ await auditor.stop();
 await nft.close();
 await conntrack.close();
 
-/** As on a kernel before Linux 6.6. */
-async function openOlderOffload(): Promise<Offload> {
+async function offloadAtHook(): Promise<Offload | undefined> {
+  if (hook === "newest") return await openOffload(log);
+  if (hook === "none") {
+    removeOffload(linkNames());
+    return undefined;
+  }
+  // As on a kernel before Linux 6.6.
   const [ingress, egress] = (["ingress", "egress"] as const).map((direction) =>
     openPrograms(direction, clsactHook(direction)),
   );

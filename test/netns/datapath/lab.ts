@@ -148,11 +148,11 @@ export class Host {
     return this.node.underlayAddress;
   }
 
-  /** `engine`: the assumed firewall backend of the host's Engine. `hook`: for programs at links. */
+  /** `engine`: the assumed firewall backend of the host's Engine. `hook`: for flow offload, or none without it. */
   startDaemon(
     nft: "library" | "spawn" = "library",
     engine: "iptables" | "nftables" = "iptables",
-    hook: "newest" | "clsact" = "newest",
+    hook: "newest" | "clsact" | "none" = "newest",
   ): void {
     this.#daemon = new LineProcess(this.namespace, "daemon.ts", [this.#memo, nft, engine, hook]);
   }
