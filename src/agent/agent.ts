@@ -16,6 +16,7 @@ import type { Network, NodeDescription, NodeRole, PortConfig } from "../cluster/
 import { hidesIngress } from "../cluster/service-networks.ts";
 import type { HostTrace, TraceQuestion } from "../datapath/host-trace.ts";
 import type { KernelMesh, KernelQuestion } from "../datapath/inspect.ts";
+import type { NodeNAT } from "../datapath/mesh-view.ts";
 import type { KeeperClient } from "../keeper/protocol.ts";
 import { endpointsOf, type Mesh, type MeshNode, withTunnelOf } from "../mesh/mesh.ts";
 import { MeshValidator } from "../mesh/mesh-validation.ts";
@@ -102,6 +103,8 @@ export interface AgentInit {
    * all addresses.
    */
   readonly publishDefault?: readonly string[];
+  /** Absent if a link of this host has had the tunnels' address. */
+  readonly nat?: NodeNAT | undefined;
   /** The cluster no longer knows this node. */
   readonly onRemoved: (reason: string) => void;
   readonly onRole: (role: NodeRole) => void;
@@ -159,7 +162,7 @@ export class Agent implements Startable, SessionHandler {
     this.#reports = new SessionReports(facts);
     this.#announcement = gossip && new OwnAnnouncement({ ...shared, gossip });
     this.#applier = new MeshApplier({
-      ...{ ...shared, link, ports, zone: init.zone ?? DEFAULT_ZONE },
+      ...{ ...shared, link, ports, zone: init.zone ?? DEFAULT_ZONE, nat: init.nat },
       listening: components.listening ?? listeningPorts,
     });
     const applier = this.#applier;

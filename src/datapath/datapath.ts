@@ -15,7 +15,7 @@ import {
 } from "./datapath-parts.ts";
 import type { EncryptedTunnels } from "./encryption/encrypted-tunnels.ts";
 import { OPEN_GATE } from "./gate.ts";
-import { HostKernel, overlayMTU } from "./host-kernel.ts";
+import { HostKernel, overlayUplink } from "./host-kernel.ts";
 import type { HostTrace, TraceQuestion } from "./host-trace.ts";
 import type { KernelMesh } from "./inspect.ts";
 import { EMPTY_NETWORK } from "./ip/ip-state.ts";
@@ -145,8 +145,11 @@ export class Datapath {
   /** The host's link that the tunnel uses. Undefined before the first view. */
   get uplink(): Uplink | undefined {
     if (this.#view === undefined) return undefined;
+    const { host, known } = this.#parts;
     const address = tunnelAddressOf(this.#view.self);
-    return { address, link: this.#parts.host.linkWith(address), published: this.#published };
+    const link = host.linkWith(known.appliedFacts?.localAddress ?? address);
+    const isAnyLink = link === undefined && this.#view.nat !== undefined;
+    return { address, link, isAnyLink, published: this.#published };
   }
 
   /**
@@ -243,11 +246,11 @@ export class Datapath {
     const changing = plan(before, after);
     await this.#kernel.execute(changing, on, after);
     offload.attach(on);
-    const mtu = overlayMTU(view, facts.uplinkMTU);
-    const changes = sizeOf(changing) + (await overlays.apply(view, mtu));
+    const uplink = overlayUplink(on);
+    const changes = sizeOf(changing) + (await overlays.apply(view, uplink));
     if (changes > 0) log.debug("applied", { revision, changes });
     return {
-      ...{ revision, changes, mtu },
+      ...{ revision, changes, mtu: uplink.mtu },
       ipv6: facts.ipv6 && view.subnet6 !== undefined,
       problems: host.problems(view, facts),
       interfaces: facts.interfaces,

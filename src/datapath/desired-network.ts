@@ -3,7 +3,7 @@
 import { defined } from "../base/defined.ts";
 import { macOf } from "../base/overlay-links.ts";
 import { tunnelAddressOf } from "../mesh/mesh.ts";
-import { encryptionOverhead } from "./encryption/key-namespace.ts";
+import { encryptionOverhead, tunnelSource } from "./encryption/key-namespace.ts";
 import type { HostFacts } from "./host/facts.ts";
 import {
   acceptRA,
@@ -60,7 +60,7 @@ function tunnel(view: MeshView, facts: HostFacts): VxlanLink {
   return {
     vni: view.vni,
     port: view.dataPathPort,
-    local: tunnelAddressOf(view.self),
+    local: tunnelSource(tunnelAddressOf(view.self), facts.localAddress, view.encrypted),
     learning: false,
     mac: macOf(view.self.overlayAddress),
     mtu: meshMTU(view, facts.uplinkMTU),

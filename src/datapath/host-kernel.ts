@@ -1,4 +1,5 @@
 /** Reads the mesh's part of this host's kernel, and changes it by plans. All calls but `look` need a turn. */
+import { defined } from "../base/defined.ts";
 import { tunnelAddressOf } from "../mesh/mesh.ts";
 import type { Drift } from "./audit/describe.ts";
 import type { DatapathParts } from "./datapath-parts.ts";
@@ -10,7 +11,7 @@ import { isEmpty, type Plan, startsEncrypting } from "./kernel-plan.ts";
 import type { KernelState } from "./kernel-state.ts";
 import type { MeshView } from "./mesh-view.ts";
 import type { ViewOnHost } from "./narrow-views.ts";
-import type { OverlaysFound } from "./overlay/overlay-datapath.ts";
+import type { OverlaysFound, OverlayUplink } from "./overlay/overlay-datapath.ts";
 import { type KernelReading, readKernel } from "./read-back.ts";
 
 /** The mesh that the datapath keeps in the kernel. */
@@ -92,7 +93,7 @@ export class HostKernel {
   }
 }
 
-/** The MTU of overlay networks without their own. */
-export function overlayMTU(view: MeshView, uplinkMTU: number): number {
-  return uplinkMTU - vxlanOverhead(tunnelAddressOf(view.self));
+export function overlayUplink({ view, facts }: ViewOnHost): OverlayUplink {
+  const mtu = facts.uplinkMTU - vxlanOverhead(tunnelAddressOf(view.self));
+  return { mtu, ...defined({ localAddress: facts.localAddress }) };
 }

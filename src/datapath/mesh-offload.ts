@@ -27,13 +27,13 @@ export class MeshOffload {
   }
 
   attach(on: ViewOnHost): void {
-    this.#offload?.bring(on.view, offloadPlaces(on, this.#host));
+    this.#offload?.bring(fromInside(on), offloadPlaces(on, this.#host));
     this.#countLinks();
   }
 
   /** Attaches missing programs and returns what was missing. */
   repair(on: ViewOnHost): readonly Drift[] {
-    const repairs = this.#offload?.repair(on.view, offloadPlaces(on, this.#host)) ?? [];
+    const repairs = this.#offload?.repair(fromInside(on), offloadPlaces(on, this.#host)) ?? [];
     this.#countLinks();
     return repairs;
   }
@@ -53,4 +53,10 @@ export class MeshOffload {
   #countLinks(): void {
     this.#meters.offloadedLinks = this.#offload?.links ?? 0;
   }
+}
+
+/** The programs write and compare the headers at the host's links. Behind NAT, those have the host's own address. */
+function fromInside({ view, facts: { localAddress } }: ViewOnHost): MeshView {
+  if (localAddress === undefined) return view;
+  return { ...view, self: { ...view.self, tunnelAddress: localAddress } };
 }

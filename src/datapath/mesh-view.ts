@@ -38,11 +38,19 @@ export function overlayLinkKey(vni: number, address: string): string {
   return `${vni}/${address}`;
 }
 
+/** A router may translate the address at which peers reach the node's tunnels. */
+export interface NodeNAT {
+  /** The host's own address behind that router, if the user has named one. */
+  readonly localAddress?: string;
+}
+
 export interface MeshView {
   /** The endpoint revision of this view. The node reports it to the managers after the apply. */
   readonly revision: number;
   readonly self: MeshNode;
   readonly peers: readonly MeshNode[];
+  /** Absent if the tunnels' address belongs on a link of this host. They then wait for that address while it is missing. */
+  readonly nat?: NodeNAT;
   /** CIDR of the ingress network. */
   readonly subnet: string;
   /**

@@ -17,6 +17,7 @@ const peer: PeerFacts = {
 const mesh: MeshFacts = {
   subnets: ["10.255.0.0/16", "fd5a:9c3e:71b2::/64"],
   local: "192.168.99.100",
+  addresses: ["192.168.99.100"],
   tunnelMTU: 1450,
   tunnelPort: 4789,
   uplinkMTU: 1500,

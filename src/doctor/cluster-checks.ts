@@ -7,6 +7,7 @@ import type {
   GossipFacts,
   HostFacts,
   ManagerFacts,
+  MemberFacts,
   MeshFacts,
   NodeFacts,
   PeerFacts,
@@ -139,26 +140,29 @@ function mesh(found: MeshFacts, facts: HostFacts): Finding[] {
   const senders = new Set(oneWay.map(({ host }) => host));
   return [
     ...drift(found, member?.isManager === true),
+    ...translation(found, member),
     ...placeless(found),
     ...overlap(found, hostRoutes),
-    ...(canPing ? present(found).map((one) => peer(one, found, senders.has(one.underlay))) : []),
+    ...(canPing
+      ? present(found, member?.address).map((one) => peer(one, found, senders.has(one.underlay)))
+      : []),
   ];
 }
 
 /** Leaves out old entries of hosts that joined again. Such an entry stays until `docker node rm`, with the address of its host. */
-function present({ peers, local }: MeshFacts): readonly PeerFacts[] {
+function present({ peers, local }: MeshFacts, advertised = local): readonly PeerFacts[] {
   const reached = new Set(peers.filter(({ small }) => small).map(({ underlay }) => underlay));
   return peers.filter(
-    ({ small, underlay }) => small || (underlay !== local && !reached.has(underlay)),
+    ({ small, underlay }) =>
+      small || (![local, advertised].includes(underlay) && !reached.has(underlay)),
   );
 }
 
 /** The only manager must not leave: that would delete the cluster. One of several must not begin a second cluster. */
 const NEW_ADDRESS = {
   manager:
-    "restore the address. The cluster's only manager can also run 'docker swarm init --force-new-cluster' with the new --advertise-addr or --data-path-addr, which keeps the cluster. A worker that does not find it there has to leave and join again. One of several managers has to be demoted, leave, and join again",
-  worker:
-    "restore the address, or leave and join again with the new --advertise-addr or --data-path-addr",
+    "the cluster's only manager can run 'docker swarm init --force-new-cluster' with the new --advertise-addr or --data-path-addr, which keeps the cluster. A worker that does not find it there has to leave and join again. One of several managers has to be demoted, leave, and join again",
+  worker: "leave and join again with the new --advertise-addr or --data-path-addr",
 };
 
 function drift(
@@ -173,7 +177,7 @@ function drift(
       fail(
         "address",
         `no link of this host has ${local}, the address that the other nodes use for it`,
-        NEW_ADDRESS[isManager ? "manager" : "worker"],
+        `restore the address. Otherwise, ${NEW_ADDRESS[isManager ? "manager" : "worker"]}`,
       ),
     );
   } else if (tunnelMTU > uplinkMTU - vxlanOverhead(local)) {
@@ -186,6 +190,25 @@ function drift(
     );
   }
   return findings.length > 0 ? findings : [ok("kernel state", "tables and tunnel exist")];
+}
+
+/** A node whose address is on none of its host's links is behind NAT, or has a wrong address. */
+function translation(found: MeshFacts, member: MemberFacts | undefined): Finding[] {
+  const { address: advertised = "", isManager = false } = member ?? {};
+  const { addresses, local, uplinkMTU, tunnelPort } = found;
+  if (advertised === "" || addresses.includes(advertised) || uplinkMTU === undefined) return [];
+  const absent = `no link of this host has ${advertised}, the address that the other nodes use for it`;
+  const peers = present(found, advertised);
+  if (peers.length === 0 || peers.some(({ small }) => small)) {
+    return [ok("address", `${absent}: behind NAT, the tunnels send from ${local}`)];
+  }
+  return [
+    fail(
+      "address",
+      `${absent}, and no node answers through the tunnel`,
+      `behind NAT, forward ${tunnelPort}/udp from ${advertised} to ${local}, and let this host's packets leave from ${advertised}. If the address is mistyped, ${NEW_ADDRESS[isManager ? "manager" : "worker"]}`,
+    ),
+  ];
 }
 
 function placeless({ placeless: found }: MeshFacts): Finding[] {

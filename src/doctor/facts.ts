@@ -20,6 +20,8 @@ export interface MemberFacts {
   readonly state: string;
   readonly isManager: boolean;
   readonly error: string;
+  /** The address at which other nodes reach this one. */
+  readonly address?: string;
   /** As "192.168.99.100:2377". */
   readonly managers: readonly string[];
 }
@@ -67,11 +69,14 @@ export interface PeerFacts {
 export interface MeshFacts {
   /** One for each address family. The kernel has them only on hosts with tasks. */
   readonly subnets: readonly string[];
+  /** The source address of the tunnel's packets. */
   readonly local: string;
+  /** The addresses on the host's links. */
+  readonly addresses: readonly string[];
   readonly tunnelMTU: number;
   /** The tunnel's UDP port, which `docker swarm init --data-path-port` sets. */
   readonly tunnelPort: number;
-  /** Undefined when no link of the host has the address that peers know it by. */
+  /** Undefined when no link of the host has that source address. */
   readonly uplinkMTU: number | undefined;
   readonly tunnelUp: boolean;
   readonly hasTable: boolean;

@@ -16,6 +16,7 @@ export async function readMember(ask: AskDaemon): Promise<MemberFacts | undefine
     state: stringOf(swarm["LocalNodeState"]) ?? "inactive",
     isManager: swarm["ControlAvailable"] === true,
     error: stringOf(swarm["Error"]) ?? "",
+    address: stringOf(swarm["NodeAddr"]) ?? "",
     managers: listOf(swarm["RemoteManagers"]).flatMap(
       (manager) => stringOf(recordOf(manager)["Addr"]) ?? [],
     ),

@@ -2,6 +2,7 @@
 
 import { isWithin } from "../base/ip-address.ts";
 import { macOf } from "../base/overlay-links.ts";
+import { sourceTowards } from "../datapath/host/local-address.ts";
 import type { LinkState } from "../datapath/ip/read.ts";
 import { readNetwork } from "../datapath/ip/read.ts";
 import { LINK, TABLE, TABLE_LISTING, TABLE_NAME } from "../datapath/kernel-names.ts";
@@ -20,11 +21,14 @@ export async function probeMesh(
   const { state, holders } = await readNetwork(run);
   const link = state.links.get(LINK);
   if (link === undefined) return undefined;
-  const uplinkMTU = holders.get(link.local)?.mtu;
+  // An encrypted tunnel has the address that peers know, also behind NAT.
+  const local = (link.encrypted && (await sourceTowards(link.local))) ?? link.local;
+  const uplinkMTU = holders.get(local)?.mtu;
   const sizes = { tunnel: link.mtu, uplink: uplinkMTU ?? link.mtu };
   return {
     subnets: [...new Set(Array.from(state.rules.values(), ({ from }) => from))],
-    local: link.local,
+    local,
+    addresses: [...holders.keys()],
     tunnelMTU: link.mtu,
     tunnelPort: link.port,
     uplinkMTU,

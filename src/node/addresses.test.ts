@@ -175,10 +175,7 @@ test("a data path address is one of this host's, or an interface's", () => {
       message:
         "data path address must be a non-zero IP address or network interface (without a port number)",
     });
-  assert.throws(() => resolveDataPathAddr("192.168.99.101", both), {
-    code: "invalid_parameter",
-    message: /192\.168\.99\.101 is none of this host's/,
-  });
+  assert.equal(resolveDataPathAddr("203.0.113.7", both), "203.0.113.7", "behind NAT");
 });
 
 test("a manager that is reached by IPv6 listens there, unless it was told where", () => {
@@ -227,9 +224,11 @@ test("a node moves from an address that will go to the one of its kind that stay
 });
 
 test("tunnels end where a node is reached, once the address that was named for them is gone", () => {
-  assert.equal(dataPathAddrNow("192.168.99.100", two), "192.168.99.100");
-  assert.equal(dataPathAddrNow("192.168.99.7", two), undefined);
-  assert.equal(dataPathAddrNow(undefined, two), undefined);
+  const own = (dataPathAddr: string) => ({ dataPathAddr, dataPathInterface: "eth0" });
+  assert.equal(dataPathAddrNow(own("192.168.99.100"), two), "192.168.99.100");
+  assert.equal(dataPathAddrNow(own("192.168.99.7"), two), undefined);
+  assert.equal(dataPathAddrNow({ dataPathAddr: "203.0.113.7" }, two), "203.0.113.7", "behind NAT");
+  assert.equal(dataPathAddrNow({}, two), undefined);
 });
 
 test("managers to join are completed as Docker does", () => {

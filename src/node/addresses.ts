@@ -9,6 +9,7 @@ import { InvalidParameterError } from "../base/errors.ts";
 import { withPort } from "../base/host-port.ts";
 import { isWithin } from "../base/ip-address.ts";
 import { reachableAddress } from "../cluster/cidr6.ts";
+import type { NodeState } from "./node-state.ts";
 
 export const DEFAULT_MANAGER_PORT = 2377;
 
@@ -41,7 +42,7 @@ const ANY_ADDRESS = "0.0.0.0";
 /** Includes IPv4, except on hosts with bindv6only. */
 const ANY_ADDRESS6 = "::";
 
-function isAny(host: string): boolean {
+export function isAny(host: string): boolean {
   return host === ANY_ADDRESS || host === ANY_ADDRESS6;
 }
 
@@ -139,7 +140,7 @@ function onlyOf(
 
 /**
  * The address of this node's tunnels for a request's DataPathAddr, which names an address or an interface. Undefined if
- * the request has none. The tunnels then use the node's main address.
+ * the request has none. The tunnels then use the node's main address. A router may translate the address to this host.
  */
 export function resolveDataPathAddr(
   dataPathAddr: string,
@@ -154,11 +155,7 @@ export function resolveDataPathAddr(
     throw new InvalidParameterError(
       "data path address must be a non-zero IP address or network interface (without a port number)",
     );
-  const address = resolveAddress(dataPathAddr, interfaces);
-  if (isOwn(address, interfaces)) return address;
-  throw new InvalidParameterError(
-    `data path address ${address} is none of this host's: its tunnels cannot end there`,
-  );
+  return resolveAddress(dataPathAddr, interfaces);
 }
 
 /**
@@ -166,10 +163,11 @@ export function resolveDataPathAddr(
  * node's main address.
  */
 export function dataPathAddrNow(
-  address: string | undefined,
+  { dataPathAddr, dataPathInterface }: Pick<NodeState, "dataPathAddr" | "dataPathInterface">,
   interfaces: Interfaces,
 ): string | undefined {
-  return address !== undefined && isOwn(address, interfaces) ? address : undefined;
+  if (dataPathAddr === undefined || dataPathInterface === undefined) return dataPathAddr;
+  return isOwn(dataPathAddr, interfaces) ? dataPathAddr : undefined;
 }
 
 /** Whether this host has the address now. */

@@ -3,10 +3,12 @@ import { existsSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { defined } from "../base/defined.ts";
 import { withPort } from "../base/host-port.ts";
+import type { NodeNAT } from "../datapath/mesh-view.ts";
 import {
   addressNow,
   DEFAULT_MANAGER_PORT,
   interfaceOf,
+  isAny,
   parseHostPort,
   resolveAddress,
 } from "./addresses.ts";
@@ -31,14 +33,33 @@ export function advertisedHost({ advertiseAddr, advertiseInterface }: NodeState)
 export function addressFieldsOf(
   advertiseAddr: string,
   dataPathAddr: string | undefined,
-): Pick<NodeState, "advertiseAddr" | "advertiseInterface" | "dataPathAddr"> {
+): Pick<NodeState, "advertiseAddr" | "advertiseInterface" | "dataPathAddr" | "dataPathInterface"> {
   const host = hostOf(advertiseAddr);
-  const name = interfaceOf(host, networkInterfaces());
-  return {
+  const interfaces = networkInterfaces();
+  const fields = {
     advertiseAddr,
-    ...defined({ advertiseInterface: name }),
-    ...(dataPathAddr === undefined || dataPathAddr === host ? {} : { dataPathAddr }),
+    ...defined({ advertiseInterface: interfaceOf(host, interfaces) }),
   };
+  if (dataPathAddr === undefined || dataPathAddr === host) return fields;
+  const dataPathInterface = interfaceOf(dataPathAddr, interfaces);
+  return { ...fields, dataPathAddr, ...defined({ dataPathInterface }) };
+}
+
+/**
+ * Undefined if an interface has had the tunnels' address. If that address is missing, the host has lost it, and no router
+ * translates it.
+ */
+export function natOf(state: NodeState): NodeNAT | undefined {
+  if (state.dataPathAddr !== undefined)
+    return state.dataPathInterface === undefined ? {} : undefined;
+  if (state.advertiseInterface !== undefined) return undefined;
+  return defined({ localAddress: listenHostOf(state) });
+}
+
+/** The address of `--listen-addr`. Undefined for all addresses. */
+export function listenHostOf({ listenAddr }: NodeState): string | undefined {
+  const host = hostOf(listenAddr);
+  return isAny(host) ? undefined : host;
 }
 
 /** The address without its port. Empty if there is none. */

@@ -26,6 +26,7 @@ import { CertificateRenewer } from "../ca/certificate-renewer.ts";
 import type { NodeCertificates } from "../ca/node-certificates.ts";
 import type { Network, NodeRole, PortConfig } from "../cluster/objects.ts";
 import type { Datapath } from "../datapath/datapath.ts";
+import type { NodeNAT } from "../datapath/mesh-view.ts";
 import type { KeeperClient } from "../keeper/protocol.ts";
 import type { Plugins } from "../runtime/plugins.ts";
 import type { Runtime } from "../runtime/runtime.ts";
@@ -60,6 +61,10 @@ export interface MemberInit {
   readonly advertiseAddr: () => string;
   /** The address of this node's tunnels. Absent if they end where the node is reached. */
   readonly dataPathAddr?: string | undefined;
+  /** Absent if a link of this host has had the tunnels' address. */
+  readonly nat?: NodeNAT | undefined;
+  /** The host's address to which a router translates the advertised one, if the user has named it. */
+  readonly listenHost?: string | undefined;
   readonly onManagers: AgentSessionInit["onManagers"];
   /** Addresses and domain of the DNS server for load balancers. */
   readonly zone?: ZoneInit | undefined;
@@ -104,6 +109,7 @@ export class MemberRole implements Startable {
       onReturned: (host, members, told) =>
         this.#session?.onReturned(host, members * RETURN_MS, told),
       onMembership: init.onMembership,
+      listenHost: init.listenHost,
     });
     this.#gossipKeys = new GossipKeysFile({ nodeID, path: GOSSIP_KEYS_FILE, log });
     this.#diagnosis = new PeerDiagnosis({
@@ -120,6 +126,7 @@ export class MemberRole implements Startable {
         dataDir: init.dataDir,
         secretsDir: SECRETS_DIRECTORY,
         zone: init.zone,
+        nat: init.nat,
         publishDefault: init.publishDefault,
         onRemoved: init.onRemoved,
         onRole: init.onRole,

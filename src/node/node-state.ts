@@ -33,6 +33,8 @@ export interface NodeState {
   readonly advertiseInterface?: string;
   /** The address of the node's tunnels, if the user named one. Otherwise they use the node's main address. */
   readonly dataPathAddr?: string;
+  /** The interface that has had `dataPathAddr`. Absent for an address that a router translates to this host. */
+  readonly dataPathInterface?: string;
 }
 
 export const RESET_ADVICE =
@@ -107,7 +109,7 @@ function isNodeState(fields: object): fields is NodeState {
 function hasFields(fields: Readonly<Record<string, unknown>>): boolean {
   return (
     ["nodeID", "listenAddr", "advertiseAddr"].every((key) => typeof fields[key] === "string") &&
-    ["advertiseInterface", "dataPathAddr"].every((key) =>
+    ["advertiseInterface", "dataPathAddr", "dataPathInterface"].every((key) =>
       ["undefined", "string"].includes(typeof fields[key]),
     ) &&
     (fields["role"] === "worker" || fields["role"] === "manager") &&

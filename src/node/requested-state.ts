@@ -57,8 +57,7 @@ export function stateAnew(request: InitRequest, before: NodeState): NodeState {
       : resolveAdvertiseAddr(request.advertiseAddr, wanted, interfaces);
   const listenAddr = listenAddrFor(advertiseAddr, wanted);
   const dataPathAddr =
-    resolveDataPathAddr(request.dataPathAddr, interfaces) ??
-    dataPathAddrNow(before.dataPathAddr, interfaces);
+    resolveDataPathAddr(request.dataPathAddr, interfaces) ?? dataPathAddrNow(before, interfaces);
   return {
     ...{ nodeID: before.nodeID, role: before.role },
     managers: [ownManagerAddr(listenAddr)],

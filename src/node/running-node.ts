@@ -7,7 +7,7 @@ import type { NodeCertificates } from "../ca/node-certificates.ts";
 import type { NodeRole } from "../cluster/objects.ts";
 import type { DriverStore } from "../cluster/store/driver-store.ts";
 import type { StoreKeys } from "../cluster/store/store-keys.ts";
-import { advertisedHost } from "./advertised-address.ts";
+import { advertisedHost, listenHostOf, natOf } from "./advertised-address.ts";
 import type { ManagerComponents, ManagerRole } from "./manager-role.ts";
 import { type MemberComponents, MemberRole } from "./member-role.ts";
 import type { NodeState } from "./node-state.ts";
@@ -89,6 +89,8 @@ export class RunningNode {
       managers: state.managers,
       advertiseAddr: () => advertisedHost(state),
       dataPathAddr: state.dataPathAddr,
+      nat: natOf(state),
+      listenHost: listenHostOf(state),
       onManagers: (managers, foundAt) => events.onManagers(managers, foundAt),
       onRemoved: (reason) => events.onRemoved(reason),
       onMembership: (nodeID, change) => manager?.onMembership(nodeID, change),

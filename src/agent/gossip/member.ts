@@ -36,6 +36,8 @@ export interface GossipMemberComponents {
   /** The membership begins, for the first time or again. */
   readonly onBegin: () => void;
   readonly onChange: (change: MemberChange, member: Member) => void;
+  /** The host's address to which a router translates the advertised one. Any address when absent. */
+  readonly listenHost?: string | undefined;
   readonly transport?: ((bind: Address) => Transport) | undefined;
   readonly timings?: Timings | undefined;
 }
@@ -119,15 +121,16 @@ export class GossipMember {
   }
 
   async #begin(host: string, keyring: Keyring): Promise<GossipNode> {
-    let node: GossipNode;
-    try {
-      node = await this.#bind(host, { host, port: GOSSIP_PORT }, keyring);
-    } catch (error) {
+    const { listenHost = host } = this.#components;
+    const bind = (own: string) => this.#bind(host, { host: own, port: GOSSIP_PORT }, keyring);
+    const orElse = (own: string) => (error: unknown) => {
       if (!isNotHere(error)) throw error;
-      // The advertised address is not one of this host's, since a router forwards it.
-      const any = { host: isOfIPv6(host) ? "::" : "0.0.0.0", port: GOSSIP_PORT };
-      node = await this.#bind(host, any, keyring);
-    }
+      return bind(own);
+    };
+    // Behind NAT, the advertised address is not one of this host's.
+    const node = await bind(host)
+      .catch(orElse(isOfIPv6(listenHost) === isOfIPv6(host) ? listenHost : host))
+      .catch(orElse(isOfIPv6(host) ? "::" : "0.0.0.0"));
     this.#fault = "";
     node.on("change", this.#components.onChange);
     return node;

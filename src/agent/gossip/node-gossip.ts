@@ -43,6 +43,8 @@ export interface NodeGossipComponents {
    * managers' mesh.
    */
   readonly onReturned?: (host: string, members: number, assigned: string | undefined) => void;
+  /** The host's address to which a router translates the advertised one. Any address when absent. */
+  readonly listenHost?: string | undefined;
   readonly probe?: EndpointProbe;
   readonly transport?: (bind: Address) => Transport;
   readonly timings?: Timings;
@@ -76,6 +78,7 @@ export class NodeGossip implements AgentGossip {
       },
       onBegin: () => this.#sendDigest(),
       onChange: (change, member) => this.#onChange(change, member),
+      listenHost: components.listenHost,
       transport,
       timings,
     });

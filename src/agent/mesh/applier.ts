@@ -12,7 +12,7 @@ import type { PortProblem } from "../../cluster/objects.ts";
 import type { HistoryStep } from "../../datapath/conntrack/flow-history.ts";
 import type { HostTrace, TraceQuestion } from "../../datapath/host-trace.ts";
 import type { KernelMesh } from "../../datapath/inspect.ts";
-import { type HostPort, type MeshView } from "../../datapath/mesh-view.ts";
+import { type HostPort, type MeshView, type NodeNAT } from "../../datapath/mesh-view.ts";
 import type { PortTraffic } from "../../datapath/port-traffic.ts";
 import type { InterfaceAddresses } from "../../datapath/publish-interfaces.ts";
 import type { PortRequest } from "../../keeper/protocol.ts";
@@ -84,6 +84,7 @@ export interface MeshApplierComponents {
    * addresses.
    */
   readonly publishDefault: readonly string[];
+  readonly nat?: NodeNAT | undefined;
 }
 
 export class MeshApplier {
@@ -178,7 +179,7 @@ export class MeshApplier {
 
   /** Resolves with false if this node is not in the mesh. `free`: ports that get rules before they are reserved. */
   async #apply(free: readonly string[] = []): Promise<boolean> {
-    const { nodeID, facts, link, ports, datapath, publishDefault } = this.#components;
+    const { nodeID, facts, link, ports, datapath, publishDefault, nat } = this.#components;
     const { mesh, endpoints = [], holds, tunnelFault } = facts.now;
     if (mesh === undefined) return false;
     const overrides = overridesIn(facts.now);
@@ -193,6 +194,7 @@ export class MeshApplier {
       reservedPorts: free.length === 0 ? reserved : new Set([...reserved, ...free]),
       publishDefault,
       tunnelFault,
+      nat,
     });
     if (view === undefined) return false;
     facts.set("gone", [...goneEndpoints({ nodeID, mesh, endpoints })]);

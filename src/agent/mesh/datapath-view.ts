@@ -4,7 +4,13 @@ import { isIP } from "node:net";
 import { defined } from "../../base/defined.ts";
 import { onceForEach } from "../../base/memo.ts";
 import type { PortProblem } from "../../cluster/objects.ts";
-import type { HostPort, LocalLink, MeshView, OverlayLink } from "../../datapath/mesh-view.ts";
+import type {
+  HostPort,
+  LocalLink,
+  MeshView,
+  NodeNAT,
+  OverlayLink,
+} from "../../datapath/mesh-view.ts";
 import {
   type InterfaceAddresses,
   missingAddressReason,
@@ -35,6 +41,7 @@ export interface MeshFacts {
    */
   readonly publishDefault?: readonly string[];
   readonly tunnelFault?: boolean;
+  readonly nat?: NodeNAT | undefined;
 }
 
 /** Undefined if there never was an ingress network, or if the mesh does not include this node. */
@@ -50,6 +57,8 @@ export function meshView(facts: MeshFacts): MeshView | undefined {
   return {
     revision: mesh.revision,
     self,
+    // The managers may know of an address that the host has lost since, or does not have yet after a boot.
+    ...(self.addresses.includes(tunnelAddressOf(self)) ? {} : defined({ nat: facts.nat })),
     ...(facts.tunnelFault === true ? { tunnelFault: true } : {}),
     peers: mesh.nodes.filter((node) => node.nodeID !== nodeID && isOfFamily(node, self)),
     ...{ subnet, vni, dataPathPort, ...defined({ subnet6, mtu, encrypted }) },

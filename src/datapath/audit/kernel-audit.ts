@@ -4,7 +4,7 @@ import type { DatapathParts } from "../datapath-parts.ts";
 import { OPEN_GATE } from "../gate.ts";
 import { PolledSettings } from "../host/polled-settings.ts";
 import { readSysctls } from "../host/sysctl.ts";
-import { type HostKernel, type HostLook, type KeptMesh, overlayMTU } from "../host-kernel.ts";
+import { type HostKernel, type HostLook, type KeptMesh, overlayUplink } from "../host-kernel.ts";
 import { isEmpty, type Plan, plan } from "../kernel-plan.ts";
 import { EMPTY_STATE, type KernelState } from "../kernel-state.ts";
 import { remembered } from "../known-state.ts";
@@ -112,8 +112,7 @@ export class KernelAudit {
     if (drifts.length > 0) await nft.run(OPEN_GATE);
     drifts.push(...offload.repair(on));
     if (isOtherHost) this.#onHostChange();
-    const mtu = overlayMTU(view, on.facts.uplinkMTU);
-    drifts.push(...(await overlays.audit(view, mtu, seen.overlays)));
+    drifts.push(...(await overlays.audit(view, overlayUplink(on), seen.overlays)));
     drifts.push(...(await encryption.audit()));
     const noted = this.#note(drifts);
     host.reportHostProblems(view, on.facts);

@@ -15,6 +15,8 @@ export interface Uplink {
   /** The link with the tunnel's address. Undefined if none has it. */
   readonly link: string | undefined;
   readonly address: string;
+  /** Whether the node is behind NAT and waits for an address, which may appear on any link. */
+  readonly isAnyLink?: boolean;
   /** Interfaces to which services limit their ports. */
   readonly published: ReadonlySet<string>;
 }
@@ -103,6 +105,6 @@ export function isOfTraffic(line: string): boolean {
 function isOfUplink(line: string, uplink: Uplink): boolean {
   const link = /^(?:Deleted )?\d+: ([^:@\s]+)/.exec(line)?.[1];
   if (link === undefined) return false;
-  if (uplink.published.has(link)) return true;
+  if (uplink.isAnyLink === true || uplink.published.has(link)) return true;
   return link === uplink.link || / inet6? (\S+)\//.exec(line)?.[1] === uplink.address;
 }

@@ -6,6 +6,7 @@ import { isOfIPv6 } from "../../base/ip-address.ts";
 import { inNetworkNamespace, OWN_NAMESPACE } from "../../base/netns.ts";
 import type { Drift } from "../audit/describe.ts";
 import { driftsOf } from "../audit/describe.ts";
+import { sourceTowards } from "../host/local-address.ts";
 import { isUp, listing, nameOf } from "../ip/listing.ts";
 import { ROUTE_PROTOCOL } from "../kernel-names.ts";
 import { decodeTable } from "../nft/decode.ts";
@@ -209,9 +210,10 @@ function mtuChanges(links: readonly JsonObject[], mtu: number): readonly string[
     .map((link) => `link set ${nameOf(link)} mtu ${mtu}`);
 }
 
-/** The MTU of the link with this address, less the overhead. */
+/** The MTU of the link with this address, less the overhead. Behind NAT, that of the link which leads to the address. */
 async function deviceMTU(run: RunTool, address: string): Promise<number> {
-  const [uplink] = await listing(run, "ip", ["-json", "address", "show", "to", address]);
+  const own = (await sourceTowards(address)) ?? address;
+  const [uplink] = await listing(run, "ip", ["-json", "address", "show", "to", own]);
   return (numberOf(uplink ?? {}, "mtu") ?? MTU_DEFAULT) - encryptionOverhead(address);
 }
 

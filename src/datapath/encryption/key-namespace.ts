@@ -24,6 +24,18 @@ export function encryptionOverhead(address: string): number {
   return isOfIPv6(address) ? OVERHEAD6 : OVERHEAD;
 }
 
+/**
+ * The source address of a tunnel's packets. No NAT changes those inside WireGuard, so an encrypted tunnel has the address
+ * that peers know. `localAddress`: the host's own address behind NAT.
+ */
+export function tunnelSource(
+  tunnelAddress: string,
+  localAddress: string | undefined,
+  encrypted: true | undefined,
+): string {
+  return encrypted === true ? tunnelAddress : (localAddress ?? tunnelAddress);
+}
+
 export function keyNamespacePath(): string {
   return `${NAMESPACES}/${KEY_NAMESPACE}`;
 }

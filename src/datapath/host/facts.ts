@@ -2,7 +2,9 @@ import type { InterfaceAddresses } from "../publish-interfaces.ts";
 
 /** Properties of the host that the desired state depends on beside the view. */
 export interface HostFacts {
-  /** MTU of the device with this node's tunnel address. */
+  /** The address from which the tunnels send. Absent unless the node is behind NAT. */
+  readonly localAddress?: string;
+  /** MTU of the device with the address from which the tunnels send. */
   readonly uplinkMTU: number;
   /** The smallest MTU of the host's links with addresses. */
   readonly narrowestMTU: number;

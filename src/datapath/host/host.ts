@@ -1,5 +1,6 @@
 /** This host's properties for the desired state, and problems of the host that Weft cannot repair. */
 
+import { defined } from "../../base/defined.ts";
 import { SystemError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { tunnelAddressOf } from "../../mesh/mesh.ts";
@@ -19,6 +20,7 @@ import {
   SYSCTL_LIBERAL,
   SYSCTL_SCTP_CLOSED,
 } from "./facts.ts";
+import { addressBehindNAT } from "./local-address.ts";
 import type { HostSettings } from "./settings.ts";
 import { readSysctl } from "./sysctl.ts";
 
@@ -102,7 +104,8 @@ export class Host {
       this.#components;
     const { holders, addresses, innerBridges } = this.#read;
     const tunnel = network.links.get(LINK);
-    const address = tunnelAddressOf(view.self);
+    const localAddress = await addressBehindNAT(view, (one) => holders.has(one));
+    const address = localAddress ?? tunnelAddressOf(view.self);
     const uplinkMTU =
       holders.get(address)?.mtu ??
       (tunnel === undefined ? undefined : tunnel.mtu + vxlanOverhead(address));
@@ -117,6 +120,7 @@ export class Host {
     // The tunnel's own MTU is about to follow the uplink's.
     const others = [...holders.values()].filter(({ link }) => link !== LINK);
     return {
+      ...defined({ localAddress }),
       uplinkMTU,
       narrowestMTU: Math.min(uplinkMTU, ...others.map(({ mtu }) => mtu)),
       links,
@@ -149,8 +153,9 @@ export class Host {
   /** Problems of the whole mesh on this host. Logs each when it begins and when it ends. */
   reportHostProblems(view: MeshView, facts: HostFacts): readonly string[] {
     const { firewalls, log, mayForward } = this.#components;
+    const address = facts.localAddress ?? tunnelAddressOf(view.self);
     const hostProblems = [
-      ...(this.#read.holders.has(tunnelAddressOf(view.self)) ? [] : [noHolder(view)]),
+      ...(this.#read.holders.has(address) ? [] : [noHolder(view)]),
       ...(facts.forwarding ? [] : [FORWARDING_WAITS]),
       ...(facts.ipv6 || view.subnet6 === undefined ? [] : [NO_IPV6]),
       // An Engine that is starting first sets the policy to DROP, and makes its chain a moment later.
@@ -171,5 +176,6 @@ export class Host {
 }
 
 function noHolder(view: MeshView): string {
-  return `no link of this host has ${tunnelAddressOf(view.self)}, which is this node's address for its peers`;
+  const route = view.nat === undefined ? "" : ", and the host has no route to it";
+  return `no link of this host has ${tunnelAddressOf(view.self)}, which is this node's address for its peers${route}`;
 }

@@ -15,7 +15,7 @@ import {
   tunnelName,
 } from "../../base/overlay-links.ts";
 import { addressesOf, endpointsOf, type OverlayNetwork } from "../../mesh/mesh.ts";
-import { encryptionOverhead } from "../encryption/key-namespace.ts";
+import { encryptionOverhead, tunnelSource } from "../encryption/key-namespace.ts";
 import { disableIPv6 } from "../host/facts.ts";
 import { IPV6_MTU_MIN } from "../ipv6.ts";
 import type { OverlayLink } from "../mesh-view.ts";
@@ -26,6 +26,8 @@ export interface OverlayHost {
   readonly selfIndex: number;
   /** This node's address for tunnel packets. */
   readonly tunnelAddress: string;
+  /** The host's own address, if a router translates it to `tunnelAddress`. */
+  readonly localAddress?: string;
   /** UDP port of all tunnels. */
   readonly dataPathPort: number;
   /** Whether the kernel has IPv6. */
@@ -108,12 +110,12 @@ class Draft {
   }
 
   #addTunnel(bridge: string, network: OverlayNetwork): void {
-    const { tunnelAddress, dataPathPort, selfIndex, peers } = this.#place;
+    const { tunnelAddress, localAddress, dataPathPort, selfIndex, peers } = this.#place;
     const tunnel = tunnelName(network.vni);
     this.state.tunnels.set(tunnel, {
       vni: network.vni,
       port: dataPathPort,
-      local: tunnelAddress,
+      local: tunnelSource(tunnelAddress, localAddress, network.encrypted),
       learning: false,
       proxy: true,
       mtu: this.#mtuOf(network),

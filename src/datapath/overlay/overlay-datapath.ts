@@ -44,6 +44,9 @@ export interface OverlayDatapathComponents {
   readonly changing: (work: () => Promise<void>) => Promise<void>;
 }
 
+/** What the networks take from the host's link to the other nodes. */
+export type OverlayUplink = Pick<OverlayHost, "mtu" | "localAddress">;
+
 /** Result of reading the state once. */
 export interface OverlaysFound {
   readonly links: OverlayState;
@@ -82,20 +85,20 @@ export class OverlayDatapath {
     this.#sandboxes = sandboxes;
   }
 
-  /** Resolves with the number of commands. `mtu`: for networks without their own. */
-  async apply(view: MeshView, mtu: number): Promise<number> {
+  /** Resolves with the number of commands. */
+  async apply(view: MeshView, uplink: OverlayUplink): Promise<number> {
     try {
-      return await this.#applyOnce(view, mtu);
+      return await this.#applyOnce(view, uplink);
     } catch {
       // The keeper may have made a bridge for its first container, or another program changed something. Read back and
       // try once more.
       this.#actual = undefined;
-      return await this.#applyOnce(view, mtu);
+      return await this.#applyOnce(view, uplink);
     }
   }
 
-  async #applyOnce(view: MeshView, mtu: number): Promise<number> {
-    const wanted = this.#networksOf(view, mtu);
+  async #applyOnce(view: MeshView, uplink: OverlayUplink): Promise<number> {
+    const wanted = this.#networksOf(view, uplink);
     const difference = await this.#difference(wanted);
     const { links, rules } = difference;
     await this.#execute(view, wanted, difference);
@@ -110,9 +113,9 @@ export class OverlayDatapath {
   }
 
   /** Repairs differences between the state that was read and the view, and returns them. */
-  async audit(view: MeshView, mtu: number, found: OverlaysFound): Promise<Drift[]> {
+  async audit(view: MeshView, uplink: OverlayUplink, found: OverlaysFound): Promise<Drift[]> {
     this.#actual = undefined;
-    const wanted = this.#networksOf(view, mtu);
+    const wanted = this.#networksOf(view, uplink);
     const difference = differenceFrom(found, wanted);
     const drifts = await this.#execute(view, wanted, difference);
     return [
@@ -209,8 +212,8 @@ export class OverlayDatapath {
   }
 
   /** Returns the same objects for unchanged networks, and for an unchanged host. */
-  #networksOf(view: MeshView, mtu: number): Networks {
-    const place = placeOf(view, mtu);
+  #networksOf(view: MeshView, uplink: OverlayUplink): Networks {
+    const place = placeOf(view, uplink);
     const isSame = isDeepStrictEqual(this.#place, place);
     this.#place = isSame && this.#place !== undefined ? this.#place : place;
     return { place: this.#place, local: this.#localNetworks(view) };
@@ -232,13 +235,13 @@ function differenceFrom({ links, rules }: OverlaysFound, wanted: Networks): Diff
   };
 }
 
-function placeOf(view: MeshView, mtu: number): OverlayHost {
+function placeOf(view: MeshView, uplink: OverlayUplink): OverlayHost {
   return {
     selfIndex: view.self.index,
     tunnelAddress: tunnelAddressOf(view.self),
     dataPathPort: view.dataPathPort,
     ipv6: kernelHasIPv6(),
-    mtu,
+    ...uplink,
     peers: new Map(view.peers.map((peer) => [peer.index, tunnelAddressOf(peer)])),
   };
 }

@@ -144,6 +144,7 @@ export class NetworkDiagnosis implements Startable {
         hostname: description?.hostname ?? id,
         addr,
         isDown: state === "down",
+        ownAddresses: description?.addresses ?? [],
       };
       return [dataPathAddr === undefined ? node : { ...node, dataPathAddr }];
     });

@@ -38,6 +38,17 @@ test("the node that most others cannot hear is reported, with their names", () =
   });
 });
 
+test("a node without a tunnel is told if its address is not on its host, and one behind working NAT is not", () => {
+  const nodes = NODES.slice(0, 3).map((node) => ({ ...node, ownAddresses: ["172.31.2.10"] }));
+  const closed = [{ kind: "tunnel", peer: "id3" }] as const;
+  assert.deepEqual(messages({ id1: closed, id2: closed }, { nodes }), {
+    id3: [
+      "no link of its host has 192.168.99.102: the address is mistyped (--advertise-addr, --data-path-addr), or NAT does not translate 4789/udp to and from it",
+      "4789/udp is closed between it and n1, n2: no tunnel",
+    ],
+  });
+});
+
 test("with only two nodes the cause is unknown, and both are reported", () => {
   const told = messages({ id1: [{ kind: "tunnel", peer: "id2" }] });
   assert.deepEqual(told, {

@@ -13,6 +13,8 @@ export interface DiagnosedNode {
   readonly isDown?: boolean;
   /** The end of the node's tunnels, if it differs from `addr`. */
   readonly dataPathAddr?: string;
+  /** The addresses on the host's links. Empty or absent until the node has described itself. */
+  readonly ownAddresses?: readonly string[];
 }
 
 export interface NetworkFacts {
@@ -72,6 +74,10 @@ export function networkMessages(input: NetworkFacts): ReadonlyMap<string, readon
   const distinct = [...new Map(closed.map((pair) => [pair.join(), pair])).values()];
   const isOneWay = ([a, b]: Pair) =>
     ways.some(([from, to]) => (from === a && to === b) || (from === b && to === a));
+  for (const nodeID of blame(distinct, distinct, byID).keys()) {
+    const address = foreignAddress(byID.get(nodeID));
+    if (address !== undefined) say(nodeID, foreignText(address, facts.dataPathPort));
+  }
   for (const kind of Object.keys(PAIR_TEXTS) as PairKind[]) {
     const pairs = pairsOf(kind, facts);
     // A node that receives nothing does not know that the other one does.
@@ -182,6 +188,19 @@ function named(names: readonly string[]): string {
 function skewText(skewMs: number): string {
   const seconds = Math.round(Math.abs(skewMs) / 10_000) * 10;
   return `its clock is ${seconds} s ${skewMs > 0 ? "ahead of" : "behind"} the manager's`;
+}
+
+/** The tunnels' address of a node, if its host does not have it. Peers drop its packets unless NAT gives them that source. */
+function foreignAddress(node: DiagnosedNode | undefined): string | undefined {
+  if (node === undefined) return undefined;
+  const { addr, dataPathAddr = addr, ownAddresses = [] } = node;
+  return ownAddresses.length === 0 || ownAddresses.includes(dataPathAddr)
+    ? undefined
+    : dataPathAddr;
+}
+
+function foreignText(address: string, port: number): string {
+  return `no link of its host has ${address}: the address is mistyped (--advertise-addr, --data-path-addr), or NAT does not translate ${port}/udp to and from it`;
 }
 
 function oneWayText(from: string, to: string, port: number): string {

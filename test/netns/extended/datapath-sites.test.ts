@@ -1,0 +1,96 @@
+/** One host on the LAN, and two behind 1:1 NAT at different sites, where they have the same private address. */
+import assert from "node:assert/strict";
+import { after, before, describe, it } from "node:test";
+import type { MeshView } from "../../../src/datapath/mesh-view.ts";
+import { until } from "../../../src/lab/until.ts";
+import type { MeshNode } from "../../../src/mesh/mesh.ts";
+import { CLIENT, type Host, Lab, type Place, whyNot } from "../datapath/lab.ts";
+import { Mesh } from "../datapath/mesh.ts";
+import { Overlays } from "../datapath/overlays.ts";
+import { moveBehindNAT, PRIVATE_ADDRESS } from "../datapath/sites.ts";
+
+const TASKS = [
+  { name: "a1", host: "h1", address: "10.255.0.10", port: 8081 },
+  { name: "c3", host: "h3", address: "10.255.0.12", port: 8083 },
+] as const;
+const VNI = 4097;
+const CONTAINERS = [
+  { name: "x2", host: "h2", vni: VNI, addresses: ["10.0.1.12"] },
+  { name: "y3", host: "h3", vni: VNI, addresses: ["10.0.1.13"] },
+] as const;
+const BYTES = 200_000;
+
+describe("hosts behind NAT", { skip: whyNot() }, () => {
+  let lab: Lab;
+  let mesh: Mesh;
+  let overlays: Overlays;
+  let client: Place;
+
+  before(async () => {
+    lab = await Lab.make();
+    mesh = new Mesh(lab, TASKS);
+    overlays = new Overlays(lab);
+    client = await lab.client("client", CLIENT);
+    await moveBehindNAT(lab, lab.host("h2"));
+    await moveBehindNAT(lab, lab.host("h3"));
+    overlays.addNetwork(VNI, "10.0.1.0/24");
+    await Promise.all([mesh.startTasks(), ...CONTAINERS.map((one) => overlays.start(one))]);
+    for (const { name, port } of TASKS) mesh.publish(port, [name]);
+    await Promise.all(lab.hosts.map((host) => host.apply(viewOf(host))));
+  });
+  after(async () => await lab[Symbol.asyncDispose]());
+
+  it("answer published ports with the client's address, wherever the task runs", async () => {
+    for (const { address } of lab.hosts) {
+      for (const { name, port } of TASKS) {
+        for (const protocol of ["tcp", "udp"] as const) {
+          assert.equal(await client.ask({ protocol, address, port }), `${name} ${CLIENT}`);
+        }
+        const echo = { call: "echo", protocol: "tcp", address, port, bytes: BYTES } as const;
+        assert.equal(await client.call(echo), BYTES);
+      }
+    }
+    for (const host of lab.hosts) assert.deepEqual(await host.audit(), []);
+  });
+
+  it("reach a task on a host with the same private address as their own", async () => {
+    const { place, node } = lab.host("h2");
+    const ask = { protocol: "tcp", address: PRIVATE_ADDRESS, port: 8083 } as const;
+    assert.equal(await place.ask(ask), `c3 ${node.overlayAddress}`);
+  });
+
+  it("connect the containers of an overlay network", async () => {
+    const ask = { protocol: "tcp", address: "10.0.1.13", port: 80 } as const;
+    assert.equal(await overlays.place("x2").call({ call: "echo", ...ask, bytes: BYTES }), BYTES);
+    assert.equal(await overlays.place("x2").ask({ ...ask, protocol: "udp" }), "y3 10.0.1.12");
+  });
+
+  it("follow a new private address, and prefer the one that the user has named", async () => {
+    const host = lab.host("h2");
+    const sourcesAre = async (address: string) => {
+      const tunnels = await host.run("ip", "-details", "link", "show", "type", "vxlan");
+      return tunnels.match(/(?<= local )\S+/g)?.join() === `${address},${address}`;
+    };
+    assert.ok(await sourcesAre(PRIVATE_ADDRESS));
+    await host.watch();
+    await host.run("sysctl", "-qw", "net.ipv4.conf.eth0.promote_secondaries=1");
+    for (const address of ["172.31.2.11", "172.31.2.12"]) {
+      await host.run("ip", "addr", "add", `${address}/24`, "dev", "eth0");
+    }
+    await host.run("ip", "addr", "del", `${PRIVATE_ADDRESS}/24`, "dev", "eth0");
+    await until(() => sourcesAre("172.31.2.11"), { what: "the tunnels to have the new address" });
+    await host.apply({ ...viewOf(host), nat: { localAddress: "172.31.2.12" } });
+    await until(() => sourcesAre("172.31.2.12"), { what: "the tunnels to have the named address" });
+  });
+
+  function viewOf(host: Host): MeshView {
+    const view = mesh.view(host);
+    const { networks, overlayLinks } = overlays.view(host);
+    const nodes = { self: described(view.self), peers: view.peers.map(described) };
+    return { ...view, ...nodes, networks, overlayLinks, nat: {} };
+  }
+
+  function described(node: MeshNode): MeshNode {
+    return node.nodeID === "h1" ? node : { ...node, addresses: [PRIVATE_ADDRESS] };
+  }
+});
