@@ -149,7 +149,9 @@ export class Datapath {
     const address = tunnelAddressOf(this.#view.self);
     const link = host.linkWith(known.appliedFacts?.localAddress ?? address);
     const isAnyLink = link === undefined && this.#view.nat !== undefined;
-    return { address, link, isAnyLink, published: this.#published };
+    const { subnet, subnet6 } = this.#view;
+    const subnets = subnet6 === undefined ? [subnet] : [subnet, subnet6];
+    return { address, link, isAnyLink, published: this.#published, subnets };
   }
 
   /**

@@ -33,7 +33,7 @@ async function hostWith(driver?: string) {
   });
   const datapath = {
     audit: async () => [],
-    uplink: { link: "eth0", address: "192.168.99.100", published: new Set<string>() },
+    uplink: { link: "eth0", address: "192.168.99.100", published: new Set<string>(), subnets: [] },
   };
   const stopping = new AbortController();
   return {

@@ -130,9 +130,10 @@ export class Auditor implements Startable {
         {
           ...common,
           onLine: (line) => {
-            if (!isOfTraffic(line)) this.#quietSince = undefined;
+            const urgency = urgencyOfNetwork(line, datapath.uplink);
+            if (urgency !== undefined || !isOfTraffic(line)) this.#quietSince = undefined;
             if (isOfLink(line)) datapath.noteLinkEvent();
-            this.#onAnnouncement(urgencyOfNetwork(line, datapath.uplink));
+            this.#onAnnouncement(urgency);
           },
         },
         init.networkMonitor ?? NETWORK_MONITOR,
@@ -208,7 +209,7 @@ export class Auditor implements Startable {
     const { clock, datapath } = this.#components;
     const now = clock.monotonic();
     const isOwn = urgency !== "lost" && now - datapath.changedAt < OWN_NEWS_MS;
-    if (isOwn) this.#settle(now);
+    if (isOwn || urgency === "usual") this.#settle(now);
     else this.#auditAt(Math.max(now, this.#pausedUntil[urgency]));
   }
 

@@ -1,8 +1,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { isOfLink, urgencyOfNetwork, urgencyOfRules } from "./kernel-events.ts";
+import { isOfLink, type Urgency, urgencyOfNetwork, urgencyOfRules } from "./kernel-events.ts";
 
-const UPLINK = { link: "eth0", address: "192.168.99.100", published: new Set(["eth1"]) };
+const UPLINK = {
+  link: "eth0",
+  address: "192.168.99.100",
+  published: new Set(["eth1"]),
+  subnets: ["10.255.0.0/16"],
+};
 
 const RULES: readonly (readonly [string, "lost" | "changed" | undefined])[] = [
   ["delete table inet weft", "lost"],
@@ -28,7 +33,7 @@ const RULES: readonly (readonly [string, "lost" | "changed" | undefined])[] = [
   ["add element inet user blocked { 10.0.0.1 }", undefined],
 ];
 
-const NETWORK: readonly (readonly [string, "changed" | undefined])[] = [
+const NETWORK: readonly (readonly [string, Urgency | undefined])[] = [
   ["Deleted 10.255.0.9 via 10.255.0.3 dev weft0 proto 147 onlink ", "changed"],
   ["Deleted 10.255.0.9 dev wv0123456789ab proto 147 scope global ", "changed"],
   [
@@ -36,6 +41,12 @@ const NETWORK: readonly (readonly [string, "changed" | undefined])[] = [
     "changed",
   ],
   ["10.255.0.3 dev weft0 FAILED ", "changed"],
+  ["10.255.0.9 dev eth0 scope link ", "changed"],
+  ["02:42:ac:11:00:02 dev veth12ab master docker0 ", undefined],
+  ["2: eth9: <UP> mtu 1500 ", undefined],
+  ["blackhole 10.255.0.0/16 ", "changed"],
+  ["10.254.0.0/16 via 192.168.99.1 dev eth0 ", undefined],
+  ["1: lo: <LOOPBACK> mtu 65536 qdisc noqueue state DOWN group default ", "changed"],
   ["Deleted 192.168.99.101 dev weft0 lladdr 02:42:0a:ff:00:03 NOARP PERMANENT ", "changed"],
   ["2: weft0: <BROADCAST,MULTICAST> mtu 1450 qdisc noqueue state DOWN group default ", "changed"],
   ["Deleted 7: wv0123456789ab@if6: <BROADCAST,MULTICAST> mtu 1450 qdisc noop ", "changed"],
@@ -45,24 +56,21 @@ const NETWORK: readonly (readonly [string, "changed" | undefined])[] = [
   ["inet all rp_filter strict ", "changed"],
   ["inet all forwarding on rp_filter off ", "changed"],
   ["inet wv0123456789ab rp_filter strict ", "changed"],
-  ["inet wv0123456789ab rp_filter loose ", undefined],
-  ["inet wv0123456789ab forwarding off rp_filter off mc_forwarding off ", undefined],
-  [
-    "3: wv0123456789ab@wc01: <BROADCAST,MULTICAST,M-DOWN> mtu 1450 qdisc noop state DOWN ",
-    undefined,
-  ],
+  ["inet wv0123456789ab rp_filter loose ", "usual"],
+  ["inet wv0123456789ab forwarding off rp_filter off mc_forwarding off ", "usual"],
+  ["3: wv0123456789ab@wc01: <BROADCAST,MULTICAST,M-DOWN> mtu 1450 qdisc noop state DOWN ", "usual"],
   [
     "3: wv0123456789ab@wc01: <NO-CARRIER,BROADCAST,MULTICAST,UP,M-DOWN> mtu 1450 qdisc noqueue ",
-    undefined,
+    "usual",
   ],
   [
     "3: wv0123456789ab@if2: <BROADCAST,MULTICAST,UP,LOWER_UP> mtu 1450 qdisc noqueue state UP ",
-    undefined,
+    "usual",
   ],
   ["3: wv0123456789ab@if2: <BROADCAST,MULTICAST> mtu 1450 qdisc noqueue state DOWN ", "changed"],
-  ["3: wv0123456789ab    inet 169.254.1.1/32 scope link wv0123456789ab ", undefined],
+  ["3: wv0123456789ab    inet 169.254.1.1/32 scope link wv0123456789ab ", "usual"],
   ["Deleted 3: wv0123456789ab    inet 169.254.1.1/32 scope link wv0123456789ab ", "changed"],
-  ["10.255.0.9 via 10.255.0.9 dev wv0123456789ab proto 147 onlink linkdown ", undefined],
+  ["10.255.0.9 via 10.255.0.9 dev wv0123456789ab proto 147 onlink linkdown ", "usual"],
   ["10.255.0.9 via 10.255.0.8 dev wv0123456789ab proto 147 onlink ", "changed"],
   ["10.255.0.9 via 10.255.0.3 dev weft0 proto 147 onlink ", "changed"],
   ["10.255.0.9 dev wv0123456789ab lladdr ce:c3:84:74:ed:c6 REACHABLE ", undefined],
@@ -85,23 +93,20 @@ const NETWORK: readonly (readonly [string, "changed" | undefined])[] = [
   ["8: wo0123456789ab@if7: <BROADCAST,UP,LOWER_UP> mtu 1450 qdisc noqueue state UP ", "changed"],
   [
     "8: wo0123456789ab@if7: <BROADCAST,UP> mtu 1450 qdisc noqueue master wb001001 state UP ",
-    undefined,
+    "usual",
   ],
-  ["8: wo0123456789ab@if7: <BROADCAST> mtu 1450 qdisc noop state DOWN ", undefined],
+  ["8: wo0123456789ab@if7: <BROADCAST> mtu 1450 qdisc noop state DOWN ", "usual"],
   ["Deleted 8: wo0123456789ab@if7: <BROADCAST> mtu 1450 qdisc noop state DOWN ", "changed"],
-  ["dev wo0123456789ab lladdr 02:42:0a:00:01:0c NOARP ", undefined],
+  ["dev wo0123456789ab lladdr 02:42:0a:00:01:0c NOARP ", "usual"],
   ["Deleted dev wo0123456789ab lladdr 02:42:0a:00:01:0c NOARP ", "changed"],
-  ["Deleted dev wo0123456789ab lladdr 5a:33:3a:96:29:fe PERMANENT ", undefined],
-  [
-    "2: wb001001: <NO-CARRIER,BROADCAST,MULTICAST,UP> mtu 1450 qdisc noqueue state DOWN ",
-    undefined,
-  ],
+  ["Deleted dev wo0123456789ab lladdr 5a:33:3a:96:29:fe PERMANENT ", "usual"],
+  ["2: wb001001: <NO-CARRIER,BROADCAST,MULTICAST,UP> mtu 1450 qdisc noqueue state DOWN ", "usual"],
   ["2: wb001001: <BROADCAST,MULTICAST> mtu 1450 qdisc noqueue state DOWN ", "changed"],
   [
     "7: wx001001: <BROADCAST,MULTICAST,UP> mtu 1200 qdisc noqueue master wb001001 state UP ",
     "changed",
   ],
-  ["inet wb001001 forwarding off rp_filter off ", undefined],
+  ["inet wb001001 forwarding off rp_filter off ", "usual"],
   ["inet wb001001 forwarding on rp_filter off ", "changed"],
   ["9: veth12ab@if8: <BROADCAST,MULTICAST> mtu 1500 master docker0 state UP ", undefined],
   ["172.17.0.2 dev docker0 lladdr 02:42:ac:11:00:02 REACHABLE ", undefined],

@@ -2,13 +2,24 @@
  * Decides which lines of `nft monitor` and `ip monitor` concern Weft, and how urgent an audit is. Pure. A line too many
  * costs one audit. A missed line delays the repair until the next regular audit.
  */
+import { addressBytes, isWithin } from "../../base/ip-address.ts";
 import { BRIDGE_PREFIX, PORT_PREFIX, TUNNEL_PREFIX } from "../../base/overlay-links.ts";
 import { REPLY_TABLES } from "../ip/reply-routes.ts";
-import { LINK, ROUTE_PROTOCOL, TABLE, TASK_GATEWAY6, TASK_LINK_PREFIX } from "../kernel-names.ts";
+import {
+  LINK,
+  NOWHERE,
+  ROUTE_PROTOCOL,
+  TABLE,
+  TASK_GATEWAY6,
+  TASK_LINK_PREFIX,
+} from "../kernel-names.ts";
 import { OVERLAY_TABLE } from "../overlay/host-rules.ts";
 
-/** `lost`: a whole table is gone, and packets are misrouted. `changed`: a single object differs. */
-export type Urgency = "lost" | "changed";
+/**
+ * `lost`: a whole table is gone, and packets are misrouted. `changed`: a single object differs. `usual`: the line
+ * probably belongs to the start of a container, but damage can look the same.
+ */
+export type Urgency = "lost" | "changed" | "usual";
 
 /** The host's link that the tunnel uses. */
 export interface Uplink {
@@ -19,6 +30,8 @@ export interface Uplink {
   readonly isAnyLink?: boolean;
   /** Interfaces to which services limit their ports. */
   readonly published: ReadonlySet<string>;
+  /** The subnets of the mesh, which Weft routes. */
+  readonly subnets: readonly string[];
 }
 
 const TABLES = [TABLE, OVERLAY_TABLE];
@@ -44,8 +57,8 @@ const OVERLAY_LINKS = `(?:${BRIDGE_PREFIX}|${TUNNEL_PREFIX}|${PORT_PREFIX})[0-9a
 const OWN_LINKS = new RegExp(`\\b(${LINK}|${TASK_LINK_PREFIX}[0-9a-z]+|${OVERLAY_LINKS})\\b`);
 const OWN_NUMBERS = new RegExp(`\\b(proto|protocol) ${ROUTE_PROTOCOL}\\b`);
 /**
- * Lines about a task's link in its normal life: creation, going up, the gateway's address, the task as its own next
- * hop, and neighbour entries from traffic. So the start of a container causes no audit.
+ * Lines about a task's link in its normal life: creation, going up, the gateway's address, and the task as its own next
+ * hop. So the start of a container causes no audit of its own.
  */
 const TASK_LINK = `${TASK_LINK_PREFIX}[0-9a-z]+`;
 const USUAL_OF_TASK_LINKS: readonly RegExp[] = [
@@ -55,7 +68,6 @@ const USUAL_OF_TASK_LINKS: readonly RegExp[] = [
   new RegExp(`^(\\S+) via \\1 dev ${TASK_LINK} proto ${ROUTE_PROTOCOL}\\b`),
   new RegExp(`^[0-9a-f]\\S*:\\S+ dev ${TASK_LINK} proto ${ROUTE_PROTOCOL}\\b`),
   new RegExp(`^inet6? ${TASK_LINK} (forwarding |.*rp_filter loose)`),
-  new RegExp(`^(Deleted )?\\S+ dev ${TASK_LINK} (lladdr|router|proxy|[A-Z]+)\\b`),
 ];
 /** The same for bridges of overlay networks and their ports. */
 const PORT = `${PORT_PREFIX}[0-9a-f]{12}`;
@@ -70,6 +82,13 @@ const USUAL_OF_OVERLAYS: readonly RegExp[] = [
   new RegExp(`^inet (${PORT}|${BRIDGE}) forwarding off `),
 ];
 
+/** Weft sets no neighbours on these links. */
+const NEIGHBOUR_OF_TASK = new RegExp(
+  `^(Deleted )?\\S+ dev ${TASK_LINK} (lladdr|router|proxy|[A-Z]+)\\b`,
+);
+/** The kernel removes the routes of a link that goes down, and reports only the link. */
+const OF_NOWHERE = new RegExp(`^\\d+: ${NOWHERE}: `);
+
 const USUAL = [...USUAL_OF_TASK_LINKS, ...USUAL_OF_OVERLAYS];
 
 /** Entries that the kernel adds for each link and address. The gateway's address is Weft's only link-local one. */
@@ -83,12 +102,14 @@ const FOR_ALL_LINKS = /^inet6? all (forwarding|.*rp_filter)/;
 
 /** Undefined for lines that do not concern Weft. */
 export function urgencyOfNetwork(line: string, uplink: Uplink | undefined): Urgency | undefined {
-  if (FOR_ALL_LINKS.test(line) || REPLY_TABLES.test(line)) return "changed";
-  if (BY_THE_KERNEL.test(line)) return undefined;
+  if (FOR_ALL_LINKS.test(line) || REPLY_TABLES.test(line) || OF_NOWHERE.test(line))
+    return "changed";
+  if (BY_THE_KERNEL.test(line) || NEIGHBOUR_OF_TASK.test(line)) return undefined;
   if (RULE_BY_MARK.test(line)) return "changed";
-  if (USUAL.some((usual) => usual.test(line))) return undefined;
+  if (USUAL.some((usual) => usual.test(line))) return "usual";
   if (OWN_LINKS.test(line) || OWN_NUMBERS.test(line)) return "changed";
-  return uplink !== undefined && isOfUplink(line, uplink) ? "changed" : undefined;
+  if (uplink === undefined) return undefined;
+  return isOfUplink(line, uplink) || isRouteIntoMesh(line, uplink) ? "changed" : undefined;
 }
 
 /** Whether the line is about a link or its addresses. */
@@ -96,9 +117,19 @@ export function isOfLink(line: string): boolean {
   return /^(?:Deleted )?\d+: /.test(line);
 }
 
-/** Whether the line is about a neighbour that follows traffic, or a multicast address. Such lines come all the time. */
+/**
+ * Whether a line without urgency is about a neighbour that follows traffic, or a multicast address. Such lines come all
+ * the time. The kernel reports the deletion of Weft's own neighbours in the same words.
+ */
 export function isOfTraffic(line: string): boolean {
   return /^(Deleted )?ff0|\b(REACHABLE|STALE|DELAY|PROBE|INCOMPLETE|FAILED)\s*$/.test(line);
+}
+
+/** A route that replaces one of Weft's is reported without that one's deletion. */
+function isRouteIntoMesh(line: string, { subnets }: Uplink): boolean {
+  const destination = /^(?:[a-z]+ )?([0-9a-f.:]+)(?:\/\d+)? /.exec(line)?.[1] ?? "";
+  if (addressBytes(destination) === undefined || isOfTraffic(line)) return false;
+  return subnets.some((subnet) => isWithin(destination, subnet));
 }
 
 /** Matches "2: eth0: <FLAGS> mtu 1500 …" and "2: eth0 inet 192.168.99.100/24 …", but not neighbours. */

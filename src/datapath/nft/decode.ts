@@ -37,6 +37,7 @@ function decodeChain(chain: JsonObject): Chain {
     type: stringOf(chain, "type") as BaseChain["type"],
     hook: hook as BaseChain["hook"],
     priority: numberOf(chain, "prio") ?? 0,
+    ...(stringOf(chain, "policy") === "drop" ? { drops: true as const } : {}),
   };
   return { base, rules: [] };
 }

@@ -8,6 +8,8 @@ export interface BaseChain {
   readonly type: "filter" | "nat";
   readonly hook: "prerouting" | "input" | "forward" | "output" | "postrouting";
   readonly priority: number;
+  /** Another program has changed the policy. Weft's chains accept. */
+  readonly drops?: true;
 }
 
 export interface Rule {
@@ -100,7 +102,12 @@ export function mapOf(
 }
 
 export function sameBase(a: BaseChain | undefined, b: BaseChain | undefined): boolean {
-  return a?.type === b?.type && a?.hook === b?.hook && a?.priority === b?.priority;
+  return (
+    a?.type === b?.type &&
+    a?.hook === b?.hook &&
+    a?.priority === b?.priority &&
+    a?.drops === b?.drops
+  );
 }
 
 export function sameRules(a: readonly Rule[], b: readonly Rule[]): boolean {

@@ -3,9 +3,7 @@
  * answer per line. When a test kills it, the kernel's state stays.
  */
 import { createInterface } from "node:readline";
-import { systemClock } from "../../../src/base/clock.ts";
 import { createLogger } from "../../../src/base/logger.ts";
-import { Auditor } from "../../../src/datapath/audit/auditor.ts";
 import { conntrackTool, openConntrack } from "../../../src/datapath/conntrack/open-conntrack.ts";
 import { Datapath } from "../../../src/datapath/datapath.ts";
 import { inProcess } from "../../../src/datapath/ip/in-process.ts";
@@ -22,6 +20,7 @@ import {
 import { openPrograms } from "../../../src/datapath/offload/programs.ts";
 import { runTool } from "../../../src/datapath/run.ts";
 import { openUnanswered } from "../../../src/datapath/unanswered/unanswered.ts";
+import { QuietAuditor } from "./quiet-auditor.ts";
 import { viewFromJSON } from "./view-json.ts";
 
 const [memoPath = "", nftKind = "library", engine = "iptables", hook = "newest"] =
@@ -39,7 +38,7 @@ const unanswered = await openUnanswered(log, nft, offload);
 const components = { log, nft, conntrack, unanswered, ...links, ...offloading };
 const isForwardingLeft = () => engine === "nftables";
 const datapath = new Datapath(components, { memoPath, isForwardingLeft });
-const auditor = new Auditor({ datapath, clock: systemClock, log });
+const auditor = new QuietAuditor(datapath, log);
 
 for await (const line of createInterface({ input: process.stdin })) {
   const request = JSON.parse(line) as { call: string; view?: unknown };
@@ -72,6 +71,9 @@ async function call(request: { call: string; view?: unknown }): Promise<unknown>
       return await datapath.apply(viewFromJSON(request.view));
     case "watch":
       auditor.start();
+      return {};
+    case "rest":
+      await auditor.rest();
       return {};
     case "audit":
       return await datapath.audit();

@@ -206,6 +206,11 @@ export class Host {
     await this.#tell({ call: "watch" });
   }
 
+  /** Resolves when no audit is due any more. */
+  async rest(): Promise<void> {
+    await this.#tell({ call: "rest" });
+  }
+
   async reset(): Promise<void> {
     await this.#tell({ call: "reset" });
   }

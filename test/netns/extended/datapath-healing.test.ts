@@ -1,6 +1,6 @@
 /** The datapath repairs any damage by itself within a second, and connections continue. */
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
 import { until } from "../../../src/lab/until.ts";
 import { CLIENT, type Host, inNamespace, Lab, type Place, whyNot } from "../datapath/lab.ts";
@@ -16,10 +16,12 @@ const TASKS = [
 const WEB = 8080;
 const REMOTE = 8081;
 
-/** Shorter than the interval of regular audits, so the repair was caused by an event. */
+/** A limit for a busy machine. The host has no regular audits, so each repair is caused by its damage. */
 const HEALED_MS = 25_000;
 /** Timeout for open connections, longer than any repair on a busy machine. */
 const SILENT_MS_MAX = 60_000;
+
+const SCTP_CLOSED = "net.netfilter.nf_conntrack_sctp_timeout_closed";
 
 const DAMAGES: readonly (readonly [what: string, ...commands: string[]])[] = [
   ["everybody's rules", "nft flush ruleset"],
@@ -41,6 +43,19 @@ const DAMAGES: readonly (readonly [what: string, ...commands: string[]])[] = [
   ["the routing rule for one node", "ip rule del lookup 93380003"],
   ["a neighbour", "ip neigh del 10.255.0.3 dev weft0"],
   ["all neighbours", "ip neigh flush dev weft0 nud permanent"],
+  ["an IPv6 neighbour", "ip -6 neigh flush dev weft0 nud permanent"],
+  [
+    "a neighbour's address",
+    "ip neigh replace 10.255.0.3 dev weft0 lladdr 02:00:00:00:00:01 nud stale",
+  ],
+  [
+    "a neighbour's permanence",
+    "ip neigh change 10.255.0.3 dev weft0 lladdr 02:42:0a:ff:00:03 nud reachable",
+  ],
+  ["a route to another program", `ip route replace ${B2} dev eth0`],
+  ["an IPv6 route to another program", "ip route replace unreachable fd5a:9c3e:71b2::/64"],
+  ["the route of removed tasks", "ip link set lo down", "ip link set lo up"],
+  ["the tunnel's MAC address", "ip link set weft0 address 02:00:00:00:00:02"],
   ["a forwarding entry", `bridge fdb del 02:42:0a:ff:00:03 dev weft0 dst ${H2}`],
   ["a task's route", "ip route del 10.255.0.10"],
   ["a task's link state", "ip link set wva1 down"],
@@ -48,6 +63,15 @@ const DAMAGES: readonly (readonly [what: string, ...commands: string[]])[] = [
   ["forwarding", "sysctl -qw net.ipv4.ip_forward=0"],
   ["a setting that is told of", "sysctl -qw net.ipv4.conf.weft0.rp_filter=1"],
   ["a setting that nobody tells of", "sysctl -qw net.ipv4.conf.wva1.route_localnet=0"],
+  ["a task's filter of paths", "sysctl -qw net.ipv4.conf.wva1.rp_filter=1"],
+  ["the tunnel's way to loopback", "sysctl -qw net.ipv4.conf.weft0.route_localnet=0"],
+  ["a task's IPv6", "sysctl -qw net.ipv6.conf.wva1.disable_ipv6=1"],
+  ["conntrack's counters", "sysctl -qw net.netfilter.nf_conntrack_acct=0"],
+  ["conntrack's tolerance", "sysctl -qw net.netfilter.nf_conntrack_tcp_be_liberal=0"],
+  ...(existsSync(`/proc/sys/${SCTP_CLOSED.replaceAll(".", "/")}`)
+    ? [["conntrack's timeout for SCTP", `sysctl -qw ${SCTP_CLOSED}=10`] as const]
+    : []),
+  ["a chain's policy", "nft chain inet weft guard_forward { policy drop ; }"],
   ["the Engine's chain", "iptables -F DOCKER-USER"],
   ["its chain in iptables", "iptables -F WEFT-FORWARD"],
   ["the jump to that chain", "iptables -D FORWARD -j WEFT-FORWARD"],
@@ -68,7 +92,7 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
     mesh = new Mesh(lab, TASKS);
     client = await lab.client("client", CLIENT);
     await mesh.startTasks();
-    mesh.publish(WEB, ["a1"]);
+    mesh.publish(WEB, ["a1"], ["tcp", "udp", "sctp"]);
     mesh.publish(REMOTE, ["b2"]);
     await mesh.apply();
     host = lab.host("h1");
@@ -84,6 +108,7 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
   for (const [what, ...commands] of DAMAGES) {
     it(`repairs the loss of ${what}`, async () => {
       const engine = await inNamespace(host.namespace, ["iptables-save"]);
+      await host.rest();
       const startedAt = performance.now();
       for (const command of commands) await host.run(...command.split(" "));
       // A flush removes the Engine's rules too. Here the test restores them.
@@ -102,6 +127,18 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
       assert.deepEqual([await say(WEB), await say(REMOTE)], seenFirst);
     });
   }
+
+  it("accepts its packets when a policy begins to drop them", async () => {
+    for (const program of ["ip6tables-nft", "ip6tables-legacy"]) {
+      const isAccepting = async () =>
+        (await host.run(program, "-S")).includes("-o weft0 -j ACCEPT");
+      for (const damage of ["-P FORWARD DROP", "-F WEFT-FORWARD"]) {
+        await host.rest();
+        await host.run(program, ...damage.split(" "));
+        await until(isAccepting, { what: `the rules after ${program} ${damage}` });
+      }
+    }
+  });
 
   it("follows the uplink's MTU by itself", async () => {
     for (const [uplink, tunnel] of [
@@ -234,23 +271,35 @@ const FIGHT_MS = 4_000;
 const SHOWN_BY_IP = [
   "route show table all proto 147",
   "rule show",
-  "address show dev weft0",
-  "address show dev wva1",
+  "link show dev weft0",
+  "address show dev weft0 scope global",
+  "address show dev wva1 to 169.254.1.1",
+  "address show dev wva1 to fe80::1",
   "neighbour show nud permanent",
   "",
 ].join("\n");
 
+const SETTINGS = [
+  "net.ipv4.ip_forward",
+  SCTP_CLOSED,
+  ...["weft0", "wva1"].flatMap((link) => [
+    `net.ipv4.conf.${link}.rp_filter`,
+    `net.ipv4.conf.${link}.route_localnet`,
+    `net.ipv6.conf.${link}.disable_ipv6`,
+  ]),
+  ...["acct", "tcp_be_liberal"].map((name) => `net.netfilter.nf_conntrack_${name}`),
+];
+
 /** The state of Weft's objects on a host as text. Equal states give equal text. */
 async function stateOf(host: Host): Promise<string> {
-  const settings = ["conf.weft0.rp_filter", "conf.wva1.route_localnet", "ip_forward"];
   const { namespace } = host;
   // One process for each tool, because starting them takes most of the time.
   const shown = await Promise.all([
     quiet(host.run("nft", "-s", "list", "table", "inet", "weft")),
     quiet(host.run("iptables", "-S")),
-    quiet(inNamespace(namespace, ["ip", "-4", "-force", "-batch", "-"], SHOWN_BY_IP)),
+    quiet(inNamespace(namespace, ["ip", "-force", "-batch", "-"], SHOWN_BY_IP)),
     quiet(host.run("bridge", "fdb", "show", "dev", "weft0")),
-    quiet(host.run("sysctl", ...settings.map((name) => `net.ipv4.${name}`))),
+    quiet(host.run("sysctl", "-e", ...SETTINGS)),
   ]);
   // The kernel lists elements in any order.
   const pieces = shown.join("\n").split(/[\n,]/);

@@ -552,6 +552,23 @@ describe("overlay networks", { skip: whyNot() }, () => {
     });
   }
 
+  it("an event leads to the repair of damage that looks like a container's start", async () => {
+    const [one, port] = [host("h1"), linkOf({ name: "a1" })];
+    const shown = () => one.run("bridge", "-details", "link", "show", "dev", port);
+    const sound = await shown();
+    await one.watch();
+    for (const damage of [
+      `bridge link set dev ${port} learning on`,
+      `ip link set ${port} master ${bridgeName(TWO)}`,
+    ]) {
+      await one.rest();
+      await one.run(...damage.split(" "));
+      await until(async () => (await shown()) === sound, { what: `the repair of ${damage}` });
+    }
+    await one.killDaemon();
+    await overlays.apply();
+  });
+
   it("a node that leaves a network or the cluster keeps nothing of it", async () => {
     const three = host("h3");
     const view = overlays.view(three);
