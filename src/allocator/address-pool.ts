@@ -71,15 +71,24 @@ export class AddressPool {
 
   /** The next free address, without prefix length. Undefined if none is free. */
   take(): string | undefined {
+    const free = this.#nextFree();
+    if (free === undefined) return undefined;
+    this.#taken.add(free);
+    this.#cursor = free;
+    return formatAddress(free);
+  }
+
+  get isFull(): boolean {
+    return this.#nextFree() === undefined;
+  }
+
+  #nextFree(): number | undefined {
     const { first, last } = this.#range;
     const size = last - first + 1;
     const start = this.#cursor >= first && this.#cursor < last ? this.#cursor + 1 : first;
     for (let i = 0; i < size; i++) {
       const candidate = first + ((start - first + i) % size);
-      if (this.#isHeld(candidate)) continue;
-      this.#taken.add(candidate);
-      this.#cursor = candidate;
-      return formatAddress(candidate);
+      if (!this.#isHeld(candidate)) return candidate;
     }
     return undefined;
   }

@@ -38,6 +38,10 @@ export class NetworkPool {
     return Object.fromEntries(this.#pools.map(({ subnet, pool }) => [subnet, pool.cursor]));
   }
 
+  get isFull(): boolean {
+    return this.#pools.every(({ pool }) => pool.isFull);
+  }
+
   /** Takes a free address of each IP family, with prefix length, IPv4 first. Undefined if no address is free. */
   take(): readonly string[] | undefined {
     return this.#takeFrom(this.#pools);

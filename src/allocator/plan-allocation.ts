@@ -1,6 +1,6 @@
 /**
- * Plans all allocations from a snapshot: nodes first, then services, tasks, and users' own containers. An object that
- * cannot be allocated is planned again when another object releases something.
+ * Plans all allocations from a snapshot: waiting successors first, then nodes, services, tasks, and users' own
+ * containers. An object that cannot be allocated is planned again when another object releases something.
  */
 import type { Attachment, Node, Service, Task } from "../cluster/objects.ts";
 import type { Snapshot } from "../cluster/store.ts";
@@ -8,7 +8,7 @@ import { type NetworkCursors, NetworkPools } from "./network-pools.ts";
 import { planAttachments } from "./plan-attachments.ts";
 import { planEndpoints } from "./plan-endpoints.ts";
 import { planNodes } from "./plan-nodes.ts";
-import { planPublishedLater, planTasks } from "./plan-tasks.ts";
+import { planPublishedLater, planSuccessors, planTasks } from "./plan-tasks.ts";
 import { type PortCursors, PortSpace } from "./ports.ts";
 import { Problems } from "./problems.ts";
 import { Usage } from "./usage.ts";
@@ -48,11 +48,12 @@ export function planAllocation(
   const problems = new Problems(usage.problems);
   const pools = new NetworkPools(snapshot, cursors.networks ?? {}, usage);
   const ports = new PortSpace(snapshot, cursors.ports, usage);
+  const successors = planSuccessors(snapshot, pools, { usage, now });
   const nodes = planNodes(snapshot, pools, usage, problems);
   const open = usage.openServices.size;
   const endpoints = planEndpoints(snapshot, pools, ports, { usage, isOutOfTime, problems });
   const allocated = planTasks(snapshot, pools, { usage, endpoints, now, isOutOfTime, problems });
-  const tasks = [...allocated.tasks, ...planPublishedLater(snapshot, endpoints)];
+  const tasks = [...successors, ...allocated.tasks, ...planPublishedLater(snapshot, endpoints)];
   const attachments = planAttachments(snapshot, pools);
   const services = [...endpoints.values()].flatMap(({ service, result }) =>
     result.kind === "endpoint" && result.endpoint !== service.endpoint

@@ -1,4 +1,5 @@
 /** Plans the addresses and ports of tasks. A task that cannot be allocated gets the reason in its status. */
+import { assert } from "../base/assert.ts";
 import { CHANGES_PER_PASS, OBJECTS_PER_PASS_MIN } from "../base/time-budget.ts";
 import { findIngressNetwork } from "../cluster/finders.ts";
 import type {
@@ -71,6 +72,29 @@ export function planTasks(
   return { tasks, hasMore: false };
 }
 
+/**
+ * Allocates waiting successors before anything else. A task may have stopped only to free its addresses, and its update
+ * would stall if another task or a new service took them.
+ */
+export function planSuccessors(
+  snapshot: Snapshot,
+  pools: NetworkPools,
+  { usage, now }: { readonly usage: Usage; readonly now: string },
+): readonly Task[] {
+  const tasks: Task[] = [];
+  for (const id of [...usage.waitingTasks].slice(0, usage.waitingLeft)) {
+    const task = snapshot.get("task", id);
+    if (task?.orchestration?.origin === undefined || tasks.length >= CHANGES_PER_PASS) continue;
+    const entry = task.status.fullNetworks && allocated(snapshot, usage, task.serviceID);
+    const result = entry && orRefusal(() => allocateTask(snapshot, task, entry, pools, now));
+    if (result === undefined || "kind" in result || result.status.state === "new") continue;
+    tasks.push(result);
+    usage.waitingTasks.delete(id);
+    usage.waitingLeft -= 1;
+  }
+  return tasks;
+}
+
 /** The known result for a service that this pass has not examined. Undefined if the next pass has to examine it. */
 function allocated(
   snapshot: Snapshot,
@@ -123,16 +147,19 @@ function allocateTask(
   if (missing !== undefined) return waiting(task, `network ${missing} not found`, now);
   const gone = missingPayload(snapshot, task.spec.containerSpec);
   if (gone !== undefined) return waiting(task, `${gone} not found`, now);
-  const networksAttachments: NetworkAttachment[] = [];
-  for (const network of networksOf(snapshot, task, service)) {
-    if (network === undefined) return waiting(task, NO_INGRESS_NETWORK, now);
-    const pool = pools.of(network);
-    const addresses = pool.take();
-    if (addresses === undefined) return waiting(task, pool.exhausted, now);
+  const wanted = networksOf(snapshot, task, service);
+  const networks = wanted.filter((network) => network !== undefined);
+  if (networks.length < wanted.length) return waiting(task, NO_INGRESS_NETWORK, now);
+  // A task that has to wait takes no address, which another task may need in this pass.
+  const full = networks.filter((network) => pools.of(network).isFull);
+  if (full[0] !== undefined) return waiting(task, pools.of(full[0]).exhausted, now, full);
+  const networksAttachments = networks.map((network): NetworkAttachment => {
     const { id, spec } = network;
+    const addresses = pools.of(network).take();
+    assert(addresses !== undefined, `network ${id} is not full`);
     const kind = spec.ingress ? {} : ({ overlay: true } as const);
-    networksAttachments.push({ network: { id, name: spec.name, ...kind }, addresses });
-  }
+    return { network: { id, name: spec.name, ...kind }, addresses };
+  });
   const local = localNetworks(snapshot, { ...service.spec, taskTemplate: task.spec });
   return {
     ...task,
@@ -168,7 +195,15 @@ function networksOf(
   return publishesPorts(service) ? [findIngressNetwork(snapshot), ...own] : [...own];
 }
 
-function waiting(task: Task, err: string, now: string): Task | undefined {
-  if (task.status.err === err) return undefined;
-  return { ...task, status: { ...task.status, timestamp: now, err } };
+function waiting(
+  task: Task,
+  err: string,
+  now: string,
+  full: readonly Network[] = [],
+): Task | undefined {
+  const { fullNetworks: known = [], ...status } = task.status;
+  const fullNetworks = full.map(({ id }) => id);
+  if (status.err === err && sameValue(known, fullNetworks)) return undefined;
+  const lacks = fullNetworks.length === 0 ? {} : { fullNetworks };
+  return { ...task, status: { ...status, timestamp: now, err, ...lacks } };
 }

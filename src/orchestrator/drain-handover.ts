@@ -70,7 +70,7 @@ export function isLastToServe(
   staying: readonly Task[],
 ): boolean {
   const { nodes } = context;
-  const coming = staying.filter((other) => !isOutOfReach(other, nodes));
+  const coming = staying.filter((other) => !isOutOfReach(other, nodes) && !lacksAddress(other));
   if (coming.length === 0 || coming.some((other) => isServing(other, nodes))) return false;
   if (!canRunTwice(task) || !serves(task, nodes.get(task.nodeID ?? ""))) return false;
   return !isOverdue(context, task, coming);
@@ -81,7 +81,8 @@ export function isLastToServe(
  */
 function mayCome(context: ServiceContext, task: Task): boolean {
   const hasChanged = ({ version }: Node) => version.index > task.version.index;
-  return !isHopeless(context, task) || [...context.nodes.values()].some(hasChanged);
+  if (!isHopeless(context, task)) return true;
+  return !lacksAddress(task) && [...context.nodes.values()].some(hasChanged);
 }
 
 /**
@@ -128,13 +129,18 @@ export function isPrepared(task: Task): boolean {
   return isReady && !hasEnded(task);
 }
 
-/** Whether the scheduler has found no node for the task. */
-export function isRefused({ status }: Task): boolean {
-  return status.state === "pending" && status.err !== undefined;
+/** Whether the allocator has found no address for the task, or the scheduler no node. */
+export function isRefused(task: Task): boolean {
+  const { state, err } = task.status;
+  return lacksAddress(task) || (state === "pending" && err !== undefined);
+}
+
+function lacksAddress({ status }: Task): boolean {
+  return status.state === "new" && status.fullNetworks !== undefined;
 }
 
 /**
- * Whether no node will take the task. A new manager first refuses all tasks, until the nodes have connected. That does
+ * Whether the task cannot start until room is made. A new manager first refuses all tasks, until the nodes have connected. That does
  * not count.
  */
 export function isHopeless({ nodes }: Pick<ServiceContext, "nodes">, task: Task): boolean {

@@ -26,8 +26,8 @@ import {
 const RETURNED_MS_MAX = 5_000;
 
 /**
- * Stops tasks whose replacement runs. With stop-first, a task also stops when its replacement is prepared or no node
- * takes it, and the replacement's delay is over. `restartStep` handles tasks that have to leave their node.
+ * Stops tasks whose replacement runs. With stop-first, a task also stops when its replacement is prepared or has no
+ * room, and the replacement's delay is over. `restartStep` handles tasks that have to leave their node.
  */
 export function retireStep(
   context: ServiceContext,
@@ -75,7 +75,10 @@ function turnOf(
 ): "over" | "with a gap" | "not over" {
   if (isWell(replacement)) return "over";
   const isNext =
-    isPrepared(replacement) || (isHopeless(context, replacement) && hasPlace(context, replacement));
+    isPrepared(replacement) ||
+    (isHopeless(context, replacement) &&
+      hasPlace(context, replacement) &&
+      holdAddressesFor(wanted, replacement));
   if (!isStopFirst(context.service) || !isNext || !isDelayOver(context, replacement)) {
     return "not over";
   }
@@ -101,6 +104,12 @@ function isOvertaken({ service }: ServiceContext, task: Task, replacement: Task)
  */
 function hasPlace({ nodes }: ServiceContext, { spec }: Task): boolean {
   return [...nodes.values()].some((node) => meetsExpressions(spec.placement?.constraints, node));
+}
+
+/** Whether these tasks have an address in each network that is too full for the replacement. */
+function holdAddressesFor(tasks: readonly Task[], { status }: Task): boolean {
+  const used = tasks.flatMap((task) => task.networksAttachments.map(({ network }) => network.id));
+  return (status.fullNetworks ?? []).every((id) => used.includes(id));
 }
 
 /**

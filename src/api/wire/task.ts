@@ -37,7 +37,13 @@ const containerStatus: Codec<ContainerStatus> = struct<ContainerStatus>("swarm.C
 /** Fields that Docker's JSON does not have. */
 type ShownStatus = Omit<
   TaskStatus,
-  "unhealthy" | "renewed" | "interrupted" | "unchecked" | "ipv6Ports" | "ipv6PortsSCTP"
+  | "fullNetworks"
+  | "unhealthy"
+  | "renewed"
+  | "interrupted"
+  | "unchecked"
+  | "ipv6Ports"
+  | "ipv6PortsSCTP"
 >;
 
 const taskStatus: Codec<ShownStatus> = struct<ShownStatus>("swarm.TaskStatus", {

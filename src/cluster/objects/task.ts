@@ -51,6 +51,8 @@ export interface TaskStatus {
   /** Docker's text, such as "started", "preparing" or "pending task scheduling". */
   readonly message: string;
   readonly err?: string;
+  /** Set on a new task: its networks without a free address. */
+  readonly fullNetworks?: readonly NetworkID[];
   readonly containerStatus?: ContainerStatus;
   /** Host-mode ports as the node has published them. */
   readonly portStatus?: { readonly ports: readonly PortConfig[] };
