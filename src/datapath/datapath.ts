@@ -231,7 +231,9 @@ export class Datapath {
         return await this.#applyOnce(view);
       } catch (error) {
         if (!known.refused.note(await explained(run, error))) throw error;
-        log.error("rules are refused and left out", { problems: known.refused.problems });
+        const { problems, minorEffects } = known.refused;
+        const level = problems.length > 0 ? "error" : "warn";
+        log[level]("rules are refused and left out", { problems, minorEffects });
         await this.#kernel.readBack();
       }
     }

@@ -25,6 +25,7 @@ import {
 } from "./kernel-names.ts";
 import { type KernelState } from "./kernel-state.ts";
 import { decodeTable } from "./nft/decode.ts";
+import { dumpElements } from "./nft/element-dump.ts";
 import { LastReading } from "./nft/generation.ts";
 import { readDeferredTable, readLargeTable } from "./nft/large-table.ts";
 import type { Nft } from "./nft/nft.ts";
@@ -89,7 +90,20 @@ async function readRuleset(nft: Nft, defers: boolean): Promise<Ruleset> {
 async function readMainTable(nft: Nft): Promise<Table | undefined> {
   // After a failure the listing has the same content, and names the reason.
   const large = await readLargeTable(nft, TABLE_NAME, LARGEST_SET).catch(() => undefined);
-  return large ?? (await readTable(nft, TABLE));
+  if (large !== undefined) return large;
+  const table = await readTable(nft, TABLE);
+  return table && (await withIPv6Networks(table));
+}
+
+/** Asks the kernel for the sets of IPv6 networks, because nftables 0.9.8 lists each shorter prefix as /64. */
+async function withIPv6Networks(table: Table): Promise<Table> {
+  const sets = new Map(table.sets);
+  for (const name of ["allowed6", "bound_to6"]) {
+    const set = sets.get(name);
+    if (set !== undefined && set.elements.size > 0)
+      sets.set(name, { ...set, elements: await dumpElements(TABLE_NAME, name) });
+  }
+  return { ...table, sets };
 }
 
 async function readTable(nft: Nft, name: string): Promise<Table | undefined> {

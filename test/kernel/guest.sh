@@ -18,7 +18,7 @@ mount -t tmpfs tmpfs /dev/shm
 mount -t devpts devpts /dev/pts
 mount --bind "$modules/lib/modules" /lib/modules
 mountpoint -q /sys/fs/cgroup || mount -t cgroup2 cgroup2 /sys/fs/cgroup
-[ ! -e "$tools" ] || tar -xf "$tools" -C / --keep-directory-symlink
+[ -z "$tools" ] || tar -cC "$tools" . | tar -xC / --keep-directory-symlink
 ip link set lo up
 # V8's threads crash the process in the emulator.
 export NODE_COMPILE_CACHE=/tmp/compiled GOGC=400 NODE_OPTIONS=--v8-pool-size=0
@@ -35,7 +35,7 @@ for file in ${files//,/ }; do
   else
     failed=$((failed + 1))
     echo "FAILED  $file"
-    grep -v 'did not finish before its parent' /tmp/output | head -n 300
+    sed -n '/failing tests:/,$p' /tmp/output | grep -vE '^$|^test at |^✖ .*[^)]$|did not finish before its parent' | head -n 300
   fi
 done
 echo "All is done: $failed failed"

@@ -36,19 +36,6 @@ kernel_of() {
   echo "$package"
 }
 
-# Writes the files of Debian 11's network tools to tools.tar. The guest unpacks them over this machine's.
-fetch_oldest_tools() {
-  local package
-  [ ! -e tools.tar ] || return 0
-  rm -rf tools
-  mkdir tools
-  (cd tools && "$root/scripts/release-apt.sh" bullseye apt-get download {nftables,libnftables1,iproute2,libbpf0,conntrack}/bullseye >&2)
-  for package in tools/*.deb; do dpkg -x "$package" tools/files; done
-  tar -cf tools.tar.part -C tools/files --exclude=./etc --exclude=./usr/share --exclude=./lib/systemd .
-  rm -rf tools
-  mv tools.tar.part tools.tar
-}
-
 # Makes an initrd that mounts this machine's files and then runs guest.sh.
 make_initrd() {
   local package=$1 number=100 module file
@@ -75,7 +62,7 @@ run_on() {
   qemu-system-x86_64 -machine q35 "${processor[@]}" -m 6G -no-reboot \
     -cpu Haswell-noTSX,-pcid,-x2apic,-tsc-deadline,-invpcid -display none -serial stdio -monitor none \
     -kernel "$work/$package"/boot/vmlinuz-* -initrd initrd.gz \
-    -append "console=ttyS0 quiet panic=-1 weft.root=$root weft.modules=$work/$package weft.tools=$PWD/tools.tar weft.files=${files// /,} weft.counting=${COUNTING:-}" \
+    -append "console=ttyS0 quiet panic=-1 weft.root=$root weft.modules=$work/$package weft.tools=$tools weft.files=${files// /,} weft.counting=${COUNTING:-}" \
     -fsdev "local,id=files,path=/,security_model=none,readonly=on,multidevs=remap" \
     -device virtio-9p-pci,fsdev=files,mount_tag=files </dev/null | tee output.txt | sed -un '/The kernel is up/,/All is done/p'
   grep -q "All is done: 0 failed" output.txt
@@ -89,7 +76,8 @@ for release in ${KERNELS:-bullseye bookworm trixie}; do
   # Two kernels can run at the same time.
   mkdir -p "$work/$release"
   cd "$work/$release"
-  [ "$release" != bullseye ] || fetch_oldest_tools
+  tools=""
+  [ "$release" != bullseye ] || tools=$("$root/scripts/oldest-tools.sh")
   make_initrd "$package"
   run_on "$package" "$files" || failed="$failed $package"
 done

@@ -11,6 +11,7 @@ const NFTA_SET_ELEM_LIST_ELEMENTS = 3;
 const NFTA_LIST_ELEM = 1;
 const NFTA_SET_ELEM_KEY = 1;
 const NFTA_SET_ELEM_DATA = 2;
+const NFTA_SET_ELEM_KEY_END = 10;
 const NFTA_DATA_VALUE = 1;
 const NFTA_DATA_VERDICT = 2;
 const NFTA_VERDICT_CHAIN = 2;
@@ -60,6 +61,8 @@ const LAYOUTS: Readonly<Record<string, Layout>> = {
   own_hosts6: { key: [ipv6, ipv6] },
   draining: { key: [ipv4] },
   draining6: { key: [ipv6] },
+  allowed6: { key: [protocol, port, ipv6] },
+  bound_to6: { key: [protocol, port, ipv6] },
   services: PORTS,
   services6: PORTS,
   hairpin: { key: [ipv4, ipv4] },
@@ -178,11 +181,10 @@ function* elementsIn(part: Buffer): Generator<Span> {
 
 function decodeElement(part: Buffer, element: Span, { key, value }: Layout): [string, string] {
   const data = find(part, element, NFTA_SET_ELEM_DATA);
-  const keyText = textOf(
-    part,
-    find(part, find(part, element, NFTA_SET_ELEM_KEY), NFTA_DATA_VALUE),
-    key,
+  const [first, last] = [NFTA_SET_ELEM_KEY, NFTA_SET_ELEM_KEY_END].map((type) =>
+    find(part, find(part, element, type), NFTA_DATA_VALUE),
   );
+  const keyText = textOf(part, first, key) + prefixLengthOf(part, first, last);
   if (data === undefined) return [keyText, ""];
   if (value !== undefined) return [keyText, textOf(part, find(part, data, NFTA_DATA_VALUE), value)];
   const chain = find(part, find(part, data, NFTA_DATA_VERDICT), NFTA_VERDICT_CHAIN);
@@ -190,6 +192,15 @@ function decodeElement(part: Buffer, element: Span, { key, value }: Layout): [st
     keyText,
     chain === undefined ? "" : `goto ${part.toString("latin1", chain.at, chain.end - 1)}`,
   ];
+}
+
+/** As "/48" for a key that ends with an IPv6 network. Empty for a single value. */
+function prefixLengthOf(part: Buffer, first: Span | undefined, last: Span | undefined): string {
+  if (first === undefined || last === undefined) return "";
+  let hostBits = 0;
+  for (let back = 1; back <= ipv6.bytes; back++)
+    hostBits += 32 - Math.clz32(part.readUInt8(first.end - back) ^ part.readUInt8(last.end - back));
+  return hostBits === 0 ? "" : `/${ipv6.bytes * 8 - hostBits}`;
 }
 
 function textOf(part: Buffer, span: Span | undefined, parts: readonly Part[]): string {

@@ -19,6 +19,9 @@ export interface Nft {
 /** Longer commands are cut in error messages. They may contain thousands of elements. */
 const COMMAND_LENGTH_MAX = 300;
 
+const TOO_LONG = "Message too long";
+const ENLARGE_BUFFER = ". Raise net.core.wmem_default; for a container, on its host";
+
 /** nft refused a transaction and changed nothing. */
 export class NftError extends SystemError {
   readonly transaction: string;
@@ -27,12 +30,17 @@ export class NftError extends SystemError {
     const [refusal] = refusalsOf(transaction, stderr);
     super(
       refusal === undefined
-        ? `nft refused: ${firstLine(stderr)}`
+        ? `nft refused: ${firstLine(stderr)}${stderr.includes(TOO_LONG) ? ENLARGE_BUFFER : ""}`
         : `nft refused "${refusal.command.slice(0, COMMAND_LENGTH_MAX)}": ${refusal.reason}`,
     );
     this.transaction = transaction;
     this.stderr = stderr;
   }
+}
+
+/** Whether a transaction exceeded the buffer of nftables' socket. */
+export function isTooLong(error: unknown): boolean {
+  return error instanceof NftError && error.stderr.includes(TOO_LONG);
 }
 
 /** Whether a listing failed because the object does not exist. */

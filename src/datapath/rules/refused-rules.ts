@@ -21,17 +21,34 @@ const DISPENSABLE = [
   /ct timeout set "\w+" ?/,
 ];
 
+/** Rules that the mesh hardly misses, with the effect of their absence. Ordinary hosts lack some of them for good. */
+const MINOR: readonly (readonly [rule: RegExp, effect: string])[] = [
+  [/ led_tcp6?$|ct timeout set/, "forwarded connections have the host's timeouts in conntrack"],
+  [/ late_answer /, "a UDP answer is lost if its task begins to drain while it is on its way"],
+  [/ log group /, "clients that wait for a starting task have to retransmit"],
+  [/ ct event set /, "conntrack reports more events than Weft needs"],
+];
+
 export class RefusedRules {
   /** Reason by rule, as "inet weft nat_output TEXT". */
   readonly #rules = new Map<string, string>();
   /** Reason by object, as "inet weft led_tcp". */
   readonly #timeouts = new Map<string, string>();
 
-  /** Each as a sentence for people. */
+  /** The refusals that may break the mesh, each as a sentence. */
   get problems(): readonly string[] {
-    return [...this.#rules, ...this.#timeouts].map(
-      ([what, reason]) => `nftables refuses a rule on this host (${reason}): ${what}`,
-    );
+    return this.#all
+      .filter(([what]) => effectOf(what) === undefined)
+      .map(([what, reason]) => `nftables refuses a rule on this host (${reason}): ${what}`);
+  }
+
+  /** The effects of the other refusals, each once. */
+  get minorEffects(): readonly string[] {
+    return [...new Set(this.#all.flatMap(([what]) => effectOf(what) ?? []))];
+  }
+
+  get #all(): readonly (readonly [what: string, reason: string])[] {
+    return [...this.#rules, ...this.#timeouts];
   }
 
   /** Whether the error names refused commands that are new and not essential. */
@@ -87,6 +104,10 @@ export class RefusedRules {
     const table = place.slice(0, place.lastIndexOf(" "));
     return timeout !== undefined && this.#timeouts.has(`${table} ${timeout}`);
   }
+}
+
+function effectOf(what: string): string | undefined {
+  return MINOR.find(([pattern]) => pattern.test(what))?.[1];
 }
 
 function isNew(known: Map<string, string>, what: string, reason: string): boolean {

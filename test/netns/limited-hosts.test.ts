@@ -1,0 +1,58 @@
+/** The datapath on hosts with fewer rights or older tools than this one. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import type { MeshView } from "../../src/datapath/mesh-view.ts";
+import { makeService, makeView } from "../../src/datapath/testing/datapath-views.ts";
+import { runOk } from "../../src/lab/process.ts";
+import { withOldestNftables } from "../support/oldest-tools.ts";
+import { whyNot } from "./datapath/lab.ts";
+import { viewToJSON } from "./datapath/view-json.ts";
+
+/** The state of the daemon goes to a /run of its own. */
+const HOST = `
+mount -t tmpfs tmpfs /run
+ip link set lo up
+ip link add eth0 type veth peer name lan
+ip address add "$1/24" dev eth0
+ip link set eth0 up
+exec "$2" "$3" /run/memo.json
+`;
+
+describe("the kernel gets the whole mesh", { skip: whyNot() }, () => {
+  it("in a user namespace, although it is several times the buffer of nftables' socket", async () => {
+    const services = Array.from({ length: 3_000 }, (_, index) => makeService(10_000 + index));
+    await assertApplied(["unshare", "--user", "--map-root-user"], makeView({ services }));
+  });
+
+  it("from nftables 0.9.8, with networks of any size", async () => {
+    const allowedSources = [
+      "10.0.0.0/8",
+      "2001:db8::/33",
+      "fd00::1",
+      "fd00:1::/64",
+      "fd00:2::/127",
+    ];
+    const port = { protocol: "tcp", publishedPort: 80, targetPort: 80 } as const;
+    const ports = [{ ...port, allowedSources, boundTo: ["::/0"] }];
+    const view = makeView({ services: [makeService(80, { ports })] });
+    await assertApplied(await withOldestNftables(), view);
+  });
+});
+
+/** `before`: a command that changes the host, and runs the rest. */
+async function assertApplied(before: readonly string[], view: MeshView): Promise<void> {
+  const requests = [{ call: "apply", view: viewToJSON(view) }, { call: "audit" }];
+  const host = ["unshare", "--net", "--mount", "sh", "-ec", HOST, "host"];
+  const daemon = [process.execPath, join(import.meta.dirname, "datapath/daemon.ts")];
+  const stdout = await runOk([...before, ...host, view.self.underlayAddress, ...daemon], {
+    stdin: requests.map((request) => `${JSON.stringify(request)}\n`).join(""),
+  });
+  const [applied, drifts] = stdout
+    .trim()
+    .split("\n")
+    .map((line) => JSON.parse(line));
+  assert.equal(applied.error, undefined);
+  assert.deepEqual(applied.refused, []);
+  assert.deepEqual(drifts, []);
+}
