@@ -4,9 +4,18 @@
  */
 import { lstatSync, readlinkSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { InvalidParameterError } from "./errors.ts";
 
 /** The API's default socket. A link to a socket of this name is Weft's. */
 export const API_SOCKET = "/run/weft.sock";
+
+/** The path in the value of --docker-host. */
+export function enginePathOf(dockerHost: string): string {
+  if (dockerHost.startsWith("unix:///")) return dockerHost.slice("unix://".length);
+  throw new InvalidParameterError(
+    `the local Docker Engine is reached by a unix socket, such as unix:///var/run/docker.sock, not "${dockerHost}"`,
+  );
+}
 
 /** The Engine's socket while Weft has the path. */
 export function movedSocketOf(path: string): string {

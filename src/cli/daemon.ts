@@ -1,16 +1,10 @@
 /** `weft daemon` */
-import { parseListenHost } from "../api/address.ts";
-import { messageOf } from "../base/errors.ts";
 import { installation } from "../base/installation.ts";
 import { createLogger } from "../base/logger.ts";
 import { keepTickShape } from "../base/tick-shape.ts";
-import { parseGenericResources } from "../cluster/generic-resources.ts";
-import { parsePlaces } from "../cluster/publish-labels.ts";
-import { isDomainName, parseListener } from "../keeper/dns/name-sets.ts";
-import { type Command, UsageError } from "./command.ts";
-import { DEFAULT_CONFIG_FILE, EXECUTABLE, logLevelOf } from "./common-options.ts";
-import { DAEMON_OPTIONS, readHostOptions } from "./daemon-options.ts";
-import { readTlsFiles } from "./tls-files.ts";
+import type { Command } from "./command.ts";
+import { DEFAULT_CONFIG_FILE, EXECUTABLE } from "./common-options.ts";
+import { DAEMON_OPTIONS } from "./daemon-options.ts";
 
 /** Versions before 24 cannot run the sources. 24.20, 24.21 and 26.3 to 26.8 lose HTTP/2 streams. */
 const NODE_MAJOR_MIN = 24;
@@ -32,47 +26,19 @@ export const daemonCommand: Command = {
     "weft daemon --publish-default-address eth1 --publish-default-address lo",
   ],
   async run(words) {
-    const options = readHostOptions(DAEMON_OPTIONS, words);
-    const tls = readTlsFiles(options);
+    const { daemonSettingsOf } = await import("./daemon-settings.ts");
     // Check all options first: the keeper that the daemon starts outlives a daemon that fails.
-    for (const host of options.host) asUsage(() => parseListenHost(host, tls !== undefined));
+    const settings = daemonSettingsOf(words);
     refuseUnfitHost();
-    const logLevel = logLevelOf(options["log-level"]);
     // The daemon survives the end of the process that reads its log from a pipe.
     process.stderr.on("error", () => {});
     keepTickShape();
     const { runDaemon } = await import("../node/daemon.ts");
-    const { parseMetricsAddr } = await import("../api/metrics.ts");
-    const { "metrics-addr": metrics } = options;
-    const metricsAddr =
-      metrics === undefined ? undefined : asUsage(() => parseMetricsAddr(metrics));
-    await runDaemon({
-      hosts: options.host,
-      dataDir: options["data-dir"],
-      dockerHost: options["docker-host"],
-      logLevel,
-      zone: zoneOf(options),
-      publishDefault: publishDefaultOf(options),
-      genericResources: asUsage(() => parseGenericResources(options["node-generic-resource"])),
-      etcd: options.etcd,
-      isOffloading: !options["no-flow-offload"],
-      executable: [EXECUTABLE],
-      ...(metricsAddr === undefined ? {} : { metricsAddr }),
-      log: createLogger({ level: logLevel }),
-      ...(tls === undefined ? {} : { tls }),
-    });
+    const log = createLogger({ level: settings.logLevel });
+    await runDaemon({ ...settings, executable: [EXECUTABLE], log });
     return 0;
   },
 };
-
-/** Turns an error in an option's value into a usage error. */
-function asUsage<T>(read: () => T): T {
-  try {
-    return read();
-  } catch (error) {
-    throw new UsageError(messageOf(error), { cause: error });
-  }
-}
 
 function refuseUnfitHost(): void {
   const { node } = process.versions;
@@ -82,28 +48,4 @@ function refuseUnfitHost(): void {
     );
   if (process.getuid?.() !== 0)
     throw new Error("needs root: it writes nftables rules, links and routes");
-}
-
-function publishDefaultOf(
-  options: Readonly<Record<"publish-default-address", readonly string[]>>,
-): readonly string[] {
-  const { "publish-default-address": networks } = options;
-  if (networks.length === 0) return [];
-  return asUsage(() => parsePlaces("--publish-default-address", networks.join(",")));
-}
-
-function zoneOf(
-  options: Readonly<Record<"dns-zone", string>> & { "dns-listen": readonly string[] },
-) {
-  const zone = options["dns-zone"].toLowerCase();
-  if (!isDomainName(zone)) throw new UsageError(`--dns-zone must be a domain name, not "${zone}"`);
-  const [only, ...more] = options["dns-listen"];
-  const listen = only === "none" && more.length === 0 ? [] : options["dns-listen"];
-  for (const address of listen) {
-    if (parseListener(address) !== undefined) continue;
-    throw new UsageError(
-      `--dns-listen must be an address and a port, such as 192.168.99.100:53 or [fd00::1]:53, not "${address}"`,
-    );
-  }
-  return { zone, listen };
 }

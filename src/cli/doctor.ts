@@ -1,8 +1,16 @@
 /** `weft doctor` */
+import { existsSync } from "node:fs";
+import { messageOf } from "../base/errors.ts";
 import { createLogger } from "../base/logger.ts";
+import { exitCodeOf, type Finding, fail, ok, renderFindings } from "../doctor/finding.ts";
 import { askDaemon } from "./ask-daemon.ts";
 import type { Command } from "./command.ts";
-import { choiceOf, TABLE_FORMAT_OPTION, TABLE_FORMATS } from "./common-options.ts";
+import {
+  choiceOf,
+  DEFAULT_CONFIG_FILE,
+  TABLE_FORMAT_OPTION,
+  TABLE_FORMATS,
+} from "./common-options.ts";
 import { DAEMON_OPTIONS, readHostOptions } from "./daemon-options.ts";
 import type { OptionTable } from "./options.ts";
 
@@ -17,8 +25,8 @@ const OPTIONS = {
 export const doctorCommand: Command = {
   summary: "Check this host, and say how to fix what is wrong",
   description: [
-    "Checks the kernel, tools, ports, Docker Engine, firewalls, routes and clock of this host. On a member of a cluster it also checks the rules in the kernel, and the connection to every other node with small and full-size packets.",
-    "Changes nothing. Needs root.",
+    "Checks the config file, and the kernel, tools, ports, Docker Engine, firewalls, routes and clock of this host. On a member of a cluster it also checks the rules in the kernel, and the connection to every other node with small and full-size packets.",
+    "Applies the links, routes and rules of a small cluster in a network namespace of its own, and changes nothing else. Needs root.",
   ],
   options: OPTIONS,
   exitStatuses: { 0: "Weft can work here; there may be warnings", 1: "a problem stops Weft" },
@@ -26,23 +34,35 @@ export const doctorCommand: Command = {
   async run(words) {
     const options = readHostOptions(OPTIONS, words);
     const format = choiceOf("format", TABLE_FORMATS, options.format);
-    const [{ probeHost }, { findingsOf }, { exitCodeOf, renderFindings }] = await Promise.all([
+    const [{ probeHost }, { findingsOf }] = await Promise.all([
       import("../doctor/probe.ts"),
       import("../doctor/checks.ts"),
-      import("../doctor/finding.ts"),
     ]);
     const socket = options.host.find((host) => host.startsWith("unix://")) ?? "";
-    const findings = findingsOf(
-      await probeHost({
-        engineSocket: options["docker-host"].replace(/^unix:\/\//, ""),
-        askDaemon: (path) => askDaemon(socket, path),
-        etcd: options.etcd,
-        log: createLogger({ level: "error" }),
-      }),
-    );
+    const facts = await probeHost({
+      engineSocket: options["docker-host"].replace(/^unix:\/\//, ""),
+      askDaemon: (path) => askDaemon(socket, path),
+      etcd: options.etcd,
+      log: createLogger({ level: "error" }),
+    });
+    const config = facts.isRoot ? [await checkConfig(options.config)] : [];
+    const findings = [...config, ...findingsOf(facts)];
     const text =
       format === "json" ? `${JSON.stringify(findings, undefined, 2)}\n` : renderFindings(findings);
     process.stdout.write(text);
     return exitCodeOf(findings);
   },
 };
+
+/** `named`: the file of --config. */
+async function checkConfig(named: string | undefined): Promise<Finding> {
+  const { daemonSettingsOf } = await import("./daemon-settings.ts");
+  const file = named ?? DEFAULT_CONFIG_FILE;
+  try {
+    daemonSettingsOf(named === undefined ? [] : ["--config", named]);
+  } catch (error) {
+    const found = `the daemon does not start with these options: ${messageOf(error)}`;
+    return fail("config", found, `correct ${file}. 'weft daemon --help' lists its keys`);
+  }
+  return ok("config", existsSync(file) ? `the daemon accepts ${file}` : "no file, so the defaults");
+}

@@ -27,11 +27,14 @@ const mesh: MeshFacts = {
   peers: [peer],
 };
 
+const KERNEL = { problems: [], minorEffects: [], offloadProblem: undefined };
+
 const well: HostFacts = {
   isRoot: true,
   release: "6.1.0",
-  lacks: new Map(),
-  refusedRules: [],
+  kernel: KERNEL,
+  socket: { path: "/var/run/docker.sock", api: "cluster" },
+  usesDnf: false,
   missingTools: [],
   canPing: true,
   isClockKept: true,
@@ -83,8 +86,33 @@ it("a host in a Docker Swarm is ready to move if nothing else is wrong", () => {
   const old = { ...fresh, engine, takenPorts: ["2377/tcp", "4789/udp", "7946/udp", "7946/tcp"] };
   assert.ok(findingsOf(old).some(({ level }) => level === "fail"));
   assert.deepEqual(problemsBeforeMove(old), []);
-  const [problem] = problemsBeforeMove({ ...old, lacks: new Map([["egress", "not supported"]]) });
-  assert.match(problem?.found ?? "", /lacks egress/);
+  const [problem] = problemsBeforeMove({ ...old, kernel: { ...KERNEL, problems: ["refused"] } });
+  assert.match(problem?.found ?? "", /the mesh does not work .*refused/);
+});
+
+it("a user without root gets no advice about programs that only look stopped", () => {
+  const unread = { isRoot: false, kernel: undefined, engine: undefined, member: undefined };
+  const findings = findingsOf({ ...well, ...unread, takenPorts: ["2377/tcp"] });
+  assert.deepEqual(
+    findings.map(({ level, found }) => `${level} ${found}`),
+    ["fail not root"],
+  );
+});
+
+it("the doctor says who answers at the Engine's usual socket", () => {
+  const saidOf = (api: "cluster" | "engine") =>
+    renderFindings(findingsOf({ ...well, socket: { ...well.socket, api } }));
+  assert.match(saidOf("cluster"), /Weft answers at \/var\/run\/docker\.sock/);
+  assert.match(saidOf("engine"), /Docker Engine answers at \/var\/run\/docker\.sock, not Weft/);
+});
+
+it("only an empty Docker Swarm may be left", () => {
+  const saidOf = (isSwarmEmpty: boolean) =>
+    renderFindings(
+      findingsOf({ ...fresh, engine: { version: "28.5.2", swarm: "active", isSwarmEmpty } }),
+    );
+  assert.match(saidOf(true), /'docker swarm leave --force' to end it/);
+  assert.match(saidOf(false), /Do not run 'docker swarm leave'/);
 });
 
 const silent: PeerFacts = { ...peer, overlay: "10.255.0.9", small: false, full: false };
@@ -127,23 +155,24 @@ const PROBLEMS: readonly (readonly [string, HostFacts, "warn" | "fail", RegExp])
     /8080\/tcp is answered at none of this host's addresses/,
   ],
   [
-    "an old kernel",
-    { ...fresh, lacks: new Map([["egress", "Error"]]) },
+    "a kernel that refuses the mesh",
+    { ...fresh, kernel: { ...KERNEL, problems: ["nft refused"] } },
     "fail",
-    /lacks egress.*5\.16/,
+    /the mesh does not work on Linux 6\.1\.0: nft refused/,
   ],
   [
     "a kernel without the faster way",
-    { ...well, lacks: new Map([["flow offload", "Error"]]) },
+    { ...well, kernel: { ...KERNEL, offloadProblem: "Error" } },
     "warn",
-    /lacks flow offload, which Weft would use/,
+    /lacks flow offload/,
   ],
   [
-    "a refused rule",
-    { ...well, refusedRules: ["add rule inet weft gone drop: Invalid argument"] },
+    "a refused rule that the mesh works without",
+    { ...well, kernel: { ...KERNEL, minorEffects: ["clients retransmit"] } },
     "warn",
-    /refuses a rule\. .*inet weft gone drop/,
+    /refuses a rule .*clients retransmit/,
   ],
+  ["a member without a mesh", { ...well, mesh: undefined }, "fail", /has no weft0/],
   ["a missing tool", { ...fresh, missingTools: ["conntrack"] }, "fail", /not found: conntrack/],
   [
     "a closed UDP port",

@@ -1,9 +1,10 @@
 /** Judges the facts about a host. Pure. The findings come in the order in which a user would fix the problems. */
+import { API_SOCKET } from "../base/engine-socket.ts";
 import { installation } from "../base/installation.ts";
 import { LEAVE_SWARM_MODE } from "../node/engine-swarm-mode.ts";
 import { clusterFindings } from "./cluster-checks.ts";
 import { settingFindings } from "./engine-setting-checks.ts";
-import { type HostFacts, KERNEL_EXTRAS, KERNEL_FEATURES, type KernelFeature } from "./facts.ts";
+import type { HostFacts, KernelFacts } from "./facts.ts";
 import { type Finding, fail, ok, REPAIRED_BY_DAEMON, warn } from "./finding.ts";
 
 /** A table that is this full overflows at the next burst of connections. */
@@ -14,11 +15,15 @@ const GOSSIP_PORTS = ["7946/udp", "7946/tcp"];
 
 /** Every check's finding, the good ones too. */
 export function findingsOf(facts: HostFacts): Finding[] {
+  // Without root, a running Engine or daemon would look stopped.
+  if (facts.kernel === undefined)
+    return [fail("rights", "not root", "run it as root: most facts cannot be read otherwise")];
   return [
-    ...kernel(facts),
+    ...kernel(facts.release, facts.kernel),
     ...tools(facts),
     ...engine(facts),
     ...settingFindings(facts.engine?.info),
+    socket(facts),
     ...clock(facts),
     ...connections(facts),
     ...daemon(facts),
@@ -29,60 +34,57 @@ export function findingsOf(facts: HostFacts): Finding[] {
   ];
 }
 
-const FEATURE_USES: Readonly<Record<KernelFeature, string>> = {
-  nftables: "its rules (nf_tables, nf_nat)",
-  fib: "serving published ports on all addresses of the host (nft_fib_inet)",
-  zones: "returning replies through the node that the client used (nft_ct)",
-  egress: "sending replies into the tunnel (the egress hook: Linux 5.16 or newer)",
-  vxlan: "the tunnel between nodes (vxlan)",
-  "flow offload":
-    "the fast path of established connections and overlay networks (libbpf, BTF: Linux 6.1 or newer)",
-};
+const KERNEL_CURE =
+  "Weft needs Linux 5.10 and nftables 0.9.8 or newer, with the modules of nftables, VXLAN, veth and bridge. Install the distribution's full kernel. For a container, load the modules on its host";
 
-function kernel({ release, lacks, refusedRules, isRoot }: HostFacts): Finding[] {
-  if (!isRoot)
-    return [fail("rights", "not root", "run it as root: most facts cannot be read otherwise")];
-  const cure = "install the distribution's full kernel with its modules, or a newer kernel";
-  const lacking = (features: readonly KernelFeature[], uses: string) =>
-    features
-      .filter((feature) => lacks.has(feature))
-      .map((feature): readonly [string, string, string] => [
-        "kernel",
-        `Linux ${release} lacks ${feature}, which Weft ${uses} for ${FEATURE_USES[feature]}: ${lacks.get(feature)}`,
-        cure,
-      ]);
-  const missing = lacking(KERNEL_FEATURES, "needs").map((words) => fail(...words));
-  const slower = lacking(KERNEL_EXTRAS, "would use").map((words) => warn(...words));
-  if (missing.length > 0) return [...missing, ...slower];
-  const refused = refusedRules.map((refusal) =>
-    warn(
-      "rules",
-      `this host refuses a rule. The mesh works without it: ${refusal}`,
-      "install a newer nftables package, or another kernel",
+/** The first problem is enough. Further ones mostly have the same cause. */
+function kernel(
+  release: string,
+  { problems, minorEffects, offloadProblem }: KernelFacts,
+): Finding[] {
+  const [problem] = problems;
+  if (problem !== undefined)
+    return [fail("kernel", `the mesh does not work on Linux ${release}: ${problem}`, KERNEL_CURE)];
+  const findings = [
+    ok("kernel", `Linux ${release} accepts the mesh's links, routes and rules`),
+    ...minorEffects.map((effect) =>
+      warn(
+        "rules",
+        `this host refuses a rule that the mesh works without: ${effect}`,
+        "nothing, unless this matters for your services. A full kernel outside of a container accepts the rule",
+      ),
     ),
-  );
-  return [ok("kernel", `Linux ${release} has all that is needed`), ...refused, ...slower];
-}
-
-function tools({ missingTools, canPing }: HostFacts): Finding[] {
-  const findings =
-    missingTools.length === 0
-      ? [ok("tools", "all there")]
-      : [
-          fail(
-            "tools",
-            `not found: ${missingTools.join(", ")}`,
-            "apt-get install nftables iproute2 iptables conntrack util-linux",
-          ),
-        ];
-  if (canPing) return findings;
+  ];
+  if (offloadProblem === undefined) return findings;
   return [
     ...findings,
     warn(
-      "tools",
-      "ping is missing, so the connection to other nodes is not tested",
-      "apt-get install iputils-ping",
+      "kernel",
+      `this host lacks flow offload, the fast path of established connections and overlay networks: ${offloadProblem}`,
+      "nothing, unless you need the speed. It needs Linux 6.1 or newer with BTF, libbpf 1, and root outside of a container",
     ),
+  ];
+}
+
+const APT = {
+  tools: "apt-get install nftables iproute2 iptables conntrack util-linux",
+  ping: "apt-get install iputils-ping",
+};
+const DNF = {
+  tools: "dnf install nftables iproute iptables-nft conntrack-tools util-linux",
+  ping: "dnf install iputils",
+};
+
+function tools({ missingTools, canPing, usesDnf }: HostFacts): Finding[] {
+  const install = usesDnf ? DNF : APT;
+  const findings =
+    missingTools.length === 0
+      ? [ok("tools", "all there")]
+      : [fail("tools", `not found: ${missingTools.join(", ")}`, install.tools)];
+  if (canPing) return findings;
+  return [
+    ...findings,
+    warn("tools", "ping is missing, so the connection to other nodes is not tested", install.ping),
   ];
 }
 
@@ -97,7 +99,7 @@ function engine({ engine: found }: HostFacts): Finding[] {
       fail(
         "Engine",
         `Docker ${found.version} is in swarm mode itself (${found.swarm})`,
-        LEAVE_SWARM_MODE,
+        found.isSwarmEmpty === true ? LEAVE_EMPTY_SWARM : LEAVE_SWARM_MODE,
       ),
     ];
   }
@@ -106,12 +108,15 @@ function engine({ engine: found }: HostFacts): Finding[] {
       fail(
         "Engine",
         `Docker ${found.version} is older than ${ENGINE_MIN.join(".")}, which Weft needs`,
-        "install a newer Docker Engine (apt-get install docker.io, or Docker's own packages)",
+        "install a newer Docker Engine (the distribution's, or Docker's own packages)",
       ),
     ];
   }
   return [ok("Engine", `Docker ${found.version}, not in swarm mode`)];
 }
+
+const LEAVE_EMPTY_SWARM =
+  "that swarm has no other node, and no service, secret or config. Run 'weft docker-socket engine' and 'docker swarm leave --force' to end it";
 
 const ENGINE_MIN = [20, 10] as const;
 
@@ -119,6 +124,15 @@ const ENGINE_MIN = [20, 10] as const;
 function isTooOld(version: string): boolean {
   const [major = Number.NaN, minor = Number.NaN] = version.split(".").map(Number);
   return major < ENGINE_MIN[0] || (major === ENGINE_MIN[0] && minor < ENGINE_MIN[1]);
+}
+
+/** Either API may be intended. But `docker swarm init` prints the same for both, so users cannot tell them apart. */
+function socket({ socket: { path, api } }: HostFacts): Finding {
+  if (api === "cluster") return ok("socket", `Weft answers at ${path}`);
+  return ok(
+    "socket",
+    `the Docker Engine answers at ${path}, not Weft. To reach Weft, run 'weft docker-socket cluster' or set DOCKER_HOST=unix://${API_SOCKET}`,
+  );
 }
 
 /** Wrong clocks break certificates. For a member, its managers also report how far its clock is off. */

@@ -26,8 +26,20 @@ export function clusterFindings(facts: HostFacts): Finding[] {
     ...facts.nodes.flatMap(node),
     ...severalManagers(facts),
     ...(facts.gossip === undefined ? [] : [...gossip(facts.gossip), ...checksums(facts.gossip)]),
-    ...(facts.mesh === undefined ? [] : mesh(facts.mesh, facts)),
+    ...(facts.mesh === undefined ? noMesh(facts) : mesh(facts.mesh, facts)),
     ...(facts.encryption === undefined ? [] : encryption(facts.encryption, facts.mesh)),
+  ];
+}
+
+function noMesh({ member, missingTools }: HostFacts): Finding[] {
+  // Without its tools the doctor cannot read the mesh.
+  if (member?.state !== "active" || missingTools.length > 0) return [];
+  return [
+    fail(
+      "kernel state",
+      `this member has no ${LINK}, so it answers no published port`,
+      "the daemon's log says why it cannot apply the mesh. The cluster also needs an ingress network: docker network ls",
+    ),
   ];
 }
 

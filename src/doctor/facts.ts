@@ -1,14 +1,21 @@
 /** The facts about a host. probe.ts collects them, checks.ts judges them. */
 
-export const KERNEL_FEATURES = ["nftables", "fib", "zones", "egress", "vxlan"] as const;
-/** Weft also works without these, but slower. */
-export const KERNEL_EXTRAS = ["flow offload"] as const;
-export type KernelFeature = (typeof KERNEL_FEATURES)[number] | (typeof KERNEL_EXTRAS)[number];
+/** The result of applying a small mesh on this host. */
+export interface KernelFacts {
+  /** Why the mesh does not work, or only in part. */
+  readonly problems: readonly string[];
+  /** The effects of refused rules that the mesh hardly misses. */
+  readonly minorEffects: readonly string[];
+  /** Why the eBPF programs cannot be loaded. */
+  readonly offloadProblem: string | undefined;
+}
 
 export interface EngineFacts {
   readonly version: string;
   /** The state of the Engine's own swarm mode, which must be off. */
   readonly swarm: string;
+  /** Whether that swarm has no other node, and no service, secret or config. */
+  readonly isSwarmEmpty?: boolean;
   /** Whether its rules are in nftables' own tables. Absent for iptables. */
   readonly usesNftables?: boolean;
   /** Its answer to `GET /info`, which has its settings. */
@@ -96,11 +103,13 @@ export interface EncryptionFacts {
 export interface HostFacts {
   readonly isRoot: boolean;
   readonly release: string;
-  /** Each feature that the kernel refused in a test, with its error. */
-  readonly lacks: ReadonlyMap<KernelFeature, string>;
-  /** Rules that the host refuses, each with the reason. The mesh works without them. */
-  readonly refusedRules: readonly string[];
+  /** Undefined without root. */
+  readonly kernel: KernelFacts | undefined;
+  /** The Engine's usual socket, and who answers there. */
+  readonly socket: { readonly path: string; readonly api: "cluster" | "engine" };
   readonly missingTools: readonly string[];
+  /** Whether packages come from dnf, and not from apt. */
+  readonly usesDnf: boolean;
   readonly canPing: boolean;
   /** Whether the clock is synchronized; undefined without systemd. */
   readonly isClockKept: boolean | undefined;

@@ -4,7 +4,7 @@ import { accessSync, constants } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { release } from "node:os";
 import { join } from "node:path";
-import { engineSocketOf } from "../base/engine-socket.ts";
+import { engineSocketOf, isClusterSocket } from "../base/engine-socket.ts";
 import { messageOf } from "../base/errors.ts";
 import type { Logger } from "../base/logger.ts";
 import { dropsWithoutEngine, forwardLacks } from "../datapath/firewalls/accept-rules.ts";
@@ -14,9 +14,6 @@ import { readFirewalld } from "../datapath/firewalls/firewalld.ts";
 import { chainOf, DROPS, FLUSHED } from "../datapath/firewalls/host-firewalls.ts";
 import { readSysctl } from "../datapath/host/sysctl.ts";
 import { openNft } from "../datapath/nft/open-nft.ts";
-import { refusalsOf } from "../datapath/nft/refusals.ts";
-import { loadOffload } from "../datapath/offload/offload.ts";
-import { trialRules } from "../datapath/rules/trial-rules.ts";
 import { runTool } from "../datapath/run.ts";
 import { findEtcd } from "../etcd/etcd-program.ts";
 import { HTTPKeeperClient } from "../keeper/client.ts";
@@ -26,9 +23,10 @@ import { isNftables } from "../node/host-forwarding.ts";
 import { hasDefaultRoute, readHostRoutes } from "../node/host-routes.ts";
 import { recordOf, stringOf } from "../runtime/docker/decode.ts";
 import { EngineClient } from "../runtime/docker/engine-client.ts";
-import type { EngineFacts, HostFacts, KernelFeature } from "./facts.ts";
+import type { EngineFacts, HostFacts } from "./facts.ts";
 import { type AskDaemon, readGossip, readMember, readNodes } from "./probe-daemon.ts";
 import { probeEncryption } from "./probe-encryption.ts";
+import { probeKernel } from "./probe-kernel.ts";
 import { probeManager } from "./probe-manager.ts";
 import { probeMesh } from "./probe-mesh.ts";
 
@@ -52,9 +50,8 @@ export async function probeHost({
 }: ProbeInit): Promise<HostFacts> {
   const isRoot = process.getuid?.() === 0;
   const canPing = isOnPath("ping");
-  const refusedRules = isRoot ? await tryRules() : [];
-  const [lacks, engine, member, published, takenPorts] = await Promise.all([
-    isRoot ? tryKernel() : new Map<KernelFeature, string>(),
+  const [kernel, engine, member, published, takenPorts] = await Promise.all([
+    isRoot ? probeKernel() : undefined,
     readEngine(engineSocket),
     readMember(askDaemon),
     readPublishedPorts(),
@@ -72,9 +69,10 @@ export async function probeHost({
   return {
     isRoot,
     release: release(),
-    lacks,
-    refusedRules,
+    kernel,
+    socket: { path: engineSocket, api: isClusterSocket(engineSocket) ? "cluster" : "engine" },
     missingTools,
+    usesDnf: isOnPath("dnf") && !isOnPath("apt-get"),
     canPing,
     isClockKept: await isClockKept(),
     connections: readConnections(),
@@ -137,80 +135,6 @@ async function readKernel(
   }
 }
 
-/** Each test runs in a network namespace of its own, with the same expressions as Weft's rules. */
-const TRIALS: Readonly<
-  Record<Exclude<KernelFeature, "flow offload">, readonly [argv: readonly string[], stdin: string]>
-> = {
-  nftables: [
-    ["nft", "-f", "-"],
-    "table inet t { chain c { type nat hook prerouting priority -110; tcp dport 1 dnat ip to 10.0.0.1:80; }; }",
-  ],
-  fib: [
-    ["nft", "-f", "-"],
-    "table inet t { chain c { type filter hook prerouting priority 0; fib daddr type local accept; }; }",
-  ],
-  zones: [
-    ["nft", "-f", "-"],
-    "table inet t { map m { typeof ether saddr : ct zone; }; chain c { type filter hook prerouting priority -300; ct original zone set ether saddr map @m; }; }",
-  ],
-  egress: [
-    ["nft", "-f", "-"],
-    'table netdev t { chain c { type filter hook egress device "lo" priority 0; }; }',
-  ],
-  vxlan: [
-    [
-      "ip",
-      "link",
-      "add",
-      "probe",
-      "type",
-      "vxlan",
-      "id",
-      "1",
-      "dstport",
-      "4789",
-      "local",
-      "127.0.0.1",
-    ],
-    "",
-  ],
-};
-
-async function tryKernel(): Promise<ReadonlyMap<KernelFeature, string>> {
-  const tried = await Promise.all(
-    Object.entries(TRIALS).map(async ([feature, [argv, stdin]]) => {
-      const { status, stderr } = await runTool("unshare", ["--net", ...argv], stdin).catch(
-        (error: unknown) => ({ status: 1, stderr: String(error) }),
-      );
-      return status === 0 ? [] : [[feature as KernelFeature, firstLine(stderr)] as const];
-    }),
-  );
-  return new Map([...tried.flat(), ...(await tryOffload())]);
-}
-
-/** Tries the rules of a mesh that uses every kind of rule. Returns the refused ones. */
-async function tryRules(): Promise<readonly string[]> {
-  const transaction = trialRules();
-  const { stderr } = await runTool("unshare", ["--net", "nft", "-f", "-"], transaction).catch(
-    (error: unknown) => ({ stderr: String(error) }),
-  );
-  return refusalsOf(transaction, stderr).map(({ command, reason }) => `${command}: ${reason}`);
-}
-
-/** Loading makes the kernel verify the whole program. It is attached to no link and ends with this process. */
-async function tryOffload(): Promise<readonly (readonly [KernelFeature, string])[]> {
-  try {
-    await loadOffload();
-    return [];
-  } catch (error) {
-    return [["flow offload", messageOf(error)]];
-  }
-}
-
-function firstLine(text: string): string {
-  return text.trim().split("\n")[0] ?? "";
-}
-
 function isOnPath(tool: string): boolean {
   return (process.env["PATH"] ?? "").split(":").some((directory) => {
     try {
@@ -237,9 +161,21 @@ async function readEngine(socketPath: string): Promise<EngineFacts | undefined> 
   return {
     version: stringOf(info["ServerVersion"]) ?? "of unknown version",
     swarm: swarm === "" ? "inactive" : swarm,
+    isSwarmEmpty: await isSwarmEmpty(engineSocketOf(socketPath), recordOf(info["Swarm"])),
     usesNftables: isNftables(info),
     info,
   };
+}
+
+/** Whether the Engine's own swarm has only this node, and nothing that leaving would delete. */
+async function isSwarmEmpty(
+  socketPath: string,
+  swarm: Readonly<Record<string, unknown>>,
+): Promise<boolean> {
+  if (swarm["ControlAvailable"] !== true || swarm["Nodes"] !== 1) return false;
+  const paths = ["/services", "/secrets", "/configs"];
+  const lists = await Promise.all(paths.map((path) => answerOf(socketPath, path)));
+  return lists.every((list) => Array.isArray(list) && list.length === 0);
 }
 
 /** Undefined without an answer in time. */

@@ -9,7 +9,6 @@ import { ApiServer, type TlsFiles } from "../api/server.ts";
 import { systemClock, within } from "../base/clock.ts";
 import { defined } from "../base/defined.ts";
 import { API_SOCKET } from "../base/engine-socket.ts";
-import { InvalidParameterError } from "../base/errors.ts";
 import { makePrivateDirectory } from "../base/files.ts";
 import { DAEMON_LOCK, lockFile, lockNetworkNamespace } from "../base/lock.ts";
 import type { Logger, LogLevel } from "../base/logger.ts";
@@ -38,7 +37,8 @@ import { isHostStopping, tellSystemd } from "./systemd.ts";
 export interface DaemonOptions {
   readonly hosts: readonly string[];
   readonly dataDir: string;
-  readonly dockerHost: string;
+  /** The path of the Docker Engine's socket. */
+  readonly engineSocket: string;
   readonly logLevel: LogLevel;
   readonly tls?: TlsFiles;
   readonly zone: ZoneInit;
@@ -80,8 +80,7 @@ const TASKS_ENDED_MS_MAX = 15_000;
  * components are stopped again.
  */
 export async function runDaemon(options: DaemonOptions): Promise<void> {
-  const { dataDir, log } = options;
-  const socketPath = unixPathOf(options.dockerHost);
+  const { dataDir, engineSocket: socketPath, log } = options;
   const stopped = stopSignal();
   void stopped.then(() =>
     systemClock.timer("stop", STOP_MS_MAX, () => {
@@ -166,7 +165,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
   );
   const api = new ApiServer({
     hosts: options.hosts,
-    dockerHost: options.dockerHost,
+    dockerHost: `unix://${options.engineSocket}`,
     backend: node,
     clock: systemClock,
     log,
@@ -216,13 +215,6 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
 /** The path of the API's first unix socket; undefined when it has none. */
 function clusterSocketOf(hosts: readonly string[]): string | undefined {
   return hosts.find((host) => host.startsWith("unix://"))?.slice("unix://".length);
-}
-
-function unixPathOf(dockerHost: string): string {
-  if (dockerHost.startsWith("unix:///")) return dockerHost.slice("unix://".length);
-  throw new InvalidParameterError(
-    `the local Docker Engine is reached by a unix socket, such as unix:///var/run/docker.sock, not "${dockerHost}"`,
-  );
 }
 
 function stopSignal(): Promise<string> {

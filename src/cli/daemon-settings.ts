@@ -1,0 +1,70 @@
+/** Checks the values of the daemon's options. `weft doctor` uses the same checks. */
+import { parseListenHost } from "../api/address.ts";
+import { parseMetricsAddr } from "../api/metrics.ts";
+import { defined } from "../base/defined.ts";
+import { enginePathOf } from "../base/engine-socket.ts";
+import { messageOf } from "../base/errors.ts";
+import { parseGenericResources } from "../cluster/generic-resources.ts";
+import { parsePlaces } from "../cluster/publish-labels.ts";
+import { isDomainName, parseListener } from "../keeper/dns/name-sets.ts";
+import type { DaemonOptions } from "../node/daemon.ts";
+import { UsageError } from "./command.ts";
+import { logLevelOf } from "./common-options.ts";
+import { DAEMON_OPTIONS, readHostOptions } from "./daemon-options.ts";
+import { readTlsFiles } from "./tls-files.ts";
+
+/** Reads flags, variables and the config file. Throws a UsageError for a value with which the daemon cannot start. */
+export function daemonSettingsOf(
+  words: readonly string[],
+): Omit<DaemonOptions, "executable" | "log"> {
+  const options = readHostOptions(DAEMON_OPTIONS, words);
+  const { "metrics-addr": metrics } = options;
+  const tls = readTlsFiles(options);
+  for (const host of options.host) asUsage(() => parseListenHost(host, tls !== undefined));
+  const metricsAddr = metrics === undefined ? undefined : asUsage(() => parseMetricsAddr(metrics));
+  return {
+    hosts: options.host,
+    dataDir: options["data-dir"],
+    engineSocket: asUsage(() => enginePathOf(options["docker-host"])),
+    logLevel: logLevelOf(options["log-level"]),
+    zone: zoneOf(options),
+    publishDefault: publishDefaultOf(options),
+    genericResources: asUsage(() => parseGenericResources(options["node-generic-resource"])),
+    etcd: options.etcd,
+    isOffloading: !options["no-flow-offload"],
+    ...defined({ metricsAddr, tls }),
+  };
+}
+
+/** Turns an error in an option's value into a usage error. */
+function asUsage<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw new UsageError(messageOf(error), { cause: error });
+  }
+}
+
+function publishDefaultOf(
+  options: Readonly<Record<"publish-default-address", readonly string[]>>,
+): readonly string[] {
+  const { "publish-default-address": networks } = options;
+  if (networks.length === 0) return [];
+  return asUsage(() => parsePlaces("--publish-default-address", networks.join(",")));
+}
+
+function zoneOf(
+  options: Readonly<Record<"dns-zone", string>> & { "dns-listen": readonly string[] },
+) {
+  const zone = options["dns-zone"].toLowerCase();
+  if (!isDomainName(zone)) throw new UsageError(`--dns-zone must be a domain name, not "${zone}"`);
+  const [only, ...more] = options["dns-listen"];
+  const listen = only === "none" && more.length === 0 ? [] : options["dns-listen"];
+  for (const address of listen) {
+    if (parseListener(address) !== undefined) continue;
+    throw new UsageError(
+      `--dns-listen must be an address and a port, such as 192.168.99.100:53 or [fd00::1]:53, not "${address}"`,
+    );
+  }
+  return { zone, listen };
+}
