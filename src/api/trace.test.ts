@@ -52,7 +52,11 @@ beforeEach(async () => {
       const network = { id: "ingress" } as never;
       const address6 = ipv6Of(testing.SUBNET6, "10.255.0.0/16", address);
       const addresses = [`${address}/16`, `${address6}/64`];
-      const networksAttachments = [{ network, addresses }];
+      const overlay = { id: "app", overlay: true } as never;
+      const networksAttachments = [
+        { network, addresses },
+        { network: overlay, addresses: [`10.0.1.${nodeIndex + 2}/24`] },
+      ];
       tx.put("task", makeTask({ id: taskID, nodeID: `n${nodeIndex}`, networksAttachments }));
     }
   });
@@ -105,6 +109,13 @@ async function trace(client: string, to: string, port = 8080): Promise<TraceAnsw
 const endOf = ({ Ways }: TraceAnswer) => Ways.map(({ End }) => `${End.Kind}: ${End.Why}`);
 
 describe("a packet's trace", () => {
+  it("names the clients that get no answer because the cluster uses their address", async () => {
+    const ends = async (client: string) => endOf(await trace(client, "host-n1")).join("\n");
+    assert.match(await ends("10.0.1.77"), /^task: .*\ntask: .*$/);
+    assert.match(await ends("10.0.1.4"), /^task: .*\ndropped: .*t2 .* address 10.0.1.4 itself/);
+    assert.match(await ends("10.255.3.3"), /^(dropped: .* lies in the ingress network.*\n?){2}$/);
+  });
+
   it("lists the hops to each endpoint, with its probability", async () => {
     const answer = await trace(CLIENT, "host-n1");
     assert.deepEqual(answer.Notes, [

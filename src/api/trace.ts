@@ -18,6 +18,7 @@ import type { Outcome } from "../datapath/packet-trace.ts";
 import type { NodeTrace } from "../protocol/assignment.ts";
 import type { Answer, ApiCall } from "./call.ts";
 import { requireLeaderForMember } from "./manager.ts";
+import { whyUnanswered } from "./trace-clients.ts";
 import { connectionNotes, portNotes, whyNot } from "./trace-reasons.ts";
 import { readTracedPacket, type TracedPacket, taskAt } from "./traced-packet.ts";
 
@@ -163,6 +164,11 @@ class Tracer {
     }
     if (outcome.kind === "process" && isProxied(trace, question)) {
       return await this.#followProxied(node, question, hops);
+    }
+    const unanswered =
+      outcome.kind === "task" ? whyUnanswered(this.#snapshot, this.#asked, outcome) : undefined;
+    if (unanswered !== undefined) {
+      return [{ OneOf: 1, Hops: hops, End: { Kind: "dropped", Why: unanswered } }];
     }
     const Why = this.#why(outcome, trace, question, hostnameOf(node));
     return [{ OneOf: 1, Hops: hops, End: { Kind: outcome.kind, Why } }];

@@ -17,7 +17,7 @@ import type { ContainerState, Runtime } from "../../runtime/runtime.ts";
 import { Backoff } from "../backoff.ts";
 import type { LocalTask, Readiness } from "../facts.ts";
 import type { NodePorts } from "../mesh/node-ports.ts";
-import { taskAddress, taskAddress6 } from "./container-config.ts";
+import { taskAddress } from "./container-config.ts";
 import {
   ContainerPreparation,
   type ContainerPreparationComponents,
@@ -411,11 +411,7 @@ export class TaskMachine {
     if (pid === undefined || pid === this.#observedPid) return;
     this.#observedPid = pid;
     if (this.task.networksAttachments.length === 0) return;
-    const addresses = [taskAddress(this.task), taskAddress6(this.task)];
-    this.#observing = this.#components.traffic.observe(
-      pid,
-      addresses.filter((address) => address !== undefined),
-    );
+    this.#observing = this.#components.traffic.observe(pid, this.task);
   }
 
   #isToStop(): boolean {

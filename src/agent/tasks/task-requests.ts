@@ -1,10 +1,10 @@
-/** Finds and closes a task's connections without a request in progress. */
-import { readlinkSync } from "node:fs";
+/** Prepares a task's network namespace for its clients, and finds and closes connections without a request in progress. */
+import { existsSync, readlinkSync } from "node:fs";
 import { systemClock } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { IdleRule } from "../../cluster/service-labels.ts";
-import { sandboxAccess } from "../../datapath/overlay/sandbox-access.ts";
+import { runIn, sandboxAccess } from "../../datapath/overlay/sandbox-access.ts";
 import {
   closeAfterAnswers,
   connectionsOf,
@@ -13,6 +13,7 @@ import {
 } from "../../datapath/requests/connections.ts";
 import { isIdle } from "../../datapath/requests/idle.ts";
 import { runTool } from "../../datapath/run.ts";
+import { type AnsweringTask, answerThroughMesh } from "../../datapath/task-answers.ts";
 import { leaveUntracked, mayTranslate } from "../../datapath/task-conntrack.ts";
 
 /** The task's port, then the client's address and port as in /proc/net/tcp: "80 0100007F:C350". */
@@ -32,6 +33,8 @@ export interface TaskRequests {
    * tracks no connections of `addresses`, which are the task's own for published ports.
    */
   observe(pid: number, addresses: readonly string[]): Promise<void>;
+  /** Makes a task with other networks answer the clients of its published ports through the mesh. */
+  routeAnswers(pid: number, task: AnsweringTask): Promise<void>;
   /** Makes the clients of a stopping task close their HTTP/1 connections after the next response. */
   closeAfterAnswers(pid: number): Promise<void>;
   /** The connections in `among` that have no request in progress. Empty if the kernel does not support this. */
@@ -81,6 +84,19 @@ export function taskRequests(log: Logger, clock = systemClock): TaskRequests {
           await nft.close();
         }
       });
+    },
+    routeAnswers: async (pid, task) => {
+      const namespace = namespaceOf(pid);
+      const nft = sandboxes.nft(namespace, false);
+      try {
+        await answerThroughMesh({ run: runIn(runTool, namespace), nft }, task);
+      } catch (error) {
+        // The process may have ended.
+        if (!existsSync(namespace)) return;
+        log.warn("a task cannot answer clients in the range of its networks", { error });
+      } finally {
+        await nft.close();
+      }
     },
     closeAfterAnswers: (pid) => attach(pid, closeAfterAnswers),
     idle: async (pid, among, { rule, gapMs, closes }) => {

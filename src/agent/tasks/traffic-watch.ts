@@ -4,8 +4,9 @@
  */
 import { type Clock, delay } from "../../base/clock.ts";
 import { addressBytes } from "../../base/ip-address.ts";
-import type { PortConfig, PortProtocol } from "../../cluster/objects.ts";
+import type { PortConfig, PortProtocol, Task } from "../../cluster/objects.ts";
 import type { IdleRule } from "../../cluster/service-labels.ts";
+import { isOnOverlay, taskAddress, taskAddress6 } from "./container-config.ts";
 import type { TaskProcessReader } from "./processes.ts";
 import {
   type ConnectionKey,
@@ -93,8 +94,13 @@ export class TrafficWatch {
   }
 
   /** Prepares the kernel for a task's connections. Its responses show later which connections are idle. */
-  async observe(pid: number, addresses: readonly string[]): Promise<void> {
+  async observe(pid: number, task: Task): Promise<void> {
+    const addresses = [taskAddress(task), taskAddress6(task)].filter((one) => one !== undefined);
     await this.#requests.observe(pid, addresses);
+    const hasOtherNetworks = isOnOverlay(task) || (task.localNetworks ?? []).length > 0;
+    if (addresses.length === 0 || !hasOtherNetworks) return;
+    const hasUDP = (task.endpoint?.ports ?? []).some(({ protocol }) => protocol === "udp");
+    await this.#requests.routeAnswers(pid, { addresses, hasUDP });
   }
 
   /** Resolves when the task listens on its published ports, or at once if the sockets cannot be read. */

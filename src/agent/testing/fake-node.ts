@@ -103,6 +103,7 @@ export class FakeNode {
             this.runtime.containers.get(containerID)?.state.phase === "running",
         },
         requests: {
+          routeAnswers: async () => {},
           observe: async () => {},
           closeAfterAnswers: async () => {
             this.asksToClose = true;

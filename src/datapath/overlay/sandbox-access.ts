@@ -31,20 +31,21 @@ export interface SandboxAccess {
 const IN_PROCESS_MAX = 32_768;
 
 export function sandboxAccess(run: RunTool, clock: Clock): SandboxAccess {
-  const runIn =
-    (path: string): RunTool =>
-    (tool, args, stdin) =>
-      run("nsenter", [`--net=${path}`, "--", tool, ...args], stdin);
   return {
     isThere,
     nft: (path, isLarge) => {
-      const spawned = spawnedNft(runIn(path));
+      const spawned = spawnedNft(runIn(run, path));
       const entered = enteredNft(path, clock);
       return entered === undefined ? spawned : eitherNft(entered, spawned, isLarge);
     },
     unanswered: unansweredIn,
-    conntrack: async (path) => closedLater(await openConntrackIn(path, runIn(path)), clock),
+    conntrack: async (path) => closedLater(await openConntrackIn(path, runIn(run, path)), clock),
   };
+}
+
+/** Runs tools in the network namespace of this file. */
+export function runIn(run: RunTool, path: string): RunTool {
+  return (tool, args, stdin) => run("nsenter", [`--net=${path}`, "--", tool, ...args], stdin);
 }
 
 /** Closing right after a transaction would block. */

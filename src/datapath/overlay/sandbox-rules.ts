@@ -19,6 +19,7 @@ import { addressTypeOf, FAMILIES, type Family, suffixOf } from "../nft/family.ts
 import type { Chain, ElementSet, Ruleset, Table } from "../nft/ruleset.ts";
 import { baseChain, chain, mapOf, PRIORITY, setOf } from "../nft/ruleset.ts";
 import { beginsWith } from "../nft/sctp-chunks.ts";
+import { ANSWER_MARK } from "../task-answers.ts";
 import { LOG_UNANSWERED } from "../unanswered/packet-log.ts";
 import { FROM_VIRTUAL_IP, INTO_OWN_ZONE, LATE_ANSWERS } from "./sandbox-late-answers.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
@@ -94,11 +95,15 @@ function elementsOf(rules: Ruleset, name: string): string[] {
  */
 const NOT_TO_ITSELF = `${beginsWith("heartbeat")} fib daddr type local drop`;
 
+/** A client of a published port may have the same address as a virtual IP. */
+const TO_MESH_CLIENT = `meta mark ${ANSWER_MARK} accept`;
+
 /** Most packets need no other rule: those of published ports, answers, and packets to live or draining endpoints. */
 const USUAL_OUTPUT = [
   "ct state untracked accept",
   "ct direction reply accept",
   ...FAMILIES.map((family) => `${family} daddr @reached${suffixOf(family)} accept`),
+  TO_MESH_CLIENT,
 ];
 
 const BASE_CHAINS: readonly [string, Chain][] = [
@@ -106,7 +111,11 @@ const BASE_CHAINS: readonly [string, Chain][] = [
   ["late_input", baseChain("nat", "input", PRIORITY.srcnat, FROM_VIRTUAL_IP)],
   [
     "nat_output",
-    baseChain("nat", "output", PRIORITY.dstnat, [NOT_TO_ITSELF, ...FAMILIES.map(toOneOf)]),
+    baseChain("nat", "output", PRIORITY.dstnat, [
+      NOT_TO_ITSELF,
+      TO_MESH_CLIENT,
+      ...FAMILIES.map(toOneOf),
+    ]),
   ],
   [
     "guard_output",

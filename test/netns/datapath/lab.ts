@@ -94,6 +94,11 @@ export class Place {
     });
   }
 
+  /** A process in the namespace. */
+  get pid(): number {
+    return this.#process.child.pid ?? 0;
+  }
+
   async call(request: AgentCall): Promise<unknown> {
     const id = this.#next++;
     const answered = new Promise<{ result?: unknown; error?: string }>((resolve) =>
@@ -246,11 +251,11 @@ export class Lab implements AsyncDisposable {
   readonly #hosts = new Map<HostName, Host>();
   #directory = "";
 
-  static async make(): Promise<Lab> {
+  static async make(names: readonly HostName[] = NAMES): Promise<Lab> {
     const lab = new Lab();
     await sweep();
     try {
-      await lab.#build();
+      await lab.#build(names);
     } catch (error) {
       await lab[Symbol.asyncDispose]();
       throw error;
@@ -344,11 +349,11 @@ export class Lab implements AsyncDisposable {
     if (this.#directory !== "") await rm(this.#directory, { recursive: true, force: true });
   }
 
-  async #build(): Promise<void> {
+  async #build(names: readonly HostName[]): Promise<void> {
     this.#directory = await mkdtemp(join(tmpdir(), "weft-datapath-"));
     const lan = await this.#namespace("lan");
     await ip(["link add br0 type bridge", "link set br0 up"], lan);
-    for (const name of NAMES) {
+    for (const name of names) {
       const namespace = await this.#namespace(name);
       const host = new Host(name, namespace, join(this.#directory, name));
       this.#places.push(host.place);
