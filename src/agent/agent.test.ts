@@ -810,7 +810,8 @@ describe("the node", () => {
     assert.deepEqual(await survivorsAfter(setAvailable(false)), ["t1", "t2", "t3"]);
     node.runtime.exit("t3", 0);
     assert.deepEqual(await survivorsAfter(() => node.runtime.exit("t2", 1)), ["t1", "t3"]);
-    assert.deepEqual(await survivorsAfter(() => node.restart()), ["t1"]);
+    await node.restart();
+    assert.deepEqual(node.reporter.description?.survivingTasks, ["t1"], "without a delay");
     assert.equal(await survivorsAfter(setAvailable(true)), undefined);
     assert.equal(node.reporter.statesOf("t1").at(-1), "running");
   });

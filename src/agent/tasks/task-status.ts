@@ -43,7 +43,7 @@ export function reported(
   };
 }
 
-/** The status of a task whose image may be out of date. `err` says so until the task has another error. */
+/** The status of a task whose image may be out of date. `err` has the reason until the task has another error. */
 export function withLocalImage(status: TaskStatus, reason: string): TaskStatus {
   return { ...status, err: `${LOCAL_IMAGE}${reason}` };
 }

@@ -158,7 +158,9 @@ export class Worker implements Startable {
     this.#log[level]("the container runtime does not answer", { error });
     const before = facts.now.runtime;
     const state = before.state === "unknown" ? "unknown" : "silent";
-    const isAway = lastsMs !== undefined && lastsMs >= RUNTIME_AWAY_MS;
+    // A new daemon has no session until it knows, and managers would give up the tasks that still run meanwhile.
+    const isUrgent = state === "unknown" && facts.now.engine?.keepsContainers === true;
+    const isAway = isUrgent || (lastsMs !== undefined && lastsMs >= RUNTIME_AWAY_MS);
     const problem = isAway ? `its container runtime is away: ${messageOf(error)}` : before.problem;
     if (state === before.state && problem === before.problem) return;
     facts.set("runtime", problem === undefined ? { state } : { state, problem });

@@ -56,7 +56,7 @@ export class ContainerEvents {
     return this.#isFollowed ? this.#pluginChanges : undefined;
   }
 
-  /** Differs after the Engine may have restarted. Undefined while nobody reads the events. */
+  /** Differs after the Engine may have restarted. Undefined while the events are not read. */
   get reading(): number | undefined {
     return this.#isFollowed ? this.#readings : undefined;
   }
