@@ -1,6 +1,6 @@
 # `make demo` and `make test` do their own set-up; everything else is in docs/HACKING.md.
 .DEFAULT_GOAL := help
-.PHONY: lint types help setup service deps build deb demo test hosts release-check check sim lab bench kernel soak chaos migration clean
+.PHONY: lint types help setup service deps build deb rpm tarball demo test hosts release-check check sim lab bench kernel soak chaos migration clean
 
 # The Node.js that the project pins, and its tools; a shell that became root by su lacks the system's.
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH):/usr/sbin:/sbin
@@ -23,11 +23,17 @@ deps:
 build: deps ## compile to dist/
 	@node --run compile
 
-# The processors that `make deb` writes packages for.
+# The processors that `make deb`, `rpm` and `tarball` write packages for.
 ARCH ?= amd64 arm64
 
 deb: deps ## dist/weft_VERSION_ARCH.deb, for ARCH='amd64 arm64' or one of them
 	@packaging/debian/build.sh dist $(ARCH)
+
+rpm: deps ## dist/weft-VERSION-1.x86_64.rpm and aarch64, for the RHEL 9 family; needs rpmbuild
+	@packaging/rpm/build.sh dist $(ARCH)
+
+tarball: deps ## dist/weft-VERSION-ARCH.tar.gz, for other systems with systemd
+	@packaging/tarball/build.sh dist $(ARCH)
 
 demo: setup ## three hosts form a cluster, publish a service, and every host answers (root)
 	@bin/weft demo

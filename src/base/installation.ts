@@ -1,5 +1,5 @@
 /** How this copy of Weft was installed, and the commands and files that messages may name there. */
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -20,8 +20,15 @@ export interface Installation {
   page(name: string): string;
 }
 
-export function installationAt(root: string, hasMakefile: boolean): Installation {
-  if (hasMakefile) {
+/** By the package's file `format` (packaging/contents.sh). No repository has Weft, so each command needs the package's file. */
+const REINSTALL_COMMANDS: Readonly<Record<string, string>> = {
+  deb: "apt-get install --reinstall ./weft_VERSION_ARCH.deb",
+  rpm: "dnf reinstall ./weft-VERSION.ARCH.rpm",
+  tarball: "weft-VERSION/install.sh",
+};
+
+export function installationAt(root: string): Installation {
+  if (existsSync(join(root, "Makefile"))) {
     return {
       kind: "checkout",
       repairCommand: `make -C ${root} setup`,
@@ -39,13 +46,15 @@ export function installationAt(root: string, hasMakefile: boolean): Installation
   }
   return {
     kind: "package",
-    repairCommand: "apt-get install --reinstall weft",
+    repairCommand: REINSTALL_COMMANDS[formatAt(root)] ?? "the installation again",
     startCommand: "systemctl enable --now weft-keeper weft",
     page: (name) => join("/usr/share/doc/weft", name),
   };
 }
 
-export const installation: Installation = installationAt(
-  INSTALLATION_ROOT,
-  existsSync(join(INSTALLATION_ROOT, "Makefile")),
-);
+function formatAt(root: string): string {
+  const file = join(root, "format");
+  return existsSync(file) ? readFileSync(file, "utf8").trim() : "";
+}
+
+export const installation: Installation = installationAt(INSTALLATION_ROOT);

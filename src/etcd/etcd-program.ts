@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url";
 import { SystemError } from "../base/errors.ts";
 import { installation } from "../base/installation.ts";
 
-/** The program that `make setup` fetches, then the Debian package's. */
+/** The program that `make setup` fetches, then a package's. */
 const PROGRAMS = [
   fileURLToPath(new URL("../../.weft-lab/etcd", import.meta.url)),
   "/usr/lib/weft/etcd",

@@ -1,0 +1,173 @@
+# shellcheck shell=sh
+# The files that Weft's packages of all formats install. Each format's build.sh includes this file, defines `write_package`,
+# and calls `build FORMAT DIRECTORY ARCHITECTURE...`. The architectures are amd64 and arm64.
+#   WEFT_ETCD=FILE        the etcd to include, for a system whose apt cannot fetch one
+#   WEFT_DEB_DRAFT=1      packages of any format for tests: not compressed, and without etcd if it is not here yet
+#   SOURCE_DATE_EPOCH=N   the time in the version and of the files, in place of the commit's
+set -eu
+umask 022
+root=$(dirname "$(dirname "$(dirname "$(readlink -f "$0")")")")
+cache=$root/.weft-lab
+draft=${WEFT_DEB_DRAFT:-}
+stage=$(mktemp -d)
+trap 'rm -rf "$stage"' EXIT
+export PATH="$root/node_modules/.bin:$PATH"
+
+# `write_package` finds the files below $package. It writes $file in the directory $out.
+build() {
+  format=$1
+  mkdir -p "$2"
+  out=$(readlink -f "$2")
+  shift 2
+  time=${SOURCE_DATE_EPOCH:-$(build_time)}
+  version=$(package_version)
+  for architecture; do
+    case $architecture in
+    amd64) cpu=x64 machine=x86_64 elf_machine=62 ;;
+    arm64) cpu=arm64 machine=aarch64 elf_machine=183 ;;
+    *) fail "unknown architecture $architecture; it must be amd64 or arm64" ;;
+    esac
+    package=$stage/$architecture
+    lib=$package/usr/lib/weft
+    mkdir -p "$lib/bin"
+    add_etcd
+    add_program
+    add_node
+    add_koffi
+    add_shared_files
+    chmod -R u=rwX,go=rX "$package"
+    find "$package" -exec touch -hd "@$time" {} +
+    write_package
+    rm -rf "$package"
+    echo "Wrote $out/$file"
+  done
+}
+
+fail() { echo "build.sh: $1" >&2; exit 1; }
+
+# with_host_steps FILE: prints that script, with the functions of host-steps.sh in place of the line @HOST_STEPS@.
+with_host_steps() { sed -e "/^@HOST_STEPS@$/{r $root/packaging/host-steps.sh" -e 'd;}' "$1"; }
+
+# The version of package.json for a tagged release. Other builds sort before it, by the time of their commit.
+package_version() {
+  release=$(node -p 'require(process.argv[1]).version' "$root/package.json")
+  if [ "$(git_here tag --points-at HEAD --list "v$release")" ] && ! has_changes; then
+    echo "$release"
+  else
+    echo "$release~$(date -u -d "@$time" +%Y%m%d%H%M%S).$(git_here rev-parse --short=7 HEAD || echo unknown)"
+  fi
+}
+git_here() { git -c safe.directory="$root" -C "$root" "$@" 2>/dev/null; }
+has_changes() { [ -n "$(git_here status --porcelain --untracked-files=no)" ]; }
+build_time() { if has_changes; then date +%s; else git_here log -1 --format=%ct || date +%s; fi; }
+
+add_program() {
+  install -m 755 "$root/bin/weft" "$lib/bin/"
+  install -m 644 "$root/package.json" "$lib/"
+  # Messages name this format's commands (src/base/installation.ts).
+  echo "$format" >"$lib/format"
+  node "$root/scripts/build.ts" "$lib/dist"
+  mkdir -p "$package/usr/bin"
+  ln -s ../lib/weft/bin/weft "$package/usr/bin/weft"
+}
+
+# The directory of an npm package for the architecture: this checkout's, or a copy in the cache.
+module() {
+  if [ -e "$root/node_modules/$1" ]; then echo "$root/node_modules/$1"; return; fi
+  fetch_module "$1"
+  echo "$cache/$architecture/node_modules/$1"
+}
+
+# npm installs packages of this machine's architecture only. So it downloads the archive, and the lock file has its hash.
+fetch_module() {
+  target=$cache/$architecture/node_modules/$1
+  locked=$(node -p "const { version, integrity } = require('$root/package-lock.json').packages['node_modules/$1']; version + ' ' + integrity")
+  [ "$(cat "$target/.locked" 2>/dev/null)" != "$locked" ] || return 0
+  work=$(mktemp -d -p "$stage")
+  (cd "$work" && npm pack --silent "$1@${locked% *}" >/dev/null)
+  hash=$(node -p 'require("crypto").createHash("sha512").update(require("fs").readFileSync(process.argv[1])).digest("base64")' "$work"/*.tgz)
+  [ "sha512-$hash" = "${locked#* }" ] || fail "the archive of $1 differs from package-lock.json"
+  rm -rf "$target"
+  mkdir -p "$target"
+  tar -xzf "$work"/*.tgz -C "$target" --strip-components=1
+  echo "$locked" >"$target/.locked"
+}
+
+# conda-forge's Node.js, if scripts/setup.sh has installed it here. It has its libraries beside it. Otherwise npm's.
+add_node() {
+  nodejs=$root/node_modules/.nodejs
+  if [ "$architecture" = amd64 ] && [ -x "$nodejs/node" ]; then
+    cp -r "$nodejs/node" "$nodejs/lib" "$nodejs/snapshot.blob" "$lib/"
+    strip_symbols "$lib/node" "$lib/lib"
+    node_license=$nodejs/LICENSES.txt node_origin=" and its libraries, from conda-forge"
+  else
+    nodejs=$(module "node-linux-$cpu")
+    install -m 755 "$nodejs/bin/node" "$lib/node"
+    strip_symbols "$lib/node"
+    node_license=$nodejs/LICENSE node_origin=""
+  fi
+}
+
+# Without its symbols Node.js is a fifth smaller.
+strip_symbols() {
+  [ -z "$draft" ] && command -v "$machine-linux-gnu-strip" >/dev/null || return 0
+  find "$@" -type f -exec "$machine-linux-gnu-strip" --strip-unneeded {} +
+}
+
+# The bundle contains all other npm packages. Koffi's sources in C++ and its library for musl are left out.
+add_koffi() {
+  mkdir -p "$lib/node_modules/@koromix"
+  koffi=$(module "@koromix/koffi-linux-$cpu")
+  cp -r "$koffi" "$lib/node_modules/@koromix/"
+  rm -rf "$lib/node_modules/@koromix/koffi-linux-$cpu"/musl_* "$lib/node_modules/@koromix/koffi-linux-$cpu/.locked"
+  (cd "$root/node_modules" && find koffi \( -name '*.js' -o -name '*.cjs' -o -name package.json -o -name LICENSE.txt \) \
+    ! -path '*/doc/*' ! -path '*/vendor/*' | tar -cT - | tar -xC "$lib/node_modules")
+}
+
+# For clusters with several managers.
+add_etcd() {
+  etcd=${WEFT_ETCD:-$cache/etcd-$architecture/etcd}
+  if [ -n "${WEFT_ETCD:-}" ]; then
+    check_given_etcd
+  elif [ -n "$draft" ]; then
+    [ -x "$etcd" ] || return 0
+  elif [ ! "$etcd" -nt "$root/scripts/fetch-etcd.sh" ]; then
+    "$root/scripts/fetch-etcd.sh" "$architecture" "${etcd%/*}" ||
+      fail "take etcd 3.5 for $architecture from etcd's own releases, and run: WEFT_ETCD=FILE make $format ARCH=$architecture"
+  fi
+  install -m 755 "$etcd" "$lib/etcd"
+}
+
+check_given_etcd() {
+  # Byte 18 of an ELF file names the processor.
+  [ "$(od -An -tu1 -j18 -N1 "$etcd" 2>/dev/null | tr -d ' ')" = "$elf_machine" ] ||
+    fail "WEFT_ETCD names $etcd, which is no program for $architecture. Build one architecture at a time, with ARCH"
+  [ "$(uname -m)" = "$machine" ] || return 0
+  install -m 755 "$etcd" "$stage/etcd"
+  "$stage/etcd" --version 2>&1 | grep -Eq '^etcd Version: 3\.5\.(1[6-9]|[2-9][0-9])' ||
+    fail "WEFT_ETCD names $etcd, which is not etcd 3.5 (3.5.16 or newer)"
+}
+
+add_shared_files() {
+  mkdir -p "$package/usr/lib/systemd/system" "$package/usr/share/doc/weft"
+  install -m 644 "$root"/packaging/systemd/* "$package/usr/lib/systemd/system/"
+  install -D -m 644 "$root/packaging/needrestart/weft.conf" "$package/etc/needrestart/conf.d/weft.conf"
+  mv "$lib/dist/share"/* "$package/usr/share/"
+  rmdir "$lib/dist/share"
+  gzip -9n "$package/usr/share/man/man8/weft.8"
+  doc=$package/usr/share/doc/weft
+  install -m 644 "$root"/docs/*.md "$doc/"
+  gzip -9nc "$root/CHANGELOG.md" >"$doc/changelog.gz"
+  install -m 644 "$root/LICENSE" "$doc/copyright"
+  {
+    printf '\n\nThis package contains other programs and libraries, with the licences below.\n'
+    printf '\n--- Node.js%s\n\n' "$node_origin"
+    cat "$node_license"
+    printf '\n--- koffi\n\n'
+    cat "$root/node_modules/koffi/LICENSE.txt"
+    printf '\n--- etcd\n\n'
+    cat "$etcd.copyright" 2>/dev/null || echo "Apache License 2.0, as above."
+    cat "$lib/dist/LICENSES.txt"
+  } >>"$doc/copyright"
+  rm "$lib/dist/LICENSES.txt"
+}
