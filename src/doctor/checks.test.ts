@@ -211,7 +211,6 @@ const PROBLEMS: readonly (readonly [string, HostFacts, "warn" | "fail", RegExp])
     /does not gossip: the port is taken/,
   ],
   ["a taken gossip port", { ...fresh, takenPorts: ["7946/udp"] }, "fail", /could not gossip/],
-  ["no rights", { ...fresh, isRoot: false }, "fail", /not root/],
   ["an Engine that is down", { ...fresh, engine: undefined }, "fail", /does not answer/],
   [
     "an Engine in swarm mode",

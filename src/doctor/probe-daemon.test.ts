@@ -35,6 +35,7 @@ test("the daemon is found while the Docker Engine is stopped", async (context) =
   assert.deepEqual(await readMember(ask), {
     state: "active",
     isManager: true,
+    address: "",
     error: "",
     managers,
   });
