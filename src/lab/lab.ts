@@ -27,6 +27,8 @@ export interface LabInit {
   readonly releases?: readonly Release[];
   /** Whether the hosts are fresh systems of these releases that can boot, and see none of this machine's files. */
   readonly isFresh?: boolean;
+  /** Whether each host has a user namespace, as an unprivileged LXC container does. */
+  readonly isUnprivileged?: boolean;
   /** Whether each host's Docker Engine is started; true by default. */
   readonly engine?: boolean;
   /** The images to load into each Engine (images.ts); none by default. */
@@ -170,7 +172,8 @@ function makeMachines(directories: LabDirectories, lan: Lan, init: MachinesInit)
   return {
     hosts: hosts.map((host, at) => {
       const root = init.roots[at % init.roots.length];
-      return new Host({ ...machineInit(host), root, isIsolated: init.isFresh === true });
+      const { isFresh: isIsolated, isUnprivileged } = init;
+      return new Host({ ...machineInit(host), root, isIsolated, isUnprivileged });
     }),
     clients: clients.map((client) => new Machine(machineInit(client))),
   };

@@ -30,7 +30,9 @@ export interface MachineInit {
   /** A root file system in place of this machine's files. */
   readonly root?: string | undefined;
   /** With `root`: whether the lab's machine sees no files of the real one. */
-  readonly isIsolated?: boolean;
+  readonly isIsolated?: boolean | undefined;
+  /** Whether the machine has a user namespace, as an unprivileged LXC container does. */
+  readonly isUnprivileged?: boolean | undefined;
   /** Further files by their path under /etc. Every boot writes them. */
   readonly etc?: Readonly<Record<string, string>>;
 }
@@ -88,13 +90,14 @@ export class Machine implements Place {
       const cgroups = makeCgroups(this.init.labId, this.name);
       const logFile = join(this.runDir, "boot.log");
       const { name: hostname } = this;
-      const { root, isIsolated } = this.init;
+      const { root, isIsolated, isUnprivileged } = this.init;
       this.#namespaces = await Namespaces.create({
         hostname,
         cgroups,
         logFile,
         root,
         isIsolated,
+        isUnprivileged,
         ...dirs,
       });
       this.#writeMarks();

@@ -26,6 +26,19 @@ shift; exec "$@"
 `;
 
 /**
+ * Runs its arguments as root of a new user namespace, with the first 65,536 users and groups of this machine. Only a
+ * process outside may map them.
+ */
+const UNPRIVILEGED = `
+set -eu
+(
+  while [ /proc/$$/ns/user -ef /proc/self/ns/user ]; do sleep 0.01; done
+  for map in gid_map uid_map; do echo "0 0 65536" > /proc/$$/$map; done
+) &
+exec unshare --user sh -c 'until grep -q . /proc/self/uid_map; do sleep 0.01; done; exec "$@"' mapped "$@"
+`;
+
+/**
  * The holder's second part, inside the new namespaces. Arguments: host name; the machine's run, docker and weft
  * directories; a directory for the overlay layers; a root file system or ""; the number of shared directories, and
  * their paths; then the pairs as above.
@@ -83,7 +96,9 @@ fi
 mkdir -p "$root/var/lib/docker" "$root/var/lib/weft"
 mount --move "$layers/docker" "$root/var/lib/docker"
 mount --move "$layers/weft" "$root/var/lib/weft"
-[ -n "$root" ] || umount -l "$layers" /proc
+[ -n "$root" ] || umount -l "$layers"
+# A user namespace may only cover the mounts that it has inherited.
+[ -n "$root" ] || umount -l /proc 2>/dev/null || true
 mount -t proc proc "$root/proc"
 # A network begins with this machine's forwarding, which an Engine here may have switched on; a host boots with it off.
 echo 0 > "$root/proc/sys/net/ipv4/ip_forward"
@@ -115,14 +130,19 @@ export interface NamespacesInit {
   readonly root?: string | undefined;
   /** With `root`: the machine sees none of this machine's files. A system that boots deletes what is in /tmp. */
   readonly isIsolated?: boolean | undefined;
+  /** Whether the machine has a user namespace, as an unprivileged LXC container does. */
+  readonly isUnprivileged?: boolean | undefined;
 }
 
 /** A machine's namespaces. Runs programs in them, and ends all of them together. */
 export class Namespaces {
   readonly #holder: Service;
+  /** The options of nsenter for the user namespace. */
+  readonly #user: readonly string[];
 
-  private constructor(holder: Service) {
+  private constructor(holder: Service, isUnprivileged: boolean) {
     this.#holder = holder;
+    this.#user = isUnprivileged ? ["-U"] : [];
   }
 
   /** Makes all namespaces of a host or client. Resolves when its file systems are mounted. */
@@ -137,17 +157,19 @@ export class Namespaces {
     const file = join(dirname(init.logFile), "set-up.sh");
     writeFileSync(file, SET_UP);
     const script = ["sh", file, init.hostname, ...dirs, ...binds];
-    const argv = [...TIED, ...joining, ...unshare, ...kinds, ...script];
-    return Namespaces.#hold(argv, init.logFile, true);
+    const { isUnprivileged = false } = init;
+    const user = isUnprivileged ? ["sh", "-c", UNPRIVILEGED, "unprivileged", ...TIED] : [];
+    const argv = [...TIED, ...joining, ...user, ...unshare, ...kinds, ...script];
+    return new Namespaces(await Namespaces.#hold(argv, init.logFile, true), isUnprivileged);
   }
 
   /** Makes only a network namespace, for the LAN. */
   static async createNetwork(name: string, logFile: string): Promise<Namespaces> {
     const argv = [...TIED, "unshare", "--net", "sh", "-c", "echo ready; exec sleep infinity", name];
-    return Namespaces.#hold(argv, logFile, false);
+    return new Namespaces(await Namespaces.#hold(argv, logFile, false), false);
   }
 
-  static async #hold(argv: string[], logFile: string, forks: boolean): Promise<Namespaces> {
+  static async #hold(argv: string[], logFile: string, forks: boolean): Promise<Service> {
     rmSync(logFile, { force: true }); // an earlier boot has written "ready" to it
     const holder = await Service.start(argv, { logFile, forks });
     const isSettled = () => /^ready$/m.test(holder.output()) || !holder.running;
@@ -155,7 +177,7 @@ export class Namespaces {
     if (!holder.running) {
       throw new LabError(`the namespaces of a machine cannot be set up: ${holder.output().trim()}`);
     }
-    return new Namespaces(holder);
+    return holder;
   }
 
   /** The holder's process ID outside the machine. */
@@ -169,7 +191,7 @@ export class Namespaces {
 
   /** The command line that runs `argv` in all namespaces. */
   enter(argv: readonly string[]): string[] {
-    const kinds = ["-m", "-r", "-u", "-i", "-n", "-C", "-p"];
+    const kinds = [...this.#user, "-m", "-r", "-u", "-i", "-n", "-C", "-p"];
     return ["nsenter", "-t", String(this.pid), ...kinds, "--", ...argv];
   }
 

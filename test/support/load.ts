@@ -23,7 +23,7 @@ export async function unharmed(
   places: readonly Place[],
   urls: readonly string[],
   action: () => Promise<void>,
-  { pauseMs = 25 } = {},
+  { pauseMs = 25, keepsConnections = true } = {},
 ): Promise<LoadCounts[]> {
   await using loads = new AsyncDisposableStack();
   const start = async (place: Place, keepAlive: boolean): Promise<Load> =>
@@ -37,7 +37,10 @@ export async function unharmed(
       }),
     );
   const running = await Promise.all(
-    places.flatMap((place) => [start(place, false), start(place, true)]),
+    places.flatMap((place) => [
+      start(place, false),
+      ...(keepsConnections ? [start(place, true)] : []),
+    ]),
   );
   const flow = (requests: number) => Promise.all(running.map((load) => load.more(requests)));
   await flow(BEFORE);
