@@ -306,6 +306,29 @@ describe("a running mesh", { skip: whyNot() }, () => {
     assert.deepEqual(await host.audit(), []);
   });
 
+  it("sends no reply to the LAN after the client's entry node has left", async () => {
+    const host = lab.host("h2");
+    const ofTask = `ip saddr ${B2} tcp flags fin counter`;
+    const rules = `table inet watch {
+      chain sent { type filter hook prerouting priority -400; ${ofTask}; }
+      chain leaked { type filter hook postrouting priority 400; oifname "eth0" ${ofTask}; }
+    }`;
+    const counted = (chain: string) => host.run("nft", "list", "chain", "inet", "watch", chain);
+    await client.call({ call: "open", name: "left", protocol: "tcp", address: H3, port: OTHER });
+    mesh.absent.add("h3");
+    await mesh.apply();
+    await inNamespace(host.namespace, ["nft", "-f", "-"], rules);
+    await mesh.place("b2").call({ call: "closeServed" });
+    await until(async () => /packets [1-9]/.test(await counted("sent")), {
+      what: "the task's FIN",
+    });
+    const leaked = await counted("leaked");
+    await host.run("nft", "delete", "table", "inet", "watch");
+    mesh.absent.clear();
+    await mesh.apply();
+    assert.match(leaked, /packets 0 /);
+  });
+
   it("makes its link again with a new VNI", async () => {
     mesh.vni = 4097;
     await mesh.apply();
