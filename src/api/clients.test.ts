@@ -231,6 +231,20 @@ describe("a setting that an old Engine ignores", () => {
   });
 });
 
+it("a swap limit without a memory limit is refused, or causes a warning in an update", async () => {
+  const message = "memory swap provided, but no memory-limit was set";
+  const service = (Resources: object) => ({
+    Name: "web",
+    TaskTemplate: { ContainerSpec: { Image: "a" }, Resources },
+  });
+  const alone = service({ SwapBytes: 0 });
+  assert.deepEqual(await refusal("/services/create", posting(alone)), [400, message]);
+  await post("/services/create", service({ SwapBytes: 0, Limits: { MemoryBytes: 2 ** 26 } }));
+  const version = textOf((await get("/services/web"))["Version"]?.["Index"]);
+  const { Warnings } = await post(`/services/web/update?version=${version}`, alone);
+  assert.deepEqual(Warnings, [message]);
+});
+
 it("the swarm's spec may have an empty name", async () => {
   const { Version, Spec } = await get("/swarm");
   await post(`/swarm/update?version=${textOf(Version?.["Index"])}`, { ...Spec, Name: "" });

@@ -68,6 +68,7 @@ export async function postService(call: ApiCall): Promise<Answer> {
   const given = withTaskNetworks(await readRequest(call, serviceSpec));
   checkMountTypes(call, given);
   refuseMisplacedLabels(given);
+  if (lacksMemoryLimit(given)) throw new InvalidParameterError(NO_MEMORY_LIMIT);
   const { store } = requireManager(call.context);
   const nodes = store.view().list("node");
   refuseIgnoredRestrictions(given, nodes);
@@ -109,6 +110,14 @@ function refuseMisplacedLabels({ labels, taskTemplate }: ServiceSpec): void {
   if (label !== undefined) throw new InvalidParameterError(misplaced(label));
 }
 
+/** Docker's text. A stored service with this mistake can still be updated. */
+const NO_MEMORY_LIMIT = "memory swap provided, but no memory-limit was set";
+
+/** The Engine limits swap only together with memory. */
+function lacksMemoryLimit({ taskTemplate: { resources } }: ServiceSpec): boolean {
+  return (resources?.swapBytes ?? -1) !== -1 && resources?.limits?.memoryBytes === undefined;
+}
+
 function misplaced(label: string): string {
   return `label ${label} has no effect on containers: set it on the service, with --label or under deploy.labels in a stack file`;
 }
@@ -143,6 +152,7 @@ function warningsOf(spec: ServiceSpec, nodes: readonly Node[]): readonly string[
     ...ineffective.map(misplaced),
     ...hostNetworkWarnings(spec),
     ...oldEngineWarnings(spec, nodes),
+    ...(lacksMemoryLimit(spec) ? [NO_MEMORY_LIMIT] : []),
   ];
   return warnings.length === 0 ? undefined : warnings;
 }
