@@ -1,8 +1,9 @@
 /** A host of the lab: a machine with a Docker Engine and a Weft daemon, both with their default settings. */
-import { createReadStream, existsSync } from "node:fs";
+import { createReadStream } from "node:fs";
 import { join } from "node:path";
 import { ConflictError } from "../base/errors.ts";
 import { REPOSITORY } from "./directories.ts";
+import { DOCKER_CLIS } from "./docker-clis.ts";
 import { CommandError, LabError } from "./errors.ts";
 import { keepStock, stockOf, takeStock } from "./image-stock.ts";
 import { type ImageName, imageArchive } from "./images.ts";
@@ -10,7 +11,6 @@ import { Machine } from "./machine.ts";
 import { PATIENCE } from "./patience.ts";
 import { NetworkOf, type Place } from "./place.ts";
 import { lastLines, type RunOptions, type RunResult, type Service } from "./process.ts";
-import { releasesAskedFor } from "./releases.ts";
 import { traced } from "./trace.ts";
 import { underUnit } from "./under-unit.ts";
 import { answersPing, unixHttp } from "./unix-http.ts";
@@ -40,17 +40,9 @@ export interface RestartOptions {
 }
 
 export interface CliOptions extends RunOptions {
-  /** The path of Docker's CLI; the first `docker` on the PATH when absent (see DOCKER_CLIS). */
+  /** The path of Docker's CLI; by default the newest one, and on a host of another release that release's. */
   readonly cli?: string;
 }
-
-/**
- * The paths of Docker's own CLI and of Debian's, if hosts have both. Root file systems of other releases have only
- * Debian's.
- */
-export const DOCKER_CLIS: readonly string[] = ["/usr/local/bin/docker", "/usr/bin/docker"].filter(
-  (path) => existsSync(path) && (releasesAskedFor().length === 0 || path === "/usr/bin/docker"),
-);
 
 export class Host extends Machine {
   #engine: Service | undefined;
@@ -252,7 +244,8 @@ export class Host extends Machine {
   }
 
   #cli(socket: string, args: readonly string[], options: CliOptions): Promise<RunResult> {
-    const { cli = "docker", ...rest } = options;
+    const newest = this.init.root === undefined ? DOCKER_CLIS[0] : undefined;
+    const { cli = newest ?? "docker", ...rest } = options;
     return this.exec([cli, "-H", `unix://${socket}`, ...args], rest);
   }
 }

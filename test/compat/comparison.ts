@@ -63,6 +63,19 @@ Further differences:
 | the name of a service without tasks | does not resolve | resolves to its virtual IP |
 | \`{{.Node.Hostname}}\` in the template of a config | is empty (Engine 26) | is the node's name |
 | \`docker service update --publish-add\` of a further port | replaces the tasks | keeps them, so there is no update status |
+| \`--ip-range\` of an IPv6 subnet | is kept | is ignored, because [the IPv4 address decides](NETWORKS.md#create-and-use-a-network) |
+
+## Versions of clients
+
+Clients see the API version of their node's Docker Engine. Managers may have different Engines.
+
+| Client | Works |
+| --- | --- |
+| Docker's CLI 20.10 to 28, and from 29.3 on | with every Engine |
+| Docker's CLI 29.0 to 29.2 | with Engine 25 or newer. Otherwise it reports "client version is too new", as without Weft. Update the CLI, or set \`DOCKER_API_VERSION\` to the version in that message |
+
+Older Engines ignore some settings: a health check's start interval and \`bind-recursive=readonly\` before 25, a volume's subpath before 26, tmpfs options before 27.
+Weft warns and names the nodes. It refuses a new service with a subpath or \`bind-recursive=readonly\` if no node applies it.
 
 ## Compared commands
 
@@ -72,7 +85,7 @@ ${families(compared)
   .map(([family, count]) => `| \`${family}\` | ${count} |`)
   .join("\n")}
 
-Compared with Docker Engine ${recorded.engine} and Docker's CLI ${recorded.cli}. \`node test/compat/write.ts\` writes this page.
+Compared with Docker Engine ${recorded.engine} and Docker's CLI ${recorded.cli}, and before a release with Debian 12's CLI 20.10. \`node test/compat/write.ts\` writes this page.
 `;
 }
 

@@ -11,6 +11,12 @@ export const DIFFERENCES: Readonly<Record<string, string>> = {
     "Weft keeps auxiliary addresses free. Docker ignores them in overlay networks.",
 };
 
+/** Further differences with Debian 12's CLI. */
+export const CLI_20_DIFFERENCES: Readonly<Record<string, string>> = {
+  "docker info --format '{{json .Swarm}}'":
+    "Docker lists the default address pool only if the swarm was created without a list of pools, as by this CLI.",
+};
+
 /** Features of services and swarms that Weft refuses, with the reason or an alternative. */
 export const UNSUPPORTED: Readonly<Record<string, string>> = {
   "services that install Engine plugins":

@@ -1,14 +1,31 @@
-/** Runs the steps against Weft in the lab. */
+/** Runs the steps in the lab, against Weft or against the host's Engine. */
+
+import type { Host } from "../../src/lab/host.ts";
+import type { RunOptions } from "../../src/lab/process.ts";
 import { compatLab } from "./host.ts";
+import { majorOf } from "./recordings.ts";
 import { type Answer, playSteps } from "./transcript.ts";
 
-export async function playOnWeft(): Promise<readonly Answer[]> {
+/** Earlier CLIs always detach from a stack, and refuse the flag. */
+const STACK_DETACH_SINCE = 26;
+
+export async function playOnWeft(cli: string): Promise<readonly Answer[]> {
   const { lab, host } = await compatLab();
   await using _ = lab;
   await host.startDaemon();
-  return await playSteps({
-    docker: (args, options) => host.docker(args, options),
-    socket: host.weftSocket,
-    ip: host.ip,
-  });
+  return await playOn(host, "weft", cli);
+}
+
+export async function playOn(
+  host: Host,
+  server: "weft" | "engine",
+  cli: string,
+): Promise<readonly Answer[]> {
+  const lacksDetach = (await majorOf(cli)) < STACK_DETACH_SINCE;
+  const docker = (all: readonly string[], options: RunOptions) => {
+    const args = all.filter((word) => !(lacksDetach && all[0] === "stack" && word === "--detach"));
+    return host[server === "weft" ? "docker" : "engine"](args, { ...options, cli });
+  };
+  const socket = server === "weft" ? host.weftSocket : host.engineSocket;
+  return await playSteps({ docker, socket, ip: host.ip });
 }

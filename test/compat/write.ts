@@ -1,13 +1,14 @@
 /** Runs the steps against Weft and writes docs/COMPATIBILITY.md: `node test/compat/write.ts`, as root. */
-import { readFileSync, writeFileSync } from "node:fs";
-import { compare, documentOf, type Recorded } from "./comparison.ts";
+import { writeFileSync } from "node:fs";
+import { NEWEST_CLI, newestCliUnavailable } from "../../src/lab/docker-clis.ts";
+import { compare, documentOf } from "./comparison.ts";
 import { DIFFERENCES } from "./differences.ts";
 import { playOnWeft } from "./play.ts";
+import { recordedFor } from "./recordings.ts";
 
-const recorded = JSON.parse(
-  readFileSync(new URL("recorded.json", import.meta.url), "utf8"),
-) as Recorded;
-const compared = compare(recorded, await playOnWeft());
+const recorded = await recordedFor(NEWEST_CLI);
+if (recorded === undefined) throw new Error(newestCliUnavailable() ?? "record the steps first");
+const compared = compare(recorded, await playOnWeft(NEWEST_CLI));
 for (const { command, engine, weft, matches } of compared) {
   if (matches || command in DIFFERENCES) continue;
   process.stdout.write(

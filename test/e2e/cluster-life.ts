@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { VERSION } from "../../src/base/version.ts";
-import { DOCKER_CLIS, type Host } from "../../src/lab/host.ts";
+import { DOCKER_CLIS } from "../../src/lab/docker-clis.ts";
+import type { Host } from "../../src/lab/host.ts";
 import { until } from "../../src/lab/until.ts";
 import { weft } from "../support/swarm.ts";
 import { assertSameTraces, type Traces, tracesOf } from "../support/traces.ts";

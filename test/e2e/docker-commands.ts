@@ -4,7 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { DOCKER_CLIS, type Host } from "../../src/lab/host.ts";
+import { DOCKER_CLIS } from "../../src/lab/docker-clis.ts";
+import type { Host } from "../../src/lab/host.ts";
 import { unixHttp } from "../../src/lab/unix-http.ts";
 import { until } from "../../src/lab/until.ts";
 
