@@ -94,9 +94,11 @@ describe("a network of the cluster", () => {
     await post("/networks/create", overlay("both", { EnableIPv4: true, ...options }));
   });
 
-  it("is an overlay network if only its scope is given", async () => {
-    await post("/networks/create", { Name: "lan", Scope: "swarm" });
-    assert.equal((await get("/networks/lan"))["Driver"], "overlay");
+  it("is refused with Docker's text if only its scope is given", async () => {
+    assert.deepEqual(await refusal("/networks/create", posting({ Name: "lan", Scope: "swarm" })), [
+      400,
+      "rpc error: code = InvalidArgument desc = driver name: if driver is specified name is required",
+    ]);
   });
 
   it("keeps its IPAM options", async () => {

@@ -52,6 +52,7 @@ export function validateNetwork(request: NetworkCreateRequest): void {
       "user specified configurations are not supported if the network depends on a configuration network",
     );
   }
+  if (driver === "") throw invalid("driver name: if driver is specified name is required");
   if (driver === "null") throw invalid("error during lookup of plugin null");
   if (driver !== "overlay" && !LOCAL_DRIVERS.includes(driver)) {
     throw new NotFoundError(`plugin ${JSON.stringify(driver)} not found`);

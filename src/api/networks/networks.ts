@@ -228,10 +228,7 @@ function predefinedNetwork(call: ApiCall) {
 /** Creates a network. The Engine creates local ones, if the cluster has none with the same name. */
 export async function postNetwork(call: ApiCall): Promise<Answer> {
   const body = await bodyOf(call);
-  const given = decodeValue(networkCreateRequest, jsonOf({ body }));
-  // SDKs send no driver unless their caller names one.
-  const request =
-    given.driver === "" && given.scope === "swarm" ? { ...given, driver: "overlay" } : given;
+  const request = decodeValue(networkCreateRequest, jsonOf({ body }));
   if (call.context.backend.networks().some(({ spec }) => spec.name === request.name))
     throw nameTaken(request.name);
   const isClusters = request.driver === "overlay" || request.scope === "swarm";
