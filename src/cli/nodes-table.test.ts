@@ -13,7 +13,7 @@ test("each node has its version, or the reason why it is unknown", () => {
     "a      n1         leader   ready   0.3.0",
     "b      n2         worker   down    unknown",
     "",
-    "unknown: the node has not connected to a leader with Weft 0.3.0 or newer",
+    "unknown: only a leader with Weft 0.3.0 or newer records the version when a node connects",
   ]);
   assert.equal(describeNodes([leader]).length, 2);
 });

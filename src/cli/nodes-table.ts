@@ -10,6 +10,7 @@ export function describeNodes(nodes: readonly OverviewNode[]): string[] {
     ...[State, Version],
   ]);
   const hasUnknown = nodes.some(({ Version }) => Version === undefined);
-  const why = "unknown: the node has not connected to a leader with Weft 0.3.0 or newer";
+  const why =
+    "unknown: only a leader with Weft 0.3.0 or newer records the version when a node connects";
   return [...align([head, ...rows]), ...(hasUnknown ? ["", why] : [])];
 }
