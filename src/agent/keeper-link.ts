@@ -121,7 +121,7 @@ export const reservedKeys = onceForEach(
 /** Sorted keys. Most lists are the same object as before. */
 const requestText = onceForEach((ports: readonly PortRequest[]) =>
   ports
-    .map(({ protocol, port }) => portKey(protocol, port))
+    .map(({ protocol, port, boundTo = [] }) => [portKey(protocol, port), ...boundTo].join())
     .sort()
     .join(" "),
 );

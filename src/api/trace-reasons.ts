@@ -65,7 +65,7 @@ function whyRefused({ service, answered, held, problem }: TracedPort, asked: Tra
   const { name, allowedSources, boundTo, answeredAt = boundTo, live, draining } = service;
   if (answeredAt !== undefined && !isAmong(answeredAt, asked.destination)) {
     const here = problem === undefined ? asked.destination : `this node: ${problem}`;
-    return `service ${name} is not answered at ${here} (label weft.publish.address, or else the node's --publish-default-address)`;
+    return notAnswered(name, here);
   }
   const isClient = asked.from.kind !== "process";
   if (isClient && allowedSources !== undefined && !isAmong(allowedSources, asked.source)) {
@@ -77,13 +77,23 @@ function whyRefused({ service, answered, held, problem }: TracedPort, asked: Tra
   return `the chosen endpoint of service ${name} does not exist`;
 }
 
-function whyProcess(
-  { held, problem, service }: TracedPort,
-  asked: TraceQuestion,
-  hostname: string,
-) {
+/** Whether the port's limits include this address of the host. */
+export function isPublishedAt({ service }: TracedPort, address: string): boolean {
+  const networks = service?.answeredAt ?? service?.boundTo;
+  return networks === undefined || isAmong(networks, address);
+}
+
+function notAnswered(service: string, place: string): string {
+  return `service ${service} is not answered at ${place} (label weft.publish.address, or else the node's --publish-default-address)`;
+}
+
+function whyProcess(port: TracedPort, asked: TraceQuestion, hostname: string) {
+  const { held, problem, service } = port;
   const name = `${asked.port}/${asked.protocol}`;
   if (problem !== undefined) return `a process of ${hostname} has the port and answers: ${problem}`;
+  if (service !== undefined && !isPublishedAt(port, asked.destination)) {
+    return `${hostname}'s own processes get the packet, because ${notAnswered(service.name, asked.destination)}`;
+  }
   if (held)
     return `the packet reaches the keeper on ${hostname}, because the rules that forward the port are missing`;
   if (service !== undefined) {

@@ -19,7 +19,7 @@ import type { NodeTrace } from "../protocol/assignment.ts";
 import type { Answer, ApiCall } from "./call.ts";
 import { requireLeaderForMember } from "./manager.ts";
 import { whyUnanswered } from "./trace-clients.ts";
-import { connectionNotes, portNotes, whyNot } from "./trace-reasons.ts";
+import { connectionNotes, isPublishedAt, portNotes, whyNot } from "./trace-reasons.ts";
 import { readTracedPacket, type TracedPacket, taskAt } from "./traced-packet.ts";
 
 /** A packet that passes more nodes is in a loop. */
@@ -254,7 +254,7 @@ const LOOPBACK = "127.0.0.1";
 
 /** Whether the userspace proxy accepts the connection and has a destination for it. */
 function isProxied({ port }: HostTrace, { destination }: TraceQuestion): boolean {
-  return isIPv6(destination) && port.held && port.answered;
+  return isIPv6(destination) && port.held && port.answered && isPublishedAt(port, destination);
 }
 
 function proxyReason({ source, destination }: TraceQuestion): string {

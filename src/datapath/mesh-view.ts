@@ -82,4 +82,9 @@ export interface MeshView {
    * host may use it.
    */
   readonly reservedPorts: ReadonlySet<string>;
+  /**
+   * The keeper listens at all addresses for a port that is limited to some, as keepers up to 0.2.0 do. The rules then
+   * refuse clients at the other addresses.
+   */
+  readonly reservesTooWidely?: true;
 }

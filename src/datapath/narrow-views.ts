@@ -71,7 +71,7 @@ function isSameMesh(a: MeshView, b: MeshView): boolean {
   const meshOf = ({ self, peers, subnet, subnet6, vni, encrypted, dataPathPort }: MeshView) => [
     ...[self, peers, subnet, subnet6, vni, encrypted, dataPathPort],
   ];
-  return isDeepStrictEqual(meshOf(a), meshOf(b));
+  return a.reservesTooWidely === b.reservesTooWidely && isDeepStrictEqual(meshOf(a), meshOf(b));
 }
 
 /** Services that were added, removed or changed. */

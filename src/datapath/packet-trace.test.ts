@@ -191,16 +191,16 @@ describe("the way of a packet", () => {
     assert.equal(through({ process: "n1" }, H1).kind, "task");
   });
 
-  it("ends with a refusal at addresses where the port is not answered", () => {
+  it("ends at the host's own processes at addresses where the port is not answered", () => {
     const [port] = makeService(ON_2).ports;
     assert(port !== undefined);
     const ports = [{ ...port, boundTo: [H2] }];
     const hosts = mesh([makeService(ON_2, { ports, endpoints: [makeEndpoint(TASK_2)] })]);
     const through = (from: Probe["from"], to: string) =>
       trace(hosts, probe(from, CLIENT, to, ON_2)).outcome;
-    assert.deepEqual(through(outside("n1"), H1), { kind: "refused", at: "n1" });
+    assert.deepEqual(through(outside("n1"), H1), { kind: "process", at: "n1" });
     assert.equal(through(outside("n2"), H2).kind, "task");
-    assert.deepEqual(through({ process: "n1" }, H1), { kind: "refused", at: "n1" });
+    assert.deepEqual(through({ process: "n1" }, H1), { kind: "process", at: "n1" });
   });
 
   it("ends at a live task, at a different one through each node, and returns through the same node", () => {

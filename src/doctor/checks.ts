@@ -223,7 +223,7 @@ function ports(facts: HostFacts): Finding[] {
       warn(
         "ports",
         `published port ${port} is not answered on this host: ${reason}`,
-        "stop the process that uses it. Weft takes the port some seconds later",
+        "stop the process that uses it, or publish the port at other addresses with the service's label weft.publish.address. Weft takes the port some seconds later",
       ),
     );
   }

@@ -21,6 +21,7 @@ import {
   optionalString,
   parseObject,
   stringField,
+  textsOf,
 } from "./decode-state.ts";
 import type { NameSetChange } from "./dns/name-sets.ts";
 import type {
@@ -199,8 +200,10 @@ function decodeHold(value: unknown): PortHold {
   const object = objectOf(value, "a port");
   const protocol = PORT_PROTOCOLS.find((one) => one === object["protocol"]) ?? "tcp";
   const port = Number(object["port"]);
-  if (object["state"] === "held") return { protocol, port, state: "held" };
-  return { protocol, port, state: "busy", reason: stringField(object, "reason") };
+  const { boundTo } = object;
+  const limit = boundTo === undefined ? {} : { boundTo: textsOf(boundTo, "boundTo") };
+  if (object["state"] === "held") return { protocol, port, ...limit, state: "held" };
+  return { protocol, port, ...limit, state: "busy", reason: stringField(object, "reason") };
 }
 
 function decodeEndpoint(value: unknown): KeeperEndpoint {

@@ -5,7 +5,7 @@ import { InvalidParameterError, messageOf } from "../base/errors.ts";
 export type JSONObject = Readonly<Record<string, unknown>>;
 
 /** Bodies are small. A longer one is refused before it is stored. */
-export const BODY_BYTES_MAX = 4 * 1024 * 1024;
+export const BODY_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
  * Parses a JSON object. Empty text is an empty object, because Docker's plugin client sends that for calls

@@ -5,7 +5,7 @@
  *    old            new
  *     ── spawn ────▶      (an IPC channel; HANDOVER_ENV is set)
  *     ◀──── ready ──
- *     ── port … ───▶      (a message with its socket for each port of TCP and UDP)
+ *     ── port … ───▶      (a message for each socket of TCP and UDP)
  *     ── over ─────▶      (the old one has released the lock and accepts no more calls)
  *     ◀──── up ─────      (both unix sockets belong to the new one)
  */
@@ -13,7 +13,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import type { Socket } from "node:dgram";
 import type { Server } from "node:net";
 import { SystemError } from "../base/errors.ts";
-import { integerIn, objectOf } from "./decode-state.ts";
+import { type JSONObject, objectOf } from "./decode-state.ts";
+import { decodePort } from "./keeper-state.ts";
 import type { PortSocket } from "./ports/binder.ts";
 import type { HeldSocket } from "./ports/holder.ts";
 
@@ -26,6 +27,8 @@ const STEP_TIMEOUT_MS = 15_000;
 /** The new keeper, seen from the old one. */
 export class Successor {
   readonly #child: ChildProcess;
+  /** Whether it can reserve a port at single addresses. */
+  knowsAddresses = false;
 
   private constructor(child: ChildProcess) {
     this.#child = child;
@@ -41,7 +44,7 @@ export class Successor {
       stdio: ["ignore", "inherit", "inherit", "ipc"],
     });
     const successor = new Successor(child);
-    await successor.#step("ready");
+    successor.knowsAddresses = (await successor.#step("ready"))["knowsAddresses"] === true;
     return successor;
   }
 
@@ -69,7 +72,7 @@ export class Successor {
     });
   }
 
-  #step(kind: "ready" | "up"): Promise<void> {
+  #step(kind: "ready" | "up"): Promise<JSONObject> {
     const child = this.#child;
     return new Promise((resolve, reject) => {
       const fail = (why: string) => {
@@ -78,9 +81,10 @@ export class Successor {
         reject(new SystemError(`the new keeper did not take over: ${why}`));
       };
       const onMessage = (message: unknown) => {
-        if (objectOf(message, "a message")["kind"] !== kind) return;
+        const object = objectOf(message, "a message");
+        if (object["kind"] !== kind) return;
         settle();
-        resolve();
+        resolve(object);
       };
       const onExit = (code: number | null) => fail(`it ended (exit status ${code})`);
       const onError = (error: Error) => fail(error.message);
@@ -120,16 +124,14 @@ export class Predecessor {
       process.on("message", (message: unknown, socket: unknown) => {
         const object = objectOf(message, "a message");
         if (object["kind"] === "port") {
-          const protocol = object["protocol"] === "udp" ? "udp" : "tcp";
-          const port = integerIn(object["port"], "port", 1, 65_535);
-          adopt({ request: { protocol, port }, socket: socket as PortSocket });
+          adopt({ request: decodePort(object), socket: socket as PortSocket });
         } else if (object["kind"] === "over") {
           process.off("disconnect", gone);
           resolve();
         }
       });
     });
-    this.#send({ kind: "ready" });
+    this.#send({ kind: "ready", knowsAddresses: true });
     await over;
   }
 

@@ -11,6 +11,8 @@ import {
   NewerFormatError,
   readFormatted,
 } from "../base/file-format.ts";
+import { addressBytes } from "../base/ip-address.ts";
+import { isLinkName } from "../base/link-name.ts";
 import { MTU_MAX, MTU_MIN, VNI_MAX, VNI_MIN } from "../cluster/network-constants.ts";
 import { PORT_PROTOCOLS } from "../cluster/objects/ports.ts";
 import {
@@ -114,11 +116,21 @@ export function decodePorts(object: JSONObject): readonly PortRequest[] {
   return inOrder(listOf(object["ports"], "ports").map(decodePort));
 }
 
-function decodePort(value: unknown): PortRequest {
-  const { protocol, port } = objectOf(value, "a port");
+export function decodePort(value: unknown): PortRequest {
+  const { protocol, port, boundTo } = objectOf(value, "a port");
   const known = PORT_PROTOCOLS.find((one) => one === protocol);
   if (known === undefined) throw new InvalidParameterError(`unknown protocol ${String(protocol)}`);
-  return { protocol: known, port: integerIn(port, "port", 1, 65_535) };
+  const request = { protocol: known, port: integerIn(port, "port", 1, 65_535) };
+  if (boundTo === undefined) return request;
+  return { ...request, boundTo: textsOf(boundTo, "boundTo").map(checkedPlace) };
+}
+
+/** An interface, an address or a network. */
+function checkedPlace(word: string): string {
+  const [, address = "", length = "0"] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(word) ?? [];
+  const bytes = addressBytes(address);
+  if (isLinkName(word) || (bytes !== undefined && Number(length) <= bytes.length * 8)) return word;
+  throw new InvalidParameterError(`${word} is neither an interface nor a network`);
 }
 
 function inOrder(ports: readonly PortRequest[]): readonly PortRequest[] {

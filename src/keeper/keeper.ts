@@ -26,6 +26,8 @@ import { Plugin } from "./plugin/plugin.ts";
 import { createPluginServer } from "./plugin/plugin-server.ts";
 import type { PluginRequest } from "./plugin/requests.ts";
 import { PortHolder } from "./ports/holder.ts";
+import { addressesIn, readHostAddresses } from "./ports/host-addresses.ts";
+import { OpenFiles } from "./ports/open-files.ts";
 import { systemBinder } from "./ports/system-binder.ts";
 import { ProxiedConnections } from "./ports/tcp-port.ts";
 import {
@@ -66,7 +68,8 @@ export class Keeper implements Startable {
   readonly #init: Required<KeeperInit>;
   readonly #log: Logger;
   readonly #states: StateKeeper;
-  readonly #proxied = new ProxiedConnections();
+  readonly #files = new OpenFiles();
+  readonly #proxied = new ProxiedConnections(this.#files);
   readonly #ports: PortHolder;
   readonly #names: NameStore;
   readonly #zones: ZoneServers;
@@ -96,8 +99,9 @@ export class Keeper implements Startable {
         log.debug("cannot save the reserved ports", { error }),
       );
     };
-    const binder = systemBinder({ clock, log, proxied: this.#proxied });
-    this.#ports = new PortHolder({ clock, log, binder, onChange });
+    const [files, readAddresses] = [this.#files, readHostAddresses];
+    const binder = systemBinder({ clock, files, proxied: this.#proxied });
+    this.#ports = new PortHolder({ clock, log, binder, files, readAddresses, onChange });
     this.#names = new NameStore({ clock, log }, join(init.dataDir, "keeper", "names"));
     const naming = { names: this.#names, random: systemRandom, log };
     this.#zones = new ZoneServers(naming);
@@ -189,6 +193,7 @@ export class Keeper implements Startable {
     this.#handover = "running";
     try {
       const successor = await Successor.start(command);
+      if (!successor.knowsAddresses) await this.#ports.widen();
       await this.#states.handOver(() =>
         this.#ports.frozen(async (held) => {
           await successor.pass(held);
@@ -284,8 +289,13 @@ export class Keeper implements Startable {
    * for.
    */
   async #closeGate(ports: readonly PortRequest[]): Promise<void> {
-    const held = ports.flatMap(({ protocol, port }) => (protocol === "tcp" ? [port] : []));
     try {
+      const tcp = ports.filter(({ protocol }) => protocol === "tcp");
+      const host = readHostAddresses(tcp.some(({ boundTo }) => boundTo !== undefined));
+      const held = tcp.map(({ port, boundTo }) => ({
+        port,
+        addresses: boundTo && addressesIn(boundTo, host),
+      }));
       if (held.length === 0 || !hasMesh(await nftTables())) await nftBatch([closedGate(held)]);
     } catch (error) {
       this.#log.warn("clients of published ports may be accepted before the mesh answers", {
@@ -312,9 +322,7 @@ export class Keeper implements Startable {
 }
 
 function heldOf(holds: readonly PortHold[]): readonly PortRequest[] {
-  return holds.flatMap(({ protocol, port, state }) =>
-    state === "held" ? [{ protocol, port }] : [],
-  );
+  return holds.flatMap(({ state, ...request }) => (state === "held" ? [request] : []));
 }
 
 function endpointsOf(state: KeeperState): readonly KeeperEndpoint[] {

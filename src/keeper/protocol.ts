@@ -15,6 +15,11 @@ export const PLUGIN_NAME = "weft";
 export interface PortRequest {
   readonly protocol: PortProtocol;
   readonly port: number;
+  /**
+   * The networks and interfaces at whose addresses the port is reserved. All addresses when absent. Keepers up to 0.2.0
+   * ignore it, and leave it out of their answer.
+   */
+  readonly boundTo?: readonly string[];
 }
 
 /**

@@ -192,6 +192,7 @@ export class MeshApplier {
       hostPorts: this.#hostPorts,
       endpoints,
       reservedPorts: free.length === 0 ? reserved : new Set([...reserved, ...free]),
+      reservesTooWidely: ports.reservesTooWidely(),
       publishDefault,
       tunnelFault,
       nat,

@@ -41,6 +41,7 @@ export interface MeshFacts {
    */
   readonly publishDefault?: readonly string[];
   readonly tunnelFault?: boolean;
+  readonly reservesTooWidely?: boolean;
   readonly nat?: NodeNAT | undefined;
 }
 
@@ -73,6 +74,7 @@ export function meshView(facts: MeshFacts): MeshView | undefined {
     localLinks,
     overlayLinks: overlayLinksOf(facts.endpoints),
     reservedPorts: facts.reservedPorts,
+    ...(facts.reservesTooWidely === true ? { reservesTooWidely: true } : {}),
   };
 }
 

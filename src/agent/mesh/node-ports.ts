@@ -9,13 +9,14 @@ import { onceForEach } from "../../base/memo.ts";
 import { type Random, randomBelow } from "../../base/random.ts";
 import { DYNAMIC_PORT_FIRST, DYNAMIC_PORT_LAST } from "../../cluster/dynamic-ports.ts";
 import type { PortConfig, PortProblem, Task } from "../../cluster/objects.ts";
-import { publishAccess } from "../../cluster/publish-labels.ts";
+import { type PublishAccess, publishAccess } from "../../cluster/publish-labels.ts";
 import { type HostPort } from "../../datapath/mesh-view.ts";
 import type { PortHold, PortRequest } from "../../keeper/protocol.ts";
 import { keyOfPort, type MeshPort, portKey } from "../../mesh/mesh.ts";
 import { type FactTable, readinessOf, statusOf } from "../facts.ts";
 import type { KeeperLink, PortHolds } from "../keeper-link.ts";
 import { hostPortsOf, taskAddress } from "../tasks/container-config.ts";
+import { limitOf } from "./answered-at.ts";
 import { meshPortsOf } from "./datapath-view.ts";
 
 /** A task fails if other processes use this many of the tried dynamic ports. */
@@ -35,12 +36,15 @@ export interface NodePortsComponents {
   readonly facts: FactTable;
   readonly link: KeeperLink;
   readonly random: Random;
+  /** The networks and interfaces of ports whose service names none. Empty for all addresses. */
+  readonly publishDefault: readonly string[];
 }
 
 export class NodePorts {
   readonly #facts: FactTable;
   readonly #link: KeeperLink;
   readonly #random: Random;
+  readonly #publishDefault: readonly string[];
   #meshPorts: readonly MeshPort[] = [];
   /** Ports that the kernel may still forward. They stay reserved until it has other rules. */
   #applied: readonly PortRequest[] = [];
@@ -53,10 +57,11 @@ export class NodePorts {
       }
     | undefined;
 
-  constructor({ facts, link, random }: NodePortsComponents) {
+  constructor({ facts, link, random, publishDefault }: NodePortsComponents) {
     this.#facts = facts;
     this.#link = link;
     this.#random = random;
+    this.#publishDefault = publishDefault;
     facts.watch(["mesh"], () => this.#onMesh());
   }
 
@@ -73,17 +78,29 @@ export class NodePorts {
 
   /** The ports to reserve. The same list until they change, since there may be ten thousand. */
   wanted(): readonly PortRequest[] {
-    const host = [...this.#claims.values()].flatMap(({ ports }) => ports.map(requestOf));
-    const source = { mesh: this.#meshPorts, host: host.map(keyOf).join(" ") };
+    const host = [...this.#claims.values()].flatMap(({ ports, labels }) =>
+      ports.map(requestOf).map((port) => this.#limited(port, publishAccess(labels, port.port))),
+    );
+    const source = { mesh: this.#meshPorts, host: JSON.stringify(host) };
     const known = this.#wanted;
     if (known?.mesh === source.mesh && known.host === source.host) return known.list;
-    const mesh = this.#meshPorts.map(({ protocol, publishedPort }) => ({
-      protocol,
-      port: publishedPort,
-    }));
+    const mesh = this.#meshPorts.map((port) => this.#limited(requestOf(port), port));
     const list = unique([...mesh, ...host]);
     this.#wanted = { ...source, list };
     return list;
+  }
+
+  #limited(port: PortRequest, { boundTo = this.#publishDefault }: PublishAccess): PortRequest {
+    const limit = limitOf(boundTo);
+    return limit === undefined ? port : { ...port, boundTo: limit };
+  }
+
+  /** Whether the keeper has a port at all addresses, although it is limited to some. */
+  reservesTooWidely(): boolean {
+    return limitedOf(this.wanted()).some(({ protocol, port }) => {
+      const hold = this.#hold(protocol, port);
+      return hold?.state === "held" && hold.boundTo === undefined;
+    });
   }
 
   /** Reserves the wanted ports, and those that the kernel may still forward. */
@@ -285,7 +302,14 @@ const conflictsIn = onceForEach(
     new Set([...holds].filter(([, { state }]) => state === "busy").map(([key]) => key)),
 );
 
-function requestOf({ protocol, publishedPort = 0 }: PortConfig): PortRequest {
+const limitedOf = onceForEach((ports: readonly PortRequest[]) =>
+  ports.filter(({ boundTo }) => boundTo !== undefined),
+);
+
+function requestOf({
+  protocol,
+  publishedPort = 0,
+}: Pick<PortConfig, "protocol" | "publishedPort">): PortRequest {
   return { protocol, port: publishedPort };
 }
 
@@ -300,10 +324,14 @@ function samePorts(a: readonly MeshPort[], b: readonly MeshPort[]): boolean {
 function samePort(a: MeshPort, b: MeshPort | undefined): boolean {
   return (
     a === b ||
-    (a.protocol === b?.protocol && a.publishedPort === b.publishedPort && a.leaving === b.leaving)
+    (a.protocol === b?.protocol &&
+      a.publishedPort === b.publishedPort &&
+      a.leaving === b.leaving &&
+      a.boundTo?.join() === b.boundTo?.join())
   );
 }
 
+/** The first request for a port counts. */
 function unique(ports: readonly PortRequest[]): readonly PortRequest[] {
-  return [...new Map(ports.map((port) => [keyOf(port), port])).values()];
+  return [...Map.groupBy(ports, keyOf).values()].flatMap((same) => same.slice(0, 1));
 }

@@ -175,7 +175,7 @@ const STATEMENTS: readonly Statement[] = [
       matches((packet.protocol === protocol) === (not === undefined)),
   ],
   [
-    /^meta l4proto \{ ([\w, ]+) \}/,
+    /^(?:meta l4proto|ip6 nexthdr) \{ ([\w, ]+) \}/,
     ({ packet }, [protocols = ""]) => matches(protocols.split(", ").includes(packet.protocol)),
   ],
   [

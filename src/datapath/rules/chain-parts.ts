@@ -57,6 +57,18 @@ export function outside(family: Family, address: "saddr" | "daddr", networks: st
   return `${protocol} . th dport . ${family} ${address} != @${networks}`;
 }
 
+/**
+ * Accepts packets for a limited port at the host's other addresses, where another process may listen. A packet with IPv6
+ * extension headers only seems to be one.
+ */
+export function besidePublished({ reservesTooWidely }: MeshView): string[] {
+  if (reservesTooWidely === true) return [];
+  return [
+    `meta nfproto ipv4 ${limited("bound")} ${outside("ip", "daddr", "bound_to")} accept`,
+    `meta nfproto ipv6 ${limited("bound")} ip6 nexthdr { tcp, udp, sctp } ${outside("ip6", "daddr", "bound_to6")} accept`,
+  ];
+}
+
 /** Matches packets for tasks. */
 export function toTasks({ subnet, subnet6 }: MeshView): string[] {
   return [`ip daddr ${subnet}`, ...(subnet6 === undefined ? [] : [`ip6 daddr ${subnet6}`])];

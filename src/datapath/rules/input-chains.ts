@@ -3,6 +3,7 @@ import type { MeshView } from "../mesh-view.ts";
 import { baseChain, chain, PRIORITY } from "../nft/ruleset.ts";
 import { LOG_UNANSWERED } from "../unanswered/packet-log.ts";
 import {
+  besidePublished,
   KNOWN,
   limited,
   type NamedChain,
@@ -13,10 +14,10 @@ import {
 
 export function inputChains(view: MeshView, init: RulesetInit): readonly NamedChain[] {
   return [
-    ["refuse_input", baseChain("filter", "input", PRIORITY.filter, refuseInput())],
+    ["refuse_input", baseChain("filter", "input", PRIORITY.filter, refuseInput(view))],
     ["passed_by", chain(passedBy(view))],
     ["refuse", chain(REFUSE)],
-    ["unanswered", chain(unanswered(init))],
+    ["unanswered", chain([...besidePublished(view), ...unanswered(init)])],
   ];
 }
 
@@ -34,11 +35,12 @@ const FORBIDDEN_IPV6 = [
  * listener would accept it. IPv6 clients of a port with endpoints pass, since the keeper relays them. Connections of a
  * process that used the port before are established and continue.
  */
-function refuseInput(): string[] {
+function refuseInput(view: MeshView): string[] {
   return [
     "ct state untracked goto passed_by",
     KNOWN,
     ...NO_LOOPBACK,
+    ...besidePublished(view),
     `meta l4proto sctp ct state new ${limited("awaited")} goto unanswered`,
     // The host's own SCTP refuses clients, because the keeper does not listen.
     "meta l4proto sctp accept",

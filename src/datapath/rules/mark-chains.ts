@@ -5,7 +5,7 @@ import type { MeshView } from "../mesh-view.ts";
 import type { Family } from "../nft/family.ts";
 import type { Chain } from "../nft/ruleset.ts";
 import { baseChain, chain, PRIORITY } from "../nft/ruleset.ts";
-import { type NamedChain, type RulesetInit } from "./chain-parts.ts";
+import { besidePublished, type NamedChain, type RulesetInit } from "./chain-parts.ts";
 import type { MarkLayout } from "./mark.ts";
 import { hex } from "./mark.ts";
 
@@ -14,7 +14,7 @@ export function markChains(view: MeshView, init: RulesetInit): readonly NamedCha
   const rules = markPrerouting(view, init);
   return [
     ["mark_prerouting", baseChain("filter", "prerouting", PRIORITY.mangle, rules)],
-    ...markInput(init),
+    ...markInput(view, init),
     ["mark_reply", chain(markReply(mark))],
     ["mark_postrouting", baseChain("filter", "postrouting", PRIORITY.mangle, afterRouting(mark))],
     ["unmark", chain(unmark(mark))],
@@ -42,11 +42,14 @@ function hasWayBack(family: Family, subnet: string): string {
 }
 
 /** Marks clients that the keeper relays, so that the host's firewall can accept them (../firewalls). */
-function markInput({ mark, dropsInput6 }: RulesetInit): [string, Chain][] {
+function markInput(view: MeshView, { mark, dropsInput6 }: RulesetInit): [string, Chain][] {
   if (!dropsInput6) return [];
   const port = "meta l4proto . th dport";
   const relayed = `meta nfproto ipv6 ct state new ${port} @held ${port} @answered`;
-  const rules = [`${relayed} meta mark set meta mark | ${hex(mark.flag)}`];
+  const rules = [
+    ...besidePublished(view),
+    `${relayed} meta mark set meta mark | ${hex(mark.flag)}`,
+  ];
   return [["mark_input", baseChain("filter", "input", PRIORITY.mangle, rules)]];
 }
 

@@ -8,19 +8,23 @@ import type { PortRequest } from "../protocol.ts";
 /** A TCP listener or a bound UDP socket, which one keeper can pass to another. */
 export type PortSocket = Server | Socket;
 
-export interface BoundPort {
-  readonly sockets: readonly PortSocket[];
-  /** Adds another socket of this port, bound by a previous keeper. */
-  adopt(socket: PortSocket): void;
-  /** Releases the port. Accepted connections continue. */
+/** Stands for all addresses of the host, IPv4 included. */
+export const EVERYWHERE = "::";
+export const ANY_IPV4 = "0.0.0.0";
+
+export interface BoundSocket {
+  readonly address: string;
+  /** Undefined if it cannot be passed on. */
+  readonly socket: PortSocket | undefined;
+  /** Releases the address. Accepted connections continue. */
   close(): Promise<void>;
 }
 
 export interface Binder {
-  /** Rejects with the system's error (`code` EADDRINUSE …) if another process has the port. */
-  bind(request: PortRequest): Promise<BoundPort>;
+  /** Rejects with the system's error (`code` EADDRINUSE …) if another process has the port at this address. */
+  bind(request: PortRequest, address: string): Promise<BoundSocket>;
   /** Takes over a socket that a previous keeper bound. Synchronous, so no client arrives in between. */
-  adopt(request: PortRequest, socket: PortSocket): BoundPort;
+  adopt(request: PortRequest, socket: PortSocket): BoundSocket;
 }
 
 /** Whether the error means that the host lacks this address or its family. */

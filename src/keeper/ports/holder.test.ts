@@ -4,26 +4,43 @@ import { test } from "node:test";
 import { FakeClock } from "../../base/clock.ts";
 import { silentLogger } from "../../base/logger.ts";
 import type { PortHold, PortRequest } from "../protocol.ts";
-import type { Binder, BoundPort, PortSocket } from "./binder.ts";
+import { ANY_IPV4, type Binder, type BoundSocket, EVERYWHERE } from "./binder.ts";
 import { PortHolder } from "./holder.ts";
+import { OpenFiles } from "./open-files.ts";
 
-/** A host whose other processes use the ports in `taken`. */
+/** A host whose other processes use the ports in `taken` at the address `takenAt`. */
 class FakeHost implements Binder {
   readonly taken = new Set<number>();
-  readonly bound: number[] = [];
-  async bind({ port }: PortRequest) {
-    if (this.taken.has(port)) throw Object.assign(new Error("bind"), { code: "EADDRINUSE" });
-    return this.adopt({ protocol: "tcp", port }, new Server());
+  takenAt = "127.0.0.53";
+  addresses = [
+    { address: "127.0.0.1", link: "lo" },
+    { address: "192.168.99.100", link: "eth0" },
+    { address: "fd00::1", link: "eth0" },
+  ];
+  readonly sockets = new Set<{ readonly port: number; readonly address: string }>();
+  get bound(): number[] {
+    return [...this.sockets].map(({ port }) => port);
   }
-  adopt({ port }: PortRequest, socket: PortSocket): BoundPort {
-    this.bound.push(port);
-    return {
-      sockets: [socket],
-      adopt() {},
-      close: async () => {
-        this.bound.splice(this.bound.indexOf(port), 1);
-      },
-    };
+  get boundAt(): string[] {
+    return [...this.sockets].map(({ address }) => address);
+  }
+  async bind({ port }: PortRequest, address: string) {
+    const isWide = (one: string) => one === EVERYWHERE || one === ANY_IPV4;
+    if (
+      this.taken.has(port) &&
+      (isWide(address) || isWide(this.takenAt) || address === this.takenAt)
+    ) {
+      throw Object.assign(new Error("bind"), { code: "EADDRINUSE" });
+    }
+    return this.#open(port, address);
+  }
+  adopt({ port }: PortRequest): BoundSocket {
+    return this.#open(port, EVERYWHERE);
+  }
+  #open(port: number, address: string): BoundSocket {
+    const own = { port, address };
+    this.sockets.add(own);
+    return { address, socket: undefined, close: async () => void this.sockets.delete(own) };
   }
 }
 
@@ -36,13 +53,21 @@ const busy = (port: number): PortHold => ({
   reason: "address already in use",
 });
 
-function setUp() {
+function setUp(filesMax = 20_000) {
   const host = new FakeHost();
   const clock = new FakeClock();
   const changes: (readonly PortHold[])[] = [];
   const onChange = (ports: readonly PortHold[]) => void changes.push(ports);
-  const holder = new PortHolder({ clock, log: silentLogger, binder: host, onChange });
-  return { host, clock, changes, holder };
+  const holder = new PortHolder({
+    ...{ clock, log: silentLogger, binder: host, onChange },
+    ...{ files: new OpenFiles(filesMax), readAddresses: () => host.addresses },
+  });
+  /** Lets time pass, and waits for the work of the timers. */
+  const pass = async (ms: number) => {
+    clock.advance(ms);
+    await holder.frozen(async () => {});
+  };
+  return { host, clock, changes, holder, pass };
 }
 
 test("binds exactly the requested ports, and does nothing for a repeated request", async () => {
@@ -87,4 +112,55 @@ test("no attempts after stop", async () => {
   await holder.stop();
   assert.deepEqual(clock.pending(), []);
   assert.deepEqual(holder.holds(), []);
+});
+
+for (const protocol of ["tcp", "udp", "sctp"] as const) {
+  const atEth0 = { protocol, port: 53, boundTo: ["eth0"] };
+
+  test(`a limited ${protocol} port follows its interface and its label, beside another process`, async () => {
+    const { host, holder, pass } = setUp();
+    host.taken.add(53);
+    assert.deepEqual(await holder.hold([atEth0]), [{ ...atEth0, state: "held" }]);
+    assert.deepEqual(host.boundAt, ["192.168.99.100", "fd00::1"]);
+    host.addresses = [...host.addresses.slice(0, 1), { address: "10.0.0.7", link: "eth0" }];
+    await pass(1_000);
+    assert.deepEqual(host.boundAt, ["10.0.0.7"]);
+    await holder.hold([{ ...atEth0, boundTo: ["lo"] }]);
+    assert.deepEqual(host.boundAt, ["127.0.0.1"]);
+    assert.deepEqual(await holder.hold([{ protocol, port: 53 }]), [{ ...busy(53), protocol }]);
+    assert.deepEqual(host.boundAt, []);
+  });
+}
+
+test("a port whose interface appears later stays with a process that has taken it meanwhile", async () => {
+  const { host, holder, pass } = setUp();
+  const request = { ...tcp(53), boundTo: ["eth1"] };
+  await holder.hold([request]);
+  host.takenAt = ANY_IPV4;
+  host.taken.add(53);
+  host.addresses = [{ address: "10.0.0.7", link: "eth1" }];
+  await pass(1_000);
+  assert.deepEqual(holder.holds(), [{ ...busy(53), ...request }]);
+});
+
+test("a port of the previous keeper changes its addresses only after that one has closed it", async () => {
+  const { host, holder, pass } = setUp();
+  const request = { ...tcp(53), boundTo: ["lo"] };
+  holder.adopt({ request: tcp(53), socket: new Server() });
+  assert.deepEqual(await holder.hold([request]), [held(53)]);
+  await pass(10_000);
+  assert.deepEqual(holder.holds(), [{ ...request, state: "held" }]);
+  assert.deepEqual(host.boundAt, ["127.0.0.1"]);
+  await holder.widen();
+  assert.deepEqual(host.boundAt, [EVERYWHERE]);
+});
+
+test("10,000 UDP ports fit into 20,000 files, and further ports leave files for other jobs", async () => {
+  const { host, holder } = setUp(20_000);
+  const range = (length: number) =>
+    Array.from({ length }, (_, at) => ({ protocol: "udp" as const, port: 10_000 + at }));
+  assert.ok((await holder.hold(range(10_000))).every(({ state }) => state === "held"));
+  const last = (await holder.hold(range(20_000))).at(-1);
+  assert.match(last?.state === "busy" ? last.reason : "", /^too many open files: raise/);
+  assert.equal(host.sockets.size, 20_000 - 4_096);
 });

@@ -21,7 +21,7 @@ function kernel(socket: number, ...binds: readonly number[]) {
 
 test("a reserved SCTP port is bound until it is released", async () => {
   const { calls, closed } = kernel(7);
-  const port = await bindSCTP(90, calls);
+  const port = await bindSCTP(90, "::", calls);
   assert.deepEqual(closed, []);
   await port.close();
   assert.deepEqual(closed, [7]);
@@ -29,14 +29,14 @@ test("a reserved SCTP port is bound until it is released", async () => {
 
 test("another process keeps its SCTP port", async () => {
   const { calls, closed } = kernel(7, -EADDRINUSE);
-  await assert.rejects(bindSCTP(90, calls), { code: "EADDRINUSE" });
+  await assert.rejects(bindSCTP(90, "::", calls), { code: "EADDRINUSE" });
   assert.deepEqual(closed, [7]);
 });
 
-test("a host without IPv6 binds IPv4, and one without SCTP has nothing to bind", async () => {
-  await bindSCTP(90, kernel(7, -EAFNOSUPPORT).calls);
+test("a host without IPv6 says so, and one without SCTP has nothing to bind", async () => {
+  await assert.rejects(bindSCTP(90, "::", kernel(-EAFNOSUPPORT).calls), { code: "EAFNOSUPPORT" });
   const without = kernel(-EPROTONOSUPPORT);
-  await (await bindSCTP(90, without.calls)).close();
+  await (await bindSCTP(90, "::", without.calls)).close();
   assert.deepEqual(without.closed, []);
 });
 

@@ -3,7 +3,7 @@
  * keeper binds the port as well before this one closes it, because Node.js cannot pass such a socket on.
  */
 import { constants } from "node:os";
-import { AssertionFault } from "../../base/assert.ts";
+import { isOfIPv6 } from "../../base/ip-address.ts";
 import { type Libc, libc } from "../../base/libc.ts";
 import {
   AF_INET,
@@ -13,7 +13,7 @@ import {
   SOL_SOCKET,
   socketAddress,
 } from "../../base/sockets.ts";
-import type { BoundPort } from "./binder.ts";
+import type { BoundSocket } from "./binder.ts";
 
 const IPPROTO_SCTP = 132;
 const SO_REUSEPORT = 15;
@@ -23,24 +23,24 @@ const ESOCKTNOSUPPORT = 94;
 const CODES: Readonly<Record<number, string>> = {
   [EADDRINUSE]: "EADDRINUSE",
   [EACCES]: "EACCES",
+  [EADDRNOTAVAIL]: "EADDRNOTAVAIL",
+  [EAFNOSUPPORT]: "EAFNOSUPPORT",
 };
 
 /** Without SCTP in the kernel, no process can have the port, and there is nothing to bind. */
-export async function bindSCTP(port: number, calls: Libc = libc()): Promise<BoundPort> {
-  let bound = bind(calls, port, AF_INET6, "::");
-  // Without IPv6 on this system, IPv4 alone is bound.
-  if (-bound === EAFNOSUPPORT || -bound === EADDRNOTAVAIL) {
-    bound = bind(calls, port, AF_INET, "0.0.0.0");
-  }
+export async function bindSCTP(
+  port: number,
+  address: string,
+  calls: Libc = libc(),
+): Promise<BoundSocket> {
+  const bound = bind(calls, port, address);
   if (bound < 0 && !isMissing(bound)) {
     const error = new Error(`cannot bind port ${port}/sctp: errno ${-bound}`);
     throw Object.assign(error, { code: CODES[-bound] });
   }
   return {
-    sockets: [],
-    adopt() {
-      throw new AssertionFault("an SCTP port has no socket that can be passed on");
-    },
+    address,
+    socket: undefined,
     async close() {
       if (bound >= 0) calls.close(bound);
     },
@@ -55,11 +55,12 @@ export function hasSCTP(calls: Libc = libc()): boolean {
 }
 
 function isMissing(answer: number): boolean {
-  return [EPROTONOSUPPORT, ESOCKTNOSUPPORT, EAFNOSUPPORT].includes(-answer);
+  return [EPROTONOSUPPORT, ESOCKTNOSUPPORT].includes(-answer);
 }
 
 /** A file descriptor, or a negative errno. */
-function bind(calls: Libc, port: number, family: number, address: string): number {
+function bind(calls: Libc, port: number, address: string): number {
+  const family = isOfIPv6(address) ? AF_INET6 : AF_INET;
   const fd = calls.socket(family, SOCK_STREAM | SOCK_CLOEXEC, IPPROTO_SCTP);
   if (fd < 0) return fd;
   calls.setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, 1);

@@ -3,25 +3,33 @@ import { Socket as DatagramSocket } from "node:dgram";
 import { Server } from "node:net";
 import type { Clock } from "../../base/clock.ts";
 import { SystemError } from "../../base/errors.ts";
-import type { Logger } from "../../base/logger.ts";
-import type { Binder } from "./binder.ts";
-import { IPv6Addresses } from "./ipv6-addresses.ts";
+import { ANY_IPV4, type Binder, EVERYWHERE, isAddressMissing } from "./binder.ts";
+import type { OpenFiles } from "./open-files.ts";
 import { bindSCTP } from "./sctp-port.ts";
 import { adoptTCP, bindTCP, type ProxiedConnections } from "./tcp-port.ts";
 import { adoptUDP, bindUDP } from "./udp-port.ts";
 
 export interface SystemBinderComponents {
   readonly clock: Clock;
-  readonly log: Logger;
+  readonly files: OpenFiles;
   readonly proxied: ProxiedConnections;
 }
 
-export function systemBinder({ clock, log, proxied }: SystemBinderComponents): Binder {
-  const udp = { clock, log, addresses: new IPv6Addresses(clock) };
+export function systemBinder({ clock, files, proxied }: SystemBinderComponents): Binder {
+  const udp = { clock, files };
+  const bindAt: Binder["bind"] = ({ protocol, port }, address) => {
+    if (protocol === "sctp") return bindSCTP(port, address);
+    return protocol === "tcp" ? bindTCP(port, address, proxied) : bindUDP(port, address, udp);
+  };
   return {
-    bind({ protocol, port }) {
-      if (protocol === "sctp") return bindSCTP(port);
-      return protocol === "tcp" ? bindTCP(port, proxied) : bindUDP(port, udp);
+    async bind(request, address) {
+      try {
+        return await bindAt(request, address);
+      } catch (error) {
+        if (address !== EVERYWHERE || !isAddressMissing(error)) throw error;
+        // Without IPv6 on this system, IPv4 alone is bound.
+        return await bindAt(request, ANY_IPV4);
+      }
     },
     adopt({ protocol, port }, socket) {
       if (protocol === "tcp" && socket instanceof Server) return adoptTCP(port, socket, proxied);

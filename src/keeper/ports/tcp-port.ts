@@ -1,14 +1,14 @@
 /**
- * A reserved TCP port: a listener on all addresses of the host that proxies IPv6 clients and closes IPv4
- * connections.
+ * A reserved TCP port: a listener that proxies IPv6 clients and closes IPv4 connections.
  */
-import { createServer, type Server, type Socket } from "node:net";
-import { AssertionFault } from "../../base/assert.ts";
-import { type BoundPort, isAddressMissing, isIPv4Client } from "./binder.ts";
+import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
+import { type BoundSocket, isIPv4Client } from "./binder.ts";
+import type { OpenFiles } from "./open-files.ts";
 import { proxyConnection } from "./userspace-proxy.ts";
 
 /** Limit for proxied connections, over all ports. */
 const PROXIED_MAX = 8_192;
+const FILES_PER_CONNECTION = 2;
 
 /** Connections that the kernel queues until they are accepted. Further clients retry. */
 const BACKLOG = 1_024;
@@ -19,25 +19,29 @@ const BACKLOG = 1_024;
  * block those of another.
  */
 export class ProxiedConnections {
+  readonly #files: OpenFiles;
   readonly #max: number;
   /** Reset functions by port, the newest last. */
   readonly #resets = new Map<number, Set<() => void>>();
   #count = 0;
   #onIdle: (() => void) | undefined;
 
-  constructor(max = PROXIED_MAX) {
+  constructor(files: OpenFiles, max = PROXIED_MAX) {
+    this.#files = files;
     this.#max = max;
   }
 
   admit(client: Socket, port: number): void {
     const own = this.#resets.get(port) ?? new Set();
-    if (this.#count >= this.#max && !this.#makeRoom(own.size)) {
+    const isFull = this.#count >= this.#max || !this.#files.allow(FILES_PER_CONNECTION);
+    if (isFull && !this.#makeRoom(own.size)) {
       client.resetAndDestroy();
       return;
     }
     const reset = proxyConnection(client, port, () => this.#forget(port, reset));
     this.#resets.set(port, own.add(reset));
     this.#count += 1;
+    this.#files.opened(FILES_PER_CONNECTION);
   }
 
   /** Resolves when the last connection has ended by itself. */
@@ -53,6 +57,7 @@ export class ProxiedConnections {
    * Makes room for a port with this many connections. Returns false if no port has more than it would have then.
    */
   #makeRoom(count: number): boolean {
+    if (this.#count === 0) return false;
     const [port, most] = [...this.#resets].reduce((a, b) => (b[1].size > a[1].size ? b : a));
     const newest = [...most].at(-1);
     if (newest === undefined || most.size <= count + 1) return false;
@@ -66,30 +71,30 @@ export class ProxiedConnections {
     if (resets?.delete(reset) !== true) return;
     if (resets.size === 0) this.#resets.delete(port);
     this.#count -= 1;
+    this.#files.closed(FILES_PER_CONNECTION);
     if (this.#count === 0) this.#onIdle?.();
   }
 }
 
-export async function bindTCP(port: number, proxied: ProxiedConnections): Promise<BoundPort> {
+export async function bindTCP(
+  port: number,
+  address: string,
+  proxied: ProxiedConnections,
+): Promise<BoundSocket> {
   const server = createServer({ allowHalfOpen: true, pauseOnConnect: true });
   serveTCP(server, port, proxied);
-  try {
-    await listen(server, port, "::");
-  } catch (error) {
-    if (!isAddressMissing(error)) throw error;
-    // Without IPv6 on this system, IPv4 alone is bound.
-    await listen(server, port, "0.0.0.0");
-  }
-  return bound(server);
+  await listen(server, port, address);
+  return bound(server, address);
 }
 
 /** Takes over a listener from another process, by moving its handle into a new server. */
-export function adoptTCP(port: number, from: Server, proxied: ProxiedConnections): BoundPort {
+export function adoptTCP(port: number, from: Server, proxied: ProxiedConnections): BoundSocket {
   const server = createServer({ allowHalfOpen: true, pauseOnConnect: true });
   serveTCP(server, port, proxied);
   server.on("error", () => {});
+  const { address } = from.address() as AddressInfo;
   server.listen(from);
-  return bound(server);
+  return bound(server, address);
 }
 
 function serveTCP(server: Server, port: number, proxied: ProxiedConnections): void {
@@ -111,12 +116,10 @@ function closeNormally(client: Socket): void {
   client.end(() => client.destroy());
 }
 
-function bound(server: Server): BoundPort {
+function bound(server: Server, address: string): BoundSocket {
   return {
-    sockets: [server],
-    adopt() {
-      throw new AssertionFault("a TCP port has one socket");
-    },
+    address,
+    socket: server,
     close: () =>
       new Promise((resolve) => {
         // Open connections continue until they end.

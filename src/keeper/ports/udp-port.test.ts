@@ -3,13 +3,9 @@ import { createSocket, type RemoteInfo, type Socket } from "node:dgram";
 import { once } from "node:events";
 import { test } from "node:test";
 import { FakeClock } from "../../base/clock.ts";
-import { silentLogger } from "../../base/logger.ts";
-import type { BoundPort } from "./binder.ts";
-import { IPv6Addresses } from "./ipv6-addresses.ts";
-import { adoptUDP, bindUDP, UDP_IDLE_MS } from "./udp-port.ts";
-
-/** In the kernel's format: ::1 on lo. */
-const LOOPBACK = "00000000000000000000000000000001 01 80 10 80       lo\n";
+import type { BoundSocket } from "./binder.ts";
+import { OpenFiles } from "./open-files.ts";
+import { adoptUDP, UDP_IDLE_MS } from "./udp-port.ts";
 
 /**
  * A reserved port without its IPv4 socket, so that a test server can use the same port at 127.0.0.1. On a real
@@ -17,16 +13,16 @@ const LOOPBACK = "00000000000000000000000000000001 01 80 10 80       lo\n";
  */
 class Rig implements AsyncDisposable {
   readonly clock = new FakeClock();
+  readonly files = new OpenFiles(8);
   readonly server: Socket;
-  readonly held: BoundPort;
+  readonly held: BoundSocket;
   readonly port: number;
   readonly #clients: Socket[] = [];
 
   private constructor(server: Socket, front: Socket) {
     this.server = server;
     this.port = server.address().port;
-    const addresses = new IPv6Addresses(this.clock, () => LOOPBACK);
-    const components = { clock: this.clock, log: silentLogger, addresses };
+    const components = { clock: this.clock, files: this.files };
     this.held = adoptUDP(this.port, front, components);
   }
 
@@ -74,8 +70,8 @@ test("each client has its own socket, and answers come from the address that it 
 
 test("a datagram from port 0 is forwarded, and no answer is sent", async () => {
   await using rig = await Rig.create();
-  const [front] = rig.held.sockets as readonly Socket[];
-  front?.emit("message", Buffer.from("log"), { address: "::1", port: 0, family: "IPv6", size: 3 });
+  const front = rig.held.socket as Socket;
+  front.emit("message", Buffer.from("log"), { address: "::1", port: 0, family: "IPv6", size: 3 });
   const [data, from] = (await once(rig.server, "message")) as [Buffer, RemoteInfo];
   assert.equal(data.toString(), "log");
   rig.server.send("noted", from.port, from.address);
@@ -92,30 +88,17 @@ test("an idle client is forgotten, an active one is not", async () => {
   assert.equal(await rig.ask(speaking, "three"), kept);
   assert.notEqual(await rig.ask(silent, "four"), before);
   rig.clock.advance(2 * UDP_IDLE_MS);
-  const scan = ["keeper.addresses.scan"];
-  assert.deepEqual(rig.clock.pending(), scan, "no client is left to check");
+  assert.deepEqual(rig.clock.pending(), [], "no client is left to check");
 });
 
-test("a port in use at one address is refused, and nothing stays bound", async () => {
-  const clock = new FakeClock();
-  const addresses = new IPv6Addresses(clock, () => LOOPBACK);
-  const components = { clock, log: silentLogger, addresses };
-  for (const options of [{ type: "udp6", ipv6Only: true }, { type: "udp4" }] as const) {
-    const other = createSocket(options);
-    other.bind(0, options.type === "udp6" ? "::1" : "127.0.0.1");
-    await once(other, "listening");
-    const { port } = other.address();
-    await assert.rejects(bindUDP(port, components), { code: "EADDRINUSE" });
-    other.close();
-    await once(other, "close");
-    const bound = await bindUDP(port, components);
-    for (const type of ["udp6", "udp4"] as const) {
-      const thief = createSocket(type);
-      thief.bind(port);
-      const [error] = (await once(thief, "error")) as [NodeJS.ErrnoException];
-      assert.equal(error.code, "EADDRINUSE", type);
-      thief.close();
-    }
-    await bound.close();
-  }
+test("without a free file, a new client replaces the one that was idle longest", async () => {
+  await using rig = await Rig.create();
+  const [first, second] = [rig.client(), rig.client()];
+  rig.files.opened(5);
+  const before = await rig.ask(first, "one");
+  assert.equal(rig.files.allow(1), false);
+  await rig.ask(second, "two");
+  assert.notEqual(await rig.ask(first, "three"), before);
+  rig.clock.advance(2 * UDP_IDLE_MS);
+  assert.deepEqual([rig.files.allow(1), rig.files.allow(2)], [true, false]);
 });

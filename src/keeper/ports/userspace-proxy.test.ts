@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { test } from "node:test";
+import { OpenFiles } from "./open-files.ts";
 import { ProxiedConnections } from "./tcp-port.ts";
 import { proxyConnection } from "./userspace-proxy.ts";
 
@@ -110,7 +111,7 @@ test("many idle connections to one port do not block another port", async () => 
   for (const back of [busy, other]) {
     back.on("connection", (socket: Socket) => socket.on("error", () => {}));
   }
-  const proxied = new ProxiedConnections(3);
+  const proxied = new ProxiedConnections(new OpenFiles(), 3);
   let to = portOf(busy);
   front.on("connection", (socket: Socket) => proxied.admit(socket, to));
   const open = async () => {

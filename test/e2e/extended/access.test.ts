@@ -11,6 +11,7 @@ import { until } from "../../../src/lab/until.ts";
 import { probe } from "../../support/probing.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 
+const STUB_RESOLVER = new URL("stub-resolver.ts", import.meta.url).pathname;
 const OPEN = 8080;
 const DIRECT = 8081;
 const PLAIN = 8082;
@@ -165,6 +166,28 @@ describe("a port with restricted access", { skip: (await labUnavailable()) ?? fa
     await host.execOk(["ip", "link", "del", "edge"]);
     const isGone = async () => (await answer(host, host.ip, EDGE)) === "ECONNREFUSED";
     await until(isGone, { what: "the port to be refused everywhere" });
+  });
+
+  it("is answered at the LAN's interface beside the host's own resolver, whichever starts first", async () => {
+    const [host, client] = [swarm.host(1), swarm.client()];
+    const resolver = () => host.execOk([process.execPath, STUB_RESOLVER, "/run/published"]);
+    const listeners = () => host.execOk(["ss", "-Hlntu", "sport = :53"]);
+    const first = resolver();
+    await until(async () => /^tcp /m.test(await listeners()), { what: "the resolver to listen" });
+    const ports = ["53:80", "53:80/udp"].flatMap((port) => ["--publish-add", port]);
+    const label = ["--label-add", "weft.publish.address.53=eth0"];
+    await swarm.docker("service", "update", "--detach", ...ports, ...label, "web");
+    for (const [address, own] of [
+      [host.ip, client.ip],
+      [host.ipv6, client.ipv6],
+    ] as const) {
+      await until(async () => (await answer(client, address, 53)) === own, {
+        what: `port 53 to be answered at ${address}`,
+      });
+    }
+    assert.match(await listeners(), new RegExp(`^udp .* ${host.ip}:53 `, "m"));
+    await host.execOk(["touch", "/run/published"]);
+    assert.deepEqual([await first, await resolver()], ["stub stub\n", "stub stub\n"]);
   });
 
   it("follows a change of its labels without replacing a task", async () => {

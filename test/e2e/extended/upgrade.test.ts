@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
+import { until } from "../../../src/lab/until.ts";
 import {
   createOneOfEach,
   EarlierVersion,
@@ -25,6 +26,9 @@ test("a cluster is upgraded and downgraded without a lost request or object", {
   await Promise.all(swarm.hosts.map((host) => host.startDaemon({ program })));
   await swarm.form();
   await createOneOfEach(swarm, PORT);
+  // This version reserves such a port at single addresses, and earlier ones at all.
+  const limit = `weft.publish.address=127.0.0.1,${swarm.hosts.map(({ ip }) => ip).join()}`;
+  await swarm.docker("service", "update", "--detach", "--label-add", limit, "web");
   await swarm.answering(PORT);
   const present = new URL("../../../bin/weft", import.meta.url).pathname;
   const replaceAll = async (next: string) => {
@@ -40,6 +44,11 @@ test("a cluster is upgraded and downgraded without a lost request or object", {
   await unharmed([swarm.client()], urls, async () => {
     await replaceAll(present);
     assert.deepEqual(await namesOf(swarm), ["backend", "password", "settings", "web"]);
+    for (const host of swarm.hosts) {
+      const isNarrow = async () =>
+        (await host.execOk(["ss", "-Hlnt", `sport = :${PORT}`])).includes(`${host.ip}:${PORT}`);
+      await until(isNarrow, { what: `${host.name} to reserve the port at its address` });
+    }
     await swarm.create("later", "--secret", "password", "--network", "backend", "nginx");
     // The manager is replaced first, so it works with a newer worker, and later with an older one.
     for (const next of [previous.program, present]) {
