@@ -78,7 +78,10 @@ it("ports that many nodes do not answer are listed with their services", async (
   const texts = quickly(() => snapshot.list("service").map(portProblems(snapshot)));
   assert.equal(texts.length, taken.length);
   for (const text of texts)
-    assert.match(text ?? "", /^port \d+\/tcp: address already in use on (?:n\d+, ){99}n\d+$/);
+    assert.match(
+      text ?? "",
+      /^port \d+\/tcp: address already in use on (?:n\d+, ){9}n\d+ and 90 more$/,
+    );
 });
 
 it("unused networks are found among many services and tasks", async () => {

@@ -2,8 +2,10 @@
  * `/volumes`: the local Engine's volumes and the cluster's. As in Docker, the Engine's volume comes first if both have
  * one of the same name, and clients with an API version before 1.42 see only the Engine's.
  */
+
 import { InvalidParameterError, UnavailableError } from "../base/errors.ts";
 import { newID, type VolumeID } from "../base/ids.ts";
+import { shortList } from "../base/short-list.ts";
 import { findSecret, findVolume } from "../cluster/finders.ts";
 import {
   VOLUME_AVAILABILITIES,
@@ -184,7 +186,7 @@ function withSecretIDs(
   });
   if (missing.length === 0) return found;
   const what = missing.length === 1 ? "secret" : "secrets";
-  throw rpcError("InvalidArgument", `${what} not found: ${missing.join(", ")}`);
+  throw rpcError("InvalidArgument", `${what} not found: ${shortList(missing)}`);
 }
 
 function volumeNamed(snapshot: Snapshot, reference: string): Volume {

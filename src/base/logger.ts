@@ -70,8 +70,15 @@ function isStderrJournal(): boolean {
 /** For tests, and for callers that need no log. */
 export const silentLogger: Logger = createLogger({ write: () => {} });
 
+/** A longer value is cut. The journal splits a line at 48 kB, and nobody reads that much. */
+const VALUE_LENGTH_MAX = 4_096;
+
 function formatValue(value: unknown): string {
-  if (value instanceof Error) return JSON.stringify(value.message);
-  if (typeof value === "string") return /^[\w./:@-]+$/.test(value) ? value : JSON.stringify(value);
-  return JSON.stringify(value) ?? "undefined";
+  const plain = value instanceof Error ? value.message : value;
+  const text = typeof plain === "string" ? plain : (JSON.stringify(plain) ?? "undefined");
+  const more = text.length - VALUE_LENGTH_MAX;
+  if (more > 0)
+    return JSON.stringify(`${text.slice(0, VALUE_LENGTH_MAX)}… (${more} more characters)`);
+  const isBare = typeof plain !== "string" || (plain === value && /^[\w./:@-]+$/.test(text));
+  return isBare ? text : JSON.stringify(text);
 }

@@ -8,6 +8,7 @@ import type {
   MeshPortAnswer,
 } from "../api/mesh-answer.ts";
 import { isLinkName } from "../base/link-name.ts";
+import { byReason } from "../cluster/port-texts.ts";
 
 /** One line for each published port on each node. */
 export function describeMesh(answer: MeshAnswer): string[] {
@@ -28,10 +29,13 @@ function describeLimits(nodes: readonly MeshNodeAnswer[]): string[] {
       : `${Hostname} answers only at ${placesOf(PublishDefault)}, unless a service's labels override that`,
   );
   const unanswered = nodes.flatMap(({ Hostname, Unanswered = [] }) =>
-    Unanswered.map(
-      ({ Protocol, PublishedPort, Reason }) =>
-        `${Hostname} does not answer port ${PublishedPort}/${Protocol}: ${Reason}`,
-    ),
+    byReason(
+      Unanswered.map(({ Protocol, PublishedPort, Reason }) => ({
+        protocol: Protocol,
+        publishedPort: PublishedPort,
+        reason: Reason,
+      })),
+    ).map(({ ports, reason }) => `${Hostname} does not answer ${ports}: ${reason}`),
   );
   const said = [...defaults, ...unanswered];
   return said.length === 0 ? [] : ["", ...said];

@@ -5,6 +5,7 @@
 
 import { isWithin } from "../base/ip-address.ts";
 import { isLinkName } from "../base/link-name.ts";
+import { shortList } from "../base/short-list.ts";
 import type { MeshPort } from "../mesh/mesh.ts";
 import type { MeshView } from "./mesh-view.ts";
 
@@ -62,7 +63,7 @@ export function missingAddressReason(
   const reasons = boundTo.map((name) =>
     interfaces.has(name) ? `interface ${name} has no address` : `no interface ${name}`,
   );
-  return reasons.join(", ");
+  return shortList(reasons);
 }
 
 function isAnyNamed(ports: readonly MeshPort[]): boolean {

@@ -2,9 +2,11 @@
  * Brings log lines from the nodes to readers: asks the nodes' sessions, and receives what they publish. Lines are not
  * stored, and a slow reader slows the nodes down.
  */
+
 import type { Clock, Timer } from "../base/clock.ts";
 import { ForbiddenError, NotFoundError, UnavailableError } from "../base/errors.ts";
 import { newID } from "../base/ids.ts";
+import { shortList } from "../base/short-list.ts";
 import { isTerminal } from "../cluster/objects.ts";
 import type { Snapshot, Store } from "../cluster/store.ts";
 import type { LogSubscription, TaskLogMessage } from "../protocol/assignment.ts";
@@ -264,7 +266,7 @@ class Reader {
 
   throwIfIncomplete(): void {
     if (this.missing.size === 0) return;
-    const reasons = [...this.missing.values()].join(", ");
+    const reasons = shortList([...this.missing.values()]);
     throw new UnavailableError(
       "warning: incomplete log stream. some logs could not be retrieved for the following " +
         `reasons: ${reasons}`,

@@ -223,7 +223,7 @@ const PROBLEMS: readonly (readonly [string, HostFacts, "warn" | "fail", RegExp])
   ["a taken tunnel's port", { ...fresh, takenPorts: ["4789/udp"] }, "warn", /another tunnel/],
   [
     "a published port that is busy",
-    { ...well, conflictingPorts: [{ port: "22/tcp", reason: "address already in use" }] },
+    { ...well, conflictingPorts: [{ ports: "port 22/tcp", reason: "address already in use" }] },
     "warn",
     /port 22\/tcp is not answered.*address already in use/,
   ],

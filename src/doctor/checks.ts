@@ -1,6 +1,8 @@
 /** Judges the facts about a host. Pure. The findings come in the order in which a user would fix the problems. */
+
 import { API_SOCKET } from "../base/engine-socket.ts";
 import { installation } from "../base/installation.ts";
+import { shortList } from "../base/short-list.ts";
 import { LEAVE_SWARM_MODE } from "../node/engine-swarm-mode.ts";
 import { clusterFindings } from "./cluster-checks.ts";
 import { settingFindings } from "./engine-setting-checks.ts";
@@ -186,6 +188,10 @@ function daemon({ member }: HostFacts): Finding[] {
   return [ok("member", member.isManager ? "a manager" : "a worker")];
 }
 
+const FREE_THE_PORT =
+  "stop the process that uses it, or publish the port at other addresses with the service's label weft.publish.address. Weft takes the port some seconds later";
+const MORE_FILES = "publish fewer ports, or start the keeper again with a higher limit";
+
 function ports(facts: HostFacts): Finding[] {
   const { takenPorts, member, mesh: found, conflictingPorts, unservedPorts } = facts;
   const findings: Finding[] = [];
@@ -218,12 +224,12 @@ function ports(facts: HostFacts): Finding[] {
       ),
     );
   }
-  for (const { port, reason } of conflictingPorts ?? []) {
+  for (const { ports: named, reason } of conflictingPorts ?? []) {
     findings.push(
       warn(
         "ports",
-        `published port ${port} is not answered on this host: ${reason}`,
-        "stop the process that uses it, or publish the port at other addresses with the service's label weft.publish.address. Weft takes the port some seconds later",
+        `published ${named} ${named.startsWith("ports") ? "are" : "is"} not answered on this host: ${reason}`,
+        reason.startsWith("too many open files") ? MORE_FILES : FREE_THE_PORT,
       ),
     );
   }
@@ -231,7 +237,7 @@ function ports(facts: HostFacts): Finding[] {
     findings.push(
       warn(
         "ports",
-        `this host's kernel has no SCTP: tasks here cannot serve ${unservedPorts.join(", ")}`,
+        `this host's kernel has no SCTP: tasks here cannot serve ${shortList(unservedPorts)}`,
         "load the module (modprobe sctp), or install the distribution's full kernel",
       ),
     );

@@ -34,7 +34,8 @@ export interface MemberFacts {
 }
 
 export interface PortFacts {
-  readonly port: string;
+  /** As "port 22/tcp". */
+  readonly ports: string;
   readonly reason: string;
 }
 

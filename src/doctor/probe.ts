@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { engineSocketOf, isClusterSocket } from "../base/engine-socket.ts";
 import { messageOf } from "../base/errors.ts";
 import type { Logger } from "../base/logger.ts";
+import { byReason } from "../cluster/port-texts.ts";
 import { dropsWithoutEngine, forwardLacks } from "../datapath/firewalls/accept-rules.ts";
 import { lacksEngineRules } from "../datapath/firewalls/engine-firewall.ts";
 import { FilterTables } from "../datapath/firewalls/filter-table.ts";
@@ -82,9 +83,13 @@ export async function probeHost({
     takenPorts,
     engine,
     member,
-    conflictingPorts: published?.flatMap((hold) =>
-      hold.state === "busy" ? [{ port: nameOf(hold), reason: hold.reason }] : [],
-    ),
+    conflictingPorts:
+      published &&
+      byReason(
+        published.flatMap((hold) =>
+          hold.state === "busy" ? [{ ...hold, publishedPort: hold.port }] : [],
+        ),
+      ),
     unservedPorts: unserved(published ?? []),
     gossip,
     encryption,

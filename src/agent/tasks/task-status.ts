@@ -1,6 +1,7 @@
 /** Changes of a local task's status. Pure. The machine adds the time. */
 
 import { defined } from "../../base/defined.ts";
+import { shortList } from "../../base/short-list.ts";
 import type { PortConfig, Task, TaskState, TaskStatus } from "../../cluster/objects.ts";
 import { isTaskStateAtLeast, isTerminal } from "../../cluster/objects.ts";
 import { hostPortsOf } from "./container-config.ts";
@@ -72,7 +73,7 @@ export function relayed(status: TaskStatus, ports: readonly PortConfig[]): TaskS
     // Nothing relays SCTP.
     (port) => port.protocol !== "sctp" && status.ipv6Ports?.includes(servedKey(port)) !== true,
   );
-  const names = left.map(({ protocol, targetPort }) => `${targetPort}/${protocol}`).join(", ");
+  const names = shortList(left.map(({ protocol, targetPort }) => `${targetPort}/${protocol}`));
   const [before = ""] = status.message.split(IPV4_ALONE);
   const message = left.length === 0 ? before : `${before}${IPV4_ALONE} ${names}`;
   return message === status.message ? status : { ...status, message };

@@ -10,6 +10,7 @@ import {
   NotImplementedError,
 } from "../../base/errors.ts";
 import { type NetworkID, newID } from "../../base/ids.ts";
+import { shortList } from "../../base/short-list.ts";
 import { isEncrypted, whyUnableToEncrypt } from "../../cluster/encryption.ts";
 import { findIngressNetwork } from "../../cluster/finders.ts";
 import { INGRESS_VNI, MTU_MAX, MTU_MIN, MTU_OPTION } from "../../cluster/network-constants.ts";
@@ -130,7 +131,7 @@ function refuseUnencryptedNodes(tx: Transaction): void {
   if (unable.length === 0) return;
   throw rpcError(
     "FailedPrecondition",
-    `an encrypted ingress network needs encryption on every node: ${unable.join(", ")}`,
+    `an encrypted ingress network needs encryption on every node: ${shortList(unable)}`,
   );
 }
 

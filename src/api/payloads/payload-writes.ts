@@ -2,8 +2,10 @@
  * Checks and writes secrets and configs, and checks services' references to them. Texts are SwarmKit's
  * (manager/controlapi: secret.go, config.go, service.go). Pure except for the transaction.
  */
+
 import { InvalidParameterError, messageOf } from "../../base/errors.ts";
 import { newID } from "../../base/ids.ts";
+import { shortList } from "../../base/short-list.ts";
 import { findConfig, findSecret } from "../../cluster/finders.ts";
 import {
   type ContainerSpec,
@@ -97,7 +99,7 @@ export function removePayload(tx: Transaction, kind: PayloadKind, reference: str
   const users = tx.list("service").filter((service) => refersTo(service, kind, id));
   if (users.length > 0) {
     const services = users.length === 1 ? "service" : "services";
-    const names = users.map((service) => service.spec.name).join(", ");
+    const names = shortList(users.map((service) => service.spec.name));
     throw rpcError(
       "InvalidArgument",
       `${kind} '${spec.name}' is in use by the following ${services}: ${names}`,
@@ -147,7 +149,7 @@ export function checkReferences(snapshot: Snapshot, container: ContainerSpec): v
       .map(({ name }) => name);
     if (missing.length === 0) continue;
     const things = missing.length === 1 ? kind : `${kind}s`;
-    throw rpcError("InvalidArgument", `${things} not found: ${missing.join(", ")}`);
+    throw rpcError("InvalidArgument", `${things} not found: ${shortList(missing)}`);
   }
 }
 

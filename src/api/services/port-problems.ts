@@ -1,6 +1,9 @@
 /** Published ports that some nodes do not answer, as text for `docker service ps`. */
+
 import { onceForEach } from "../../base/memo.ts";
+import { shortList } from "../../base/short-list.ts";
 import type { PortConfig, Service } from "../../cluster/objects.ts";
+import { byReason } from "../../cluster/port-texts.ts";
 import type { Snapshot } from "../../cluster/store.ts";
 
 /** Host names by what is wrong there. */
@@ -25,16 +28,24 @@ export function portProblems(snapshot: Snapshot): (service: Service) => string |
     const published = (endpoint?.ports ?? []).filter(
       ({ publishMode }) => publishMode === "ingress",
     );
-    return published.flatMap((port) => textsOf(port, reasonsByPort.get(keyOf(port)))).join("; ");
+    const problems = published.flatMap((port) => problemsOf(port, reasonsByPort.get(keyOf(port))));
+    return shortList(
+      byReason(problems).map(({ ports, reason }) => `${ports}: ${reason}`),
+      "; ",
+    );
   });
   return (service) => textOf(service) || undefined;
 }
 
-function textsOf(port: PortConfig, reasons: NodesByReason = new Map()): readonly string[] {
-  return [...reasons].map(
-    ([reason, nodes]) =>
-      `port ${port.publishedPort}/${port.protocol}: ${reason} on ${nodes.join(", ")}`,
-  );
+function problemsOf(
+  { protocol, publishedPort = 0 }: PortConfig,
+  reasons: NodesByReason = new Map(),
+) {
+  return [...reasons].map(([reason, nodes]) => ({
+    protocol,
+    publishedPort,
+    reason: `${reason} on ${shortList(nodes)}`,
+  }));
 }
 
 function keyOf({ protocol, publishedPort }: Pick<PortConfig, "protocol" | "publishedPort">) {

@@ -1,5 +1,7 @@
 /** Nodes as Docker's JSON has them (api/types/swarm/node.go). */
+
 import { InvalidParameterError } from "../../base/errors.ts";
+import { shortList } from "../../base/short-list.ts";
 import {
   NODE_AVAILABILITIES,
   type Node,
@@ -7,6 +9,7 @@ import {
   type NodeDescription,
   type NodeSpec,
 } from "../../cluster/objects.ts";
+import { byReason } from "../../cluster/port-texts.ts";
 
 import { encodeMeta } from "./meta.ts";
 import {
@@ -49,13 +52,13 @@ export function encodeNode(node: Node) {
 
 /** The node's problems: its status as the dispatcher has it, its kernel, its published ports and its network. */
 export function statusMessage(node: Node): string {
-  const ports = (node.portProblems ?? []).map(
-    ({ protocol, publishedPort, reason }) => `port ${publishedPort}/${protocol}: ${reason}`,
-  );
+  const ports = byReason(node.portProblems ?? []).map((each) => `${each.ports}: ${each.reason}`);
   const kernel = node.description?.kernelProblems ?? [];
-  return [node.status.message ?? "", ...kernel, ...ports, ...(node.networkProblems ?? [])]
-    .filter((part) => part !== "")
-    .join("; ");
+  const parts = [node.status.message ?? "", ...kernel, ...ports, ...(node.networkProblems ?? [])];
+  return shortList(
+    parts.filter((part) => part !== ""),
+    "; ",
+  );
 }
 
 function encodeManagerStatus(status: NonNullable<Node["managerStatus"]>) {

@@ -1,5 +1,7 @@
 /** Describes a difference in plain words, from the command that repairs it. */
+
 import { unreachable } from "../../base/assert.ts";
+import { shortList } from "../../base/short-list.ts";
 import type { NetworkCommand } from "../ip/ip-command.ts";
 import type { Route, TaskLink } from "../ip/ip-state.ts";
 import { LINK, TASK_GATEWAY, TASK_GATEWAY6 } from "../kernel-names.ts";
@@ -113,9 +115,9 @@ function describeRules(command: NftCommand): string[] {
     case "rule.add":
       return [`rules of chain ${command.chain} of ${command.table} were missing or changed`];
     case "elements.add":
-      return [`${command.set} lacked ${command.elements.map(([key]) => key).join(", ")}`];
+      return [`${command.set} lacked ${shortList(command.elements.map(([key]) => key))}`];
     case "elements.delete":
-      return [`${command.set} had the unexpected elements ${command.keys.join(", ")}`];
+      return [`${command.set} had the unexpected elements ${shortList(command.keys)}`];
     default:
       return unreachable(command);
   }

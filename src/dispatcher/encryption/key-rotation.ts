@@ -2,10 +2,12 @@
  * Decides when the nodes make new keys for encrypted networks. It only counts generations: each node makes its own keys,
  * and no manager knows a private one.
  */
+
 import type { Clock, Timer } from "../../base/clock.ts";
 import { ConflictError } from "../../base/errors.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
+import { shortList } from "../../base/short-list.ts";
 import { hasEncryption, wantedGeneration } from "../../cluster/encryption.ts";
 import { findCluster } from "../../cluster/finders.ts";
 import type { Cluster, Node } from "../../cluster/objects.ts";
@@ -99,9 +101,11 @@ export class KeyRotation implements Startable {
       if (cluster === undefined || present === 0) {
         throw new ConflictError("no network is encrypted: there are no keys to change");
       }
-      const changing = changingNodes(tx, present).map((node) => node.description?.hostname);
+      const changing = changingNodes(tx, present).map(
+        (node) => node.description?.hostname ?? node.id,
+      );
       if (changing.length > 0) {
-        throw new ConflictError(`the keys are changing already, on ${changing.join(", ")}`);
+        throw new ConflictError(`the keys are changing already, on ${shortList(changing)}`);
       }
       const tunnelKeys = { generation: present + 1, changedAt: clock.now() };
       tx.put("cluster", { ...cluster, tunnelKeys });
