@@ -5,6 +5,7 @@
  * Values are never changed in place. The mesh may hold ten thousand services, and readers remember by identity what they
  * have made of an object: pass the very same object on wherever nothing has changed.
  */
+import { MTU_ETHERNET } from "../cluster/network-constants.ts";
 import type {
   NodeCSIInfo,
   NodeDescription,
@@ -47,6 +48,8 @@ export interface NodeFacts {
   readonly applied: AppliedMesh | undefined;
   /** The mesh has IPv6 on this host. Undefined until the kernel has a mesh. Writer: MeshApplier. */
   readonly ipv6: boolean | undefined;
+  /** The MTU of the link that the tunnels use. Writer: MeshApplier. */
+  readonly uplinkMTU: number;
   /** Addresses of local tasks that the kernel routes to. Writer: MeshApplier. */
   readonly reachable: ReadonlySet<string>;
   /** Local tasks without a link that the mesh still lists. Set again by each pass. Writer: MeshApplier. */
@@ -137,6 +140,7 @@ const NOTHING_KNOWN: NodeFacts = {
   surviving: undefined,
   applied: undefined,
   ipv6: undefined,
+  uplinkMTU: MTU_ETHERNET,
   reachable: new Set(),
   gone: [],
   portProblems: [],

@@ -5,6 +5,7 @@ import { type Clock, housekeeping, type Timer } from "../base/clock.ts";
 import { defined } from "../base/defined.ts";
 import type { Startable } from "../base/lifecycle.ts";
 import type { Logger } from "../base/logger.ts";
+import { MTU_ETHERNET } from "../cluster/network-constants.ts";
 import type { NodeDescription } from "../cluster/objects.ts";
 import type { Runtime, RuntimeDescription } from "../runtime/runtime.ts";
 import type { FactTable } from "./facts.ts";
@@ -61,7 +62,9 @@ export class NodeDescriber implements Startable {
     this.#interfaces = components.interfaces ?? networkInterfaces;
     components.facts.watch(["runtime"], () => void this.#onRuntime());
     // Other nodes wait for a new key or a volume, and tasks for a plugin.
-    components.facts.watch(["encryption", "csi", "volumes", "surviving"], () => this.#look());
+    components.facts.watch(["encryption", "csi", "volumes", "uplinkMTU", "surviving"], () =>
+      this.#look(),
+    );
   }
 
   /** From the last daemon. It describes a node whose runtime does not start with the host. */
@@ -161,7 +164,7 @@ export class NodeDescriber implements Startable {
 
   #compare(): void {
     const { facts, hostname, publishDefault = [] } = this.#components;
-    const { engine, description, kernelProblems, encryption, csi, volumes } = facts.now;
+    const { engine, description, kernelProblems, encryption, csi, volumes, uplinkMTU } = facts.now;
     if (engine === undefined || encryption === undefined || !this.#isKnown) return;
     const found = this.#interfaces();
     const { keepsContainers: _keeps, ...ofEngine } = engine;
@@ -173,6 +176,7 @@ export class NodeDescriber implements Startable {
       addresses: hostAddresses(found),
       interfaces: hostInterfaces(found),
       ...(publishDefault.length === 0 ? {} : { publishDefault }),
+      ...(uplinkMTU === MTU_ETHERNET ? {} : { uplinkMTU }),
       tellsRenewed: true,
       canManage: true,
       hasLocalNetworks: true,

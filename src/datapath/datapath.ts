@@ -15,7 +15,7 @@ import {
 } from "./datapath-parts.ts";
 import type { EncryptedTunnels } from "./encryption/encrypted-tunnels.ts";
 import { OPEN_GATE } from "./gate.ts";
-import { HostKernel, overlayUplink } from "./host-kernel.ts";
+import { HostKernel } from "./host-kernel.ts";
 import type { HostTrace, TraceQuestion } from "./host-trace.ts";
 import type { KernelMesh } from "./inspect.ts";
 import { EMPTY_NETWORK } from "./ip/ip-state.ts";
@@ -35,8 +35,8 @@ export interface AppliedReport {
   readonly revision: number;
   /** Number of executed commands. 0 if the kernel had the state already. */
   readonly changes: number;
-  /** MTU of the overlay, for the tasks' links. */
-  readonly mtu: number;
+  /** MTU of the link that the tunnels use. */
+  readonly uplinkMTU: number;
   /** Whether the mesh has IPv6 on this host. */
   readonly ipv6: boolean;
   /** Problems of this host that Weft cannot repair, each as a sentence. */
@@ -250,11 +250,10 @@ export class Datapath {
     const changing = plan(before, after);
     await this.#kernel.execute(changing, on, after);
     offload.attach(on);
-    const uplink = overlayUplink(on);
-    const changes = sizeOf(changing) + (await overlays.apply(view, uplink));
+    const changes = sizeOf(changing) + (await overlays.apply(view, facts.localAddress));
     if (changes > 0) log.debug("applied", { revision, changes });
     return {
-      ...{ revision, changes, mtu: uplink.mtu },
+      ...{ revision, changes, uplinkMTU: facts.uplinkMTU },
       ipv6: facts.ipv6 && view.subnet6 !== undefined,
       problems: host.problems(view, facts),
       interfaces: facts.interfaces,

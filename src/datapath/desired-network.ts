@@ -2,6 +2,7 @@
 
 import { defined } from "../base/defined.ts";
 import { macOf } from "../base/overlay-links.ts";
+import { MTU_ETHERNET, MTU_MIN } from "../cluster/network-constants.ts";
 import { tunnelAddressOf } from "../mesh/mesh.ts";
 import { encryptionOverhead, tunnelSource } from "./encryption/key-namespace.ts";
 import type { HostFacts } from "./host/facts.ts";
@@ -40,7 +41,7 @@ export function desiredNetwork(
     links: new Map([[LINK, tunnel(view, facts)]]),
     taskLinks: new Map(linksOf(view, facts).map((link) => [link, gateways(link)])),
     addresses: new Map(ownAddresses(view).map((address) => [`${LINK} ${address}`, true])),
-    routes: routes(view, ways),
+    routes: routes(view, ways, narrowerPeers(view, facts)),
     rules: new Map(replyRules(view, mark).map((rule) => [ruleKey(rule), rule])),
     neighbours: new Map(neighbours(view)),
     fdb: new Map(view.peers.map((peer) => [macOf(peer.overlayAddress), tunnelAddressOf(peer)])),
@@ -54,6 +55,26 @@ export function meshMTU(view: MeshView, uplinkMTU: number): number {
   const address = tunnelAddressOf(self);
   const encryption = encrypted === true ? encryptionOverhead(address) : 0;
   return Math.min(mtu, uplinkMTU - vxlanOverhead(address) - encryption);
+}
+
+/** By the node's index. */
+type PeerMTUs = ReadonlyMap<number, number>;
+
+/**
+ * The peers whose tasks have a smaller MTU than this node's tunnel. The routes to these tasks have that MTU, because a client
+ * accepts the error about a long packet only from the node that it talks to.
+ */
+function narrowerPeers(view: MeshView, facts: HostFacts): PeerMTUs {
+  const own = meshMTU(view, facts.uplinkMTU);
+  const all = view.peers.map(
+    ({ index, uplinkMTU = MTU_ETHERNET }) =>
+      [index, Math.max(MTU_MIN, meshMTU(view, uplinkMTU))] as const,
+  );
+  return new Map(all.filter(([, mtu]) => mtu < own));
+}
+
+function withMTU(route: Route, mtu: number | undefined): Route {
+  return mtu === undefined ? route : { ...route, mtu };
 }
 
 function tunnel(view: MeshView, facts: HostFacts): VxlanLink {
@@ -91,14 +112,15 @@ function neighbours({ peers, subnet, subnet6 }: MeshView): [string, string][] {
  * connects to itself. Redirects count against the ICMP rate limit of an address, and the next "port unreachable" would
  * be dropped.
  */
-function routes(view: MeshView, ways: Ways): Map<string, Route> {
+function routes(view: MeshView, ways: Ways, mtus: PeerMTUs): Map<string, Route> {
   const main = { table: "main", device: LINK };
   const made: Route[] = view.peers.map((peer) => ({ ...main, destination: peer.overlayAddress }));
   for (const endpoint of endpointsByAddress(view).values()) {
     const way = ways.of(endpoint);
     if (way?.kind !== "remote") continue;
     const via = way.via.overlayAddress;
-    made.push({ table: "main", destination: endpoint.address, device: LINK, via });
+    const route = { table: "main", destination: endpoint.address, device: LINK, via };
+    made.push(withMTU(route, mtus.get(way.via.index)));
   }
   for (const { address } of view.localLinks) {
     const way = ways.local(address);
@@ -109,7 +131,8 @@ function routes(view: MeshView, ways: Ways): Map<string, Route> {
   // that have no default route.
   made.push({ table: "main", destination: view.subnet, device: NOWHERE });
   for (const peer of view.peers) made.push(replyRoute(peer.index, peer.overlayAddress));
-  const all = view.subnet6 === undefined ? made : [...made, ...routes6(view, view.subnet6, ways)];
+  const all =
+    view.subnet6 === undefined ? made : [...made, ...routes6(view, view.subnet6, ways, mtus)];
   const byKey = new Map<string, Route>();
   for (const route of all) byKey.set(routeKey(route), route);
   return byKey;
@@ -119,7 +142,7 @@ function routes(view: MeshView, ways: Ways): Map<string, Route> {
  * Like the IPv4 routes, but tasks are on-link: the kernel refuses an address as its own next hop if the address was on
  * another node before. Tasks that do not serve IPv6 have no route.
  */
-function routes6(view: MeshView, subnet6: string, ways: Ways): Route[] {
+function routes6(view: MeshView, subnet6: string, ways: Ways, mtus: PeerMTUs): Route[] {
   const main = { table: "main", device: LINK };
   const of = (address: string) => ipv6Of(subnet6, view.subnet, address);
   const made: Route[] = view.peers.map((peer) => ({
@@ -129,7 +152,8 @@ function routes6(view: MeshView, subnet6: string, ways: Ways): Route[] {
   for (const endpoint of endpointsByAddress(view).values()) {
     const way = ways.of(endpoint);
     if (way?.kind !== "remote" || endpoint.ipv6Ports === undefined) continue;
-    made.push({ ...main, destination: of(endpoint.address), via: of(way.via.overlayAddress) });
+    const route = { ...main, destination: of(endpoint.address), via: of(way.via.overlayAddress) };
+    made.push(withMTU(route, mtus.get(way.via.index)));
   }
   for (const { address, address6 } of view.localLinks) {
     const way = ways.local(address);

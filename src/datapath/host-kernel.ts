@@ -1,17 +1,14 @@
 /** Reads the mesh's part of this host's kernel, and changes it by plans. All calls but `look` need a turn. */
-import { defined } from "../base/defined.ts";
-import { tunnelAddressOf } from "../mesh/mesh.ts";
 import type { Drift } from "./audit/describe.ts";
 import type { DatapathParts } from "./datapath-parts.ts";
 import type { FirewallsFound } from "./firewalls/host-firewalls.ts";
 import type { HostFacts } from "./host/facts.ts";
 import type { NetworkState } from "./ip/ip-state.ts";
-import { vxlanOverhead } from "./kernel-names.ts";
 import { isEmpty, type Plan, startsEncrypting } from "./kernel-plan.ts";
 import type { KernelState } from "./kernel-state.ts";
 import type { MeshView } from "./mesh-view.ts";
 import type { ViewOnHost } from "./narrow-views.ts";
-import type { OverlaysFound, OverlayUplink } from "./overlay/overlay-datapath.ts";
+import type { OverlaysFound } from "./overlay/overlay-datapath.ts";
 import { type KernelReading, readKernel } from "./read-back.ts";
 
 /** The mesh that the datapath keeps in the kernel. */
@@ -91,9 +88,4 @@ export class HostKernel {
     this.#parts.turns.noteChange();
     return await this.#parts.firewalls.repair();
   }
-}
-
-export function overlayUplink({ view, facts }: ViewOnHost): OverlayUplink {
-  const mtu = facts.uplinkMTU - vxlanOverhead(tunnelAddressOf(view.self));
-  return { mtu, ...defined({ localAddress: facts.localAddress }) };
 }

@@ -56,6 +56,7 @@ export function narrow(
 function isSameHost(a: HostFacts, b: HostFacts): boolean {
   return (
     a.ipv6 === b.ipv6 &&
+    a.uplinkMTU === b.uplinkMTU &&
     a.filtersPaths === b.filtersPaths &&
     a.filtersPaths6 === b.filtersPaths6 &&
     a.dropsInput6 === b.dropsInput6 &&
@@ -71,6 +72,7 @@ function isSameMesh(a: MeshView, b: MeshView): boolean {
   const meshOf = ({ self, peers, subnet, subnet6, vni, encrypted, dataPathPort }: MeshView) => [
     ...[self, peers, subnet, subnet6, vni, encrypted, dataPathPort],
   ];
+  if (a.mtu !== b.mtu) return false;
   return a.reservesTooWidely === b.reservesTooWidely && isDeepStrictEqual(meshOf(a), meshOf(b));
 }
 

@@ -74,7 +74,6 @@ export const TRIAL_OVERLAY_HOST: OverlayHost = {
   tunnelAddress: node(1).underlayAddress,
   dataPathPort: TRIAL_VIEW.dataPathPort,
   ipv6: false,
-  mtu: 1450,
   peers: new Map([[2, node(2).underlayAddress]]),
 };
 

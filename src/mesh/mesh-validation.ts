@@ -9,7 +9,7 @@ import { isDeepStrictEqual } from "node:util";
 import { defined } from "../base/defined.ts";
 import { contains, formatCidr, parseCidr } from "../cluster/cidr.ts";
 import { formatCidr6, parseCidr6, reachableAddress } from "../cluster/cidr6.ts";
-import { MTU_MAX, MTU_MIN, VNI_MAX, VNI_MIN } from "../cluster/network-constants.ts";
+import { isMTU, VNI_MAX, VNI_MIN } from "../cluster/network-constants.ts";
 import { PORT_PROTOCOLS } from "../cluster/objects/ports.ts";
 import { parseNetworks, parsePlaces } from "../cluster/publish-labels.ts";
 import {
@@ -117,12 +117,11 @@ function isValidConfig(network: MeshNetwork, what: string, refused: string[]): b
     })
     .every(Boolean);
   const isVNI = isWithin(vni, VNI_MAX) && (isIngress || vni >= VNI_MIN);
-  const isMTU = mtu === undefined || (isWithin(mtu, MTU_MAX) && mtu >= MTU_MIN);
   const port = isIngress ? network.dataPathPort : PORT_MAX;
   return (
     areSubnets &&
     passes(isVNI, refused, `${what}: VNI`, vni) &&
-    passes(isMTU, refused, `${what}: MTU`, mtu) &&
+    passes(mtu === undefined || isMTU(mtu), refused, `${what}: MTU`, mtu) &&
     passes(isWithin(port, PORT_MAX), refused, `${what}: port`, port)
   );
 }
@@ -137,6 +136,8 @@ function validNode(node: MeshNode, refused: string[]): MeshNode | undefined {
   }
   if (!passes(isIPv4(overlayAddress), refused, `${what}: overlay address`, overlayAddress))
     return undefined;
+  const { uplinkMTU: mtu } = node;
+  if (!passes(mtu === undefined || isMTU(mtu), refused, `${what}: MTU`, mtu)) return undefined;
   const addresses = node.addresses.filter((one) =>
     passes(isAddress(one), refused, `${what}: address`, one),
   );

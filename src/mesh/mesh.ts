@@ -33,6 +33,8 @@ export interface MeshNode {
   readonly underlayAddress: string;
   /** The address for VXLAN packets. `underlayAddress` when absent. */
   readonly tunnelAddress?: string;
+  /** The MTU of the link that the node's tunnels use. Ethernet's when absent. */
+  readonly uplinkMTU?: number;
   /** The node's address in the ingress network. */
   readonly overlayAddress: string;
   /** All addresses that the node may use as a client, IPv4 and IPv6. */

@@ -113,6 +113,7 @@ test("the mesh is whole again after a gap too", () => {
 
 /** Every property, so that this does not compile while a new one is missing. */
 const NODE: Required<MeshNode> = {
+  uplinkMTU: 1400,
   ...{ nodeID: "n1", index: 1, underlayAddress: "192.168.99.100", overlayAddress: "10.255.0.2" },
   ...{ addresses: ["192.168.99.100"], tunnelAddress: "10.1.0.2", down: true },
   ...{ publishDefault: ["eth1"], interfaces: [{ name: "eth1", addresses: ["10.1.0.2"] }] },

@@ -44,10 +44,10 @@ batch("ip", [
   "link set wx001001 type bridge_slave learning off flood off",
   "link add wob1 type veth peer name wcb1", "link set wob1 master wb001001 up",
   "route add 10.255.0.5 dev wva1 scope global ${PROTO}",
-  "route add 10.255.0.9 via 10.255.0.2 dev weft0 onlink ${PROTO}",
+  "route add 10.255.0.9 via 10.255.0.2 dev weft0 onlink ${PROTO} mtu lock 1350",
   "route add 10.255.0.0/16 dev weft0 table 4096 ${PROTO}",
   "route add default via 169.254.254.1 dev weft0 onlink table 4097 ${PROTO}",
-  "route add fd12::aff:9 via fd12::aff:2 dev weft0 onlink ${PROTO}",
+  "route add fd12::aff:9 via fd12::aff:2 dev weft0 onlink ${PROTO} mtu lock 1350",
   "route add ::/0 via fe80::2 dev weft0 onlink table 4097 ${PROTO}",
   "route add 198.51.100.0/24 dev eth0",
   ...Array.from({ length: ${ROUTES} }, (_, n) =>
@@ -96,7 +96,7 @@ describe("a host's listing", { skip: whyNot() }, () => {
     assert.deepEqual(Object.fromEntries(sizes), {
       ...{ links: 1, taskLinks: 1, addresses: 2, routes: ROUTES + 6, rules: 2 },
       ...{ neighbours: 1, fdb: 1 },
-      ...{ bridges: 1, tunnels: 1, ports: 2, entries: 2, remotes: 1, sysctls: 3 },
+      ...{ bridges: 1, tunnels: 1, ports: 2, entries: 2, remotes: 1, sysctls: 5 },
     });
   });
 });

@@ -8,6 +8,7 @@ import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
+import { MTU_ETHERNET } from "../../cluster/network-constants.ts";
 import type { PortProblem } from "../../cluster/objects.ts";
 import type { HistoryStep } from "../../datapath/conntrack/flow-history.ts";
 import type { HostTrace, TraceQuestion } from "../../datapath/host-trace.ts";
@@ -40,6 +41,8 @@ const FAILURES_TOLERATED = 10;
 export interface MeshApplied {
   /** Whether the mesh has IPv6 on this host. */
   readonly ipv6: boolean;
+  /** The MTU of the link that the tunnels use. */
+  readonly uplinkMTU?: number;
   /** Addresses of the interfaces to which services limit their ports. */
   readonly interfaces?: InterfaceAddresses;
   /** Rules that this host refuses and the mesh works without, each as a sentence. */
@@ -203,10 +206,11 @@ export class MeshApplier {
     const applied = await datapath
       .apply({ ...view, networks })
       .catch((error: unknown) => this.#onFailure(error));
-    const { ipv6, interfaces = new Map(), refused = [] } = applied;
+    const { ipv6, uplinkMTU = MTU_ETHERNET, interfaces = new Map(), refused = [] } = applied;
     this.#failures = 0;
     this.#setKernelProblems(refused);
     facts.set("ipv6", ipv6);
+    facts.set("uplinkMTU", uplinkMTU);
     this.#placeless = portsWithoutAddress(view, interfaces);
     this.#setProblems();
     // Names follow the rules, so that each name resolves to an address that answers. The confirmation follows the

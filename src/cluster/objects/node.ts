@@ -83,6 +83,8 @@ export interface NodeDescription {
    * addresses.
    */
   readonly publishDefault?: readonly string[];
+  /** The MTU of the link that the node's tunnels use. Absent for Ethernet's 1500, and from earlier versions. */
+  readonly uplinkMTU?: number;
   readonly tlsInfo?: TLSInfo;
   /** Whether the node reports that its last serving task is renewed. Earlier versions do not. */
   readonly tellsRenewed?: true;

@@ -4,7 +4,7 @@ import type { DatapathParts } from "../datapath-parts.ts";
 import { OPEN_GATE } from "../gate.ts";
 import { PolledSettings } from "../host/polled-settings.ts";
 import { readSysctls } from "../host/sysctl.ts";
-import { type HostKernel, type HostLook, type KeptMesh, overlayUplink } from "../host-kernel.ts";
+import { type HostKernel, type HostLook, type KeptMesh } from "../host-kernel.ts";
 import { isEmpty, type Plan, plan } from "../kernel-plan.ts";
 import { EMPTY_STATE, type KernelState } from "../kernel-state.ts";
 import { remembered } from "../known-state.ts";
@@ -40,7 +40,7 @@ export class KernelAudit {
     this.#driftLog = new DriftLog(parts);
   }
 
-  /** Calls back when an audit finds other addresses on interfaces that the view names, or IPv6 turned on or off. */
+  /** Calls back when an audit finds other addresses on interfaces that the view names, another MTU, or IPv6 turned on or off. */
   watchHost(onChange: () => void): void {
     this.#onHostChange = onChange;
   }
@@ -112,7 +112,7 @@ export class KernelAudit {
     if (drifts.length > 0) await nft.run(OPEN_GATE);
     drifts.push(...offload.repair(on));
     if (isOtherHost) this.#onHostChange();
-    drifts.push(...(await overlays.audit(view, overlayUplink(on), seen.overlays)));
+    drifts.push(...(await overlays.audit(view, on.facts.localAddress, seen.overlays)));
     drifts.push(...(await encryption.audit()));
     const noted = this.#note(drifts);
     host.reportHostProblems(view, on.facts);
@@ -132,7 +132,8 @@ export class KernelAudit {
 
   #isOtherHost({ facts }: ViewOnHost): boolean {
     const was = this.#parts.known.appliedFacts ?? facts;
-    return was.ipv6 !== facts.ipv6 || !isDeepStrictEqual(was.interfaces, facts.interfaces);
+    const isOtherLink = was.ipv6 !== facts.ipv6 || was.uplinkMTU !== facts.uplinkMTU;
+    return isOtherLink || !isDeepStrictEqual(was.interfaces, facts.interfaces);
   }
 
   #compare(reading: KernelReading, on: ViewOnHost, haveSettingsDrifted: boolean): Comparison {

@@ -3,10 +3,11 @@
  * most.
  */
 
+import { defined } from "../../base/defined.ts";
 import { kernelHasIPv6 } from "../host/ipv6-host.ts";
 import { ROUTE_PROTOCOL } from "../kernel-names.ts";
 import type { RunTool } from "../run.ts";
-import { type JsonObject, stringOf } from "../tool-json.ts";
+import { type JsonObject, numberOf, objectsOf, stringOf } from "../tool-json.ts";
 import type { DumpedRoutes } from "./dumped-routes.ts";
 import type { Route } from "./ip-state.ts";
 import { listing } from "./listing.ts";
@@ -63,5 +64,6 @@ function decodeRoute(route: JsonObject): Route {
   const table = stringOf(route, "table") ?? "main";
   const device = stringOf(route, "dev") ?? "";
   const to = { table, destination: isDefault6 ? "::/0" : destination, device };
-  return via === undefined ? to : { ...to, via };
+  const [metrics = {}] = objectsOf(route["metrics"] ?? [], "a route's metrics");
+  return { ...to, ...defined({ via, mtu: numberOf(metrics, "mtu") }) };
 }

@@ -85,7 +85,7 @@ function linesOf(command: Exclude<NetworkCommand, SettingCommand>): string[] {
     case "address.delete":
       return [`address delete ${addressOf(command.key)}`];
     case "route.replace":
-      return [`route replace ${routeOf(command.route)}`];
+      return [`route replace ${routeOf(command.route)}${mtuOf(command.route)}`];
     case "route.delete":
       return [`route delete ${routeOf(command.route)}`];
     case "rule.add":
@@ -136,6 +136,11 @@ function routeOf(route: Route): string {
   const { table, destination, device, via } = route;
   const hop = via === undefined ? `dev ${device} scope global` : `via ${via} dev ${device} onlink`;
   return `${destination} ${hop} table ${table} proto ${ROUTE_PROTOCOL}`;
+}
+
+/** Older kernels apply the MTU of an IPv6 route to forwarded packets only if it is locked. */
+function mtuOf({ mtu }: Route): string {
+  return mtu === undefined ? "" : ` mtu lock ${mtu}`;
 }
 
 function ruleOf({ priority, from, mark, mask, table }: RoutingRule): string {

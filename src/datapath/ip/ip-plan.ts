@@ -168,7 +168,7 @@ function addRoutes(actual: NetworkState, desired: NetworkState): NetworkCommand[
   const commands: NetworkCommand[] = [];
   for (const [key, route] of desired.routes) {
     const from = actual.routes.get(key);
-    if (from?.device === route.device && from.via === route.via) continue;
+    if (from?.device === route.device && from.via === route.via && from.mtu === route.mtu) continue;
     commands.push({ kind: "route.replace", route, ...defined({ from }) });
   }
   return commands;

@@ -30,6 +30,8 @@ export interface Route {
   readonly device: string;
   /** The next hop, with the flag onlink. */
   readonly via?: string;
+  /** Absent for the device's MTU. */
+  readonly mtu?: number;
 }
 
 /** A routing rule for marked packets from one subnet. */

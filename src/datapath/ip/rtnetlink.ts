@@ -59,7 +59,9 @@ export const IFA_LOCAL = 2;
 export const RTA_DST = 1;
 export const RTA_OIF = 4;
 export const RTA_GATEWAY = 5;
+const RTA_METRICS = 8;
 export const RTA_TABLE = 15;
+const RTAX_MTU = 2;
 export const RT_TABLE_MAIN = 254;
 const FIB_RULE_INVERT = 2;
 const FRA_SRC = 2;
@@ -158,9 +160,10 @@ export function routesOf(family: typeof AF_INET | typeof AF_INET6, names: LinkNa
           : networkIn(bytes, to, bytes[body.at + 1] ?? 0);
       const device = names.get(numberIn(bytes, find(bytes, attributes, RTA_OIF)) ?? 0) ?? "";
       const via = addressIn(bytes, find(bytes, attributes, RTA_GATEWAY));
-      return via === undefined
-        ? { table, destination, device }
-        : { table, destination, device, via: shared(via) };
+      if (via === undefined) return { table, destination, device };
+      const route = { table, destination, device, via: shared(via) };
+      const mtu = numberIn(bytes, find(bytes, find(bytes, attributes, RTA_METRICS), RTAX_MTU));
+      return mtu === undefined ? route : { ...route, mtu };
     },
   };
 }

@@ -14,10 +14,10 @@ import {
   noLinkLocal,
   tunnelName,
 } from "../../base/overlay-links.ts";
+import { MTU_MAX } from "../../cluster/network-constants.ts";
 import { addressesOf, endpointsOf, type OverlayNetwork } from "../../mesh/mesh.ts";
-import { encryptionOverhead, tunnelSource } from "../encryption/key-namespace.ts";
+import { tunnelSource } from "../encryption/key-namespace.ts";
 import { disableIPv6 } from "../host/facts.ts";
-import { IPV6_MTU_MIN } from "../ipv6.ts";
 import type { OverlayLink } from "../mesh-view.ts";
 import type { BridgePort, OverlayState, TunnelLink } from "./overlay-state.ts";
 
@@ -32,8 +32,6 @@ export interface OverlayHost {
   readonly dataPathPort: number;
   /** Whether the kernel has IPv6. */
   readonly ipv6: boolean;
-  /** The MTU of networks without their own. */
-  readonly mtu: number;
   /** Tunnel addresses of the other members, by index. */
   readonly peers: ReadonlyMap<number, string>;
 }
@@ -67,10 +65,6 @@ export function desiredLinks(place: OverlayHost, networks: readonly LocalNetwork
   return made.state;
 }
 
-function usesIPv6(network: OverlayNetwork | undefined): boolean {
-  return network?.subnets.some(isOfIPv6) === true;
-}
-
 interface RemoteWay {
   readonly bridge: string;
   readonly tunnel: string;
@@ -98,7 +92,7 @@ class Draft {
     const bridge = bridgeName(vni);
     const { bridges, ports, entries, sysctls } = this.state;
     bridges.set(bridge, true);
-    const ipv6 = this.#hasIPv6(network);
+    const { ipv6 } = this.#place;
     for (const [path, value] of bridgeSettings(bridge)) {
       if (ipv6 || !path.startsWith("net/ipv6/")) sysctls.set(path, value);
     }
@@ -110,7 +104,7 @@ class Draft {
   }
 
   #addTunnel(bridge: string, network: OverlayNetwork): void {
-    const { tunnelAddress, localAddress, dataPathPort, selfIndex, peers } = this.#place;
+    const { tunnelAddress, localAddress, dataPathPort, selfIndex, peers, ipv6 } = this.#place;
     const tunnel = tunnelName(network.vni);
     this.state.tunnels.set(tunnel, {
       vni: network.vni,
@@ -118,33 +112,23 @@ class Draft {
       local: tunnelSource(tunnelAddress, localAddress, network.encrypted),
       learning: false,
       proxy: true,
-      mtu: this.#mtuOf(network),
+      // A bridge drops frames that are too long for a port. The device tells their sender the MTU of the route instead.
+      mtu: MTU_MAX,
       ...defined({ encrypted: network.encrypted }),
     });
     this.state.ports.set(tunnel, { bridge, learning: false, flood: false, up: true });
-    for (const [path, value] of this.#hasIPv6(network) ? tunnelSettings(tunnel) : []) {
-      if (path !== disableIPv6(tunnel) || usesIPv6(network)) this.state.sysctls.set(path, value);
+    for (const [path, value] of ipv6 ? tunnelSettings(tunnel) : []) {
+      if (path !== disableIPv6(tunnel) || network.subnets.some(isOfIPv6))
+        this.state.sysctls.set(path, value);
     }
     for (const endpoint of endpointsOf(network)) {
       const peer = peers.get(endpoint.nodeIndex);
       if (endpoint.nodeIndex !== selfIndex && peer !== undefined) {
         const addresses = addressesOf(endpoint);
-        const reached = this.#hasIPv6(network) ? addresses : byFamily(addresses).ipv4;
+        const reached = ipv6 ? addresses : byFamily(addresses).ipv4;
         this.#addRemote({ bridge, tunnel, peer }, reached);
       }
     }
-  }
-
-  /** A network with IPv6 has IPv6's smallest MTU on any path. The host fragments the tunnel's packets that are too long. */
-  #mtuOf(network: OverlayNetwork | undefined): number {
-    const { mtu, tunnelAddress } = this.#place;
-    const encryption = network?.encrypted === true ? encryptionOverhead(tunnelAddress) : 0;
-    return Math.max(network?.mtu ?? mtu - encryption, usesIPv6(network) ? IPV6_MTU_MIN : 0);
-  }
-
-  /** Linux turns IPv6 off on a link with a small MTU. */
-  #hasIPv6(network: OverlayNetwork | undefined): boolean {
-    return this.#place.ipv6 && this.#mtuOf(network) >= IPV6_MTU_MIN;
   }
 
   #addRemote({ bridge, tunnel, peer }: RemoteWay, addresses: readonly string[]): void {

@@ -15,7 +15,7 @@ export async function executeLinks(
   await execute(run, overlayBatches(commands), setIfThere);
 }
 
-/** A link with a small MTU has no IPv6 settings. The next audit sets them. */
+/** A bridge with a port of a small MTU has no IPv6 settings. */
 async function setIfThere({ path, value }: SettingBatch): Promise<void> {
   if (path.startsWith("net/ipv6/") && readSysctl(path) === undefined) return;
   await writeSysctl(path, value);

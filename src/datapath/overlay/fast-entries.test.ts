@@ -49,8 +49,8 @@ describe("the entries of the fast path", () => {
     assert.deepEqual(
       entries?.exits,
       new Map([
-        // By the tunnel with its MTU of 1450, to 192.168.99.101.
-        ["01100000" + "02420a00010d" + "0000", "14000000" + "aa05" + "0000" + "c0a86365"],
+        // By the tunnel with its MTU of 65535, to 192.168.99.101.
+        ["01100000" + "02420a00010d" + "0000", "14000000" + "ffff" + "0000" + "c0a86365"],
         // By the container's link.
         ["01100000" + "02420a00010b" + "0000", "15000000" + "0000" + "0000" + "00000000"],
       ]),

@@ -4,6 +4,7 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
+import { defined } from "../../base/defined.ts";
 import { BRIDGE_PREFIX, PORT_PREFIX, TUNNEL_PREFIX } from "../../base/overlay-links.ts";
 import { tunnelAddressOf } from "../../mesh/mesh.ts";
 import type { Drift } from "../audit/describe.ts";
@@ -44,9 +45,6 @@ export interface OverlayDatapathComponents {
   readonly changing: (work: () => Promise<void>) => Promise<void>;
 }
 
-/** What the networks take from the host's link to the other nodes. */
-export type OverlayUplink = Pick<OverlayHost, "mtu" | "localAddress">;
-
 /** Result of reading the state once. */
 export interface OverlaysFound {
   readonly links: OverlayState;
@@ -85,20 +83,20 @@ export class OverlayDatapath {
     this.#sandboxes = sandboxes;
   }
 
-  /** Resolves with the number of commands. */
-  async apply(view: MeshView, uplink: OverlayUplink): Promise<number> {
+  /** Resolves with the number of commands. `localAddress`: the host's own address behind NAT. */
+  async apply(view: MeshView, localAddress: string | undefined): Promise<number> {
     try {
-      return await this.#applyOnce(view, uplink);
+      return await this.#applyOnce(view, localAddress);
     } catch {
       // The keeper may have made a bridge for its first container, or another program changed something. Read back and
       // try once more.
       this.#actual = undefined;
-      return await this.#applyOnce(view, uplink);
+      return await this.#applyOnce(view, localAddress);
     }
   }
 
-  async #applyOnce(view: MeshView, uplink: OverlayUplink): Promise<number> {
-    const wanted = this.#networksOf(view, uplink);
+  async #applyOnce(view: MeshView, localAddress: string | undefined): Promise<number> {
+    const wanted = this.#networksOf(view, localAddress);
     const difference = await this.#difference(wanted);
     const { links, rules } = difference;
     await this.#execute(view, wanted, difference);
@@ -113,9 +111,13 @@ export class OverlayDatapath {
   }
 
   /** Repairs differences between the state that was read and the view, and returns them. */
-  async audit(view: MeshView, uplink: OverlayUplink, found: OverlaysFound): Promise<Drift[]> {
+  async audit(
+    view: MeshView,
+    localAddress: string | undefined,
+    found: OverlaysFound,
+  ): Promise<Drift[]> {
     this.#actual = undefined;
-    const wanted = this.#networksOf(view, uplink);
+    const wanted = this.#networksOf(view, localAddress);
     const difference = differenceFrom(found, wanted);
     const drifts = await this.#execute(view, wanted, difference);
     return [
@@ -212,8 +214,8 @@ export class OverlayDatapath {
   }
 
   /** Returns the same objects for unchanged networks, and for an unchanged host. */
-  #networksOf(view: MeshView, uplink: OverlayUplink): Networks {
-    const place = placeOf(view, uplink);
+  #networksOf(view: MeshView, localAddress: string | undefined): Networks {
+    const place = placeOf(view, localAddress);
     const isSame = isDeepStrictEqual(this.#place, place);
     this.#place = isSame && this.#place !== undefined ? this.#place : place;
     return { place: this.#place, local: this.#localNetworks(view) };
@@ -235,13 +237,13 @@ function differenceFrom({ links, rules }: OverlaysFound, wanted: Networks): Diff
   };
 }
 
-function placeOf(view: MeshView, uplink: OverlayUplink): OverlayHost {
+function placeOf(view: MeshView, localAddress: string | undefined): OverlayHost {
   return {
     selfIndex: view.self.index,
     tunnelAddress: tunnelAddressOf(view.self),
     dataPathPort: view.dataPathPort,
     ipv6: kernelHasIPv6(),
-    ...uplink,
+    ...defined({ localAddress }),
     peers: new Map(view.peers.map((peer) => [peer.index, tunnelAddressOf(peer)])),
   };
 }

@@ -215,7 +215,7 @@ describe("the links of overlay networks", () => {
     );
     assert.ok(
       lines.includes(
-        "link add wx001001 mtu 1450 type vxlan id 4097 dstport 4789 local 192.168.99.100 nolearning proxy ttl 64",
+        "link add wx001001 mtu 65535 type vxlan id 4097 dstport 4789 local 192.168.99.100 nolearning proxy ttl 64",
       ),
     );
     assert.ok(lines.includes("net/ipv4/conf/wb001001/forwarding = 0"));
@@ -250,10 +250,10 @@ describe("the links of overlay networks", () => {
     assert.deepEqual([...linkPlan.additions, ...linkPlan.removals], []);
   });
 
-  it("have no IPv6 with a small MTU", () => {
+  it("have no IPv6 on a kernel without it", () => {
     const services = [makeService(["10.0.1.2"], [makeEndpoint(12, 2)])];
-    const narrowOne = makeNetwork(4097, { services, mtu: 1200 });
-    const wanted = desiredLinks(makePlace(), [local(narrowOne)]);
+    const network = makeNetwork(4097, { services });
+    const wanted = desiredLinks({ ...makePlace(), ipv6: false }, [local(network)]);
     assert.deepEqual([...wanted.neighbours.keys()], ["wx001001 10.0.1.12"]);
     assert.ok(![...wanted.sysctls.keys()].some((path) => path.startsWith("net/ipv6/")));
   });

@@ -2,15 +2,18 @@
 import {
   BRIDGE_PREFIX,
   bridgeSettings,
+  type LinkSetting,
   PORT_PREFIX,
   TUNNEL_PREFIX,
   vniOfLink,
 } from "../../base/overlay-links.ts";
-import { readSysctl, readSysctls } from "../host/sysctl.ts";
+import { disableIPv6 } from "../host/facts.ts";
+import { readSysctls } from "../host/sysctl.ts";
 import type { HostListing } from "../ip/host-listing.ts";
 import { detailsOf, hasWord, isUp, nameOf, vxlanOf } from "../ip/listing.ts";
+import { IPV6_MTU_MIN } from "../ipv6.ts";
 import type { JsonObject } from "../tool-json.ts";
-import { stringOf } from "../tool-json.ts";
+import { numberOf, stringOf } from "../tool-json.ts";
 import { tunnelSettings } from "./desired-links.ts";
 import type { BridgePort, OverlayState, TunnelLink } from "./overlay-state.ts";
 
@@ -18,6 +21,10 @@ export function decodeLinks({ links, neighbours, fdb }: HostListing): OverlaySta
   const bridges = links.filter((link) => isNetworkLink(link, BRIDGE_PREFIX));
   const tunnels = links.filter((link) => isNetworkLink(link, TUNNEL_PREFIX));
   const ports = links.filter((link) => nameOf(link).startsWith(PORT_PREFIX));
+  const settings = [
+    ...bridges.map(nameOf).flatMap(bridgeSettings),
+    ...tunnels.map(nameOf).flatMap(tunnelSettings),
+  ];
   return {
     bridges: new Map(bridges.map((link) => [nameOf(link), isUp(link)])),
     tunnels: new Map(tunnels.map((link) => [nameOf(link), tunnelOf(link)])),
@@ -39,17 +46,16 @@ export function decodeLinks({ links, neighbours, fdb }: HostListing): OverlaySta
           stringOf(one, "lladdr") ?? "",
         ]),
     ),
-    sysctls: settingsOf(bridges.map(nameOf), tunnels.map(nameOf)),
+    sysctls: new Map([...withoutIPv6(ports), ...readSysctls(settings.map(([path]) => path))]),
   };
 }
 
-/** A bridge has the MTU of its smallest port. If that leaves it without IPv6, it is as it should be. */
-function settingsOf(bridges: readonly string[], tunnels: readonly string[]): Map<string, string> {
-  const found = readSysctls(tunnels.flatMap(tunnelSettings).map(([path]) => path));
-  for (const [path, wanted] of bridges.flatMap(bridgeSettings)) {
-    found.set(path, readSysctl(path) ?? wanted);
-  }
-  return found;
+/** A bridge has the MTU of its smallest port. If a container's link leaves it without IPv6, it is as it should be. */
+function withoutIPv6(ports: readonly JsonObject[]): readonly LinkSetting[] {
+  return ports
+    .filter((port) => (numberOf(port, "mtu") ?? IPV6_MTU_MIN) < IPV6_MTU_MIN)
+    .flatMap((port) => stringOf(port, "master") ?? [])
+    .map((bridge) => [disableIPv6(bridge), "1"]);
 }
 
 function isNetworkLink(link: JsonObject, prefix: string): boolean {

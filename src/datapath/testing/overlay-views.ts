@@ -16,7 +16,6 @@ export function makePlace(overrides: Partial<OverlayHost> = {}): OverlayHost {
     tunnelAddress: "192.168.99.100",
     dataPathPort: 4789,
     ipv6: true,
-    mtu: 1450,
     peers: new Map([
       [2, "192.168.99.101"],
       [3, "192.168.99.102"],

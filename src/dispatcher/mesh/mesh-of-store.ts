@@ -219,13 +219,13 @@ function meshNodeOf(node: Node | undefined, family: 4 | 6 | undefined): MeshNode
     (address) => reachableAddress(address) !== undefined,
   );
   if (hasLeft(node) || !areAddresses || !isOfFamily) return undefined;
-  const { addresses = [], publishDefault, interfaces } = node.description ?? {};
+  const { addresses = [], publishDefault, interfaces, uplinkMTU } = node.description ?? {};
   return {
     ...{ nodeID: node.id, index: node.index, underlayAddress },
     ...{ overlayAddress: node.ingressAddress, addresses },
     ...defined({
       tunnelAddress: tunnelAddress === underlayAddress ? undefined : tunnelAddress,
-      ...{ publishDefault, interfaces },
+      ...{ publishDefault, interfaces, uplinkMTU },
       down: isOutOfService(node) ? (true as const) : undefined,
     }),
   };

@@ -36,23 +36,31 @@ type Either<A, B> = Pick<A | B, keyof (A | B)> & Partial<Without<A, B>> & Partia
 type Without<A, B> = Omit<A, keyof (A | B)>;
 
 export function encodeNode(node: MeshNode) {
-  const { nodeID: nodeId, addresses, publishDefault = [], interfaces = [], ...rest } = node;
+  const {
+    nodeID: nodeId,
+    addresses,
+    publishDefault = [],
+    interfaces = [],
+    uplinkMTU,
+    ...rest
+  } = node;
   return {
     ...{ ...rest, nodeId, addresses: [...addresses], publishDefault: [...publishDefault] },
+    ...present({ uplinkMtu: uplinkMTU }),
     interfaces: interfaces.map((one) => ({ name: one.name, addresses: [...one.addresses] })),
   };
 }
 
 export function decodeNode(message: MeshNodeMessage): MeshNode {
   const { nodeId: nodeID, index, underlayAddress, overlayAddress, addresses } = message;
-  const { tunnelAddress, publishDefault, down } = message;
+  const { tunnelAddress, uplinkMtu: uplinkMTU, publishDefault, down } = message;
   const interfaces = message.interfaces.map((one) => ({
     name: one.name,
     addresses: one.addresses,
   }));
   return {
     ...{ nodeID, index, underlayAddress, overlayAddress, addresses },
-    ...present({ tunnelAddress, publishDefault, interfaces, down }),
+    ...present({ tunnelAddress, uplinkMTU, publishDefault, interfaces, down }),
   };
 }
 

@@ -4,6 +4,7 @@ import { defined } from "../../base/defined.ts";
 import { canonicalAddress } from "../../base/ip-address.ts";
 import { isLinkName } from "../../base/link-name.ts";
 import { plainText } from "../../base/plain-text.ts";
+import { isMTU } from "../../cluster/network-constants.ts";
 import type {
   GenericResource,
   Network,
@@ -76,6 +77,7 @@ export function decodeDescription(bytes: Uint8Array): NodeDescription {
     ...(root["publishDefault"] === undefined
       ? {}
       : { publishDefault: decodePlaces(root["publishDefault"]) }),
+    ...(isMTU(root["uplinkMTU"]) ? { uplinkMTU: root["uplinkMTU"] } : {}),
     ...(root["tlsInfo"] === undefined ? {} : { tlsInfo: decodeTLSInfo(root["tlsInfo"]) }),
     ...(root["tellsRenewed"] === true ? { tellsRenewed: true } : {}),
     ...(root["canManage"] === true ? { canManage: true } : {}),

@@ -15,6 +15,8 @@ export interface Ask {
   readonly port: number;
   /** The client's own port. Any port when absent. */
   readonly from?: number;
+  /** The length of a datagram. */
+  readonly bytes?: number;
   /** Timeout in milliseconds. */
   readonly deadlineMs?: number;
 }
@@ -240,7 +242,7 @@ function askUDP(ask: Ask): Promise<string> {
     socket.once("message", (data) => finish(data.toString().trim()));
     // Connected, so that "port unreachable" causes an error.
     socket.bind(ask.from ?? 0, () =>
-      socket.connect(ask.port, ask.address, () => socket.send("?\n")),
+      socket.connect(ask.port, ask.address, () => socket.send("?\n".padEnd(ask.bytes ?? 0))),
     );
   });
 }

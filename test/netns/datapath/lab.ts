@@ -286,10 +286,10 @@ export class Lab implements AsyncDisposable {
   }
 
   /** Like a task that the keeper has connected: a veth pair, a /32 address, and an off-link gateway. */
-  async task(host: Host, name: string, address: string, link: string): Promise<Place> {
+  async task(host: Host, name: string, address: string, link: string, mtu = 1450): Promise<Place> {
     const namespace = await this.#namespace(name);
     await ip([
-      `link add ${link} mtu 1450 netns ${host.namespace} type veth peer name eth0 netns ${namespace}`,
+      `link add ${link} mtu ${mtu} netns ${host.namespace} type veth peer name eth0 netns ${namespace}`,
     ]);
     await ip(
       [
@@ -304,7 +304,7 @@ export class Lab implements AsyncDisposable {
     await ip(
       [
         `addr add ${address}/32 dev eth0`,
-        "link set eth0 mtu 1450 up",
+        `link set eth0 mtu ${mtu} up`,
         `route add ${GATEWAY} dev eth0`,
         `route add default via ${GATEWAY}`,
         `addr add ${ipv6Of(SUBNET6, SUBNET, address)}/128 dev eth0 nodad`,

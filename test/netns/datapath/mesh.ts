@@ -20,6 +20,8 @@ export interface LabTask {
   readonly name: string;
   readonly host: HostName;
   readonly address: string;
+  /** 1450 when absent. */
+  readonly mtu?: number;
 }
 
 /** A test changes it and calls `apply`. */
@@ -47,7 +49,7 @@ export class Mesh {
   async startTasks(): Promise<void> {
     for (const task of this.#tasks) {
       const host = this.#lab.host(task.host);
-      const place = await this.#lab.task(host, task.name, task.address, linkOf(task));
+      const place = await this.#lab.task(host, task.name, task.address, linkOf(task), task.mtu);
       this.places.set(task.name, place);
     }
   }

@@ -32,8 +32,6 @@ import { answersPing } from "../../../src/doctor/ping.ts";
 const [index = "", address = "", peer = ""] = process.argv.slice(2);
 const own = Number(index);
 const VNI = 4_098;
-const UPLINK_MTU = 1_500;
-const VXLAN_OVERHEAD = address.includes(":") ? 70 : 50;
 /** The container's address has this last byte. */
 const byteOf = (host: number) => 10 + host;
 
@@ -68,7 +66,7 @@ async function startContainer(mtu: number): Promise<void> {
 /** Brings the links to this network, as the datapath does. */
 async function setNetwork(encrypted: boolean): Promise<void> {
   const place = makePlace({
-    ...{ selfIndex: own, tunnelAddress: address, mtu: UPLINK_MTU - VXLAN_OVERHEAD },
+    ...{ selfIndex: own, tunnelAddress: address },
     peers: new Map([[3 - own, peer]]),
   });
   const endpoints = [1, 2].map((one) => makeEndpoint(byteOf(one), one));

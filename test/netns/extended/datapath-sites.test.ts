@@ -1,23 +1,27 @@
-/** One host on the LAN, and two behind 1:1 NAT at different sites, where they have the same private address. */
+/**
+ * One host on the LAN, and two behind 1:1 NAT at different sites, where they have the same private address. The last site has
+ * a smaller MTU.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import type { MeshView } from "../../../src/datapath/mesh-view.ts";
 import { until } from "../../../src/lab/until.ts";
 import type { MeshNode } from "../../../src/mesh/mesh.ts";
-import { CLIENT, type Host, Lab, type Place, whyNot } from "../datapath/lab.ts";
+import { CLIENT, type Host, inNamespace, Lab, lan6, type Place, whyNot } from "../datapath/lab.ts";
 import { Mesh } from "../datapath/mesh.ts";
 import { Overlays } from "../datapath/overlays.ts";
 import { moveBehindNAT, PRIVATE_ADDRESS } from "../datapath/sites.ts";
 
 const TASKS = [
   { name: "a1", host: "h1", address: "10.255.0.10", port: 8081 },
-  { name: "c3", host: "h3", address: "10.255.0.12", port: 8083 },
+  { name: "c3", host: "h3", address: "10.255.0.12", port: 8083, mtu: 1350 },
 ] as const;
 const VNI = 4097;
 const CONTAINERS = [
   { name: "x2", host: "h2", vni: VNI, addresses: ["10.0.1.12"] },
-  { name: "y3", host: "h3", vni: VNI, addresses: ["10.0.1.13"] },
+  { name: "y3", host: "h3", vni: VNI, addresses: ["10.0.1.13"], mtu: 1350 },
 ] as const;
+const NARROW_MTU = 1400;
 const BYTES = 200_000;
 
 describe("hosts behind NAT", { skip: whyNot() }, () => {
@@ -32,7 +36,7 @@ describe("hosts behind NAT", { skip: whyNot() }, () => {
     overlays = new Overlays(lab);
     client = await lab.client("client", CLIENT);
     await moveBehindNAT(lab, lab.host("h2"));
-    await moveBehindNAT(lab, lab.host("h3"));
+    await moveBehindNAT(lab, lab.host("h3"), NARROW_MTU);
     overlays.addNetwork(VNI, "10.0.1.0/24");
     await Promise.all([mesh.startTasks(), ...CONTAINERS.map((one) => overlays.start(one))]);
     for (const { name, port } of TASKS) mesh.publish(port, [name]);
@@ -53,6 +57,20 @@ describe("hosts behind NAT", { skip: whyNot() }, () => {
     for (const host of lab.hosts) assert.deepEqual(await host.audit(), []);
   });
 
+  it("tell a client the MTU of the task's host, in the name of the address that it talks to", async () => {
+    const { address: entry } = lab.host("h1");
+    for (const address of [entry, lan6(entry)]) {
+      const ask = { protocol: "udp", address, port: 8083, bytes: 1400, deadlineMs: 1_000 } as const;
+      await until(async () => (await client.ask(ask)).startsWith("c3 "), {
+        what: `an answer from ${address}`,
+      });
+      assert.match(
+        await inNamespace(client.namespace, ["ip", "route", "get", address]),
+        /mtu 1350\b/,
+      );
+    }
+  });
+
   it("reach a task on a host with the same private address as their own", async () => {
     const { place, node } = lab.host("h2");
     const ask = { protocol: "tcp", address: PRIVATE_ADDRESS, port: 8083 } as const;
@@ -62,7 +80,8 @@ describe("hosts behind NAT", { skip: whyNot() }, () => {
   it("connect the containers of an overlay network", async () => {
     const ask = { protocol: "tcp", address: "10.0.1.13", port: 80 } as const;
     assert.equal(await overlays.place("x2").call({ call: "echo", ...ask, bytes: BYTES }), BYTES);
-    assert.equal(await overlays.place("x2").ask({ ...ask, protocol: "udp" }), "y3 10.0.1.12");
+    const longest = { ...ask, protocol: "udp", bytes: 1422 } as const;
+    assert.equal(await overlays.place("x2").ask(longest), "y3 10.0.1.12");
   });
 
   it("follow a new private address, and prefer the one that the user has named", async () => {
@@ -91,6 +110,8 @@ describe("hosts behind NAT", { skip: whyNot() }, () => {
   }
 
   function described(node: MeshNode): MeshNode {
-    return node.nodeID === "h1" ? node : { ...node, addresses: [PRIVATE_ADDRESS] };
+    if (node.nodeID === "h1") return node;
+    const mtu = node.nodeID === "h3" ? { uplinkMTU: NARROW_MTU } : {};
+    return { ...node, ...mtu, addresses: [PRIVATE_ADDRESS] };
   }
 });

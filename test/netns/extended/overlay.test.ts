@@ -244,7 +244,7 @@ describe("overlay networks", { skip: whyNot() }, () => {
     assert.equal(await bridged(host("h1")), settled);
   });
 
-  it("packets that are too long do not enter the tunnel", async () => {
+  it("the sender of a packet that is too long for the tunnel learns its MTU", async () => {
     const { namespace } = overlays.place("a1");
     const port = linkOf({ name: "a1" });
     const setMTU = async (mtu: string) => {
@@ -252,11 +252,9 @@ describe("overlay networks", { skip: whyNot() }, () => {
       await inNamespace(namespace, ["ip", "link", "set", "eth0", "mtu", mtu]);
     };
     await setMTU("4000");
-    const [before, sentBefore] = [await bridged(host("h1")), await sent(host("h1"))];
     const long = ["ping", "-c", "1", "-W", "1", "-M", "do", "-s", "2000", "10.0.1.13"];
     await assert.rejects(inNamespace(namespace, long));
-    assert.ok((await bridged(host("h1"))) > before, "the bridge has dropped it");
-    assert.equal(await sent(host("h1")), sentBefore);
+    assert.match(await inNamespace(namespace, ["ip", "route", "get", "10.0.1.13"]), /mtu 1450\b/);
     await setMTU("1450");
   });
 
@@ -298,10 +296,6 @@ describe("overlay networks", { skip: whyNot() }, () => {
     assert.equal(await overlays.place("a1").call(echo), bytes);
     const fits = ["ping", "-c", "1", "-W", `${ANSWERED_S}`, "-M", "do", "-s", "1422", "10.0.1.13"];
     await inNamespace(overlays.place("a1").namespace, fits);
-    assert.match(await host("h1").run("ip", "link", "show", tunnelName(ONE)), /mtu 1450 /);
-    overlays.networks.set(TWO, { ...must(overlays.networks.get(TWO)), mtu: 1300 });
-    await overlays.apply();
-    assert.match(await host("h1").run("ip", "link", "show", tunnelName(TWO)), /mtu 1300 /);
   });
 
   for (const protocol of ["tcp", "udp"] as const) {
@@ -607,9 +601,4 @@ async function bridged(host: Host): Promise<number> {
 async function sent(host: Host): Promise<number> {
   const listed = await host.run("nft", "list", "table", "ip", "probe");
   return Number(/packets (\d+)/.exec(listed)?.[1]);
-}
-
-function must<T>(value: T | undefined): T {
-  if (value === undefined) throw new Error("not there");
-  return value;
 }

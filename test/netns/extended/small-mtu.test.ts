@@ -9,6 +9,9 @@ const WITH_IPV6 = 4098;
 const TASKS = [
   { name: "a1", host: "h1", vni: PLAIN, mtu: 1230, addresses: ["10.0.1.11"] },
   { name: "b2", host: "h2", vni: PLAIN, mtu: 1230, addresses: ["10.0.1.12"] },
+  // These have started before the hosts' MTU was lowered.
+  { name: "old1", host: "h1", vni: PLAIN, mtu: 1450, addresses: ["10.0.1.21"] },
+  { name: "old2", host: "h2", vni: PLAIN, mtu: 1450, addresses: ["10.0.1.22"] },
   { name: "c1", host: "h1", vni: WITH_IPV6, mtu: 1280, addresses: ["10.0.2.11", "fd00:2::11"] },
   { name: "d2", host: "h2", vni: WITH_IPV6, mtu: 1280, addresses: ["10.0.2.12", "fd00:2::12"] },
 ] as const;
@@ -19,7 +22,7 @@ describe("hosts with an MTU of 1280", { skip: whyNot() }, () => {
   let overlays: Overlays;
 
   before(async () => {
-    lab = await Lab.make();
+    lab = await Lab.make(["h1", "h2"]);
     overlays = new Overlays(lab);
     overlays.addNetwork(PLAIN, "10.0.1.0/24");
     overlays.addNetwork(WITH_IPV6, "10.0.2.0/24", "fd00:2::/64");
@@ -47,13 +50,14 @@ describe("hosts with an MTU of 1280", { skip: whyNot() }, () => {
       const { ipv6 } = await host.apply({ ...overlays.view(host), localLinks });
       assert.equal(ipv6, mtu === 1500);
       await assertStreams();
-      for (const each of [host, lab.host("h2")]) assert.deepEqual(await each.audit(), []);
+      for (const each of lab.hosts) assert.deepEqual(await each.audit(), []);
     }
   });
 
   async function assertStreams(): Promise<void> {
     for (const [client, address] of [
       ["a1", "10.0.1.12"],
+      ["old1", "10.0.1.22"],
       ["c1", "10.0.2.12"],
       ["c1", "fd00:2::12"],
     ] as const) {
