@@ -17,7 +17,7 @@ replace_other_units() {
 
 # Weft starts beside an Engine in swarm mode too, because `weft import` needs it there.
 mention_swarm_mode() {
-  # Where Weft answers at the Engine's usual socket, the Engine's own is beside it.
+  # The Engine's socket has another path while Weft answers at the usual one.
   engine=/run/docker-engine.sock
   [ -L /run/docker.sock ] || engine=/run/docker.sock
   state=$(timeout 10 docker -H "unix://$engine" info --format '{{.Swarm.LocalNodeState}}' 2>/dev/null || true)

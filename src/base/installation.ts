@@ -20,13 +20,6 @@ export interface Installation {
   page(name: string): string;
 }
 
-/** By the package's file `format` (packaging/contents.sh). No repository has Weft, so each command needs the package's file. */
-const REINSTALL_COMMANDS: Readonly<Record<string, string>> = {
-  deb: "apt-get install --reinstall ./weft_VERSION_ARCH.deb",
-  rpm: "dnf reinstall ./weft-VERSION.ARCH.rpm",
-  tarball: "weft-VERSION/install.sh",
-};
-
 export function installationAt(root: string): Installation {
   if (existsSync(join(root, "Makefile"))) {
     return {
@@ -46,15 +39,19 @@ export function installationAt(root: string): Installation {
   }
   return {
     kind: "package",
-    repairCommand: REINSTALL_COMMANDS[formatAt(root)] ?? "the installation again",
+    repairCommand: reinstallCommand(root),
     startCommand: "systemctl enable --now weft-keeper weft",
     page: (name) => join("/usr/share/doc/weft", name),
   };
 }
 
-function formatAt(root: string): string {
+/** Each package names its format in a file (packaging/contents.sh). No repository has Weft, so the commands need the package's file. */
+function reinstallCommand(root: string): string {
   const file = join(root, "format");
-  return existsSync(file) ? readFileSync(file, "utf8").trim() : "";
+  const format = existsSync(file) ? readFileSync(file, "utf8").trim() : "deb";
+  if (format === "rpm") return "dnf reinstall ./weft-VERSION.ARCH.rpm";
+  if (format === "tarball") return "weft-VERSION/install.sh";
+  return "apt-get install --reinstall ./weft_VERSION_ARCH.deb";
 }
 
 export const installation: Installation = installationAt(INSTALLATION_ROOT);
