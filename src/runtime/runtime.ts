@@ -180,6 +180,7 @@ export interface Runtime {
   containerRoot(): Promise<FileOwner>;
   /** Pulls the image, unless its reference has a digest and it is local. Falls back to the local image. */
   ensureImage(image: string, init?: EnsureImageInit): Promise<void>;
+  /** Containers get no IPv6 address in a network without such a subnet. */
   ensureNetwork(network: RuntimeNetwork): Promise<void>;
   /** Makes a network with a driver of the runtime's own. Throws if it needs settings that this host lacks. */
   ensureLocalNetwork(network: LocalNetwork): Promise<void>;

@@ -132,14 +132,3 @@ function extraHostsOf(line: string): readonly string[] {
   const [address, ...names] = line.trim().split(/\s+/);
   return names.map((name) => `${name}:${address}`);
 }
-
-/** Removes IPv6 addresses in these networks, which have no IPv6 on this host. */
-export function withoutIPv6(config: ContainerConfig, names: ReadonlySet<string>): ContainerConfig {
-  if (config.networks === undefined) return config;
-  const networks = config.networks.map((network) =>
-    names.has(network.name)
-      ? { ...network, addresses: network.addresses.filter((address) => !isOfIPv6(address)) }
-      : network,
-  );
-  return { ...config, networks };
-}

@@ -1,6 +1,5 @@
 /** Gets everything that a task's container needs to this node: its image, files, volumes and networks. */
 import { UnavailableError } from "../../base/errors.ts";
-import { isOfIPv6 } from "../../base/ip-address.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Mount, Task } from "../../cluster/objects.ts";
 import type { TemplateNode } from "../../cluster/template.ts";
@@ -10,7 +9,7 @@ import type { ContainerConfig, Runtime } from "../../runtime/runtime.ts";
 import { runtimeNetworkOf } from "../engine-networks.ts";
 import type { FactTable } from "../facts.ts";
 import type { NodeVolumes } from "../node-volumes.ts";
-import { containerConfigOf, withoutIPv6 } from "./container-config.ts";
+import { containerConfigOf } from "./container-config.ts";
 import type { TaskFiles } from "./task-files.ts";
 
 export interface ContainerPreparationComponents {
@@ -42,7 +41,8 @@ export class ContainerPreparation {
       volumes: await this.#components.volumes.provide(assignment),
     });
     await this.#provideImage(config.image, assignment, signal);
-    return withoutIPv6(config, await this.#provideNetworks(task));
+    await this.#provideNetworks(task);
+    return config;
   }
 
   /** Resolves with the mounts of the task's secrets and configs. */
@@ -79,10 +79,8 @@ export class ContainerPreparation {
     this.#hasImage = true;
   }
 
-  /** Returns the names of the networks without IPv6. */
-  async #provideNetworks(task: Task): Promise<ReadonlySet<string>> {
+  async #provideNetworks(task: Task): Promise<void> {
     const { facts, runtime } = this.#components;
-    const ipv4Only = new Set<string>();
     for (const { network } of task.networksAttachments) {
       const { mesh, ipv6 = hostHasIPv6() } = facts.now;
       const known = runtimeNetworkOf(mesh, network, ipv6);
@@ -90,9 +88,7 @@ export class ContainerPreparation {
         throw new UnavailableError(`network ${network.name} is not known here yet`);
       }
       await runtime.ensureNetwork(known);
-      if (!known.subnets.some(isOfIPv6)) ipv4Only.add(known.name);
     }
     for (const network of task.localNetworks ?? []) await runtime.ensureLocalNetwork(network);
-    return ipv4Only;
   }
 }

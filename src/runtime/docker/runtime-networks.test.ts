@@ -34,6 +34,33 @@ it("takes users' containers out of a network of Weft's before it removes it", as
   ]);
 });
 
+it("gives new containers the addresses that a used network has, after the host gains or loses IPv6", async () => {
+  const [subnets, addresses] = [
+    ["10.255.0.0/16", "fd00::/64"],
+    ["10.255.0.9", "fd00::9"],
+  ];
+  for (const [before, now] of [
+    [1, 1],
+    [1, 2],
+    [2, 1],
+  ]) {
+    const network = {
+      ...{ Id: "4bz2", Name: "ingress", Driver: "weft", Labels: { "weft.network": "ingress" } },
+      IPAM: { Driver: "weft", Config: subnets.slice(0, before).map((Subnet) => ({ Subnet })) },
+    };
+    await using engine = await FakeEngine.serve((request, response) => {
+      if (request.method === "DELETE") response.statusCode = 403;
+      response.end(JSON.stringify(network));
+    });
+    const networks = new EngineNetworks(engine.client);
+    await networks.ensure({ name: "ingress", subnets: subnets.slice(0, now) });
+    assert.deepEqual(
+      networks.addressesIn({ name: "ingress", addresses }),
+      addresses.slice(0, before),
+    );
+  }
+});
+
 it("sweeps what it can where a container is still on one of the networks", async () => {
   const networks = ["busy", "idle"].map((name) => ({
     ...{ Id: `id-${name}`, Name: name, Driver: "weft", Labels: { "weft.network": name } },

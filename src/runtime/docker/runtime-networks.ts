@@ -48,7 +48,7 @@ export class EngineNetworks {
   readonly #client: EngineClient;
   /** One change at a time, because the Engine would create two networks with the same name. */
   readonly #changes = new Serial();
-  /** Networks that lack their IPv6 subnet on the Engine. */
+  /** Networks without an IPv6 subnet on the Engine. */
   readonly #withoutIPv6 = new Set<string>();
   readonly #internal = new Set<string>();
 
@@ -61,13 +61,14 @@ export class EngineNetworks {
     else this.#internal.delete(network.name);
     return this.#changes.run(async () => {
       const found = await this.#find(network.name);
-      if (found !== undefined) {
-        if (!found.ours) throw foreignNetworkError(network.name, found.driver);
-        this.#withoutIPv6.delete(network.name);
-        if (isAsWanted(found, network)) return;
-        if (!(await this.#replace(found, network))) return;
+      if (found?.ours === false) throw foreignNetworkError(network.name, found.driver);
+      const stays = found && (isAsWanted(found, network) || !(await this.#replace(found, network)));
+      if (stays !== true) {
+        await this.#client.call("POST", "/networks/create", { body: networkBody(network) });
       }
-      await this.#client.call("POST", "/networks/create", { body: networkBody(network) });
+      const { subnets } = stays === true ? found : network;
+      if (subnets.some(isOfIPv6)) this.#withoutIPv6.delete(network.name);
+      else this.#withoutIPv6.add(network.name);
     });
   }
 
@@ -157,9 +158,9 @@ export class EngineNetworks {
   }
 
   /**
-   * Removes a network that differs from the wanted one. Resolves with false if it stays in use: a network that lacks
-   * only IPv6 stays while it has containers, and new containers get no IPv6 address. Any other difference throws
-   * UnavailableError until the network's last container has ended.
+   * Removes a network that differs from the wanted one. Resolves with false if it stays in use: a network stays while
+   * it has containers if the host has only gained or lost IPv6. Any other difference throws UnavailableError until the
+   * network's last container has ended.
    */
   async #replace(found: EngineNetwork, wanted: RuntimeNetwork): Promise<boolean> {
     try {
@@ -167,11 +168,7 @@ export class EngineNetworks {
       return true;
     } catch (error) {
       if (!isUsed(error)) throw error;
-      const subnets = wanted.subnets.filter((subnet) => !isOfIPv6(subnet));
-      if (isAsWanted(found, { ...wanted, subnets })) {
-        this.#withoutIPv6.add(wanted.name);
-        return false;
-      }
+      if (isAsWanted(found, onlyIPv4(wanted)) || isAsWanted(onlyIPv4(found), wanted)) return false;
       throw stillUsed(error);
     }
   }
@@ -213,6 +210,10 @@ export class EngineNetworks {
 /** The Engine's refusal to remove a network with a container. */
 function isUsed(error: unknown): boolean {
   return error instanceof ForbiddenError || error instanceof ConflictError;
+}
+
+function onlyIPv4<Network extends Pick<RuntimeNetwork, "subnets">>(network: Network): Network {
+  return { ...network, subnets: network.subnets.filter((subnet) => !isOfIPv6(subnet)) };
 }
 
 function stillUsed(cause: unknown): UnavailableError {
