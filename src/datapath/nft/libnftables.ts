@@ -2,6 +2,7 @@
  * libnftables in process, three to six times faster than running `nft`. There is one context with one call at a time,
  * on another thread, so that a large transaction does not block the event loop.
  */
+import { closeSync, openSync } from "node:fs";
 import { assert } from "../../base/assert.ts";
 import { CrashGuard } from "../../base/crash-guard.ts";
 import { SystemError } from "../../base/errors.ts";
@@ -46,6 +47,24 @@ export function libnftables(): Library {
 /** Whether another thread uses the library. */
 export function isLibnftablesBusy(): boolean {
   return underWay > 0;
+}
+
+/** The library calls select(2), which aborts the process for a descriptor from this number on. */
+const FD_SETSIZE = 1_024;
+/** Node.js' other threads may take some descriptors before the library gets its own. */
+const DESCRIPTORS_PROBED = 8;
+
+/** Whether a new context's socket would get a descriptor that the library can use. */
+export function hasRoomForContext(): boolean {
+  const probes: number[] = [];
+  try {
+    while (probes.length < DESCRIPTORS_PROBED) probes.push(openSync("/dev/null", "r"));
+    return probes.every((descriptor) => descriptor < FD_SETSIZE);
+  } catch {
+    return false;
+  } finally {
+    for (const descriptor of probes) closeSync(descriptor);
+  }
 }
 
 /** The context belongs to the thread's network namespace. */

@@ -10,7 +10,7 @@ import { inNetworkNamespace } from "../../base/netns.ts";
 import type { Conntrack } from "../conntrack/conntrack.ts";
 import { openConntrackIn } from "../conntrack/open-conntrack.ts";
 import { CLOSE_AFTER_MS, EnteredNft } from "../nft/entered-nft.ts";
-import { isLibnftablesBusy, libnftables } from "../nft/libnftables.ts";
+import { hasRoomForContext, isLibnftablesBusy, libnftables } from "../nft/libnftables.ts";
 import type { Nft } from "../nft/nft.ts";
 import { spawnedNft } from "../nft/open-nft.ts";
 import type { RunTool } from "../run.ts";
@@ -78,7 +78,7 @@ function enteredNft(path: string, clock: Clock): Nft | undefined {
 function eitherNft(entered: Nft, spawned: Nft, isLarge: boolean): Nft {
   const free = async (isShort: boolean) => {
     await setImmediate();
-    return isShort && !isLibnftablesBusy() ? entered : spawned;
+    return isShort && !isLibnftablesBusy() && hasRoomForContext() ? entered : spawned;
   };
   return {
     version: entered.version,

@@ -75,7 +75,9 @@ async function systemCalls(): Promise<SystemCalls> {
 
 /** Uses the library if possible, because starting a program delays the container's start. */
 async function nftCommand(): Promise<SystemCalls["nft"]> {
-  const { libnftables, newContext } = await import("../../datapath/nft/libnftables.ts");
+  const { hasRoomForContext, libnftables, newContext } = await import(
+    "../../datapath/nft/libnftables.ts"
+  );
   let library: ReturnType<typeof libnftables>;
   try {
     library = libnftables();
@@ -83,6 +85,7 @@ async function nftCommand(): Promise<SystemCalls["nft"]> {
     return runNftProgram;
   }
   return (transaction) => {
+    if (!hasRoomForContext()) return runNftProgram(transaction);
     const context = newContext(library);
     try {
       return library.run(context, transaction) === 0 ? "" : library.errorOf(context).trim();

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { createSocket, type Socket } from "node:dgram";
 import { once } from "node:events";
+import { closeSync, openSync } from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -129,6 +130,17 @@ describe("a container asks its resolver", { skip: whyNot() }, () => {
   it("a list that is too long is complete over TCP", async () => {
     assert.match(await dig(A, "+noedns", "+ignore", "tasks.web"), /flags: [a-z ]*tc/);
     assert.equal((await short(A, "+noedns", "tasks.web")).length, 80);
+  });
+
+  it("a keeper with thousands of open files still writes a container's rules", async () => {
+    const namespace = await ContainerNamespace.at(pathOf(A));
+    const files = Array.from({ length: 2_000 }, () => openSync("/dev/null", "r"));
+    try {
+      namespace.change("add table ip crowded");
+    } finally {
+      for (const file of files) closeSync(file);
+    }
+    await run("ip", ["netns", "exec", A, "nft", "delete", "table", "ip", "crowded"]);
   });
 
   it("port 53 is free for the container's own programs", async () => {
