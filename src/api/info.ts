@@ -32,7 +32,11 @@ async function askEngine({ context, url, signal }: ApiCall, isMember: boolean) {
     ? context.clock.timer("engine info", ENGINE_ANSWER_MS_MAX, () => late.abort())
     : undefined;
   try {
-    const answer = await context.engine.get(url, AbortSignal.any([signal, late.signal]));
+    const until = AbortSignal.any([signal, late.signal]);
+    const { engine } = context;
+    const answer = await (isMember
+      ? engine.askIfRunning("GET", url, until)
+      : engine.get(url, until));
     return { status: answer.status, body: jsonOf(answer) };
   } catch (error) {
     if (!late.signal.aborted) throw error;

@@ -111,6 +111,21 @@ it("sends events at once, and ends with the server", async () => {
   await ended;
 });
 
+it("starts a stopped Engine only for requests that need it", async (t) => {
+  const host = `unix://${api.engine.directory}/weft2.sock`;
+  const server = new ApiServer({
+    ...{ hosts: [host], dockerHost: api.engine.host, isEngineStopped: async () => true },
+    ...{ backend: api.backend, clock: new FakeClock(), log: silentLogger, version: "0.0.0" },
+  });
+  await server.start();
+  t.after(() => server.stop());
+  for (const path of ["/_ping", "/v1.41/info", "/v1.41/nodes", "/v1.41/services"])
+    assert.equal((await ask(host, path)).status, 200, path);
+  assert.equal(api.engine.seen.length, 0);
+  api.engine.answers.set("GET /containers/json", [200, "[]"]);
+  assert.equal((await ask(host, "/containers/json")).status, 200);
+});
+
 it("answers the cluster's paths while the Engine hangs", async () => {
   const hung = createNetServer((socket) => socket.resume());
   const path = `${api.engine.directory}/hung.sock`;

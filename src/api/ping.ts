@@ -2,7 +2,6 @@
 import { messageOf } from "../base/errors.ts";
 import type { LocalNodeStatus } from "./backend.ts";
 import { type Answer, type ApiCall, passOn } from "./call.ts";
-import type { EngineAnswer } from "./engine/engine.ts";
 import { COMMON_API_VERSION } from "./engine/engine-version.ts";
 
 /** Docker's CLI waits two seconds for a ping. An Engine that needs longer than this is answered for. */
@@ -40,7 +39,7 @@ async function askEngine({ context, url, request, signal }: ApiCall) {
   const timer = context.clock.timer("engine ping", ENGINE_ANSWER_MS_MAX, () => late.abort());
   try {
     const until = AbortSignal.any([signal, late.signal]);
-    const answer: EngineAnswer = await context.engine.ask(request.method ?? "GET", url, until);
+    const answer = await context.engine.askIfRunning(request.method ?? "GET", url, until);
     return answer.status === 200 ? answer : undefined;
   } catch (error) {
     context.log.debug("the local Docker Engine does not answer a ping", {

@@ -2,6 +2,7 @@
  * The API server. The table in routes.ts lists the paths that Weft answers or merges. All other requests, including
  * upgraded connections, are forwarded to the local Engine.
  */
+
 import { once } from "node:events";
 import type {
   IncomingMessage,
@@ -15,6 +16,7 @@ import type { Duplex } from "node:stream";
 import { acceptTogether } from "../base/accept-together.ts";
 import { AssertionFault } from "../base/assert.ts";
 import { type Clock, systemClock, within } from "../base/clock.ts";
+import type { IsEngineStopped } from "../base/engine-socket.ts";
 import { ForbiddenError, NotFoundError, UnavailableError, WeftError } from "../base/errors.ts";
 import type { Startable } from "../base/lifecycle.ts";
 import type { Logger } from "../base/logger.ts";
@@ -56,6 +58,7 @@ export interface ApiServerInit {
   readonly tls?: TlsFiles;
   /** The local Engine, as `unix:///var/run/docker.sock`. */
   readonly dockerHost: string;
+  readonly isEngineStopped?: IsEngineStopped | undefined;
   readonly backend: NodeBackend;
   readonly clock: Clock;
   readonly log: Logger;
@@ -82,7 +85,7 @@ export class ApiServer implements Startable {
   constructor(init: ApiServerInit) {
     this.#init = init;
     this.#log = init.log.child("api");
-    this.#engine = new Engine(init.dockerHost, this.#log);
+    this.#engine = new Engine(init.dockerHost, this.#log, init.isEngineStopped);
     this.#engineVersion = new EngineVersionCache(this.#engine, init.clock);
     this.#context = {
       backend: init.backend,

@@ -17,6 +17,9 @@ export function enginePathOf(dockerHost: string): string {
   );
 }
 
+/** Whether the Engine is stopped, and a new connection would start it. Weft's own requests must then fail. */
+export type IsEngineStopped = () => Promise<boolean>;
+
 /** The Engine's socket while Weft has the path. */
 export function movedSocketOf(path: string): string {
   return join(dirname(path), "docker-engine.sock");

@@ -30,6 +30,7 @@ import { DockerRuntime } from "../runtime/docker/docker-runtime.ts";
 import { EngineClient } from "../runtime/docker/engine-client.ts";
 import { DockerSocket, DockerSocketGuard } from "./docker-socket.ts";
 import { checkEngine, refuseSwarmEngine } from "./engine-swarm-mode.ts";
+import { engineUnitCheck } from "./engine-unit.ts";
 import { HostForwarding } from "./host-forwarding.ts";
 import { WeftNode } from "./node.ts";
 import { isHostStopping, tellSystemd } from "./systemd.ts";
@@ -102,7 +103,8 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
     "another weft daemon runs in this network namespace; one host runs one daemon",
   );
   locks.defer(() => namespaceLock.release());
-  const engine = new EngineClient({ socketPath });
+  const isEngineStopped = engineUnitCheck({ socketPath, run: runTool });
+  const engine = new EngineClient({ socketPath, isEngineStopped });
   const isMember = existsSync(join(dataDir, "node.json"));
   await refuseSwarmEngine(engine, log, isMember);
   const { executable, logLevel } = options;
@@ -139,6 +141,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
     { clock: systemClock },
     {
       socketPath,
+      isEngineStopped,
       clusterSocket: clusterSocketOf(options.hosts),
       hostsDir: join(dataDir, "agent", "hosts"),
       genericResources: options.genericResources,
@@ -166,6 +169,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
   const api = new ApiServer({
     hosts: options.hosts,
     dockerHost: `unix://${options.engineSocket}`,
+    isEngineStopped,
     backend: node,
     clock: systemClock,
     log,

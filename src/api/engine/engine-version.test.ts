@@ -12,7 +12,7 @@ test("the Engine's version is read once, and again after an upgrade", async () =
   const engine = { server: "Docker/20.10.24 (linux)", apiVersion: "1.41" };
   const cache = new EngineVersionCache(
     {
-      get: async (path) => {
+      askIfRunning: async (_method, path) => {
         asked.push(path);
         const version = { ApiVersion: engine.apiVersion, MinAPIVersion: "1.12" };
         const body = Buffer.from(path === "/version" ? JSON.stringify(version) : "OK");
@@ -41,7 +41,7 @@ test("the version is read again when a starting Engine has none", async () => {
   const answers = [{ message: "starting" }, { ApiVersion: "1.48", MinAPIVersion: "1.24" }];
   const cache = new EngineVersionCache(
     {
-      get: async (path) => {
+      askIfRunning: async (_method, path) => {
         const body = Buffer.from(path === "/version" ? JSON.stringify(answers.shift()) : "OK");
         return { status: 200, headers: { server: "Docker/28.0.1 (linux)" }, body };
       },
@@ -58,7 +58,7 @@ test("a slow Engine's version is used later, and no request waits for it", async
   const answer = Promise.withResolvers<void>();
   const cache = new EngineVersionCache(
     {
-      get: async () => {
+      askIfRunning: async () => {
         await answer.promise;
         const body = Buffer.from(JSON.stringify({ ApiVersion: "1.48", MinAPIVersion: "1.24" }));
         return { status: 200, headers: {}, body };
@@ -79,7 +79,7 @@ test("a slow Engine's version is used later, and no request waits for it", async
 
 test("without an answer of the Engine, clients get a version that all of them support", async () => {
   const cache = new EngineVersionCache(
-    { get: () => Promise.reject(new Error("ECONNREFUSED")) },
+    { askIfRunning: () => Promise.reject(new Error("ECONNREFUSED")) },
     new FakeClock(),
   );
   assert.equal(await cache.current(), undefined, "and none is refused");

@@ -32,7 +32,7 @@ export interface EngineVersion {
 }
 
 export class EngineVersionCache {
-  readonly #engine: Pick<Engine, "get">;
+  readonly #engine: Pick<Engine, "askIfRunning">;
   readonly #clock: Clock;
   #known: EngineVersion | undefined;
   /** The `Server` header of the Engine to which `#known` belongs. */
@@ -42,7 +42,7 @@ export class EngineVersionCache {
   #asking: Promise<void> | undefined;
   #isAway = false;
 
-  constructor(engine: Pick<Engine, "get">, clock: Clock) {
+  constructor(engine: Pick<Engine, "askIfRunning">, clock: Clock) {
     this.#engine = engine;
     this.#clock = clock;
   }
@@ -74,11 +74,11 @@ export class EngineVersionCache {
     const late = new AbortController();
     const timer = this.#clock.timer("engine version", ANSWER_MS_MAX, () => late.abort());
     try {
-      const { headers } = await this.#engine.get("/_ping", late.signal);
+      const { headers } = await this.#engine.askIfRunning("GET", "/_ping", late.signal);
       const program = headers["server"]?.toString();
       // `/version` makes the Engine start two programs, so it is read only when the `Server` header changes.
       if (program === undefined || program !== this.#program) {
-        const answer = await this.#engine.get("/version", late.signal);
+        const answer = await this.#engine.askIfRunning("GET", "/version", late.signal);
         this.#known = decodeVersion(JSON.parse(answer.body.toString("utf8")));
         this.#program = program;
       }

@@ -11,7 +11,7 @@ import type {
 
 import { connect, type Socket } from "node:net";
 import { type Duplex, type Readable, Transform } from "node:stream";
-import { engineSocketOf } from "../../base/engine-socket.ts";
+import { engineSocketOf, type IsEngineStopped } from "../../base/engine-socket.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { Agent, request as httpRequest } from "../../base/node-http.ts";
@@ -63,8 +63,10 @@ export class Engine {
   readonly #log: Logger;
   readonly #spliced = new Set<Duplex>();
   readonly #agent = new OneRequestAgent({ keepAlive: true });
+  readonly #isStopped: IsEngineStopped | undefined;
 
-  constructor(dockerHost: string, log: Logger) {
+  constructor(dockerHost: string, log: Logger, isStopped?: IsEngineStopped) {
+    this.#isStopped = isStopped;
     this.#dockerHost = dockerHost;
     this.#address = parseHost(dockerHost);
     this.#log = log;
@@ -150,6 +152,12 @@ export class Engine {
       });
       upstream.end(text);
     });
+  }
+
+  /** Like `ask`, but fails instead of starting a stopped Engine. For requests that precede every command. */
+  async askIfRunning(method: string, path: string, signal?: AbortSignal): Promise<EngineAnswer> {
+    if ((await this.#isStopped?.()) === true) throw this.#away(new Error("it is stopped"));
+    return await this.ask(method, path, signal);
   }
 
   /** Opens a stream such as `/events`. The caller reads or destroys it. */

@@ -1,6 +1,6 @@
 /** The local Docker Engine as the runtime of tasks. It touches only containers and networks with Weft's labels. */
 import type { Clock } from "../../base/clock.ts";
-import { isClusterSocket, movedSocketOf } from "../../base/engine-socket.ts";
+import { type IsEngineStopped, isClusterSocket, movedSocketOf } from "../../base/engine-socket.ts";
 import {
   ConflictError,
   messageOf,
@@ -59,6 +59,7 @@ export interface DockerRuntimeComponents {
 export interface DockerRuntimeInit {
   /** Path of the Engine's unix socket. */
   readonly socketPath: string;
+  readonly isEngineStopped?: IsEngineStopped | undefined;
   /** Path of the cluster's API, which tasks reach in place of the Engine's. */
   readonly clusterSocket?: string | undefined;
   /** Directory for the tasks' own /etc/hosts. Without it they have the Engine's. */

@@ -54,6 +54,29 @@ describe("the Engine's API", () => {
     return new Promise<void>((resolve) => stopping.close(() => resolve()));
   };
 
+  it("opens no connection while the Engine is stopped", async () => {
+    let [isStopped, checks, connections] = [false, 0, 0];
+    const isEngineStopped = async () => {
+      checks++;
+      return isStopped;
+    };
+    client = new EngineClient({ socketPath, isEngineStopped });
+    await serve((_, response) => response.end("{}"));
+    server?.on("connection", () => connections++);
+    await client.call("GET", "/info");
+    await client.call("GET", "/info");
+    assert.deepEqual([connections, checks], [1, 1], "a kept connection needs no check");
+
+    isStopped = true;
+    server?.closeAllConnections();
+    await assert.rejects(client.call("GET", "/info"), /is stopped/);
+    await assert.rejects(client.stream("GET", "/events"), UnavailableError);
+    assert.equal(connections, 1);
+
+    isStopped = false;
+    assert.deepEqual(await client.call("GET", "/info"), {});
+  });
+
   it("asks for the version once and speaks the Engine's own", async () => {
     await serve((_, response) => response.end('{"ok":true}'));
     assert.deepEqual(await client.call("GET", "/info"), { ok: true });

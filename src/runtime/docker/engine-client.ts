@@ -3,7 +3,7 @@
  * answer is an UnavailableError. Other errors have the class of their status and the Engine's text.
  */
 import type { ClientRequest, Agent as HTTPAgent, IncomingMessage } from "node:http";
-import { engineSocketOf } from "../../base/engine-socket.ts";
+import { engineSocketOf, type IsEngineStopped } from "../../base/engine-socket.ts";
 import { messageOf, SystemError, UnavailableError, type WeftError } from "../../base/errors.ts";
 import { errorOfStatus } from "../../base/http-status.ts";
 import { Agent, request as httpRequest } from "../../base/node-http.ts";
@@ -42,8 +42,15 @@ interface Attempt {
   readonly agent: HTTPAgent | false;
 }
 
+export interface EngineClientInit {
+  readonly socketPath: string;
+  readonly name?: string;
+  readonly isEngineStopped?: IsEngineStopped | undefined;
+}
+
 export class EngineClient {
   readonly #socketPath: string;
+  readonly #isEngineStopped: IsEngineStopped | undefined;
   /** The Engine's address in messages. */
   readonly #name: string;
   /**
@@ -57,8 +64,9 @@ export class EngineClient {
   #isClosed = false;
   #apiVersion: Promise<string> | undefined;
 
-  constructor({ socketPath, name }: { readonly socketPath: string; readonly name?: string }) {
+  constructor({ socketPath, name, isEngineStopped }: EngineClientInit) {
     this.#socketPath = socketPath;
+    this.#isEngineStopped = isEngineStopped;
     this.#name = name ?? `unix://${socketPath}`;
   }
 
@@ -141,7 +149,14 @@ export class EngineClient {
     }
   }
 
-  #sendOnce(attempt: Attempt): Promise<IncomingMessage> {
+  async #sendOnce(attempt: Attempt): Promise<IncomingMessage> {
+    const isStopped = hasIdleConnection(attempt.agent) ? undefined : this.#isEngineStopped;
+    if (isStopped === undefined || !(await isStopped())) return await this.#request(attempt);
+    this.#apiVersion = undefined;
+    throw new EngineConnectionError(`the Docker daemon at ${this.#name} is stopped`);
+  }
+
+  #request(attempt: Attempt): Promise<IncomingMessage> {
     const { method, path, init } = attempt;
     if (this.#isClosed) return Promise.reject(this.#unavailable(new Error("the client is closed")));
     const body = init.body === undefined ? undefined : JSON.stringify(init.body);
@@ -214,6 +229,11 @@ export class EngineConnectionError extends UnavailableError {}
 
 /** The other end closed a kept connection before the request arrived. */
 class StaleConnectionError extends Error {}
+
+function hasIdleConnection(agent: HTTPAgent | false): boolean {
+  const idle = agent === false ? [] : Object.values(agent.freeSockets).flat();
+  return idle.some((socket) => socket?.destroyed === false);
+}
 
 function queryText(query: Query | undefined): string {
   const parameters = new URLSearchParams();
