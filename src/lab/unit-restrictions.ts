@@ -1,4 +1,4 @@
-/** What a systemd unit forbids its program, as systemd.exec(5) defines it. */
+/** The restrictions of a systemd unit, as systemd.exec(5) defines them. */
 import { constants } from "node:os";
 import { LabError } from "./errors.ts";
 import type { Condition, Refusal } from "./seccomp-filter.ts";

@@ -1,5 +1,5 @@
 /**
- * Tells whether systemd has stopped the Docker Engine. Its socket then still accepts connections, and each of them starts
+ * Checks whether systemd has stopped the Docker Engine. Its socket then still accepts connections, and each of them starts
  * the Engine again. That also holds for a connection that is made while the Engine stops.
  */
 import { existsSync, readFileSync } from "node:fs";

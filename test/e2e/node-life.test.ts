@@ -16,6 +16,7 @@ import { weft } from "../support/swarm.ts";
 const skip = (await labUnavailable()) ?? false;
 const MANAGER_PORT = 2377;
 const [CAP_NET_ADMIN, CAP_SYS_MODULE] = [1n << 12n, 1n << 16n];
+const KEY_NAMESPACE_PROGRAM = join(import.meta.dirname, "../support/enter-key-namespace.ts");
 const ANEW = ["swarm", "init", "--force-new-cluster"];
 
 test("ports in use, a killed keeper, a stopped Engine", {
@@ -42,6 +43,14 @@ test("ports in use, a killed keeper, a stopped Engine", {
     const asKeeper = await host.exec(await underUnit(host, "weft-keeper.service", packetSocket));
     assert.match(asKeeper.stderr, /Address family not supported/);
   });
+
+  await t.test(
+    "the unit allows to create and enter the namespace of encrypted networks",
+    async () => {
+      const argv = await underUnit(host, "weft.service", [process.execPath, KEY_NAMESPACE_PROGRAM]);
+      assert.match(await host.execOk(argv), /Cannot find device "key1"/);
+    },
+  );
 
   await t.test("an init whose port is in use is refused and leaves nothing", async () => {
     const other = await listener(host);

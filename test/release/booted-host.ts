@@ -1,5 +1,6 @@
 /** A lab host that runs its own systemd, as an installed Debian does. */
-import { readFileSync } from "node:fs";
+import assert from "node:assert/strict";
+import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { CommandError } from "../../src/lab/errors.ts";
 import type { Host } from "../../src/lab/host.ts";
 import { type RunOptions, type RunResult, run, type Service } from "../../src/lab/process.ts";
@@ -7,6 +8,7 @@ import { until } from "../../src/lab/until.ts";
 
 const BOOT_MS = 120_000;
 const COMMAND_MS = 600_000;
+const SHELL_MS = 120_000;
 const APT_GET = ["apt-get", "-q", "-y", "-o", "Dpkg::Use-Pty=0"];
 
 /**
@@ -33,28 +35,78 @@ exec env -i container=lab SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1 PATH=/usr/sbin:/u
 export class BootedHost {
   readonly host: Host;
   /** The systemd process as seen from outside. */
-  readonly #init: number;
+  #init = 0;
 
-  private constructor(host: Host, init: number) {
+  private constructor(host: Host) {
     this.host = host;
-    this.#init = init;
   }
 
   /** Starts systemd as process 1 of a PID namespace; resolves when the system is up. */
   static async boot(host: Host): Promise<BootedHost> {
+    const booted = new BootedHost(host);
+    await booted.#boot();
+    return booted;
+  }
+
+  /** Shuts systemd down, and starts it again with an empty /run. The network namespace keeps its links and rules. */
+  async reboot(): Promise<void> {
+    await this.run(["systemctl", "exit"]);
+    await until(() => !existsSync(`/proc/${this.#init}`), { what: "systemd to end" });
+    await this.host.execOk(["find", "/run", "-mindepth", "1", "-delete"]);
+    await this.#boot();
+  }
+
+  async #boot(): Promise<void> {
+    const { host } = this;
     const unshare = ["unshare", "--pid", "--fork", "--mount", "--mount-proc", "--kill-child=KILL"];
     const service = await host.spawn([...unshare, "sh", "-c", INIT], { name: "init" });
     const look = () => {
       if (!service.running) throw new Error(`systemd cannot start: ${service.output()}`);
       return childOf(service);
     };
-    const booted = new BootedHost(host, await until(look, { what: "systemd to start" }));
+    this.#init = await until(look, { what: "systemd to start" });
     const isUp = async () => {
-      const { stdout } = await booted.run(["systemctl", "is-system-running"]);
+      const { stdout } = await this.run(["systemctl", "is-system-running"]);
       return ["running", "degraded"].includes(stdout.trim());
     };
     await until(isUp, { what: `the system of ${host.name} to be up`, timeoutMs: BOOT_MS });
-    return booted;
+  }
+
+  get ip(): string {
+    return this.host.ip;
+  }
+
+  /** Runs commands as a user types them. Each must succeed. Resolves with the trimmed standard output. */
+  async sh(commands: string, options: RunOptions = {}): Promise<string> {
+    const result = await this.run(["sh", "-ec", commands], { timeoutMs: SHELL_MS, ...options });
+    succeeded([commands], result);
+    return result.stdout.trim();
+  }
+
+  /** Repeats the commands until they succeed and their output matches. Resolves with that output. */
+  async shows(commands: string, pattern: RegExp): Promise<string> {
+    const look = async () => {
+      const output = await this.sh(commands);
+      assert.match(output, pattern);
+      return { output };
+    };
+    return (await until(look, { what: `${commands} on ${this.host.name}` })).output;
+  }
+
+  /** The process ID of `weft daemon` or `weft keeper`, as seen from outside. */
+  pidOfWeft(command: "daemon" | "keeper"): number {
+    const namespaceOf = (pid: number | string) => readlinkSync(`/proc/${pid}/ns/pid`);
+    const isIt = (pid: string) => {
+      try {
+        const argv = readFileSync(`/proc/${pid}/cmdline`, "utf8");
+        return (
+          argv.includes(`main.js\0${command}\0`) && namespaceOf(pid) === namespaceOf(this.#init)
+        );
+      } catch {
+        return false; // it has ended, or is no process
+      }
+    };
+    return Number(readdirSync("/proc").find(isIt) ?? assert.fail(`no ${command} runs`));
   }
 
   run(argv: readonly string[], options: RunOptions = {}): Promise<RunResult> {
@@ -72,6 +124,12 @@ export class BootedHost {
   /** Runs apt with this machine's network, to reach a registry. Not for removals, which change the host's own network. */
   async aptOnline(...args: readonly string[]): Promise<string> {
     const argv = [...APT_GET, ...args];
+    return succeeded(argv, await this.#enter(["-m", "-u", "-i", "-p"], argv, {}));
+  }
+
+  /** Runs commands with this machine's network, to reach a registry. */
+  async shOnline(commands: string): Promise<string> {
+    const argv = ["sh", "-ec", commands];
     return succeeded(argv, await this.#enter(["-m", "-u", "-i", "-p"], argv, {}));
   }
 

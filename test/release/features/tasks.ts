@@ -1,0 +1,108 @@
+/** Secrets, configs, volumes, stacks and logs. */
+import assert from "node:assert/strict";
+import { build } from "esbuild";
+import { REPOSITORY } from "../../../src/lab/directories.ts";
+import type { BootedHost } from "../booted-host.ts";
+import { type Features, SLEEP } from "../installed-cluster.ts";
+
+const STACK = `
+version: "3.8"
+services:
+  web: { image: nginx, ports: ["8080:80"], deploy: { replicas: 2 } }
+`;
+const SECRET_PLUGIN = `
+import { createServer } from "node:http";
+const answer = JSON.stringify({ Implements: ["secretprovider"], Value: btoa("provided") });
+createServer((_, response) => response.end(answer)).listen("/run/docker/plugins/secrets.sock");
+`;
+const ON_N2 = "--constraint node.hostname==n2";
+/** Runs a command in the host's only container. */
+const IN_TASK = "docker exec $(docker ps -q)";
+
+export const TASKS: Features = {
+  async "a task reads its secret and its config, with their owner and mode"(cluster) {
+    const { n1, n2 } = cluster;
+    await n1.sh(
+      "echo hidden | docker secret create key -; echo open | docker config create text -",
+    );
+    const files = "--secret source=key,uid=101,mode=0400 --config text";
+    await cluster.create("reader", `${files} ${ON_N2} ${SLEEP}`);
+    assert.equal(await n2.sh(`${IN_TASK} cat /run/secrets/key /text`), "hidden\nopen");
+    assert.equal(await n2.sh(`${IN_TASK} stat -c %u:%a /run/secrets/key`), "101:400");
+  },
+
+  async "a task reads a secret from a plugin"(cluster) {
+    const { n1, n2 } = cluster;
+    await installPlugin(n1, "secrets", ["docker.secretprovider/1.0"], SECRET_PLUGIN);
+    await n1.sh("docker secret create --driver secrets provided");
+    await cluster.create("reader", `--secret provided ${ON_N2} ${SLEEP}`);
+    assert.equal(await n2.sh(`${IN_TASK} cat /run/secrets/provided`), "provided");
+    await n1.sh("docker plugin rm -f secrets");
+  },
+
+  async "a task writes to a cluster volume"(cluster, t) {
+    const { n1 } = cluster;
+    if ((await n1.sh("docker version -f {{.Server.APIVersion}}")) < "1.42")
+      return t.skip("Docker's CLI needs Engine 23.0 for cluster volumes");
+    const types = ["docker.csicontroller/1.0", "docker.csinode/1.0"];
+    await installPlugin(n1, "csi", types, 'import "./src/volumes/testing/csi-plugin-main.ts";');
+    await n1.shows("docker node inspect -f {{.Description.CSIInfo}} n1", /csi/);
+    await n1.sh("docker volume create --driver csi --type mount data");
+    const mount = "--mount type=cluster,source=data,target=/data";
+    await cluster.create("db", `${mount} --constraint node.hostname==n1 ${SLEEP}`);
+    await n1.sh(`${IN_TASK} touch /data/file && test -e /srv/storage/vol-data/file`);
+    await n1.sh("docker service rm db; docker volume update --availability drain data");
+    await n1.shows("docker volume rm data", /data/);
+    await n1.shows("ls /srv/storage", /^$/);
+    await n1.sh("docker plugin rm -f csi");
+  },
+
+  async "a task reaches the cluster at Docker's socket"(cluster) {
+    const socket = "--mount type=bind,src=/var/run/docker.sock,dst=/docker.sock";
+    await cluster.create("proxy", `${socket} --constraint node.role==manager ${SLEEP}`);
+    const root = "/proc/$(docker inspect -f {{.State.Pid}} $(docker ps -q))/root";
+    assert.match(await cluster.n1.sh(`docker -H unix://${root}/docker.sock node ls`), /n2/);
+  },
+
+  async "a stack is deployed"(cluster) {
+    await cluster.n1.sh("docker stack deploy -c - shop", { stdin: STACK });
+    await cluster.answering(8080);
+    await cluster.n1.sh("docker stack rm shop");
+  },
+
+  async "a job runs on all nodes, and the manager shows its logs"(cluster) {
+    const job = "--mode global-job --hostname {{.Node.Hostname}} busybox hostname";
+    await cluster.n1.sh(`docker service create -q --name job ${job}`);
+    await cluster.n1.shows("docker service logs --raw job | sort", /^n1\nn2$/);
+  },
+};
+
+/** Makes a managed plugin of a program, with the package's Node.js. Its /storage is the host's /srv/storage. */
+async function installPlugin(
+  host: BootedHost,
+  name: string,
+  types: readonly string[],
+  source: string,
+): Promise<void> {
+  const { outputFiles } = await build({
+    stdin: { contents: source, resolveDir: REPOSITORY },
+    ...{ bundle: true, write: false, format: "esm", platform: "node" },
+    banner: { js: 'const require = process.getBuiltinModule("module").createRequire("/");' },
+  });
+  const bind = (from: string, to: string) => {
+    return { Name: to, Source: from, Destination: to, Type: "bind", Options: ["rbind"] };
+  };
+  const config = {
+    Entrypoint: ["/usr/lib/weft/node", "/plugin.mjs", host.host.name],
+    Interface: { Types: types, Socket: `${name}.sock` },
+    Network: { Type: "none" },
+    Linux: { Capabilities: ["CAP_SYS_ADMIN"] },
+    PropagatedMount: "/data/published",
+    Mounts: [bind("/usr", "/usr"), bind("/srv/storage", "/storage")],
+  };
+  const root = `/opt/${name}/rootfs`;
+  await host.sh(`mkdir -p /srv/storage ${root}/data/published; cp -P /bin /lib /lib64 ${root}`);
+  await host.sh(`cat > ${root}/plugin.mjs`, { stdin: outputFiles?.[0]?.text ?? "" });
+  await host.sh(`cat > /opt/${name}/config.json`, { stdin: JSON.stringify(config) });
+  await host.sh(`docker plugin create ${name} /opt/${name}; docker plugin enable ${name}`);
+}
