@@ -17,6 +17,8 @@ replace_other_units() {
 
 # Weft starts beside an Engine in swarm mode too, because `weft import` needs it there.
 mention_swarm_mode() {
+  # The request would start a stopped Engine.
+  [ -e /run/docker.pid ] || return 0
   # The Engine's socket has another path while Weft answers at the usual one.
   engine=/run/docker-engine.sock
   [ -L /run/docker.sock ] || engine=/run/docker.sock
