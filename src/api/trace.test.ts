@@ -96,7 +96,10 @@ function traceOn(nodeID: string, question: TraceQuestion): NodeTrace {
   const wanted = desired(view, facts);
   return {
     revision: REVISION,
-    trace: hostTrace({ view, actual: wanted, wanted, addresses: [], interfaces }, question),
+    trace: {
+      ...hostTrace({ view, actual: wanted, wanted, addresses: [], interfaces }, question),
+      offload: [{ path: "ports", reason: "forwarded", packets: self.index }],
+    },
   };
 }
 
@@ -114,6 +117,14 @@ describe("a packet's trace", () => {
     assert.match(await ends("10.0.1.77"), /^task: .*\ntask: .*$/);
     assert.match(await ends("10.0.1.4"), /^task: .*\ndropped: .*t2 .* address 10.0.1.4 itself/);
     assert.match(await ends("10.255.3.3"), /^(dropped: .* lies in the ingress network.*\n?){2}$/);
+  });
+
+  it("has the counters of flow offload once for each node on its ways", async () => {
+    const counted = { Path: "ports", Reason: "forwarded" };
+    assert.deepEqual((await trace(CLIENT, "host-n1")).Offload, [
+      { NodeID: "n1", Hostname: "host-n1", ...counted, Packets: 1 },
+      { NodeID: "n2", Hostname: "host-n2", ...counted, Packets: 2 },
+    ]);
   });
 
   it("lists the hops to each endpoint, with its probability", async () => {

@@ -37,6 +37,17 @@ export interface TraceAnswer {
   /** The state of the port and of its known connections on the entry node. */
   readonly Notes: readonly string[];
   readonly Ways: readonly TraceWayAnswer[];
+  /** The counters of flow offload on the nodes of these ways. They cover all traffic. Version 0.2.0 has none. */
+  readonly Offload?: readonly TraceOffloadAnswer[];
+}
+
+export interface TraceOffloadAnswer {
+  readonly NodeID: string;
+  readonly Hostname: string;
+  /** `ports` for published ports, `overlays` for overlay networks. */
+  readonly Path: string;
+  readonly Reason: string;
+  readonly Packets: number;
 }
 
 export interface TraceWayAnswer {
@@ -60,6 +71,16 @@ export interface TraceHopAnswer {
   readonly Notes: readonly string[];
 }
 
+function offloadOf(node: Node, { offload = [] }: HostTrace): readonly TraceOffloadAnswer[] {
+  const named = { NodeID: node.id, Hostname: hostnameOf(node) };
+  return offload.map(({ path, reason, packets }) => ({
+    ...named,
+    Path: path,
+    Reason: reason,
+    Packets: packets,
+  }));
+}
+
 export async function tracePacket(call: ApiCall): Promise<Answer> {
   const manager = requireLeaderForMember(call.context);
   const snapshot = manager.store.view();
@@ -77,6 +98,8 @@ class Tracer {
   /** The nodes' answers by node and packet. Paths may split and join again, and each node traces a packet only once. */
   readonly #answers = new Map<string, Promise<NodeTrace>>();
   #notes: readonly string[] = [];
+  /** By the ID of the node. */
+  readonly #offload = new Map<string, readonly TraceOffloadAnswer[]>();
   /** The number of paths that were followed. */
   #ways = 0;
 
@@ -97,6 +120,7 @@ class Tracer {
       Protocol: question.protocol,
       Notes: this.#notes,
       Ways: ways,
+      Offload: [...this.#offload.values()].flat(),
     };
   }
 
@@ -115,6 +139,7 @@ class Tracer {
         `${hostnameOf(node)} does not answer, so its kernel's rules are unknown`,
       );
     }
+    this.#offload.set(node.id, offloadOf(node, trace));
     if (before.length >= HOPS_MAX) return end("circles", "the nodes forward the packet in a loop");
     if (node.id === this.#asked.entry.id && this.#notes.length === 0) {
       this.#notes = [

@@ -1,6 +1,15 @@
 /** Counters and times of the daemon's own work. Each module writes its own, and the metrics page shows all. */
 import { Count, counter, Duration, gauge, type MetricFamily } from "./metrics.ts";
 
+/** The packets that have left the programs of flow offload for one reason. */
+export interface ReasonCount {
+  /** `ports` for published ports, `overlays` for overlay networks. */
+  readonly path: string;
+  /** A key of `REASONS` in datapath/offload/reasons.ts. Nodes of other versions may have others. */
+  readonly reason: string;
+  readonly packets: number;
+}
+
 export class Meters {
   /** Duration of a change of the kernel's state. Passes without a change do not count. */
   readonly apply = new Duration();
@@ -9,6 +18,8 @@ export class Meters {
   readonly repairs = new Count();
   /** Links on which established connections bypass the host's rules. */
   offloadedLinks = 0;
+  /** Reads from the kernel how many packets have left the programs at these links, and why. */
+  offloadReasons: () => readonly ReasonCount[] = () => [];
   /** From the moment a task may stop until its connections have ended or its time is over. */
   readonly drain = new Duration();
   /** From a heartbeat to the manager's answer. */
@@ -41,6 +52,11 @@ export class Meters {
         "weft_offload_links",
         "Links of this node at which established connections are forwarded past its rules.",
         this.offloadedLinks,
+      ),
+      counter(
+        "weft_offload_packets_total",
+        "Packets that the programs of flow offload have forwarded or left to the host, by reason.",
+        this.offloadReasons().map(({ packets, ...labels }) => ({ labels, value: packets })),
       ),
       this.drain.family(
         "weft_drain_duration_seconds",

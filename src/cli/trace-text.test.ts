@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { describeTrace } from "./trace-text.ts";
+import { describeOffload, describeTrace } from "./trace-text.ts";
 
 test("one line for each step, with differences and notes", () => {
   const lines = describeTrace({
@@ -36,4 +36,21 @@ test("one line for each step, with differences and notes", () => {
     "all connections",
     "  silent: n1 does not answer",
   ]);
+});
+
+test("the counters of flow offload have their meaning, if this version knows it", () => {
+  const answer = {
+    ...{ Client: "192.168.99.200", Entry: "n1", Destination: "192.168.99.100" },
+    ...{ Port: 8080, Protocol: "tcp", Notes: [], Ways: [] },
+  };
+  const node = { NodeID: "a", Hostname: "n1", Path: "ports" };
+  const Offload = [
+    { ...node, Reason: "mtu", Packets: 3 },
+    { ...node, Reason: "newer", Packets: 4 },
+  ];
+  assert.deepEqual(describeOffload({ ...answer, Offload }).slice(2), [
+    "  n1: ports: 3 mtu (longer than the next link's MTU)",
+    "  n1: ports: 4 newer",
+  ]);
+  assert.match(describeOffload(answer).join(), /has counted no packets/);
 });

@@ -2,6 +2,7 @@
 
 import type { TraceAnswer, TraceHopAnswer, TraceWayAnswer } from "../api/trace.ts";
 import { withPort } from "../base/host-port.ts";
+import { REASONS } from "../datapath/offload/reasons.ts";
 
 export function describeTrace(answer: TraceAnswer): string[] {
   const { Client, Entry, Destination, Port, Protocol, Notes, Ways } = answer;
@@ -10,6 +11,17 @@ export function describeTrace(answer: TraceAnswer): string[] {
     ...Notes.map((note) => `  ${note}`),
     ...Ways.flatMap((way) => ["", ...describeWay(way)]),
   ];
+}
+
+/** The counters of flow offload, for `--verbose`. */
+export function describeOffload({ Offload = [] }: TraceAnswer): string[] {
+  if (Offload.length === 0) return ["", "flow offload has counted no packets on these nodes"];
+  const meanings = new Map(Object.entries(REASONS));
+  const lines = Offload.map(({ Hostname, Path, Reason, Packets }) => {
+    const meaning = meanings.has(Reason) ? ` (${meanings.get(Reason)})` : "";
+    return `  ${Hostname}: ${Path}: ${Packets} ${Reason}${meaning}`;
+  });
+  return ["", "flow offload: all packets since each daemon's start", ...lines];
 }
 
 function describeWay({ OneOf, Hops, End }: TraceWayAnswer): string[] {

@@ -9,7 +9,7 @@ import {
   TEXT_FORMATS,
 } from "./common-options.ts";
 import { type OptionTable, readOptions, splitWords } from "./options.ts";
-import { describeTrace } from "./trace-text.ts";
+import { describeOffload, describeTrace } from "./trace-text.ts";
 
 const OPTIONS = {
   host: DAEMON_HOST_OPTION,
@@ -23,6 +23,10 @@ const OPTIONS = {
     kind: "string",
     value: "PORT",
     help: "the packet's source port, to trace an established connection",
+  },
+  verbose: {
+    kind: "boolean",
+    help: "also show how many packets flow offload has forwarded or left to the rules, and why",
   },
   format: TEXT_FORMAT_OPTION,
 } as const satisfies OptionTable;
@@ -63,8 +67,8 @@ export const traceCommand: Command = {
     const query = new URLSearchParams({ client, to: node, port, protocol });
     if (clientPort !== undefined) query.set("clientPort", clientPort);
     const answer = (await askDaemon(host, `/weft/trace?${query.toString()}`)) as TraceAnswer;
-    const text =
-      format === "json" ? JSON.stringify(answer, undefined, 2) : describeTrace(answer).join("\n");
+    const lines = [...describeTrace(answer), ...(options.verbose ? describeOffload(answer) : [])];
+    const text = format === "json" ? JSON.stringify(answer, undefined, 2) : lines.join("\n");
     process.stdout.write(`${text}\n`);
     return answer.Ways.every(({ End }) => End.Kind === "task") ? 0 : NOT_ALL_SERVED;
   },

@@ -110,12 +110,14 @@ export function datapathParts(components: DatapathComponents, init: DatapathInit
   });
   const access = sandboxAccess(run, clock);
   const sandboxes = new Sandboxes({ access, clock, log, keepsUnanswered });
+  const fastPath = new FastPath({
+    ...{ nft, log, offload: components.offload },
+    indexesOf: (names) => linkIndexes(run, names),
+  });
+  meters.offloadReasons = () => [...(components.offload?.reasons() ?? []), ...fastPath.reasons()];
   const overlays = new OverlayDatapath({
     ...{ nft, run, list, sandboxes },
-    fastPath: new FastPath({
-      ...{ nft, log, offload: components.offload },
-      indexesOf: (names) => linkIndexes(run, names),
-    }),
+    fastPath,
     changing(work) {
       turns.noteChange();
       return executor.changing(work);

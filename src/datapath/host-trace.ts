@@ -6,6 +6,7 @@
 import { defined } from "../base/defined.ts";
 import { isOfIPv6 } from "../base/ip-address.ts";
 import { isLinkName } from "../base/link-name.ts";
+import type { ReasonCount } from "../base/meters.ts";
 import type { MeshEndpoint } from "../mesh/mesh.ts";
 import { LINK, TABLE } from "./kernel-names.ts";
 import { type KernelState } from "./kernel-state.ts";
@@ -33,6 +34,8 @@ export interface HostTrace {
   readonly known?: readonly KnownConnection[];
   /** Chains with rules that another version of Weft wrote. Their effect is unknown. */
   readonly unknown: readonly string[];
+  /** The node's packets by the reason for which they left flow offload, without zeros. Version 0.2.0 sends none. */
+  readonly offload?: readonly ReasonCount[];
 }
 
 export interface TracedPort {

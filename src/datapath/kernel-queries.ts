@@ -40,10 +40,9 @@ export class KernelQueries {
     const facts = await this.#kernel.facts(view, state.network, links);
     const wanted = this.#parts.known.desired({ view, facts });
     const { interfaces } = facts;
-    const traced = hostTrace(
-      { view, actual: state, wanted, addresses: [...holders.keys()], interfaces },
-      question,
-    );
+    const found = { view, actual: state, wanted, addresses: [...holders.keys()], interfaces };
+    const offload = this.#parts.meters.offloadReasons().filter(({ packets }) => packets > 0);
+    const traced = { ...hostTrace(found, question), offload };
     const args = knownConnectionsArgs(question);
     if (args === undefined) return traced;
     const { stdout } = await this.#parts.run("conntrack", args);

@@ -525,6 +525,7 @@ test("a node is asked for a packet's path; without an answer or a session there 
       service: { id: "s", name: "web", live: 1, draining: 0, boundTo: ["10.0.0.0/8"] },
     },
     endpoints: 1,
+    offload: [{ path: "ports", reason: "forwarded", packets: 5 }],
     ways: [
       {
         steps: ["n1: led to 10.255.0.9:80"],

@@ -22,34 +22,45 @@ struct segment {
 	__u8 has_data;
 };
 
-static __always_inline int is_open_tcp(struct nf_conn *ct, unsigned long status, enum direction direction,
-				       struct segment segment, const struct mesh *here)
+static __always_inline enum reason keep_for(struct nf_conn *ct, __u32 milliseconds)
 {
-	if (ct->proto.tcp.state != TCP_CONNTRACK_ESTABLISHED || !(status & IPS_ASSURED))
-		return 0;
+	return bpf_ct_change_timeout(ct, milliseconds) ? FAILED : FORWARDED;
+}
+
+/* Returns FORWARDED, or the reason why conntrack has to see the packet. */
+static __always_inline enum reason track_tcp(struct nf_conn *ct, unsigned long status, enum direction direction,
+					     struct segment segment, const struct mesh *here)
+{
+	__u8 state = ct->proto.tcp.state;
+	if (state > TCP_CONNTRACK_ESTABLISHED)
+		return CLOSING;
+	if (state < TCP_CONNTRACK_ESTABLISHED || !(status & IPS_ASSURED))
+		return HANDSHAKE;
 	__s32 left = ct->timeout - (__u32)bpf_jiffies64();
 	int was_reset = left <= (__s32)here->reset;
 	if (segment.flags & SYN) {
 		/* Conntrack has missed the reset, and would continue the last connection from this port. */
 		if (was_reset && !(segment.flags & ACK))
 			bpf_ct_change_timeout(ct, 0);
-		return 0;
+		return HANDSHAKE;
 	}
 	if (segment.flags & FIN)
-		return 0;
+		return CLOSING;
 	/* Conntrack has missed the sequence numbers. It would doubt the reset, and keep the entry for minutes. */
 	if (segment.flags & RST)
-		return !bpf_ct_change_timeout(ct, direction == REPLY ? RESET_BY_TASK_MS : RESET_BY_CLIENT_MS);
+		return keep_for(ct, direction == REPLY ? RESET_BY_TASK_MS : RESET_BY_CLIENT_MS);
 	if (direction == ORIGINAL)
-		return !bpf_ct_change_timeout(ct, KEPT_MS);
+		return keep_for(ct, KEPT_MS);
 	/* The client's packets may arrive by a link without a program. Conntrack then needs the replies to follow them. */
 	if (!was_reset && left <= (__s32)here->awaiting)
-		return 0;
-	return !bpf_ct_change_timeout(ct, segment.has_data || was_reset ? UNACKNOWLEDGED_MS : KEPT_MS);
+		return UNACKNOWLEDGED;
+	return keep_for(ct, segment.has_data || was_reset ? UNACKNOWLEDGED_MS : KEPT_MS);
 }
 
-static __always_inline int is_open_udp(struct nf_conn *ct, unsigned long status, const struct mesh *here)
+static __always_inline enum reason track_udp(struct nf_conn *ct, unsigned long status, const struct mesh *here)
 {
+	if (!(status & IPS_SEEN_REPLY))
+		return HANDSHAKE;
 	__s32 left = ct->timeout - (__u32)bpf_jiffies64();
-	return (status & IPS_SEEN_REPLY) && left > (__s32)(status & IPS_ASSURED ? here->fresh_udp : here->fresh_young_udp);
+	return left > (__s32)(status & IPS_ASSURED ? here->fresh_udp : here->fresh_young_udp) ? FORWARDED : UDP_TIMEOUT;
 }

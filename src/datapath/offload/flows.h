@@ -16,7 +16,7 @@ struct flow {
 	__u32 zone;
 	__be32 entry;			/* the overlay address of the node that the zone identifies */
 	enum direction direction;	/* of the packet */
-	int is_led;			/* whether this node has forwarded it to an endpoint */
+	int is_found;			/* in conntrack, on a host without IPsec policies */
 };
 
 /* A packet whose flow is not known yet. */
@@ -118,32 +118,26 @@ static __always_inline void note_answered(__be16 port)
 		*ports |= 1ULL << (bpf_ntohs(port) % 64);
 }
 
-enum found {
-	UNKNOWN,	/* the host handles the packet */
-	FOR_RULES,	/* its flow is known, but the rules have to see it */
-	OPEN,
-};
-
 /*
- * Finds the flow of a packet. It is OPEN if the packet needs no attention by conntrack: the flow is established in both
+ * Finds the flow of a packet. Returns FORWARDED if the packet needs no attention by conntrack: the flow is established in both
  * directions, and its timeout is renewed.
  */
-static __always_inline enum found find_flow(struct __sk_buff *skb, const struct packet *packet, int family,
-					    const struct mesh *here, struct flow *flow)
+static __always_inline enum reason find_flow(struct __sk_buff *skb, const struct packet *packet, int family,
+					     const struct mesh *here, struct flow *flow)
 {
 	const int words = family == AF_INET ? 1 : 4, is_turned = packet->sender != 0;
 	struct bpf_ct_opts opts = { .netns_id = -1, .l4proto = packet->protocol, .ct_zone_id = packet->zone };
 	struct nf_conn *ct = is_turned ? look_up_led(skb, packet, family, &opts) : look_up(skb, &packet->ends, family, 0, &opts);
 	if (!ct)
-		return UNKNOWN;
+		return UNKNOWN_FLOW;
 	if (has_policies(ct)) {
 		bpf_ct_release(ct);
-		return UNKNOWN;
+		return IPSEC;
 	}
+	flow->is_found = 1;
 	unsigned long status = ct->status;
 	flow->zone = ct->zone.id;
 	flow->direction = is_turned ? !opts.dir : opts.dir;
-	flow->is_led = (status & IPS_DST_NAT) != 0;
 	if (flow->direction == ORIGINAL)
 		ENDS(&flow->led, &ct->tuplehash[REPLY].tuple, dst, src, words);
 	else
@@ -154,17 +148,24 @@ static __always_inline enum found find_flow(struct __sk_buff *skb, const struct 
 	flow->port.protocol = packet->protocol;
 	flow->port.family = family;
 
-	/* A routing rule may depend on the mark, which the kernel's search for a route leaves out. */
-	int is_marked = bpf_core_field_exists(ct->mark) && ct->mark;
-	int is_ours = flow->direction == packet->direction && !(status & (IPS_SEQ_ADJUST | IPS_HELPER)) && !is_marked;
 	flow->entry = entry_of(flow->zone);
-	is_ours = is_ours && (flow->zone ? flow->entry : flow->is_led);
+	int is_ours = flow->direction == packet->direction && (flow->zone ? flow->entry : status & IPS_DST_NAT);
 	/* This may be another flow of the same client, see `moved`. */
 	if (is_turned && (ct->tuplehash[ORIGINAL].tuple.src.u.all != packet->ends.from_port || flow->entry != packet->sender))
 		is_ours = 0;
 
-	int is_open = is_ours && (packet->protocol == IPPROTO_TCP ? is_open_tcp(ct, status, flow->direction, packet->segment, here)
-								  : is_open_udp(ct, status, here));
+	enum reason reason;
+	if (!is_ours)
+		reason = OTHER_FLOW;
+	else if (status & (IPS_SEQ_ADJUST | IPS_HELPER))
+		reason = HELPER;
+	/* The host's rules may route or shape the flow's packets by this mark. */
+	else if (bpf_core_field_exists(ct->mark) && ct->mark)
+		reason = CONNTRACK_MARK;
+	else if (packet->protocol == IPPROTO_TCP)
+		reason = track_tcp(ct, status, flow->direction, packet->segment, here);
+	else
+		reason = track_udp(ct, status, here);
 	bpf_ct_release(ct);
 	/* Also if the rules get this reply. Otherwise they would get the next request too, and so on. */
 	if (is_ours && flow->direction == REPLY) {
@@ -173,5 +174,5 @@ static __always_inline enum found find_flow(struct __sk_buff *skb, const struct 
 		else if (flow->led.to_port != packet->ends.to_port)
 			note_moved(flow, packet->ends.to_port);
 	}
-	return is_open ? OPEN : FOR_RULES;
+	return reason;
 }

@@ -2,9 +2,11 @@
  * Forwards packets of established connections directly between links (`forward.c`), past the host's hooks and rules. It
  * is optional: without it, packets pass the rules with the same result.
  */
+
 import { gunzipSync } from "node:zlib";
 import { libc } from "../../base/libc.ts";
 import type { Logger } from "../../base/logger.ts";
+import type { ReasonCount } from "../../base/meters.ts";
 import type { Drift } from "../audit/describe.ts";
 import type { FlowCount } from "../conntrack/flow-counts.ts";
 import { readSysctl } from "../host/sysctl.ts";
@@ -28,6 +30,7 @@ import {
 import type { OffloadPlaces } from "./places.ts";
 import { type Direction, u32 } from "./program-hook.ts";
 import { type Programs, programs } from "./programs.ts";
+import { readReasons } from "./reasons.ts";
 import { WrittenMap } from "./written-map.ts";
 
 const CLOCK_REALTIME_COARSE = 5;
@@ -175,6 +178,11 @@ export class Offload {
   /** Forwarded traffic, which conntrack does not count. */
   counts(): readonly FlowCount[] {
     return this.#traffic().flatMap(([key, value]) => carriedIn(key, value) ?? []);
+  }
+
+  /** The packets that have left the programs, by reason. */
+  reasons(): readonly ReasonCount[] {
+    return readReasons(this.#programs, this.#object.map("reasons"), "ports");
   }
 
   /** The addresses may get new endpoints, which start at 0. */

@@ -94,7 +94,7 @@ static __always_inline int add_headers(struct __sk_buff *skb, const struct under
 		.family = AF_INET,
 	};
 	struct way way;
-	if (!find_way(skb, &route, 1, on_wire, &way))
+	if (find_way(skb, &route, 1, on_wire, &way) != FORWARDED)
 		return NEXT;
 	/* Like the device, so that all packets of a flow take the same path through the underlay. */
 	__u32 hash = bpf_get_hash_recalc(skb);

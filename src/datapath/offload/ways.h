@@ -93,19 +93,22 @@ static __always_inline long ask_way(struct __sk_buff *skb, const struct route *r
 	return result;
 }
 
-/* Finds the way of a packet of this length. Returns 0 if the host has to forward it. `words`: of an address. */
-static __always_inline int find_way(struct __sk_buff *skb, const struct route *route, int words, __u32 length,
-				    struct way *way)
+/* Finds the way of a packet of this length. Returns FORWARDED if it has one. `words`: of an address. */
+static __always_inline enum reason find_way(struct __sk_buff *skb, const struct route *route, int words, __u32 length,
+					    struct way *way)
 {
 	__u32 slot = slot_of(route, words), now = bpf_jiffies64();
 	struct known_way *known = bpf_map_lookup_elem(&ways, &slot);
 	if (!known)
-		return 0;
+		return FAILED;
 	if (!is_same_route(&known->route, route, words) || now - known->found >= KNOWN_JIFFIES || length > known->mtu) {
-		if (ask_way(skb, route, words, length, known) != BPF_FIB_LKUP_RET_SUCCESS)
-			return 0;
+		long result = ask_way(skb, route, words, length, known);
+		if (result == BPF_FIB_LKUP_RET_NO_NEIGH)
+			return NO_NEIGHBOUR;
+		if (result != BPF_FIB_LKUP_RET_SUCCESS)
+			return result == BPF_FIB_LKUP_RET_FRAG_NEEDED ? MTU : NO_ROUTE;
 		known->found = now;
 	}
 	*way = known->way;
-	return 1;
+	return FORWARDED;
 }

@@ -2,8 +2,10 @@
  * Manages the fast path of overlay networks. Without it, the bridge carries the same frames at a higher cost. So a
  * failure here is logged but never fails a change.
  */
+
 import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
+import type { ReasonCount } from "../../base/meters.ts";
 import type { Drift } from "../audit/describe.ts";
 import type { Nft } from "../nft/nft.ts";
 import { commit } from "../nft/transaction.ts";
@@ -65,6 +67,11 @@ export class FastPath {
     this.#forwarder = await this.#load();
     await this.#removeEarlierTable();
     return this.#forwarder === undefined ? [] : await this.#tryToBring(this.#forwarder, scope);
+  }
+
+  /** The frames that have left the programs, by reason. */
+  reasons(): readonly ReasonCount[] {
+    return this.#forwarder?.reasons() ?? [];
   }
 
   /**

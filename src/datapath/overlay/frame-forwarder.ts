@@ -1,9 +1,12 @@
 /** The program `frames.c` in the kernel: its maps, and the links that have it. */
+
 import { gunzipSync } from "node:zlib";
+import type { ReasonCount } from "../../base/meters.ts";
 import { attachAlone } from "../offload/attached-programs.ts";
 import type { LoadedObject } from "../offload/bpf-object.ts";
 import { u32At } from "../offload/program-hook.ts";
 import { type Programs, programs } from "../offload/programs.ts";
+import { readReasons } from "../offload/reasons.ts";
 import { type FastEntries, type FastNetworks, NO_ENTRIES } from "./fast-entries.ts";
 import { OBJECT } from "./gen/frames.ts";
 
@@ -39,6 +42,11 @@ export class FrameForwarder {
   /** The file descriptor of the program for tunnel packets. */
   get fromTunnels(): number {
     return this.#object.program(FROM_TUNNELS);
+  }
+
+  /** The frames that have left the programs, by reason. */
+  reasons(): readonly ReasonCount[] {
+    return readReasons(this.#programs, this.#object.map("reasons"), "overlays");
   }
 
   /** Sets this node's end of the tunnels. */

@@ -5,6 +5,7 @@
  * bridge carries all other frames. README.md has the reasons. `npm run generate:offload` compiles this into gen/.
  */
 #include "../offload/packets.h"
+#include "../offload/reasons.h"
 #include "../offload/ipsec.h"
 #include "../offload/vxlan.h"
 #include "streams.h"
@@ -78,8 +79,8 @@ static __always_inline int enter(struct __sk_buff *skb, __u32 link)
 {
 	/* The type is still that of the link by which the frame came. */
 	if (skb->pkt_type != PACKET_HOST && bpf_skb_change_type(skb, PACKET_HOST))
-		return NEXT;
-	return bpf_redirect_peer(link, 0);
+		return leave(FAILED, NEXT);
+	return leave(FORWARDED, bpf_redirect_peer(link, 0));
 }
 
 /* For the links of containers and tunnels. */
@@ -87,36 +88,36 @@ SEC("tc")
 int weft_frame(struct __sk_buff *skb)
 {
 	if (skb->protocol != bpf_htons(ETH_P_IP) && skb->protocol != bpf_htons(ETH_P_IPV6))
-		return NEXT;
+		return leave(PROTOCOL, NEXT);
 	struct ethernet *ethernet = (void *)(long)skb->data;
 	if ((void *)(ethernet + 1) > (void *)(long)skb->data_end || skb->vlan_present)
-		return NEXT;
+		return leave(PROTOCOL, NEXT);
 	__u32 from = skb->ifindex;
 	struct port *port = bpf_map_lookup_elem(&ports, &from);
 	if (!port)
-		return NEXT;
+		return leave(UNKNOWN_ADDRESS, NEXT);
 	if (!port->is_tunnel && !is_same_mac(&ethernet->from, &port->address))
-		return NEXT;
+		return leave(UNKNOWN_ADDRESS, NEXT);
 	struct target target = { .network = port->network, .address = ethernet->to };
 	struct exit *exit = bpf_map_lookup_elem(&exits, &target);
 	/* Two hosts that both consider the other one the owner of an address would send its frames back and forth. */
 	if (!exit || exit->link == from || !bpf_map_lookup_elem(&links, &exit->link))
-		return NEXT;
+		return leave(UNKNOWN_ADDRESS, NEXT);
 	if (!exit->mtu)
 		return enter(skb, exit->link);
 	/* A tunnel would fragment what is too long. For a frame that is segmented later, the length of a segment counts. */
 	__u32 length = skb->gso_size ? skb->gso_size + IP_AND_TCP_HEADERS : skb->len - ETHERNET_HEADER;
 	if (length > exit->mtu)
-		return NEXT;
+		return leave(MTU, NEXT);
 	answer_for(skb, stream_of((void *)(ethernet + 1), (void *)(long)skb->data_end, port->network, 1));
 	if (exit->host && !may_need_ipsec(skb)) {
 		__u32 only = 0;
 		struct underlay *here = bpf_map_lookup_elem(&own_end, &only);
 		int sent = here && here->host ? add_headers(skb, here, exit->host, bpf_htonl(port->network << 8)) : NEXT;
 		if (sent != NEXT)
-			return sent;
+			return leave(FORWARDED, sent);
 	}
-	return bpf_redirect(exit->link, 0);
+	return leave(TUNNEL_DEVICE, bpf_redirect(exit->link, 0));
 }
 
 /* For tunnel packets at the host's links. The program for published ports calls it (../offload/tunnel.h). */
@@ -127,21 +128,22 @@ int weft_frame_in(struct __sk_buff *skb)
 	struct underlay *here = bpf_map_lookup_elem(&own_end, &only);
 	void *data = (void *)(long)skb->data;
 	if (!here || (void *)INNER_IP(data) > (void *)(long)skb->data_end || !has_headers(skb, here))
-		return NEXT;
+		return leave(TUNNEL_DEVICE, NEXT);
 	/* A connection whose SYN has passed the host's IPsec policies needs no other check. */
 	if (SEES_PACKETS ? may_need_ipsec(skb) : !is_later_tcp(skb, TUNNEL_HEADERS + ETHERNET_HEADER))
-		return NEXT;
+		return leave(SEES_PACKETS ? IPSEC : TUNNEL_DEVICE, NEXT);
 	__u32 network = bpf_ntohl(OUTER(data)->vni) >> 8;
 	struct target sender = { .network = network, .address = INNER(data)->from };
 	struct target target = { .network = network, .address = INNER(data)->to };
 	__be32 host = OUTER(data)->ip.from;
 	struct exit *origin = bpf_map_lookup_elem(&exits, &sender), *exit = bpf_map_lookup_elem(&exits, &target);
 	if (!origin || !host || origin->host != host || !exit || exit->mtu || !bpf_map_lookup_elem(&links, &exit->link))
-		return NEXT;
+		return leave(UNKNOWN_ADDRESS, NEXT);
 	if (is_bulk(skb, OUTER(data)) &&
 	    (OUTER(data)->check || !ends_here(stream_of(INNER_IP(data), (void *)(long)skb->data_end, network, 0))))
-		return NEXT;
-	return remove_headers(skb) ?: enter(skb, exit->link);
+		return leave(TUNNEL_DEVICE, NEXT);
+	int verdict = remove_headers(skb);
+	return verdict ? leave(FAILED, verdict) : enter(skb, exit->link);
 }
 
 char LICENSE[] SEC("license") = "Dual MIT/GPL";

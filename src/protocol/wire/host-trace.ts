@@ -1,4 +1,5 @@
 /** A question about a packet, and the node's answer. Both sides check what they decode. */
+import type { ReasonCount } from "../../base/meters.ts";
 import type { HostTrace, TracedPort, TracedWay, TraceQuestion } from "../../datapath/host-trace.ts";
 import type { KnownConnection } from "../../datapath/known-connection.ts";
 import type { Outcome, Probe } from "../../datapath/packet-trace.ts";
@@ -29,7 +30,7 @@ export function decodeTraceQuestion(bytes: Uint8Array): TraceQuestion {
 
 /** Throws an InvalidParameterError for an invalid answer. */
 export function decodeHostTrace(bytes: Uint8Array): HostTrace {
-  const { revision, port, endpoints, ways, wanted, known, unknown } = parseRecord(bytes);
+  const { revision, port, endpoints, ways, wanted, known, unknown, offload } = parseRecord(bytes);
   return {
     revision: numberOf(revision),
     port: decodePort(recordOf(port)),
@@ -38,7 +39,13 @@ export function decodeHostTrace(bytes: Uint8Array): HostTrace {
     ...(wanted === undefined ? {} : { wanted: listOf(wanted).map(decodeWay) }),
     ...(known === undefined ? {} : { known: listOf(known).map(decodeKnown) }),
     unknown: textsOf(unknown),
+    ...(offload === undefined ? {} : { offload: listOf(offload).map(decodeReasonCount) }),
   };
+}
+
+function decodeReasonCount(value: unknown): ReasonCount {
+  const { path, reason, packets } = recordOf(value);
+  return { path: textOf(path), reason: textOf(reason), packets: numberOf(packets) };
 }
 
 function decodePacket(value: Readonly<Record<string, unknown>>): Omit<Probe, "from"> {

@@ -80,6 +80,9 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
       assert.equal(endpointsOfWeb(metrics).length, 1, "each node reports its own task");
       assert.equal(metrics.get("weft_manager_sessions")?.samples.get("weft_manager_sessions"), 2);
       await countsWhatIsAsked();
+      const verbose = await weft(swarm.manager, "trace", "--verbose", client, `n2:${WEB}`);
+      assert.match(verbose.stdout, /^ {2}n2: ports: \d+ handshake /m);
+      assert.ok(metrics.get("weft_offload_packets_total")?.samples.size);
     });
 
     test("a task gets connections only while it is healthy", async () => {
