@@ -47,6 +47,7 @@ const LEFT_BY: Readonly<Record<Ending, string>> = {
   "both stay": "ESTABLISHED for days",
   "the client waits for an answer": "ESTABLISHED for days",
 };
+const ENDINGS = Object.keys(LEFT_BY) as Ending[];
 
 interface Connection {
   readonly name: string;
@@ -99,6 +100,10 @@ describe("flow offload", { skip }, () => {
   for (const seed of SEEDS) {
     it(`changes neither data, nor conntrack, nor the next task of a port (seed ${seed})`, async () => {
       assert.deepEqual(await converse(seed), expected.get(`endings ${seed}`));
+      for (const host of hosts) {
+        assert.ok((await host.offloaded("forwarded")) > 0, `${host.name} has used its programs`);
+        assert.equal((await host.offloaded("failed")) + (await host.offloaded("dropped")), 0);
+      }
     });
 
     it(`follows changes of the host's routes, rules and neighbours (seed ${seed})`, async () => {
@@ -230,9 +235,9 @@ describe("flow offload", { skip }, () => {
 /** The address family and the data are random. */
 function conversationsOf(clients: readonly Client[], random: Random): Conversation[] {
   const size = () => SIZES[randomBelow(random, SIZES.length)] ?? 0;
-  const all = clients.flatMap(({ name, place, hasIPv6 }) =>
+  const all = clients.flatMap(({ name, place, hasIPv6, without = [] }) =>
     PORTS.flatMap((port) =>
-      (Object.keys(LEFT_BY) as Ending[]).map((ending) => {
+      ENDINGS.filter((ending) => !without.includes(ending)).map((ending) => {
         const address = hasIPv6 && random.next() < 0.5 ? lan6(H1) : H1;
         const length = 1 + randomBelow(random, EXCHANGES_MAX);
         const exchanges = Array.from({ length }, () => ({ up: size(), down: size() }));

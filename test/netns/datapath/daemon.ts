@@ -77,6 +77,8 @@ async function call(request: { call: string; view?: unknown }): Promise<unknown>
       return {};
     case "audit":
       return await datapath.audit();
+    case "reasons":
+      return offload?.reasons() ?? [];
     case "stop":
       await auditor.stop();
       await datapath.stop();

@@ -10,6 +10,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import type { ReasonCount } from "../../../src/base/meters.ts";
 import type { Drift } from "../../../src/datapath/audit/describe.ts";
 import type { AppliedReport } from "../../../src/datapath/datapath.ts";
 import { ipv6Of } from "../../../src/datapath/ipv6.ts";
@@ -186,6 +187,12 @@ export class Host {
 
   async audit(): Promise<string[]> {
     return ((await this.#tell({ call: "audit" })) as Drift[]).map((drift) => drift.text);
+  }
+
+  /** The number of packets that have left flow offload for this reason. */
+  async offloaded(reason: string): Promise<number> {
+    const counts = (await this.#tell({ call: "reasons" })) as ReasonCount[];
+    return counts.find((count) => count.reason === reason)?.packets ?? 0;
   }
 
   /** All rules, routes and links as text, to compare states. */

@@ -1,11 +1,14 @@
 /** A client of each kind at the host h1, and one behind each kind of uplink. */
 import { CLIENT, inNamespace, type Lab, type Place } from "../datapath/lab.ts";
 import type { Mesh } from "../datapath/mesh.ts";
+import type { Ending } from "./conversations.ts";
 
 export interface Client {
   readonly name: string;
   readonly place: Place;
   readonly hasIPv6: boolean;
+  /** Endings with a difference that docs/FIREWALL.md lists. */
+  readonly without?: readonly Ending[];
 }
 
 /** The addresses of the client that h1 reaches by two uplinks, and those of the uplinks' routers. */
@@ -49,7 +52,26 @@ export async function makeClients(lab: Lab, mesh: Mesh, task: string): Promise<C
     { name: "a task", place: mesh.place(task), hasIPv6: true },
     { name: "a bridge", place: bridged, hasIPv6: true },
     { name: "a tun link", place: tunnelled, hasIPv6: true },
+    {
+      ...{ name: "a one-way link", place: await makeOneWayClient(lab), hasIPv6: false },
+      without: ["the client resets"],
+    },
   ];
+}
+
+/** Its requests arrive by a link without a program, and its replies leave by one that has a program. */
+async function makeOneWayClient(lab: Lab): Promise<Place> {
+  const [host, place] = [lab.host("h1"), await lab.place("oneway")];
+  await ip(
+    host,
+    ["in1", "out1"].map(
+      (link) => `link add ${link} up type veth peer name ${link} netns ${place.namespace}`,
+    ),
+  );
+  await join(host, place, "out1", 5);
+  await ip(place, ["link set in1 up", "route add default dev in1 src 10.9.5.2"]);
+  await unfilter([host, place], ["in1", "out1"]);
+  return place;
 }
 
 /** The client sends by up1. The host's main table leads back by up1, and its table 100 by up2. */
@@ -76,9 +98,7 @@ export async function makeFarClient(lab: Lab): Promise<Place> {
       `route add ${to} via ${FAR.up2[family]} table 100`,
     ]),
   );
-  const unfiltered = ["all", "up1", "up2"].map((link) => `net.ipv4.conf.${link}.rp_filter=0`);
-  for (const { namespace } of [host, far])
-    await inNamespace(namespace, ["sysctl", "-qw", ...unfiltered]);
+  await unfilter([host, far], ["up1", "up2"]);
   await inNamespace(far.namespace, ["nft", ARRIVALS]);
   return far;
 }
@@ -103,6 +123,12 @@ async function join(host: Namespaced, client: Namespaced, link: string, network:
       `link set ${link} up`,
     ]);
   }
+}
+
+/** Turns off the reverse-path filter. */
+async function unfilter(ends: readonly Namespaced[], links: readonly string[]): Promise<void> {
+  const settings = ["all", ...links].map((link) => `net.ipv4.conf.${link}.rp_filter=0`);
+  for (const { namespace } of ends) await inNamespace(namespace, ["sysctl", "-qw", ...settings]);
 }
 
 async function ip({ namespace }: Namespaced, lines: readonly string[]): Promise<void> {
