@@ -117,6 +117,26 @@ describe("the user's firewall", { skip: whyNot() }, () => {
         await assertRepaired();
       });
 
+      for (const chain of program.endsWith("-nft") ? ["DOCKER-USER", "FORWARD"] : []) {
+        it(`holds in ${chain} if nft wrote it, and iptables cannot list it`, async () => {
+          const family = program.startsWith("ip6") ? "ip6" : "ip";
+          const nft = (...words: string[]) => host.run("nft", words.join(" "));
+          await load(...ENGINE, "-A FORWARD -j REJECT");
+          await nft(
+            `insert rule ${family} filter ${chain} ${family} saddr ${at(BANNED)}`,
+            "ct state new counter drop",
+          );
+          await assert.rejects(listed(), /incompatible/);
+          await change(...OF_0_2_0);
+          await host.audit();
+          const repaired = await nft(`list table ${family} filter`);
+          assert.deepEqual(await host.audit(), []);
+          assert.equal(await nft(`list table ${family} filter`), repaired);
+          assert.deepEqual(await served(client, 20_000), [true, true, true], repaired);
+          assert.deepEqual(await served(banned, SILENT_MS), [false, false, false], repaired);
+        });
+      }
+
       it("holds after an upgrade from 0.2.0", async () => {
         await load(...ENGINE, `-A DOCKER-USER ${ban}`, "-A DOCKER-USER -j RETURN");
         originals.set(program, await listed());

@@ -6,9 +6,8 @@
  */
 import { BRIDGE_PREFIX } from "../../base/overlay-links.ts";
 import { LINK, TASK_LINK_PREFIX } from "../kernel-names.ts";
-import type { FilterTable } from "./filter-table.ts";
+import { type FilterTable, USER_CHAIN } from "./filter-table.ts";
 
-export const USER_CHAIN = "DOCKER-USER";
 const OWN_CHAIN = "WEFT-FORWARD";
 const FORWARD = "FORWARD";
 const INPUT = "INPUT";

@@ -2,7 +2,7 @@
 import { SystemError } from "../../base/errors.ts";
 import type { Nft } from "../nft/nft.ts";
 import type { RunTool } from "../run.ts";
-import { USER_CHAIN } from "./accept-rules.ts";
+import { USER_CHAIN } from "./filter-table.ts";
 
 /**
  * Whether the Engine's own rules are gone, as after `nft flush ruleset`. The Engine makes DOCKER-USER again with the

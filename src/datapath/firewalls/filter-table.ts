@@ -4,6 +4,10 @@ import { SystemError } from "../../base/errors.ts";
 import { LastReading } from "../nft/generation.ts";
 import type { Nft } from "../nft/nft.ts";
 import type { RunTool } from "../run.ts";
+import { chainsOfListing } from "./mixed-chains.ts";
+
+/** The Engine's chain for the user's rules. */
+export const USER_CHAIN = "DOCKER-USER";
 
 export const FIREWALL_TOOLS = ["iptables", "ip6tables"] as const;
 export type FirewallTool = (typeof FIREWALL_TOOLS)[number];
@@ -85,7 +89,8 @@ export class FilterTables {
     if (listing === undefined) return undefined;
     const last = this.#last.get(tool);
     if (last?.listing === listing) return last.table;
-    const table = await this.#list(`${tool}-nft`);
+    const program = `${tool}-nft`;
+    const table = (await this.#list(program)) ?? (await this.#listMixed(program, listing));
     if (table !== undefined) this.#last.set(tool, { listing, table });
     return table;
   }
@@ -96,10 +101,20 @@ export class FilterTables {
     return await this.#list(`${tool}-legacy`);
   }
 
-  /** Undefined if the program is missing, or refuses a table that was written with nft. No Engine uses such a table. */
-  async #list(program: string): Promise<FilterTable | undefined> {
+  /** For a table that has rules from nft. Undefined if no Engine uses it: then it is the user's own. */
+  async #listMixed(program: string, listing: string): Promise<FilterTable | undefined> {
+    const chains = new Map(chainsOfListing(JSON.parse(listing)));
+    if (!chains.has(USER_CHAIN)) return undefined;
+    // Only iptables shows the mark in Weft's rule in INPUT.
+    const input = (await this.#list(program, "INPUT"))?.chains.get("INPUT");
+    chains.set("INPUT", input ?? { drops: false, rules: [] });
+    return { ...parseTable(program, ""), chains };
+  }
+
+  /** Undefined if the program is missing, or refuses rules from nft. */
+  async #list(program: string, ...chain: string[]): Promise<FilterTable | undefined> {
     try {
-      const { status, stdout } = await this.#run(program, ["-w", "-S"]);
+      const { status, stdout } = await this.#run(program, ["-w", "-S", ...chain]);
       return status === 0 ? parseTable(program, stdout) : undefined;
     } catch (error) {
       if (error instanceof SystemError) return undefined;
@@ -109,7 +124,7 @@ export class FilterTables {
 }
 
 function withoutCounters(key: string, value: unknown): unknown {
-  return key === "counter" ? undefined : value;
+  return key === "counter" ? null : value;
 }
 
 /**
