@@ -29,11 +29,14 @@ const SERVICES = [
   makeService(NONE, { endpoints: [] }),
 ];
 
-function mesh(services: readonly MeshService[] = SERVICES): TracedHost[] {
+function mesh(
+  services: readonly MeshService[] = SERVICES,
+  more: { readonly reservesTooWidely?: true } = {},
+): TracedHost[] {
   return NODES.map((node) => {
     const localLinks = TASKS.filter((task) => task.nodeIndex === node.index);
     const peers = NODES.filter((other) => other !== node);
-    const view = makeView({ self: node, peers, services, localLinks });
+    const view = { ...makeView({ self: node, peers, services, localLinks }), ...more };
     return { node, state: desired(view, makeFacts(view)) };
   });
 }
@@ -195,9 +198,12 @@ describe("the way of a packet", () => {
     const [port] = makeService(ON_2).ports;
     assert(port !== undefined);
     const ports = [{ ...port, boundTo: [H2] }];
-    const hosts = mesh([makeService(ON_2, { ports, endpoints: [makeEndpoint(TASK_2)] })]);
-    const through = (from: Probe["from"], to: string) =>
+    const services = [makeService(ON_2, { ports, endpoints: [makeEndpoint(TASK_2)] })];
+    const through = (from: Probe["from"], to: string, hosts = mesh(services)) =>
       trace(hosts, probe(from, CLIENT, to, ON_2)).outcome;
+    // An earlier keeper listens there, and must not get the client.
+    const withOldKeeper = mesh(services, { reservesTooWidely: true });
+    assert.deepEqual(through(outside("n1"), H1, withOldKeeper), { kind: "refused", at: "n1" });
     assert.deepEqual(through(outside("n1"), H1), { kind: "process", at: "n1" });
     assert.equal(through(outside("n2"), H2).kind, "task");
     assert.deepEqual(through({ process: "n1" }, H1), { kind: "process", at: "n1" });

@@ -262,7 +262,7 @@ function keyOf({ protocol, port }: PortRequest): string {
   return `${protocol}/${port}`;
 }
 
-/** The texts of the system's own tools. */
+/** Each begins with the text of the system's own tools. */
 const REASONS: Readonly<Record<string, string>> = {
   EADDRINUSE: "address already in use",
   EACCES: "permission denied",
