@@ -112,7 +112,7 @@ class Draft {
       local: tunnelSource(tunnelAddress, localAddress, network.encrypted),
       learning: false,
       proxy: true,
-      // A bridge drops frames that are too long for a port. The device tells their sender the MTU of the route instead.
+      // A bridge drops frames that are too long for a port. The device answers with the route's MTU instead.
       mtu: MTU_MAX,
       ...defined({ encrypted: network.encrypted }),
     });
