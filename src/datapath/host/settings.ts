@@ -39,7 +39,8 @@ export class HostSettings {
     const found: [string, string][] = [];
     for (const one of commands) {
       if (one.kind !== "sysctl.set" || !IS_THE_HOSTS.test(one.path)) continue;
-      const value = one.from ?? readSysctl(one.path);
+      // An Engine that starts may have turned forwarding on since the plan was made.
+      const value = readSysctl(one.path);
       if (value !== undefined && value !== one.value) found.push([one.path, value]);
     }
     await this.#memo.remember(found);
