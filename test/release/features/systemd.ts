@@ -133,6 +133,8 @@ async function configureNetworkd(booted: BootedHost): Promise<void> {
   await booted.sh("cat > /etc/systemd/network/lan.network", { stdin });
   // With a writable /sys, networkd waits for udev, which lab hosts lack.
   await booted.sh("mount -o remount,bind,ro /sys");
+  // networkctl needs D-Bus, which does not start when apt installs it.
+  await booted.sh("systemctl start dbus");
 }
 
 /** The system calls that this machine's systemd and libseccomp know. A newer systemd also filters newer calls. */
