@@ -125,8 +125,8 @@ describe("a member", { skip: (await labUnavailable()) ?? false }, () => {
       await worker.execOk(["nft", "-f", "-"], { stdin: table });
       const { code, findings } = await doctor(manager);
       await worker.execOk(["nft", "delete", "table", "inet", "fault"]);
-      // The managers may have found the problem by then too.
-      const others = peerProblems(findings).filter((about) => about !== "node n2");
+      // The managers may have found the problem by then too. Of two nodes, they name both.
+      const others = peerProblems(findings).filter((about) => !about.startsWith("node "));
       assert.deepEqual(others, [`peer ${worker.ip}`]);
       assert.match(findings.find(({ level }) => level === "fail")?.found ?? "", expected);
       assert.equal(code, 1);
