@@ -16,6 +16,9 @@ mount -t tmpfs tmpfs /tmp
 mkdir -p /dev/shm /dev/pts /lib/modules /tmp/compiled
 mount -t tmpfs tmpfs /dev/shm
 mount -t devpts devpts /dev/pts
+# udev makes these links on a host. An old nft opens /dev/stdin for its input.
+ln -s /proc/self/fd /dev/fd
+ln -s /proc/self/fd/0 /dev/stdin
 mount --bind "$modules/lib/modules" /lib/modules
 mountpoint -q /sys/fs/cgroup || mount -t cgroup2 cgroup2 /sys/fs/cgroup
 [ -z "$tools" ] || tar -cC "$tools" . | tar -xC / --keep-directory-symlink
