@@ -35,7 +35,8 @@ export interface FilterTable {
 /** Parses the output of `iptables -S`. */
 export function parseTable(program: string, listing: string): FilterTable {
   const chains = new Map<string, { drops: boolean; rules: string[] }>();
-  for (const [, command, name = "", rest = ""] of listing.matchAll(/^-([PNA]) (\S+) ?(.*)$/gm)) {
+  const lines = listing.matchAll(/^-([PNA]) (\S+)(?: (.*))?$/gm);
+  for (const [, command, name = "", rest = ""] of lines) {
     if (command === "A") chains.get(name)?.rules.push(rest);
     else chains.set(name, { drops: rest === "DROP", rules: [] });
   }
