@@ -70,7 +70,7 @@ function isStderrJournal(): boolean {
 /** For tests, and for callers that need no log. */
 export const silentLogger: Logger = createLogger({ write: () => {} });
 
-/** A longer value is cut. The journal splits a line at 48 kB, and nobody reads that much. */
+/** A longer value is cut. The journal splits a line at 48 kB. */
 const VALUE_LENGTH_MAX = 4_096;
 
 function formatValue(value: unknown): string {

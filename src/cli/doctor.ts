@@ -45,7 +45,7 @@ export const doctorCommand: Command = {
       etcd: options.etcd,
       log: createLogger({ level: "error" }),
     });
-    const config = facts.isRoot ? [await checkConfig(options.config)] : [];
+    const config = facts.isRoot ? await checkConfig(options.config) : [];
     const findings = [...config, ...findingsOf(facts)];
     const text =
       format === "json" ? `${JSON.stringify(findings, undefined, 2)}\n` : renderFindings(findings);
@@ -55,14 +55,18 @@ export const doctorCommand: Command = {
 };
 
 /** `named`: the file of --config. */
-async function checkConfig(named: string | undefined): Promise<Finding> {
+async function checkConfig(named: string | undefined): Promise<readonly Finding[]> {
   const { daemonSettingsOf } = await import("./daemon-settings.ts");
+  const { probeConfig } = await import("../doctor/config-probe.ts");
   const file = named ?? DEFAULT_CONFIG_FILE;
+  let settings: ReturnType<typeof daemonSettingsOf>;
   try {
-    daemonSettingsOf(named === undefined ? [] : ["--config", named]);
+    settings = daemonSettingsOf(named === undefined ? [] : ["--config", named]);
   } catch (error) {
     const found = `the daemon does not start with these options: ${messageOf(error)}`;
-    return fail("config", found, `correct ${file}. 'weft daemon --help' lists its keys`);
+    return [fail("config", found, `correct ${file}. 'weft daemon --help' lists its keys`)];
   }
-  return ok("config", existsSync(file) ? `the daemon accepts ${file}` : "no file, so the defaults");
+  const problems = await probeConfig(settings, file);
+  const fine = existsSync(file) ? `the daemon accepts ${file}` : "no file, so the defaults";
+  return problems.length > 0 ? problems : [ok("config", fine)];
 }

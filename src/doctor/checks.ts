@@ -20,6 +20,8 @@ export function findingsOf(facts: HostFacts): Finding[] {
   // Without root, a running Engine or daemon would look stopped.
   if (facts.kernel === undefined)
     return [fail("rights", "not root", "run it as root: most facts cannot be read otherwise")];
+  // Without its tools, the doctor would blame the kernel, and take Weft's tunnel for another program's.
+  if (facts.missingTools.length > 0) return [...tools(facts), ...engine(facts)];
   return [
     ...kernel(facts.release, facts.kernel),
     ...tools(facts),
@@ -90,11 +92,10 @@ function tools({ missingTools, canPing, usesDnf }: HostFacts): Finding[] {
   ];
 }
 
-function engine({ engine: found }: HostFacts): Finding[] {
+function engine({ engine: found, socket: { path } }: HostFacts): Finding[] {
   if (found === undefined) {
-    return [
-      fail("Engine", "the Docker Engine does not answer", "start it: systemctl start docker"),
-    ];
+    const cure = `start it: systemctl start docker. If its socket is not ${path}, set docker-host`;
+    return [fail("Engine", "the Docker Engine does not answer", cure)];
   }
   if (found.swarm !== "inactive") {
     return [

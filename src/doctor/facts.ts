@@ -106,7 +106,7 @@ export interface HostFacts {
   readonly release: string;
   /** Undefined without root. */
   readonly kernel: KernelFacts | undefined;
-  /** The Engine's usual socket, and who answers there. */
+  /** The Engine's usual socket, and the API that answers there. */
   readonly socket: { readonly path: string; readonly api: "cluster" | "engine" };
   readonly missingTools: readonly string[];
   /** Whether packages come from dnf, and not from apt. */

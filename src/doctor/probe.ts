@@ -41,7 +41,15 @@ export interface ProbeInit {
 
 /** A later answer is ignored. */
 const ANSWER_MS = 5_000;
-export const REQUIRED_TOOLS = ["nft", "ip", "bridge", "conntrack", "iptables-nft", "setpriv"];
+export const REQUIRED_TOOLS = [
+  "nft",
+  "ip",
+  "bridge",
+  "conntrack",
+  "iptables-nft",
+  "nsenter",
+  "setpriv",
+];
 
 export async function probeHost({
   engineSocket,

@@ -23,7 +23,8 @@ describe("weft doctor", { skip: whyNot() }, () => {
       `unix://${work}/e.sock`,
     ];
     const doctor = [join(REPOSITORY, "bin/weft"), "doctor", "--format", "json", ...sockets];
-    const { stdout, stderr } = await run([...before, "unshare", "--net", ...doctor, ...flags]);
+    const host = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"];
+    const { stdout, stderr } = await run([...before, ...host, ...doctor, ...flags]);
     assert.notEqual(stdout, "", stderr);
     const all = JSON.parse(stdout) as readonly Finding[];
     return all.map(({ level, about, found }) => `${level} ${about}: ${found}`).join("\n");
@@ -71,5 +72,29 @@ describe("weft doctor", { skip: whyNot() }, () => {
     const file = join(work, "config.json");
     writeFileSync(file, '{"metrics-addr": "9480"}');
     assert.match(await findings([], "--config", file), /^fail config: .*"9480" for metrics/m);
+  });
+
+  it("names addresses and directories of the config file that this host cannot use", async () => {
+    const file = join(work, "config.json");
+    const config = {
+      "metrics-addr": "192.0.2.7:9480",
+      "dns-listen": ["0.0.0.0:53", "192.0.2.8:53"],
+      "data-dir": join(file, "weft"),
+    };
+    writeFileSync(file, JSON.stringify(config));
+    const found = await findings([], "--config", file);
+    assert.deepEqual(found.match(/^\w+ config: \S+ \S+ \S+/gm), [
+      "fail config: metrics-addr names 192.0.2.7,",
+      "warn config: dns-listen names 192.0.2.8,",
+      `fail config: data-dir ${file}/weft is`,
+    ]);
+  });
+
+  it("blames a missing tool, and not the kernel", async () => {
+    const nsenter = (await runOk(["sh", "-c", "command -v nsenter"])).trim();
+    const hide = `mount --bind /etc/passwd ${nsenter} && exec "$@"`;
+    const found = await findings(["unshare", "--mount", "sh", "-c", hide, "sh"]);
+    assert.match(found, /^fail tools: not found: nsenter$/m);
+    assert.doesNotMatch(found, /^\w+ (kernel|firewall)/m);
   });
 });

@@ -10,7 +10,7 @@ export interface Refusal {
 /** As "/dev/stdin:326:84-95: Error: Could not process rule: Operation not supported". */
 const ERROR = /^\S+:(\d+):\d+-\d+: Error: (?:Could not process rule: )?(.+)$/gm;
 
-/** Errors that pass. "Not permitted" is none: a user namespace permits fewer kinds of rules. */
+/** Temporary errors. "Not permitted" is permanent: a user namespace permits fewer kinds of rules. */
 const PASSING = /memory|busy|interrupted|try again|no buffer space/i;
 
 /** Each refused command once. Empty for errors that may pass, and without line numbers. */
