@@ -2,6 +2,7 @@
  * Keeps this host's kernel as the mesh needs it: reads its state back, plans the changes and applies them. The kernel
  * forwards packets without this process. A new daemon changes only what differs.
  */
+
 import { tunnelAddressOf } from "../mesh/mesh.ts";
 import type { Drift } from "./audit/describe.ts";
 import { KernelAudit } from "./audit/kernel-audit.ts";
@@ -13,6 +14,7 @@ import {
   type DatapathParts,
   datapathParts,
 } from "./datapath-parts.ts";
+import { reportedMTU } from "./desired-network.ts";
 import type { EncryptedTunnels } from "./encryption/encrypted-tunnels.ts";
 import { OPEN_GATE } from "./gate.ts";
 import { HostKernel } from "./host-kernel.ts";
@@ -35,7 +37,7 @@ export interface AppliedReport {
   readonly revision: number;
   /** Number of executed commands. 0 if the kernel had the state already. */
   readonly changes: number;
-  /** MTU of the link that the tunnels use. */
+  /** MTU of the link that the tunnels use, or the smaller one that it had when a running task started. */
   readonly uplinkMTU: number;
   /** Whether the mesh has IPv6 on this host. */
   readonly ipv6: boolean;
@@ -253,7 +255,7 @@ export class Datapath {
     const changes = sizeOf(changing) + (await overlays.apply(view, facts.localAddress));
     if (changes > 0) log.debug("applied", { revision, changes });
     return {
-      ...{ revision, changes, uplinkMTU: facts.uplinkMTU },
+      ...{ revision, changes, uplinkMTU: reportedMTU(view, facts.uplinkMTU, host.taskMTU) },
       ipv6: facts.ipv6 && view.subnet6 !== undefined,
       problems: host.problems(view, facts),
       interfaces: facts.interfaces,

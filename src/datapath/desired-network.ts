@@ -51,10 +51,17 @@ export function desiredNetwork(
 
 /** The MTU of the tunnel and of the tasks' links. */
 export function meshMTU(view: MeshView, uplinkMTU: number): number {
-  const { self, encrypted, mtu = Infinity } = view;
+  return Math.min(view.mtu ?? Infinity, uplinkMTU - overheadOf(view));
+}
+
+/** The uplink's MTU for peers. A task keeps its MTU when the uplink's grows, and peers must not send it longer packets. */
+export function reportedMTU(view: MeshView, uplinkMTU: number, taskMTU: number): number {
+  return taskMTU < meshMTU(view, uplinkMTU) ? taskMTU + overheadOf(view) : uplinkMTU;
+}
+
+function overheadOf({ self, encrypted }: MeshView): number {
   const address = tunnelAddressOf(self);
-  const encryption = encrypted === true ? encryptionOverhead(address) : 0;
-  return Math.min(mtu, uplinkMTU - vxlanOverhead(address) - encryption);
+  return vxlanOverhead(address) + (encrypted === true ? encryptionOverhead(address) : 0);
 }
 
 /** By the node's index. */
@@ -226,5 +233,9 @@ function sysctls(view: MeshView, facts: HostFacts): Map<string, string> {
   const routers = facts.advertised.map((link): [string, string] => [acceptRA(link), "2"]);
   const forwarding6: [string, string][] =
     view.subnet6 === undefined ? [] : [...routers, [SYSCTL_IP6_FORWARD, "1"]];
-  return new Map([[SYSCTL_IP_FORWARD, "1"], ...forwarding6, ...settings]);
+  const ofLinks = [LINK, ...linksOf(view, facts)].map((link): [string, string] => [
+    `net/ipv4/conf/${link}/forwarding`,
+    "1",
+  ]);
+  return new Map([[SYSCTL_IP_FORWARD, "1"], ...ofLinks, ...forwarding6, ...settings]);
 }

@@ -118,8 +118,8 @@ function isOurs(link: string): boolean {
 function settingsOf(link: string): string[] {
   return [
     ...(link === LINK
-      ? ["rp_filter", "src_valid_mark", "accept_local", "route_localnet"]
-      : ["rp_filter", "route_localnet"]
+      ? ["rp_filter", "src_valid_mark", "accept_local", "route_localnet", "forwarding"]
+      : ["rp_filter", "route_localnet", "forwarding"]
     ).map((name) => `net/ipv4/conf/${link}/${name}`),
     disableIPv6(link),
   ];

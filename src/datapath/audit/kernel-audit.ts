@@ -5,10 +5,12 @@ import { OPEN_GATE } from "../gate.ts";
 import { PolledSettings } from "../host/polled-settings.ts";
 import { readSysctls } from "../host/sysctl.ts";
 import { type HostKernel, type HostLook, type KeptMesh } from "../host-kernel.ts";
+import { TABLE, TABLE_NAME } from "../kernel-names.ts";
 import { isEmpty, type Plan, plan } from "../kernel-plan.ts";
 import { EMPTY_STATE, type KernelState } from "../kernel-state.ts";
 import { remembered } from "../known-state.ts";
 import type { ViewOnHost } from "../narrow-views.ts";
+import { isDormant } from "../nft/dormant.ts";
 import type { KernelReading } from "../read-back.ts";
 import { SettledState } from "../settled-state.ts";
 import { type Drift, driftsOf } from "./describe.ts";
@@ -108,6 +110,11 @@ export class KernelAudit {
     const { repairs, damage, wanted } = this.#compare(reading, on, haveSettingsDrifted);
     const drifts = [...driftsOf(damage), ...(await this.#kernel.repairFirewalls())];
     await this.#kernel.execute(repairs, on, wanted);
+    // A reading has no generation if this process cannot ask the kernel itself.
+    if (reading.generation !== undefined && isDormant(TABLE_NAME)) {
+      await nft.run(`add table ${TABLE}\n`);
+      drifts.push({ text: `table ${TABLE} was dormant` });
+    }
     // The rules may have been deleted, and a new keeper may have closed the gate in the meantime.
     if (drifts.length > 0) await nft.run(OPEN_GATE);
     drifts.push(...offload.repair(on));

@@ -47,7 +47,7 @@ export interface HostComponents {
 /** The part of the state that concerns the host's other links. */
 type HostReading = Pick<
   NetworkReading,
-  "holders" | "addresses" | "outer" | "bridges" | "innerBridges" | "markRules"
+  "holders" | "addresses" | "outer" | "bridges" | "innerBridges" | "markRules" | "taskMTU"
 >;
 
 export class Host {
@@ -59,6 +59,7 @@ export class Host {
     bridges: new Set(),
     innerBridges: new Set(),
     markRules: [],
+    taskMTU: Infinity,
   };
   #hostProblems: readonly string[] = [];
 
@@ -83,6 +84,11 @@ export class Host {
   /** Priorities of the host's routing rules that depend on a packet's mark. */
   get markRules(): readonly number[] {
     return this.#read.markRules;
+  }
+
+  /** The smallest MTU of the tasks' links at the last read. */
+  get taskMTU(): number {
+    return this.#read.taskMTU;
   }
 
   /** The link with this address. Undefined if none has it. */

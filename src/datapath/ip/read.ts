@@ -34,6 +34,8 @@ export interface NetworkReading {
   readonly innerBridges: ReadonlySet<string>;
   /** Priorities of the host's routing rules that depend on a packet's mark. */
   readonly markRules: readonly number[];
+  /** The smallest MTU of the tasks' links. Infinity without tasks. */
+  readonly taskMTU: number;
 }
 
 export interface AddressHolder {
@@ -74,6 +76,7 @@ export function decodeNetwork(listing: HostListing): NetworkReading {
     bridges: new Set(others.filter((link) => kindOf(link) === "bridge").map(nameOf)),
     innerBridges: innerBridgesOf(others),
     markRules: markRulesOf(rules.filter((rule) => !isOwnRule(rule))),
+    taskMTU: Math.min(...links.filter(isTaskLink).map((link) => numberOf(link, "mtu") ?? Infinity)),
   };
 }
 

@@ -61,6 +61,9 @@ const DAMAGES: readonly (readonly [what: string, ...commands: string[]])[] = [
   ["a task's link state", "ip link set wva1 down"],
   ["a task's gateway", "ip addr del 169.254.1.1/32 dev wva1"],
   ["forwarding", "sysctl -qw net.ipv4.ip_forward=0"],
+  ["the tunnel's forwarding", "sysctl -qw net.ipv4.conf.weft0.forwarding=0"],
+  ["a task's forwarding", "sysctl -qw net.ipv4.conf.wva1.forwarding=0"],
+  ["its table's effect", "nft add table inet weft { flags dormant ; }"],
   ["a setting that is told of", "sysctl -qw net.ipv4.conf.weft0.rp_filter=1"],
   ["a setting that nobody tells of", "sysctl -qw net.ipv4.conf.wva1.route_localnet=0"],
   ["a task's filter of paths", "sysctl -qw net.ipv4.conf.wva1.rp_filter=1"],
@@ -284,6 +287,7 @@ const SETTINGS = [
   SCTP_CLOSED,
   ...["weft0", "wva1"].flatMap((link) => [
     `net.ipv4.conf.${link}.rp_filter`,
+    `net.ipv4.conf.${link}.forwarding`,
     `net.ipv4.conf.${link}.route_localnet`,
     `net.ipv6.conf.${link}.disable_ipv6`,
   ]),

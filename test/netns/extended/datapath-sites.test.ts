@@ -102,6 +102,17 @@ describe("hosts behind NAT", { skip: whyNot() }, () => {
     await until(() => sourcesAre("172.31.2.12"), { what: "the tunnels to have the named address" });
   });
 
+  it("report the MTU of their running tasks after their link's has grown", async () => {
+    const host = lab.host("h1");
+    const reported = async () => (await host.apply(viewOf(host))).uplinkMTU;
+    await host.run("ip", "link", "set", "eth0", "mtu", "9000");
+    await host.audit();
+    assert.equal(await reported(), 1500);
+    await host.run("ip", "link", "set", "wva1", "mtu", "8950");
+    await host.audit();
+    assert.equal(await reported(), 9000);
+  });
+
   function viewOf(host: Host): MeshView {
     const view = mesh.view(host);
     const { networks, overlayLinks } = overlays.view(host);
