@@ -1,6 +1,7 @@
 /** A running cluster goes from the first version to this one, to the previous release and back, and to the first again. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { DEBIAN_CLI } from "../../../src/lab/docker-clis.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
@@ -28,7 +29,9 @@ test("a cluster is upgraded and downgraded without a lost request or object", {
   await createOneOfEach(swarm, PORT);
   // This version reserves such a port at single addresses, and earlier ones at all.
   const limit = `weft.publish.address=127.0.0.1,${swarm.hosts.map(({ ip }) => ip).join()}`;
-  await swarm.docker("service", "update", "--detach", "--label-add", limit, "web");
+  // Earlier versions refuse the updates of Docker's CLI 29.
+  const update = ["service", "update", "--detach", "--label-add", limit, "web"];
+  await swarm.manager.dockerOk(update, { cli: DEBIAN_CLI });
   await swarm.answering(PORT);
   const present = new URL("../../../bin/weft", import.meta.url).pathname;
   const replaceAll = async (next: string) => {
