@@ -22,9 +22,13 @@ test("names each figure above its limit, requests and rest alike", () => {
     [
       "Linux 6.12, kept connection, task on the entry node: 0.67",
       "Linux 6.12, kept connection, task on another node: 0.67",
-      "Linux 6.12, new connection, task on the entry node: 0.67",
-      "Linux 6.12, new connection, task on another node: 0.67",
       "Linux 6.12, all daemons at rest, millions in a second: 3.00",
     ],
   );
+});
+
+test("new connections have a limit of their own", () => {
+  const clusters = [costs("Docker Swarm", 100, 5), costs("Weft", 81, 5)];
+  const text = renderSwarm({ kernels: [{ release: "trixie", kernel: "6.12", clusters }] });
+  assert.match(text, /new connection, task on another node: 0\.81 is above 0\.80$/m);
 });

@@ -11,8 +11,14 @@ const TITLES: Readonly<Record<PathName, string>> = {
   "new-remote": "new connection, task on another node",
 };
 
-/** Weft's instructions divided by Docker Swarm's. A change that exceeds one of these is a regression. */
-const RATIOS_MAX: Readonly<Record<Release, number>> = { bookworm: 0.72, trixie: 0.66 };
+/**
+ * Weft's instructions divided by Docker Swarm's. A change that exceeds one of these is a regression. A new connection costs
+ * more, because conntrack and the rules see its handshake and its end.
+ */
+const RATIOS_MAX: Readonly<Record<Release, { readonly kept: number; readonly new: number }>> = {
+  bookworm: { kept: 0.72, new: 0.86 },
+  trixie: { kept: 0.66, new: 0.8 },
+};
 
 /** The same for the daemons at rest. */
 const REST_RATIOS_MAX: Readonly<Record<Release, number>> = { bookworm: 1.15, trixie: 1.15 };
@@ -38,7 +44,7 @@ export function excesses({ kernels }: SwarmReport): readonly string[] {
   return kernels.flatMap((costs) => {
     const { release, kernel } = costs;
     const figures = [
-      ...PATHS.map((path) => [TITLES[path], ratioOf(costs, path), RATIOS_MAX[release]] as const),
+      ...PATHS.map((path) => [TITLES[path], ratioOf(costs, path), limitOf(costs, path)] as const),
       [REST_TITLE, restRatioOf(costs), REST_RATIOS_MAX[release]] as const,
     ];
     return figures
@@ -56,8 +62,12 @@ function rowsOf(costs: KernelCosts): readonly (readonly string[])[] {
     figure(costOf(costs, "Docker Swarm", path)),
     figure(costOf(costs, "Weft", path)),
     ratio(ratioOf(costs, path)),
-    ratio(RATIOS_MAX[costs.release]),
+    ratio(limitOf(costs, path)),
   ]);
+}
+
+function limitOf({ release }: KernelCosts, path: PathName): number {
+  return RATIOS_MAX[release][path.startsWith("new") ? "new" : "kept"];
 }
 
 function restOf(costs: KernelCosts): readonly string[] {
