@@ -70,7 +70,8 @@ export class KernelAudit {
       const drifts = await turns.take(() => this.#auditUnreported());
       if (drifts !== undefined) return drifts;
     }
-    return await turns.judge(
+    const woken = await this.#wakeTable();
+    const repaired = await turns.judge(
       () => this.#kernel.look(),
       async (seen) => {
         try {
@@ -82,6 +83,16 @@ export class KernelAudit {
         }
       },
     );
+    return [...woken, ...repaired];
+  }
+
+  /** Runs before the reading, because nftables 1.0.6 may list a dormant table as invalid JSON. */
+  async #wakeTable(): Promise<Drift[]> {
+    const { nft, turns } = this.#parts;
+    // There is no generation if this process cannot ask the kernel itself.
+    if (nft.generation?.() === undefined || !isDormant(TABLE_NAME)) return [];
+    await turns.take(() => nft.run(`add table ${TABLE}\n`));
+    return this.#note([{ text: `table ${TABLE} was dormant` }]);
   }
 
   /**
@@ -110,11 +121,6 @@ export class KernelAudit {
     const { repairs, damage, wanted } = this.#compare(reading, on, haveSettingsDrifted);
     const drifts = [...driftsOf(damage), ...(await this.#kernel.repairFirewalls())];
     await this.#kernel.execute(repairs, on, wanted);
-    // A reading has no generation if this process cannot ask the kernel itself.
-    if (reading.generation !== undefined && isDormant(TABLE_NAME)) {
-      await nft.run(`add table ${TABLE}\n`);
-      drifts.push({ text: `table ${TABLE} was dormant` });
-    }
     // The rules may have been deleted, and a new keeper may have closed the gate in the meantime.
     if (drifts.length > 0) await nft.run(OPEN_GATE);
     drifts.push(...offload.repair(on));

@@ -1,4 +1,4 @@
-/** A dormant table has all its rules, but no packet passes them. nft's JSON shows that flag only since version 1.1. */
+/** A dormant table has all its rules, but no packet passes them. The JSON of older nftables does not show that flag reliably. */
 import { attribute } from "../netlink/message.ts";
 import { askForNumber } from "./question.ts";
 
