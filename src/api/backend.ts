@@ -5,6 +5,7 @@ import type { Readable } from "node:stream";
 import type { GossipReport } from "../agent/gossip/report.ts";
 import type { EncryptionReport } from "../agent/node-encryption.ts";
 import type { RootChange, RotationPlan } from "../ca/root-rotation.ts";
+import type { ManagerWarning } from "../cluster/manager-warning.ts";
 import type {
   ClusterSpec,
   Network,
@@ -33,6 +34,7 @@ export interface LocalNodeStatus {
   readonly nodeAddr: string;
   readonly controlAvailable: boolean;
   readonly error: string;
+  readonly warnings?: readonly ManagerWarning[];
   readonly remoteManagers: readonly { readonly nodeID: string; readonly addr: string }[];
 }
 
@@ -111,6 +113,8 @@ export interface LeaderRequest {
 }
 
 export interface NodeBackend {
+  /** The managers' election timeout. Absent for the default. */
+  readonly electionMs?: number | undefined;
   status(): LocalNodeStatus;
   /** The whole cluster as a compressed archive. */
   backup?(): Promise<Readable>;

@@ -2,7 +2,9 @@
 import { hostname } from "node:os";
 import { messageOf, UnavailableError } from "../base/errors.ts";
 import { findCluster } from "../cluster/finders.ts";
+import { warningText } from "../cluster/manager-warning.ts";
 import type { Snapshot } from "../cluster/store.ts";
+import { listOf, recordOf } from "../runtime/docker/decode.ts";
 import type { LocalNodeStatus } from "./backend.ts";
 import type { Answer, ApiCall } from "./call.ts";
 import { jsonOf } from "./engine/engine.ts";
@@ -14,6 +16,14 @@ import { encodeCluster } from "./wire/cluster.ts";
  */
 const ENGINE_ANSWER_MS_MAX = 5_000;
 
+/** Docker's text. */
+const TWO_MANAGERS = [
+  "WARNING: Running Swarm in a two-manager configuration. This configuration provides",
+  "         no fault tolerance, and poses a high risk to lose control over the cluster.",
+  "         Refer to https://docs.docker.com/engine/swarm/admin_guide/ to configure the",
+  "         Swarm for fault-tolerance.",
+].join("\n");
+
 export async function getInfo(call: ApiCall): Promise<Answer> {
   const { backend } = call.context;
   const isMember = backend.status().state !== "inactive";
@@ -23,7 +33,10 @@ export async function getInfo(call: ApiCall): Promise<Answer> {
   });
   if (answer.status !== 200 || typeof answer.body !== "object") return answer;
   const swarm = encodeSwarm(backend.status(), backend.manager()?.store.view());
-  return { status: 200, body: { ...answer.body, Swarm: swarm } };
+  // As in Docker, the section's warnings follow the Engine's. The CLI prints only that list.
+  const warnings = [...listOf(recordOf(answer.body)["Warnings"]), ...(swarm.Warnings ?? [])];
+  const merged = warnings.length === 0 ? {} : { Warnings: warnings };
+  return { status: 200, body: { ...answer.body, Swarm: swarm, ...merged } };
 }
 
 async function askEngine({ context, url, signal }: ApiCall, isMember: boolean) {
@@ -46,9 +59,18 @@ async function askEngine({ context, url, signal }: ApiCall, isMember: boolean) {
   }
 }
 
-/** The Swarm section alone, which does not need the Engine. */
+/** The Swarm section alone, which does not need the Engine. The doctor shows each warning's fix on its own line. */
 export async function getMembership({ context: { backend } }: ApiCall): Promise<Answer> {
-  return { status: 200, body: encodeSwarm(backend.status(), backend.manager()?.store.view()) };
+  const status = backend.status();
+  const warnings = (status.warnings ?? []).map(({ problem, fix }) => ({
+    Problem: problem,
+    Fix: fix,
+  }));
+  const swarm = encodeSwarm(status, backend.manager()?.store.view());
+  return {
+    status: 200,
+    body: warnings.length === 0 ? swarm : { ...swarm, ManagerWarnings: warnings },
+  };
 }
 
 function encodeSwarm(status: LocalNodeStatus, snapshot: Snapshot | undefined) {
@@ -56,6 +78,10 @@ function encodeSwarm(status: LocalNodeStatus, snapshot: Snapshot | undefined) {
     NodeID: nodeID,
     Addr: addr,
   }));
+  const warnings = [
+    ...(status.warnings ?? []).map((warning) => `WARNING: ${warningText(warning)}`),
+    ...(snapshot !== undefined && countManagers(snapshot) === 2 ? [TWO_MANAGERS] : []),
+  ];
   return {
     NodeID: status.nodeID,
     NodeAddr: status.nodeAddr,
@@ -64,15 +90,19 @@ function encodeSwarm(status: LocalNodeStatus, snapshot: Snapshot | undefined) {
     Error: status.error,
     RemoteManagers: managers.length === 0 ? null : managers,
     ...(snapshot === undefined ? {} : encodeManagersView(snapshot)),
+    ...(warnings.length === 0 ? {} : { Warnings: warnings }),
   };
 }
 
+function countManagers(snapshot: Snapshot): number {
+  return snapshot.list("node").filter((node) => node.spec.role === "manager").length;
+}
+
 function encodeManagersView(snapshot: Snapshot) {
-  const nodes = snapshot.list("node");
   const cluster = findCluster(snapshot);
   return {
-    Nodes: nodes.length,
-    Managers: nodes.filter((node) => node.spec.role === "manager").length,
+    Nodes: snapshot.list("node").length,
+    Managers: countManagers(snapshot),
     ...(cluster === undefined ? {} : { Cluster: encodeCluster(cluster) }),
   };
 }

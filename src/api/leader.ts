@@ -7,6 +7,7 @@ import { pipeline } from "node:stream/promises";
 import { delay } from "../base/clock.ts";
 import { SystemError } from "../base/errors.ts";
 import { NO_LEADER_MESSAGE, NotLeaderError } from "../cluster/not-leader.ts";
+import { ELECTION_MS } from "../etcd/elections.ts";
 import type { Answer, ApiCall } from "./call.ts";
 import { jsonOf } from "./engine/engine.ts";
 import { readBody } from "./http.ts";
@@ -18,8 +19,8 @@ const FORWARDED_HEADER = "x-weft-forwarded";
 const REVISION_HEADER = "x-weft-revision";
 /** The header of answers from a manager that does not lead. It has changed nothing. */
 const NOT_LEADER_HEADER = "x-weft-not-leader";
-/** The time that a request waits for the next leader. */
-const LEADER_MS_MAX = 5_000;
+/** A request waits for the next leader for two election timeouts, which is the longest election, and this time. */
+const TAKE_OVER_MS_MAX = 3_000;
 /** The pause after the first refusal. It doubles up to RETRY_MS_MAX. In a planned change, the next leader is ready. */
 const RETRY_MS = 5;
 const RETRY_MS_MAX = 50;
@@ -87,7 +88,7 @@ async function sendToLeader({
   const body = await readBody(request, response);
   const sent = Object.entries(request.headers).filter(([name]) => !HOP_HEADERS.includes(name));
   const headers = { ...Object.fromEntries(sent), [FORWARDED_HEADER]: "1" };
-  const until = clock.monotonic() + LEADER_MS_MAX;
+  const until = clock.monotonic() + 2 * (backend.electionMs ?? ELECTION_MS) + TAKE_OVER_MS_MAX;
   for (let retryMs = RETRY_MS; ; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
     try {
       if (backend.askLeader === undefined) throw new NotLeaderError();

@@ -5,7 +5,7 @@ import { createServer as createNetServer, type Socket } from "node:net";
 import { describe, it } from "node:test";
 import { FakeClock } from "../base/clock.ts";
 import { silentLogger } from "../base/logger.ts";
-import { makeService } from "../cluster/testing/factories.ts";
+import { makeNode, makeService } from "../cluster/testing/factories.ts";
 import { ApiServer } from "./server.ts";
 import { ask } from "./testing/fake-engine-api.ts";
 import { NODE_ID } from "./testing/fake-manager.ts";
@@ -31,6 +31,19 @@ describe("what is merged", () => {
     api.backend.part = "outside";
     assert.equal((await get("/weft/node"))["LocalNodeState"], "inactive");
     assert.equal((await refusal("/info"))[0], 503);
+  });
+
+  it("/info warns of two managers as Docker does, after the Engine's own warnings", async () => {
+    api.engine.answers.set("GET /info", [200, '{"Warnings":["WARNING: No swap limit support"]}']);
+    const warningsWith = async (id: string) => {
+      await api.backend.store.update((tx) => tx.put("node", makeNode({ id, role: "manager" })));
+      const info = await get("/info");
+      return [textOf(info["Warnings"]), textOf(info["Swarm"]?.["Warnings"])] as const;
+    };
+    const [all, ofSwarm] = await warningsWith("second");
+    assert.match(all, /swap limit support","WARNING: Running Swarm in a two-manager configuration/);
+    assert.match(ofSwarm, /^\["WARNING: Running Swarm in a two-manager configuration/);
+    assert.deepEqual(await warningsWith("third"), ['["WARNING: No swap limit support"]', ""]);
   });
 
   it("/networks lists the cluster's networks and the Engine's, without placeholders", async () => {

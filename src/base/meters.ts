@@ -26,6 +26,7 @@ export class Meters {
   readonly heartbeat = new Duration();
   /** From the request for a transaction until it is durable, with the time in the queue. */
   readonly commit = new Duration();
+  readonly elections = new Count();
 
   families(): readonly MetricFamily[] {
     return [
@@ -69,6 +70,11 @@ export class Meters {
       this.commit.family(
         "weft_store_commit_duration_seconds",
         "Time until transactions of the cluster's store were durable; counted on managers.",
+      ),
+      counter(
+        "weft_manager_elections_total",
+        "Elections of a leader that this manager has seen, including planned handovers.",
+        this.elections.value,
       ),
     ];
   }

@@ -44,6 +44,13 @@ export const DAEMON_OPTIONS = {
     help: "domain that this DNS server answers for: my-web.NAME is the service my-web",
     default: "weft",
   },
+  "election-timeout": {
+    kind: "string",
+    env: "WEFT_ELECTION_TIMEOUT",
+    value: "DURATION",
+    help: "time without the leader's heartbeat after which managers elect another one, 1s to 10s; raise it on all managers if disks or links are slow",
+    default: "1s",
+  },
   etcd: {
     kind: "string",
     env: "WEFT_ETCD",

@@ -6,6 +6,7 @@ import { enginePathOf } from "../base/engine-socket.ts";
 import { messageOf } from "../base/errors.ts";
 import { parseGenericResources } from "../cluster/generic-resources.ts";
 import { parsePlaces } from "../cluster/publish-labels.ts";
+import { parseElectionTimeout } from "../etcd/elections.ts";
 import { isDomainName, parseListener } from "../keeper/dns/name-sets.ts";
 import type { DaemonOptions } from "../node/daemon.ts";
 import { UsageError } from "./command.ts";
@@ -31,6 +32,7 @@ export function daemonSettingsOf(
     publishDefault: publishDefaultOf(options),
     genericResources: asUsage(() => parseGenericResources(options["node-generic-resource"])),
     etcd: options.etcd,
+    electionMs: asUsage(() => parseElectionTimeout(options["election-timeout"])),
     isOffloading: !options["no-flow-offload"],
     ...defined({ metricsAddr, tls }),
   };

@@ -74,6 +74,13 @@ const withPeer = (overrides: Partial<PeerFacts>): HostFacts => ({
   mesh: { ...mesh, peers: [{ ...peer, ...overrides }] },
 });
 
+it("shows a manager's own warnings with their fixes", () => {
+  const warnings = [{ problem: "many elections", fix: "wait longer" }];
+  const member = { state: "active", isManager: true, error: "", managers: [], warnings };
+  const shown = renderFindings(findingsOf({ ...well, member }));
+  assert.match(shown, /^warn +managers +many elections\n +→ wait longer$/m);
+});
+
 it("fails for a setting of the Engine that cannot work", () => {
   const info = { SecurityOptions: ["name=rootless"] };
   const findings = findingsOf({ ...well, engine: { version: "28.5.2", swarm: "inactive", info } });

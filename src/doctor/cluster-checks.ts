@@ -72,7 +72,9 @@ function node({ hostname, state, message }: NodeFacts): Finding[] {
 
 function severalManagers({ member, nodes, etcdProblem }: HostFacts): Finding[] {
   const managers = nodes.filter(({ isManager }) => isManager);
-  const findings: Finding[] = [];
+  const findings = (member?.warnings ?? []).map(({ problem, fix }) =>
+    warn("managers", problem, fix),
+  );
   if (member?.isManager === true && etcdProblem !== "") {
     const [problem = "", cure = ""] = etcdProblem.split(/: (.*)/s);
     findings.push(warn("managers", problem, cure));

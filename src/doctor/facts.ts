@@ -1,4 +1,5 @@
 /** The facts about a host. probe.ts collects them, checks.ts judges them. */
+import type { ManagerWarning } from "../cluster/manager-warning.ts";
 
 /** The result of applying a small mesh on this host. */
 export interface KernelFacts {
@@ -27,6 +28,7 @@ export interface MemberFacts {
   readonly state: string;
   readonly isManager: boolean;
   readonly error: string;
+  readonly warnings?: readonly ManagerWarning[];
   /** The address at which other nodes reach this one. */
   readonly address?: string;
   /** As "192.168.99.100:2377". */

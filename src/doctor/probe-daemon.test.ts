@@ -11,6 +11,7 @@ import { readGossip, readMember, readNodes } from "./probe-daemon.ts";
 const ANSWERS: Readonly<Record<string, unknown>> = {
   "/weft/node": {
     ...{ LocalNodeState: "active", ControlAvailable: true, Error: "" },
+    ManagerWarnings: [{ Problem: "many elections", Fix: "wait longer" }],
     RemoteManagers: [{ Addr: "192.168.99.100:2377" }],
   },
   "/weft/gossip": { Fault: "", Ailments: [{ Kind: "udp", Addr: "192.168.99.101" }] },
@@ -37,6 +38,7 @@ test("the daemon is found while the Docker Engine is stopped", async (context) =
     isManager: true,
     address: "",
     error: "",
+    warnings: [{ problem: "many elections", fix: "wait longer" }],
     managers,
   });
   const peerProblems = [{ kind: "udp", host: "192.168.99.101" }];

@@ -16,6 +16,10 @@ export async function readMember(ask: AskDaemon): Promise<MemberFacts | undefine
     state: stringOf(swarm["LocalNodeState"]) ?? "inactive",
     isManager: swarm["ControlAvailable"] === true,
     error: stringOf(swarm["Error"]) ?? "",
+    warnings: listOf(swarm["ManagerWarnings"]).map((each) => {
+      const { Problem, Fix } = recordOf(each);
+      return { problem: stringOf(Problem) ?? "", fix: stringOf(Fix) ?? "" };
+    }),
     address: stringOf(swarm["NodeAddr"]) ?? "",
     managers: listOf(swarm["RemoteManagers"]).flatMap(
       (manager) => stringOf(recordOf(manager)["Addr"]) ?? [],

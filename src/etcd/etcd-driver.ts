@@ -228,13 +228,13 @@ export class EtcdDriver implements StoreSuccessor {
   // ---- leading ---------------------------------------------------------------------------------
 
   /** Makes this manager the leader. Resolves when the watch has delivered everything that earlier leaders wrote. */
-  async lead(): Promise<void> {
+  async lead(deadlineMs = TRY_MS): Promise<void> {
     const response = await this.#client.txn(
       {
         compare: [isUnchanged(LEADER_KEY, this.#feed.leader?.modRevision ?? 0n)],
         success: [put(LEADER_KEY, this.#init.nodeID)],
       },
-      TRY_MS,
+      deadlineMs,
     );
     if (!response.succeeded) throw new NotLeaderError("another manager leads the cluster");
     const modRevision = response.header?.revision ?? 0n;

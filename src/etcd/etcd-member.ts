@@ -11,6 +11,7 @@ import { type Clock, delay, type Timer } from "../base/clock.ts";
 import { messageOf, SystemError } from "../base/errors.ts";
 import { killChild } from "../base/kill-child.ts";
 import type { Logger } from "../base/logger.ts";
+import { ELECTION_MS } from "./elections.ts";
 import { EtcdClient } from "./etcd-client.ts";
 import { hasEtcdData } from "./store-backend-file.ts";
 
@@ -21,9 +22,8 @@ const RETRY_MS_MAX = 10_000;
 const WELL_MS = 10_000;
 const READY_POLL_MS = 25;
 const STATUS_MS = 500;
-/** The interval of the leader's heartbeats, and the time without one after which the others elect a new leader. */
+/** The interval of the leader's heartbeats. */
 const HEARTBEAT_MS = 100;
-const ELECTION_MS = 500;
 /** The limits of one transaction, which may write a service with thousands of tasks. */
 const OPERATIONS_MAX = 65_536;
 const REQUEST_BYTES_MAX = 32 * 1024 * 1024;
@@ -54,6 +54,7 @@ export interface EtcdMemberInit {
   readonly dataDir: string;
   /** The directory of its sockets, which only root can use. */
   readonly runDir: string;
+  readonly electionMs?: number | undefined;
   /** Called when the others have removed this member, or did not let it join. Its data is then useless. */
   readonly onExpelled?: () => void;
   readonly clock: Clock;
@@ -184,7 +185,7 @@ export class EtcdMember {
   }
 
   #options(): string[] {
-    const { nodeID, dataDir } = this.#init;
+    const { nodeID, dataDir, electionMs = ELECTION_MS } = this.#init;
     const isNew = !hasEtcdData(dataDir);
     const beginning = this.#beginning;
     const members = isNew && beginning.kind === "join" ? beginning.members : [nodeID];
@@ -200,7 +201,7 @@ export class EtcdMember {
       `--initial-cluster-state=${state}`,
       ...(beginning.kind === "alone" ? ["--force-new-cluster"] : []),
       `--heartbeat-interval=${HEARTBEAT_MS}`,
-      `--election-timeout=${ELECTION_MS}`,
+      `--election-timeout=${electionMs}`,
       "--pre-vote",
       // etcd may consider a reachable member unreachable for a long time, and would then refuse new members. Weft
       // checks the quorum itself.

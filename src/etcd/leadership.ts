@@ -7,6 +7,7 @@ import type { Clock, Timer } from "../base/clock.ts";
 import { messageOf } from "../base/errors.ts";
 import type { Startable } from "../base/lifecycle.ts";
 import type { Logger } from "../base/logger.ts";
+import { ELECTION_MS } from "./elections.ts";
 import type { EtcdClient } from "./etcd-client.ts";
 import type { EtcdDriver } from "./etcd-driver.ts";
 
@@ -21,7 +22,7 @@ const ALERT_MS = 2_000;
 const STATUS_MS = 500;
 /**
  * The time that a leader continues while its etcd does not answer. On a busy host etcd may only be slow. This is safe,
- * because every write checks the leadership.
+ * because every write checks the leadership. A longer election timeout replaces it.
  */
 const UNKNOWN_MS_MAX = 5_000;
 
@@ -31,6 +32,9 @@ export interface LeadershipInit {
   readonly driver: EtcdDriver;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly electionMs?: number | undefined;
+  /** Called with raft's term whenever etcd knows a leader. */
+  readonly onTerm?: (term: bigint) => void;
   /** The time since the last data from that manager's etcd. */
   readonly quietMs: (nodeID: string) => number;
   /** Whether this manager can lead. Called before it becomes the leader. */
@@ -119,30 +123,32 @@ export class Leadership implements Startable {
   }
 
   async #check(): Promise<void> {
-    const { nodeID, driver, log, mayLead, onGained } = this.#init;
+    const { nodeID, driver, log, mayLead, onGained, electionMs = ELECTION_MS } = this.#init;
     try {
       const isFirst = await this.#hasRaftLeadership();
       if (isFirst === this.#isLeading && (!isFirst || driver.leader === nodeID)) return;
       await this.#lose();
       if (!isFirst || (await mayLead?.()) === false || this.#stopped) return;
-      await driver.lead();
+      await driver.lead(electionMs);
       this.#isLeading = true;
       log.info("this manager leads the cluster");
       await onGained();
     } catch (error) {
       log.debug("this manager does not lead", { error: messageOf(error) });
       const unknownMs = this.#init.clock.monotonic() - this.#answeredAt;
-      const isSlow = error instanceof StatusError && unknownMs < UNKNOWN_MS_MAX;
+      const isSlow =
+        error instanceof StatusError && unknownMs < Math.max(UNKNOWN_MS_MAX, electionMs);
       if (!isSlow || driver.leader !== nodeID) await this.#lose();
     }
   }
 
   async #hasRaftLeadership(): Promise<boolean> {
-    const { client, clock } = this.#init;
-    const { leader, header } = await client.status(STATUS_MS).catch((cause: unknown) => {
+    const { client, clock, onTerm } = this.#init;
+    const { leader, header, raftTerm } = await client.status(STATUS_MS).catch((cause: unknown) => {
       throw new StatusError(messageOf(cause), { cause });
     });
     this.#answeredAt = clock.monotonic();
+    if (leader !== 0n) onTerm?.(raftTerm);
     return leader !== 0n && leader === header?.memberId;
   }
 

@@ -17,6 +17,7 @@ import type { StoreSuccessor } from "../cluster/store/store-copy.ts";
 import { MissingKeyError, type StoreKeys } from "../cluster/store/store-keys.ts";
 import type { Revision } from "../cluster/store.ts";
 import { DiskWatch } from "./disk-watch.ts";
+import { Elections } from "./elections.ts";
 import { EtcdDriver } from "./etcd-driver.ts";
 import { type EtcdBeginning, EtcdMember } from "./etcd-member.ts";
 import { findEtcd } from "./etcd-program.ts";
@@ -62,6 +63,7 @@ export interface ReplicatedStoreInit {
   readonly runDir?: string;
   /** The path of an etcd program that replaces Weft's own. */
   readonly program?: string | undefined;
+  readonly electionMs?: number | undefined;
   readonly onOpen: (store: DriverStore) => void;
   /** Whether this manager can lead. */
   readonly mayLead: () => Promise<boolean>;
@@ -81,6 +83,7 @@ export interface ReplicatedStoreInit {
 
 export class ReplicatedStore implements Startable {
   readonly membership: Membership;
+  readonly elections: Elections;
   readonly #components: ReplicatedStoreComponents;
   readonly #init: ReplicatedStoreInit;
   readonly #nodeID: string;
@@ -99,7 +102,7 @@ export class ReplicatedStore implements Startable {
 
   constructor(components: ReplicatedStoreComponents, init: ReplicatedStoreInit) {
     const { clock, log } = components;
-    const { certificates, storeDir, runDir = ETCD_RUN_DIR } = init;
+    const { certificates, storeDir, electionMs, runDir = ETCD_RUN_DIR } = init;
     this.#components = components;
     this.#init = init;
     this.#nodeID = certificates.identity.nodeID;
@@ -110,7 +113,9 @@ export class ReplicatedStore implements Startable {
     const dataDir = etcdDirectory(storeDir);
     this.#dataDir = dataDir;
     const onExpelled = () => this.#onExpelled();
-    this.#member = new EtcdMember({ program, nodeID, dataDir, runDir, onExpelled, clock, log });
+    this.#member = new EtcdMember({
+      ...{ program, nodeID, dataDir, runDir, electionMs, onExpelled, clock, log },
+    });
     const { client } = this.#member;
     this.membership = new Membership({ client, clock });
     this.#relay = new Relay({ nodeID, runDir, clock, log, connect: (peer) => this.#connect(peer) });
@@ -121,8 +126,10 @@ export class ReplicatedStore implements Startable {
       ...{ directory: storeDir, clock, log },
       handOver: () => this.handOver(),
     });
+    this.elections = new Elections(clock, components.meters?.elections);
     this.#leadership = new Leadership({
-      ...{ nodeID, client, clock, log, driver: this.#driver },
+      ...{ nodeID, client, clock, log, electionMs, driver: this.#driver },
+      onTerm: (term) => this.elections.noteTerm(term),
       quietMs: (peer) => this.#relay.quietMs(peer),
       mayLead: init.mayLead,
       onGained: async () => {

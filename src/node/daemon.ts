@@ -56,6 +56,8 @@ export interface DaemonOptions {
   readonly metricsAddr?: MetricsAddress;
   /** The path of an etcd program that replaces Weft's own, for clusters with several managers. */
   readonly etcd?: string | undefined;
+  /** The time without the leader's heartbeat after which several managers elect another one. */
+  readonly electionMs?: number | undefined;
   /** The command that runs `weft`, for the keeper. */
   readonly executable: readonly string[];
   readonly log: Logger;
@@ -163,6 +165,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
     {
       ...{ dataDir, zone: options.zone, publishDefault: options.publishDefault },
       etcd: options.etcd,
+      electionMs: options.electionMs,
       onApiConnection: (connection, from) => api.adopt(connection, from),
     },
   );

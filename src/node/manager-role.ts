@@ -13,6 +13,7 @@ import type { Logger } from "../base/logger.ts";
 import { endMemorySaver } from "../base/memory-saver.ts";
 import type { MetricFamily } from "../base/metrics.ts";
 import { NodeCA } from "../ca/node-ca.ts";
+import type { ManagerWarning } from "../cluster/manager-warning.ts";
 import { NO_LEADER_MESSAGE } from "../cluster/not-leader.ts";
 import { storeDirectory } from "../cluster/open-store.ts";
 import { AutomaticCopies } from "../cluster/store/automatic-copies.ts";
@@ -183,6 +184,10 @@ export class ManagerRole implements Startable {
     if (replicated === undefined) return "";
     const hasLeader = this.#mayWrite || replicated.leader !== undefined;
     return hasLeader ? replicated.diskProblem : NO_LEADER_MESSAGE;
+  }
+
+  get warnings(): readonly ManagerWarning[] {
+    return [this.#store.replicated?.elections.warning].filter((each) => each !== undefined);
   }
 
   #open(store: DriverStore): Opened {

@@ -43,6 +43,8 @@ export interface ManagerStoreInit {
   readonly keys?: StoreKeys;
   /** The path of an etcd program that replaces Weft's own. */
   readonly etcd?: string | undefined;
+  /** The time without the leader's heartbeat after which several managers elect another one. */
+  readonly electionMs?: number | undefined;
   /** The directory of etcd's sockets; /run/weft/etcd when absent. */
   readonly etcdRunDir?: string;
   /** Called when this manager must be started again, to read the whole store. */
@@ -166,6 +168,7 @@ export class ManagerStore {
       keys: this.keys,
       ...defined({ runDir: etcdRunDir }),
       program: etcd,
+      electionMs: this.#init.electionMs,
       prepareHeir: (nodeID) =>
         prepareCall({ nodeID, addr: this.managers[nodeID] ?? "" }, certificates, "lead", {}),
       onOpen: (store) => {

@@ -29,6 +29,7 @@ import { processFamilies } from "./process-metrics.ts";
 import type { NodeInit, RunningNode } from "./running-node.ts";
 
 export class WeftNode implements NodeBackend, Startable {
+  readonly electionMs: number | undefined;
   readonly #components: NodeComponents;
   readonly #dataDir: string;
   readonly #life: NodeLife;
@@ -37,6 +38,7 @@ export class WeftNode implements NodeBackend, Startable {
   constructor(components: NodeComponents, init: NodeInit) {
     this.#components = components;
     this.#dataDir = init.dataDir;
+    this.electionMs = init.electionMs;
     this.#life = new NodeLife(components, init);
   }
 
@@ -97,6 +99,7 @@ export class WeftNode implements NodeBackend, Startable {
       nodeAddr: running?.address ?? "",
       controlAvailable: running?.manager !== undefined,
       error: error || (running?.manager?.problem ?? ""),
+      warnings: running?.manager?.warnings ?? [],
       remoteManagers: running?.remoteManagers ?? [],
     };
   }

@@ -23,6 +23,8 @@ export interface NodeInit {
   readonly publishDefault?: readonly string[];
   /** The path of an etcd program that replaces Weft's own. */
   readonly etcd?: string | undefined;
+  /** The time without the leader's heartbeat after which several managers elect another one. */
+  readonly electionMs?: number | undefined;
   /** Called with a connection on which another node forwards its clients' requests. */
   readonly onApiConnection?: (connection: TLSSocket, from: "manager" | "member") => void;
 }
@@ -106,12 +108,12 @@ export class RunningNode {
   ): Promise<RunningNode> {
     const { beginning } = init;
     if (beginning === undefined) return new RunningNode(components, init, undefined);
-    const { certificates, dataDir, etcd, onApiConnection, events } = init;
+    const { certificates, dataDir, etcd, electionMs, onApiConnection, events } = init;
     // Loaded on demand. Workers need no memory for the modules that sign certificates.
     const { ManagerRole } = await import("./manager-role.ts");
     const manager = new ManagerRole(components, {
       ...{ ...beginning, dataDir, etcd, certificates, listenAddr: init.state.listenAddr },
-      ...defined({ onApiConnection }),
+      ...defined({ electionMs, onApiConnection }),
       failedMembers: () => running?.failedMembers() ?? [],
       onContact: (nodeID) => running?.member.noteContact(nodeID),
       onStale: () => events.onStale(),

@@ -13,7 +13,7 @@ import { Rounds } from "../chaos/rounds.ts";
 import { managerStatuses } from "../support/manager-status.ts";
 import { configsAt, Writer, writeConfig } from "../support/writers.ts";
 
-/** Writes continue 1.5 s after the leader is lost. Other tests use the same processors. */
+/** Writes continue within 2.5 s after the leader is lost. Other tests use the same processors. */
 const GAP_MS_MAX = 20_000;
 const WRITTEN_BEFORE = 10;
 const WRITTEN_AFTER = 20;
