@@ -5,6 +5,7 @@ import { RpcClient } from "../protocol/rpc.ts";
 import {
   Cluster,
   CompactionRequestSchema,
+  DefragmentRequestSchema,
   KV,
   Maintenance,
   type Member,
@@ -30,6 +31,8 @@ import {
 /** A transaction may have 32 MB, and its event has each object's earlier value too. */
 const MESSAGE_BYTES_MAX = 256 * 1024 * 1024;
 const DEADLINE_MS = 5_000;
+/** The time limit of calls that go through the whole database. */
+const UPKEEP_MS = 10 * 60_000;
 
 export type WatchStream = ClientDuplexStream<WatchRequest, WatchResponse>;
 
@@ -60,10 +63,19 @@ export class EtcdClient {
     return this.#rpc.unary(KV.method.txn, create(TxnSchema, request), { deadlineMs });
   }
 
-  /** For tests: deletes etcd's history up to this etcd revision, as etcd does by itself after HISTORY. */
-  async compact(revision: bigint): Promise<void> {
-    const request = create(CompactionRequestSchema, { revision });
-    await this.#rpc.unary(KV.method.compact, request, { deadlineMs: DEADLINE_MS });
+  /** Deletes the history of all members up to this etcd revision. Resolves when this member has done so. */
+  async compact(revision: bigint, signal?: AbortSignal): Promise<void> {
+    const request = create(CompactionRequestSchema, { revision, physical: true });
+    await this.#rpc.unary(KV.method.compact, request, { deadlineMs: UPKEEP_MS, signal });
+  }
+
+  /** Writes this member's database to a new file, without its free pages. Its reads and writes wait meanwhile. */
+  async defragment(signal?: AbortSignal): Promise<void> {
+    const request = create(DefragmentRequestSchema);
+    await this.#rpc.unary(Maintenance.method.defragment, request, {
+      deadlineMs: UPKEEP_MS,
+      signal,
+    });
   }
 
   /** Events of all keys in the range, from this revision on, with their earlier values. */
