@@ -1,6 +1,11 @@
 /** Typed calls to the local etcd member, over its unix socket. */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
-import { ChannelCredentials, type ClientDuplexStream } from "@grpc/grpc-js";
+import {
+  ChannelCredentials,
+  type ClientDuplexStream,
+  type ServiceError,
+  status,
+} from "@grpc/grpc-js";
 import { RpcClient } from "../protocol/rpc.ts";
 import {
   Cluster,
@@ -28,24 +33,29 @@ import {
   type WatchResponse,
 } from "./gen/etcd_pb.ts";
 
-/** A transaction may have 32 MB, and its event has each object's earlier value too. */
-const MESSAGE_BYTES_MAX = 256 * 1024 * 1024;
+/** A larger answer fails with `isTooLarge`. One transaction has 32 MB at most. */
+const MESSAGE_BYTES_MAX = 128 * 1024 * 1024;
 const DEADLINE_MS = 5_000;
 /** The time limit of calls that go through the whole database. */
 const UPKEEP_MS = 10 * 60_000;
 
 export type WatchStream = ClientDuplexStream<WatchRequest, WatchResponse>;
 
+/** Whether a watch has ended at a message of more than MESSAGE_BYTES_MAX. */
+export function isTooLarge(error: unknown): boolean {
+  return (error as Partial<ServiceError>).code === status.RESOURCE_EXHAUSTED;
+}
+
 export class EtcdClient {
   readonly #rpc: RpcClient;
 
   /** `socketPath` is the member's socket for clients. */
-  constructor(socketPath: string) {
+  constructor(socketPath: string, receiveBytesMax = MESSAGE_BYTES_MAX) {
     this.#rpc = new RpcClient({
       addr: `unix:${socketPath}`,
       credentials: ChannelCredentials.createInsecure(),
       serverName: "localhost",
-      receiveBytesMax: MESSAGE_BYTES_MAX,
+      receiveBytesMax,
     });
   }
 
@@ -78,10 +88,10 @@ export class EtcdClient {
     });
   }
 
-  /** Events of all keys in the range, from this revision on, with their earlier values. */
+  /** Events of all keys in the range, from this revision on. They lack the earlier values, which etcd may have compacted. */
   watch(key: Uint8Array, rangeEnd: Uint8Array, startRevision: bigint): WatchStream {
     const stream: WatchStream = this.#rpc.duplex(Watch.method.watch);
-    const value = { key, rangeEnd, startRevision, prevKv: true };
+    const value = { key, rangeEnd, startRevision };
     stream.write(create(WatchRequestSchema, { requestUnion: { case: "createRequest", value } }));
     return stream;
   }

@@ -7,10 +7,13 @@ import { UnavailableError } from "../base/errors.ts";
 import { silentLogger } from "../base/logger.ts";
 import { DriverStore } from "../cluster/store/driver-store.ts";
 import { SqliteDriver } from "../cluster/store/sqlite-driver.ts";
+import { MissingKeyError } from "../cluster/store/store-keys.ts";
+import { PLAIN_VALUES, type ValueCodec } from "../cluster/store/value-codec.ts";
+import type { StoreEvent } from "../cluster/store.ts";
 import { makeNode, makeVolume } from "../cluster/testing/factories.ts";
 import { storeContract } from "../cluster/testing/store-contract.ts";
 import { until } from "../lab/until.ts";
-import type { EtcdClient } from "./etcd-client.ts";
+import { EtcdClient } from "./etcd-client.ts";
 import { EtcdDriver, type EtcdDriverInit } from "./etcd-driver.ts";
 import { bytesOf, textOf } from "./keys.ts";
 import { missingEtcd, withDirectory, withEtcd } from "./testing/with-etcd.ts";
@@ -216,6 +219,94 @@ test(
       for (const each of [store, other]) await each.close();
     }),
 );
+
+test("changes whose earlier values are compacted reach the store as they were made", { skip }, () =>
+  withEtcd(async ({ client }) => {
+    const { store: writer } = await open(client);
+    for (const id of ["changed", "removed"]) await put(writer, id);
+    const follower = await openCutOff(client);
+    const [made, received]: [StoreEvent[], StoreEvent[]] = [[], []];
+    writer.subscribe((event) => made.push(event));
+    follower.store.subscribe((event) => received.push(event));
+    await writer.update((tx) => {
+      tx.put("node", makeNode({ id: "changed", index: 7 }));
+      tx.delete("node", "removed");
+      tx.put("node", makeNode({ id: "new" }));
+    });
+    await client.compact((await client.status()).header?.revision ?? 0n);
+    follower.reconnect();
+    try {
+      await until(() => received.length > 0, { what: "the missed event" });
+      assert.deepEqual(received, made);
+      assert.deepEqual(nodesIn(follower.store), ["changed", "new"]);
+    } finally {
+      for (const each of [writer, follower.store]) await each.close();
+    }
+  }),
+);
+
+test("a store applies no event after one that it could not decrypt", { skip }, () =>
+  withEtcd(async ({ client }) => {
+    const { store: writer } = await open(client);
+    const codec: ValueCodec = {
+      ...PLAIN_VALUES,
+      open(text, name) {
+        if (name.endsWith("/unreadable")) throw new MissingKeyError(name);
+        return text;
+      },
+    };
+    const reasons: string[] = [];
+    const follower = await open(client, { codec, onStale: (reason) => reasons.push(reason) });
+    const other = await open(client);
+    try {
+      await put(writer, "unreadable");
+      await until(() => reasons.length > 0, { what: "the request to reload" });
+      await put(writer, "later");
+      await until(() => nodesIn(other.store).includes("later"), { what: "the later node" });
+      await client.status();
+      assert.equal(follower.driver.newest, 0);
+      assert.equal(reasons.length, 1);
+    } finally {
+      for (const each of [writer, follower.store, other.store]) await each.close();
+    }
+  }),
+);
+
+test("a store that missed more than one message holds is opened again", { skip }, () =>
+  withEtcd(async ({ client, socketPath }) => {
+    const narrow = new EtcdClient(socketPath, 10_000);
+    const reasons: string[] = [];
+    const follower = await openCutOff(narrow, { onStale: (reason) => reasons.push(reason) });
+    const { store: writer } = await open(client);
+    try {
+      for (let count = 0; count < 50; count++) await put(writer, `n${count}`);
+      follower.reconnect();
+      await until(() => reasons.length > 0, { what: "the request to reload" });
+      assert.deepEqual(reasons, ["it missed more changes than one message holds"]);
+    } finally {
+      for (const each of [writer, follower.store]) await each.close();
+      narrow.close();
+    }
+  }),
+);
+
+/** Opens a store whose watch fails until `reconnect` is called. */
+async function openCutOff(client: EtcdClient, init: Partial<EtcdDriverInit> = {}) {
+  const away = new EtcdClient("/nonexistent");
+  let watched = away;
+  const cutOff = new Proxy(client, {
+    get(target, name) {
+      const owner = name === "watch" ? watched : target;
+      const value: unknown = Reflect.get(owner, name);
+      return typeof value === "function" ? value.bind(owner) : value;
+    },
+  });
+  const reconnect = () => {
+    watched = client;
+    away.close();
+  };
+  return { ...(await open(cutOff, init)), reconnect };
+}
 
 function put(store: DriverStore, id: string): Promise<void> {
   return store.update((tx) => tx.put("node", makeNode({ id })));

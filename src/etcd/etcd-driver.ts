@@ -10,7 +10,12 @@ import { randomBytes } from "node:crypto";
 import { type Clock, delay, systemClock } from "../base/clock.ts";
 import { messageOf, UnavailableError } from "../base/errors.ts";
 import { NO_LEADER_MESSAGE, NotLeaderError } from "../cluster/not-leader.ts";
-import { RevisionConflict, type StoredObject, type StoredState } from "../cluster/store/driver.ts";
+import {
+  RevisionConflict,
+  type StoredObject,
+  type StoredState,
+  type WrittenEvent,
+} from "../cluster/store/driver.ts";
 import type { StoreSuccessor } from "../cluster/store/store-copy.ts";
 import { PLAIN_VALUES, type ValueCodec } from "../cluster/store/value-codec.ts";
 import type { Revision, StoreEvent } from "../cluster/store.ts";
@@ -57,11 +62,8 @@ export interface EtcdDriverInit {
   /** Whether only the leader may write, as in every cluster with several managers. */
   readonly isFenced: boolean;
   readonly commitMsMax?: number;
-  /**
-   * Called when the store cannot follow etcd and must be opened again. Either etcd has deleted events that this manager
-   * missed, or this manager lacks a key.
-   */
-  readonly onStale?: () => void;
+  /** Called when the store cannot follow etcd and must be opened again. */
+  readonly onStale?: (reason: string) => void;
   /** Encrypts the values. Without it they are stored in plain text. */
   readonly codec?: ValueCodec;
 }
@@ -87,7 +89,7 @@ export class EtcdDriver implements StoreSuccessor {
       client: this.#client,
       clock: this.#clock,
       codec: this.#codec,
-      onStale: () => init.onStale?.(),
+      onStale: (reason) => init.onStale?.(reason),
     });
   }
 
@@ -287,7 +289,7 @@ export class EtcdDriver implements StoreSuccessor {
 
   // ---- following -------------------------------------------------------------------------------
 
-  async history(revision: Revision): Promise<readonly StoreEvent[]> {
+  async history(revision: Revision): Promise<readonly WrittenEvent[]> {
     await this.#feed.untilSeen(this.#mustSee);
     this.#feed.consume(revision);
     return [...this.#feed.events];

@@ -4,10 +4,11 @@
  */
 import type { Clock } from "../base/clock.ts";
 import { UnavailableError } from "../base/errors.ts";
+import type { WrittenEvent } from "../cluster/store/driver.ts";
 import { MissingKeyError } from "../cluster/store/store-keys.ts";
 import type { ValueCodec } from "../cluster/store/value-codec.ts";
 import type { Revision, StoreEvent } from "../cluster/store.ts";
-import type { EtcdClient, WatchStream } from "./etcd-client.ts";
+import { type EtcdClient, isTooLarge, type WatchStream } from "./etcd-client.ts";
 import type { WatchResponse } from "./gen/etcd_pb.ts";
 import { ALL_KEYS, type Head, type Written, writtenIn } from "./keys.ts";
 
@@ -21,8 +22,8 @@ export interface EtcdFeedInit {
   readonly client: EtcdClient;
   readonly clock: Clock;
   readonly codec: ValueCodec;
-  /** Called when the watch cannot continue, because events were deleted or a key is missing. */
-  readonly onStale: () => void;
+  /** Called once, when the watch cannot continue. */
+  readonly onStale: (reason: string) => void;
 }
 
 /** The state of `w/head` at one revision. */
@@ -49,7 +50,7 @@ export class EtcdFeed {
   /** The store has all events up to this revision. */
   #consumed: Revision = 0;
   /** The events after that. */
-  #events: StoreEvent[] = [];
+  #events: WrittenEvent[] = [];
   /** The newest etcd revision that the watch has delivered. `#waiting` has the calls that wait for a later one. */
   #seen = 0n;
   #waiting = new Set<{ readonly until: bigint; readonly resolve: () => void }>();
@@ -76,7 +77,7 @@ export class EtcdFeed {
   }
 
   /** The events that the store has not consumed. */
-  get events(): readonly StoreEvent[] {
+  get events(): readonly WrittenEvent[] {
     return this.#events;
   }
 
@@ -152,18 +153,19 @@ export class EtcdFeed {
 
   #follow(): void {
     if (this.#isClosed) return;
-    const { client, clock, codec, onStale } = this.#init;
+    const { client, clock, codec } = this.#init;
     const { key, rangeEnd } = ALL_KEYS;
     const stream = client.watch(key, rangeEnd, this.#seen + 1n);
     this.#stream = stream;
     stream.on("data", (response: WatchResponse) => {
-      if (response.canceled) onStale();
+      if (this.#stream !== stream) return;
+      if (response.canceled) return this.#giveUp("etcd has compacted changes that it missed");
       try {
         for (const written of writtenIn(response.events, codec)) this.#onWritten(written);
       } catch (error) {
         if (!(error instanceof MissingKeyError)) throw error;
         // The other managers have the key. This manager gets it when the store is opened again.
-        onStale();
+        this.#giveUp("it lacks a key");
       }
     });
     const again = () => {
@@ -172,8 +174,19 @@ export class EtcdFeed {
       stream.cancel();
       clock.timer("etcd watch", WATCH_AGAIN_MS, () => this.#follow());
     };
-    stream.on("error", again);
+    stream.on("error", (error) => {
+      // etcd sends up to 1,000 missed transactions in one message, whatever their size.
+      if (isTooLarge(error)) this.#giveUp("it missed more changes than one message holds");
+      else again();
+    });
     stream.on("end", again);
+  }
+
+  /** Ends the watch, because later events must not be applied after a gap. */
+  #giveUp(reason: string): void {
+    if (this.#isClosed) return;
+    this.close();
+    this.#init.onStale(reason);
   }
 
   #onWritten(written: Written): void {
@@ -185,11 +198,11 @@ export class EtcdFeed {
       for (const [token, transactions] of this.#sent) {
         if ((transactions.at(-1)?.revision ?? 0) <= head.revision) this.#sent.delete(token);
       }
-      this.#newest = head.revision;
       // The watch may be later than the answer to the store's own commit.
       if (head.revision > this.#consumed) {
         this.#events.push(...(own ?? [{ revision: head.revision, changes: written.changes() }]));
       }
+      this.#newest = head.revision;
       this.noteHead(head, modRevision);
     }
     if (leader !== undefined) this.noteLeader(leader, modRevision);

@@ -90,7 +90,12 @@ export class EtcdMember {
 
   constructor(init: EtcdMemberInit) {
     this.#init = init;
-    this.client = new EtcdClient(join(init.runDir, "client:1"));
+    this.client = new EtcdClient(this.socketPath);
+  }
+
+  /** The socket for clients. */
+  get socketPath(): string {
+    return join(this.#init.runDir, "client:1");
   }
 
   get pid(): number | undefined {

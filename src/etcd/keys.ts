@@ -10,9 +10,9 @@
  * Objects and secrets are encrypted with the managers' keys.
  */
 import type { MessageInitShape } from "@bufbuild/protobuf";
-import { isLaterKind, type StoredObject } from "../cluster/store/driver.ts";
+import { isLaterKind, type StoredObject, type Write } from "../cluster/store/driver.ts";
 import type { ValueCodec } from "../cluster/store/value-codec.ts";
-import type { Change, Revision, StoreEvent } from "../cluster/store.ts";
+import type { Change, Kind, Revision, StoreEvent } from "../cluster/store.ts";
 import {
   Compare_CompareResult,
   Compare_CompareTarget,
@@ -127,7 +127,7 @@ export interface Written {
   readonly leader?: string;
   readonly secrets: readonly (readonly [name: string, value: string])[];
   /** Parsed on demand: a manager has its own changes already. */
-  readonly changes: () => readonly Change[];
+  readonly changes: () => readonly Write[];
 }
 
 /**
@@ -144,20 +144,19 @@ export function writtenIn(events: readonly Event[], codec: ValueCodec): Written[
     return {
       modRevision,
       secrets: under(SECRET_PREFIX).map((kv) => secretOf(kv, codec)),
-      changes: () => group.flatMap((event) => changeOf(event, codec)),
+      changes: () => group.flatMap((event) => writeOf(event, codec)),
       ...(head === undefined ? {} : { head: headOf(head) }),
       ...(leader === undefined ? {} : { leader: textOf(leader.value) }),
     };
   });
 }
 
-function changeOf({ type, kv, prevKv }: Event, codec: ValueCodec): Change[] {
-  if (kv === undefined || !/^w\/[op]\//.test(textOf(kv.key))) return [];
-  const old = prevKv === undefined ? undefined : objectOf(prevKv, codec);
+function writeOf({ type, kv }: Event, codec: ValueCodec): Write[] {
+  if (kv === undefined) return [];
+  const [, group, kind, ...id] = textOf(kv.key).split("/");
+  if (group !== "o" && group !== "p") return [];
   if (type === Event_EventType.DELETE) {
-    return old === undefined ? [] : [{ action: "remove", ...old } as Change];
+    return [{ action: "remove", kind: kind as Kind, object: { id: id.join("/") } }];
   }
-  const stored = objectOf(kv, codec);
-  if (old === undefined) return [{ action: "create", ...stored } as Change];
-  return [{ action: "update", ...stored, old: old.object } as Change];
+  return [{ action: kv.version === 1n ? "create" : "update", ...objectOf(kv, codec) }];
 }

@@ -120,7 +120,8 @@ export class ReplicatedStore implements Startable {
     this.membership = new Membership({ client, clock });
     this.#relay = new Relay({ nodeID, runDir, clock, log, connect: (peer) => this.#connect(peer) });
     this.#driver = new EtcdDriver({
-      ...{ client, nodeID, clock, isFenced: true, codec: init.keys, onStale: init.onStale },
+      ...{ client, nodeID, clock, isFenced: true, codec: init.keys },
+      onStale: (reason) => this.#reload(reason),
     });
     this.#disk = new DiskWatch({
       ...{ directory: storeDir, clock, log },
@@ -286,6 +287,11 @@ export class ReplicatedStore implements Startable {
     this.#member.start(beginning);
     this.#disk.start();
     this.#relay.setPeers(Object.keys(this.#managers));
+  }
+
+  #reload(reason: string): void {
+    this.#components.log.warn("this manager reads the cluster's state again", { reason });
+    this.#init.onStale();
   }
 
   /** Removes the useless data, and has this manager started again without it. */

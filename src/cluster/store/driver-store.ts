@@ -8,8 +8,8 @@ import { messageOf, UnavailableError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Meters } from "../../base/meters.ts";
 import { CHANGES_PER_PASS, passBudget } from "../../base/time-budget.ts";
-import type { SecretBox, Snapshot, Store, StoreEvent, Transaction } from "../store.ts";
-import { RevisionConflict, type StoreDriver, type StoredState } from "./driver.ts";
+import type { Change, SecretBox, Snapshot, Store, StoreEvent, Transaction } from "../store.ts";
+import { RevisionConflict, type StoreDriver, type StoredState, type Write } from "./driver.ts";
 import { Replica } from "./replica.ts";
 import { StoreCopy, type StoreSuccessor } from "./store-copy.ts";
 import type { StoreKeys } from "./store-keys.ts";
@@ -262,9 +262,10 @@ export class DriverStore implements Store {
   async #catchUp(): Promise<void> {
     this.#behind = false;
     const events = await this.#driver.history?.(this.#replica.revision);
-    for (const event of events ?? []) {
-      const replica = event.changes.reduce((each, change) => each.apply(change), this.#replica);
-      this.#publish(replica.atRevision(event.revision), event);
+    for (const { revision, changes: writes } of events ?? []) {
+      const changes = writes.flatMap((write) => changeOf(write, this.#replica));
+      const replica = changes.reduce((each, change) => each.apply(change), this.#replica);
+      this.#publish(replica.atRevision(revision), { revision, changes });
     }
   }
 
@@ -292,6 +293,15 @@ export class DriverStore implements Store {
       }
     }
   }
+}
+
+/** Empty for the removal of an object that the snapshot does not have. */
+function changeOf({ action, kind, object }: Write, before: Snapshot): Change[] {
+  const old = before.get(kind, object.id);
+  if (action === "remove")
+    return old === undefined ? [] : [{ action, kind, object: old } as Change];
+  if (old === undefined) return [{ action: "create", kind, object } as Change];
+  return [{ action: "update", kind, object, old } as Change];
 }
 
 function replicaOf(stored: StoredState): Replica {

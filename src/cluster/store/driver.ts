@@ -14,6 +14,17 @@ export type StoredObject = {
   [K in Kind]: { readonly kind: K; readonly object: ObjectsByKind[K] };
 }[Kind];
 
+/** A change as a database reports it. The earlier object comes from the store's own replica. */
+export type Write =
+  | (StoredObject & { readonly action: "create" | "update" })
+  | { readonly action: "remove"; readonly kind: Kind; readonly object: { readonly id: string } };
+
+/** A transaction of another writer. */
+export interface WrittenEvent {
+  readonly revision: Revision;
+  readonly changes: readonly Write[];
+}
+
 export interface StoreDriver {
   /** All objects at the newest revision. */
   load(): Promise<StoredState>;
@@ -23,7 +34,7 @@ export interface StoreDriver {
    */
   commit(transactions: readonly StoreEvent[], base: Revision): Promise<void>;
   /** The transactions after the store's revision, oldest first. Absent on a driver without other writers. */
-  history?(revision: Revision): Promise<readonly StoreEvent[]>;
+  history?(revision: Revision): Promise<readonly WrittenEvent[]>;
   /** Calls `listener` when another process may have written. Returns the unsubscribe function. */
   watch?(listener: () => void): () => void;
   readSecrets(): Promise<ReadonlyMap<string, string>>;
