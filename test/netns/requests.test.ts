@@ -3,14 +3,10 @@ import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { after, before, describe, it } from "node:test";
-import {
-  connectionKey,
-  type IdleSearch,
-  taskRequests,
-} from "../../src/agent/tasks/task-requests.ts";
-import { socketsOf } from "../../src/agent/tasks/task-sockets.ts";
+import { hasRequest, isAnswered } from "../../src/agent/tasks/connection-use.ts";
+import { taskRequests } from "../../src/agent/tasks/task-requests.ts";
 import { createLogger } from "../../src/base/logger.ts";
-import type { IdleRule } from "../../src/cluster/service-labels.ts";
+import type { ConnectionState } from "../../src/datapath/requests/connection-state.ts";
 import { until } from "../../src/lab/until.ts";
 import { whyNot } from "./datapath/lab.ts";
 import { LinkedPair } from "./datapath/linked-pair.ts";
@@ -22,19 +18,19 @@ const ask = (path: string, more = "") => `GET ${path} HTTP/1.1\r\nHost: web\r\n$
 const CASES: readonly {
   readonly name: string;
   readonly talk: readonly (readonly [question: string, answer: string])[];
-  /** The rules by which the connection is idle. */
-  readonly idle: readonly IdleRule[];
+  /** `done`: it has no request in progress. `answered`: that rule resets it. */
+  readonly is: readonly ("done" | "answered")[];
 }[] = [
-  { name: "kept for a later HTTP request", talk: [[ask("/"), OK]], idle: ["http", "answered"] },
+  { name: "kept for a later HTTP request", talk: [[ask("/"), OK]], is: ["done", "answered"] },
   {
     name: "kept after a chunked response",
     talk: [[ask("/"), `${CHUNKED}2\r\nok\r\n0\r\n\r\n`]],
-    idle: ["http", "answered"],
+    is: ["done", "answered"],
   },
   {
     name: "kept after a large response",
     talk: [[ask("/"), `HTTP/1.1 200 OK\r\nContent-Length: 100000\r\n\r\n${"x".repeat(100_000)}`]],
-    idle: ["http", "answered"],
+    is: ["done", "answered"],
   },
   {
     name: "kept after a response without a body, and one after an interim response",
@@ -43,27 +39,27 @@ const CASES: readonly {
       [ask("/"), "HTTP/1.1 103 Early Hints\r\n\r\n"],
       ["", OK],
     ],
-    idle: ["http", "answered"],
+    is: ["done", "answered"],
   },
-  { name: "new, before its first request", talk: [], idle: [] },
-  { name: "with a request that takes long", talk: [[ask("/"), ""]], idle: [] },
+  { name: "new, before its first request", talk: [], is: ["done"] },
+  { name: "with a request that takes long", talk: [[ask("/"), ""]], is: [] },
   {
     name: "with a second request that takes long",
     talk: [
       [ask("/"), OK],
       [ask("/"), ""],
     ],
-    idle: [],
+    is: [],
   },
   {
     name: "with a stream that pauses",
     talk: [[ask("/"), `${CHUNKED}2\r\nok\r\n`]],
-    idle: ["answered"],
+    is: ["answered"],
   },
   {
     name: "with a response that has paused after its headers",
     talk: [[ask("/"), "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n"]],
-    idle: ["answered"],
+    is: ["answered"],
   },
   {
     name: "with an upload that pauses",
@@ -71,7 +67,7 @@ const CASES: readonly {
       [ask("/", "Content-Length: 9\r\nExpect: 100-continue\r\n"), "HTTP/1.1 100 Continue\r\n\r\n"],
       ["part", ""],
     ],
-    idle: [],
+    is: [],
   },
   {
     name: "with a WebSocket",
@@ -79,7 +75,7 @@ const CASES: readonly {
       [ask("/", "Upgrade: websocket\r\n"), "HTTP/1.1 101 Switching Protocols\r\n\r\n"],
       ["\x81\x02hi", "\x81\x02ho"],
     ],
-    idle: ["answered"],
+    is: ["done", "answered"],
   },
   {
     name: "with a database's transaction",
@@ -87,7 +83,7 @@ const CASES: readonly {
       ["BEGIN", "ok"],
       ["UPDATE", "ok"],
     ],
-    idle: ["answered"],
+    is: ["done", "answered"],
   },
 ];
 
@@ -157,37 +153,34 @@ describe("a container's connection", { skip: whyNot() }, () => {
     pair?.[Symbol.dispose]();
   });
 
-  /** The indexes of the idle connections. */
-  async function idleBy(search: IdleSearch): Promise<readonly number[]> {
-    const pid = serving.pid ?? 0;
-    const ends = [...((await socketsOf(pid))?.connections.get(PORT) ?? [])];
-    const among = new Set(ends.map((remote) => connectionKey(PORT, remote)));
-    const idle = await requests.idle(pid, among, search);
+  /** The names of the connections that have this property. */
+  async function namesOf(has: (one: ConnectionState) => boolean): Promise<readonly string[]> {
+    const found = [...(await requests.connections(serving.pid ?? 0))].filter(([, one]) => has(one));
     const portOf = (key: string) => Number.parseInt(key.split(":").at(-1) ?? "", 16);
-    return [...idle].map((key) => portOf(key) - FIRST_CLIENT_PORT).sort((a, b) => a - b);
+    return found.map(([key]) => CASES[portOf(key) - FIRST_CLIENT_PORT]?.name ?? key).sort();
   }
+  const expected = (word: "done" | "answered") =>
+    CASES.flatMap(({ name, is }) => (is.includes(word) ? [name] : [])).sort();
 
-  for (const rule of ["http", "answered", "none"] as const) {
-    it(`is found idle by the rule "${rule}"`, async () => {
-      const expected = CASES.flatMap(({ idle }, index) => (idle.includes(rule) ? [index] : []));
-      const search = { rule, gapMs: 0, closes: false };
-      const isFound = async () => (await idleBy(search)).length >= expected.length;
-      await until(isFound, { what: "the idle connections" });
-      const found = await idleBy(search);
-      assert.deepEqual(
-        found.map((index) => CASES[index]?.name),
-        expected.map((index) => CASES[index]?.name),
-      );
+  const tests = { done: (one: ConnectionState) => !hasRequest(one, 600_000), answered: isAnswered };
+  for (const word of ["done", "answered"] as const) {
+    const has = tests[word];
+    it(`is found to be ${word}`, async () => {
+      const isFound = async () => (await namesOf(has)).length >= expected(word).length;
+      await until(isFound, { what: `the connections that are ${word}` });
+      assert.deepEqual(await namesOf(has), expected(word));
     });
   }
 
-  it("is reset when it is idle, and its client notices that", async () => {
-    const idle = await idleBy({ rule: "http", gapMs: 0, closes: true });
-    await until(() => closed.size >= idle.length, { what: "the clients to notice" });
+  it("can be reset, and its client notices that", async () => {
+    await requests.reset(serving.pid ?? 0, (_key, connection) => isAnswered(connection));
+    await until(() => closed.size >= expected("answered").length, {
+      what: "the clients to notice",
+    });
     assert.deepEqual(
-      [...closed].sort((a, b) => a - b),
-      idle,
+      [...closed].map((index) => CASES[index]?.name ?? "").sort(),
+      expected("answered"),
     );
-    assert.deepEqual(await idleBy({ rule: "http", gapMs: 0, closes: false }), []);
+    assert.deepEqual(await namesOf(isAnswered), []);
   });
 });

@@ -1,31 +1,23 @@
-/** Prepares a task's network namespace for its clients, and finds and closes connections without a request in progress. */
+/** Prepares a task's network namespace for its clients, and reads the state of its connections. */
 import { existsSync, readlinkSync } from "node:fs";
 import { systemClock } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
-import type { IdleRule } from "../../cluster/service-labels.ts";
 import { runIn, sandboxAccess } from "../../datapath/overlay/sandbox-access.ts";
+import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
 import {
   closeAfterAnswers,
   connectionsOf,
   rememberAnswers,
   resetConnections,
 } from "../../datapath/requests/connections.ts";
-import { isIdle } from "../../datapath/requests/idle.ts";
+import type { Connection } from "../../datapath/requests/socket-diag.ts";
 import { runTool } from "../../datapath/run.ts";
 import { type AnsweringTask, answerThroughMesh } from "../../datapath/task-answers.ts";
 import { leaveUntracked, mayTranslate } from "../../datapath/task-conntrack.ts";
 
 /** The task's port, then the client's address and port as in /proc/net/tcp: "80 0100007F:C350". */
 export type ConnectionKey = string;
-
-export interface IdleSearch {
-  readonly rule: IdleRule;
-  /** Time that a client has to read its answer before the connection counts as idle. */
-  readonly gapMs: number;
-  /** Resets the connections that are found. Their clients open new ones, which reach other tasks. */
-  readonly closes: boolean;
-}
 
 export interface TaskRequests {
   /**
@@ -37,12 +29,13 @@ export interface TaskRequests {
   routeAnswers(pid: number, task: AnsweringTask): Promise<void>;
   /** Makes the clients of a stopping task close their HTTP/1 connections after the next response. */
   closeAfterAnswers(pid: number): Promise<void>;
-  /** The connections in `among` that have no request in progress. Empty if the kernel does not support this. */
-  idle(
+  /** The task's established TCP connections. Empty if the kernel does not list them. */
+  connections(pid: number): Promise<ReadonlyMap<ConnectionKey, ConnectionState>>;
+  /** Resets the connections that `isWanted` chooses. Their clients open new ones, which reach other tasks. */
+  reset(
     pid: number,
-    among: ReadonlySet<ConnectionKey>,
-    search: IdleSearch,
-  ): Promise<ReadonlySet<ConnectionKey>>;
+    isWanted: (key: ConnectionKey, connection: ConnectionState) => boolean,
+  ): Promise<void>;
 }
 
 export function connectionKey(localPort: number, remote: string): ConnectionKey {
@@ -57,7 +50,7 @@ export function taskRequests(log: Logger, clock = systemClock): TaskRequests {
     // ENOENT: the process has ended.
     if (isNoted || (error as NodeJS.ErrnoException).code === "ENOENT") return;
     isNoted = true;
-    log.info("stopping tasks wait until idle connections are closed", {
+    log.info("the kernel cannot follow the requests of tasks", {
       reason: messageOf(error),
     });
   };
@@ -71,6 +64,11 @@ export function taskRequests(log: Logger, clock = systemClock): TaskRequests {
       note(error);
     }
   };
+  const listed = (pid: number): Promise<readonly Connection[]> =>
+    connectionsOf(namespaceOf(pid)).catch((error: unknown) => {
+      note(error);
+      return [];
+    });
   return {
     observe: async (pid, addresses) => {
       await attach(pid, rememberAnswers);
@@ -99,24 +97,16 @@ export function taskRequests(log: Logger, clock = systemClock): TaskRequests {
       }
     },
     closeAfterAnswers: (pid) => attach(pid, closeAfterAnswers),
-    idle: async (pid, among, { rule, gapMs, closes }) => {
-      try {
-        const keyOf = ({ localPort, remote }: Ends) => connectionKey(localPort, remote);
-        const open = await connectionsOf(namespaceOf(pid));
-        const idle = open.filter((one) => among.has(keyOf(one)) && isIdle(one, rule, gapMs));
-        if (!closes || idle.length === 0) return new Set(idle.map(keyOf));
-        return new Set((await resetConnections(namespaceOf(pid), idle)).map(keyOf));
-      } catch (error) {
-        note(error);
-        return new Set();
-      }
+    connections: async (pid) => new Map((await listed(pid)).map((one) => [keyOf(one), one])),
+    reset: async (pid, isWanted) => {
+      const wanted = (await listed(pid)).filter((one) => isWanted(keyOf(one), one));
+      if (wanted.length > 0) await resetConnections(namespaceOf(pid), wanted).catch(note);
     },
   };
 }
 
-interface Ends {
-  readonly localPort: number;
-  readonly remote: string;
+function keyOf({ localPort, remote }: Connection): ConnectionKey {
+  return connectionKey(localPort, remote);
 }
 
 function namespaceOf(pid: number): string {

@@ -6,14 +6,11 @@ import { type Clock, delay } from "../../base/clock.ts";
 import { addressBytes } from "../../base/ip-address.ts";
 import type { PortConfig, PortProtocol, Task } from "../../cluster/objects.ts";
 import type { IdleRule } from "../../cluster/service-labels.ts";
+import { isAnswered } from "./connection-use.ts";
 import { isOnOverlay, taskAddress, taskAddress6 } from "./container-config.ts";
+import { continuesSince, type Observation, startDrain, stepDrain } from "./drain-step.ts";
 import type { TaskProcessReader } from "./processes.ts";
-import {
-  type ConnectionKey,
-  connectionKey,
-  type IdleSearch,
-  type TaskRequests,
-} from "./task-requests.ts";
+import { type ConnectionKey, connectionKey, type TaskRequests } from "./task-requests.ts";
 import type { TaskSockets } from "./task-sockets.ts";
 import { servedKey } from "./task-status.ts";
 
@@ -41,13 +38,6 @@ const STATES_MS = 500;
  */
 const REQUESTS_MS = 100;
 const LONGER = 0.25;
-/** A connection that was used within this time is not reset, because the client's next request may be on its way. */
-export const UNUSED_MS = 100;
-/**
- * In this last share of the time limit, a connection is reset in any gap between two requests. The end of the limit
- * could interrupt a request.
- */
-const LAST_PART = 0.1;
 /**
  * A UDP task must have no unread datagrams for this long before it stops. It may still be working on an answer, or a
  * datagram may be on its way. A local DNS lookup takes less time.
@@ -79,8 +69,8 @@ export interface DrainLimits {
   readonly idle: IdleRule;
 }
 
-/** The result of a check. `over` ends the wait. The others name what it waits for: `datagrams` may come at any time. */
-type Found = "over" | "open" | "requests" | "datagrams";
+/** The result of a check. `over` ends the wait. The others name what it waits for: a `pause` may come at any time. */
+type Found = "over" | "open" | "requests" | "pause";
 
 export class TrafficWatch {
   readonly #reader: TaskProcessReader;
@@ -172,7 +162,7 @@ export class TrafficWatch {
   }
 
   /**
-   * Resolves when the connections of the first check have no request in progress, or after `timeoutMs`. Ignores later
+   * Resolves when the requests and transfers of the first check are done, or after `timeoutMs`. Ignores later
    * connections. Closes none, because their clients would connect to this task again.
    */
   async untilRenewed(
@@ -183,21 +173,25 @@ export class TrafficWatch {
     signal: AbortSignal,
   ): Promise<void> {
     const tell = this.#telling(onConnections);
-    let first: ReadonlySet<ConnectionKey> | undefined;
+    const startedAt = this.#clock.monotonic();
+    let first: Observation["connections"] | undefined;
     await this.#look(pid, timeoutMs, signal, async () => {
       const open = connectionsOf(ports, await this.#reader.sockets(pid));
-      const left = first === undefined ? open : open.filter((one) => first?.has(one));
-      const busy = await this.#busy(pid, left, { rule, gapMs: 0, closes: false });
-      first = new Set(busy);
-      tell(busy.length);
-      if (busy.length === 0) return "over";
+      const connections = await this.#statesOf(pid, open, rule);
+      const time = { ageMs: this.#clock.monotonic() - startedAt, timeoutMs };
+      const left = [...(first ?? connections)].filter(
+        ([key, state]) => connections.has(key) && continuesSince(state, connections.get(key), time),
+      );
+      first = new Map(left);
+      tell(left.length);
+      if (left.length === 0) return "over";
       return rule === "none" ? "open" : "requests";
     });
   }
 
   /**
-   * Resolves when the task has no requests in progress and no unread datagrams, or after `timeoutMs`. Asks the clients
-   * of busy connections to close them, and resets each connection as soon as it is idle. Unpublished ports count as
+   * Resolves when no connection delays the stop signal (drain-step.ts) and the task has no unread datagrams, or after
+   * `timeoutMs`. Asks the clients of HTTP/1 connections to close them. Unpublished ports count as
    * well: clients in overlay networks need no published port, and a port may have clients from before it was
    * unpublished.
    */
@@ -211,15 +205,18 @@ export class TrafficWatch {
     if (rule !== "none") await this.#requests.closeAfterAnswers(pid);
     const tell = this.#telling(onConnections);
     const startedAt = this.#clock.monotonic();
+    let drain = startDrain(timeoutMs);
     let silentSince = startedAt;
     let emptySince: number | undefined;
     await this.#look(pid, timeoutMs, signal, async () => {
       const sockets = await this.#reader.sockets(pid);
-      const isLate = this.#clock.monotonic() - startedAt >= timeoutMs * (1 - LAST_PART);
-      const search = { rule, gapMs: isLate ? 0 : UNUSED_MS, closes: true };
-      const busy = await this.#busy(pid, connectionsOf(ports, sockets), search);
-      tell(busy.length);
+      const open = connectionsOf(ports, sockets);
+      if (rule === "answered") await this.#resetAnswered(pid, new Set(open));
+      const connections = await this.#statesOf(pid, open, rule);
       const now = this.#clock.monotonic();
+      const { state, delays } = stepDrain(drain, { ageMs: now - startedAt, connections });
+      drain = state;
+      tell(delays.size);
       const udp = [...portsOf("udp", ports), ...servedPorts("udp", sockets)];
       if (udp.some((target) => sockets?.unread.has(target))) silentSince = now;
       const isSilent = udp.length === 0 || now - silentSince >= ANSWER_MS;
@@ -227,21 +224,26 @@ export class TrafficWatch {
       const hasAssociations = sctp.some((target) => sockets?.associations.has(target));
       emptySince = hasAssociations ? undefined : (emptySince ?? now);
       const isEmpty = emptySince !== undefined && now - emptySince >= HANDSHAKE_MS;
-      if (busy.length === 0 && isSilent && (sctp.length === 0 || isEmpty)) return "over";
-      if (busy.length === 0 || !isSilent) return "datagrams";
+      if (delays.size === 0 && isSilent && (sctp.length === 0 || isEmpty)) return "over";
+      if (!isSilent || !new Set(delays.values()).has("request")) return "pause";
       return rule === "none" ? "open" : "requests";
     });
   }
 
-  /** The connections that may have a request in progress. */
-  async #busy(
+  /** With the rule `none` no state is known, so each connection counts until it is closed. */
+  async #statesOf(
     pid: number,
     open: readonly ConnectionKey[],
-    search: IdleSearch,
-  ): Promise<readonly ConnectionKey[]> {
-    if (open.length === 0 || search.rule === "none") return open;
-    const idle = await this.#requests.idle(pid, new Set(open), search);
-    return open.filter((one) => !idle.has(one));
+    rule: IdleRule,
+  ): Promise<Observation["connections"]> {
+    const isAsked = open.length > 0 && rule !== "none";
+    const states = isAsked ? await this.#requests.connections(pid) : undefined;
+    return new Map(open.map((key) => [key, states?.get(key)]));
+  }
+
+  async #resetAnswered(pid: number, open: ReadonlySet<ConnectionKey>): Promise<void> {
+    if (open.size === 0) return;
+    await this.#requests.reset(pid, (key, connection) => open.has(key) && isAnswered(connection));
   }
 
   /** Reports the first number of connections at once, and changes from time to time. */
@@ -268,7 +270,7 @@ export class TrafficWatch {
     const deadline = begunAt + timeoutMs;
     let last: { readonly found: Found; readonly counts: string | undefined; readonly at: number } =
       {
-        found: "datagrams",
+        found: "pause",
         counts: undefined,
         at: 0,
       };
@@ -279,7 +281,7 @@ export class TrafficWatch {
       const statesMs = last.found === "requests" ? Math.min(STATES_MS, growingMs) : STATES_MS;
       const isAsBefore =
         counts !== undefined && counts === last.counts && startedAt - last.at < statesMs;
-      if (last.found === "datagrams" || !isAsBefore) {
+      if (last.found === "pause" || !isAsBefore) {
         last = { found: await find(), counts, at: startedAt };
         if (last.found === "over") return;
       }

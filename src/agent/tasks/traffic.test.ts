@@ -13,6 +13,7 @@ import {
   makeOverlay,
   withOverlays,
 } from "../../mesh/testing/mesh-parts.ts";
+import { httpConnection, otherConnection } from "../testing/connection-states.ts";
 import { FakeNode } from "../testing/fake-node.ts";
 import { makeMesh, makeTask } from "../testing/fakes.ts";
 import type { TaskSockets } from "./task-sockets.ts";
@@ -22,7 +23,6 @@ import {
   HANDSHAKE_MS,
   PAUSE_MS_MAX,
   SERVING_MS_MAX,
-  UNUSED_MS,
 } from "./traffic-watch.ts";
 
 let directory: string;
@@ -272,31 +272,35 @@ describe("a task that publishes a port", () => {
     assert.equal(stateNow()?.state, "shutdown");
   });
 
-  it("does not wait for idle connections", async () => {
+  it("does not wait for idle connections, and resets none", async () => {
     node.sockets = connectedTo("idle", "busy");
-    node.idle.add("80 idle");
+    node.connections.set("80 idle", httpConnection(1, 1)).set("80 busy", httpConnection(1, 0));
     await node.assign(publishing("tcp"));
     await node.assign({ ...publishing("tcp"), desiredState: "shutdown" });
     assert.equal(stateNow()?.err, "draining, 1 connection");
-    assert.deepEqual(node.searches.at(-1), { rule: "http", gapMs: UNUSED_MS, closes: true });
     assert.equal(node.asksToClose, true);
-    node.idle.add("80 busy");
+    node.connections.set("80 busy", httpConnection(1, 1));
     await pass(150);
     assert.equal(stateNow()?.state, "shutdown");
+    assert.deepEqual([...node.resets], []);
   });
 
-  it("takes any gap between two requests at the end of its time", async () => {
-    node.sockets = connectedTo("busy");
-    const task = publishing("tcp", { ...DRAIN_2S, "weft.drain.idle": "answered" });
+  it("resets answered connections where its service's label says so", async () => {
+    node.sockets = connectedTo("answered", "fresh", "asked");
+    node.connections
+      .set("80 answered", otherConnection())
+      .set("80 fresh", otherConnection({ sentMs: 900 }))
+      .set("80 asked", otherConnection({ unansweredBytes: 1 }))
+      .set("41000 database", otherConnection());
+    const task = publishing("tcp", { "weft.drain.idle": "answered" });
     await node.assign(task);
     await node.assign({ ...task, desiredState: "shutdown" });
-    for (let ms = 0; ms < 1_900; ms += 100) await pass(100);
-    assert.deepEqual(node.searches.at(-1), { rule: "answered", gapMs: 0, closes: true });
+    assert.deepEqual([...node.resets], ["80 answered"]);
   });
 
   it("waits for idle connections too where its service's label says so", async () => {
     node.sockets = connectedTo("idle");
-    node.idle.add("80 idle");
+    node.connections.set("80 idle", httpConnection(1, 1));
     const task = publishing("tcp", { "weft.drain.idle": "none" });
     await node.assign(task);
     await node.assign({ ...task, desiredState: "shutdown" });
@@ -387,17 +391,16 @@ describe("a task that has to stop, and is the last that serves", () => {
 
   it("serves until the requests from before are done, and leaves idle connections open", async () => {
     node.sockets = connectedTo("idle", "busy");
-    node.idle.add("80 idle");
+    node.connections.set("80 idle", httpConnection(1, 1)).set("80 busy", httpConnection(1, 0));
     await node.assign(publishing("tcp"));
     node.last.add("t1");
     await node.assign(publishing("tcp"));
     assert.equal(isRenewed(), false);
     // The idle one has another request, which is later than the order to stop.
-    node.idle.clear();
-    node.idle.add("80 busy");
+    node.connections.set("80 idle", httpConnection(2, 1)).set("80 busy", httpConnection(2, 1));
     await pass(150);
     assert.equal(isRenewed(), true);
-    assert.ok(node.searches.every(({ closes }) => !closes));
+    assert.deepEqual([[...node.resets], node.asksToClose], [[], false]);
   });
 
   it("reports it at once if it already stops, whatever a manager has lost", async () => {

@@ -4,11 +4,12 @@ import { createLogger } from "../../base/logger.ts";
 import { Meters } from "../../base/meters.ts";
 import { seededRandom } from "../../base/random.ts";
 import type { Task } from "../../cluster/objects.ts";
+import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
 import type { VolumeAssignment } from "../../protocol/assignment.ts";
 import { NO_PLUGINS, type Plugins } from "../../runtime/plugins.ts";
 import { type FakeProgram, FakeRuntime } from "../../runtime/testing/fake-runtime.ts";
 import { Agent } from "../agent.ts";
-import type { ConnectionKey, IdleSearch } from "../tasks/task-requests.ts";
+import type { ConnectionKey } from "../tasks/task-requests.ts";
 import type { TaskSockets } from "../tasks/task-sockets.ts";
 import { addressOf, FakeDatapath, FakeKeeper, FakeReporter } from "./fakes.ts";
 
@@ -51,13 +52,14 @@ export class FakeNode {
   /** Undefined if they cannot be read. */
   socketCounts: string | undefined;
   socketReads = 0;
-  readonly searches: IdleSearch[] = [];
+  /** The connections that the agent has reset. */
+  readonly resets = new Set<ConnectionKey>();
   /** Clients of a stopping task are asked to close their connections. */
   asksToClose = false;
   /** How long it takes to read the number of sockets. */
   readMs = 0;
-  /** Connections without a request in progress. */
-  readonly idle = new Set<ConnectionKey>();
+  /** The connections whose state the kernel knows. */
+  readonly connections = new Map<ConnectionKey, ConnectionState>();
   /** Cluster volumes that managers make available to the tasks. */
   readonly volumes: VolumeAssignment[] = [];
   reporter = new FakeReporter();
@@ -108,9 +110,10 @@ export class FakeNode {
           closeAfterAnswers: async () => {
             this.asksToClose = true;
           },
-          idle: async (_pid, among, search) => {
-            this.searches.push(search);
-            return among.intersection(this.idle);
+          connections: async () => this.connections,
+          reset: async (_pid, isWanted) => {
+            for (const [key, state] of this.connections)
+              if (isWanted(key, state)) this.resets.add(key);
           },
         },
       },

@@ -7,14 +7,15 @@ import {
   aligned,
   attribute,
   find,
-  lowU32,
   messagesIn,
   readU32,
+  readU64,
   request,
   type Span,
   writeU32,
 } from "../netlink/message.ts";
-import { decodeAnswer, type LastAnswer } from "./http-answer.ts";
+import type { ConnectionRecord, ConnectionState } from "./connection-state.ts";
+import { decodeAnswer, isCompleteResponse, type LastAnswer } from "./http-answer.ts";
 
 const SOCK_DIAG_BY_FAMILY = 20;
 const SOCK_DESTROY = 21;
@@ -37,25 +38,18 @@ const RQUEUE_AT = 56;
 const WQUEUE_AT = 60;
 const ANSWER_BYTES = 72;
 /** Offsets in struct tcp_info. */
-const LAST_ACK_RECEIVED_AT = 56;
+const LAST_DATA_SENT_AT = 44;
+const LAST_DATA_RECEIVED_AT = 52;
+const BYTES_ACKED_AT = 120;
 const BYTES_RECEIVED_AT = 128;
 
-export interface Connection {
+export interface Connection extends ConnectionState {
   readonly family: number;
   /** The kernel's identity of the socket (struct inet_diag_sockid): ports, addresses, link and cookie. */
   readonly identity: Buffer;
   readonly localPort: number;
   /** Address and port in the format of /proc/net/tcp. */
   readonly remote: string;
-  /** Bytes that the task has not read, and those that the client has not acknowledged. */
-  readonly unreadBytes: number;
-  readonly unsentBytes: number;
-  /** Time since the client last confirmed data. */
-  readonly confirmedMs: number;
-  /** Bytes from the client, modulo 2^32. */
-  readonly received: number;
-  /** Undefined if the task has sent nothing, or its packets were not observed. */
-  readonly answer: LastAnswer | undefined;
 }
 
 /** Asks for all established connections. */
@@ -113,6 +107,8 @@ function connectionIn(bytes: Buffer, { at, end }: Span): Connection {
   const family = bytes.readUInt8(at);
   const from = at + IDENTITY_IN_ANSWER;
   const identity = Buffer.from(bytes.subarray(from, from + IDENTITY_BYTES));
+  const received = info === undefined ? 0 : readU64(bytes, info.at + BYTES_RECEIVED_AT);
+  const answer = answerIn(bytes, find(bytes, attributes, INET_DIAG_SK_BPF_STORAGES));
   return {
     family,
     identity,
@@ -120,10 +116,22 @@ function connectionIn(bytes: Buffer, { at, end }: Span): Connection {
     remote: remoteOf(identity, family),
     unreadBytes: readU32(bytes, at + RQUEUE_AT),
     unsentBytes: readU32(bytes, at + WQUEUE_AT),
-    confirmedMs: info === undefined ? 0 : readU32(bytes, info.at + LAST_ACK_RECEIVED_AT),
-    received: info === undefined ? 0 : lowU32(bytes, info.at + BYTES_RECEIVED_AT),
-    answer: answerIn(bytes, find(bytes, attributes, INET_DIAG_SK_BPF_STORAGES)),
+    received,
+    sent: info === undefined ? 0 : readU64(bytes, info.at + BYTES_ACKED_AT),
+    receivedMs: info === undefined ? 0 : readU32(bytes, info.at + LAST_DATA_RECEIVED_AT),
+    sentMs: info === undefined ? 0 : readU32(bytes, info.at + LAST_DATA_SENT_AT),
+    record: answer && recordOf(answer, received),
   };
+}
+
+/** The program counts no requests, so the client's bytes stand for them. */
+function recordOf(answer: LastAnswer, received: number): ConnectionRecord {
+  const unansweredBytes = (received - answer.received) >>> 0;
+  if (answer.head === "" || answer.head.startsWith(" 101", "HTTP/1.1".length)) {
+    return { protocol: "other", unansweredBytes };
+  }
+  const finished = received - unansweredBytes - Number(!isCompleteResponse(answer));
+  return { protocol: "http1", requests: received, finished, unansweredBytes };
 }
 
 /** Finds Weft's value. Other programs may have stored values at the socket, too. */

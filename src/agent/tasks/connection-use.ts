@@ -1,0 +1,59 @@
+/** Reads from a connection's counters whether it has a request or a transfer in progress. Pure. */
+import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
+
+/** A connection without data for this time is idle. */
+export const IDLE_MS = 2_000;
+/** With the rule `answered`, a connection is reset after this silence. */
+export const ANSWERED_MS = 1_000;
+/**
+ * Outside HTTP/1, unanswered bytes count as a request from this number on. Fewer are mostly acknowledgements, such as
+ * HTTP/2's window updates and a WebSocket's pong.
+ */
+const REQUEST_BYTES_MIN = 100;
+/** A transfer moves this many times more bytes in one direction than in the other. */
+const TRANSFER_RATIO = 100;
+
+export function isIdle({ receivedMs, sentMs }: ConnectionState): boolean {
+  return Math.min(receivedMs, sentMs) >= IDLE_MS;
+}
+
+/**
+ * Whether a request may be in progress. Outside HTTP/1, a message without an answer counts for `unansweredMs`, because
+ * not every message gets one.
+ */
+export function hasRequest(connection: ConnectionState, unansweredMs: number): boolean {
+  const { record, unreadBytes, unsentBytes, receivedMs } = connection;
+  if (unreadBytes + unsentBytes > 0 || record?.protocol === "unsure") return true;
+  if (record?.protocol === "http1") return record.requests > record.finished;
+  return receivedMs < unansweredMs && isUnanswered(connection);
+}
+
+function isUnanswered({ record, received, sent, receivedMs, sentMs }: ConnectionState): boolean {
+  if (record !== undefined) return record.unansweredBytes >= REQUEST_BYTES_MIN;
+  return received > 0 && (sent === 0 || receivedMs < sentMs);
+}
+
+/** A number that grows when the task answers. It stands still where the kernel cannot tell. */
+export function answersOf({ record, sent }: ConnectionState): number {
+  if (record?.protocol === "unsure") return 0;
+  return record?.protocol === "http1" ? record.finished : sent;
+}
+
+/** Whether the data since `first` is a download, an upload or a stream that goes on, in another protocol than HTTP/1. */
+export function isTransfer(first: ConnectionState, connection: ConnectionState): boolean {
+  if (connection.record?.protocol === "http1" || isIdle(connection)) return false;
+  const [received, sent] = [connection.received - first.received, connection.sent - first.sent];
+  return Math.max(received, sent) > Math.min(received, sent) * TRANSFER_RATIO;
+}
+
+/** Whether the task sent the last data, and the client has had it for ANSWERED_MS. */
+export function isAnswered({
+  record,
+  unreadBytes,
+  unsentBytes,
+  sent,
+  sentMs,
+}: ConnectionState): boolean {
+  if (record === undefined || sent === 0) return false;
+  return unreadBytes + unsentBytes + record.unansweredBytes === 0 && sentMs >= ANSWERED_MS;
+}

@@ -1,0 +1,107 @@
+/**
+ * Decides which connections delay a task's stop signal. Pure.
+ *
+ * Requests and transfers delay it until they end. A kept connection delays it for IDLE_MS, in which its next response
+ * can ask the client to close it. A connection in constant use always has a request. The drain therefore counts in
+ * rounds: a round ends when the requests from its start are answered. After a short round, such connections delay the
+ * signal no longer.
+ */
+import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
+import { answersOf, hasRequest, IDLE_MS, isIdle, isTransfer } from "./connection-use.ts";
+import type { ConnectionKey } from "./task-requests.ts";
+
+/** Until this time, the drain waits for a moment in which no connection has a request. */
+export const CONSTANT_USE_MS = IDLE_MS + 500;
+/** A longer round had a slow request, so the next requests may be slow too. */
+const SHORT_ROUND_MS = 1_000;
+
+/** A task's open connections at one moment. */
+export interface Observation {
+  /** Time since the wait began. */
+  readonly ageMs: number;
+  /** The state is undefined for SCTP, for half-closed connections, and where the kernel does not list it. */
+  readonly connections: ReadonlyMap<ConnectionKey, ConnectionState | undefined>;
+}
+
+export interface DrainState {
+  /** The wait's time limit. */
+  readonly timeoutMs: number;
+  /** Each connection as it was first seen. */
+  readonly first: ReadonlyMap<ConnectionKey, ConnectionState>;
+  readonly round: Round;
+}
+
+interface Round {
+  readonly startMs: number;
+  /** The last time at which the round was seen unfinished. */
+  readonly openMs: number;
+  /** The connections that had a request at the start, with their `answersOf`. */
+  readonly answers: ReadonlyMap<ConnectionKey, number>;
+}
+
+/**
+ * - `request`: a request or a transfer is in progress, or may be.
+ * - `constant`: a kept connection has a further request.
+ * - `kept`: the connection was in use a moment ago.
+ */
+export type Delay = "request" | "constant" | "kept";
+
+export function startDrain(timeoutMs: number): DrainState {
+  return { timeoutMs, first: new Map(), round: { startMs: 0, openMs: 0, answers: new Map() } };
+}
+
+export function stepDrain(
+  before: DrainState,
+  { ageMs, connections }: Observation,
+): { readonly state: DrainState; readonly delays: ReadonlyMap<ConnectionKey, Delay> } {
+  const { timeoutMs } = before;
+  const first = new Map<ConnectionKey, ConnectionState>();
+  const answers = new Map<ConnectionKey, number>();
+  const delays = new Map<ConnectionKey, Delay>();
+  for (const [key, connection] of connections) {
+    if (connection === undefined) {
+      delays.set(key, "request");
+      continue;
+    }
+    const earlier = before.first.get(key) ?? connection;
+    first.set(key, earlier);
+    const isAsked = hasRequest(connection, timeoutMs);
+    if (isAsked) answers.set(key, answersOf(connection));
+    if (isTransfer(earlier, connection)) delays.set(key, "request");
+    else if (isAsked)
+      delays.set(key, isInConstantUse(earlier, connection) ? "constant" : "request");
+    else if (ageMs < IDLE_MS && !isIdle(connection)) delays.set(key, "kept");
+  }
+
+  const { round } = before;
+  const isOpen = [...round.answers].some(([key, count]) => answers.get(key) === count);
+  if (isOpen) return { state: { timeoutMs, first, round: { ...round, openMs: ageMs } }, delays };
+  const wasShort = round.answers.size > 0 && round.openMs - round.startMs < SHORT_ROUND_MS;
+  if (wasShort && ageMs >= CONSTANT_USE_MS) {
+    for (const [key, delay] of delays) if (delay === "constant") delays.delete(key);
+  }
+  return { state: { timeoutMs, first, round: { startMs: ageMs, openMs: ageMs, answers } }, delays };
+}
+
+/** Whether the client went on after a response of the drain. In HTTP/1 that response could not ask it to close. */
+function isInConstantUse(first: ConnectionState, connection: ConnectionState): boolean {
+  const { record } = connection;
+  if (record?.protocol !== "http1") return answersOf(connection) > answersOf(first);
+  const earlier = first.record?.protocol === "http1" ? first.record.requests : 0;
+  return record.requests > earlier + 1;
+}
+
+/**
+ * Whether a connection still has the request or the transfer that it had in `first`. It takes IDLE_MS to see whether
+ * another protocol than HTTP/1 has a transfer.
+ */
+export function continuesSince(
+  first: ConnectionState | undefined,
+  connection: ConnectionState | undefined,
+  { ageMs, timeoutMs }: { readonly ageMs: number; readonly timeoutMs: number },
+): boolean {
+  if (first === undefined || connection === undefined) return true;
+  if (hasRequest(connection, timeoutMs) && answersOf(connection) === answersOf(first)) return true;
+  if (connection.record?.protocol === "http1") return false;
+  return ageMs < IDLE_MS ? !isIdle(connection) : isTransfer(first, connection);
+}

@@ -1,0 +1,31 @@
+/** States of connections, for tests of the drain. */
+import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
+
+const LONG_AGO_MS = 60_000;
+
+/** A connection of another protocol than HTTP/1 that was last used a minute ago. */
+export function otherConnection({
+  unansweredBytes = 0,
+  ...changes
+}: Partial<ConnectionState> & { unansweredBytes?: number } = {}): ConnectionState {
+  return {
+    received: 500,
+    sent: 500,
+    unreadBytes: 0,
+    unsentBytes: 0,
+    receivedMs: LONG_AGO_MS,
+    sentMs: LONG_AGO_MS,
+    record: { protocol: "other", unansweredBytes },
+    ...changes,
+  };
+}
+
+/** An HTTP/1 connection whose last data passed `silentMs` ago. */
+export function httpConnection(
+  requests: number,
+  finished: number,
+  silentMs = LONG_AGO_MS,
+): ConnectionState {
+  const record = { protocol: "http1", requests, finished, unansweredBytes: 0 } as const;
+  return otherConnection({ record, receivedMs: silentMs, sentMs: silentMs });
+}

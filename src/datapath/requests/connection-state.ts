@@ -1,0 +1,34 @@
+/** The state of a task's TCP connection, as its kernel knows it. */
+
+export interface ConnectionState {
+  /** Bytes from the client so far. */
+  readonly received: number;
+  /** Bytes to the client that it has acknowledged. */
+  readonly sent: number;
+  /** Bytes that the task has not read. */
+  readonly unreadBytes: number;
+  /** Bytes that the task has written, and the client has not acknowledged. */
+  readonly unsentBytes: number;
+  /** Time since the last data from the client. */
+  readonly receivedMs: number;
+  /** Time since the last data to the client. */
+  readonly sentMs: number;
+  /** Undefined where Weft's eBPF program has not seen the connection. */
+  readonly record: ConnectionRecord | undefined;
+}
+
+export type ConnectionRecord = {
+  /** Bytes that the client has sent since the task last sent any. */
+  readonly unansweredBytes: number;
+} & (
+  | {
+      readonly protocol: "http1";
+      /** The number of requests that have begun. */
+      readonly requests: number;
+      /** The number of requests that are complete, and have a complete response. */
+      readonly finished: number;
+    }
+  /** HTTP/1 whose messages the program could not follow. */
+  | { readonly protocol: "unsure" }
+  | { readonly protocol: "other" }
+);
