@@ -10,7 +10,9 @@ import { availableParallelism } from "node:os";
 import { join, relative, resolve } from "node:path";
 import { run } from "node:test";
 import { spec } from "node:test/reporters";
+import { systemClock, within } from "../src/base/clock.ts";
 import { messageOf } from "../src/base/errors.ts";
+import { killRunOf } from "./support/overdue.ts";
 import {
   add,
   type Counts,
@@ -105,6 +107,8 @@ interface Pool {
   readonly byFile: Map<string, Counts>;
 }
 
+/** A cancelled file is killed after this further time. */
+const CANCELLING_MS = 30_000;
 /** With more failed files than this, nothing runs again. */
 const RERUN_FILES_MAX = 6;
 /** A file that still fails after this many more runs has failed. */
@@ -150,7 +154,8 @@ print(
     busy: busyShare(),
   }),
 );
-process.exitCode = results.some(hasFailed) ? 1 : 0;
+// A process that a killed file left behind may hold a pipe open.
+process.stdout.write("", () => process.exit(results.some(hasFailed) ? 1 : 0));
 
 /** The requested suites and files of the pool. */
 function poolOf(name: PoolName): Pool {
@@ -264,7 +269,15 @@ async function runFile({ byFile, suiteOf, timeoutMs }: Pool, file: string): Prom
     if (of !== undefined) byFile.set(file, countsOf(counts, durationMs));
   });
   let text = "";
-  for await (const chunk of events.compose(spec)) text += String(chunk);
+  const reading = (async () => {
+    for await (const chunk of events.compose(spec)) text += String(chunk);
+  })();
+  if (!(await within(systemClock, timeoutMs + CANCELLING_MS, reading))) {
+    killRunOf(file);
+    byFile.set(file, { ...NOTHING, tests: 1, failed: 1, durationMs: timeoutMs });
+    failedTests.push(`the file did not end within ${timeoutMs / 1_000} s, and was killed`);
+    text += `✖ ${failedTests.at(-1)}\n`;
+  }
   print(`\n── ${file}\n${text.replaceAll(TOTALS, "")}`);
   noteRun(suiteOf.get(file), {
     file,

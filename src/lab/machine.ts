@@ -3,7 +3,7 @@
  * with an Engine and a Weft daemon (host.ts).
  */
 
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { ConflictError } from "../base/errors.ts";
 import { isOfIPv6 } from "../base/ip-address.ts";
@@ -33,7 +33,7 @@ export interface MachineInit {
   readonly isIsolated?: boolean | undefined;
   /** Whether the machine has a user namespace, as an unprivileged LXC container does. */
   readonly isUnprivileged?: boolean | undefined;
-  /** Further files by their path under /etc. Every boot writes them. */
+  /** Further files by their path under /etc, one directory deep at most. Every boot writes them. */
   readonly etc?: Readonly<Record<string, string>>;
 }
 
@@ -215,7 +215,9 @@ export class Machine implements Place {
       ...this.init.etc,
     };
     for (const [file, content] of Object.entries(files)) {
-      mkdirSync(dirname(join(etc, file)), { recursive: true });
+      // Node.js's recursive mkdir never returns below /proc/PID of a process that has ended.
+      const dir = dirname(join(etc, file));
+      if (!existsSync(dir)) mkdirSync(dir);
       rmSync(join(etc, file), { force: true }); // it may be a link into this machine's /run
       writeFileSync(join(etc, file), content);
     }

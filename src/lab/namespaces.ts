@@ -9,7 +9,6 @@ import { dirname, join } from "node:path";
 import { REPOSITORY } from "./directories.ts";
 import { LabError } from "./errors.ts";
 import { Service } from "./process.ts";
-import { until } from "./until.ts";
 
 /** Makes the kernel kill a program when its parent process ends. */
 const TIED = ["setpriv", "--pdeathsig", "KILL", "--"];
@@ -171,9 +170,7 @@ export class Namespaces {
 
   static async #hold(argv: string[], logFile: string, forks: boolean): Promise<Service> {
     rmSync(logFile, { force: true }); // an earlier boot has written "ready" to it
-    const holder = await Service.start(argv, { logFile, forks });
-    const isSettled = () => /^ready$/m.test(holder.output()) || !holder.running;
-    await until(isSettled, { what: `"ready" in ${logFile}`, intervalMs: 5 });
+    const holder = await Service.start(argv, { logFile, forks, ready: /^ready$/m });
     if (!holder.running) {
       throw new LabError(`the namespaces of a machine cannot be set up: ${holder.output().trim()}`);
     }

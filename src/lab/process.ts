@@ -12,6 +12,7 @@ import { messageOf } from "../base/errors.ts";
 import { ProgramKilledError, runProgram } from "../base/program.ts";
 import { CommandError, LabError } from "./errors.ts";
 import { PATIENCE } from "./patience.ts";
+import { until } from "./until.ts";
 
 export interface RunOptions {
   readonly stdin?: string | Uint8Array;
@@ -63,6 +64,8 @@ export interface ServeOptions {
   readonly logFile: string;
   /** Whether argv[0] starts the actual program as a child, as nsenter with a PID namespace and `unshare --fork` do. */
   readonly forks?: boolean;
+  /** The start ends when the output matches, or the program has ended. Until then the program may run other children. */
+  readonly ready?: RegExp;
 }
 
 /** A program that runs until it is killed. It has its own session, so Ctrl-C does not end it. */
@@ -86,9 +89,8 @@ export class Service {
         this.#running = false;
         resolve(exitStatus(code, signal));
       };
-      if (child.exitCode !== null || child.signalCode !== null) {
-        ended(child.exitCode, child.signalCode);
-      } else child.once("exit", ended);
+      if (hasEnded(child)) ended(child.exitCode, child.signalCode);
+      else child.once("exit", ended);
     });
   }
 
@@ -98,8 +100,13 @@ export class Service {
     closeSync(log);
     await spawned(argv, child);
     child.unref();
+    const { ready, logFile } = options;
+    if (ready !== undefined) {
+      const isSettled = () => hasEnded(child) || ready.test(readFileSync(logFile, "utf8"));
+      await until(isSettled, { what: `${ready} in ${logFile}`, intervalMs: 5 });
+    }
     const pid = options.forks === true ? await forkedPid(child) : child.pid;
-    return new Service(argv, child, pid ?? 0, options.logFile);
+    return new Service(argv, child, pid ?? 0, logFile);
   }
 
   get running(): boolean {
@@ -191,15 +198,21 @@ const FORK_LOOKS_MAX = 5_000;
 
 async function forkedPid(child: ChildProcess): Promise<number | undefined> {
   for (let look = 0; look < FORK_LOOKS_MAX; look++) {
-    if (child.exitCode !== null || child.signalCode !== null) return undefined;
-    const pid = childrenOf(child.pid)[0];
+    if (hasEnded(child)) return undefined;
+    // Earlier children may have ended without being collected.
+    const pid = childrenOf(child.pid).at(-1);
     if (pid !== undefined) return pid;
     await pause(1);
   }
   throw new LabError(`${child.spawnfile} (process ${child.pid}) started no child process`);
 }
 
-function childrenOf(pid: number | undefined): number[] {
+function hasEnded({ exitCode, signalCode }: ChildProcess): boolean {
+  return exitCode !== null || signalCode !== null;
+}
+
+/** The children of a process, oldest first. */
+export function childrenOf(pid: number | undefined): number[] {
   if (pid === undefined) return [];
   try {
     const list = readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8");
