@@ -56,6 +56,19 @@ describe("a task on its node", () => {
     await assigning;
   });
 
+  it("does not start while its host shuts down", async () => {
+    const node = await makeNode().start();
+    node.agent.onMesh(makeMesh(1));
+    let hasEnded = false;
+    void node.agent.endTasks().then(() => (hasEnded = true));
+    for (let step = 0; step < 100 && !hasEnded; step++) {
+      node.clock.advance(100);
+      await node.settle();
+    }
+    await node.assign(makeTask("t1"));
+    assert.deepEqual([hasEnded, node.reporter.said], [true, []]);
+  });
+
   it("shows a failed pull while it runs the local image, unless no registry should have it", async () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));

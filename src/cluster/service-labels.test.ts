@@ -24,6 +24,8 @@ describe("a service's labels for Weft", () => {
     ["weft.drain.timeout", "30", /"30" is not a duration/],
     ["weft.drain.timeout", "-5s", /"-5s" is not a duration/],
     ["weft.drain.time", "30s", /unknown label weft\.drain\.time: .* are weft\.drain\.timeout/],
+    ["weft.failover.after", "30", /"30" is not a duration: expected .* or never/],
+    ["weft.failover.after", "Never", /"Never" is not a duration/],
     ["weft.drain.idle", "yes", /"yes" is none of http, answered, none/],
     ["weft.publish.alow", "10.0.0.0/8", /unknown label weft\.publish\.alow/],
     ["weft.publish.allow", "eth0", /"eth0" is neither/],

@@ -25,6 +25,9 @@ export const DRAIN_IDLE_LABEL = "weft.drain.idle";
 export type IdleRule = "http" | "answered" | "none";
 export const IDLE_RULES: readonly IdleRule[] = ["http", "answered", "none"];
 
+/** How long a task's node must be away before the task is replaced elsewhere: a duration, or "never". */
+export const FAILOVER_LABEL = "weft.failover.after";
+
 /** Keeps a service from starting: see `Hold`. `weft import` makes services so, until they are to start. */
 export const HOLD_LABEL = "weft.hold";
 
@@ -63,6 +66,13 @@ export const SERVICE_LABELS: readonly ServiceLabel[] = [
     example: "answered",
     help: "which open connections a stopping task closes at once: those between two HTTP/1 requests, all that have got their answer, or none",
     default: "http",
+  },
+  {
+    name: FAILOVER_LABEL,
+    value: "DURATION|never",
+    example: "5m",
+    help: "how long a task's node must be away before the task is replaced on another node",
+    default: "30s for tasks with a writable mount, else 0",
   },
   {
     name: "weft.publish.allow[.PORT]",
@@ -110,6 +120,12 @@ export function validateServiceLabels(labels: Labels): void {
     if (key === DRAIN_IDLE_LABEL) {
       if (IDLE_RULES.some((rule) => rule === value)) continue;
       throw new InvalidParameterError(`${key}: "${value}" is none of ${IDLE_RULES.join(", ")}`);
+    }
+    if (key === FAILOVER_LABEL) {
+      if (value === "never" || parseDuration(value) !== undefined) continue;
+      throw new InvalidParameterError(
+        `label ${key}: "${value}" is not a duration: expected for example 30s or 5m, 0 to replace tasks at once, or never`,
+      );
     }
     if (key !== DRAIN_TIMEOUT_LABEL) {
       throw new InvalidParameterError(

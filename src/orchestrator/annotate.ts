@@ -1,13 +1,13 @@
 /** Copies a service's labels for Weft to its tasks. They apply at once and replace no task. */
 import { sameValue } from "../cluster/same-value.ts";
 import { withServiceLabels } from "../cluster/service-labels.ts";
-import { isOver } from "../cluster/task-lifecycle.ts";
+import { isOver, isWanted } from "../cluster/task-lifecycle.ts";
 import type { StepInParts } from "./service-context.ts";
 import { changedTasks } from "./slots.ts";
 
 export const annotateStep: StepInParts = ({ service }, tasks) =>
   changedTasks(tasks, (task) => {
-    if (isOver(task)) return task;
+    if (isOver(task) && !isWanted(task)) return task;
     const { serviceAnnotations } = task;
     const labels = withServiceLabels(serviceAnnotations.labels, service.spec.labels);
     if (sameValue(labels, serviceAnnotations.labels)) return task;

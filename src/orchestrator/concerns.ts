@@ -8,6 +8,7 @@ import {
 } from "../cluster/objects.ts";
 import { sameValue } from "../cluster/same-value.ts";
 import type { Change, Snapshot } from "../cluster/store.ts";
+import { isOutOfService } from "../cluster/task-lifecycle.ts";
 import { isPrepared, isRefused } from "./drain-handover.ts";
 
 /** The services to plan again after a change. */
@@ -61,10 +62,15 @@ export function hasMoved(task: Task, old: Task): boolean {
   return state !== old.status.state && isTaskStateAtLeast(state, "running");
 }
 
+/** Whether the node is as reachable as before. */
+export function isSameState(node: Node, old: Node): boolean {
+  return node.status.state === old.status.state && isOutOfService(node) === isOutOfService(old);
+}
+
 /** Whether a node's change matters to no task. */
 export function isSameToTasks(node: Node, old: Node): boolean {
   return (
-    node.status.state === old.status.state &&
+    isSameState(node, old) &&
     node.status.addr === old.status.addr &&
     sameValue(node.spec, old.spec) &&
     sameValue(node.description, old.description)

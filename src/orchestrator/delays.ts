@@ -13,6 +13,7 @@ export interface Moment {
 export class Delays {
   /** For each object, the times of day with their monotonic times. */
   readonly #known = new Map<string, Map<number, number>>();
+  readonly #states = new Map<string, number>();
 
   /**
    * The monotonic time of this time of day. If it is in the future, the clock was set back, and the present time
@@ -25,8 +26,22 @@ export class Delays {
     return since;
   }
 
+  /** The node's state has changed, or this manager has begun to lead. */
+  noteState(nodeID: string, monotonicMs: number): void {
+    this.#states.set(nodeID, monotonicMs);
+  }
+
+  /**
+   * The monotonic time from which this manager knows the node's present state. A stored time could shorten a wait, because
+   * the clocks of two managers differ.
+   */
+  stateSince(nodeID: string, { monotonicMs }: Moment): number {
+    return this.#states.get(nodeID) ?? monotonicMs;
+  }
+
   /** Call it when the object is removed. */
   forget(id: string): void {
+    this.#states.delete(id);
     this.#known.delete(id);
   }
 }

@@ -3,15 +3,10 @@
  * elsewhere, if clients would notice otherwise (docs/decisions/0007). On an absent node it is kept too, since the node
  * may return before the successor runs (docs/decisions/0018).
  */
-import {
-  isJob,
-  isTaskStateAtLeast,
-  type Mount,
-  type Node,
-  type Task,
-  type TaskSpec,
-} from "../cluster/objects.ts";
+import { keepsData } from "../cluster/failover.ts";
+import { isJob, isTaskStateAtLeast, type Node, type Task } from "../cluster/objects.ts";
 import { isDownWith, isWanted } from "../cluster/task-lifecycle.ts";
+import { mayReclaim } from "./failover.ts";
 import type { PlacementRules, ServiceContext } from "./service-context.ts";
 import { hasEnded, isOutOfReach, isRunning, isServing, type Slot } from "./slots.ts";
 
@@ -49,10 +44,12 @@ export function handoverOf(
     const leaving = wanted
       .filter(mustLeave)
       .toSorted((a, b) => Number(isSick(a)) - Number(isSick(b)));
-    const serving = leaving.find(canGoOn) ?? leaving.find(mayComeBack);
+    const original = leaving.find((each) => mayReclaim(context, each));
+    const serving = original ?? leaving.find(canGoOn) ?? leaving.find(mayComeBack);
     if (task !== (serving ?? leaving[0])) return "stop";
     return serving === undefined ? "move" : "begin";
   }
+  if (mayReclaim(context, task)) return "wait";
   if (staying.some(isRunning)) return "stop";
   if (mayComeBack(task)) return "wait";
   if (!canGoOn(task)) return "stop";
@@ -156,15 +153,6 @@ function canRunTwice({ endpoint, spec }: Task): boolean {
   const isInMesh = ports.some(({ publishMode }) => publishMode === "ingress");
   return isInMesh && !ports.some(({ publishMode }) => publishMode === "host") && !keepsData(spec);
 }
-
-/** Whether the task writes to its host's files or to a cluster volume, which two copies must not do at once. */
-export function keepsData({ containerSpec }: TaskSpec): boolean {
-  return (containerSpec.mounts ?? []).some(
-    ({ type, readOnly }) => KEEPING_DATA.has(type) && readOnly !== true,
-  );
-}
-
-const KEEPING_DATA: ReadonlySet<Mount["type"]> = new Set(["volume", "bind", "cluster"]);
 
 function serves(task: Task, node: Node | undefined): boolean {
   return isRunning(task) && node !== undefined && !isDownWith(task, node);

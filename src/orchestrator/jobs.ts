@@ -4,6 +4,7 @@
  */
 import { isTerminal, type Task } from "../cluster/objects.ts";
 import { isOver, isWanted } from "../cluster/task-lifecycle.ts";
+import { failoverStep, isWaiting } from "./failover.ts";
 import { globalRules, isOpen } from "./global.ts";
 import { replicatedRules } from "./replicated.ts";
 import { promoteStep, restartStep, shouldRestart } from "./restart.ts";
@@ -16,10 +17,11 @@ import {
 import { byAge } from "./slots.ts";
 
 /** Plans the tasks of a job. */
-export const jobStep: StepInParts = function* (context, tasks) {
+export const jobStep: StepInParts = function* (context, known) {
   const { spec } = context.service;
   const isGlobal = spec.mode.globalJob !== undefined;
   const rules = isGlobal ? globalRules(context, []) : replicatedRules(context);
+  const tasks = yield* failoverStep(context, known, rules);
   const current = tasks.filter((task) => isCurrent(context, task));
   const done = current.filter(isComplete);
   const left = current.filter((task) => !isComplete(task));
@@ -34,7 +36,9 @@ export const jobStep: StepInParts = function* (context, tasks) {
 function beginSlots(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
   const { totalCompletions = 0, maxConcurrent = 0 } = context.service.spec.mode.replicatedJob ?? {};
   const current = tasks.filter((task) => isCurrent(context, task));
-  const taken = new Set(current.map(({ slot }) => slot));
+  // A task of an earlier iteration may still run on an absent node.
+  const waiting = tasks.filter((task) => isWaiting(context, task));
+  const taken = new Set([...current, ...waiting].map(({ slot }) => slot));
   const room = maxConcurrent - current.filter(isUnderWay).length;
   const begun: Task[] = [];
   for (

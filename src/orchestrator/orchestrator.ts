@@ -9,7 +9,7 @@ import type { Logger } from "../base/logger.ts";
 import { CHANGES_PER_PASS, passBudget } from "../base/time-budget.ts";
 import type { Node, Service } from "../cluster/objects.ts";
 import type { Store, StoreEvent, Transaction } from "../cluster/store.ts";
-import { servicesConcernedBy } from "./concerns.ts";
+import { isSameState, servicesConcernedBy } from "./concerns.ts";
 import { Delays, type Moment } from "./delays.ts";
 import { isLarge, planLargeService } from "./large-service.ts";
 import { inWholeSlots, planService } from "./plan-service.ts";
@@ -66,6 +66,7 @@ export class Orchestrator implements Startable {
   start(): void {
     this.#unsubscribe = this.#store.subscribe((event) => this.#onEvent(event));
     const snapshot = this.#store.view();
+    for (const { id } of snapshot.list("node")) this.#delays.noteState(id, this.#clock.monotonic());
     for (const service of snapshot.list("service")) this.#dirty.add(service.id);
     for (const task of snapshot.list("task")) this.#dirty.add(task.serviceID);
     this.#reconciler.markDirty();
@@ -84,6 +85,10 @@ export class Orchestrator implements Startable {
     for (const change of event.changes) {
       for (const serviceID of servicesConcernedBy(change, snapshot)) this.#dirty.add(serviceID);
       if (change.action === "remove") this.#delays.forget(change.object.id);
+      else if (change.kind === "node") {
+        const isSame = change.action === "update" && isSameState(change.object, change.old);
+        if (!isSame) this.#delays.noteState(change.object.id, this.#clock.monotonic());
+      }
     }
     if (this.#dirty.size > 0) this.#reconciler.markDirty();
   }

@@ -12,6 +12,7 @@ import type { Snapshot } from "../cluster/store.ts";
 import { isWanted } from "../cluster/task-lifecycle.ts";
 import { annotateStep } from "./annotate.ts";
 import type { Delays, Moment } from "./delays.ts";
+import { failoverStep } from "./failover.ts";
 import { coverStep, globalRules, isOpen } from "./global.ts";
 import { jobStep } from "./jobs.ts";
 import { isDirty } from "./missed.ts";
@@ -68,7 +69,8 @@ export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<S
     snapshot,
     isGlobal ? globalRules(context, covered) : replicatedRules(context),
   );
-  const restarted = yield* restartStep(context, covered, rules);
+  const waited = isGlobal ? covered : yield* failoverStep(context, covered, rules);
+  const restarted = yield* restartStep(context, waited, rules);
   yield;
   const counted = isGlobal ? restarted : yield* scaleStep(context, restarted);
   yield;

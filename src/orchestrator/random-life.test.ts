@@ -44,6 +44,7 @@ const operation = fc.record({
 });
 /** An image whose tasks fail at once. */
 const BROKEN = "broken";
+const VOLUME = { type: "volume", source: "data", target: "/data" } as const;
 const OPEN_ONLY = { constraints: ["node.labels.closed!=yes"] };
 
 type Operation = { readonly kind: string; readonly pick: number; readonly amount: number };
@@ -102,7 +103,10 @@ async function apply(cluster: SimulatedCluster, { kind, pick, amount }: Operatio
         global: pick % 4 === 0,
         ports,
         spec: { updateConfig, rollbackConfig: updateConfig },
-        ...(pick % 2 ? { task: { placement: OPEN_ONLY } } : {}),
+        task: {
+          ...(pick % 2 ? { placement: OPEN_ONLY } : {}),
+          containerSpec: { image: "v0", mounts: pick % 7 < 3 ? [VOLUME] : [] },
+        },
       });
       return;
     }
@@ -113,7 +117,10 @@ async function apply(cluster: SimulatedCluster, { kind, pick, amount }: Operatio
     case "update":
       return change((spec) => ({
         ...spec,
-        taskTemplate: { ...spec.taskTemplate, containerSpec: { image: `v${number}` } },
+        taskTemplate: {
+          ...spec.taskTemplate,
+          containerSpec: { ...spec.taskTemplate.containerSpec, image: `v${number}` },
+        },
       }));
     case "rollback":
       if (service) await cluster.rollBack(service.id);
@@ -184,7 +191,7 @@ async function apply(cluster: SimulatedCluster, { kind, pick, amount }: Operatio
       }
       return;
     default:
-      await cluster.advance(amount * 2_500);
+      await cluster.advance(amount * (pick % 2 ? 2_500 : 10_000));
   }
 }
 

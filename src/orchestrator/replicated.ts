@@ -2,6 +2,7 @@
 import type { Task } from "../cluster/objects.ts";
 import { isDownWith } from "../cluster/task-lifecycle.ts";
 import { mayStay } from "./constraint-enforcer.ts";
+import { atHomeOf, isRefusedAtHome, isWaiting } from "./failover.ts";
 import { isSettled } from "./restart.ts";
 import {
   NEW_TASKS_MAX,
@@ -16,15 +17,16 @@ import { isServing, type Slot, slotsOf, withDesiredState } from "./slots.ts";
 const NEW_TASKS_PER_PART = 500;
 
 /** A task leaves a node that is removed, down, drained or unsuitable, and another one takes its slot. */
-export function replicatedRules({ nodes, service, tasksOfNode }: ServiceContext): PlacementRules {
+export function replicatedRules(context: ServiceContext): PlacementRules {
+  const { nodes, service, tasksOfNode } = context;
   return {
     mustLeave: (task) => {
-      if (task.nodeID === undefined) return false;
+      if (task.nodeID === undefined || isWaiting(context, task)) return false;
       const { nodeID } = task;
       const node = nodes.get(nodeID);
       if (node === undefined || isDownWith(task, node)) return true;
-      const isDrained = node.spec.availability === "drain";
-      return isDrained || !mayStay(task, service, node, () => tasksOfNode(nodeID));
+      if (node.spec.availability === "drain" || isRefusedAtHome(context, task, node)) return true;
+      return !mayStay(task, service, node, () => tasksOfNode(nodeID));
     },
     mayReplace: () => true,
   };
@@ -38,10 +40,14 @@ export const scaleStep: StepInParts = function* (context, tasks) {
   if (live.length === slots.length && live.length === replicas) return tasks;
   const kept = live.length > replicas ? bestBalanced(context, live).slice(0, replicas) : live;
   const missing = missingSlots(kept, replicas - kept.length);
+  // Tasks from before the service shrank.
+  const waiting = new Map(
+    tasks.filter((task) => isWaiting(context, task)).map((task) => [task.slot, task]),
+  );
   const added: Task[] = [];
   for (const slot of missing.slice(0, NEW_TASKS_MAX)) {
     if (added.length % NEW_TASKS_PER_PART === NEW_TASKS_PER_PART - 1) yield;
-    added.push(newTask(context, { slot }, { desiredState: "ready" }));
+    added.push(atHomeOf(waiting.get(slot), newTask(context, { slot }, { desiredState: "ready" })));
   }
   const refilled = new Set([...kept.map(numberOf), ...missing]);
   const removed = new Set(

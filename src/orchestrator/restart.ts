@@ -6,6 +6,7 @@
 import { unreachable } from "../base/assert.ts";
 import { millisecondsOf } from "../base/duration.ts";
 import type { InParts } from "../base/in-parts.ts";
+import { keepsData } from "../cluster/failover.ts";
 import {
   isJob,
   isTerminal,
@@ -16,7 +17,8 @@ import {
 } from "../cluster/objects.ts";
 import { drainTimeoutMsOf, stopGraceMsOf } from "../cluster/stop-times.ts";
 import { hasLeft, isSucceededAtOnce, isWanted } from "../cluster/task-lifecycle.ts";
-import { handoverOf, keepsData, lastToLeave } from "./drain-handover.ts";
+import { handoverOf, lastToLeave } from "./drain-handover.ts";
+import { atHomeOf, isWaiting } from "./failover.ts";
 import { isDirty } from "./missed.ts";
 import {
   isStopFirst,
@@ -98,8 +100,8 @@ export function* restartStep(
     }
     if (leaving) return leave(context, task, slot, rules);
     if (isCovered(context, task, slot, rules)) return over;
-    if (hasEndedWithNode(task)) return [over, moved(context, task, slot, "ready")];
-    return shouldRestart(task) ? [over, restarted(context, task, slot)] : over;
+    if (hasEndedWithNode(task)) return [over, atHomeOf(task, moved(context, task, slot, "ready"))];
+    return shouldRestart(task) ? [over, atHomeOf(task, restarted(context, task, slot))] : over;
   });
 }
 
@@ -178,7 +180,10 @@ export function promoteStep(
   // Earlier tasks of the slot, from before the service shrank and grew again. Two of them must not write the same
   // files.
   const removed = Map.groupBy(
-    tasks.filter((task) => task.desiredState === "remove" && keepsData(task.spec)),
+    tasks.filter(
+      (task) =>
+        task.desiredState === "remove" && (keepsData(task.spec) || isWaiting(context, task)),
+    ),
     slotKeyOf,
   );
   const waiting = new Set(
@@ -210,6 +215,8 @@ function isSlotFree(
   { mustLeave }: Pick<PlacementRules, "mustLeave">,
 ): boolean {
   const { deadlines, nodes, service } = context;
+  if (task.orchestration?.isAtHome === true && isOutOfReach(task, nodes)) return false;
+  if (slot.tasks.some((other) => other !== task && isWaiting(context, other))) return false;
   // A task that is being updated continues until its replacement is prepared.
   const goesOn = (other: Task) =>
     isDirty(context, other) &&

@@ -4,6 +4,7 @@
 import { meetsExpressions } from "../cluster/constraints.ts";
 import { isTaskStateAtLeast, type Task } from "../cluster/objects.ts";
 import { isHopeless, isPrepared } from "./drain-handover.ts";
+import { isWaiting } from "./failover.ts";
 import { isComing, isDirty } from "./missed.ts";
 import { isDelayOver } from "./restart.ts";
 import {
@@ -53,6 +54,8 @@ export function retireStep(
       for (const task of wanted) if (serves && !isRunning(task)) retired.add(task);
       continue;
     }
+    const mustWait = wanted.some((task) => isWaiting(context, task));
+    if (mustWait && !isServing(best, context.nodes)) continue;
     const turn = turnOf(context, best, wanted);
     const isOver = turn === "over" || (turn === "with a gap" && room > 0);
     if (isOver && turn === "with a gap") room--;

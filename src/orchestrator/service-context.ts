@@ -59,9 +59,17 @@ export class Deadlines {
 
   /** Whether this much time has passed since a time of the object. If not, the service is planned again then. */
   reached(id: string, timeMs: number, delayMs: number): boolean {
-    const atMs = this.#delays.since(id, timeMs, this.#moment) + delayMs;
+    return this.#isPast(this.#delays.since(id, timeMs, this.#moment) + delayMs);
+  }
+
+  /** The same for the time that the node has been in its present state. */
+  hasLasted(nodeID: string, delayMs: number): boolean {
+    return delayMs === 0 || this.#isPast(this.#delays.stateSince(nodeID, this.#moment) + delayMs);
+  }
+
+  #isPast(atMs: number): boolean {
     if (atMs <= this.#moment.monotonicMs) return true;
-    this.#nextMs = Math.min(this.#nextMs ?? atMs, atMs);
+    if (Number.isFinite(atMs)) this.#nextMs = Math.min(this.#nextMs ?? atMs, atMs);
     return false;
   }
 }

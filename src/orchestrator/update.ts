@@ -16,12 +16,14 @@ import {
   type UpdateStatus,
 } from "../cluster/objects.ts";
 import { isWanted } from "../cluster/task-lifecycle.ts";
+import { atHomeOf, isWaiting, mayReclaim } from "./failover.ts";
 import { isComing, isDirty, isExcusedAfter, missedOf } from "./missed.ts";
 import { isSettled, shouldRestart } from "./restart.ts";
 import { configOf, NEW_TASKS_MAX, newTask, type ServiceContext } from "./service-context.ts";
 import {
   changedTasks,
   filtered,
+  isOutOfReach,
   isRunning,
   isServing,
   type Slot,
@@ -158,7 +160,8 @@ function advance(context: ServiceContext, tasks: readonly Task[], progress: Prog
     const atOnceMax = config.parallelism || Number.POSITIVE_INFINITY;
     const room = atOnceMax - missedOf(context, tasks) - resting.length;
     const serves = ({ wanted }: Slot) => wanted.some((task) => isServing(task, context.nodes));
-    const brokenFirst = [...dirty].sort((a, b) => Number(serves(a)) - Number(serves(b)));
+    const free = dirty.filter((slot) => !slot.tasks.some((task) => isWaiting(context, task)));
+    const brokenFirst = free.sort((a, b) => Number(serves(a)) - Number(serves(b)));
     const chosen = brokenFirst.slice(0, Math.max(0, Math.min(room, NEW_TASKS_MAX)));
     return { tasks: replaceSlots(context, tasks, chosen, config), service };
   }
@@ -194,17 +197,28 @@ function replaceSlots(
 ): readonly Task[] {
   const startFirst = order === "start-first";
   const old = new Set(
-    slots.flatMap(({ wanted }) =>
-      startFirst ? supersededEarly(wanted) : wanted.filter((task) => isIdle(context, task, wanted)),
-    ),
+    slots
+      .flatMap(({ wanted }) =>
+        startFirst
+          ? supersededEarly(wanted)
+          : wanted.filter((task) => isIdle(context, task, wanted)),
+      )
+      .filter((task) => !mayReclaim(context, task)),
   );
   const added = slots.map(({ slotOrNode, wanted }) => {
     const isExcused = isExcusedAfter(context, tasks, wanted);
-    return newTask(context, slotOrNode, {
+    // An update must not separate a task from the data for which it has just waited.
+    const returned = wanted.find(
+      (task) =>
+        !isOutOfReach(task, context.nodes) &&
+        (task.orchestration?.wasAway === true || !isRunning(task)),
+    );
+    const replacement = newTask(context, slotOrNode, {
       // With stop-first it starts after its predecessor has stopped.
       desiredState: startFirst ? "running" : "ready",
       orchestration: { origin: "update", ...(isExcused ? { isExcused } : {}) },
     });
+    return atHomeOf(returned, replacement);
   });
   return [...withDesiredState(tasks, old, "shutdown"), ...added];
 }

@@ -11,6 +11,8 @@ interface Use {
   readonly readOnly?: true;
   /** The node of a task that runs already. */
   readonly on?: string;
+  /** That node is down, and the task waits for it or not. */
+  readonly away?: "waits" | "is given up";
 }
 
 const MOUNT = { mountVolume: {} } as const;
@@ -30,7 +32,7 @@ async function scheduled(
       tx.put("node", makeNode({ id, description: { csi } }));
     }
     for (const volume of volumes) tx.put("volume", makeVolume(volume));
-    for (const [index, { source = "data", readOnly, on }] of uses.entries()) {
+    for (const [index, { source = "data", readOnly, on, away }] of uses.entries()) {
       const mount = {
         type: "cluster",
         source,
@@ -38,11 +40,14 @@ async function scheduled(
         ...(readOnly && { readOnly }),
       } as const;
       const id = `t${index + 1}`;
+      const node = tx.get("node", on ?? "");
+      if (node && away) tx.put("node", { ...node, status: { ...node.status, state: "down" } });
       tx.put(
         "task",
         makeTask({
           ...{ id, serviceID: id, state: on === undefined ? "pending" : "running" },
           spec: { containerSpec: { image: "nginx", mounts: [mount] } },
+          ...(away === "is given up" ? { orchestration: { isGivenUp: true } } : {}),
           ...(on === undefined
             ? {}
             : { nodeID: on, volumes: [{ id: "v1" as never, source, target: "/data" }] }),
@@ -83,6 +88,13 @@ test("tasks share a volume as far as its access mode allows", async () => {
     const [task] = await both(mode, use);
     assert.equal(task && placeOf(task), place, JSON.stringify([mode, use]));
   }
+});
+
+test("a task on an absent node keeps its volume until it is given up", async () => {
+  const single = { id: "v1", spec: { accessMode: { ...SHARED, scope: "single" } } } as const;
+  const [refused] = await scheduled([single], [{ on: "n1", away: "waits" }, {}]);
+  const [placed] = await scheduled([single], [{ on: "n1", away: "is given up" }, {}]);
+  assert.deepEqual([refused?.nodeID, placed?.nodeID], [undefined, "n2"]);
 });
 
 test("tasks of one pass get the volumes of a group, and the rest waits", async () => {

@@ -1,4 +1,5 @@
 /** Chooses cluster volumes for tasks that mount them, from the volumes that are free on a node. */
+import { awaitsNode } from "../cluster/failover.ts";
 import type {
   Mount,
   Node,
@@ -10,7 +11,7 @@ import type {
 } from "../cluster/objects.ts";
 import { isSamePlugin } from "../cluster/plugin-names.ts";
 import type { Snapshot } from "../cluster/store.ts";
-import { isDownWith, isOver } from "../cluster/task-lifecycle.ts";
+import { isDownWith, isOver, isWanted } from "../cluster/task-lifecycle.ts";
 
 /** The beginning of a mount's source that names a group of volumes. */
 const GROUP = "group:";
@@ -121,10 +122,11 @@ export class VolumeUses {
     return this.#uses;
   }
 
-  /** A dead node's tasks give their volumes free, so that others can replace them. */
+  /** A dead node's tasks give their volumes free after their wait, so that others can replace them. */
   #counts(task: Task): boolean {
     const node = this.#snapshot.get("node", task.nodeID ?? "");
-    return !isOver(task) && node !== undefined && !isDownWith(task, node);
+    if (isOver(task) || node === undefined) return false;
+    return !isDownWith(task, node) || (isWanted(task) && awaitsNode(task, node));
   }
 }
 

@@ -48,6 +48,8 @@ export class Worker implements Startable {
   #assignments: readonly TaskAssignment[] = [];
   /** The assignments come from a manager, not from the last daemon's files. */
   #isCurrent = false;
+  /** The host shuts down. A successor that is bound to this node starts after the boot. */
+  #isEnding = false;
   /** The changed tasks, while assignments are compared. They are published together, since each watcher reads all tasks. */
   #unpublished: Set<string> | undefined;
   /** Resolved and replaced when a task or an orphan is gone. */
@@ -78,6 +80,7 @@ export class Worker implements Startable {
 
   /** Ends all tasks, since the host shuts down. A task that its runtime cannot end is left to the host. */
   async endAll(): Promise<void> {
+    this.#isEnding = true;
     const end = (machine: TaskMachine) =>
       machine.end().catch((error: unknown) => this.#log.warn("a task is not ended", { error }));
     await Promise.all([...this.#machines.values()].map(end));
@@ -258,8 +261,8 @@ export class Worker implements Startable {
     for (const assignment of this.#assignments) {
       assigned.add(assignment.task.id);
       const machine = this.#machines.get(assignment.task.id);
-      if (machine === undefined) this.#add(assignment, containers.get(assignment.task.id));
-      else machine.assign(assignment);
+      if (machine !== undefined) machine.assign(assignment);
+      else if (!this.#isEnding) this.#add(assignment, containers.get(assignment.task.id));
     }
     for (const [taskID, machine] of this.#machines) {
       if (!assigned.has(taskID) && machine.assigned) machine.unassign();

@@ -37,6 +37,28 @@ describe("tasks", () => {
     assert.deepEqual(await found('{"id":["t3"]}'), ["t3"]);
   });
 
+  it("that wait for an absent node are pending with the reason, and do not count as running", async () => {
+    await put(makeService({ id: "s1", name: "db" }));
+    const mounts = [{ type: "volume", source: "data", target: "/data" }] as const;
+    const task = makeTask({
+      ...{ id: "t1", serviceID: "s1", nodeID: "n2", slot: 1, state: "running" },
+      spec: { containerSpec: { image: "db", mounts } },
+    });
+    const shown = async (orchestration: NonNullable<Task["orchestration"]>) => {
+      await api.backend.store.update((tx) => {
+        tx.put("node", makeNode({ id: "n2", state: "down" }));
+        tx.put("task", { ...task, ...tx.get("task", "t1"), orchestration });
+      });
+      const { DesiredState, Status } = await get("/tasks/t1");
+      return [DesiredState, Status?.["State"], Status?.["Err"]].map(textOf).join(" ");
+    };
+    assert.match(await shown({}), /^running pending weft\.failover\.after=30s: the task waits/);
+    const [service] = await list("/services?status=true");
+    assert.partialDeepStrictEqual(service?.["ServiceStatus"], { RunningTasks: 0, DesiredTasks: 1 });
+    const givenUp = await shown({ isAtHome: true, isGivenUp: true });
+    assert.match(givenUp, /^shutdown running its node has the data/);
+  });
+
   it("show their host-mode ports and their networks", async () => {
     const ports = [makePort({ publishMode: "host" })];
     const [network] = api.backend.store.view().list("network");

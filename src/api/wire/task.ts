@@ -1,5 +1,6 @@
 /** Tasks and networks as Docker's JSON has them (api/types/swarm/task.go, network.go). */
 import { defined } from "../../base/defined.ts";
+import { awaitsNode, failoverOf, isOriginal } from "../../cluster/failover.ts";
 import {
   type ContainerStatus,
   isTerminal,
@@ -10,6 +11,7 @@ import {
   type TaskState,
   type TaskStatus,
 } from "../../cluster/objects.ts";
+import { FAILOVER_LABEL } from "../../cluster/service-labels.ts";
 import { hidesIngress, isLocal } from "../../cluster/service-networks.ts";
 import type { Snapshot } from "../../cluster/store.ts";
 import { isAwayWith, isWanted } from "../../cluster/task-lifecycle.ts";
@@ -70,7 +72,7 @@ export function encodeTask(task: Task, snapshot: Snapshot, problem?: string) {
     ),
     ...localNetworks.map(({ id, name }) => ({ network: { id, name }, addresses: [] })),
   ];
-  const { err = problem, unhealthy: _unhealthy, ...reported } = task.status;
+  const { err = problem, unhealthy: _unhealthy, ...reported } = shownStatus(task, snapshot);
   const { ipv6Ports: _ports, ipv6PortsSCTP: _sctpPorts, portStatus, ...others } = reported;
   // An ended task has no ports, although its status still names those that it had.
   const status = isTerminal(task.status.state) ? others : { ...others, ...defined({ portStatus }) };
@@ -121,10 +123,36 @@ export function shownDesiredState(task: Task, snapshot: Snapshot): TaskState {
   return desiredState === "running" || status.state === "complete" ? "complete" : desiredState;
 }
 
-/** Whether the task should run, but its node is unavailable. A complete task stays complete. */
+/** Whether the task should run, but its node is unavailable and not waited for. A complete task stays complete. */
 function isLost(task: Task, snapshot: Snapshot): boolean {
   const isToRun = isWanted(task) && task.status.state !== "complete";
-  return isToRun && isAwayWith(task, snapshot.get("node", task.nodeID ?? ""));
+  const node = snapshot.get("node", task.nodeID ?? "");
+  return isToRun && isAwayWith(task, node) && !awaitsNode(task, node);
+}
+
+/**
+ * A task that waits for its absent node is shown as pending, because proxies send requests to all tasks that are shown as
+ * running. The label comes first, since `docker service ps` shortens errors.
+ */
+function shownStatus(task: Task, snapshot: Snapshot): Task["status"] {
+  const { status } = task;
+  const node = snapshot.get("node", task.nodeID ?? "");
+  if (node === undefined || !isAwayWith(task, node)) return status;
+  if (isOriginal(task, node)) {
+    const err =
+      "its node has the data: the task returns with it, unless you drain or remove the node";
+    return { ...status, err };
+  }
+  if (!awaitsNode(task, node)) return status;
+  const err = `${FAILOVER_LABEL}=${failoverOf(task)}: the task waits for its node (${node.status.message ?? node.status.state}). To replace it now, drain or remove the node`;
+  if (!isWanted(task) || isTerminal(status.state)) return { ...status, err };
+  return {
+    ...status,
+    state: "pending",
+    message: "waiting for its node",
+    timestamp: node.updatedAt,
+    err,
+  };
 }
 
 function encodeAttachment(attachment: NetworkAttachment, snapshot: Snapshot) {

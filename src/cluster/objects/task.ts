@@ -99,6 +99,10 @@ export interface Orchestration {
    * The node was away while the task should run. If the task ended meanwhile, that does not count as a failed attempt.
    */
   readonly wasAway?: true;
+  /** The slot has its data on the task's node: the task has run there, or follows one that has. */
+  readonly isAtHome?: true;
+  /** The node has been away for the task's `weft.failover.after`. Another task may take the slot. */
+  readonly isGivenUp?: true;
   /** No node had room for the task that this one replaces. The update does not wait for it. */
   readonly isExcused?: true;
   /** The predecessor was interrupted. This task starts without a delay, since clients wait for it. */
@@ -121,7 +125,7 @@ export interface Task extends ObjectMeta {
    * tasks of earlier versions.
    */
   readonly madeAt?: number;
-  /** Written by the scheduler, and by the orchestrator for global services. */
+  /** Written by the scheduler, and by the orchestrator for global services and for tasks that stay with their data. */
   readonly nodeID?: NodeID;
   readonly spec: TaskSpec;
   /** The service's `specVersion` when the task was created. */
