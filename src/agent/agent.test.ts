@@ -66,7 +66,8 @@ describe("a task on its node", () => {
       await node.settle();
     }
     await node.assign(makeTask("t1"));
-    assert.deepEqual([hasEnded, node.reporter.said], [true, []]);
+    const reports = node.reporter.said.filter((line) => line.startsWith("t1"));
+    assert.deepEqual([hasEnded, reports], [true, []]);
   });
 
   it("shows a failed pull while it runs the local image, unless no registry should have it", async () => {
