@@ -22,6 +22,9 @@ const ASK: Readonly<Record<string, readonly string[]>> = {
   nft: ["nft", "--version"],
   haproxy: ["haproxy", "-v"],
   nginx: ["nginx", "-v"],
+  caddy: ["caddy", "version"],
+  curl: ["curl", "--version"],
+  h2load: ["h2load", "--version"],
   wrk: ["wrk", "-v"],
   iperf3: ["iperf3", "--version"],
 };

@@ -4,6 +4,7 @@ import { messageOf } from "../src/base/errors.ts";
 import { drawPaths } from "./chart.ts";
 import { benchControl } from "./control/control.ts";
 import { startCPUMeter } from "./cpu.ts";
+import { benchDrains } from "./drains/drains.ts";
 import { benchFailures } from "./failures/failures.ts";
 import { benchGrowth } from "./growth/growth.ts";
 import { benchLists } from "./lists/lists.ts";
@@ -13,7 +14,7 @@ import { benchNames } from "./names/names.ts";
 import { benchNetworks } from "./networks/networks.ts";
 import { type Options, parseOptions, USAGE } from "./options.ts";
 import { benchOverlays } from "./overlays/overlays.ts";
-import { fillPage } from "./page.ts";
+import { fillPages } from "./page.ts";
 import { benchPaths } from "./paths/paths.ts";
 import { createProgress } from "./progress.ts";
 import { chartCaption, type Report, renderReport } from "./report.ts";
@@ -35,8 +36,9 @@ async function main(options: Options): Promise<void> {
   if (options.chart !== undefined && report.paths !== undefined) {
     writeFileSync(options.chart, drawPaths(report.paths.loads, chartCaption(report)));
   }
-  if (options.page !== undefined) {
-    writeFileSync(options.page, fillPage(readFileSync(options.page, "utf8"), report));
+  if (options.pages.length > 0) {
+    const pages = new Map(options.pages.map((file) => [file, readFileSync(file, "utf8")]));
+    for (const [file, page] of fillPages(pages, report)) writeFileSync(file, page);
   }
   if (options.format === "json") process.stdout.write(`${JSON.stringify(report, null, 2)}\n`);
   else process.stdout.write(renderReport(report));
@@ -55,6 +57,7 @@ async function measure(options: Options): Promise<Report> {
   const networks = has("networks") ? await benchNetworks(options, progress) : undefined;
   const control = has("control") ? await benchControl(options, progress) : undefined;
   const updates = has("updates") ? await benchUpdates(options, progress) : undefined;
+  const drains = has("drains") ? await benchDrains(options, progress) : undefined;
   const failures = has("failures") ? await benchFailures(options, progress) : undefined;
   const lists = has("lists") ? await benchLists(options, progress) : undefined;
   const names = has("names") ? await benchNames(options, progress) : undefined;
@@ -73,6 +76,7 @@ async function measure(options: Options): Promise<Report> {
     ...(networks === undefined ? {} : { networks }),
     ...(control === undefined ? {} : { control }),
     ...(updates === undefined ? {} : { updates }),
+    ...(drains === undefined ? {} : { drains }),
     ...(failures === undefined ? {} : { failures }),
     ...(lists === undefined ? {} : { lists }),
     ...(names === undefined ? {} : { names }),

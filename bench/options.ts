@@ -9,6 +9,7 @@ export const PARTS = [
   "networks",
   "control",
   "updates",
+  "drains",
   "failures",
   "lists",
   "names",
@@ -24,8 +25,8 @@ export interface Options {
   readonly format: "table" | "json";
   /** The file for the chart of the paths. */
   readonly chart: string | undefined;
-  /** The documentation page whose tables are replaced. */
-  readonly page: string | undefined;
+  /** The documentation pages whose tables are replaced. */
+  readonly pages: readonly string[];
   readonly help: boolean;
 }
 
@@ -38,6 +39,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
   networks  thousands of overlay networks in one kernel
   control   joining, deploying and stopping, compared with Docker Swarm
   updates   replacing a service's tasks, compared with Docker Swarm
+  drains    requests that an update loses, by protocol and server, compared with a stop signal at once
   failures  hosts that crash or lose their network, compared with Docker Swarm
   lists     docker service ls and ps in a large cluster
   names     DNS answers
@@ -50,7 +52,7 @@ Options:
       --quick          Fewer rounds and sizes: some minutes
       --format FORMAT  table or json, on standard output (default table)
       --chart FILE     Draw the paths as SVG
-      --page FILE      Replace the tables in this Markdown page, such as docs/PERFORMANCE.md
+      --page FILE      Replace the tables in this Markdown page; may be given more than once
 `;
 
 export function parseOptions(words: readonly string[]): Options {
@@ -61,16 +63,16 @@ export function parseOptions(words: readonly string[]): Options {
       quick: { type: "boolean", default: false },
       format: { type: "string", default: "table" },
       chart: { type: "string" },
-      page: { type: "string" },
+      page: { type: "string", multiple: true },
       help: { type: "boolean", default: false },
     },
   });
-  const { format, chart, page, help } = values;
+  const { format, chart, page: pages = [], help } = values;
   if (format !== "table" && format !== "json") {
     throw new InvalidParameterError(`--format is table or json, not ${format}`);
   }
   const parts = (values.only ?? PARTS).map(partOf);
-  return { parts, isQuick: values.quick, format, chart, page, help };
+  return { parts, isQuick: values.quick, format, chart, pages, help };
 }
 
 function partOf(word: string): Part {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { PARTS } from "./options.ts";
-import { fillPage } from "./page.ts";
+import { fillPages } from "./page.ts";
 import { type Report, renderOrigin } from "./report.ts";
 
 const summary = { median: 5, spread: 0 } as never;
@@ -21,6 +21,9 @@ const report: Report = {
   },
   lists: { lists: [{ what: "service ls", answerMs: summary, cliMs: summary }] },
 };
+
+const fillPage = (page: string, measured: Report) =>
+  fillPages(new Map([["page", page]]), measured).get("page") ?? "";
 
 test("a part's table replaces the old one, and the rest of the page stays", () => {
   const page = "# Page\n<!-- bench lists -->\nold\n<!-- end lists -->\nnotes\n";
@@ -57,12 +60,21 @@ test("figures from the emulator do not name this machine", () => {
   assert.equal(renderOrigin(report, "swarm"), "2026-01-02, emulated");
 });
 
-test("a page without the part's markers is refused", () => {
-  assert.throws(() => fillPage("# Page\n", report), /no lines "<!-- bench lists -->"/);
+test("a table goes to the page that has its markers", () => {
+  const pages = { one: "# One\n", other: "<!-- bench lists -->\n<!-- end lists -->\n" };
+  const filled = fillPages(new Map(Object.entries(pages)), report);
+  assert.equal(filled.get("one"), pages.one);
+  assert.match(filled.get("other") ?? "", /service ls/);
 });
 
-test("docs/PERFORMANCE.md has markers for every part", () => {
-  const page = readFileSync(new URL("../docs/PERFORMANCE.md", import.meta.url), "utf8");
+test("a page without the part's markers is refused", () => {
+  assert.throws(() => fillPage("# Page\n", report), /no page has the lines "<!-- bench lists -->"/);
+});
+
+test("the documentation has markers for every part", () => {
+  const page = ["PERFORMANCE", "SERVICES"]
+    .map((name) => readFileSync(new URL(`../docs/${name}.md`, import.meta.url), "utf8"))
+    .join("");
   for (const part of PARTS) {
     assert.ok(page.includes(`<!-- bench ${part} -->`) && page.includes(`<!-- end ${part} -->`));
   }

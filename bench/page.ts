@@ -1,22 +1,25 @@
-/** Puts the tables of a run into docs/PERFORMANCE.md, each between the markers of its part. */
+/** Puts the tables of a run into the documentation, each between the markers of its part. */
 import { InvalidParameterError } from "../src/base/errors.ts";
 import { type Report, renderOrigin, renderParts } from "./report.ts";
 
-/** The page with the tables of the measured parts replaced. Everything else stays as it is. */
-export function fillPage(page: string, report: Report): string {
-  let filled = page;
+/** The pages by their file names, with the tables of the measured parts replaced. Everything else stays as it is. */
+export function fillPages(
+  pages: ReadonlyMap<string, string>,
+  report: Report,
+): ReadonlyMap<string, string> {
+  const filled = new Map(pages);
   for (const [part, table] of renderParts(report, true)) {
-    filled = replaceBetween(filled, part, `${renderOrigin(report, part)}\n${table}`);
+    const [begin, end] = [`<!-- bench ${part} -->`, `<!-- end ${part} -->`];
+    const found = [...filled].find(
+      ([, page]) => page.includes(begin) && page.indexOf(end) > page.indexOf(begin),
+    );
+    if (found === undefined) {
+      throw new InvalidParameterError(`no page has the lines "${begin}" and "${end}"`);
+    }
+    const [file, page] = found;
+    const before = page.slice(0, page.indexOf(begin) + begin.length);
+    const block = `\`\`\`text\n${renderOrigin(report, part)}\n${table}\n\`\`\``;
+    filled.set(file, `${before}\n${block}\n${page.slice(page.indexOf(end))}`);
   }
   return filled;
-}
-
-function replaceBetween(page: string, part: string, text: string): string {
-  const [begin, end] = [`<!-- bench ${part} -->`, `<!-- end ${part} -->`];
-  const from = page.indexOf(begin);
-  const to = page.indexOf(end);
-  if (from < 0 || to < from) {
-    throw new InvalidParameterError(`the page has no lines "${begin}" and "${end}"`);
-  }
-  return `${page.slice(0, from + begin.length)}\n\`\`\`text\n${text}\n\`\`\`\n${page.slice(to)}`;
 }

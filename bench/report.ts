@@ -2,6 +2,8 @@
 
 import type { ControlReport } from "./control/control.ts";
 import { renderControl } from "./control/table.ts";
+import type { DrainsReport } from "./drains/drains.ts";
+import { renderDrains } from "./drains/table.ts";
 import type { FailuresReport } from "./failures/failures.ts";
 import { renderFailures } from "./failures/table.ts";
 import type { GrowthReport } from "./growth/growth.ts";
@@ -37,6 +39,7 @@ export interface Report {
   readonly networks?: NetworksReport;
   readonly control?: ControlReport;
   readonly updates?: UpdatesReport;
+  readonly drains?: DrainsReport;
   readonly failures?: FailuresReport;
   readonly lists?: ListsReport;
   readonly names?: NamesReport;
@@ -59,6 +62,7 @@ export function renderParts(report: Report, isShort = false): ReadonlyMap<Part, 
     networks: report.networks && renderNetworks(report.networks),
     control: report.control && renderControl(report.control),
     updates: report.updates && renderUpdates(report.updates),
+    drains: report.drains && renderDrains(report.drains, isShort),
     failures: report.failures && renderFailures(report.failures),
     lists: report.lists && renderLists(report.lists),
     names: report.names && renderNames(report.names),
@@ -91,7 +95,7 @@ export function chartCaption({ machine, startedAt, paths }: Report): string {
   return `${machine.cores} cores of ${machine.processor}, Linux ${kernel}, ${day}; ${rounds}, the line is between the quartiles`;
 }
 
-/** One line above a table of docs/PERFORMANCE.md, and a second one for figures that may be wrong. */
+/** One line above a table in the documentation, and a second one for figures that may be wrong. */
 export function renderOrigin({ machine, startedAt, isQuick }: Report, part: string): string {
   const day = startedAt.slice(0, "2026-01-01".length);
   // Instructions are counted there. They do not depend on the machine.

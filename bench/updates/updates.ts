@@ -1,11 +1,6 @@
-/**
- * The part "updates": both tasks of a service are replaced with Weft and with Docker's Swarm mode, each on three hosts.
- * Clients keep their connections to Weft's mesh meanwhile, as a load balancer does.
- */
+/** The part "updates": both tasks of a service are replaced with Weft and with Docker's Swarm mode, each on three hosts. */
 import { setTimeout as pause } from "node:timers/promises";
 import { Lab } from "../../src/lab/lab.ts";
-import { startLoad } from "../../src/lab/load.ts";
-import type { Machine } from "../../src/lab/machine.ts";
 import { Cluster, type ClusterKind } from "../control/cluster.ts";
 import { joinAll } from "../control/measure.ts";
 import type { Progress } from "../progress.ts";
@@ -18,8 +13,6 @@ const PORT = 8080;
 const REPLICAS = 2;
 const LOOK_MS = 20;
 const WAIT_MS = 120_000;
-/** Connections that are used five times a second. */
-const KEPT = { keepAlive: true, connections: 12, pauseMs: 200, timeoutMs: 20_000 };
 
 /** Times of one update. */
 export interface UpdateRound {
@@ -33,12 +26,7 @@ export interface UpdateRound {
 
 export interface UpdatesResult {
   readonly kind: ClusterKind;
-  readonly idle: readonly UpdateRound[];
-  /** With clients that keep their connections. None if no host answers a published port. */
-  readonly kept: readonly UpdateRound[];
-  readonly requests: { readonly sent: number; readonly failed: number } | undefined;
-  /** Reasons for missing figures. */
-  readonly notes: readonly string[];
+  readonly rounds: readonly UpdateRound[];
 }
 
 export interface UpdatesReport {
@@ -53,15 +41,14 @@ export async function benchUpdates(
   const clusters: UpdatesResult[] = [];
   for (const kind of KINDS) {
     progress.part(`Updates: three hosts with ${kind}`);
-    await using lab = await Lab.create({ hosts: 3, clients: 1, images: ["nginx"] });
-    clusters.push(await measure(new Cluster(kind, lab.hosts), lab.client(), rounds, progress));
+    await using lab = await Lab.create({ hosts: 3, clients: 0, images: ["nginx"] });
+    clusters.push(await measure(new Cluster(kind, lab.hosts), rounds, progress));
   }
   return { clusters };
 }
 
 async function measure(
   cluster: Cluster,
-  client: Machine,
   rounds: number,
   progress: Progress,
 ): Promise<UpdatesResult> {
@@ -71,26 +58,12 @@ async function measure(
   const create = ["service", "create", "--detach", ...options, await cluster.imageID("nginx")];
   await cluster.docker(cluster.manager, create);
   await cluster.untilRunning(REPLICAS, SERVICE);
-  const times = async (what: string): Promise<UpdateRound[]> => {
-    const measured: UpdateRound[] = [];
-    for (let round = 0; round < rounds; round++) {
-      progress.step(`${what}: round ${round + 1} of ${rounds}`);
-      measured.push(await update(cluster));
-    }
-    return measured;
-  };
-  const idle = await times("without clients");
-  const answers = await client.exec(["curl", "-sfm", "5", `http://${cluster.manager.ip}:${PORT}/`]);
-  if (answers.code !== 0) {
-    const notes = [await cluster.whyUnanswered()];
-    return { kind: cluster.kind, idle, kept: [], requests: undefined, notes };
+  const measured: UpdateRound[] = [];
+  for (let round = 0; round < rounds; round++) {
+    progress.step(`round ${round + 1} of ${rounds}`);
+    measured.push(await update(cluster));
   }
-  const urls = cluster.hosts.map(({ ip }) => `http://${ip}:${PORT}/`);
-  await using load = await startLoad(client, { ...KEPT, urls });
-  const kept = await times("with kept connections");
-  await load.more(KEPT.connections * 2);
-  const { sent, failed } = load.progress();
-  return { kind: cluster.kind, idle, kept, requests: { sent, failed }, notes: [] };
+  return { kind: cluster.kind, rounds: measured };
 }
 
 interface RawTask {

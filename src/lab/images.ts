@@ -24,7 +24,7 @@ import { type ImageConfig, packImage } from "./image-archive.ts";
 import { runOk } from "./process.ts";
 import { traced } from "./trace.ts";
 
-export const IMAGE_NAMES = ["nginx", "busybox", "dns-cache", "haproxy", "node"] as const;
+export const IMAGE_NAMES = ["nginx", "busybox", "dns-cache", "haproxy", "caddy", "node"] as const;
 export type ImageName = (typeof IMAGE_NAMES)[number];
 
 interface Recipe {
@@ -115,6 +115,13 @@ const RECIPES: Readonly<Record<ImageName, Recipe>> = {
       Env: [PATH],
       StopSignal: "SIGUSR1",
     },
+  },
+  caddy: {
+    programs: { "/usr/bin/caddy": "caddy" },
+    files: { "/etc/passwd": PASSWD, "/etc/group": GROUP },
+    directories: ["/root", "/tmp"],
+    applets: false,
+    config: { Cmd: ["caddy", "run"], Env: [PATH] },
   },
   // Runs the program that is its argument.
   node: {

@@ -5,8 +5,8 @@ import { IMAGE_NAMES } from "./images.ts";
 import { Lab } from "./lab.ts";
 import { interruption, stayUp } from "./stay-up.ts";
 
-/** All but the largest, which only tests need. */
-const IMAGES = IMAGE_NAMES.filter((name) => name !== "node");
+/** All but the largest ones, which only tests and benchmarks need. */
+const IMAGES = IMAGE_NAMES.filter((name) => name !== "node" && name !== "caddy");
 
 const say = (line: string) => process.stdout.write(`${line}\n`);
 

@@ -1,0 +1,23 @@
+/** A server for HTTP/1.1 and HTTPS. It stops gracefully with `Connection: close` in each further answer. */
+import { readFileSync } from "node:fs";
+import http from "node:http";
+import https from "node:https";
+import net from "node:net";
+import { afterWork, MOUNT, onStop, PORT } from "./task.ts";
+
+const pem = (name: string) => readFileSync(`${MOUNT}/${name}.pem`);
+const server: http.Server =
+  process.argv[2] === "HTTPS"
+    ? https.createServer({ key: pem("key"), cert: pem("certificate") })
+    : http.createServer();
+
+server.on("request", (request, response) => {
+  const answer = () => {
+    if (!server.listening) response.setHeader("Connection", "close");
+    response.end("ok");
+  };
+  request.resume().on("end", () => afterWork(answer));
+});
+server.listen(PORT);
+// The HTTP server's own close() would end idle connections at once. Here its keep-alive timeout ends them.
+onStop((done) => net.Server.prototype.close.call(server, done));
