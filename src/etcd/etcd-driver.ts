@@ -327,6 +327,10 @@ export class EtcdDriver implements StoreSuccessor {
     });
   }
 
+  async dropFreePages(signal: AbortSignal): Promise<void> {
+    await this.#client.defragment(signal);
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#feed.close();

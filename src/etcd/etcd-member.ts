@@ -33,6 +33,8 @@ const QUOTA_BYTES = 8 * 1024 * 1024 * 1024;
  * moment need them. A limit in revisions would not bound their size: one revision may change thousands of tasks.
  */
 const HISTORY = "5m";
+/** etcd takes a snapshot after this many entries in its log. It then removes the log's earlier segments. */
+export const SNAPSHOT_ENTRIES = 10_000;
 /** A new member that has not found the others after this time is not one of their members any more. */
 const JOIN_MS_MAX = 20_000;
 /** The error of a new member whose list of members is outdated. */
@@ -216,7 +218,9 @@ export class EtcdMember {
       `--quota-backend-bytes=${QUOTA_BYTES}`,
       "--auto-compaction-mode=periodic",
       `--auto-compaction-retention=${HISTORY}`,
-      "--snapshot-count=10000",
+      `--snapshot-count=${SNAPSHOT_ENTRIES}`,
+      // etcd keeps the segments that it needs in any case. Earlier ones have removed secrets.
+      "--max-wals=1",
       "--logger=zap",
       "--log-level=error",
     ];

@@ -18,6 +18,7 @@ import { MissingKeyError, type StoreKeys } from "../cluster/store/store-keys.ts"
 import type { Revision } from "../cluster/store.ts";
 import { DiskWatch } from "./disk-watch.ts";
 import { Elections } from "./elections.ts";
+import { erasePlainValues } from "./erase-plain-values.ts";
 import { EtcdDriver } from "./etcd-driver.ts";
 import { type EtcdBeginning, EtcdMember } from "./etcd-member.ts";
 import { findEtcd } from "./etcd-program.ts";
@@ -257,6 +258,14 @@ export class ReplicatedStore implements Startable {
       this.#leadership.check();
       await delay(clock, "take over", TAKE_OVER_POLL_MS, this.#stopped.signal);
     }
+  }
+
+  /** Removes values that are not encrypted from this member's files. */
+  async erasePlainValues(signal: AbortSignal): Promise<void> {
+    // This takes more room at first.
+    if (this.#disk.problem !== "") throw new UnavailableError(this.#disk.problem);
+    const { clock } = this.#components;
+    await erasePlainValues({ client: this.#member.client, dataDir: this.#dataDir, clock, signal });
   }
 
   /** The warning about a nearly full disk. Empty if there is enough space. */

@@ -11,7 +11,12 @@ import { SealingKey } from "../base/sealing-key.ts";
 import { Serial } from "../base/serial.ts";
 import { findCluster } from "../cluster/finders.ts";
 import type { DriverStore } from "../cluster/store/driver-store.ts";
-import { newUnlockKey, type SharedKeys, type StoreKeys } from "../cluster/store/store-keys.ts";
+import {
+  keyID,
+  newUnlockKey,
+  type SharedKeys,
+  type StoreKeys,
+} from "../cluster/store/store-keys.ts";
 
 /** The interval at which the keys are sent again to managers that do not have them. */
 const PERIOD_MS = 1_000;
@@ -20,8 +25,8 @@ const EXCHANGE_MS_MAX = 2_000;
 export interface LockSettings {
   readonly isLocking: boolean;
   /**
-   * Whether the store is in etcd. It is then always encrypted, because etcd's files contain removed values for a long
-   * time.
+   * Whether the store is in etcd or moves there. It is then always encrypted, because etcd's files contain removed
+   * values for a long time.
    */
   readonly isReplicated: boolean;
 }
@@ -42,10 +47,10 @@ export function nextStep(keys: SharedKeys, settings: LockSettings): KeyStep | un
   const isEncrypted = settings.isLocking || settings.isReplicated;
   const newest = keys.keys.at(-1);
   if (isEncrypted && newest === undefined) return change({ keys: [newSecret()] });
-  const target = isEncrypted && newest !== undefined ? idOf(newest) : "";
+  const target = isEncrypted && newest !== undefined ? keyID(newest) : "";
   if (keys.current !== target) return change({ current: target, isSettled: false });
   if (keys.isSettled) return undefined;
-  const kept = keys.keys.filter((secret) => idOf(secret) === target);
+  const kept = keys.keys.filter((secret) => keyID(secret) === target);
   return { kind: "reseal", keys: { keys: kept, isSettled: true } };
 }
 
@@ -53,15 +58,14 @@ export function nextStep(keys: SharedKeys, settings: LockSettings): KeyStep | un
 export function addFirstKey(keys: StoreKeys): void {
   if (keys.shared.current !== "") return;
   const secret = newSecret();
-  keys.change({ keys: [secret], current: idOf(secret), isSettled: true });
+  // Values may still have an earlier key, if the store has just returned from etcd.
+  const earlier = keys.shared.keys;
+  const isSettled = earlier.length === 0;
+  keys.change({ keys: [...earlier, secret], current: keyID(secret), isSettled });
 }
 
 function newSecret(): string {
   return SealingKey.generate().secret.toString("base64");
-}
-
-function idOf(secret: string): string {
-  return new SealingKey(Buffer.from(secret, "base64")).id;
 }
 
 export interface ClusterLockInit {
@@ -109,8 +113,10 @@ export class ClusterLock implements Startable {
         await this.#share();
         const step = nextStep(keys.shared, this.#settings());
         if (step === undefined) return;
+        const { version } = keys.shared;
         if (step.kind === "reseal") await this.#init.store.reseal();
-        keys.change(step.keys);
+        // A move to etcd may have added a key meanwhile, which the step would remove.
+        if (keys.shared.version === version) keys.change(step.keys);
       }
     });
   }

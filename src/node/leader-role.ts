@@ -31,6 +31,8 @@ export interface LeaderComponents {
   readonly others: OtherManagers;
   /** The store in etcd. Undefined on the only manager. */
   readonly replicated: () => ReplicatedStore | undefined;
+  /** Whether the store is in etcd, or is being copied there. */
+  readonly usesEtcd: () => boolean;
   /** Called when this manager has been the only one of a replicated store for some time. */
   readonly onAlone: () => void;
   /** Docker's plugins of this host. */
@@ -74,7 +76,7 @@ export class LeaderRole implements Startable {
     this.#volumes = new VolumeController({ store, clock, log, plugins: plugins ?? NO_PLUGINS });
     this.lock = new ClusterLock({
       ...components,
-      isReplicated: () => components.replicated() !== undefined,
+      isReplicated: components.usesEtcd,
       others: () => others.nodeIDs,
       exchange: (other, keys) => others.call(other, "keys", keys),
     });

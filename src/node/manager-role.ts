@@ -33,6 +33,7 @@ import { managerFamilies } from "./manager-metrics.ts";
 import { ManagerPort, NOT_OPEN } from "./manager-port.ts";
 import { ManagerStore, type ManagerStoreInit } from "./manager-store.ts";
 import { OtherManagers } from "./other-managers.ts";
+import { StoreCleaner } from "./store-cleaner.ts";
 import { Succession } from "./succession.ts";
 
 /** The time for a manager that continues alone to become the leader. */
@@ -66,6 +67,7 @@ interface Opened {
   readonly backend: ManagerBackend;
   readonly nodeCA: NodeCA;
   readonly copies: AutomaticCopies;
+  readonly cleaner: StoreCleaner;
 }
 
 export class ManagerRole implements Startable {
@@ -87,7 +89,7 @@ export class ManagerRole implements Startable {
     this.#components = components;
     this.#init = init;
     this.#store = new ManagerStore(components, init, {
-      onOpen: (store) => this.#open(store).copies.start(),
+      onOpen: (store) => this.#startUpkeep(this.#open(store)),
       onLeading: () => this.#lead(),
       onFollowing: () => this.#follow(),
       onMissingKey: () => this.#others.fetchKeys(),
@@ -127,7 +129,7 @@ export class ManagerRole implements Startable {
         this.#store.removeEtcd();
         await this.#lead();
         await this.#port.start();
-        this.#opened.copies.start();
+        this.#startUpkeep(this.#opened);
       } else {
         await this.#port.start();
         await this.#store.start();
@@ -196,15 +198,25 @@ export class ManagerRole implements Startable {
     const prepareForManager = async () => void (await this.#grow());
     const guarded = new LeaderOnlyStore(store, mayWrite);
     const leader = () => this.#leader;
+    const directory = storeDirectory(this.#init.dataDir);
+    const replicated = () => this.#store.replicated;
     const opened = {
       store: guarded,
       backend: managerBackend({ store: guarded, keys: this.keys, mayWrite, leader, plugins }),
       nodeCA: new NodeCA({ store, clock, log, prepareForManager }),
-      copies: new AutomaticCopies({ store, clock, log }, storeDirectory(this.#init.dataDir)),
+      copies: new AutomaticCopies({ store, clock, log }, directory),
+      cleaner: new StoreCleaner({ directory, store, keys: this.keys, replicated, clock, log }),
     };
     this.#opened = opened;
     this.#whenOpen.resolve();
     return opened;
+  }
+
+  #startUpkeep({ copies, cleaner }: Opened): void {
+    copies.start();
+    // The keys may have changed before the store could be read.
+    copies.followKeys(this.keys);
+    cleaner.start();
   }
 
   /**
@@ -226,6 +238,7 @@ export class ManagerRole implements Startable {
       ...{ ...this.#components, store: this.#readable(), keys: this.keys, others: this.#others },
       nodeID: this.#init.certificates.identity.nodeID,
       replicated: () => this.#store.replicated,
+      usesEtcd: () => this.#store.usesEtcd,
       onAlone: () => void this.#shrink(),
       onContact: this.#init.onContact,
     });
@@ -315,6 +328,7 @@ export class ManagerRole implements Startable {
     await stopAll([
       () => this.#certificateCheck.stop(),
       () => this.handOver(),
+      () => this.#opened?.cleaner.stop(),
       () => this.#port.endCalls(),
       () => this.#follow(),
       () => this.#store.stop(),

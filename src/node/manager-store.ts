@@ -69,6 +69,7 @@ export class ManagerStore {
   readonly keys: StoreKeys;
   #store: DriverStore | undefined;
   #replicated: ReplicatedStore | undefined;
+  #isGrowing = false;
   readonly #moves = new Serial();
 
   constructor(
@@ -91,6 +92,11 @@ export class ManagerStore {
   /** Present on one of several managers. */
   get replicated(): ReplicatedStore | undefined {
     return this.#replicated;
+  }
+
+  /** Whether the store is in etcd, or is being copied there. */
+  get usesEtcd(): boolean {
+    return this.#isGrowing || this.#replicated !== undefined;
   }
 
   /** Opens the store of one of several managers, as soon as most of them are there. */
@@ -181,6 +187,7 @@ export class ManagerStore {
 
   async #moveToEtcd(): Promise<ReplicatedStore> {
     let replicated: ReplicatedStore | undefined;
+    this.#isGrowing = true;
     try {
       if (this.#store === undefined) throw new UnavailableError("its store is not open");
       // etcd's files contain removed values for a long time, so all values are encrypted.
@@ -194,6 +201,8 @@ export class ManagerStore {
         `this cluster can have no second manager, because of its first one (node ${nodeID}): ${messageOf(error)}`,
         { cause: error },
       );
+    } finally {
+      this.#isGrowing = false;
     }
     this.#replicated = replicated;
     this.#components.log.info("the cluster's state is in etcd, for several managers");

@@ -15,6 +15,7 @@ import { openStore, storeDirectory } from "../cluster/open-store.ts";
 import { removeAllButCopies } from "../cluster/store/automatic-copies.ts";
 import { StoreKeys, SwarmLockedError } from "../cluster/store/store-keys.ts";
 import { etcdDirectory, hasEtcdData, StoreBackendFile } from "../etcd/store-backend-file.ts";
+import { removeUnfinishedBackups } from "./backup-directory.ts";
 import type { ManagerComponents } from "./manager-role.ts";
 import type { MemberComponents } from "./member-role.ts";
 import { type NodeState, NodeStateFile, noClusterMessage, RESET_ADVICE } from "./node-state.ts";
@@ -69,7 +70,10 @@ export class NodeRunner {
 
   /** Starts the node with the role that it had before the daemon ended. */
   start(): Promise<void> {
-    return this.#changes.run(() => this.#startStored());
+    return this.#changes.run(async () => {
+      await removeUnfinishedBackups(this.#init.dataDir, this.#components.log);
+      await this.#startStored();
+    });
   }
 
   /**

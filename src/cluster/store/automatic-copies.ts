@@ -7,6 +7,7 @@ import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { Serial } from "../../base/serial.ts";
 import type { Store } from "../store.ts";
+import { hasPlainValues } from "./plain-values.ts";
 import { storeFile } from "./sqlite-driver.ts";
 import { openStoreFile } from "./sqlite-file.ts";
 import { isLocked, type StoreKeys } from "./store-keys.ts";
@@ -112,10 +113,12 @@ export class AutomaticCopies implements Startable {
 
   /** With autolock, the present unlock key opens all copies, and no copy can be read without it. */
   followKeys(keys: StoreKeys): void {
-    if (!keys.isLocking || copiesIn(this.#directory).length === 0) return;
+    if (!keys.isLocking) return;
     this.#do("encrypt copies", async () => {
+      const unfinished = join(copiesDirectory(this.#directory), UNFINISHED);
+      await rm(unfinished, { recursive: true, force: true });
       for (const copy of copiesIn(this.#directory)) {
-        if (isLocked(copy)) keys.copyTo(copy);
+        if (isLocked(copy) && !(await hasPlainValues(copy))) keys.copyTo(copy);
         else await rm(copy, { recursive: true, force: true });
       }
     });

@@ -7,6 +7,7 @@ import type { Clock } from "../../base/clock.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Meters } from "../../base/meters.ts";
+import { Serial } from "../../base/serial.ts";
 import { CHANGES_PER_PASS, passBudget } from "../../base/time-budget.ts";
 import type { Change, SecretBox, Snapshot, Store, StoreEvent, Transaction } from "../store.ts";
 import { RevisionConflict, type StoreDriver, type StoredState, type Write } from "./driver.ts";
@@ -55,6 +56,8 @@ export class DriverStore implements Store {
   readonly #meters: Meters | undefined;
   readonly #keys: StoreKeys | undefined;
   readonly #listeners = new Set<(event: StoreEvent) => void>();
+  /** Work on the whole database. A move would copy values with a key that a reseal beside it makes obsolete. */
+  readonly #upkeep = new Serial();
   #secrets: Map<string, string>;
   #unwatch: () => void;
   #replica: Replica;
@@ -123,7 +126,11 @@ export class DriverStore implements Store {
    * Continues on another driver with the same content. Writers wait only for the last changes. `commit` records the
    * move. If it fails, the store stays on its driver.
    */
-  async moveTo(next: StoreSuccessor, commit: () => void): Promise<void> {
+  moveTo(next: StoreSuccessor, commit: () => void): Promise<void> {
+    return this.#upkeep.run(() => this.#moveTo(next, commit));
+  }
+
+  async #moveTo(next: StoreSuccessor, commit: () => void): Promise<void> {
     const copy = new StoreCopy(this, next);
     try {
       await copy.copyAll();
@@ -144,15 +151,22 @@ export class DriverStore implements Store {
   }
 
   async copyTo(directory: string): Promise<void> {
+    const codec = this.#keys?.copyTo(directory);
     const { writeCopy } = await import("./write-copy.ts");
-    const codec = this.#keys?.isLocking === true ? this.#keys : undefined;
-    this.#keys?.copyTo(directory);
     await writeCopy(directory, this.#replica, await this.#driver.readSecrets(), codec);
   }
 
   /** Writes each value again that is not encrypted with the current key. */
-  async reseal(): Promise<void> {
-    await this.#driver.reseal?.();
+  reseal(): Promise<void> {
+    return this.#upkeep.run(async () => {
+      // A commit in progress may have values with the earlier key.
+      await this.#alone(async () => {});
+      await this.#driver.reseal?.();
+    });
+  }
+
+  dropFreePages(signal: AbortSignal): Promise<void> {
+    return this.#upkeep.run(async () => await this.#driver.dropFreePages?.(signal));
   }
 
   async close(): Promise<void> {

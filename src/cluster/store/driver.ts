@@ -41,6 +41,8 @@ export interface StoreDriver {
   writeSecret(name: string, value: string): Promise<void>;
   /** Writes each value again that is not encrypted as the driver's keys say. */
   reseal?(): Promise<void>;
+  /** Writes the database's file anew. Its free pages have parts of earlier values. */
+  dropFreePages?(signal: AbortSignal): Promise<void>;
   /** The current value, for a driver with other writers. */
   secretNow?(name: string): string | undefined;
   close(): Promise<void>;

@@ -146,6 +146,15 @@ export class SqliteDriver implements StoreSuccessor {
     this.#emptyWriteAheadLog();
   }
 
+  /** `secure_delete` is not enough: SQLite leaves copies in a page when it moves rows to another one. */
+  async dropFreePages(): Promise<void> {
+    try {
+      this.#database.exec("VACUUM; PRAGMA wal_checkpoint(TRUNCATE)");
+    } catch (error) {
+      throw writeError(this.#path, error);
+    }
+  }
+
   async close(): Promise<void> {
     if (!this.#open) return;
     this.#open = false;

@@ -139,9 +139,15 @@ export class StoreKeys implements ValueCodec {
     return () => void this.#listeners.delete(listener);
   }
 
-  /** Writes the file into a copy of the store. Only a copy of a locked store is encrypted. */
-  copyTo(directory: string): void {
-    if (this.isLocking) writeKeyFile(pathIn(directory), this.#stored);
+  /**
+   * Writes the file into a copy of the store, and returns the copy's codec. Only a copy of a locked store is encrypted.
+   * The codec keeps the newest key, also if the keys change while the copy is written.
+   */
+  copyTo(directory: string): ValueCodec | undefined {
+    if (!this.isLocking) return undefined;
+    writeKeyFile(pathIn(directory), this.#stored);
+    const current = keyID(this.#stored.keys.at(-1) ?? "");
+    return new StoreKeys(directory, { ...this.shared, current });
   }
 
   seal(text: string, name: string): string {
@@ -165,6 +171,11 @@ export class StoreKeys implements ValueCodec {
       if (!this.#known.has(key.id)) this.#known.set(key.id, key);
     }
   }
+}
+
+/** The ID of one of `SharedKeys.keys`. */
+export function keyID(secret: string): string {
+  return new SealingKey(Buffer.from(secret, "base64")).id;
 }
 
 function pathIn(directory: string): string {
