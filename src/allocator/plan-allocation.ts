@@ -53,7 +53,8 @@ export function planAllocation(
   const open = usage.openServices.size;
   const endpoints = planEndpoints(snapshot, pools, ports, { usage, isOutOfTime, problems });
   const allocated = planTasks(snapshot, pools, { usage, endpoints, now, isOutOfTime, problems });
-  const tasks = [...successors, ...allocated.tasks, ...planPublishedLater(snapshot, endpoints)];
+  const published = planPublishedLater(snapshot, endpoints, usage);
+  const tasks = [...successors, ...allocated.tasks, ...published.tasks];
   const attachments = planAttachments(snapshot, pools);
   const services = [...endpoints.values()].flatMap(({ service, result }) =>
     result.kind === "endpoint" && result.endpoint !== service.endpoint
@@ -66,7 +67,7 @@ export function planAllocation(
     tasks,
     attachments,
     problems: problems.texts,
-    hasMore: allocated.hasMore || endpoints.size < open,
+    hasMore: allocated.hasMore || published.hasMore || endpoints.size < open,
     cursors: { ports: ports.cursors, networks: pools.cursors, usage },
   };
 }

@@ -1,7 +1,9 @@
 /** Plans the endpoints of services: their ports and virtual IPs. */
+
 import { messageOf } from "../base/errors.ts";
-import { OBJECTS_PER_PASS_MIN } from "../base/time-budget.ts";
+import { CHANGES_PER_PASS, OBJECTS_PER_PASS_MIN } from "../base/time-budget.ts";
 import type { Service } from "../cluster/objects.ts";
+import { weightOf } from "../cluster/store/batches.ts";
 import type { Snapshot } from "../cluster/store.ts";
 import { allocateEndpoint, type EndpointResult, isEndpointCurrent } from "./endpoints.ts";
 import type { NetworkPools } from "./network-pools.ts";
@@ -32,9 +34,10 @@ export function planEndpoints(
   const { usage, isOutOfTime, problems } = init;
   const endpoints = new Map<string, ServiceEndpoint>();
   const open = [...usage.openServices.keys()].flatMap((id) => snapshot.get("service", id) ?? []);
+  let room = CHANGES_PER_PASS;
   // Older services are served first.
   for (const service of open.sort((a, b) => a.version.index - b.version.index)) {
-    if (endpoints.size >= OBJECTS_PER_PASS_MIN && isOutOfTime()) break;
+    if (room <= 0 || (endpoints.size >= OBJECTS_PER_PASS_MIN && isOutOfTime())) break;
     const { endpoint } = service;
     const isChanged = usage.openServices.get(service.id) === true;
     const result = orRefusal((): EndpointResult => {
@@ -51,6 +54,9 @@ export function planEndpoints(
       problems.add(nameOf(service), reason);
       usage.openServices.delete(service.id);
       usage.refusedServices.set(service.id, { reason, problem });
+    }
+    if (result.kind === "endpoint" && result.endpoint !== endpoint) {
+      room -= weightOf([{ ...service, endpoint: result.endpoint }]);
     }
     endpoints.set(service.id, { service, result, isChanged });
   }

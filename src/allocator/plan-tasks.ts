@@ -1,4 +1,5 @@
 /** Plans the addresses and ports of tasks. A task that cannot be allocated gets the reason in its status. */
+
 import { assert } from "../base/assert.ts";
 import { CHANGES_PER_PASS, OBJECTS_PER_PASS_MIN } from "../base/time-budget.ts";
 import { findIngressNetwork } from "../cluster/finders.ts";
@@ -11,6 +12,7 @@ import type {
 } from "../cluster/objects.ts";
 import { sameValue } from "../cluster/same-value.ts";
 import { localNetworks, missingNetwork, serviceNetworks } from "../cluster/service-networks.ts";
+import { batchesOf, weightOf } from "../cluster/store/batches.ts";
 import type { Snapshot } from "../cluster/store.ts";
 import { isTaskDirty } from "../cluster/task-dirty.ts";
 import { isWanted } from "../cluster/task-lifecycle.ts";
@@ -43,8 +45,8 @@ export function planTasks(
   const { usage, endpoints, now, isOutOfTime, problems } = init;
   const tasks: Task[] = [];
   let examined = 0;
-  const hasRoom = () =>
-    tasks.length < CHANGES_PER_PASS && (examined < OBJECTS_PER_PASS_MIN || !isOutOfTime());
+  let room = CHANGES_PER_PASS;
+  const hasRoom = () => room > 0 && (examined < OBJECTS_PER_PASS_MIN || !isOutOfTime());
   const plan = (id: string) => {
     examined += 1;
     const task = snapshot.get("task", id);
@@ -57,6 +59,7 @@ export function planTasks(
     if (changed === undefined) return;
     if (isFailed) problems.add(`task ${task.id} of ${nameOf(entry.service)}`, result.reason);
     tasks.push(changed);
+    room -= weightOf([changed]);
   };
   for (const id of usage.newTasks) {
     if (!hasRoom()) return { tasks, hasMore: true };
@@ -82,13 +85,15 @@ export function planSuccessors(
   { usage, now }: { readonly usage: Usage; readonly now: string },
 ): readonly Task[] {
   const tasks: Task[] = [];
+  let room = CHANGES_PER_PASS;
   for (const id of [...usage.waitingTasks].slice(0, usage.waitingLeft)) {
     const task = snapshot.get("task", id);
-    if (task?.orchestration?.origin === undefined || tasks.length >= CHANGES_PER_PASS) continue;
+    if (task?.orchestration?.origin === undefined || room <= 0) continue;
     const entry = task.status.fullNetworks && allocated(snapshot, usage, task.serviceID);
     const result = entry && orRefusal(() => allocateTask(snapshot, task, entry, pools, now));
     if (result === undefined || "kind" in result || result.status.state === "new") continue;
     tasks.push(result);
+    room -= weightOf([result]);
     usage.waitingTasks.delete(id);
     usage.waitingLeft -= 1;
   }
@@ -113,12 +118,16 @@ function allocated(
   return { service, result: { kind: "endpoint", endpoint }, isChanged: false };
 }
 
-/** Gives newly published ports to the tasks that keep running. Looks only at changed services. */
+/**
+ * Gives newly published ports to the tasks that keep running. Looks only at changed services. A service whose tasks do
+ * not fit into this pass stays open for the next one.
+ */
 export function planPublishedLater(
   snapshot: Snapshot,
   endpoints: EndpointsByService,
-): readonly Task[] {
-  return [...endpoints.values()].flatMap(({ service, result, isChanged }) => {
+  usage: Usage,
+) {
+  const all = [...endpoints.values()].flatMap(({ service, result, isChanged }) => {
     if (!isChanged || result.kind !== "endpoint") return [];
     const { endpoint } = result;
     return snapshot
@@ -132,6 +141,9 @@ export function planPublishedLater(
       )
       .map((task) => ({ ...task, endpoint }));
   });
+  const [tasks = []] = batchesOf(all);
+  for (const { serviceID } of all.slice(tasks.length)) usage.openServices.set(serviceID, true);
+  return { tasks, hasMore: tasks.length < all.length };
 }
 
 /** The task as PENDING, or with the reason why it waits. Undefined if it already has that reason. */

@@ -1,7 +1,9 @@
 /** Reads request bodies, and writes JSON and errors in Docker's format. */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { pipeline } from "node:stream/promises";
 import { InvalidParameterError, messageOf } from "../base/errors.ts";
 import { statusOf } from "../base/http-status.ts";
+import { batchesOf } from "../cluster/store/batches.ts";
 
 /** Larger request headers are refused with 431. Go has the same limit. Headers carry registry credentials. */
 export const MAX_HEADER_BYTES = 1024 * 1024;
@@ -45,10 +47,30 @@ async function readOnce(request: IncomingMessage, response: ServerResponse): Pro
 /** Answers with JSON, or without a body when `body` is undefined. */
 export function sendJson(response: ServerResponse, status: number, body?: unknown): void {
   if (response.headersSent || response.destroyed) return;
-  const text = body === undefined ? "" : `${JSON.stringify(body)}\n`;
   if (body !== undefined) response.setHeader("Content-Type", "application/json");
+  if (Array.isArray(body) && !isOneBatch(body)) {
+    // An error means that the client has left.
+    pipeline(listInParts(body), response.writeHead(status)).catch(() => {});
+    return;
+  }
+  const text = body === undefined ? "" : `${JSON.stringify(body)}\n`;
   response.setHeader("Content-Length", Buffer.byteLength(text));
   response.writeHead(status).end(text);
+}
+
+function isOneBatch(list: readonly unknown[]): boolean {
+  const [first = []] = batchesOf(list);
+  return first.length === list.length;
+}
+
+/** A list of configs can be longer than the longest string, which has 512 MB. */
+function* listInParts(list: readonly unknown[]): Generator<string> {
+  let separator = "[";
+  for (const batch of batchesOf(list)) {
+    yield `${separator}${JSON.stringify(batch).slice(1, -1)}`;
+    separator = ",";
+  }
+  yield "]\n";
 }
 
 /** Answers `{"message": …}` with the status of the error's class. */

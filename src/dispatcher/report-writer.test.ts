@@ -48,6 +48,22 @@ describe("what nodes report", () => {
     assert.deepEqual(transactions, [["loud-0", "quiet-0", "third-0"]]);
   });
 
+  it("is several transactions if the tasks are large", async () => {
+    const { writer, store, transactions } = await setUp(0);
+    const ids = Array.from({ length: 40 }, (_, at) => `large-${at}`);
+    const spec = { containerSpec: { image: "web", env: ["A".repeat(1_000_000)] } };
+    await store.update((tx) => {
+      for (const id of ids)
+        tx.put("task", makeTask({ id, nodeID: "loud", state: "assigned", spec }));
+    });
+    transactions.length = 0;
+    await writer.submit({ nodeID: "loud", statuses: ids.map((id) => update(id, "running")) });
+    assert.deepEqual(
+      transactions.map(({ length }) => length),
+      [17, 17, 6],
+    );
+  });
+
   it("of one task is its last status, and never goes back", async () => {
     const { writer, store } = await setUp();
     const states = ["accepted", "running", "starting"] as const;

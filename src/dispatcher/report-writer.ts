@@ -16,6 +16,7 @@ import {
   type Task,
   type TaskStatus,
 } from "../cluster/objects.ts";
+import { batchesOf } from "../cluster/store/batches.ts";
 import type { Store, Transaction } from "../cluster/store.ts";
 import { portKey } from "../mesh/mesh.ts";
 import type { RefusedStatus, TaskStatusUpdate } from "../protocol/assignment.ts";
@@ -191,17 +192,32 @@ export class ReportWriter {
 
   async #write(batch: readonly (readonly [string, Pending])[]): Promise<void> {
     try {
-      await this.#whenWritable((tx) => {
-        for (const [nodeID, { statuses, waiters: _, ...rest }] of batch) {
-          writeReport(tx, { nodeID, statuses: [...statuses.values()], ...rest });
-        }
-      });
+      for (const reports of this.#transactionsOf(batch)) {
+        await this.#whenWritable((tx) => {
+          for (const report of reports) writeReport(tx, report);
+        });
+      }
       for (const [, { waiters }] of batch) for (const { resolve } of waiters) resolve();
     } catch (error) {
       if (this.#stopping.signal.aborted) return;
       this.#log.error("reports not stored", { error, nodes: batch.length });
       for (const [, { waiters }] of batch) for (const { reject } of waiters) reject(error);
     }
+  }
+
+  /** Splits the reports by the size of the objects that they change. A status is small, but its whole task is written. */
+  #transactionsOf(batch: readonly (readonly [string, Pending])[]): Iterable<readonly NodeReport[]> {
+    const view = this.#store.view();
+    const reports = batch.flatMap(([nodeID, pending]): NodeReport[] => {
+      const { statuses, waiters: _, ...rest } = pending;
+      const ofTasks = [...statuses.values()].map((status) => ({ nodeID, statuses: [status] }));
+      return [...ofTasks, { nodeID, statuses: [], ...rest }];
+    });
+    const changed = (report: NodeReport) => {
+      const [status] = report.statuses;
+      return [report, status && view.get("task", status.taskID)];
+    };
+    return batchesOf(reports, changed, STATUSES_PER_TRANSACTION_MAX);
   }
 
   /** A full disk costs no node its session. The store logs the cause. */

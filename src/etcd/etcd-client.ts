@@ -33,7 +33,7 @@ import {
   type WatchResponse,
 } from "./gen/etcd_pb.ts";
 
-/** A larger answer fails with `isTooLarge`. One transaction has 32 MB at most. */
+/** A larger answer fails with `isTooLarge`. One transaction has 64 MB at most. */
 const MESSAGE_BYTES_MAX = 128 * 1024 * 1024;
 const DEADLINE_MS = 5_000;
 /** The time limit of calls that go through the whole database. */

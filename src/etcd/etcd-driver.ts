@@ -8,8 +8,9 @@
  */
 import { randomBytes } from "node:crypto";
 import { type Clock, delay, systemClock } from "../base/clock.ts";
-import { messageOf, UnavailableError } from "../base/errors.ts";
+import { InvalidParameterError, messageOf, UnavailableError } from "../base/errors.ts";
 import { NO_LEADER_MESSAGE, NotLeaderError } from "../cluster/not-leader.ts";
+import { batchesOf, jsonBytesOf, writtenObjects } from "../cluster/store/batches.ts";
 import {
   RevisionConflict,
   type StoredObject,
@@ -18,11 +19,12 @@ import {
 } from "../cluster/store/driver.ts";
 import type { StoreSuccessor } from "../cluster/store/store-copy.ts";
 import { PLAIN_VALUES, type ValueCodec } from "../cluster/store/value-codec.ts";
-import type { Revision, StoreEvent } from "../cluster/store.ts";
+import type { Change, Revision, StoreEvent } from "../cluster/store.ts";
 import type { EtcdClient } from "./etcd-client.ts";
 import { EtcdFeed, type KnownHead } from "./etcd-feed.ts";
 import type { KeyValue, TxnResponse } from "./gen/etcd_pb.ts";
 import {
+  bytesIn,
   HEAD_KEY,
   type Head,
   headOf,
@@ -40,19 +42,22 @@ import {
   secretOf,
   textOf,
 } from "./keys.ts";
+import { pagesOf } from "./pages.ts";
 import { reseal } from "./reseal.ts";
 
-/** Objects in one read request. */
-const PAGE_SIZE = 2_000;
-/** Objects that are copied in one transaction, when a cluster moves to etcd. */
-const COPY_SIZE = 500;
 /** The timeout of one attempt to commit. A commit without an answer is sent again. */
 const TRY_MS = 1_000;
+/** A large commit has more time, as on a link of 8 Mbit/s. Each repetition would make the next one slower. */
+const BYTES_PER_MS = 1_000;
+/** The objects of one transaction. With encryption and the rest of its commit, that stays below etcd's limit. */
+const TRANSACTION_BYTES_MAX = 32 * 1024 * 1024;
 const RETRY_MS = 20;
 /** The time limit for all attempts of a commit. Then the caller gets the error that most managers are unreachable. */
 const COMMIT_MS_MAX = 10_000;
 /** The same limit for a manager that has lost the leadership. */
 const DEPOSED_MS_MAX = 1_500;
+/** The time limit for one batch of a store that moves here. Then the move fails. */
+const COPY_MS_MAX = 30_000;
 
 export interface EtcdDriverInit {
   readonly client: EtcdClient;
@@ -120,18 +125,22 @@ export class EtcdDriver implements StoreSuccessor {
 
   async #readObjects(revision: bigint): Promise<StoredObject[]> {
     const objects: StoredObject[] = [];
-    let { key }: { key: Uint8Array } = OBJECT_KEYS;
-    for (;;) {
-      const { rangeEnd } = OBJECT_KEYS;
-      const page = await this.#client.range({ key, rangeEnd, revision, limit: BigInt(PAGE_SIZE) });
-      for (const kv of page.kvs) objects.push(objectOf(kv, this.#codec));
-      const last = page.kvs.at(-1);
-      if (!page.more || last === undefined) return objects;
-      key = Buffer.concat([last.key, Buffer.of(0)]);
+    for await (const page of pagesOf(this.#client, { ...OBJECT_KEYS, revision })) {
+      for (const kv of page) objects.push(objectOf(kv, this.#codec));
     }
+    return objects;
   }
 
   // ---- writing ---------------------------------------------------------------------------------
+
+  check(changes: readonly Change[]): void {
+    const bytes = jsonBytesOf(writtenObjects(changes));
+    if (bytes <= TRANSACTION_BYTES_MAX) return;
+    const [size, limit] = [bytes, TRANSACTION_BYTES_MAX].map((each) => Math.ceil(each / 1024 ** 2));
+    throw new InvalidParameterError(
+      `this change has ${size} MB, and several managers can store ${limit} MB at once: make the definitions smaller`,
+    );
+  }
 
   async commit(transactions: readonly StoreEvent[], base: Revision): Promise<void> {
     const known = this.#feed.headAt(base);
@@ -200,9 +209,10 @@ export class EtcdDriver implements StoreSuccessor {
   async #send(request: Parameters<EtcdClient["txn"]>[0]) {
     let until = this.#clock.monotonic() + (this.#init.commitMsMax ?? COMMIT_MS_MAX);
     const isLeader = this.#fence !== undefined;
+    const tryMs = TRY_MS + Math.floor(bytesIn(request.success ?? []) / BYTES_PER_MS);
     for (let tries = 1; ; tries++) {
       try {
-        return { response: await this.#client.txn(request, TRY_MS), isRepeated: tries > 1 };
+        return { response: await this.#client.txn(request, tryMs), isRepeated: tries > 1 };
       } catch (error) {
         if (!isUnanswered(error)) throw error;
         const now = this.#clock.monotonic();
@@ -260,12 +270,12 @@ export class EtcdDriver implements StoreSuccessor {
 
   /** Writes and removes objects before this store is in use. */
   async copy(objects: readonly StoredObject[], removed: readonly StoredObject[]): Promise<void> {
-    const operations = [
-      ...objects.map((object) => putObject(object, this.#codec)),
-      ...removed.map(removeObject),
-    ];
-    for (let at = 0; at < operations.length; at += COPY_SIZE) {
-      await this.#client.txn({ success: operations.slice(at, at + COPY_SIZE) });
+    const write = (success: Operation[]) => this.#client.txn({ success }, COPY_MS_MAX);
+    for (const batch of batchesOf(objects)) {
+      await write(batch.map((object) => putObject(object, this.#codec)));
+    }
+    for (const batch of batchesOf(removed, ({ object }) => object.id)) {
+      await write(batch.map(removeObject));
     }
   }
 

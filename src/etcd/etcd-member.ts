@@ -26,7 +26,7 @@ const STATUS_MS = 500;
 const HEARTBEAT_MS = 100;
 /** The limits of one transaction, which may write a service with thousands of tasks. */
 const OPERATIONS_MAX = 65_536;
-const REQUEST_BYTES_MAX = 32 * 1024 * 1024;
+const REQUEST_BYTES_MAX = 64 * 1024 * 1024;
 const QUOTA_BYTES = 8 * 1024 * 1024 * 1024;
 /**
  * The time for which etcd keeps earlier values, up to twice as long. Managers that lose their connection to etcd for a

@@ -1,11 +1,15 @@
 /** Encrypts the values in etcd again, after the managers' key has changed. */
+
+import { BATCH_BYTES } from "../cluster/store/batches.ts";
 import type { ValueCodec } from "../cluster/store/value-codec.ts";
+import { chunksOf } from "../protocol/chunks.ts";
 import type { EtcdClient } from "./etcd-client.ts";
 import type { KeyValue } from "./gen/etcd_pb.ts";
 import { isUnchanged, OBJECT_KEYS, putAgain, SECRET_KEYS, textOf } from "./keys.ts";
+import { pagesOf } from "./pages.ts";
 
-/** Values in one read request. */
-const VALUES_AT_ONCE = 500;
+/** The time limit for writing one page, as on a slow link. */
+const WRITE_MS_MAX = 30_000;
 
 /**
  * Gives all values the current key. A value that is written meanwhile is left out, because it already has that key.
@@ -22,15 +26,15 @@ export async function reseal(
     if (old.length === 0) return true;
     const unchanged = old.map(({ key, modRevision }) => isUnchanged(key, modRevision));
     const success = old.map((kv) => putAgain(kv, codec));
-    return (await client.txn({ compare: [...unchanged, ...guards()], success })).succeeded;
+    return (await client.txn({ compare: [...unchanged, ...guards()], success }, WRITE_MS_MAX))
+      .succeeded;
   };
-  for (const { key: first, rangeEnd } of [OBJECT_KEYS, SECRET_KEYS]) {
-    let key: Uint8Array | undefined = first;
-    while (key !== undefined) {
-      const { kvs, more } = await client.range({ key, rangeEnd, limit: BigInt(VALUES_AT_ONCE) });
-      if (!(await resealAll(kvs))) for (const kv of kvs) await resealAll([kv]);
-      const last = kvs.at(-1);
-      key = more && last !== undefined ? Buffer.concat([last.key, Buffer.of(0)]) : undefined;
+  for (const range of [OBJECT_KEYS, SECRET_KEYS]) {
+    for await (const page of pagesOf(client, range)) {
+      // A page can be larger than etcd's limit for a request.
+      for (const kvs of chunksOf(page, BATCH_BYTES, ({ value }) => value.length)) {
+        if (!(await resealAll(kvs))) for (const kv of kvs) await resealAll([kv]);
+      }
     }
   }
 }

@@ -2,12 +2,14 @@
  * The orchestrator's loop. It creates each service's tasks and sets their desired state. It never writes a task's
  * status.
  */
+
 import type { Clock, Timer } from "../base/clock.ts";
 import { messageOf } from "../base/errors.ts";
 import { Reconciler, type Startable } from "../base/lifecycle.ts";
 import type { Logger } from "../base/logger.ts";
 import { CHANGES_PER_PASS, passBudget } from "../base/time-budget.ts";
 import type { Node, Service } from "../cluster/objects.ts";
+import { weightOf } from "../cluster/store/batches.ts";
 import type { Store, StoreEvent, Transaction } from "../cluster/store.ts";
 import { isSameState, servicesConcernedBy } from "./concerns.ts";
 import { Delays, type Moment } from "./delays.ts";
@@ -174,9 +176,16 @@ export class Orchestrator implements Startable {
       for (const task of tasks) tx.put("task", task);
       const service = plan.service ?? tx.get("service", serviceID);
       const { problem, ...sound } = service ?? {};
-      if (plan.service !== undefined || problem !== undefined) tx.put("service", sound as Service);
+      const services =
+        plan.service !== undefined || problem !== undefined ? [sound as Service] : [];
+      for (const each of services) tx.put("service", each);
       const isWhole = tasks.length === plan.tasks.length;
-      return { serviceID, nextMs: plan.nextMs, isWhole, changes: tasks.length };
+      return {
+        serviceID,
+        nextMs: plan.nextMs,
+        isWhole,
+        changes: weightOf([...tasks, ...services]),
+      };
     } catch (error) {
       this.#onFailure(tx, serviceID, error);
       return { serviceID, nextMs: moment.monotonicMs + FAILED_AGAIN_MS, isWhole: true, changes: 1 };

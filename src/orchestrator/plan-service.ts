@@ -1,4 +1,5 @@
 /** Plans the tasks of one service from a snapshot. Each step continues with the previous one's result. */
+
 import { atOnce, type InParts } from "../base/in-parts.ts";
 import {
   isJob,
@@ -8,6 +9,7 @@ import {
   type VolumeAttachment,
 } from "../cluster/objects.ts";
 import { HOLD_LABEL } from "../cluster/service-labels.ts";
+import { weightOf } from "../cluster/store/batches.ts";
 import type { Snapshot } from "../cluster/store.ts";
 import { isWanted } from "../cluster/task-lifecycle.ts";
 import { annotateStep } from "./annotate.ts";
@@ -114,17 +116,22 @@ function isOnOpenNode(context: ServiceContext): (slot: Slot) => boolean {
 }
 
 /**
- * Splits changes into parts of at most this size, or one slot. The changes of one slot stay together, since the next plan
+ * Splits changes into parts of at most this weight, or one slot. The changes of one slot stay together, since the next plan
  * starts from what is written.
  */
-export function inWholeSlots(tasks: readonly Task[], size: number): readonly (readonly Task[])[] {
+export function inWholeSlots(tasks: readonly Task[], room: number): readonly (readonly Task[])[] {
   if (tasks.length === 0) return [];
-  if (tasks.length <= size) return [tasks];
+  if (tasks.length <= room && weightOf(tasks) <= room) return [tasks];
   const parts: Task[][] = [];
+  let left = 0;
   for (const slot of Map.groupBy(tasks, slotKeyOf).values()) {
-    const part = parts.at(-1);
-    if (part === undefined || part.length + slot.length > size) parts.push([...slot]);
-    else part.push(...slot);
+    const weight = weightOf(slot);
+    if (weight > left) {
+      parts.push([]);
+      left = room;
+    }
+    parts.at(-1)?.push(...slot);
+    left -= weight;
   }
   return parts;
 }

@@ -1,10 +1,12 @@
 /** The scheduler's loop. It assigns nodes to pending tasks, or records why there is none. */
+
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/errors.ts";
 import { Reconciler, type Startable } from "../base/lifecycle.ts";
 import type { Logger } from "../base/logger.ts";
-import { CHANGES_PER_PASS, passBudget } from "../base/time-budget.ts";
+import { passBudget } from "../base/time-budget.ts";
 import type { Task } from "../cluster/objects.ts";
+import { batchesOf } from "../cluster/store/batches.ts";
 import type { Change, Store, StoreEvent } from "../cluster/store.ts";
 import { isOver } from "../cluster/task-lifecycle.ts";
 import { inOrder, isPending, planSchedule } from "./plan-schedule.ts";
@@ -87,7 +89,7 @@ export class Scheduler implements Startable {
       const pending = [...this.#pending].flatMap((id) => snapshot.get("task", id) ?? []);
       this.#queue = inOrder(pending).map(({ id }) => id);
     }
-    const next = this.#queue.slice(0, CHANGES_PER_PASS);
+    const [next = []] = batchesOf(this.#queue, (id) => this.#store.view().get("task", id));
     const examined = await this.#store.update((tx) => {
       // Failures are counted by the monotonic clock.
       const monotonicMs = this.#clock.monotonic();

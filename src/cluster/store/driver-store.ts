@@ -10,6 +10,7 @@ import type { Meters } from "../../base/meters.ts";
 import { Serial } from "../../base/serial.ts";
 import { CHANGES_PER_PASS, passBudget } from "../../base/time-budget.ts";
 import type { Change, SecretBox, Snapshot, Store, StoreEvent, Transaction } from "../store.ts";
+import { weightOf, writtenObjects } from "./batches.ts";
 import { RevisionConflict, type StoreDriver, type StoredState, type Write } from "./driver.ts";
 import { Replica } from "./replica.ts";
 import { StoreCopy, type StoreSuccessor } from "./store-copy.ts";
@@ -259,8 +260,11 @@ export class DriverStore implements Store {
       try {
         const value = pending.write(transaction);
         const step = transaction.end();
-        if (step !== undefined) head = step.replica;
-        room -= step?.event.changes.length ?? 0;
+        if (step !== undefined) {
+          this.#driver.check?.(step.event.changes);
+          head = step.replica;
+          room -= weightOf(writtenObjects(step.event.changes));
+        }
         decided.push({ pending, value, step });
       } catch (error) {
         if (error instanceof AssertionFault) throw error;

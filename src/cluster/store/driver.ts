@@ -2,7 +2,7 @@
  * The interface of a store's database: durable objects and secrets, and the events of other writers. It is small, so that an embedded and
  * a replicated database can implement it. DriverStore does the rest for all drivers.
  */
-import type { Kind, ObjectsByKind, Revision, StoreEvent } from "../store.ts";
+import type { Change, Kind, ObjectsByKind, Revision, StoreEvent } from "../store.ts";
 
 /** All objects at one revision. */
 export interface StoredState {
@@ -28,6 +28,8 @@ export interface WrittenEvent {
 export interface StoreDriver {
   /** All objects at the newest revision. */
   load(): Promise<StoredState>;
+  /** Throws if the database cannot take this transaction. The others of its commit are still written. */
+  check?(changes: readonly Change[]): void;
   /**
    * Writes all transactions or none, and resolves when they are durable. Rejects with RevisionConflict, without a
    * write, if `base` is not the newest revision.

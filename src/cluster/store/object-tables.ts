@@ -7,7 +7,7 @@ import { isLaterKind } from "./driver.ts";
 
 const LATER = "later_objects";
 
-type Row = Readonly<Record<string, unknown>>;
+export type Row = Readonly<Record<string, unknown>>;
 
 /** The table for objects of a kind. */
 export function tableOf(kind: string): string {
@@ -35,8 +35,10 @@ export class ObjectTables {
     this.#later = prepared(this.#database, LATER);
   }
 
-  all(): readonly Row[] {
-    return [...this.#first.all.all(), ...(this.#later?.all.all() ?? [])];
+  /** Reads one row at a time, so that a large store is not in memory twice. */
+  *all(): Generator<Row> {
+    yield* this.#first.all.iterate();
+    yield* this.#later?.all.iterate() ?? [];
   }
 
   get(kind: string, id: string): Row | undefined {

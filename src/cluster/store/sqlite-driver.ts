@@ -6,8 +6,9 @@ import { join } from "node:path";
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { setImmediate } from "node:timers/promises";
 import type { Revision, StoreEvent } from "../store.ts";
+import { batchesOf } from "./batches.ts";
 import { RevisionConflict, type StoredObject, type StoredState } from "./driver.ts";
-import { ObjectTables } from "./object-tables.ts";
+import { ObjectTables, type Row } from "./object-tables.ts";
 import { isDamage, openError, StoreDamagedError, writeError } from "./sqlite-errors.ts";
 import { markEncrypted, openStoreFile } from "./sqlite-file.ts";
 import type { StoreSuccessor } from "./store-copy.ts";
@@ -15,10 +16,8 @@ import { PLAIN_VALUES, type ValueCodec } from "./value-codec.ts";
 
 /** Damaged objects that an error names. It counts the others. */
 const NAMED_MAX = 5;
-/** Values that are encrypted again in one transaction. The event loop is free after each. */
+/** The weight of the values that are encrypted again in one transaction. The event loop is free after each. */
 const RESEALED_AT_ONCE = 200;
-/** The same for objects that are copied from another store. */
-const COPIED_AT_ONCE = 500;
 
 export interface SqliteDriverInit {
   /** Encrypts the values. Without it they are stored in plain text. */
@@ -58,11 +57,13 @@ export class SqliteDriver implements StoreSuccessor {
   async load(): Promise<StoredState> {
     const objects: StoredObject[] = [];
     const damaged: string[] = [];
-    for (const row of this.#read(() => this.#objects.all())) {
-      const object = parsedObject(row, this.#codec);
-      if (object === undefined) damaged.push(`${String(row["kind"])} ${String(row["id"])}`);
-      else objects.push(object);
-    }
+    this.#read(() => {
+      for (const row of this.#objects.all()) {
+        const object = parsedObject(row, this.#codec);
+        if (object === undefined) damaged.push(`${String(row["kind"])} ${String(row["id"])}`);
+        else objects.push(object);
+      }
+    });
     if (damaged.length > 0) {
       const more = damaged.length > NAMED_MAX ? ` and ${damaged.length - NAMED_MAX} more` : "";
       const named = damaged.slice(0, NAMED_MAX).join(", ");
@@ -97,9 +98,9 @@ export class SqliteDriver implements StoreSuccessor {
 
   async copy(objects: readonly StoredObject[], removed: readonly StoredObject[]): Promise<void> {
     this.#ensureTables(objects);
-    for (let from = 0; from < objects.length; from += COPIED_AT_ONCE) {
+    for (const batch of batchesOf(objects)) {
       this.#durably(() => {
-        for (const stored of objects.slice(from, from + COPIED_AT_ONCE)) this.#put(stored);
+        for (const stored of batch) this.#put(stored);
       });
       await setImmediate();
     }
@@ -120,13 +121,14 @@ export class SqliteDriver implements StoreSuccessor {
   }
 
   async reseal(): Promise<void> {
-    const objects = this.#read(() => this.#objects.all());
     const secrets = this.#read(() => this.#statements.secrets.all());
     const isOld = (text: unknown) => !this.#codec.isCurrent(String(text));
-    const old = objects.filter(({ json }) => isOld(json));
-    for (let from = 0; from < old.length; from += RESEALED_AT_ONCE) {
+    const rows = batchesOf(this.#oldRows(), ({ json }) => json, RESEALED_AT_ONCE);
+    // Only the names are kept, because the values of a large store do not fit into memory twice.
+    const namesOf = (batch: readonly Row[]) => batch.map(({ kind, id }) => ({ kind, id }));
+    for (const batch of this.#read(() => Array.from(rows, namesOf))) {
       this.#durably(() => {
-        for (const { kind, id } of old.slice(from, from + RESEALED_AT_ONCE)) {
+        for (const { kind, id } of batch) {
           // The object may have been changed or removed meanwhile.
           const row = this.#objects.get(String(kind), String(id));
           const stored = row === undefined ? undefined : parsedObject(row, this.#codec);
@@ -159,6 +161,12 @@ export class SqliteDriver implements StoreSuccessor {
     if (!this.#open) return;
     this.#open = false;
     this.#database.close();
+  }
+
+  /** The objects that are not encrypted with the current key. */
+  *#oldRows(): Generator<Row> {
+    for (const row of this.#objects.all())
+      if (!this.#codec.isCurrent(String(row["json"]))) yield row;
   }
 
   #append(event: StoreEvent): void {

@@ -1,10 +1,11 @@
 /** Writes a store's objects and secrets to a directory that `openStore` can open. */
 import { setImmediate } from "node:timers/promises";
 import { type Change, KINDS, type Snapshot } from "../store.ts";
+import { batchesOf } from "./batches.ts";
 import { SqliteDriver } from "./sqlite-driver.ts";
 import type { ValueCodec } from "./value-codec.ts";
 
-/** Objects in one commit. The event loop is free after each. */
+/** The weight of the objects in one commit. The event loop is free after each. */
 const OBJECTS_AT_ONCE = 100;
 
 export async function writeCopy(
@@ -17,7 +18,7 @@ export async function writeCopy(
   try {
     for (const [name, value] of secrets) await driver.writeSecret(name, value);
     let base = 0;
-    for (const changes of batchesOf(snapshot)) {
+    for (const changes of batchesOf(changesIn(snapshot), ({ object }) => object, OBJECTS_AT_ONCE)) {
       await driver.commit([{ revision: snapshot.revision, changes }], base);
       base = snapshot.revision;
       await setImmediate();
@@ -27,12 +28,8 @@ export async function writeCopy(
   }
 }
 
-function* batchesOf(snapshot: Snapshot): Generator<readonly Change[]> {
+function* changesIn(snapshot: Snapshot): Generator<Change> {
   for (const kind of KINDS) {
-    const objects = snapshot.list(kind);
-    for (let from = 0; from < objects.length; from += OBJECTS_AT_ONCE) {
-      const batch = objects.slice(from, from + OBJECTS_AT_ONCE);
-      yield batch.map((object) => ({ action: "create", kind, object }) as Change);
-    }
+    for (const object of snapshot.list(kind)) yield { action: "create", kind, object } as Change;
   }
 }

@@ -14,6 +14,7 @@ import type {
   Attachment,
   Cluster,
   ClusterSpec,
+  Config,
   Network,
   Node,
   NodeAvailability,
@@ -129,6 +130,15 @@ export function makeTask(init: TaskInit = {}): Task {
 }
 
 /** By default 8080/tcp to 80 in ingress mode. */
+/** A config whose stored data has this length. */
+export function makeConfig(id: string, length = 4): Config {
+  return {
+    ...META,
+    id: id as Config["id"],
+    spec: { name: id, labels: {}, data: "A".repeat(length) },
+  };
+}
+
 export function makePort(init: Partial<PortConfig> = {}): PortConfig {
   return { protocol: "tcp", targetPort: 80, publishedPort: 8080, publishMode: "ingress", ...init };
 }
