@@ -64,6 +64,14 @@ export interface JoinRequest {
   readonly availability: NodeAvailability;
 }
 
+/** Each address is empty if it stays as it is. */
+export interface ReconnectRequest {
+  /** The address of one manager, with or without a port. */
+  readonly manager: string;
+  readonly advertiseAddr: string;
+  readonly dataPathAddr: string;
+}
+
 /** The parts of the node that only a manager has. */
 export interface ManagerBackend {
   /** On a manager that does not lead, `update` rejects with NotLeaderError. */
@@ -128,6 +136,8 @@ export interface NodeBackend {
   init(request: InitRequest): Promise<string>;
   join(request: JoinRequest): Promise<void>;
   leave(force: boolean): Promise<void>;
+  /** Gives this node new addresses: a manager's, or its own. */
+  reconnect(request: ReconnectRequest): Promise<void>;
   /** Starts a manager that is locked. */
   unlock(unlockKey: string): Promise<void>;
   manager(): ManagerBackend | undefined;

@@ -31,6 +31,7 @@ import {
   postPayloadUpdate,
 } from "./payloads/payloads.ts";
 import { ping } from "./ping.ts";
+import { postReconnect } from "./reconnect.ts";
 import { serviceLogs, taskLogs } from "./services/service-logs.ts";
 import {
   deleteService,
@@ -218,6 +219,12 @@ export const API_ROUTES: readonly ApiRoute[] = [
     "describes this node's role in the cluster, as in `/info`",
   ),
   weft("GET", "/weft/backup", getBackup, "saves the whole cluster as one file, for `weft restore`"),
+  weft(
+    "POST",
+    "/weft/reconnect",
+    postReconnect,
+    "gives this node a manager's new address, or its own",
+  ),
   weft("GET", "/weft/gossip", inspectGossip, "lists the nodes as this node's gossip sees them"),
   change(
     "POST",

@@ -13,18 +13,25 @@ const HINTS: Readonly<Record<string, string>> = {
   EACCES: " (only root and the group docker may use it)",
 };
 
+interface AskOptions {
+  /** The request's body. */
+  readonly json?: unknown;
+  readonly timeoutMs?: number;
+}
+
 /** Resolves with the decoded JSON of a successful answer; rejects with the daemon's error message. */
 export async function askDaemon(
   host: string,
   path: string,
   method: "GET" | "POST" = "GET",
+  options: AskOptions = {},
 ): Promise<unknown> {
   const socketPath = /^unix:\/\/(\/.*)$/.exec(host)?.[1];
   if (socketPath === undefined)
     throw new UsageError(
       `the host must be a unix socket such as unix:///run/weft.sock, not '${host}'`,
     );
-  const { status, body } = await ask(socketPath, path, method);
+  const { status, body } = await ask(socketPath, path, method, options);
   const value = JSON.parse(body) as unknown;
   if (status === 200) return value;
   const message = (value as { readonly message?: unknown } | null)?.message;
@@ -36,9 +43,10 @@ function ask(
   socketPath: string,
   path: string,
   method: string,
+  { json, timeoutMs = TIMEOUT_MS }: AskOptions,
 ): Promise<{ status: number; body: string }> {
   return new Promise((resolve, reject) => {
-    const signal = AbortSignal.timeout(TIMEOUT_MS);
+    const signal = AbortSignal.timeout(timeoutMs);
     const outgoing = request({ socketPath, path, method, signal }, (incoming) => {
       const chunks: Buffer[] = [];
       incoming.on("data", (chunk: Buffer) => chunks.push(chunk));
@@ -49,7 +57,7 @@ function ask(
       });
     });
     outgoing.once("error", (cause) => reject(noAnswer(socketPath, cause)));
-    outgoing.end();
+    outgoing.end(json === undefined ? undefined : JSON.stringify(json));
   });
 }
 

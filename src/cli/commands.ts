@@ -13,6 +13,7 @@ export const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   backup: async () => (await import("./backup.ts")).backupCommand,
   restore: async () => (await import("./restore.ts")).restoreCommand,
   repair: async () => (await import("./repair.ts")).repairCommand,
+  reconnect: async () => (await import("./reconnect.ts")).reconnectCommand,
   nodes: async () => (await import("./nodes.ts")).nodesCommand,
   mesh: async () => (await import("./mesh.ts")).meshCommand,
   trace: async () => (await import("./trace.ts")).traceCommand,

@@ -379,16 +379,14 @@ describe("weft doctor", () => {
       assert.equal(exitCodeOf(findings), level === "fail" ? 1 : 0);
     });
   }
-  it("never advises a manager to leave for a new address, which would delete the cluster", () => {
+  it("never advises a node to leave for a new address", () => {
     const moved = { ...well, mesh: { ...mesh, uplinkMTU: undefined } };
     const member = { state: "active", isManager: true, error: "", managers: [] };
     const cureOf = (facts: HostFacts) =>
       findingsOf(facts).find(({ about }) => about === "address")?.cure ?? "";
-    assert.match(cureOf(moved), /leave and join again with the new --advertise-addr/);
-    assert.match(
-      cureOf({ ...moved, member }),
-      /init --force-new-cluster' with the new --advertise-addr/,
-    );
+    for (const facts of [moved, { ...moved, member }]) {
+      assert.match(cureOf(facts), /run 'weft reconnect' with the new --advertise-addr/);
+    }
   });
   it("warns that leaving a swarm or a cluster on its last manager deletes the services", () => {
     const cureOf = (facts: HostFacts, name: string) =>

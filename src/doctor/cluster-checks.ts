@@ -50,7 +50,7 @@ function manager({ addr, error, skewMs }: ManagerFacts): Finding[] {
       fail(
         about,
         `cannot be reached: ${error}`,
-        `open ${addr.split(":").at(-1)}/tcp in its host's firewall, and check that its daemon runs`,
+        `open ${addr.split(":").at(-1)}/tcp in its host's firewall, and check that its daemon runs. If it has another address, run 'weft reconnect ADDRESS'`,
       ),
     ];
   }
@@ -153,7 +153,7 @@ function mesh(found: MeshFacts, facts: HostFacts): Finding[] {
   const oneWay = (gossipFacts?.peerProblems ?? []).filter(({ kind }) => kind === "oneway");
   const senders = new Set(oneWay.map(({ host }) => host));
   return [
-    ...drift(found, member?.isManager === true),
+    ...drift(found),
     ...translation(found, member),
     ...placeless(found),
     ...overlap(found, hostRoutes),
@@ -172,17 +172,9 @@ function present({ peers, local }: MeshFacts, advertised = local): readonly Peer
   );
 }
 
-/** The only manager must not leave: that would delete the cluster. One of several must not begin a second cluster. */
-const NEW_ADDRESS = {
-  manager:
-    "the cluster's only manager can run 'docker swarm init --force-new-cluster' with the new --advertise-addr or --data-path-addr, which keeps the cluster. A worker that does not find it there has to leave and join again. One of several managers has to be demoted, leave, and join again",
-  worker: "leave and join again with the new --advertise-addr or --data-path-addr",
-};
+const NEW_ADDRESS = "run 'weft reconnect' with the new --advertise-addr or --data-path-addr";
 
-function drift(
-  { hasTable, tunnelUp, tunnelMTU, uplinkMTU, local }: MeshFacts,
-  isManager: boolean,
-): Finding[] {
+function drift({ hasTable, tunnelUp, tunnelMTU, uplinkMTU, local }: MeshFacts): Finding[] {
   const cure = REPAIRED_BY_DAEMON;
   const findings = hasTable ? [] : [fail("kernel state", `table ${TABLE} is missing`, cure)];
   if (!tunnelUp) findings.push(fail("kernel state", `${LINK} is down`, cure));
@@ -191,7 +183,7 @@ function drift(
       fail(
         "address",
         `no link of this host has ${local}, the address that the other nodes use for it`,
-        `restore the address. Otherwise, ${NEW_ADDRESS[isManager ? "manager" : "worker"]}`,
+        `restore the address. Otherwise, ${NEW_ADDRESS}`,
       ),
     );
   } else if (tunnelMTU > uplinkMTU - vxlanOverhead(local)) {
@@ -208,7 +200,7 @@ function drift(
 
 /** A node whose address is on none of its host's links is behind NAT, or has a wrong address. */
 function translation(found: MeshFacts, member: MemberFacts | undefined): Finding[] {
-  const { address: advertised = "", isManager = false } = member ?? {};
+  const { address: advertised = "" } = member ?? {};
   const { addresses, local, uplinkMTU, tunnelPort } = found;
   if (advertised === "" || addresses.includes(advertised) || uplinkMTU === undefined) return [];
   const absent = `no link of this host has ${advertised}, the address that the other nodes use for it`;
@@ -220,7 +212,7 @@ function translation(found: MeshFacts, member: MemberFacts | undefined): Finding
     fail(
       "address",
       `${absent}, and no node answers through the tunnel`,
-      `behind NAT, forward ${tunnelPort}/udp from ${advertised} to ${local}, and let this host's packets leave from ${advertised}. If the address is mistyped, ${NEW_ADDRESS[isManager ? "manager" : "worker"]}`,
+      `behind NAT, forward ${tunnelPort}/udp from ${advertised} to ${local}, and let this host's packets leave from ${advertised}. If the address is mistyped, ${NEW_ADDRESS}`,
     ),
   ];
 }

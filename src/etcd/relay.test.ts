@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { connect } from "node:net";
+import { connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
-import { PassThrough } from "node:stream";
+import { duplexPair, PassThrough } from "node:stream";
 import { test } from "node:test";
 import { FakeClock } from "../base/clock.ts";
 import { UnavailableError } from "../base/errors.ts";
@@ -48,5 +48,33 @@ test("etcd's attempts to reach a lost manager cost few connections, and a return
       assert.equal(tries, 4);
     } finally {
       await relay.stop();
+    }
+  }));
+
+test("a silent connection ends, and one with etcd's heartbeats stays", () =>
+  withDirectory(async (runDir) => {
+    const clock = new FakeClock();
+    const etcd = createServer().listen(join(runDir, peerSocket("a")));
+    await once(etcd, "listening");
+    const refuse = () => Promise.reject(new UnavailableError("connection refused"));
+    const relay = new Relay({ nodeID: "a", runDir, clock, log: silentLogger, connect: refuse });
+    const accepted = async () => {
+      const [near, far] = duplexPair();
+      relay.accept(near, "b");
+      const [local] = (await once(etcd, "connection")) as [Socket];
+      return { near, far, local: local.resume() };
+    };
+    try {
+      const [silent, beating] = [await accepted(), await accepted()];
+      for (let beats = 0; beats < 5; beats++) {
+        if (beats <= 2) assert.equal(silent.near.destroyed, false);
+        beating.local.write("heartbeat");
+        await once(beating.far, "data");
+        for (let seconds = 0; seconds < 2; seconds++) clock.advance(1_000);
+      }
+      assert.deepEqual([silent.near.destroyed, beating.near.destroyed], [true, false]);
+    } finally {
+      await relay.stop();
+      etcd.close();
     }
   }));

@@ -8,7 +8,7 @@ import { rmSync } from "node:fs";
 import { createServer, connect as dial, type Server } from "node:net";
 import { join } from "node:path";
 import type { Duplex } from "node:stream";
-import type { Clock } from "../base/clock.ts";
+import { type Clock, housekeeping, type Timer } from "../base/clock.ts";
 import { messageOf } from "../base/errors.ts";
 import type { Logger } from "../base/logger.ts";
 import { peerSocket } from "./etcd-member.ts";
@@ -18,6 +18,18 @@ import { peerSocket } from "./etcd-member.ts";
  * every message, and each attempt costs a TLS handshake or its timeout.
  */
 const REFUSE_MS = 100;
+/**
+ * A connection ends after so many checks without data in either direction, as when one of its hosts has lost its address.
+ * etcd has no read timeout on unix sockets, and would wait for ever. Its idle streams have a heartbeat every 1.7 s, and its
+ * probes come every 4 s. The relay counts checks instead of time, because a suspended process has unread data.
+ */
+const SILENT_CHECKS_MAX = 5;
+const CHECK_MS = 1_000;
+
+interface Connection {
+  readonly end: () => void;
+  silentChecks: number;
+}
 
 export interface RelayInit {
   readonly nodeID: string;
@@ -32,7 +44,8 @@ export interface RelayInit {
 export class Relay {
   readonly #init: RelayInit;
   readonly #servers = new Map<string, Server>();
-  readonly #streams = new Set<Duplex>();
+  readonly #connections = new Set<Connection>();
+  #timer: Timer | undefined;
   /** The time of the last data from each peer. */
   readonly #receivedAt = new Map<string, number>();
   /** The time of the last failed connection to each peer. */
@@ -68,7 +81,8 @@ export class Relay {
 
   async stop(): Promise<void> {
     this.setPeers([]);
-    for (const stream of this.#streams) stream.destroy();
+    this.#timer?.cancel();
+    for (const { end } of this.#connections) end();
   }
 
   #listen(nodeID: string): void {
@@ -104,13 +118,14 @@ export class Relay {
 
   #join(remote: Duplex, local: Duplex, nodeID: string): void {
     const end = () => {
-      for (const stream of [remote, local]) {
-        stream.destroy();
-        this.#streams.delete(stream);
-      }
+      this.#connections.delete(connection);
+      for (const stream of [remote, local]) stream.destroy();
     };
+    const connection = { end, silentChecks: 0 };
+    this.#connections.add(connection);
+    this.#timer ??= this.#checkLater();
     for (const stream of [remote, local]) {
-      this.#streams.add(stream);
+      stream.on("data", () => (connection.silentChecks = 0));
       stream.on("error", end);
       stream.on("close", end);
     }
@@ -118,5 +133,15 @@ export class Relay {
     remote.pipe(local);
     local.pipe(remote);
     if (remote.destroyed || local.destroyed) end();
+  }
+
+  #checkLater(): Timer {
+    return housekeeping(this.#init.clock, "silent connections", CHECK_MS, () => {
+      for (const connection of this.#connections) {
+        connection.silentChecks += 1;
+        if (connection.silentChecks > SILENT_CHECKS_MAX) connection.end();
+      }
+      this.#timer = this.#connections.size === 0 ? undefined : this.#checkLater();
+    });
   }
 }

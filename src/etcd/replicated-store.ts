@@ -25,6 +25,7 @@ import { findEtcd } from "./etcd-program.ts";
 import { Leadership } from "./leadership.ts";
 import { connectToManager, STORE_PROTOCOL } from "./manager-link.ts";
 import { Membership } from "./membership.ts";
+import { MovedManagers } from "./moved-managers.ts";
 import { Relay } from "./relay.ts";
 import {
   concernsManagers,
@@ -84,6 +85,7 @@ export interface ReplicatedStoreInit {
 
 export class ReplicatedStore implements Startable {
   readonly membership: Membership;
+  readonly moved: MovedManagers;
   readonly elections: Elections;
   readonly #components: ReplicatedStoreComponents;
   readonly #init: ReplicatedStoreInit;
@@ -119,7 +121,13 @@ export class ReplicatedStore implements Startable {
     });
     const { client } = this.#member;
     this.membership = new Membership({ client, clock });
-    this.#relay = new Relay({ nodeID, runDir, clock, log, connect: (peer) => this.#connect(peer) });
+    this.moved = new MovedManagers({
+      ...{ clock, log, stored: () => this.#managers },
+      connect: (at) => connectToManager(at, STORE_PROTOCOL, certificates),
+    });
+    const connect = (peer: string) => this.moved.connect(peer);
+    this.#relay = new Relay({ nodeID, runDir, clock, log, connect });
+    this.#stopped.signal.addEventListener("abort", () => this.moved.stop());
     this.#driver = new EtcdDriver({
       ...{ client, nodeID, clock, isFenced: true, codec: init.keys },
       onStale: (reason) => this.#reload(reason),
@@ -198,14 +206,14 @@ export class ReplicatedStore implements Startable {
   /** The leading manager. Undefined if this manager knows no leader, or cannot reach it. */
   get leader(): { readonly nodeID: string; readonly addr: string } | undefined {
     const nodeID = this.#driver.leader;
-    const addr = nodeID === undefined ? undefined : this.#managers[nodeID];
+    const addr = nodeID === undefined ? undefined : this.managers[nodeID];
     if (nodeID === undefined || addr === undefined) return undefined;
     const isThere = nodeID === this.#nodeID ? this.isLeading : this.isReachable(nodeID);
     return isThere ? { nodeID, addr } : undefined;
   }
 
   get managers(): ManagerAddresses {
-    return this.#managers;
+    return this.moved.addresses;
   }
 
   isReachable(nodeID: string): boolean {
@@ -215,6 +223,7 @@ export class ReplicatedStore implements Startable {
   /** Takes over a connection from another manager's relay. Returns false if the node is no manager. */
   accept(socket: TLSSocket, nodeID: string): boolean {
     if (this.#managers[nodeID] === undefined) return false;
+    if (socket.remoteAddress !== undefined) this.moved.noteSource(nodeID, socket.remoteAddress);
     this.#relay.accept(socket, nodeID);
     return true;
   }
@@ -353,11 +362,5 @@ export class ReplicatedStore implements Startable {
     this.#unsubscribe = store.subscribe(({ changes }) => {
       if (concernsManagers(changes)) update();
     });
-  }
-
-  async #connect(nodeID: string): Promise<TLSSocket> {
-    const addr = this.#managers[nodeID];
-    if (addr === undefined) throw new UnavailableError(`node ${nodeID} is no manager`);
-    return await connectToManager({ nodeID, addr }, STORE_PROTOCOL, this.#init.certificates);
   }
 }

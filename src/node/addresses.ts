@@ -259,7 +259,10 @@ function isVirtual(name: string): boolean {
 }
 
 /** Addresses that other hosts can reach. Link-local ones are left out. */
-function addressesOf(family: "IPv4" | "IPv6", infos: readonly NetworkInterfaceInfo[]): string[] {
+export function addressesOf(
+  family: "IPv4" | "IPv6",
+  infos: readonly NetworkInterfaceInfo[],
+): string[] {
   return infos
     .filter((info) => info.family === family && !info.internal)
     .flatMap(({ address }) => reachableAddress(address) ?? []);

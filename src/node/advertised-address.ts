@@ -5,7 +5,6 @@ import { defined } from "../base/defined.ts";
 import { withPort } from "../base/host-port.ts";
 import type { NodeNAT } from "../datapath/mesh-view.ts";
 import {
-  addressNow,
   DEFAULT_MANAGER_PORT,
   interfaceOf,
   isAny,
@@ -13,17 +12,10 @@ import {
   resolveAddress,
 } from "./addresses.ts";
 import type { NodeState } from "./node-state.ts";
-import { passingAddresses } from "./passing-addresses.ts";
 
 /** Whether an interface is a hardware device. */
 export function isHardware(link: string): boolean {
   return existsSync(`/sys/class/net/${link}/device`);
-}
-
-/** The address at which others reach this node now, if it advertises one. */
-export function advertisedHost({ advertiseAddr, advertiseInterface }: NodeState): string {
-  const host = hostOf(advertiseAddr);
-  return addressNow(host, advertiseInterface, networkInterfaces(), passingAddresses());
 }
 
 /**

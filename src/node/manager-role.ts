@@ -313,6 +313,11 @@ export class ManagerRole implements Startable {
     await this.#store.replicated?.caughtUp(revision);
   }
 
+  /** That manager has answered at this `address:port`. */
+  noteManager({ nodeID, addr }: { readonly nodeID: string; readonly addr: string }): void {
+    if (this.#others.lost.includes(nodeID)) this.#store.replicated?.moved.noteFound(nodeID, addr);
+  }
+
   /** `address:port` of the other managers. */
   get others(): readonly string[] {
     return this.#others.addresses;

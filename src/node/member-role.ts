@@ -59,6 +59,8 @@ export interface MemberInit {
   readonly managers: readonly string[];
   /** The address at which other nodes reach this one, without port. Empty for the address that its manager sees. */
   readonly advertiseAddr: () => string;
+  /** The cause and the fix if a change of addresses keeps the node from its managers. For the log. */
+  readonly addressProblem?: () => string;
   /** The address of this node's tunnels. Absent if they end where the node is reached. */
   readonly dataPathAddr?: string | undefined;
   /** Absent if a link of this host has had the tunnels' address. */
@@ -163,6 +165,7 @@ export class MemberRole implements Startable {
           managers: this.#managersNow(),
           description,
           advertiseAddr: this.#init.advertiseAddr,
+          addressProblem: this.#init.addressProblem,
           dataPathAddr: this.#init.dataPathAddr,
           onManagers: (managers, foundAt) => {
             const advertised = managers.map(({ addr }) => addr);
@@ -209,6 +212,16 @@ export class MemberRole implements Startable {
       elsewhere(addr, this.#gossip.currentAddress(hostOf(addr))),
     );
     return [...new Set([...this.#managers, ...now])];
+  }
+
+  /** A manager answers at this `address:port`. A node without a session connects to it at once. */
+  tryManager(addr: string): void {
+    this.#managers = rememberedManagers([addr], this.#managers);
+    this.#session?.tryManager(addr);
+  }
+
+  get hasSession(): boolean {
+    return this.#session?.isOpen === true;
   }
 
   /** Gets a certificate for this role. */

@@ -2,12 +2,15 @@
 
 import { existsSync, rmSync } from "node:fs";
 import type { Clock, Timer } from "../base/clock.ts";
+import { defined } from "../base/defined.ts";
 import { messageOf } from "../base/errors.ts";
+import { hostOf } from "../base/host-port.ts";
 import type { Logger } from "../base/logger.ts";
 import type { NodeRole } from "../cluster/objects.ts";
 import { etcdDirectory } from "../etcd/store-backend-file.ts";
 import type { NodeRunner } from "./node-runner.ts";
-import { rememberedManagers } from "./node-state.ts";
+import { type NodeState, rememberedManagers } from "./node-state.ts";
+import { movedTo } from "./own-address.ts";
 import { becomeManager, becomeWorker } from "./role-change.ts";
 import type { KnownManager, NodeEvents, RunningNode } from "./running-node.ts";
 
@@ -46,6 +49,21 @@ export class NodeEventHandler implements NodeEvents {
       // On a full disk the node still uses the new addresses.
       this.#components.log.error("the managers' addresses are not on disk", { error });
     }
+  }
+
+  onAddress(running: RunningNode, before: NodeState): void {
+    if (this.#runner.running !== running) return;
+    const { file } = this.#runner;
+    const { advertiseAddr, advertiseHasNetwork, floatingAddrs, listenAddr } = running.state;
+    try {
+      // The file may already have the node's next role.
+      const moved = movedTo(file.read() ?? before, hostOf(advertiseAddr));
+      file.write({ ...moved, ...defined({ advertiseHasNetwork, floatingAddrs }) });
+    } catch (error) {
+      this.#components.log.error("this node's address is not on disk", { error });
+    }
+    if (running.manager === undefined || listenAddr === before.listenAddr) return;
+    this.#restart(({ state }) => this.#runner.restart(state));
   }
 
   /** The role comes with each session. A failed change is repeated after a pause, also if the next session comes before. */

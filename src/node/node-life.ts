@@ -3,7 +3,7 @@
 import { existsSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { hostAddresses } from "../agent/node-describer.ts";
-import type { InitRequest, JoinRequest } from "../api/backend.ts";
+import type { InitRequest, JoinRequest, ReconnectRequest } from "../api/backend.ts";
 import { delay } from "../base/clock.ts";
 import { ConflictError, UnavailableError } from "../base/errors.ts";
 import { isOfIPv6 } from "../base/ip-address.ts";
@@ -17,6 +17,7 @@ import { callAnyManager } from "./manager-calls.ts";
 import { NodeEventHandler } from "./node-events.ts";
 import { NodeRunner, type RunnerComponents } from "./node-runner.ts";
 import type { NodeState } from "./node-state.ts";
+import { reconnect } from "./reconnect.ts";
 import { stateAnew, stateOfInit, stateOfJoin } from "./requested-state.ts";
 import { becomeManager, releaseManager } from "./role-change.ts";
 import type { NodeInit, RunningNode } from "./running-node.ts";
@@ -90,6 +91,16 @@ export class NodeLife implements Startable {
     return this.#runner.change(async () => {
       if (this.running?.isLocked !== true) throw new ConflictError("swarm is not locked");
       await this.#runner.unlock(unlockKey);
+    });
+  }
+
+  /** `weft reconnect` */
+  reconnect(request: ReconnectRequest): Promise<void> {
+    return this.#runner.change(async () => {
+      const { running, file } = this.#runner;
+      if (running === undefined)
+        throw new UnavailableError(file.read() === undefined ? NO_MEMBER : HALTED_MEMBER);
+      await reconnect({ runner: this.#runner, running, log: this.#components.log }, request);
     });
   }
 
@@ -196,7 +207,7 @@ export class NodeLife implements Startable {
       const manager = this.running?.manager;
       await manager?.forgetOthers();
       await manager?.setAddress(state.advertiseAddr, state.dataPathAddr);
-      this.#runner.file.write(state);
+      this.#runner.file.write(this.running?.state ?? state);
     } catch (error) {
       await this.#runner.halt();
       throw error;

@@ -31,6 +31,10 @@ export interface NodeState {
    * an address that no interface of this host has.
    */
   readonly advertiseInterface?: string;
+  /** Whether `advertiseAddr` has a network's prefix on that interface, and not /32 or /128. */
+  readonly advertiseHasNetwork?: boolean;
+  /** Addresses that the interface has had beside `advertiseAddr`. The node does not take them for its own. */
+  readonly floatingAddrs?: readonly string[];
   /** The address of the node's tunnels, if the user named one. Otherwise they use the node's main address. */
   readonly dataPathAddr?: string;
   /** The interface that has had `dataPathAddr`. Absent for an address that a router translates to this host. */
@@ -113,7 +117,8 @@ function hasFields(fields: Readonly<Record<string, unknown>>): boolean {
       ["undefined", "string"].includes(typeof fields[key]),
     ) &&
     (fields["role"] === "worker" || fields["role"] === "manager") &&
-    Array.isArray(fields["managers"]) &&
-    fields["managers"].every((item) => typeof item === "string")
+    [fields["managers"], fields["floatingAddrs"] ?? []].every(
+      (list) => Array.isArray(list) && list.every((item) => typeof item === "string"),
+    )
   );
 }

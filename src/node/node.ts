@@ -15,6 +15,7 @@ import type {
   ManagerBackend,
   NetworkPeer,
   NodeBackend,
+  ReconnectRequest,
 } from "../api/backend.ts";
 import { UnavailableError } from "../base/errors.ts";
 import type { Startable } from "../base/lifecycle.ts";
@@ -77,6 +78,10 @@ export class WeftNode implements NodeBackend, Startable {
     return this.#life.unlock(unlockKey);
   }
 
+  reconnect(request: ReconnectRequest): Promise<void> {
+    return this.#life.reconnect(request);
+  }
+
   leave(force: boolean): Promise<void> {
     return this.#life.leave(force);
   }
@@ -98,7 +103,7 @@ export class WeftNode implements NodeBackend, Startable {
       nodeID,
       nodeAddr: running?.address ?? "",
       controlAvailable: running?.manager !== undefined,
-      error: error || (running?.manager?.problem ?? ""),
+      error: error || [running?.manager?.problem, running?.addressProblem].join(" ").trim(),
       warnings: running?.manager?.warnings ?? [],
       remoteManagers: running?.remoteManagers ?? [],
     };

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { passingIn } from "./passing-addresses.ts";
+import { marksIn } from "./passing-addresses.ts";
 
 test("addresses that a router has replaced, or that change for privacy, will go; those given by hand stay", () => {
   const line = (digits: string, flags: string) =>
@@ -12,6 +12,8 @@ test("addresses that a router has replaced, or that change for privacy, will go;
     line("20010db8000100000000000000000004", "a0"),
     line("20010db8000100000000000000000005", "80"),
   ];
-  assert.deepEqual([...passingIn(table.join(""))], ["2001:db8:1::1", "2001:db8:1::2"]);
-  assert.deepEqual([...passingIn("")], []);
+  const { passing, learned } = marksIn(table.join(""));
+  assert.deepEqual([...passing], ["2001:db8:1::1", "2001:db8:1::2"]);
+  assert.deepEqual([...learned], ["2001:db8:1::1", "2001:db8:1::2", "2001:db8:1::3"]);
+  assert.deepEqual(marksIn(""), { passing: new Set(), learned: new Set() });
 });

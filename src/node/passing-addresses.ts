@@ -14,23 +14,30 @@ const DEPRECATED = 0x20;
  */
 const PERMANENT = 0x80;
 
-/** Parses /proc/net/if_inet6: address, interface number, prefix length, scope, flags and interface name. */
-export function passingIn(table: string): ReadonlySet<string> {
-  const passing = new Set<string>();
-  for (const line of table.split("\n")) {
-    const [digits = "", , , , flags = ""] = line.trim().split(/\s+/);
-    const bits = Number.parseInt(flags, 16);
-    if ((bits & (TEMPORARY | DEPRECATED)) !== 0 && (bits & PERMANENT) === 0) {
-      passing.add(ipv6OfDigits(digits));
-    }
-  }
-  return passing;
+export interface IPv6Marks {
+  /** The addresses that will disappear. */
+  readonly passing: ReadonlySet<string>;
+  /** The addresses from a router or from DHCP. */
+  readonly learned: ReadonlySet<string>;
 }
 
-export function passingAddresses(): ReadonlySet<string> {
+/** Parses /proc/net/if_inet6: address, interface number, prefix length, scope, flags and interface name. */
+export function marksIn(table: string): IPv6Marks {
+  const marks = { passing: new Set<string>(), learned: new Set<string>() };
+  for (const line of table.split("\n")) {
+    const [digits = "", , , , flags] = line.trim().split(/\s+/);
+    const bits = flags === undefined ? PERMANENT : Number.parseInt(flags, 16);
+    if ((bits & PERMANENT) !== 0) continue;
+    marks.learned.add(ipv6OfDigits(digits));
+    if ((bits & (TEMPORARY | DEPRECATED)) !== 0) marks.passing.add(ipv6OfDigits(digits));
+  }
+  return marks;
+}
+
+export function readIPv6Marks(): IPv6Marks {
   try {
-    return passingIn(readFileSync("/proc/net/if_inet6", "utf8"));
+    return marksIn(readFileSync("/proc/net/if_inet6", "utf8"));
   } catch {
-    return new Set(); // this kernel has no IPv6
+    return marksIn(""); // this kernel has no IPv6
   }
 }

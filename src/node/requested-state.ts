@@ -12,8 +12,9 @@ import {
   resolveListenAddr,
   withDefaultPort,
 } from "./addresses.ts";
-import { addressFieldsOf, advertisedHost, isHardware, joinAddress } from "./advertised-address.ts";
+import { addressFieldsOf, isHardware, joinAddress } from "./advertised-address.ts";
 import type { NodeState } from "./node-state.ts";
+import { advertisedHost } from "./own-address.ts";
 
 export interface RequestedState {
   /** The node has no certificate yet, and so no ID. */

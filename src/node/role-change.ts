@@ -6,10 +6,11 @@ import type { NodeCertificates } from "../ca/node-certificates.ts";
 import { StoreKeys } from "../cluster/store/store-keys.ts";
 import { etcdDirectory, StoreBackendFile } from "../etcd/store-backend-file.ts";
 import { DEFAULT_MANAGER_PORT, ownManagerAddr, parseHostPort } from "./addresses.ts";
-import { addressFieldsOf, advertisedHost } from "./advertised-address.ts";
+import { addressFieldsOf } from "./advertised-address.ts";
 import { callAnyManager } from "./manager-calls.ts";
 import type { NodeRunner } from "./node-runner.ts";
 import type { NodeState } from "./node-state.ts";
+import { advertisedHost } from "./own-address.ts";
 import type { RunningNode } from "./running-node.ts";
 
 /**

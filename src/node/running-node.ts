@@ -7,10 +7,12 @@ import type { NodeCertificates } from "../ca/node-certificates.ts";
 import type { NodeRole } from "../cluster/objects.ts";
 import type { DriverStore } from "../cluster/store/driver-store.ts";
 import type { StoreKeys } from "../cluster/store/store-keys.ts";
-import { advertisedHost, listenHostOf, natOf } from "./advertised-address.ts";
+import { hostOf, listenHostOf, natOf } from "./advertised-address.ts";
 import type { ManagerComponents, ManagerRole } from "./manager-role.ts";
 import { type MemberComponents, MemberRole } from "./member-role.ts";
 import type { NodeState } from "./node-state.ts";
+import { OwnAddress } from "./own-address.ts";
+import { addressProblem } from "./reconnect.ts";
 
 export interface NodeInit {
   readonly dataDir: string;
@@ -47,6 +49,8 @@ export interface KnownManager {
 export interface NodeEvents {
   /** The managers' list of all managers. This node reached one at `foundAt`. */
   onManagers(managers: readonly KnownManager[], foundAt: string): void;
+  /** The address fields of the running node's state have changed. */
+  onAddress(running: RunningNode, before: NodeState): void;
   /** The managers do not know this node any more. */
   onRemoved(reason: string): void;
   /** The role that the managers give this node. */
@@ -64,7 +68,7 @@ export interface RunningNodeInit extends NodeInit {
 }
 
 export class RunningNode {
-  /** Changes when a worker receives other managers' addresses. */
+  /** Changes when a worker receives other managers' addresses, and when the host's addresses change. */
   state: NodeState;
   /** As the managers sent them last. */
   remoteManagers: readonly KnownManager[];
@@ -74,6 +78,8 @@ export class RunningNode {
   readonly member: MemberRole;
   /** A manager that waits for the unlock key. It has no connection, and its tasks and ports continue. */
   readonly isLocked: boolean;
+  readonly #ownAddress: OwnAddress;
+  readonly #events: NodeEvents;
 
   private constructor(
     components: MemberComponents,
@@ -82,6 +88,8 @@ export class RunningNode {
   ) {
     const { state, certificates, dataDir, zone, publishDefault = [], events } = init;
     this.state = state;
+    this.#ownAddress = new OwnAddress(components.clock);
+    this.#events = events;
     this.remoteManagers = state.managers.map((addr) => ({ nodeID: "", addr }));
     this.certificates = certificates;
     this.manager = manager;
@@ -89,7 +97,11 @@ export class RunningNode {
     this.member = new MemberRole(components, {
       ...{ dataDir, certificates, zone, publishDefault },
       managers: state.managers,
-      advertiseAddr: () => advertisedHost(state),
+      advertiseAddr: () => this.#followAddress(),
+      addressProblem: () => {
+        this.#followAddress();
+        return this.addressProblem;
+      },
       dataPathAddr: state.dataPathAddr,
       nat: natOf(state),
       listenHost: listenHostOf(state),
@@ -126,8 +138,22 @@ export class RunningNode {
 
   /** The address in `docker info`: the advertised one, else the one that the managers see. */
   get address(): string {
-    const advertised = advertisedHost(this.state);
+    const advertised = this.#followAddress();
     return advertised === "" ? (this.member.address ?? "") : advertised;
+  }
+
+  /** The cause and the fix if a change of addresses keeps this node from working. Otherwise empty. */
+  get addressProblem(): string {
+    const { hasSession, address: knownAt } = this.member;
+    return addressProblem(this.state, { hasSession, knownAt });
+  }
+
+  /** Returns the advertised address. The session calls this for each change of the host's addresses. */
+  #followAddress(): string {
+    const before = this.state;
+    this.state = this.#ownAddress.follow(before);
+    if (this.state !== before) this.#events.onAddress(this, before);
+    return hostOf(this.state.advertiseAddr);
   }
 
   /** Nodes that this node's gossip has declared dead. */

@@ -74,6 +74,8 @@ export interface AgentSessionInit extends ManagerUpdatesInit {
   readonly description: NodeDescription;
   /** The IP address at which other nodes reach this one. Empty for the address that the manager sees. */
   readonly advertiseAddr: () => string;
+  /** The cause and the fix if a change of addresses keeps the node from its managers. Otherwise empty. */
+  readonly addressProblem?: (() => string) | undefined;
   /** The IP address of this node's tunnels. Absent for the advertised address. */
   readonly dataPathAddr?: string | undefined;
   /**
@@ -114,6 +116,8 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
   #onLost: (() => void) | undefined;
   /** The last trust problem, with the manager's address. */
   #certificateProblem: { readonly addr: string; readonly text: string } | undefined;
+  /** The last one that was logged. */
+  #addressProblem = "";
   #unsubscribe: (() => void) | undefined;
 
   constructor(components: AgentSessionComponents, init: AgentSessionInit) {
@@ -197,6 +201,15 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
     this.#retry.retrySoon(withinMs);
   }
 
+  /** A manager answers at this `address:port`. Without a session, the node connects to it at once. */
+  tryManager(addr: string): void {
+    if (this.isOpen) return;
+    this.#addresses.tryAddress(addr);
+    this.#retry.cancel();
+    this.#retry.resetFailures();
+    this.#connect();
+  }
+
   reportStatus(update: TaskStatusUpdate): void {
     this.#outbox.putStatus(update);
     this.#flushSoon();
@@ -232,7 +245,8 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
   /** A node sends its address at the start of a session, so a new address needs a new session. */
   #followAddress(): void {
     const connection = this.#connection;
-    if (connection !== undefined && connection.advertised !== this.#init.advertiseAddr()) {
+    const advertised = this.#init.advertiseAddr();
+    if (connection !== undefined && connection.advertised !== advertised) {
       this.#lose(connection, "this node's address has changed");
     }
   }
@@ -316,6 +330,7 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
       this.#init.onConnected?.(false);
     }
     this.#onLost?.();
+    if (!this.#stopped) this.#checkAddressProblem();
     // A single manager is mostly back soon. With several, another one leads by then.
     if (!isWelcomed || this.#addresses.hasOthers) this.#addresses.tryAnother();
     if (this.#stopped) return;
@@ -325,6 +340,14 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
     const isDue = isWelcomed || now - this.#lostLoggedAt >= LOST_AGAIN_MS;
     if (isDue) this.#lostLoggedAt = now;
     log[isDue ? "warn" : "debug"]("session lost", { manager, why, retryMs });
+  }
+
+  /** Logs a new problem. The other managers' addresses may have changed together with this node's. */
+  #checkAddressProblem(): void {
+    const problem = this.#init.addressProblem?.() ?? "";
+    if (problem !== "") this.#addresses.addInitial();
+    if (problem !== "" && problem !== this.#addressProblem) this.#components.log.warn(problem);
+    this.#addressProblem = problem;
   }
 
   #close(connection: ManagerConnection): void {

@@ -62,6 +62,24 @@ export class ManagerAddresses {
     if (moved !== undefined) this.#known = [...new Set([...this.#known, elsewhere(moved, host)])];
   }
 
+  /**
+   * Adds the addresses from the node's start, as the last ones to try. A manager's own port on loopback is among them,
+   * which no new address changes.
+   */
+  addInitial(): void {
+    const at = this.#known.indexOf(this.next ?? "");
+    if (at === -1) return;
+    const missing = this.#init.managers.filter((addr) => !this.#known.includes(addr));
+    this.#known = this.#known.toSpliced(at, 0, ...missing);
+    this.#next = at + missing.length;
+  }
+
+  /** Makes this address the next one. */
+  tryAddress(addr: string): void {
+    this.#known = [...new Set([addr, ...this.#known])];
+    this.#next = 0;
+  }
+
   /** Whether a manager is known at this host. */
   has(host: string): boolean {
     return this.#known.some((addr) => hostOf(addr) === host);

@@ -212,6 +212,10 @@ export class FakeBackend implements NodeBackend {
     await this.#record(`unlock ${unlockKey}`);
   }
 
+  async reconnect({ manager }: { readonly manager: string }): Promise<void> {
+    await this.#record(`reconnect ${manager}`);
+  }
+
   async leave(force: boolean): Promise<void> {
     await this.#record(`leave ${force}`);
     this.part = "outside";

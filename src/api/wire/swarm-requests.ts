@@ -1,7 +1,7 @@
 /** The requests of `swarm init` and `swarm join` (api/types/swarm/swarm.go). */
 import { DEFAULT_CLUSTER_SPEC } from "../../cluster/initial-objects.ts";
 import { NODE_AVAILABILITIES } from "../../cluster/objects.ts";
-import type { InitRequest, JoinRequest } from "../backend.ts";
+import type { InitRequest, JoinRequest, ReconnectRequest } from "../backend.ts";
 import { clusterSpec } from "./cluster.ts";
 import {
   type Codec,
@@ -41,6 +41,15 @@ export const initRequest: Codec<InitRequest> = struct<InitRequest>("swarm.InitRe
 export const unlockRequest: Codec<{ readonly unlockKey: string }> = struct<{
   readonly unlockKey: string;
 }>("swarm.UnlockRequest", { unlockKey: required("UnlockKey", text, "") });
+
+export const reconnectRequest: Codec<ReconnectRequest> = struct<ReconnectRequest>(
+  "weft.ReconnectRequest",
+  {
+    manager: required("Manager", text, ""),
+    advertiseAddr: required("AdvertiseAddr", text, ""),
+    dataPathAddr: required("DataPathAddr", text, ""),
+  },
+);
 
 export const joinRequest: Codec<JoinRequest> = struct<JoinRequest>("swarm.JoinRequest", {
   listenAddr: required("ListenAddr", text, ""),
