@@ -73,7 +73,7 @@ kernel: setup ## tests on the kernels of Debian 11, 12 and 13, emulated: KERNELS
 soak: setup ## operations under load, and what clients lost: make soak SOAK='--minutes 10 --seed 7' (root)
 	@node --disable-warning=ExperimentalWarning test/soak/main.ts $(SOAK)
 
-chaos: setup ## three managers under faults, and which writes they lost: make chaos CHAOS='--minutes 10 --seed 7' (root)
+chaos: setup ## three or five managers under faults, and which writes they lost: make chaos CHAOS='--minutes 10 --seed 7' (root)
 	@node --test --test-concurrency=1 'test/chaos/*.test.ts'
 	@node --disable-warning=ExperimentalWarning test/chaos/main.ts $(CHAOS)
 

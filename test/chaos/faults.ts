@@ -6,6 +6,7 @@ import { until } from "../../src/lab/until.ts";
 
 export interface Fault {
   readonly name: string;
+  readonly changesRoles?: true;
   /** Resolves when the fault is over and the host's daemon runs. `other` is a manager without a fault. */
   readonly run: (host: Host, other: Host) => Promise<void>;
 }
@@ -89,6 +90,7 @@ export const FAULTS: readonly Fault[] = [
   ...ROLE_STEPS.flatMap((step) =>
     (["daemon", "etcd"] as const).map((program) => ({
       name: `a manager's ${program} is killed when ${step.name}`,
+      changesRoles: true as const,
       run: (host: Host, other: Host) => changeRoles({ host, other }, program, step),
     })),
   ),

@@ -1,5 +1,6 @@
 /**
- * `make chaos`: three managers under writes, with clocks that differ, while faults are drawn from a seed. `CHAOS='--minutes 10 --seed 7'`.
+ * `make chaos`: managers under writes, with clocks that differ, while faults are drawn from a seed. Five managers have two
+ * faults at a time. `CHAOS='--minutes 10 --seed 7 --managers 5'`.
  */
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
@@ -7,11 +8,13 @@ import { seededRandom } from "../../src/base/random.ts";
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { lastLines } from "../../src/lab/process.ts";
-import { FAULTS } from "./faults.ts";
+import { FAULTS, type Fault } from "./faults.ts";
 import { Rounds } from "./rounds.ts";
 
 /** The managers' clocks differ by this, in both directions. */
 const SKEW_MS = 30_000;
+/** So many managers keep their quorum with two faults. */
+const MANAGERS_FOR_TWO_FAULTS = 5;
 /** Of each daemon, after a failure. */
 const LOG_LINES = 100;
 const SKEWED_CLOCK = new URL("../support/skewed-clock.ts", import.meta.url).pathname;
@@ -19,6 +22,7 @@ const SKEWED_CLOCK = new URL("../support/skewed-clock.ts", import.meta.url).path
 const { values } = parseArgs({
   options: {
     minutes: { type: "string", default: "5" },
+    managers: { type: "string", default: "3" },
     seed: { type: "string", default: String(Date.now() % 100_000) },
     /** Only faults with this text in their name. */
     only: { type: "string", default: "" },
@@ -29,13 +33,13 @@ const random = seededRandom(Number(values.seed));
 const faults = FAULTS.filter(({ name }) => name.includes(values.only));
 const endsAt = performance.now() + Number(values.minutes) * 60_000;
 print(`seed ${values.seed}`);
-await using lab = await Lab.create({ hosts: 3, clients: 0 });
+await using lab = await Lab.create({ hosts: Number(values.managers), clients: 0 });
 await Promise.all(
   lab.hosts.map((host, index) =>
     host.startDaemon({
       env: {
         NODE_OPTIONS: `--import=${SKEWED_CLOCK}`,
-        WEFT_TEST_SKEW_MS: String((index - 1) * SKEW_MS),
+        WEFT_TEST_SKEW_MS: String(((index % 3) - 1) * SKEW_MS),
       },
     }),
   ),
@@ -49,12 +53,22 @@ const rounds = new Rounds(lab.hosts);
 for (let round = 1; performance.now() < endsAt; round++) {
   const fault = drawn(faults);
   const host = drawn(lab.hosts);
-  const gapMs = await rounds.run(fault, host).catch((error: unknown) => {
+  const second = secondFault(fault, host);
+  const gapMs = await rounds.run(fault, host, second).catch((error: unknown) => {
     // The lab removes the logs.
     for (const each of lab.hosts) print(`${each.name}:\n${lastLines(each.daemonLog(), LOG_LINES)}`);
     throw error;
   });
-  print(`${round}. ${fault.name} (${host.name}): ${rounds.writes} writes, away ${gapMs} ms`);
+  const more = second === undefined ? "" : `, and ${second[0].name} (${second[1].name})`;
+  const counts = `${rounds.writes} writes, ${rounds.removals} removals, away ${gapMs} ms`;
+  print(`${round}. ${fault.name} (${host.name})${more}: ${counts}`);
+}
+
+/** A change of roles has no second fault, because it leaves fewer managers. */
+function secondFault(fault: Fault, host: Host): readonly [Fault, Host] | undefined {
+  if (lab.hosts.length < MANAGERS_FOR_TWO_FAULTS || fault.changesRoles === true) return undefined;
+  const others = lab.hosts.filter((each) => each !== host);
+  return [drawn(FAULTS.filter(({ changesRoles }) => changesRoles !== true)), drawn(others)];
 }
 
 function drawn<T>(list: readonly T[]): T {

@@ -11,7 +11,7 @@ import { FAULTS, fillDisk } from "./faults.ts";
 import { Rounds } from "./rounds.ts";
 
 const LEADER_FAULTS = ["the daemon is paused", "no packet comes to the host"];
-const ROLE_FAULTS = FAULTS.filter(({ name }) => name.startsWith("a manager's "));
+const ROLE_FAULTS = FAULTS.filter(({ changesRoles }) => changesRoles === true);
 
 describe("managers under faults", { skip: (await labUnavailable()) ?? false }, () => {
   let lab: Lab;

@@ -68,6 +68,13 @@ export async function writeConfig(host: Host, name: string): Promise<string | un
   }
 }
 
+/** Whether the removal was acknowledged. */
+export async function removeConfig(host: Host, name: string): Promise<boolean> {
+  const request = { method: "DELETE", path: `/configs/${name}`, timeoutMs: TIMEOUT_MS };
+  const answer = await unixHttp(host.weftSocket, request).catch(() => undefined);
+  return answer?.status === 204;
+}
+
 /** Names of the configs that this manager lists. */
 export async function configsAt(host: Host): Promise<readonly string[]> {
   const { body } = await unixHttp(host.weftSocket, { path: "/configs" });
