@@ -12,15 +12,13 @@ const PREFIX = "weft.";
 /** How long a stopping task's connections may continue, such as "30s". The default is the stop grace period. */
 export const DRAIN_TIMEOUT_LABEL = "weft.drain.timeout";
 
-/** Which open connections a stopping task may close: see `IdleRule`. */
+/** How a stopping task treats idle connections: see `IdleRule`. */
 export const DRAIN_IDLE_LABEL = "weft.drain.idle";
 
 /**
- * Connections without a request in progress:
- *
- * - `http`: the last HTTP/1 response is complete.
- * - `answered`: the client has received an answer to everything that it sent, whatever the protocol.
- * - `none`: the kernel cannot know, so each connection counts until it is closed.
+ * - `http`: idle connections do not delay the stop signal, and clients of HTTP/1 are asked to close theirs.
+ * - `answered`: the same, and a connection is reset when its client has had an answer for a second.
+ * - `none`: each connection delays the signal until it is closed.
  */
 export type IdleRule = "http" | "answered" | "none";
 export const IDLE_RULES: readonly IdleRule[] = ["http", "answered", "none"];
@@ -57,14 +55,14 @@ export const SERVICE_LABELS: readonly ServiceLabel[] = [
     name: DRAIN_TIMEOUT_LABEL,
     value: "DURATION",
     example: "2m",
-    help: "how long a stopping task may finish its open connections; 0 does not wait",
+    help: "how long requests and transfers may delay a task's stop signal; 0 sends it at once",
     default: "the stop grace period",
   },
   {
     name: DRAIN_IDLE_LABEL,
     value: IDLE_RULES.join("|"),
     example: "answered",
-    help: "which open connections a stopping task closes at once: those between two HTTP/1 requests, all that have got their answer, or none",
+    help: "idle connections of a stopping task: http does not wait for them, answered resets them a second after an answer, none waits until they are closed",
     default: "http",
   },
   {
