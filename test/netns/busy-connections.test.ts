@@ -1,154 +1,179 @@
-/** Clients that always have a request in progress leave a stopping container, and lose nothing. */
+/** A draining task asks its HTTP/1 clients to close their connections, and no other byte changes. */
 import assert from "node:assert/strict";
-import { type ChildProcess, execFileSync, spawn } from "node:child_process";
-import { createInterface } from "node:readline";
+import { execFileSync } from "node:child_process";
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { taskRequests } from "../../src/agent/tasks/task-requests.ts";
-import { createLogger } from "../../src/base/logger.ts";
-import { until } from "../../src/lab/until.ts";
+import { followRequests } from "../../src/datapath/requests/task-programs.ts";
 import { offloadCommand } from "../support/link-offload.ts";
 import { whyNot } from "./datapath/lab.ts";
+import { ip } from "./datapath/linked-pair.ts";
+import {
+  answers,
+  asks,
+  CHUNKED,
+  CLOSE,
+  chunk,
+  GET,
+  head,
+  KEEP_ALIVE,
+  OK,
+  OTHER_PROTOCOLS,
+  request,
+  response,
+  type Turn,
+  take,
+} from "./requests/messages.ts";
+import { ObservedTask, read, type Talk, write } from "./requests/observed-task.ts";
+import { talkAtRandom } from "./requests/random-talk.ts";
+import { RawClient } from "./requests/raw-client.ts";
+import { sendfile } from "./requests/socket-calls.ts";
 
-const DATE = "Date: Tue, 15 Nov 1994 08:12:31 GMT\r\n";
-const LENGTH = "Content-Length: 2\r\n";
-const OK = `HTTP/1.1 200 OK\r\n${DATE}${LENGTH}\r\nok`;
-const CHUNKS = `HTTP/1.1 200 OK\r\n${DATE}Transfer-Encoding: chunked\r\n\r\n`;
-const ASK = "GET / HTTP/1.1\r\nHost: web\r\n\r\n";
-type Talk = readonly (readonly [question: string, answer: string])[];
+const PROGRAMS = new URL("../../src/datapath/requests/task-programs.ts", import.meta.url);
+const VALUE_AT = OK.indexOf("keep-alive");
+const COOKIE = `Set-Cookie: ${"c".repeat(5_000)}`;
+const UPLOAD = request("POST", "Content-Length: 2", "Expect: 100-continue");
+const empty = (...headers: readonly string[]) => response("204 No Content", ...headers);
+const closing = (text: string) => text.replace(/keep-alive/i, CLOSE);
 
-/** Each client repeats its talk without a pause. */
-const LEAVING: Readonly<Record<string, Talk>> = {
-  "a server that names the connection": [
-    [ASK, `HTTP/1.1 200 OK\r\nServer: a\r\n${DATE}Connection: keep-alive\r\n${LENGTH}\r\nok`],
+/** The first "keep-alive" of the last turn becomes "close". */
+const ASKED: Readonly<Record<string, readonly Turn[]>> = {
+  "the first response": [asks(GET), answers(OK)],
+  "a response with large cookies": [
+    asks(request("GET", COOKIE)),
+    answers(empty(COOKIE, KEEP_ALIVE)),
   ],
-  "the same at an odd position": [
-    [ASK, `HTTP/1.1 200 OK\r\nServer: ab\r\n${DATE}connection: Keep-Alive\r\n${LENGTH}\r\nok`],
+  "a response after 100 Continue": [
+    ...[asks(UPLOAD), answers(response("100 Continue", KEEP_ALIVE))],
+    ...[asks("ab"), answers(OK)],
   ],
-  "a server that sends only the date": [[ASK, OK]],
-  "the same, at an odd position": [[ASK, `HTTP/1.1 201 Created\r\n${LENGTH}${DATE}\r\nok`]],
-  "chunked responses": [[ASK, `${CHUNKS}2\r\nok\r\n0\r\n\r\n`]],
-  "responses without a body": [[ASK, `HTTP/1.1 304 Not Modified\r\n${DATE}ETag: "a"\r\n\r\n`]],
-  "large responses": [
-    [ASK, `HTTP/1.1 200 OK\r\n${DATE}Content-Length: 50000\r\n\r\n${"x".repeat(50_000)}`],
+  "a response to HEAD": [asks(request("HEAD")), answers(OK.slice(0, -2))],
+  "the last response of a pipeline": [asks(GET + GET), answers(OK), answers(OK)],
+  "HTTP/1.0": [asks(head("GET / HTTP/1.0", KEEP_ALIVE)), answers(OK.replace("1.1", "1.0"))],
+  "a header in any case and spacing": [asks(GET), answers(empty("CONNECTION:\t Keep-Alive "))],
+  "the response after one whose header was cut": [
+    ...[asks(GET), answers(OK.slice(0, VALUE_AT + 4)), answers(OK.slice(VALUE_AT + 4))],
+    ...[asks(GET), answers(OK)],
   ],
 };
-const STAYING: Readonly<Record<string, Talk>> = {
-  "another protocol after an upgrade, with text like responses": [
-    [ASK, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: tcp\r\n\r\n"],
-    ...Array.from({ length: 99 }, () => ["more", OK] as const),
+
+const UNCHANGED: Readonly<Record<string, readonly Turn[]>> = {
+  "a response with only a date": [asks(GET), answers(empty())],
+  "a header with further options": [asks(GET), answers(empty(`${KEEP_ALIVE}, Upgrade`))],
+  "a response before the end of its request": [asks(`${UPLOAD}a`), answers(OK)],
+  "a response after the next request has begun": [asks(`${GET}G`), answers(OK)],
+  "a body": [asks(GET), answers(response("200 OK", `Content-Length: ${OK.length}`)), answers(OK)],
+  "a body without a length": [asks(GET), answers(response("200 OK")), asks(GET), answers(OK)],
+  "chunks and trailers": [
+    asks(GET),
+    answers(`${response("200 OK", CHUNKED)}${chunk(OK)}${head("0", KEEP_ALIVE)}`),
   ],
-  "a stream with text like responses": [
-    [ASK, CHUNKS],
-    ...Array.from(
-      { length: 99 },
-      () => ["more", `${OK.length.toString(16)}\r\n${OK}\r\n`] as const,
-    ),
-  ],
-  // Some clients would miss the second answer.
-  "pipelined requests": [[`${ASK}${ASK}`, `${OK}${OK}`]],
-  "another protocol": [["SELECT", `rows\r\n${DATE}`]],
+  "a connection with an invalid message": [asks(GET), answers(`${empty()}?`), answers(OK)],
+  ...Object.fromEntries(
+    Object.entries(OTHER_PROTOCOLS).map(([name, turns]) => [
+      name,
+      [...turns, asks(GET), answers(OK)],
+    ]),
+  ),
 };
-const CASES = Object.entries({ ...LEAVING, ...STAYING });
-const PORT = 80;
-const FIRST_CLIENT_PORT = 41_000;
-const SERVER = "10.98.0.2";
-/** Clients report that they are still served after this number of answers. */
-const REPORT_EACH = 100;
 
-const SERVE = `
-require("node:net").createServer({ noDelay: true }, (socket) => {
-  const [, talk] = cases[socket.remotePort - ${FIRST_CLIENT_PORT}];
-  let turn = 0, received = 0;
-  socket.on("error", () => {}).on("data", (bytes) => {
-    received += bytes.length;
-    for (; received >= talk[turn][0].length; turn = (turn + 1) % talk.length) {
-      received -= talk[turn][0].length;
-      socket.write(talk[turn][1], "latin1");
-    }
-  });
-}).listen(${PORT}, "::", () => console.log("ready"));`;
-const CONNECT = `
-cases.forEach(([name, talk], index) => {
-  const options = { port: ${PORT}, host: "${SERVER}", localPort: ${FIRST_CLIENT_PORT} + index, noDelay: true };
-  const socket = require("node:net").connect(options);
-  let turn = 0, text = "", answers = 0;
-  const ask = () => socket.write(talk[turn][0], "latin1");
-  const end = (result) => { console.log(result + " " + name); socket.destroy(); };
-  socket.on("connect", ask).on("error", (error) => end(error.code)).on("data", (bytes) => {
-    text += bytes.toString("latin1");
-    const answer = talk[turn][1];
-    if (text.length < answer.length) return;
-    if (text !== answer) {
-      const isWhole = text.slice(-5) === answer.slice(-5) && text.length === answer.length;
-      return end(isWhole && /\\r\\nConnection: +close\\r\\n/i.test(text) ? "left" : "broken");
-    }
-    text = "";
-    turn = (turn + 1) % talk.length;
-    answers += 1;
-    if (answers % ${REPORT_EACH} === 0) console.log("served " + name);
-    ask();
-  });
-});`;
-
-describe("a client that never pauses", { skip: whyNot() }, () => {
-  const names = ["server", "client"].map((role) => `weft-busy-${process.pid}-${role}`);
-  const [server = "", client = ""] = names;
-  const ip = (...args: readonly string[]) => void execFileSync("ip", args, { stdio: "pipe" });
-  const requests = taskRequests(createLogger({ level: "error" }));
-  const children: ChildProcess[] = [];
-  /** What the clients have printed. */
-  const reports = new Set<string>();
+describe("a draining task", { skip: whyNot() }, () => {
+  let task: ObservedTask;
+  let kept: Talk;
 
   before(async () => {
-    for (const name of names) ip("netns", "add", name);
-    const peer = ["peer", "name", "eth0", "netns", client];
-    ip("-n", server, "link", "add", "eth0", "type", "veth", ...peer);
-    ip("-n", server, "address", "add", `${SERVER}/24`, "dev", "eth0");
-    ip("-n", client, "address", "add", "10.98.0.1/24", "dev", "eth0");
-    for (const name of names) ip("-n", name, "link", "set", "eth0", "up");
-    // The client's kernel checks the sums of changed packets.
-    ip("netns", "exec", server, ...offloadCommand("eth0", "tx", false));
+    task = new ObservedTask("busy");
+    await followRequests(task.namespace);
+    kept = task.connect();
+    kept.ask(GET);
+    assert.equal(kept.answer(OK), OK);
+    // Another process begins the drain, as after a restart of the daemon.
+    const daemon = `import { closeAfterAnswers, followRequests } from "${PROGRAMS.href}";
+      for (const step of [followRequests, closeAfterAnswers]) await step(process.argv[1]);`;
+    execFileSync(process.execPath, ["--input-type=module", "-e", daemon, task.namespace]);
   });
-  after(() => {
-    for (const child of children) child.kill("SIGKILL");
-    for (const name of names) ip("netns", "del", name);
+  after(() => task?.[Symbol.dispose]());
+
+  it("asks to close a connection from the time of an earlier daemon", async () => {
+    kept.ask(GET);
+    assert.equal(kept.answer(OK), closing(OK));
+    assert.equal(await task.summary(kept), "2 of 2");
   });
 
-  function start(namespace: string, code: string): ChildProcess {
-    const program = `const cases = ${JSON.stringify(CASES)};${code}`;
-    const argv = ["netns", "exec", namespace, process.execPath, "-e", program];
-    const child = spawn("ip", argv, { stdio: ["ignore", "pipe", "inherit"] });
-    children.push(child);
-    createInterface({ input: child.stdout }).on("line", (line) => reports.add(line));
-    return child;
+  for (const [name, turns] of Object.entries(ASKED)) {
+    it(`asks to close in ${name}`, () => {
+      const talk = task.connect();
+      const sent = turns.map(({ text }) => text);
+      assert.deepEqual(
+        turns.map((turn) => take(talk, turn)),
+        sent.with(-1, closing(sent.at(-1) ?? "")),
+      );
+    });
   }
 
-  /** Resolves when there is such a report of each client. The error at the deadline lists all reports. */
-  async function reported(result: string, talks: object): Promise<void> {
-    const look = () => {
-      const missing = Object.keys(talks).filter((name) => !reports.has(`${result} ${name}`));
-      assert.deepEqual(missing, [], [...reports].join("\n"));
-      return true;
-    };
-    await until(look, { what: `all to be ${result}`, timeoutMs: 30_000 });
+  for (const [name, turns] of Object.entries(UNCHANGED)) {
+    it(`changes nothing in ${name}`, () => {
+      const talk = task.connect();
+      for (const turn of turns) assert.equal(take(talk, turn), turn.text);
+    });
   }
 
-  it("leaves with a complete answer if it speaks HTTP/1, and stays otherwise", async () => {
-    const { pid = 0 } = start(server, SERVE);
-    await until(() => reports.has("ready"), { what: "the server" });
-    await requests.observe(pid, []);
-    start(client, CONNECT);
-    await reported("served", { ...LEAVING, ...STAYING });
-    await requests.closeAfterAnswers(pid);
-    await reported("left", LEAVING);
-    for (const line of reports) if (line.startsWith("served")) reports.delete(line);
-    await reported("served", STAYING);
-    const ends = [...reports].filter((line) => !/^(served|ready)/.test(line)).sort();
-    assert.deepEqual(
-      ends,
-      Object.keys(LEAVING)
-        .map((name) => `left ${name}`)
-        .sort(),
-    );
+  it("changes nothing in a connection that it has opened", () => {
+    const talk = task.connectOutwards();
+    for (const turn of [asks(OK), answers(GET), asks(OK)]) {
+      assert.equal(take(talk, turn), turn.text);
+    }
+  });
+
+  it("changes only that header in random pipelines", async () => {
+    assert.ok((await talkAtRandom(task, true)) > 0, "no connection was asked to close");
+  });
+
+  it("leaves a file unchanged that it sends with sendfile", (t) => {
+    const directory = mkdtempSync(join(tmpdir(), "weft-busy-"));
+    t.after(() => rmSync(directory, { recursive: true }));
+    const path = join(directory, "response");
+    writeFileSync(path, OK);
+    const talk = task.connect();
+    talk.ask(GET);
+    const file = openSync(path, "r");
+    assert.equal(sendfile(talk.server, file, null, OK.length), OK.length);
+    closeSync(file);
+    assert.equal(read(talk.client, OK.length), closing(OK));
+    assert.equal(readFileSync(path, "latin1"), OK);
+  });
+
+  describe("with a client that loses segments", () => {
+    before(() => ip("netns", "exec", task.pair.server, ...offloadCommand("eth0", "tx", false)));
+
+    it("repeats the changed text with right checksums, also from its middle", () => {
+      const client = new RawClient(task);
+      client.send(GET);
+      write(task.accept(), OK);
+      assert.equal(client.receive(0), closing(OK));
+      // The reasons for the change are gone when TCP repeats the response.
+      client.send(GET + GET, GET.length);
+      assert.equal(client.receive(0), closing(OK));
+      client.acknowledge(VALUE_AT + 3, 2 * GET.length);
+      assert.equal(client.receive(VALUE_AT + 3), closing(OK).slice(VALUE_AT + 3));
+    });
+
+    it("repeats unchanged text unchanged", () => {
+      const client = new RawClient(task);
+      client.send(`${UPLOAD}a`);
+      write(task.accept(), OK);
+      assert.equal(client.receive(0), OK);
+      client.send(`${UPLOAD}ab`, UPLOAD.length + 1);
+      assert.equal(client.receive(0), OK);
+    });
+
+    it("changes nothing while a later request has arrived in part", () => {
+      const client = new RawClient(task);
+      client.send(GET);
+      client.send(GET + GET, GET.length + 5);
+      write(task.accept(), OK);
+      assert.equal(client.receive(0), OK);
+    });
   });
 });

@@ -5,13 +5,9 @@ import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { runIn, sandboxAccess } from "../../datapath/overlay/sandbox-access.ts";
 import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
-import {
-  closeAfterAnswers,
-  connectionsOf,
-  rememberAnswers,
-  resetConnections,
-} from "../../datapath/requests/connections.ts";
+import { connectionsOf, resetConnections } from "../../datapath/requests/connections.ts";
 import type { Connection } from "../../datapath/requests/socket-diag.ts";
+import { closeAfterAnswers, followRequests } from "../../datapath/requests/task-programs.ts";
 import { runTool } from "../../datapath/run.ts";
 import { type AnsweringTask, answerThroughMesh } from "../../datapath/task-answers.ts";
 import { leaveUntracked, mayTranslate } from "../../datapath/task-conntrack.ts";
@@ -21,7 +17,7 @@ export type ConnectionKey = string;
 
 export interface TaskRequests {
   /**
-   * Prepares the kernel for the connections of a task that starts, given its first process. It records the responses, and
+   * Prepares the kernel for the connections of a task that starts, given its first process. It counts the requests, and
    * tracks no connections of `addresses`, which are the task's own for published ports.
    */
   observe(pid: number, addresses: readonly string[]): Promise<void>;
@@ -71,7 +67,7 @@ export function taskRequests(log: Logger, clock = systemClock): TaskRequests {
     });
   return {
     observe: async (pid, addresses) => {
-      await attach(pid, rememberAnswers);
+      await attach(pid, followRequests);
       if (addresses.length === 0) return;
       await attach(pid, async (namespace) => {
         if (await mayTranslate(pid)) return;

@@ -6,7 +6,7 @@ import { constants } from "node:os";
 import koffi from "../../base/koffi.ts";
 import { writeU32 } from "../netlink/message.ts";
 import { done, LIBRARY } from "./bpf-object.ts";
-import { type Direction, type ProgramHook, u32At } from "./program-hook.ts";
+import { type Direction, type Order, type ProgramHook, u32At } from "./program-hook.ts";
 
 const { EEXIST, EINVAL, ENODEV, ENOENT } = constants.errno;
 /** Kernels answer EINVAL if the link has no queueing discipline, or is gone. */
@@ -23,7 +23,8 @@ const ID_AT = 16;
 const HANDLE = 1;
 const PRIORITY = 0x5746;
 
-export function clsactHook(direction: Direction): ProgramHook {
+export function clsactHook(direction: Direction, order: Order = "usual"): ProgramHook {
+  const priority = order === "first" ? PRIORITY - 1 : PRIORITY;
   const library = koffi.load(LIBRARY);
   const create = library.func("int bpf_tc_hook_create(void *hook)");
   const attach = library.func("int bpf_tc_attach(void *hook, void *options)");
@@ -31,7 +32,7 @@ export function clsactHook(direction: Direction): ProgramHook {
   const query = library.func("int bpf_tc_query(void *hook, void *options)");
   const at = (link: number) => struct(HOOK_BYTES, [link, POINTS[direction]]);
   const ids = (link: number): readonly number[] => {
-    const options = struct(OPTIONS_BYTES, [0, 0, 0, HANDLE, PRIORITY]);
+    const options = struct(OPTIONS_BYTES, [0, 0, 0, HANDLE, priority]);
     const answer: number = query(at(link), options);
     if (ABSENT.includes(answer)) return [];
     done("list the programs of a link", answer);
@@ -43,12 +44,12 @@ export function clsactHook(direction: Direction): ProgramHook {
       const made: number = create(at(link));
       if (made === -ENODEV) return;
       if (made !== -EEXIST) done("add a hook for programs to a link", made);
-      const options = [program, BPF_TC_F_REPLACE, 0, HANDLE, PRIORITY];
+      const options = [program, BPF_TC_F_REPLACE, 0, HANDLE, priority];
       const answer: number = attach(at(link), struct(OPTIONS_BYTES, options));
       if (answer !== -ENODEV) done("attach a program", answer);
     },
     detach(program, link) {
-      const answer: number = detach(at(link), struct(OPTIONS_BYTES, [0, 0, 0, HANDLE, PRIORITY]));
+      const answer: number = detach(at(link), struct(OPTIONS_BYTES, [0, 0, 0, HANDLE, priority]));
       if (!ABSENT.includes(answer)) done("detach a program", answer);
     },
   };

@@ -3,6 +3,9 @@
 /** Of the packets, as the host sees them. */
 export type Direction = "ingress" | "egress";
 
+/** A program in the place "first" runs before Weft's other program at the link. */
+export type Order = "first" | "usual";
+
 export interface ProgramHook {
   /** The IDs of a link's programs. None if the link is gone. */
   ids(link: number): readonly number[];

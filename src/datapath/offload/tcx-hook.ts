@@ -3,17 +3,25 @@ import { constants } from "node:os";
 import { SystemError } from "../../base/errors.ts";
 import koffi from "../../base/koffi.ts";
 import { done, LIBRARY } from "./bpf-object.ts";
-import { type Direction, LOOPBACK, type ProgramHook, u32, u32At } from "./program-hook.ts";
+import {
+  type Direction,
+  LOOPBACK,
+  type Order,
+  type ProgramHook,
+  u32,
+  u32At,
+} from "./program-hook.ts";
 
 const { EINVAL, ENODEV, ENOENT, EPERM } = constants.errno;
 /** From linux/bpf.h. */
 const TYPES: Readonly<Record<Direction, number>> = { ingress: 46, egress: 47 };
+const BPF_F_BEFORE = 8;
 /** The kernel's limit for one link. */
 const PROGRAMS_MAX = 64;
 const U32_BYTES = 4;
 
 /** Undefined if the kernel is older. Throws if the process has no permission. */
-export function tcxHook(direction: Direction): ProgramHook | undefined {
+export function tcxHook(direction: Direction, order: Order = "usual"): ProgramHook | undefined {
   const library = koffi.load(LIBRARY);
   const call = (prototype: string) => library.func(prototype);
   const attach = call("int bpf_prog_attach(int program, int link, int type, uint32_t flags)");
@@ -38,7 +46,7 @@ export function tcxHook(direction: Direction): ProgramHook | undefined {
       return Array.from({ length: u32At(count, 0) }, (_, at) => u32At(ids, at * U32_BYTES));
     },
     attach(program, link) {
-      const answer: number = attach(program, link, type, 0);
+      const answer: number = attach(program, link, type, order === "first" ? BPF_F_BEFORE : 0);
       if (answer !== -ENODEV) done("attach a program", answer);
     },
     detach(program, link) {

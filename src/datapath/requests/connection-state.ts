@@ -13,7 +13,7 @@ export interface ConnectionState {
   readonly receivedMs: number;
   /** Time since the last data to the client. */
   readonly sentMs: number;
-  /** Undefined where Weft's eBPF program has not seen the connection. */
+  /** Undefined unless Weft's eBPF programs have seen the task accept the connection, and its first byte. */
   readonly record: ConnectionRecord | undefined;
 }
 

@@ -1,17 +1,10 @@
-/**
- * Finds the connections of a container that have no request in progress, and closes them. Clients keep such connections
- * for later requests, and open a new one when it is gone.
- */
-import { gunzipSync } from "node:zlib";
+/** Lists the TCP connections of a task with their records, and resets single ones. */
 import { CallError, libc } from "../../base/libc.ts";
 import { inNetworkNamespace } from "../../base/netns.ts";
 import { AF_INET, AF_INET6 } from "../../base/sockets.ts";
 import { answerTo, errnosOf } from "../netlink/answers.ts";
 import { errnoOf, NLM_F_ACK, NLM_F_DUMP } from "../netlink/message.ts";
 import { openNetlinkSocket } from "../netlink/netlink-socket.ts";
-import { type LoadedObject, loadObject } from "../offload/bpf-object.ts";
-import { attachToEgress } from "./egress-program.ts";
-import { OBJECT } from "./gen/answers.ts";
 import {
   type Connection,
   connectionsIn,
@@ -23,31 +16,6 @@ import {
 const NETLINK_SOCK_DIAG = 4;
 /** The kernel fills a buffer up to this size. */
 const LIST_BYTES = 32_768;
-
-let loading: Promise<LoadedObject> | undefined;
-
-/**
- * Makes the kernel record the last response on each TCP connection of this network namespace (answers.c). Throws if the
- * kernel does not support it.
- */
-export async function rememberAnswers(namespace: string): Promise<void> {
-  const descriptor = (await loaded()).program("weft_answers_out");
-  attachToEgress({ descriptor, isSecond: false }, namespace);
-}
-
-/**
- * Writes "Connection: close" into the next HTTP/1 response on each TCP connection of this network namespace. The client
- * then sends its next request on another connection, so no request is lost. Throws if the kernel does not support it.
- */
-export async function closeAfterAnswers(namespace: string): Promise<void> {
-  const descriptor = (await loaded()).program("weft_answers_last");
-  attachToEgress({ descriptor, isSecond: true }, namespace);
-}
-
-function loaded(): Promise<LoadedObject> {
-  loading ??= loadObject(gunzipSync(Buffer.from(OBJECT, "base64")));
-  return loading;
-}
 
 /** The established TCP connections of a network namespace. Throws if the kernel does not list them. */
 export async function connectionsOf(namespace: string): Promise<readonly Connection[]> {
@@ -77,7 +45,7 @@ async function listed(fd: number, family: number): Promise<readonly Connection[]
 }
 
 /**
- * Resets idle connections, and returns them without those that have got a request since they were listed. Clients notice
+ * Resets connections, and returns them without those that have received data since they were listed. Clients notice
  * it at once. If the kernel cannot reset connections, they stay open.
  */
 export async function resetConnections(

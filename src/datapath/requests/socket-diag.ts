@@ -14,8 +14,8 @@ import {
   type Span,
   writeU32,
 } from "../netlink/message.ts";
-import type { ConnectionRecord, ConnectionState } from "./connection-state.ts";
-import { decodeAnswer, isCompleteResponse, type LastAnswer } from "./http-answer.ts";
+import type { ConnectionState } from "./connection-state.ts";
+import { decodeRecord } from "./record.ts";
 
 const SOCK_DIAG_BY_FAMILY = 20;
 const SOCK_DESTROY = 21;
@@ -64,7 +64,7 @@ export function listMessage(family: number, sequence: number, flags: number): Bu
   return request(SOCK_DIAG_BY_FAMILY, flags, sequence, [body, values]);
 }
 
-/** Asks for the present state of one connection, without its last answer. */
+/** Asks for the present state of one connection, without its record. */
 export function stateMessage({ family, identity }: Connection, sequence: number): Buffer {
   const body = identified(family, identity);
   body.writeUInt8(1 << (INET_DIAG_INFO - 1), 2);
@@ -108,7 +108,8 @@ function connectionIn(bytes: Buffer, { at, end }: Span): Connection {
   const from = at + IDENTITY_IN_ANSWER;
   const identity = Buffer.from(bytes.subarray(from, from + IDENTITY_BYTES));
   const received = info === undefined ? 0 : readU64(bytes, info.at + BYTES_RECEIVED_AT);
-  const answer = answerIn(bytes, find(bytes, attributes, INET_DIAG_SK_BPF_STORAGES));
+  const sent = info === undefined ? 0 : readU64(bytes, info.at + BYTES_ACKED_AT);
+  const values = valuesIn(bytes, find(bytes, attributes, INET_DIAG_SK_BPF_STORAGES));
   return {
     family,
     identity,
@@ -117,30 +118,20 @@ function connectionIn(bytes: Buffer, { at, end }: Span): Connection {
     unreadBytes: readU32(bytes, at + RQUEUE_AT),
     unsentBytes: readU32(bytes, at + WQUEUE_AT),
     received,
-    sent: info === undefined ? 0 : readU64(bytes, info.at + BYTES_ACKED_AT),
+    sent,
     receivedMs: info === undefined ? 0 : readU32(bytes, info.at + LAST_DATA_RECEIVED_AT),
     sentMs: info === undefined ? 0 : readU32(bytes, info.at + LAST_DATA_SENT_AT),
-    record: answer && recordOf(answer, received),
+    record: values.flatMap((value) => decodeRecord(value, { received, sent }) ?? [])[0],
   };
 }
 
-/** The program counts no requests, so the client's bytes stand for them. */
-function recordOf(answer: LastAnswer, received: number): ConnectionRecord {
-  const unansweredBytes = (received - answer.received) >>> 0;
-  if (answer.head === "" || answer.head.startsWith(" 101", "HTTP/1.1".length)) {
-    return { protocol: "other", unansweredBytes };
-  }
-  const finished = received - unansweredBytes - Number(!isCompleteResponse(answer));
-  return { protocol: "http1", requests: received, finished, unansweredBytes };
-}
-
-/** Finds Weft's value. Other programs may have stored values at the socket, too. */
-function answerIn(bytes: Buffer, storages: Span | undefined): LastAnswer | undefined {
+/** The values that eBPF programs have stored at the socket. Other programs than Weft's may have some, too. */
+function valuesIn(bytes: Buffer, storages: Span | undefined): readonly Buffer[] {
   const storage = find(bytes, storages, SK_DIAG_BPF_STORAGE);
-  if (storages === undefined || storage === undefined) return undefined;
+  if (storages === undefined || storage === undefined) return [];
   const value = find(bytes, storage, SK_DIAG_BPF_STORAGE_MAP_VALUE);
-  const answer = value && decodeAnswer(bytes.subarray(value.at, value.end));
-  return answer ?? answerIn(bytes, { at: aligned(storage.end), end: storages.end });
+  const later = valuesIn(bytes, { at: aligned(storage.end), end: storages.end });
+  return value === undefined ? later : [bytes.subarray(value.at, value.end), ...later];
 }
 
 /** Each word of the address is printed as a number of the host's byte order, as in /proc/net/tcp. */

@@ -7,7 +7,7 @@ import { basename, dirname, join } from "node:path";
 const ROOT = new URL("../../../..", import.meta.url).pathname;
 
 /** Each source file, and the module that contains its object file. */
-export const PROGRAMS = ["offload/forward.c", "overlay/frames.c", "requests/answers.c"].map(
+export const PROGRAMS = ["offload/forward.c", "overlay/frames.c", "requests/http1.c"].map(
   (name) => {
     const source = join(ROOT, "src/datapath", name);
     return { name, source, module: join(dirname(source), "gen", `${basename(name, ".c")}.ts`) };
