@@ -21,9 +21,15 @@ export function isSucceededAtOnce({ status, spec }: Task): boolean {
   return status.interrupted === true && condition !== "none" && delay === 0;
 }
 
-/** Whether the node can run tasks. Down and drained nodes cannot. */
+/** Whether the node can run new tasks. Down, unattended and drained nodes cannot. */
 export function isUsable(node: Node | undefined): node is Node {
-  return node !== undefined && node.status.state !== "down" && node.spec.availability !== "drain";
+  if (node === undefined || node.status.state === "down" || isUnattended(node)) return false;
+  return node.spec.availability !== "drain";
+}
+
+/** Whether the node's host answers, and its daemon has been away for long. Its tasks run, but none starts or stops. */
+export function isUnattended({ status }: Node): boolean {
+  return status.state === "unknown" && status.lostTasks !== undefined;
 }
 
 /** Whether the node is unreachable and may return with its tasks. */
@@ -42,14 +48,21 @@ export function isOutOfService(node: Node): boolean {
   return node.status.state === "down" && survivorsOn(node) === undefined;
 }
 
-/** Whether the task's node is down, and does not report that the task still runs. */
+/** Whether the task's node is not ready, and there is no sign that the task still runs. */
 export function isDownWith(task: Task, node: Node | undefined): boolean {
-  return node?.status.state === "down" && survivorsOn(node)?.includes(task.id) !== true;
+  if (node?.status.state === "down") return survivorsOn(node)?.includes(task.id) !== true;
+  if (node?.status.state !== "unknown") return false;
+  // The runtime was away before the daemon went away too.
+  const { runtimeProblem, survivingTasks = [] } = node.description ?? {};
+  if (runtimeProblem !== undefined && !survivingTasks.includes(task.id)) return true;
+  const { lostTasks } = node.status;
+  if (lostTasks === undefined) return false;
+  return task.status.state !== "running" || lostTasks.includes(task.id);
 }
 
 /** Whether the task is unreachable with its node, and may return. */
 export function isAwayWith(task: Task, node: Node | undefined): boolean {
-  return isAway(node) && isDownWith(task, node);
+  return node !== undefined && isDownWith(task, node) && !hasLeft(node);
 }
 
 function survivorsOn(node: Node): readonly string[] | undefined {

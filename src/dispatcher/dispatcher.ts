@@ -33,15 +33,16 @@ import { KernelSurvey } from "./kernel-survey.ts";
 import { KeySpread } from "./key-spread.ts";
 import { LogBroker } from "./log-broker.ts";
 import { managersIn, trustIn } from "./manager-facts.ts";
-import { runningEndpoints } from "./mesh/queries.ts";
+import { isWaitedFor, runningEndpoints } from "./mesh/queries.ts";
 import { type AcceptedStream, NodeFrames } from "./node-frames.ts";
 import type { NodeSession } from "./node-session.ts";
 import { NodeUpdates } from "./node-updates.ts";
 import { Heartbeats } from "./nodes/heartbeat.ts";
-import { NodeLiveness, type Verdict } from "./nodes/liveness.ts";
+import { NodeLiveness } from "./nodes/liveness.ts";
+import type { Verdict } from "./nodes/liveness-step.ts";
 import { NetworkDiagnosis } from "./nodes/network-diagnosis.ts";
 import { markAllUnknown } from "./nodes/node-writes.ts";
-import { stateOf, Verdicts } from "./nodes/verdicts.ts";
+import { Verdicts } from "./nodes/verdicts.ts";
 import { ReportWriter } from "./report-writer.ts";
 import { DriverSecrets } from "./secrets/driver-secrets.ts";
 
@@ -102,6 +103,7 @@ export class Dispatcher implements Startable {
         managersIn(store.view()).some(
           ({ nodeId = "" }) => (sessions.get(nodeId)?.applied ?? 0) > 0,
         ),
+      isWaitedFor: (nodeID) => isWaitedFor(store.view(), nodeID),
       onVerdict: (nodeID, verdict) => this.#onVerdict(nodeID, verdict),
       onEvidence: (nodeID) => this.#updates.markNode(nodeID),
       requestHeartbeat: (nodeID) => {
@@ -128,16 +130,22 @@ export class Dispatcher implements Startable {
     });
   }
 
-  /** Marks all nodes `unknown` until they reconnect, because the stored state may be old. */
-  async start(): Promise<void> {
+  /**
+   * After an election the stored states are recent, and hold while the nodes reconnect. The only manager may have been off
+   * for long, so it marks all nodes `unknown`.
+   */
+  async start({ isElected = false } = {}): Promise<void> {
     // Comes first. Any write starts a pass, which would otherwise expect no confirmations and release every stopping task.
     for (const node of this.#store.view().list("node")) {
-      if (node.status.state !== "down" || lacksRuntime(node)) this.#liveness.await(node.id);
-      else if (!hasLeft(node)) this.#liveness.rememberDown(node.id);
+      const { id, status } = node;
+      if (isElected && status.state === "ready") this.#liveness.remember(id, "ready");
+      else if (status.state !== "down" || lacksRuntime(node))
+        this.#liveness.remember(id, "awaited");
+      else if (!hasLeft(node)) this.#liveness.remember(id, "down");
     }
     this.#unsubscribe = this.#store.subscribe((event) => this.#onEvent(event));
     try {
-      await markAllUnknown(this.#store);
+      if (!isElected) await markAllUnknown(this.#store);
       await this.#attachments.releaseOrphans();
     } catch (error) {
       // The manager starts in spite of a full disk. Nodes that do not return are detected by their silence.
@@ -229,10 +237,9 @@ export class Dispatcher implements Startable {
   }
 
   #onVerdict(nodeID: string, verdict: Verdict): void {
-    const state = stateOf(verdict);
     // A silent node whose endpoints answer is judged repeatedly. One warning is enough.
     const known = this.#store.view().get("node", nodeID as NodeID)?.status.state;
-    const level = known === state ? "debug" : "warn";
+    const level = known === verdict.kind ? "debug" : "warn";
     this.#log[level]("node does not answer", {
       nodeID,
       verdict: verdict.kind,

@@ -84,7 +84,7 @@ export class LeaderRole implements Startable {
 
   async start(): Promise<void> {
     this.#loops = startControlLoops({ ...this.#components, hostRoutes: readHostRoutes });
-    await this.dispatcher.start();
+    await this.dispatcher.start({ isElected: this.#components.replicated() !== undefined });
     await this.gossipKeys.start();
     this.tunnelKeys.start();
     this.rootRotator.start();

@@ -64,7 +64,11 @@ export function hasMoved(task: Task, old: Task): boolean {
 
 /** Whether the node is as reachable as before. */
 export function isSameState(node: Node, old: Node): boolean {
-  return node.status.state === old.status.state && isOutOfService(node) === isOutOfService(old);
+  return (
+    node.status.state === old.status.state &&
+    isOutOfService(node) === isOutOfService(old) &&
+    sameValue(node.status.lostTasks, old.status.lostTasks)
+  );
 }
 
 /** Whether a node's change matters to no task. */

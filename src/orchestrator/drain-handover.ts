@@ -5,7 +5,7 @@
  */
 import { keepsData } from "../cluster/failover.ts";
 import { isJob, isTaskStateAtLeast, type Node, type Task } from "../cluster/objects.ts";
-import { isDownWith, isWanted } from "../cluster/task-lifecycle.ts";
+import { isDownWith, isUnattended, isWanted } from "../cluster/task-lifecycle.ts";
 import { mayReclaim } from "./failover.ts";
 import type { PlacementRules, ServiceContext } from "./service-context.ts";
 import { hasEnded, isOutOfReach, isRunning, isServing, type Slot } from "./slots.ts";
@@ -141,7 +141,8 @@ function lacksAddress({ status }: Task): boolean {
  * not count.
  */
 export function isHopeless({ nodes }: Pick<ServiceContext, "nodes">, task: Task): boolean {
-  return isRefused(task) && [...nodes.values()].every(({ status }) => status.state !== "unknown");
+  const isConnecting = (node: Node) => node.status.state === "unknown" && !isUnattended(node);
+  return isRefused(task) && ![...nodes.values()].some(isConnecting);
 }
 
 /**

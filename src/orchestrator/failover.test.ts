@@ -266,3 +266,96 @@ for (const [what, mount, isDrained] of [
     assert.equal(cluster.spread("db"), "n2:1");
   });
 }
+
+/** The daemon of n1 has been away for long, and its host answers. */
+async function unattend(cluster: SimulatedCluster, lostTasks: readonly string[] = []) {
+  await cluster.store.update((tx) => {
+    const node = tx.get("node", "n1");
+    assert.ok(node);
+    tx.put("node", { ...node, status: { ...node.status, state: "unknown", lostTasks } });
+  });
+  await cluster.settle();
+}
+
+const updateOf = (cluster: SimulatedCluster) =>
+  cluster.store.view().get("service", "db")?.updateStatus;
+
+test("a node without its daemon keeps its tasks until they do not answer, and gets no new ones", async () => {
+  await using cluster = await database();
+  await unattend(cluster);
+  await cluster.createService({ id: "new", replicas: 9 });
+  await cluster.advance(DAY_MS);
+  assert.deepEqual([cluster.spread("db"), cluster.spread("new")], ["n1:1", "n2:9"]);
+  await unattend(cluster, [only(cluster).id]);
+  await assertMovesAfter(cluster, WAIT_MS);
+});
+
+test("a task that a node without its daemon has not started moves", async () => {
+  await using cluster = await SimulatedCluster.of(["n1", "n2"]);
+  cluster.slow.add("n1");
+  await cluster.createService({ id: "db", replicas: 2 });
+  await unattend(cluster);
+  assert.equal(cluster.spread("db"), "n2:2");
+});
+
+test("a daemon that stops after its Engine does not revive its tasks", async () => {
+  await using cluster = await database();
+  await cluster.store.update((tx) => {
+    const node = tx.get("node", "n1");
+    assert.ok(node?.description);
+    const description = { ...node.description, runtimeProblem: "away" };
+    const status = { ...node.status, state: "down", message: "away" } as const;
+    tx.put("node", { ...node, description, status });
+  });
+  await assertMovesAfter(cluster, WAIT_MS);
+  await cluster.changeNode("n1", { state: "unknown" });
+  assert.equal(cluster.spread("db"), "n2:1");
+});
+
+test("an update replaces tasks without data on a node without its daemon", async () => {
+  await using cluster = await database({}, []);
+  await unattend(cluster);
+  await update(cluster);
+  await cluster.advance(5_000);
+  assert.deepEqual([cluster.spread("db"), updateOf(cluster)?.state], ["n2:1", "completed"]);
+});
+
+test("an update of a global service passes a node whose daemon goes away meanwhile", async () => {
+  await using cluster = await SimulatedCluster.of(["n1", "n2"]);
+  await cluster.createService({ id: "db", global: true, task: { containerSpec: { image: "v1" } } });
+  const images = () => cluster.running("db").map(({ spec }) => spec.containerSpec.image);
+  await cluster.changeNode("n1", { state: "unknown" });
+  await update(cluster);
+  await unattend(cluster);
+  await cluster.advance(5_000);
+  assert.deepEqual([images(), updateOf(cluster)?.state], [["v1", "v2"], "completed"]);
+  await cluster.changeNode("n1", { state: "ready" });
+  await cluster.advance(5_000);
+  assert.deepEqual(images(), ["v2", "v2"]);
+});
+
+for (const when of ["before", "during"]) {
+  test(`an update pauses if the daemon of a task with data goes away ${when} it`, async () => {
+    await using cluster = await database();
+    cluster.slow.add("n1");
+    if (when === "during") await update(cluster);
+    await unattend(cluster);
+    if (when === "before") await update(cluster);
+    await cluster.advance(59_999);
+    assert.equal(updateOf(cluster)?.state, "updating");
+    await cluster.advance(DAY_MS);
+    assert.match(updateOf(cluster)?.message ?? "", /^update paused: node n1 cannot stop task/);
+    assert.equal(tasksOf(cluster).filter(({ status }) => status.state === "running").length, 1);
+    cluster.slow.clear();
+    await cluster.changeNode("n1", { state: "ready" });
+    await change(cluster, () => ({}));
+    assert.equal(only(cluster).spec.containerSpec.image, "v2");
+  });
+}
+
+test("a drain of a node without its daemon ends", async () => {
+  await using cluster = await database();
+  await unattend(cluster);
+  await cluster.changeNode("n1", { availability: "drain" });
+  await assertMovesAfter(cluster, 80_000);
+});

@@ -15,7 +15,7 @@ export function missedOf(context: ServiceContext, tasks: readonly Task[]): numbe
   const clean = wanted.filter((task) => !isDirty(context, task));
   const moved = clean.filter((task) => task.orchestration?.origin === "move");
   const made = clean.filter((task) => task.orchestration?.origin === "update");
-  const coming = [...made, ...moved].filter(isComing);
+  const coming = [...made, ...moved].filter((task) => isDue(context, task));
   const refused = coming.filter((task) => isHopeless(context, task));
   // Only the number counts, since any of them can take the next free node.
   const excused = moved.length + wanted.filter(isExcused).length;
@@ -37,6 +37,11 @@ export function isExcusedAfter(
 
 export function isComing(task: Task): boolean {
   return isWanted(task) && !isTaskStateAtLeast(task.status.state, "running");
+}
+
+/** Whether an update waits for the task to run. A global service's task on an absent node has no other place. */
+export function isDue({ nodes }: ServiceContext, task: Task): boolean {
+  return isComing(task) && !(task.slot === undefined && isOutOfReach(task, nodes));
 }
 
 export function isDirty({ service, nodes }: ServiceContext, task: Task): boolean {

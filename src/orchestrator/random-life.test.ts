@@ -24,6 +24,7 @@ const operation = fc.record({
     "activate",
     "down",
     "up",
+    "lock",
     "join",
     "leave",
     "wait",
@@ -180,6 +181,14 @@ async function apply(cluster: SimulatedCluster, { kind, pick, amount }: Operatio
       return;
     case "up":
       if (node) await cluster.changeNode(node.id, { state: "ready" });
+      return;
+    case "lock":
+      await cluster.store.update((tx) => {
+        const known = tx.get("node", node?.id ?? "");
+        if (known === undefined) return;
+        const lostTasks = task !== undefined && amount > 2 ? [task.id] : [];
+        tx.put("node", { ...known, status: { ...known.status, state: "unknown", lostTasks } });
+      });
       return;
     case "join":
       await cluster.store.update((tx) => tx.put("node", makeNode({ id: `n${number + 10}` })));

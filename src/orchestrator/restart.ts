@@ -159,7 +159,7 @@ function leave(
 function mayEndThere({ nodes, service }: ServiceContext, task: Task): boolean {
   const node = nodes.get(task.nodeID ?? "");
   if (hasEnded(task) || node === undefined || hasLeft(node)) return false;
-  return isJob(service.spec) || node.status.state === "down";
+  return isJob(service.spec) || node.status.state === "down" || isOutOfReach(task, nodes);
 }
 
 /** How the last replacement of a task on an absent node has ended. Undefined while one runs or is about to. */

@@ -80,6 +80,7 @@ function turnOf(
   const isNext =
     isPrepared(replacement) ||
     (isHopeless(context, replacement) &&
+      !isOutOfReach(replacement, context.nodes) &&
       hasPlace(context, replacement) &&
       holdAddressesFor(wanted, replacement));
   if (!isStopFirst(context.service) || !isNext || !isDelayOver(context, replacement)) {

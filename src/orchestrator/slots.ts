@@ -2,8 +2,9 @@
 import { assert } from "../base/assert.ts";
 import type { InParts } from "../base/in-parts.ts";
 import { onceForEach } from "../base/memo.ts";
+import { keepsData } from "../cluster/failover.ts";
 import { isTerminal, type Node, type Task, type TaskState } from "../cluster/objects.ts";
-import { isAwayWith, isOver, isWanted } from "../cluster/task-lifecycle.ts";
+import { isAwayWith, isOver, isUnattended, isWanted } from "../cluster/task-lifecycle.ts";
 import type { SlotOrNode } from "./service-context.ts";
 
 export interface Slot {
@@ -93,12 +94,13 @@ export function byAge(a: Task, b: Task): number {
   );
 }
 
-/** Whether no task has to wait for this one's end: it has stopped, or its node is down. */
+/** Whether no task has to wait for this one's end: it has stopped, or its node will not report that. */
 export function hasStopped(task: Task, nodes: ReadonlyMap<string, Node>): boolean {
   if (isOver(task)) return true;
   if (task.nodeID === undefined) return false;
   const node = nodes.get(task.nodeID);
-  return node === undefined || node.status.state === "down";
+  if (node === undefined || node.status.state === "down" || isAwayWith(task, node)) return true;
+  return isUnattended(node) && !keepsData(task.spec);
 }
 
 /** Whether the task's node is unreachable. It may return with the task. */

@@ -17,7 +17,7 @@ import {
 } from "../cluster/objects.ts";
 import { isWanted } from "../cluster/task-lifecycle.ts";
 import { atHomeOf, isWaiting, mayReclaim } from "./failover.ts";
-import { isComing, isDirty, isExcusedAfter, missedOf } from "./missed.ts";
+import { isComing, isDirty, isDue, isExcusedAfter, missedOf } from "./missed.ts";
 import { isSettled, shouldRestart } from "./restart.ts";
 import { configOf, NEW_TASKS_MAX, newTask, type ServiceContext } from "./service-context.ts";
 import {
@@ -32,6 +32,8 @@ import {
 } from "./slots.ts";
 
 const MONITOR_MS = 5_000;
+/** An update pauses after this if it needs a node whose daemon or Engine is away while its task continues. */
+const STALL_MS_MAX = 60_000;
 
 export interface UpdatePlan {
   readonly tasks: readonly Task[];
@@ -62,7 +64,29 @@ export function* updateStep(
   const judged = judge({ ...context, service }, progress);
   if (judged.updateStatus?.state !== service.updateStatus?.state)
     return { tasks: noted, service: judged };
+  const stall = isUnderWay(judged.updateStatus) ? stallOf(context, noted, progress) : undefined;
+  if (stall !== undefined) return { tasks: noted, service: paused(judged, stall) };
   return advance({ ...context, service: judged }, noted, progress);
+}
+
+/** Why the update cannot continue: each slot in its way has a task with a wait, which runs on a node that cannot stop it. */
+function stallOf(
+  context: ServiceContext,
+  tasks: readonly Task[],
+  { dirty, made }: Progress,
+): string | undefined {
+  const { nodes, deadlines } = context;
+  const isStuck = (task: Task) =>
+    isWaiting(context, task) &&
+    !isOutOfReach(task, nodes) &&
+    deadlines.hasLasted(task.nodeID ?? "", STALL_MS_MAX);
+  const begun = new Set(made.filter(isComing).map(({ slot }) => slot));
+  const next =
+    begun.size === 0 ? dirty : slotsOf(tasks).filter((slot) => begun.has(slot.tasks[0]?.slot));
+  const stuck = next[0]?.tasks.find(isStuck);
+  if (stuck === undefined || !next.every((slot) => slot.tasks.some(isStuck))) return undefined;
+  const name = nodes.get(stuck.nodeID ?? "")?.description?.hostname ?? stuck.nodeID;
+  return `update paused: node ${name} cannot stop task ${stuck.id}, which must not run twice. Start or unlock the node's daemon and Engine, or drain the node. Then repeat the update`;
 }
 
 /** The service with an update in progress. Undefined if no task is out of date. */
@@ -166,7 +190,7 @@ function advance(context: ServiceContext, tasks: readonly Task[], progress: Prog
     return { tasks: replaceSlots(context, tasks, chosen, config), service };
   }
   const status = service.updateStatus;
-  if (inHand.some(isComing) || status === undefined || !isUnderWay(status)) {
+  if (inHand.some((task) => isDue(context, task)) || status === undefined || !isUnderWay(status)) {
     return { tasks, service };
   }
   const monitorMs = config.monitor === undefined ? MONITOR_MS : millisecondsOf(config.monitor);

@@ -121,6 +121,11 @@ export interface NodeStatus {
   readonly addr: string;
   /** The destination of VXLAN packets, if it differs from `addr`. */
   readonly dataPathAddr?: string;
+  /**
+   * Set in the state `unknown` when the daemon has been away for longer than a restart takes: the node's running tasks that do
+   * not answer probes.
+   */
+  readonly lostTasks?: readonly string[];
 }
 
 export interface Node extends ObjectMeta {

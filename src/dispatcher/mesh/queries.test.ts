@@ -20,7 +20,7 @@ function placeIn(network: typeof INGRESS, address: string): NetworkAttachment {
   return { network: { id: network.id, name: network.spec.name }, addresses: [address] };
 }
 
-test("what publishes is asked itself, and its host answers for what only networks' members reach", async () => {
+test("a task with a published port is probed itself, and its host answers for all others", async () => {
   const store = createMemoryStore();
   await store.update((tx) => {
     for (const network of [INGRESS, LAN]) tx.put("network", network);
@@ -43,5 +43,6 @@ test("what publishes is asked itself, and its host answers for what only network
       runningEndpoints(store.view(), nodeID).map(({ taskID, address }) => [taskID, address]),
     );
   assert.deepEqual(askedOn("n3"), { n3: "10.255.0.4" }, "a host that runs nothing leads clients");
-  assert.deepEqual(askedOn("n1"), { both: "10.255.0.9", inner: "10.255.0.2", mine: "10.255.0.2" });
+  const host = "10.255.0.2";
+  assert.deepEqual(askedOn("n1"), { both: "10.255.0.9", inner: host, alone: host, mine: host });
 });

@@ -2,6 +2,7 @@
 
 import type { TaskID } from "../../base/ids.ts";
 import { withoutPrefixLength } from "../../base/ip-address.ts";
+import { awaitsNode } from "../../cluster/failover.ts";
 import { isTaskStateAtLeast, type Network, type Task } from "../../cluster/objects.ts";
 import type { Snapshot } from "../../cluster/store.ts";
 import { isOver } from "../../cluster/task-lifecycle.ts";
@@ -58,7 +59,7 @@ function ingressAddressOf(snapshot: Snapshot, task: Task): string | undefined {
 }
 
 /**
- * Addresses to probe for a node's running tasks and its users' containers. Tasks in overlay networks only are unreachable
+ * Addresses to probe for a node's running tasks and its users' containers. Tasks without a published port are unreachable
  * from outside, so their host's address is probed. The same applies to a node without tasks, since its kernel still
  * forwards clients to other nodes.
  */
@@ -67,13 +68,17 @@ export function runningEndpoints(snapshot: Snapshot, nodeID: string): readonly P
   const target = (taskID: TaskID, address: string | undefined): readonly ProbeTarget[] =>
     address === undefined ? [] : [{ taskID, address }];
   const tasks = readableTasksOfNode(snapshot, nodeID)
-    .filter(({ status, networksAttachments }) => {
-      return status.state === "running" && networksAttachments.length > 0;
-    })
+    .filter(({ status }) => status.state === "running")
     .flatMap((task) => target(task.id, ingressAddressOf(snapshot, task) ?? host));
   const containers = attachmentsOfNode(snapshot, nodeID).flatMap(({ id }) =>
     target(asEndpoint(id), host),
   );
   const all = [...tasks, ...containers];
   return all.length > 0 ? all : target(nodeID as TaskID, host);
+}
+
+/** Whether tasks wait for the node before they are replaced. */
+export function isWaitedFor(snapshot: Snapshot, nodeID: string): boolean {
+  const node = snapshot.get("node", nodeID);
+  return readableTasksOfNode(snapshot, nodeID).some((task) => awaitsNode(task, node));
 }

@@ -1,9 +1,10 @@
 /** A node that goes silent, and one that comes back, over real connections: a host behind a cable that is pulled. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { FakeClock } from "../../base/clock.ts";
 import { UnavailableError } from "../../base/errors.ts";
 import type { Node } from "../../cluster/objects.ts";
-import { makeClusterSpec } from "../../cluster/testing/factories.ts";
+import { makeClusterSpec, makeNode } from "../../cluster/testing/factories.ts";
 import { CuttableProxy } from "../../node/testing/cuttable-proxy.ts";
 import {
   describeHost,
@@ -147,23 +148,29 @@ test("a node that dies and one that leaves while the disk is full are down once 
   await eventually("both down", () => states().every((state) => state === "down"));
 });
 
-test("a daemon that stays away is given up after Docker's patience; what is connected to its tasks goes on", async () => {
+test("an elected manager keeps the nodes' states, and the only manager does not after a restart", async () => {
+  await using cluster = await LoopbackCluster.start({ clock: new FakeClock() });
+  const state = () => cluster.store.view().get("node", "n1")?.status.state;
+  await cluster.store.update((tx) => tx.put("node", makeNode({ id: "n1" })));
+  for (const isElected of [true, false]) {
+    await cluster.stopManager();
+    await cluster.startManager({ isElected });
+    assert.equal(state(), isElected ? "ready" : "unknown");
+  }
+});
+
+test("a daemon that stays away keeps its serving tasks, also when the manager restarts", async () => {
   await using cluster = await LoopbackCluster.start({ cluster: FAST, answers: () => true });
   const [one, two] = [await cluster.startAgent("n1"), await cluster.startAgent("n2")];
   await publish(cluster, [one, two]);
   await one.session.stop();
-  await eventually("down", () => {
-    return cluster.store.view().get("node", one.nodeID)?.status.state === "down";
-  });
-  await eventually("draining", () => endpointState(two) === "draining");
-  const told = new Set<string | undefined>();
-  const onMesh = two.onMesh.bind(two);
-  two.onMesh = (mesh) => {
-    onMesh(mesh);
-    told.add(endpointState(two));
-  };
-  const again = cluster.startAgentWith(one.certificates, {});
-  await eventually("live again", () => endpointState(again) === "live");
-  await eventually("to the other one too", () => endpointState(two) === "live");
-  assert.deepEqual([...told], ["live"], "never gone: what is connected would be reset");
+  const status = () => cluster.store.view().get("node", one.nodeID)?.status;
+  await eventually("unattended", () => status()?.lostTasks !== undefined);
+  await cluster.stopManager();
+  await cluster.startManager();
+  assert.partialDeepStrictEqual(status(), { state: "unknown", lostTasks: [] });
+  assert.equal(endpointState(two), "live");
+  cluster.startAgentWith(one.certificates, {});
+  await eventually("ready", () => status()?.state === "ready");
+  assert.equal(status()?.lostTasks, undefined);
 });

@@ -14,7 +14,7 @@ export interface HeartbeatTiming {
   readonly periodMs: number;
   /** After this time without a heartbeat the node is checked at once. */
   readonly graceMs: number;
-  /** Docker's grace period. An unresponsive node whose tasks still answer has this long to return. */
+  /** Docker's grace period. After it, nothing waits for a silent daemon, and its tasks that do not answer are replaced. */
   readonly patienceMs: number;
 }
 

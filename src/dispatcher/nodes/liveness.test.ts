@@ -27,6 +27,9 @@ function setUp(init: Partial<Pick<NodeLivenessComponents, "timing">> = {}) {
     /** Whether a node answers the request for a heartbeat. */
     answers: false,
     hasMesh: true,
+    isWaitedFor: false,
+    /** Of the last verdict. */
+    lostTasks: undefined as readonly string[] | undefined,
   };
   const liveness = new NodeLiveness({
     clock,
@@ -42,7 +45,11 @@ function setUp(init: Partial<Pick<NodeLivenessComponents, "timing">> = {}) {
       world.endpoints.map((id) => ({ taskID: id as TaskID, address: world.addresses[id] ?? id })),
     hostAddress: (nodeID) => `host of ${nodeID}`,
     hasMesh: () => world.hasMesh,
-    onVerdict: (_nodeID, verdict) => verdicts.push(verdict.kind),
+    isWaitedFor: () => world.isWaitedFor,
+    onVerdict: (_nodeID, verdict) => {
+      verdicts.push(verdict.kind);
+      world.lostTasks = verdict.kind === "unknown" ? verdict.lostTasks : undefined;
+    },
     onEvidence: () => (world.evidence += 1),
     requestHeartbeat: (nodeID) => {
       world.requested += 1;
@@ -112,7 +119,7 @@ test("a dead host is down at the grace though it ran tasks", async () => {
   assert.deepEqual(liveness.evidence().answering, new Set());
 });
 
-test("a live host without its daemon keeps its tasks for Docker's grace period, and its connections after it", async () => {
+test("a live host without its daemon is not down for as long as a task answers", async () => {
   const { liveness, verdicts, world, pass } = setUp();
   world.endpoints = [T1, T2];
   world.answering = new Set([T1]);
@@ -129,12 +136,55 @@ test("a live host without its daemon keeps its tasks for Docker's grace period, 
   assert.deepEqual(new Set(verdicts), new Set(["unknown"]));
   await pass(11_000);
   assert.deepEqual(new Set(verdicts), new Set(["unknown"]));
-  await pass(2_500);
-  assert.equal(verdicts.at(-1), "down");
+  assert.equal(world.lostTasks, undefined, "a restarting daemon may still report the task's end");
+  await pass(60_000);
+  assert.deepEqual([new Set(verdicts), world.lostTasks], [new Set(["unknown"]), [T2]]);
   assert.deepEqual(liveness.evidence().answering, new Set([T1]));
   world.answering = new Set();
   await pass(1_100);
+  assert.equal(verdicts.at(-1), "down");
   assert.deepEqual(liveness.evidence().answering, new Set());
+});
+
+for (const [cutMs, isWaitedFor, state] of [
+  [6_000, false, "unknown"],
+  [25_000, true, "unknown"],
+  [25_000, false, "down"],
+] as const) {
+  test(`a host without its daemon is ${state} after a cut of ${cutMs} ms, if ${isWaitedFor ? "a" : "no"} task waits for it`, async () => {
+    const { liveness, verdicts, world, pass } = setUp();
+    Object.assign(world, { endpoints: [T1], answering: new Set([T1]), isWaitedFor });
+    liveness.connected("n1");
+    await pass(3_000);
+    world.answering = new Set();
+    await pass(cutMs);
+    assert.deepEqual(verdicts.splice(0), ["unknown", "down"]);
+    world.answering = new Set([T1]);
+    await pass(30_000);
+    assert.deepEqual([...new Set(verdicts)], state === "down" ? [] : [state]);
+  });
+}
+
+test("after an election a node stays ready for 5 s, and a host that answers is never down", async () => {
+  const { liveness, verdicts, world, pass } = setUp();
+  Object.assign(world, { endpoints: [T1], answering: new Set([T1]) });
+  liveness.remember("n1", "ready");
+  await pass(4_950);
+  assert.equal(verdicts.length, 0);
+  await pass(100);
+  assert.deepEqual(verdicts, ["unknown"]);
+  await pass(30_000);
+  assert.deepEqual([new Set(verdicts), world.lostTasks], [new Set(["unknown"]), []]);
+});
+
+test("after an election a node that the gossip reports as dead is down after 2 s", async () => {
+  const { liveness, verdicts, pass } = setUp();
+  liveness.remember("n1", "ready");
+  liveness.declaredDead("n1");
+  await pass(2_050);
+  assert.deepEqual(verdicts, ["down"]);
+  await pass(5_000);
+  assert.deepEqual(verdicts, ["down"]);
 });
 
 test("a host that dies while its daemon is away is down with its last endpoint", async () => {
@@ -200,8 +250,8 @@ test("a daemon that comes back in time was never away", async () => {
   assert.deepEqual(verdicts, []);
 });
 
-test("a daemon that is away may be back soon; while its host answers it is waited for until it is given up", async () => {
-  const { clock, liveness, verdicts, world, pass } = setUp();
+test("a daemon that is away may be back soon; while its host answers it is waited for during Docker's grace period", async () => {
+  const { clock, liveness, world, pass } = setUp();
   world.endpoints = [T1];
   world.answering = new Set([T1]);
   liveness.connected("n1");
@@ -211,14 +261,16 @@ test("a daemon that is away may be back soon; while its host answers it is waite
   await pass(5_000);
   assert.equal(left(), 9_000);
   await pass(10_000);
-  assert.equal(verdicts.at(-1), "down");
+  assert.equal(left(), -1_000);
+  world.answering = new Set();
+  await pass(1_100);
   assert.equal(liveness.expectedUntil(5_000).size, 0);
 });
 
 test("members of before a manager's start are given time to find the way back", async () => {
   const { liveness, verdicts, pass } = setUp();
-  liveness.await("n1");
-  liveness.await("n2");
+  liveness.remember("n1", "awaited");
+  liveness.remember("n2", "awaited");
   await pass(5_000);
   liveness.connected("n1");
   for (let period = 0; period < 12; period++) {
@@ -233,7 +285,7 @@ test("endpoints that do not answer get no traffic while a restarted manager wait
   world.endpoints = [T1, T2];
   world.answering = new Set([T1]);
   world.hasMesh = false;
-  liveness.await("n1");
+  liveness.remember("n1", "awaited");
   await pass(5_000);
   assert.deepEqual(liveness.evidence().lost, new Set(), "its own host may just have booted");
   world.hasMesh = true;
@@ -253,7 +305,7 @@ test("endpoints that do not answer get no traffic while a restarted manager wait
 test("and probes from before another node returned do not count", async () => {
   const { liveness, world, pass } = setUp();
   world.endpoints = [T1];
-  liveness.await("n1");
+  liveness.remember("n1", "awaited");
   const { promise, resolve } = Promise.withResolvers<void>();
   world.answered = promise;
   await pass(2_300);
@@ -371,8 +423,6 @@ test("a node that lacks only its daemon is unknown when gossip declares it dead"
   liveness.declaredDead("n1");
   await pass(600);
   assert.deepEqual(verdicts, ["unknown"]);
-  await pass(15_500);
-  assert.equal(verdicts.at(-1), "down");
 });
 
 test("a host is probed once for all its tasks that no other node reaches, and the result counts for all", async () => {

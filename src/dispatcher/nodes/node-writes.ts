@@ -5,19 +5,17 @@ import { withExpected } from "../../cluster/expected-nodes.ts";
 import type { Node, NodeDescription, NodeState, NodeStatus } from "../../cluster/objects.ts";
 import type { Store } from "../../cluster/store.ts";
 import type { NodeAddresses } from "../../cluster/underlay.ts";
+import { DOUBTED, type Verdict } from "./liveness-step.ts";
 
-/** Docker's text for members from before this manager (swarmkit dispatcher.go). */
-const UNKNOWN_MESSAGE = 'Node moved to "unknown" state due to leadership change in cluster';
-
-export async function setNodeState(
-  store: Store,
-  nodeID: string,
-  state: NodeState,
-  message: string,
-): Promise<void> {
+export async function setNodeState(store: Store, nodeID: string, verdict: Verdict): Promise<void> {
   await store.update((tx) => {
     const node = tx.get("node", nodeID);
-    if (node !== undefined) tx.put("node", { ...node, status: statusOf(node, state, message) });
+    if (node === undefined) return;
+    // The previous leader's list holds until this one has its own.
+    const lostTasks =
+      verdict.kind === "unknown" ? (verdict.lostTasks ?? node.status.lostTasks) : undefined;
+    const status = { ...statusOf(node, verdict.kind, verdict.message), ...defined({ lostTasks }) };
+    tx.put("node", { ...node, status });
   });
 }
 
@@ -57,12 +55,12 @@ export function statusOfReachable(node: Node, addresses?: NodeAddresses): NodeSt
   return statusOf(node, problem === undefined ? "ready" : "down", problem, addresses);
 }
 
-/** A manager that has just started does not know which nodes live. Nodes that were down stay down until they connect. */
+/** The only manager, which has just started, does not know which nodes live. Nodes that were down stay down until they connect. */
 export async function markAllUnknown(store: Store): Promise<void> {
   await store.update((tx) => {
     for (const node of tx.list("node")) {
-      if (node.status.state === "down") continue;
-      tx.put("node", { ...node, status: statusOf(node, "unknown", UNKNOWN_MESSAGE) });
+      if (node.status.state !== "ready") continue;
+      tx.put("node", { ...node, status: statusOf(node, "unknown", DOUBTED.message) });
     }
   });
 }

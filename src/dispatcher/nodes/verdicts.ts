@@ -2,9 +2,8 @@
 import { isTemporary } from "../../base/errors.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
-import type { NodeState } from "../../cluster/objects.ts";
 import type { Store } from "../../cluster/store.ts";
-import type { Verdict } from "./liveness.ts";
+import type { Verdict } from "./liveness-step.ts";
 import { type NodeReport, setNodeReachable, setNodeState } from "./node-writes.ts";
 
 type Unwritten = Verdict | { readonly kind: "reachable"; readonly report: NodeReport | undefined };
@@ -50,13 +49,9 @@ export class Verdicts {
   async #write(): Promise<void> {
     const written = [...this.#unwritten].map(async ([nodeID, verdict]) => {
       if (verdict.kind === "reachable") await setNodeReachable(this.#store, nodeID, verdict.report);
-      else await setNodeState(this.#store, nodeID, stateOf(verdict), verdict.message);
+      else await setNodeState(this.#store, nodeID, verdict);
       if (this.#unwritten.get(nodeID) === verdict) this.#unwritten.delete(nodeID);
     });
     await Promise.all(written);
   }
-}
-
-export function stateOf({ kind }: Verdict): NodeState {
-  return kind === "down" ? "down" : "unknown";
 }

@@ -147,7 +147,7 @@ export class LoopbackCluster {
   }
 
   /** Also after `stopManager`, with the same port and store. */
-  async startManager(): Promise<void> {
+  async startManager({ isElected = false } = {}): Promise<void> {
     const { store, certificates, log } = this;
     const clock = this.#init.clock ?? systemClock;
     const dispatcher = new Dispatcher({
@@ -162,7 +162,7 @@ export class LoopbackCluster {
       { dispatcher, nodeCA, certificates, log },
       { host: "127.0.0.1", port: this.#port },
     );
-    await dispatcher.start();
+    await dispatcher.start({ isElected });
     await server.start();
     this.#port = server.address.port;
     this.#dispatcher = dispatcher;
