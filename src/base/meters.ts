@@ -27,6 +27,10 @@ export class Meters {
   /** From the request for a transaction until it is durable, with the time in the queue. */
   readonly commit = new Duration();
   readonly elections = new Count();
+  /** Digests of the store that were compared with another manager's. */
+  readonly comparisons = new Count();
+  /** Times that this manager's copy of the store differed from etcd. */
+  readonly mismatches = new Count();
 
   families(): readonly MetricFamily[] {
     return [
@@ -75,6 +79,16 @@ export class Meters {
         "weft_manager_elections_total",
         "Elections of a leader that this manager has seen, including planned handovers.",
         this.elections.value,
+      ),
+      counter(
+        "weft_store_comparisons_total",
+        "Comparisons of this manager's copy of the store with another manager's.",
+        this.comparisons.value,
+      ),
+      counter(
+        "weft_store_mismatches_total",
+        "Times that this manager's copy of the store differed from etcd, and was read again.",
+        this.mismatches.value,
       ),
     ];
   }

@@ -55,7 +55,7 @@ export const DAEMON_OPTIONS = {
     kind: "string",
     env: "WEFT_ETCD",
     value: "FILE",
-    help: "the etcd program for clusters with several managers, 3.5; default Weft's own",
+    help: "the etcd program for clusters with several managers, 3.5.16 or a later 3.5; default Weft's own",
   },
   "log-level": LOG_LEVEL_OPTION,
   "metrics-addr": {

@@ -132,7 +132,7 @@ export interface HostFacts {
   /** Published SCTP ports, as "3868/sctp", if this host's kernel has no SCTP. */
   readonly unservedPorts: readonly string[];
   readonly managers: readonly ManagerFacts[];
-  /** Why this host has no etcd program, with the fix; empty when it has one. */
+  /** Why this host has no suitable etcd program, with the fix; empty when it has one. */
   readonly etcdProblem: string;
   /** The cluster's nodes, on a manager. */
   readonly nodes: readonly NodeFacts[];

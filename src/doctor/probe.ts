@@ -16,7 +16,7 @@ import { chainOf, DROPS, FLUSHED } from "../datapath/firewalls/host-firewalls.ts
 import { readSysctl } from "../datapath/host/sysctl.ts";
 import { openNft } from "../datapath/nft/open-nft.ts";
 import { runTool } from "../datapath/run.ts";
-import { findEtcd } from "../etcd/etcd-program.ts";
+import { checkEtcd } from "../etcd/etcd-version.ts";
 import { HTTPKeeperClient } from "../keeper/client.ts";
 import { hasSCTP } from "../keeper/ports/sctp-port.ts";
 import { KEEPER_SOCKET, type PortHold } from "../keeper/protocol.ts";
@@ -102,15 +102,15 @@ export async function probeHost({
     gossip,
     encryption,
     nodes,
-    etcdProblem: etcdProblem(etcd),
+    etcdProblem: await etcdProblem(etcd),
     managers: await Promise.all(managers.map(probeManager)),
     ...(isReadable ? await readKernel(log, canPing, engine) : NOTHING_READ),
   };
 }
 
-function etcdProblem(program: string | undefined): string {
+async function etcdProblem(program: string | undefined): Promise<string> {
   try {
-    findEtcd(program);
+    await checkEtcd(program);
     return "";
   } catch (error) {
     return messageOf(error);

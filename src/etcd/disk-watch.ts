@@ -35,6 +35,10 @@ export class DiskWatch implements Startable {
     this.#init = init;
   }
 
+  get freeBytes(): number {
+    return this.#freeBytes;
+  }
+
   /** The warning for users. Empty while there is enough space. */
   get problem(): string {
     if (this.#freeBytes >= FREE_BYTES_MIN) return "";

@@ -8,6 +8,10 @@ import {
 } from "@grpc/grpc-js";
 import { RpcClient } from "../protocol/rpc.ts";
 import {
+  AlarmRequest_AlarmAction,
+  AlarmRequestSchema,
+  type AlarmResponse,
+  AlarmType,
   Cluster,
   CompactionRequestSchema,
   DefragmentRequestSchema,
@@ -18,6 +22,7 @@ import {
   MemberListRequestSchema,
   MemberPromoteRequestSchema,
   MemberRemoveRequestSchema,
+  MemberUpdateRequestSchema,
   MoveLeaderRequestSchema,
   type RangeRequestSchema,
   type RangeResponse,
@@ -88,6 +93,19 @@ export class EtcdClient {
     });
   }
 
+  /** Ends the alarm NOSPACE of all members, also of those that were removed. */
+  async disarm(): Promise<void> {
+    const { alarms } = await this.alarm({ action: AlarmRequest_AlarmAction.GET });
+    for (const { memberId, alarm } of alarms.filter((each) => each.alarm === AlarmType.NOSPACE)) {
+      await this.alarm({ action: AlarmRequest_AlarmAction.DEACTIVATE, memberId, alarm });
+    }
+  }
+
+  alarm(fields: MessageInitShape<typeof AlarmRequestSchema>): Promise<AlarmResponse> {
+    const request = create(AlarmRequestSchema, fields);
+    return this.#rpc.unary(Maintenance.method.alarm, request, { deadlineMs: DEADLINE_MS });
+  }
+
   /** Events of all keys in the range, from this revision on. They lack the earlier values, which etcd may have compacted. */
   watch(key: Uint8Array, rangeEnd: Uint8Array, startRevision: bigint): WatchStream {
     const stream: WatchStream = this.#rpc.duplex(Watch.method.watch);
@@ -117,6 +135,12 @@ export class EtcdClient {
   async promote(id: bigint): Promise<void> {
     const request = create(MemberPromoteRequestSchema, { id });
     await this.#rpc.unary(Cluster.method.memberPromote, request, { deadlineMs: DEADLINE_MS });
+  }
+
+  /** Makes all members store this member again. etcd also gives it a vote, if it has none. */
+  async storeMember({ id, peerUrls }: Member): Promise<void> {
+    const request = create(MemberUpdateRequestSchema, { id, peerUrls });
+    await this.#rpc.unary(Cluster.method.memberUpdate, request, { deadlineMs: DEADLINE_MS });
   }
 
   async removeMember(id: bigint): Promise<void> {

@@ -20,6 +20,7 @@ import {
 import type { StoreSuccessor } from "../cluster/store/store-copy.ts";
 import { PLAIN_VALUES, type ValueCodec } from "../cluster/store/value-codec.ts";
 import type { Change, Revision, StoreEvent } from "../cluster/store.ts";
+import { checksumOf, type StoreDigest } from "./digest.ts";
 import type { EtcdClient } from "./etcd-client.ts";
 import { EtcdFeed, type KnownHead } from "./etcd-feed.ts";
 import type { KeyValue, TxnResponse } from "./gen/etcd_pb.ts";
@@ -43,6 +44,7 @@ import {
   textOf,
 } from "./keys.ts";
 import { pagesOf } from "./pages.ts";
+import { explained, type Quota } from "./quota.ts";
 import { reseal } from "./reseal.ts";
 
 /** The timeout of one attempt to commit. A commit without an answer is sent again. */
@@ -71,6 +73,7 @@ export interface EtcdDriverInit {
   readonly onStale?: (reason: string) => void;
   /** Encrypts the values. Without it they are stored in plain text. */
   readonly codec?: ValueCodec;
+  readonly quota?: Quota;
 }
 
 export class EtcdDriver implements StoreSuccessor {
@@ -109,11 +112,8 @@ export class EtcdDriver implements StoreSuccessor {
   }
 
   async load(): Promise<StoredState> {
-    const head = await this.#client.range({ key: HEAD_KEY });
-    const revision = head.header?.revision ?? 0n;
-    const [kv] = head.kvs;
-    const stored = kv === undefined ? { revision: 0, token: "" } : headOf(kv);
-    this.#feed.noteHead(stored, kv?.modRevision ?? 0n);
+    const { stored, modRevision, revision } = await this.#readHead();
+    this.#feed.noteHead(stored, modRevision);
     const objects = await this.#readObjects(revision);
     const secrets = await this.#client.range({ ...SECRET_KEYS, revision });
     this.#feed.noteSecrets(secrets.kvs.map((each) => secretOf(each, this.#codec)));
@@ -121,6 +121,24 @@ export class EtcdDriver implements StoreSuccessor {
     if (leader !== undefined) this.#feed.noteLeader(textOf(leader.value), leader.modRevision);
     this.#feed.start(stored.revision, revision);
     return { revision: stored.revision, objects };
+  }
+
+  /** The digest of etcd's present objects, which are not kept in memory. */
+  async readDigest(): Promise<StoreDigest> {
+    const { stored, revision } = await this.#readHead();
+    let sum = 0;
+    for await (const page of pagesOf(this.#client, { ...OBJECT_KEYS, revision })) {
+      for (const kv of page) sum += checksumOf(objectOf(kv, this.#codec));
+    }
+    return { revision: stored.revision, sum };
+  }
+
+  /** The head, the etcd revision that wrote it, and etcd's present revision. */
+  async #readHead() {
+    const { header, kvs } = await this.#client.range({ key: HEAD_KEY });
+    const [kv] = kvs;
+    const stored = kv === undefined ? { revision: 0, token: "" } : headOf(kv);
+    return { stored, modRevision: kv?.modRevision ?? 0n, revision: header?.revision ?? 0n };
   }
 
   async #readObjects(revision: bigint): Promise<StoredObject[]> {
@@ -134,6 +152,7 @@ export class EtcdDriver implements StoreSuccessor {
   // ---- writing ---------------------------------------------------------------------------------
 
   check(changes: readonly Change[]): void {
+    this.#init.quota?.admit(changes);
     const bytes = jsonBytesOf(writtenObjects(changes));
     if (bytes <= TRANSACTION_BYTES_MAX) return;
     const [size, limit] = [bytes, TRANSACTION_BYTES_MAX].map((each) => Math.ceil(each / 1024 ** 2));
@@ -214,7 +233,7 @@ export class EtcdDriver implements StoreSuccessor {
       try {
         return { response: await this.#client.txn(request, tryMs), isRepeated: tries > 1 };
       } catch (error) {
-        if (!isUnanswered(error)) throw error;
+        if (!isUnanswered(error)) throw explained(error);
         const now = this.#clock.monotonic();
         // The control loops of a deposed manager stop only after their last write, so that write gets a shorter limit.
         if (isLeader && this.#fence === undefined) until = Math.min(until, now + DEPOSED_MS_MAX);

@@ -27,7 +27,6 @@ const HEARTBEAT_MS = 100;
 /** The limits of one transaction, which may write a service with thousands of tasks. */
 const OPERATIONS_MAX = 65_536;
 const REQUEST_BYTES_MAX = 64 * 1024 * 1024;
-const QUOTA_BYTES = 8 * 1024 * 1024 * 1024;
 /**
  * The time for which etcd keeps earlier values, up to twice as long. Managers that lose their connection to etcd for a
  * moment need them. A limit in revisions would not bound their size: one revision may change thousands of tasks.
@@ -215,7 +214,8 @@ export class EtcdMember {
       "--strict-reconfig-check=false",
       `--max-txn-ops=${OPERATIONS_MAX}`,
       `--max-request-bytes=${REQUEST_BYTES_MAX}`,
-      `--quota-backend-bytes=${QUOTA_BYTES}`,
+      // `Quota` limits the size instead.
+      "--quota-backend-bytes=-1",
       "--auto-compaction-mode=periodic",
       `--auto-compaction-retention=${HISTORY}`,
       `--snapshot-count=${SNAPSHOT_ENTRIES}`,

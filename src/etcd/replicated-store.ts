@@ -16,6 +16,8 @@ import { retireSqlite } from "../cluster/store/retired-sqlite.ts";
 import type { StoreSuccessor } from "../cluster/store/store-copy.ts";
 import { MissingKeyError, type StoreKeys } from "../cluster/store/store-keys.ts";
 import type { Revision } from "../cluster/store.ts";
+import { CopyCheck } from "./copy-check.ts";
+import type { StoreDigest } from "./digest.ts";
 import { DiskWatch } from "./disk-watch.ts";
 import { Elections } from "./elections.ts";
 import { erasePlainValues } from "./erase-plain-values.ts";
@@ -26,6 +28,7 @@ import { Leadership } from "./leadership.ts";
 import { connectToManager, STORE_PROTOCOL } from "./manager-link.ts";
 import { Membership } from "./membership.ts";
 import { MovedManagers } from "./moved-managers.ts";
+import { Quota } from "./quota.ts";
 import { Relay } from "./relay.ts";
 import {
   concernsManagers,
@@ -44,6 +47,8 @@ const REPAIR =
 const START_MS_MAX = 30_000;
 /** The delay between two attempts to open the store. */
 const OPEN_AGAIN_MS = 200;
+/** The time from a start with data on the disk until the members are stored again, and between two attempts. */
+const STORE_VOTES_MS = 60_000;
 const CAUGHT_UP_POLL_MS = 5;
 /** A manager that takes over the leadership checks its etcd at this interval, for TAKE_OVER_MS_MAX at most. */
 const TAKE_OVER_POLL_MS = 5;
@@ -79,6 +84,8 @@ export interface ReplicatedStoreInit {
   readonly prepareHeir: (nodeID: string) => Promise<() => Promise<unknown>>;
   /** Called when the store cannot follow the other managers and must be opened again. */
   readonly onStale: () => void;
+  /** Calls `digest` on another manager. */
+  readonly askDigest: (nodeID: string, revision: Revision) => Promise<StoreDigest>;
   /** Gets the present keys from the other managers. */
   readonly onMissingKey: () => Promise<void>;
 }
@@ -86,6 +93,7 @@ export interface ReplicatedStoreInit {
 export class ReplicatedStore implements Startable {
   readonly membership: Membership;
   readonly moved: MovedManagers;
+  readonly quota: Quota;
   readonly elections: Elections;
   readonly #components: ReplicatedStoreComponents;
   readonly #init: ReplicatedStoreInit;
@@ -100,6 +108,7 @@ export class ReplicatedStore implements Startable {
   readonly #stopped = new AbortController();
   #managers: ManagerAddresses;
   #store: DriverStore | undefined;
+  #copyCheck: CopyCheck | undefined;
   #opening: Promise<void> | undefined;
   #unsubscribe = () => {};
 
@@ -128,8 +137,10 @@ export class ReplicatedStore implements Startable {
     const connect = (peer: string) => this.moved.connect(peer);
     this.#relay = new Relay({ nodeID, runDir, clock, log, connect });
     this.#stopped.signal.addEventListener("abort", () => this.moved.stop());
+    this.quota = new Quota({ client, clock, log, freeBytes: () => this.#disk.freeBytes });
+    this.#stopped.signal.addEventListener("abort", () => void this.quota.stop());
     this.#driver = new EtcdDriver({
-      ...{ client, nodeID, clock, isFenced: true, codec: init.keys },
+      ...{ client, nodeID, clock, isFenced: true, codec: init.keys, quota: this.quota },
       onStale: (reason) => this.#reload(reason),
     });
     this.#disk = new DiskWatch({
@@ -161,6 +172,8 @@ export class ReplicatedStore implements Startable {
     else if (isAlone) this.#startMember({ kind: "alone" });
     else if (hasEtcdData(this.#dataDir)) this.#startMember({ kind: "new" });
     else throw new SystemError(`the cluster's state is missing in ${this.#dataDir}: ${REPAIR}`);
+    // It rejects only when this manager stops.
+    if (members === undefined) this.#storeVotes().catch(() => {});
     this.#opening = this.#open().catch((error: unknown) => {
       if (!this.#stopped.signal.aborted) this.#components.log.error("no store", { error });
     });
@@ -181,6 +194,7 @@ export class ReplicatedStore implements Startable {
     retireSqlite(this.#init.storeDir);
     this.#store = store;
     this.#followManagers(store);
+    this.#checkCopy(store);
     this.#leadership.start(true);
   }
 
@@ -241,6 +255,12 @@ export class ReplicatedStore implements Startable {
     while ((this.#store?.view().revision ?? 0) < revision) {
       await delay(this.#components.clock, "replica", CAUGHT_UP_POLL_MS, signal);
     }
+  }
+
+  /** This manager's digest, at this revision or a later one. */
+  async digest(revision: Revision): Promise<StoreDigest> {
+    if (this.#copyCheck === undefined) throw new UnavailableError("the store is not open");
+    return await this.#copyCheck.digest(revision);
   }
 
   /** Hands the leadership to another manager, if one can take it. Resolves when that manager leads. */
@@ -304,7 +324,34 @@ export class ReplicatedStore implements Startable {
   #startMember(beginning: EtcdBeginning): void {
     this.#member.start(beginning);
     this.#disk.start();
+    this.quota.start();
     this.#relay.setPeers(Object.keys(this.#managers));
+  }
+
+  #checkCopy(store: DriverStore): void {
+    const isOther = (nodeID: string) => nodeID !== this.#nodeID && this.isReachable(nodeID);
+    const check = new CopyCheck({
+      ...{ ...this.#components, store, ask: this.#init.askDigest },
+      others: () => Object.keys(this.#managers).filter(isOther),
+      readDigest: () => this.#driver.readDigest(),
+      onWrong: () => this.#reload("its copy differs from etcd"),
+    });
+    this.#copyCheck = check;
+    this.#stopped.signal.addEventListener("abort", () => void check.stop());
+    check.start();
+  }
+
+  /** Repairs the records of earlier versions of etcd. A later time keeps it apart from changes of the members. */
+  async #storeVotes(): Promise<void> {
+    const { clock, log } = this.#components;
+    for (;;) {
+      await delay(clock, "etcd's members", STORE_VOTES_MS, this.#stopped.signal);
+      try {
+        return await this.membership.storeVotes();
+      } catch (error) {
+        log.debug("etcd's members are not stored again yet", { error: messageOf(error) });
+      }
+    }
   }
 
   #reload(reason: string): void {
@@ -341,6 +388,7 @@ export class ReplicatedStore implements Startable {
       }
     }
     this.#followManagers(this.#store);
+    this.#checkCopy(this.#store);
     this.#init.onOpen(this.#store);
     this.#leadership.start();
   }

@@ -39,6 +39,11 @@ export function callHandlers(init: CallHandlersInit): CallHandlers {
       const members = await replicated.membership.admit(request.nodeID);
       return { members, managers: managersOf(store.view()), keys: init.store.keys.shared };
     },
+    digest: async ({ revision }) => {
+      const { replicated } = init.store;
+      if (replicated === undefined) throw new UnavailableError("this is the only manager");
+      return await replicated.digest(revision);
+    },
     generation: async () => {
       if (init.store.store === undefined) throw new UnavailableError("the store is not open");
       return { generation: generationOf(init.store.store.view()) };

@@ -6,6 +6,7 @@ import { ForbiddenError, messageOf, UnavailableError, WeftError } from "../base/
 import { errorOfStatus, statusOf } from "../base/http-status.ts";
 import type { NodeCertificates } from "../ca/node-certificates.ts";
 import { type SharedKeys, sharedKeysIn } from "../cluster/store/store-keys.ts";
+import type { StoreDigest } from "../etcd/digest.ts";
 import {
   CALL_PROTOCOL,
   connectToManager,
@@ -35,6 +36,11 @@ export interface ManagerCalls {
       /** The keys that encrypt the store. */
       readonly keys: SharedKeys;
     };
+  };
+  /** Asks for the digest of a manager's copy of the store, at this revision or a later one. */
+  readonly digest: {
+    readonly request: { readonly revision: number };
+    readonly answer: StoreDigest;
   };
   /** Exchanges the keys. Afterwards both managers have the newer ones. */
   readonly keys: { readonly request: SharedKeys; readonly answer: SharedKeys };
@@ -152,7 +158,7 @@ export async function answerCall(
   try {
     const body: unknown = JSON.parse(Buffer.concat(await request.toArray()).toString());
     const url = request.url ?? "";
-    const isForManagers = url === "/keys" || url === "/lead";
+    const isForManagers = ["/digest", "/keys", "/lead"].includes(url);
     const isAllowed = isForManagers ? isManager : isMember || url === "/generation";
     if (!isAllowed) throw new ForbiddenError("this node is not a manager of the cluster");
     const answer = await handle(handlers, url, body);
@@ -164,12 +170,13 @@ export async function answerCall(
 }
 
 async function handle(handlers: CallHandlers, url: string, body: unknown): Promise<unknown> {
-  const { nodeID, addr } = (body ?? {}) as Readonly<Record<string, unknown>>;
+  const { nodeID, addr, revision } = (body ?? {}) as Readonly<Record<string, unknown>>;
   if (url === "/admit" && typeof nodeID === "string" && typeof addr === "string") {
     return await handlers.admit({ nodeID, addr });
   }
   const keys = url === "/keys" ? sharedKeysIn(body) : undefined;
   if (keys !== undefined) return await handlers.keys(keys);
+  if (url === "/digest" && typeof revision === "number") return await handlers.digest({ revision });
   if (url === "/generation") return await handlers.generation({});
   if (url === "/lead") return await handlers.lead({});
   if (url === "/release" && typeof nodeID === "string") return await handlers.release({ nodeID });

@@ -32,6 +32,14 @@ test("a manager that has appeared keeps its place while another one waits", asyn
   assert.equal(await cluster.after(30_000), true);
 });
 
+test("a manager that copies a large store has more time", async () => {
+  await using cluster = await ClusterWithLearner.start();
+  cluster.isReachable = true;
+  cluster.quota.usedBytes = 100_000_000;
+  assert.equal(await cluster.after(159_000), true);
+  assert.equal(await cluster.after(2_000), false);
+});
+
 test("a manager that asks again is not given up for its earlier attempt", async () => {
   await using cluster = await ClusterWithLearner.start();
   await cluster.after(55_000);
@@ -47,6 +55,7 @@ test("a manager that asks again is not given up for its earlier attempt", async 
 /** The leader, and a manager whose member has no vote yet. */
 class ClusterWithLearner implements AsyncDisposable {
   readonly candidates: string[] = [];
+  readonly quota = { usedBytes: 0 };
   isReachable = false;
   learnerID: bigint | undefined = 2n;
   readonly #clock = new FakeClock();
@@ -73,6 +82,7 @@ class ClusterWithLearner implements AsyncDisposable {
     const replicated = {
       managers: { [LEADER]: "", [ABSENT]: "" },
       isReachable: (id: string) => id === LEADER || this.isReachable,
+      quota: this.quota,
       membership: {
         admissions: 0,
         candidates: this.candidates,

@@ -19,6 +19,8 @@ const PERIOD_MS = 500;
 const LOOK_MS = 10_000;
 /** The time for a new manager to catch up. Then its member is removed. */
 const CATCH_UP_MS_MAX = 60_000;
+/** A reachable one has more time for a large store, as on a link of 8 Mbit/s. */
+const BYTES_PER_MS = 1_000;
 /** The time for its first connection if another node waits. That node could not join before the end of CATCH_UP_MS_MAX. */
 const APPEAR_MS_MAX = 10_000;
 /**
@@ -133,7 +135,8 @@ export class ManagerMembers implements Startable {
     // A node that asks again replaces its own member.
     if (hasVote || membership.candidates.includes(nodeID)) return;
     const isBlocking = membership.candidates.length > 0 && !replicated.isReachable(nodeID);
-    if (clock.monotonic() - since > (isBlocking ? APPEAR_MS_MAX : CATCH_UP_MS_MAX)) {
+    const copyMs = replicated.isReachable(nodeID) ? replicated.quota.usedBytes / BYTES_PER_MS : 0;
+    if (clock.monotonic() - since > (isBlocking ? APPEAR_MS_MAX : CATCH_UP_MS_MAX + copyMs)) {
       log.warn("a new manager did not start, and is given up", { nodeID });
       return await this.#giveUp(nodeID, id);
     }

@@ -40,6 +40,8 @@ import { Succession } from "./succession.ts";
 const LEADING_MS_MAX = 60_000;
 /** The time that a request waits for the store of a starting manager. */
 const OPEN_MS_MAX = 5_000;
+/** The time that a joining node waits for the move to etcd. It asks again, and its calls end after 5 s. */
+const GROW_MS_MAX = 4_000;
 const COUNTED_POLL_MS = 50;
 const LEADING_POLL_MS = 250;
 
@@ -189,13 +191,19 @@ export class ManagerRole implements Startable {
   }
 
   get warnings(): readonly ManagerWarning[] {
-    return [this.#store.replicated?.elections.warning].filter((each) => each !== undefined);
+    const { elections, quota } = this.#store.replicated ?? {};
+    return [quota?.warning, elections?.warning].filter((each) => each !== undefined);
   }
 
   #open(store: DriverStore): Opened {
     const { clock, log, plugins = NO_PLUGINS } = this.#components;
     const mayWrite = () => this.#mayWrite;
-    const prepareForManager = async () => void (await this.#grow());
+    const prepareForManager = async () => {
+      if (await within(clock, GROW_MS_MAX, this.#grow())) return;
+      throw new UnavailableError(
+        "the cluster's state is still being copied for a second manager: repeat the command",
+      );
+    };
     const guarded = new LeaderOnlyStore(store, mayWrite);
     const leader = () => this.#leader;
     const directory = storeDirectory(this.#init.dataDir);

@@ -15,10 +15,11 @@ import type { DriverStore } from "../cluster/store/driver-store.ts";
 import { removeSqlite } from "../cluster/store/retired-sqlite.ts";
 import { SqliteDriver } from "../cluster/store/sqlite-driver.ts";
 import { StoreKeys } from "../cluster/store/store-keys.ts";
+import { checkEtcd } from "../etcd/etcd-version.ts";
 import type { ReplicatedStore } from "../etcd/replicated-store.ts";
 import { etcdDirectory, type ManagerAddresses } from "../etcd/store-backend-file.ts";
 import { addFirstKey } from "./cluster-lock.ts";
-import { prepareCall } from "./manager-calls.ts";
+import { callManager, prepareCall } from "./manager-calls.ts";
 
 /** The time that a stopping manager waits for another one to lead. */
 const HAND_OVER_MS_MAX = 1_000;
@@ -168,6 +169,10 @@ export class ManagerStore {
     const { ReplicatedStore } = await import("../etcd/replicated-store.ts");
     const { certificates, dataDir, etcd, etcdRunDir, onStale = () => {} } = this.#init;
     const { onOpen, ...events } = this.#events;
+    // A store that moves to etcd starts without data.
+    const data = this.#store === undefined ? etcdDirectory(storeDirectory(dataDir)) : undefined;
+    const warning = await checkEtcd(etcd, data);
+    if (warning !== undefined) this.#components.log.warn(warning);
     return new ReplicatedStore(this.#components, {
       certificates,
       storeDir: storeDirectory(dataDir),
@@ -177,6 +182,10 @@ export class ManagerStore {
       electionMs: this.#init.electionMs,
       prepareHeir: (nodeID) =>
         prepareCall({ nodeID, addr: this.managers[nodeID] ?? "" }, certificates, "lead", {}),
+      askDigest: (nodeID, revision) =>
+        callManager({ nodeID, addr: this.managers[nodeID] ?? "" }, certificates, "digest", {
+          revision,
+        }),
       onOpen: (store) => {
         this.#store = store;
         onOpen(store);

@@ -63,6 +63,11 @@ export class NodeRunner {
     this.certificatesDir = certificatesDirectory(dataDir);
   }
 
+  /** The program that --etcd names. */
+  get etcd(): string | undefined {
+    return this.#init.etcd;
+  }
+
   /** Undefined while this node is in no cluster, or its components do not run. */
   get running(): RunningNode | undefined {
     return this.#running;

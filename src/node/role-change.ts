@@ -4,6 +4,7 @@ import { rmSync } from "node:fs";
 import { withPort } from "../base/host-port.ts";
 import type { NodeCertificates } from "../ca/node-certificates.ts";
 import { StoreKeys } from "../cluster/store/store-keys.ts";
+import { checkEtcd } from "../etcd/etcd-version.ts";
 import { etcdDirectory, StoreBackendFile } from "../etcd/store-backend-file.ts";
 import { DEFAULT_MANAGER_PORT, ownManagerAddr, parseHostPort } from "./addresses.ts";
 import { addressFieldsOf } from "./advertised-address.ts";
@@ -25,6 +26,8 @@ export async function becomeManager(
   const { nodeID, listenAddr, dataPathAddr } = state;
   const { port } = parseHostPort(listenAddr, DEFAULT_MANAGER_PORT);
   const addr = withPort(advertisedHost(state), port);
+  // Before the admission, which moves the store of a single manager and adds a member.
+  await checkEtcd(runner.etcd);
   const answer = await callAnyManager(state.managers, certificates, "admit", { nodeID, addr });
   new StoreBackendFile(runner.storeDir).write(answer.managers);
   const keys = new StoreKeys(runner.storeDir);
