@@ -53,8 +53,12 @@ export class Writer {
 }
 
 /** Undefined if the write was acknowledged, otherwise the error. */
-export async function writeConfig(host: Host, name: string): Promise<string | undefined> {
-  const body = JSON.stringify({ Name: name, Data: "eA==" });
+export async function writeConfig(
+  host: Host,
+  name: string,
+  Data = "eA==",
+): Promise<string | undefined> {
+  const body = JSON.stringify({ Name: name, Data });
   const headers = {
     "content-type": "application/json",
     "content-length": String(Buffer.byteLength(body)),
