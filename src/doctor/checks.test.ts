@@ -50,6 +50,7 @@ const well: HostFacts = {
   managers: [{ addr: "192.168.99.101:2377", skewMs: 10 }],
   nodes: [{ hostname: "n1", state: "ready", message: "", isManager: true }],
   etcdProblem: "",
+  isEtcdNamed: false,
   mesh,
   gossip: { fault: "", peerProblems: [] },
   encryption: undefined,
@@ -443,9 +444,10 @@ describe("several managers", () => {
     assert.match(warning?.cure ?? "", /docker node promote/);
   });
 
-  it("warns of a missing etcd on managers alone", () => {
+  it("warns of a missing etcd on managers, and wherever --etcd names one", () => {
     const etcdProblem = "this host has no etcd, which several managers need: name an etcd 3.5";
     assert.deepEqual(found({ etcdProblem }), []);
+    assert.equal(found({ etcdProblem, isEtcdNamed: true }).length, 1);
     const member = { state: "active", isManager: true, error: "", managers: [] };
     const [warning] = found({ etcdProblem, member });
     assert.equal(warning?.found, "this host has no etcd, which several managers need");

@@ -70,12 +70,12 @@ function node({ hostname, state, message }: NodeFacts): Finding[] {
   return state === "ready" ? [] : [warn(`node ${hostname}`, `it is ${state}`, cure)];
 }
 
-function severalManagers({ member, nodes, etcdProblem }: HostFacts): Finding[] {
+function severalManagers({ member, nodes, etcdProblem, isEtcdNamed }: HostFacts): Finding[] {
   const managers = nodes.filter(({ isManager }) => isManager);
   const findings = (member?.warnings ?? []).map(({ problem, fix }) =>
     warn("managers", problem, fix),
   );
-  if (member?.isManager === true && etcdProblem !== "") {
+  if ((isEtcdNamed || member?.isManager === true) && etcdProblem !== "") {
     const [problem = "", cure = ""] = etcdProblem.split(/: (.*)/s);
     findings.push(warn("managers", problem, cure));
   }

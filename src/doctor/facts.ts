@@ -134,6 +134,8 @@ export interface HostFacts {
   readonly managers: readonly ManagerFacts[];
   /** Why this host has no suitable etcd program, with the fix; empty when it has one. */
   readonly etcdProblem: string;
+  /** Whether --etcd names a program. */
+  readonly isEtcdNamed: boolean;
   /** The cluster's nodes, on a manager. */
   readonly nodes: readonly NodeFacts[];
   readonly mesh: MeshFacts | undefined;

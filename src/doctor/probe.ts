@@ -103,6 +103,7 @@ export async function probeHost({
     encryption,
     nodes,
     etcdProblem: await etcdProblem(etcd),
+    isEtcdNamed: etcd !== undefined,
     managers: await Promise.all(managers.map(probeManager)),
     ...(isReadable ? await readKernel(log, canPing, engine) : NOTHING_READ),
   };
