@@ -3,7 +3,7 @@
 export type Protocol = "HTTP/1.1" | "HTTPS" | "HTTP/2" | "gRPC" | "WebSockets";
 export type Server = "nginx" | "Node.js" | "Caddy";
 export type Balancer = "HAProxy" | "nginx";
-/** What the server does at its stop signal. */
+/** The server's reaction to its stop signal. */
 export type Stop = "graceful" | "exits";
 
 export const DISTANCES = ["near", "far"] as const;
@@ -17,6 +17,8 @@ export interface Row {
   readonly stop: Stop;
   /** Runs on the clients' machine, and keeps its connections to the mesh. */
   readonly balancer?: Balancer;
+  /** The size of each answer of Node.js. Its last bytes are still on their way when a graceful server exits. */
+  readonly answerKB?: number;
   /** The clients that must lose nothing with Weft's default. */
   readonly promised: readonly Distance[];
 }
@@ -44,6 +46,7 @@ export const ROWS: readonly Row[] = [
   { protocol: "HTTPS", server: "Caddy", stop: "graceful", promised: [] },
   { protocol: "HTTPS", server: "Node.js", stop: "graceful", promised: DISTANCES },
   { protocol: "HTTPS", server: "Node.js", stop: "exits", promised: [] },
+  { protocol: "HTTPS", answerKB: 200, server: "Node.js", stop: "graceful", promised: DISTANCES },
   { protocol: "HTTP/2", server: "nginx", stop: "graceful", promised: [] },
   { protocol: "HTTP/2", server: "Caddy", stop: "graceful", promised: [] },
   { protocol: "HTTP/2", server: "Node.js", stop: "graceful", promised: [] },
@@ -59,7 +62,8 @@ export function hasTLS(protocol: Protocol): boolean {
 }
 
 /** Such as "HTTP/1.1 behind HAProxy". */
-export function trafficOf({ protocol, balancer }: Row): string {
+export function trafficOf({ protocol, balancer, answerKB }: Row): string {
+  if (answerKB !== undefined) return `${protocol}, answers of ${answerKB} kB`;
   return balancer === undefined ? protocol : `${protocol} behind ${balancer}`;
 }
 

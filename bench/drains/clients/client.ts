@@ -1,4 +1,4 @@
-/** What all clients have in common. */
+/** The common parts of all clients. */
 import { setTimeout as pause } from "node:timers/promises";
 import { hasTLS, type Protocol } from "../rows.ts";
 

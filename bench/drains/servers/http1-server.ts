@@ -6,6 +6,7 @@ import net from "node:net";
 import { afterWork, MOUNT, onStop, PORT } from "./task.ts";
 
 const pem = (name: string) => readFileSync(`${MOUNT}/${name}.pem`);
+const body = "ok".padEnd(1_000 * Number(process.argv[4] ?? 0));
 const server: http.Server =
   process.argv[2] === "HTTPS"
     ? https.createServer({ key: pem("key"), cert: pem("certificate") })
@@ -14,7 +15,7 @@ const server: http.Server =
 server.on("request", (request, response) => {
   const answer = () => {
     if (!server.listening) response.setHeader("Connection", "close");
-    response.end("ok");
+    response.end(body);
   };
   request.resume().on("end", () => afterWork(answer));
 });

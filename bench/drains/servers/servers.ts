@@ -58,7 +58,7 @@ export function prepareServer(row: Row, directory: string, backend: string): Ser
   const { protocol, server, stop } = row;
   switch (server) {
     case "Node.js": {
-      const args = [`${MOUNT}/${PROGRAMS[protocol]}.cjs`, protocol, stop];
+      const args = [`${MOUNT}/${PROGRAMS[protocol]}.cjs`, protocol, stop, `${row.answerKB ?? 0}`];
       return { image: "node", stopSignal: "SIGTERM", args };
     }
     case "nginx": {

@@ -1,4 +1,4 @@
-/** What the Node.js servers have in common. Their arguments are the protocol and the kind of stop. */
+/** The common parts of the Node.js servers. Their arguments are the protocol, the kind of stop, and `answerKB`. */
 
 /** The port of every server. */
 export const PORT = 8000;
