@@ -93,6 +93,10 @@ export class HTTPKeeperClient implements KeeperClient {
     await this.#call({ method: "PUT", path: "/name-sets", body: { sets } });
   }
 
+  async expectStop(sandboxKey: string): Promise<void> {
+    await this.#call({ method: "POST", path: "/expected-stop", body: { sandboxKey } });
+  }
+
   /** Asks the keeper to hand over to a new one started with this command. Resolves when that one is up. */
   async handOver(command: readonly string[]): Promise<void> {
     await this.#call({ method: "POST", path: "/handover", body: { command } }, HANDOVER_TIMEOUT_MS);

@@ -54,6 +54,7 @@ class Rig implements AsyncDisposable {
     },
     changeNames: async (change) => void this.names.push(change),
     keepNames: async (sets) => void this.kept.push(sets),
+    expectStop: () => {},
     handOver: async (command) => void this.commands.push(command),
     stop: () => {
       this.stopped++;

@@ -4,7 +4,7 @@ import { InvalidParameterError, NotFoundError } from "../base/errors.ts";
 import { statusOf } from "../base/http-status.ts";
 import type { Logger } from "../base/logger.ts";
 import { createServer } from "../base/node-http.ts";
-import { type JSONObject, listOf, parseObject, textsOf } from "./decode-state.ts";
+import { type JSONObject, listOf, parseObject, stringField, textsOf } from "./decode-state.ts";
 import { decodeNameSetChange, type NameSetChange, nameSetID } from "./dns/name-sets.ts";
 import { errorBody, readBody, sendJSON } from "./http-body.ts";
 import { decodePorts } from "./keeper-state.ts";
@@ -23,6 +23,7 @@ export interface ControlServerComponents {
   /** Both resolve when containers and load balancers get the new answers. */
   readonly changeNames: (change: NameSetChange) => Promise<void>;
   readonly keepNames: (sets: readonly string[]) => Promise<void>;
+  readonly expectStop: (sandboxKey: string) => void;
   /** Resolves when another keeper, started with this command, has taken over. */
   readonly handOver: (command: readonly string[]) => Promise<void>;
   /** Sends the answer first, then stops the keeper. */
@@ -46,6 +47,10 @@ export class ControlServer {
     },
     "PUT /name-sets": async (body, response) => {
       await this.#components.keepNames(textsOf(body["sets"], "sets").map(nameSetID));
+      sendJSON(response, 200, {});
+    },
+    "POST /expected-stop": (body, response) => {
+      this.#components.expectStop(stringField(body, "sandboxKey"));
       sendJSON(response, 200, {});
     },
     "GET /events": (_body, response) => this.#startEvents(response),

@@ -22,6 +22,7 @@ import { nftBatch, nftTables } from "./ip.ts";
 import { Predecessor, Successor } from "./keeper-handover.ts";
 import type { KeeperState } from "./keeper-state.ts";
 import { cleanLinks } from "./links.ts";
+import { LastBytes, readTCPTables } from "./plugin/last-bytes.ts";
 import { Plugin } from "./plugin/plugin.ts";
 import { createPluginServer } from "./plugin/plugin-server.ts";
 import type { PluginRequest } from "./plugin/requests.ts";
@@ -106,6 +107,7 @@ export class Keeper implements Startable {
     const naming = { names: this.#names, random: systemRandom, log };
     this.#zones = new ZoneServers(naming);
     this.#containerNames = new ContainerNames({ ...naming, clock });
+    const lastBytes = new LastBytes({ clock, readTables: readTCPTables });
     const { promise, resolve } = Promise.withResolvers<void>();
     this.stopRequested = promise;
     this.#control = new ControlServer({
@@ -122,6 +124,12 @@ export class Keeper implements Startable {
         this.#zones.refresh();
         await this.#zones.idle();
       },
+      expectStop: (sandboxKey) => {
+        // Other sandboxes never leave, and would be remembered for ever.
+        const endpoints = [...this.#states.current.endpoints.values()];
+        if (endpoints.some((one) => one.sandboxKey === sandboxKey))
+          lastBytes.expectStop(sandboxKey);
+      },
       handOver: (command) => this.#handOver(command),
       stop: resolve,
     });
@@ -129,6 +137,7 @@ export class Keeper implements Startable {
     const plugin = new Plugin({
       states: this.#states,
       onEndpoints: (state) => this.#containerNames.follow(state),
+      beforeLeave: (sandboxKey) => lastBytes.untilDelivered(sandboxKey),
     });
     const answer = (request: PluginRequest) => plugin.answer(request);
     this.#plugin = createPluginServer({ log, socketPath: this.#init.pluginSocket, answer });

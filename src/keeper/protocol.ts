@@ -82,6 +82,11 @@ export interface KeeperClient {
   changeNames(change: NameSetChange): Promise<void>;
   /** Removes all other sets of names. */
   keepNames(sets: readonly string[]): Promise<void>;
+  /**
+   * Announces the stop of the container with this sandbox. It then keeps its links until its clients have its last bytes.
+   * Keepers up to 0.2.0 refuse the call.
+   */
+  expectStop(sandboxKey: string): Promise<void>;
   /** Yields the whole state at once, then each change, until the signal aborts or the keeper exits. */
   events(signal: AbortSignal): AsyncIterable<KeeperEvent>;
   /** Stops the keeper, which releases all ports. Resolves when it has exited. */

@@ -110,6 +110,8 @@ export interface ContainerState {
   /** The container has a health check, which may not have begun. */
   readonly isChecked?: true;
   readonly pid?: number;
+  /** The file of a running container's network namespace. */
+  readonly sandboxKey?: string;
   /** As "SIGTERM" or "15". The runtime's default when absent. */
   readonly stopSignal?: string;
   /** Ports that the image exposes, as "tcp/80". */

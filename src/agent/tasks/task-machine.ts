@@ -12,6 +12,7 @@ import type { Logger } from "../../base/logger.ts";
 import type { Meters } from "../../base/meters.ts";
 import { isTerminal, type Task, type TaskState, type TaskStatus } from "../../cluster/objects.ts";
 import { sameValue } from "../../cluster/same-value.ts";
+import type { KeeperClient } from "../../keeper/protocol.ts";
 import { mustStop, type TaskAssignment } from "../../protocol/assignment.ts";
 import type { ContainerState, Runtime } from "../../runtime/runtime.ts";
 import { Backoff } from "../backoff.ts";
@@ -38,6 +39,7 @@ const NETWORK_LOST = /\bnetwork \S+ not found|no address was asked for|was left 
 
 export interface TaskMachineComponents extends ContainerPreparationComponents {
   readonly ports: NodePorts;
+  readonly keeper: Pick<KeeperClient, "expectStop">;
   readonly traffic: TrafficWatch;
   readonly processes: TaskProcessReader;
   readonly clock: Clock;
@@ -387,10 +389,20 @@ export class TaskMachine {
   async #stop(): Promise<void> {
     const containerID = this.#containerID;
     if (containerID === undefined) return;
+    await this.#announceStop();
     await this.#runtime.stop(containerID, { graceMs: this.#waits.stopGraceMs });
     if ((await this.#inspect())?.phase === "running") {
       throw new UnavailableError(`container ${containerID} was stopped and still runs`);
     }
+  }
+
+  /** The task has left the mesh, so it may keep its links for its last bytes. It also stops if the keeper refuses that. */
+  async #announceStop(): Promise<void> {
+    const sandboxKey = this.#seen?.sandboxKey;
+    if (sandboxKey === undefined || !this.#isToStop()) return;
+    await this.#components.keeper.expectStop(sandboxKey).catch((error: unknown) => {
+      this.#log.debug("cannot announce a task's stop to the keeper", { task: this.task.id, error });
+    });
   }
 
   async #remove(): Promise<void> {

@@ -227,6 +227,22 @@ describe("a task that publishes a port", () => {
     assert.equal(stateNow()?.state, "shutdown");
   });
 
+  it("is announced to the keeper before its stop, so that it keeps its links for its last bytes", async () => {
+    node.sockets = sockets(["tcp/80"]);
+    await node.assign(publishing("tcp"));
+    assert.deepEqual(node.keeper.expectedStops, []);
+    await node.assign({ ...publishing("tcp"), desiredState: "shutdown" });
+    assert.deepEqual([node.keeper.expectedStops, stateNow()?.state], [["/netns/t1"], "shutdown"]);
+  });
+
+  it("is stopped also if the keeper refuses the announcement, as version 0.2.0 does", async () => {
+    node.sockets = sockets(["tcp/80"]);
+    node.keeper.expectStop = () => Promise.reject(new Error("the keeper has no such call"));
+    await node.assign(publishing("tcp"));
+    await node.assign({ ...publishing("tcp"), desiredState: "shutdown" });
+    assert.equal(stateNow()?.state, "shutdown");
+  });
+
   it("keeps its connections until they end, and reports their number", async () => {
     node.sockets = sockets(["tcp/80"], 3);
     await node.assign(publishing("tcp"));

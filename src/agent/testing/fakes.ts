@@ -75,6 +75,14 @@ export class FakeKeeper implements KeeperClient {
     this.nameSets = sets;
   }
 
+  /** The sandboxes whose stop was announced. */
+  readonly expectedStops: string[] = [];
+
+  async expectStop(sandboxKey: string): Promise<void> {
+    this.#check();
+    this.expectedStops.push(sandboxKey);
+  }
+
   async stop(): Promise<void> {}
 
   /** The Engine has moved an interface with this address into a container. */

@@ -13,6 +13,8 @@ export interface PluginComponents {
   readonly states: StateKeeper;
   /** Resolves when the endpoints' containers are prepared. Their programs start only after that. */
   readonly onEndpoints: (state: KeeperState) => Promise<void>;
+  /** Resolves when this sandbox may lose a link. Other calls are answered meanwhile. */
+  readonly beforeLeave: (sandboxKey: string) => Promise<void>;
 }
 
 export class Plugin {
@@ -23,7 +25,11 @@ export class Plugin {
   }
 
   async answer(request: PluginRequest): Promise<Readonly<Record<string, unknown>>> {
-    const { states, onEndpoints } = this.#components;
+    const { states, onEndpoints, beforeLeave } = this.#components;
+    if (request.kind === "endpoint.leave") {
+      const sandboxKey = states.current.endpoints.get(request.endpointID)?.sandboxKey;
+      if (sandboxKey !== undefined) await beforeLeave(sandboxKey);
+    }
     const response = await states.change(async (state) => {
       const result = handle(state, request, { linkExists });
       for (const effect of result.effects) await applyLinkEffect(effect);

@@ -18,6 +18,7 @@ export function containerStateOf(inspected: unknown): ContainerState | undefined
   const container = recordOf(inspected);
   const state = recordOf(container["State"]);
   const config = recordOf(container["Config"]);
+  const network = recordOf(container["NetworkSettings"]);
   const containerID = stringOf(container["Id"]);
   const taskID = stringOf(recordOf(config["Labels"])[TASK_LABEL]);
   if (containerID === undefined || taskID === undefined) return undefined;
@@ -34,6 +35,7 @@ export function containerStateOf(inspected: unknown): ContainerState | undefined
     ...defined({
       isChecked: isCheck(config["Healthcheck"]) || undefined,
       pid: phase === "running" ? numberOf(state["Pid"]) : undefined,
+      sandboxKey: (phase === "running" && stringOf(network["SandboxKey"])) || undefined,
       stopSignal: stringOf(config["StopSignal"]) || undefined,
       exposedPorts: exposedOf(config["ExposedPorts"]),
       exitCode: hasEnded ? numberOf(state["ExitCode"]) : undefined,

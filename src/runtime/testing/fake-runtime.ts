@@ -195,6 +195,7 @@ export class FakeRuntime implements Runtime {
       phase: "running",
       health,
       pid: 4_242,
+      sandboxKey: `/netns/${rest.taskID}`,
       ...(exposedPorts === undefined ? {} : { exposedPorts }),
     };
     for (const { stream, text } of program.output ?? []) {
@@ -312,7 +313,7 @@ export class FakeRuntime implements Runtime {
 
   #end(container: FakeContainer, exitCode: number): void {
     if (container.state.phase !== "running") return;
-    const { pid: _pid, ...rest } = container.state;
+    const { pid: _pid, sandboxKey: _sandboxKey, ...rest } = container.state;
     container.state = { ...rest, phase: "exited", health: "none", exitCode };
     this.#emit(container, "die");
   }

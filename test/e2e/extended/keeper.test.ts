@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, test } from "node:test";
 import { OPEN_GATE } from "../../../src/datapath/gate.ts";
+import { STALLED_MS } from "../../../src/keeper/plugin/last-bytes.ts";
 import { dnsQuery } from "../../../src/lab/dns-query.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { httpGet, tryGet } from "../../../src/lab/http-get.ts";
@@ -82,6 +83,28 @@ describe("the keeper beside an Engine", { skip }, () => {
     assert.deepEqual(await keeper.links(), []);
     assert.equal(await keeper.route("10.255.0.5"), "");
     assert.deepEqual((await keeper.client.status()).endpoints, []);
+  });
+
+  test("a container whose stop was announced keeps its link while a client lacks its last bytes", async () => {
+    // The host drops the acknowledgements, so the bytes stay undelivered until the keeper's limit.
+    const program = "trap 'echo last bytes; exit' TERM; echo first; sleep 1000 & wait";
+    const listen = ["nc", "-l", "-p", "80", "-e", "sh", "-c", program];
+    await host.engineOk(["run", "-d", "--name", "last", ...at("10.255.0.5"), "busybox", ...listen]);
+    const read = "until exec 3</dev/tcp/10.255.0.5/80; do sleep 0.1; done; cat <&3";
+    const client = await host.spawn(["bash", "-c", read]);
+    await until(() => client.output().includes("first"), { what: "the connection" });
+    const rule = ["OUTPUT", "-d", "10.255.0.5", "-j", "DROP"];
+    await host.execOk(["iptables", "-I", ...rule]);
+    const key = await host.engineOk(["inspect", "-f", "{{.NetworkSettings.SandboxKey}}", "last"]);
+    await keeper.client.expectStop(key.trim());
+    const startedAt = performance.now();
+    await host.engineOk(["stop", "last"]);
+    const tookMs = performance.now() - startedAt;
+    await host.execOk(["iptables", "-D", ...rule]);
+    await client.end();
+    assert.match(client.output(), /last bytes/);
+    assert.ok(tookMs >= STALLED_MS, `the link was gone after ${tookMs} ms`);
+    assert.deepEqual(await keeper.links(), []);
   });
 
   test("networks may have overlapping subnets and their own MTU, and a container may be on two", async () => {
