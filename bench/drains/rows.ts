@@ -46,7 +46,7 @@ export const ROWS: readonly Row[] = [
   { protocol: "HTTPS", server: "Caddy", stop: "graceful", promised: [] },
   { protocol: "HTTPS", server: "Node.js", stop: "graceful", promised: DISTANCES },
   { protocol: "HTTPS", server: "Node.js", stop: "exits", promised: [] },
-  { protocol: "HTTPS", answerKB: 200, server: "Node.js", stop: "graceful", promised: DISTANCES },
+  { protocol: "HTTPS", answerKB: 100, server: "Node.js", stop: "graceful", promised: DISTANCES },
   { protocol: "HTTP/2", server: "nginx", stop: "graceful", promised: [] },
   { protocol: "HTTP/2", server: "Caddy", stop: "graceful", promised: [] },
   { protocol: "HTTP/2", server: "Node.js", stop: "graceful", promised: [] },

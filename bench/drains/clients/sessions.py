@@ -11,12 +11,21 @@ import requests
 url, certificate, body, connections, pause_max, timeout = sys.argv[1:]
 
 
+def first_cause(error):
+    """The first error of input or output that led to this one."""
+    first = error
+    while error := error.__context__:
+        if isinstance(error, OSError):
+            first = error
+    return first
+
+
 def post(session):
     try:
         status = session.post(url, body, verify=certificate, timeout=float(timeout)).status_code
         return None if status == 200 else f"status {status}"
     except requests.RequestException as error:
-        return type(error).__name__
+        return type(first_cause(error)).__name__
 
 
 def serve(connection):

@@ -11,10 +11,10 @@ const REQUEST_BYTES = 40;
 const FLAGS_AT = 16;
 
 /** The links work in any namespace that they are moved to, until this process ends. */
-export function joinTuns(one: string, other: string, delayMs = 0): void {
+export function joinTuns(one: string, other: string): void {
   const [near, far] = [openTun(one), openTun(other)];
-  relay(near, far, delayMs);
-  relay(far, near, delayMs);
+  relay(near, far);
+  relay(far, near);
 }
 
 function openTun(name: string): number {
@@ -27,16 +27,12 @@ function openTun(name: string): number {
   return fd;
 }
 
-function relay(from: number, to: number, delayMs: number): void {
-  const pass = (packet: Buffer) => {
+function relay(from: number, to: number): void {
+  createReadStream("", { fd: from }).on("data", (packet) => {
     try {
-      writeSync(to, packet);
+      writeSync(to, packet as Buffer);
     } catch {
       // A link that is down drops packets.
     }
-  };
-  createReadStream("", { fd: from }).on("data", (packet) => {
-    if (delayMs === 0) pass(packet as Buffer);
-    else setTimeout(pass, delayMs, packet as Buffer);
   });
 }
