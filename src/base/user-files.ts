@@ -6,6 +6,7 @@ import { dirname, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { messageOf } from "./errors.ts";
 import { fileFailure, WrongFileError } from "./files.ts";
+import { parseLargeJson, WHOLE_BYTES_MAX } from "./large-json.ts";
 import { plainText } from "./plain-text.ts";
 
 /** The file's bytes. Throws an error that names the path, the cause and the fix. */
@@ -22,7 +23,10 @@ export function readUserFile(path: string): Buffer {
 
 /** The file's text. Also refuses an encoding that cannot be recognized, such as Latin-1. */
 export function readUserText(path: string): string {
-  const bytes = readUserFile(path);
+  return textIn(readUserFile(path), path);
+}
+
+function textIn(bytes: Buffer, path: string): string {
   if (encodingOf(bytes) !== "utf-8" || isUtf8(bytes)) return textOfFile(bytes);
   const lines = bytes.toString("latin1").split("\n");
   const wrong = lines.findIndex((line) => !isUtf8(Buffer.from(line, "latin1")));
@@ -33,9 +37,10 @@ export function readUserText(path: string): string {
 
 /** The value of a JSON file. */
 export function readUserJson(path: string): unknown {
-  const text = readUserText(path);
+  const bytes = readUserFile(path);
+  const text = bytes.length > WHOLE_BYTES_MAX ? undefined : textIn(bytes, path);
   try {
-    return JSON.parse(text);
+    return text === undefined ? parseLargeJson(bytes) : JSON.parse(text);
   } catch (cause) {
     throw new WrongFileError(`${path} is not JSON: ${plainText(messageOf(cause))}`, { cause });
   }

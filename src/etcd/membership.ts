@@ -87,7 +87,7 @@ export class Membership {
   /**
    * Repairs data of etcd 3.5.19 and earlier, whose database lists promoted members as learners. etcd 3.6 refuses that.
    * Later releases of 3.5 correct a member's record only when that member starts. So an upgrade of one manager after
-   * the other leaves wrong records on all but the first.
+   * the other leaves wrong records on the last ones.
    */
   async storeVotes(): Promise<void> {
     for (const member of await this.#client.members(true)) {

@@ -1,5 +1,7 @@
 /** `weft import copy`: copies the old Swarm's networks, configs, secrets and services, or saves them in a file. */
+
 import { ConflictError, InvalidParameterError } from "../base/errors.ts";
+import { jsonInParts } from "../base/large-json.ts";
 import { writeUserFile } from "../base/user-files.ts";
 import { expectedNodeLabel } from "../cluster/expected-nodes.ts";
 import { type Json, listOf, recordOf } from "../runtime/docker/decode.ts";
@@ -148,7 +150,7 @@ async function save(
     }
     const ofDrivers = swarm.secrets.filter((secret) => !hasData(secret));
     const saved = { ...swarm, secrets: [...secrets, ...ofDrivers] };
-    yield JSON.stringify({ weftImport: SAVED_FORMAT, ...saved });
+    yield* jsonInParts({ weftImport: SAVED_FORMAT, ...saved });
   };
   await writeUserFile(file, text, { isNew: true });
   context.print(`saved in ${file}, with ${secrets.length} secrets: only root may read it`);

@@ -3,7 +3,7 @@ import { messageOf } from "../base/errors.ts";
 import { type Json, listOf, recordOf } from "../runtime/docker/decode.ts";
 import type { EngineClient } from "../runtime/docker/engine-client.ts";
 import type { CopyKind, CopyRow, Existing } from "./copy-plan.ts";
-import { nameOf } from "./swarm-snapshot.ts";
+import { nameOf, readList } from "./swarm-snapshot.ts";
 
 const PATHS = {
   network: "/networks",
@@ -14,8 +14,8 @@ const PATHS = {
 
 export async function readExisting(weft: EngineClient): Promise<Existing> {
   const byName = async (kind: CopyKind) => {
-    const filters = kind === "network" ? JSON.stringify({ scope: ["swarm"] }) : undefined;
-    const all = listOf(await weft.call("GET", PATHS[kind], { query: { filters } })).map(recordOf);
+    const filters = kind === "network" ? { scope: ["swarm"] } : undefined;
+    const all = await readList(weft, PATHS[kind], filters);
     return new Map(all.map((one) => [nameOf(one), one]));
   };
   const [network, config, secret, service] = await Promise.all([

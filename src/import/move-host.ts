@@ -8,7 +8,7 @@ import { runProgram } from "../base/program.ts";
 import { type Json, listOf, recordOf, stringOf } from "../runtime/docker/decode.ts";
 import type { EngineClient } from "../runtime/docker/engine-client.ts";
 import { COPIED_LABEL } from "./copied-mark.ts";
-import { nameOf, specOf } from "./swarm-snapshot.ts";
+import { nameOf, readList, specOf } from "./swarm-snapshot.ts";
 
 const POLL_MS = 1_000;
 const BACKUP_MS_MAX = 10 * 60_000;
@@ -155,7 +155,7 @@ async function notCopied(engine: EngineClient): Promise<readonly string[]> {
   const copied = (stringOf(labels[COPIED_LABEL]) ?? "").split(" ");
   const all = await Promise.all(
     ["services", "secrets", "configs"].map(async (kind) =>
-      listOf(await engine.call("GET", `/${kind}`)).map((one) => [kind, recordOf(one)] as const),
+      (await readList(engine, `/${kind}`)).map((one) => [kind, one] as const),
     ),
   );
   return all

@@ -20,11 +20,24 @@ export interface SwarmSnapshot {
 /** The service that reads secrets. A killed copy leaves it in the old Swarm. */
 export const READER = "weft-import-reader";
 
+/** A longer list is an error. A list of configs has their data. */
+const LIST_BYTES_MAX = 3 * 1024 ** 3;
+
+type Filters = Readonly<Record<string, readonly string[]>>;
+
+export async function readList(
+  client: EngineClient,
+  path: string,
+  filters?: Filters,
+): Promise<readonly Json[]> {
+  const query = filters === undefined ? {} : { filters: JSON.stringify(filters) };
+  return listOf(await client.call("GET", path, { query, bodyBytesMax: LIST_BYTES_MAX })).map(
+    recordOf,
+  );
+}
+
 export async function readSwarm(client: EngineClient): Promise<SwarmSnapshot> {
-  const list = async (path: string, filters?: Readonly<Record<string, readonly string[]>>) => {
-    const query = filters === undefined ? {} : { filters: JSON.stringify(filters) };
-    return listOf(await client.call("GET", path, { query })).map(recordOf);
-  };
+  const list = (path: string, filters?: Filters) => readList(client, path, filters);
   // This request comes first, because a worker refuses it with Docker's own error.
   const cluster = recordOf(await client.call("GET", "/swarm"));
   const [nodes, listed, configs, secrets, allServices, tasks] = await Promise.all([

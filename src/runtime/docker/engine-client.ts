@@ -2,10 +2,12 @@
  * A thin client for the Docker Engine's HTTP API: JSON calls and byte streams over its unix socket. An Engine that does not
  * answer is an UnavailableError. Other errors have the class of their status and the Engine's text.
  */
+
 import type { ClientRequest, Agent as HTTPAgent, IncomingMessage } from "node:http";
 import { engineSocketOf, type IsEngineStopped } from "../../base/engine-socket.ts";
 import { messageOf, SystemError, UnavailableError, type WeftError } from "../../base/errors.ts";
 import { errorOfStatus } from "../../base/http-status.ts";
+import { parseLargeJson } from "../../base/large-json.ts";
 import { Agent, request as httpRequest } from "../../base/node-http.ts";
 import { recordOf, stringOf } from "./decode.ts";
 
@@ -17,6 +19,7 @@ const MAX_CONNECTIONS = 16;
 const CALL_TIMEOUT_MS = 120_000;
 /** A longer answer is an error. */
 const MAX_BODY_BYTES = 64 * 1024 * 1024;
+const SPACE = 0x20;
 
 export type Method = "GET" | "POST" | "DELETE";
 export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
@@ -32,6 +35,8 @@ export interface CallInit {
   readonly timeoutMs?: number;
   /** For long calls, which must not occupy a kept connection. */
   readonly ownConnection?: boolean;
+  /** The longest answer. MAX_BODY_BYTES when absent. */
+  readonly bodyBytesMax?: number;
 }
 
 interface Attempt {
@@ -81,10 +86,10 @@ export class EngineClient {
       agent: init.ownConnection === true ? false : agent,
     });
     const status = response.statusCode ?? 0;
-    const text = await this.#textOf(response);
+    const body = await this.#bodyOf(response, init.bodyBytesMax);
     if (init.harmless?.includes(status) === true) return undefined;
-    if (status < 200 || status > 299) throw errorOf(status, text);
-    return text.trim() === "" ? undefined : parse(text);
+    if (status < 200 || status > 299) throw errorOf(status, body.toString());
+    return body.every((byte) => byte <= SPACE) ? undefined : parse(body);
   }
 
   /** A call with a streamed answer on its own connection. Ends without an error when the signal is aborted. */
@@ -188,14 +193,18 @@ export class EngineClient {
   }
 
   async #textOf(response: IncomingMessage): Promise<string> {
+    return (await this.#bodyOf(response)).toString();
+  }
+
+  async #bodyOf(response: IncomingMessage, bytesMax = MAX_BODY_BYTES): Promise<Buffer> {
     const chunks: Uint8Array[] = [];
     let size = 0;
     for await (const chunk of this.#chunksOf(response)) {
       size += chunk.length;
-      if (size > MAX_BODY_BYTES) throw new SystemError("the Docker Engine's answer is too long");
+      if (size > bytesMax) throw new SystemError("the Docker Engine's answer is too long");
       chunks.push(chunk);
     }
-    return Buffer.concat(chunks).toString("utf8");
+    return Buffer.concat(chunks);
   }
 
   async *#chunksOf(response: IncomingMessage, signal?: AbortSignal): AsyncIterable<Uint8Array> {
@@ -244,9 +253,9 @@ function queryText(query: Query | undefined): string {
   return text === "" ? "" : `?${text}`;
 }
 
-function parse(text: string): unknown {
+function parse(body: Buffer): unknown {
   try {
-    return JSON.parse(text);
+    return parseLargeJson(body);
   } catch (cause) {
     throw new SystemError("the Docker Engine's answer is not JSON", { cause });
   }
