@@ -57,6 +57,8 @@ export interface DispatcherComponents {
   readonly plugins?: Plugins;
   /** A node has left the cluster. It knows the gossip's keys, so they must change. */
   readonly onGone?: () => void;
+  /** IDs of the tasks that a node has announced as gone in the gossip. */
+  readonly goneTasks?: (nodeID: string) => readonly string[];
   /** A node has sent a frame. */
   readonly onContact?: (nodeID: string) => void;
 }
@@ -98,6 +100,7 @@ export class Dispatcher implements Startable {
     this.#liveness = new NodeLiveness({
       ...{ clock, probe, timing: (nodeID) => this.#heartbeats.timing(nodeID) },
       endpoints: (nodeID) => runningEndpoints(store.view(), nodeID),
+      goneTasks: components.goneTasks ?? (() => []),
       hostAddress: (nodeID) => store.view().get("node", nodeID as NodeID)?.ingressAddress,
       hasMesh: () =>
         managersIn(store.view()).some(

@@ -37,6 +37,8 @@ export interface LeaderComponents {
   readonly onAlone: () => void;
   /** Docker's plugins of this host. */
   readonly plugins?: Plugins | undefined;
+  /** IDs of the tasks that a node has announced as gone in the gossip. */
+  readonly goneTasks?: ((nodeID: string) => readonly string[]) | undefined;
   /** A node has sent a frame. */
   readonly onContact?: ((nodeID: string) => void) | undefined;
 }
@@ -55,14 +57,14 @@ export class LeaderRole implements Startable {
   #members: ManagerMembers | undefined;
 
   constructor(components: LeaderComponents) {
-    const { store, clock, log, nodeID, plugins, others, onContact } = components;
+    const { store, clock, log, nodeID, plugins, others, onContact, goneTasks } = components;
     this.#components = components;
     this.dispatcher = new Dispatcher({
       store,
       clock,
       log,
       nodeID,
-      ...defined({ plugins, onContact }),
+      ...defined({ plugins, onContact, goneTasks }),
       onGone: () => this.gossipKeys.shutOut(),
     });
     this.gossipKeys = new GossipKeys({

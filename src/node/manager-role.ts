@@ -59,6 +59,8 @@ export interface ManagerInit extends ManagerStoreInit {
   readonly onApiConnection?: (connection: TLSSocket, from: "manager" | "member") => void;
   /** Nodes that this node's gossip has declared dead. */
   readonly failedMembers?: () => readonly string[];
+  /** IDs of the tasks that a node has announced as gone in the gossip. */
+  readonly goneTasks?: (nodeID: string) => readonly string[];
   /** A node has sent a frame to this manager. */
   readonly onContact?: (nodeID: string) => void;
 }
@@ -249,6 +251,7 @@ export class ManagerRole implements Startable {
       usesEtcd: () => this.#store.usesEtcd,
       onAlone: () => void this.#shrink(),
       onContact: this.#init.onContact,
+      goneTasks: this.#init.goneTasks,
     });
     try {
       await leader.start();

@@ -268,6 +268,11 @@ export class MemberRole implements Startable {
     this.#gossip.noteContact(peer);
   }
 
+  /** IDs of the tasks that another node has announced as gone. */
+  goneTasks(nodeID: string): readonly string[] {
+    return this.#gossip.goneTasks(nodeID);
+  }
+
   /** The address at which the others reach this node. Undefined until a manager has sent it. */
   get address(): string | undefined {
     return this.#agent.address;

@@ -127,6 +127,7 @@ export class RunningNode {
       ...{ ...beginning, dataDir, etcd, certificates, listenAddr: init.state.listenAddr },
       ...defined({ electionMs, onApiConnection }),
       failedMembers: () => running?.failedMembers() ?? [],
+      goneTasks: (nodeID) => running?.member.goneTasks(nodeID) ?? [],
       onContact: (nodeID) => running?.member.noteContact(nodeID),
       onStale: () => events.onStale(),
     });

@@ -145,6 +145,12 @@ export class NodeGossip implements AgentGossip {
     return this.#mesh?.nodes.length ?? 0;
   }
 
+  /** IDs of the tasks that another node has announced as gone. */
+  goneTasks(nodeID: string): readonly string[] {
+    const gone = this.#book.announcedBy(nodeID).filter(({ state }) => state === "gone");
+    return gone.map(({ taskID }) => taskID);
+  }
+
   report(): GossipReport {
     const { node, fault } = this.#member;
     const now = this.#components.clock.monotonic();

@@ -28,6 +28,7 @@ function setUp(init: Partial<Pick<NodeLivenessComponents, "timing">> = {}) {
     answers: false,
     hasMesh: true,
     isWaitedFor: false,
+    gone: [] as string[],
     /** Of the last verdict. */
     lostTasks: undefined as readonly string[] | undefined,
   };
@@ -43,6 +44,7 @@ function setUp(init: Partial<Pick<NodeLivenessComponents, "timing">> = {}) {
     },
     endpoints: () =>
       world.endpoints.map((id) => ({ taskID: id as TaskID, address: world.addresses[id] ?? id })),
+    goneTasks: () => world.gone,
     hostAddress: (nodeID) => `host of ${nodeID}`,
     hasMesh: () => world.hasMesh,
     isWaitedFor: () => world.isWaitedFor,
@@ -441,4 +443,17 @@ test("a host is probed once for all its tasks that no other node reaches, and th
   await pass(1_500);
   assert.equal(verdicts.at(-1), "down");
   assert.deepEqual(liveness.evidence().lost, new Set([T1, T2]));
+});
+
+test("a host does not answer for tasks that its locked daemon announces as gone", async () => {
+  const { liveness, verdicts, world, pass } = setUp();
+  world.endpoints = [T1, T2];
+  world.addresses = { [T1]: "host", [T2]: "host" };
+  Object.assign(world, { answering: new Set(["host"]), gone: [T2], isWaitedFor: true });
+  liveness.connected("n1");
+  await pass(16_500);
+  assert.deepEqual([verdicts.at(-1), world.lostTasks], ["unknown", [T2]]);
+  world.gone = [T1, T2];
+  await pass(5_000);
+  assert.equal(verdicts.at(-1), "down");
 });

@@ -41,6 +41,8 @@ export interface NodeLivenessComponents {
   readonly timing: (nodeID?: string) => HeartbeatTiming;
   /** The running endpoints of a node. */
   readonly endpoints: (nodeID: string) => readonly ProbeTarget[];
+  /** Tasks that the node has announced as gone. A locked node has no session, and still gossips. */
+  readonly goneTasks: (nodeID: string) => readonly string[];
   /** The host's address in the ingress network. A node that is down has no endpoints, but its host may answer. */
   readonly hostAddress: (nodeID: string) => string | undefined;
   /** Whether this manager's kernel has the mesh, and so a route to endpoints. */
@@ -285,7 +287,7 @@ export class NodeLiveness {
 
   /** Probes all endpoints, each address once. Never rejects. */
   async #round(nodeID: string): Promise<EndpointEvidence> {
-    const { probe, endpoints } = this.#components;
+    const { probe, endpoints, goneTasks } = this.#components;
     const all = endpoints(nodeID);
     // Several endpoints may share an address: the host answers for tasks without a published port.
     const addresses = [...new Set(all.map(({ address }) => address))];
@@ -294,10 +296,11 @@ export class NodeLiveness {
     const found = probed.filter((_, at) => answers[at]);
     const rest = found.length > 0 ? addresses.slice(PROBES_PER_ROUND_MAX) : [];
     const reached = new Set([...found, ...rest]);
-    const tasksWith = (isReached: boolean) =>
-      new Set(
-        all.filter(({ address }) => reached.has(address) === isReached).map(({ taskID }) => taskID),
-      );
-    return { lost: tasksWith(false), answering: tasksWith(true) };
+    const gone = new Set(goneTasks(nodeID));
+    const [lost, answering] = [new Set<TaskID>(), new Set<TaskID>()];
+    for (const { taskID, address } of all) {
+      (reached.has(address) && !gone.has(taskID) ? answering : lost).add(taskID);
+    }
+    return { lost, answering };
   }
 }
