@@ -1,7 +1,6 @@
 /** The node behind the API. `manager()` is undefined on a worker, and the manager paths then answer Docker's refusal. */
 
 import type { IncomingMessage } from "node:http";
-import type { Readable } from "node:stream";
 import type { GossipReport } from "../agent/gossip/report.ts";
 import type { EncryptionReport } from "../agent/node-encryption.ts";
 import type { RootChange, RotationPlan } from "../ca/root-rotation.ts";
@@ -120,12 +119,19 @@ export interface LeaderRequest {
   readonly signal?: AbortSignal;
 }
 
+export interface BackupRequest {
+  /** Whether a manager that cannot reach most of the others sends what it has. */
+  readonly allowsOutdated: boolean;
+  /** The archive ends with an error if it is not complete. */
+  readonly send: (archive: AsyncIterable<Uint8Array>, isCurrent: boolean) => Promise<void>;
+}
+
 export interface NodeBackend {
   /** The managers' election timeout. Absent for the default. */
   readonly electionMs?: number | undefined;
   status(): LocalNodeStatus;
-  /** The whole cluster as a compressed archive. */
-  backup?(): Promise<Readable>;
+  /** Sends the whole cluster as a compressed archive. */
+  backup?(request: BackupRequest): Promise<void>;
   /** Resolves when this manager's store is as new as the cluster, or most managers are away. */
   refresh?(): Promise<void>;
   /** Resolves when this manager's store has this revision. */

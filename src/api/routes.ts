@@ -218,7 +218,12 @@ export const API_ROUTES: readonly ApiRoute[] = [
     getMembership,
     "describes this node's role in the cluster, as in `/info`",
   ),
-  weft("GET", "/weft/backup", getBackup, "saves the whole cluster as one file, for `weft restore`"),
+  weft(
+    "GET",
+    "/weft/backup",
+    getBackup,
+    "saves the whole cluster as one file, for `weft restore`. Without a quorum it needs `allowOutdated=true`",
+  ),
   weft(
     "POST",
     "/weft/reconnect",

@@ -5,6 +5,7 @@ import {
   lstatSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   rmSync,
   statSync,
@@ -27,6 +28,7 @@ before(() => {
 after(() => rmSync(directory, { recursive: true }));
 
 const inDirectory = (name: string) => join(directory, name);
+const unfinished = () => readdirSync(directory).filter((name) => name.endsWith(".new"));
 const write = (path: string, text = "new", isNew = false) =>
   writeUserFile(
     path,
@@ -102,8 +104,9 @@ test("a device is not replaced by a file", async () => {
 
 test("a file is written whole, and only its owner may read it", async () => {
   const path = inDirectory("written");
-  writeFileSync(`${path}.new`, "left by an interrupted command", { mode: 0o644 });
+  writeFileSync(`${path}.0123abcd.new`, "left by an interrupted command");
   await write(path);
+  assert.deepEqual(unfinished(), []);
   assert.equal(readFileSync(path, "utf8"), "new");
   assert.equal(statSync(path).mode & 0o777, 0o600);
 });
@@ -116,9 +119,20 @@ test("an earlier file keeps its content if the new one is not complete", async (
   });
   await assert.rejects(fails, { message: "the source failed" });
   assert.equal(readFileSync(path, "utf8"), "old");
-  assert.equal(existsSync(`${path}.new`), false);
+  assert.deepEqual(unfinished(), []);
   await assert.rejects(write(path, "new", true), /a file of this name exists already/);
   assert.equal(readFileSync(path, "utf8"), "old");
+});
+
+test("two commands that write one file do not mix their content", async () => {
+  const path = inDirectory("shared");
+  const first = writeUserFile(path, async function* () {
+    yield "the first half";
+    await write(path, "second");
+    yield "the second half";
+  });
+  await assert.rejects(first, /another command writes it at the same time/);
+  assert.equal(readFileSync(path, "utf8"), "second");
 });
 
 test("a symbolic link stays, and the file that it names is written", async () => {
@@ -140,5 +154,5 @@ test("nothing is left of a file that does not fit", () => {
     { encoding: "utf8" },
   );
   assert.match(stderr, /cannot write \S+large: no file may have this size there/);
-  assert.deepEqual([existsSync(path), existsSync(`${path}.new`)], [false, false]);
+  assert.deepEqual([existsSync(path), unfinished()], [false, []]);
 });

@@ -1,10 +1,19 @@
 /** Files that users name: reads texts in every usual encoding, and writes a file whole or not at all. */
 import { isUtf8 } from "node:buffer";
-import { lstatSync, readFileSync, readlinkSync, statSync } from "node:fs";
-import { open, rename, rm } from "node:fs/promises";
-import { dirname, resolve } from "node:path";
+import { randomBytes } from "node:crypto";
+import {
+  accessSync,
+  constants,
+  existsSync,
+  lstatSync,
+  readFileSync,
+  readlinkSync,
+  statSync,
+} from "node:fs";
+import { open, readdir, rename, rm } from "node:fs/promises";
+import { basename, dirname, join, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
-import { messageOf } from "./errors.ts";
+import { ConflictError, messageOf } from "./errors.ts";
 import { fileFailure, WrongFileError } from "./files.ts";
 import { parseLargeJson, WHOLE_BYTES_MAX } from "./large-json.ts";
 import { plainText } from "./plain-text.ts";
@@ -19,6 +28,16 @@ export function readUserFile(path: string): Buffer {
   }
   if (bytes.length > 0) return bytes;
   throw new WrongFileError(`cannot read ${path}: the file is empty, save it again`);
+}
+
+/** Throws the same errors for a path that cannot be read. It reads nothing, so the path may be a pipe. */
+export function refuseUnreadable(path: string): void {
+  try {
+    accessSync(path, constants.R_OK);
+    if (statSync(path).isDirectory()) throw fault("EISDIR");
+  } catch (error) {
+    throw fileFailure("read", path, error);
+  }
 }
 
 /** The file's text. Also refuses an encoding that cannot be recognized, such as Latin-1. */
@@ -108,15 +127,28 @@ async function replace(
   path: string,
   content: () => AsyncIterable<string | Uint8Array>,
 ): Promise<void> {
-  const unfinished = `${path}.new`;
-  await using file = await open(unfinished, "w", 0o600);
+  await removeUnfinished(path);
+  // Two commands must not write to the same file.
+  const unfinished = `${path}.${randomBytes(4).toString("hex")}.new`;
+  await using file = await open(unfinished, "wx", 0o600);
   try {
-    // An interrupted command may have left the file with another mode.
-    await file.chmod(0o600);
     await pipeline(content, file.createWriteStream({ flush: true }));
+    if (!existsSync(unfinished)) {
+      throw new ConflictError(`cannot write ${path}: another command writes it at the same time`);
+    }
     await rename(unfinished, path);
   } catch (error) {
     await rm(unfinished, { force: true });
     throw error;
+  }
+}
+
+/** Removes the files of interrupted commands. A command that still writes its file fails then. */
+async function removeUnfinished(path: string): Promise<void> {
+  const [directory, name] = [dirname(path), basename(path)];
+  // A directory may be writable and not readable.
+  for (const other of await readdir(directory).catch(() => [])) {
+    if (!other.startsWith(name) || !/^\.[0-9a-f]{8}\.new$/.test(other.slice(name.length))) continue;
+    await rm(join(directory, other), { force: true });
   }
 }

@@ -1,6 +1,7 @@
 /** `weft restore` */
 import { systemClock } from "../base/clock.ts";
 import { createLogger } from "../base/logger.ts";
+import { summaryOf } from "./backup-summary.ts";
 import { type Command, UsageError } from "./command.ts";
 import { DAEMON_OPTIONS, readHostOptions } from "./daemon-options.ts";
 import { type OptionTable, splitWords } from "./options.ts";
@@ -14,7 +15,7 @@ export const restoreCommand: Command = {
   summary: "Continue a cluster from a backup on this host",
   operands: "FILE",
   description: [
-    "Makes this host the only manager of the cluster that 'weft backup' has saved. The host must be in no cluster, and its daemon must not run.",
+    "Makes this host the only manager of the cluster that 'weft backup' has saved, after the checks of 'weft backup --check'. The host must be in no cluster, and its daemon must not run.",
     "Then start the daemon. On another host than before, run 'docker swarm init --force-new-cluster --advertise-addr ADDRESS' too. Before you start the old managers again, remove Weft from them with 'weft reset --force'.",
   ],
   options: OPTIONS,
@@ -24,15 +25,16 @@ export const restoreCommand: Command = {
     const options = readHostOptions(OPTIONS, flags);
     const [file, ...more] = operands;
     if (file === undefined || more.length > 0) throw new UsageError("expected one FILE");
-    const { restoreBackup } = await import("../node/backup.ts");
-    const { nodeID, advertiseAddr } = await restoreBackup({
+    const { restoreBackup } = await import("../node/restore.ts");
+    const backup = await restoreBackup({
       dataDir: options["data-dir"],
       file,
       clock: systemClock,
       log: createLogger({ level: "warn" }),
     });
+    const { nodeID, advertiseAddr } = backup.state;
     process.stdout.write(
-      `this host is the cluster's manager, node ${nodeID}, which was at ${advertiseAddr}; start its daemon\n`,
+      `${summaryOf(backup)}this host is the cluster's manager, node ${nodeID}, which was at ${advertiseAddr}; start its daemon\n`,
     );
     return 0;
   },

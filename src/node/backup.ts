@@ -1,113 +1,79 @@
-/** `weft backup` and `weft restore`: a manager's cluster as one file, made while the cluster is at work. */
-import { spawn } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, rmSync } from "node:fs";
+/** `weft backup`: a manager's cluster as one file, made while the cluster is at work. */
+import { cpSync, mkdtempSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import type { Readable } from "node:stream";
-import type { Clock } from "../base/clock.ts";
-import {
-  ConflictError,
-  InvalidParameterError,
-  messageOf,
-  UnavailableError,
-} from "../base/errors.ts";
-import { toolFailure } from "../base/files.ts";
-import { lockFile } from "../base/lock.ts";
-import type { Logger } from "../base/logger.ts";
-import { runProgram } from "../base/program.ts";
-import { readUserFile } from "../base/user-files.ts";
+import type { BackupRequest } from "../api/backend.ts";
+import { type Clock, delay, within } from "../base/clock.ts";
+import { UnavailableError } from "../base/errors.ts";
+import { makePrivateDirectory, writeFailure } from "../base/files.ts";
 import { certificatesDirectory } from "../ca/join.ts";
-import { openStore, storeDirectory } from "../cluster/open-store.ts";
-import { isLocked } from "../cluster/store/store-keys.ts";
-import type { Store } from "../cluster/store.ts";
-import { keepOnlyManager } from "./manager-changes.ts";
+import { storeDirectory } from "../cluster/open-store.ts";
+import { KINDS, type Store } from "../cluster/store.ts";
+import { packed } from "./backup-archive.ts";
+import { backupDirectory } from "./backup-directory.ts";
+import { type Counts, writeManifest } from "./backup-manifest.ts";
+import type { ManagerRole } from "./manager-role.ts";
 import { type NodeState, NodeStateFile } from "./node-state.ts";
 
-/** The paths in a backup, below the data directory. */
-const CONTENT = ["store", "certificates", "node.json"] as const;
-const TAR_MS_MAX = 10 * 60_000;
+/** The time for most managers to confirm the store's revision. It includes an election. Then the backup is refused. */
+const CONFIRM_MS_MAX = 10_000;
+const ATTEMPT_MS = 2_000;
+const RETRY_MS = 100;
+const OUTDATED =
+  "this manager cannot confirm with most managers that it has all changes. " +
+  "Make the backup on another manager, or save what this one has with 'weft backup --allow-outdated FILE'";
 
-/** A compressed archive. Its files are removed when it has been read, or is closed. */
-export async function createBackup(
-  dataDir: string,
-  { store, state }: { readonly store: Store; readonly state: NodeState },
-): Promise<Readable> {
-  const directory = join(dataDir, "backup.new");
-  rmSync(directory, { recursive: true, force: true });
-  mkdirSync(directory, { recursive: true, mode: 0o700 });
-  try {
-    await store.copyTo(storeDirectory(directory));
-    cpSync(certificatesDirectory(dataDir), certificatesDirectory(directory), { recursive: true });
-    new NodeStateFile(directory).write(state);
-  } catch (error) {
-    rmSync(directory, { recursive: true, force: true });
-    throw error;
-  }
-  const tar = spawn("tar", ["-C", directory, "-cz", ...CONTENT], {
-    stdio: ["ignore", "pipe", "ignore"],
-  });
-  tar.once("close", (code) => {
-    rmSync(directory, { recursive: true, force: true });
-    if (code !== 0) tar.stdout.destroy(new Error(`tar ended with status ${code}`));
-  });
-  tar.stdout.once("close", () => tar.kill());
-  return tar.stdout;
-}
-
-export interface RestoreInit {
+export interface BackupInit {
   readonly dataDir: string;
-  readonly file: string;
+  readonly manager: Pick<ManagerRole, "store" | "isOpen" | "isReplaced" | "replicated">;
+  readonly state: NodeState;
   readonly clock: Clock;
-  readonly log: Logger;
 }
 
-/** Makes this host the only manager of the cluster in the backup. The daemon must not run. */
-export async function restoreBackup(init: RestoreInit): Promise<NodeState> {
-  const { dataDir, file } = init;
-  const archive = readUserFile(file);
-  const lock = lockFile(
-    join(dataDir, "daemon.lock"),
-    `a weft daemon uses ${dataDir}: stop it first`,
-  );
+/** Sends a backup that has all changes from before the call. Each backup has a directory of its own. */
+export async function sendBackup(init: BackupInit, request: BackupRequest): Promise<void> {
+  const { dataDir, manager, clock } = init;
+  const createdAt = new Date(clock.now()).toISOString();
+  const isCurrent = await isConfirmed(init);
+  if (!isCurrent && !request.allowsOutdated) throw new UnavailableError(OUTDATED);
+  const parent = backupDirectory(dataDir);
+  let directory: string | undefined;
   try {
-    // A node that has left keeps an empty directory for certificates.
-    const present = ["store", "node.json"].find((name) => existsSync(join(dataDir, name)));
-    if (present !== undefined) {
-      throw new ConflictError(
-        `this host is part of a cluster (${join(dataDir, present)} exists): run 'weft reset --force' first, which removes it`,
-      );
-    }
-    try {
-      return await unpack(init, archive);
-    } catch (error) {
-      for (const name of CONTENT) rmSync(join(dataDir, name), { recursive: true, force: true });
-      // The disk is at fault, and not the file.
-      if (error instanceof UnavailableError) throw error;
-      throw new InvalidParameterError(`${file} is no backup of a cluster: ${messageOf(error)}`, {
-        cause: error,
-      });
-    }
+    makePrivateDirectory(parent);
+    const own = (directory = mkdtempSync(`${parent}/`));
+    const copy = (store: Store) => copyManager(init, store, own);
+    const unopened = manager.isOpen ? undefined : manager.replicated;
+    const counts = await (unopened?.readAlone(join(own, "etcd"), copy) ?? copy(manager.store));
+    await writeManifest(own, { createdAt, isCurrent, counts });
+    await request.send(packed(own), isCurrent);
+  } catch (error) {
+    throw writeFailure(parent, error);
   } finally {
-    lock.release();
+    if (directory !== undefined) await rm(directory, { recursive: true, force: true });
   }
 }
 
-async function unpack(init: RestoreInit, archive: Buffer): Promise<NodeState> {
-  const { dataDir } = init;
-  const options = ["-C", dataDir, "--no-same-owner", "-xz", ...CONTENT];
-  const environment = { ...process.env, LC_ALL: "C" };
-  const { status, stderr } = await runProgram("tar", options, {
-    ...{ input: archive, environment, deadlineMs: TAR_MS_MAX },
-  });
-  if (status !== 0) throw toolFailure(dataDir, stderr);
-  const state = new NodeStateFile(dataDir).read();
-  if (state?.role !== "manager") throw new Error("it has no manager");
-  // The rest is done when the manager is unlocked.
-  if (isLocked(storeDirectory(dataDir))) return state;
-  const store = await openStore(init);
-  try {
-    await store.update((tx) => keepOnlyManager(tx, state.nodeID));
-  } finally {
-    await store.close();
+/** Whether this manager has all changes that the cluster has acknowledged. A leader that is cut off may lack some too. */
+async function isConfirmed({ manager, clock }: BackupInit): Promise<boolean> {
+  const until = clock.monotonic() + CONFIRM_MS_MAX;
+  while (!manager.isReplaced && clock.monotonic() < until) {
+    const { replicated } = manager;
+    if (replicated === undefined) return true;
+    if (await within(clock, ATTEMPT_MS, replicated.refresh(ATTEMPT_MS)).catch(() => false)) {
+      return true;
+    }
+    await delay(clock, "backup", RETRY_MS);
   }
-  return state;
+  return false;
+}
+
+/** Takes the certificates, the keys and the objects in one turn of the event loop, so that they match. */
+async function copyManager(init: BackupInit, store: Store, directory: string): Promise<Counts> {
+  const { dataDir, state } = init;
+  const snapshot = store.view();
+  cpSync(certificatesDirectory(dataDir), certificatesDirectory(directory), { recursive: true });
+  new NodeStateFile(directory).write(state);
+  await store.copyTo(storeDirectory(directory));
+  const counts = KINDS.map((kind) => [kind, snapshot.list(kind).length] as const);
+  return Object.fromEntries(counts.filter(([, count]) => count > 0));
 }

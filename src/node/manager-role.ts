@@ -162,6 +162,16 @@ export class ManagerRole implements Startable {
     return this.#opened !== undefined;
   }
 
+  /** Present on one of several managers. */
+  get replicated(): ReplicatedStore | undefined {
+    return this.#store.replicated;
+  }
+
+  /** Whether another manager has continued the cluster without this one. */
+  get isReplaced(): boolean {
+    return this.#succession.problem !== "";
+  }
+
   /** Undefined until the store can be read. */
   get backend(): ManagerBackend | undefined {
     return this.#opened?.backend;

@@ -4,10 +4,10 @@
  */
 
 import type { IncomingMessage } from "node:http";
-import type { Readable } from "node:stream";
 import type { GossipReport } from "../agent/gossip/report.ts";
 import type { EncryptionReport } from "../agent/node-encryption.ts";
 import type {
+  BackupRequest,
   InitRequest,
   JoinRequest,
   LeaderRequest,
@@ -119,11 +119,12 @@ export class WeftNode implements NodeBackend, Startable {
     return this.#running?.manager?.backend;
   }
 
-  async backup(): Promise<Readable> {
-    const [manager, state] = [this.manager(), this.#running?.state];
+  async backup(request: BackupRequest): Promise<void> {
+    const { manager, state } = this.#running ?? {};
     if (manager === undefined || state === undefined) throw new UnavailableError(NO_MEMBER);
-    const { createBackup } = await import("./backup.ts");
-    return await createBackup(this.#dataDir, { store: manager.store, state });
+    const { sendBackup } = await import("./backup.ts");
+    const { clock } = this.#components;
+    await sendBackup({ dataDir: this.#dataDir, manager, state, clock }, request);
   }
 
   async refresh(): Promise<void> {

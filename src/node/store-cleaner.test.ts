@@ -7,7 +7,7 @@ import { storeDirectory } from "../cluster/open-store.ts";
 import { etcdDirectory } from "../etcd/store-backend-file.ts";
 import { missingEtcd } from "../etcd/testing/with-etcd.ts";
 import { until } from "../lab/until.ts";
-import { type LoopbackManager, LoopbackManagers } from "./testing/loopback-managers.ts";
+import { LoopbackManagers } from "./testing/loopback-managers.ts";
 import { filesThatReveal } from "./testing/readable-files.ts";
 
 const SECRET = "the-password-of-the-database";
@@ -17,7 +17,7 @@ test("autolock leaves nothing readable on the only manager, or in its earlier st
   await using managers = new LoopbackManagers();
   const first = await managers.init();
   // Rows of many sizes, so that SQLite moves them between pages.
-  for (let count = 0; count < 200; count++) await addSecret(first, count);
+  for (let count = 0; count < 200; count++) await addSecret(managers, count);
   const earlier = ["copies/2026-01-02T00:00:00.000Z", "copies/unfinished", "damaged-2026"];
   for (const name of [...earlier, "repaired"]) {
     await first.role.store.copyTo(join(storeDirectory(first.dataDir), name));
@@ -35,7 +35,8 @@ test("autolock leaves nothing readable on the only manager, or in its earlier st
 
 test("a second manager of a locked cluster has nothing readable", needsEtcd, async () => {
   await using managers = new LoopbackManagers();
-  await addSecret(await managers.init(true));
+  await managers.init(true);
+  await addSecret(managers);
   await managers.join();
   await nothingIsReadable(managers);
 });
@@ -43,7 +44,7 @@ test("a second manager of a locked cluster has nothing readable", needsEtcd, asy
 test("autolock after the second manager leaves nothing readable", needsEtcd, async () => {
   await using managers = new LoopbackManagers();
   const first = await managers.init();
-  await addSecret(first);
+  await addSecret(managers);
   // The lock's periodic check comes while etcd starts.
   const joining = managers.join();
   const etcd = etcdDirectory(storeDirectory(first.dataDir));
@@ -56,15 +57,15 @@ test("autolock after the second manager leaves nothing readable", needsEtcd, asy
   await nothingIsReadable(managers, earlierKeys);
   await managers.setAutolock(false);
   earlierKeys.push(...first.role.keys.shared.keys);
-  await addSecret(await managers.leader(), 1);
+  await addSecret(managers, 1);
   await managers.setAutolock(true);
   await nothingIsReadable(managers, earlierKeys);
 });
 
-async function addSecret({ role }: LoopbackManager, count = 0): Promise<void> {
+async function addSecret(managers: LoopbackManagers, count = 0): Promise<void> {
   const data = Buffer.from(SECRET.repeat(1 + ((count * 7) % 40))).toString("base64");
   const id = `s${count}` as SecretID;
-  await role.store.update((tx) => tx.put("secret", { id, spec: { name: id, labels: {}, data } }));
+  await managers.update((tx) => tx.put("secret", { id, spec: { name: id, labels: {}, data } }));
 }
 
 /** `earlierKeys` open the earlier values in etcd's log. */

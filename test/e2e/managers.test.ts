@@ -8,6 +8,7 @@ import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
 import { until } from "../../src/lab/until.ts";
+import { filesThatReveal } from "../../src/node/testing/readable-files.ts";
 import { FAULTS } from "../chaos/faults.ts";
 import { Rounds } from "../chaos/rounds.ts";
 import { managerStatuses } from "../support/manager-status.ts";
@@ -54,7 +55,8 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
 
   test("'docker swarm join' with the manager's token takes a cluster from one to three, both at once", async () => {
     const [n1, n2, n3] = [lab.host(1), lab.host(2), lab.host(3)];
-    await n1.dockerOk(["service", "create", "-d", "--name", "web", ...SLEEP]);
+    await n1.dockerOk(["secret", "create", "password", "-"], { stdin: SECRET });
+    await n1.dockerOk(["service", "create", "-d", "--name", "web", "--secret=password", ...SLEEP]);
     const writer = new Writer(n1, "grow");
     const join = ["swarm", "join", "--token", await token(n1), n1.ip];
     await Promise.all([n2, n3].map((host) => host.dockerOk(join)));
@@ -79,6 +81,7 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
     assert.match(await unlock(n2, next), /invalid key provided/);
     assert.equal(await unlock(n2, earlier), "");
     await allReachable(n1);
+    for (const host of lab.hosts) assert.deepEqual(readableAt(host), [], host.name);
     // The hosts that return in the next tests need no key.
     assert.match(await n2.dockerOk(["swarm", "update", "--autolock=false"]), /Swarm updated/);
   });
@@ -203,6 +206,8 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
       what: "the demoted manager to be a worker",
     });
     await last.dockerOk(["swarm", "leave", "--force"]);
+    const isClean = () => readableAt(leader).join() === WORKER_KEY && readableAt(last).length === 0;
+    await until(isClean, { what: "the former managers to have no secret" });
     await statuses(next, { [next.name]: "Leader" });
     assert.equal(await writeConfig(next, "alone"), undefined);
     // Promoted again, and joined again, they are managers as before.
@@ -221,6 +226,8 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
     const file = `/tmp/weft-${lab.id}.backup`;
     context.after(() => rmSync(file, { force: true }));
     await manager.execOk([WEFT, "backup", file]);
+    const checked = await host.execOk([WEFT, "backup", "--check", file]);
+    assert.match(checked, new RegExp(` ${expected.length} configs, [^]* is complete\n$`));
     assert.match((await host.exec([WEFT, "restore", file])).stderr, /stop it first/);
     await host.docker(["swarm", "leave", "--force"]);
     await host.stopDaemon();
@@ -259,10 +266,17 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
 /** 'make chaos' runs all of them. */
 const QUICK_FAULTS = ["etcd is killed", "no packet comes from the host"];
 const WEFT = join(REPOSITORY, "bin/weft");
+const SECRET = "the-password-of-the-database";
+const WORKER_KEY = "certificates/swarm-node.key";
 const NO_LEADER = "The swarm does not have a leader";
 const SLEEP = ["--stop-signal", "SIGKILL", "busybox", "sleep", "100000"];
 
 const HTTPD = ["--stop-signal", "SIGKILL", "busybox", "httpd", "-f"];
+
+/** The files that have the secret or a private key. */
+function readableAt(host: Host): string[] {
+  return filesThatReveal(host.path("/var/lib/weft"), [SECRET]);
+}
 
 function keyIn(text: string): string {
   return /SWMKEY-1-\S+/.exec(text)?.[0] ?? assert.fail(text);

@@ -153,8 +153,9 @@ export class DriverStore implements Store {
 
   async copyTo(directory: string): Promise<void> {
     const codec = this.#keys?.copyTo(directory);
+    const [replica, secrets] = [this.#replica, new Map(await this.#driver.readSecrets())];
     const { writeCopy } = await import("./write-copy.ts");
-    await writeCopy(directory, this.#replica, await this.#driver.readSecrets(), codec);
+    await writeCopy(directory, replica, secrets, codec);
   }
 
   /** Writes each value again that is not encrypted with the current key. */

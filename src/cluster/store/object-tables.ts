@@ -41,6 +41,12 @@ export class ObjectTables {
     yield* this.#later?.all.iterate() ?? [];
   }
 
+  /** The number of objects by kind. */
+  counts(): Readonly<Record<string, number>> {
+    const rows = [...this.#first.counts.all(), ...(this.#later?.counts.all() ?? [])];
+    return Object.fromEntries(rows.map(({ kind, count }) => [String(kind), Number(count)]));
+  }
+
   get(kind: string, id: string): Row | undefined {
     return this.#of(kind)?.get.get(kind, id);
   }
@@ -64,6 +70,7 @@ function prepared(database: DatabaseSync, table: string) {
   return {
     all: database.prepare(`SELECT kind, id, json FROM ${table}`),
     get: database.prepare(`SELECT kind, id, json FROM ${table} WHERE kind = ? AND id = ?`),
+    counts: database.prepare(`SELECT kind, count(*) AS count FROM ${table} GROUP BY kind`),
     put: database.prepare(`INSERT OR REPLACE INTO ${table} VALUES (?, ?, ?)`),
     remove: database.prepare(`DELETE FROM ${table} WHERE kind = ? AND id = ?`),
   };

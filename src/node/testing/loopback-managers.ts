@@ -12,6 +12,7 @@ import { joinCluster } from "../../ca/join.ts";
 import type { NodeCertificates } from "../../ca/node-certificates.ts";
 import { storeDirectory } from "../../cluster/open-store.ts";
 import { StoreKeys } from "../../cluster/store/store-keys.ts";
+import type { Transaction } from "../../cluster/store.ts";
 import { makeCluster } from "../../cluster/testing/factories.ts";
 import { StoreBackendFile } from "../../etcd/store-backend-file.ts";
 import { until } from "../../lab/until.ts";
@@ -66,6 +67,12 @@ export class LoopbackManagers implements AsyncDisposable {
     return manager;
   }
 
+  /** Starts a manager of several again, after its role was stopped. */
+  async restart(manager: LoopbackManager): Promise<LoopbackManager> {
+    this.all.splice(this.all.indexOf(manager), 1);
+    return await this.#start(manager, { keys: manager.role.keys });
+  }
+
   leader(): Promise<LoopbackManager> {
     const leads = ({ role }: LoopbackManager) => {
       if (role.backend?.mayWrite !== true) return false;
@@ -73,6 +80,15 @@ export class LoopbackManagers implements AsyncDisposable {
       return true;
     };
     return until(() => this.all.find(leads), { what: "a leader" });
+  }
+
+  /** Writes at the leader. A busy machine may cause an election, so the write may be repeated. */
+  async update(write: (tx: Transaction) => void): Promise<void> {
+    const isWritten = async () => {
+      await (await this.leader()).role.store.update(write);
+      return true;
+    };
+    await until(isWritten, { what: "a write" });
   }
 
   /** `swarm update --autolock`. Resolves when all managers have the new keys. */
@@ -105,8 +121,9 @@ export class LoopbackManagers implements AsyncDisposable {
     node: Omit<LoopbackManager, "role">,
     beginning: ManagerBeginning,
   ): Promise<LoopbackManager> {
+    const { certificates, dataDir, addr } = node;
     const role = new ManagerRole(components, {
-      ...{ ...node, ...beginning, listenAddr: node.addr, etcdRunDir: `${node.dataDir}-run` },
+      ...{ ...beginning, certificates, dataDir, listenAddr: addr, etcdRunDir: `${dataDir}-run` },
     });
     const manager = { ...node, role };
     this.all.push(manager);

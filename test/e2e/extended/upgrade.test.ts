@@ -60,6 +60,10 @@ test("a cluster is upgraded and downgraded without a lost request or object", {
         await swarm.allReady();
         await scale(host === swarm.manager ? 2 : 0);
       }
+      await restoresBackup(swarm, {
+        by: next,
+        with: next === present ? previous.program : present,
+      });
     }
     await scale(1);
     await replaceAll(program);
@@ -69,6 +73,18 @@ test("a cluster is upgraded and downgraded without a lost request or object", {
   const after = (await swarm.running("web")).map(({ id }) => id).sort();
   assert.deepEqual(after, tasks, "no task is replaced");
 });
+
+/** One version makes a backup, and another one restores it into a directory. */
+async function restoresBackup(
+  { manager }: Swarm,
+  programs: { readonly by: string; readonly with: string },
+): Promise<void> {
+  const [file, directory] = ["/var/lib/cluster.backup", "/var/lib/restored"];
+  await manager.execOk([programs.by, "backup", file]);
+  await manager.execOk([programs.with, "restore", "--data-dir", directory, file]);
+  await manager.execOk(["grep", "-q", '"name":"settings"', `${directory}/store/cluster.sqlite`]);
+  await manager.execOk(["rm", "-r", directory]);
+}
 
 async function namesOf(swarm: Swarm): Promise<readonly string[]> {
   const lists = await Promise.all(
