@@ -35,6 +35,10 @@ const OPTIONS = {
   },
   from: { kind: "string", value: "SOURCE", help: "start: end the services there" },
   back: { kind: "boolean", help: "start: start the services in the old Swarm, and hold them here" },
+  ended: {
+    kind: "boolean",
+    help: "start: the cluster that ran the services has ended, so --from or Weft need not answer",
+  },
   token: { kind: "string", value: "TOKEN", help: "host: join token of Weft's cluster" },
   last: { kind: "boolean", help: "host: the old Swarm ends with this host" },
   "docker-host": DAEMON_OPTIONS["docker-host"],
@@ -53,7 +57,7 @@ export const importCommand: Command = {
   description: [
     "'weft import copy SOURCE', on a manager of Weft's, copies networks, configs, secrets and services. The services are held: they have no tasks until they are started. Whatever is there already is left, and named if it differs, so a copy can be repeated.",
     "'weft import host ADDRESS --token TOKEN', on a host of the old Swarm, checks the host, waits until it is drained, leaves the Swarm and joins Weft's manager at ADDRESS. The node keeps its labels.",
-    "'weft import start NAME... --from SOURCE' starts services or stacks here and ends them in the old Swarm. With --back it does the reverse.",
+    "'weft import start NAME... --from SOURCE' starts services or stacks here and ends them in the old Swarm. With --back it does the reverse. A service that was stopped first is started again after a failure or an interruption.",
     SOURCE,
   ],
   options: OPTIONS,
@@ -74,9 +78,11 @@ export const importCommand: Command = {
     const [action, ...names] = operands;
     const [first] = names;
     const abort = new AbortController();
-    for (const signal of ["SIGINT", "SIGTERM"] as const) {
+    for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
       process.once(signal, () => abort.abort(new Error("interrupted")));
     }
+    // A closed pipe or terminal must not end the command between the stop and the start of a service.
+    process.stdout.removeAllListeners("error").on("error", () => {});
     const context = {
       clock: systemClock,
       signal: abort.signal,

@@ -17,6 +17,13 @@ export function expectedNodeLabel(hostname: string, expected: ExpectedNode): [st
   return [`${PREFIX}${hostname}`, JSON.stringify(expected)];
 }
 
+/** The hosts that have not joined yet, from the cluster's labels. */
+export function expectedHostnames(labels: object): readonly string[] {
+  return Object.keys(labels).flatMap((key) =>
+    key.startsWith(PREFIX) ? key.slice(PREFIX.length) : [],
+  );
+}
+
 /** Applies the labels and availability that are stored for the node's hostname, and deletes them from the cluster. */
 export function withExpected(tx: Transaction, node: Node): Node {
   const [cluster] = tx.list("cluster");

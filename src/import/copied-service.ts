@@ -64,7 +64,7 @@ export function homeOf(service: Json, swarm: SwarmSnapshot): string | undefined 
   return constraints.some((text) => isOfOneNode(text, swarm)) ? undefined : host;
 }
 
-function constraintsOf(spec: Json): readonly string[] {
+export function constraintsOf(spec: Json): readonly string[] {
   return stringsOf(recordOf(recordOf(spec["TaskTemplate"])["Placement"])["Constraints"]);
 }
 
@@ -132,7 +132,10 @@ export function localVolumes(service: Json): readonly string[] {
 }
 
 /** The hosts that run the service in the old Swarm. If none does, as after a drain, the last one that did. */
-export function hostsOf(service: Json, { nodes, tasks }: SwarmSnapshot): readonly string[] {
+export function hostsOf(
+  service: Json,
+  { nodes, tasks }: Pick<SwarmSnapshot, "nodes" | "tasks">,
+): readonly string[] {
   const placed = tasks
     .filter(({ ServiceID, NodeID }) => ServiceID === service["ID"] && (NodeID ?? "") !== "")
     .toSorted((a, b) => String(a["CreatedAt"]).localeCompare(String(b["CreatedAt"])));

@@ -93,6 +93,16 @@ test("the last manager ends its Swarm only when that was requested", async () =>
   assert.equal(host.orders.at(-2), 'engine /swarm/leave {"force":true}');
 });
 
+test("a manager whose move is interrupted runs tasks again", async () => {
+  const host = new Host(["m1"]);
+  const interrupt = new AbortController();
+  const onProgress = () => interrupt.abort(new Error("interrupted"));
+  const init = host.init({ isLast: true, signal: interrupt.signal, onProgress });
+  await assert.rejects(moveHost(init), /interrupted/);
+  assert.equal(host.orders.length, 2);
+  assert.deepEqual(host.nodes[0]?.Spec, { Role: "manager", Availability: "active" });
+});
+
 test("a host that is not ready changes nothing", async () => {
   const host = new Host(["m1", "m2"]);
   const check = () => Promise.reject(new ConflictError("this host is not ready"));

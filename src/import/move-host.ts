@@ -53,11 +53,17 @@ export async function moveHost(init: MoveHostInit): Promise<void> {
   await noContainerInNetworks(engine);
   onProgress("checking this host and the way to its new manager");
   await init.check();
-  if (isManager) await changeSelf(engine, self, { Availability: "drain" });
-  await drained(isManager, init);
-  await keepState(engine, backupFile);
-  if (isManager && !isLast) await demoted(self, init);
-  await engine.call("POST", "/swarm/leave", { query: { force: isLast } });
+  const earlier = isManager ? await changeSelf(engine, self, { Availability: "drain" }) : undefined;
+  try {
+    await drained(isManager, init);
+    await keepState(engine, backupFile);
+    init.signal.throwIfAborted();
+    if (isManager && !isLast) await demoted(self, init);
+    await engine.call("POST", "/swarm/leave", { query: { force: isLast } });
+  } catch (error) {
+    if (earlier !== undefined) await undoDrain(self, earlier, init);
+    throw error;
+  }
   onProgress(`left the old Swarm; its state is kept in ${backupFile}`);
   const body = { ListenAddr: "0.0.0.0:2377", RemoteAddrs: [manager], JoinToken: token };
   try {
@@ -69,6 +75,20 @@ export async function moveHost(init: MoveHostInit): Promise<void> {
     );
   }
   onProgress(`joined the cluster of ${manager}`);
+  if (isLast) {
+    onProgress(
+      "the old Swarm has ended. Start held services with 'weft import start NAME --ended'",
+    );
+  }
+}
+
+/** Lets a manager that stays run tasks again. Services with a volume there would run nowhere. */
+async function undoDrain(self: string, { Availability }: Json, init: MoveHostInit): Promise<void> {
+  await changeSelf(init.engine, self, { Availability }).catch(() =>
+    init.onProgress(
+      `this host stays drained. On a manager of the old Swarm: docker node update --availability active ${self}`,
+    ),
+  );
 }
 
 function noDaemon(error: unknown): never {
@@ -116,15 +136,20 @@ async function mayEndSwarm({ engine, isLast }: MoveHostInit): Promise<void> {
     );
   }
   if (missing.length > 0) {
-    throw new ConflictError(`not in Weft: ${missing.join(", ")}. Run 'weft import copy' first`);
+    throw new ConflictError(
+      `not in Weft: ${missing.join(", ")}. Run 'weft import copy' first. Remove from the old Swarm what it cannot copy`,
+    );
   }
 }
 
-async function changeSelf(engine: EngineClient, self: string, change: Json): Promise<void> {
+/** Resolves with the node's earlier definition. */
+async function changeSelf(engine: EngineClient, self: string, change: Json): Promise<Json> {
   const node = recordOf(await engine.call("GET", `/nodes/${self}`));
   const version = Number(recordOf(node["Version"])["Index"]);
-  const body = { ...specOf(node), ...change };
+  const earlier = specOf(node);
+  const body = { ...earlier, ...change };
   await engine.call("POST", `/nodes/${self}/update`, { query: { version }, body });
+  return earlier;
 }
 
 /** Demotes this host in the old Swarm, and waits until it is no manager. The other managers continue. */

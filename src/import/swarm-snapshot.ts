@@ -61,6 +61,20 @@ export async function readSwarm(client: EngineClient): Promise<SwarmSnapshot> {
   return { clusterID, nodes, networks, configs, secrets, services, tasks };
 }
 
+export async function readNodes(client: EngineClient): Promise<readonly Json[]> {
+  return listOf(await client.call("GET", "/nodes")).map(recordOf);
+}
+
+/** Whether a task of the service runs, and is meant to. */
+export function runsIn({ tasks }: Pick<SwarmSnapshot, "tasks">, service: Json): boolean {
+  return tasks.some(
+    ({ ServiceID, DesiredState, Status }) =>
+      ServiceID === service["ID"] &&
+      DesiredState === "running" &&
+      recordOf(Status)["State"] === "running",
+  );
+}
+
 /** Whether every cluster has the network, so that it is not copied: `ingress`, `host` or `bridge`. */
 export function isInEveryCluster({ Ingress, Labels }: Json): boolean {
   return Ingress === true || recordOf(Labels)["com.docker.swarm.predefined"] === "true";
@@ -77,6 +91,10 @@ export function nameOf(object: Json): string {
 /** A host that has left or joined again is still listed as down. */
 export function isDown(node: Json): boolean {
   return recordOf(node["Status"])["State"] === "down";
+}
+
+export function presentHostnames(nodes: readonly Json[]): ReadonlySet<string> {
+  return new Set(nodes.filter((node) => !isDown(node)).map(hostnameOf));
 }
 
 /** One node for each hostname: the one that is not down, if there is one. */

@@ -72,7 +72,8 @@ test("the reason why a task does not run is shown once", async () => {
     tasks[0] = { ...failed(2), CreatedAt: "2026-01-02" };
   };
   await assert.rejects(start(replicated(1), tasks, progress));
-  assert.deepEqual(shown, ["web: 0 of 1 run: No such image: app:1 (read udp 10.0.0.1:1)"]);
+  const reasons = shown.filter((text) => text.includes("No such image"));
+  assert.deepEqual(reasons, ["web: 0 of 1 run: No such image: app:1 (read udp 10.0.0.1:1)"]);
 });
 
 /** A cluster that records each update, and whose only task follows the service's definition. */

@@ -1,71 +1,179 @@
 /** Starts a held service in Weft and ends the old one, or the reverse. */
 import { decodeValue } from "../api/wire/schema.ts";
 import { serviceSpec } from "../api/wire/service.ts";
-import { type Clock, delay } from "../base/clock.ts";
-import { UnavailableError } from "../base/errors.ts";
+import { delay } from "../base/clock.ts";
+import { messageOf, UnavailableError } from "../base/errors.ts";
 import { keepsData } from "../cluster/failover.ts";
 import { HOLD_LABEL, type Hold } from "../cluster/service-labels.ts";
-import { type Json, listOf, numberOf, recordOf, stringOf } from "../runtime/docker/decode.ts";
+import { type Json, recordOf } from "../runtime/docker/decode.ts";
 import type { EngineClient } from "../runtime/docker/engine-client.ts";
-import { hostsOf, localVolumes } from "./copied-service.ts";
+import { localVolumes } from "./copied-service.ts";
 import { editService, inspectService } from "./edit-service.ts";
-import { hostnameOf, nameOf, type SwarmSnapshot, specOf } from "./swarm-snapshot.ts";
+import {
+  hostnameOf,
+  isDown,
+  nameOf,
+  presentHostnames,
+  readNodes,
+  runsIn,
+  type SwarmSnapshot,
+  specOf,
+} from "./swarm-snapshot.ts";
+import { countTasks, ended, prepared, running, type WaitInit } from "./task-waits.ts";
 
 /** A label of the old service, with its mode and task template from before it was ended, in JSON. */
 const MODE_LABEL = "weft.import.mode";
-const POLL_MS = 200;
-const RUNNING_MS_MAX = 10 * 60_000;
+/** Attempts of each step after a failure. Ctrl-C also ends the connections over SSH, so the first one may fail. */
+const ATTEMPTS = 3;
+const RETRY_MS = 500;
+/** The time for unwanted tasks to end after a failure. Then the service is started beside them. */
+const STOP_MS_MAX = 60_000;
 
-export interface SwitchInit {
+export interface SwitchInit extends WaitInit {
   readonly weft: EngineClient;
   readonly old: EngineClient;
   readonly swarm: SwarmSnapshot;
-  readonly clock: Clock;
-  readonly signal: AbortSignal;
-  readonly onProgress: (text: string) => void;
+}
+
+/** A service in one of the two clusters. */
+interface Side {
+  /** As "Weft". */
+  readonly cluster: string;
+  readonly client: EngineClient;
+  readonly start: () => Promise<void>;
+  /** Resolves when its tasks have ended. */
+  readonly stop: (wait: WaitInit) => Promise<void>;
+}
+
+function sidesOf(name: string, { weft, old, swarm }: SwitchInit) {
+  const here: Side = {
+    ...{ cluster: "Weft", client: weft },
+    start: () => hold(weft, name, "false"),
+    stop: async (wait) => {
+      await hold(weft, name, "true");
+      const lost = (await readNodes(weft)).filter(isDown).map(({ ID }) => ID);
+      await ended(weft, name, wait, lost);
+    },
+  };
+  const there: Side = {
+    ...{ cluster: "the old Swarm", client: old },
+    start: () => resume(old, name),
+    stop: async (wait) => {
+      await end(old, name);
+      await ended(old, name, wait, await goneNodes(weft, swarm));
+    },
+  };
+  return { here, there };
+}
+
+/** The old Swarm's nodes that have moved or are lost. It may never record the end of their tasks. */
+async function goneNodes(weft: EngineClient, swarm: SwarmSnapshot): Promise<readonly unknown[]> {
+  const moved = presentHostnames(await readNodes(weft));
+  return swarm.nodes
+    .filter((node) => isDown(node) || moved.has(hostnameOf(node)))
+    .map(({ ID }) => ID);
 }
 
 /** Starts a service in Weft. Resolves with the result for the user, in one line. */
 export async function startHere(name: string, init: SwitchInit): Promise<string> {
   const { weft, old, swarm } = init;
-  const release = () => hold(weft, name, "false");
+  const { here, there } = sidesOf(name, init);
   const before = swarm.services.find((service) => nameOf(service) === name);
   if (before !== undefined && isJob(before)) {
-    const { left } = await countTasks(old, name, []);
+    const { left } = await countTasks(old, name, await goneNodes(weft, swarm));
     if (left > 0) {
       throw new UnavailableError("this job still runs in the old Swarm: start it here afterwards");
     }
-    await release();
-    return "the job runs here";
   }
-  const isOldFirst = before !== undefined && endsFirst(before);
-  if (isOldFirst) {
-    await prepare(name, init);
-    await end(old, name, init);
-  }
-  await release();
-  const count = await running(weft, name, init);
-  if (before !== undefined && !isOldFirst) await end(old, name, init);
-  return `${count} run here${before === undefined ? "" : "; the old one has ended"}`;
+  if (before === undefined || isJob(before)) return await startOnlyHere(name, weft, init);
+  if (endsFirst(before)) await prepare(name, init);
+  // The host of a volume has moved already.
+  const canReturn = runsIn(swarm, before) && localVolumes(before).length === 0;
+  const move = { from: there, to: here, canReturn, endsFirst: endsFirst(before) };
+  return `${await moveTasks(name, move, init)} run here; the old one has ended`;
 }
 
 export async function startThere(name: string, init: SwitchInit): Promise<string> {
-  const { weft, old, swarm } = init;
+  const { weft, swarm } = init;
+  const { here, there } = sidesOf(name, init);
   const service = swarm.services.find((each) => nameOf(each) === name);
   if (service === undefined) throw new UnavailableError(`the old Swarm has no service ${name}`);
-  if (endsFirst(service)) {
-    await hold(weft, name, "true");
-    await ended(weft, name, init);
+  const canReturn = !isHeld(await inspectService(weft, name));
+  const isFirst = endsFirst({ Spec: resumed(specOf(service)) });
+  const move = { from: here, to: there, canReturn, endsFirst: isFirst };
+  return `${await moveTasks(name, move, init)} run in the old Swarm; it is held here`;
+}
+
+/** Starts a service in Weft that has no tasks in an old Swarm. */
+export async function startOnlyHere(
+  name: string,
+  weft: EngineClient,
+  wait: WaitInit,
+): Promise<string> {
+  await hold(weft, name, "false");
+  if (isJob(await inspectService(weft, name))) return "the job runs here";
+  return `${await running(weft, name, wait)} run here`;
+}
+
+/** Starts a service in the old Swarm after Weft's cluster has ended. */
+export async function startOnlyThere(
+  name: string,
+  old: EngineClient,
+  wait: WaitInit,
+): Promise<string> {
+  await resume(old, name);
+  return `${await running(old, name, wait)} run in the old Swarm`;
+}
+
+interface Move {
+  readonly from: Side;
+  readonly to: Side;
+  readonly endsFirst: boolean;
+  /** Whether the service ran in `from`, and can run there again. */
+  readonly canReturn: boolean;
+}
+
+/** Resolves with the number of new tasks. After a failure or an interruption, the service is started in a cluster. */
+async function moveTasks(name: string, move: Move, wait: WaitInit): Promise<string> {
+  const { from, to } = move;
+  wait.signal.throwIfAborted();
+  try {
+    if (move.endsFirst) await from.stop(wait);
+    await to.start();
+    const count = await running(to.client, name, wait);
+    if (!move.endsFirst) await from.stop(wait);
+    return count;
+  } catch (error) {
+    // The earlier tasks still run, or the new ones do.
+    if (!move.endsFirst) throw error;
+    const [kept, other] = move.canReturn ? [from, to] : [to, from];
+    wait.onProgress(`${name}: ${messageOf(error)}; wait until it is started in ${kept.cluster}`);
+    throw new UnavailableError(await startOnlyIn(kept, other, wait), { cause: error });
   }
-  await editService(old, name, (spec) => {
-    const labels = recordOf(spec["Labels"]);
-    const mode = labels[MODE_LABEL];
-    if (typeof mode !== "string") return spec;
-    return { ...spec, ...(JSON.parse(mode) as Json), Labels: without(labels, MODE_LABEL) };
-  });
-  const count = await running(old, name, init);
-  await hold(weft, name, "true");
-  return `${count} run in the old Swarm; it is held here`;
+}
+
+/** Ignores an interruption. Starts the service also if the other cluster does not answer. Resolves with the result. */
+async function startOnlyIn(kept: Side, other: Side, wait: WaitInit): Promise<string> {
+  const failureOf = async (step: () => Promise<void>) => {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        await step();
+        return undefined;
+      } catch (error) {
+        if (attempt === ATTEMPTS) return messageOf(error);
+        await delay(wait.clock, "service", RETRY_MS);
+      }
+    }
+  };
+  const signal = AbortSignal.timeout(STOP_MS_MAX);
+  const notStopped = await failureOf(() => other.stop({ ...wait, signal }));
+  const notStarted = await failureOf(kept.start);
+  if (notStarted !== undefined) {
+    return `it may run nowhere, repeat the command: ${kept.cluster} fails with: ${notStarted}`;
+  }
+  const twice =
+    notStopped === undefined ? "" : `, and may run in ${other.cluster} too: ${notStopped}`;
+  return `it is started in ${kept.cluster}${twice}`;
 }
 
 export function isJob(service: Json): boolean {
@@ -117,27 +225,8 @@ function hold(weft: EngineClient, name: string, value: Hold): Promise<void> {
   });
 }
 
-/** The host of the service's volume, if that host has not joined Weft yet. */
-export async function missingHost(
-  service: Json,
-  { weft, swarm }: Pick<SwitchInit, "weft" | "swarm">,
-): Promise<string | undefined> {
-  const volumes = localVolumes(service);
-  if (volumes.length === 0) return undefined;
-  const here = await hostnamesIn(weft);
-  const missing = hostsOf(service, swarm).filter((hostname) => !here.has(hostname));
-  return missing.length === 0
-    ? undefined
-    : `${missing.join(", ")}: volume ${volumes.join(", ")} is there`;
-}
-
-async function hostnamesIn(client: EngineClient): Promise<ReadonlySet<string>> {
-  const nodes = listOf(await client.call("GET", "/nodes")).map(recordOf);
-  return new Set(nodes.map(hostnameOf));
-}
-
 /** Ends the old service's tasks. Its definition is kept, so that the service can be started there again. */
-async function end(old: EngineClient, name: string, init: SwitchInit): Promise<void> {
+async function end(old: EngineClient, name: string): Promise<void> {
   await editService(old, name, (spec) => {
     const labels = recordOf(spec["Labels"]);
     if (labels[MODE_LABEL] !== undefined) return spec;
@@ -150,140 +239,20 @@ async function end(old: EngineClient, name: string, init: SwitchInit): Promise<v
     const Placement = { Constraints: ["node.id==moved-to-weft"] };
     return { ...spec, Labels, TaskTemplate: { ...recordOf(TaskTemplate), Placement } };
   });
-  await ended(old, name, init);
+}
+
+function resume(old: EngineClient, name: string): Promise<void> {
+  return editService(old, name, resumed);
+}
+
+/** The old service's definition from before it was ended. */
+export function resumed(spec: Json): Json {
+  const labels = recordOf(spec["Labels"]);
+  const mode = labels[MODE_LABEL];
+  if (typeof mode !== "string") return spec;
+  return { ...spec, ...(JSON.parse(mode) as Json), Labels: without(labels, MODE_LABEL) };
 }
 
 function without(labels: Json, key: string): Json {
   return Object.fromEntries(Object.entries(labels).filter(([name]) => name !== key));
-}
-
-/** Waits until all wanted tasks run. Resolves with their number. */
-function running(client: EngineClient, name: string, init: SwitchInit): Promise<string> {
-  return reached("runs", client, name, init);
-}
-
-/** Waits until all wanted tasks can start at once. */
-async function prepared(client: EngineClient, name: string, init: SwitchInit): Promise<void> {
-  await reached("prepared", client, name, init);
-}
-
-const VERBS = { runs: "run", prepared: "are prepared" };
-
-function reached(
-  state: keyof typeof VERBS,
-  client: EngineClient,
-  name: string,
-  init: SwitchInit,
-): Promise<string> {
-  // The first problem. Later ones often differ only in a client's port, and would each be printed.
-  let reason: string | undefined;
-  return poll(client, name, init, {
-    resultOf: ({ wanted, [state]: count }) =>
-      wanted !== undefined && count >= wanted ? `${count} of ${wanted}` : undefined,
-    textOf: ({ wanted, problem, [state]: reachedBy }) => {
-      reason ??= problem;
-      const count = wanted === undefined ? "starts" : `${reachedBy} of ${wanted} ${VERBS[state]}`;
-      return reason === undefined ? count : `${count}: ${reason}`;
-    },
-  });
-}
-
-async function ended(client: EngineClient, name: string, init: SwitchInit): Promise<void> {
-  await poll(client, name, init, {
-    resultOf: ({ left }) => (left === 0 ? "none" : undefined),
-    textOf: ({ left }) => `${left} old tasks have not ended yet`,
-  });
-}
-
-interface TaskCounts {
-  /** Tasks that run, and completed ones that are not restarted. */
-  readonly runs: number;
-  /** These, and tasks with a container that can start at once. */
-  readonly prepared: number;
-  /** Undefined while a global service has no task yet. */
-  readonly wanted: number | undefined;
-  /** Tasks whose container may still run. */
-  readonly left: number;
-  /** Why a task does not run. Undefined without a known reason. */
-  readonly problem: string | undefined;
-}
-
-interface PollInit {
-  /** Undefined while there is more to wait for. */
-  readonly resultOf: (counts: TaskCounts) => string | undefined;
-  readonly textOf: (counts: TaskCounts) => string;
-}
-
-async function poll(
-  client: EngineClient,
-  name: string,
-  { weft, swarm, clock, signal, onProgress }: SwitchInit,
-  { resultOf, textOf }: PollInit,
-): Promise<string> {
-  const until = clock.monotonic() + RUNNING_MS_MAX;
-  let shown = "";
-  const here = await hostnamesIn(weft);
-  const moved = swarm.nodes.filter((node) => here.has(hostnameOf(node))).map(({ ID }) => ID);
-  for (;;) {
-    signal.throwIfAborted();
-    const counts = await countTasks(client, name, moved);
-    const result = resultOf(counts);
-    if (result !== undefined) return result;
-    const text = `${name}: ${textOf(counts)}`;
-    if (text !== shown) onProgress(text);
-    shown = text;
-    if (clock.monotonic() > until) {
-      throw new UnavailableError(`${text} after 10 min: see 'docker service ps ${name}'`);
-    }
-    await delay(clock, "service", POLL_MS, signal);
-  }
-}
-
-const OVER = ["complete", "shutdown", "failed", "rejected", "remove", "orphaned"];
-
-/**
- * Counts the service's tasks. A task without a node has never run. A host moves only without tasks, but the old Swarm
- * may not have recorded their end, so tasks on moved hosts do not count as left.
- */
-async function countTasks(
-  client: EngineClient,
-  name: string,
-  moved: readonly unknown[],
-): Promise<TaskCounts> {
-  const service = await inspectService(client, name);
-  const query = { filters: JSON.stringify({ service: [name] }) };
-  const tasks = listOf(await client.call("GET", "/tasks", { query })).map(recordOf);
-  const stateOf = (task: Json) => String(recordOf(task["Status"])["State"]);
-  const wanted = tasks.filter(({ DesiredState }) =>
-    ["ready", "running"].includes(String(DesiredState)),
-  );
-  const { Mode, TaskTemplate } = specOf(service);
-  const replicas = numberOf(recordOf(recordOf(Mode)["Replicated"])["Replicas"]);
-  const { Condition = "any" } = recordOf(recordOf(TaskTemplate)["RestartPolicy"]);
-  const placeOf = ({ Slot, NodeID }: Json) => Slot ?? NodeID;
-  const places = new Set(wanted.map(placeOf));
-  const isDone = (task: Json) =>
-    Condition !== "any" && stateOf(task) === "complete" && !places.has(placeOf(task));
-  const done = new Set(tasks.filter(isDone).map(placeOf)).size;
-  const missing = new Set(wanted.filter((task) => stateOf(task) !== "running").map(placeOf));
-  // The newest task of a place may only just have replaced the one that failed.
-  const [problem] = tasks
-    .filter((task) => missing.has(placeOf(task)))
-    .toSorted((a, b) => String(b["CreatedAt"]).localeCompare(String(a["CreatedAt"])))
-    .flatMap((task) => stringOf(recordOf(task["Status"])["Err"]) || []);
-  const countOf = (...states: readonly string[]) =>
-    wanted.filter((task) => states.includes(stateOf(task))).length + done;
-  return {
-    runs: countOf("running"),
-    prepared: countOf("ready", "starting", "running"),
-    wanted: replicas ?? (wanted.length + done || undefined),
-    left: tasks.filter(
-      (task) =>
-        task["NodeID"] !== undefined &&
-        task["NodeID"] !== "" &&
-        !moved.includes(task["NodeID"]) &&
-        !OVER.includes(stateOf(task)),
-    ).length,
-    problem,
-  };
 }

@@ -83,20 +83,15 @@ describe("a Docker Swarm of three managers", { skip: (await labUnavailable()) ??
     await last.startEngine();
     const isLeader = async () => (await last.engine(["node", "ls"])).stdout.includes("Leader");
     await until(isLeader, { what: "the old Swarm", timeoutMs: 60_000 });
-    await last.engineOk([
-      "node",
-      "update",
-      "--availability",
-      "active",
-      "--label-add",
-      "disk=ssd",
-      "n1",
-    ]);
-    await start("shop", "--back");
-    assert.match(await last.engineOk(["service", "ls"]), /shop_db .* 1\/1[^]*shop_web .* 1\/1/);
+    await last.engineOk(["node", "update", "--availability", "active", "n1"]);
+    const { stdout } = await importing(host(3), "start", "shop", "--back", "--from", source());
+    assert.match(stdout, /^shop_db: waits for n2: volume shop_data is there/m);
+    assert.match(await secretOf(host(2)), SECRET_BYTES);
+    await start("shop_web", "--back");
+    assert.match(await last.engineOk(["service", "ls"]), /shop_web .* 1\/1/);
   });
 
-  test("takes a host back from Weft", async () => {
+  test("takes a host back from Weft, and then the service with its volume", async () => {
     const moving = host(2);
     await host(3).dockerOk(["node", "update", "--availability", "drain", "n2"]);
     await hasNoTask(moving);
@@ -107,11 +102,20 @@ describe("a Docker Swarm of three managers", { skip: (await labUnavailable()) ??
     await moving.engineOk(["swarm", "join", "--token", token, `${host(1).ip}:2377`]);
     const runs = () => host(1).engineOk(["service", "ls", "--filter", "name=shop_web"]);
     await until(async () => / 2\/2 /.test(await runs()), { what: "a task on the returned host" });
+    const returned = await moving.engineOk(["info", "--format", "{{.Swarm.NodeID}}"]);
+    await host(1).engineOk(["node", "update", "--label-add", "disk=ssd", returned.trim()]);
+    await start("shop_db", "--back");
+    assert.match(await secretOf(moving), SECRET_BYTES);
   });
 
   test("of one host moves from a file, with labels and secrets", async () => {
     const [only] = swarm.hosts;
     assert.ok(only);
+    await only.engineOk(["node", "update", "--label-add", "disk=ssd", "n1"]);
+    await host(2).engineOk(["swarm", "leave"]);
+    await until(async () => SECRET_BYTES.test(await secretOf(only)), {
+      what: "the database on n1",
+    });
     await only.startDaemon();
     await succeeds(weft(only, "import", "copy", "unix:///var/run/docker.sock", "--save", SAVED));
     assert.equal((await only.execOk(["stat", "-c", "%a", SAVED])).trim(), "600");

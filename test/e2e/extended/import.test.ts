@@ -137,6 +137,9 @@ describe("a Docker Swarm moves to Weft", { skip: (await labUnavailable()) ?? fal
     const container = (await moving.engineOk(["ps", "-q", "--filter", "name=shop_db"])).trim();
     const made = (await moving.engineOk(["exec", container, "cat", "/data/made"])).trim();
     assert.notEqual(made, (await moving.engineOk(["exec", container, "hostname"])).trim());
+    const back = await start("shop_db", "--back");
+    assert.match(back.stdout, /^shop_db: waits for n2: .* Move the host back/m);
+    assert.match(await moving.engineOk(["ps", "-q"]), new RegExp(container));
   });
 
   test("the last manager moves once nothing is missing, and keeps its old state", async () => {
@@ -155,6 +158,8 @@ describe("a Docker Swarm moves to Weft", { skip: (await labUnavailable()) ?? fal
     const isThere = async () => (await weftHost().dockerOk(["node", "ls"])).match(/ Ready /g);
     await until(async () => (await isThere())?.length === 3, { what: "three nodes in Weft" });
     assert.match(await old.engineOk(["info"]), /Swarm: inactive/);
+    const started = await start("agent");
+    assert.equal(started.stdout.split("\n").at(-2), "agent: 1 of 1 run here", started.stderr);
   });
 
   test("the old stack file restarts no task, and clients were always served", async () => {
