@@ -310,6 +310,7 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
           this.#peerProblems.forget(member.address.host);
         }
         this.emit("change", change, member);
+        if (change === "failed") this.#followMove(member);
         return;
       }
       case "user":
@@ -327,6 +328,15 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
       default:
         return unreachable(effect);
     }
+  }
+
+  /**
+   * A member that has moved may announce its new address before it is dead at the old one, and is then ignored. It has to
+   * receive its death at the new address, so that it refutes it.
+   */
+  #followMove({ node, address }: Member): void {
+    const host = this.#peerProblems.newHostOf(node, this.#clock.monotonic());
+    if (host !== undefined) this.#step({ kind: "moved", node, address: { ...address, host } });
   }
 
   #sendPacket(to: Address, messages: readonly Message[], crc: boolean): void {

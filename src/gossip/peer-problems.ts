@@ -79,6 +79,13 @@ export class PeerProblems {
     put(this.#conflicts, key, { ...span, node, host });
   }
 
+  /** The other host that has begun to use this name just now. Undefined if there is none. */
+  newHostOf(node: string, now: number): string | undefined {
+    const isNew = (each: Span & { readonly node: string }) =>
+      each.node === node && now - each.first < CONFLICT_MS_MIN;
+    return [...this.#conflicts.values()].findLast(isNew)?.host;
+  }
+
   /** `isAlive` returns whether a member at this address answers. */
   list(now: number, isAlive: (host: string) => boolean): readonly GossipProblem[] {
     const found: GossipProblem[] = [];

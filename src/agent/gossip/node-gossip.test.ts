@@ -6,7 +6,7 @@ import { seededRandom } from "../../base/random.ts";
 import type { AnnouncedEndpoint } from "../../gossip/endpoint-announcements.ts";
 import { announcedEndpoints } from "../../gossip/testing/announced-endpoints.ts";
 import { MemoryNetwork } from "../../gossip/testing/memory-network.ts";
-import { TIMINGS } from "../../gossip/timings.ts";
+import { TIMINGS, type Timings } from "../../gossip/timings.ts";
 import type { Mesh } from "../../mesh/mesh.ts";
 import {
   makeIngress,
@@ -52,7 +52,10 @@ class Nodes implements AsyncDisposable {
   readonly returned = new Map<string, Set<string>>();
   readonly #wakes = new Set<() => void>();
 
-  constructor(clock: Clock = systemClock) {
+  readonly #timings: Timings;
+
+  constructor(clock: Clock = systemClock, timings: Timings = TIMINGS.local) {
+    this.#timings = timings;
     for (const nodeID of ["n1", "n2", "n3"]) this.start(nodeID, mesh(), clock);
   }
   start(nodeID: string, told: Mesh, clock: Clock = systemClock): NodeGossip {
@@ -71,7 +74,7 @@ class Nodes implements AsyncDisposable {
         this.returned.set(nodeID, new Set([...(this.returned.get(nodeID) ?? []), place]));
         this.#wake();
       },
-      timings: TIMINGS.local,
+      timings: this.#timings,
       transport: (bind) => this.network.transport(bind),
       probe: {
         answers: async (address) => this.answering.has(address) && !this.silentTo(nodeID, address),
@@ -288,8 +291,9 @@ test("a node that was disconnected reports which others are reachable again, and
 });
 
 test("a node whose host has moved is reachable at its new address before a manager reports it", async () => {
-  await using nodes = new Nodes();
-  await nodes.until(() => nodes.returned.get("n3")?.has("192.168.9.1") === true);
+  // The members of a quiet cluster seldom ping each other, and exchange their states once a minute.
+  await using nodes = new Nodes(systemClock, { ...TIMINGS.lan, pushPullIntervalMs: 3_600_000 });
+  await nodes.until(() => ["n2", "n3"].every((id) => nodes.returned.get(id)?.has("192.168.9.1")));
   const [n1, ...others] = mesh().nodes;
   assert.ok(n1);
   const moved = { ...n1, underlayAddress: "192.168.9.9" };
