@@ -27,7 +27,8 @@ export function leaveWarning(snapshot: Snapshot | undefined, nodeID: string): st
   const beginning =
     "You are attempting to leave the swarm on a node that is participating as a manager. ";
   const advice =
-    "The only way to restore a swarm that has lost consensus is to reinitialize it with `--force-new-cluster`. Use `--force` to suppress this message.";
+    "The only way to restore a swarm that has lost consensus is to reinitialize it with `--force-new-cluster`. Use `--force` to suppress this message. " +
+    "To keep the consensus, run `docker node demote` for this node first.";
   if (snapshot === undefined) {
     return `${beginning}Doing so may compromise the consensus of your cluster. ${advice}`;
   }

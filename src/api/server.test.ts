@@ -41,7 +41,7 @@ const outsider: NodeBackend = {
   join: () => assert.fail("nobody asked to join"),
   leave: () => assert.fail("nobody asked to leave"),
   unlock: () => assert.fail("nobody asked to unlock"),
-  reconnect: () => assert.fail("nobody asked to unlock"),
+  reconnect: () => assert.fail("nobody asked to reconnect"),
 };
 
 let engine: FakeEngine;

@@ -241,7 +241,7 @@ export class NodeFrames {
     }
     session.fail(
       new ConflictError(
-        `another host, ${present.remoteAddress}, goes by this node's certificate: 'weft reset --force' on one of the two, and join anew`,
+        `another host, ${present.remoteAddress}, goes by this node's certificate: run 'weft reset --force' on the copy, not on the original, and let it join`,
       ),
     );
     return true;

@@ -179,7 +179,7 @@ function daemon({ member }: HostFacts): Finding[] {
         member.error,
         member.isManager
           ? "see the daemon's log. Do not run 'docker swarm leave --force' here before another manager or a backup has the cluster's state: it deletes every service and secret"
-          : "see the daemon's log; 'docker swarm leave --force' lets this host join again",
+          : "see the daemon's log",
       ),
     ];
   }

@@ -100,7 +100,7 @@ const GOSSIP_CURES: Readonly<Record<string, readonly [found: string, cure: strin
   ],
   name: [
     "it uses the certificate of another member",
-    "run 'weft reset --force' on one of the two hosts, and let it join again",
+    "run 'weft reset --force' on the copy, not on the original, and let it join",
   ],
 };
 

@@ -42,8 +42,7 @@ import {
 
 /** The directory of etcd's sockets. It is empty after a boot. */
 export const ETCD_RUN_DIR = "/run/weft/etcd";
-const REPAIR =
-  "run 'docker node demote' for this node on another manager, then 'weft reset --force' here, and join again";
+const REPAIR = "restart weft daemon, which then gets it from the other managers";
 /** The time for etcd to start when a store moves to it. Then the move fails. */
 const START_MS_MAX = 30_000;
 /** The delay between two attempts to open the store. */

@@ -158,7 +158,8 @@ export class NodeRunner {
     const certificates = this.#loadCertificates();
     if (certificates === undefined) {
       throw new SystemError(
-        `this node is part of a cluster but its certificates in ${this.certificatesDir} are missing: restore them. ${RESET_ADVICE}`,
+        `this node is part of a cluster but its certificates in ${this.certificatesDir} are missing: restore them. ` +
+          `On a cluster's only manager, you can also delete node.json, start weft daemon and run 'docker swarm init --force-new-cluster', which keeps the cluster. ${RESET_ADVICE}`,
       );
     }
     if (state.role === "worker") return await this.run(state, certificates);

@@ -101,7 +101,7 @@ function decodeNodeState(text: string, path: string): NodeState {
     // The message below says how to repair it.
   }
   throw new SystemError(
-    `${path} is damaged: restore it. On a manager, you can also delete that file, start weft daemon and run ` +
+    `${path} is damaged: restore it. On a cluster's only manager, you can also delete that file, start weft daemon and run ` +
       `'docker swarm init --force-new-cluster', which rebuilds it from the store. ${RESET_ADVICE}`,
   );
 }

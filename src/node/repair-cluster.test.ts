@@ -16,6 +16,7 @@ import { ClusterLock } from "./cluster-lock.ts";
 import { createCluster } from "./new-cluster.ts";
 import { NodeStateFile } from "./node-state.ts";
 import { repairCluster } from "./repair-cluster.ts";
+import { LoopbackCluster } from "./testing/loopback-cluster.ts";
 
 const components = { clock: systemClock, random: systemRandom, log: silentLogger };
 
@@ -25,7 +26,7 @@ test("a manager whose own node was damaged is in its store again, with all other
   database.exec("UPDATE objects SET json = '{' WHERE kind = 'node'");
   database.close();
   const repair = await repairCluster({ dataDir, ...components, unlockKey });
-  assert.deepEqual(repair?.lost, [`node ${nodeID}`]);
+  assert.partialDeepStrictEqual(repair, { lost: [`node ${nodeID}`] });
   const store = await openStore({ dataDir, ...components });
   const node = store.view().get("node", nodeID);
   assert.equal(node?.managerStatus?.addr, "192.0.2.7:2377");
@@ -56,7 +57,7 @@ test("a damaged store with autolock is repaired with the unlock key", async (t) 
   database.exec("UPDATE objects SET json = substr(json, 1, 99) WHERE kind = 'node'");
   database.close();
   const repair = await repairCluster({ dataDir, ...components, unlockKey: async () => key });
-  assert.deepEqual(repair?.lost, [`node ${nodeID}`]);
+  assert.partialDeepStrictEqual(repair, { lost: [`node ${nodeID}`] });
   const keys = StoreKeys.load(directory, key);
   const repaired = await openStore({ dataDir, ...components, keys });
   assert.equal(repaired.view().list("service").length, 1);
@@ -64,12 +65,13 @@ test("a damaged store with autolock is repaired with the unlock key", async (t) 
   await repaired.close();
 });
 
-test("a replicated store is not replaced by an old copy", async (t) => {
-  const { dataDir } = await manager(t);
-  new StoreBackendFile(storeDirectory(dataDir)).write({});
+test("one of several managers keeps its state while the others have no quorum", async (t) => {
+  const { dataDir, nodeID } = await manager(t);
+  await using other = await LoopbackCluster.start();
+  new StoreBackendFile(storeDirectory(dataDir)).write({ [nodeID]: "", b: other.addr });
   await assert.rejects(
     repairCluster({ dataDir, ...components, unlockKey }),
-    /is one of several managers/,
+    /is one of several managers.*all 2 managers, and 0 answer/,
   );
 });
 

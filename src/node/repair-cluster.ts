@@ -2,7 +2,6 @@
 import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import { defined } from "../base/defined.ts";
-import { ConflictError } from "../base/errors.ts";
 import type { NodeID } from "../base/ids.ts";
 import { lockFile } from "../base/lock.ts";
 import type { Logger } from "../base/logger.ts";
@@ -12,6 +11,7 @@ import { isLocked, StoreKeys } from "../cluster/store/store-keys.ts";
 import { StoreBackendFile } from "../etcd/store-backend-file.ts";
 import { hostOf } from "./advertised-address.ts";
 import { NodeStateFile } from "./node-state.ts";
+import { repairReplica } from "./repair-replica.ts";
 
 export interface RepairInit {
   readonly dataDir: string;
@@ -21,14 +21,21 @@ export interface RepairInit {
   readonly unlockKey: () => Promise<string>;
 }
 
+/** On one of several managers, only the directory with its old data. */
+export type ReplicaRepair = Pick<StoreRepair, "aside">;
+
 /** Undefined when nothing is damaged. The daemon must not run. */
-export async function repairCluster(init: RepairInit): Promise<StoreRepair | undefined> {
+export async function repairCluster(
+  init: RepairInit,
+): Promise<StoreRepair | ReplicaRepair | undefined> {
   const { dataDir, clock } = init;
   const running = `a weft daemon uses ${dataDir}: stop it first`;
   const lock = lockFile(join(dataDir, "daemon.lock"), running);
   try {
-    if (new StoreBackendFile(storeDirectory(dataDir)).read() !== undefined) throw replicatedError();
     const directory = storeDirectory(dataDir);
+    const managers = new StoreBackendFile(directory).read();
+    if (managers !== undefined)
+      return { aside: await repairReplica(dataDir, managers, clock.now()) };
     const unlockKey = isLocked(directory) ? await init.unlockKey() : undefined;
     const keys = StoreKeys.load(directory, unlockKey);
     const repair = await repairStore(directory, clock.now(), keys);
@@ -37,13 +44,6 @@ export async function repairCluster(init: RepairInit): Promise<StoreRepair | und
   } finally {
     lock.release();
   }
-}
-
-function replicatedError(): ConflictError {
-  return new ConflictError(
-    "this is one of several managers, and its state is in etcd: replace it by the others' state. " +
-      "Run 'docker node demote' for this node on another manager, then 'weft reset --force' here, and join again",
-  );
 }
 
 /** Without its own node in the store, a manager would refuse its own session. */

@@ -45,7 +45,8 @@ export class Succession implements Startable {
     if (this.#successor === undefined) return "";
     return (
       `${this.#successor} has continued this cluster without this manager, with 'swarm init --force-new-cluster' or from a backup. ` +
-      "To join it, run 'weft reset --force' here, then 'docker swarm join'. To keep this manager's state instead, do the same there"
+      "One of the two states has to be deleted. To keep the other manager's, run 'weft reset --force' here, then 'docker swarm join'. " +
+      "To keep this manager's instead, run 'weft backup' there first, and then those commands"
     );
   }
 

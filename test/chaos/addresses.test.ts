@@ -107,6 +107,14 @@ describe("hosts with new addresses", { skip: (await labUnavailable()) ?? false }
     await works(context);
   });
 
+  test("'weft repair' gives one of three managers the others' state", async () => {
+    await n3.stopDaemon();
+    await n3.execOk(["sh", "-c", "echo damaged > /var/lib/weft/store/etcd/member/snap/db"]);
+    assert.match(await n3.execOk([WEFT, "repair"]), /gets the other managers' state/);
+    await n3.startDaemon();
+    await works();
+  });
+
   function nextAddress(host: Host): string {
     const address = `192.168.99.${++last}`;
     addresses.set(host, address);

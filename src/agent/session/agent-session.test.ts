@@ -322,7 +322,7 @@ test("a node whose cluster was created again reports this until it finds a manag
   );
   assert.match(
     certificateProblem,
-    /self-signed certificate.*it was made anew; run "docker swarm leave"/,
+    /self-signed certificate.*weft reconnect.*was made anew.*run "docker swarm leave"/,
   );
   await eventually("a session", () => session.isOpen);
   assert.equal(session.certificateProblem, "");

@@ -38,6 +38,7 @@ import { ManagerConnection } from "./manager-connection.ts";
 import { ManagerUpdates, type ManagerUpdatesInit } from "./manager-updates.ts";
 import { encodeReport, SessionOutbox } from "./outbox.ts";
 import { SessionRetry } from "./retry.ts";
+import { trustMessage } from "./trust-message.ts";
 
 /**
  * A shorter session counts as a failure. Two hosts with the same certificate would otherwise take the session from each
@@ -56,6 +57,8 @@ const LOST_AGAIN_MS = 60_000;
  * and a lost address changes the description.
  */
 const ADDRESS_CHECK_MS = 120_000;
+/** The log names the fix for a change of addresses after so many failed attempts. Most changes need none. */
+const ADDRESS_FAILURES_MIN = 4;
 /** A leaving node waits this long for its manager's answer. */
 const LEAVE_MS_MAX = 2_000;
 
@@ -312,11 +315,7 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
     if (error.code === "conflict") return error.message;
     // Unknown hosts are expected to reject this node.
     if (!isTrustError(error) || !this.#addresses.known.includes(addr)) return "";
-    return (
-      `the manager at ${addr} and this node do not take each other for members of one cluster (${error.message}): ` +
-      "its root was exchanged while this node was away, or it was made anew; " +
-      'run "docker swarm leave" here, then join again'
-    );
+    return trustMessage(addr, error.message, this.#components.certificates.identity.role);
   }
 
   /** Ends this attempt and plans the next one, unless the node was stopped or removed. */
@@ -346,8 +345,9 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
   #checkAddressProblem(): void {
     const problem = this.#init.addressProblem?.() ?? "";
     if (problem !== "") this.#addresses.addInitial();
-    if (problem !== "" && problem !== this.#addressProblem) this.#components.log.warn(problem);
-    this.#addressProblem = problem;
+    const lasting = this.#retry.failures < ADDRESS_FAILURES_MIN ? "" : problem;
+    if (lasting !== "" && lasting !== this.#addressProblem) this.#components.log.warn(lasting);
+    this.#addressProblem = lasting;
   }
 
   #close(connection: ManagerConnection): void {

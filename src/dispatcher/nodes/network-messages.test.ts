@@ -139,7 +139,7 @@ test("a clock that is off, an address and a certificate that two have", () => {
   });
   const rivals = new Map([["id2", ["192.168.99.101", "192.168.99.109"]]]);
   const text =
-    "two hosts go by its certificate: 192.168.99.101 and 192.168.99.109; 'weft reset' one of them, and join anew";
+    "two hosts go by its certificate: 192.168.99.101 and 192.168.99.109; 'weft reset' the copy, not the original";
   assert.deepEqual(messages({}, { rivals }), { id2: [text] });
   const seen = messages({ id1: [{ kind: "name", peer: "id2", detail: "192.168.99.109" }] });
   assert.deepEqual(seen, { id2: [text] });

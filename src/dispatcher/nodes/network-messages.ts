@@ -213,5 +213,5 @@ function checksumText(others: string): string {
 
 function twice(...addresses: readonly [string, string]): string {
   const [first, second] = addresses.toSorted();
-  return `two hosts go by its certificate: ${first} and ${second}; 'weft reset' one of them, and join anew`;
+  return `two hosts go by its certificate: ${first} and ${second}; 'weft reset' the copy, not the original`;
 }

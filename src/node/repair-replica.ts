@@ -1,0 +1,55 @@
+/**
+ * `weft repair` on one of several managers. Its etcd data is moved aside. At its next start, a manager without that data
+ * joins the others again and gets their state.
+ */
+import { copyFileSync, existsSync, mkdirSync, renameSync } from "node:fs";
+import { join } from "node:path";
+import { ConflictError } from "../base/errors.ts";
+import { managerAt } from "../ca/client.ts";
+import { certificatesDirectory } from "../ca/join.ts";
+import { NodeCertificates } from "../ca/node-certificates.ts";
+import { storeDirectory } from "../cluster/open-store.ts";
+import { etcdDirectory, type ManagerAddresses } from "../etcd/store-backend-file.ts";
+import { DEFAULT_MANAGER_PORT, parseHostPort } from "./addresses.ts";
+
+const ANSWER_MS_MAX = 5_000;
+/** Files of the store that are needed to read etcd's data. */
+const COMPANIONS = ["keys.json", "engine.json"];
+
+/** Resolves with the directory of the old data. Throws unless the other managers are a quorum without this one. */
+export async function repairReplica(
+  dataDir: string,
+  managers: ManagerAddresses,
+  now: number,
+): Promise<string> {
+  const all = Object.keys(managers).length;
+  const answering = await countOthers(dataDir, managers);
+  if (answering <= all / 2) {
+    throw new ConflictError(
+      `this is one of several managers, and gets its state from the others. That needs more than half of all ${all} managers, ` +
+        `and ${answering} answer: start and unlock them. If there are too few for good, see "When most managers are lost" in MANAGERS.md`,
+    );
+  }
+  const storeDir = storeDirectory(dataDir);
+  // The daemon empties the store's directory before it joins again.
+  const aside = join(dataDir, `damaged-${new Date(now).toISOString()}`);
+  mkdirSync(aside, { mode: 0o700 });
+  for (const name of COMPANIONS.filter((each) => existsSync(join(storeDir, each)))) {
+    copyFileSync(join(storeDir, name), join(aside, name));
+  }
+  if (existsSync(etcdDirectory(storeDir)))
+    renameSync(etcdDirectory(storeDir), etcdDirectory(aside));
+  return aside;
+}
+
+/** The number of other managers that answer. */
+async function countOthers(dataDir: string, managers: ManagerAddresses): Promise<number> {
+  const certificates = NodeCertificates.loadLocked(certificatesDirectory(dataDir));
+  if (certificates === undefined) return 0;
+  const answers = Object.entries(managers).map(async ([nodeID, addr]) => {
+    if (nodeID === certificates.identity.nodeID) return false;
+    const server = parseHostPort(addr, DEFAULT_MANAGER_PORT);
+    return (await managerAt(server, certificates.material, ANSWER_MS_MAX))?.nodeID === nodeID;
+  });
+  return (await Promise.all(answers)).filter(Boolean).length;
+}
