@@ -69,6 +69,8 @@ export interface ReconnectRequest {
   readonly manager: string;
   readonly advertiseAddr: string;
   readonly dataPathAddr: string;
+  /** A join token, to renew an expired certificate. Otherwise empty. */
+  readonly token: string;
 }
 
 /** The parts of the node that only a manager has. */

@@ -228,7 +228,7 @@ export const API_ROUTES: readonly ApiRoute[] = [
     "POST",
     "/weft/reconnect",
     postReconnect,
-    "gives this node a manager's new address, or its own",
+    "gives this node new addresses, or renews its expired certificate",
   ),
   weft("GET", "/weft/gossip", inspectGossip, "lists the nodes as this node's gossip sees them"),
   change(

@@ -9,8 +9,8 @@ import type { Startable } from "../base/lifecycle.ts";
 import type { Logger } from "../base/logger.ts";
 import type { Random } from "../base/random.ts";
 import type { NodeRole } from "../cluster/objects.ts";
-import { newKeyAndRequest } from "./certificate-request.ts";
-import { requestRenewal } from "./client.ts";
+import { keyAndRequest, newKeyAndRequest } from "./certificate-request.ts";
+import { requestLateRenewal, requestRenewal } from "./client.ts";
 import { identityOfCertificate } from "./identity.ts";
 import { isValidAt, type NodeCertificates } from "./node-certificates.ts";
 import { type Issuer, isSameIssuer, issuerOf } from "./tls-info.ts";
@@ -139,6 +139,25 @@ export class CertificateRenewer implements Startable {
         }
         await this.#certificates.renew(key, certificate);
         return;
+      } catch (error) {
+        if (!isTemporary(error)) throw error;
+        last = error;
+      }
+    }
+    throw last;
+  }
+
+  /** Renews an expired certificate with a join token. The key stays, because it proves the node's identity. */
+  async renewWithToken(token: string): Promise<void> {
+    const { material } = this.#certificates;
+    const { key, request } = keyAndRequest(material.key);
+    let last: unknown;
+    for (const addr of this.#managers()) {
+      try {
+        const call = { addr, deadlineMs: CALL_TIMEOUT_MS, material, request, token };
+        const certificate = await requestLateRenewal(call);
+        this.#refuseWorse(certificate, addr);
+        return await this.#certificates.renew(key, certificate);
       } catch (error) {
         if (!isTemporary(error)) throw error;
         last = error;

@@ -92,6 +92,26 @@ export async function requestRenewal(
   return response.certificate;
 }
 
+/** A member's next certificate after its own has expired. `request` is for that certificate's key. */
+export async function requestLateRenewal(
+  init: CallInit & {
+    readonly material: CertificateMaterial;
+    readonly request: string;
+    readonly token: string;
+  },
+): Promise<string> {
+  const credentials = ChannelCredentials.createSsl(Buffer.from(init.material.rootCertificate));
+  const request = create(IssueNodeCertificateRequestSchema, {
+    csr: init.request,
+    expiredCertificate: init.material.certificate,
+    renewalToken: init.token,
+  });
+  const response = await call(init, credentials, (client) =>
+    client.unary(NodeCA.method.issueNodeCertificate, request, init),
+  );
+  return response.certificate;
+}
+
 /** Presents this node's certificate and trusts only the cluster's root. */
 export function memberCredentials(material: CertificateMaterial): ChannelCredentials {
   return ChannelCredentials.createSsl(

@@ -11,7 +11,7 @@ import type { Snapshot, Store } from "../cluster/store.ts";
 import { newKeyAndRequest } from "./certificate-request.ts";
 import { ExternalCA, externalURLs } from "./external-ca.ts";
 import { newJoinToken } from "./join-token.ts";
-import { isValidAt, NodeCertificates } from "./node-certificates.ts";
+import { NodeCertificates } from "./node-certificates.ts";
 import { createRootCA, NODE_VALIDITY_MS_MIN, RootCA, type RootCAMaterial } from "./root-ca.ts";
 
 /** The name of the CA's private key in the store's secrets. During a rotation the value has both roots' keys. */
@@ -144,15 +144,14 @@ export async function createManagerCertificates(init: {
 }
 
 /**
- * Renews this manager's certificate if it is not valid, as after a long time off or with a wrong clock. Managers accept
- * no invalid certificate, so this one asks the cluster's CA directly. Resolves with whether a renewal was needed.
+ * Renews this manager's certificate that is not valid, as after a long time off or with a wrong clock. Managers accept no
+ * invalid certificate, so this one asks the cluster's CA directly.
  */
-export async function renewInvalidManager(
+export async function renewManager(
   store: Store,
   certificates: NodeCertificates,
   clock: Clock,
-): Promise<boolean> {
-  if (isValidAt(certificates.material.certificate, clock.now())) return false;
+): Promise<void> {
   const { key, request } = newKeyAndRequest();
   const certificate = await openClusterCA(store).issue({
     request,
@@ -162,7 +161,6 @@ export async function renewInvalidManager(
   });
   await certificates.renew(key, certificate);
   certificates.trust(rootsOf(theCluster(store.view())).join(""));
-  return true;
 }
 
 /** Replaces the role's join token. */

@@ -31,7 +31,8 @@ import {
   nodeAddressesOf,
   underlayFamily,
 } from "../cluster/underlay.ts";
-import { nodeValidityMs, openClusterCA, type Signer, theCluster } from "./cluster-ca.ts";
+import { nodeValidityMs, openClusterCA, rootsOf, type Signer, theCluster } from "./cluster-ca.ts";
+import { provenIdentity } from "./expired-certificate.ts";
 import type { NodeIdentity } from "./identity.ts";
 import { isSameToken } from "./join-token.ts";
 import { requestedKey } from "./root-ca.ts";
@@ -59,6 +60,9 @@ export interface CertificateAsked extends AnnouncedAddresses {
   readonly availability: string;
   readonly hostRoutes: readonly string[];
   readonly managerPort: number;
+  /** Both are present in the renewal of an expired certificate. */
+  readonly expiredCertificate?: string;
+  readonly renewalToken?: string;
 }
 
 export interface CertificateIssued {
@@ -132,14 +136,25 @@ export class NodeCA {
   }
 
   async #renew(asked: CertificateAsked, caller: Caller): Promise<CertificateIssued> {
-    if (caller.identity === undefined) {
-      throw new InvalidParameterError("A valid join token is necessary to join this cluster");
-    }
-    const node = memberOf(this.#store.view(), caller.identity);
+    const node =
+      caller.identity === undefined
+        ? await this.#memberByToken(asked)
+        : memberOf(this.#store.view(), caller.identity);
     const cluster = theCluster(this.#store.view());
     const certificate = await this.#sign(asked.csr, node.id, node.spec.role, cluster);
     this.#log.info("certificate renewed", { nodeID: node.id, role: node.spec.role });
     return { nodeID: node.id, certificate };
+  }
+
+  /** The member whose certificate has expired. A worker's token renews no manager. */
+  async #memberByToken(asked: CertificateAsked): Promise<Node> {
+    const { csr, expiredCertificate = "", renewalToken = "" } = asked;
+    const cluster = theCluster(this.#store.view());
+    const role = roleOfToken(cluster, renewalToken);
+    const identity = provenIdentity(expiredCertificate, await requestedKey(csr), rootsOf(cluster));
+    const node = memberOf(this.#store.view(), identity);
+    if (role === "manager" || node.spec.role === "worker") return node;
+    throw new ForbiddenError(`node ${node.id} has the role of a manager: use the managers' token`);
   }
 
   #sign(request: string, nodeID: NodeID, role: NodeRole, cluster: Cluster): Promise<string> {

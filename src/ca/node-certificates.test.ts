@@ -87,8 +87,8 @@ test("an expired certificate is reported with its cause and fix", async (context
   assert.equal(invalidityMessage(certificates, notAfter - 1), "");
   const message = invalidityMessage(certificates, notAfter);
   assert.match(message, new RegExp(`expired at ${new Date(notAfter).toISOString()}`));
-  assert.match(
-    message,
-    /"docker swarm leave" here and "docker node rm node1" on a manager, then join/,
-  );
+  assert.match(message, /'weft reconnect --token TOKEN'/);
+  const ofManager = invalidityMessage(certificates, notAfter, { renewalFailure: "external CA" });
+  assert.match(ofManager, /renews it by itself.*external CA$/);
+  for (const text of [early, message, ofManager]) assert.doesNotMatch(text, /leave|reset|force/);
 });

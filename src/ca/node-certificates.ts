@@ -161,25 +161,29 @@ export class NodeCertificates {
   }
 }
 
-/** The cause and the fix while the node's certificate is not valid. Empty while it is valid. */
+/**
+ * The cause and the fix while the node's certificate is not valid. Empty while it is valid. `manager` is present on a
+ * manager, which renews its certificate itself.
+ */
 export function invalidityMessage(
-  { identity, validity }: Pick<NodeCertificates, "identity" | "validity">,
+  { validity: { notBefore, notAfter } }: Pick<NodeCertificates, "validity">,
   now: number,
+  manager?: { readonly renewalFailure: string },
 ): string {
-  if (now < validity.notBefore) {
-    const from = new Date(validity.notBefore).toISOString();
-    return (
-      `the certificate of this node is not valid before ${from}: this host's clock is wrong, or a manager's was when it signed; ` +
-      `set this host's clock, or run "docker swarm leave" here and "docker node rm ${identity.nodeID}" on a manager, then join again`
-    );
+  if (notBefore <= now && now < notAfter) return "";
+  const cause =
+    now < notBefore
+      ? `the certificate of this node is not valid before ${new Date(notBefore).toISOString()}: this host's clock is wrong, or a manager's was when it signed`
+      : `the certificate of this node expired at ${new Date(notAfter).toISOString()}, while it was off or without a manager`;
+  const clock = "If the date is wrong, set this host's clock";
+  if (manager === undefined) {
+    return `${cause}. ${clock}. Otherwise run 'weft reconnect --token TOKEN' here, with the token from 'docker swarm join-token -q worker' on a manager`;
   }
-  if (now < validity.notAfter) return "";
-  const since = new Date(validity.notAfter).toISOString();
-  return (
-    `the certificate of this node expired at ${since}, while it was off or without a manager, and no manager takes it back with that: ` +
-    `run "docker swarm leave" here and "docker node rm ${identity.nodeID}" on a manager, then join again ` +
-    "(if the date is wrong, set this host's clock)"
-  );
+  const renewal =
+    manager.renewalFailure === ""
+      ? "This manager renews it by itself"
+      : `This manager renews it by itself, and keeps all services, as soon as this error is fixed: ${manager.renewalFailure}`;
+  return `${cause}. ${clock}. ${renewal}`;
 }
 
 /**
@@ -209,11 +213,13 @@ function checkedIdentity(directory: string, material: CertificateMaterial): Node
   const identity = identityOfCertificate(material.certificate);
   if (identity === undefined) {
     throw new SystemError(
-      `the certificate in ${directory} does not belong to a node: leave and join again`,
+      `the certificate in ${directory} does not belong to a node: restore that directory`,
     );
   }
   if (material.key !== "" && !belongsTogether(material.key, material.certificate)) {
-    throw new SystemError(`key and certificate in ${directory} do not match: leave and join again`);
+    throw new SystemError(
+      `key and certificate in ${directory} do not match: restore that directory`,
+    );
   }
   return identity;
 }

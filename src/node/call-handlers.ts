@@ -1,4 +1,5 @@
 /** Answers the calls of other managers. Only the leader can: a manager that does not lead passes them on. */
+import type { Clock } from "../base/clock.ts";
 import { UnavailableError } from "../base/errors.ts";
 import type { NodeCertificates } from "../ca/node-certificates.ts";
 import { NotLeaderError } from "../cluster/not-leader.ts";
@@ -13,11 +14,13 @@ import {
 } from "./manager-calls.ts";
 import { addManager } from "./manager-changes.ts";
 import type { ManagerStore } from "./manager-store.ts";
+import { follows } from "./participation.ts";
 import { generationOf } from "./succession.ts";
 
 export interface CallHandlersInit {
   readonly certificates: NodeCertificates;
   readonly store: ManagerStore;
+  readonly clock: Clock;
   /** Undefined on a manager that does not lead. */
   readonly writable: () => Store | undefined;
   /** Prepares the store of the only manager for a second one. */
@@ -48,6 +51,7 @@ export function callHandlers(init: CallHandlersInit): CallHandlers {
       if (init.store.store === undefined) throw new UnavailableError("the store is not open");
       return { generation: generationOf(init.store.store.view()) };
     },
+    follows: async () => ({ follows: await follows(init.store, init.clock) }),
     lead: async () => {
       await init.store.replicated?.takeOver();
       return {};

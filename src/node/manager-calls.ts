@@ -54,6 +54,11 @@ export interface ManagerCalls {
     readonly request: Readonly<Record<string, never>>;
     readonly answer: { readonly generation: number };
   };
+  /** Asks whether the manager follows the cluster's changes. */
+  readonly follows: {
+    readonly request: Readonly<Record<string, never>>;
+    readonly answer: { readonly follows: boolean };
+  };
   /** Removes the node from the managers. */
   readonly release: {
     readonly request: { readonly nodeID: string };
@@ -158,7 +163,7 @@ export async function answerCall(
   try {
     const body: unknown = JSON.parse(Buffer.concat(await request.toArray()).toString());
     const url = request.url ?? "";
-    const isForManagers = ["/digest", "/keys", "/lead"].includes(url);
+    const isForManagers = ["/digest", "/follows", "/keys", "/lead"].includes(url);
     const isAllowed = isForManagers ? isManager : isMember || url === "/generation";
     if (!isAllowed) throw new ForbiddenError("this node is not a manager of the cluster");
     const answer = await handle(handlers, url, body);
@@ -178,6 +183,7 @@ async function handle(handlers: CallHandlers, url: string, body: unknown): Promi
   if (keys !== undefined) return await handlers.keys(keys);
   if (url === "/digest" && typeof revision === "number") return await handlers.digest({ revision });
   if (url === "/generation") return await handlers.generation({});
+  if (url === "/follows") return await handlers.follows({});
   if (url === "/lead") return await handlers.lead({});
   if (url === "/release" && typeof nodeID === "string") return await handlers.release({ nodeID });
   throw errorOfStatus(501, "this manager runs a version of Weft that does not know this call");

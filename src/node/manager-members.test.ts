@@ -52,11 +52,28 @@ test("a manager that asks again is not given up for its earlier attempt", async 
   assert.notEqual(cluster.statusOf(ABSENT), undefined);
 });
 
+test("a manager whose etcd sends data is reachable unless it answers that it does not follow", async () => {
+  await using cluster = await ClusterWithLearner.start();
+  cluster.isReachable = true;
+  cluster.hasVote = true;
+  for (const [follows, reachability] of [
+    [async () => ({ follows: false }), "unreachable"],
+    [async () => ({ follows: true }), "reachable"],
+    [() => Promise.reject(new Error("it does not know this call")), "reachable"],
+  ] as const) {
+    cluster.follows = follows;
+    await cluster.after(12_000);
+    assert.equal(cluster.statusOf(ABSENT)?.reachability, reachability);
+  }
+});
+
 /** The leader, and a manager whose member has no vote yet. */
 class ClusterWithLearner implements AsyncDisposable {
   readonly candidates: string[] = [];
   readonly quota = { usedBytes: 0 };
   isReachable = false;
+  hasVote = false;
+  follows = async () => ({ follows: true });
   learnerID: bigint | undefined = 2n;
   readonly #clock = new FakeClock();
   readonly #store = createMemoryStore();
@@ -96,13 +113,14 @@ class ClusterWithLearner implements AsyncDisposable {
     this.#members = new ManagerMembers({
       ...{ nodeID: LEADER, store: this.#store, replicated, onAlone: () => {} },
       ...{ clock: this.#clock, log: silentLogger },
+      others: { nodeIDs: [ABSENT], lost: [], call: async () => (await this.follows()) as never },
     });
     this.#members.start();
     await settled();
   }
 
   #list() {
-    const learner = { id: this.learnerID ?? 0n, nodeID: ABSENT, hasVote: false };
+    const learner = { id: this.learnerID ?? 0n, nodeID: ABSENT, hasVote: this.hasVote };
     const leader = { id: 1n, nodeID: LEADER, hasVote: true };
     return this.learnerID === undefined ? [leader] : [leader, learner];
   }

@@ -12,6 +12,7 @@ import type { ManagerMember } from "../etcd/membership.ts";
 import type { ReplicatedStore } from "../etcd/replicated-store.ts";
 import { concernsManagers } from "../etcd/store-backend-file.ts";
 import { isOnlyManager } from "./manager-changes.ts";
+import { Participation, type ParticipationInit } from "./participation.ts";
 
 /** The interval at which the managers' reachability is checked. This costs no request. */
 const PERIOD_MS = 500;
@@ -33,6 +34,7 @@ export interface ManagerMembersComponents {
   readonly nodeID: string;
   readonly store: Store;
   readonly replicated: ReplicatedStore;
+  readonly others: ParticipationInit["others"];
   /** Called when this manager has been the only one for ALONE_MS. */
   readonly onAlone: () => void;
   readonly clock: Clock;
@@ -42,6 +44,7 @@ export interface ManagerMembersComponents {
 export class ManagerMembers implements Startable {
   readonly #components: ManagerMembersComponents;
   readonly #reconciler: Reconciler;
+  readonly #participation: Participation;
   /** The time at which each member without a vote was first seen, by the member's ID. */
   readonly #learners = new Map<bigint, number>();
   /** The time since which this manager is the only one. */
@@ -55,6 +58,7 @@ export class ManagerMembers implements Startable {
 
   constructor(components: ManagerMembersComponents) {
     this.#components = components;
+    this.#participation = new Participation(components);
     this.#reconciler = new Reconciler({
       pass: () => this.#pass(),
       onError: (error) =>
@@ -66,6 +70,7 @@ export class ManagerMembers implements Startable {
     this.#unsubscribe = this.#components.store.subscribe(({ changes }) => {
       if (concernsManagers(changes)) this.#reconciler.markDirty();
     });
+    this.#participation.start();
     this.#tick();
   }
 
@@ -73,6 +78,7 @@ export class ManagerMembers implements Startable {
     this.#stopped = true;
     this.#unsubscribe();
     this.#timer?.cancel();
+    await this.#participation.stop();
     await this.#reconciler.stop();
   }
 
@@ -87,8 +93,12 @@ export class ManagerMembers implements Startable {
   /** Changes when a manager becomes reachable or unreachable, and when a member was added. */
   #situation(): string {
     const { replicated } = this.#components;
-    const away = Object.keys(replicated.managers).filter((id) => !replicated.isReachable(id));
+    const away = Object.keys(replicated.managers).filter((id) => !this.#takesPart(id));
     return [replicated.membership.admissions, ...away].join();
+  }
+
+  #takesPart(nodeID: string): boolean {
+    return this.#components.replicated.isReachable(nodeID) && !this.#participation.isAbsent(nodeID);
   }
 
   async #pass(): Promise<void> {
@@ -173,12 +183,12 @@ export class ManagerMembers implements Startable {
   }
 
   #withStatus(node: Node, members: readonly ManagerMember[]): Node {
-    const { replicated, nodeID } = this.#components;
+    const { nodeID } = this.#components;
     const { managerStatus } = node;
     if (managerStatus === undefined) return node;
     if (node.spec.role === "worker") return withoutStatus(node);
     const hasVote = members.some((member) => member.nodeID === node.id && member.hasVote);
-    const isReachable = hasVote && replicated.isReachable(node.id);
+    const isReachable = hasVote && this.#takesPart(node.id);
     const leader = node.id === nodeID;
     const reachability = isReachable ? "reachable" : "unreachable";
     if (managerStatus.leader === leader && managerStatus.reachability === reachability) return node;

@@ -1,5 +1,6 @@
 /** A manager's port: the sessions and certificates of nodes, and the protocols between managers. */
 import type { TLSSocket } from "node:tls";
+import type { Clock } from "../base/clock.ts";
 import { UnavailableError } from "../base/errors.ts";
 import type { Startable } from "../base/lifecycle.ts";
 import type { Logger } from "../base/logger.ts";
@@ -25,6 +26,7 @@ export interface ManagerPortInit {
   readonly certificates: NodeCertificates;
   /** As "0.0.0.0:2377". */
   readonly listenAddr: string;
+  readonly clock: Clock;
   readonly log: Logger;
   readonly store: ManagerStore;
   /** Parts that need a readable store. Undefined until then. */
@@ -50,7 +52,7 @@ export class ManagerPort implements Startable {
     const writable = () => (leader() === undefined ? undefined : opened()?.store);
     this.#init = init;
     this.#protocols = managerProtocols({
-      handlers: callHandlers({ certificates, store, writable, grow }),
+      handlers: callHandlers({ certificates, clock: init.clock, store, writable, grow }),
       isManager: (identity) => this.#isManager(identity),
       ...{ store, isMember, onApiConnection },
     });

@@ -107,10 +107,11 @@ export class ManagerRole implements Startable {
     this.#certificateCheck = new CertificateCheck({
       ...{ ...components, certificates: init.certificates },
       store: () => this.#store.store,
+      readWithoutQuorum: (signal) => this.#store.readWithoutQuorum(signal),
     });
     if (init.store !== undefined) this.#open(init.store);
     this.#port = new ManagerPort({
-      ...{ ...init, log: components.log, store: this.#store },
+      ...{ ...init, clock: components.clock, log: components.log, store: this.#store },
       opened: () => this.#opened,
       leader: () => this.#leader,
       grow: () => this.#grow(),
@@ -127,8 +128,8 @@ export class ManagerRole implements Startable {
     try {
       this.#unsubscribe = this.#store.keys.onChanged(() => this.#onKeys());
       this.#onKeys();
+      await this.#certificateCheck.now();
       if (this.#opened !== undefined) {
-        await this.#certificateCheck.now();
         await this.#dropOtherManagers();
         this.#store.removeEtcd();
         await this.#lead();
@@ -205,6 +206,11 @@ export class ManagerRole implements Startable {
   get warnings(): readonly ManagerWarning[] {
     const { elections, quota } = this.#store.replicated ?? {};
     return [quota?.warning, elections?.warning].filter((each) => each !== undefined);
+  }
+
+  /** The reason why this manager cannot renew its invalid certificate. Empty if there is none. */
+  get renewalFailure(): string {
+    return this.#certificateCheck.failure;
   }
 
   #open(store: DriverStore): Opened {

@@ -15,6 +15,7 @@ import type { DriverStore } from "../cluster/store/driver-store.ts";
 import { removeSqlite } from "../cluster/store/retired-sqlite.ts";
 import { SqliteDriver } from "../cluster/store/sqlite-driver.ts";
 import { StoreKeys } from "../cluster/store/store-keys.ts";
+import type { Store } from "../cluster/store.ts";
 import { checkEtcd } from "../etcd/etcd-version.ts";
 import type { ReplicatedStore } from "../etcd/replicated-store.ts";
 import { etcdDirectory, type ManagerAddresses } from "../etcd/store-backend-file.ts";
@@ -104,6 +105,17 @@ export class ManagerStore {
   async start(): Promise<void> {
     this.#replicated = await this.#newReplicatedStore();
     this.#replicated.start(this.#init.joining, this.#init.isAlone);
+  }
+
+  /** The data of one of several managers as it is on its disk, for reading only. */
+  async readWithoutQuorum(signal: AbortSignal): Promise<Store> {
+    const { readWithoutQuorum } = await import("../etcd/read-without-quorum.ts");
+    const { ETCD_RUN_DIR } = await import("../etcd/replicated-store.ts");
+    const { certificates, dataDir, etcd: program, etcdRunDir: runDir = ETCD_RUN_DIR } = this.#init;
+    return await readWithoutQuorum({
+      ...{ ...this.#components, nodeID: certificates.identity.nodeID, keys: this.keys },
+      ...{ storeDir: storeDirectory(dataDir), runDir, program, signal },
+    });
   }
 
   /** Moves the store of the only manager to etcd, while the cluster is at work. */

@@ -230,6 +230,11 @@ export class MemberRole implements Startable {
     await this.#renewer.renew(role);
   }
 
+  /** Gets a certificate after this node's has expired. */
+  renewWithToken(token: string): Promise<void> {
+    return this.#renewer.renewWithToken(token);
+  }
+
   /** Stops the components. Containers, kernel state and keeper stay as they are. */
   async stop(): Promise<void> {
     this.#stopped = true;

@@ -111,8 +111,10 @@ export class WeftNode implements NodeBackend, Startable {
 
   /** Why managers refuse this node, and the fix. Empty while its certificate is valid. */
   #expiry(): string {
-    if (this.#running === undefined) return "";
-    return invalidityMessage(this.#running.certificates, this.#components.clock.now());
+    const running = this.#running;
+    // A locked manager renews its certificate after the unlock, which needs the state "locked".
+    if (running === undefined || running.isLocked) return "";
+    return invalidityMessage(running.certificates, this.#components.clock.now(), running.manager);
   }
 
   manager(): ManagerBackend | undefined {

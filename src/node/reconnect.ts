@@ -1,4 +1,4 @@
-/** `weft reconnect`: gives a node the addresses that it cannot find itself, and the messages that name this command. */
+/** `weft reconnect`: gives a node the addresses or the join token that it needs to reach its cluster again. */
 import { isIP } from "node:net";
 import { networkInterfaces } from "node:os";
 import type { ReconnectRequest } from "../api/backend.ts";
@@ -26,7 +26,7 @@ import { listeningNow } from "./state-at-start.ts";
 /** The time for the named manager to answer. */
 const ANSWER_MS_MAX = 5_000;
 
-/** Changes nothing if the request is refused. */
+/** Checks all addresses before it changes one. */
 export async function reconnect(
   { runner, running, log }: { runner: NodeRunner; running: RunningNode; log: Logger },
   request: ReconnectRequest,
@@ -38,9 +38,11 @@ export async function reconnect(
     runner.file.write(state);
     await runner.restart(listeningNow(state, log));
   }
-  if (manager === undefined) return;
-  runner.running?.manager?.noteManager(manager);
-  runner.running?.member.tryManager(manager.addr);
+  if (manager !== undefined) {
+    runner.running?.manager?.noteManager(manager);
+    runner.running?.member.tryManager(manager.addr);
+  }
+  if (request.token !== "") await runner.running?.member.renewWithToken(request.token.trim());
 }
 
 async function findManager({ certificates }: RunningNode, named: string): Promise<KnownManager> {

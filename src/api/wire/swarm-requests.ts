@@ -48,6 +48,7 @@ export const reconnectRequest: Codec<ReconnectRequest> = struct<ReconnectRequest
     manager: required("Manager", text, ""),
     advertiseAddr: required("AdvertiseAddr", text, ""),
     dataPathAddr: required("DataPathAddr", text, ""),
+    token: required("Token", text, ""),
   },
 );
 
