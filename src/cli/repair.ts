@@ -36,7 +36,7 @@ export const repairCommand: Command = {
     }
     if (!("kept" in repair)) {
       print(
-        `start the daemon: it gets the other managers' state. The old one is in ${repair.aside}`,
+        `start the daemon: it gets the other managers' state. Until then the old one is in ${repair.aside}`,
       );
       return 0;
     }

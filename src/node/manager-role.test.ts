@@ -10,8 +10,11 @@ import { connect } from "node:tls";
 import { FakeClock, systemClock } from "../base/clock.ts";
 import { silentLogger } from "../base/logger.ts";
 import { systemRandom } from "../base/random.ts";
+import { freeAddress } from "../base/testing/free-address.ts";
+import { theCluster } from "../ca/cluster-ca.ts";
 import { certificatesDirectory } from "../ca/join.ts";
 import { NodeCertificates } from "../ca/node-certificates.ts";
+import type { ExternalCASpec } from "../cluster/objects.ts";
 import { openStore } from "../cluster/open-store.ts";
 import { makeCluster } from "../cluster/testing/factories.ts";
 import { ManagerRole } from "./manager-role.ts";
@@ -65,6 +68,26 @@ test("a cluster that was made while the clock was ahead is believed once that is
   );
 });
 
+test("a manager with an expired certificate runs while its external CA is away, and names it", async () => {
+  await withManager(0, async ({ certificates, clock, manager }) => {
+    const setCAs = (externalCAs: readonly ExternalCASpec[]) =>
+      manager.store.update((tx) => {
+        const cluster = theCluster(tx);
+        const caConfig = { ...cluster.spec.caConfig, externalCAs };
+        tx.put("cluster", { ...cluster, spec: { ...cluster.spec, caConfig } });
+      });
+    const { host, port } = await freeAddress();
+    await setCAs([{ protocol: "cfssl", url: `https://${host}:${port}/sign` }]);
+    clock.set(100 * DAY_MS);
+    await looked(clock);
+    assert.match(manager.renewalFailure, /^external CA https:/);
+    await setCAs([]);
+    await looked(clock);
+    assert.equal(manager.renewalFailure, "");
+    assert.ok(certificates.validity.notAfter > clock.now());
+  });
+});
+
 /** Resolves when the manager has looked whether its certificate is valid. */
 async function looked(clock: FakeClock): Promise<void> {
   // The timer is armed again once a look has ended.
@@ -84,6 +107,7 @@ async function withManager(
     readonly dataDir: string;
     readonly port: number;
     readonly clock: FakeClock;
+    readonly manager: ManagerRole;
   }) => Promise<void>,
 ): Promise<void> {
   await withDataDir(async (dataDir) => {
@@ -103,7 +127,7 @@ async function withManager(
     await manager.start();
     try {
       assert.equal(certificates.identity.nodeID, nodeID);
-      await work({ certificates, dataDir, port, clock });
+      await work({ certificates, dataDir, port, clock, manager });
     } finally {
       await manager.stop();
     }

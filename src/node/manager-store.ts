@@ -21,6 +21,7 @@ import type { ReplicatedStore } from "../etcd/replicated-store.ts";
 import { etcdDirectory, type ManagerAddresses } from "../etcd/store-backend-file.ts";
 import { addFirstKey } from "./cluster-lock.ts";
 import { callManager, prepareCall } from "./manager-calls.ts";
+import { removeReplaced } from "./repair-replica.ts";
 
 /** The time that a stopping manager waits for another one to lead. */
 const HAND_OVER_MS_MAX = 1_000;
@@ -200,6 +201,7 @@ export class ManagerStore {
         }),
       onOpen: (store) => {
         this.#store = store;
+        removeReplaced(dataDir);
         onOpen(store);
       },
       ...{ ...events, onStale },

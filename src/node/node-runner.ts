@@ -19,6 +19,7 @@ import { removeUnfinishedBackups } from "./backup-directory.ts";
 import type { ManagerComponents } from "./manager-role.ts";
 import type { MemberComponents } from "./member-role.ts";
 import { type NodeState, NodeStateFile, noClusterMessage, RESET_ADVICE } from "./node-state.ts";
+import { removeReplaced } from "./repair-replica.ts";
 import {
   type ManagerBeginning,
   type NodeEvents,
@@ -249,6 +250,7 @@ export class NodeRunner {
 
   removeStore(): void {
     rmSync(this.storeDir, { recursive: true, force: true });
+    removeReplaced(this.#init.dataDir);
   }
 
   /** Whether this is one of several managers, whose store is in etcd. */

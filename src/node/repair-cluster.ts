@@ -34,8 +34,7 @@ export async function repairCluster(
   try {
     const directory = storeDirectory(dataDir);
     const managers = new StoreBackendFile(directory).read();
-    if (managers !== undefined)
-      return { aside: await repairReplica(dataDir, managers, clock.now()) };
+    if (managers !== undefined) return { aside: await repairReplica(dataDir, managers) };
     const unlockKey = isLocked(directory) ? await init.unlockKey() : undefined;
     const keys = StoreKeys.load(directory, unlockKey);
     const repair = await repairStore(directory, clock.now(), keys);

@@ -2,7 +2,7 @@
  * `weft repair` on one of several managers. Its etcd data is moved aside. At its next start, a manager without that data
  * joins the others again and gets their state.
  */
-import { copyFileSync, existsSync, mkdirSync, renameSync } from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ConflictError } from "../base/errors.ts";
 import { managerAt } from "../ca/client.ts";
@@ -13,15 +13,13 @@ import { etcdDirectory, type ManagerAddresses } from "../etcd/store-backend-file
 import { DEFAULT_MANAGER_PORT, parseHostPort } from "./addresses.ts";
 
 const ANSWER_MS_MAX = 5_000;
+/** The directory of the old data. It is outside the store's, which the daemon empties before it joins again. */
+export const REPLACED_STORE = "replaced-store";
 /** Files of the store that are needed to read etcd's data. */
 const COMPANIONS = ["keys.json", "engine.json"];
 
 /** Resolves with the directory of the old data. Throws unless the other managers are a quorum without this one. */
-export async function repairReplica(
-  dataDir: string,
-  managers: ManagerAddresses,
-  now: number,
-): Promise<string> {
+export async function repairReplica(dataDir: string, managers: ManagerAddresses): Promise<string> {
   const all = Object.keys(managers).length;
   const answering = await countOthers(dataDir, managers);
   if (answering <= all / 2) {
@@ -31,15 +29,20 @@ export async function repairReplica(
     );
   }
   const storeDir = storeDirectory(dataDir);
-  // The daemon empties the store's directory before it joins again.
-  const aside = join(dataDir, `damaged-${new Date(now).toISOString()}`);
+  const aside = join(dataDir, REPLACED_STORE);
+  if (!existsSync(etcdDirectory(storeDir))) return aside;
+  removeReplaced(dataDir);
   mkdirSync(aside, { mode: 0o700 });
   for (const name of COMPANIONS.filter((each) => existsSync(join(storeDir, each)))) {
     copyFileSync(join(storeDir, name), join(aside, name));
   }
-  if (existsSync(etcdDirectory(storeDir)))
-    renameSync(etcdDirectory(storeDir), etcdDirectory(aside));
+  renameSync(etcdDirectory(storeDir), etcdDirectory(aside));
   return aside;
+}
+
+/** Removes the old data, which has secrets. Called when the node has the others' state, or needs none. */
+export function removeReplaced(dataDir: string): void {
+  rmSync(join(dataDir, REPLACED_STORE), { recursive: true, force: true });
 }
 
 /** The number of other managers that answer. */

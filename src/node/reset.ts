@@ -15,6 +15,7 @@ import { KEEPER_SOCKET, PLUGIN_SOCKET } from "../keeper/protocol.ts";
 import { answers } from "../keeper/unix-listener.ts";
 import { DockerRuntime } from "../runtime/docker/docker-runtime.ts";
 import { DockerSocket } from "./docker-socket.ts";
+import { REPLACED_STORE } from "./repair-replica.ts";
 
 export interface ResetOptions {
   readonly dataDir: string;
@@ -73,7 +74,7 @@ export async function resetHost(options: ResetOptions): Promise<readonly string[
 
 /** Weft's files below its data directory. The directory itself may be the user's. */
 const STATE = [
-  ...["store", "certificates", "agent", "keeper", "node.json"],
+  ...["store", "certificates", "agent", "keeper", "node.json", REPLACED_STORE],
   ...["daemon.lock", "daemon.lock-journal"],
 ];
 

@@ -113,6 +113,7 @@ describe("hosts with new addresses", { skip: (await labUnavailable()) ?? false }
     assert.match(await n3.execOk([WEFT, "repair"]), /gets the other managers' state/);
     await n3.startDaemon();
     await works();
+    assert.doesNotMatch(await n3.execOk(["ls", "/var/lib/weft"]), /replaced-store/);
   });
 
   function nextAddress(host: Host): string {
