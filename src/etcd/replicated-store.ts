@@ -49,6 +49,8 @@ const START_MS_MAX = 30_000;
 const OPEN_AGAIN_MS = 200;
 /** The time from a start with data on the disk until the members are stored again, and between two attempts. */
 const STORE_VOTES_MS = 60_000;
+/** An etcd that does not answer in this time is not ready. */
+const READY_MS = 1_000;
 const CAUGHT_UP_POLL_MS = 5;
 /** A manager that takes over the leadership checks its etcd at this interval, for TAKE_OVER_MS_MAX at most. */
 const TAKE_OVER_POLL_MS = 5;
@@ -255,6 +257,14 @@ export class ReplicatedStore implements Startable {
     while ((this.#store?.view().revision ?? 0) < revision) {
       await delay(this.#components.clock, "replica", CAUGHT_UP_POLL_MS, signal);
     }
+  }
+
+  /** Whether this manager's etcd answers. It does so when it has applied all entries up to its start. */
+  isReady(): Promise<boolean> {
+    return this.#member.client.status(READY_MS).then(
+      () => true,
+      () => false,
+    );
   }
 
   /** This manager's digest, at this revision or a later one. */

@@ -60,6 +60,10 @@ export function callHandlers(init: CallHandlersInit): CallHandlers {
       init.store.keys.accept(keys);
       return init.store.keys.shared;
     },
+    ready: async () => {
+      if ((await init.store.replicated?.isReady()) === true) return {};
+      throw new UnavailableError("this manager's etcd does not answer yet");
+    },
     release: async (request) => {
       const store = init.writable();
       if (store === undefined) return await callLeader("release", request);

@@ -59,6 +59,11 @@ export interface ManagerCalls {
     readonly request: Readonly<Record<string, never>>;
     readonly answer: { readonly follows: boolean };
   };
+  /** Fails until a new manager's etcd has applied all entries up to its start. */
+  readonly ready: {
+    readonly request: Readonly<Record<string, never>>;
+    readonly answer: Readonly<Record<string, never>>;
+  };
   /** Removes the node from the managers. */
   readonly release: {
     readonly request: { readonly nodeID: string };
@@ -163,7 +168,7 @@ export async function answerCall(
   try {
     const body: unknown = JSON.parse(Buffer.concat(await request.toArray()).toString());
     const url = request.url ?? "";
-    const isForManagers = ["/digest", "/follows", "/keys", "/lead"].includes(url);
+    const isForManagers = ["/digest", "/follows", "/keys", "/lead", "/ready"].includes(url);
     const isAllowed = isForManagers ? isManager : isMember || url === "/generation";
     if (!isAllowed) throw new ForbiddenError("this node is not a manager of the cluster");
     const answer = await handle(handlers, url, body);
@@ -184,6 +189,7 @@ async function handle(handlers: CallHandlers, url: string, body: unknown): Promi
   if (url === "/digest" && typeof revision === "number") return await handlers.digest({ revision });
   if (url === "/generation") return await handlers.generation({});
   if (url === "/follows") return await handlers.follows({});
+  if (url === "/ready") return await handlers.ready({});
   if (url === "/lead") return await handlers.lead({});
   if (url === "/release" && typeof nodeID === "string") return await handlers.release({ nodeID });
   throw errorOfStatus(501, "this manager runs a version of Weft that does not know this call");

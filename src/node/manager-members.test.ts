@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { FakeClock } from "../base/clock.ts";
+import { NotImplementedError, UnavailableError } from "../base/errors.ts";
 import { silentLogger } from "../base/logger.ts";
 import { createMemoryStore } from "../cluster/open-store.ts";
 import { makeNode } from "../cluster/testing/factories.ts";
@@ -40,6 +41,18 @@ test("a manager that copies a large store has more time", async () => {
   assert.equal(await cluster.after(2_000), false);
 });
 
+test("a manager gets no vote before it is ready, unless its version cannot say so", async () => {
+  await using cluster = await ClusterWithLearner.start();
+  const isPromotedWith = async (refusal?: Error) => {
+    [cluster.refusal, cluster.promotions] = [refusal, 0];
+    await cluster.after(2_000);
+    return cluster.promotions > 0;
+  };
+  assert.equal(await isPromotedWith(new UnavailableError("not yet")), false);
+  assert.equal(await isPromotedWith(new NotImplementedError("unknown call")), true);
+  assert.equal(await isPromotedWith(), true);
+});
+
 test("a manager that asks again is not given up for its earlier attempt", async () => {
   await using cluster = await ClusterWithLearner.start();
   await cluster.after(55_000);
@@ -74,6 +87,9 @@ class ClusterWithLearner implements AsyncDisposable {
   isReachable = false;
   hasVote = false;
   follows = async () => ({ follows: true });
+  /** Its answer to the call `ready`. */
+  refusal: Error | undefined;
+  promotions = 0;
   learnerID: bigint | undefined = 2n;
   readonly #clock = new FakeClock();
   readonly #store = createMemoryStore();
@@ -104,16 +120,24 @@ class ClusterWithLearner implements AsyncDisposable {
         admissions: 0,
         candidates: this.candidates,
         list: async () => this.#list(),
-        tryPromote: async () => false,
+        tryPromote: async () => {
+          this.promotions += 1;
+          return false;
+        },
         remove: async (_nodeID: string, id: bigint) => {
           if (id === this.learnerID) this.learnerID = undefined;
         },
       },
     } as unknown as ReplicatedStore;
+    const call = async (_nodeID: string, name: string) => {
+      if (name === "follows") return (await this.follows()) as never;
+      if (this.refusal !== undefined) throw this.refusal;
+      return {} as never;
+    };
     this.#members = new ManagerMembers({
       ...{ nodeID: LEADER, store: this.#store, replicated, onAlone: () => {} },
       ...{ clock: this.#clock, log: silentLogger },
-      others: { nodeIDs: [ABSENT], lost: [], call: async () => (await this.follows()) as never },
+      others: { nodeIDs: [ABSENT], lost: [], call },
     });
     this.#members.start();
     await settled();

@@ -2,8 +2,8 @@
  * Changes etcd's members and the managers' status until both match the nodes' roles. Only the leader runs this. The API
  * changes only a node's role, so the next leader can continue if this one is lost.
  */
-import type { Clock, Timer } from "../base/clock.ts";
-import { messageOf } from "../base/errors.ts";
+import { type Clock, type Timer, within } from "../base/clock.ts";
+import { messageOf, NotImplementedError } from "../base/errors.ts";
 import { Reconciler, type Startable } from "../base/lifecycle.ts";
 import type { Logger } from "../base/logger.ts";
 import type { Node } from "../cluster/objects.ts";
@@ -24,6 +24,8 @@ const CATCH_UP_MS_MAX = 60_000;
 const BYTES_PER_MS = 1_000;
 /** The time for its first connection if another node waits. That node could not join before the end of CATCH_UP_MS_MAX. */
 const APPEAR_MS_MAX = 10_000;
+/** The time for a new manager to say that it is ready. The next pass asks again. */
+const READY_MS_MAX = 3_000;
 /**
  * A cluster with only one manager leaves etcd after this time. Before that, another manager may replace one that has
  * left.
@@ -150,9 +152,23 @@ export class ManagerMembers implements Startable {
       log.warn("a new manager did not start, and is given up", { nodeID });
       return await this.#giveUp(nodeID, id);
     }
-    if (await membership.tryPromote(nodeID)) {
+    if ((await this.#isReady(nodeID)) && (await membership.tryPromote(nodeID))) {
       log.info("a new manager has a vote", { nodeID });
     }
+  }
+
+  /**
+   * Whether the new manager has the store's content. etcd itself requires only 90 % of the log's entries. With two
+   * managers, all writes would wait for the rest.
+   */
+  async #isReady(nodeID: string): Promise<boolean> {
+    const { others, clock } = this.#components;
+    const asking = others.call(nodeID, "ready", {}).then(
+      () => true,
+      // Weft 0.2.0 does not know the call.
+      (error: unknown) => error instanceof NotImplementedError,
+    );
+    return (await within(clock, READY_MS_MAX, asking)) && (await asking);
   }
 
   async #giveUp(nodeID: string, id: bigint): Promise<void> {
