@@ -39,7 +39,12 @@ const JOIN_MS_MAX = 20_000;
 /** The error of a new member whose list of members is outdated. */
 const OUTDATED = "error validating peerURLs";
 /** etcd's environment. It leaves out HTTP_PROXY, which etcd would use even for unix sockets. */
-const ENVIRONMENT = { PATH: "/usr/sbin:/usr/bin:/sbin:/bin" };
+const ENVIRONMENT = {
+  PATH: "/usr/sbin:/usr/bin:/sbin:/bin",
+  // Writes wait while a compaction reads one batch of values, and the default of 1,000 configs has 2 GB. It is a
+  // variable, because versions without this option ignore it then.
+  ETCD_EXPERIMENTAL_COMPACTION_BATCH_LIMIT: "100",
+};
 
 /** How a member starts. */
 export type EtcdBeginning =

@@ -9,6 +9,8 @@ import type { KeyValue } from "./gen/etcd_pb.ts";
 const PAGE_KEYS_MAX = 2_000;
 /** A page has at most so many times the keys of the previous one, whose values may have been unusually small. */
 const GROWTH_MAX = 4;
+/** The time limit for one page, on a busy host. After a failure the caller starts again at the first page. */
+const PAGE_MS_MAX = 30_000;
 const SLASH = "/".charCodeAt(0);
 
 export interface KeyRange {
@@ -27,10 +29,10 @@ export async function* pagesOf(
   let limit = 1;
   for (;;) {
     const request = { key, rangeEnd, revision, serializable: revision > 0n, limit: BigInt(limit) };
-    const page = await client.range(request).catch((error: unknown) => {
+    const page = await client.range(request, PAGE_MS_MAX).catch((error: unknown) => {
       // The page may have been too large for a message or for the deadline.
       if (limit === 1) throw error;
-      return client.range({ ...request, limit: 1n });
+      return client.range({ ...request, limit: 1n }, PAGE_MS_MAX);
     });
     const last = page.kvs.at(-1);
     if (last !== undefined) {

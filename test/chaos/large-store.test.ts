@@ -41,23 +41,23 @@ describe("500 MB of configs", { skip: (await labUnavailable()) ?? false }, () =>
   });
 
   test("a second manager joins, and a worker becomes the third", async (t) => {
-    const join = async (host: Host, role: string) => {
-      const token = (await n1.dockerOk(["swarm", "join-token", "-q", role])).trim();
-      // The command may end before the state is copied, and then asks to be repeated.
-      return await host.docker(["swarm", "join", "--token", token, n1.ip], SLOW);
-    };
-    const isJoining = async () => {
-      const { stderr } = await join(n2, "manager");
-      if (stderr !== "") t.diagnostic(stderr.trim());
-      return stderr === "" || stderr.includes("will continue in the background");
-    };
-    await until(isJoining, { what: "n2 to join", ...SLOW });
+    await join(t, n2, "manager");
     await hasAll(n2);
-    assert.equal((await join(n3, "worker")).stderr, "");
-    await until(() => n1.dockerOk(["node", "promote", "n3"]), { what: "the promotion", ...SLOW });
+    await join(t, n3, "worker");
+    await ask(n1, ["node", "promote", "n3"]);
     await hasAll(n3);
     await allReachable();
     await reportMemory(t, lab.hosts);
+  });
+
+  test("the managers find that their copies are the same", async () => {
+    for (const host of lab.hosts) {
+      const metrics = async () => (await unixHttp(host.weftSocket, { path: "/metrics" })).body;
+      await until(async () => /^weft_store_comparisons_total [1-9]/m.test(await metrics()), {
+        ...{ what: `a comparison on ${host.name}`, ...SLOW },
+      });
+      assert.match(await metrics(), /^weft_store_mismatches_total 0$/m);
+    }
   });
 
   test("a manager reads them again after its restart", async () => {
@@ -67,8 +67,8 @@ describe("500 MB of configs", { skip: (await labUnavailable()) ?? false }, () =>
   });
 
   test("autolock encrypts them with a new key", async (t) => {
-    await n1.dockerOk(["swarm", "update", "--autolock=true"], SLOW);
-    const key = await n1.dockerOk(["swarm", "unlock-key", "-q"], SLOW);
+    await ask(n1, ["swarm", "update", "--autolock=true"]);
+    const key = await ask(n1, ["swarm", "unlock-key", "-q"]);
     await n2.restartDaemon();
     await n2.dockerOk(["swarm", "unlock"], { stdin: key, ...SLOW });
     await hasAll(n2);
@@ -78,17 +78,28 @@ describe("500 MB of configs", { skip: (await labUnavailable()) ?? false }, () =>
 
   test("they move back to SQLite", async (t) => {
     for (const { name } of [n3, n2]) {
-      await until(() => n1.dockerOk(["node", "demote", name]), { what: "the demotion", ...SLOW });
+      await ask(n1, ["node", "demote", name]);
       const isWorker = async () => ((await managerStatuses(n1))[name] ?? "") === "";
       await until(isWorker, { what: `${name} to be a worker`, ...SLOW });
     }
     await until(() => !existsSync(n1.path(`${STORE}/engine.json`)), { what: "the move", ...SLOW });
     await reportMemory(t, [n1]);
-    const key = await n1.dockerOk(["swarm", "unlock-key", "-q"], SLOW);
+    const key = await ask(n1, ["swarm", "unlock-key", "-q"]);
     await n1.restartDaemon();
     await n1.dockerOk(["swarm", "unlock"], { stdin: key, ...SLOW });
     await hasAll(n1);
   });
+
+  /** The command may end before the state is copied. It then continues by itself, or asks to be repeated. */
+  async function join(t: TestContext, host: Host, role: string): Promise<void> {
+    const token = (await ask(n1, ["swarm", "join-token", "-q", role])).trim();
+    const isJoining = async () => {
+      const { stderr } = await host.docker(["swarm", "join", "--token", token, n1.ip], SLOW);
+      if (stderr !== "") t.diagnostic(stderr.trim());
+      return stderr === "" || stderr.includes("will continue in the background");
+    };
+    await until(isJoining, { what: `${host.name} to join`, ...SLOW });
+  }
 
   async function allReachable(): Promise<void> {
     const statuses = async () => Object.values(await managerStatuses(n1)).sort();
@@ -97,6 +108,12 @@ describe("500 MB of configs", { skip: (await labUnavailable()) ?? false }, () =>
     });
   }
 });
+
+/** Repeats a command until it succeeds, because a busy machine may cause an election. */
+async function ask(host: Host, args: readonly string[]): Promise<string> {
+  const run = async () => ({ output: await host.dockerOk(args, SLOW) });
+  return (await until(run, { what: `'docker ${args.join(" ")}'`, ...SLOW })).output;
+}
 
 /** Compares one config, and the length of the list. The whole list is too long for a string. */
 async function hasAll(host: Host): Promise<void> {
