@@ -2,7 +2,7 @@
  * Forwards requests that only the leader can answer, on managers that do not lead. A handler throws NotLeaderError
  * before it has changed anything. The whole request then goes to the leader.
  */
-import type { IncomingMessage } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import { pipeline } from "node:stream/promises";
 import { delay } from "../base/clock.ts";
 import { SystemError } from "../base/errors.ts";
@@ -10,7 +10,7 @@ import { NO_LEADER_MESSAGE, NotLeaderError } from "../cluster/not-leader.ts";
 import { ELECTION_MS } from "../etcd/elections.ts";
 import type { Answer, ApiCall } from "./call.ts";
 import { jsonOf } from "./engine/engine.ts";
-import { readBody } from "./http.ts";
+import { readBody, sendError } from "./http.ts";
 import type { ApiRoute } from "./routes.ts";
 
 /** The header of requests from another manager. */
@@ -24,6 +24,8 @@ const TAKE_OVER_MS_MAX = 3_000;
 /** The pause after the first refusal. It doubles up to RETRY_MS_MAX. In a planned change, the next leader is ready. */
 const RETRY_MS = 5;
 const RETRY_MS_MAX = 50;
+/** The interval of the interim answers to a forwarded request. */
+const PROCESSING_MS = 200;
 /** Headers that belong to one connection, or that Node.js sets. */
 const HOP_HEADERS = ["connection", "keep-alive", "transfer-encoding", "expect", "upgrade", "host"];
 
@@ -34,6 +36,7 @@ export async function answerByLeader(
 ): Promise<Answer> {
   const { backend } = call.context;
   const isForwarded = isFromManager(call);
+  if (isForwarded) reportProgress(call);
   try {
     // This daemon is stopping, or has just started.
     if (isForwarded && backend.manager() === undefined) throw new NotLeaderError();
@@ -49,9 +52,26 @@ export async function answerByLeader(
   } catch (error) {
     if (!(error instanceof NotLeaderError) || call.response.headersSent) throw error;
     if (!isForwarded) return await passToLeader(call);
-    call.response.setHeader(NOT_LEADER_HEADER, "1");
-    throw error;
+    refuseForwarded(call.response);
+    return undefined;
   }
+}
+
+/** Refuses a forwarded request so that the other manager repeats it at the next leader. */
+export function refuseForwarded(response: ServerResponse): void {
+  response.setHeader(NOT_LEADER_HEADER, "1");
+  sendError(response, new NotLeaderError());
+}
+
+/**
+ * Sends "102 Processing" until the answer begins. After a handover, the other manager has no other sign that this one
+ * is still there.
+ */
+function reportProgress({ response }: ApiCall): void {
+  const timer = setInterval(() => {
+    if (response.headersSent || response.destroyed) clearInterval(timer);
+    else response.writeProcessing();
+  }, PROCESSING_MS).unref();
 }
 
 /** Whether another manager has sent the request, for one of its clients. */

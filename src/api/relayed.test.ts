@@ -8,7 +8,10 @@ import { ask } from "./testing/fake-engine-api.ts";
 import { FakeBackend } from "./testing/fake-manager.ts";
 import { LoopbackApi } from "./testing/loopback-api.ts";
 
-type Asked = Pick<LeaderRequest, "method" | "path"> & { readonly headers?: Record<string, string> };
+type Asked = Pick<LeaderRequest, "method" | "path"> & {
+  readonly headers?: Record<string, string>;
+  readonly onInterim?: () => unknown;
+};
 
 /** A manager whose API answers another node's connections on a port. */
 async function relayedTo(
@@ -19,10 +22,11 @@ async function relayedTo(
   const port = createServer((socket) => manager.server.adopt(socket, from)).listen(0, "127.0.0.1");
   await once(port, "listening");
   const address = port.address() as AddressInfo;
-  const send = ({ method, path, headers = {} }: Asked) =>
+  const send = ({ method, path, headers = {}, onInterim }: Asked) =>
     new Promise<IncomingMessage>((resolve, reject) => {
       const at = { host: "127.0.0.1", port: address.port, method, path, headers };
       request({ ...at, agent: false }, resolve)
+        .on("information", () => onInterim?.())
         .once("error", reject)
         .end();
     });
@@ -32,6 +36,27 @@ async function relayedTo(
     port.close();
   }
 }
+
+test("a stopping manager answers the change that it has begun, and refuses the next one", () =>
+  relayedTo("manager", async (send, manager) => {
+    const [begun, done] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const backend = manager.backend.manager() ?? assert.fail();
+    const rotateGossipKey = () => {
+      begun.resolve();
+      return done.promise;
+    };
+    manager.backend.manager = () => ({ ...backend, rotateGossipKey });
+    const headers = { "x-weft-forwarded": "1" };
+    const change = { method: "POST", path: "/weft/gossip/rotate-key", headers };
+    // Five interim answers take longer than a stopping server waits for other requests.
+    let interim = 0;
+    const first = send({ ...change, onInterim: () => ++interim === 5 && done.resolve() });
+    await begun.promise;
+    const stopping = manager.server.stop();
+    assert.equal((await send(change)).headers["x-weft-not-leader"], "1");
+    assert.equal((await first).statusCode, 200);
+    await stopping;
+  }));
 
 test("a member can read the overview, and nothing else of the manager's API", () =>
   relayedTo("member", async (send, manager) => {

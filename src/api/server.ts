@@ -24,12 +24,13 @@ import { createServer } from "../base/node-http.ts";
 import { parseListenHost } from "./address.ts";
 import type { NodeBackend } from "./backend.ts";
 import type { ApiContext } from "./call.ts";
+import { ChangesInProgress } from "./changes-in-progress.ts";
 import { ClusterEvents } from "./cluster-events.ts";
 import { Engine } from "./engine/engine.ts";
 import { checkClientVersion, EngineVersionCache } from "./engine/engine-version.ts";
 import { ImagePorts } from "./engine/image-ports.ts";
 import { MAX_HEADER_BYTES, sendError, sendJson } from "./http.ts";
-import { answerByLeader, isFromManager } from "./leader.ts";
+import { answerByLeader, isFromManager, refuseForwarded } from "./leader.ts";
 import { listenTcp, listenUnix } from "./listeners.ts";
 import type { MetricsPage } from "./metrics.ts";
 import { type RouteMatch, Router } from "./router.ts";
@@ -39,6 +40,8 @@ import { API_ROUTES, type ApiRoute, isClusterPath, isPassedThrough } from "./rou
 const KEEP_ALIVE_TIMEOUT_MS = 10 * 60_000;
 /** The time that a stopping server waits for requests in progress. */
 const ANSWERED_MS_MAX = 500;
+/** The additional time for changes. During a change of the leader, a commit may have to be repeated. */
+const CHANGED_MS_MAX = 5_000;
 
 /** Requests on more connections than this are refused with 503. */
 const CONNECTIONS_MAX = 10_000;
@@ -81,6 +84,8 @@ export class ApiServer implements Startable {
   readonly #relayed = new Map<"manager" | "member", Server>();
   /** Open connections that `Server.close` does not wait for: those from other nodes, and those of `acceptTogether`. */
   readonly #adopted = new Set<Duplex>();
+  readonly #changes = new ChangesInProgress();
+  #isStopping = false;
 
   constructor(init: ApiServerInit) {
     this.#init = init;
@@ -118,7 +123,8 @@ export class ApiServer implements Startable {
       server = this.#wire(createServer(options), from === "manager" ? isForManagers : isForMembers);
       this.#relayed.set(from, server);
     }
-    this.#adopt(connection);
+    // A stopping server must not cut a connection whose request it has yet to refuse. The managers' port closes it.
+    if (!this.#isStopping) this.#adopt(connection);
     server.emit("connection", connection);
   }
 
@@ -127,8 +133,9 @@ export class ApiServer implements Startable {
     connection.once("close", () => this.#adopted.delete(connection));
   }
 
-  /** Waits for requests in progress, for ANSWERED_MS_MAX at most, because some of them are endless streams. */
+  /** Waits for changes in progress. Other requests get only ANSWERED_MS_MAX, because some are endless streams. */
   async stop(): Promise<void> {
+    this.#isStopping = true;
     const servers = this.#servers.splice(0);
     const closing = servers.map((server) => {
       const closed = new Promise<void>((resolve) => server.close(() => resolve()));
@@ -138,6 +145,7 @@ export class ApiServer implements Startable {
     const adopted = [...this.#adopted].map((connection) => once(connection, "close"));
     const answered = Promise.allSettled([...closing, ...adopted]);
     await within(systemClock, ANSWERED_MS_MAX, answered);
+    await within(systemClock, CHANGED_MS_MAX, this.#changes.answered());
     for (const connection of this.#adopted) connection.destroy();
     this.#context.events.stop();
     this.#engine.close();
@@ -233,6 +241,8 @@ export class ApiServer implements Startable {
     request: IncomingMessage,
     response: ServerResponse,
   ): Promise<void> {
+    if (this.#isStopping && isFromManager({ request })) return refuseForwarded(response);
+    this.#changes.note(request, response);
     const gone = new AbortController();
     response.once("close", () => gone.abort());
     this.#context.events.follow();

@@ -71,7 +71,7 @@ async function credentialsFrom(
   return memberCredentials(await materialFrom(...args));
 }
 
-test("a manager that stops does not wait for unfinished connections", async () => {
+test("a manager that stops closes a node's unfinished connection", async () => {
   await using cluster = await LoopbackCluster.start();
   const { key, certificate: cert, rootCertificate: ca } = (await cluster.join("n1")).material;
   const [host = "", port] = cluster.addr.split(":");
@@ -86,7 +86,8 @@ test("a manager that stops does not wait for unfinished connections", async () =
     ALPNProtocols: ["h2"],
     servername: "swarm-manager",
   });
-  await assert.rejects(once(caller, "secureConnect"), { code: "ECONNRESET" });
+  caller.on("error", () => {}).resume();
+  await new Promise((resolve) => caller.once("close", resolve));
   await stopped;
 });
 

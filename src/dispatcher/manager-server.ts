@@ -16,6 +16,7 @@ import {
   type ServerUnaryCall,
   type sendUnaryData,
 } from "@grpc/grpc-js";
+import { delay, systemClock } from "../base/clock.ts";
 import { SystemError, UnauthorizedError } from "../base/errors.ts";
 import type { Startable } from "../base/lifecycle.ts";
 import type { Logger } from "../base/logger.ts";
@@ -42,6 +43,9 @@ import type { SessionStream } from "./node-session.ts";
 /** A join takes a tenth of a second. Longer connections without a certificate are cut. */
 const UNIDENTIFIED_MS_MAX = 30_000;
 const HANDSHAKE_MS_MAX = 10_000;
+/** The time that a stopping server leaves to handshakes and to other managers' requests. Then they are cut. */
+const LAST_REQUESTS_MS_MAX = 1_000;
+const LAST_REQUESTS_POLL_MS = 10;
 /**
  * Connections with an unfinished handshake. At the bound the oldest is cut. After a restart of the manager all nodes
  * connect at once.
@@ -159,9 +163,24 @@ export class ManagerServer implements Startable {
   async stop(): Promise<void> {
     this.#unsubscribe?.();
     const closed = new Promise<void>((resolve) => this.#tls.close(() => resolve()));
+    await this.#lastRequests();
     for (const server of this.#grpc) server.forceShutdown();
     for (const socket of [...this.#unknown.values(), ...this.#sockets.values()]) socket.destroy();
     await closed;
+  }
+
+  /**
+   * In TLS 1.3 a client sends its request before the server has finished the handshake. If that connection were cut,
+   * the client would not know whether its request was carried out.
+   */
+  async #lastRequests(): Promise<void> {
+    const { protocols = {} } = this.#components;
+    const isRequest = ({ alpnProtocol }: TLSSocket) => String(alpnProtocol) in protocols;
+    const until = systemClock.monotonic() + LAST_REQUESTS_MS_MAX;
+    while (this.#unknown.size > 0 || [...this.#sockets.values()].some(isRequest)) {
+      if (systemClock.monotonic() > until) return;
+      await delay(systemClock, "last requests", LAST_REQUESTS_POLL_MS);
+    }
   }
 
   #serve(options: ServerOptions): Server {
@@ -204,6 +223,7 @@ export class ManagerServer implements Startable {
       if (!isTaken) socket.destroy();
       return;
     }
+    if (!this.#tls.listening) return void socket.destroy();
     if (certificate !== undefined && !socket.authorized) {
       this.#logRefusal(peer, String(socket.authorizationError));
     }

@@ -3,6 +3,7 @@ import type { IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
 import type { NodeCertificates } from "../ca/node-certificates.ts";
 import { NotLeaderError } from "../cluster/not-leader.ts";
+import { ELECTION_MS } from "../etcd/elections.ts";
 import {
   API_PROTOCOL,
   connectToManager,
@@ -13,8 +14,13 @@ import {
 
 /** The interval at which the forwarding manager checks whether that leader still leads. */
 const POLL_MS = 50;
-/** A former leader still answers earlier requests. After this time without data from it, its host counts as lost. */
+/** A leader sends heartbeats. After this time without one, it gets no new request. */
 const SILENT_MS = 500;
+/**
+ * A former leader still answers earlier requests. It sends no heartbeats, only interim answers on the request's
+ * connection. After this many polls without data there, it counts as lost. A pause of this daemon adds no polls.
+ */
+const SILENT_POLLS = ELECTION_MS / POLL_MS;
 
 export interface KnownLeader {
   readonly leader: { readonly nodeID: string; readonly addr: string } | undefined;
@@ -39,12 +45,17 @@ export async function sendToLeader(
   const connecting = connected(leader, certificates);
   const lost = Promise.withResolvers<never>();
   // Also ends a connection that opens later.
-  lost.promise.catch(() => connecting.then((socket) => socket.destroy())).catch(() => {});
+  lost.promise.catch(() => connecting.then((open) => open.destroy())).catch(() => {});
+  let socket: TLSSocket | undefined;
+  let [bytesRead, silentPolls] = [0, 0];
   const watching = setInterval(() => {
-    if (store.leader?.nodeID !== leader.nodeID && isSilent()) lost.reject(new NotLeaderError());
+    silentPolls = socket?.bytesRead === bytesRead ? silentPolls + 1 : 0;
+    bytesRead = socket?.bytesRead ?? 0;
+    if (store.leader?.nodeID === leader.nodeID || !isSilent()) return;
+    if (socket === undefined || silentPolls >= SILENT_POLLS) lost.reject(new NotLeaderError());
   }, POLL_MS);
   try {
-    const socket = await Promise.race([connecting, lost.promise]);
+    socket = await Promise.race([connecting, lost.promise]);
     socket.once("close", () => clearInterval(watching));
     return await sendRequest(socket, request);
   } catch (error) {
