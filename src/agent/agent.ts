@@ -203,6 +203,7 @@ export class Agent implements Startable, SessionHandler {
       this.#facts.set("engine", runtime);
       const tasks = memory.tasks.map((task) => ({ task }));
       this.#facts.set("assigned", { tasks, isCurrent: false });
+      this.#gossip?.restoreHidden(memory.hidden ?? []);
       if (mesh !== undefined) this.#setMesh(mesh);
     }
     this.#link.start();

@@ -15,6 +15,7 @@ import {
 import { eventually } from "../node/testing/loopback-cluster.ts";
 import { FactTable } from "./facts.ts";
 import { type AgentMemory, MemoryFiles } from "./memory.ts";
+import type { EndpointOverride } from "./mesh/corrected-mesh.ts";
 import { makeMesh, makeTask } from "./testing/fakes.ts";
 
 let directory = "";
@@ -85,6 +86,21 @@ test("tasks and mesh are read back as they were last", async () => {
   const next = withOverlays({ ...renamed, revision: 8 }, { ...LAN, name: 'a "name"' });
   await write({ ...known, mesh: next });
   assert.deepEqual(plain(await open().read()), plain({ ...known, mesh: next }));
+});
+
+test("the next daemon learns which tasks were gone", async () => {
+  const facts = new FactTable();
+  const files = open(facts);
+  setTasks(facts, [task]);
+  facts.set("mesh", makeMesh(7));
+  await files.idle();
+  const states = [
+    ["t2", { state: "gone" }],
+    ["t3", { state: "ready" }],
+  ] as const;
+  facts.set("announced", new Map<string, EndpointOverride>(states));
+  await files.stop();
+  assert.deepEqual((await open().read())?.hidden, ["t2"]);
 });
 
 test("a change of the mesh does not write the whole cluster to the disk at once", async () => {

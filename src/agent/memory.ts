@@ -3,14 +3,14 @@
  *
  *     memory.json   everything, written seldom: it grows with the cluster, and each write reaches the disk
  *     tasks.json    this node's tasks, written at once
- *     mesh.json     the mesh, written at once, but in memory (/run): it survives a restart of the daemon, not a boot
+ *     mesh.json     the mesh and its hidden tasks, written at once, but in memory (/run), so a boot removes it
  *
  * Registry credentials are in none of them. The environment of tasks is, so the files are readable by root alone.
  */
 
 import { readFile, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { defined } from "../base/defined.ts";
+import { defined, present } from "../base/defined.ts";
 import { type FileFormat, formatFields, readFormatted } from "../base/file-format.ts";
 import { replaceFile } from "../base/files.ts";
 import { Reconciler } from "../base/lifecycle.ts";
@@ -34,6 +34,8 @@ export interface AgentMemory {
   /** When tasks began to drain, by task ID, in milliseconds since 1970. Absent in files of earlier versions. */
   readonly drainingSince?: Readonly<Record<string, number>>;
   readonly mesh?: Mesh;
+  /** Tasks of the mesh that this node knows to be gone. Without a manager, the mesh keeps them. */
+  readonly hidden?: readonly string[];
   /** The runtime's description of this node. */
   readonly runtime?: RuntimeDescription;
 }
@@ -76,10 +78,11 @@ export class MemoryFiles {
     });
     this.#mesh = file(join(runDir, "mesh.json"), PAUSE_MS, () => {
       const { mesh } = snapshot();
-      return mesh === undefined ? {} : { mesh };
+      return mesh === undefined ? {} : { mesh, ...present({ hidden: hiddenIn(facts.now) }) };
     });
     facts.watch(["assigned", "tasks", "engine"], () => this.#markTasks());
     facts.watch(["mesh"], () => this.#markMesh());
+    facts.watch(["announced"], () => this.#mesh.markDirty());
   }
 
   /** The newest tasks and the newest mesh. Undefined if no file of this membership is readable. */
@@ -96,7 +99,7 @@ export class MemoryFiles {
     return {
       tasks: own.tasks,
       statuses: own.statuses,
-      ...defined({ runtime: own.runtime, drainingSince: own.drainingSince }),
+      ...defined({ runtime: own.runtime, drainingSince: own.drainingSince, hidden: mesh?.hidden }),
       ...(found === undefined ? {} : { mesh: meshOfStored(found) }),
     };
   }
@@ -214,6 +217,10 @@ function memoryOf({ assigned, tasks, last, mesh, engine }: NodeFacts): AgentMemo
     drainingSince: Object.fromEntries(drains),
     ...defined({ mesh, runtime: engine }),
   };
+}
+
+function hiddenIn({ announced }: NodeFacts): readonly string[] {
+  return [...announced].flatMap(([taskID, { state }]) => (state === "gone" ? [taskID] : []));
 }
 
 function decode(value: object, nodeID: string): Kept | undefined {

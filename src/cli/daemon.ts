@@ -36,6 +36,8 @@ export const daemonCommand: Command = {
     const { runDaemon } = await import("../node/daemon.ts");
     const log = createLogger({ level: settings.logLevel });
     await runDaemon({ ...settings, executable: [EXECUTABLE], log });
+    // All components have stopped. grpc-js cannot cancel a connection attempt, which lasts minutes if the host is lost.
+    setTimeout(() => process.exit(), 0).unref();
     return 0;
   },
 };

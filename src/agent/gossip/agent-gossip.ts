@@ -6,6 +6,8 @@ import type { EndpointOverrides } from "../mesh/corrected-mesh.ts";
 import type { StartingTask } from "./assigned-endpoints.ts";
 
 export interface AgentGossip {
+  /** Continues to hide the tasks that the last daemon has hidden, until they answer. Called before the first mesh. */
+  restoreHidden(taskIDs: readonly string[]): void;
   setMesh(mesh: Mesh): void;
   /** Sets this node's announcements about its own endpoints. */
   setOwn(own: readonly AnnouncedEndpoint[]): void;

@@ -65,6 +65,11 @@ export class DeadEndpoints {
     await this.#loop.stop();
   }
 
+  /** Counts these tasks as silent until a probe gets an answer. */
+  assumeSilent(taskIDs: readonly string[]): void {
+    this.#silent = new Map(taskIDs.map((taskID) => [taskID, SILENT_ROUNDS]));
+  }
+
   /** The set of dead nodes may have changed. */
   markDirty(): void {
     this.#lookMs = LOOK_MS;

@@ -21,6 +21,12 @@ import { DeadEndpoints, type Suspect } from "./dead-endpoints.ts";
 /** A returned manager waits this long for its nodes. Until it knows their state, hidden endpoints stay hidden. */
 const KEEP_MS = 20_000;
 
+/**
+ * The gossip never declares a node dead that died before this daemon started. A node that is still unknown this long
+ * after the first mesh is treated as dead.
+ */
+const UNKNOWN_MS = 2_000;
+
 /** After this many answers in a row through other members or over TCP, a member counts as not directly reachable. */
 const DETOURS = 2;
 
@@ -28,6 +34,7 @@ const DEAD: ReadonlySet<MemberState> = new Set(["dead", "left"]);
 const DOUBTED: ReadonlySet<MemberState> = new Set(["suspect", ...DEAD]);
 
 export interface EndpointCorrectionsComponents {
+  readonly nodeID: string;
   readonly clock: Clock;
   readonly log: Logger;
   readonly probe: EndpointProbe | undefined;
@@ -55,6 +62,9 @@ export class EndpointCorrections {
   #isConnected = false;
   #keepUntil = Number.NEGATIVE_INFINITY;
   #keepTimer: Timer | undefined;
+  /** Tasks that the last daemon has hidden. Undefined after UNKNOWN_MS. */
+  #hiddenBefore: readonly string[] | undefined = [];
+  #unknownTimer: Timer | undefined;
   #overrides: EndpointOverrides = new Map();
   #onOverrides: () => void = () => {};
 
@@ -72,6 +82,7 @@ export class EndpointCorrections {
 
   async stop(): Promise<void> {
     this.#keepTimer?.cancel();
+    this.#unknownTimer?.cancel();
     await this.#dead.stop();
   }
 
@@ -87,7 +98,16 @@ export class EndpointCorrections {
     this.#managers = nodeIDs;
   }
 
+  restoreHidden(taskIDs: readonly string[]): void {
+    this.#hiddenBefore = taskIDs;
+    this.#dead.assumeSilent(taskIDs);
+  }
+
   setMesh(mesh: Mesh): void {
+    this.#unknownTimer ??= this.#components.clock.timer("gossip unknown", UNKNOWN_MS, () => {
+      this.#hiddenBefore = undefined;
+      this.#dead.markDirty();
+    });
     this.#mesh = mesh;
     this.#assignedEndpoints = undefined;
     const nodeIDs = new Set(mesh.nodes.map(({ nodeID }) => nodeID));
@@ -171,7 +191,7 @@ export class EndpointCorrections {
     if (!isAsking && this.#detours.size + this.#tunnelless.size === 0) return [];
     return (this.#mesh?.nodes ?? []).flatMap((node) => {
       const { nodeID, index, overlayAddress } = node;
-      const state = this.#components.stateOf(nodeID) ?? "alive";
+      const state = this.#components.stateOf(nodeID) ?? this.#assumedState(node);
       const isOutOfReach = this.#isOutOfReach(node);
       const isSuspect = isOutOfReach || (isAsking && DOUBTED.has(state));
       const known = isSuspect ? this.#assigned()?.ofNode(index) : undefined;
@@ -182,6 +202,13 @@ export class EndpointCorrections {
       const isDead = isOutOfReach || (isActing && DEAD.has(state));
       return [{ endpoints, inner: known.inner, overlayAddress, isDead }];
     });
+  }
+
+  /** The state of a node that the gossip does not know. */
+  #assumedState({ nodeID, index }: MeshNode): MemberState {
+    if (nodeID === this.#components.nodeID) return "alive";
+    const isOnNode = (taskID: string) => this.#assigned()?.ofNode(index)?.taskIDs.has(taskID);
+    return this.#hiddenBefore?.some(isOnNode) === false ? "alive" : "dead";
   }
 
   #assigned(): AssignedEndpoints | undefined {

@@ -58,7 +58,13 @@ class Nodes implements AsyncDisposable {
     this.#timings = timings;
     for (const nodeID of ["n1", "n2", "n3"]) this.start(nodeID, mesh(), clock);
   }
-  start(nodeID: string, told: Mesh, clock: Clock = systemClock): NodeGossip {
+  /** With `hidden`, the daemon starts again and finds no manager. */
+  start(
+    nodeID: string,
+    told: Mesh,
+    clock: Clock = systemClock,
+    hidden?: readonly string[],
+  ): NodeGossip {
     const node = new NodeGossip({
       nodeID,
       hostname: nodeID,
@@ -82,7 +88,8 @@ class Nodes implements AsyncDisposable {
     });
     node.onOverrides(() => this.#wake());
     this.nodes.set(nodeID, node);
-    node.setConnected(true);
+    node.restoreHidden(hidden ?? []);
+    node.setConnected(hidden === undefined);
     node.setKeys(KEYS);
     node.setMesh(told);
     return node;
@@ -208,6 +215,19 @@ test("a dead node's endpoints are hidden when they are silent, and kept while th
   nodes.of("n1").setMesh(withOverlays(mesh(), makeOverlay({ containers: [endpoint] })));
   nodes.answering.delete("10.255.0.3");
   await nodes.hiding(["n1"], ["o3", "t2", "t3"]);
+});
+
+test("a daemon that restarts without managers hides dead nodes' endpoints from its first mesh on", async () => {
+  await using nodes = new Nodes();
+  for (const node of nodes.nodes.values()) await node.stop();
+  nodes.answering.clear();
+  const restarted = nodes.start("n1", mesh(), systemClock, ["t2"]);
+  assert.deepEqual([...restarted.overrides()], [["t2", { state: "gone" }]]);
+  // The third node has died while no daemon ran here.
+  await nodes.until(() => restarted.overrides().size !== 1);
+  assert.deepEqual([...restarted.overrides().keys()], ["t2", "t3"]);
+  nodes.answering.add("10.255.0.12");
+  await nodes.hiding(["n1"], ["t3"]);
 });
 
 test("a node's own reports count also with managers, and draining does not override gone", async () => {

@@ -83,6 +83,7 @@ export class NodeGossip implements AgentGossip {
       timings,
     });
     this.#endpoints = new EndpointCorrections({
+      nodeID,
       clock,
       log,
       probe,
@@ -112,6 +113,10 @@ export class NodeGossip implements AgentGossip {
 
   setManagers(nodeIDs: readonly string[]): void {
     this.#endpoints.setManagers(nodeIDs);
+  }
+
+  restoreHidden(taskIDs: readonly string[]): void {
+    this.#endpoints.restoreHidden(taskIDs);
   }
 
   setMesh(mesh: Mesh): void {
