@@ -26,6 +26,19 @@ import type {
 
 export type LocalNodeState = "inactive" | "pending" | "active" | "error" | "locked";
 
+/** The reason why a manager's copy of the store may lack changes. */
+export interface Outdated {
+  readonly warning: ManagerWarning;
+  /** Present if the manager reaches no leader. It has the managers in reach, this one included. */
+  readonly withoutLeader?: { readonly reachable: readonly string[] };
+}
+
+/**
+ * What a request waits for. Each includes the ones before, and each wait has a limit. `role`: the end of a promotion or
+ * demotion, and a manager's newest state. `store`: a store that cannot be read yet. `leader`: the end of an election.
+ */
+export type Prerequisite = "nothing" | "role" | "store" | "leader";
+
 /** The fields of the Swarm section of `docker info` that concern this node. */
 export interface LocalNodeStatus {
   readonly state: LocalNodeState;
@@ -34,6 +47,9 @@ export interface LocalNodeStatus {
   readonly controlAvailable: boolean;
   readonly error: string;
   readonly warnings?: readonly ManagerWarning[];
+  readonly outdated?: Outdated | undefined;
+  /** Says that a manager's disk is nearly full, with the fix. Empty or absent if it has room. */
+  readonly diskProblem?: string | undefined;
   readonly remoteManagers: readonly { readonly nodeID: string; readonly addr: string }[];
 }
 
@@ -135,7 +151,9 @@ export interface NodeBackend {
   /** Sends the whole cluster as a compressed archive. */
   backup?(request: BackupRequest): Promise<void>;
   /** Resolves when this manager's store is as new as the cluster, or most managers are away. */
-  refresh?(): Promise<void>;
+  refresh?(needs: Prerequisite): Promise<void>;
+  /** Resolves when this node is not changing its role or restarting its components, or that takes too long. */
+  settled?(): Promise<void>;
   /** Resolves when this manager's store has this revision. */
   caughtUp?(revision: number): Promise<void>;
   /** Sends a request to the leader. Rejects with NotLeaderError where the leader cannot have got it. */

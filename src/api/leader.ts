@@ -6,11 +6,13 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { pipeline } from "node:stream/promises";
 import { delay } from "../base/clock.ts";
 import { SystemError } from "../base/errors.ts";
+import { WARNING_HEADER } from "../cluster/manager-warning.ts";
 import { NO_LEADER_MESSAGE, NotLeaderError } from "../cluster/not-leader.ts";
 import { ELECTION_MS } from "../etcd/elections.ts";
 import type { Answer, ApiCall } from "./call.ts";
 import { jsonOf } from "./engine/engine.ts";
 import { readBody, sendError } from "./http.ts";
+import { warnIfOutdated } from "./outdated.ts";
 import type { ApiRoute } from "./routes.ts";
 
 /** The header of requests from another manager. */
@@ -31,18 +33,25 @@ const HOP_HEADERS = ["connection", "keep-alive", "transfer-encoding", "expect", 
 
 /** Handles the request here, or forwards it to the leader. */
 export async function answerByLeader(
-  { handle, isChange }: Pick<ApiRoute, "handle" | "isChange">,
+  { handle, isChange, needs }: Pick<ApiRoute, "handle" | "isChange" | "needs">,
   call: ApiCall,
 ): Promise<Answer> {
   const { backend } = call.context;
   const isForwarded = isFromManager(call);
+  const mayWait = !isForwarded && needs !== "nothing";
   if (isForwarded) reportProgress(call);
+  if (mayWait) await backend.settled?.();
   try {
     // This daemon is stopping, or has just started.
     if (isForwarded && backend.manager() === undefined) throw new NotLeaderError();
     // A change goes to the leader in any case. While the leader changes, etcd may take 0.5 s for the newest state.
     if (isChange === true && backend.manager()?.mayWrite === false) throw new NotLeaderError();
-    if (!isForwarded) await backend.refresh?.();
+    if (mayWait) {
+      await backend.refresh?.(needs);
+      // The newest state may have this manager's demotion.
+      await backend.settled?.();
+      warnIfOutdated(call);
+    }
     const answer = await handle(call);
     const revision = backend.manager()?.store.view().revision;
     if (isForwarded && !call.response.headersSent) {
@@ -51,6 +60,7 @@ export async function answerByLeader(
     return answer;
   } catch (error) {
     if (!(error instanceof NotLeaderError) || call.response.headersSent) throw error;
+    call.response.removeHeader(WARNING_HEADER);
     if (!isForwarded) return await passToLeader(call);
     refuseForwarded(call.response);
     return undefined;

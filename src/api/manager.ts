@@ -31,8 +31,9 @@ function refusalOf(status: LocalNodeStatus): string {
   if (status.state === "inactive") {
     return 'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.';
   }
-  if (status.controlAvailable) {
-    return "This node is not a swarm manager. Manager is being prepared or has trouble connecting to the cluster.";
+  if (status.controlAvailable || status.state === "pending") {
+    const cause = status.diskProblem ? ` A likely cause: ${status.diskProblem}` : "";
+    return `This node is not a swarm manager. Manager is being prepared or has trouble connecting to the cluster.${cause}`;
   }
   return "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.";
 }

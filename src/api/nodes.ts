@@ -9,6 +9,7 @@ import { type Filters, parseFilters } from "./filters.ts";
 import { checkDefinitionSize } from "./limits.ts";
 import { requireManager } from "./manager.ts";
 import { checkDemotion } from "./manager-quorum.ts";
+import { asKnown } from "./outdated.ts";
 import { checkSequence } from "./sequence.ts";
 import { encodeNode, nodeSpec } from "./wire/node.ts";
 
@@ -20,13 +21,14 @@ export function listNodes(call: ApiCall): Answer {
   checkWords(filters, "membership", ["accepted", "pending"]);
   const snapshot = requireManager(call.context).store.view();
   const nodes = snapshot.list("node").filter((node) => isListed(node, filters));
-  return { status: 200, body: nodes.map(encodeNode) };
+  const local = call.context.backend.status();
+  return { status: 200, body: nodes.map((node) => encodeNode(asKnown(node, local))) };
 }
 
 export function inspectNode(call: ApiCall): Answer {
   const snapshot = requireManager(call.context).store.view();
   const node = findNode(snapshot, param(call, "id"));
-  return { status: 200, body: encodeNode(node) };
+  return { status: 200, body: encodeNode(asKnown(node, call.context.backend.status())) };
 }
 
 export async function postNodeUpdate(call: ApiCall): Promise<Answer> {

@@ -17,6 +17,8 @@ Weft answers Docker's Engine API at \`/run/weft.sock\`, with or without a versio
 
 Weft passes all other paths to the local Engine unchanged.
 
+A manager that is behind or reaches no leader answers reads from its own copy, with the reason in the header \`X-Weft-Warning\`.
+
 | Method | Path | Answered by | Purpose |
 | --- | --- | --- | --- |
 ${rows.join("\n")}

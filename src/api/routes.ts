@@ -3,6 +3,7 @@
  * part. All other paths are forwarded to the Engine unchanged. docs/API.md is made from this table.
  */
 
+import type { Prerequisite } from "./backend.ts";
 import { getBackup } from "./backup.ts";
 import type { Handler } from "./call.ts";
 import { inspectDistribution } from "./distribution.ts";
@@ -62,17 +63,21 @@ export interface ApiRoute {
   readonly does: string;
   /** Whether it changes only the cluster's state, which the leader does. */
   readonly isChange?: true;
+  readonly needs: Prerequisite;
   readonly handle: Handler;
 }
 
 export const API_ROUTES: readonly ApiRoute[] = [
-  merged(
-    "GET",
-    "/_ping",
-    ping,
-    "the Engine's answer. The header `Swarm` has this node's role in the cluster",
+  needing(
+    "nothing",
+    merged(
+      "GET",
+      "/_ping",
+      ping,
+      "the Engine's answer. The header `Swarm` has this node's role in the cluster",
+    ),
   ),
-  merged("HEAD", "/_ping", ping, "like GET"),
+  needing("nothing", merged("HEAD", "/_ping", ping, "like GET")),
   merged(
     "GET",
     "/info",
@@ -155,8 +160,8 @@ export const API_ROUTES: readonly ApiRoute[] = [
     "shows the key that unlocks a manager. It is empty without autolock",
   ),
   weft("POST", "/swarm/unlock", postSwarmUnlock, "starts a manager that is locked"),
-  weft("GET", "/nodes", listNodes, "lists nodes"),
-  weft("GET", "/nodes/:id", inspectNode, "describes a node"),
+  needing("leader", weft("GET", "/nodes", listNodes, "lists nodes")),
+  needing("leader", weft("GET", "/nodes/:id", inspectNode, "describes a node")),
   change(
     "POST",
     "/nodes/:id/update",
@@ -211,12 +216,15 @@ export const API_ROUTES: readonly ApiRoute[] = [
     getOverview,
     "describes nodes, services, tasks and traffic, for `weft ui` and `weft nodes`",
   ),
-  weft("GET", "/metrics", getMetrics, "this node's metrics for Prometheus"),
-  weft(
-    "GET",
-    "/weft/node",
-    getMembership,
-    "describes this node's role in the cluster, as in `/info`",
+  needing("nothing", weft("GET", "/metrics", getMetrics, "this node's metrics for Prometheus")),
+  needing(
+    "role",
+    weft(
+      "GET",
+      "/weft/node",
+      getMembership,
+      "describes this node's role in the cluster, as in `/info`",
+    ),
   ),
   weft(
     "GET",
@@ -291,7 +299,7 @@ function withoutQuery(path: string): string {
 }
 
 function weft(method: ApiRoute["method"], path: string, handle: Handler, does: string): ApiRoute {
-  return { method, path, owner: "weft", does, handle };
+  return { method, path, owner: "weft", needs: "store", does, handle };
 }
 
 function change(method: ApiRoute["method"], path: string, handle: Handler, does: string): ApiRoute {
@@ -299,5 +307,9 @@ function change(method: ApiRoute["method"], path: string, handle: Handler, does:
 }
 
 function merged(method: ApiRoute["method"], path: string, handle: Handler, does: string): ApiRoute {
-  return { method, path, owner: "merged", does, handle };
+  return { method, path, owner: "merged", needs: "role", does, handle };
+}
+
+function needing(needs: Prerequisite, route: ApiRoute): ApiRoute {
+  return { ...route, needs };
 }

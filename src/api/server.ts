@@ -33,6 +33,7 @@ import { MAX_HEADER_BYTES, sendError, sendJson } from "./http.ts";
 import { answerByLeader, isFromManager, refuseForwarded } from "./leader.ts";
 import { listenTcp, listenUnix } from "./listeners.ts";
 import type { MetricsPage } from "./metrics.ts";
+import { withDiskAsCause } from "./outdated.ts";
 import { type RouteMatch, Router } from "./router.ts";
 import { API_ROUTES, type ApiRoute, isClusterPath, isPassedThrough } from "./routes.ts";
 
@@ -263,7 +264,7 @@ export class ApiServer implements Startable {
       if (gone.signal.aborted) return;
       this.#logFailure(route, error);
       if (response.headersSent) response.destroy();
-      else sendError(response, error);
+      else sendError(response, withDiskAsCause(error, this.#context.backend.status()));
     }
   }
 

@@ -2,6 +2,7 @@
 
 import { UnavailableError } from "../base/errors.ts";
 import { request } from "../base/node-http.ts";
+import { WARNING_HEADER } from "../cluster/manager-warning.ts";
 import { UsageError } from "./command.ts";
 
 const TIMEOUT_MS = 10_000;
@@ -48,6 +49,7 @@ function ask(
   return new Promise((resolve, reject) => {
     const signal = AbortSignal.timeout(timeoutMs);
     const outgoing = request({ socketPath, path, method, signal }, (incoming) => {
+      printOnce(incoming.headers[WARNING_HEADER.toLowerCase()]);
       const chunks: Buffer[] = [];
       incoming.on("data", (chunk: Buffer) => chunks.push(chunk));
       incoming.once("error", reject);
@@ -59,6 +61,14 @@ function ask(
     outgoing.once("error", (cause) => reject(noAnswer(socketPath, cause)));
     outgoing.end(json === undefined ? undefined : JSON.stringify(json));
   });
+}
+
+const printed = new Set<string>();
+
+function printOnce(warning: string | readonly string[] | undefined): void {
+  if (typeof warning !== "string" || printed.has(warning)) return;
+  printed.add(warning);
+  process.stderr.write(`weft: warning: ${warning}\n`);
 }
 
 /** The error of a failed connection to the daemon. */

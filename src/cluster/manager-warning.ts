@@ -4,6 +4,9 @@ export interface ManagerWarning {
   readonly fix: string;
 }
 
+/** The header of answers that may be outdated. */
+export const WARNING_HEADER = "X-Weft-Warning";
+
 export function warningText({ problem, fix }: ManagerWarning): string {
   return `${problem}: ${fix}`;
 }

@@ -78,7 +78,9 @@ const withPeer = (overrides: Partial<PeerFacts>): HostFacts => ({
 it("shows a manager's own warnings with their fixes", () => {
   const warnings = [{ problem: "many elections", fix: "wait longer" }];
   const member = { state: "active", isManager: true, error: "", managers: [], warnings };
-  const shown = renderFindings(findingsOf({ ...well, member }));
+  const nodes = [{ hostname: "n1", state: "unknown", message: "many elections", isManager: true }];
+  const shown = renderFindings(findingsOf({ ...well, member, nodes }));
+  assert.doesNotMatch(shown, /node n1/);
   assert.match(shown, /^warn +managers +many elections\n +→ wait longer$/m);
 });
 

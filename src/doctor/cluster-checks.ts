@@ -23,7 +23,7 @@ const UNTRACKED = "a rule of your own with 'ct state new' needs 'ct state { new,
 export function clusterFindings(facts: HostFacts): Finding[] {
   return [
     ...facts.managers.flatMap(manager),
-    ...facts.nodes.flatMap(node),
+    ...facts.nodes.filter(({ message }) => !isOwnWarning(message, facts)).flatMap(node),
     ...severalManagers(facts),
     ...(facts.gossip === undefined ? [] : [...gossip(facts.gossip), ...checksums(facts.gossip)]),
     ...(facts.mesh === undefined ? noMesh(facts) : mesh(facts.mesh, facts)),
@@ -58,6 +58,11 @@ function manager({ addr, error, skewMs }: ManagerFacts): Finding[] {
   const found = `its clock is ${Math.round(skewMs / 1000)} s off this host's`;
   const cure = "synchronize both hosts with the same time server (timedatectl set-ntp true)";
   return [Math.abs(skewMs) >= SKEW_MS_FATAL ? fail(about, found, cure) : warn(about, found, cure)];
+}
+
+/** A manager whose state may be outdated puts its warning on every node. The doctor shows it once. */
+function isOwnWarning(message: string, { member }: HostFacts): boolean {
+  return member?.warnings?.some(({ problem }) => problem === message) === true;
 }
 
 /** Only managers see the clocks, addresses and certificates of all nodes, so their reports count here. */

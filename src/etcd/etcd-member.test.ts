@@ -34,6 +34,24 @@ test("a member reports that the others have removed it", { skip }, () =>
   }),
 );
 
+test("a removed member reports it also if a request makes it panic", { skip }, () =>
+  withManagers(async (first, second) => {
+    start(second, await first.membership.admit(second.nodeID));
+    await second.member.ready();
+    const { pid } = second.member;
+    const asking = until(
+      () =>
+        second.member.client.status().then(
+          () => false,
+          () => second.expulsions > 0 || second.member.pid !== pid,
+        ),
+      { what: "its end", intervalMs: 1 },
+    );
+    await Promise.all([first.membership.remove(second.nodeID), asking]);
+    assert.ok(second.expulsions > 0, "it was started again without a report");
+  }),
+);
+
 test("a new member reports that the others have replaced it before its start", { skip }, () =>
   withManagers(async (first, second) => {
     const members = await first.membership.admit(second.nodeID);

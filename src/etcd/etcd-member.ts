@@ -38,6 +38,8 @@ export const SNAPSHOT_ENTRIES = 10_000;
 const JOIN_MS_MAX = 20_000;
 /** The error of a new member whose list of members is outdated. */
 const OUTDATED = "error validating peerURLs";
+/** The panic of a member that gets a request just after its removal. A stack trace follows it. */
+const REMOVED = "failed to find local ID in cluster members";
 /** etcd's environment. It leaves out HTTP_PROXY, which etcd would use even for unix sockets. */
 const ENVIRONMENT = {
   PATH: "/usr/sbin:/usr/bin:/sbin:/bin",
@@ -90,6 +92,7 @@ export class EtcdMember {
   #retry: Timer | undefined;
   #retryMs = RETRY_MS;
   #lastLine = "";
+  #isRemoved = false;
   #isGivenUp = false;
   #startedAt = 0;
   readonly #stopped = new AbortController();
@@ -150,6 +153,7 @@ export class EtcdMember {
     }
     const startedAt = clock.monotonic();
     this.#lastLine = "";
+    this.#isRemoved = false;
     const child = spawn("setpriv", ["--pdeathsig", "KILL", "--", program, ...this.#options()], {
       cwd: runDir,
       env: ENVIRONMENT,
@@ -159,6 +163,7 @@ export class EtcdMember {
     const lines = createInterface({ input: child.stderr });
     lines.on("line", (line) => {
       this.#lastLine = line;
+      this.#isRemoved ||= line.includes(REMOVED);
       log.debug("etcd", { line });
     });
     child.once("error", (error) => {
@@ -174,7 +179,7 @@ export class EtcdMember {
 
   #isExpelled(exitCode: number | null): boolean {
     // etcd has this exit code only when it learns that it was removed.
-    if (exitCode === 0 || this.#lastLine.includes(OUTDATED)) return true;
+    if (exitCode === 0 || this.#isRemoved || this.#lastLine.includes(OUTDATED)) return true;
     const { clock, dataDir } = this.#init;
     const isJoining = this.#beginning.kind === "join" && !hasEtcdData(dataDir);
     return isJoining && clock.monotonic() - this.#startedAt > JOIN_MS_MAX;

@@ -33,6 +33,8 @@ export interface LeadershipInit {
   readonly clock: Clock;
   readonly log: Logger;
   readonly electionMs?: number | undefined;
+  /** Whether the others have removed this manager's member. */
+  readonly isRemoved?: () => Promise<boolean>;
   /** Called with raft's term whenever etcd knows a leader. */
   readonly onTerm?: (term: bigint) => void;
   /** The time since the last data from that manager's etcd. */
@@ -52,16 +54,30 @@ export class Leadership implements Startable {
   #answeredAt = Number.NEGATIVE_INFINITY;
   /** The time of the last sign that the leader may have changed. */
   #alertedAt = Number.NEGATIVE_INFINITY;
+  /** The time at which etcd last knew a leader. */
+  #ledAt: number;
+  #isLeaderless = false;
   #timer: Timer | undefined;
   #checking: Promise<void> | undefined;
   #stopped = false;
 
   constructor(init: LeadershipInit) {
     this.#init = init;
+    this.#ledAt = init.clock.monotonic();
   }
 
   get isLeading(): boolean {
     return this.#isLeading;
+  }
+
+  /** Whether etcd knew no leader in its last answer. A former leader may be reachable all the same. */
+  get isLeaderless(): boolean {
+    return this.#isLeaderless;
+  }
+
+  /** The time since etcd last knew a leader. */
+  get leaderlessMs(): number {
+    return this.#init.clock.monotonic() - this.#ledAt;
   }
 
   /** `isLeading` is true if this manager has just moved its store to etcd, and leads already. */
@@ -117,7 +133,7 @@ export class Leadership implements Startable {
   #mayHaveChanged(): boolean {
     const { driver, nodeID, quietMs } = this.#init;
     const { leader } = driver;
-    if (leader === undefined) return true;
+    if (leader === undefined || this.#isLeaderless) return true;
     if (leader === nodeID) return !this.#isLeading;
     return this.#isLeading || quietMs(leader) > QUIET_MS;
   }
@@ -143,13 +159,18 @@ export class Leadership implements Startable {
   }
 
   async #hasRaftLeadership(): Promise<boolean> {
-    const { client, clock, onTerm } = this.#init;
+    const { client, clock, onTerm, isRemoved } = this.#init;
+    // A removed member runs for another second, and panics if it is asked for its status.
+    if ((await isRemoved?.()) === true) return false;
     const { leader, header, raftTerm } = await client.status(STATUS_MS).catch((cause: unknown) => {
       throw new StatusError(messageOf(cause), { cause });
     });
     this.#answeredAt = clock.monotonic();
-    if (leader !== 0n) onTerm?.(raftTerm);
-    return leader !== 0n && leader === header?.memberId;
+    this.#isLeaderless = leader === 0n;
+    if (this.#isLeaderless) return false;
+    this.#ledAt = this.#answeredAt;
+    onTerm?.(raftTerm);
+    return leader === header?.memberId;
   }
 
   async #lose(): Promise<void> {

@@ -52,6 +52,8 @@ const STORE_VOTES_MS = 60_000;
 /** An etcd that does not answer in this time is not ready. */
 const READY_MS = 1_000;
 const CAUGHT_UP_POLL_MS = 5;
+/** The time that a request waits for a revision. It never comes while this manager's etcd is down, as on a full disk. */
+const CAUGHT_UP_MS_MAX = 5_000;
 /** A manager that takes over the leadership checks its etcd at this interval, for TAKE_OVER_MS_MAX at most. */
 const TAKE_OVER_POLL_MS = 5;
 const TAKE_OVER_MS_MAX = 1_000;
@@ -155,8 +157,10 @@ export class ReplicatedStore implements Startable {
       onTerm: (term) => this.elections.noteTerm(term),
       quietMs: (peer) => this.#relay.quietMs(peer),
       mayLead: init.mayLead,
+      isRemoved: async () =>
+        this.isDemoted && !(await this.membership.list()).some((each) => each.nodeID === nodeID),
       onGained: async () => {
-        await this.caughtUp(this.#driver.newest);
+        await this.caughtUp(this.#driver.newest, Number.POSITIVE_INFINITY);
         await init.onLeading();
       },
       onLost: init.onFollowing,
@@ -225,7 +229,17 @@ export class ReplicatedStore implements Startable {
     const addr = nodeID === undefined ? undefined : this.managers[nodeID];
     if (nodeID === undefined || addr === undefined) return undefined;
     const isThere = nodeID === this.#nodeID ? this.isLeading : this.isReachable(nodeID);
-    return isThere ? { nodeID, addr } : undefined;
+    return isThere && !this.#leadership.isLeaderless ? { nodeID, addr } : undefined;
+  }
+
+  /** The time since this manager's etcd last knew a leader. */
+  get leaderlessMs(): number {
+    return this.#leadership.leaderlessMs;
+  }
+
+  /** Whether the store has this manager's node as a worker. */
+  get isDemoted(): boolean {
+    return this.#store?.view().get("node", this.#nodeID)?.spec.role === "worker";
   }
 
   get managers(): ManagerAddresses {
@@ -252,10 +266,15 @@ export class ReplicatedStore implements Startable {
     await this.caughtUp(await this.#driver.currentRevision(deadlineMs));
   }
 
-  async caughtUp(revision: Revision): Promise<void> {
+  /** Rejects if this manager's copy does not reach the revision in time. */
+  async caughtUp(revision: Revision, withinMs = CAUGHT_UP_MS_MAX): Promise<void> {
     const { signal } = this.#stopped;
+    const { clock } = this.#components;
+    const until = clock.monotonic() + withinMs;
     while ((this.#store?.view().revision ?? 0) < revision) {
-      await delay(this.#components.clock, "replica", CAUGHT_UP_POLL_MS, signal);
+      if (clock.monotonic() > until)
+        throw new UnavailableError("this manager is behind the leader");
+      await delay(clock, "replica", CAUGHT_UP_POLL_MS, signal);
     }
   }
 
@@ -378,8 +397,10 @@ export class ReplicatedStore implements Startable {
 
   /** Removes the useless data, and has this manager started again without it. */
   #onExpelled(): void {
-    if (this.#stopped.signal.aborted || Object.keys(this.#managers).length < 2) return;
-    this.#components.log.warn("the other managers have removed this one's etcd member");
+    const hasOthers = Object.keys(this.#managers).some((nodeID) => nodeID !== this.#nodeID);
+    if (this.#stopped.signal.aborted || !hasOthers) return;
+    const level = this.isDemoted ? "info" : "warn";
+    this.#components.log[level]("the other managers have removed this one's etcd member");
     this.#member.giveUp();
     rmSync(this.#dataDir, { recursive: true, force: true });
     this.#init.onStale();

@@ -5,7 +5,7 @@
 
 import type { IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
-import type { ManagerBackend } from "../api/backend.ts";
+import type { ManagerBackend, Outdated, Prerequisite } from "../api/backend.ts";
 import { type Clock, delay, within } from "../base/clock.ts";
 import { messageOf, UnavailableError } from "../base/errors.ts";
 import { type Startable, stopAll } from "../base/lifecycle.ts";
@@ -24,6 +24,7 @@ import type { ManagerRequest } from "../etcd/manager-link.ts";
 import type { ReplicatedStore } from "../etcd/replicated-store.ts";
 import { NO_PLUGINS, type Plugins } from "../runtime/plugins.ts";
 import { CertificateCheck } from "./certificate-check.ts";
+import { LeaderContact } from "./leader-contact.ts";
 import { LeaderOnlyStore } from "./leader-only-store.ts";
 import { sendToLeader } from "./leader-request.ts";
 import { LeaderRole } from "./leader-role.ts";
@@ -33,12 +34,15 @@ import { managerFamilies } from "./manager-metrics.ts";
 import { ManagerPort, NOT_OPEN } from "./manager-port.ts";
 import { ManagerStore, type ManagerStoreInit } from "./manager-store.ts";
 import { OtherManagers } from "./other-managers.ts";
+import { sqliteDiskProblem } from "./sqlite-disk.ts";
 import { StoreCleaner } from "./store-cleaner.ts";
 import { Succession } from "./succession.ts";
 
 /** The time for a manager that continues alone to become the leader. */
 const LEADING_MS_MAX = 60_000;
-/** The time that a request waits for the store of a starting manager. */
+/** The time that the first requests wait for the store of a starting manager. */
+const FIRST_OPEN_MS_MAX = 8_000;
+/** The same for each later request that fails without the store. */
 const OPEN_MS_MAX = 5_000;
 /** The time that a joining node waits for the move to etcd. It asks again, and its calls end after 5 s. */
 const GROW_MS_MAX = 4_000;
@@ -82,8 +86,10 @@ export class ManagerRole implements Startable {
   readonly #certificateCheck: CertificateCheck;
   readonly #succession: Succession;
   readonly #port: ManagerPort;
+  readonly #contact: LeaderContact;
   readonly #whenOpen = Promise.withResolvers<void>();
   #opened: Opened | undefined;
+  #expectedOpenAt: number | undefined;
   #mayWrite = false;
   /** Present while this manager leads. */
   #leader: LeaderRole | undefined;
@@ -100,6 +106,10 @@ export class ManagerRole implements Startable {
       mayLead: () => this.#succession.mayLead(),
     });
     this.#others = new OtherManagers(init.certificates, this.#store);
+    this.#contact = new LeaderContact({
+      ...{ clock: components.clock, electionMs: init.electionMs },
+      replica: () => (this.isOpen && !this.#mayWrite ? this.#store.replicated : undefined),
+    });
     this.#succession = new Succession({
       ...{ ...components, others: this.#others },
       store: () => this.#readable().view(),
@@ -198,14 +208,39 @@ export class ManagerRole implements Startable {
   get problem(): string {
     if (this.#succession.problem !== "") return this.#succession.problem;
     const { replicated } = this.#store;
-    if (replicated === undefined) return "";
-    const hasLeader = this.#mayWrite || replicated.leader !== undefined;
-    return hasLeader ? replicated.diskProblem : NO_LEADER_MESSAGE;
+    const { diskProblem } = this;
+    if (replicated === undefined || this.#mayWrite || replicated.leader !== undefined)
+      return diskProblem;
+    // Docker's text blames the other managers, which may be well.
+    if (diskProblem !== "") return `this manager reaches no leader, and ${diskProblem}`;
+    return this.#isJoining ? NOT_OPEN : NO_LEADER_MESSAGE;
+  }
+
+  /** Empty while the store's disk has enough space. */
+  get diskProblem(): string {
+    return (
+      this.#store.replicated?.diskProblem ?? sqliteDiskProblem(storeDirectory(this.#init.dataDir))
+    );
+  }
+
+  /** Whether this manager is still joining the others, or is about to become a worker. */
+  get isChanging(): boolean {
+    return this.#isJoining || this.#store.replicated?.isDemoted === true;
+  }
+
+  get #isJoining(): boolean {
+    return this.#init.joining !== undefined && !this.isOpen;
+  }
+
+  get outdated(): Outdated | undefined {
+    return this.#contact.outdated;
   }
 
   get warnings(): readonly ManagerWarning[] {
     const { elections, quota } = this.#store.replicated ?? {};
-    return [quota?.warning, elections?.warning].filter((each) => each !== undefined);
+    return [this.outdated?.warning, quota?.warning, elections?.warning].filter(
+      (each) => each !== undefined,
+    );
   }
 
   /** The reason why this manager cannot renew its invalid certificate. Empty if there is none. */
@@ -327,13 +362,18 @@ export class ManagerRole implements Startable {
   }
 
   /** Resolves when this manager's copy of the store is up to date, or most managers are unreachable. */
-  async refresh(): Promise<void> {
-    if (this.#leader !== undefined) return;
-    // The daemon has just started. The request would be refused while the store cannot be read.
+  async refresh(needs: Prerequisite): Promise<void> {
     if (this.#opened === undefined) {
-      await within(this.#components.clock, OPEN_MS_MAX, this.#whenOpen.promise);
+      const { clock } = this.#components;
+      this.#expectedOpenAt ??= clock.monotonic() + FIRST_OPEN_MS_MAX;
+      // Without a quorum the store never opens, and commands such as `docker ps` must not wait each time.
+      const waitMs = Math.max(
+        this.#expectedOpenAt - clock.monotonic(),
+        needs === "role" ? 0 : OPEN_MS_MAX,
+      );
+      await within(clock, waitMs, this.#whenOpen.promise);
     }
-    await this.#store.refresh();
+    await (needs === "leader" ? this.#contact.refreshAfterElection() : this.#contact.refresh());
   }
 
   async caughtUp(revision: number): Promise<void> {

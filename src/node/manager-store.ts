@@ -25,8 +25,6 @@ import { removeReplaced } from "./repair-replica.ts";
 
 /** The time that a stopping manager waits for another one to lead. */
 const HAND_OVER_MS_MAX = 1_000;
-/** The time that a read waits for the newest state. Then it gets this manager's copy. */
-const REFRESH_MS_MAX = 500;
 
 export interface ManagerStoreComponents {
   readonly clock: Clock;
@@ -157,12 +155,6 @@ export class ManagerStore {
   /** `address:port` by node ID. Empty on the only manager. */
   get managers(): ManagerAddresses {
     return this.#replicated?.managers ?? {};
-  }
-
-  /** Resolves when this manager's copy of the store is up to date, or after REFRESH_MS_MAX. */
-  async refresh(): Promise<void> {
-    if (this.#replicated?.leader === undefined) return;
-    await this.#replicated.refresh(REFRESH_MS_MAX).catch(() => {});
   }
 
   /** Hands the leadership to another manager, if there is one. */

@@ -13,6 +13,7 @@ import { newUnlockKey } from "../cluster/store/store-keys.ts";
 import { makeCluster } from "../cluster/testing/factories.ts";
 import { FakeRuntime } from "../runtime/testing/fake-runtime.ts";
 import { createCluster } from "./new-cluster.ts";
+import { WeftNode } from "./node.ts";
 import { NodeEventHandler } from "./node-events.ts";
 import { type NodeComponents, NodeLife } from "./node-life.ts";
 import { NodeRunner } from "./node-runner.ts";
@@ -75,6 +76,21 @@ test("a manager that reports several times that its store is outdated is started
   const second = runner.change(async () => runner.running);
   assert.notEqual(await first, before);
   assert.equal(await second, await first);
+});
+
+test("a member stays one while its components restart, and requests wait for them", async (t) => {
+  const { components, clock, dataDir, unlockKey } = await storedManager(t, { isLocked: true });
+  const node = new WeftNode(components, { dataDir });
+  t.after(() => node.stop());
+  await node.start();
+  const { nodeID } = node.status();
+  const unlocking = node.unlock(unlockKey);
+  while (node.status().state === "locked") await setImmediate();
+  assert.deepEqual([node.status().state, node.status().nodeID], ["pending", nodeID]);
+  const waiting = node.settled().then(() => node.status().state);
+  await unlocking;
+  clock.advance(25);
+  assert.equal(await waiting, "active");
 });
 
 test("a failed change of the role is repeated after a pause, and not with each session", async () => {

@@ -50,12 +50,17 @@ const MANAGER_READY_POLL_MS = 25;
 const MANAGER_COUNTED_MS_MAX = 5_000;
 /** The time that `swarm init` and a join wait for the node's first session, as in Docker. It then begins in the background. */
 const SESSION_MS_MAX = 20_000;
+/** The time from the beginning of a role change in which requests wait for its end. Later ones see it in progress. */
+const SETTLED_MS_MAX = 20_000;
+const SETTLED_POLL_MS = 25;
 
 export class NodeLife implements Startable {
   readonly #components: NodeComponents;
   readonly #dataDir: string;
   readonly #runner: NodeRunner;
   #isJoining = false;
+  /** The time at which a request first met the present change. */
+  #unsettledAt: number | undefined;
 
   constructor(components: NodeComponents, init: NodeInit) {
     this.#components = components;
@@ -76,6 +81,22 @@ export class NodeLife implements Startable {
 
   get isJoining(): boolean {
     return this.#isJoining;
+  }
+
+  /** This member's node ID while its components restart, as in a change of its role. */
+  get restartingID(): string | undefined {
+    return this.#runner.restartingID;
+  }
+
+  /** Resolves when the components run in the role that the cluster gives this node, or after SETTLED_MS_MAX. */
+  async settled(): Promise<void> {
+    const { clock } = this.#components;
+    while (this.restartingID !== undefined || this.running?.manager?.isChanging === true) {
+      this.#unsettledAt ??= clock.monotonic();
+      if (clock.monotonic() - this.#unsettledAt >= SETTLED_MS_MAX) return;
+      await delay(clock, "role change", SETTLED_POLL_MS);
+    }
+    this.#unsettledAt = undefined;
   }
 
   start(): Promise<void> {

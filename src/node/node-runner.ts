@@ -47,6 +47,8 @@ export class NodeRunner {
   #running: RunningNode | undefined;
   /** The keys of a manager's store. They stay in memory while its components are started again. */
   #keys: StoreKeys | undefined;
+  /** The ID of a member whose components were stopped. */
+  #haltedID: string | undefined;
   #retry: Timer | undefined;
   #isStopped = false;
 
@@ -72,6 +74,12 @@ export class NodeRunner {
   /** Undefined while this node is in no cluster, or its components do not run. */
   get running(): RunningNode | undefined {
     return this.#running;
+  }
+
+  /** This member's node ID while its components are between a stop and their next start. */
+  get restartingID(): string | undefined {
+    const isBetween = this.#running === undefined && this.problem === "" && !this.#isStopped;
+    return isBetween ? this.#haltedID : undefined;
   }
 
   /** Starts the node with the role that it had before the daemon ended. */
@@ -218,6 +226,7 @@ export class NodeRunner {
   async halt(): Promise<void> {
     const running = this.#running;
     this.#running = undefined;
+    this.#haltedID = running?.state.nodeID ?? this.#haltedID;
     await running?.stop();
   }
 
@@ -242,6 +251,7 @@ export class NodeRunner {
   }
 
   #forget(): void {
+    this.#haltedID = undefined;
     this.file.remove();
     NodeCertificates.remove(this.certificatesDir);
     this.#keys = undefined;

@@ -15,12 +15,14 @@ import type {
   ManagerBackend,
   NetworkPeer,
   NodeBackend,
+  Prerequisite,
   ReconnectRequest,
 } from "../api/backend.ts";
 import { UnavailableError } from "../base/errors.ts";
 import type { Startable } from "../base/lifecycle.ts";
 import { gauge, metricsPage } from "../base/metrics.ts";
 import { invalidityMessage } from "../ca/node-certificates.ts";
+import { NotLeaderError } from "../cluster/not-leader.ts";
 import type { Network, PortConfig } from "../cluster/objects.ts";
 import { SwarmLockedError } from "../cluster/store/store-keys.ts";
 import { connectToManager, sendRequest, VIEW_PROTOCOL } from "../etcd/manager-link.ts";
@@ -88,10 +90,11 @@ export class WeftNode implements NodeBackend, Startable {
 
   status(): LocalNodeStatus {
     const running = this.#running;
-    const outside = this.#life.isJoining ? "pending" : "inactive";
+    const { isJoining, restartingID } = this.#life;
+    const outside = isJoining || restartingID !== undefined ? "pending" : "inactive";
     const error =
       this.#life.problem || this.#expiry() || (running?.member.certificateProblem ?? "");
-    const { nodeID = "" } = running?.state ?? {};
+    const nodeID = running?.state.nodeID ?? restartingID ?? "";
     if (running?.isLocked === true && error === "") {
       return {
         ...{ state: "locked", nodeID, nodeAddr: running.address, controlAvailable: false },
@@ -105,6 +108,8 @@ export class WeftNode implements NodeBackend, Startable {
       controlAvailable: running?.manager !== undefined,
       error: error || [running?.manager?.problem, running?.addressProblem].join(" ").trim(),
       warnings: running?.manager?.warnings ?? [],
+      outdated: running?.manager?.outdated,
+      diskProblem: running?.manager?.diskProblem,
       remoteManagers: running?.remoteManagers ?? [],
     };
   }
@@ -129,16 +134,22 @@ export class WeftNode implements NodeBackend, Startable {
     await sendBackup({ dataDir: this.#dataDir, manager, state, clock }, request);
   }
 
-  async refresh(): Promise<void> {
-    await this.#running?.manager?.refresh();
+  settled(): Promise<void> {
+    return this.#life.settled();
+  }
+
+  async refresh(needs: Prerequisite): Promise<void> {
+    await this.#running?.manager?.refresh(needs);
   }
 
   async caughtUp(revision: number): Promise<void> {
-    await this.#running?.manager?.caughtUp(revision);
+    // The change was made even if this manager's store has stopped or is behind. Its next reads then have a warning.
+    await this.#running?.manager?.caughtUp(revision).catch(() => {});
   }
 
   async askLeader(request: LeaderRequest): Promise<IncomingMessage> {
     const running = this.#running;
+    if (this.#life.restartingID !== undefined) throw new NotLeaderError();
     if (running === undefined) throw new UnavailableError(NO_MEMBER);
     if (running.manager !== undefined) return await running.manager.askLeader(request);
     // A manager that does not lead refuses the request, so the next attempt goes to another one.
@@ -157,7 +168,7 @@ export class WeftNode implements NodeBackend, Startable {
       gauge(
         "weft_member",
         "Whether this node is part of a cluster.",
-        Number(this.#running !== undefined),
+        Number(this.#running !== undefined || this.#life.restartingID !== undefined),
       ),
       ...(this.#components.meters?.families() ?? []),
       ...((await this.#running?.member.metrics()) ?? []),

@@ -11,6 +11,7 @@ import { until } from "../../src/lab/until.ts";
 import { filesThatReveal } from "../../src/node/testing/readable-files.ts";
 import { FAULTS } from "../chaos/faults.ts";
 import { Rounds } from "../chaos/rounds.ts";
+import { get } from "../support/get.ts";
 import { managerStatuses } from "../support/manager-status.ts";
 import { configsAt, Writer, writeConfig } from "../support/writers.ts";
 
@@ -154,6 +155,11 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
       what: "writes to be refused",
     });
     assert.match(await survivor.dockerOk(["service", "ls"]), /web/);
+    await statuses(survivor, { n1: "Reachable", n2: "Unreachable", n3: "Unreachable" });
+    assert.match(
+      (await survivor.docker(["info"])).stderr,
+      /WARNING: this manager reaches no leader/,
+    );
     await survivor.dockerOk(["swarm", "init", "--force-new-cluster"]);
     await statuses(survivor, { [survivor.name]: "Leader" });
     assert.equal(await writeConfig(survivor, "restored"), undefined);
@@ -202,9 +208,7 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
     const leader = await leaderOf(lab.host(1));
     const [next, last] = lab.hosts.filter((host) => host !== leader) as [Host, Host];
     await next.dockerOk(["node", "demote", leader.name]);
-    await until(async () => /worker/i.test((await leader.docker(["node", "ls"])).stderr), {
-      what: "the demoted manager to be a worker",
-    });
+    await staysMemberUntil(leader, "worker");
     await last.dockerOk(["swarm", "leave", "--force"]);
     const isClean = () => readableAt(leader).join() === WORKER_KEY && readableAt(last).length === 0;
     await until(isClean, { what: "the former managers to have no secret" });
@@ -212,6 +216,7 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
     assert.equal(await writeConfig(next, "alone"), undefined);
     // Promoted again, and joined again, they are managers as before.
     await next.dockerOk(["node", "promote", leader.name]);
+    await staysMemberUntil(leader, "manager");
     await until(async () => (await managerStatuses(next))[leader.name] === "Reachable", {
       what: "the promoted node to be a manager",
     });
@@ -284,6 +289,19 @@ function keyIn(text: string): string {
 
 async function stateOf(host: Host): Promise<string> {
   return (await host.dockerOk(["info", "--format", "{{.Swarm.LocalNodeState}}"])).trim();
+}
+
+async function staysMemberUntil(host: Host, role: "manager" | "worker"): Promise<void> {
+  const states = new Set<string>();
+  const hasRole = async () => {
+    const swarm = (await get(host.weftSocket, "/weft/node")) as Readonly<Record<string, unknown>>;
+    states.add(String(swarm["LocalNodeState"]));
+    return (
+      swarm["LocalNodeState"] === "active" && swarm["ControlAvailable"] === (role === "manager")
+    );
+  };
+  await until(hasRole, { what: `${host.name} to be a ${role}` });
+  assert.ok(!states.has("inactive"), `${host.name} was no member for a moment`);
 }
 
 /** The error; empty where the manager is unlocked. */

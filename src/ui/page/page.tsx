@@ -45,7 +45,10 @@ function Page() {
         </search>
       </header>
       {state !== undefined && (
-        <main class={service === undefined ? "" : "split"}>
+        <main
+          class={service === undefined ? "" : "split"}
+          data-outdated={stream.problem !== undefined}
+        >
           <div>
             <NodeMap {...{ state, chosen }} text={choice.text} onChoose={choose} />
             <ServiceTable {...{ state, choice, chosen }} onChoose={choose} />
