@@ -23,8 +23,8 @@ import { addFirstKey } from "./cluster-lock.ts";
 import { callManager, prepareCall } from "./manager-calls.ts";
 import { removeReplaced } from "./repair-replica.ts";
 
-/** The time that a stopping manager waits for another one to lead. */
-const HAND_OVER_MS_MAX = 1_000;
+/** The time that a stopping manager waits for another one to lead. It makes the changes itself until then. */
+const HAND_OVER_MS_MAX = 3_000;
 
 export interface ManagerStoreComponents {
   readonly clock: Clock;
