@@ -159,6 +159,18 @@ describe("a draining task", { skip: whyNot() }, () => {
       assert.equal(client.receive(VALUE_AT + 3), closing(OK).slice(VALUE_AT + 3));
     });
 
+    it("corrects a checksum that the task's own rules have computed", () => {
+      const rule = ["-t", "mangle", "-A", "OUTPUT", "-j", "CHECKSUM", "--checksum-fill"];
+      ip("netns", "exec", task.pair.server, "iptables", ...rule);
+      // The value is at an odd offset in one of these.
+      for (const text of [OK, OK.replace("200 OK", "200 Yes")]) {
+        const client = new RawClient(task);
+        client.send(GET);
+        write(task.accept(), text);
+        assert.equal(client.receive(0), closing(text));
+      }
+    });
+
     it("repeats unchanged text unchanged", () => {
       const client = new RawClient(task);
       client.send(`${UPLOAD}a`);

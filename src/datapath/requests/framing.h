@@ -6,6 +6,8 @@
 
 /* `heads` has a bit for this many unanswered requests. */
 enum { PIPELINE_MAX = 64 };
+/* One step reads no further than a search, and the start of the next line. */
+enum { READ_BYTES_MAX = SEARCH_BYTES + 2 * WORD_BYTES };
 /* More digits than these could overflow. */
 enum { LENGTH_DIGITS_MAX = 19, CHUNK_SIZE_BITS_MAX = 60 };
 /* Values of `have` after the end of a number, and in a header value that is not "keep-alive". */
@@ -83,16 +85,14 @@ static __always_inline int is_version(__u64 word)
 
 /* ---- The first line ---- */
 
-/* Returns the number of bytes that it has used. */
-static __always_inline __u64 begin_request(struct stream *stream, __u8 byte)
+static __always_inline void begin_request(struct stream *stream, __u8 byte)
 {
 	/* Some clients send an empty line after a body (RFC 9112 2.2). */
 	if (byte == '\r' || byte == '\n')
-		return 1;
+		return;
 	stream->begun++;
 	stream->flags = 0;
 	enter(stream, METHOD);
-	return 0;
 }
 
 static __always_inline void read_method(struct stream *stream, __u8 byte)
@@ -200,6 +200,18 @@ static __always_inline void read_name(const struct machine *machine, __u64 word,
 		enter_next_line(stream, NAME, last);
 }
 
+/* Whether a line that begins with these nine bytes is a header that does not matter. Most are, and skip `read_name`. */
+static __always_inline int is_other_header(const struct machine *machine, const __u8 *line)
+{
+	__u64 word = lower(*(const __u64 *)line);
+
+	if (word == WORD("content-"))
+		return lower(line[WORD_BYTES]) != 'l';
+	if (word == WORD("connecti"))
+		return machine->is_request || !machine->reading->is_draining;
+	return word != WORD("transfer") && line[0] > '\r';
+}
+
 /* Goes on with a header whose name matches so far, and skips any other. */
 static __always_inline void expect_if(int is_match, struct stream *stream, enum state state, __u8 bytes, __u8 last)
 {
@@ -253,7 +265,7 @@ static __always_inline int is_last_response(const struct machine *machine)
 }
 
 /* The value of a response's Connection. Decides whether it becomes "close". */
-static __always_inline void read_connection_option(const struct machine *machine, __u8 byte)
+static __always_inline void read_connection_option(const struct machine *machine, __u8 byte, __u64 position)
 {
 	struct stream *stream = machine->stream;
 	struct reading *reading = machine->reading;
@@ -270,7 +282,7 @@ static __always_inline void read_connection_option(const struct machine *machine
 	if (is_blank(byte) && (have == 0 || have == KEEP_ALIVE_BYTES))
 		return;
 	if (have == 0)
-		reading->keep_alive_at = stream->position;
+		reading->keep_alive_at = position;
 	int is_match = have < KEEP_ALIVE_BYTES && lower(byte) == byte_at(WORD("keep-ali"), WORD("ve"), have);
 
 	stream->have = is_match ? have + 1 : NO_MATCH;
@@ -373,52 +385,71 @@ static __always_inline __u64 collect_word(const struct machine *machine, const _
 	return used;
 }
 
-/* Passes over text that does not matter, and over the byte that ends it. */
-static __always_inline __u64 skip_text(struct stream *stream, const __u8 *text, __u64 length, const enum wanted wanted)
+static __always_inline __u64 read_bytes(const struct machine *machine, const __u8 *text, __u64 length)
 {
-	__u64 at = search(text, wanted);
+	struct stream *stream = machine->stream;
+	enum state state = stream->state;
+	__u64 used = 0;
+
+#pragma nounroll
+	for (; used < WORD_BYTES && used < length && stream->state == state; used++) {
+		if (state == LENGTH)
+			read_length(stream, text[used]);
+		else if (machine->is_request && state == METHOD)
+			read_method(stream, text[used]);
+		else if (state == CHUNK_SIZE)
+			read_chunk_size(stream, text[used]);
+		else if (state == CODING)
+			read_coding(stream, text[used]);
+		else if (!machine->is_request && state == CONNECTION_OPTION)
+			read_connection_option(machine, text[used], stream->position + used);
+	}
+	return used;
+}
+
+static __always_inline __u64 skip_target(struct stream *stream, const __u8 *text, __u64 length)
+{
+	__u64 at = search(text, SPACE_OR_CONTROL);
 
 	if (at >= length || at >= SEARCH_BYTES)
 		return length < SEARCH_BYTES ? length : SEARCH_BYTES;
-	if (wanted == LINE_FEED)
-		stream->state = stream->next_state;
-	else if (text[at & (SEARCH_BYTES - 1)] == ' ')
+	if (text[at] == ' ')
 		enter(stream, REQUEST_VERSION);
 	else
 		give_up(stream);
 	return at + 1;
 }
 
+/* Stays in its state if the next line does not matter either. */
+static __always_inline __u64 skip_line(const struct machine *machine, const __u8 *text, __u64 length)
+{
+	struct stream *stream = machine->stream;
+	__u64 at = search(text, LINE_FEED), next = at + 1;
+
+	if (at >= length || at >= SEARCH_BYTES)
+		return length < SEARCH_BYTES ? length : SEARCH_BYTES;
+	if (stream->next_state != NAME || next + WORD_BYTES >= length || !is_other_header(machine, text + next))
+		stream->state = stream->next_state;
+	return next;
+}
+
 /*
  * Reads the start of a text outside of bodies, and returns the number of bytes that it has used. `length` is at least 1.
- * SEARCH_BYTES at `text` must be readable, whatever its length.
+ * READ_BYTES_MAX at `text` must be readable, whatever its length.
  */
 static __always_inline __u64 read_text(const struct machine *machine, const __u8 *text, __u64 length)
 {
 	struct stream *stream = machine->stream;
-	enum state state = stream->state;
 
-	if (state >= REQUEST_VERSION)
-		return collect_word(machine, text, length);
-	if (state == REST_OF_LINE)
-		return skip_text(stream, text, length, LINE_FEED);
-	if (machine->is_request && state == TARGET)
-		return skip_text(stream, text, length, SPACE_OR_CONTROL);
-	if (machine->is_request && state == MESSAGE)
-		return begin_request(stream, *text);
-	if (state == MESSAGE) {
+	if (stream->state == REST_OF_LINE)
+		return skip_line(machine, text, length);
+	if (stream->state == MESSAGE && machine->is_request)
+		begin_request(stream, *text);
+	else if (stream->state == MESSAGE)
 		begin_response(machine->record, *text);
-		return 0;
-	}
-	if (machine->is_request && state == METHOD)
-		read_method(stream, *text);
-	else if (state == LENGTH)
-		read_length(stream, *text);
-	else if (state == CHUNK_SIZE)
-		read_chunk_size(stream, *text);
-	else if (state == CODING)
-		read_coding(stream, *text);
-	else if (!machine->is_request)
-		read_connection_option(machine, *text);
-	return 1;
+	if (stream->state >= REQUEST_VERSION)
+		return collect_word(machine, text, length);
+	if (stream->state >= METHOD)
+		return read_bytes(machine, text, length);
+	return machine->is_request && stream->state == TARGET ? skip_target(stream, text, length) : 1;
 }

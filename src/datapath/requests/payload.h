@@ -17,7 +17,7 @@ struct scratch {
 	__u64 window_start;
 	__u64 window_end;
 	__u32 payload_at;
-	__u8 window[WINDOW_BYTES + SEARCH_BYTES];
+	__u8 window[WINDOW_BYTES + READ_BYTES_MAX];
 };
 
 struct {
@@ -63,14 +63,14 @@ static __always_inline long step(struct loop *loop, const int is_request)
 		return STOP;
 	if (stream->state == BODY || stream->state == CHUNK) {
 		skip_body(stream, scratch->furthest);
-		return GO_ON;
-	}
-	if (position >= scratch->window_end && !fill_window(loop->skb, scratch, position))
-		return STOP;
-	const __u8 *text = scratch->window + ((position - scratch->window_start) & (WINDOW_BYTES - 1));
+	} else if (position < scratch->window_end || fill_window(loop->skb, scratch, position)) {
+		const __u8 *text = scratch->window + ((position - scratch->window_start) & (WINDOW_BYTES - 1));
 
-	stream->position = position + read_text(&machine, text, scratch->window_end - position);
-	return GO_ON;
+		stream->position = position + read_text(&machine, text, scratch->window_end - position);
+	} else {
+		return STOP;
+	}
+	return stream->position < scratch->furthest ? GO_ON : STOP;
 }
 
 static long step_in_requests(__u32 index __attribute__((unused)), struct loop *loop)
@@ -104,8 +104,8 @@ static __always_inline void read_segment(struct __sk_buff *skb, const struct seg
 	scratch->furthest = scratch->end > (__s64)stream->furthest ? (__u64)scratch->end : stream->furthest;
 	scratch->window_end = 0;
 	scratch->payload_at = segment->payload_at;
-	/* At least every second step uses a byte. */
-	bpf_loop(2 * segment->length + 2, is_request ? step_in_requests : step_in_responses, &loop, 0);
+	/* Each step uses a byte of the segment, except for bodies before and after it. */
+	bpf_loop(segment->length + 2, is_request ? step_in_requests : step_in_responses, &loop, 0);
 	/* Written last. Otherwise a reader could see a stream that is behind. */
 	stream->furthest = scratch->furthest;
 }

@@ -13,7 +13,7 @@ export const CHUNKED = "Transfer-Encoding: chunked";
 export const LAST_CHUNK = "0\r\n\r\n";
 export const GET = request("GET");
 export const OK = `${response("200 OK", KEEP_ALIVE, "Content-Length: 2")}ok`;
-/** What "keep-alive" becomes. */
+/** The text that replaces "keep-alive". */
 export const CLOSE = "     close";
 
 /** One side sends a text. */
