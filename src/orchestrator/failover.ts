@@ -1,6 +1,6 @@
 /**
- * Keeps a slot with its data. A task waits for an absent node before it is replaced elsewhere, its successors start on
- * the same node, and it takes its slot back from a replacement (docs/decisions/0018).
+ * Keeps a slot with its data. A task waits for an absent node before it is replaced elsewhere. Its successors start on
+ * the same node. It takes its slot back from a replacement (docs/decisions/0018).
  */
 import type { InParts } from "../base/in-parts.ts";
 import { awaitsNode, failoverMsOf, isOriginal, keepsData } from "../cluster/failover.ts";
