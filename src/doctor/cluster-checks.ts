@@ -217,7 +217,7 @@ function translation(found: MeshFacts, member: MemberFacts | undefined): Finding
     fail(
       "address",
       `${absent}, and no node answers through the tunnel`,
-      `behind NAT, forward ${tunnelPort}/udp from ${advertised} to ${local}, and let this host's packets leave from ${advertised}. If the address is mistyped, ${NEW_ADDRESS}`,
+      `behind NAT, forward ${tunnelPort}/udp from ${advertised} to ${local}, and let this host's packets leave from ${advertised}. If the address is mistyped or has changed, ${NEW_ADDRESS}`,
     ),
   ];
 }

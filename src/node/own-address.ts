@@ -1,7 +1,7 @@
 /**
  * Follows the node's advertised address when its interface gets another one. A floating address, as of keepalived, moves
- * between hosts and must not become the node's own. The kernel does not mark it, so two signs identify it: it has been
- * beside the node's address, or it has a host's prefix (/32, /128) and the node's address has a network's.
+ * between hosts and must not become the node's own. The kernel does not mark it, so two signs identify it. It has been
+ * beside the node's address. Or it has a host's prefix (/32, /128) and the node's address has a network's.
  */
 import { type NetworkInterfaceInfo, networkInterfaces } from "node:os";
 import { isDeepStrictEqual } from "node:util";
