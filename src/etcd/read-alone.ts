@@ -2,7 +2,7 @@
  * Reads the store in a member's files without the other members. A member that has started without a quorum answers no
  * request, so a second etcd runs on a copy of its files, as a cluster of its own.
  */
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { cp } from "node:fs/promises";
 import { join } from "node:path";
 import { within } from "../base/clock.ts";
@@ -21,6 +21,7 @@ export interface ReadAloneInit extends EtcdMemberInit {
   readonly keys: StoreKeys;
   /** The directory for the copy. It is removed afterwards. */
   readonly copyDir: string;
+  readonly signal: AbortSignal | undefined;
 }
 
 /** Calls `read` with the store. The member and its files stay as they are. */
@@ -29,14 +30,16 @@ export async function readAlone<T>(
   read: (store: DriverStore) => Promise<T>,
 ): Promise<T> {
   const { nodeID, keys, copyDir, clock, log } = init;
+  mkdirSync(init.runDir, { recursive: true, mode: 0o700 });
   const runDir = mkdtempSync(join(init.runDir, "copy-"));
   const member = new EtcdMember({ ...init, dataDir: copyDir, runDir });
   const { client } = member;
   const driver = new EtcdDriver({ client, nodeID, clock, isFenced: true, codec: keys });
   try {
+    rmSync(copyDir, { recursive: true, force: true });
     await copyFiles(init.dataDir, copyDir);
     member.start({ kind: "alone" });
-    const starting = member.ready();
+    const starting = member.ready(init.signal);
     if (!(await within(clock, START_MS_MAX, starting))) {
       starting.catch(() => {});
       throw new UnavailableError("etcd cannot read this manager's files: see the daemon's log");

@@ -29,7 +29,6 @@ import { connectToManager, STORE_PROTOCOL } from "./manager-link.ts";
 import { Membership } from "./membership.ts";
 import { MovedManagers } from "./moved-managers.ts";
 import { Quota } from "./quota.ts";
-import { readAlone } from "./read-alone.ts";
 import { Relay } from "./relay.ts";
 import {
   concernsManagers,
@@ -316,13 +315,6 @@ export class ReplicatedStore implements Startable {
       this.#leadership.check();
       await delay(clock, "take over", TAKE_OVER_POLL_MS, this.#stopped.signal);
     }
-  }
-
-  /** Reads this member's files while the store cannot be opened. `copyDir` gets a copy of them meanwhile. */
-  readAlone<T>(copyDir: string, read: (store: DriverStore) => Promise<T>): Promise<T> {
-    const { keys, program, runDir = ETCD_RUN_DIR } = this.#init;
-    const member = { program: findEtcd(program), nodeID: this.#nodeID, dataDir: this.#dataDir };
-    return readAlone({ ...this.#components, ...member, runDir, keys, copyDir }, read);
   }
 
   /** Removes values that are not encrypted from this member's files. */

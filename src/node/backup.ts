@@ -25,7 +25,10 @@ const OUTDATED =
 
 export interface BackupInit {
   readonly dataDir: string;
-  readonly manager: Pick<ManagerRole, "store" | "isOpen" | "isReplaced" | "replicated">;
+  readonly manager: Pick<
+    ManagerRole,
+    "store" | "isOpen" | "isReplaced" | "replicated" | "readAlone"
+  >;
   readonly state: NodeState;
   readonly clock: Clock;
 }
@@ -42,8 +45,9 @@ export async function sendBackup(init: BackupInit, request: BackupRequest): Prom
     makePrivateDirectory(parent);
     const own = (directory = mkdtempSync(`${parent}/`));
     const copy = (store: Store) => copyManager(init, store, own);
-    const unopened = manager.isOpen ? undefined : manager.replicated;
-    const counts = await (unopened?.readAlone(join(own, "etcd"), copy) ?? copy(manager.store));
+    const counts = manager.isOpen
+      ? await copy(manager.store)
+      : await manager.readAlone({ copyDir: join(own, "etcd") }, copy);
     await writeManifest(own, { createdAt, isCurrent, counts });
     await request.send(packed(own), isCurrent);
   } catch (error) {
@@ -58,7 +62,7 @@ async function isConfirmed({ manager, clock }: BackupInit): Promise<boolean> {
   const until = clock.monotonic() + CONFIRM_MS_MAX;
   while (!manager.isReplaced && clock.monotonic() < until) {
     const { replicated } = manager;
-    if (replicated === undefined) return true;
+    if (replicated === undefined) return manager.isOpen;
     if (await within(clock, ATTEMPT_MS, replicated.refresh(ATTEMPT_MS)).catch(() => false)) {
       return true;
     }

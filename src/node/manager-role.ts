@@ -4,6 +4,7 @@
  */
 
 import type { IncomingMessage } from "node:http";
+import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
 import type { ManagerBackend, Outdated, Prerequisite } from "../api/backend.ts";
 import { type Clock, delay, within } from "../base/clock.ts";
@@ -117,7 +118,14 @@ export class ManagerRole implements Startable {
     this.#certificateCheck = new CertificateCheck({
       ...{ ...components, certificates: init.certificates },
       store: () => this.#store.store,
-      readWithoutQuorum: (signal) => this.#store.readWithoutQuorum(signal),
+      readWithoutQuorum: (signal) =>
+        this.readAlone(
+          { copyDir: join(storeDirectory(init.dataDir), "etcd-copy"), signal },
+          async (store) => {
+            await store.close();
+            return store;
+          },
+        ),
     });
     if (init.store !== undefined) this.#open(init.store);
     this.#port = new ManagerPort({
@@ -177,6 +185,8 @@ export class ManagerRole implements Startable {
   get replicated(): ReplicatedStore | undefined {
     return this.#store.replicated;
   }
+
+  readonly readAlone: ManagerStore["readAlone"] = (init, read) => this.#store.readAlone(init, read);
 
   /** Whether another manager has continued the cluster without this one. */
   get isReplaced(): boolean {

@@ -15,7 +15,7 @@ import type { DriverStore } from "../cluster/store/driver-store.ts";
 import { removeSqlite } from "../cluster/store/retired-sqlite.ts";
 import { SqliteDriver } from "../cluster/store/sqlite-driver.ts";
 import { StoreKeys } from "../cluster/store/store-keys.ts";
-import type { Store } from "../cluster/store.ts";
+import { findEtcd } from "../etcd/etcd-program.ts";
 import { checkEtcd } from "../etcd/etcd-version.ts";
 import type { ReplicatedStore } from "../etcd/replicated-store.ts";
 import { etcdDirectory, type ManagerAddresses } from "../etcd/store-backend-file.ts";
@@ -106,15 +106,22 @@ export class ManagerStore {
     this.#replicated.start(this.#init.joining, this.#init.isAlone);
   }
 
-  /** The data of one of several managers as it is on its disk, for reading only. */
-  async readWithoutQuorum(signal: AbortSignal): Promise<Store> {
-    const { readWithoutQuorum } = await import("../etcd/read-without-quorum.ts");
+  /** Reads the files of one of several managers, which needs no quorum. `copyDir` gets a copy of them meanwhile. */
+  async readAlone<T>(
+    { copyDir, signal }: { readonly copyDir: string; readonly signal?: AbortSignal },
+    read: (store: DriverStore) => Promise<T>,
+  ): Promise<T> {
+    const { readAlone } = await import("../etcd/read-alone.ts");
     const { ETCD_RUN_DIR } = await import("../etcd/replicated-store.ts");
-    const { certificates, dataDir, etcd: program, etcdRunDir: runDir = ETCD_RUN_DIR } = this.#init;
-    return await readWithoutQuorum({
-      ...{ ...this.#components, nodeID: certificates.identity.nodeID, keys: this.keys },
-      ...{ storeDir: storeDirectory(dataDir), runDir, program, signal },
-    });
+    const { certificates, dataDir, etcd, etcdRunDir: runDir = ETCD_RUN_DIR } = this.#init;
+    const { clock, log } = this.#components;
+    const member = {
+      program: findEtcd(etcd),
+      nodeID: certificates.identity.nodeID,
+      dataDir: etcdDirectory(storeDirectory(dataDir)),
+      runDir,
+    };
+    return await readAlone({ ...member, clock, log, keys: this.keys, copyDir, signal }, read);
   }
 
   /** Moves the store of the only manager to etcd, while the cluster is at work. */

@@ -74,7 +74,7 @@ export async function resetHost(options: ResetOptions): Promise<readonly string[
 
 /** Weft's files below its data directory. The directory itself may be the user's. */
 const STATE = [
-  ...["store", "certificates", "agent", "keeper", "node.json", REPLACED_STORE],
+  ...["store", "certificates", "agent", "keeper", "node.json", REPLACED_STORE, "backup.new"],
   ...["daemon.lock", "daemon.lock-journal"],
 ];
 
