@@ -19,6 +19,7 @@ import {
   head,
   KEEP_ALIVE,
   OK,
+  OPAQUE_PROTOCOLS,
   OTHER_PROTOCOLS,
   request,
   response,
@@ -71,7 +72,7 @@ const UNCHANGED: Readonly<Record<string, readonly Turn[]>> = {
   ],
   "a connection with an invalid message": [asks(GET), answers(`${empty()}?`), answers(OK)],
   ...Object.fromEntries(
-    Object.entries(OTHER_PROTOCOLS).map(([name, turns]) => [
+    Object.entries({ ...OTHER_PROTOCOLS, ...OPAQUE_PROTOCOLS }).map(([name, turns]) => [
       name,
       [...turns, asks(GET), answers(OK)],
     ]),

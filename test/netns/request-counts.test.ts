@@ -13,6 +13,7 @@ import {
   head,
   LAST_CHUNK,
   OK,
+  OPAQUE_PROTOCOLS,
   OTHER_PROTOCOLS,
   request,
   response,
@@ -108,11 +109,11 @@ describe("the record of a connection", { skip: whyNot() }, () => {
     });
   }
 
-  for (const [name, turns] of Object.entries(OTHER_PROTOCOLS)) {
+  for (const [name, turns] of Object.entries({ ...OTHER_PROTOCOLS, ...OPAQUE_PROTOCOLS })) {
     it(`names another protocol for ${name}`, async () => {
       const talk = task.connect();
       for (const turn of [...turns, asks(GET), answers(OK)]) take(talk, turn);
-      assert.equal(await task.summary(talk), "other");
+      assert.equal(await task.summary(talk), name in OPAQUE_PROTOCOLS ? "opaque" : "other");
     });
   }
 

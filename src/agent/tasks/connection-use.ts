@@ -39,9 +39,13 @@ export function answersOf({ record, sent }: ConnectionState): number {
   return record?.protocol === "http1" ? record.finished : sent;
 }
 
-/** Whether the data since `first` is a download, an upload or a stream that goes on, in another protocol than HTTP/1. */
+/**
+ * Whether the data since `first` is a download, an upload or a stream that goes on, in another protocol than HTTP/1. In
+ * an unknown protocol, all data may be.
+ */
 export function isTransfer(first: ConnectionState, connection: ConnectionState): boolean {
   if (connection.record?.protocol === "http1" || isIdle(connection)) return false;
+  if (connection.record?.protocol !== "opaque") return true;
   const [received, sent] = [connection.received - first.received, connection.sent - first.sent];
   return Math.max(received, sent) > Math.min(received, sent) * TRANSFER_RATIO;
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
-import { httpConnection, otherConnection } from "../testing/connection-states.ts";
+import { httpConnection, tlsConnection } from "../testing/connection-states.ts";
 import { IDLE_MS } from "./connection-use.ts";
 import { CONSTANT_USE_MS, continuesSince, startDrain, stepDrain } from "./drain-step.ts";
 
@@ -42,7 +42,7 @@ const repeated = (takesMs: number, everyMs = takesMs, firstMs = -10) =>
 const busyHTTPS = (ms: number) => {
   const count = Math.floor(ms / 200);
   const times = { receivedMs: ms % 200, sentMs: ms % 200 };
-  return otherConnection({
+  return tlsConnection({
     received: count * 300,
     sent: count * 900,
     unansweredBytes: 300,
@@ -53,13 +53,13 @@ const busyHTTPS = (ms: number) => {
 const flowing = (received: number, sent: number) => (ms: number) => {
   const flowMs = Math.min(ms, 7_000);
   const times = { receivedMs: ms - flowMs, sentMs: ms - flowMs };
-  return otherConnection({ received: flowMs * received, sent: flowMs * sent, ...times });
+  return tlsConnection({ received: flowMs * received, sent: flowMs * sent, ...times });
 };
 
 describe("the stop signal", () => {
   it("comes at once beside idle connections of any protocol", () => {
-    const pong = otherConnection({ unansweredBytes: 6, receivedMs: 5_000 });
-    const unseen = otherConnection({ record: undefined });
+    const pong = tlsConnection({ unansweredBytes: 6, receivedMs: 5_000 });
+    const unseen = tlsConnection({ record: undefined });
     assert.equal(signalMs([http([-9_000, -8_000]), () => pong, () => unseen]), 0);
   });
 
@@ -83,7 +83,7 @@ describe("the stop signal", () => {
 
   it("waits for a response that the client has not read, and for a request that the task has not", () => {
     for (const queue of ["unsentBytes", "unreadBytes"]) {
-      assert.equal(signalMs([(ms) => otherConnection({ [queue]: ms < 6_000 ? 9 : 0 })]), 6_000);
+      assert.equal(signalMs([(ms) => tlsConnection({ [queue]: ms < 6_000 ? 9 : 0 })]), 6_000);
     }
   });
 
@@ -115,17 +115,25 @@ describe("the stop signal", () => {
     }
   });
 
+  it("waits for data in both directions only in an unknown protocol", () => {
+    const other = { protocol: "other", unansweredBytes: 0 } as const;
+    for (const record of [other, undefined]) {
+      assert.equal(signalMs([(ms) => ({ ...flowing(1, 1)(ms), record })]), 7_000 + IDLE_MS);
+    }
+    assert.equal(signalMs([flowing(1, 1)]), IDLE_MS);
+  });
+
   it("waits for the answer to an encrypted request", () => {
     const slow: Course = (ms) =>
-      ms < 6_000 ? otherConnection({ unansweredBytes: 150, receivedMs: ms + 3_000 }) : "closed";
+      ms < 6_000 ? tlsConnection({ unansweredBytes: 150, receivedMs: ms + 3_000 }) : "closed";
     assert.equal(signalMs([slow]), 6_000);
     const unseen: Course = (ms) =>
-      ms < 6_000 ? otherConnection({ record: undefined, receivedMs: ms }) : "closed";
+      ms < 6_000 ? tlsConnection({ record: undefined, receivedMs: ms }) : "closed";
     assert.equal(signalMs([unseen]), 6_000);
   });
 
   it("does not wait for a message that has had no answer for longer than the timeout", () => {
-    assert.equal(signalMs([() => otherConnection({ unansweredBytes: 9_000 })]), 0);
+    assert.equal(signalMs([() => tlsConnection({ unansweredBytes: 9_000 })]), 0);
   });
 
   it("waits for connections about which nothing is certain", () => {

@@ -13,7 +13,7 @@ import {
   makeOverlay,
   withOverlays,
 } from "../../mesh/testing/mesh-parts.ts";
-import { httpConnection, otherConnection } from "../testing/connection-states.ts";
+import { httpConnection, tlsConnection } from "../testing/connection-states.ts";
 import { FakeNode } from "../testing/fake-node.ts";
 import { makeMesh, makeTask } from "../testing/fakes.ts";
 import type { TaskSockets } from "./task-sockets.ts";
@@ -304,10 +304,10 @@ describe("a task that publishes a port", () => {
   it("resets answered connections where its service's label says so", async () => {
     node.sockets = connectedTo("answered", "fresh", "asked");
     node.connections
-      .set("80 answered", otherConnection())
-      .set("80 fresh", otherConnection({ sentMs: 900 }))
-      .set("80 asked", otherConnection({ unansweredBytes: 1 }))
-      .set("41000 database", otherConnection());
+      .set("80 answered", tlsConnection())
+      .set("80 fresh", tlsConnection({ sentMs: 900 }))
+      .set("80 asked", tlsConnection({ unansweredBytes: 1 }))
+      .set("41000 database", tlsConnection());
     const task = publishing("tcp", { "weft.drain.idle": "answered" });
     await node.assign(task);
     await node.assign({ ...task, desiredState: "shutdown" });

@@ -3,8 +3,8 @@ import type { ConnectionState } from "../../datapath/requests/connection-state.t
 
 const LONG_AGO_MS = 60_000;
 
-/** A connection of another protocol than HTTP/1 that was last used a minute ago. */
-export function otherConnection({
+/** A TLS connection that was last used a minute ago. */
+export function tlsConnection({
   unansweredBytes = 0,
   ...changes
 }: Partial<ConnectionState> & { unansweredBytes?: number } = {}): ConnectionState {
@@ -15,7 +15,7 @@ export function otherConnection({
     unsentBytes: 0,
     receivedMs: LONG_AGO_MS,
     sentMs: LONG_AGO_MS,
-    record: { protocol: "other", unansweredBytes },
+    record: { protocol: "opaque", unansweredBytes },
     ...changes,
   };
 }
@@ -27,5 +27,5 @@ export function httpConnection(
   silentMs = LONG_AGO_MS,
 ): ConnectionState {
   const record = { protocol: "http1", requests, finished, unansweredBytes: 0 } as const;
-  return otherConnection({ record, receivedMs: silentMs, sentMs: silentMs });
+  return tlsConnection({ record, receivedMs: silentMs, sentMs: silentMs });
 }

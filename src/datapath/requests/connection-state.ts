@@ -30,5 +30,7 @@ export type ConnectionRecord = {
     }
   /** HTTP/1 whose messages the program could not follow. */
   | { readonly protocol: "unsure" }
+  /** TLS, HTTP/2, or HTTP/1 after an upgrade. Clients keep such connections for requests that the program cannot see. */
+  | { readonly protocol: "opaque" }
   | { readonly protocol: "other" }
 );

@@ -15,6 +15,9 @@ enum { AFTER_NUMBER = 0xff, NO_MATCH = 0xff };
 /* The length of a response that ends with its connection. */
 #define ENDLESS (~0ULL)
 
+/* The first byte of a TLS connection (RFC 8446 5.1). */
+enum { TLS_HANDSHAKE = 0x16 };
+
 enum { KEEP_ALIVE_BYTES = sizeof("keep-alive") - 1 };
 
 /* What the state machine knows of the current segment. */
@@ -61,6 +64,13 @@ static __always_inline void give_up(struct stream *stream)
 	stream->state = stream->valid ? LOST : OTHER;
 }
 
+/* The connection carries requests that the state machine cannot see. */
+static __always_inline void become_opaque(struct stream *stream)
+{
+	stream->flags = IS_OPAQUE;
+	stream->state = OTHER;
+}
+
 static __always_inline void finish_message(struct stream *stream)
 {
 	if (!(stream->flags & IS_INTERIM))
@@ -102,6 +112,8 @@ static __always_inline void read_method(struct stream *stream, __u8 byte)
 		stream->word = stream->word >> 8 | (__u64)byte << 56;
 		return;
 	}
+	if (byte == TLS_HANDSHAKE && !stream->word && !stream->valid)
+		return become_opaque(stream);
 	if (byte != ' ' || !stream->word)
 		return give_up(stream);
 	if (stream->word == WORD("HEAD") << 32)
@@ -118,7 +130,7 @@ static __always_inline void end_request_line(struct record *record)
 	__u64 heads = stream->flags & IS_HEAD ? record->heads | bit : record->heads & ~bit;
 
 	if (stream->flags & IS_CONNECT)
-		return enter(stream, OTHER);
+		return become_opaque(stream);
 	/* The bit still belongs to an earlier request. */
 	if (heads != record->heads && stream->valid - record->responses.finished >= PIPELINE_MAX)
 		return enter(stream, LOST);
@@ -152,7 +164,7 @@ static __always_inline void read_status(struct record *record, __u64 word, __u8 
 	if (!is_blank(last) && last != '\n')
 		return give_up(stream);
 	if (code == WORD("101"))
-		return enter(stream, OTHER);
+		return become_opaque(stream);
 	stream->valid++;
 	if (hundreds == '1')
 		stream->flags = IS_INTERIM | HAS_NO_BODY;
@@ -338,6 +350,8 @@ static __always_inline void read_word(const struct machine *machine, __u64 word,
 		expect_if(lower(word) == WORD("length:"), stream, LENGTH, 0, last);
 	else if (machine->is_request && state == REQUEST_VERSION && is_version(word))
 		expect(stream, REQUEST_LINE_END, 2);
+	else if (machine->is_request && state == REQUEST_VERSION && word == WORD("HTTP/2.0"))
+		become_opaque(stream);
 	else if (machine->is_request && state == REQUEST_LINE_END && is_line_end(word))
 		end_request_line(machine->record);
 	else if (!machine->is_request && state == STATUS_VERSION && is_version(word))

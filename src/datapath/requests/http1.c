@@ -36,7 +36,8 @@ int weft_http_in(struct __sk_buff *skb)
 	struct record *record =
 		sk->state == BPF_TCP_LISTEN ? early_record(&segment) : record_of(sk, segment.ports[0], segment.ports[1]);
 
-	if (record && !is_other(record) && lock(record)) {
+	/* The client's first segment is always read, because an HTTP/2 server may speak before it. */
+	if (record && (!is_other(record) || !record->requests.furthest) && lock(record)) {
 		read_segment(skb, &segment, record, 1, 0);
 		unlock(record);
 	}

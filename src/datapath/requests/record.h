@@ -49,6 +49,8 @@ enum {
 	HAS_LENGTH = 1 << 4,
 	HAS_CODING = 1 << 5,
 	IS_CHUNKED = 1 << 6,
+	/* With the state OTHER: TLS, HTTP/2, or HTTP/1 after an upgrade. */
+	IS_OPAQUE = 1 << 7,
 };
 
 /* One direction of a connection. A position is the number of bytes before it. */

@@ -14,6 +14,8 @@ const POSITION_AT = 8;
 const BEGUN_AT = 36;
 const FINISHED_AT = 44;
 const STATE_AT = 48;
+const FLAGS_AT = 52;
+const IS_OPAQUE = 1 << 7;
 /** From enum state. */
 const OTHER = 1;
 const LOST = 2;
@@ -28,6 +30,7 @@ export function decodeRecord(
   const responses = streamAt(value, RESPONSES_AT, sent);
   // The difference is negative if the task has answered after the kernel read its counters.
   const unansweredBytes = Math.max(0, (received - readU32(value, ANSWERED_AT)) | 0);
+  if (requests.isOpaque || responses.isOpaque) return { protocol: "opaque", unansweredBytes };
   if (requests.isOther || responses.isOther) return { protocol: "other", unansweredBytes };
   if (requests.isLost || responses.isLost) return { protocol: "unsure", unansweredBytes };
   // The program passes over gaps in a body. The last request is complete only when TCP has filled them.
@@ -42,6 +45,7 @@ function streamAt(value: Buffer, at: number, delivered: number) {
   const position = readU64(value, at + POSITION_AT);
   const furthest = Math.max(delivered, readU64(value, at + FURTHEST_AT));
   return {
+    isOpaque: (value.readUInt8(at + FLAGS_AT) & IS_OPAQUE) !== 0,
     isOther: state === OTHER,
     isLost: state === LOST || position < furthest,
     position,

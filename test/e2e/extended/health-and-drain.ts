@@ -179,13 +179,14 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
       await isStopped("to be stopped once its connection is done", 15_000);
     });
 
-    test("a shorter drain timeout applies to the running task and ends the wait", async () => {
+    test("new labels apply to the running task, and its drain timeout ends the wait", async () => {
       await swarm.docker("service", "scale", "--detach", "late=1");
       const [before] = await swarm.converged("late");
       const talk = `sleep 1000 | busybox nc ${swarm.manager.ip} ${LATE}`;
       const client = await swarm.client().spawn(["sh", "-c", talk]);
       await connected();
-      const label = ["--label-add", `weft.drain.timeout=${DRAIN_MS / 1_000}s`];
+      const labels = [`weft.drain.timeout=${DRAIN_MS / 1_000}s`, "weft.drain.idle=none"];
+      const label = labels.flatMap((each) => ["--label-add", each]);
       await swarm.docker("service", "update", "--detach", ...label, "late");
       assert.equal((await swarm.running("late"))[0]?.id, before?.id, "no task is replaced");
       const askedAt = performance.now();

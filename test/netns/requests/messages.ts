@@ -47,11 +47,19 @@ export const OTHER_PROTOCOLS: Readonly<Record<string, readonly Turn[]>> = {
   "a store whose commands look like requests": [asks(GET), answers("VALUE 0\r\n"), answers(OK)],
   "a server that speaks first": [answers(OK)],
   "a server that answers half a request line": [asks("GET /"), answers(OK), asks(GET.slice(5))],
-  TLS: [asks("\x16\x03\x01\x00\x02\x01\x00"), answers(OK)],
-  "HTTP/2": [asks("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), answers(OK)],
   RTSP: [asks(head("OPTIONS * RTSP/1.0")), answers(OK)],
   "a status of two digits": [asks(GET), answers(OK.replace("200", "20"))],
+};
+
+/** They carry requests that the programs cannot see. */
+export const OPAQUE_PROTOCOLS: Readonly<Record<string, readonly Turn[]>> = {
+  TLS: [asks("\x16\x03\x01\x00\x02\x01\x00"), answers(OK)],
+  "HTTP/2": [asks("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), answers(OK)],
   "a WebSocket": HANDSHAKE,
   "a WebSocket after a request": [asks(GET), answers(response("204 No Content")), ...HANDSHAKE],
   "a tunnel": [asks(head("CONNECT web:80 HTTP/1.1")), answers(response("200 OK", KEEP_ALIVE))],
+  "HTTP/2 whose server speaks first": [
+    answers("\0\0\0\x04\0\0\0\0\0"),
+    asks("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"),
+  ],
 };
