@@ -105,6 +105,7 @@ const BODIES: Readonly<Record<string, unknown>> = {
   "/swarm/join": { RemoteAddrs: ["192.168.99.100:2377"], JoinToken: "SWMTKN-1-a-b" },
   "/swarm/update": CLUSTER,
   "/swarm/unlock": { UnlockKey: "SWMKEY-1-a" },
+  "/weft/reconnect": { Manager: "192.168.99.100:2377" },
 };
 const IDS: Readonly<Record<string, readonly string[]>> = {
   nodes: [NODE_ID, "n1", "self"],
