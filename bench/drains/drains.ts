@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { DRAIN_TIMEOUT_LABEL } from "../../src/cluster/service-labels.ts";
+import { DRAIN_IDLE_LABEL, DRAIN_TIMEOUT_LABEL } from "../../src/cluster/service-labels.ts";
 import { cleanUpAtExit } from "../../src/lab/exit.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import type { Machine } from "../../src/lab/machine.ts";
@@ -33,6 +33,8 @@ const AFTER_MS = 1_000;
 /** Interval between checks of an update, and so the precision of its time. */
 const LOOK_MS = 50;
 const WAIT_MS = 120_000;
+/** Without the second label, Weft would still ask clients to close while the Engine delivers the signal. */
+const AT_ONCE = ["--label", `${DRAIN_TIMEOUT_LABEL}=0`, "--label", `${DRAIN_IDLE_LABEL}=none`];
 
 export interface Update extends Readonly<Record<Distance, Counts>> {
   /** From the command until only new tasks run. */
@@ -91,7 +93,7 @@ async function measure(stage: Stage, row: Row, port: number): Promise<RowResult>
   const command = prepareServer(row, stage.directory, stage.near.ip);
   await Promise.all([
     createService(stage, command, port, []),
-    createService(stage, command, port + 1, ["--label", `${DRAIN_TIMEOUT_LABEL}=0`]),
+    createService(stage, command, port + 1, AT_ONCE),
   ]);
   const updates = await Promise.all([load(stage, row, port), load(stage, row, port + 1)]);
   const [drained, atOnce] = await Promise.all([updates[0](), updates[1]()]);
