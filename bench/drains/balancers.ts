@@ -1,4 +1,7 @@
-/** HAProxy and nginx in front of the mesh. Both keep their connections to it, and have their default retries. */
+/**
+ * HAProxy and nginx in front of the mesh. Both keep their connections to it, and have their default retries. They close
+ * unused ones before Node.js' keep-alive timeout does, which would lose requests without any update.
+ */
 import { writeFileSync } from "node:fs";
 import type { Machine } from "../../src/lab/machine.ts";
 import type { Service } from "../../src/lab/process.ts";
@@ -34,7 +37,7 @@ listen mesh
   timeout client 60s
   timeout server 60s
   bind 127.0.0.1:${port}
-  server mesh ${host}:${port}
+  server mesh ${host}:${port} pool-purge-delay 1s
 `;
 }
 
@@ -45,7 +48,7 @@ pid /run/balancer-${port}.pid;
 events {}
 http {
   access_log off;
-  upstream mesh { server ${host}:${port}; keepalive 16; }
+  upstream mesh { server ${host}:${port}; keepalive 16; keepalive_timeout 4s; }
   server {
     listen 127.0.0.1:${port};
     location / { proxy_pass http://mesh; proxy_http_version 1.1; proxy_set_header Connection ""; }
