@@ -41,8 +41,26 @@ export const OPERATIONS: Features = {
     await n1.shows("docker config ls", /by-n2/);
     const programs = "ls -l /proc/*/exe 2>&1 | grep -c /usr/lib/weft/etcd || true";
     for (const host of [n1, n2]) await host.shows(programs, /^1$/);
+    // Without a quorum, a second etcd reads a copy of the files.
+    await n2.sh("systemctl stop weft");
+    await n1.sh("systemctl restart weft; weft backup --allow-outdated /root/alone.backup");
+    assert.match(await n1.sh("weft backup --check /root/alone.backup"), /1 config/);
+    await n2.sh("systemctl start weft");
+    await n2.shows("docker node ls --format {{.ManagerStatus}} | sort", /^Leader\nReachable$/);
     await n1.sh("docker node demote n2");
     for (const host of [n1, n2]) await host.shows(programs, /^0$/);
+  },
+
+  async "weft reconnect gives a node another address"(cluster) {
+    const { n1, n2 } = cluster;
+    const other = "192.168.99.150";
+    const address = "docker node inspect -f {{.Status.Addr}} n2";
+    await n2.sh(`ip address add ${other}/24 dev eth0; weft reconnect --advertise-addr ${other}`);
+    await n1.shows(address, /\.150$/);
+    await n2.sh(`weft reconnect --advertise-addr ${n2.ip} ${n1.ip}`);
+    await n1.shows(address, /\.101$/);
+    await n2.sh(`ip address del ${other}/24 dev eth0`);
+    await cluster.ready();
   },
 
   async "a manager with autolock needs its key after a restart"(cluster) {

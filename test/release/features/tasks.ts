@@ -57,6 +57,19 @@ export const TASKS: Features = {
     await n1.sh("docker plugin rm -f csi");
   },
 
+  async "a task with a volume waits for its node"(cluster) {
+    const { n1, n2 } = cluster;
+    const data = "--mount type=volume,source=data,target=/data --label weft.failover.after=never";
+    await cluster.create("db", `${data} ${ON_N2} ${SLEEP}`);
+    await n1.sh("docker service update -d --constraint-rm node.hostname==n2 db");
+    await n2.sh("systemctl stop docker");
+    await n1.shows("docker service ps --no-trunc db", /weft\.failover\.after=never/);
+    await n2.sh("systemctl start docker");
+    await n2.shows("docker ps --format {{.Names}}", /^db\.1\./);
+    assert.equal(await n1.sh("docker ps -q"), "");
+    await cluster.ready();
+  },
+
   async "a task reaches the cluster at Docker's socket"(cluster) {
     const socket = "--mount type=bind,src=/var/run/docker.sock,dst=/docker.sock";
     await cluster.create("proxy", `${socket} --constraint node.role==manager ${SLEEP}`);
