@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { describe, it } from "node:test";
 import { until } from "../../lab/until.ts";
-import { hearsSignal, taskProcesses, workedMsIn } from "./processes.ts";
+import { hearsSignal, taskProcesses, waitedMsIn, workedMsIn } from "./processes.ts";
 
 /** `caught` and `blocked`: masks as the kernel prints them, bit 0 for signal 1. */
 function status(caught: string, blocked = "0000000000000000", pids = "4242\t1"): string {
@@ -52,4 +52,8 @@ describe("the work of a task", () => {
     }
     assert.equal(await taskProcesses.workedMs(2 ** 30), undefined);
   });
+});
+
+it("a process's wait for the CPU is read in milliseconds, and is 0 where the kernel lacks it", () => {
+  assert.deepEqual(["40000000 1900000000 12\n", ""].map(waitedMsIn), [1_900, 0]);
 });

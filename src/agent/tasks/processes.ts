@@ -12,7 +12,7 @@ export interface TaskProcessReader {
   sockets(pid: number): Promise<TaskSockets | undefined>;
   /** The kernel's socket counts by kind. Undefined if they cannot be read. Cheap, unlike the sockets themselves. */
   counts(pid: number): Promise<string | undefined>;
-  /** Processor time of the process and its children in milliseconds. Undefined if it cannot be read. */
+  /** Time that the process and its children have used or awaited the CPU. Undefined if it cannot be read. */
   workedMs(pid: number): Promise<number | undefined>;
   /** Whether the process reacts to this signal, by default SIGTERM. A process that ignores it has to be killed. */
   hears(pid: number, signal?: string): Promise<boolean>;
@@ -53,15 +53,26 @@ const PROCESSES_MAX = 50;
 const TICK_MS = 10;
 
 async function workedMsOf(first: number): Promise<number> {
-  let sum = workedMsIn(await readFile(`/proc/${first}/stat`, "latin1"));
+  let sum = await workedMsOfOne(first);
   const left = await childrenOf(first);
   for (let looked = 1; looked < PROCESSES_MAX; looked++) {
     const pid = left.shift();
     if (pid === undefined) break;
-    sum += workedMsIn(await readFile(`/proc/${pid}/stat`, "latin1").catch(() => ""));
+    sum += await workedMsOfOne(pid).catch(() => 0);
     left.push(...(await childrenOf(pid)));
   }
   return sum;
+}
+
+/** On a busy host a program mostly waits for the CPU, so that time counts too. Not every kernel records it. */
+async function workedMsOfOne(pid: number | string): Promise<number> {
+  const schedstat = await readFile(`/proc/${pid}/schedstat`, "latin1").catch(() => "");
+  return workedMsIn(await readFile(`/proc/${pid}/stat`, "latin1")) + waitedMsIn(schedstat);
+}
+
+/** The time on a run queue: the second field of schedstat, in nanoseconds. */
+export function waitedMsIn(schedstat: string): number {
+  return Number(schedstat.split(" ")[1] ?? 0) / 1e6;
 }
 
 /** None if the process has ended, or the kernel does not list its children. */
