@@ -113,7 +113,8 @@ describe("the record of a connection", { skip: whyNot() }, () => {
     it(`names another protocol for ${name}`, async () => {
       const talk = task.connect();
       for (const turn of [...turns, asks(GET), answers(OK)]) take(talk, turn);
-      assert.equal(await task.summary(talk), name in OPAQUE_PROTOCOLS ? "opaque" : "other");
+      const known = name.includes("WebSocket") ? "upgraded" : "opaque";
+      assert.equal(await task.summary(talk), name in OPAQUE_PROTOCOLS ? known : "other");
     });
   }
 

@@ -6,12 +6,15 @@ export const IDLE_MS = 2_000;
 /** With the rule `answered`, a connection is reset after this silence. */
 export const ANSWERED_MS = 1_000;
 /**
- * Outside HTTP/1, unanswered bytes count as a request from this number on. Fewer are mostly acknowledgements, such as
- * HTTP/2's window updates and a WebSocket's pong.
+ * In TLS and HTTP/2, a client acknowledges the task's data with short messages, such as window updates. A message that
+ * is this long, or comes this late, is a request.
  */
-const REQUEST_BYTES_MIN = 100;
+const REQUEST_BYTES_MIN = 80;
+const ACKNOWLEDGEMENT_MS_MAX = 500;
 /** A transfer moves this many times more bytes in one direction than in the other. */
-const TRANSFER_RATIO = 100;
+const TRANSFER_RATIO = 25;
+/** Fewer bytes on a WebSocket are no transfer, because its notifications never end. */
+const WEBSOCKET_BYTES_MIN = 16 * 1024;
 
 export function isIdle({ receivedMs, sentMs }: ConnectionState): boolean {
   return Math.min(receivedMs, sentMs) >= IDLE_MS;
@@ -29,8 +32,11 @@ export function hasRequest(connection: ConnectionState, unansweredMs: number): b
 }
 
 function isUnanswered({ record, received, sent, receivedMs, sentMs }: ConnectionState): boolean {
-  if (record !== undefined) return record.unansweredBytes >= REQUEST_BYTES_MIN;
-  return received > 0 && (sent === 0 || receivedMs < sentMs);
+  if (record === undefined) return received > 0 && (sent === 0 || receivedMs < sentMs);
+  const { protocol, unansweredBytes } = record;
+  if (unansweredBytes === 0 || protocol === "upgraded") return false;
+  const isLate = sentMs - receivedMs > ACKNOWLEDGEMENT_MS_MAX;
+  return protocol !== "opaque" || unansweredBytes >= REQUEST_BYTES_MIN || isLate;
 }
 
 /** A number that grows when the task answers. It stands still where the kernel cannot tell. */
@@ -44,10 +50,12 @@ export function answersOf({ record, sent }: ConnectionState): number {
  * an unknown protocol, all data may be.
  */
 export function isTransfer(first: ConnectionState, connection: ConnectionState): boolean {
-  if (connection.record?.protocol === "http1" || isIdle(connection)) return false;
-  if (connection.record?.protocol !== "opaque") return true;
-  const [received, sent] = [connection.received - first.received, connection.sent - first.sent];
-  return Math.max(received, sent) > Math.min(received, sent) * TRANSFER_RATIO;
+  const protocol = connection.record?.protocol;
+  if (protocol === "http1" || isIdle(connection)) return false;
+  if (protocol !== "opaque" && protocol !== "upgraded") return true;
+  const bytes = [connection.received - first.received, connection.sent - first.sent];
+  const [less, more] = [Math.min(...bytes), Math.max(...bytes)];
+  return more > less * TRANSFER_RATIO && (protocol === "opaque" || more >= WEBSOCKET_BYTES_MIN);
 }
 
 /** Whether the task sent the last data, and the client has had it for ANSWERED_MS. */

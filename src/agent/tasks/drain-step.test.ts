@@ -58,7 +58,7 @@ const flowing = (received: number, sent: number) => (ms: number) => {
 
 describe("the stop signal", () => {
   it("comes at once beside idle connections of any protocol", () => {
-    const pong = tlsConnection({ unansweredBytes: 6, receivedMs: 5_000 });
+    const pong = tlsConnection({ unansweredBytes: 35, receivedMs: 5_000, sentMs: 5_080 });
     const unseen = tlsConnection({ record: undefined });
     assert.equal(signalMs([http([-9_000, -8_000]), () => pong, () => unseen]), 0);
   });
@@ -110,7 +110,7 @@ describe("the stop signal", () => {
   });
 
   it("waits for a download or an upload of another protocol", () => {
-    for (const transfer of [flowing(0, 1), flowing(1, 0), flowing(1, 450), flowing(450, 1)]) {
+    for (const transfer of [flowing(0, 1), flowing(1, 0), flowing(1, 80), flowing(450, 1)]) {
       assert.equal(signalMs([transfer]), 7_000 + IDLE_MS);
     }
   });
@@ -130,6 +130,28 @@ describe("the stop signal", () => {
     const unseen: Course = (ms) =>
       ms < 6_000 ? tlsConnection({ record: undefined, receivedMs: ms }) : "closed";
     assert.equal(signalMs([unseen]), 6_000);
+  });
+
+  it("waits for the answer to a short or an old request", () => {
+    const other = { protocol: "other", unansweredBytes: 9 } as const;
+    const requests = [
+      (ms: number) => tlsConnection({ unansweredBytes: 40, receivedMs: ms, sentMs: ms + 900 }),
+      (ms: number) => tlsConnection({ record: other, receivedMs: ms, sentMs: ms }),
+      (ms: number) => tlsConnection({ unansweredBytes: 150, receivedMs: ms + TIMEOUT_MS - 1_000 }),
+    ];
+    for (const request of requests) {
+      assert.equal(signalMs([(ms) => (ms < 6_000 ? request(ms) : "closed")]), 6_000);
+    }
+  });
+
+  it("waits for a WebSocket's download, and not for its messages", () => {
+    const record = { protocol: "upgraded", unansweredBytes: 200 } as const;
+    const webSocket = (received: number, sent: number) => (ms: number) => ({
+      ...flowing(received, sent)(ms),
+      record,
+    });
+    assert.equal(signalMs([webSocket(0, 1), webSocket(1, 0)]), IDLE_MS);
+    assert.equal(signalMs([webSocket(0, 50)]), 7_000 + IDLE_MS);
   });
 
   it("does not wait for a message that has had no answer for longer than the timeout", () => {

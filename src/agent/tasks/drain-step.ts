@@ -65,7 +65,7 @@ export function stepDrain(
     }
     const earlier = before.first.get(key) ?? connection;
     first.set(key, earlier);
-    const isAsked = hasRequest(connection, timeoutMs);
+    const isAsked = hasRequest(connection, timeoutMs + ageMs);
     if (isAsked) answers.set(key, answersOf(connection));
     if (isTransfer(earlier, connection)) delays.set(key, "request");
     else if (isAsked)
@@ -101,7 +101,8 @@ export function continuesSince(
   { ageMs, timeoutMs }: { readonly ageMs: number; readonly timeoutMs: number },
 ): boolean {
   if (first === undefined || connection === undefined) return true;
-  if (hasRequest(connection, timeoutMs) && answersOf(connection) === answersOf(first)) return true;
+  const isAsked = hasRequest(connection, timeoutMs + ageMs);
+  if (isAsked && answersOf(connection) === answersOf(first)) return true;
   if (connection.record?.protocol === "http1") return false;
   return ageMs < IDLE_MS ? !isIdle(connection) : isTransfer(first, connection);
 }

@@ -30,7 +30,9 @@ export type ConnectionRecord = {
     }
   /** HTTP/1 whose messages the program could not follow. */
   | { readonly protocol: "unsure" }
-  /** TLS, HTTP/2, or HTTP/1 after an upgrade. Clients keep such connections for requests that the program cannot see. */
+  /** TLS, HTTP/2 or a tunnel. Clients keep such connections for requests that the program cannot see. */
   | { readonly protocol: "opaque" }
+  /** HTTP/1 after `101 Switching Protocols`, mostly a WebSocket. */
+  | { readonly protocol: "upgraded" }
   | { readonly protocol: "other" }
 );

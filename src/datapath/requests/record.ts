@@ -30,7 +30,8 @@ export function decodeRecord(
   const responses = streamAt(value, RESPONSES_AT, sent);
   // The difference is negative if the task has answered after the kernel read its counters.
   const unansweredBytes = Math.max(0, (received - readU32(value, ANSWERED_AT)) | 0);
-  if (requests.isOpaque || responses.isOpaque) return { protocol: "opaque", unansweredBytes };
+  if (requests.isOpaque) return { protocol: "opaque", unansweredBytes };
+  if (responses.isOpaque) return { protocol: "upgraded", unansweredBytes };
   if (requests.isOther || responses.isOther) return { protocol: "other", unansweredBytes };
   if (requests.isLost || responses.isLost) return { protocol: "unsure", unansweredBytes };
   // The program passes over gaps in a body. The last request is complete only when TCP has filled them.
