@@ -26,8 +26,8 @@ export interface Row {
 const behind = (balancer: Balancer): readonly Row[] => [
   { protocol: "HTTP/1.1", balancer, server: "Node.js", stop: "graceful", promised: DISTANCES },
   { protocol: "HTTP/1.1", balancer, server: "Node.js", stop: "exits", promised: DISTANCES },
-  { protocol: "HTTP/1.1", balancer, server: "Caddy", stop: "graceful", promised: ["near"] },
-  { protocol: "HTTP/1.1", balancer, server: "Caddy", stop: "exits", promised: ["near"] },
+  { protocol: "HTTP/1.1", balancer, server: "Caddy", stop: "graceful", promised: [] },
+  { protocol: "HTTP/1.1", balancer, server: "Caddy", stop: "exits", promised: [] },
 ];
 
 /**
