@@ -53,9 +53,12 @@ export function isTransfer(first: ConnectionState, connection: ConnectionState):
   const protocol = connection.record?.protocol;
   if (protocol === "http1" || isIdle(connection)) return false;
   if (protocol !== "opaque" && protocol !== "upgraded") return true;
-  const bytes = [connection.received - first.received, connection.sent - first.sent];
-  const [less, more] = [Math.min(...bytes), Math.max(...bytes)];
-  return more > less * TRANSFER_RATIO && (protocol === "opaque" || more >= WEBSOCKET_BYTES_MIN);
+  const [received, sent] = [connection.received - first.received, connection.sent - first.sent];
+  if (protocol === "upgraded" && received + sent < WEBSOCKET_BYTES_MIN) return false;
+  // Large answers to one request after the other are no download.
+  const segments = (connection.receivedSegments - first.receivedSegments) >>> 0;
+  const hasRequests = segments > 1 && received / segments >= REQUEST_BYTES_MIN;
+  return received > sent * TRANSFER_RATIO || (sent > received * TRANSFER_RATIO && !hasRequests);
 }
 
 /** Whether the task sent the last data, and the client has had it for ANSWERED_MS. */

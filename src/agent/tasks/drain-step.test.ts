@@ -115,6 +115,22 @@ describe("the stop signal", () => {
     }
   });
 
+  it("tells large answers from a download by the size of the client's messages", () => {
+    const answered = (messageBytes: number) => (ms: number) => {
+      const count = Math.floor(Math.min(ms, 7_000) / 200);
+      const silentMs = ms - count * 200;
+      const bytes = { received: count * messageBytes, sent: count * 100_000 };
+      return tlsConnection({
+        ...bytes,
+        receivedSegments: 1 + count,
+        receivedMs: silentMs,
+        sentMs: silentMs,
+      });
+    };
+    assert.equal(signalMs([answered(200)]), IDLE_MS);
+    assert.equal(signalMs([answered(35)]), 7_000 + IDLE_MS);
+  });
+
   it("waits for data in both directions only in an unknown protocol", () => {
     const other = { protocol: "other", unansweredBytes: 0 } as const;
     for (const record of [other, undefined]) {

@@ -10,6 +10,7 @@ export function tlsConnection({
 }: Partial<ConnectionState> & { unansweredBytes?: number } = {}): ConnectionState {
   return {
     received: 500,
+    receivedSegments: 1,
     sent: 500,
     unreadBytes: 0,
     unsentBytes: 0,

@@ -3,6 +3,8 @@
 export interface ConnectionState {
   /** Bytes from the client so far. */
   readonly received: number;
+  /** The number of segments with those bytes, modulo 2^32. */
+  readonly receivedSegments: number;
   /** Bytes to the client that it has acknowledged. */
   readonly sent: number;
   /** Bytes that the task has not read. */

@@ -42,6 +42,7 @@ const LAST_DATA_SENT_AT = 44;
 const LAST_DATA_RECEIVED_AT = 52;
 const BYTES_ACKED_AT = 120;
 const BYTES_RECEIVED_AT = 128;
+const DATA_SEGMENTS_RECEIVED_AT = 152;
 
 export interface Connection extends ConnectionState {
   readonly family: number;
@@ -119,6 +120,7 @@ function connectionIn(bytes: Buffer, { at, end }: Span): Connection {
     unsentBytes: readU32(bytes, at + WQUEUE_AT),
     received,
     sent,
+    receivedSegments: info === undefined ? 0 : readU32(bytes, info.at + DATA_SEGMENTS_RECEIVED_AT),
     receivedMs: info === undefined ? 0 : readU32(bytes, info.at + LAST_DATA_RECEIVED_AT),
     sentMs: info === undefined ? 0 : readU32(bytes, info.at + LAST_DATA_SENT_AT),
     record: values.flatMap((value) => decodeRecord(value, { received, sent }) ?? [])[0],
