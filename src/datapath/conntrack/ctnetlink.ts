@@ -43,6 +43,7 @@ export const CTA_COUNTERS_PACKETS = 1;
 export const CTA_COUNTERS_BYTES = 2;
 export const CTA_PROTOINFO_TCP = 1;
 export const CTA_PROTOINFO_TCP_STATE = 1;
+export const CTA_PROTOINFO_TCP_FLAGS_REPLY = 5;
 export const CTA_PROTOINFO_SCTP = 3;
 export const CTA_PROTOINFO_SCTP_STATE = 1;
 export const CTA_PROTOINFO_SCTP_VTAG_REPLY = 3;

@@ -15,6 +15,7 @@ import {
   CTA_PROTOINFO_SCTP_STATE,
   CTA_PROTOINFO_SCTP_VTAG_REPLY,
   CTA_PROTOINFO_TCP,
+  CTA_PROTOINFO_TCP_FLAGS_REPLY,
   CTA_PROTOINFO_TCP_STATE,
   CTA_STATS_GLOBAL_ENTRIES,
   CTA_STATUS,
@@ -124,7 +125,9 @@ export function openFlowOf(protocol: MeshProtocol): DecodeFlow<Flow> {
     const protocol = find(bytes, find(bytes, tuple, CTA_TUPLE_PROTO), CTA_PROTO_NUM);
     if (uintOf(bytes, protocol) !== wanted) return [];
     const info = find(bytes, flow, CTA_PROTOINFO);
-    const state = find(bytes, find(bytes, info, CTA_PROTOINFO_TCP), CTA_PROTOINFO_TCP_STATE);
+    const tcp = find(bytes, info, CTA_PROTOINFO_TCP);
+    if (isClosedByTask(bytes, tcp)) return [];
+    const state = find(bytes, tcp, CTA_PROTOINFO_TCP_STATE);
     if (state !== undefined) {
       const found = {
         state: uintOf(bytes, state),
@@ -157,6 +160,16 @@ export function openFlowOf(protocol: MeshProtocol): DecodeFlow<Flow> {
   };
 }
 
+/** Whether the task has sent the first FIN, and the client has acknowledged all data and that FIN. */
+function isClosedByTask(bytes: Buffer, tcp: Span | undefined): boolean {
+  const flags = find(bytes, tcp, CTA_PROTOINFO_TCP_FLAGS_REPLY);
+  if (flags === undefined) return false;
+  return (bytes.readUInt8(flags.at) & (CLOSE_INIT | DATA_UNACKNOWLEDGED)) === CLOSE_INIT;
+}
+
+/** IP_CT_TCP_FLAG_… of linux/netfilter/nf_conntrack_tcp.h. */
+const CLOSE_INIT = 0x04;
+const DATA_UNACKNOWLEDGED = 0x10;
 /** Of enum tcp_conntrack. */
 const SYN_RECV = 2;
 /** ESTABLISHED, FIN_WAIT, CLOSE_WAIT and LAST_ACK. */

@@ -16,6 +16,7 @@ const WEB = 8080;
 const IGNORES_SIGNAL = 8081;
 const LATE = 9000;
 const KEPT = 8082;
+const IDLE = 8083;
 /** Far longer than a stop without clients, also on a busy machine. */
 const KEPT_GRACE_MS = 90_000;
 /** The default time limit of a stop. */
@@ -140,6 +141,31 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
     const { failed, errors } = load.progress();
     assert.equal(failed, 0, JSON.stringify(errors));
     await swarm.remove("kept");
+  });
+
+  test("an idle connection to a stopping task ends with a FIN, and is not reset", async () => {
+    await swarm.create("idle", "--publish", `${IDLE}:80`, "nginx");
+    await swarm.answering(IDLE);
+    const client = swarm.client();
+    const request = "GET / HTTP/1.1\\r\\nHost: idle\\r\\n\\r\\n";
+    const talks = await Promise.all(
+      swarm.hosts.map(({ ip }) => {
+        const talk = `exec 3<>/dev/tcp/${ip}/${IDLE}; printf '${request}' >&3; cat <&3; sleep 1000`;
+        return client.spawn(["bash", "-c", talk]);
+      }),
+    );
+    await until(() => talks.every((talk) => talk.output().includes("200 OK")), {
+      what: "the answers",
+    });
+    await swarm.docker("service", "scale", "--detach", "idle=0");
+    for (const host of swarm.hosts) {
+      const flows = ["conntrack", "-L", "-p", "tcp", "--dport", `${IDLE}`];
+      await until(async () => (await host.execOk(flows)) === "", { what: "the flows' removal" });
+    }
+    await swarm.remove("idle");
+    const closed = await client.execOk(["ss", "-Htn", "state", "close-wait", `dport = :${IDLE}`]);
+    await Promise.all(talks.map((talk) => talk.end("SIGKILL")));
+    assert.equal(closed.split("\n").filter(Boolean).length, swarm.hosts.length);
   });
 
   describe("a service of long connections", { concurrency: 1 }, () => {
