@@ -6,6 +6,7 @@ import {
   type HoldFacts,
   type Holds,
   heldTasks,
+  LAST_TASK_MS_MAX,
   nextHoldDeadline,
   overdueTasks,
   planHolds,
@@ -16,7 +17,15 @@ const T2 = "t2" as TaskID;
 const NONE: Holds = new Map();
 
 function facts(init: Partial<HoldFacts>): HoldFacts {
-  return { stopping: [T1], revision: 10, applied: [9, 9], expectedUntil: 0, now: 1_000, ...init };
+  return {
+    stopping: [T1],
+    isLast: () => false,
+    revision: 10,
+    applied: [9, 9],
+    expectedUntil: 0,
+    now: 1_000,
+    ...init,
+  };
 }
 
 test("a task is held until every live session has confirmed a mesh without it", () => {
@@ -61,6 +70,16 @@ test("a node that is likely to return is waited for, and asked again when it doe
   assert.equal(heldTasks(one).size, 1);
   const late = planHolds(one, facts({ applied: [10], expectedUntil: 3_000, now: 3_000 }));
   assert.equal(heldTasks(late).size, 0);
+});
+
+test("a service's last task waits less long for a node without a session, because its clients wait too", () => {
+  const isLast = (taskID: TaskID) => taskID === T1;
+  const away = facts({ stopping: [T1, T2], isLast, applied: [10], expectedUntil: 15_000 });
+  const first = planHolds(NONE, away);
+  const now = away.now + LAST_TASK_MS_MAX;
+  assert.equal(nextHoldDeadline(first, away), now);
+  assert.deepEqual([...heldTasks(planHolds(first, { ...away, now }))], [T2]);
+  assert.deepEqual([...heldTasks(planHolds(first, { ...away, now, applied: [9] }))], [T1, T2]);
 });
 
 test("a task that was released is not called back by a new session", () => {

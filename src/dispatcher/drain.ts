@@ -16,11 +16,19 @@ export const HOLD_MS_MAX = 15_000;
  */
 export const REJOIN_MS_MAX = 5_000;
 
+/**
+ * A service's last task waits this long for nodes without a session. The other nodes hold its clients meanwhile, and
+ * refuse them after 15 s without a successor.
+ */
+export const LAST_TASK_MS_MAX = 8_000;
+
 export interface Hold {
   /** The first endpoint revision without the task among the live endpoints. */
   readonly revision: number;
   /** Monotonic milliseconds. */
   readonly until: number;
+  /** The end of the wait for nodes without a session. */
+  readonly absentUntil: number;
   /** A released task stays released: a node that connects later must not call it back. */
   readonly released: boolean;
 }
@@ -30,6 +38,8 @@ export type Holds = ReadonlyMap<TaskID, Hold>;
 export interface HoldFacts {
   /** Tasks with connections that must stop, or are unhealthy. Holds of other tasks are dropped. */
   readonly stopping: Iterable<TaskID>;
+  /** Whether no other task serves the clients of this one. */
+  readonly isLast: (taskID: TaskID) => boolean;
   /** The mesh's present revision, in which none of `stopping` is live. */
   readonly revision: number;
   /** The confirmed revision of each session. */
@@ -40,15 +50,18 @@ export interface HoldFacts {
 }
 
 export function planHolds(before: Holds, facts: HoldFacts): Holds {
-  const confirmed = facts.now < facts.expectedUntil ? 0 : Math.min(...facts.applied);
+  const confirmed = Math.min(...facts.applied);
   const after = new Map<TaskID, Hold>();
   for (const taskID of facts.stopping) {
     const hold = before.get(taskID) ?? {
       revision: facts.revision,
       until: facts.now + HOLD_MS_MAX,
+      absentUntil: facts.now + (facts.isLast(taskID) ? LAST_TASK_MS_MAX : HOLD_MS_MAX),
       released: false,
     };
-    const released = hold.released || confirmed >= hold.revision || facts.now >= hold.until;
+    const isExpecting = facts.now < Math.min(facts.expectedUntil, hold.absentUntil);
+    const isConfirmed = !isExpecting && confirmed >= hold.revision;
+    const released = hold.released || isConfirmed || facts.now >= hold.until;
     after.set(taskID, { ...hold, released });
   }
   return after;
@@ -69,9 +82,13 @@ export function nextHoldDeadline(
   holds: Holds,
   { now, expectedUntil }: Pick<HoldFacts, "now" | "expectedUntil">,
 ): number | undefined {
-  const deadlines = [...holds.values()].filter((hold) => !hold.released).map(({ until }) => until);
-  if (deadlines.length === 0) return undefined;
-  return Math.min(...deadlines, ...(now < expectedUntil ? [expectedUntil] : []));
+  const deadlines = [...holds.values()]
+    .filter((hold) => !hold.released)
+    .map(({ until, absentUntil }) => {
+      const absentEnd = Math.min(expectedUntil, absentUntil);
+      return now < absentEnd ? absentEnd : until;
+    });
+  return deadlines.length === 0 ? undefined : Math.min(...deadlines);
 }
 
 /** Tasks whose hold has reached its limit. */

@@ -196,6 +196,7 @@ export class NodeUpdates {
     const { sessions } = this.#components;
     const { held, released } = this.#holds.update({
       stopping: this.#stopping,
+      isLast: (taskID) => snapshot.get("task", taskID)?.status.renewed === true,
       revision: this.#mesh.revision,
       applied: [...sessions.values()].map(({ confirmed }) => confirmed),
       expectedUntil: this.#expectedUntil(),

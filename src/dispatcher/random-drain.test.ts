@@ -100,6 +100,7 @@ class Kernels {
     this.#mesh = updateMesh(this.#mesh, snapshot, { ...NO_EVIDENCE, last }, "all");
     this.holds = planHolds(this.holds, {
       stopping: stoppingEndpoints(snapshot, this.#mesh),
+      isLast: () => false,
       revision: this.#mesh.revision,
       applied: here.map(({ id }) => this.#applied.get(id)?.revision ?? 0),
       expectedUntil: 0,
