@@ -27,7 +27,7 @@ export interface BackupInit {
   readonly dataDir: string;
   readonly manager: Pick<
     ManagerRole,
-    "store" | "isOpen" | "isReplaced" | "replicated" | "readAlone"
+    "store" | "isOpen" | "isReplaced" | "replicated" | "readAlone" | "diskProblem"
   >;
   readonly state: NodeState;
   readonly clock: Clock;
@@ -38,7 +38,10 @@ export async function sendBackup(init: BackupInit, request: BackupRequest): Prom
   const { dataDir, manager, clock } = init;
   const createdAt = new Date(clock.now()).toISOString();
   const isCurrent = await isConfirmed(init);
-  if (!isCurrent && !request.allowsOutdated) throw new UnavailableError(OUTDATED);
+  if (!isCurrent && !request.allowsOutdated) {
+    const cause = manager.diskProblem === "" ? "" : `. A likely cause: ${manager.diskProblem}`;
+    throw new UnavailableError(`${OUTDATED}${cause}`);
+  }
   const parent = backupDirectory(dataDir);
   let directory: string | undefined;
   try {
