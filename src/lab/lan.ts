@@ -4,6 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { InvalidParameterError } from "../base/errors.ts";
+import { Serial } from "../base/serial.ts";
 import { Namespaces } from "./namespaces.ts";
 import { run, runOk } from "./process.ts";
 
@@ -43,6 +44,7 @@ export class Lan {
   /** Whether machines have IPv6 addresses. */
   readonly ipv6: boolean;
   readonly #network: Namespaces;
+  readonly #lossChanges = new Serial();
   readonly #losses = new Map<string, Loss>();
 
   private constructor(network: Namespaces, ipv6: boolean) {
@@ -145,7 +147,9 @@ export class Lan {
       "}",
       "}",
     ];
-    await runOk(this.enter(["nft", "-f", "-"]), { stdin: ruleset.join("\n") });
+    // Of two changes at once, the older rules could otherwise be applied last.
+    const stdin = ruleset.join("\n");
+    await this.#lossChanges.run(() => runOk(this.enter(["nft", "-f", "-"]), { stdin }));
   }
 
   async #ip(commands: readonly string[]): Promise<void> {
