@@ -161,7 +161,7 @@ test("a rotation does not wait for a removed node, whose old certificate is refu
   assert.equal(stranger.mesh, undefined);
   // The node still trusts its manager, which presents the old root's signature.
   await eventually("the reason", () =>
-    /root was exchanged/.test(stranger.session.certificateProblem),
+    /has replaced its root without this node/.test(stranger.session.certificateProblem),
   );
 });
 
