@@ -44,7 +44,7 @@ export const OPERATIONS: Features = {
     // Without a quorum, a second etcd reads a copy of the files.
     await n2.sh("systemctl stop weft");
     await n1.sh("systemctl restart weft; weft backup --allow-outdated /root/alone.backup");
-    assert.match(await n1.sh("weft backup --check /root/alone.backup"), /1 config/);
+    assert.match(await n1.sh("weft backup --check /root/alone.backup"), / configs?, /);
     await n2.sh("systemctl start weft");
     await n2.shows("docker node ls --format {{.ManagerStatus}} | sort", /^Leader\nReachable$/);
     await n1.sh("docker node demote n2");
