@@ -38,7 +38,7 @@ export async function erasePlainValues(init: EraseInit): Promise<void> {
   await eraseInLog(init);
   if (!(await hasPlainValues(dataDir, signal))) return;
   // A compaction is the last resort, because managers that are behind have to read the whole store after it.
-  await client.compact(header?.revision ?? 0n, signal).catch(ignoreCompacted);
+  await client.compact(header?.revision ?? 0n, signal);
   await client.defragment(signal);
   if (await hasPlainValues(dataDir, signal)) {
     throw new SystemError(`${dataDir} still has values that are not encrypted`);
@@ -79,8 +79,4 @@ async function eraseInLog(init: EraseInit): Promise<void> {
 async function writeNothing(client: EtcdClient, bytes: number): Promise<void> {
   const key = bytesOf("x".repeat(bytes));
   await client.txn({ success: [{ request: { case: "requestDeleteRange", value: { key } } }] });
-}
-
-function ignoreCompacted(error: unknown): void {
-  if (!(error instanceof Error && error.message.includes("has been compacted"))) throw error;
 }

@@ -6,6 +6,7 @@ import {
   type ServiceError,
   status,
 } from "@grpc/grpc-js";
+import { messageOf } from "../base/errors.ts";
 import { RpcClient } from "../protocol/rpc.ts";
 import {
   AlarmRequest_AlarmAction,
@@ -81,7 +82,12 @@ export class EtcdClient {
   /** Deletes the history of all members up to this etcd revision. Resolves when this member has done so. */
   async compact(revision: bigint, signal?: AbortSignal): Promise<void> {
     const request = create(CompactionRequestSchema, { revision, physical: true });
-    await this.#rpc.unary(KV.method.compact, request, { deadlineMs: UPKEEP_MS, signal });
+    try {
+      await this.#rpc.unary(KV.method.compact, request, { deadlineMs: UPKEEP_MS, signal });
+    } catch (error) {
+      // An earlier compaction has deleted this history already.
+      if (!messageOf(error).includes("has been compacted")) throw error;
+    }
   }
 
   /** Writes this member's database to a new file, without its free pages. Its reads and writes wait meanwhile. */

@@ -119,7 +119,7 @@ export class Quota implements Startable {
     const { signal } = this.#stopped;
     // A large file with much room in it keeps its history.
     if (this.#hasAlarm || before.dbSizeInUse >= this.#quotaBytes) {
-      await client.compact(before.header?.revision ?? 0n, signal).catch(ignoreCompacted);
+      await client.compact(before.header?.revision ?? 0n, signal);
     }
     const compacted = await client.status();
     const [fileBytes, usedBytes] = [Number(compacted.dbSize), Number(compacted.dbSizeInUse)];
@@ -140,8 +140,4 @@ export class Quota implements Startable {
     if (this.#isFull) log.warn(this.#fullWarning.problem);
     else log.info("the cluster's state has room in etcd again");
   }
-}
-
-function ignoreCompacted(error: unknown): void {
-  if (!messageOf(error).includes("has been compacted")) throw error;
 }
