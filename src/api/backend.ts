@@ -48,7 +48,7 @@ export interface LocalNodeStatus {
   readonly error: string;
   readonly warnings?: readonly ManagerWarning[];
   readonly outdated?: Outdated | undefined;
-  /** Says that a manager's disk is nearly full, with the fix. Empty or absent if it has room. */
+  /** The warning about a manager's nearly full disk, with the fix. Empty or absent if it has room. */
   readonly diskProblem?: string | undefined;
   readonly remoteManagers: readonly { readonly nodeID: string; readonly addr: string }[];
 }
