@@ -7,11 +7,11 @@ import { mkdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { build } from "esbuild";
 import { VERSION } from "../src/base/version.ts";
-import { loadCommands } from "../src/cli/commands.ts";
-import { COMPLETIONS } from "../src/cli/completion.ts";
-import { commitOf } from "../src/cli/git-commit.ts";
-import { manPage } from "../src/cli/man-page.ts";
-import { keeperVersion } from "../src/keeper/keeper-version.ts";
+import { loadCommands } from "../src/commands/cli/commands.ts";
+import { commitOf } from "../src/commands/cli/git-commit.ts";
+import { COMPLETIONS } from "../src/commands/cli/help/completion.ts";
+import { manPage } from "../src/commands/cli/help/man-page.ts";
+import { keeperVersion } from "../src/node/keeper/keeper-version.ts";
 import { bundledLicenses } from "./bundled-licenses.ts";
 
 const root = resolve(import.meta.dirname, "..");
@@ -20,8 +20,8 @@ const program = join(directory, "cli/main.js");
 
 const { metafile } = await build({
   absWorkingDir: root,
-  entryPoints: ["src/cli/main.ts"],
-  // As deep as src/cli, which keeps paths relative to import.meta.url valid.
+  entryPoints: ["src/commands/cli/main.ts"],
+  // As deep as src/base, whose installation.ts finds the package relative to import.meta.url.
   outdir: join(directory, "cli"),
   // Parts of earlier builds stay in dist/: a running daemon may still load them.
   chunkNames: "[name]-[hash]",
@@ -42,19 +42,21 @@ const { metafile } = await build({
   logLevel: "warning",
 });
 if (keeperVersion(readFileSync(program, "utf8")) === VERSION)
-  throw new Error(`${program} does not name the keeper's part: see src/keeper/keeper-version.ts`);
+  throw new Error(
+    `${program} does not name the keeper's part: see src/node/keeper/keeper-version.ts`,
+  );
 
 // The page of `weft ui`, for browsers.
 const { metafile: pageMetafile } = await build({
   absWorkingDir: root,
-  entryPoints: ["src/ui/page/page.tsx", "src/ui/page/page.html"],
+  entryPoints: ["src/commands/ui/page/page.tsx", "src/commands/ui/page/page.html"],
   outdir: join(directory, "ui"),
   bundle: true,
   minify: true,
   format: "esm",
   target: "es2022",
   loader: { ".html": "copy" },
-  tsconfig: join(root, "src/ui/page/tsconfig.json"),
+  tsconfig: join(root, "src/commands/ui/page/tsconfig.json"),
   metafile: true,
   logLevel: "warning",
 });

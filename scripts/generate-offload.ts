@@ -6,8 +6,8 @@ import { writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import { pathToFileURL } from "node:url";
 import { gzipSync } from "node:zlib";
-import { compile, PROGRAMS } from "../src/datapath/offload/testing/compile.ts";
-import { sourceDigest } from "../src/datapath/offload/testing/source-digest.ts";
+import { compile, PROGRAMS } from "../src/node/datapath/offload/testing/compile.ts";
+import { sourceDigest } from "../src/node/datapath/offload/testing/source-digest.ts";
 
 for (const { source, module } of PROGRAMS) {
   const digest = sourceDigest(pathToFileURL(source));

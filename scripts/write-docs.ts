@@ -1,8 +1,8 @@
 /** Writes the pages of docs/ that are generated from code. `npm run docs`. */
 import { writeFileSync } from "node:fs";
-import { routesDocument } from "../src/api/routes-document.ts";
-import { loadCommands } from "../src/cli/commands.ts";
-import { configurationDocument } from "../src/cli/configuration-document.ts";
+import { loadCommands } from "../src/commands/cli/commands.ts";
+import { configurationDocument } from "../src/commands/cli/help/configuration-document.ts";
+import { routesDocument } from "../src/daemon/api/routes-document.ts";
 
 const pages = {
   "API.md": routesDocument(),

@@ -196,7 +196,7 @@ function poolOf(name: PoolName): Pool {
 function moduleFiles(files: readonly string[]): readonly string[] {
   mkdirSync(MODULE_FILES, { recursive: true });
   const together = files.filter((file) => !ALONE.includes(file)).sort();
-  const byModule = Map.groupBy(together, (file) => /^(?:src\/)?([^/]+)\//.exec(file)?.[1] ?? "");
+  const byModule = Map.groupBy(together, (file) => moduleOf(file));
   const made = [...byModule].map(([room, tests]) => {
     const file = join(MODULE_FILES, `${room}.test.ts`);
     const lines = [RANDOM_VALUES, ...tests].map(
@@ -206,6 +206,11 @@ function moduleFiles(files: readonly string[]): readonly string[] {
     return file;
   });
   return [...made, ...files.filter((file) => ALONE.includes(file))];
+}
+
+/** A module is a folder in one of the groups of src/, or else a folder of src/ or of the repository. */
+function moduleOf(file: string): string {
+  return /^(?:src\/(?:(?:shared|manager|node|commands)\/|daemon\/(?=api\/))?)?([^/]+)\//.exec(file)?.[1] ?? "";
 }
 
 function lanes(count: number, run: () => Promise<void>): readonly Promise<void>[] {

@@ -3,16 +3,16 @@ import { setImmediate } from "node:timers/promises";
 import { systemClock } from "../../src/base/clock.ts";
 import type { SecretID } from "../../src/base/ids.ts";
 import { silentLogger } from "../../src/base/logger.ts";
-import type { PortConfig } from "../../src/cluster/objects.ts";
-import { createMemoryStore } from "../../src/cluster/open-store.ts";
+import { startControlLoops } from "../../src/manager/orchestrator/control-loops.ts";
+import { createMemoryStore } from "../../src/manager/store/open-store.ts";
+import type { PortConfig } from "../../src/shared/cluster/objects.ts";
 import {
   makeCluster,
   makeNetwork,
   makeNode,
   makeOverlay,
   makeService,
-} from "../../src/cluster/testing/factories.ts";
-import { startControlLoops } from "../../src/orchestrator/control-loops.ts";
+} from "../../src/shared/cluster/testing/factories.ts";
 
 export interface ClusterSize {
   readonly nodes: number;

@@ -1,10 +1,10 @@
 /** The part "lists": the time of `service ls` and `service ps` in a large cluster. */
-import { ask } from "../../src/api/testing/fake-engine-api.ts";
-import { FakeBackend, NODE_ID } from "../../src/api/testing/fake-manager.ts";
-import { LoopbackApi } from "../../src/api/testing/loopback-api.ts";
-import { makePort, makeService, makeTask } from "../../src/cluster/testing/factories.ts";
+import { ask } from "../../src/daemon/api/testing/fake-engine-api.ts";
+import { FakeBackend, NODE_ID } from "../../src/daemon/api/testing/fake-manager.ts";
+import { LoopbackApi } from "../../src/daemon/api/testing/loopback-api.ts";
 import { runOk } from "../../src/lab/process.ts";
 import { timed } from "../../src/lab/timed.ts";
+import { makePort, makeService, makeTask } from "../../src/shared/cluster/testing/factories.ts";
 import type { Progress } from "../progress.ts";
 import { type Summary, summarize } from "../stats.ts";
 

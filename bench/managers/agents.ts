@@ -3,14 +3,14 @@
  * run as soon as they are assigned. Prints the time of each assignment of a probe's task, and a line of totals each second.
  */
 import { join } from "node:path";
-import { AgentSession } from "../../src/agent/session/agent-session.ts";
 import { systemClock } from "../../src/base/clock.ts";
 import { silentLogger } from "../../src/base/logger.ts";
-import { Meters } from "../../src/base/meters.ts";
+import { Meters } from "../../src/base/metrics/meters.ts";
 import { systemRandom } from "../../src/base/random.ts";
-import { joinCluster } from "../../src/ca/join.ts";
-import { describeHost } from "../../src/node/testing/loopback-cluster.ts";
-import type { SessionHandler, TaskAssignment } from "../../src/protocol/assignment.ts";
+import { describeHost } from "../../src/daemon/testing/loopback-cluster.ts";
+import { AgentSession } from "../../src/node/agent/session/agent-session.ts";
+import { joinCluster } from "../../src/shared/certificates/join.ts";
+import type { SessionHandler, TaskAssignment } from "../../src/shared/protocol/assignment.ts";
 import { PROBE } from "./lines.ts";
 
 const JOINS_AT_A_TIME = 8;

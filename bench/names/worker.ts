@@ -6,10 +6,10 @@ import { createInterface } from "node:readline";
 import { systemClock } from "../../src/base/clock.ts";
 import { silentLogger } from "../../src/base/logger.ts";
 import { systemRandom } from "../../src/base/random.ts";
-import type { NameGroup } from "../../src/keeper/dns/name-sets.ts";
-import { NameStore } from "../../src/keeper/dns/name-store.ts";
-import { ZoneServers } from "../../src/keeper/dns/zone-servers.ts";
 import { timed } from "../../src/lab/timed.ts";
+import type { NameGroup } from "../../src/node/keeper/dns/name-sets.ts";
+import { NameStore } from "../../src/node/keeper/dns/name-store.ts";
+import { ZoneServers } from "../../src/node/keeper/dns/zone-servers.ts";
 
 export interface NamesPlan {
   readonly services: number;

@@ -1,10 +1,11 @@
 /**
  * The part "networks": the cost of many overlay networks on a node, and whether they slow down a change of one.
  */
-import { bridgeCommands, bridgeName, portCommands } from "../../src/base/overlay-links.ts";
+
 import { LabError } from "../../src/lab/errors.ts";
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
+import { bridgeCommands, bridgeName, portCommands } from "../../src/shared/mesh/overlay-links.ts";
 import type { Progress } from "../progress.ts";
 import { type Summary, summarize } from "../stats.ts";
 import { type LocalContainer, localContainer } from "./view.ts";

@@ -3,9 +3,9 @@
  * elsewhere.
  */
 
-import { macOf } from "../../src/base/overlay-links.ts";
-import type { MeshView } from "../../src/datapath/mesh-view.ts";
-import type { MeshEndpoint, OverlayNetwork } from "../../src/mesh/mesh.ts";
+import type { MeshView } from "../../src/node/datapath/desired/mesh-view.ts";
+import type { MeshEndpoint, OverlayNetwork } from "../../src/shared/mesh/mesh.ts";
+import { macOf } from "../../src/shared/mesh/overlay-links.ts";
 import { scaleView } from "../scale/view.ts";
 
 export const ENDPOINTS_PER_NETWORK = 10;

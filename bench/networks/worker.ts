@@ -3,8 +3,8 @@
  * one endpoint of one of them repeatedly, and prints the times.
  */
 import { systemClock } from "../../src/base/clock.ts";
-import { Datapath } from "../../src/datapath/datapath.ts";
 import { timed } from "../../src/lab/timed.ts";
+import { Datapath } from "../../src/node/datapath/datapath.ts";
 import { openHostKernel } from "../host-kernel.ts";
 import { type NetworksInit, networksView, withDrainingIn } from "./view.ts";
 

@@ -3,13 +3,13 @@
  * service's.
  */
 
-import { type MeshView } from "../../src/datapath/mesh-view.ts";
+import { type MeshView } from "../../src/node/datapath/desired/mesh-view.ts";
 import {
   type MeshEndpoint,
   type MeshNode,
   type MeshService,
   portKey,
-} from "../../src/mesh/mesh.ts";
+} from "../../src/shared/mesh/mesh.ts";
 
 export const ENDPOINTS_PER_SERVICE = 10;
 /** The host's end of the last service's tasks. */

@@ -4,8 +4,8 @@
  * then measures the start of another process on that kernel.
  */
 import { readFileSync } from "node:fs";
-import { Datapath } from "../../src/datapath/datapath.ts";
 import { timed } from "../../src/lab/timed.ts";
+import { Datapath } from "../../src/node/datapath/datapath.ts";
 import { openHostKernel } from "../host-kernel.ts";
 import { type ScaleInit, scaleView, withDraining } from "./view.ts";
 

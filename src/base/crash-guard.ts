@@ -6,7 +6,7 @@ import { randomUUID } from "node:crypto";
 import { mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { SystemError } from "./errors.ts";
-import { isAlive, markOf, readMark } from "./process-mark.ts";
+import { isAlive, markOf, readMark } from "./process/process-mark.ts";
 
 /** On a file system in memory: a reboot forgets the crashes. */
 const MARKS_DIRECTORY = "/run/weft/native-calls";

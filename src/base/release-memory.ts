@@ -1,6 +1,6 @@
 /** Returns the memory that an idle process does not need to the kernel: its code, and the free pages of its heap. */
 import { readFileSync } from "node:fs";
-import koffi from "./koffi.ts";
+import koffi from "../kernel/system/koffi.ts";
 
 /** From sys/mman.h. */
 const MADV_DONTNEED = 4;

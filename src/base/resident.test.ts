@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
+import koffi from "../kernel/system/koffi.ts";
 import { FakeClock } from "./clock.ts";
-import koffi from "./koffi.ts";
 import { releaseMemory, unchangedIn } from "./release-memory.ts";
 import { ResidentCode } from "./resident.ts";
 

@@ -1,7 +1,7 @@
 /** A load's DNS queries over UDP. A query without an answer is repeated, as resolvers do. */
 import { createSocket, type Socket } from "node:dgram";
-import { hostOf } from "../base/host-port.ts";
-import { isOfIPv6 } from "../base/ip-address.ts";
+import { hostOf } from "../base/net/host-port.ts";
+import { isOfIPv6 } from "../base/net/ip-address.ts";
 import { decodeRecords, encodeQuestion } from "./dns-worker.ts";
 import { type Asking, failedWith, type LoadPlan, type Outcome } from "./load-plan.ts";
 

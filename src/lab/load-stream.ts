@@ -4,7 +4,7 @@
  */
 import { createHash, randomBytes } from "node:crypto";
 import { connect, type Socket } from "node:net";
-import { hostOf } from "../base/host-port.ts";
+import { hostOf } from "../base/net/host-port.ts";
 import { type Asking, failedWith, type LoadPlan, type Outcome } from "./load-plan.ts";
 
 const CHUNK_BYTES = 2_048;

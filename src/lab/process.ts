@@ -9,7 +9,7 @@ import { dirname } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { systemClock, within } from "../base/clock.ts";
 import { messageOf } from "../base/errors.ts";
-import { ProgramKilledError, runProgram } from "../base/program.ts";
+import { ProgramKilledError, runProgram } from "../base/process/program.ts";
 import { CommandError, LabError } from "./errors.ts";
 import { PATIENCE } from "./patience.ts";
 import { until } from "./until.ts";

@@ -15,8 +15,8 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { type Lock, lockFile } from "../base/disk/lock.ts";
 import { ConflictError, InvalidParameterError } from "../base/errors.ts";
-import { type Lock, lockFile } from "../base/lock.ts";
 import { REPOSITORY } from "./directories.ts";
 import { type RunOptions, run, runOk } from "./process.ts";
 import { traced } from "./trace.ts";

@@ -1,6 +1,6 @@
 /** Compiles filters of system calls with libseccomp, for this machine's architecture. */
 import { closeSync, openSync } from "node:fs";
-import koffi from "../base/koffi.ts";
+import koffi from "../kernel/system/koffi.ts";
 import { LabError } from "./errors.ts";
 
 /** The call fails with the errno if all conditions hold. */

@@ -5,7 +5,7 @@
 import { readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { messageOf } from "../base/errors.ts";
-import { isAlive, type ProcessMark, readMark } from "../base/process-mark.ts";
+import { isAlive, type ProcessMark, readMark } from "../base/process/process-mark.ts";
 import { labsWithCgroups, removeCgroups } from "./cgroup.ts";
 import { ALL_ROOTS, HOLDER_FILE, ownerOf, RUN_ROOT } from "./directories.ts";
 import { untilBlocking } from "./until.ts";

@@ -1,11 +1,11 @@
 /** A part of 'make chaos': it writes more than etcd keeps for a member that is away. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Store } from "../../src/cluster/store.ts";
-import { makeNode } from "../../src/cluster/testing/factories.ts";
-import { growCluster, type TestManager } from "../../src/etcd/testing/test-manager.ts";
-import { missingEtcd, withDirectory } from "../../src/etcd/testing/with-etcd.ts";
 import { until } from "../../src/lab/until.ts";
+import { growCluster, type TestManager } from "../../src/manager/etcd/testing/test-manager.ts";
+import { missingEtcd, withDirectory } from "../../src/manager/etcd/testing/with-etcd.ts";
+import type { Store } from "../../src/manager/store/store.ts";
+import { makeNode } from "../../src/shared/cluster/testing/factories.ts";
 
 test(
   "a manager that returns after days, when the others no longer have what it missed, gets all of it",

@@ -1,7 +1,7 @@
 /** Flags of Docker's newest CLI that need a newer Engine than the recorded one. A fake Engine reports the version. */
 import assert from "node:assert/strict";
 import { beforeEach, describe, it } from "node:test";
-import { testApi } from "../../src/api/testing/test-api.ts";
+import { testApi } from "../../src/daemon/api/testing/test-api.ts";
 import { NEWEST_CLI, newestCliUnavailable } from "../../src/lab/docker-clis.ts";
 import { runOk } from "../../src/lab/process.ts";
 

@@ -5,12 +5,12 @@ import { systemClock } from "../../src/base/clock.ts";
 import { UnavailableError } from "../../src/base/errors.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
-import { DockerRuntime } from "../../src/runtime/docker/docker-runtime.ts";
-import type { ContainerConfig } from "../../src/runtime/runtime.ts";
+import { DockerRuntime } from "../../src/node/runtime/docker/docker-runtime.ts";
+import type { ContainerConfig } from "../../src/node/runtime/runtime.ts";
 import {
   type ContractProgram,
   runtimeContract,
-} from "../../src/runtime/testing/runtime-contract.ts";
+} from "../../src/node/runtime/testing/runtime-contract.ts";
 
 const SECOND = 1_000_000_000;
 const SCRIPTS: Record<Exclude<ContractProgram, "missing">, string> = {

@@ -5,13 +5,13 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { KEEPER_SOCKET } from "../../src/keeper/protocol.ts";
 import { REPOSITORY } from "../../src/lab/directories.ts";
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
 import { underUnit } from "../../src/lab/under-unit.ts";
 import { until } from "../../src/lab/until.ts";
+import { KEEPER_SOCKET } from "../../src/node/keeper/protocol.ts";
 import { Swarm } from "../support/swarm.ts";
 import { encryptedIngress, encryptedNetwork } from "./encrypted-networks.ts";
 import { networksOfTheHosts } from "./host-networks.ts";

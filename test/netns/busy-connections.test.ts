@@ -5,7 +5,7 @@ import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { followRequests } from "../../src/datapath/requests/task-programs.ts";
+import { followRequests } from "../../src/node/datapath/requests/task-programs.ts";
 import { offloadCommand } from "../support/link-offload.ts";
 import { whyNot } from "./datapath/lab.ts";
 import { ip } from "./datapath/linked-pair.ts";
@@ -31,7 +31,7 @@ import { talkAtRandom } from "./requests/random-talk.ts";
 import { RawClient } from "./requests/raw-client.ts";
 import { sendfile } from "./requests/socket-calls.ts";
 
-const PROGRAMS = new URL("../../src/datapath/requests/task-programs.ts", import.meta.url);
+const PROGRAMS = new URL("../../src/node/datapath/requests/task-programs.ts", import.meta.url);
 const VALUE_AT = OK.indexOf("keep-alive");
 const COOKIE = `Set-Cookie: ${"c".repeat(5_000)}`;
 const UPLOAD = request("POST", "Content-Length: 2", "Expect: 100-continue");

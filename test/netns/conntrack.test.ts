@@ -2,12 +2,13 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { describe, it } from "node:test";
-import type { Forget } from "../../src/datapath/conntrack/forget.ts";
+import type { Forget } from "../../src/node/datapath/conntrack/forget.ts";
 import { whyNot } from "./datapath/lab.ts";
 
-const CONNTRACK = new URL("../../src/datapath/conntrack/conntrack-socket.ts", import.meta.url)
+const CONNTRACK = new URL("../../src/kernel/conntrack/conntrack-socket.ts", import.meta.url)
   .pathname;
-const SOURCE = new URL("../../src/datapath/conntrack/flow-source.ts", import.meta.url).pathname;
+const SOURCE = new URL("../../src/node/datapath/conntrack/flow-source.ts", import.meta.url)
+  .pathname;
 
 /**
  * Runs in a namespace of its own. Makes flows, executes one list of deletions after the other, and prints the remaining

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import type { MeshView } from "../../src/datapath/mesh-view.ts";
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
+import type { MeshView } from "../../src/node/datapath/desired/mesh-view.ts";
 import { viewToJSON } from "./datapath/view-json.ts";
 
 const DAEMON = join(import.meta.dirname, "datapath", "daemon.ts");

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { ipv6Of } from "../../src/datapath/ipv6.ts";
+import { ipv6Of } from "../../src/shared/mesh/ipv6.ts";
 import {
   CLIENT,
   CONTAINER_PORT,

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import type { Finding } from "../../src/doctor/finding.ts";
+import type { Finding } from "../../src/commands/doctor/finding.ts";
 import { REPOSITORY } from "../../src/lab/directories.ts";
 import { run, runOk } from "../../src/lab/process.ts";
 import { withOldestNftables } from "../support/oldest-tools.ts";

@@ -10,7 +10,7 @@ import { promisify } from "node:util";
 import { inNamespace, Lab, whyNot } from "./datapath/lab.ts";
 import { Mesh } from "./datapath/mesh.ts";
 
-const PROBE = join(import.meta.dirname, "../../src/base/endpoint-probe.ts");
+const PROBE = join(import.meta.dirname, "../../src/base/net/endpoint-probe.ts");
 const TASKS = [
   { name: "a1", host: "h1", address: "10.255.0.10" },
   { name: "b2", host: "h2", address: "10.255.0.11" },

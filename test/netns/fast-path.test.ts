@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { type Random, randomBelow, seededRandom } from "../../src/base/random.ts";
 import { until } from "../../src/lab/until.ts";
-import { portKey } from "../../src/mesh/mesh.ts";
+import { portKey } from "../../src/shared/mesh/mesh.ts";
 import { isLinuxSince } from "../support/kernel-release.ts";
 import { type Host, inNamespace, Lab, lan6, type Place, whyNot } from "./datapath/lab.ts";
 import { Mesh } from "./datapath/mesh.ts";

@@ -5,18 +5,18 @@ import { describe, it } from "node:test";
 import { whyNot } from "./datapath/lab.ts";
 
 const sourceOf = (path: string) =>
-  JSON.stringify(new URL(`../../src/datapath/${path}`, import.meta.url).pathname);
+  JSON.stringify(new URL(`../../src/${path}`, import.meta.url).pathname);
 
 /** Runs the same batches both ways, each in a namespace of its own, and prints the resulting state. */
 const PROGRAM = `
 import { execFileSync } from "node:child_process";
-import { silentLogger } from ${sourceOf("../base/logger.ts")};
-import { LazyMap } from ${sourceOf("../base/lazy-map.ts")};
-import { listHost } from ${sourceOf("ip/host-listing.ts")};
-import { inProcess } from ${sourceOf("ip/in-process.ts")};
-import { decodeNetwork } from ${sourceOf("ip/read.ts")};
-import { decodeLinks } from ${sourceOf("overlay/read-links.ts")};
-import { runTool } from ${sourceOf("run.ts")};
+import { silentLogger } from ${sourceOf("base/logger.ts")};
+import { LazyMap } from ${sourceOf("base/data/lazy-map.ts")};
+import { listHost } from ${sourceOf("kernel/routes/host-listing.ts")};
+import { inProcess } from ${sourceOf("kernel/routes/in-process.ts")};
+import { decodeNetwork } from ${sourceOf("kernel/routes/read.ts")};
+import { decodeLinks } from ${sourceOf("node/datapath/overlay/read-links.ts")};
+import { runTool } from ${sourceOf("kernel/system/run.ts")};
 const tools = [];
 const counting = (tool, args, input) => { tools.push([tool, ...args].join(" ")); return runTool(tool, args, input); };
 const run = process.env.BY_TOOLS ? counting : inProcess(silentLogger, counting);

@@ -5,7 +5,7 @@ import { describe, it } from "node:test";
 import { whyNot } from "./datapath/lab.ts";
 
 const sourceOf = (path: string) =>
-  JSON.stringify(new URL(`../../src/datapath/${path}`, import.meta.url).pathname);
+  JSON.stringify(new URL(`../../src/${path}`, import.meta.url).pathname);
 
 /** Marks Weft's routes. */
 const PROTO = "proto 147";
@@ -18,13 +18,13 @@ const ROUTES = 1_500;
  */
 const PROGRAM = `
 import { execFileSync } from "node:child_process";
-import { LazyMap } from ${sourceOf("../base/lazy-map.ts")};
-import { silentLogger } from ${sourceOf("../base/logger.ts")};
-import { listHost } from ${sourceOf("ip/host-listing.ts")};
-import { decodeNetwork } from ${sourceOf("ip/read.ts")};
-import { openHostLister } from ${sourceOf("ip/route-socket.ts")};
-import { decodeLinks } from ${sourceOf("overlay/read-links.ts")};
-import { runTool } from ${sourceOf("run.ts")};
+import { LazyMap } from ${sourceOf("base/data/lazy-map.ts")};
+import { silentLogger } from ${sourceOf("base/logger.ts")};
+import { listHost } from ${sourceOf("kernel/routes/host-listing.ts")};
+import { decodeNetwork } from ${sourceOf("kernel/routes/read.ts")};
+import { openHostLister } from ${sourceOf("kernel/routes/route-socket.ts")};
+import { decodeLinks } from ${sourceOf("node/datapath/overlay/read-links.ts")};
+import { runTool } from ${sourceOf("kernel/system/run.ts")};
 const batch = (tool, lines) =>
   execFileSync(tool, ["-batch", "-"], { input: lines.join("\\n"), stdio: "pipe" });
 

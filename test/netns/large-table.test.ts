@@ -5,22 +5,22 @@ import { it } from "node:test";
 import { whyNot } from "./datapath/lab.ts";
 
 const moduleAt = (path: string) =>
-  JSON.stringify(new URL(`../../src/datapath/${path}`, import.meta.url).pathname);
+  JSON.stringify(new URL(`../../src/${path}`, import.meta.url).pathname);
 const VIEWS = 15;
 
 /** Runs in a namespace of its own. Prints the differences, and the sets that had elements. */
 const PROGRAM = `
 import { execFileSync } from "node:child_process";
 import fc from "fast-check";
-import { hasMesh } from ${moduleAt("gate.ts")};
-import { desired } from ${moduleAt("desired.ts")};
-import { anyView, makeFacts } from ${moduleAt("testing/datapath-views.ts")};
-import { TABLE, TABLE_LISTING } from ${moduleAt("kernel-names.ts")};
-import { decodeTable } from ${moduleAt("nft/decode.ts")};
-import { readLargeTable } from ${moduleAt("nft/large-table.ts")};
-import { openLibnftables } from ${moduleAt("nft/libnftables.ts")};
-import { planTransaction } from ${moduleAt("nft/nft-plan.ts")};
-import { commit } from ${moduleAt("nft/transaction.ts")};
+import { hasMesh } from ${moduleAt("node/datapath/gate.ts")};
+import { desired } from ${moduleAt("node/datapath/desired/desired.ts")};
+import { anyView, makeFacts } from ${moduleAt("node/datapath/testing/datapath-views.ts")};
+import { TABLE, TABLE_LISTING } from ${moduleAt("shared/mesh/kernel-names.ts")};
+import { decodeTable } from ${moduleAt("kernel/nft/decode.ts")};
+import { readLargeTable } from ${moduleAt("kernel/nft/large-table.ts")};
+import { openLibnftables } from ${moduleAt("kernel/nft/libnftables.ts")};
+import { planTransaction } from ${moduleAt("kernel/nft/nft-plan.ts")};
+import { commit } from ${moduleAt("kernel/nft/transaction.ts")};
 const nft = await openLibnftables();
 const plain = ({ chains, sets }) => JSON.stringify([[...chains].sort(), [...sets].map(([name, { kind, elements }]) => [name, kind, [...elements].sort()]).sort()]);
 const filled = new Set(), differences = [], found = [];

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import type { MeshView } from "../../src/datapath/mesh-view.ts";
-import { makeService, makeView } from "../../src/datapath/testing/datapath-views.ts";
 import { runOk } from "../../src/lab/process.ts";
+import type { MeshView } from "../../src/node/datapath/desired/mesh-view.ts";
+import { makeService, makeView } from "../../src/node/datapath/testing/datapath-views.ts";
 import { withOldestNftables } from "../support/oldest-tools.ts";
 import { whyNot } from "./datapath/lab.ts";
 import { viewToJSON } from "./datapath/view-json.ts";

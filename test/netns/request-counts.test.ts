@@ -1,8 +1,8 @@
 /** The kernel counts the HTTP/1 requests of a task's connections. `REQUEST_SEEDS=500` runs more random pipelines. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { followRequests } from "../../src/datapath/requests/task-programs.ts";
 import { until } from "../../src/lab/until.ts";
+import { followRequests } from "../../src/node/datapath/requests/task-programs.ts";
 import { whyNot } from "./datapath/lab.ts";
 import {
   answers,

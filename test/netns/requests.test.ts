@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { after, before, describe, it } from "node:test";
-import { hasRequest, isAnswered } from "../../src/agent/tasks/connection-use.ts";
-import { taskRequests } from "../../src/agent/tasks/task-requests.ts";
 import { createLogger } from "../../src/base/logger.ts";
-import type { ConnectionState } from "../../src/datapath/requests/connection-state.ts";
 import { until } from "../../src/lab/until.ts";
+import { hasRequest, isAnswered } from "../../src/node/agent/tasks/connection-use.ts";
+import { taskRequests } from "../../src/node/agent/tasks/task-requests.ts";
+import type { ConnectionState } from "../../src/node/datapath/requests/connection-state.ts";
 import { whyNot } from "./datapath/lab.ts";
 import { LinkedPair } from "./datapath/linked-pair.ts";
 

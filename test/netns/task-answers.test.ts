@@ -1,14 +1,14 @@
 /** Clients of a published port have addresses in the range of the task's overlay network. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { taskRequests } from "../../src/agent/tasks/task-requests.ts";
 import { createLogger } from "../../src/base/logger.ts";
-import { planTransaction } from "../../src/datapath/nft/nft-plan.ts";
-import { spawnedNft } from "../../src/datapath/nft/open-nft.ts";
-import { commit } from "../../src/datapath/nft/transaction.ts";
-import { sandboxRules } from "../../src/datapath/overlay/sandbox-rules.ts";
-import { runTool } from "../../src/datapath/run.ts";
-import { leaveUntracked } from "../../src/datapath/task-conntrack.ts";
+import { planTransaction } from "../../src/kernel/nft/nft-plan.ts";
+import { spawnedNft } from "../../src/kernel/nft/open-nft.ts";
+import { commit } from "../../src/kernel/nft/transaction.ts";
+import { runTool } from "../../src/kernel/system/run.ts";
+import { taskRequests } from "../../src/node/agent/tasks/task-requests.ts";
+import { sandboxRules } from "../../src/node/datapath/overlay/sandbox-rules.ts";
+import { leaveUntracked } from "../../src/node/datapath/tasks/task-conntrack.ts";
 import { inNamespace, Lab, type Place, whyNot } from "./datapath/lab.ts";
 
 const MESH = ["10.255.0.9", "fd5a::9"] as const;

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { after, before, describe, it } from "node:test";
-import { taskRequests } from "../../src/agent/tasks/task-requests.ts";
 import { createLogger } from "../../src/base/logger.ts";
+import { taskRequests } from "../../src/node/agent/tasks/task-requests.ts";
 import { whyNot } from "./datapath/lab.ts";
 import { ip, LinkedPair } from "./datapath/linked-pair.ts";
 

@@ -1,6 +1,6 @@
 /** Reads a running process' seccomp filters from the kernel, and evaluates them without making any system call. */
 import assert from "node:assert/strict";
-import koffi from "../../src/base/koffi.ts";
+import koffi from "../../src/kernel/system/koffi.ts";
 
 /** From linux/ptrace.h and linux/wait.h. */
 const [DETACH, SEIZE, INTERRUPT, GET_FILTER] = [17, 0x4206, 0x4207, 0x420c];

@@ -4,12 +4,12 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { GossipLag } from "../../src/agent/gossip/lag.ts";
 import { randomBelow } from "../../src/base/random.ts";
-import type { AnnouncedEndpoint } from "../../src/gossip/endpoint-announcements.ts";
-import { EndpointBook } from "../../src/gossip/endpoint-book.ts";
-import { announcedEndpoints } from "../../src/gossip/testing/announced-endpoints.ts";
-import { TIMINGS } from "../../src/gossip/timings.ts";
+import { GossipLag } from "../../src/node/agent/gossip/lag.ts";
+import type { AnnouncedEndpoint } from "../../src/node/gossip/endpoint-announcements.ts";
+import { EndpointBook } from "../../src/node/gossip/endpoint-book.ts";
+import { announcedEndpoints } from "../../src/node/gossip/testing/announced-endpoints.ts";
+import { TIMINGS } from "../../src/node/gossip/timings.ts";
 import { forSeeds } from "./gossip/seeds.ts";
 import {
   type SimulatedActions,

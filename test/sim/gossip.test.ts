@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Random, randomBelow } from "../../src/base/random.ts";
-import { TIMINGS } from "../../src/gossip/timings.ts";
+import { TIMINGS } from "../../src/node/gossip/timings.ts";
 import { forSeeds, sizes } from "./gossip/seeds.ts";
 import { SimulatedGossip, type SimulationInit } from "./gossip/simulated-gossip.ts";
 

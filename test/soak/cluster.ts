@@ -1,5 +1,5 @@
 /** The cluster under test: three hosts, and a service for each kind of load. */
-import { withPort } from "../../src/base/host-port.ts";
+import { withPort } from "../../src/base/net/host-port.ts";
 import { LabError } from "../../src/lab/errors.ts";
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";

@@ -1,5 +1,5 @@
 /** The loads that run during a soak: each kind of client against all hosts at once. */
-import { withPort } from "../../src/base/host-port.ts";
+import { withPort } from "../../src/base/net/host-port.ts";
 import {
   type Incident,
   type Load,

@@ -1,11 +1,11 @@
 /** The operations on the cluster under load. Each resolves when everything has settled again. */
 import type { Random } from "../../src/base/random.ts";
 import { randomBelow } from "../../src/base/random.ts";
-import { HTTPKeeperClient } from "../../src/keeper/client.ts";
-import { KEEPER_SOCKET } from "../../src/keeper/protocol.ts";
 import { LabError } from "../../src/lab/errors.ts";
 import { unixHttp } from "../../src/lab/unix-http.ts";
 import { until } from "../../src/lab/until.ts";
+import { HTTPKeeperClient } from "../../src/node/keeper/client.ts";
+import { KEEPER_SOCKET } from "../../src/node/keeper/protocol.ts";
 import {
   ALL_PORT,
   ECHO_PORT,

@@ -68,7 +68,7 @@ const FIRST_LIMIT = `table inet trial {
   chain trial { meta l4proto . th dport . ip saddr @allowed accept; }
 }`;
 
-/** Newer kernels refuse that rule from nftables 1.0.6 (`outside` in src/datapath/rules/chain-parts.ts). */
+/** Newer kernels refuse that rule from nftables 1.0.6 (`outside` in src/node/datapath/desired/rules/chain-parts.ts). */
 async function refusesFirstLimits(): Promise<boolean> {
   return (await run(["unshare", "--net", "nft", FIRST_LIMIT])).code !== 0;
 }

@@ -4,23 +4,23 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { Agent } from "../../../src/agent/agent.ts";
+import { systemClock } from "../../../src/base/clock.ts";
+import { silentLogger } from "../../../src/base/logger.ts";
+import { systemRandom } from "../../../src/base/random.ts";
+import { Lab } from "../../../src/lab/lab.ts";
+import { labUnavailable } from "../../../src/lab/requirements.ts";
+import { until } from "../../../src/lab/until.ts";
+import { Agent } from "../../../src/node/agent/agent.ts";
 import {
   addressOf,
   FakeDatapath,
   FakeReporter,
   makeMesh,
   makeTask,
-} from "../../../src/agent/testing/fakes.ts";
-import { systemClock } from "../../../src/base/clock.ts";
-import { silentLogger } from "../../../src/base/logger.ts";
-import { systemRandom } from "../../../src/base/random.ts";
-import type { PortConfig, Task } from "../../../src/cluster/objects.ts";
-import { Lab } from "../../../src/lab/lab.ts";
-import { labUnavailable } from "../../../src/lab/requirements.ts";
-import { until } from "../../../src/lab/until.ts";
-import { NO_PAYLOADS } from "../../../src/protocol/assignment.ts";
-import { DockerRuntime } from "../../../src/runtime/docker/docker-runtime.ts";
+} from "../../../src/node/agent/testing/fakes.ts";
+import { DockerRuntime } from "../../../src/node/runtime/docker/docker-runtime.ts";
+import type { PortConfig, Task } from "../../../src/shared/cluster/objects.ts";
+import { NO_PAYLOADS } from "../../../src/shared/protocol/assignment.ts";
 import { KeeperHost } from "./keeper-host.ts";
 
 const skip = (await labUnavailable()) ?? false;

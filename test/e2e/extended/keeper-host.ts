@@ -1,9 +1,10 @@
 /** A lab host with a real Engine and a real keeper, without a daemon, for the keeper's tests. */
-import { HTTPKeeperClient } from "../../../src/keeper/client.ts";
+
 import type { Host } from "../../../src/lab/host.ts";
 import type { Service } from "../../../src/lab/process.ts";
 import { underUnit } from "../../../src/lab/under-unit.ts";
 import { until } from "../../../src/lab/until.ts";
+import { HTTPKeeperClient } from "../../../src/node/keeper/client.ts";
 
 const PROGRAM = new URL("./keeper-program.ts", import.meta.url).pathname;
 

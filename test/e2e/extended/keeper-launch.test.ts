@@ -1,13 +1,13 @@
 /** How daemons start the keeper, find it, and replace it without a gap. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { OPEN_GATE } from "../../../src/datapath/gate.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { startLoad } from "../../../src/lab/load.ts";
 import type { RunResult, Service } from "../../../src/lab/process.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
+import { OPEN_GATE } from "../../../src/node/datapath/gate.ts";
 import { KeeperHost } from "./keeper-host.ts";
 
 const skip = (await labUnavailable()) ?? false;

@@ -3,7 +3,7 @@
  * until it is killed.
  */
 import { createLogger } from "../../../src/base/logger.ts";
-import { ensureKeeper } from "../../../src/keeper/launch.ts";
+import { ensureKeeper } from "../../../src/node/keeper/launch.ts";
 
 const PROGRAM = new URL("./keeper-program.ts", import.meta.url).pathname;
 

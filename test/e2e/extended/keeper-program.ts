@@ -3,7 +3,7 @@
  */
 import { parseArgs } from "node:util";
 import { LOG_LEVELS } from "../../../src/base/logger.ts";
-import { runKeeper } from "../../../src/keeper/main.ts";
+import { runKeeper } from "../../../src/node/keeper/main.ts";
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,

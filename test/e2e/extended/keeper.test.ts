@@ -1,8 +1,6 @@
 /** The keeper with a real Docker Engine on a lab host. */
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, test } from "node:test";
-import { OPEN_GATE } from "../../../src/datapath/gate.ts";
-import { STALLED_MS } from "../../../src/keeper/plugin/last-bytes.ts";
 import { dnsQuery } from "../../../src/lab/dns-query.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { httpGet, tryGet } from "../../../src/lab/http-get.ts";
@@ -11,6 +9,8 @@ import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { timed } from "../../../src/lab/timed.ts";
 import { until } from "../../../src/lab/until.ts";
+import { OPEN_GATE } from "../../../src/node/datapath/gate.ts";
+import { STALLED_MS } from "../../../src/node/keeper/plugin/last-bytes.ts";
 import { KeeperHost } from "./keeper-host.ts";
 
 const skip = (await labUnavailable()) ?? false;

@@ -5,15 +5,15 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { CUT_OFF } from "../../../src/agent/tasks/step.ts";
-import type { GossipAnswer, GossipMemberAnswer } from "../../../src/api/gossip.ts";
-import type { Finding } from "../../../src/doctor/finding.ts";
+import type { Finding } from "../../../src/commands/doctor/finding.ts";
+import type { GossipAnswer, GossipMemberAnswer } from "../../../src/daemon/api/weft/gossip.ts";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import type { Machine } from "../../../src/lab/machine.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
+import { CUT_OFF } from "../../../src/node/agent/tasks/step.ts";
 import { probe } from "../../support/probing.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 import { difference, everythingOf, type Traces } from "../../support/traces.ts";

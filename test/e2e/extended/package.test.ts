@@ -4,7 +4,7 @@ import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { REQUIRED_TOOLS } from "../../../src/doctor/probe.ts";
+import { REQUIRED_TOOLS } from "../../../src/commands/doctor/probe.ts";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { type RunResult, run, runOk } from "../../../src/lab/process.ts";

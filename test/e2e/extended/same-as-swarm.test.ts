@@ -6,12 +6,12 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
+import { recordOf } from "../../../src/base/data/decode.ts";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
-import { recordOf } from "../../../src/runtime/docker/decode.ts";
 
 const FILES = join(REPOSITORY, "test/e2e/stacks/swarm");
 const SETTLED_MS = 60_000;

@@ -15,7 +15,7 @@ import { until } from "../../../src/lab/until.ts";
 import { Swarm } from "../../support/swarm.ts";
 
 const PROGRAM = fileURLToPath(
-  new URL("../../../src/volumes/testing/csi-plugin-main.ts", import.meta.url),
+  new URL("../../../src/shared/plugins/testing/csi-plugin-main.ts", import.meta.url),
 );
 /** `sleep` ignores SIGTERM, so each stop would take ten seconds. */
 const SLEEP = ["--stop-signal", "SIGKILL", "busybox", "sleep", "100000"];

@@ -4,22 +4,22 @@
  */
 import { createInterface } from "node:readline";
 import { createLogger } from "../../../src/base/logger.ts";
-import { conntrackTool, openConntrack } from "../../../src/datapath/conntrack/open-conntrack.ts";
-import { Datapath } from "../../../src/datapath/datapath.ts";
-import { inProcess } from "../../../src/datapath/ip/in-process.ts";
-import { linkNames } from "../../../src/datapath/ip/links.ts";
-import { openHostLister } from "../../../src/datapath/ip/route-socket.ts";
-import { openNft, openSpawned } from "../../../src/datapath/nft/open-nft.ts";
-import { clsactHook } from "../../../src/datapath/offload/clsact-hook.ts";
+import { clsactHook } from "../../../src/kernel/bpf/clsact-hook.ts";
+import { conntrackTool, openConntrack } from "../../../src/kernel/conntrack/open-conntrack.ts";
+import { openNft, openSpawned } from "../../../src/kernel/nft/open-nft.ts";
+import { inProcess } from "../../../src/kernel/routes/in-process.ts";
+import { linkNames } from "../../../src/kernel/routes/links.ts";
+import { openHostLister } from "../../../src/kernel/routes/route-socket.ts";
+import { runTool } from "../../../src/kernel/system/run.ts";
+import { Datapath } from "../../../src/node/datapath/datapath.ts";
 import {
   loadOffload,
   Offload,
   openOffload,
   removeOffload,
-} from "../../../src/datapath/offload/offload.ts";
-import { openPrograms } from "../../../src/datapath/offload/programs.ts";
-import { runTool } from "../../../src/datapath/run.ts";
-import { openUnanswered } from "../../../src/datapath/unanswered/unanswered.ts";
+} from "../../../src/node/datapath/offload/offload.ts";
+import { openPrograms } from "../../../src/node/datapath/offload/programs.ts";
+import { openUnanswered } from "../../../src/node/datapath/unanswered/unanswered.ts";
 import { QuietAuditor } from "./quiet-auditor.ts";
 import { viewFromJSON } from "./view-json.ts";
 

@@ -1,8 +1,8 @@
 /** The mesh of a lab: tasks, published ports, and each host's view. */
 
-import { PORT_PROTOCOLS } from "../../../src/cluster/objects.ts";
-import { ipv6Of } from "../../../src/datapath/ipv6.ts";
-import type { HostPort, MeshView } from "../../../src/datapath/mesh-view.ts";
+import type { HostPort, MeshView } from "../../../src/node/datapath/desired/mesh-view.ts";
+import { PORT_PROTOCOLS } from "../../../src/shared/cluster/objects.ts";
+import { ipv6Of } from "../../../src/shared/mesh/ipv6.ts";
 import {
   type MeshEndpoint,
   type MeshNode,
@@ -10,7 +10,7 @@ import {
   type MeshProtocol,
   type MeshService,
   portKey,
-} from "../../../src/mesh/mesh.ts";
+} from "../../../src/shared/mesh/mesh.ts";
 import type { Host, HostName, Lab, Place } from "./lab.ts";
 import { lan6, SUBNET, SUBNET6 } from "./lab.ts";
 

@@ -1,14 +1,14 @@
 /** Overlay networks of a lab: tasks, services, and each host's view. */
 
+import type { MeshView } from "../../../src/node/datapath/desired/mesh-view.ts";
+import type { MeshEndpoint, MeshService, OverlayNetwork } from "../../../src/shared/mesh/mesh.ts";
 import {
   bridgeCommands,
   bridgeName,
   macOf,
   portCommands,
   portEntryCommand,
-} from "../../../src/base/overlay-links.ts";
-import type { MeshView } from "../../../src/datapath/mesh-view.ts";
-import type { MeshEndpoint, MeshService, OverlayNetwork } from "../../../src/mesh/mesh.ts";
+} from "../../../src/shared/mesh/overlay-links.ts";
 import { type Host, type HostName, inNamespace, type Lab, type Place } from "./lab.ts";
 import { Mesh } from "./mesh.ts";
 

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Clock, systemClock } from "../../../src/base/clock.ts";
 import type { Logger } from "../../../src/base/logger.ts";
-import { type Audited, Auditor } from "../../../src/datapath/audit/auditor.ts";
+import { type Audited, Auditor } from "../../../src/node/datapath/audit/auditor.ts";
 
 /** The auditor's timers that lead to an audit. */
 const DUE = ["datapath settled", "datapath drift", "monitor listens", "monitor"];

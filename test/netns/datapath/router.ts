@@ -1,7 +1,12 @@
 /** Sends router advertisements on a link (RFC 4861 §4.2). */
 import { readFileSync } from "node:fs";
-import { CallError, libc } from "../../../src/base/libc.ts";
-import { AF_INET6, SOCK_CLOEXEC, SOCK_RAW, socketAddress } from "../../../src/base/sockets.ts";
+import { CallError, libc } from "../../../src/kernel/system/libc.ts";
+import {
+  AF_INET6,
+  SOCK_CLOEXEC,
+  SOCK_RAW,
+  socketAddress,
+} from "../../../src/kernel/system/sockets.ts";
 
 const IPPROTO_ICMPV6 = 58;
 const IPPROTO_IPV6 = 41;

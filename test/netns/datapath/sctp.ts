@@ -2,9 +2,10 @@
  * A small SCTP exchange over raw sockets (RFC 9260), for kernels without SCTP. A server answers the association's first
  * data with its name and the client's address and port.
  */
-import { addressOfBytes } from "../../../src/base/ip-address.ts";
-import koffi from "../../../src/base/koffi.ts";
-import { libc } from "../../../src/base/libc.ts";
+import { addressOfBytes } from "../../../src/base/net/ip-address.ts";
+import { completeSCTP } from "../../../src/kernel/packets/sctp-packet.ts";
+import koffi from "../../../src/kernel/system/koffi.ts";
+import { libc } from "../../../src/kernel/system/libc.ts";
 import {
   AF_INET,
   AF_INET6,
@@ -12,8 +13,7 @@ import {
   SOCK_CLOEXEC,
   SOCK_RAW,
   socketAddress,
-} from "../../../src/base/sockets.ts";
-import { completeSCTP } from "../../../src/datapath/sctp-packet.ts";
+} from "../../../src/kernel/system/sockets.ts";
 import type { Ask } from "./agent.ts";
 
 const IPPROTO_SCTP = 132;

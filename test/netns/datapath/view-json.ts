@@ -1,5 +1,5 @@
 /** A view as a line of JSON, with the set of reserved ports as a list. */
-import type { MeshView } from "../../../src/datapath/mesh-view.ts";
+import type { MeshView } from "../../../src/node/datapath/desired/mesh-view.ts";
 
 export function viewToJSON(view: MeshView): unknown {
   return { ...view, reservedPorts: [...view.reservedPorts] };

@@ -5,29 +5,29 @@
 import { createInterface } from "node:readline";
 import { systemClock } from "../../../src/base/clock.ts";
 import { messageOf } from "../../../src/base/errors.ts";
-import { type Libc, libc } from "../../../src/base/libc.ts";
 import { silentLogger } from "../../../src/base/logger.ts";
-import { macOf } from "../../../src/base/overlay-links.ts";
-import { MSG_DONTWAIT, SOCK_CLOEXEC, SOCK_RAW } from "../../../src/base/sockets.ts";
-import { EncryptedTunnels } from "../../../src/datapath/encryption/encrypted-tunnels.ts";
-import { openKeyKernel } from "../../../src/datapath/encryption/key-kernel.ts";
-import { KEY_NAMESPACE } from "../../../src/datapath/encryption/key-namespace.ts";
-import type { KeyedNode } from "../../../src/datapath/encryption/wanted-keys.ts";
-import { listHost } from "../../../src/datapath/ip/host-listing.ts";
-import { spawnedNft } from "../../../src/datapath/nft/open-nft.ts";
-import { desiredLinks } from "../../../src/datapath/overlay/desired-links.ts";
-import { executeLinks } from "../../../src/datapath/overlay/execute.ts";
-import { planLinks } from "../../../src/datapath/overlay/overlay-plan.ts";
-import { decodeLinks } from "../../../src/datapath/overlay/read-links.ts";
-import { runTool } from "../../../src/datapath/run.ts";
+import { answersPing } from "../../../src/commands/doctor/ping.ts";
+import { spawnedNft } from "../../../src/kernel/nft/open-nft.ts";
+import { listHost } from "../../../src/kernel/routes/host-listing.ts";
+import { type Libc, libc } from "../../../src/kernel/system/libc.ts";
+import { runTool } from "../../../src/kernel/system/run.ts";
+import { MSG_DONTWAIT, SOCK_CLOEXEC, SOCK_RAW } from "../../../src/kernel/system/sockets.ts";
+import { EncryptedTunnels } from "../../../src/node/datapath/encryption/encrypted-tunnels.ts";
+import { openKeyKernel } from "../../../src/node/datapath/encryption/key-kernel.ts";
+import { KEY_NAMESPACE } from "../../../src/node/datapath/encryption/key-namespace.ts";
+import type { KeyedNode } from "../../../src/node/datapath/encryption/wanted-keys.ts";
+import { desiredLinks } from "../../../src/node/datapath/overlay/desired-links.ts";
+import { executeLinks } from "../../../src/node/datapath/overlay/execute.ts";
+import { planLinks } from "../../../src/node/datapath/overlay/overlay-plan.ts";
+import { decodeLinks } from "../../../src/node/datapath/overlay/read-links.ts";
 import {
   local,
   makeEndpoint,
   makeNetwork,
   makePlace,
   makeService,
-} from "../../../src/datapath/testing/overlay-views.ts";
-import { answersPing } from "../../../src/doctor/ping.ts";
+} from "../../../src/node/datapath/testing/overlay-views.ts";
+import { macOf } from "../../../src/shared/mesh/overlay-links.ts";
 
 const [index = "", address = "", peer = ""] = process.argv.slice(2);
 const own = Number(index);

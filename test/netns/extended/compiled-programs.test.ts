@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { gunzipSync } from "node:zlib";
-import { compile, PROGRAMS } from "../../../src/datapath/offload/testing/compile.ts";
+import { compile, PROGRAMS } from "../../../src/node/datapath/offload/testing/compile.ts";
 
 const isDebian12 = /^VERSION_CODENAME=bookworm$/m.test(readFileSync("/etc/os-release", "utf8"));
 const skip = !isDebian12 && "needs Debian 12's clang 14 and libbpf 1.1: others give other bytes";

@@ -1,7 +1,7 @@
 /** A host whose Engine uses nftables. It has no DOCKER-USER chain, and the Engine does not control forwarding. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { runTool } from "../../../src/datapath/run.ts";
+import { runTool } from "../../../src/kernel/system/run.ts";
 import { CLIENT, type Host, inNamespace, Lab, lan6, type Place, whyNot } from "../datapath/lab.ts";
 import { Mesh } from "../datapath/mesh.ts";
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { availableParallelism } from "node:os";
 import { after, before, describe, it } from "node:test";
-import type { MeshNode } from "../../../src/mesh/mesh.ts";
+import type { MeshNode } from "../../../src/shared/mesh/mesh.ts";
 import { type Host, Lab, lan6, whyNot } from "../datapath/lab.ts";
 import { Mesh } from "../datapath/mesh.ts";
 

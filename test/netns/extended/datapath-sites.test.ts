@@ -4,9 +4,9 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import type { MeshView } from "../../../src/datapath/mesh-view.ts";
 import { until } from "../../../src/lab/until.ts";
-import type { MeshNode } from "../../../src/mesh/mesh.ts";
+import type { MeshView } from "../../../src/node/datapath/desired/mesh-view.ts";
+import type { MeshNode } from "../../../src/shared/mesh/mesh.ts";
 import { CLIENT, type Host, inNamespace, Lab, lan6, type Place, whyNot } from "../datapath/lab.ts";
 import { Mesh } from "../datapath/mesh.ts";
 import { Overlays } from "../datapath/overlays.ts";

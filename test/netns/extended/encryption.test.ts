@@ -7,10 +7,10 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, describe, it } from "node:test";
-import type { AppliedKeys } from "../../../src/datapath/encryption/encrypted-tunnels.ts";
-import { KEY_NAMESPACE } from "../../../src/datapath/encryption/key-namespace.ts";
-import { runTool, type ToolResult } from "../../../src/datapath/run.ts";
+import { runTool, type ToolResult } from "../../../src/kernel/system/run.ts";
 import { until } from "../../../src/lab/until.ts";
+import type { AppliedKeys } from "../../../src/node/datapath/encryption/encrypted-tunnels.ts";
+import { KEY_NAMESPACE } from "../../../src/node/datapath/encryption/key-namespace.ts";
 import { hasWireGuard } from "../../support/wireguard.ts";
 
 const NAMES = [1, 2].map((index) => `encrypted${process.pid}-h${index}`);

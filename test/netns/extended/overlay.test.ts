@@ -6,12 +6,12 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
 import { systemClock } from "../../../src/base/clock.ts";
-import { bridgeName, macOf, tunnelName } from "../../../src/base/overlay-links.ts";
-import { NftError } from "../../../src/datapath/nft/nft.ts";
-import { spawnedNft } from "../../../src/datapath/nft/open-nft.ts";
-import { sandboxAccess } from "../../../src/datapath/overlay/sandbox-access.ts";
-import { runTool } from "../../../src/datapath/run.ts";
+import { NftError } from "../../../src/kernel/nft/nft.ts";
+import { spawnedNft } from "../../../src/kernel/nft/open-nft.ts";
+import { runTool } from "../../../src/kernel/system/run.ts";
 import { until } from "../../../src/lab/until.ts";
+import { sandboxAccess } from "../../../src/node/datapath/overlay/sandbox-access.ts";
+import { bridgeName, macOf, tunnelName } from "../../../src/shared/mesh/overlay-links.ts";
 import { isLinuxSince } from "../../support/kernel-release.ts";
 import type { Ask } from "../datapath/agent.ts";
 import {

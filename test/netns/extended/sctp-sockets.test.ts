@@ -6,9 +6,9 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { runTool } from "../../../src/datapath/run.ts";
-import { hasSCTP } from "../../../src/keeper/ports/sctp-port.ts";
+import { runTool } from "../../../src/kernel/system/run.ts";
 import { until } from "../../../src/lab/until.ts";
+import { hasSCTP } from "../../../src/node/keeper/ports/sctp-port.ts";
 import { CLIENT, Lab, type Place, whyNot } from "../datapath/lab.ts";
 import { Mesh, TARGET_PORT } from "../datapath/mesh.ts";
 

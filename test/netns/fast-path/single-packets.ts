@@ -1,9 +1,9 @@
 /** Makes single frames, and runs an eBPF program on them (BPF_PROG_TEST_RUN). The kernel sends none of them. */
-import { addressBytes } from "../../../src/base/ip-address.ts";
-import koffi from "../../../src/base/koffi.ts";
-import { libc } from "../../../src/base/libc.ts";
-import { done, LIBRARY } from "../../../src/datapath/offload/bpf-object.ts";
-import { u32 } from "../../../src/datapath/offload/program-hook.ts";
+import { addressBytes } from "../../../src/base/net/ip-address.ts";
+import { done, LIBRARY } from "../../../src/kernel/bpf/bpf-object.ts";
+import { u32 } from "../../../src/kernel/bpf/program-hook.ts";
+import koffi from "../../../src/kernel/system/koffi.ts";
+import { libc } from "../../../src/kernel/system/libc.ts";
 
 const FLAGS = { FIN: 0x01, SYN: 0x02, RST: 0x04, ACK: 0x10 } as const;
 const VERDICTS: Readonly<Record<number, string>> = { [-1]: "next", 2: "drop", 7: "redirect" };

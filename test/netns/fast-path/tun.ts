@@ -1,6 +1,6 @@
 /** Two tun links that pass packets to each other through this process, like the ends of a VPN. It runs in an agent. */
 import { createReadStream, openSync, writeSync } from "node:fs";
-import koffi from "../../../src/base/koffi.ts";
+import koffi from "../../../src/kernel/system/koffi.ts";
 
 /** From linux/if_tun.h. */
 const TUNSETIFF = 0x400454ca;

@@ -4,8 +4,9 @@
  */
 import { writeFileSync } from "node:fs";
 import { constants } from "node:os";
-import { libc } from "../../../src/base/libc.ts";
-import { inNetworkNamespace } from "../../../src/base/netns.ts";
+import { done } from "../../../src/kernel/bpf/bpf-object.ts";
+import { libc } from "../../../src/kernel/system/libc.ts";
+import { inNetworkNamespace } from "../../../src/kernel/system/netns.ts";
 import {
   AF_INET,
   AF_INET6,
@@ -13,10 +14,9 @@ import {
   SOCK_CLOEXEC,
   SOCK_STREAM,
   socketAddress,
-} from "../../../src/base/sockets.ts";
-import { done } from "../../../src/datapath/offload/bpf-object.ts";
-import type { ConnectionRecord } from "../../../src/datapath/requests/connection-state.ts";
-import { connectionsOf } from "../../../src/datapath/requests/connections.ts";
+} from "../../../src/kernel/system/sockets.ts";
+import type { ConnectionRecord } from "../../../src/node/datapath/requests/connection-state.ts";
+import { connectionsOf } from "../../../src/node/datapath/requests/connections.ts";
 import { ip, LinkedPair } from "../datapath/linked-pair.ts";
 import { awaitInput, listen, stayOnOneProcessor } from "./socket-calls.ts";
 

@@ -1,10 +1,10 @@
 /** A client that makes its own TCP segments, so it can lose, reorder and repeat them. */
 import assert from "node:assert/strict";
-import { libc } from "../../../src/base/libc.ts";
-import { inNetworkNamespace } from "../../../src/base/netns.ts";
-import { MSG_DONTWAIT, SOCK_CLOEXEC, SOCK_RAW } from "../../../src/base/sockets.ts";
-import { done } from "../../../src/datapath/offload/bpf-object.ts";
-import { bytesOf, rawPacketOf, transportChecksum } from "../../../src/datapath/raw-packet.ts";
+import { done } from "../../../src/kernel/bpf/bpf-object.ts";
+import { bytesOf, rawPacketOf, transportChecksum } from "../../../src/kernel/packets/raw-packet.ts";
+import { libc } from "../../../src/kernel/system/libc.ts";
+import { inNetworkNamespace } from "../../../src/kernel/system/netns.ts";
+import { MSG_DONTWAIT, SOCK_CLOEXEC, SOCK_RAW } from "../../../src/kernel/system/sockets.ts";
 import { ip } from "../datapath/linked-pair.ts";
 import { type ObservedTask, PORT, TASK } from "./observed-task.ts";
 import { awaitInput } from "./socket-calls.ts";

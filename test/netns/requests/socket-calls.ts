@@ -1,7 +1,7 @@
 /** Socket calls that the product does not need. */
 import assert from "node:assert/strict";
-import koffi from "../../../src/base/koffi.ts";
-import { done } from "../../../src/datapath/offload/bpf-object.ts";
+import { done } from "../../../src/kernel/bpf/bpf-object.ts";
+import koffi from "../../../src/kernel/system/koffi.ts";
 
 const library = koffi.load("libc.so.6");
 const poll = library.func("int poll(void *fds, unsigned long count, int ms)");

@@ -1,12 +1,12 @@
 /** Weft among the other units of its host. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { ROUTE_PROTOCOL } from "../../../src/datapath/kernel-names.ts";
 import { ROUTER_IPV4 } from "../../../src/lab/lan.ts";
 import { runOk } from "../../../src/lab/process.ts";
 import { callNumber } from "../../../src/lab/seccomp-filter.ts";
 import { underUnit } from "../../../src/lab/under-unit.ts";
 import { until } from "../../../src/lab/until.ts";
+import { ROUTE_PROTOCOL } from "../../../src/shared/mesh/kernel-names.ts";
 import type { BootedHost } from "../booted-host.ts";
 import type { Features } from "../installed-cluster.ts";
 import { refusalsOf } from "../kernel-filters.ts";

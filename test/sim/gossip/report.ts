@@ -6,10 +6,10 @@
  * and all of the others declare the node dead. The last column is the minimum by memberlist's defaults.
  * Exchanges over TCP are too rare to measure in ten seconds, so their bytes are calculated.
  */
-import { encodeMemberView, OUR_VERSIONS } from "../../../src/gossip/messages.ts";
-import { hasFewMembers } from "../../../src/gossip/probe-schedule.ts";
-import { FEW_INTERVALS, pushPullEveryMs } from "../../../src/gossip/swim.ts";
-import { TIMINGS } from "../../../src/gossip/timings.ts";
+import { encodeMemberView, OUR_VERSIONS } from "../../../src/node/gossip/messages.ts";
+import { hasFewMembers } from "../../../src/node/gossip/probe-schedule.ts";
+import { FEW_INTERVALS, pushPullEveryMs } from "../../../src/node/gossip/swim.ts";
+import { TIMINGS } from "../../../src/node/gossip/timings.ts";
 import { SimulatedGossip } from "./simulated-gossip.ts";
 
 const REST_MS = 10_000;

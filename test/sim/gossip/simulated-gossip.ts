@@ -5,10 +5,10 @@
  */
 import assert from "node:assert/strict";
 import { type Random, seededRandom } from "../../../src/base/random.ts";
-import { type Address, addressText } from "../../../src/gossip/address.ts";
-import { encodeMessage, type Message } from "../../../src/gossip/messages.ts";
-import { MESSAGES_BYTES_MAX } from "../../../src/gossip/packet.ts";
-import { step } from "../../../src/gossip/swim.ts";
+import { type Address, addressText } from "../../../src/node/gossip/address.ts";
+import { encodeMessage, type Message } from "../../../src/node/gossip/messages.ts";
+import { MESSAGES_BYTES_MAX } from "../../../src/node/gossip/packet.ts";
+import { step } from "../../../src/node/gossip/swim.ts";
 import {
   initialState,
   type Member,
@@ -17,8 +17,8 @@ import {
   type SwimEffect,
   type SwimEvent,
   type SwimState,
-} from "../../../src/gossip/swim-state.ts";
-import type { Timings } from "../../../src/gossip/timings.ts";
+} from "../../../src/node/gossip/swim-state.ts";
+import type { Timings } from "../../../src/node/gossip/timings.ts";
 import { EventHeap } from "./event-heap.ts";
 
 export interface SimulationInit {

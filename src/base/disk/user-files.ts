@@ -1,0 +1,154 @@
+/** Files that users name: reads texts in every usual encoding, and writes a file whole or not at all. */
+import { isUtf8 } from "node:buffer";
+import { randomBytes } from "node:crypto";
+import {
+  accessSync,
+  constants,
+  existsSync,
+  lstatSync,
+  readFileSync,
+  readlinkSync,
+  statSync,
+} from "node:fs";
+import { open, readdir, rename, rm } from "node:fs/promises";
+import { basename, dirname, join, resolve } from "node:path";
+import { pipeline } from "node:stream/promises";
+import { parseLargeJson, WHOLE_BYTES_MAX } from "../data/large-json.ts";
+import { ConflictError, messageOf } from "../errors.ts";
+import { plainText } from "../text/plain-text.ts";
+import { fileFailure, WrongFileError } from "./files.ts";
+
+/** The file's bytes. Throws an error that names the path, the cause and the fix. */
+export function readUserFile(path: string): Buffer {
+  let bytes: Buffer;
+  try {
+    bytes = readFileSync(path);
+  } catch (error) {
+    throw fileFailure("read", path, error);
+  }
+  if (bytes.length > 0) return bytes;
+  throw new WrongFileError(`cannot read ${path}: the file is empty, save it again`);
+}
+
+/** Throws the same errors for a path that cannot be read. It reads nothing, so the path may be a pipe. */
+export function refuseUnreadable(path: string): void {
+  try {
+    accessSync(path, constants.R_OK);
+    if (statSync(path).isDirectory()) throw fault("EISDIR");
+  } catch (error) {
+    throw fileFailure("read", path, error);
+  }
+}
+
+/** The file's text. Also refuses an encoding that cannot be recognized, such as Latin-1. */
+export function readUserText(path: string): string {
+  return textIn(readUserFile(path), path);
+}
+
+function textIn(bytes: Buffer, path: string): string {
+  if (encodingOf(bytes) !== "utf-8" || isUtf8(bytes)) return textOfFile(bytes);
+  const lines = bytes.toString("latin1").split("\n");
+  const wrong = lines.findIndex((line) => !isUtf8(Buffer.from(line, "latin1")));
+  throw new WrongFileError(
+    `cannot read ${path}: line ${wrong + 1} has a character that is not UTF-8, save the file as UTF-8`,
+  );
+}
+
+/** The value of a JSON file. */
+export function readUserJson(path: string): unknown {
+  const bytes = readUserFile(path);
+  const text = bytes.length > WHOLE_BYTES_MAX ? undefined : textIn(bytes, path);
+  try {
+    return text === undefined ? parseLargeJson(bytes) : JSON.parse(text);
+  } catch (cause) {
+    throw new WrongFileError(`${path} is not JSON: ${plainText(messageOf(cause))}`, { cause });
+  }
+}
+
+/** UTF-8, or UTF-16 as PowerShell's `>` writes it, with or without a byte-order mark. Other bytes become U+FFFD. */
+export function textOfFile(bytes: Uint8Array): string {
+  return new TextDecoder(encodingOf(bytes)).decode(bytes);
+}
+
+/** Texts that Weft reads begin with an ASCII character. In UTF-16 a zero byte is beside it. */
+function encodingOf([first, second]: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
+  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return "utf-16le";
+  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return "utf-16be";
+  return "utf-8";
+}
+
+export interface UserFileInit {
+  /** Refuses to replace a file. */
+  readonly isNew?: boolean;
+}
+
+/**
+ * Writes a file that only this user can read. An earlier file keeps its content until the new one is complete. The
+ * content is requested when the file could be created.
+ */
+export async function writeUserFile(
+  path: string,
+  content: () => AsyncIterable<string | Uint8Array>,
+  { isNew = false }: UserFileInit = {},
+): Promise<void> {
+  let target = path;
+  try {
+    target = linkedPath(path);
+    refuseUnfit(target, isNew);
+    await replace(target, content);
+  } catch (error) {
+    throw fileFailure("write", target, error);
+  }
+}
+
+/** Where the path's symbolic links lead. A new file would replace the link itself. */
+function linkedPath(path: string): string {
+  // Throws for links that form a loop.
+  statSync(path, { throwIfNoEntry: false });
+  const isLink = lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true;
+  return isLink ? linkedPath(resolve(dirname(path), readlinkSync(path))) : path;
+}
+
+function refuseUnfit(path: string, isNew: boolean): void {
+  const there = statSync(path, { throwIfNoEntry: false });
+  if (path.endsWith("/") || there?.isDirectory() === true) throw fault("EISDIR");
+  if (there === undefined) return;
+  if (!there.isFile()) {
+    throw new WrongFileError(`cannot write ${path}: it is a device or a pipe, name a file`);
+  }
+  if (isNew) throw fault("EEXIST");
+}
+
+function fault(code: string): Error {
+  return Object.assign(new Error(code), { code });
+}
+
+async function replace(
+  path: string,
+  content: () => AsyncIterable<string | Uint8Array>,
+): Promise<void> {
+  await removeUnfinished(path);
+  // Two commands must not write to the same file.
+  const unfinished = `${path}.${randomBytes(4).toString("hex")}.new`;
+  await using file = await open(unfinished, "wx", 0o600);
+  try {
+    await pipeline(content, file.createWriteStream({ flush: true }));
+    if (!existsSync(unfinished)) {
+      throw new ConflictError(`cannot write ${path}: another command writes it at the same time`);
+    }
+    await rename(unfinished, path);
+  } catch (error) {
+    await rm(unfinished, { force: true });
+    throw error;
+  }
+}
+
+/** Removes the files of interrupted commands. A command that still writes its file fails then. */
+async function removeUnfinished(path: string): Promise<void> {
+  const [directory, name] = [dirname(path), basename(path)];
+  // A directory may be writable and not readable.
+  for (const other of await readdir(directory).catch(() => [])) {
+    if (!other.startsWith(name) || !/^\.[0-9a-f]{8}\.new$/.test(other.slice(name.length))) continue;
+    await rm(join(directory, other), { force: true });
+  }
+}

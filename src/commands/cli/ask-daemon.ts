@@ -1,0 +1,78 @@
+/** Calls a daemon's API over its unix socket. */
+
+import { UnavailableError } from "../../base/errors.ts";
+import { request } from "../../base/net/node-http.ts";
+import { WARNING_HEADER } from "../../shared/cluster/manager-warning.ts";
+import { UsageError } from "./command.ts";
+
+const TIMEOUT_MS = 10_000;
+
+/** Hints for failed connections. The socket's file stays when a daemon is killed. */
+const HINTS: Readonly<Record<string, string>> = {
+  ENOENT: " (is weft daemon running?)",
+  ECONNREFUSED: " (is weft daemon running?)",
+  EACCES: " (only root and the group docker may use it)",
+};
+
+interface AskOptions {
+  /** The request's body. */
+  readonly json?: unknown;
+  readonly timeoutMs?: number;
+}
+
+/** Resolves with the decoded JSON of a successful answer; rejects with the daemon's error message. */
+export async function askDaemon(
+  host: string,
+  path: string,
+  method: "GET" | "POST" = "GET",
+  options: AskOptions = {},
+): Promise<unknown> {
+  const socketPath = /^unix:\/\/(\/.*)$/.exec(host)?.[1];
+  if (socketPath === undefined)
+    throw new UsageError(
+      `the host must be a unix socket such as unix:///run/weft.sock, not '${host}'`,
+    );
+  const { status, body } = await ask(socketPath, path, method, options);
+  const value = JSON.parse(body) as unknown;
+  if (status === 200) return value;
+  const message = (value as { readonly message?: unknown } | null)?.message;
+  const text = typeof message === "string" ? message : `status ${status}: ${body}`;
+  throw status === 400 ? new UsageError(text) : new UnavailableError(text);
+}
+
+function ask(
+  socketPath: string,
+  path: string,
+  method: string,
+  { json, timeoutMs = TIMEOUT_MS }: AskOptions,
+): Promise<{ status: number; body: string }> {
+  return new Promise((resolve, reject) => {
+    const signal = AbortSignal.timeout(timeoutMs);
+    const outgoing = request({ socketPath, path, method, signal }, (incoming) => {
+      printOnce(incoming.headers[WARNING_HEADER.toLowerCase()]);
+      const chunks: Buffer[] = [];
+      incoming.on("data", (chunk: Buffer) => chunks.push(chunk));
+      incoming.once("error", reject);
+      incoming.once("end", () => {
+        const body = Buffer.concat(chunks).toString("utf8");
+        resolve({ status: incoming.statusCode ?? 0, body });
+      });
+    });
+    outgoing.once("error", (cause) => reject(noAnswer(socketPath, cause)));
+    outgoing.end(json === undefined ? undefined : JSON.stringify(json));
+  });
+}
+
+const printed = new Set<string>();
+
+function printOnce(warning: string | readonly string[] | undefined): void {
+  if (typeof warning !== "string" || printed.has(warning)) return;
+  printed.add(warning);
+  process.stderr.write(`weft: warning: ${warning}\n`);
+}
+
+/** The error of a failed connection to the daemon. */
+export function noAnswer(socketPath: string, cause: NodeJS.ErrnoException): UnavailableError {
+  const hint = HINTS[cause.code ?? ""] ?? "";
+  return new UnavailableError(`${socketPath}: ${cause.message}${hint}`, { cause });
+}

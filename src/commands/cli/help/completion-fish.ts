@@ -1,0 +1,34 @@
+/** The completion script for fish. Pure. */
+import type { NamedCommand } from "../command.ts";
+import { choicesOf, namesFile, type OptionSpec } from "../options/options.ts";
+
+export function fishCompletion(commands: readonly NamedCommand[]): string {
+  const lines = commands.flatMap(([name, { summary, options = {}, operandChoices = [] }]) => {
+    const seen = `complete -c weft -n '__fish_seen_subcommand_from ${name}'`;
+    return [
+      `complete -c weft -n __fish_use_subcommand -a ${name} -d ${quoted(summary)}`,
+      ...(operandChoices.length === 0 ? [] : [`${seen} -a '${operandChoices.join(" ")}'`]),
+      ...Object.entries(options).map(
+        ([option, spec]) => `${seen} -l ${option}${valueFlags(spec)} -d ${quoted(spec.help)}`,
+      ),
+    ];
+  });
+  const names = commands.map(([name]) => name).join(" ");
+  return `# fish completion for weft, printed by 'weft completion fish'
+complete -c weft -f -l help -d 'Show the help text'
+complete -c weft -n __fish_use_subcommand -a help -d 'Describe a command'
+complete -c weft -n '__fish_seen_subcommand_from help' -a '${names}'
+${lines.join("\n")}
+`;
+}
+
+function valueFlags(spec: OptionSpec): string {
+  if (spec.kind === "boolean") return "";
+  if (namesFile(spec)) return " -r -F";
+  const choices = choicesOf(spec);
+  return choices.length === 0 ? " -x" : ` -x -a '${choices.join(" ")}'`;
+}
+
+function quoted(text: string): string {
+  return `'${text.replaceAll(/['\\]/g, "\\$&")}'`;
+}

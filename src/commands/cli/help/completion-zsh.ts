@@ -1,0 +1,44 @@
+/** The completion script for zsh. Pure. */
+import type { NamedCommand } from "../command.ts";
+import { choicesOf, namesFile, type OptionSpec } from "../options/options.ts";
+
+export function zshCompletion(commands: readonly NamedCommand[]): string {
+  const names = commands.map(([name, { summary }]) => quoted(`${name}:${summary}`));
+  const cases = commands.map(([name, { options = {}, operandChoices = [] }]) => {
+    const operands = operandChoices.length === 0 ? [] : [`1:operand:(${operandChoices.join(" ")})`];
+    const flags = Object.entries(options).map(([option, spec]) => optionArgument(option, spec));
+    const all = ["--help[show the help text]", ...operands, ...flags].map(quoted);
+    return `    ${name}) _arguments ${all.join(" \\\n      ")} ;;`;
+  });
+  return `#compdef weft
+# zsh completion for weft, printed by 'weft completion zsh'
+_weft() {
+  local -a commands=(
+    ${[...names, quoted("help:Describe a command")].join("\n    ")}
+  )
+  if ((CURRENT == 2)) || [[ $words[2] == help ]]; then
+    _describe command commands
+    return
+  fi
+  shift words
+  ((CURRENT--))
+  case $words[1] in
+${cases.join("\n")}
+  esac
+}
+if [[ $funcstack[1] == _weft ]]; then _weft "$@"; else compdef _weft weft; fi
+`;
+}
+
+/** An option in the words of `_arguments`: "--format[output format]:table|json:(table json)". */
+function optionArgument(option: string, spec: OptionSpec): string {
+  const repeated = spec.kind === "strings" ? "*" : "";
+  const name = `${repeated}--${option}[${spec.help.replaceAll(/[[\]\\]/g, "\\$&")}]`;
+  if (spec.kind === "boolean") return name;
+  const action = namesFile(spec) ? "_files" : `(${choicesOf(spec).join(" ")})`;
+  return `${name}:${(spec.value ?? "value").replaceAll(":", "\\:")}:${action === "()" ? " " : action}`;
+}
+
+function quoted(text: string): string {
+  return `'${text.replaceAll("'", `'\\''`)}'`;
+}

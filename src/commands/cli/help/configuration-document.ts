@@ -1,0 +1,101 @@
+/** docs/CONFIGURATION.md, generated from the tables of options, commands and labels. `npm run docs` writes it. */
+
+import { TASK_LABEL } from "../../../node/runtime/docker/container-create.ts";
+import { NETWORK_ID_LABEL, NETWORK_LABEL } from "../../../node/runtime/docker/runtime-networks.ts";
+import { SERVICE_LABELS } from "../../../shared/cluster/service-labels.ts";
+import type { NamedCommand } from "../command.ts";
+import { DEFAULT_CONFIG_FILE } from "../options/common-options.ts";
+import { DAEMON_OPTIONS } from "../options/daemon-options.ts";
+import type { OptionSpec } from "../options/options.ts";
+
+export function configurationDocument(commands: readonly NamedCommand[]): string {
+  return `# Configuration
+
+This page is generated from the code by \`npm run docs\`.
+
+## The daemon
+
+\`weft daemon\` takes each option from the first of these places that has it:
+
+1. the flag,
+2. the environment variable,
+3. the config file \`${DEFAULT_CONFIG_FILE}\`,
+4. the default.
+
+${table(["Flag", "Variable", "Default", "Meaning"], Object.entries(DAEMON_OPTIONS).map(optionRow))}
+
+The config file is one JSON object. Its keys are the flags without the dashes. The daemon refuses unknown keys.
+A flag that may be given more than once is a list in the file, and a value with commas in the variable.
+
+    {
+      "metrics-addr": "127.0.0.1:9480",
+      "publish-default-address": ["192.168.99.0/24", "lo"],
+      "no-flow-offload": true
+    }
+
+\`weft doctor\`, \`keeper\`, \`docker-socket\`, \`reset\`, \`backup\`, \`restore\` and \`repair\` read the same file. Commands that only ask the daemon, such as \`weft mesh\`, find it by \`--host\` or \`WEFT_HOST\`.
+Restart the daemon after a change: \`systemctl restart weft\`. Ports, tasks and connections continue.
+
+## Commands
+
+\`weft COMMAND --help\` lists the options of each.
+
+${table(
+  ["Command", "Purpose"],
+  commands.map(([name, { summary }]) => [code(`weft ${name}`), summary]),
+)}
+
+## Service labels
+
+Set them with \`--label\` at \`docker service create\`, with \`--label-add\` at \`docker service update\`, or under \`deploy.labels\` in a stack file.
+They apply to running tasks too, without replacing them. Only \`weft.docker.socket\` needs new tasks. Unknown labels that begin with \`weft.\` are refused.
+In stack files, \`labels\` beside \`deploy\` belong to the containers, and Weft ignores its own there. A new service with a \`weft.publish\` label only there is refused.
+
+${table(
+  ["Label", "Value", "Example", "Default", "Meaning"],
+  SERVICE_LABELS.map(({ name, value, example, help, default: otherwise }) => [
+    code(name),
+    code(value),
+    code(example),
+    otherwise,
+    help,
+  ]),
+)}
+
+With \`.PORT\`, the published port, a label applies to that port alone and replaces the general one there.
+[FIREWALL.md](FIREWALL.md) has examples.
+
+## Labels that Weft sets on the local Engine
+
+Filter by them, as in \`docker ps --filter label=${TASK_LABEL}\`. Do not set them yourself.
+
+${table(
+  ["Label", "On", "Value"],
+  [
+    [code(TASK_LABEL), "containers of tasks", "ID of the task"],
+    [code(NETWORK_LABEL), "networks made by Weft", "name of the cluster's network"],
+    [code(NETWORK_ID_LABEL), "overlay networks of users", "ID of the cluster's network"],
+  ],
+)}
+`;
+}
+
+function optionRow([name, spec]: [string, OptionSpec]): string[] {
+  const value = spec.kind === "boolean" ? "" : ` ${spec.value ?? "VALUE"}`;
+  const values = spec.default === undefined ? [] : [spec.default].flat();
+  return [
+    code(`--${name}${value}`),
+    spec.env === undefined ? "" : code(spec.env),
+    values.map((one) => code(String(one))).join(", "),
+    spec.help,
+  ];
+}
+
+function code(text: string): string {
+  return `\`${text.replaceAll("|", "\\|")}\``;
+}
+
+function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
+  const line = (cells: readonly string[]) => `| ${cells.join(" | ")} |`;
+  return [line(head), line(head.map(() => "---")), ...rows.map(line)].join("\n");
+}

@@ -1,0 +1,51 @@
+/** The entry point of `bin/weft`: runs the named command and turns its errors into one line and an exit status. */
+import { AssertionFault } from "../../base/assert.ts";
+import { explainedFailure, fileFailure } from "../../base/disk/files.ts";
+import { messageOf } from "../../base/errors.ts";
+import { UsageError } from "./command.ts";
+import { COMMANDS, loadCommands } from "./commands.ts";
+import { commandHelp, overviewHelp } from "./help/help.ts";
+
+process.stdout.on("error", (error: NodeJS.ErrnoException) => {
+  // A reader such as `head` closes the pipe when it has enough. That is a normal end.
+  if (error.code === "EPIPE") process.exit(0);
+  process.stderr.write(`weft: ${messageOf(fileFailure("write", "the output", error))}\n`);
+  process.exit(1);
+});
+process.exitCode = await main(process.argv.slice(2));
+// A failed command may have left a listening socket or a timer, which would keep the process alive.
+if (process.exitCode !== 0) process.exit();
+
+async function main(argv: readonly string[]): Promise<number> {
+  const [first = "help", ...rest] = argv;
+  const isHelp = first === "help" || first === "--help" || first === "-h";
+  const [topic] = rest;
+  if (isHelp && topic === undefined) {
+    process.stdout.write(overviewHelp(await loadCommands()));
+    return 0;
+  }
+  // 'weft help trace' is 'weft trace --help'.
+  const [name = "", words] = isHelp ? [topic, ["--help"]] : [first, rest];
+  return await runCommand(name === "--version" ? "version" : name, words);
+}
+
+async function runCommand(name: string, words: readonly string[]): Promise<number> {
+  const load = Object.hasOwn(COMMANDS, name) ? COMMANDS[name] : undefined;
+  if (load === undefined) {
+    process.stderr.write(`weft: '${name}' is not a weft command\nSee 'weft help'\n`);
+    return 2;
+  }
+  const command = await load();
+  if (words.includes("--help") || words.includes("-h")) {
+    process.stdout.write(commandHelp(name, command));
+    return 0;
+  }
+  try {
+    return await command.run(words, loadCommands);
+  } catch (error) {
+    if (error instanceof AssertionFault) throw error;
+    const hint = error instanceof UsageError ? `\nSee 'weft ${name} --help'` : "";
+    process.stderr.write(`weft ${name}: ${messageOf(explainedFailure(error))}${hint}\n`);
+    return error instanceof UsageError ? 2 : 1;
+  }
+}

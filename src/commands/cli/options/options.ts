@@ -1,0 +1,197 @@
+/**
+ * Reads a command's options. A flag overrides its environment variable, which overrides the config file, which overrides
+ * the default. Each command has one table of options; other flags and keys are refused.
+ */
+import { accessSync, constants } from "node:fs";
+import { parseArgs } from "node:util";
+import { readUserJson } from "../../../base/disk/user-files.ts";
+import { messageOf } from "../../../base/errors.ts";
+import { UsageError } from "../command.ts";
+
+export interface OptionSpec {
+  readonly kind: "string" | "strings" | "boolean";
+  /** The environment variable that sets the option. */
+  readonly env?: string;
+  readonly help: string;
+  /** The value in help texts: a placeholder such as DIR, or the allowed values such as "table|json". */
+  readonly value?: string;
+  readonly default?: string | readonly string[] | boolean;
+}
+export type OptionTable = Readonly<Record<string, OptionSpec>>;
+
+type ValueOf<S extends OptionSpec> = S["kind"] extends "strings"
+  ? readonly string[]
+  : S["kind"] extends "boolean"
+    ? boolean
+    : S["default"] extends string
+      ? string
+      : string | undefined;
+export type OptionValues<T extends OptionTable> = { readonly [K in keyof T]: ValueOf<T[K]> };
+
+export interface OptionSources {
+  readonly words: readonly string[];
+  readonly env: Readonly<Record<string, string | undefined>>;
+  /** Read when neither a flag nor a variable names a config file. It may be missing. */
+  readonly configFile?: string;
+  /** Further keys that the config file may have, because other commands read it too. */
+  readonly configTable?: OptionTable;
+}
+
+/** Throws a UsageError that names the wrong flag, variable or key. */
+export function readOptions<const T extends OptionTable>(
+  table: T,
+  sources: OptionSources,
+): OptionValues<T> {
+  const flags = parseFlags(table, sources.words);
+  const file = readConfigFile({ ...table, ...sources.configTable }, flags, sources);
+  const values: Record<string, unknown> = {};
+  for (const [name, spec] of Object.entries(table)) {
+    const fromEnv = variableOf(spec, sources);
+    values[name] =
+      flags[name] ??
+      (fromEnv === undefined ? undefined : fromText(spec, fromEnv, spec.env ?? name)) ??
+      file[name] ??
+      spec.default ??
+      (spec.kind === "strings" ? [] : spec.kind === "boolean" ? false : undefined);
+  }
+  return Object.freeze(values) as OptionValues<T>;
+}
+
+/** Default and environment variable, as help texts and the man page name them. */
+export function variableNotes({ default: value, env }: OptionSpec): readonly string[] {
+  const shown = Array.isArray(value) ? value.join(", ") : value;
+  return [
+    ...(shown === undefined || shown === false ? [] : [`default ${String(shown)}`]),
+    ...(env === undefined ? [] : [env]),
+  ];
+}
+
+/** The allowed values, if `value` is a list such as "table|json". */
+export function choicesOf({ value = "" }: OptionSpec): readonly string[] {
+  const words = value.split("|");
+  return words.length > 1 && words.every((word) => /^[a-z]+$/.test(word)) ? words : [];
+}
+
+/** Whether the value is a path, which shells can complete. */
+export function namesFile({ value = "" }: OptionSpec): boolean {
+  return value === "FILE" || value === "DIR";
+}
+
+type Values = Record<string, string | readonly string[] | boolean | undefined>;
+
+/** Separates the operands, such as a service's name, from the flags and their values. */
+export function splitWords(
+  table: OptionTable,
+  words: readonly string[],
+): { readonly operands: readonly string[]; readonly flags: readonly string[] } {
+  const options = parseArgsOptions(table);
+  const args = [...words];
+  const { tokens } = parseArgs({
+    args,
+    options,
+    strict: false,
+    allowPositionals: true,
+    tokens: true,
+  });
+  const operands = new Set(
+    tokens.filter(({ kind }) => kind === "positional").map(({ index }) => index),
+  );
+  return {
+    operands: words.filter((_, index) => operands.has(index)),
+    flags: words.filter((_, index) => !operands.has(index)),
+  };
+}
+
+function parseArgsOptions(table: OptionTable) {
+  return Object.fromEntries(
+    Object.entries(table).map(([name, spec]) => [
+      name,
+      {
+        type: spec.kind === "boolean" ? ("boolean" as const) : ("string" as const),
+        multiple: spec.kind === "strings",
+      },
+    ]),
+  );
+}
+
+function parseFlags(table: OptionTable, words: readonly string[]): Values {
+  const options = parseArgsOptions(table);
+  try {
+    const parsed = parseArgs({ args: [...words], options, strict: true, allowPositionals: false });
+    return parsed.values as Values;
+  } catch (error) {
+    throw new UsageError(messageOf(error).split(". ")[0] ?? messageOf(error));
+  }
+}
+
+/**
+ * An empty variable counts as unset: environment files often list variables without a value. Such a file may have Windows'
+ * line ends, which become part of the value.
+ */
+function variableOf({ env }: OptionSpec, sources: OptionSources): string | undefined {
+  return env === undefined ? undefined : sources.env[env]?.trim() || undefined;
+}
+
+function readConfigFile(table: OptionTable, flags: Values, sources: OptionSources): Values {
+  const spec = table["config"];
+  if (spec === undefined) return {};
+  const fromEnv = variableOf(spec, sources);
+  const named = flags["config"] ?? fromEnv;
+  const path = typeof named === "string" ? named : sources.configFile;
+  if (path === undefined || (named === undefined && !isReadable(path))) return {};
+  let decoded: unknown;
+  try {
+    decoded = readUserJson(path);
+  } catch (error) {
+    throw new UsageError(`config file: ${messageOf(error)}`, { cause: error });
+  }
+  return decodeConfig(table, decoded, path);
+}
+
+/** The daemon's file may be missing, and users other than root may have no access to it. */
+function isReadable(path: string): boolean {
+  try {
+    accessSync(path, constants.R_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function decodeConfig(table: OptionTable, decoded: unknown, path: string): Values {
+  if (decoded === null || typeof decoded !== "object" || Array.isArray(decoded))
+    throw new UsageError(`the config file ${path} must hold one JSON object`);
+  const values: Values = {};
+  for (const [key, value] of Object.entries(decoded)) {
+    const spec = key === "config" ? undefined : table[key];
+    if (spec === undefined) {
+      const known = key.toLowerCase().replaceAll("_", "-");
+      const hint = known !== key && Object.hasOwn(table, known) ? `: write "${known}"` : "";
+      throw new UsageError(`unknown key "${key}" in the config file ${path}${hint}`);
+    }
+    values[key] = fromJSON(spec, value, `key "${key}" in the config file ${path}`);
+  }
+  return values;
+}
+
+function fromJSON(spec: OptionSpec, value: unknown, where: string) {
+  switch (spec.kind) {
+    case "boolean":
+      if (typeof value === "boolean") return value;
+      throw new UsageError(`${where} must be true or false`);
+    case "string":
+      if (typeof value === "string") return value;
+      throw new UsageError(`${where} must be a string`);
+    case "strings":
+      if (Array.isArray(value) && value.every((item) => typeof item === "string")) return value;
+      throw new UsageError(`${where} must be a list of strings`);
+  }
+}
+
+function fromText(spec: OptionSpec, text: string, where: string) {
+  if (spec.kind === "string") return text;
+  if (spec.kind === "strings") return text.split(",").filter((item) => item !== "");
+  if (text === "true" || text === "1") return true;
+  if (text === "false" || text === "0") return false;
+  throw new UsageError(`${where} must be true or false`);
+}

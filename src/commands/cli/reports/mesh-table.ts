@@ -1,0 +1,134 @@
+/** Formats the daemon's answer for `weft mesh`. Pure. */
+
+import { isLinkName } from "../../../base/net/link-name.ts";
+import type {
+  KernelState,
+  MeshAnswer,
+  MeshEndpointAnswer,
+  MeshNodeAnswer,
+  MeshPortAnswer,
+} from "../../../daemon/api/weft/mesh-answer.ts";
+import { byReason } from "../../../shared/cluster/port-texts.ts";
+
+/** One line for each published port on each node. */
+export function describeMesh(answer: MeshAnswer): string[] {
+  const head = ["SERVICE", "PORT", "NODE", "LIVE", "DRAINING", "HIDDEN", "CONNECTIONS", "KERNEL"];
+  const rows = answer.Services.flatMap(({ Name, Ports }) =>
+    Ports.flatMap((port) => answer.Nodes.map((node) => portRow(Name, port, node, answer.Revision))),
+  );
+  const table =
+    rows.length === 0 ? ["no service publishes a port in the mesh"] : align([head, ...rows]);
+  return [...table, ...describeLimits(answer.Nodes)];
+}
+
+/** Lists the nodes that serve published ports only on some addresses, and the ports that a node does not answer. */
+function describeLimits(nodes: readonly MeshNodeAnswer[]): string[] {
+  const defaults = nodes.flatMap(({ Hostname, PublishDefault }) =>
+    PublishDefault === undefined
+      ? []
+      : `${Hostname} answers only at ${placesOf(PublishDefault)}, unless a service's labels override that`,
+  );
+  const unanswered = nodes.flatMap(({ Hostname, Unanswered = [] }) =>
+    byReason(
+      Unanswered.map(({ Protocol, PublishedPort, Reason }) => ({
+        protocol: Protocol,
+        publishedPort: PublishedPort,
+        reason: Reason,
+      })),
+    ).map(({ ports, reason }) => `${Hostname} does not answer ${ports}: ${reason}`),
+  );
+  const said = [...defaults, ...unanswered];
+  return said.length === 0 ? [] : ["", ...said];
+}
+
+/** For example "its addresses in 10.0.0.0/8 and those of eth1". */
+function placesOf(words: readonly string[]): string {
+  const networks = words.filter((word) => !isLinkName(word));
+  const names = words.filter(isLinkName);
+  return [
+    ...(networks.length === 0 ? [] : [`its addresses in ${networks.join(", ")}`]),
+    ...(names.length === 0 ? [] : [`those of ${names.join(", ")}`]),
+  ].join(" and ");
+}
+
+/** One line for each endpoint, with one column for each node's kernel. */
+export function describeService(answer: MeshAnswer): string[] {
+  const names = new Map(answer.Nodes.map(({ ID, Hostname }) => [ID, Hostname]));
+  const head = ["TASK", "PORT", "ADDRESS", "RUNS ON", "WANTED"];
+  const columns = answer.Nodes.map(({ Hostname }) => Hostname);
+  const rows = answer.Services.flatMap(({ Name, Ports }) =>
+    Ports.flatMap((port) =>
+      port.Endpoints.map((endpoint) => [
+        `${Name}.${endpoint.Slot ?? endpoint.TaskID}`,
+        nameOf(port),
+        endpoint.Address,
+        names.get(endpoint.NodeID) ?? endpoint.NodeID,
+        endpoint.Wanted,
+        ...answer.Nodes.map((node) => endpointCell(endpoint, port, node)),
+      ]),
+    ),
+  );
+  const lag = answer.Nodes.map((node) => `${node.Hostname}: ${lagOf(node, answer.Revision)}`);
+  const isPublished = answer.Services.some(({ Ports }) => Ports.length > 0);
+  const none = isPublished
+    ? "the service has no running task in the mesh"
+    : "the service publishes no port in the mesh";
+  const table = rows.length === 0 ? [none] : align([[...head, ...columns], ...rows]);
+  return [...table, "", ...lag, ...describeLimits(answer.Nodes)];
+}
+
+function portRow(
+  service: string,
+  port: MeshPortAnswer,
+  node: MeshNodeAnswer,
+  revision: number,
+): string[] {
+  const kernels = port.Endpoints.flatMap(({ Kernels }) => Kernels[node.ID] ?? []);
+  const count = (state: KernelState) =>
+    String(kernels.filter(({ State }) => State === state).length);
+  const connections = kernels.reduce((sum, { Connections }) => sum + Connections, 0);
+  const counts = [count("live"), count("draining"), count("hidden"), String(connections)];
+  const cell = isUnanswered(port, node) ? "-" : "?";
+  const shown = node.Answered && cell === "?" ? counts : counts.map(() => cell);
+  return [service, nameOf(port), node.Hostname, ...shown, lagOf(node, revision)];
+}
+
+function endpointCell(
+  { Kernels }: MeshEndpointAnswer,
+  port: MeshPortAnswer,
+  node: MeshNodeAnswer,
+): string {
+  const kernel = Kernels[node.ID];
+  if (kernel === undefined) return "?";
+  if (isUnanswered(port, node)) return "not answered";
+  return kernel.Connections === 0 ? kernel.State : `${kernel.State}, ${kernel.Connections} conn`;
+}
+
+function isUnanswered(port: MeshPortAnswer, { Unanswered = [] }: MeshNodeAnswer): boolean {
+  return Unanswered.some(
+    ({ Protocol, PublishedPort }) =>
+      Protocol === port.Protocol && PublishedPort === port.PublishedPort,
+  );
+}
+
+function lagOf({ Answered, Revision }: MeshNodeAnswer, revision: number): string {
+  if (!Answered) return "does not answer";
+  return Revision === revision ? "up to date" : `at revision ${Revision} of ${revision}`;
+}
+
+function nameOf({ Protocol, PublishedPort, TargetPort }: MeshPortAnswer): string {
+  return `${PublishedPort}->${TargetPort}/${Protocol}`;
+}
+
+/** Pads the cells, so that columns line up. */
+export function align(rows: readonly (readonly string[])[]): string[] {
+  const widths = (rows[0] ?? []).map((_, column) =>
+    Math.max(...rows.map((row) => (row[column] ?? "").length)),
+  );
+  return rows.map((row) =>
+    row
+      .map((cell, column) => cell.padEnd(widths[column] ?? 0))
+      .join("   ")
+      .trimEnd(),
+  );
+}

@@ -1,0 +1,293 @@
+/** Judges the facts about a host. Pure. The findings come in the order in which a user would fix the problems. */
+
+import { installation } from "../../base/installation.ts";
+import { API_SOCKET } from "../../base/net/engine-socket.ts";
+import { shortList } from "../../base/text/short-list.ts";
+import { LEAVE_SWARM_MODE } from "../../daemon/host/engine-swarm-mode.ts";
+import { clusterFindings } from "./cluster-checks.ts";
+import { settingFindings } from "./engine-setting-checks.ts";
+import type { HostFacts, KernelFacts } from "./facts.ts";
+import { type Finding, fail, ok, REPAIRED_BY_DAEMON, warn } from "./finding.ts";
+
+/** A table that is this full overflows at the next burst of connections. */
+const CONNECTIONS_SHARE_MAX = 0.9;
+const TUNNEL_PORT = "4789/udp";
+const MANAGER_PORT = "2377/tcp";
+const GOSSIP_PORTS = ["7946/udp", "7946/tcp"];
+
+/** Every check's finding, the good ones too. */
+export function findingsOf(facts: HostFacts): Finding[] {
+  // Without root, a running Engine or daemon would look stopped.
+  if (facts.kernel === undefined)
+    return [fail("rights", "not root", "run it as root: most facts cannot be read otherwise")];
+  // Without its tools, the doctor would blame the kernel, and take Weft's tunnel for another program's.
+  if (facts.missingTools.length > 0) return [...tools(facts), ...engine(facts)];
+  return [
+    ...kernel(facts.release, facts.kernel),
+    ...tools(facts),
+    ...engine(facts),
+    ...settingFindings(facts.engine?.info),
+    socket(facts),
+    ...clock(facts),
+    ...connections(facts),
+    ...daemon(facts),
+    ...ports(facts),
+    ...routing(facts),
+    ...firewalls(facts),
+    ...clusterFindings(facts),
+  ];
+}
+
+const KERNEL_CURE =
+  "Weft needs Linux 5.10 and nftables 0.9.8 or newer, with the modules of nftables, VXLAN, veth and bridge. Install the distribution's full kernel. For a container, load the modules on its host";
+
+/** The first problem is enough. Further ones mostly have the same cause. */
+function kernel(
+  release: string,
+  { problems, minorEffects, offloadProblem }: KernelFacts,
+): Finding[] {
+  const [problem] = problems;
+  if (problem !== undefined)
+    return [fail("kernel", `the mesh does not work on Linux ${release}: ${problem}`, KERNEL_CURE)];
+  const findings = [
+    ok("kernel", `Linux ${release} accepts the mesh's links, routes and rules`),
+    ...minorEffects.map((effect) =>
+      warn(
+        "rules",
+        `this host refuses a rule that the mesh works without: ${effect}`,
+        "nothing, unless this matters for your services. A full kernel outside of a container accepts the rule",
+      ),
+    ),
+  ];
+  if (offloadProblem === undefined) return findings;
+  return [
+    ...findings,
+    warn(
+      "kernel",
+      `this host lacks flow offload, the fast path of established connections and overlay networks: ${offloadProblem}`,
+      "nothing, unless you need the speed. It needs Linux 6.1 or newer with BTF, libbpf 1, and root outside of a container",
+    ),
+  ];
+}
+
+const APT = {
+  tools: "apt-get install nftables iproute2 iptables conntrack util-linux",
+  ping: "apt-get install iputils-ping",
+};
+const DNF = {
+  tools: "dnf install nftables iproute iptables-nft conntrack-tools util-linux",
+  ping: "dnf install iputils",
+};
+
+function tools({ missingTools, canPing, usesDnf }: HostFacts): Finding[] {
+  const install = usesDnf ? DNF : APT;
+  const findings =
+    missingTools.length === 0
+      ? [ok("tools", "all there")]
+      : [fail("tools", `not found: ${missingTools.join(", ")}`, install.tools)];
+  if (canPing) return findings;
+  return [
+    ...findings,
+    warn("tools", "ping is missing, so the connection to other nodes is not tested", install.ping),
+  ];
+}
+
+function engine({ engine: found, socket: { path } }: HostFacts): Finding[] {
+  if (found === undefined) {
+    const cure = `start it: systemctl start docker. If its socket is not ${path}, set docker-host`;
+    return [fail("Engine", "the Docker Engine does not answer", cure)];
+  }
+  if (found.swarm !== "inactive") {
+    return [
+      fail(
+        "Engine",
+        `Docker ${found.version} is in swarm mode itself (${found.swarm})`,
+        found.isSwarmEmpty === true ? LEAVE_EMPTY_SWARM : LEAVE_SWARM_MODE,
+      ),
+    ];
+  }
+  if (isTooOld(found.version)) {
+    return [
+      fail(
+        "Engine",
+        `Docker ${found.version} is older than ${ENGINE_MIN.join(".")}, which Weft needs`,
+        "install a newer Docker Engine (the distribution's, or Docker's own packages)",
+      ),
+    ];
+  }
+  return [ok("Engine", `Docker ${found.version}, not in swarm mode`)];
+}
+
+const LEAVE_EMPTY_SWARM =
+  "that swarm has no other node, and no service, secret or config. Run 'weft docker-socket engine' and 'docker swarm leave --force' to end it";
+
+const ENGINE_MIN = [20, 10] as const;
+
+/** A version that is not a number, such as that of a development build, is accepted. */
+function isTooOld(version: string): boolean {
+  const [major = Number.NaN, minor = Number.NaN] = version.split(".").map(Number);
+  return major < ENGINE_MIN[0] || (major === ENGINE_MIN[0] && minor < ENGINE_MIN[1]);
+}
+
+/** Either API may be intended. But `docker swarm init` prints the same for both, so users cannot tell them apart. */
+function socket({ socket: { path, api } }: HostFacts): Finding {
+  if (api === "cluster") return ok("socket", `Weft answers at ${path}`);
+  return ok(
+    "socket",
+    `the Docker Engine answers at ${path}, not Weft. To reach Weft, run 'weft docker-socket cluster' or set DOCKER_HOST=unix://${API_SOCKET}`,
+  );
+}
+
+/** Wrong clocks break certificates. For a member, its managers also report how far its clock is off. */
+function clock({ isClockKept }: HostFacts): Finding[] {
+  if (isClockKept === undefined) return [];
+  if (isClockKept) return [ok("clock", "synchronized")];
+  return [
+    warn(
+      "clock",
+      "this host's clock is not synchronized",
+      "use the time server of the other hosts (timedatectl set-ntp true)",
+    ),
+  ];
+}
+
+function connections({ connections: found }: HostFacts): Finding[] {
+  if (found === undefined) return [];
+  const { count, max } = found;
+  const room = `conntrack has ${count} connections and room for ${max}`;
+  if (count < max * CONNECTIONS_SHARE_MAX) return [ok("flows", room)];
+  return [
+    fail(
+      "flows",
+      `${room}: the kernel drops new ones when it is full`,
+      `sysctl -w net.netfilter.nf_conntrack_max=${max * 4}, and the same in /etc/sysctl.d`,
+    ),
+  ];
+}
+
+function daemon({ member }: HostFacts): Finding[] {
+  if (member === undefined) {
+    return [warn("daemon", "no weft daemon answers", `start it: ${installation.startCommand}`)];
+  }
+  if (member.state === "locked") {
+    return [warn("member", "a manager that is locked", "run 'docker swarm unlock'")];
+  }
+  if (member.error !== "") {
+    return [
+      fail(
+        "member",
+        member.error,
+        member.isManager
+          ? "see the daemon's log. Do not run 'docker swarm leave --force' here before another manager or a backup has the cluster's state: it deletes every service and secret"
+          : "see the daemon's log",
+      ),
+    ];
+  }
+  if (member.state !== "active") {
+    return [ok("member", "in no cluster yet: run 'docker swarm init' or 'docker swarm join'")];
+  }
+  return [ok("member", member.isManager ? "a manager" : "a worker")];
+}
+
+const FREE_THE_PORT =
+  "stop the process that uses it, or publish the port at other addresses with the service's label weft.publish.address. Weft takes the port some seconds later";
+const MORE_FILES = "publish fewer ports, or start the keeper again with a higher limit";
+
+function ports(facts: HostFacts): Finding[] {
+  const { takenPorts, member, mesh: found, conflictingPorts, unservedPorts } = facts;
+  const findings: Finding[] = [];
+  if (takenPorts.includes(MANAGER_PORT) && member?.isManager !== true) {
+    findings.push(
+      fail(
+        "ports",
+        `${MANAGER_PORT} is in use: this host cannot be a manager`,
+        "stop the program that uses it (ss -ltnp 'sport = :2377'), or use another --listen-addr",
+      ),
+    );
+  }
+  if (takenPorts.includes(TUNNEL_PORT) && found === undefined) {
+    findings.push(
+      warn(
+        "ports",
+        `another tunnel or process uses ${TUNNEL_PORT}`,
+        "a VXLAN tunnel with another VNI does no harm; otherwise use 'docker swarm init --data-path-port'",
+      ),
+    );
+  }
+  const taken = takenPorts.filter((port) => GOSSIP_PORTS.includes(port));
+  const isFree = member === undefined || !["active", "error", "locked"].includes(member.state);
+  if (taken.length > 0 && isFree) {
+    findings.push(
+      fail(
+        "ports",
+        `${taken.join(" and ")} in use: this host could not gossip with the other nodes`,
+        "stop the program that uses it (ss -lntup 'sport = :7946')",
+      ),
+    );
+  }
+  for (const { ports: named, reason } of conflictingPorts ?? []) {
+    findings.push(
+      warn(
+        "ports",
+        `published ${named} ${named.startsWith("ports") ? "are" : "is"} not answered on this host: ${reason}`,
+        reason.startsWith("too many open files") ? MORE_FILES : FREE_THE_PORT,
+      ),
+    );
+  }
+  if (unservedPorts.length > 0) {
+    findings.push(
+      warn(
+        "ports",
+        `this host's kernel has no SCTP: tasks here cannot serve ${shortList(unservedPorts)}`,
+        "load the module (modprobe sctp), or install the distribution's full kernel",
+      ),
+    );
+  }
+  if (member?.state === "active" && conflictingPorts === undefined) {
+    findings.push(
+      fail(
+        "keeper",
+        "the keeper does not answer",
+        "the daemon starts one by itself. Its log says why it cannot",
+      ),
+    );
+  }
+  return findings.length > 0 ? findings : [ok("ports", "free, or used by Weft")];
+}
+
+function routing({ forwarding, hasDefaultRoute, mesh: found }: HostFacts): Finding[] {
+  const findings: Finding[] = [];
+  if (found !== undefined && !forwarding) {
+    findings.push(
+      fail(
+        "forwarding",
+        "net.ipv4.ip_forward is 0: no connection is forwarded to tasks",
+        "start the Docker Engine, which sets it to 1; find what sets it to 0 (a file in /etc/sysctl.d)",
+      ),
+    );
+  }
+  if (!hasDefaultRoute) {
+    findings.push(
+      warn(
+        "routes",
+        "no default route: clients without a route of their own get no answer at this host",
+        "add a default route, or one for the clients' networks",
+      ),
+    );
+  }
+  return findings.length > 0
+    ? findings
+    : [ok("routes", "forwarding is on, and there is a default route")];
+}
+
+function firewalls({ firewallLacks, firewallProblems, mesh: found }: HostFacts): Finding[] {
+  const problems = firewallProblems.map((problem) =>
+    fail("firewall", problem, `see ${installation.page("FIREWALL.md")}`),
+  );
+  // Weft adds its rules to firewalls when the host becomes a member.
+  const lacks = (found === undefined ? [] : firewallLacks).map((lack) =>
+    fail("firewall", lack, REPAIRED_BY_DAEMON),
+  );
+  const findings = [...problems, ...lacks];
+  return findings.length > 0 ? findings : [ok("firewall", "lets the mesh's packets pass")];
+}

@@ -1,0 +1,283 @@
+/** Judges the facts about a host's cluster: its managers, its nodes, and the packets between them. Pure. */
+import { subnetsOverlap } from "../../shared/cluster/subnet-overlap.ts";
+import { LEFT_MESSAGE } from "../../shared/cluster/task-lifecycle.ts";
+import { LINK, TABLE, vxlanOverhead } from "../../shared/mesh/kernel-names.ts";
+import type {
+  EncryptionFacts,
+  GossipFacts,
+  HostFacts,
+  ManagerFacts,
+  MemberFacts,
+  MeshFacts,
+  NodeFacts,
+  PeerFacts,
+} from "./facts.ts";
+import { type Finding, fail, ok, REPAIRED_BY_DAEMON, warn } from "./finding.ts";
+
+/** TLS refuses a certificate from the future. Weft dates its certificates one day back. */
+const SKEW_MS_MAX = 30_000;
+const SKEW_MS_FATAL = 23 * 3_600_000;
+/** The tunnel's packets bypass conntrack. */
+const UNTRACKED = "a rule of your own with 'ct state new' needs 'ct state { new, untracked }'";
+
+export function clusterFindings(facts: HostFacts): Finding[] {
+  return [
+    ...facts.managers.flatMap(manager),
+    ...facts.nodes.filter(({ message }) => !isOwnWarning(message, facts)).flatMap(node),
+    ...severalManagers(facts),
+    ...(facts.gossip === undefined ? [] : [...gossip(facts.gossip), ...checksums(facts.gossip)]),
+    ...(facts.mesh === undefined ? noMesh(facts) : mesh(facts.mesh, facts)),
+    ...(facts.encryption === undefined ? [] : encryption(facts.encryption, facts.mesh)),
+  ];
+}
+
+function noMesh({ member, missingTools }: HostFacts): Finding[] {
+  // Without its tools the doctor cannot read the mesh.
+  if (member?.state !== "active" || missingTools.length > 0) return [];
+  return [
+    fail(
+      "kernel state",
+      `this member has no ${LINK}, so it answers no published port`,
+      "the daemon's log says why it cannot apply the mesh. The cluster also needs an ingress network: docker network ls",
+    ),
+  ];
+}
+
+function manager({ addr, error, skewMs }: ManagerFacts): Finding[] {
+  const about = `manager ${addr}`;
+  if (error !== undefined) {
+    return [
+      fail(
+        about,
+        `cannot be reached: ${error}`,
+        `open ${addr.split(":").at(-1)}/tcp in its host's firewall, and check that its daemon runs. If it has another address, run 'weft reconnect ADDRESS'`,
+      ),
+    ];
+  }
+  if (skewMs === undefined || Math.abs(skewMs) <= SKEW_MS_MAX) return [ok(about, "reached")];
+  const found = `its clock is ${Math.round(skewMs / 1000)} s off this host's`;
+  const cure = "synchronize both hosts with the same time server (timedatectl set-ntp true)";
+  return [Math.abs(skewMs) >= SKEW_MS_FATAL ? fail(about, found, cure) : warn(about, found, cure)];
+}
+
+/** A manager whose state may be outdated puts its warning on every node. The doctor shows it once. */
+function isOwnWarning(message: string, { member }: HostFacts): boolean {
+  return member?.warnings?.some(({ problem }) => problem === message) === true;
+}
+
+/** Only managers see the clocks, addresses and certificates of all nodes, so their reports count here. */
+function node({ hostname, state, message }: NodeFacts): Finding[] {
+  const cure =
+    message === LEFT_MESSAGE
+      ? "remove it from the list: 'docker node rm' with its ID"
+      : "run 'weft doctor' on that host too";
+  if (message !== "") return [warn(`node ${hostname}`, message, cure)];
+  return state === "ready" ? [] : [warn(`node ${hostname}`, `it is ${state}`, cure)];
+}
+
+function severalManagers({ member, nodes, etcdProblem, isEtcdNamed }: HostFacts): Finding[] {
+  const managers = nodes.filter(({ isManager }) => isManager);
+  const findings = (member?.warnings ?? []).map(({ problem, fix }) =>
+    warn("managers", problem, fix),
+  );
+  if ((isEtcdNamed || member?.isManager === true) && etcdProblem !== "") {
+    const [problem = "", cure = ""] = etcdProblem.split(/: (.*)/s);
+    findings.push(warn("managers", problem, cure));
+  }
+  if (managers.length === 2) {
+    findings.push(
+      warn(
+        "managers",
+        `the cluster has two managers (${managers.map(({ hostname }) => hostname).join(", ")}). If either is lost, it cannot be changed`,
+        "add a third manager with 'docker node promote', or make one of the two a worker with 'docker node demote'",
+      ),
+    );
+  }
+  return findings;
+}
+
+const GOSSIP_CURES: Readonly<Record<string, readonly [found: string, cure: string]>> = {
+  udp: ["7946/tcp is open, 7946/udp is closed", "open 7946/udp in the firewalls of both hosts"],
+  tcp: ["7946/udp is open, 7946/tcp is closed", "open 7946/tcp in the firewalls of both hosts"],
+  key: [
+    "its gossip is encrypted with a key that this host does not have",
+    "if it is a member, check that it reaches a manager; otherwise stop it, or close port 7946 to it",
+  ],
+  name: [
+    "it uses the certificate of another member",
+    "run 'weft reset --force' on the copy, not on the original, and let it join",
+  ],
+};
+
+/** Only the daemon can find these, by watching its peers for a while. */
+function checksums({ peerProblems }: GossipFacts): Finding[] {
+  return peerProblems
+    .filter(({ kind }) => kind === "checksum")
+    .map(({ host }) =>
+      fail(
+        `tunnel to ${host}`,
+        "packets from this host arrive with wrong checksums: pings pass, TCP and UDP do not",
+        "turn off the broken offload of this host's uplink (ethtool -K DEV tx-checksum-ip-generic off tx-udp_tnl-segmentation off), or install a newer driver",
+      ),
+    );
+}
+
+function gossip({ fault, peerProblems }: GossipFacts): Finding[] {
+  const cure = "check that this host reaches a manager, and that no other program uses port 7946";
+  if (fault !== "") return [fail("gossip", `this host does not gossip: ${fault}`, cure)];
+  const findings = peerProblems.flatMap(({ kind, host }) => {
+    const known = GOSSIP_CURES[kind];
+    return known === undefined ? [] : [fail(`gossip ${host}`, known[0], known[1])];
+  });
+  return findings.length > 0 ? findings : [ok("gossip", "works with all nodes")];
+}
+
+function encryption({ problem, silent }: EncryptionFacts, found: MeshFacts | undefined): Finding[] {
+  if (problem !== "") {
+    return [
+      warn(
+        "encryption",
+        `this host ${problem}: it runs no task of an encrypted network`,
+        "load the module (modprobe wireguard), or install the distribution's full kernel",
+      ),
+    ];
+  }
+  if (silent.length === 0) return [ok("encryption", "keys are exchanged with the other nodes")];
+  const port = `${found?.tunnelPort ?? 4789}/udp`;
+  return silent.map((address) =>
+    fail(
+      `encryption ${address}`,
+      "the node does not answer through WireGuard: packets of encrypted networks to it are lost",
+      `open ${port} in the firewalls of both hosts. A firewall that inspects ${port} must also let WireGuard pass`,
+    ),
+  );
+}
+
+function mesh(found: MeshFacts, facts: HostFacts): Finding[] {
+  const { hostRoutes, canPing, gossip: gossipFacts, member } = facts;
+  const oneWay = (gossipFacts?.peerProblems ?? []).filter(({ kind }) => kind === "oneway");
+  const senders = new Set(oneWay.map(({ host }) => host));
+  return [
+    ...drift(found),
+    ...translation(found, member),
+    ...placeless(found),
+    ...overlap(found, hostRoutes),
+    ...(canPing
+      ? present(found, member?.address).map((one) => peer(one, found, senders.has(one.underlay)))
+      : []),
+  ];
+}
+
+/** Leaves out old entries of hosts that joined again. Such an entry stays until `docker node rm`, with the address of its host. */
+function present({ peers, local }: MeshFacts, advertised = local): readonly PeerFacts[] {
+  const reached = new Set(peers.filter(({ small }) => small).map(({ underlay }) => underlay));
+  return peers.filter(
+    ({ small, underlay }) =>
+      small || (![local, advertised].includes(underlay) && !reached.has(underlay)),
+  );
+}
+
+const NEW_ADDRESS = "run 'weft reconnect' with the new --advertise-addr or --data-path-addr";
+
+function drift({ hasTable, tunnelUp, tunnelMTU, uplinkMTU, local }: MeshFacts): Finding[] {
+  const cure = REPAIRED_BY_DAEMON;
+  const findings = hasTable ? [] : [fail("kernel state", `table ${TABLE} is missing`, cure)];
+  if (!tunnelUp) findings.push(fail("kernel state", `${LINK} is down`, cure));
+  if (uplinkMTU === undefined) {
+    findings.push(
+      fail(
+        "address",
+        `no link of this host has ${local}, the address that the other nodes use for it`,
+        `restore the address. Otherwise, ${NEW_ADDRESS}`,
+      ),
+    );
+  } else if (tunnelMTU > uplinkMTU - vxlanOverhead(local)) {
+    findings.push(
+      fail(
+        "kernel state",
+        `${LINK} has MTU ${tunnelMTU}, too much for the uplink's ${uplinkMTU}`,
+        cure,
+      ),
+    );
+  }
+  return findings.length > 0 ? findings : [ok("kernel state", "tables and tunnel exist")];
+}
+
+/** A node whose address is on none of its host's links is behind NAT, or has a wrong address. */
+function translation(found: MeshFacts, member: MemberFacts | undefined): Finding[] {
+  const { address: advertised = "" } = member ?? {};
+  const { addresses, local, uplinkMTU, tunnelPort } = found;
+  if (advertised === "" || addresses.includes(advertised) || uplinkMTU === undefined) return [];
+  const absent = `no link of this host has ${advertised}, the address that the other nodes use for it`;
+  const peers = present(found, advertised);
+  if (peers.length === 0 || peers.some(({ small }) => small)) {
+    return [ok("address", `${absent}: behind NAT, the tunnels send from ${local}`)];
+  }
+  return [
+    fail(
+      "address",
+      `${absent}, and no node answers through the tunnel`,
+      `behind NAT, forward ${tunnelPort}/udp from ${advertised} to ${local}, and let this host's packets leave from ${advertised}. If the address is mistyped or has changed, ${NEW_ADDRESS}`,
+    ),
+  ];
+}
+
+function placeless({ placeless: found }: MeshFacts): Finding[] {
+  return found.map((port) =>
+    warn(
+      "ports",
+      `published port ${port} is answered at none of this host's addresses: the host has no address in the networks and interfaces that the label weft.publish.address or --publish-default-address names`,
+      "nothing, if this is intended; otherwise name an interface (ip -br address) or a network of this host",
+    ),
+  );
+}
+
+function overlap({ subnets }: MeshFacts, hostRoutes: readonly string[]): Finding[] {
+  return subnets.flatMap((subnet) => {
+    const route = hostRoutes.find((one) => subnetsOverlap(one, subnet));
+    if (route === undefined) return [];
+    return warn(
+      "networks",
+      `this host has a route to ${route}, which overlaps with the mesh's ${subnet}`,
+      "give that network (a Docker bridge, a VPN) another subnet",
+    );
+  });
+}
+
+/** Concludes from the answered and lost pings where packets are lost. `isReceived`: the peer's own packets arrive here. */
+function peer(
+  facts: PeerFacts,
+  { tunnelMTU, tunnelPort, uplinkMTU = 0 }: MeshFacts,
+  isReceived: boolean,
+): Finding {
+  const { underlay, overlay, underlaySmall, underlayFull, small, full } = facts;
+  const about = `peer ${underlay}`;
+  if (small && full) return ok(about, `full-size packets pass through the tunnel (${overlay})`);
+  if (small) {
+    const where = underlayFull ? "in the tunnel" : "on the way, without an error message";
+    return fail(
+      about,
+      `an MTU black hole: small packets pass, those of ${tunnelMTU} bytes in the tunnel (${uplinkMTU} outside) are lost ${where}`,
+      "set the uplink's MTU to what the path allows (ip link set DEV mtu 1400, on all nodes; Weft follows), or repair the switch or VPN between the hosts",
+    );
+  }
+  if (underlaySmall && isReceived) {
+    return fail(
+      about,
+      `the host answers, but the tunnel works only from it to this host and not back: ${tunnelPort}/udp is closed on the way there, or the routes are asymmetric`,
+      `open ${tunnelPort}/udp in its firewall; ${UNTRACKED}. Compare the routes of both hosts (ip route get), and look for what drops packets (rp_filter, a firewall between them)`,
+    );
+  }
+  if (underlaySmall) {
+    return fail(
+      about,
+      `the host answers, but the tunnel to it does not: ${tunnelPort}/udp is closed on the way, or Weft does not run there`,
+      `open ${tunnelPort}/udp in the firewalls of both hosts (ufw allow from ${underlay} to any port ${tunnelPort} proto udp); ${UNTRACKED}`,
+    );
+  }
+  return fail(
+    about,
+    "the host does not answer",
+    "check that it is up, and the network between the hosts",
+  );
+}

@@ -1,0 +1,149 @@
+/** The facts about a host. probe.ts collects them, checks.ts judges them. */
+import type { ManagerWarning } from "../../shared/cluster/manager-warning.ts";
+
+/** The result of applying a small mesh on this host. */
+export interface KernelFacts {
+  /** Why the mesh does not work, or only in part. */
+  readonly problems: readonly string[];
+  /** The effects of refused rules that the mesh hardly misses. */
+  readonly minorEffects: readonly string[];
+  /** Why the eBPF programs cannot be loaded. */
+  readonly offloadProblem: string | undefined;
+}
+
+export interface EngineFacts {
+  readonly version: string;
+  /** The state of the Engine's own swarm mode, which must be off. */
+  readonly swarm: string;
+  /** Whether that swarm has no other node, and no service, secret or config. */
+  readonly isSwarmEmpty?: boolean;
+  /** Whether its rules are in nftables' own tables. Absent for iptables. */
+  readonly usesNftables?: boolean;
+  /** Its answer to `GET /info`, which has its settings. */
+  readonly info?: unknown;
+}
+
+export interface MemberFacts {
+  /** As `docker info` has it: active, inactive, pending, error, locked. */
+  readonly state: string;
+  readonly isManager: boolean;
+  readonly error: string;
+  readonly warnings?: readonly ManagerWarning[];
+  /** The address at which other nodes reach this one. */
+  readonly address?: string;
+  /** As "192.168.99.100:2377". */
+  readonly managers: readonly string[];
+}
+
+export interface PortFacts {
+  /** As "port 22/tcp". */
+  readonly ports: string;
+  readonly reason: string;
+}
+
+export interface ManagerFacts {
+  readonly addr: string;
+  /** Why it could not be reached; absent when it answered. */
+  readonly error?: string;
+  /** The manager's clock minus this host's, in milliseconds. */
+  readonly skewMs?: number;
+}
+
+/** The gossip of this node, as its daemon reports it. */
+export interface GossipFacts {
+  /** Why the node does not take part in gossip; empty when it does. */
+  readonly fault: string;
+  readonly peerProblems: readonly { readonly kind: string; readonly host: string }[];
+}
+
+/** A node as its managers report it. */
+export interface NodeFacts {
+  readonly hostname: string;
+  readonly state: string;
+  /** The node's problem; empty without one. */
+  readonly message: string;
+  readonly isManager: boolean;
+}
+
+export interface PeerFacts {
+  readonly underlay: string;
+  readonly overlay: string;
+  /** Which pings were answered: small and full-size ones, on the underlay and through the tunnel. */
+  readonly underlayFull: boolean;
+  readonly underlaySmall: boolean;
+  readonly small: boolean;
+  readonly full: boolean;
+}
+
+/** The mesh in the kernel of this host. */
+export interface MeshFacts {
+  /** One for each address family. The kernel has them only on hosts with tasks. */
+  readonly subnets: readonly string[];
+  /** The source address of the tunnel's packets. */
+  readonly local: string;
+  /** The addresses on the host's links. */
+  readonly addresses: readonly string[];
+  readonly tunnelMTU: number;
+  /** The tunnel's UDP port, which `docker swarm init --data-path-port` sets. */
+  readonly tunnelPort: number;
+  /** Undefined when no link of the host has that source address. */
+  readonly uplinkMTU: number | undefined;
+  readonly tunnelUp: boolean;
+  readonly hasTable: boolean;
+  /** Published ports, as "8080/tcp", that are limited to addresses which this host does not have. */
+  readonly placeless: readonly string[];
+  readonly peers: readonly PeerFacts[];
+}
+
+/** The encrypted tunnels of this node, as its daemon reports them. */
+export interface EncryptionFacts {
+  /** Why this node cannot encrypt; empty if it can. */
+  readonly problem: string;
+  /** Addresses of reachable nodes that have a key and do not answer with it. */
+  readonly silent: readonly string[];
+}
+
+export interface HostFacts {
+  readonly isRoot: boolean;
+  readonly release: string;
+  /** Undefined without root. */
+  readonly kernel: KernelFacts | undefined;
+  /** The Engine's usual socket, and the API that answers there. */
+  readonly socket: { readonly path: string; readonly api: "cluster" | "engine" };
+  readonly missingTools: readonly string[];
+  /** Whether packages come from dnf, and not from apt. */
+  readonly usesDnf: boolean;
+  readonly canPing: boolean;
+  /** Whether the clock is synchronized; undefined without systemd. */
+  readonly isClockKept: boolean | undefined;
+  /** Entries of conntrack's table and its size; undefined without conntrack. */
+  readonly connections: { readonly count: number; readonly max: number } | undefined;
+  readonly forwarding: boolean;
+  readonly hasDefaultRoute: boolean;
+  readonly hostRoutes: readonly string[];
+  /** Weft's own ports that a process uses, as "2377/tcp". */
+  readonly takenPorts: readonly string[];
+  /** Undefined when the Engine does not answer. */
+  readonly engine: EngineFacts | undefined;
+  /** Undefined when no daemon answers. */
+  readonly member: MemberFacts | undefined;
+  /** The published ports that the keeper could not reserve; undefined when no keeper answers. */
+  readonly conflictingPorts: readonly PortFacts[] | undefined;
+  /** Published SCTP ports, as "3868/sctp", if this host's kernel has no SCTP. */
+  readonly unservedPorts: readonly string[];
+  readonly managers: readonly ManagerFacts[];
+  /** Why this host has no suitable etcd program, with the fix; empty when it has one. */
+  readonly etcdProblem: string;
+  /** Whether --etcd names a program. */
+  readonly isEtcdNamed: boolean;
+  /** The cluster's nodes, on a manager. */
+  readonly nodes: readonly NodeFacts[];
+  readonly mesh: MeshFacts | undefined;
+  /** Undefined on a host that is in no cluster. */
+  readonly gossip: GossipFacts | undefined;
+  /** Undefined without encrypted networks. */
+  readonly encryption: EncryptionFacts | undefined;
+  /** Rules of Weft that are missing in firewalls, in plain words. */
+  readonly firewallLacks: readonly string[];
+  readonly firewallProblems: readonly string[];
+}

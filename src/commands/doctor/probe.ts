@@ -1,0 +1,255 @@
+/** Collects the facts about this host. Changes nothing on it: the kernel is tested in network namespaces that end with the test. */
+
+import { accessSync, constants } from "node:fs";
+import { readFile } from "node:fs/promises";
+import { release } from "node:os";
+import { join } from "node:path";
+import { recordOf, stringOf } from "../../base/data/decode.ts";
+import { messageOf } from "../../base/errors.ts";
+import type { Logger } from "../../base/logger.ts";
+import { engineSocketOf, isClusterSocket } from "../../base/net/engine-socket.ts";
+import { isNftables } from "../../daemon/host/host-forwarding.ts";
+import { hasDefaultRoute, readHostRoutes } from "../../daemon/host/host-routes.ts";
+import { openNft } from "../../kernel/nft/open-nft.ts";
+import { runTool } from "../../kernel/system/run.ts";
+import { readSysctl } from "../../kernel/system/sysctl.ts";
+import { checkEtcd } from "../../manager/etcd/etcd-version.ts";
+import { dropsWithoutEngine, forwardLacks } from "../../node/datapath/firewalls/accept-rules.ts";
+import { lacksEngineRules } from "../../node/datapath/firewalls/engine-firewall.ts";
+import { FilterTables } from "../../node/datapath/firewalls/filter-table.ts";
+import { readFirewalld } from "../../node/datapath/firewalls/firewalld.ts";
+import { chainOf, DROPS, FLUSHED } from "../../node/datapath/firewalls/host-firewalls.ts";
+import { HTTPKeeperClient } from "../../node/keeper/client.ts";
+import { hasSCTP } from "../../node/keeper/ports/sctp-port.ts";
+import { KEEPER_SOCKET, type PortHold } from "../../node/keeper/protocol.ts";
+import { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import { byReason } from "../../shared/cluster/port-texts.ts";
+import type { EngineFacts, HostFacts } from "./facts.ts";
+import { type AskDaemon, readGossip, readMember, readNodes } from "./probe-daemon.ts";
+import { probeEncryption } from "./probe-encryption.ts";
+import { probeKernel } from "./probe-kernel.ts";
+import { probeManager } from "./probe-manager.ts";
+import { probeMesh } from "./probe-mesh.ts";
+
+export interface ProbeInit {
+  readonly engineSocket: string;
+  readonly askDaemon: AskDaemon;
+  /** The etcd program that --etcd names. */
+  readonly etcd?: string | undefined;
+  readonly log: Logger;
+}
+
+/** A later answer is ignored. */
+const ANSWER_MS = 5_000;
+export const REQUIRED_TOOLS = [
+  "nft",
+  "ip",
+  "bridge",
+  "conntrack",
+  "iptables-nft",
+  "nsenter",
+  "setpriv",
+];
+
+export async function probeHost({
+  engineSocket,
+  askDaemon,
+  log,
+  etcd,
+}: ProbeInit): Promise<HostFacts> {
+  const isRoot = process.getuid?.() === 0;
+  const canPing = isOnPath("ping");
+  const [kernel, engine, member, published, takenPorts] = await Promise.all([
+    isRoot ? probeKernel() : undefined,
+    readEngine(engineSocket),
+    readMember(askDaemon),
+    readPublishedPorts(),
+    readTakenPorts(),
+  ]);
+  const gossip = member?.state === "active" ? await readGossip(askDaemon) : undefined;
+  const encryption =
+    member?.state === "active"
+      ? await probeEncryption(askDaemon, runTool, isRoot && canPing)
+      : undefined;
+  const managers = member?.isManager === true ? [] : (member?.managers ?? []);
+  const nodes = member?.isManager === true ? await readNodes(askDaemon) : [];
+  const missingTools = REQUIRED_TOOLS.filter((tool) => !isOnPath(tool));
+  const isReadable = isRoot && missingTools.length === 0;
+  return {
+    isRoot,
+    release: release(),
+    kernel,
+    socket: { path: engineSocket, api: isClusterSocket(engineSocket) ? "cluster" : "engine" },
+    missingTools,
+    usesDnf: isOnPath("dnf") && !isOnPath("apt-get"),
+    canPing,
+    isClockKept: await isClockKept(),
+    connections: readConnections(),
+    forwarding: readSysctl("net/ipv4/ip_forward") === "1",
+    hasDefaultRoute: hasDefaultRoute(),
+    hostRoutes: readHostRoutes(),
+    takenPorts,
+    engine,
+    member,
+    conflictingPorts:
+      published &&
+      byReason(
+        published.flatMap((hold) =>
+          hold.state === "busy" ? [{ ...hold, publishedPort: hold.port }] : [],
+        ),
+      ),
+    unservedPorts: unserved(published ?? []),
+    gossip,
+    encryption,
+    nodes,
+    etcdProblem: await etcdProblem(etcd),
+    isEtcdNamed: etcd !== undefined,
+    managers: await Promise.all(managers.map(probeManager)),
+    ...(isReadable ? await readKernel(log, canPing, engine) : NOTHING_READ),
+  };
+}
+
+async function etcdProblem(program: string | undefined): Promise<string> {
+  try {
+    await checkEtcd(program);
+    return "";
+  } catch (error) {
+    return messageOf(error);
+  }
+}
+
+const NOTHING_READ = { mesh: undefined, firewallLacks: [], firewallProblems: [] };
+
+async function readKernel(
+  log: Logger,
+  canPing: boolean,
+  engineFacts: EngineFacts | undefined,
+): Promise<Pick<HostFacts, "mesh" | "firewallLacks" | "firewallProblems">> {
+  const nft = await openNft(log, runTool);
+  try {
+    const tables = await new FilterTables(nft, runTool).read();
+    const firewalld = await readFirewalld(nft);
+    const untrusted = firewalld?.untrusted ?? [];
+    return {
+      mesh: await probeMesh(nft, runTool, canPing),
+      firewallLacks: [
+        ...tables.flatMap((table) =>
+          forwardLacks(table).map((lack) => `${chainOf(table, lack)} lacks ${lack.rule}`),
+        ),
+        ...untrusted.map((link) => `firewalld has ${link} in no zone`),
+      ],
+      firewallProblems: [
+        ...(tables.some(dropsWithoutEngine) ? [DROPS] : []),
+        // An Engine that uses nftables has its rules in tables of its own. Old chains of it may be left in iptables.
+        ...(engineFacts?.usesNftables !== true && (await lacksEngineRules(nft)) ? [FLUSHED] : []),
+      ],
+    };
+  } finally {
+    await nft.close();
+  }
+}
+
+function isOnPath(tool: string): boolean {
+  return (process.env["PATH"] ?? "").split(":").some((directory) => {
+    try {
+      accessSync(join(directory, tool), constants.X_OK);
+      return true;
+    } catch {
+      return false;
+    }
+  });
+}
+
+function readConnections(): HostFacts["connections"] {
+  const [count, max] = ["count", "max"].map((name) =>
+    Number(readSysctl(`net/netfilter/nf_conntrack_${name}`)),
+  );
+  return count !== undefined && max !== undefined && max > 0 ? { count, max } : undefined;
+}
+
+async function readEngine(socketPath: string): Promise<EngineFacts | undefined> {
+  const answer = await answerOf(engineSocketOf(socketPath), "/info");
+  if (answer === undefined) return undefined;
+  const info = recordOf(answer);
+  const swarm = stringOf(recordOf(info["Swarm"])["LocalNodeState"]) ?? "";
+  return {
+    version: stringOf(info["ServerVersion"]) ?? "of unknown version",
+    swarm: swarm === "" ? "inactive" : swarm,
+    isSwarmEmpty: await isSwarmEmpty(engineSocketOf(socketPath), recordOf(info["Swarm"])),
+    usesNftables: isNftables(info),
+    info,
+  };
+}
+
+/** Whether the Engine's own swarm has only this node, and nothing that leaving would delete. */
+async function isSwarmEmpty(
+  socketPath: string,
+  swarm: Readonly<Record<string, unknown>>,
+): Promise<boolean> {
+  if (swarm["ControlAvailable"] !== true || swarm["Nodes"] !== 1) return false;
+  const paths = ["/services", "/secrets", "/configs"];
+  const lists = await Promise.all(paths.map((path) => answerOf(socketPath, path)));
+  return lists.every((list) => Array.isArray(list) && list.length === 0);
+}
+
+/** Undefined without an answer in time. */
+async function answerOf(socketPath: string, path: string): Promise<unknown> {
+  try {
+    return await new EngineClient({ socketPath }).call("GET", path, { timeoutMs: ANSWER_MS });
+  } catch {
+    return undefined;
+  }
+}
+
+/** Undefined without a keeper. */
+async function readPublishedPorts(): Promise<readonly PortHold[] | undefined> {
+  try {
+    return (await new HTTPKeeperClient({ socketPath: KEEPER_SOCKET }).status()).ports;
+  } catch {
+    return undefined;
+  }
+}
+
+function unserved(published: readonly PortHold[]): readonly string[] {
+  const ports = published.filter(({ protocol }) => protocol === "sctp").map(nameOf);
+  return ports.length === 0 || hasSCTP() ? [] : ports;
+}
+
+function nameOf({ port, protocol }: PortHold): string {
+  return `${port}/${protocol}`;
+}
+
+const TCP_LISTEN = "0A";
+
+/** Finds which of Weft's own ports are in use. In the kernel's tables, column 2 is ADDRESS:PORT in hexadecimal and column 4 the state. */
+async function readTakenPorts(): Promise<readonly string[]> {
+  const taken: string[] = [];
+  for (const [port, protocol] of [
+    [2377, "tcp"],
+    [4789, "udp"],
+    [7946, "udp"],
+    [7946, "tcp"],
+  ] as const) {
+    const tables = await Promise.all(
+      [protocol, `${protocol}6`].map((name) =>
+        readFile(`/proc/net/${name}`, "utf8").catch(() => ""),
+      ),
+    );
+    const rows = tables.flatMap((table) => table.split("\n").slice(1));
+    const isTaken = rows.some((row) => {
+      const [, local = "", , state] = row.trim().split(/\s+/);
+      const isPort = Number.parseInt(local.split(":")[1] ?? "", 16) === port;
+      return isPort && (protocol === "udp" || state === TCP_LISTEN);
+    });
+    if (isTaken) taken.push(`${port}/${protocol}`);
+  }
+  return taken;
+}
+
+/** Asks systemd; undefined without it. */
+async function isClockKept(): Promise<boolean | undefined> {
+  if (!isOnPath("timedatectl")) return undefined;
+  const args = ["show", "--property=NTPSynchronized", "--value"];
+  const { status, stdout } = await runTool("timedatectl", args);
+  return status === 0 ? stdout.trim() === "yes" : undefined;
+}

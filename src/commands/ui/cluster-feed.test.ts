@@ -1,0 +1,66 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { FakeClock } from "../../base/clock.ts";
+import type { OverviewAnswer } from "../../daemon/api/weft/overview-answer.ts";
+import { ClusterFeed, carriedSince } from "./cluster-feed.ts";
+import type { FeedMessage } from "./ui-state.ts";
+
+const turn = () => new Promise<void>((resolve) => setImmediate(resolve));
+
+function feedOf(answer: () => Partial<OverviewAnswer>) {
+  const clock = new FakeClock();
+  const asked: string[] = [];
+  const empty = { At: 0, Nodes: [], Services: [], Tasks: [], Traffic: {}, Marks: [] };
+  const ask = async (path: string) => {
+    asked.push(path);
+    return { ...empty, ...answer() };
+  };
+  return { clock, asked, feed: new ClusterFeed({ clock, ask }) };
+}
+
+test("the daemon is asked once a second for all pages together, and not at all without one", async () => {
+  const { clock, asked, feed } = feedOf(() => ({}));
+  const seen: FeedMessage["kind"][][] = [[], []];
+  const unfollow = seen.map((kinds) => feed.follow(({ kind }) => kinds.push(kind)));
+  await turn();
+  clock.advance(1_000);
+  await turn();
+  assert.deepEqual(asked, ["/weft/overview?history=true", "/weft/overview"]);
+  assert.deepEqual(seen, [
+    ["state", "change"],
+    ["state", "change"],
+  ]);
+  for (const end of unfollow) end();
+  clock.advance(60_000);
+  await turn();
+  assert.equal(asked.length, 2);
+  feed.follow(() => {});
+  await turn();
+  assert.equal(asked.at(-1), "/weft/overview?history=true", "the time without a page is asked for");
+});
+
+test("a daemon that does not answer is reported, and asked again", async () => {
+  let isAway = true;
+  const { clock, feed } = feedOf(() => {
+    if (isAway) throw new Error("connection refused");
+    return {};
+  });
+  const seen: FeedMessage[] = [];
+  feed.follow((message) => seen.push(message));
+  await turn();
+  assert.deepEqual(seen, [{ kind: "problem", message: "connection refused" }]);
+  isAway = false;
+  clock.advance(1_000);
+  await turn();
+  assert.equal(seen.at(-1)?.kind, "state");
+});
+
+test("counters that begin anew, and those of a node that is new here, add nothing", () => {
+  const before = { n1: { "tcp/80": [5, 50] }, n2: { "tcp/80": [7, 70] } } as const;
+  const now = {
+    n1: { "tcp/80": [8, 90], "tcp/443": [1, 10] },
+    n2: { "tcp/80": [2, 20] },
+    n3: { "tcp/80": [100, 1_000] },
+  } as const;
+  assert.deepEqual(carriedSince(before, now), { "tcp/80": [3, 40], "tcp/443": [1, 10] });
+});

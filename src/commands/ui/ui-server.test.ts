@@ -1,0 +1,60 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { FakeClock } from "../../base/clock.ts";
+import { ClusterFeed } from "./cluster-feed.ts";
+import { UIServer } from "./ui-server.ts";
+
+async function serving(run: (address: string, asked: string[]) => Promise<void>): Promise<void> {
+  const asked: string[] = [];
+  const ask = async (path: string) => {
+    asked.push(path);
+    if (path.includes("missing")) throw new Error("service missing not found");
+    return { Nodes: [], Services: [], Tasks: [], Traffic: {}, Marks: [], At: 0 };
+  };
+  const server = new UIServer({
+    feed: new ClusterFeed({ clock: new FakeClock(), ask }),
+    ask,
+    describeTrace: () => ["served"],
+    assets: new Map([["", { type: "text/html", body: Buffer.from("<p>page") }]]),
+  });
+  const address = await server.start("127.0.0.1", 0);
+  try {
+    await run(address, asked);
+  } finally {
+    await server.stop();
+  }
+}
+
+test("nothing is answered without the token, and nothing but reads with it", () =>
+  serving(async (address, asked) => {
+    const { origin } = new URL(address);
+    for (const path of ["/", "/page.js", "/stream", `/${"x".repeat(22)}/`, "//"]) {
+      assert.equal((await fetch(origin + path)).status, 404, path);
+    }
+    assert.equal((await fetch(address, { method: "POST" })).status, 404);
+    assert.equal((await fetch(`${address}services/create`)).status, 404);
+    assert.deepEqual(asked, []);
+    const page = await fetch(address);
+    assert.equal(await page.text(), "<p>page");
+    assert.match(page.headers.get("content-security-policy") ?? "", /default-src 'none'/);
+  }));
+
+test("a question reaches the daemon as one value, and its refusal the page", () =>
+  serving(async (address, asked) => {
+    const trace = await fetch(`${address}trace?client=a%26to%3Dx&to=n1&port=80&protocol=udp`);
+    assert.deepEqual(await trace.json(), { lines: ["served"] });
+    assert.deepEqual(asked, ["/weft/trace?client=a%26to%3Dx&to=n1&port=80&protocol=udp"]);
+    const missing = await fetch(`${address}mesh?service=missing`);
+    assert.equal(missing.status, 502);
+    assert.deepEqual(await missing.json(), { message: "service missing not found" });
+  }));
+
+test("the stream begins with the whole state", () =>
+  serving(async (address) => {
+    const abort = new AbortController();
+    const response = await fetch(`${address}stream`, abort);
+    const reader = response.body?.getReader();
+    const { value } = (await reader?.read()) ?? {};
+    assert.match(Buffer.from(value ?? []).toString(), /^data: \{"kind":"state",.*\}\n\n$/);
+    abort.abort();
+  }));

@@ -1,0 +1,144 @@
+/**
+ * Serves the page of `weft ui` and its data, read-only. Every path begins with a random token. At addresses beyond
+ * loopback, clients need a certificate of the API's CA.
+ */
+import { randomBytes, timingSafeEqual } from "node:crypto";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { createServer as createTlsServer } from "node:https";
+import type { AddressInfo, Server } from "node:net";
+import { ConflictError, messageOf } from "../../base/errors.ts";
+import { createServer } from "../../base/net/node-http.ts";
+import type { TlsFiles } from "../../daemon/api/server/server.ts";
+import type { TraceAnswer } from "../../daemon/api/weft/trace.ts";
+import type { ClusterFeed } from "./cluster-feed.ts";
+import type { FeedMessage } from "./ui-state.ts";
+
+export interface UIServerComponents {
+  readonly feed: ClusterFeed;
+  /** Asks the daemon; rejects with its message. */
+  readonly ask: (path: string) => Promise<unknown>;
+  readonly describeTrace: (answer: TraceAnswer) => readonly string[];
+  readonly assets: ReadonlyMap<string, Asset>;
+}
+
+export interface Asset {
+  readonly type: string;
+  readonly body: Buffer;
+}
+
+/** A page that is more than this many bytes behind is disconnected. The browser connects again. */
+const BACKLOG_BYTES_MAX = 8 * 1024 * 1024;
+
+/** The page runs nothing but its own script, and no other site can show or read it. */
+const HEADERS = {
+  "Content-Security-Policy":
+    "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; frame-ancestors 'none'; base-uri 'none'; form-action 'none'",
+  "Referrer-Policy": "no-referrer",
+  "X-Content-Type-Options": "nosniff",
+  "Cache-Control": "no-store",
+};
+
+export class UIServer {
+  readonly #components: UIServerComponents;
+  readonly #token = randomBytes(16).toString("base64url");
+  readonly #server: Server;
+  readonly #streams = new Set<ServerResponse>();
+  readonly #scheme: "http" | "https";
+
+  constructor(components: UIServerComponents, tls?: TlsFiles) {
+    this.#components = components;
+    this.#scheme = tls === undefined ? "http" : "https";
+    const answer = (request: IncomingMessage, response: ServerResponse) => {
+      void this.#answer(request, response);
+    };
+    this.#server =
+      tls === undefined
+        ? createServer(answer)
+        : createTlsServer({ ...tls, requestCert: true, rejectUnauthorized: true }, answer);
+  }
+
+  /** Resolves with the page's address. */
+  async start(host: string, port: number): Promise<string> {
+    await new Promise<void>((resolve, reject) => {
+      this.#server.once("error", (error: NodeJS.ErrnoException) => {
+        const isTaken = error.code === "EADDRINUSE";
+        reject(
+          isTaken
+            ? new ConflictError(`${host}:${port} is in use: name another with --listen`)
+            : error,
+        );
+      });
+      this.#server.listen({ host, port }, resolve);
+    });
+    const { port: bound } = this.#server.address() as AddressInfo;
+    return `${this.#scheme}://${host.includes(":") ? `[${host}]` : host}:${bound}/${this.#token}/`;
+  }
+
+  stop(): Promise<void> {
+    for (const stream of this.#streams) stream.destroy();
+    return new Promise((resolve) => this.#server.close(() => resolve()));
+  }
+
+  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const [path = "", query = ""] = (request.url ?? "/").split("?", 2);
+    const [, token = "", name = ""] = path.split("/", 3);
+    if (request.method !== "GET" || !isSame(token, this.#token)) {
+      return void response
+        .writeHead(404, HEADERS)
+        .end("Not found. Use the address that 'weft ui' printed.\n");
+    }
+    const asset = this.#components.assets.get(name);
+    if (asset !== undefined) {
+      return void response
+        .writeHead(200, { ...HEADERS, "Content-Type": asset.type })
+        .end(asset.body);
+    }
+    if (name === "stream") return this.#stream(request, response);
+    try {
+      const value = await this.#value(name, new URLSearchParams(query));
+      const status = value === undefined ? 404 : 200;
+      response.writeHead(status, { ...HEADERS, "Content-Type": "application/json" });
+      response.end(JSON.stringify(value ?? { message: "Not found" }));
+    } catch (error) {
+      response.writeHead(502, { ...HEADERS, "Content-Type": "application/json" });
+      response.end(JSON.stringify({ message: messageOf(error) }));
+    }
+  }
+
+  async #value(name: string, query: URLSearchParams): Promise<unknown> {
+    const { ask, describeTrace } = this.#components;
+    if (name === "mesh") {
+      return await ask(`/weft/mesh?service=${encodeURIComponent(query.get("service") ?? "")}`);
+    }
+    if (name !== "trace") return undefined;
+    const [client = "", to = "", port = "", protocol = "tcp"] = [
+      "client",
+      "to",
+      "port",
+      "protocol",
+    ].map((key) => query.get(key) ?? undefined);
+    const asked = new URLSearchParams({ client, to, port, protocol });
+    const answer = (await ask(`/weft/trace?${asked.toString()}`)) as TraceAnswer;
+    return { lines: describeTrace(answer) };
+  }
+
+  /** Server-sent events: the browser connects again by itself. */
+  #stream(request: IncomingMessage, response: ServerResponse): void {
+    response.writeHead(200, { ...HEADERS, "Content-Type": "text/event-stream" });
+    response.flushHeaders();
+    this.#streams.add(response);
+    const unfollow = this.#components.feed.follow((message: FeedMessage) => {
+      response.write(`data: ${JSON.stringify(message)}\n\n`);
+      if (response.writableLength > BACKLOG_BYTES_MAX) response.destroy();
+    });
+    request.once("close", () => {
+      unfollow();
+      this.#streams.delete(response);
+    });
+  }
+}
+
+function isSame(given: string, token: string): boolean {
+  const [one, other] = [Buffer.from(given), Buffer.from(token)];
+  return one.length === other.length && timingSafeEqual(one, other);
+}

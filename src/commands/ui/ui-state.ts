@@ -1,0 +1,125 @@
+/** The state of the page, as the server sends it and the page keeps it. Pure; both sides use this file. */
+import type {
+  OverviewMark,
+  OverviewNode,
+  OverviewService,
+  OverviewTask,
+} from "../../daemon/api/weft/overview-answer.ts";
+
+export type ByID<T> = Readonly<Record<string, T>>;
+
+/** Connections, and bytes in both directions. */
+export type Carried = readonly [connections: number, bytes: number];
+
+export interface TrafficStep {
+  /** When it began, in milliseconds since the epoch. */
+  readonly at: number;
+  /** By port, as "tcp/8080". */
+  readonly ports: ByID<Carried>;
+}
+
+export interface UIState {
+  readonly at: number;
+  readonly nodes: ByID<OverviewNode>;
+  readonly services: ByID<OverviewService>;
+  readonly tasks: ByID<OverviewTask>;
+  readonly marks: readonly OverviewMark[];
+  readonly steps: readonly TrafficStep[];
+  /** Per second, by port. */
+  readonly rates: ByID<Carried>;
+}
+
+/** One second's difference. A removed object is null. */
+export interface UIChange {
+  readonly at: number;
+  readonly nodes?: ByID<OverviewNode | null>;
+  readonly services?: ByID<OverviewService | null>;
+  readonly tasks?: ByID<OverviewTask | null>;
+  readonly marks?: readonly OverviewMark[];
+  /** Traffic of the ports since the last change. */
+  readonly carried: ByID<Carried>;
+}
+
+/** A message of the stream. */
+export type FeedMessage =
+  | { readonly kind: "state"; readonly state: UIState }
+  | { readonly kind: "change"; readonly change: UIChange }
+  | { readonly kind: "problem"; readonly message: string };
+
+export const STEP_MS = 15_000;
+export const STEPS_KEPT = 60;
+
+export function applyChange(state: UIState, change: UIChange): UIState {
+  const seconds = Math.max(0.5, (change.at - state.at) / 1_000);
+  return {
+    at: change.at,
+    nodes: patched(state.nodes, change.nodes),
+    services: patched(state.services, change.services),
+    tasks: patched(state.tasks, change.tasks),
+    marks: change.marks ?? state.marks,
+    steps: withCarried(state.steps, change.at, change.carried),
+    rates: smoothed(state.rates, change.carried, seconds),
+  };
+}
+
+/**
+ * The weight of the newest second. With it, a rate follows the traffic within about three seconds and does not flicker.
+ */
+const NEWEST_WEIGHT = 0.4;
+const RATE_MIN = 0.05;
+
+function smoothed(rates: ByID<Carried>, carried: ByID<Carried>, seconds: number): ByID<Carried> {
+  const next: Record<string, Carried> = {};
+  for (const port of new Set([...Object.keys(rates), ...Object.keys(carried)])) {
+    const before = rates[port] ?? carried[port]?.map((sum) => sum / seconds) ?? [];
+    const [connections = 0, bytes = 0] = [0, 1].map((field) => {
+      const now = (carried[port]?.[field] ?? 0) / seconds;
+      return now * NEWEST_WEIGHT + (before[field] ?? 0) * (1 - NEWEST_WEIGHT);
+    });
+    if (connections > RATE_MIN || bytes > 1) next[port] = [connections, bytes];
+  }
+  return next;
+}
+
+/** The same object when nothing differs, so that the page draws only what changed. */
+function patched<T>(all: ByID<T>, changes: ByID<T | null> | undefined): ByID<T> {
+  if (changes === undefined) return all;
+  const next = { ...all };
+  for (const [id, value] of Object.entries(changes)) {
+    if (value === null) delete next[id];
+    else next[id] = value;
+  }
+  return next;
+}
+
+export function differences<T>(before: ByID<T>, after: ByID<T>): ByID<T | null> | undefined {
+  const changes: Record<string, T | null> = {};
+  for (const [id, value] of Object.entries(after)) {
+    if (JSON.stringify(before[id]) !== JSON.stringify(value)) changes[id] = value;
+  }
+  for (const id of Object.keys(before)) if (!(id in after)) changes[id] = null;
+  return Object.keys(changes).length === 0 ? undefined : changes;
+}
+
+export function withCarried(
+  steps: readonly TrafficStep[],
+  now: number,
+  carried: ByID<Carried>,
+): readonly TrafficStep[] {
+  const at = now - (now % STEP_MS);
+  const last = steps.at(-1);
+  const isSame = last?.at === at;
+  const earlier = (isSame ? steps.slice(0, -1) : steps).filter(
+    (step) => step.at > at - STEPS_KEPT * STEP_MS,
+  );
+  return [...earlier, { at, ports: summed(isSame ? last.ports : {}, carried) }];
+}
+
+function summed(one: ByID<Carried>, other: ByID<Carried>): ByID<Carried> {
+  const sums: Record<string, Carried> = { ...one };
+  for (const [port, [connections, bytes]] of Object.entries(other)) {
+    const [before, bytesBefore] = sums[port] ?? [0, 0];
+    sums[port] = [before + connections, bytesBefore + bytes];
+  }
+  return sums;
+}

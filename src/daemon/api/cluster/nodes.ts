@@ -1,0 +1,105 @@
+/** `/nodes`: the cluster's members. */
+import { NotImplementedError, SystemError } from "../../../base/errors.ts";
+import { findNode } from "../../../manager/store/queries/finders.ts";
+import type { Transaction } from "../../../manager/store/store.ts";
+import type { Node, NodeSpec } from "../../../shared/cluster/objects.ts";
+import {
+  type Answer,
+  type ApiCall,
+  boolParam,
+  param,
+  readRequest,
+  versionParam,
+} from "../request/call.ts";
+import { rpcError } from "../request/errors.ts";
+import { type Filters, parseFilters } from "../request/filters.ts";
+import { checkDefinitionSize } from "../request/limits.ts";
+import { requireManager } from "../request/manager.ts";
+import { checkSequence } from "../request/sequence.ts";
+import { asKnown } from "../server/outdated.ts";
+import { encodeNode, nodeSpec } from "../wire/node.ts";
+import { checkDemotion } from "./manager-quorum.ts";
+
+const FILTERS = ["id", "label", "name", "node.label", "role", "membership"];
+
+export function listNodes(call: ApiCall): Answer {
+  const filters = parseFilters(call.query, FILTERS);
+  checkWords(filters, "role", ["worker", "manager"]);
+  checkWords(filters, "membership", ["accepted", "pending"]);
+  const snapshot = requireManager(call.context).store.view();
+  const nodes = snapshot.list("node").filter((node) => isListed(node, filters));
+  const local = call.context.backend.status();
+  return { status: 200, body: nodes.map((node) => encodeNode(asKnown(node, local))) };
+}
+
+export function inspectNode(call: ApiCall): Answer {
+  const snapshot = requireManager(call.context).store.view();
+  const node = findNode(snapshot, param(call, "id"));
+  return { status: 200, body: encodeNode(asKnown(node, call.context.backend.status())) };
+}
+
+export async function postNodeUpdate(call: ApiCall): Promise<Answer> {
+  const spec = await readRequest(call, nodeSpec);
+  const version = versionParam(call.query, "node");
+  const { store } = requireManager(call.context);
+  await store.update((tx) => updateNode(tx, param(call, "id"), version, spec));
+  return { status: 200 };
+}
+
+export async function deleteNode(call: ApiCall): Promise<Answer> {
+  const force = boolParam(call.query, "force");
+  const { store } = requireManager(call.context);
+  await store.update((tx) => removeNode(tx, param(call, "id"), force));
+  return { status: 200 };
+}
+
+function updateNode(tx: Transaction, reference: string, version: number, spec: NodeSpec): void {
+  const node = findNode(tx, reference);
+  checkSequence(node, version);
+  checkDefinitionSize(`node ${node.id}`, spec);
+  if (node.spec.role !== spec.role) checkRoleChange(tx, node, spec);
+  tx.putWritten("node", { ...node, spec });
+}
+
+/** Checks a change of the node's role. The leader and the node act on the new role in the store. */
+function checkRoleChange(tx: Transaction, node: Node, spec: NodeSpec): void {
+  if (spec.role === "worker") return checkDemotion(tx, node);
+  if (node.description?.canManage === true) return;
+  throw new NotImplementedError(
+    `node ${node.id} runs a version of Weft that cannot be one of several managers: update it first`,
+  );
+}
+
+function removeNode(tx: Transaction, reference: string, force: boolean): void {
+  const node = findNode(tx, reference);
+  if (node.spec.role === "manager") {
+    throw rpcError(
+      "FailedPrecondition",
+      `node ${node.id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal`,
+    );
+  }
+  if (!force && node.status.state === "ready") {
+    throw rpcError("FailedPrecondition", `node ${node.id} is not down and can't be removed`);
+  }
+  tx.delete("node", node.id);
+}
+
+function isListed(node: Node, filters: Filters): boolean {
+  return (
+    filters.prefix("id", [node.id]) &&
+    filters.prefix("name", [node.description?.hostname ?? "", node.spec.name ?? ""]) &&
+    filters.labels("label", node.description?.engine.labels ?? {}) &&
+    filters.labels("node.label", node.spec.labels) &&
+    filters.some("role", (role) => ["", node.spec.role].includes(role.toLowerCase())) &&
+    // Every member is accepted. There are no pending members.
+    filters.some("membership", (membership) => ["", "accepted"].includes(membership.toLowerCase()))
+  );
+}
+
+function checkWords(filters: Filters, name: string, known: readonly string[]): void {
+  for (const word of filters.get(name)) {
+    if (word !== "" && !known.includes(word.toLowerCase())) {
+      throw new SystemError(`Invalid ${name} filter: '${word}'`);
+    }
+  }
+}

@@ -1,0 +1,36 @@
+/** The local Engine's networks, including the placeholders for the cluster's networks. */
+import { type Json, listOf, recordOf } from "../../../base/data/decode.ts";
+import { NETWORK_LABEL } from "../../../node/runtime/docker/runtime-networks.ts";
+import type { ApiCall } from "../request/call.ts";
+import { jsonOf } from "./engine.ts";
+
+/** The name of Weft's network driver on the Engine. */
+export const WEFT_DRIVER = "weft";
+
+export interface EngineNetwork {
+  /** The Engine has no network with this name, ID or prefix of an ID. */
+  readonly isMissing: boolean;
+  /** The Engine's description; empty without one. */
+  readonly described: Json;
+}
+
+export async function engineNetwork(
+  { context, signal }: ApiCall,
+  reference: string,
+): Promise<EngineNetwork> {
+  const path = `/networks/${encodeURIComponent(reference)}`;
+  const answer = await context.engine.get(path, signal);
+  const described = answer.status === 200 ? recordOf(jsonOf(answer)) : {};
+  return { isMissing: answer.status === 404, described };
+}
+
+/** All networks of the Engine; empty when it does not answer with 200. */
+export async function engineNetworks({ context, signal }: ApiCall): Promise<readonly Json[]> {
+  const answer = await context.engine.get("/networks", signal);
+  return answer.status === 200 ? listOf(jsonOf(answer)).map(recordOf) : [];
+}
+
+/** Whether a network of the Engine represents one of the cluster. Those with local drivers have only a label. */
+export function isPlaceholder({ Driver, Labels }: Json): boolean {
+  return Driver === WEFT_DRIVER || Object.hasOwn(recordOf(Labels), NETWORK_LABEL);
+}

@@ -1,0 +1,129 @@
+/** The local Engine's API version, which Weft advertises as its own. */
+import type { Clock } from "../../../base/clock.ts";
+import { recordOf } from "../../../base/data/decode.ts";
+import { InvalidParameterError, SystemError } from "../../../base/errors.ts";
+import type { Engine } from "./engine.ts";
+
+/**
+ * The version is read again after this time, because the Engine may have been upgraded. After an error it is read
+ * sooner.
+ */
+const VERSION_TTL_MS = 30_000;
+const RETRY_MS = 2_000;
+
+/**
+ * After this time, the cluster's paths answer without a check of the client's version. A ping waits for the Engine a
+ * second time (ping.ts), and Docker's CLI allows two seconds for both.
+ */
+const PATIENCE_MS = 500;
+
+/** The request itself may take longer, because a busy Engine needs seconds. */
+const ANSWER_MS_MAX = 30_000;
+
+/**
+ * Advertised while the Engine's version is unknown. Without a version Docker's CLI assumes 1.24, which lacks `secret ls` and
+ * more, and CLI 29 refuses to work. All current clients speak this one.
+ */
+export const COMMON_API_VERSION = "1.44";
+
+export interface EngineVersion {
+  readonly apiVersion: string;
+  readonly minAPIVersion: string;
+}
+
+export class EngineVersionCache {
+  readonly #engine: Pick<Engine, "askIfRunning">;
+  readonly #clock: Clock;
+  #known: EngineVersion | undefined;
+  /** The `Server` header of the Engine to which `#known` belongs. */
+  #program: string | undefined;
+  #askAgainAt = Number.NEGATIVE_INFINITY;
+  /** Resolves with the Engine's answer or after the time limit. Absent without a request. */
+  #asking: Promise<void> | undefined;
+  #isAway = false;
+
+  constructor(engine: Pick<Engine, "askIfRunning">, clock: Clock) {
+    this.#engine = engine;
+    this.#clock = clock;
+  }
+
+  /** The last known version. Undefined before the Engine's first answer. */
+  async current(): Promise<EngineVersion | undefined> {
+    if (this.#clock.monotonic() >= this.#askAgainAt) this.#asking ??= this.#askPatiently();
+    if (this.#known === undefined) await this.#asking;
+    return this.#known;
+  }
+
+  /** The version in the header `Api-Version`. Undefined until the Engine has answered or failed. */
+  get advertised(): string | undefined {
+    return this.#known?.apiVersion ?? (this.#isAway ? COMMON_API_VERSION : undefined);
+  }
+
+  #askPatiently(): Promise<void> {
+    return new Promise((resolve) => {
+      const patience = this.#clock.timer("engine patience", PATIENCE_MS, resolve);
+      void this.#ask().finally(() => {
+        patience.cancel();
+        this.#asking = undefined;
+        resolve();
+      });
+    });
+  }
+
+  async #ask(): Promise<void> {
+    const late = new AbortController();
+    const timer = this.#clock.timer("engine version", ANSWER_MS_MAX, () => late.abort());
+    try {
+      const { headers } = await this.#engine.askIfRunning("GET", "/_ping", late.signal);
+      const program = headers["server"]?.toString();
+      // `/version` makes the Engine start two programs, so it is read only when the `Server` header changes.
+      if (program === undefined || program !== this.#program) {
+        const answer = await this.#engine.askIfRunning("GET", "/version", late.signal);
+        this.#known = decodeVersion(JSON.parse(answer.body.toString("utf8")));
+        this.#program = program;
+      }
+      this.#isAway = false;
+      this.#askAgainAt = this.#clock.monotonic() + VERSION_TTL_MS;
+    } catch {
+      this.#isAway = true;
+      // The cluster's paths work without the Engine and without this check.
+      this.#askAgainAt = this.#clock.monotonic() + RETRY_MS;
+    } finally {
+      timer.cancel();
+    }
+  }
+}
+
+/** Refuses a client's version that the Engine does not support, with Docker's text. */
+export function checkClientVersion(requested: string, engine: EngineVersion): void {
+  if (compareVersions(requested, engine.apiVersion) > 0) {
+    throw new InvalidParameterError(
+      `client version ${requested} is too new. Maximum supported API version is ${engine.apiVersion}`,
+    );
+  }
+  if (compareVersions(requested, engine.minAPIVersion) < 0) {
+    throw new InvalidParameterError(
+      `client version ${requested} is too old. Minimum supported API version is ${engine.minAPIVersion}, please upgrade your client to a newer version`,
+    );
+  }
+}
+
+/** Compares dotted numbers: 1.9 < 1.24. */
+function compareVersions(a: string, b: string): number {
+  const left = a.split(".").map(Number);
+  const right = b.split(".").map(Number);
+  for (let at = 0; at < Math.max(left.length, right.length); at += 1) {
+    const difference = (left[at] ?? 0) - (right[at] ?? 0);
+    if (difference !== 0) return difference;
+  }
+  return 0;
+}
+
+/** Throws without a version. The request is repeated soon. */
+function decodeVersion(value: unknown): EngineVersion {
+  const { ApiVersion: apiVersion, MinAPIVersion: minAPIVersion } = recordOf(value);
+  if (typeof apiVersion === "string" && typeof minAPIVersion === "string") {
+    return { apiVersion, minAPIVersion };
+  }
+  throw new SystemError("the Engine does not say its version");
+}

@@ -1,0 +1,106 @@
+/**
+ * Work that grows with the input, and no faster. Each size is ten times a large cluster's: with work that grows with its
+ * square, each test would take minutes.
+ */
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import type { NetworkID } from "../../base/ids.ts";
+import { createMemoryStore } from "../../manager/store/open-store.ts";
+import { publishAccess } from "../../shared/cluster/publish-labels.ts";
+import {
+  makeNetwork,
+  makeNode,
+  makeOverlay,
+  makePort,
+  makeService,
+  makeTask,
+} from "../../shared/cluster/testing/factories.ts";
+import { networkUsers } from "./networks/network-users.ts";
+import { portProblems } from "./services/port-problems.ts";
+import { createService } from "./services/service-writes.ts";
+
+/** A busy machine is some ten times slower than an idle one, on which each test takes half a second at most. */
+const TIME_MS_MAX = 10_000;
+const PORTS = 30_000;
+
+function ports(first: number) {
+  return Array.from({ length: PORTS }, (_, at) =>
+    makePort({ targetPort: at + 1, publishedPort: first + at }),
+  );
+}
+
+function quickly<T>(work: () => T): T {
+  const startedAt = performance.now();
+  const result = work();
+  const elapsedMs = performance.now() - startedAt;
+  assert.ok(elapsedMs < TIME_MS_MAX, `took ${Math.round(elapsedMs)} ms`);
+  return result;
+}
+
+it("a service with a wide port range is created beside another one", async () => {
+  const store = createMemoryStore();
+  await store.update((tx) => tx.put("network", makeNetwork()));
+  const now = "2026-01-01T00:00:00Z";
+  const create = (name: string, first: number) => {
+    const { spec } = makeService({ name, ports: ports(first) });
+    return store.update((tx) => quickly(() => createService(tx, { spec, now })));
+  };
+  await create("sip", 1_000);
+  await create("ftp", 1_000 + PORTS);
+  await assert.rejects(create("late", 2_000), /port '2000' is already in use by service 'sip'/);
+});
+
+it("an allow-list of many networks is read for each port of a service", () => {
+  const networks = Array.from({ length: 256 }, (_, at) => `10.0.${at}.0/24`);
+  const labels = { "weft.publish.allow": networks.join(",") };
+  const lists = quickly(() =>
+    ports(1).map((port) => publishAccess(labels, port.publishedPort ?? 0)),
+  );
+  assert.ok(lists.every(({ allowedSources }) => allowedSources?.length === 256));
+});
+
+it("ports that many nodes do not answer are listed with their services", async () => {
+  const store = createMemoryStore();
+  const taken = ports(1_000).slice(0, 2_000);
+  await store.update((tx) => {
+    for (let at = 0; at < 100; at += 1) {
+      const portProblems = taken.map(({ protocol, publishedPort = 0 }) => ({
+        ...{ protocol, publishedPort, reason: "address already in use" },
+      }));
+      tx.put("node", makeNode({ hostname: `n${at}`, portProblems }));
+    }
+    for (const port of taken) {
+      const endpoint = { spec: { mode: "vip", ports: [port] }, ports: [port], virtualIPs: [] };
+      tx.put("service", makeService({ endpoint } as never));
+    }
+  });
+  const snapshot = store.view();
+  const texts = quickly(() => snapshot.list("service").map(portProblems(snapshot)));
+  assert.equal(texts.length, taken.length);
+  for (const text of texts)
+    assert.match(
+      text ?? "",
+      /^port \d+\/tcp: address already in use on (?:n\d+, ){9}n\d+ and 90 more$/,
+    );
+});
+
+it("unused networks are found among many services and tasks", async () => {
+  const store = createMemoryStore();
+  await store.update((tx) => {
+    for (let at = 0; at < 1_000; at += 1) {
+      const id = `network${at}` as NetworkID;
+      tx.put("network", makeOverlay({ id, name: `n${at}`, vni: 5_000 + at }));
+      if (at === 7) continue;
+      const { id: serviceID } = makeService({ id: `s${at}` });
+      tx.put("service", makeService({ id: serviceID, task: { networks: [{ target: id }] } }));
+      for (let slot = 1; slot <= 10; slot += 1) tx.put("task", makeTask({ serviceID, slot }));
+    }
+  });
+  const snapshot = store.view();
+  const userOf = quickly(() => networkUsers(snapshot));
+  const unused = snapshot.list("network").filter((network) => userOf(network) === undefined);
+  assert.deepEqual(
+    unused.map(({ spec }) => spec.name),
+    ["n7"],
+  );
+});

@@ -1,0 +1,267 @@
+/**
+ * Attaches users' own containers to the cluster's networks. The Engine handles `POST /containers/create`,
+ * `/networks/:id/connect` and `/disconnect`. The managers assign the address, and the cluster's DNS answers the
+ * aliases, because the Engine's would answer them on this host only.
+ */
+
+import { isIPv4 } from "node:net";
+import { delay } from "../../../base/clock.ts";
+import { type Json, recordOf, stringOf, stringsOf } from "../../../base/data/decode.ts";
+import {
+  ConflictError,
+  ForbiddenError,
+  InvalidParameterError,
+  NotFoundError,
+  UnavailableError,
+  WeftError,
+} from "../../../base/errors.ts";
+import { canonicalAddress, isOfIPv6 } from "../../../base/net/ip-address.ts";
+import { systemRandom } from "../../../base/random.ts";
+import type { AssignedAttachment, AttachmentRequest } from "../../../shared/protocol/assignment.ts";
+import { jsonOf } from "../engine/engine.ts";
+import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
+import { type Answer, type ApiCall, bodyOf, param, passOn } from "../request/call.ts";
+import { inventName } from "../services/service-names.ts";
+import { hiddenAliases } from "./aliases.ts";
+import { DETACH_LOOK_MS, DETACH_MS_MAX } from "./detaching.ts";
+
+/** Values of NetworkMode that are not names of networks. */
+const OWN_MODES = /^(default|bridge|host|none|container:.*)?$/;
+/** The number of random names to try. After that, the Engine chooses the name. */
+const NAMES_TRIED_MAX = 8;
+
+/** Replaces each of the cluster's networks in the request by its placeholder, with an address. */
+export async function postContainer(call: ApiCall): Promise<Answer> {
+  const body = await bodyOf(call);
+  const given = recordOf(jsonOf({ body }));
+  const networks = await clusterNetworksOf(call, given);
+  if (networks.length === 0) return await passOn(call, { body });
+  const url = new URL(call.url, "http://weft");
+  const name = url.searchParams.get("name") || (await freeName(call));
+  url.searchParams.set("name", name);
+  const attachments = new Map<string, AssignedAttachment>();
+  try {
+    for (const network of networks) {
+      const endpoint = endpointOf(given, network);
+      const names = [name.replace(/^\//, ""), textOf(given["Hostname"])] as const;
+      const attachment = await attach(call, network, names, endpoint);
+      if (attachment !== undefined) attachments.set(network, attachment);
+    }
+    if (attachments.size === 0) return await passOn(call, { body });
+    const path = `${url.pathname}${url.search}`;
+    return await forwarded(call, "POST", path, withAttachments(given, attachments));
+  } finally {
+    for (const { attachmentID } of attachments.values()) call.context.backend.settle(attachmentID);
+  }
+}
+
+export async function connectNetwork(call: ApiCall): Promise<Answer> {
+  const body = await bodyOf(call);
+  const given = recordOf(jsonOf({ body }));
+  const network = param(call, "id");
+  if (!(await isClusters(call, network))) {
+    if (await isNobodys(call, network)) throw unknownNetwork(network);
+    return await passOn(call, { body });
+  }
+  const container = await inspectContainer(call, textOf(given["Container"]));
+  const connected = recordOf(recordOf(container["NetworkSettings"])["Networks"]);
+  const local = await localNetwork(call, network);
+  if (local !== undefined && Object.hasOwn(connected, local)) {
+    throw new ForbiddenError(
+      `${textOf(given["Container"])} is already attached to network ${local}`,
+    );
+  }
+  const name = textOf(container["Name"]).replace(/^\//, "");
+  const names = [name, textOf(recordOf(container["Config"])["Hostname"])] as const;
+  const attachment = await attach(call, network, names, recordOf(given["EndpointConfig"]));
+  if (attachment === undefined) throw unknownNetwork(network);
+  try {
+    const path = `/networks/${encodeURIComponent(attachment.networkName)}/connect`;
+    const EndpointConfig = endpointConfig(recordOf(given["EndpointConfig"]), attachment);
+    return await forwarded(call, "POST", path, { ...given, EndpointConfig });
+  } finally {
+    call.context.backend.settle(attachment.attachmentID);
+  }
+}
+
+/** Whether neither the Engine nor the cluster has this network. */
+async function isNobodys(call: ApiCall, network: string): Promise<boolean> {
+  if (call.context.backend.status().state !== "active") return false;
+  return (await engineNetwork(call, network)).isMissing;
+}
+
+function unknownNetwork(network: string): NotFoundError {
+  return new NotFoundError(
+    `Could not attach to network ${network}: rpc error: code = NotFound desc = network ${network} not found`,
+  );
+}
+
+/** Uses the placeholder's name. The address is released when the container has left. */
+export async function disconnectNetwork(call: ApiCall): Promise<Answer> {
+  const body = await bodyOf(call);
+  const local = await localNetwork(call, param(call, "id"));
+  if (local === undefined) return await passOn(call, { body });
+  const path = `/networks/${encodeURIComponent(local)}/disconnect`;
+  const answer = await forwarded(call, "POST", path, jsonOf({ body }));
+  call.context.backend.settle("");
+  return answer;
+}
+
+/**
+ * Undefined for a network that the managers do not know; the Engine then reports the error. The container's hostname
+ * is one of its names in the network, because programs announce themselves by it.
+ */
+async function attach(
+  call: ApiCall,
+  network: string,
+  [containerName, hostname]: readonly [name: string, hostname: string],
+  endpoint: Json,
+): Promise<AssignedAttachment | undefined> {
+  const address = textOf(recordOf(endpoint["IPAMConfig"])["IPv4Address"]);
+  if (address !== "" && !isIPv4(address)) {
+    throw new InvalidParameterError(`invalid IPv4 address: ${address}`);
+  }
+  const request = {
+    network,
+    containerName,
+    aliases: [...stringsOf(endpoint["Aliases"]), ...(hostname === "" ? [] : [hostname])],
+    ...(address === "" ? {} : { address }),
+  };
+  try {
+    return await (address === "" ? call.context.backend.attach(request) : insist(call, request));
+  } catch (error) {
+    if (error instanceof NotFoundError) return undefined;
+    if (!(error instanceof WeftError) || error instanceof UnavailableError) throw error;
+    throw new ForbiddenError(`Could not attach to network ${network}: ${error.message}`, {
+      cause: error,
+    });
+  }
+}
+
+/** Nodes report a removed container with a delay, so a conflict over its address is retried for some time. */
+async function insist(call: ApiCall, request: AttachmentRequest): Promise<AssignedAttachment> {
+  const { backend, clock } = call.context;
+  for (let waitedMs = 0; ; waitedMs += DETACH_LOOK_MS) {
+    try {
+      return await backend.attach(request);
+    } catch (error) {
+      if (!(error instanceof ConflictError) || waitedMs >= DETACH_MS_MAX) throw error;
+      backend.settle("");
+      await delay(clock, "detach", DETACH_LOOK_MS, call.signal);
+    }
+  }
+}
+
+/** The references in the request to networks that are not the Engine's own. */
+async function clusterNetworksOf(call: ApiCall, given: Json): Promise<readonly string[]> {
+  const mode = textOf(recordOf(given["HostConfig"])["NetworkMode"]);
+  const endpoints = Object.keys(recordOf(recordOf(given["NetworkingConfig"])["EndpointsConfig"]));
+  const wanted = new Set([mode, ...endpoints].filter((name) => !OWN_MODES.test(name)));
+  const found: string[] = [];
+  for (const name of wanted) if (await isClusters(call, name)) found.push(name);
+  return found;
+}
+
+/**
+ * The placeholder's name for a network of the cluster. Undefined if the reference is the full name of one of the
+ * Engine's own networks.
+ */
+async function localNetwork(call: ApiCall, reference: string): Promise<string | undefined> {
+  const name = call.context.backend.localNetwork(reference);
+  if (name === undefined || name === reference) return name;
+  return (await engineNetwork(call, reference)).isMissing ? name : undefined;
+}
+
+/** Whether the managers know the network and the Engine does not. */
+async function isClusters(call: ApiCall, name: string): Promise<boolean> {
+  if (call.context.backend.status().state !== "active") return false;
+  if ((await localNetwork(call, name)) !== undefined) return true;
+  const { isMissing, described } = await engineNetwork(call, name);
+  return isMissing ? isKnown(call, name) : isPlaceholder(described);
+}
+
+/** Whether the managers may know the network. A worker finds out when it asks for an address. */
+function isKnown(call: ApiCall, name: string): boolean {
+  const networks = call.context.backend.manager()?.store.view().list("network");
+  if (networks === undefined) return true;
+  return networks.some(
+    ({ id, spec }) => spec.name === name || (name !== "" && id.startsWith(name)),
+  );
+}
+
+function withAttachments(given: Json, attachments: ReadonlyMap<string, AssignedAttachment>): Json {
+  const hostConfig = recordOf(given["HostConfig"]);
+  const networking = recordOf(given["NetworkingConfig"]);
+  const mode = textOf(hostConfig["NetworkMode"]);
+  const endpoints = Object.entries(recordOf(networking["EndpointsConfig"])).filter(
+    ([name]) => !attachments.has(name),
+  );
+  for (const [name, attachment] of attachments) {
+    endpoints.push([attachment.networkName, endpointConfig(endpointOf(given, name), attachment)]);
+  }
+  const NetworkMode = attachments.get(mode)?.networkName ?? mode;
+  return {
+    ...given,
+    HostConfig: { ...hostConfig, NetworkMode },
+    NetworkingConfig: { ...networking, EndpointsConfig: Object.fromEntries(endpoints) },
+  };
+}
+
+function endpointOf(given: Json, network: string): Json {
+  return recordOf(recordOf(recordOf(given["NetworkingConfig"])["EndpointsConfig"])[network]);
+}
+
+function endpointConfig(endpoint: Json, { addresses, localNetwork }: AssignedAttachment): Json {
+  // The Engine assigns the address, and answers the names on this host.
+  if (localNetwork !== undefined) return { ...endpoint, NetworkID: "" };
+  const ipv6 = addresses.find(isOfIPv6);
+  const wanted = textOf(recordOf(endpoint["IPAMConfig"])["IPv6Address"]);
+  if (wanted !== "" && ipv6 !== undefined && canonicalAddress(wanted) !== ipv6) {
+    throw new InvalidParameterError(
+      `the container cannot have the address ${wanted}: in overlay networks both addresses have the same offset in their subnets, as ${addresses[0]} and ${ipv6}. Set the matching IPv4 address with --ip`,
+    );
+  }
+  return {
+    ...endpoint,
+    ...hiddenAliases(endpoint),
+    NetworkID: "",
+    IPAMConfig: {
+      ...recordOf(endpoint["IPAMConfig"]),
+      IPv4Address: addresses[0],
+      ...(ipv6 === undefined ? {} : { IPv6Address: ipv6 }),
+    },
+  };
+}
+
+async function inspectContainer(call: ApiCall, reference: string): Promise<Json> {
+  const path = `/containers/${encodeURIComponent(reference)}/json`;
+  const answer = await call.context.engine.get(path, call.signal);
+  if (answer.status === 200) return recordOf(jsonOf(answer));
+  throw new NotFoundError(`No such container: ${reference}`);
+}
+
+/** Chooses a name for the container, because the cluster needs it before the Engine would choose one. */
+async function freeName(call: ApiCall): Promise<string> {
+  let name = "";
+  for (let tries = 0; tries < NAMES_TRIED_MAX; tries++) {
+    name = inventName(systemRandom, () => false);
+    const answer = await call.context.engine.get(`/containers/${name}/json`, call.signal);
+    if (answer.status === 404) return name;
+  }
+  return name;
+}
+
+async function forwarded(
+  call: ApiCall,
+  method: string,
+  path: string,
+  body: unknown,
+): Promise<Answer> {
+  const answer = await call.context.engine.ask(method, path, call.signal, body);
+  const { status, body: said } = answer;
+  return said.length === 0 ? { status } : { status, body: jsonOf(answer) };
+}
+
+function textOf(value: unknown): string {
+  return stringOf(value) ?? "";
+}

@@ -1,0 +1,83 @@
+/** `/secrets` and `/configs`: data that tasks read as files. Only the data of configs is shown. */
+import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
+import type { Config, Secret } from "../../../shared/cluster/objects.ts";
+import { type Answer, type Handler, param, readRequest } from "../request/call.ts";
+import { rpcError } from "../request/errors.ts";
+import { parseFilters } from "../request/filters.ts";
+import { requireManager } from "../request/manager.ts";
+import { configSpec, encodeConfig, encodeSecret, secretSpec } from "../wire/payload.ts";
+import {
+  createPayload,
+  findPayload,
+  type PayloadKind,
+  removePayload,
+  updatePayload,
+  validatePayload,
+} from "./payload-writes.ts";
+
+const FILTERS = ["name", "names", "id", "label"];
+const SPECS = { secret: secretSpec, config: configSpec } as const;
+
+export function listPayloads(kind: PayloadKind): Handler {
+  return (call) => {
+    const filters = parseFilters(call.query, FILTERS);
+    const { store } = requireManager(call.context);
+    const found = (store.view().list(kind) as readonly (Secret | Config)[]).filter(
+      ({ id, spec }) =>
+        filters.prefix("id", [id]) &&
+        filters.prefix("name", [spec.name]) &&
+        filters.some("names", (name) => name === spec.name) &&
+        filters.labels("label", spec.labels),
+    );
+    return { status: 200, body: found.map((payload) => encode(kind, payload)) };
+  };
+}
+
+export function inspectPayload(kind: PayloadKind): Handler {
+  return (call) => {
+    const { store } = requireManager(call.context);
+    return { status: 200, body: encode(kind, findPayload(store.view(), kind, param(call, "id"))) };
+  };
+}
+
+export function postPayload(kind: PayloadKind): Handler {
+  return async (call): Promise<Answer> => {
+    const spec = await readRequest(call, SPECS[kind]);
+    const manager = requireManager(call.context);
+    validatePayload(kind, spec);
+    if (spec.driver !== undefined) {
+      await manager.checkSecretDriver(spec.driver.name).catch((error: unknown) => {
+        throw rpcError("Unknown", messageOf(error));
+      });
+    }
+    const id = await manager.store.update((tx) => createPayload(tx, kind, spec));
+    return { status: 201, body: { ID: id } };
+  };
+}
+
+export function postPayloadUpdate(kind: PayloadKind): Handler {
+  return async (call): Promise<Answer> => {
+    const spec = await readRequest(call, SPECS[kind]);
+    const text = call.query.get("version") ?? "";
+    const version = Number(text);
+    if (!/^\d+$/.test(text) || !Number.isSafeInteger(version)) {
+      throw new InvalidParameterError(`invalid ${kind} version`);
+    }
+    const { store } = requireManager(call.context);
+    const reference = param(call, "id");
+    await store.update((tx) => updatePayload(tx, kind, { reference, version, spec }));
+    return { status: 200 };
+  };
+}
+
+export function deletePayload(kind: PayloadKind): Handler {
+  return async (call): Promise<Answer> => {
+    const { store } = requireManager(call.context);
+    await store.update((tx) => removePayload(tx, kind, param(call, "id")));
+    return { status: 204 };
+  };
+}
+
+function encode(kind: PayloadKind, payload: Secret | Config) {
+  return kind === "secret" ? encodeSecret(payload as Secret) : encodeConfig(payload as Config);
+}

@@ -1,0 +1,194 @@
+/** The node behind the API. `manager()` is undefined on a worker, and the manager paths then answer Docker's refusal. */
+
+import type { IncomingMessage } from "node:http";
+import type { RootChange, RotationPlan } from "../../../manager/ca/root-rotation.ts";
+import type { Store } from "../../../manager/store/store.ts";
+import type { GossipReport } from "../../../node/agent/gossip/report.ts";
+import type { EncryptionReport } from "../../../node/agent/node-encryption.ts";
+import type { TraceQuestion } from "../../../node/datapath/trace/host-trace.ts";
+import type { KernelQuestion } from "../../../node/datapath/trace/inspect.ts";
+import type { ManagerWarning } from "../../../shared/cluster/manager-warning.ts";
+import type {
+  ClusterSpec,
+  Network,
+  NodeAvailability,
+  NodeRole,
+  PortConfig,
+} from "../../../shared/cluster/objects.ts";
+import type {
+  AssignedAttachment,
+  AttachmentRequest,
+  LogSubscription,
+  MeshSurvey,
+  NodeTrace,
+  TaskLogMessage,
+} from "../../../shared/protocol/assignment.ts";
+
+export type LocalNodeState = "inactive" | "pending" | "active" | "error" | "locked";
+
+/** The reason why a manager's copy of the store may lack changes. */
+export interface Outdated {
+  readonly warning: ManagerWarning;
+  /** Present if the manager reaches no leader. It has the managers in reach, this one included. */
+  readonly withoutLeader?: { readonly reachable: readonly string[] };
+}
+
+/**
+ * What a request waits for. Each includes the ones before, and each wait has a limit. `role`: the end of a promotion or
+ * demotion, and a manager's newest state. `store`: a store that cannot be read yet. `leader`: the end of an election.
+ */
+export type Prerequisite = "nothing" | "role" | "store" | "leader";
+
+/** The fields of the Swarm section of `docker info` that concern this node. */
+export interface LocalNodeStatus {
+  readonly state: LocalNodeState;
+  readonly nodeID: string;
+  readonly nodeAddr: string;
+  readonly controlAvailable: boolean;
+  readonly error: string;
+  readonly warnings?: readonly ManagerWarning[];
+  readonly outdated?: Outdated | undefined;
+  /** The warning about a manager's nearly full disk, with the fix. Empty or absent if it has room. */
+  readonly diskProblem?: string | undefined;
+  readonly remoteManagers: readonly { readonly nodeID: string; readonly addr: string }[];
+}
+
+export interface InitRequest {
+  readonly listenAddr: string;
+  /** An address or interface name, with or without a port. Empty to choose one. */
+  readonly advertiseAddr: string;
+  readonly dataPathAddr: string;
+  readonly dataPathPort: number;
+  readonly defaultAddrPool: readonly string[];
+  readonly subnetSize: number;
+  readonly forceNewCluster: boolean;
+  /** Of a Swarm whose services are copied; a new one when absent. */
+  readonly clusterID?: string;
+  readonly availability: NodeAvailability;
+  /** The same as in the spec. Clients set either. */
+  readonly autoLockManagers?: boolean;
+  readonly spec: ClusterSpec;
+}
+
+export interface JoinRequest {
+  readonly listenAddr: string;
+  readonly advertiseAddr: string;
+  readonly dataPathAddr: string;
+  readonly remoteAddrs: readonly string[];
+  readonly joinToken: string;
+  readonly availability: NodeAvailability;
+}
+
+/** Each address is empty if it stays as it is. */
+export interface ReconnectRequest {
+  /** The address of one manager, with or without a port. */
+  readonly manager: string;
+  readonly advertiseAddr: string;
+  readonly dataPathAddr: string;
+  /** A join token, to renew an expired certificate. Otherwise empty. */
+  readonly token: string;
+}
+
+/** The parts of the node that only a manager has. */
+export interface ManagerBackend {
+  /** On a manager that does not lead, `update` rejects with NotLeaderError. */
+  readonly store: Store;
+  /** False on a manager that does not lead. */
+  readonly mayWrite?: boolean;
+  /** Throws NotLeaderError on a manager that does not lead: it has no sessions with nodes. */
+  requireLeadership?(): void;
+  rotateJoinToken(role: NodeRole): Promise<void>;
+  /**
+   * Resolves when the managers' keys are as the cluster's settings say. `rotatesKey` replaces the unlock key of a cluster
+   * with autolock.
+   */
+  applyAutolock(rotatesKey: boolean): Promise<void>;
+  /** As "SWMKEY-1-…"; empty without autolock. */
+  readonly unlockKey: string;
+  /** Computes the rotation that a change of the root starts, and passes it to `write`. Changes run one at a time. */
+  changeRoot(asked: RootChange, write: (plan: RotationPlan) => Promise<void>): Promise<void>;
+  /** Log lines of the tasks from all nodes, until the signal. */
+  logs(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage>;
+  /** Rejects if this host has no plugin of this name that provides secrets. */
+  checkSecretDriver(name: string): Promise<void>;
+  /** Networks that this host has routes to at the moment. */
+  hostRoutes(): readonly string[];
+  /** Reads the mesh from each node's kernel, and adds the managers' state. */
+  surveyMesh(what?: KernelQuestion): Promise<MeshSurvey>;
+  /** Asks a node what its kernel does with a packet. */
+  traceOn(nodeID: string, packet: TraceQuestion): Promise<NodeTrace>;
+  /** Creates a key for the gossip. Rejects with ConflictError while the previous one is still being distributed. */
+  rotateGossipKey(): Promise<void>;
+  /** All nodes make new keys for encrypted networks. Rejects with ConflictError while they change to the last ones. */
+  rotateTunnelKeys(): Promise<void>;
+}
+
+export interface NetworkPeer {
+  readonly hostname: string;
+  readonly address: string;
+}
+
+/** A request that another manager sends to the leader. */
+export interface LeaderRequest {
+  readonly method: string;
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
+  readonly body: Uint8Array;
+  readonly signal?: AbortSignal;
+}
+
+export interface BackupRequest {
+  /** Whether a manager that cannot reach most of the others sends what it has. */
+  readonly allowsOutdated: boolean;
+  /** The archive ends with an error if it is not complete. */
+  readonly send: (archive: AsyncIterable<Uint8Array>, isCurrent: boolean) => Promise<void>;
+}
+
+export interface NodeBackend {
+  /** The managers' election timeout. Absent for the default. */
+  readonly electionMs?: number | undefined;
+  status(): LocalNodeStatus;
+  /** Sends the whole cluster as a compressed archive. */
+  backup?(request: BackupRequest): Promise<void>;
+  /** Resolves when this manager's store is as new as the cluster, or most managers are away. */
+  refresh?(needs: Prerequisite): Promise<void>;
+  /** Resolves when this node is not changing its role or restarting its components, or that takes too long. */
+  settled?(): Promise<void>;
+  /** Resolves when this manager's store has this revision. */
+  caughtUp?(revision: number): Promise<void>;
+  /** Sends a request to the leader. Rejects with NotLeaderError where the leader cannot have got it. */
+  askLeader?(request: LeaderRequest): Promise<IncomingMessage>;
+  /** Creates a cluster with this node as its manager. Resolves with the node's ID. */
+  init(request: InitRequest): Promise<string>;
+  join(request: JoinRequest): Promise<void>;
+  leave(force: boolean): Promise<void>;
+  /** Gives this node new addresses: a manager's, or its own. */
+  reconnect(request: ReconnectRequest): Promise<void>;
+  /** Starts a manager that is locked. */
+  unlock(unlockKey: string): Promise<void>;
+  manager(): ManagerBackend | undefined;
+  /**
+   * Reserves an address for a container of this node in a network of the cluster. Its network exists on the Engine
+   * afterwards.
+   */
+  attach(request: AttachmentRequest): Promise<AssignedAttachment>;
+  /** Reports that the container was created or will not be. With "", it reports that a container has left a network. */
+  settle(attachmentID: string): void;
+  /**
+   * The Engine's name for a network of the cluster. Undefined for any other network, and for one that this node does
+   * not have.
+   */
+  localNetwork(reference: string): string | undefined;
+  /** All networks on a manager. On a worker, the networks that its containers are in. */
+  networks(): readonly Network[];
+  /** The nodes with containers in a network that this node takes part in. All nodes for the ingress network. */
+  peersIn(network: Network): readonly NetworkPeer[];
+  /** The host-mode ports of a running task, including those that Weft chose. */
+  hostPorts(taskID: string): readonly PortConfig[];
+  /** Whether a task of this node publishes ports in host mode only, and is shown without the ingress network. */
+  hidesIngress(taskID: string): boolean;
+  /** The state of this node's gossip. Undefined outside a cluster. */
+  gossip(): GossipReport | undefined;
+  /** This node's part in encrypted networks. Undefined outside a cluster. */
+  encryption(): Promise<EncryptionReport | undefined>;
+}

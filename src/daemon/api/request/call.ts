@@ -1,0 +1,101 @@
+/** The input and output of the API's handlers, which are independent of any HTTP framework. */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Clock } from "../../../base/clock.ts";
+import { InvalidParameterError, type WeftError } from "../../../base/errors.ts";
+import type { Logger } from "../../../base/logger.ts";
+import type { Engine, ForwardOptions } from "../engine/engine.ts";
+import type { ImagePorts } from "../engine/image-ports.ts";
+import type { ClusterEvents } from "../system/cluster-events.ts";
+import { type Codec, decodeText } from "../wire/schema.ts";
+import type { NodeBackend } from "./backend.ts";
+import { readBody, sendError } from "./http.ts";
+
+/** Shared by all handlers. */
+export interface ApiContext {
+  readonly backend: NodeBackend;
+  readonly engine: Engine;
+  readonly images: ImagePorts;
+  readonly events: ClusterEvents;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** The metrics page. Absent in tests. */
+  readonly metrics?: () => Promise<string>;
+}
+
+/** `undefined`: the handler has written the answer itself. */
+export type Answer = { readonly status: number; readonly body?: unknown } | undefined;
+
+export type Handler = (call: ApiCall) => Promise<Answer> | Answer;
+
+/** One request for one of Weft's paths. */
+export interface ApiCall {
+  readonly context: ApiContext;
+  /** The path's variables, decoded. */
+  readonly params: Readonly<Record<string, string>>;
+  readonly query: URLSearchParams;
+  /** Path and query as the client sent them, including the version. */
+  readonly url: string;
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  /** Aborted when the client disconnects. */
+  readonly signal: AbortSignal;
+}
+
+/** Returns a variable of the path. The route's pattern guarantees that it exists. */
+export function param(call: ApiCall, name: string): string {
+  return call.params[name] ?? "";
+}
+
+export function bodyOf(call: ApiCall): Promise<Buffer> {
+  return readBody(call.request, call.response);
+}
+
+/** Decodes the request's body. Errors have Docker's text. */
+export async function readRequest<T>(call: ApiCall, codec: Codec<T>): Promise<T> {
+  return decodeText(codec, (await bodyOf(call)).toString("utf8"));
+}
+
+export interface PassOnOptions extends ForwardOptions {
+  readonly url?: string;
+  /** The answer after this time without one from the Engine. Absent: the client waits. */
+  readonly late?: { readonly afterMs: number; readonly error: WeftError } | undefined;
+}
+
+/** Forwards the request to the local Engine, with another URL if `url` is set. */
+export async function passOn(
+  { context, request, response, url }: ApiCall,
+  options: PassOnOptions = {},
+): Promise<undefined> {
+  const { late } = options;
+  const timer =
+    late &&
+    context.clock.timer("engine answer", late.afterMs, () => sendError(response, late.error));
+  await context.engine.forward(request, response, options.url ?? url, options);
+  timer?.cancel();
+}
+
+/** Reads a flag as most of Docker's paths do: any value but "", "0", "no", "false" and "none" is true. */
+export function boolParam(query: URLSearchParams, name: string): boolean {
+  const value = (query.get(name) ?? "").trim().toLowerCase();
+  return !["", "0", "no", "false", "none"].includes(value);
+}
+
+/** Reads a flag as Go's strconv.ParseBool does. A terse error omits the reason, as on some of Docker's paths. */
+export function strictBoolParam(query: URLSearchParams, name: string, isTerse = false): boolean {
+  const value = query.get(name) ?? "";
+  if (["", "0", "f", "F", "FALSE", "false", "False"].includes(value)) return false;
+  if (["1", "t", "T", "TRUE", "true", "True"].includes(value)) return true;
+  const why = `: strconv.ParseBool: parsing ${JSON.stringify(value)}: invalid syntax`;
+  throw new InvalidParameterError(`invalid value for ${name}: ${value}${isTerse ? "" : why}`);
+}
+
+/** The object version in a write request. `what` is part of the error, as in "invalid service version". */
+export function versionParam(query: URLSearchParams, what: string): number {
+  const text = query.get("version") ?? "";
+  const version = Number(text);
+  if (/^\d+$/.test(text) && Number.isSafeInteger(version)) return version;
+  const reason = /^\d+$/.test(text) ? "value out of range" : "invalid syntax";
+  throw new InvalidParameterError(
+    `invalid ${what} version '${text}': strconv.ParseUint: parsing ${JSON.stringify(text)}: ${reason}`,
+  );
+}

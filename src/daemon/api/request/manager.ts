@@ -1,0 +1,39 @@
+/** Gives handlers the cluster's state. On a worker they throw Docker's refusal. */
+import { UnavailableError } from "../../../base/errors.ts";
+import { NotLeaderError } from "../../../shared/cluster/not-leader.ts";
+import type { LocalNodeStatus, ManagerBackend } from "./backend.ts";
+import type { ApiContext } from "./call.ts";
+
+export function requireManager(context: ApiContext): ManagerBackend {
+  const manager = context.backend.manager();
+  if (manager === undefined) throw new UnavailableError(refusalOf(context.backend.status()));
+  return manager;
+}
+
+/** For what only the leader knows. On another manager the request goes to the leader. */
+export function requireLeader(context: ApiContext): ManagerBackend {
+  const manager = requireManager(context);
+  manager.requireLeadership?.();
+  return manager;
+}
+
+/** For what every member may read. On a worker the request goes to a manager. */
+export function requireLeaderForMember(context: ApiContext): ManagerBackend {
+  const { state, controlAvailable } = context.backend.status();
+  if (state === "active" && !controlAvailable) throw new NotLeaderError();
+  return requireLeader(context);
+}
+
+function refusalOf(status: LocalNodeStatus): string {
+  if (status.state === "locked") {
+    return 'Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" to unlock it.';
+  }
+  if (status.state === "inactive") {
+    return 'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.';
+  }
+  if (status.controlAvailable || status.state === "pending") {
+    const cause = status.diskProblem ? ` A likely cause: ${status.diskProblem}` : "";
+    return `This node is not a swarm manager. Manager is being prepared or has trouble connecting to the cluster.${cause}`;
+  }
+  return "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.";
+}

@@ -1,0 +1,28 @@
+/** Writes docs/API.md from the table of routes. A test compares both. */
+import { API_ROUTES } from "./routes.ts";
+
+export function routesDocument(): string {
+  const rows = API_ROUTES.map(
+    ({ method, path, owner, does }) =>
+      `| ${method} | \`${path}\` | ${owner === "merged" ? "both" : owner} | ${does} |`,
+  );
+  return `# API
+
+Weft answers Docker's Engine API at \`/run/weft.sock\`, with or without a version such as \`/v1.41\` in the path. Clients see the version of the local Docker Engine.
+
+| Answered by | How |
+| --- | --- |
+| weft | from the cluster's state. Managers answer paths about the cluster, and workers refuse them as in Docker |
+| both | from the local Engine's answer and the cluster's state |
+
+Weft passes all other paths to the local Engine unchanged.
+
+A manager that is behind or reaches no leader answers reads from its own copy, with the reason in the header \`X-Weft-Warning\`.
+
+| Method | Path | Answered by | Purpose |
+| --- | --- | --- | --- |
+${rows.join("\n")}
+
+\`npm run docs\` generates this page from \`src/daemon/api/routes.ts\`.
+`;
+}

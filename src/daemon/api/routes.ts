@@ -1,0 +1,321 @@
+/**
+ * The API's paths. `weft`: answered from the cluster's state. `merged`: the local Engine's answer with the cluster's
+ * part. All other paths are forwarded to the Engine unchanged. docs/API.md is made from this table.
+ */
+
+import { deleteNode, inspectNode, listNodes, postNodeUpdate } from "./cluster/nodes.ts";
+import {
+  getUnlockKey,
+  inspectSwarm,
+  postSwarmInit,
+  postSwarmJoin,
+  postSwarmLeave,
+  postSwarmUnlock,
+  postSwarmUpdate,
+} from "./cluster/swarm.ts";
+import { connectNetwork, disconnectNetwork, postContainer } from "./networks/attach.ts";
+import { inspectContainer, listContainers, renameContainer } from "./networks/containers.ts";
+import {
+  deleteNetwork,
+  inspectNetwork,
+  listNetworks,
+  postNetwork,
+  pruneNetworks,
+} from "./networks/networks.ts";
+import {
+  deletePayload,
+  inspectPayload,
+  listPayloads,
+  postPayload,
+  postPayloadUpdate,
+} from "./payloads/payloads.ts";
+import type { Prerequisite } from "./request/backend.ts";
+import type { Handler } from "./request/call.ts";
+import { serviceLogs, taskLogs } from "./services/service-logs.ts";
+import {
+  deleteService,
+  inspectService,
+  listServices,
+  postService,
+  postServiceUpdate,
+} from "./services/services.ts";
+import { inspectTask, listTasks } from "./services/tasks.ts";
+import { inspectDistribution } from "./system/distribution.ts";
+import { streamEvents } from "./system/events.ts";
+import { getInfo, getMembership } from "./system/info.ts";
+import { ping } from "./system/ping.ts";
+import {
+  deleteVolume,
+  inspectVolume,
+  listVolumes,
+  postVolume,
+  putVolume,
+} from "./volumes/volumes.ts";
+import { getBackup } from "./weft/backup.ts";
+import { inspectEncryption, postTunnelKeyRotate } from "./weft/encryption.ts";
+import { inspectGossip, postGossipKeyRotate } from "./weft/gossip.ts";
+import { inspectMesh } from "./weft/mesh.ts";
+import { getMetrics } from "./weft/metrics.ts";
+import { getOverview } from "./weft/overview.ts";
+import { postReconnect } from "./weft/reconnect.ts";
+import { tracePacket } from "./weft/trace.ts";
+
+export interface ApiRoute {
+  readonly method: "GET" | "HEAD" | "POST" | "PUT" | "DELETE";
+  /** The path without its version. `:name` is a variable, and `:name+` is a variable that may contain slashes. */
+  readonly path: string;
+  readonly owner: "weft" | "merged";
+  /** One line for the documentation. */
+  readonly does: string;
+  /** Whether it changes only the cluster's state, which the leader does. */
+  readonly isChange?: true;
+  readonly needs: Prerequisite;
+  readonly handle: Handler;
+}
+
+export const API_ROUTES: readonly ApiRoute[] = [
+  needing(
+    "nothing",
+    merged(
+      "GET",
+      "/_ping",
+      ping,
+      "the Engine's answer. The header `Swarm` has this node's role in the cluster",
+    ),
+  ),
+  needing("nothing", merged("HEAD", "/_ping", ping, "like GET")),
+  merged(
+    "GET",
+    "/info",
+    getInfo,
+    "describes the Engine and, under `Swarm`, the cluster. Without the Engine only the cluster",
+  ),
+  merged("GET", "/events", streamEvents, "streams the events of the Engine and of the cluster"),
+  merged("GET", "/networks", listNetworks, "lists the networks of the cluster and of the Engine"),
+  merged("GET", "/networks/", listNetworks, "like `/networks`"),
+  merged("GET", "/networks/:id", inspectNetwork, "describes a network"),
+  merged("DELETE", "/networks/:id", deleteNetwork, "removes an unused network"),
+  merged(
+    "POST",
+    "/networks/create",
+    postNetwork,
+    "creates a network: in the cluster with the driver `overlay` or swarm scope, otherwise in the Engine",
+  ),
+  merged(
+    "POST",
+    "/networks/prune",
+    pruneNetworks,
+    "removes the unused networks of the Engine and of the cluster",
+  ),
+  merged("POST", "/networks/:id/connect", connectNetwork, "connects a container to a network"),
+  merged(
+    "POST",
+    "/networks/:id/disconnect",
+    disconnectNetwork,
+    "disconnects a container from a network",
+  ),
+  merged(
+    "POST",
+    "/containers/create",
+    postContainer,
+    "creates a container, in networks of the cluster too",
+  ),
+  merged(
+    "GET",
+    "/containers/json",
+    listContainers,
+    "lists containers. Tasks have the ports that their services publish",
+  ),
+  merged("GET", "/containers/:id/json", inspectContainer, "describes a container"),
+  merged(
+    "POST",
+    "/containers/:id/rename",
+    renameContainer,
+    "renames a container, in networks of the cluster too",
+  ),
+  merged(
+    "GET",
+    "/distribution/:image+/json",
+    inspectDistribution,
+    "describes an image of a registry. If the Engine has the image, the registry has 3 s to answer",
+  ),
+  merged("GET", "/volumes", listVolumes, "lists the volumes of the cluster and of the Engine"),
+  merged("GET", "/volumes/:name", inspectVolume, "describes a volume"),
+  merged(
+    "POST",
+    "/volumes/create",
+    postVolume,
+    "creates a volume: in the cluster with a `ClusterVolumeSpec`, otherwise in the Engine",
+  ),
+  merged("PUT", "/volumes/:name", putVolume, "changes the availability of a cluster volume"),
+  merged("DELETE", "/volumes/:name", deleteVolume, "removes a volume"),
+  weft("GET", "/swarm", inspectSwarm, "describes the cluster and shows its join tokens"),
+  weft("POST", "/swarm/init", postSwarmInit, "creates a cluster with this node as its manager"),
+  weft("POST", "/swarm/join", postSwarmJoin, "joins a cluster with a token"),
+  weft("POST", "/swarm/leave", postSwarmLeave, "leaves the cluster"),
+  change(
+    "POST",
+    "/swarm/update",
+    postSwarmUpdate,
+    "changes settings, rotates join tokens and the root certificate",
+  ),
+  weft(
+    "GET",
+    "/swarm/unlockkey",
+    getUnlockKey,
+    "shows the key that unlocks a manager. It is empty without autolock",
+  ),
+  weft("POST", "/swarm/unlock", postSwarmUnlock, "starts a manager that is locked"),
+  needing("leader", weft("GET", "/nodes", listNodes, "lists nodes")),
+  needing("leader", weft("GET", "/nodes/:id", inspectNode, "describes a node")),
+  change(
+    "POST",
+    "/nodes/:id/update",
+    postNodeUpdate,
+    "changes a node's labels, role and availability",
+  ),
+  change(
+    "DELETE",
+    "/nodes/:id",
+    deleteNode,
+    "removes a node that is down. With `force=true` also others",
+  ),
+  weft(
+    "GET",
+    "/services",
+    listServices,
+    "lists services. `status=true` adds the number of running tasks",
+  ),
+  change("POST", "/services/create", postService, "creates a service"),
+  weft(
+    "GET",
+    "/services/:id",
+    inspectService,
+    "describes a service. `insertDefaults=true` adds the defaults",
+  ),
+  change("POST", "/services/:id/update", postServiceUpdate, "changes a service, or rolls it back"),
+  change("DELETE", "/services/:id", deleteService, "removes a service"),
+  weft(
+    "GET",
+    "/services/:id/logs",
+    serviceLogs,
+    "streams the logs of a service's tasks from all nodes",
+  ),
+  weft("GET", "/tasks", listTasks, "lists tasks"),
+  weft("GET", "/tasks/:id", inspectTask, "describes a task"),
+  weft("GET", "/tasks/:id/logs", taskLogs, "streams the logs of a task"),
+  weft(
+    "GET",
+    "/weft/mesh",
+    inspectMesh,
+    "lists the endpoints of each published port, read from every node's kernel",
+  ),
+  weft(
+    "GET",
+    "/weft/trace",
+    tracePacket,
+    "shows how the nodes forward a connection's first packet",
+  ),
+  weft(
+    "GET",
+    "/weft/overview",
+    getOverview,
+    "describes nodes, services, tasks and traffic, for `weft ui` and `weft nodes`",
+  ),
+  needing("nothing", weft("GET", "/metrics", getMetrics, "this node's metrics for Prometheus")),
+  needing(
+    "role",
+    weft(
+      "GET",
+      "/weft/node",
+      getMembership,
+      "describes this node's role in the cluster, as in `/info`",
+    ),
+  ),
+  weft(
+    "GET",
+    "/weft/backup",
+    getBackup,
+    "saves the whole cluster as one file, for `weft restore`. Without a quorum it needs `allowOutdated=true`",
+  ),
+  weft(
+    "POST",
+    "/weft/reconnect",
+    postReconnect,
+    "gives this node new addresses, or renews its expired certificate",
+  ),
+  weft("GET", "/weft/gossip", inspectGossip, "lists the nodes as this node's gossip sees them"),
+  change(
+    "POST",
+    "/weft/gossip/rotate-key",
+    postGossipKeyRotate,
+    "replaces the key that encrypts gossip",
+  ),
+  weft("GET", "/weft/encryption", inspectEncryption, "lists this node's encrypted tunnels"),
+  change(
+    "POST",
+    "/weft/encryption/rotate-keys",
+    postTunnelKeyRotate,
+    "replaces all nodes' keys for encrypted networks",
+  ),
+  weft("GET", "/secrets", listPayloads("secret"), "lists secrets, without their data"),
+  change("POST", "/secrets/create", postPayload("secret"), "stores a secret"),
+  weft("GET", "/secrets/:id", inspectPayload("secret"), "describes a secret, without its data"),
+  change(
+    "DELETE",
+    "/secrets/:id",
+    deletePayload("secret"),
+    "removes a secret that no service uses",
+  ),
+  change("POST", "/secrets/:id/update", postPayloadUpdate("secret"), "changes a secret's labels"),
+  weft("GET", "/configs", listPayloads("config"), "lists configs"),
+  change("POST", "/configs/create", postPayload("config"), "stores a config"),
+  weft("GET", "/configs/:id", inspectPayload("config"), "describes a config, with its data"),
+  change(
+    "DELETE",
+    "/configs/:id",
+    deletePayload("config"),
+    "removes a config that no service uses",
+  ),
+  change("POST", "/configs/:id/update", postPayloadUpdate("config"), "changes a config's labels"),
+];
+
+/** Paths below these belong to the cluster. The Engine never gets such a request, even when no route matches. */
+const CLUSTER_ROOTS = ["/swarm", "/services", "/nodes", "/tasks", "/secrets", "/configs", "/weft"];
+
+/** Whether a path, without its version, belongs to the cluster. */
+export function isClusterPath(path: string): boolean {
+  const bare = withoutQuery(path);
+  return CLUSTER_ROOTS.some((root) => bare === root || bare.startsWith(`${root}/`));
+}
+
+/** Whether the Engine answers every method of a path, given without its version. */
+export function isPassedThrough(path: string): boolean {
+  const bare = withoutQuery(path);
+  return !isClusterPath(bare) && !ROUTE_PATTERNS.some((pattern) => pattern.test(bare));
+}
+
+const ROUTE_PATTERNS = API_ROUTES.map(
+  ({ path }) =>
+    new RegExp(`^${path.replaceAll(/:[a-z]+\+/g, ".+").replaceAll(/:[a-z]+/g, "[^/]+")}$`),
+);
+
+function withoutQuery(path: string): string {
+  return path.split("?", 1)[0] ?? path;
+}
+
+function weft(method: ApiRoute["method"], path: string, handle: Handler, does: string): ApiRoute {
+  return { method, path, owner: "weft", needs: "store", does, handle };
+}
+
+function change(method: ApiRoute["method"], path: string, handle: Handler, does: string): ApiRoute {
+  return { ...weft(method, path, handle, does), isChange: true };
+}
+
+function merged(method: ApiRoute["method"], path: string, handle: Handler, does: string): ApiRoute {
+  return { method, path, owner: "merged", needs: "role", does, handle };
+}
+
+function needing(needs: Prerequisite, route: ApiRoute): ApiRoute {
+  return { ...route, needs };
+}

@@ -1,0 +1,315 @@
+/**
+ * The API server. The table in routes.ts lists the paths that Weft answers or merges. All other requests, including
+ * upgraded connections, are forwarded to the local Engine.
+ */
+
+import { once } from "node:events";
+import type {
+  IncomingMessage,
+  RequestListener,
+  Server,
+  ServerOptions,
+  ServerResponse,
+} from "node:http";
+import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import { AssertionFault } from "../../../base/assert.ts";
+import { type Clock, systemClock, within } from "../../../base/clock.ts";
+import {
+  ForbiddenError,
+  NotFoundError,
+  UnavailableError,
+  WeftError,
+} from "../../../base/errors.ts";
+import type { Startable } from "../../../base/lifecycle.ts";
+import type { Logger } from "../../../base/logger.ts";
+import type { IsEngineStopped } from "../../../base/net/engine-socket.ts";
+import { createServer } from "../../../base/net/node-http.ts";
+import { acceptTogether } from "../../../kernel/system/accept-together.ts";
+import { Engine } from "../engine/engine.ts";
+import { checkClientVersion, EngineVersionCache } from "../engine/engine-version.ts";
+import { ImagePorts } from "../engine/image-ports.ts";
+import type { NodeBackend } from "../request/backend.ts";
+import type { ApiContext } from "../request/call.ts";
+import { MAX_HEADER_BYTES, sendError, sendJson } from "../request/http.ts";
+import { API_ROUTES, type ApiRoute, isClusterPath, isPassedThrough } from "../routes.ts";
+import { ClusterEvents } from "../system/cluster-events.ts";
+import type { MetricsPage } from "../weft/metrics.ts";
+import { parseListenHost } from "./address.ts";
+import { ChangesInProgress } from "./changes-in-progress.ts";
+import { answerByLeader, isFromManager, refuseForwarded } from "./leader.ts";
+import { listenTcp, listenUnix } from "./listeners.ts";
+import { withDiskAsCause } from "./outdated.ts";
+import { type RouteMatch, Router } from "./router.ts";
+
+/** The time after which an idle connection is closed. Docker's Engine never closes one. */
+const KEEP_ALIVE_TIMEOUT_MS = 10 * 60_000;
+/** The time that a stopping server waits for requests in progress. */
+const ANSWERED_MS_MAX = 500;
+/** The additional time for changes. During a change of the leader, a commit may have to be repeated. */
+const CHANGED_MS_MAX = 5_000;
+
+/** Requests on more connections than this are refused with 503. */
+const CONNECTIONS_MAX = 10_000;
+
+/** The content of PEM files. */
+export interface TlsFiles {
+  /** The CA that clients' certificates are checked against. */
+  readonly ca: string;
+  readonly cert: string;
+  readonly key: string;
+}
+
+export interface ApiServerInit {
+  /** As `unix:///run/weft.sock`, `tcp://address:port`. */
+  readonly hosts: readonly string[];
+  /** TCP needs them. */
+  readonly tls?: TlsFiles;
+  /** The local Engine, as `unix:///var/run/docker.sock`. */
+  readonly dockerHost: string;
+  readonly isEngineStopped?: IsEngineStopped | undefined;
+  readonly backend: NodeBackend;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly metrics?: MetricsPage;
+  /** Weft's own version. */
+  readonly version: string;
+  readonly connectionsMax?: number;
+}
+
+export class ApiServer implements Startable {
+  readonly #init: ApiServerInit;
+  readonly #log: Logger;
+  readonly #engine: Engine;
+  readonly #engineVersion: EngineVersionCache;
+  readonly #context: ApiContext;
+  readonly #router = new Router(API_ROUTES);
+  readonly #servers: Server[] = [];
+  #connections = 0;
+  /** HTTP servers for other nodes, by role. They do not listen: their connections arrive on the managers' port. */
+  readonly #relayed = new Map<"manager" | "member", Server>();
+  /** Open connections that `Server.close` does not wait for: those from other nodes, and those of `acceptTogether`. */
+  readonly #adopted = new Set<Duplex>();
+  readonly #changes = new ChangesInProgress();
+  #isStopping = false;
+
+  constructor(init: ApiServerInit) {
+    this.#init = init;
+    this.#log = init.log.child("api");
+    this.#engine = new Engine(init.dockerHost, this.#log, init.isEngineStopped);
+    this.#engineVersion = new EngineVersionCache(this.#engine, init.clock);
+    this.#context = {
+      backend: init.backend,
+      engine: this.#engine,
+      images: new ImagePorts(this.#engine),
+      events: new ClusterEvents(init.backend, init.clock),
+      clock: init.clock,
+      log: this.#log,
+      ...(init.metrics === undefined ? {} : { metrics: init.metrics }),
+    };
+  }
+
+  async start(): Promise<void> {
+    this.#context.events.follow();
+    try {
+      for (const host of this.#init.hosts) await this.#listen(host);
+    } catch (error) {
+      await this.stop();
+      throw error;
+    }
+  }
+
+  /** Answers the requests on a connection that another node has opened for its clients. Members may only read. */
+  adopt(connection: Duplex, from: "manager" | "member"): void {
+    let server = this.#relayed.get(from);
+    if (server === undefined) {
+      // Upgraded connections go to this host's Engine, which other nodes must not reach.
+      const options = { ...this.#serverOptions(), shouldUpgradeCallback: () => false };
+      const isForManagers = (request: IncomingMessage) => this.#isAnsweredHere(request);
+      server = this.#wire(createServer(options), from === "manager" ? isForManagers : isForMembers);
+      this.#relayed.set(from, server);
+    }
+    // A stopping server must not cut a connection whose request it has yet to refuse. The managers' port closes it.
+    if (!this.#isStopping) this.#adopt(connection);
+    server.emit("connection", connection);
+  }
+
+  #adopt(connection: Duplex): void {
+    this.#adopted.add(connection);
+    connection.once("close", () => this.#adopted.delete(connection));
+  }
+
+  /** Waits for changes in progress. Other requests get only ANSWERED_MS_MAX, because some are endless streams. */
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    const servers = this.#servers.splice(0);
+    const closing = servers.map((server) => {
+      const closed = new Promise<void>((resolve) => server.close(() => resolve()));
+      server.closeIdleConnections();
+      return closed;
+    });
+    const adopted = [...this.#adopted].map((connection) => once(connection, "close"));
+    const answered = Promise.allSettled([...closing, ...adopted]);
+    await within(systemClock, ANSWERED_MS_MAX, answered);
+    await within(systemClock, CHANGED_MS_MAX, this.#changes.answered());
+    for (const connection of this.#adopted) connection.destroy();
+    this.#context.events.stop();
+    this.#engine.close();
+    for (const server of servers) server.closeAllConnections();
+    await Promise.all(closing);
+  }
+
+  async #listen(host: string): Promise<void> {
+    const { tls } = this.#init;
+    const address = parseListenHost(host, tls !== undefined);
+    const server =
+      tls === undefined || address.kind === "unix" ? this.#httpServer() : this.#tlsServer(tls);
+    this.#servers.push(server);
+    if (address.kind === "unix") await listenUnix(server, address.path, this.#log);
+    else await listenTcp(server, address);
+    acceptTogether(server, (connection) => this.#adopt(connection));
+    this.#log.info("the API listens", { host });
+  }
+
+  #httpServer(): Server {
+    return this.#wire(createServer(this.#serverOptions()));
+  }
+
+  #tlsServer(tls: NonNullable<ApiServerInit["tls"]>): Server {
+    // Loaded on demand, because a static import would load what base/net/node-http.ts avoids.
+    const server = process.getBuiltinModule("node:https").createServer({
+      ...this.#serverOptions(),
+      ...tls,
+      requestCert: true,
+      rejectUnauthorized: true,
+      minVersion: "TLSv1.2",
+    });
+    return this.#wire(server);
+  }
+
+  #serverOptions(): ServerOptions {
+    return {
+      maxHeaderSize: MAX_HEADER_BYTES,
+      // No time limit: an image may load and a log may be followed for hours.
+      requestTimeout: 0,
+      keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS,
+      shouldUpgradeCallback: (request) => isPassedThrough(unversioned(request.url ?? "/").path),
+    };
+  }
+
+  #wire(server: Server, isAllowed: (request: IncomingMessage) => boolean = () => true): Server {
+    const listener: RequestListener = (request, response) => {
+      if (isAllowed(request)) void this.#handle(request, response);
+      else sendError(response, new ForbiddenError("only a manager can ask this"));
+    };
+    server.on("request", listener);
+    // Node.js would answer "100 Continue" to every request. The handler or the Engine decides instead.
+    server.on("checkContinue", listener);
+    server.on("connection", (socket: Socket) => {
+      this.#connections += 1;
+      socket.once("close", () => {
+        this.#connections -= 1;
+      });
+    });
+    server.on("upgrade", (request: IncomingMessage, socket: Duplex, head: Buffer) =>
+      this.#engine.splice(request, socket, head),
+    );
+    return server;
+  }
+
+  /** Whether this host's Engine does not get the request. */
+  #isAnsweredHere({ method = "", url = "/" }: IncomingMessage): boolean {
+    const { path } = unversioned(url);
+    return isClusterPath(path) || this.#router.match(method, path) !== undefined;
+  }
+
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const url = request.url ?? "/";
+    const { connectionsMax = CONNECTIONS_MAX } = this.#init;
+    if (this.#connections > connectionsMax) {
+      response.setHeader("Connection", "close");
+      sendError(
+        response,
+        new UnavailableError(`the API has more than ${connectionsMax} connections`),
+      );
+      return;
+    }
+    const { path } = unversioned(url);
+    const match = this.#router.match(request.method ?? "", path);
+    if (match !== undefined) await this.#answer(match, url, request, response);
+    else if (isClusterPath(path)) sendError(response, new NotFoundError("page not found"));
+    else await this.#engine.forward(request, response, url);
+  }
+
+  async #answer(
+    { route, params }: RouteMatch<ApiRoute>,
+    url: string,
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> {
+    if (this.#isStopping && isFromManager({ request })) return refuseForwarded(response);
+    this.#changes.note(request, response);
+    const gone = new AbortController();
+    response.once("close", () => gone.abort());
+    this.#context.events.follow();
+    try {
+      await this.#checkVersion(url, request, response);
+      const answer = await answerByLeader(route, {
+        context: this.#context,
+        params,
+        query: new URL(url, "http://weft").searchParams,
+        url,
+        request,
+        response,
+        signal: gone.signal,
+      });
+      if (answer !== undefined) sendJson(response, answer.status, answer.body);
+    } catch (error) {
+      if (error instanceof AssertionFault) return void setImmediate(() => rethrow(error));
+      if (gone.signal.aborted) return;
+      this.#logFailure(route, error);
+      if (response.headersSent) response.destroy();
+      else sendError(response, withDiskAsCause(error, this.#context.backend.status()));
+    }
+  }
+
+  #logFailure({ method, path }: ApiRoute, error: unknown): void {
+    if (error instanceof WeftError) this.#log.debug("refused", { method, path, error });
+    else this.#log.error("a request failed", { method, path, error });
+  }
+
+  async #checkVersion(
+    url: string,
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> {
+    const engine = await this.#engineVersion.current();
+    response.setHeader("Server", `Weft/${this.#init.version} (linux)`);
+    response.setHeader("Ostype", "linux");
+    const { advertised } = this.#engineVersion;
+    if (advertised !== undefined) response.setHeader("Api-Version", advertised);
+    // The other manager has checked the version with its own Engine, which may be newer or older.
+    if (isFromManager({ request })) return;
+    const { version } = unversioned(url);
+    if (version !== undefined && engine !== undefined) checkClientVersion(version, engine);
+  }
+}
+
+/** Throws outside all promises, so that a broken invariant ends the process. */
+function rethrow(fault: AssertionFault): never {
+  throw fault;
+}
+
+/** Separates the version from a path: `/v1.41/services` becomes `/services` and 1.41. */
+function unversioned(url: string): { readonly path: string; readonly version?: string } {
+  const match = /^\/v([0-9.]+)(\/.*)$/.exec(url);
+  if (match?.[1] === undefined || match[2] === undefined) return { path: url };
+  return { path: match[2], version: match[1] };
+}
+
+/** The paths that every member may read on a manager. They contain no environments or secrets. */
+const MEMBERS_PATHS = ["/weft/overview", "/weft/mesh", "/weft/trace"];
+
+function isForMembers({ method, url = "" }: IncomingMessage): boolean {
+  return method === "GET" && MEMBERS_PATHS.includes(url.split("?", 1)[0] ?? "");
+}

@@ -1,0 +1,203 @@
+/** `/services/{id}/logs` and `/tasks/{id}/logs`: log lines of the tasks, from all nodes. */
+import { once } from "node:events";
+import type { ServerResponse } from "node:http";
+import { SystemError, WeftError } from "../../../base/errors.ts";
+import { newID } from "../../../base/ids.ts";
+import { findService, findTask } from "../../../manager/store/queries/finders.ts";
+import type { StoreEvent } from "../../../manager/store/store.ts";
+import type { Task } from "../../../shared/cluster/objects.ts";
+import type { LogSubscription, TaskLogMessage } from "../../../shared/protocol/assignment.ts";
+import type { ManagerBackend } from "../request/backend.ts";
+import { type Answer, type ApiCall, boolParam, param } from "../request/call.ts";
+import { knowsVersion } from "../request/client-version.ts";
+import { rpcError } from "../request/errors.ts";
+import { requireLeader } from "../request/manager.ts";
+
+type LogOptions = Omit<LogSubscription, "id" | "taskIDs">;
+
+const FRAME_HEADER_BYTES = 8;
+/** The first API version with a media type of its own for streams with frames. */
+const MULTIPLEXED_SINCE = 42;
+
+export function serviceLogs(call: ApiCall): Promise<Answer> {
+  const options = readOptions(call.query);
+  const manager = requireLeader(call.context);
+  const snapshot = manager.store.view();
+  const service = findService(snapshot, param(call, "id"));
+  const tasks = snapshot.tasksOfService(service.id).filter(isPlaced);
+  const isTty = service.spec.taskTemplate.containerSpec.tty === true;
+  const later = (task: Task) => task.serviceID === service.id && isPlaced(task);
+  return new LogStream(call, manager, options, isTty).run(tasks, later);
+}
+
+export function taskLogs(call: ApiCall): Promise<Answer> {
+  const options = readOptions(call.query);
+  const manager = requireLeader(call.context);
+  const task = findTask(manager.store.view(), param(call, "id"));
+  const isTty = task.spec.containerSpec.tty === true;
+  return new LogStream(call, manager, options, isTty).run([task], () => false);
+}
+
+/** The log stream of one client. When it follows a service, new tasks are added. */
+class LogStream {
+  readonly #call: ApiCall;
+  readonly #manager: ManagerBackend;
+  readonly #options: LogOptions;
+  readonly #isTty: boolean;
+  /** The tasks in the stream, with their services. The CLI looks up each line's task, which may be removed by then. */
+  readonly #services = new Map<string, string>();
+  /** Writes one frame after the other, so that frames do not mix. */
+  #writing: Promise<void> = Promise.resolve();
+
+  constructor(call: ApiCall, manager: ManagerBackend, options: LogOptions, isTty: boolean) {
+    this.#call = call;
+    this.#manager = manager;
+    this.#options = options;
+    this.#isTty = isTty;
+  }
+
+  async run(tasks: readonly Task[], later: (task: Task) => boolean): Promise<Answer> {
+    const { response, signal, url } = this.#call;
+    const isNamed = !this.#isTty && knowsVersion(url, MULTIPLEXED_SINCE);
+    const format = isNamed ? "multiplexed-stream" : "raw-stream";
+    response.writeHead(200, { "Content-Type": `application/vnd.docker.${format}` });
+    response.flushHeaders();
+    const unsubscribe = this.#options.follow
+      ? this.#manager.store.subscribe((event) => this.#onEvent(event, later))
+      : () => {};
+    try {
+      await this.#read(tasks, this.#options);
+      // A client that follows a service waits for its next task until it disconnects.
+      if (this.#options.follow && !signal.aborted) await once(signal, "abort");
+    } catch (error) {
+      // The answer has started, so the error is its last line.
+      if (!(error instanceof WeftError)) throw error;
+      await this.#writeError(error);
+    } finally {
+      unsubscribe();
+    }
+    response.end();
+    return undefined;
+  }
+
+  #onEvent(event: StoreEvent, later: (task: Task) => boolean): void {
+    const fresh = event.changes.flatMap((change) =>
+      change.kind === "task" && change.action !== "remove" && later(change.object)
+        ? [change.object]
+        : [],
+    );
+    // All lines of a new task are new to the client, whatever `tail` it asked for.
+    const { tail: _, ...options } = this.#options;
+    this.#read(fresh, options).catch((error: unknown) =>
+      this.#call.context.log.warn("a followed log lacks the lines of a later task", { error }),
+    );
+  }
+
+  async #read(tasks: readonly Task[], options: LogOptions): Promise<void> {
+    const fresh = tasks.filter(({ id }) => !this.#services.has(id));
+    if (fresh.length === 0) return;
+    for (const { id, serviceID } of fresh) this.#services.set(id, serviceID);
+    const taskIDs = fresh.map(({ id }) => id);
+    const subscription = { ...options, id: newID<string>(), taskIDs };
+    for await (const message of this.#manager.logs(subscription, this.#call.signal)) {
+      this.#writing = this.#writing.then(() => this.#write(message));
+      await this.#writing;
+    }
+  }
+
+  async #write(message: TaskLogMessage): Promise<void> {
+    const { response, query } = this.#call;
+    if (response.destroyed) return;
+    const prefix =
+      (boolParam(query, "timestamps") ? `${message.timestamp} ` : "") +
+      (boolParam(query, "details") ? `${this.#details(message)} ` : "");
+    const line = Buffer.concat([Buffer.from(prefix), message.data]);
+    await writeAll(response, this.#isTty ? line : frame(message.stream, line));
+  }
+
+  async #writeError(error: WeftError): Promise<void> {
+    const { message } = rpcError("Unknown", error.message);
+    const line = Buffer.from(`Error grabbing logs: ${message}\n`);
+    await writeAll(this.#call.response, this.#isTty ? line : frame("system", line));
+  }
+
+  /** The log driver's details, and those from which the CLI reads the task and the node. */
+  #details(message: TaskLogMessage): string {
+    const details = [
+      ["com.docker.swarm.node.id", message.nodeID],
+      ["com.docker.swarm.service.id", this.#services.get(message.taskID) ?? ""],
+      ["com.docker.swarm.task.id", message.taskID],
+    ] as const;
+    const own = details.map(([key, value]) => `${key}=${encodeURIComponent(value)}`);
+    return [...(message.details === undefined ? [] : [message.details]), ...own].join(",");
+  }
+}
+
+const STREAM_NUMBERS = { stdout: 1, stderr: 2, system: 3 } as const;
+
+/**
+ * Docker's frame for multiplexed streams: stream, three zeros, length, line. `system` is an error of the answer
+ * itself.
+ */
+export function frame(stream: keyof typeof STREAM_NUMBERS, line: Uint8Array): Buffer {
+  const framed = Buffer.alloc(FRAME_HEADER_BYTES + line.length);
+  framed[0] = STREAM_NUMBERS[stream];
+  framed.writeUInt32BE(line.length, 4);
+  framed.set(line, FRAME_HEADER_BYTES);
+  return framed;
+}
+
+/** Waits for a slow client, so that the nodes wait as well. */
+async function writeAll(response: ServerResponse, bytes: Buffer): Promise<void> {
+  if (response.write(bytes)) return;
+  await new Promise<void>((resolve) => {
+    const done = () => {
+      response.off("drain", done).off("close", done);
+      resolve();
+    };
+    response.on("drain", done).on("close", done);
+  });
+}
+
+function isPlaced(task: Task): boolean {
+  return task.nodeID !== undefined;
+}
+
+function readOptions(query: URLSearchParams): LogOptions {
+  const stdout = boolParam(query, "stdout");
+  const stderr = boolParam(query, "stderr");
+  if (!stdout && !stderr) {
+    throw new SystemError("Bad parameters: you must choose at least one stream");
+  }
+  const tail = tailParam(query.get("tail") ?? "");
+  const since = timeParam(query, "since");
+  const until = timeParam(query, "until");
+  return {
+    stdout,
+    stderr,
+    follow: boolParam(query, "follow"),
+    ...(tail === undefined ? {} : { tail }),
+    ...(since === undefined ? {} : { since }),
+    ...(until === undefined ? {} : { until }),
+  };
+}
+
+function tailParam(value: string): number | undefined {
+  if (value === "" || value.toLowerCase() === "all") return undefined;
+  const tail = Number(value);
+  if (!/^[+-]?\d+$/.test(value) || !Number.isSafeInteger(tail)) {
+    throw new SystemError('tail value must be a positive integer or "all"');
+  }
+  if (tail < 0) throw new SystemError("negative tail values not supported");
+  return tail;
+}
+
+/** Seconds since the epoch, with or without a fraction. 0 counts as absent. */
+function timeParam(query: URLSearchParams, name: string): string | undefined {
+  const value = query.get(name) ?? "";
+  if (value === "" || Number(value) === 0) return undefined;
+  if (/^\d+(\.\d+)?$/.test(value)) return value;
+  throw new SystemError(
+    `could not parse ${name} timestamp: strconv.ParseInt: parsing ${JSON.stringify(value)}: invalid syntax`,
+  );
+}

@@ -1,0 +1,105 @@
+/** Adds the number of tasks and the defaults to a stored service. */
+
+import type { Snapshot } from "../../../manager/store/store.ts";
+import {
+  isJob,
+  type JobStatus,
+  type Service,
+  type ServiceSpec,
+  type TaskState,
+} from "../../../shared/cluster/objects.ts";
+import { publishedPorts } from "../../../shared/cluster/predefined-networks.ts";
+import { localNetworks } from "../../../shared/cluster/service-networks.ts";
+import { isAwayWith } from "../../../shared/cluster/task-lifecycle.ts";
+import { encodeIteration, encodeMeta } from "../wire/meta.ts";
+import { endpoint, serviceSpec, updateStatus } from "../wire/service.ts";
+
+const SECOND = 1_000_000_000;
+const DEFAULT_STOP_GRACE_PERIOD = 10 * SECOND;
+const DEFAULT_RESTART_DELAY = 5 * SECOND;
+const DEFAULT_MONITOR = 5 * SECOND;
+
+export function encodeService(service: Service, snapshot: Snapshot) {
+  return {
+    ...encodeMeta(service),
+    Spec: serviceSpec.encode(service.spec),
+    ...(service.previousSpec === undefined
+      ? {}
+      : { PreviousSpec: serviceSpec.encode(service.previousSpec) }),
+    Endpoint: encodeEndpoint(service, snapshot),
+    ...(service.updateStatus === undefined
+      ? {}
+      : { UpdateStatus: updateStatus.encode(service.updateStatus) }),
+    ...(service.jobStatus === undefined ? {} : { JobStatus: encodeJobStatus(service.jobStatus) }),
+  };
+}
+
+function encodeJobStatus({ jobIteration, lastExecution }: JobStatus): unknown {
+  return { JobIteration: encodeIteration(jobIteration), LastExecution: lastExecution };
+}
+
+/**
+ * As in Docker, a service without a network has an empty endpoint, and networks that each node makes by itself are
+ * listed without an address.
+ */
+function encodeEndpoint({ endpoint: allocated, spec }: Service, snapshot: Snapshot): unknown {
+  if (allocated === undefined) return { Spec: {} };
+  const local = allocated.spec.mode === "vip" ? localNetworks(snapshot, spec) : [];
+  const virtualIPs = [
+    ...allocated.virtualIPs,
+    ...local.map(({ id: networkID }) => ({ networkID, addr: "" })),
+  ];
+  const ports = publishedPorts(allocated, spec.taskTemplate);
+  const isNone = ports.length + virtualIPs.length === 0;
+  return isNone ? { Spec: {} } : endpoint.encode({ ...allocated, ports, virtualIPs });
+}
+
+/** The service with all defaults filled in. */
+export function withDefaults(service: Service): Service {
+  return { ...service, spec: specWithDefaults(service.spec) };
+}
+
+function specWithDefaults(spec: ServiceSpec): ServiceSpec {
+  const { taskTemplate } = spec;
+  const { containerSpec } = taskTemplate;
+  return {
+    ...spec,
+    taskTemplate: {
+      ...taskTemplate,
+      containerSpec: {
+        ...containerSpec,
+        stopGracePeriod: containerSpec.stopGracePeriod ?? DEFAULT_STOP_GRACE_PERIOD,
+        dnsConfig: containerSpec.dnsConfig ?? {},
+      },
+      resources: taskTemplate.resources ?? {},
+      restartPolicy: { delay: DEFAULT_RESTART_DELAY, ...taskTemplate.restartPolicy },
+      placement: taskTemplate.placement ?? {},
+    },
+    updateConfig: { monitor: DEFAULT_MONITOR, ...(spec.updateConfig ?? { parallelism: 1 }) },
+    rollbackConfig: { monitor: DEFAULT_MONITOR, ...(spec.rollbackConfig ?? { parallelism: 1 }) },
+    endpointSpec: spec.endpointSpec ?? { mode: "vip", ports: [] },
+  };
+}
+
+/** The numbers of running and desired tasks for `service ls`. Tasks on unavailable nodes do not count as running. */
+export function statusOfService(service: Service, snapshot: Snapshot) {
+  const { mode } = service.spec;
+  const counted = snapshot
+    .tasksOfService(service.id)
+    .filter((task) => task.jobIteration === service.jobStatus?.jobIteration)
+    .filter(
+      (task) =>
+        task.status.state === "complete" ||
+        !isAwayWith(task, snapshot.get("node", task.nodeID ?? "")),
+    );
+  const inState = (state: TaskState) =>
+    counted.filter((task) => task.status.state === state).length;
+  const wanted = counted.filter(
+    (task) => task.desiredState === "running" && task.status.state !== "complete",
+  ).length;
+  return {
+    RunningTasks: inState("running"),
+    DesiredTasks: mode.replicated?.replicas ?? mode.replicatedJob?.maxConcurrent ?? wanted,
+    CompletedTasks: isJob(service.spec) ? inState("complete") : 0,
+  };
+}

@@ -1,0 +1,299 @@
+/**
+ * Checks a service's spec against the cluster and writes it, both in one transaction. Pure except for that
+ * transaction.
+ */
+
+import { SystemError } from "../../../base/errors.ts";
+import { newID, type ServiceID } from "../../../base/ids.ts";
+import {
+  findIngressNetwork,
+  findNetwork,
+  findService,
+} from "../../../manager/store/queries/finders.ts";
+import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
+import {
+  isJob,
+  type NetworkAttachmentConfig,
+  type PortConfig,
+  type Service,
+  type ServiceSpec,
+  type Task,
+  type UpdateStatus,
+} from "../../../shared/cluster/objects.ts";
+import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
+import { sameValue } from "../../../shared/cluster/same-value.ts";
+import { isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
+import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { checkReferences } from "../payloads/payload-writes.ts";
+import { rpcError } from "../request/errors.ts";
+import { checkObjectCount } from "../request/limits.ts";
+import { checkSequence } from "../request/sequence.ts";
+import { withHostNetwork } from "./host-network.ts";
+import { isNamedLike } from "./service-names.ts";
+import { publishedPorts } from "./spec.ts";
+
+export interface ServiceWrite {
+  readonly spec: ServiceSpec;
+  readonly now: string;
+  readonly registryAuth?: string;
+}
+
+/** Creates a service. Returns its ID. */
+export function createService(tx: Transaction, write: ServiceWrite): ServiceID {
+  const spec = withMode(withHostNetwork(withNetworkIDs(tx, write.spec)));
+  checkAgainstCluster(tx, spec, undefined);
+  const { name } = spec;
+  if (tx.list("service").some((service) => isNamedLike(service.spec.name, name))) {
+    throw rpcError(
+      "AlreadyExists",
+      `name conflicts with an existing object: service ${name} already exists`,
+    );
+  }
+  checkObjectCount(tx, "service");
+  const id = newID<ServiceID>();
+  tx.put("service", {
+    id,
+    spec,
+    specVersion: { index: tx.nextRevision },
+    ...(isJob(spec) ? { jobStatus: { jobIteration: 0, lastExecution: write.now } } : {}),
+    ...(write.registryAuth === undefined ? {} : { registryAuth: write.registryAuth }),
+  });
+  return id;
+}
+
+export interface ServiceUpdate extends ServiceWrite {
+  readonly reference: string;
+  /** The version that the client has read. */
+  readonly version: number;
+  /** Which spec's credentials to keep when the client sends none. */
+  readonly registryAuthFrom: "spec" | "previous-spec";
+}
+
+/** Replaces a service's spec. The old one becomes the previous spec. */
+export function updateService(tx: Transaction, update: ServiceUpdate): void {
+  const service = findService(tx, update.reference);
+  const spec = withMode(withHostNetwork(withNetworkIDs(tx, update.spec)));
+  checkSequence(service, update.version);
+  checkNetworksMigrated(service.spec, spec);
+  if (service.spec.name !== spec.name) {
+    throw rpcError("Unimplemented", "renaming services is not supported");
+  }
+  if (Object.keys(service.spec.mode)[0] !== Object.keys(spec.mode)[0]) {
+    throw rpcError("Unimplemented", "service mode change is not allowed");
+  }
+  checkAgainstCluster(tx, spec, service.id);
+  const kept =
+    update.registryAuthFrom === "spec" ? service.registryAuth : service.previousRegistryAuth;
+  const written = { ...write(update, kept), spec };
+  const goesOn = isScaled(service.spec, spec) && isBeingUpdated(tx, service);
+  if (goesOn) putReplicas(tx, service, written);
+  else putSpec(tx, service, written);
+}
+
+/**
+ * Refuses a change of the older field `Networks` alone. Tasks would keep their networks, because only a change of
+ * TaskTemplate replaces them.
+ */
+function checkNetworksMigrated(before: ServiceSpec, after: ServiceSpec): void {
+  if (sameValue(before.networks, after.networks)) return;
+  if (!sameValue(before.taskTemplate.networks, after.taskTemplate.networks)) return;
+  throw rpcError("Unimplemented", "networks must be migrated to TaskSpec before being changed");
+}
+
+/** Whether only the number of replicas changes. */
+function isScaled({ mode, ...before }: ServiceSpec, after: ServiceSpec): boolean {
+  const { mode: modeAfter, ...restAfter } = after;
+  return (
+    mode.replicated?.replicas !== modeAfter.replicated?.replicas && sameValue(before, restAfter)
+  );
+}
+
+/** Whether an update is running or about to start. */
+function isBeingUpdated(snapshot: Snapshot, service: Service): boolean {
+  if (service.updateStatus !== undefined) return service.updateStatus.state === "updating";
+  const nodeOf = ({ nodeID }: Task) => snapshot.get("node", nodeID ?? "");
+  const tasks = snapshot.tasksOfService(service.id);
+  return tasks.some((task) => isWanted(task) && isTaskDirty(service, task, nodeOf(task)));
+}
+
+/**
+ * Changes the number of replicas during an update. The update continues, and a rollback keeps the new number
+ * (docs/decisions/0017).
+ */
+function putReplicas(
+  tx: Transaction,
+  service: Service,
+  { spec, registryAuth }: ServiceWrite,
+): void {
+  const { previousSpec } = service;
+  tx.put("service", {
+    ...service,
+    spec,
+    ...(registryAuth === undefined ? {} : { registryAuth }),
+    ...(previousSpec === undefined ? {} : { previousSpec: { ...previousSpec, mode: spec.mode } }),
+  });
+}
+
+/** Exchanges the spec and the previous spec. */
+export function rollBackService(tx: Transaction, update: Omit<ServiceUpdate, "spec">): void {
+  const service = findService(tx, update.reference);
+  checkSequence(service, update.version);
+  if (service.previousSpec === undefined) {
+    throw rpcError("FailedPrecondition", `service ${service.id} does not have a previous spec`);
+  }
+  // Throws if a network of the previous spec was removed.
+  const spec = withNetworkIDs(tx, service.previousSpec);
+  checkAgainstCluster(tx, spec, service.id);
+  putSpec(
+    tx,
+    service,
+    { ...write(update, service.previousRegistryAuth), spec },
+    {
+      state: "rollback_started",
+      startedAt: update.now,
+      message: "manually requested rollback",
+    },
+  );
+}
+
+/** Uses the client's credentials, or the known ones. */
+function write(
+  { now, registryAuth }: Pick<ServiceWrite, "now" | "registryAuth">,
+  known: string | undefined,
+): Omit<ServiceWrite, "spec"> {
+  const credentials = registryAuth ?? known;
+  return { now, ...(credentials === undefined ? {} : { registryAuth: credentials }) };
+}
+
+function putSpec(
+  tx: Transaction,
+  service: Service,
+  { spec, registryAuth, now }: ServiceWrite,
+  status?: UpdateStatus,
+): void {
+  // Removes the previous update's status, so that clients do not mistake it for that of the new update.
+  const { updateStatus: _, jobStatus, registryAuth: before, ...rest } = service;
+  const { previousRegistryAuth: _earlier, ...kept } = rest;
+  tx.put("service", {
+    ...kept,
+    spec,
+    previousSpec: service.spec,
+    specVersion: { index: tx.nextRevision },
+    ...(registryAuth === undefined ? {} : { registryAuth }),
+    ...(before === undefined ? {} : { previousRegistryAuth: before }),
+    // A changed job runs again as a whole.
+    ...(status === undefined || isJob(spec) ? {} : { updateStatus: status }),
+    ...(jobStatus === undefined
+      ? {}
+      : { jobStatus: { jobIteration: jobStatus.jobIteration + 1, lastExecution: now } }),
+  });
+}
+
+function checkAgainstCluster(
+  snapshot: Snapshot,
+  spec: ServiceSpec,
+  self: ServiceID | undefined,
+): void {
+  checkIngress(snapshot, spec);
+  checkPorts(snapshot, spec, self);
+  checkReferences(snapshot, spec.taskTemplate.containerSpec);
+}
+
+/** Replaces names of networks by IDs, as Docker does. A name can be given to another network later. */
+function withNetworkIDs(snapshot: Snapshot, spec: ServiceSpec): ServiceSpec {
+  const resolve = (configs: readonly NetworkAttachmentConfig[]) =>
+    configs.map((config) => ({ ...config, target: networkID(snapshot, config) }));
+  const { taskTemplate, networks } = spec;
+  return {
+    ...spec,
+    taskTemplate:
+      taskTemplate.networks === undefined
+        ? taskTemplate
+        : { ...taskTemplate, networks: resolve(taskTemplate.networks) },
+    ...(networks === undefined ? {} : { networks: resolve(networks) }),
+  };
+}
+
+function networkID(snapshot: Snapshot, { target }: NetworkAttachmentConfig): string {
+  if (isPredefined(target)) return target;
+  let network: ReturnType<typeof findNetwork>;
+  try {
+    network = findNetwork(snapshot, target);
+  } catch (error) {
+    // The Engine answers 500 here. Docker's CLI looks up the network before, and gets a 404.
+    throw new SystemError(`network ${target} not found`, { cause: error });
+  }
+  if (network.spec.ingress) {
+    throw rpcError(
+      "InvalidArgument",
+      `Service cannot be explicitly attached to the ingress network ${JSON.stringify(network.spec.name)}`,
+    );
+  }
+  // Each host has only one network of this driver, and services name it by its driver.
+  return network.spec.driver === "host" ? "host" : network.id;
+}
+
+/**
+ * Refuses published ports if the cluster has no ingress network, as Docker does. Otherwise the tasks would wait for
+ * ever.
+ */
+function checkIngress(snapshot: Snapshot, spec: ServiceSpec): void {
+  const isPublished = spec.endpointSpec?.ports.some(({ publishMode }) => publishMode === "ingress");
+  if (isPublished !== true || findIngressNetwork(snapshot) !== undefined) return;
+  throw rpcError(
+    "FailedPrecondition",
+    "service needs ingress network, but no ingress network is present",
+  );
+}
+
+/**
+ * Refuses a port that another service publishes. Two services may publish the same port in host mode, because the
+ * scheduler places their tasks on different nodes.
+ */
+function checkPorts(snapshot: Snapshot, spec: ServiceSpec, self: ServiceID | undefined): void {
+  const wanted = new Map(publishedPorts(spec.endpointSpec).map((port) => [keyOf(port), port]));
+  if (wanted.size === 0) return;
+  for (const other of snapshot.list("service")) {
+    if (other.id === self) continue;
+    for (const taken of portsOf(other)) {
+      const port = wanted.get(keyOf(taken));
+      if (port === undefined || (isHostMode(port) && isHostMode(taken))) continue;
+      const how = isHostMode(taken) ? "a host-published port" : "an ingress port";
+      throw rpcError(
+        "InvalidArgument",
+        `port '${port.publishedPort}' is already in use by service '${other.spec.name}' (${other.id}) as ${how}`,
+      );
+    }
+  }
+}
+
+function keyOf({ protocol, publishedPort }: PortConfig): string {
+  return `${protocol}/${publishedPort}`;
+}
+
+function isHostMode({ publishMode }: PortConfig): boolean {
+  return publishMode === "host";
+}
+
+/** The published ports of a service: those that its spec names, and those that the allocator chose for the others. */
+function portsOf({ spec, endpoint }: Service): readonly PortConfig[] {
+  const targetOf = ({ protocol, targetPort }: PortConfig) => `${protocol}/${targetPort}`;
+  const unnamed = new Set(
+    (spec.endpointSpec?.ports ?? [])
+      .filter(({ publishedPort }) => publishedPort === undefined)
+      .map(targetOf),
+  );
+  const chosen = (endpoint?.ports ?? []).filter((port) => unnamed.has(targetOf(port)));
+  return [...publishedPorts(spec.endpointSpec), ...chosen];
+}
+
+/** The default mode is one replica. The default of a job is one run. */
+function withMode(spec: ServiceSpec): ServiceSpec {
+  const { replicated, global, replicatedJob, globalJob } = spec.mode;
+  if (replicatedJob !== undefined) {
+    const { maxConcurrent = 1, totalCompletions = maxConcurrent } = replicatedJob;
+    return { ...spec, mode: { replicatedJob: { maxConcurrent, totalCompletions } } };
+  }
+  if (replicated !== undefined || global !== undefined || globalJob !== undefined) return spec;
+  return { ...spec, mode: { replicated: { replicas: 1 } } };
+}

@@ -1,0 +1,211 @@
+/** `/services`: the services of the cluster. */
+import { defined } from "../../../base/data/defined.ts";
+import { ForbiddenError, InvalidParameterError, SystemError } from "../../../base/errors.ts";
+import { systemRandom } from "../../../base/random.ts";
+import { findService } from "../../../manager/store/queries/finders.ts";
+import type { Snapshot } from "../../../manager/store/store.ts";
+import type { Node, Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
+import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
+import { isPublishLabel, publishLabelWarnings } from "../../../shared/cluster/publish-labels.ts";
+import { misplacedLabels } from "../../../shared/cluster/service-labels.ts";
+import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
+import {
+  type Answer,
+  type ApiCall,
+  boolParam,
+  param,
+  readRequest,
+  strictBoolParam,
+  versionParam,
+} from "../request/call.ts";
+import { parseFilters } from "../request/filters.ts";
+import { requireManager } from "../request/manager.ts";
+import { knowsClusterVolumes } from "../volumes/volumes.ts";
+import { serviceSpec } from "../wire/service.ts";
+import { hostNetworkWarnings, withTaskNetworks } from "./host-network.ts";
+import { oldEngineWarnings, refuseIgnoredRestrictions } from "./old-engines.ts";
+import { inventName, isNamedLike } from "./service-names.ts";
+import { encodeService, statusOfService, withDefaults } from "./service-view.ts";
+import {
+  createService,
+  rollBackService,
+  type ServiceWrite,
+  updateService,
+} from "./service-writes.ts";
+import { validateServiceSpec } from "./spec.ts";
+
+const FILTERS = ["name", "id", "label", "mode", "runtime"];
+
+export function listServices(call: ApiCall): Answer {
+  const filters = parseFilters(call.query, FILTERS);
+  const withStatus = strictStatusParam(call);
+  const snapshot = requireManager(call.context).store.view();
+  const services = snapshot
+    .list("service")
+    .filter(
+      ({ id, spec }) =>
+        filters.prefix("id", [id]) &&
+        filters.prefix("name", [spec.name]) &&
+        filters.labels("label", spec.labels) &&
+        filters.some("mode", (mode) => mode === modeOf(spec)) &&
+        filters.some("runtime", (runtime) => runtime === "container"),
+    );
+  return {
+    status: 200,
+    body: services.map((service) => encodeListed(service, snapshot, withStatus)),
+  };
+}
+
+export function inspectService(call: ApiCall): Answer {
+  const insertDefaults = strictBoolParam(call.query, "insertDefaults");
+  const snapshot = requireManager(call.context).store.view();
+  const service = findService(snapshot, param(call, "id"));
+  const shown = insertDefaults ? withDefaults(service) : service;
+  return { status: 200, body: encodeService(shown, snapshot) };
+}
+
+export async function postService(call: ApiCall): Promise<Answer> {
+  const given = withTaskNetworks(await readRequest(call, serviceSpec));
+  checkMountTypes(call, given);
+  refuseMisplacedLabels(given);
+  if (lacksMemoryLimit(given)) throw new InvalidParameterError(NO_MEMORY_LIMIT);
+  const { store } = requireManager(call.context);
+  const nodes = store.view().list("node");
+  refuseIgnoredRestrictions(given, nodes);
+  const now = nowOf(call);
+  await checkNetworksSpan(call, given);
+  const id = await store.update((tx) => {
+    const spec = given.name === "" ? { ...given, name: freeName(tx) } : given;
+    validateServiceSpec(spec);
+    return createService(tx, { spec, now, ...registryAuthOf(call) });
+  });
+  return { status: 201, body: { ID: id, ...defined({ Warnings: warningsOf(given, nodes) }) } };
+}
+
+export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
+  const spec = withTaskNetworks(await readRequest(call, serviceSpec));
+  checkMountTypes(call, spec);
+  const version = versionParam(call.query, "service");
+  const { store } = requireManager(call.context);
+  const rollback = rollbackParam(call.query);
+  const registryAuthFrom = registryAuthFromParam(call.query);
+  validateServiceSpec(spec);
+  await checkNetworksSpan(call, spec);
+  const reference = param(call, "id");
+  const now = nowOf(call);
+  const update = { reference, version, now, registryAuthFrom, ...registryAuthOf(call) };
+  await store.update((tx) => {
+    if (rollback) rollBackService(tx, update);
+    else updateService(tx, { ...update, spec });
+  });
+  return { status: 200, body: { Warnings: warningsOf(spec, store.view().list("node")) ?? null } };
+}
+
+/**
+ * Refuses labels that should restrict a port. It would be open to everybody, and `docker stack deploy` prints no warning
+ * about a new service. Services from before this check can be updated.
+ */
+function refuseMisplacedLabels({ labels, taskTemplate }: ServiceSpec): void {
+  const label = misplacedLabels(labels, taskTemplate.containerSpec.labels).find(isPublishLabel);
+  if (label !== undefined) throw new InvalidParameterError(misplaced(label));
+}
+
+/** Docker's text. A stored service with this mistake can still be updated. */
+const NO_MEMORY_LIMIT = "memory swap provided, but no memory-limit was set";
+
+/** The Engine limits swap only together with memory. */
+function lacksMemoryLimit({ taskTemplate: { resources } }: ServiceSpec): boolean {
+  return (resources?.swapBytes ?? -1) !== -1 && resources?.limits?.memoryBytes === undefined;
+}
+
+function misplaced(label: string): string {
+  return `label ${label} has no effect on containers: set it on the service, with --label or under deploy.labels in a stack file`;
+}
+
+/** Refuses cluster volumes in API versions that do not have them, with Docker's text. */
+function checkMountTypes(call: ApiCall, { taskTemplate }: ServiceSpec): void {
+  const { mounts = [] } = taskTemplate.containerSpec;
+  if (knowsClusterVolumes(call) || mounts.every(({ type }) => type !== "cluster")) return;
+  throw new InvalidParameterError('invalid MountType: "cluster"');
+}
+
+/** Refuses a network of the local Engine, with Docker's text. Tasks on other nodes could not use it. */
+async function checkNetworksSpan(call: ApiCall, { taskTemplate }: ServiceSpec): Promise<void> {
+  const known = call.context.backend.networks();
+  for (const { target } of taskTemplate.networks ?? []) {
+    const isKnown = known.some(({ id, spec }) => id === target || spec.name === target);
+    if (isKnown || isPredefined(target)) continue;
+    const { described } = await engineNetwork(call, target);
+    if (described["Name"] !== target || isPlaceholder(described)) continue;
+    throw new ForbiddenError(
+      `The network ${target} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,
+    );
+  }
+}
+
+/** Warnings for the CLI to print. Undefined without any. */
+function warningsOf(spec: ServiceSpec, nodes: readonly Node[]): readonly string[] | undefined {
+  const labelWarnings = publishLabelWarnings(spec.labels, spec.endpointSpec?.ports ?? []);
+  const ineffective = misplacedLabels(spec.labels, spec.taskTemplate.containerSpec.labels);
+  const warnings = [
+    ...labelWarnings,
+    ...ineffective.map(misplaced),
+    ...hostNetworkWarnings(spec),
+    ...oldEngineWarnings(spec, nodes),
+    ...(lacksMemoryLimit(spec) ? [NO_MEMORY_LIMIT] : []),
+  ];
+  return warnings.length === 0 ? undefined : warnings;
+}
+
+export async function deleteService(call: ApiCall): Promise<Answer> {
+  const { store } = requireManager(call.context);
+  await store.update((tx) => tx.delete("service", findService(tx, param(call, "id")).id));
+  return { status: 200 };
+}
+
+function encodeListed(service: Service, snapshot: Snapshot, withStatus: boolean) {
+  const encoded = encodeService(service, snapshot);
+  if (!withStatus) return encoded;
+  const status = statusOfService(service, snapshot);
+  return { ...encoded, ServiceStatus: status };
+}
+
+function nowOf(call: ApiCall): string {
+  return new Date(call.context.clock.now()).toISOString();
+}
+
+function registryAuthOf(call: ApiCall): Pick<ServiceWrite, "registryAuth"> {
+  const header = call.request.headers["x-registry-auth"];
+  return typeof header === "string" && header !== "" ? { registryAuth: header } : {};
+}
+
+function registryAuthFromParam(query: URLSearchParams): "spec" | "previous-spec" {
+  const value = query.get("registryAuthFrom") ?? "";
+  if (value === "" || value === "spec") return "spec";
+  if (value === "previous-spec") return value;
+  throw new SystemError("unsupported registryAuthFrom value");
+}
+
+function rollbackParam(query: URLSearchParams): boolean {
+  const value = query.get("rollback") ?? "";
+  if (["", "none", "previous"].includes(value)) return value === "previous";
+  throw new SystemError(`unrecognized rollback option ${value}`);
+}
+
+function strictStatusParam(call: ApiCall): boolean {
+  return boolParam(call.query, "status") && strictBoolParam(call.query, "status");
+}
+
+function freeName(snapshot: Snapshot): string {
+  const services = snapshot.list("service");
+  return inventName(systemRandom, (name) =>
+    services.some((service) => isNamedLike(service.spec.name, name)),
+  );
+}
+
+function modeOf(spec: ServiceSpec): string {
+  const { global, replicatedJob, globalJob } = spec.mode;
+  if (replicatedJob !== undefined) return "replicated-job";
+  if (globalJob !== undefined) return "global-job";
+  return global === undefined ? "replicated" : "global";
+}

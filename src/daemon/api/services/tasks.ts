@@ -1,0 +1,118 @@
+/** `/tasks`: the tasks of all services. */
+import { SystemError } from "../../../base/errors.ts";
+import { findNode, findService, findTask } from "../../../manager/store/queries/finders.ts";
+import type { Snapshot } from "../../../manager/store/store.ts";
+import {
+  isTaskStateAtLeast,
+  TASK_STATES,
+  type Task,
+  type TaskState,
+} from "../../../shared/cluster/objects.ts";
+import { isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
+import { taskName } from "../../../shared/cluster/task-names.ts";
+import { type Answer, type ApiCall, param } from "../request/call.ts";
+import { type Filters, parseFilters } from "../request/filters.ts";
+import { requireManager } from "../request/manager.ts";
+import { encodeTask, shownDesiredState } from "../wire/task.ts";
+import { portProblems } from "./port-problems.ts";
+
+/** Docker's CLI uses `_up-to-date` while it waits for a service to converge. */
+const FILTERS = [
+  "name",
+  "id",
+  "label",
+  "service",
+  "node",
+  "desired-state",
+  "_up-to-date",
+  "runtime",
+];
+
+export function listTasks(call: ApiCall): Answer {
+  const filters = parseFilters(call.query, FILTERS);
+  checkDesiredStates(filters);
+  const snapshot = requireManager(call.context).store.view();
+  const services = filters.get("service").map((service) => findService(snapshot, service).id);
+  const { nodeID } = call.context.backend.status();
+  const nodes = filters
+    .get("node")
+    .map((node) => findNode(snapshot, node === "self" ? nodeID : node).id);
+  const candidates = candidatesOf(snapshot, services, nodes);
+  const describe = encoderOf(snapshot);
+  const tasks = candidates.filter(
+    (task) =>
+      (nodes.length === 0 || nodes.some((node) => node === task.nodeID)) &&
+      isListed(task, filters, snapshot),
+  );
+  return { status: 200, body: tasks.map(describe) };
+}
+
+export function inspectTask(call: ApiCall): Answer {
+  const snapshot = requireManager(call.context).store.view();
+  const task = findTask(snapshot, param(call, "id"));
+  return { status: 200, body: encoderOf(snapshot)(task) };
+}
+
+/** Selects tasks with the smallest suitable index. */
+function candidatesOf(
+  snapshot: Snapshot,
+  services: readonly string[],
+  nodes: readonly string[],
+): readonly Task[] {
+  if (services.length > 0) {
+    return [...new Set(services)].flatMap((service) => snapshot.tasksOfService(service));
+  }
+  if (nodes.length > 0) return [...new Set(nodes)].flatMap((node) => snapshot.tasksOfNode(node));
+  return snapshot.list("task");
+}
+
+function isListed(task: Task, filters: Filters, snapshot: Snapshot): boolean {
+  return (
+    filters.prefix("id", [task.id]) &&
+    filters.prefix("name", [taskName(task)]) &&
+    filters.labels("label", task.serviceAnnotations.labels) &&
+    filters.some(
+      "desired-state",
+      (state) => state === "" || state.toLowerCase() === shownDesiredState(task, snapshot),
+    ) &&
+    filters.some("runtime", (runtime) => runtime === "container") &&
+    filters.some("_up-to-date", (wanted) => String(isCurrent(task, snapshot)) === wanted)
+  );
+}
+
+/** Whether the orchestrator will keep the task. Clients that wait for an update ignore the others. */
+function isCurrent(task: Task, snapshot: Snapshot): boolean {
+  const service = snapshot.get("service", task.serviceID);
+  const node = snapshot.get("node", task.nodeID ?? "");
+  return service !== undefined && !isTaskDirty(service, task, node);
+}
+
+function checkDesiredStates(filters: Filters): void {
+  for (const state of filters.get("desired-state")) {
+    if (state !== "" && !TASK_STATES.includes(state.toLowerCase() as TaskState)) {
+      throw new SystemError(`Invalid desired-state filter: '${state}'`);
+    }
+  }
+}
+
+/** Encodes the tasks of one snapshot, each with the problem of its service, of its ports or of its volumes. */
+function encoderOf(snapshot: Snapshot): (task: Task) => unknown {
+  const problemOf = portProblems(snapshot);
+  return (task) => {
+    const service = isLive(task) ? snapshot.get("service", task.serviceID) : undefined;
+    const problem = service && (service.problem ?? problemOf(service));
+    return encodeTask(task, snapshot, problem ?? volumeProblem(task, snapshot));
+  };
+}
+
+/** Why a task still waits for its cluster volumes. */
+function volumeProblem({ volumes = [], status }: Task, snapshot: Snapshot): string | undefined {
+  if (volumes.length === 0 || isTaskStateAtLeast(status.state, "ready")) return undefined;
+  const found = volumes.flatMap(({ id }) => snapshot.get("volume", id) ?? []);
+  const [first] = found.filter(({ problem }) => problem !== undefined);
+  return first && `volume ${first.spec.name} ${first.problem}`;
+}
+
+function isLive(task: Task): boolean {
+  return task.desiredState === "running" && !isTaskStateAtLeast(task.status.state, "complete");
+}

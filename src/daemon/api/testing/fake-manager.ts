@@ -1,0 +1,251 @@
+/** A manager for tests of the API: a store in memory, a cluster of one node, and tasks with two log lines. */
+
+import { ConflictError, ForbiddenError } from "../../../base/errors.ts";
+import { createMemoryStore } from "../../../manager/store/open-store.ts";
+import { findNetwork } from "../../../manager/store/queries/finders.ts";
+import type { Store } from "../../../manager/store/store.ts";
+import type { GossipReport } from "../../../node/agent/gossip/report.ts";
+import type { EncryptionReport } from "../../../node/agent/node-encryption.ts";
+import type { TraceQuestion } from "../../../node/datapath/trace/host-trace.ts";
+import type { Network, PortConfig } from "../../../shared/cluster/objects.ts";
+import { makeCluster, makeNetwork, makeNode } from "../../../shared/cluster/testing/factories.ts";
+import { NO_PLUGINS, type Plugins } from "../../../shared/plugins/plugins.ts";
+import type {
+  AssignedAttachment,
+  AttachmentRequest,
+  LogSubscription,
+  NodeTrace,
+  TaskLogMessage,
+} from "../../../shared/protocol/assignment.ts";
+import type {
+  LocalNodeStatus,
+  ManagerBackend,
+  NetworkPeer,
+  NodeBackend,
+} from "../request/backend.ts";
+
+export const NODE_ID = "n1n1n1n1n1n1n1n1n1n1n1n1n";
+
+const OUTSIDE: LocalNodeStatus = {
+  state: "inactive",
+  nodeID: "",
+  nodeAddr: "",
+  controlAvailable: false,
+  error: "",
+  remoteManagers: [],
+};
+
+const MANAGER: LocalNodeStatus = {
+  state: "active",
+  nodeID: NODE_ID,
+  nodeAddr: "192.168.99.100",
+  controlAvailable: true,
+  error: "",
+  remoteManagers: [{ nodeID: NODE_ID, addr: "192.168.99.100:2377" }],
+};
+
+const WORKER: LocalNodeStatus = { ...MANAGER, controlAvailable: false };
+
+const ENCRYPTION: EncryptionReport = { generation: 0, problem: "", peers: [] };
+const GOSSIP: GossipReport = {
+  fault: "",
+  keys: ["0a1b2c3d"],
+  counters: {
+    packetsIn: 5,
+    packetsOut: 4,
+    bytesOut: 400,
+    undecodable: 0,
+    unsealed: 1,
+    exchanges: 1,
+    exchangesFailed: 0,
+  },
+  disputed: 0,
+  peerProblems: [{ kind: "udp", host: "192.168.99.101" }],
+  members: [
+    { nodeID: NODE_ID, hostname: "n1", address: "192.168.99.100:7946", state: "alive" },
+    {
+      nodeID: "n2n2n2n2n2n2n2n2n2n2n2n2n",
+      hostname: "n2",
+      address: "192.168.99.101:7946",
+      state: "suspect",
+      lag: 2,
+      agrees: false,
+      answeredMsAgo: 1_200,
+    },
+  ],
+};
+
+/** A node for tests. `calls` lists the calls that it received. */
+export class FakeBackend implements NodeBackend {
+  readonly store: Store = createMemoryStore();
+  /** The nodes' answers to packet traces. Tests replace it. */
+  traces: (nodeID: string, packet: TraceQuestion) => NodeTrace = () => ({ revision: 0 });
+  /** Docker's plugins of the host. Tests replace them. */
+  plugins: Plugins = NO_PLUGINS;
+  readonly calls: string[] = [];
+  part: "outside" | "worker" | "manager" = "manager";
+
+  async populate(): Promise<void> {
+    await this.store.update((tx) => {
+      tx.put(
+        "cluster",
+        makeCluster({ joinTokens: { worker: "SWMTKN-1-w", manager: "SWMTKN-1-m" } }),
+      );
+      const addr = "192.168.99.100:2377";
+      const managerStatus = { leader: true, reachability: "reachable", addr } as const;
+      const node = { id: NODE_ID, hostname: "n1", description: { csi: [] } };
+      tx.put("node", makeNode({ ...node, role: "manager", managerStatus }));
+      tx.put("network", makeNetwork());
+    });
+    // Gives the objects a second version, so that tests can send an outdated one.
+    await this.store.update((tx) => {
+      for (const kind of ["cluster", "node"] as const) {
+        for (const object of tx.list(kind)) {
+          tx.put(kind, { ...object, spec: { ...object.spec, labels: { a: "b" } } } as never);
+        }
+      }
+    });
+  }
+
+  status(): LocalNodeStatus {
+    return { outside: OUTSIDE, worker: WORKER, manager: MANAGER }[this.part];
+  }
+
+  manager(): ManagerBackend | undefined {
+    if (this.part !== "manager") return undefined;
+    return {
+      store: this.store,
+      changeRoot: async (asked, write) => {
+        const { forceRotate } = asked;
+        if (forceRotate > 0 || asked.signingCACert !== "") {
+          await this.#record(`change root ${JSON.stringify(asked)}`);
+        }
+        await write({});
+      },
+      rotateGossipKey: () => this.#record("rotate gossip key"),
+      rotateTunnelKeys: () => this.#record("rotate tunnel keys"),
+      applyAutolock: (rotatesKey) =>
+        this.#record(`apply autolock${rotatesKey ? " with a new key" : ""}`),
+      unlockKey: "",
+      checkSecretDriver: (name) => this.plugins.find(name, "").then(() => {}),
+      rotateJoinToken: (role) => this.#record(`rotate ${role}`),
+      logs: (subscription) => this.#logs(subscription),
+      hostRoutes: () => [],
+      surveyMesh: async () => ({
+        mesh: { revision: 0, nodes: [], services: [], networks: [] },
+        kernels: new Map(),
+      }),
+      traceOn: async (nodeID, packet) => this.traces(nodeID, packet),
+    };
+  }
+
+  networks(): readonly Network[] {
+    return this.part === "outside" ? [] : this.store.view().list("network");
+  }
+
+  /** Of a worker. */
+  peers: readonly NetworkPeer[] = [];
+
+  peersIn(): readonly NetworkPeer[] {
+    return this.peers;
+  }
+
+  /** By task. */
+  readonly portsOfTasks = new Map<string, readonly PortConfig[]>();
+
+  hostPorts(taskID: string): readonly PortConfig[] {
+    return this.portsOfTasks.get(taskID) ?? [];
+  }
+
+  /** IDs of tasks. */
+  readonly withoutIngress = new Set<string>();
+
+  hidesIngress(taskID: string): boolean {
+    return this.withoutIngress.has(taskID);
+  }
+
+  gossip(): GossipReport | undefined {
+    return this.part === "outside" ? undefined : GOSSIP;
+  }
+
+  async encryption(): Promise<EncryptionReport | undefined> {
+    return this.part === "outside" ? undefined : ENCRYPTION;
+  }
+
+  /** Addresses of other containers. `settle("")` frees them. */
+  readonly taken = new Set<string>();
+  /** The IPv6 address of each attached container. None by default. */
+  attachedIPv6: readonly string[] = [];
+
+  async attach(request: AttachmentRequest): Promise<AssignedAttachment> {
+    await this.#record(`attach ${JSON.stringify(request)}`);
+    if (this.taken.has(request.address ?? "")) throw new ConflictError("address is in use");
+    const network = findNetwork(this.store.view(), request.network);
+    if (!network.spec.attachable) {
+      throw new ForbiddenError(
+        `rpc error: code = PermissionDenied desc = network ${network.spec.name} not manually attachable`,
+      );
+    }
+    const addresses = [request.address ?? "10.0.1.9", ...this.attachedIPv6];
+    const networkName = network.spec.name;
+    return { attachmentID: "a1", networkID: network.id, networkName, addresses };
+  }
+
+  settle(attachmentID: string): void {
+    this.calls.push(`settle ${attachmentID}`);
+    if (attachmentID === "") this.taken.clear();
+  }
+
+  localNetwork(reference: string): string | undefined {
+    const networks = this.store.view().list("network");
+    const found = networks.find(({ id, spec }) => id === reference || spec.name === reference);
+    return (found ?? networks.find(({ id }) => id.startsWith(reference)))?.spec.name;
+  }
+
+  async init(request: Parameters<NodeBackend["init"]>[0]): Promise<string> {
+    await this.#record(`init ${JSON.stringify(request)}`);
+    this.part = "manager";
+    return NODE_ID;
+  }
+
+  async join(request: Parameters<NodeBackend["join"]>[0]): Promise<void> {
+    await this.#record(`join ${JSON.stringify(request)}`);
+    this.part = "worker";
+  }
+
+  async unlock(unlockKey: string): Promise<void> {
+    await this.#record(`unlock ${unlockKey}`);
+  }
+
+  async reconnect({ manager }: { readonly manager: string }): Promise<void> {
+    await this.#record(`reconnect ${manager}`);
+  }
+
+  async leave(force: boolean): Promise<void> {
+    await this.#record(`leave ${force}`);
+    this.part = "outside";
+  }
+
+  async #record(call: string): Promise<void> {
+    this.calls.push(call);
+  }
+
+  /** An error after the last log line. */
+  logFailure: Error | undefined;
+  /** Runs after each log line. */
+  afterLine: () => Promise<void> = async () => {};
+
+  async *#logs(subscription: LogSubscription): AsyncIterable<TaskLogMessage> {
+    await this.#record(`logs ${JSON.stringify({ ...subscription, id: "" })}`);
+    for (const taskID of subscription.taskIDs) {
+      const nodeID = this.store.view().get("task", taskID)?.nodeID ?? "";
+      for (const stream of ["stdout", "stderr"] as const) {
+        const timestamp = "2026-01-02T03:04:05.000000006Z";
+        const data = Buffer.from(`hello from ${taskID}\n`);
+        yield { taskID, nodeID, stream, timestamp, details: "a=1", data };
+        await this.afterLine();
+      }
+    }
+    if (this.logFailure !== undefined) throw this.logFailure;
+  }
+}

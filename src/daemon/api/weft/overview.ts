@@ -1,0 +1,158 @@
+/**
+ * `/weft/overview`: nodes, services, tasks and traffic of the whole cluster in one answer, for `weft ui`. It holds neither
+ * environments nor labels, so that every member may read it.
+ */
+import { defined } from "../../../base/data/defined.ts";
+import type { Snapshot } from "../../../manager/store/store.ts";
+import type { KernelMesh } from "../../../node/datapath/trace/inspect.ts";
+import {
+  isJob,
+  isTerminal,
+  type Node,
+  type Service,
+  type Task,
+} from "../../../shared/cluster/objects.ts";
+import { publishedPorts } from "../../../shared/cluster/predefined-networks.ts";
+import type { Answer, ApiCall } from "../request/call.ts";
+import { requireLeaderForMember } from "../request/manager.ts";
+import { statusOfService } from "../services/service-view.ts";
+import type { ClusterEvent } from "../system/cluster-events.ts";
+import { statusMessage } from "../wire/node.ts";
+import type {
+  OverviewAnswer,
+  OverviewHistoryStep,
+  OverviewMark,
+  OverviewNode,
+  OverviewService,
+  OverviewTask,
+} from "./overview-answer.ts";
+
+/** Tasks that ended longer ago, and earlier events, are left out. */
+const MS_SHOWN = 15 * 60_000;
+
+export async function getOverview(call: ApiCall): Promise<Answer> {
+  const manager = requireLeaderForMember(call.context);
+  const withHistory = call.query.get("history") === "true";
+  const { kernels } = await manager.surveyMesh(withHistory ? "history" : "traffic");
+  const now = call.context.clock.now();
+  const marks = marksOf(call.context.events.remembered(), now);
+  const overview = { ...overviewOf(manager.store.view(), kernels, now), Marks: marks };
+  const body = withHistory ? { ...overview, History: historyOf(kernels.values()) } : overview;
+  return { status: 200, body };
+}
+
+export function overviewOf(
+  snapshot: Snapshot,
+  kernels: ReadonlyMap<string, KernelMesh>,
+  now: number,
+): Omit<OverviewAnswer, "Marks"> {
+  const isShown = ({ status }: Task) =>
+    !isTerminal(status.state) || now - Date.parse(status.timestamp) <= MS_SHOWN;
+  return {
+    At: now,
+    Nodes: snapshot.list("node").map(nodeOf),
+    Services: snapshot.list("service").map((service) => serviceOf(service, snapshot)),
+    Tasks: snapshot.list("task").filter(isShown).map(taskOf),
+    Traffic: Object.fromEntries(
+      Array.from(kernels, ([nodeID, { traffic }]) => [
+        nodeID,
+        sumsByPort(traffic?.endpoints ?? []),
+      ]),
+    ),
+  };
+}
+
+function nodeOf(node: Node): OverviewNode {
+  return {
+    ID: node.id,
+    Hostname: node.spec.name ?? node.description?.hostname ?? node.id,
+    Role: node.spec.role,
+    Leader: node.managerStatus?.leader ?? false,
+    State: node.status.state,
+    Availability: node.spec.availability,
+    Addr: node.status.addr,
+    ...defined({ Version: node.description?.version }),
+    Message: statusMessage(node),
+  };
+}
+
+function serviceOf(service: Service, snapshot: Snapshot): OverviewService {
+  const { spec, updateStatus, endpoint } = service;
+  const { RunningTasks, DesiredTasks } = statusOfService(service, snapshot);
+  const isGlobal = spec.mode.global !== undefined;
+  const ports = endpoint ? publishedPorts(endpoint, spec.taskTemplate) : [];
+  return {
+    ID: service.id,
+    Name: spec.name,
+    Image: spec.taskTemplate.containerSpec.image.replace(/@sha256:.*/s, ""),
+    Mode: isJob(spec) ? "job" : isGlobal ? "global" : "replicated",
+    Running: RunningTasks,
+    Desired: DesiredTasks,
+    Ports: ports.map(({ protocol, publishedPort, targetPort, publishMode }) => ({
+      ...{ Protocol: protocol, PublishedPort: publishedPort ?? 0 },
+      ...{ TargetPort: targetPort, Mode: publishMode },
+    })),
+    ...(updateStatus === undefined
+      ? {}
+      : {
+          Update: {
+            State: updateStatus.state,
+            Message: updateStatus.message,
+            ...(updateStatus.startedAt === undefined ? {} : { StartedAt: updateStatus.startedAt }),
+          },
+        }),
+  };
+}
+
+function taskOf(task: Task): OverviewTask {
+  const { state, timestamp, message, err } = task.status;
+  return {
+    ID: task.id,
+    ServiceID: task.serviceID,
+    ...(task.slot === undefined ? {} : { Slot: task.slot }),
+    NodeID: task.nodeID ?? "",
+    State: state,
+    DesiredState: task.desiredState,
+    Since: timestamp,
+    Message: err ?? message,
+  };
+}
+
+type Sums = Record<string, [number, number]>;
+
+function sumsByPort(endpoints: NonNullable<KernelMesh["traffic"]>["endpoints"]): Sums {
+  const sums: Sums = {};
+  for (const { protocol, publishedPort, connections, receivedBytes, sentBytes } of endpoints) {
+    add(sums, `${protocol}/${publishedPort}`, connections, receivedBytes + sentBytes);
+  }
+  return sums;
+}
+
+export function marksOf(events: readonly ClusterEvent[], now: number): readonly OverviewMark[] {
+  return events.flatMap(({ Type, Actor, timeNano }): OverviewMark[] => {
+    const At = timeNano / 1e6;
+    const { name = "" } = Actor.Attributes;
+    const state = Actor.Attributes[Type === "node" ? "state.new" : "updatestate.new"];
+    if (now - At > MS_SHOWN || state === undefined) return [];
+    if (Type !== "node" && Type !== "service") return [];
+    return [{ At, ID: Actor.ID, Name: name, Kind: Type, State: state }];
+  });
+}
+
+/** The nodes' steps begin at the same moments, so they are summed one by one. */
+export function historyOf(kernels: Iterable<KernelMesh>): readonly OverviewHistoryStep[] {
+  const steps = new Map<number, Sums>();
+  for (const { traffic } of kernels) {
+    for (const { at, ports } of traffic?.history ?? []) {
+      const sums = steps.get(at) ?? {};
+      for (const { port, connections, bytes } of ports) add(sums, port, connections, bytes);
+      steps.set(at, sums);
+    }
+  }
+  return Array.from(steps, ([At, Ports]) => ({ At, Ports })).sort((a, b) => a.At - b.At);
+}
+
+function add(sums: Sums, port: string, connections: number, bytes: number): void {
+  const [before, bytesBefore] = sums[port] ?? [0, 0];
+  sums[port] = [before + connections, bytesBefore + bytes];
+}

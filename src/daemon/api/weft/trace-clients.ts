@@ -1,0 +1,26 @@
+/** Finds clients that reach a task and get no answer, because the cluster uses their address itself. Pure. */
+import { hostOf } from "../../../base/net/host-port.ts";
+import { isWithin, withoutPrefixLength } from "../../../base/net/ip-address.ts";
+import type { Snapshot } from "../../../manager/store/store.ts";
+import { taskName } from "../../../shared/cluster/task-names.ts";
+import { type TracedPacket, taskAt } from "./traced-packet.ts";
+
+/** Undefined if the answer returns. `to`: the task's address and port. `seenAs`: the source that the task sees. */
+export function whyUnanswered(
+  snapshot: Snapshot,
+  { entry, question }: TracedPacket,
+  { to, seenAs }: { readonly to: string; readonly seenAs: string },
+): string | undefined {
+  const task = taskAt(snapshot, hostOf(to));
+  if (task === undefined) return undefined;
+  const own = task.networksAttachments.flatMap(({ addresses }) => addresses);
+  if (own.map(withoutPrefixLength).includes(seenAs)) {
+    return `task ${taskName(task)} drops the packet, because it has the client's address ${seenAs} itself: give its network another --subnet`;
+  }
+  const inMesh = own.find((one) => withoutPrefixLength(one) === hostOf(to)) ?? "";
+  const isInMesh = (address: string) => isWithin(address, inMesh);
+  if (question.from.kind !== "uplink" || !isInMesh(question.source)) return undefined;
+  // The route to a link's own network is more specific than that to the mesh.
+  if (entry.description?.addresses.some(isInMesh) === true) return undefined;
+  return `the answer is lost, because ${question.source} lies in the ingress network: give the nodes a more specific route to the client, or the ingress network another --subnet`;
+}

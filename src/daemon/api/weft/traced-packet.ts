@@ -1,0 +1,137 @@
+/** The packet that a request to trace names: its client, its destination, and the node that sees it first. */
+import { isIP, isIPv4, isIPv6 } from "node:net";
+import { InvalidParameterError, NotFoundError } from "../../../base/errors.ts";
+import { canonicalIPv6, withoutPrefixLength } from "../../../base/net/ip-address.ts";
+import { findNode } from "../../../manager/store/queries/finders.ts";
+import type { Snapshot } from "../../../manager/store/store.ts";
+import type { TraceQuestion } from "../../../node/datapath/trace/host-trace.ts";
+import { type Node, PORT_PROTOCOLS } from "../../../shared/cluster/objects.ts";
+
+const PORT_MAX = 65_535;
+
+export interface TracedPacket {
+  readonly client: string;
+  readonly entry: Node;
+  /** The node that sees the packet first: the entry, or the node of the sending task. */
+  readonly first: Node;
+  readonly question: TraceQuestion;
+}
+
+/** `to` is a node's name, ID or address. `client` can also be any other address. */
+export function readTracedPacket(snapshot: Snapshot, query: URLSearchParams): TracedPacket {
+  const [client, to] = [spelled(query.get("client") ?? ""), spelled(query.get("to") ?? "")];
+  const port = portOf(query, "port");
+  const clientPort = query.has("clientPort") ? portOf(query, "clientPort") : undefined;
+  const asked = query.get("protocol") ?? "tcp";
+  const protocol = PORT_PROTOCOLS.find((known) => known === asked);
+  if (protocol === undefined) {
+    throw new InvalidParameterError(`invalid protocol '${asked}': must be tcp, udp or sctp`);
+  }
+  const sender = memberOf(snapshot, client);
+  const entry = isLoopback(to) ? sender : memberOf(snapshot, to);
+  if (entry === undefined) {
+    const fix = isLoopback(to)
+      ? "only a node's own processes reach it: name the node as CLIENT"
+      : "";
+    throw new NotFoundError(`no node has the name, id or address '${to}'${fix && `; ${fix}`}`);
+  }
+  const family = familyOf(client, to);
+  const destination = isIP(to) !== 0 ? to : addressOf(entry, family);
+  const packet: Omit<TraceQuestion, "from" | "source"> = {
+    destination,
+    protocol,
+    port,
+    ...(clientPort === undefined ? {} : { clientPort }),
+  };
+  if (sender?.id === entry.id) {
+    const source = isIP(client) !== 0 ? client : destination;
+    const from = { kind: "process" } as const;
+    return { client, entry, first: entry, question: { ...packet, from, source } };
+  }
+  const task = taskNodeOf(snapshot, client);
+  if (task !== undefined) {
+    const from = { kind: "task", address: client } as const;
+    return { client, entry, first: task, question: { ...packet, from, source: client } };
+  }
+  const source = isIP(client) !== 0 ? client : sender && addressOf(sender, family);
+  if (source === undefined || isLoopback(source)) {
+    throw new NotFoundError(`'${client}' is neither an address nor a node's name or id`);
+  }
+  const from = { kind: "uplink" } as const;
+  return { client, entry, first: entry, question: { ...packet, from, source } };
+}
+
+/** Normalizes an IPv6 address. */
+function spelled(word: string): string {
+  if (!isIPv6(word)) return word;
+  if (word.includes("%")) {
+    throw new InvalidParameterError(`'${word}': write the address without an interface`);
+  }
+  return canonicalIPv6(word);
+}
+
+/** The IP family of the packet: IPv4, unless `client` or `to` is an IPv6 address. */
+function familyOf(client: string, to: string): 4 | 6 {
+  const families = new Set([isIP(client), isIP(to)]);
+  if (families.has(4) && families.has(6)) {
+    throw new InvalidParameterError(
+      `'${client}' and '${to}' are addresses of different families: no packet has both`,
+    );
+  }
+  return families.has(6) ? 6 : 4;
+}
+
+/** The node's main address if it has this IP family, otherwise the first one that has. */
+function addressOf({ id, status, description }: Node, family: 4 | 6): string {
+  const found = [status.addr, ...(description?.addresses ?? [])].find(
+    (address) => isIP(address) === family,
+  );
+  if (found !== undefined) return found;
+  throw new NotFoundError(`node ${description?.hostname ?? id} has no IPv${family} address`);
+}
+
+function portOf(query: URLSearchParams, name: "port" | "clientPort"): number {
+  const text = query.get(name) ?? "";
+  const port = Number(text);
+  if (Number.isInteger(port) && port >= 1 && port <= PORT_MAX) return port;
+  throw new InvalidParameterError(`invalid ${name} '${text}': must be 1 to 65535`);
+}
+
+function isLoopback(address: string): boolean {
+  return (isIPv4(address) && address.startsWith("127.")) || address === "::1";
+}
+
+/** Finds a node by address, ID, name or prefix of the ID. */
+function memberOf(snapshot: Snapshot, reference: string): Node | undefined {
+  const nodes = snapshot.list("node");
+  if (isIP(reference) !== 0) {
+    return nodes.find(
+      ({ status, ingressAddress, description }) =>
+        [status.addr, ingressAddress].includes(reference) ||
+        description?.addresses?.includes(reference) === true,
+    );
+  }
+  try {
+    return findNode(snapshot, reference);
+  } catch (error) {
+    if (error instanceof NotFoundError) return undefined;
+    throw error;
+  }
+}
+
+/** The node of the running task with this address in the mesh. */
+function taskNodeOf(snapshot: Snapshot, address: string): Node | undefined {
+  return snapshot.get("node", taskAt(snapshot, address)?.nodeID ?? "");
+}
+
+export function taskAt(snapshot: Snapshot, address: string) {
+  return snapshot
+    .list("task")
+    .find(
+      ({ status, networksAttachments }) =>
+        status.state === "running" &&
+        networksAttachments.some(({ addresses }) =>
+          addresses.map(withoutPrefixLength).includes(address),
+        ),
+    );
+}

@@ -1,0 +1,219 @@
+/** Tasks and networks as Docker's JSON has them (api/types/swarm/task.go, network.go). */
+import { defined } from "../../../base/data/defined.ts";
+import type { Snapshot } from "../../../manager/store/store.ts";
+import { awaitsNode, failoverOf, isOriginal } from "../../../shared/cluster/failover.ts";
+import {
+  type ContainerStatus,
+  isTerminal,
+  type Network,
+  type NetworkAttachment,
+  type Task,
+  type TaskSpec,
+  type TaskState,
+  type TaskStatus,
+} from "../../../shared/cluster/objects.ts";
+import { FAILOVER_LABEL } from "../../../shared/cluster/service-labels.ts";
+import { hidesIngress, isLocal } from "../../../shared/cluster/service-networks.ts";
+import { isAwayWith, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { encodeIteration, encodeMeta } from "./meta.ts";
+import {
+  type Codec,
+  int,
+  list,
+  omittedWhenEmpty,
+  optional,
+  required,
+  struct,
+  text,
+  textOf,
+  unlessEmpty,
+} from "./schema.ts";
+import { genericResources, portConfig, taskSpec } from "./service.ts";
+
+const containerStatus: Codec<ContainerStatus> = struct<ContainerStatus>("swarm.ContainerStatus", {
+  containerID: required("ContainerID", text, ""),
+  pid: required("PID", int, 0),
+  exitCode: required("ExitCode", int, 0),
+});
+
+/** Fields that Docker's JSON does not have. */
+type ShownStatus = Omit<
+  TaskStatus,
+  | "fullNetworks"
+  | "unhealthy"
+  | "renewed"
+  | "interrupted"
+  | "unchecked"
+  | "ipv6Ports"
+  | "ipv6PortsSCTP"
+>;
+
+const taskStatus: Codec<ShownStatus> = struct<ShownStatus>("swarm.TaskStatus", {
+  timestamp: required("Timestamp", text, ""),
+  state: required("State", textOf("swarm.TaskState") as Codec<TaskStatus["state"]>, "new"),
+  message: omittedWhenEmpty("Message", text, ""),
+  err: unlessEmpty("Err", text),
+  containerStatus: optional("ContainerStatus", containerStatus),
+  portStatus: required(
+    "PortStatus",
+    struct<NonNullable<TaskStatus["portStatus"]>>("swarm.PortStatus", {
+      ports: omittedWhenEmpty("Ports", list(portConfig), []),
+    }),
+    { ports: [] },
+  ),
+});
+
+/** `problem` is a problem of the task's service. It is shown when the task itself has no error. */
+export function encodeTask(task: Task, snapshot: Snapshot, problem?: string) {
+  const { assignedGenericResources: assigned = [], localNetworks = [], volumes = [] } = task;
+  const attachments: readonly NetworkAttachment[] = [
+    ...task.networksAttachments.filter(
+      ({ network }) => !(hidesIngress(task) && snapshot.get("network", network.id)?.spec.ingress),
+    ),
+    ...localNetworks.map(({ id, name }) => ({ network: { id, name }, addresses: [] })),
+  ];
+  const { err = problem, unhealthy: _unhealthy, ...reported } = shownStatus(task, snapshot);
+  const { ipv6Ports: _ports, ipv6PortsSCTP: _sctpPorts, portStatus, ...others } = reported;
+  // An ended task has no ports, although its status still names those that it had.
+  const status = isTerminal(task.status.state) ? others : { ...others, ...defined({ portStatus }) };
+  return {
+    ...encodeMeta(task),
+    Labels: {},
+    Spec: encodeSpec(task.spec),
+    ServiceID: task.serviceID,
+    ...(task.slot ? { Slot: task.slot } : {}),
+    ...(task.nodeID === undefined ? {} : { NodeID: task.nodeID }),
+    Status: taskStatus.encode(err === undefined ? status : { ...status, err }),
+    DesiredState: shownDesiredState(task, snapshot),
+    ...(attachments.length === 0
+      ? {}
+      : {
+          NetworksAttachments: attachments.map((attachment) =>
+            encodeAttachment(attachment, snapshot),
+          ),
+        }),
+    ...(assigned.length === 0 ? {} : { GenericResources: genericResources.write(assigned) }),
+    ...(volumes.length === 0
+      ? {}
+      : {
+          Volumes: volumes.map(({ id, source, target }) => ({
+            ...{ ID: id, Source: source, Target: target },
+          })),
+        }),
+    ...(task.jobIteration === undefined
+      ? {}
+      : { JobIteration: encodeIteration(task.jobIteration) }),
+  };
+}
+
+/** Only a service's spec contains the runtime. */
+function encodeSpec(spec: TaskSpec) {
+  const { Runtime: _, ...shown } = taskSpec.encode(spec) as Record<string, unknown>;
+  return shown;
+}
+
+/**
+ * The desired state as Docker shows it. A job's task should complete. A task on an unavailable node is shown as shut
+ * down, although it continues if the node returns in time.
+ */
+export function shownDesiredState(task: Task, snapshot: Snapshot): TaskState {
+  const { jobIteration, desiredState, status } = task;
+  if (desiredState === "remove") return desiredState;
+  if (jobIteration === undefined) return isLost(task, snapshot) ? "shutdown" : desiredState;
+  return desiredState === "running" || status.state === "complete" ? "complete" : desiredState;
+}
+
+/** Whether the task should run, but its node is unavailable and not waited for. A complete task stays complete. */
+function isLost(task: Task, snapshot: Snapshot): boolean {
+  const isToRun = isWanted(task) && task.status.state !== "complete";
+  const node = snapshot.get("node", task.nodeID ?? "");
+  return isToRun && isAwayWith(task, node) && !awaitsNode(task, node);
+}
+
+/**
+ * A task that waits for its absent node is shown as pending, because proxies send requests to all tasks that are shown as
+ * running. The label comes first, since `docker service ps` shortens errors.
+ */
+function shownStatus(task: Task, snapshot: Snapshot): Task["status"] {
+  const { status } = task;
+  const node = snapshot.get("node", task.nodeID ?? "");
+  if (node === undefined || !isAwayWith(task, node)) return status;
+  if (isOriginal(task, node)) {
+    const err =
+      "its node has the data: the task returns with it, unless you drain or remove the node";
+    return { ...status, err };
+  }
+  if (!awaitsNode(task, node)) return status;
+  const err = `${FAILOVER_LABEL}=${failoverOf(task)}: the task waits for its node (${node.status.message ?? node.status.state}). To replace it now, drain or remove the node`;
+  if (!isWanted(task) || isTerminal(status.state)) return { ...status, err };
+  return {
+    ...status,
+    state: "pending",
+    message: "waiting for its node",
+    timestamp: node.updatedAt,
+    err,
+  };
+}
+
+function encodeAttachment(attachment: NetworkAttachment, snapshot: Snapshot) {
+  const network = snapshot.get("network", attachment.network.id);
+  return {
+    Network:
+      network === undefined
+        ? { ID: attachment.network.id, Spec: { Name: attachment.network.name } }
+        : encodeSwarmNetwork(network),
+    Addresses: attachment.addresses,
+  };
+}
+
+/** A network within a task. Its JSON differs from that of `/networks`. */
+function encodeSwarmNetwork(network: Network) {
+  const { spec, ipam } = network;
+  return {
+    ...encodeMeta(network),
+    Spec: {
+      Name: spec.name,
+      Labels: spec.labels,
+      DriverConfiguration: driverConfiguration(network),
+      ...(spec.ipv6Enabled ? { IPv6Enabled: true } : {}),
+      ...(spec.ingress ? { Ingress: true } : {}),
+      ...(spec.attachable ? { Attachable: true } : {}),
+      ...(spec.internal ? { Internal: true } : {}),
+      IPAMOptions: { Driver: {} },
+      Scope: "swarm",
+    },
+    DriverState: { Name: spec.driver, Options: driverOptions(network) },
+    IPAMOptions: { Driver: { Name: ipam.driver }, Configs: ipamConfigs(network, "Range") },
+  };
+}
+
+/** The driver as requested. Nobody requests the one of the ingress network. */
+function driverConfiguration({ spec }: Network) {
+  if (spec.ingress) return {};
+  const isPlain = Object.keys(spec.driverOptions).length === 0;
+  return { Name: spec.driver, ...(isPlain ? {} : { Options: spec.driverOptions }) };
+}
+
+/** The driver's options and the network's number, under the name that Docker's overlay driver has for it. */
+export function driverOptions(network: Network): Readonly<Record<string, string>> | null {
+  if (isLocal(network)) {
+    const { driverOptions: options } = network.spec;
+    return Object.keys(options).length === 0 ? null : options;
+  }
+  return {
+    ...network.spec.driverOptions,
+    "com.docker.network.driver.overlay.vxlanid_list": String(network.vni),
+  };
+}
+
+/** The network's subnets. `/networks` and tasks have different names for the address range. */
+export function ipamConfigs(network: Network, rangeKey: "IPRange" | "Range") {
+  return network.ipam.config.map(({ subnet, ipRange, gateway, auxiliaryAddresses }) => ({
+    Subnet: subnet,
+    ...(ipRange === undefined ? {} : { [rangeKey]: ipRange }),
+    ...(gateway === undefined ? {} : { Gateway: gateway }),
+    ...(auxiliaryAddresses === undefined || rangeKey === "Range"
+      ? {}
+      : { AuxiliaryAddresses: auxiliaryAddresses }),
+  }));
+}

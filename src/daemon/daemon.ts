@@ -1,0 +1,231 @@
+/** The daemon's process. It creates and starts all components according to the options, and stops them at a signal. */
+
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { systemClock, within } from "../base/clock.ts";
+import { defined } from "../base/data/defined.ts";
+import { makePrivateDirectory } from "../base/disk/files.ts";
+import { DAEMON_LOCK, lockFile, lockNetworkNamespace } from "../base/disk/lock.ts";
+import type { Logger, LogLevel } from "../base/logger.ts";
+import { Meters } from "../base/metrics/meters.ts";
+import { API_SOCKET } from "../base/net/engine-socket.ts";
+import { programDigest } from "../base/program-digest.ts";
+import { systemRandom } from "../base/random.ts";
+import { releaseMemory } from "../base/release-memory.ts";
+import { ResidentCode } from "../base/resident.ts";
+import { VERSION } from "../base/version.ts";
+import { runTool } from "../kernel/system/run.ts";
+import { readSysctl, writeSysctl } from "../kernel/system/sysctl.ts";
+import type { ZoneInit } from "../node/agent/mesh/answered-names.ts";
+import { SYSCTL_IP_FORWARD } from "../node/datapath/host/facts.ts";
+import { openDatapath } from "../node/datapath/open-datapath.ts";
+import { keeperVersion } from "../node/keeper/keeper-version.ts";
+import { ensureKeeper } from "../node/keeper/launch.ts";
+import { DockerPlugins } from "../node/runtime/docker/docker-plugins.ts";
+import { DockerRuntime } from "../node/runtime/docker/docker-runtime.ts";
+import { EngineClient } from "../node/runtime/docker/engine-client.ts";
+import type { GenericResource } from "../shared/cluster/objects.ts";
+import { isSocketHeld } from "./api/server/listeners.ts";
+import { ApiServer, type TlsFiles } from "./api/server/server.ts";
+import { type MetricsAddress, MetricsServer } from "./api/weft/metrics.ts";
+import { DockerSocket, DockerSocketGuard } from "./host/docker-socket.ts";
+import { checkEngine, refuseSwarmEngine } from "./host/engine-swarm-mode.ts";
+import { engineUnitCheck } from "./host/engine-unit.ts";
+import { HostForwarding } from "./host/host-forwarding.ts";
+import { isHostStopping, tellSystemd } from "./host/systemd.ts";
+import { WeftNode } from "./node.ts";
+
+export interface DaemonOptions {
+  readonly hosts: readonly string[];
+  readonly dataDir: string;
+  /** The path of the Docker Engine's socket. */
+  readonly engineSocket: string;
+  readonly logLevel: LogLevel;
+  readonly tls?: TlsFiles;
+  readonly zone: ZoneInit;
+  /**
+   * Networks and interfaces of this host at which ports are answered, for services that name none themselves. All
+   * addresses when empty.
+   */
+  readonly publishDefault: readonly string[];
+  /** Resources such as GPUs that services can reserve, in addition to those of the Engine's configuration. */
+  readonly genericResources: readonly GenericResource[];
+  /** Whether established connections are forwarded past the host's rules, where the kernel can. */
+  readonly isOffloading: boolean;
+  /** A second address of the metrics page, beside the API's socket. */
+  readonly metricsAddr?: MetricsAddress;
+  /** The path of an etcd program that replaces Weft's own, for clusters with several managers. */
+  readonly etcd?: string | undefined;
+  /** The time without the leader's heartbeat after which several managers elect another one. */
+  readonly electionMs?: number | undefined;
+  /** The command that runs `weft`, for the keeper. */
+  readonly executable: readonly string[];
+  readonly log: Logger;
+}
+
+/**
+ * The time that a stopping daemon waits for requests to the Engine. A task may take minutes to stop, and the next
+ * daemon continues with it.
+ */
+const ENGINE_LEFT_MS = 1_000;
+
+/** A daemon that got SIGTERM ends after this time at the latest. The next one continues from the disk and the kernel. */
+const STOP_MS_MAX = 30_000;
+
+/** Lost at a reboot, as the kernel's state is. */
+const COMPARED_PATH = "/run/weft/compared.json";
+
+/** The time for tasks to end when the host shuts down. The Engine stops the remaining ones. */
+const TASKS_ENDED_MS_MAX = 15_000;
+
+/**
+ * Runs until SIGTERM or SIGINT. Tasks, kernel state and keeper continue after that. If the start fails, all started
+ * components are stopped again.
+ */
+export async function runDaemon(options: DaemonOptions): Promise<void> {
+  const { dataDir, engineSocket: socketPath, log } = options;
+  const stopped = stopSignal();
+  void stopped.then(() =>
+    systemClock.timer("stop", STOP_MS_MAX, () => {
+      log.error("the daemon does not come to its end, and is ended", {
+        waitsFor: process.getActiveResourcesInfo().join(" "),
+      });
+      process.exit(1);
+    }),
+  );
+  using locks = new DisposableStack();
+  makePrivateDirectory(dataDir);
+  const dataLock = lockFile(
+    join(dataDir, "daemon.lock"),
+    `another weft daemon uses the data directory ${dataDir}; give this one its own with --data-dir`,
+  );
+  locks.defer(() => dataLock.release());
+  const namespaceLock = await lockNetworkNamespace(
+    DAEMON_LOCK,
+    "another weft daemon runs in this network namespace; one host runs one daemon",
+  );
+  locks.defer(() => namespaceLock.release());
+  const isEngineStopped = engineUnitCheck({ socketPath, run: runTool });
+  const engine = new EngineClient({ socketPath, isEngineStopped });
+  const isMember = existsSync(join(dataDir, "node.json"));
+  await refuseSwarmEngine(engine, log, isMember);
+  const { executable, logLevel } = options;
+  const keeperOptions = { dataDir, version: keeperVersion(), executable, log, logLevel };
+  const keeper = await ensureKeeper(keeperOptions);
+  await using started = new AsyncDisposableStack();
+  const forwarding = new HostForwarding({
+    engine,
+    clock: systemClock,
+    log,
+    run: runTool,
+    isForwarding: () => readSysctl(SYSCTL_IP_FORWARD) === "1",
+    startForwarding: () => writeSysctl(SYSCTL_IP_FORWARD, "1"),
+  });
+  const meters = new Meters();
+  const program = programDigest();
+  const kernel = await openDatapath(
+    { log, clock: systemClock, meters },
+    {
+      ...(program === undefined ? {} : { compared: { path: COMPARED_PATH, program } }),
+      mayForward: () => forwarding.mayForward,
+      isForwardingLeft: () => forwarding.isLeft,
+      isOffloading: options.isOffloading,
+    },
+  );
+  started.defer(() => kernel.close());
+  const stopping = new AbortController();
+  const watching = forwarding.watch(kernel.datapath, stopping.signal);
+  started.defer(async () => {
+    stopping.abort();
+    await watching;
+  });
+  const runtime = new DockerRuntime(
+    { clock: systemClock },
+    {
+      socketPath,
+      isEngineStopped,
+      clusterSocket: clusterSocketOf(options.hosts),
+      hostsDir: join(dataDir, "agent", "hosts"),
+      genericResources: options.genericResources,
+    },
+  );
+  const node = new WeftNode(
+    {
+      runtime,
+      keeper,
+      ensureKeeper: async () => void (await ensureKeeper(keeperOptions)),
+      datapath: kernel.datapath,
+      checkHost: () => checkEngine(engine, socketPath),
+      plugins: new DockerPlugins({ engine, clock: systemClock }),
+      clock: systemClock,
+      random: systemRandom,
+      log,
+      meters,
+    },
+    {
+      ...{ dataDir, zone: options.zone, publishDefault: options.publishDefault },
+      etcd: options.etcd,
+      electionMs: options.electionMs,
+      onApiConnection: (connection, from) => api.adopt(connection, from),
+    },
+  );
+  const api = new ApiServer({
+    hosts: options.hosts,
+    dockerHost: `unix://${options.engineSocket}`,
+    isEngineStopped,
+    backend: node,
+    clock: systemClock,
+    log,
+    version: VERSION,
+    metrics: () => node.metrics(),
+    ...defined({ tls: options.tls }),
+  });
+  started.defer(() => runtime.close());
+  started.defer(async () => {
+    const leaving = systemClock.timer("engine left", ENGINE_LEFT_MS, () => runtime.close());
+    await node.stop();
+    leaving.cancel();
+  });
+  await node.start();
+  // The auditor does nothing while this node is in no cluster.
+  kernel.auditor.start();
+  await api.start();
+  started.defer(() => api.stop());
+  const dockerSocket = new DockerSocket({ path: socketPath });
+  const guard = new DockerSocketGuard({ socket: dockerSocket, clock: systemClock, log });
+  // The guard can replace the Engine's socket by a link to this API socket.
+  if (options.hosts.includes(`unix://${API_SOCKET}`)) guard.start();
+  started.defer(() => {
+    guard.stop();
+    // With systemd the API's socket outlives the daemon, and clients wait for the next one.
+    if (!isSocketHeld()) dockerSocket.release();
+  });
+  if (options.metricsAddr !== undefined) {
+    const page = () => node.metrics();
+    const metrics = new MetricsServer({ ...options.metricsAddr, page, log });
+    await metrics.start();
+    started.defer(() => metrics.stop());
+  }
+  const code = new ResidentCode({ clock: systemClock, release: releaseMemory });
+  code.start();
+  started.defer(() => code.stop());
+  log.info("the daemon is up", { version: VERSION, pid: process.pid });
+  await tellSystemd(log);
+  log.info("the daemon stops", { signal: await stopped });
+  // Comes before the API stops, so that requests from other managers are still answered.
+  await node.handOver();
+  if (!(await isHostStopping())) return;
+  // Without this, the Engine would end the tasks after the daemon, which could then not report that they stop serving.
+  await within(systemClock, TASKS_ENDED_MS_MAX, node.endTasks());
+}
+
+/** The path of the API's first unix socket; undefined when it has none. */
+function clusterSocketOf(hosts: readonly string[]): string | undefined {
+  return hosts.find((host) => host.startsWith("unix://"))?.slice("unix://".length);
+}
+
+function stopSignal(): Promise<string> {
+  return new Promise((resolve) => {
+    for (const name of ["SIGTERM", "SIGINT"] as const) process.once(name, () => resolve(name));
+  });
+}

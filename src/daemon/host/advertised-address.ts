@@ -1,0 +1,70 @@
+/** This node's addresses, by its host's present interfaces. */
+import { existsSync } from "node:fs";
+import { networkInterfaces } from "node:os";
+import { defined } from "../../base/data/defined.ts";
+import { withPort } from "../../base/net/host-port.ts";
+import type { NodeNAT } from "../../node/datapath/desired/mesh-view.ts";
+import type { NodeState } from "../life/node-state.ts";
+import {
+  DEFAULT_MANAGER_PORT,
+  interfaceOf,
+  isAny,
+  parseHostPort,
+  resolveAddress,
+} from "./addresses.ts";
+
+/** Whether an interface is a hardware device. */
+export function isHardware(link: string): boolean {
+  return existsSync(`/sys/class/net/${link}/device`);
+}
+
+/**
+ * The address fields of a node's state. The tunnels' address is left out if it equals the node's main address, so that
+ * it follows changes of that address.
+ */
+export function addressFieldsOf(
+  advertiseAddr: string,
+  dataPathAddr: string | undefined,
+): Pick<NodeState, "advertiseAddr" | "advertiseInterface" | "dataPathAddr" | "dataPathInterface"> {
+  const host = hostOf(advertiseAddr);
+  const interfaces = networkInterfaces();
+  const fields = {
+    advertiseAddr,
+    ...defined({ advertiseInterface: interfaceOf(host, interfaces) }),
+  };
+  if (dataPathAddr === undefined || dataPathAddr === host) return fields;
+  const dataPathInterface = interfaceOf(dataPathAddr, interfaces);
+  return { ...fields, dataPathAddr, ...defined({ dataPathInterface }) };
+}
+
+/**
+ * Undefined if an interface has had the tunnels' address. If that address is missing, the host has lost it, and no router
+ * translates it.
+ */
+export function natOf(state: NodeState): NodeNAT | undefined {
+  if (state.dataPathAddr !== undefined)
+    return state.dataPathInterface === undefined ? {} : undefined;
+  if (state.advertiseInterface !== undefined) return undefined;
+  return defined({ localAddress: listenHostOf(state) });
+}
+
+/** The address of `--listen-addr`. Undefined for all addresses. */
+export function listenHostOf({ listenAddr }: NodeState): string | undefined {
+  const host = hostOf(listenAddr);
+  return isAny(host) ? undefined : host;
+}
+
+/** The address without its port. Empty if there is none. */
+export function hostOf(advertiseAddr: string): string {
+  return parseHostPort(advertiseAddr, DEFAULT_MANAGER_PORT).host;
+}
+
+/**
+ * The address that a joining node advertises. Empty if the user named none. The manager then uses the address of the
+ * connection.
+ */
+export function joinAddress(advertiseAddr: string): string {
+  if (advertiseAddr === "") return "";
+  const { host, port } = parseHostPort(advertiseAddr, DEFAULT_MANAGER_PORT);
+  return withPort(resolveAddress(host, networkInterfaces()), port);
+}

@@ -1,0 +1,347 @@
+/**
+ * The part that every node of a cluster runs: the agent, its session with a manager, and the renewal of its certificate.
+ */
+
+import { hostname } from "node:os";
+import { type Clock, within } from "../../base/clock.ts";
+import { type Startable, stopAll } from "../../base/lifecycle.ts";
+import type { Logger } from "../../base/logger.ts";
+import type { Meters } from "../../base/metrics/meters.ts";
+import { gauge, type MetricFamily } from "../../base/metrics/metrics.ts";
+import { elsewhere, hostOf } from "../../base/net/host-port.ts";
+import type { Random } from "../../base/random.ts";
+import { Agent } from "../../node/agent/agent.ts";
+import type { NodeAttachments } from "../../node/agent/attachments.ts";
+import { gossipFamilies } from "../../node/agent/gossip/gossip-metrics.ts";
+import { GOSSIP_KEYS_FILE, GossipKeysFile } from "../../node/agent/gossip/keys-file.ts";
+import { NodeGossip } from "../../node/agent/gossip/node-gossip.ts";
+import type { GossipReport } from "../../node/agent/gossip/report.ts";
+import type { ZoneInit } from "../../node/agent/mesh/answered-names.ts";
+import type { EncryptionReport } from "../../node/agent/node-encryption.ts";
+import { AgentSession, type AgentSessionInit } from "../../node/agent/session/agent-session.ts";
+import { SECRETS_DIRECTORY } from "../../node/agent/tasks/task-files.ts";
+import { PeerDiagnosis } from "../../node/agent/tunnel/peer-diagnosis.ts";
+import type { Datapath } from "../../node/datapath/datapath.ts";
+import type { NodeNAT } from "../../node/datapath/desired/mesh-view.ts";
+import type { KeeperClient } from "../../node/keeper/protocol.ts";
+import type { Runtime } from "../../node/runtime/runtime.ts";
+import { CertificateRenewer } from "../../shared/certificates/certificate-renewer.ts";
+import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
+import type { Network, NodeRole, PortConfig } from "../../shared/cluster/objects.ts";
+import type { Plugins } from "../../shared/plugins/plugins.ts";
+import type { NetworkPeer } from "../api/request/backend.ts";
+import { rememberedManagers } from "./node-state.ts";
+
+/**
+ * The nodes connect to a returned manager, or to the next leader, within this time, multiplied by the number of members.
+ * Each handshake takes some milliseconds.
+ */
+const RETURN_MS = 2;
+
+export interface MemberComponents {
+  readonly runtime: Runtime;
+  readonly keeper: KeeperClient;
+  /** Starts a keeper if none answers. */
+  readonly ensureKeeper: () => Promise<void>;
+  readonly datapath: Datapath;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Logger;
+  readonly meters?: Meters;
+  /** Docker's plugins of this host. Absent in tests. */
+  readonly plugins?: Plugins;
+}
+
+export interface MemberInit {
+  readonly dataDir: string;
+  readonly certificates: NodeCertificates;
+  /** `address:port`, at least one. */
+  readonly managers: readonly string[];
+  /** The address at which other nodes reach this one, without port. Empty for the address that its manager sees. */
+  readonly advertiseAddr: () => string;
+  /** The cause and the fix if a change of addresses keeps the node from its managers. For the log. */
+  readonly addressProblem?: () => string;
+  /** The address of this node's tunnels. Absent if they end where the node is reached. */
+  readonly dataPathAddr?: string | undefined;
+  /** Absent if a link of this host has had the tunnels' address. */
+  readonly nat?: NodeNAT | undefined;
+  /** The host's address to which a router translates the advertised one, if the user has named it. */
+  readonly listenHost?: string | undefined;
+  readonly onManagers: AgentSessionInit["onManagers"];
+  /** Addresses and domain of the DNS server for load balancers. */
+  readonly zone?: ZoneInit | undefined;
+  /** Networks and interfaces of this host at which ports are answered, for services that name none themselves. */
+  readonly publishDefault: readonly string[];
+  /** The cluster no longer knows this node. */
+  readonly onRemoved: (reason: string) => void;
+  /** The role that the managers give this node: with each session, and when it changes. */
+  readonly onRole: (role: NodeRole) => void;
+  /** A change in this node's view of another member. */
+  readonly onMembership: (nodeID: string, change: "suspected" | "dead") => void;
+  /** Whether the node's private key cannot be read. The node then has no session, and everything else continues. */
+  readonly isLocked?: boolean;
+}
+
+export class MemberRole implements Startable {
+  readonly #components: MemberComponents;
+  readonly #init: MemberInit;
+  readonly #agent: Agent;
+  readonly #gossip: NodeGossip;
+  readonly #gossipKeys: GossipKeysFile;
+  readonly #diagnosis: PeerDiagnosis;
+  readonly #renewer: CertificateRenewer;
+  #managers: readonly string[];
+  #session: AgentSession | undefined;
+  #networks: readonly Network[] = [];
+  readonly #firstSession = Promise.withResolvers<void>();
+  #stopped = false;
+
+  constructor(components: MemberComponents, init: MemberInit) {
+    const { clock, random, log } = components;
+    this.#components = components;
+    this.#init = init;
+    this.#managers = init.managers;
+    const { nodeID } = init.certificates.identity;
+    this.#gossip = new NodeGossip({
+      nodeID,
+      hostname: hostname(),
+      clock,
+      random,
+      log,
+      onReturned: (host, members, told) =>
+        this.#session?.onReturned(host, members * RETURN_MS, told),
+      onMembership: init.onMembership,
+      listenHost: init.listenHost,
+    });
+    this.#gossipKeys = new GossipKeysFile({ nodeID, path: GOSSIP_KEYS_FILE, log });
+    this.#diagnosis = new PeerDiagnosis({
+      clock,
+      gossip: this.#gossip,
+      onProblems: (problems) => this.#session?.reportPeerProblems(problems),
+      onTunnel: (isFaulty) => this.#agent.setTunnelFault(isFaulty),
+    });
+    this.#agent = new Agent(
+      { ...components, gossip: this.#gossip },
+      {
+        nodeID,
+        hostname: hostname(),
+        dataDir: init.dataDir,
+        secretsDir: SECRETS_DIRECTORY,
+        zone: init.zone,
+        nat: init.nat,
+        publishDefault: init.publishDefault,
+        onRemoved: init.onRemoved,
+        onRole: init.onRole,
+      },
+    );
+    this.#renewer = new CertificateRenewer({
+      certificates: init.certificates,
+      managers: () => this.#managers,
+      clock,
+      random,
+      log,
+    });
+  }
+
+  /** Resolves when the agent works. The session begins when the Engine has described this host. */
+  async start(): Promise<void> {
+    await this.#agent.start();
+    this.#gossip.setKeys(await this.#gossipKeys.read());
+    this.#diagnosis.start();
+    if (this.#init.isLocked === true) return;
+    this.#renewer.start();
+    void this.#agent.description().then((description) => {
+      if (this.#stopped) return;
+      this.#session = new AgentSession(
+        {
+          certificates: this.#init.certificates,
+          handler: this.#agent,
+          clock: this.#components.clock,
+          random: this.#components.random,
+          log: this.#components.log.child("session"),
+          meters: this.#components.meters,
+        },
+        {
+          managers: this.#managersNow(),
+          description,
+          advertiseAddr: this.#init.advertiseAddr,
+          addressProblem: this.#init.addressProblem,
+          dataPathAddr: this.#init.dataPathAddr,
+          onManagers: (managers, foundAt) => {
+            const advertised = managers.map(({ addr }) => addr);
+            this.#managers = rememberedManagers(advertised, [foundAt, ...this.#managers]);
+            this.#gossip.setManagers(managers.map(({ nodeID }) => nodeID));
+            this.#init.onManagers(managers, foundAt);
+          },
+          onNetworks: (networks) => {
+            this.#networks = networks;
+          },
+          onTrust: (trust) => this.#renewer.follow(trust),
+          onGossipKeys: (keys) => {
+            this.#gossip.setKeys(keys);
+            void this.#gossipKeys.write(keys);
+          },
+          reconnectSpreadMs: () => this.#gossip.memberCount * RETURN_MS,
+          undecryptableHosts: () => this.#gossip.undecryptableHosts(),
+          onContact: (host) => this.noteContact(host),
+          onConnected: (isConnected) => {
+            this.#gossip.setConnected(isConnected);
+            if (!isConnected) return;
+            this.#firstSession.resolve();
+            this.#diagnosis.tell();
+          },
+        },
+      );
+      this.#agent.setReporter(this.#session);
+      this.#agent.attachments.setClient(this.#session);
+      this.#session.start();
+    });
+  }
+
+  /** Resolves when this node has had a session with a manager, when it stops, or after this time. */
+  async connected(withinMs: number): Promise<void> {
+    await within(this.#components.clock, withinMs, this.#firstSession.promise);
+  }
+
+  /**
+   * The gossip may have noticed that a manager moved before this session existed, because the Engine can take long to
+   * answer.
+   */
+  #managersNow(): readonly string[] {
+    const now = this.#managers.map((addr) =>
+      elsewhere(addr, this.#gossip.currentAddress(hostOf(addr))),
+    );
+    return [...new Set([...this.#managers, ...now])];
+  }
+
+  /** A manager answers at this `address:port`. A node without a session connects to it at once. */
+  tryManager(addr: string): void {
+    this.#managers = rememberedManagers([addr], this.#managers);
+    this.#session?.tryManager(addr);
+  }
+
+  get hasSession(): boolean {
+    return this.#session?.isOpen === true;
+  }
+
+  /** Gets a certificate for this role. */
+  async renewCertificate(role: NodeRole): Promise<void> {
+    if (this.#init.certificates.identity.role === role) return;
+    await this.#renewer.renew(role);
+  }
+
+  /** Gets a certificate after this node's has expired. */
+  renewWithToken(token: string): Promise<void> {
+    return this.#renewer.renewWithToken(token);
+  }
+
+  /** Stops the components. Containers, kernel state and keeper stay as they are. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#firstSession.resolve();
+    await stopAll([
+      () => this.#session?.stop(),
+      () => this.#diagnosis.stop(),
+      () => this.#gossip.stop(),
+      () => this.#renewer.stop(),
+      () => this.#agent.stop(),
+    ]);
+  }
+
+  /** The host shuts down: its tasks end while this node can still report it. */
+  endTasks(): Promise<void> {
+    return this.#agent.endTasks();
+  }
+
+  /** This node's metrics as a member. */
+  async metrics(): Promise<readonly MetricFamily[]> {
+    const isOpen = this.#session?.isOpen === true;
+    return [
+      gauge("weft_session_up", "Whether this node has a session with a manager.", Number(isOpen)),
+      ...gossipFamilies(this.#gossip.report()),
+      ...(await this.#agent.metrics()),
+    ];
+  }
+
+  /** The reason why managers refuse this node's certificate, and the fix. Empty if they accept it. */
+  get certificateProblem(): string {
+    return this.#session?.certificateProblem ?? "";
+  }
+
+  /** The node with this ID or host has just sent a frame over a session, so the gossip need not ping it at once. */
+  noteContact(peer: string): void {
+    this.#gossip.noteContact(peer);
+  }
+
+  /** IDs of the tasks that another node has announced as gone. */
+  goneTasks(nodeID: string): readonly string[] {
+    return this.#gossip.goneTasks(nodeID);
+  }
+
+  /** The address at which the others reach this node. Undefined until a manager has sent it. */
+  get address(): string | undefined {
+    return this.#agent.address;
+  }
+
+  /** The cluster's networks that this node shows, as the managers sent them last. */
+  get networks(): readonly Network[] {
+    return this.#networks;
+  }
+
+  /** The nodes with containers in the network. A node that does not gossip is shown with its ID. */
+  peersIn(network: Network): readonly NetworkPeer[] {
+    const hostnames = new Map(
+      this.#gossip.report().members.map(({ nodeID, hostname }) => [nodeID, hostname]),
+    );
+    return this.#agent.nodesIn(network).map(({ nodeID, underlayAddress: address }) => ({
+      hostname: hostnames.get(nodeID) ?? nodeID,
+      address,
+    }));
+  }
+
+  /** Attachments of users' own containers to the cluster's networks. */
+  get attachments(): NodeAttachments {
+    return this.#agent.attachments;
+  }
+
+  /** Ports in host mode that a task of this node has now. */
+  hostPorts(taskID: string): readonly PortConfig[] {
+    return this.#agent.hostPorts(taskID);
+  }
+
+  hidesIngress(taskID: string): boolean {
+    return this.#agent.hidesIngress(taskID);
+  }
+
+  /** This node's part in encrypted networks. */
+  encryption(): Promise<EncryptionReport> {
+    return this.#agent.encryption();
+  }
+
+  /** The state of the gossip, and the problems between this node and its peers. */
+  gossip(): GossipReport {
+    const report = this.#gossip.report();
+    return {
+      ...report,
+      peerProblems: [...report.peerProblems, ...this.#diagnosis.tunnelProblems()],
+    };
+  }
+
+  /**
+   * Leaves the cluster: reports that to a manager if one is reachable, ends all tasks, and removes the mesh from this
+   * host's kernel.
+   */
+  async leave(): Promise<void> {
+    // The gossip leaves first. When a manager knows that the node leaves, the other nodes get a new key and ignore its
+    // messages.
+    await this.#gossip.leave();
+    await this.#session?.leave();
+    await this.#gossipKeys.forget();
+    await this.#agent.clear();
+    await this.stop();
+    await this.#components.datapath.reset();
+    // A keeper that died meanwhile would return with the ports of its state file.
+    await this.#components.ensureKeeper();
+    await this.#components.keeper.holdPorts([]);
+  }
+}

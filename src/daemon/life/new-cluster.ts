@@ -1,0 +1,82 @@
+/** `swarm init`: a new cluster's store, with this node as its manager. */
+import { rmSync } from "node:fs";
+import type { ClusterID, NetworkID, NodeID } from "../../base/ids.ts";
+import { newID } from "../../base/ids.ts";
+import {
+  createClusterCA,
+  createManagerCertificates,
+  nodeValidityMs,
+  theCluster,
+} from "../../manager/ca/cluster-ca.ts";
+import type { DriverStore } from "../../manager/store/driver-store.ts";
+import { initialObjects, uniqueLocalSubnet } from "../../manager/store/initial-objects.ts";
+import { openStore, storeDirectory } from "../../manager/store/open-store.ts";
+import { certificatesDirectory } from "../../shared/certificates/join.ts";
+import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
+import type { InitRequest } from "../api/request/backend.ts";
+import { DEFAULT_MANAGER_PORT, parseHostPort } from "../host/addresses.ts";
+import type { ManagerComponents } from "../manager/manager-role.ts";
+import { isInUse, storedClusterError } from "./stored-cluster.ts";
+
+export interface NewClusterRequest extends InitRequest {
+  readonly dataDir: string;
+  /** CIDRs that overlay subnets keep clear of. */
+  readonly hostRoutes: readonly string[];
+  /** Whether the host has an address of IPv6 that others can reach. */
+  readonly hasIPv6: boolean;
+}
+
+/**
+ * Creates a cluster's store, with this node as its manager, and the node's certificates. After a failure neither is left.
+ * Throws ConflictError when the data directory holds a cluster.
+ */
+export async function createCluster(
+  components: ManagerComponents,
+  request: NewClusterRequest,
+): Promise<{ readonly store: DriverStore; readonly certificates: NodeCertificates }> {
+  const { clock, log } = components;
+  const { dataDir, dataPathAddr } = request;
+  const store = await openStore({ dataDir, clock, log });
+  if (isInUse(store, dataDir)) {
+    await store.close();
+    throw storedClusterError(dataDir);
+  }
+  try {
+    const clusterID = (request.clusterID ?? newID()) as ClusterID;
+    const nodeID = newID<NodeID>();
+    const { rootCA, joinTokens } = await createClusterCA(store, clock);
+    const objects = initialObjects({
+      ...request,
+      clusterID,
+      networkID: newID<NetworkID>(),
+      rootCACertificate: rootCA.certificate,
+      joinTokens,
+      ...(request.hasIPv6 ? { ingressSubnet6: uniqueLocalSubnet(request.hostRoutes) } : {}),
+    });
+    const addr = parseHostPort(request.advertiseAddr, DEFAULT_MANAGER_PORT).host;
+    await store.update((tx) => {
+      tx.put("cluster", objects.cluster);
+      tx.put("network", objects.network);
+      tx.put("node", {
+        id: nodeID,
+        spec: { labels: {}, role: "manager", availability: request.availability },
+        status: { state: "unknown", addr, ...(dataPathAddr === "" ? {} : { dataPathAddr }) },
+        managerStatus: { leader: true, reachability: "reachable", addr: request.advertiseAddr },
+      });
+    });
+    const validityMs = nodeValidityMs(theCluster(store.view()));
+    const directory = certificatesDirectory(dataDir);
+    const identity = { rootCA, nodeID, clusterID };
+    const certificates = await createManagerCertificates({
+      ...identity,
+      directory,
+      validityMs,
+      clock,
+    });
+    return { store, certificates };
+  } catch (error) {
+    await store.close();
+    rmSync(storeDirectory(dataDir), { recursive: true, force: true });
+    throw error;
+  }
+}

@@ -1,0 +1,68 @@
+/** A node's state as a request for `swarm init` or `swarm join` defines it, on the present interfaces. */
+import { networkInterfaces } from "node:os";
+import { withPort } from "../../base/net/host-port.ts";
+import type { InitRequest, JoinRequest } from "../api/request/backend.ts";
+import {
+  dataPathAddrNow,
+  listenAddrFor,
+  ownManagerAddr,
+  parseHostPort,
+  resolveAdvertiseAddr,
+  resolveDataPathAddr,
+  resolveListenAddr,
+  withDefaultPort,
+} from "../host/addresses.ts";
+import { addressFieldsOf, isHardware, joinAddress } from "../host/advertised-address.ts";
+import { advertisedHost } from "../host/own-address.ts";
+import type { NodeState } from "./node-state.ts";
+
+export interface RequestedState {
+  /** The node has no certificate yet, and so no ID. */
+  readonly state: Omit<NodeState, "nodeID" | "role">;
+  /** As the user gave it. The state leaves it out where it is the node's address. */
+  readonly dataPathAddr: string;
+}
+
+/** The first manager of a new cluster. */
+export function stateOfInit(request: InitRequest): RequestedState {
+  const interfaces = networkInterfaces();
+  const wanted = resolveListenAddr(request.listenAddr, interfaces);
+  const advertiseAddr = resolveAdvertiseAddr(request.advertiseAddr, wanted, interfaces, isHardware);
+  const listenAddr = listenAddrFor(advertiseAddr, wanted);
+  const dataPathAddr = resolveDataPathAddr(request.dataPathAddr, interfaces);
+  const managers = [ownManagerAddr(listenAddr)];
+  const state = { managers, listenAddr, ...addressFieldsOf(advertiseAddr, dataPathAddr) };
+  return { state, dataPathAddr: dataPathAddr ?? "" };
+}
+
+export function stateOfJoin(request: JoinRequest): RequestedState {
+  const interfaces = networkInterfaces();
+  const advertiseAddr = joinAddress(request.advertiseAddr);
+  const dataPathAddr = resolveDataPathAddr(request.dataPathAddr, interfaces);
+  const listenAddr = resolveListenAddr(request.listenAddr, interfaces);
+  const managers = request.remoteAddrs.map(withDefaultPort);
+  const state = { managers, listenAddr, ...addressFieldsOf(advertiseAddr, dataPathAddr) };
+  return { state, dataPathAddr: dataPathAddr ?? "" };
+}
+
+/** `swarm init --force-new-cluster`: the request can name new addresses for the manager. */
+export function stateAnew(request: InitRequest, before: NodeState): NodeState {
+  const interfaces = networkInterfaces();
+  const wanted =
+    request.listenAddr === ""
+      ? before.listenAddr
+      : resolveListenAddr(request.listenAddr, interfaces);
+  const advertiseAddr =
+    request.advertiseAddr === ""
+      ? withPort(advertisedHost(before), parseHostPort(before.advertiseAddr, 0).port)
+      : resolveAdvertiseAddr(request.advertiseAddr, wanted, interfaces);
+  const listenAddr = listenAddrFor(advertiseAddr, wanted);
+  const dataPathAddr =
+    resolveDataPathAddr(request.dataPathAddr, interfaces) ?? dataPathAddrNow(before, interfaces);
+  return {
+    ...{ nodeID: before.nodeID, role: before.role },
+    managers: [ownManagerAddr(listenAddr)],
+    listenAddr,
+    ...addressFieldsOf(advertiseAddr, dataPathAddr),
+  };
+}

@@ -1,0 +1,66 @@
+/** Makes a node a manager, or a manager a worker. Both begin at the other managers, and end with the node's new components. */
+
+import { rmSync } from "node:fs";
+import { withPort } from "../../base/net/host-port.ts";
+import { checkEtcd } from "../../manager/etcd/etcd-version.ts";
+import { etcdDirectory, StoreBackendFile } from "../../manager/etcd/store-backend-file.ts";
+import { StoreKeys } from "../../manager/store/store-keys.ts";
+import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
+import { DEFAULT_MANAGER_PORT, ownManagerAddr, parseHostPort } from "../host/addresses.ts";
+import { addressFieldsOf } from "../host/advertised-address.ts";
+import { advertisedHost } from "../host/own-address.ts";
+import { callAnyManager } from "../manager/manager-calls.ts";
+import type { NodeRunner } from "./node-runner.ts";
+import type { NodeState } from "./node-state.ts";
+import type { RunningNode } from "./running-node.ts";
+
+/**
+ * Joins the managers of the node's cluster. The node already has a manager's certificate. It is a manager on the disk before
+ * it gets a vote: a cluster of two would not survive the loss of this vote.
+ */
+export async function becomeManager(
+  runner: NodeRunner,
+  state: NodeState,
+  certificates: NodeCertificates,
+): Promise<void> {
+  const { nodeID, listenAddr, dataPathAddr } = state;
+  const { port } = parseHostPort(listenAddr, DEFAULT_MANAGER_PORT);
+  const addr = withPort(advertisedHost(state), port);
+  // Before the admission, which moves the store of a single manager and adds a member.
+  await checkEtcd(runner.etcd);
+  const answer = await callAnyManager(state.managers, certificates, "admit", { nodeID, addr });
+  new StoreBackendFile(runner.storeDir).write(answer.managers);
+  const keys = new StoreKeys(runner.storeDir);
+  keys.accept(answer.keys);
+  await runner.halt();
+  rmSync(etcdDirectory(runner.storeDir), { recursive: true, force: true });
+  const next: NodeState = {
+    ...{ nodeID, role: "manager", managers: [ownManagerAddr(listenAddr)], listenAddr },
+    ...addressFieldsOf(answer.managers[nodeID] ?? addr, dataPathAddr),
+  };
+  await runner.begin(next, certificates, { joining: answer.members, keys });
+}
+
+/** Ends a manager's part. From the moment when the state is written, a restart continues as a worker. */
+export async function becomeWorker(runner: NodeRunner, running: RunningNode): Promise<void> {
+  const { state, certificates, member, remoteManagers } = running;
+  // The other managers may need this one's vote to remove its member, so this comes before its components stop.
+  await releaseManager(running);
+  const others = remoteManagers.filter(({ nodeID }) => nodeID !== state.nodeID);
+  const next: NodeState = { ...state, role: "worker", managers: others.map(({ addr }) => addr) };
+  // A worker needs no unlock key.
+  certificates.protect(undefined);
+  runner.file.write(next);
+  await member.renewCertificate("worker");
+  await runner.halt();
+  runner.removeStore();
+  await runner.run(next, certificates);
+}
+
+/** Resolves when the other managers' quorum no longer counts this one. */
+export async function releaseManager({ manager, certificates }: RunningNode): Promise<void> {
+  if (manager === undefined || manager.others.length === 0) return;
+  const { nodeID } = certificates.identity;
+  await manager.handOver();
+  await callAnyManager(manager.others, certificates, "release", { nodeID });
+}

@@ -1,0 +1,67 @@
+/** Adapts a node's state to changes of its host since the last start, such as new addresses. */
+import { networkInterfaces } from "node:os";
+import { isDeepStrictEqual } from "node:util";
+import { ConflictError } from "../../base/errors.ts";
+import type { Logger } from "../../base/logger.ts";
+import { managerAt } from "../../shared/certificates/client.ts";
+import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
+import {
+  DEFAULT_MANAGER_PORT,
+  interfaceOf,
+  listenAddrNow,
+  ownManagerAddr,
+  parseHostPort,
+} from "../host/addresses.ts";
+import { addressFieldsOf } from "../host/advertised-address.ts";
+import type { NodeState, NodeStateFile } from "./node-state.ts";
+
+/** The time for another host to answer at this manager's address. It delays the start of a manager that has moved. */
+const COPY_ANSWER_MS = 2_000;
+
+/**
+ * Throws if the data directory is a copy of a manager's that still runs. After a restart of that manager, nodes would
+ * connect to this copy and follow its outdated store.
+ */
+export async function refuseCopy(
+  dataDir: string,
+  { role, nodeID, advertiseAddr }: NodeState,
+  certificates: NodeCertificates | undefined,
+): Promise<void> {
+  const advertised = parseHostPort(advertiseAddr, DEFAULT_MANAGER_PORT);
+  if (role !== "manager" || interfaceOf(advertised.host, networkInterfaces()) !== undefined) return;
+  if (certificates === undefined) return;
+  const there = await managerAt(advertised, certificates.material, COPY_ANSWER_MS);
+  if (there?.nodeID !== nodeID) return;
+  throw new ConflictError(
+    `this host's ${dataDir} is a copy of the manager's at ${advertiseAddr}, which runs: ` +
+      "stop that one for good first, or delete this copy, all of its cluster included, with 'weft reset --force'",
+  );
+}
+
+/**
+ * Adds the interface of the node's address, because that interface may get another address later. Earlier versions did
+ * not store it.
+ */
+export function withInterface(state: NodeState, file: NodeStateFile, log: Logger): NodeState {
+  const { dataPathAddr, ...rest } = state;
+  const followed = { ...rest, ...addressFieldsOf(state.advertiseAddr, dataPathAddr) };
+  if (isDeepStrictEqual(followed, state)) return state;
+  try {
+    file.write(followed);
+  } catch (error) {
+    log.error("the interface of this node's address is not on disk", { error });
+  }
+  return followed;
+}
+
+/**
+ * Adapts a manager's listen address if the host has lost it. The manager can then start, and users can give it a new
+ * address.
+ */
+export function listeningNow(state: NodeState, log: Logger): NodeState {
+  const { role, listenAddr: configured } = state;
+  const listenAddr = listenAddrNow(configured, networkInterfaces());
+  if (role !== "manager" || listenAddr === configured) return state;
+  log.warn("this host does not have the manager's listen address", { configured, listenAddr });
+  return { ...state, listenAddr, managers: [ownManagerAddr(listenAddr)] };
+}

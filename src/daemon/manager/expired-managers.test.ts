@@ -1,0 +1,104 @@
+import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { systemClock } from "../../base/clock.ts";
+import { silentLogger } from "../../base/logger.ts";
+import { systemRandom } from "../../base/random.ts";
+import { freeAddress } from "../../base/testing/free-address.ts";
+import { until } from "../../lab/until.ts";
+import { openClusterCA, theCluster } from "../../manager/ca/cluster-ca.ts";
+import { StoreBackendFile } from "../../manager/etcd/store-backend-file.ts";
+import { missingEtcd, withDirectory } from "../../manager/etcd/testing/with-etcd.ts";
+import { storeDirectory } from "../../manager/store/open-store.ts";
+import { StoreKeys } from "../../manager/store/store-keys.ts";
+import { newKeyAndRequest } from "../../shared/certificates/certificate-request.ts";
+import { joinCluster } from "../../shared/certificates/join.ts";
+import { makeCluster } from "../../shared/cluster/testing/factories.ts";
+import { createCluster } from "../life/new-cluster.ts";
+import { callAnyManager } from "./manager-calls.ts";
+import { type ManagerInit, ManagerRole } from "./manager-role.ts";
+
+const components = { clock: systemClock, random: systemRandom, log: silentLogger };
+const DAY_MS = 86_400_000;
+
+test(
+  "managers that were off beyond their certificates' end renew them, and have a leader again",
+  { skip: missingEtcd() },
+  () =>
+    withDirectory(async (directory) => {
+      const running: ManagerRole[] = [];
+      const start = async (init: ManagerInit) => {
+        const manager = new ManagerRole(components, init);
+        running.push(manager);
+        await manager.start();
+        return manager;
+      };
+      const stopAll = () => Promise.all(running.splice(0).map((manager) => manager.stop()));
+      try {
+        const { inits, signer } = await twoManagers(directory, start);
+        await stopAll();
+        for (const { certificates } of inits) {
+          const { key, request } = newKeyAndRequest();
+          const dates = { validityMs: 90 * DAY_MS, now: Date.now() - 100 * DAY_MS };
+          const { identity } = certificates;
+          await certificates.renew(key, await signer.issue({ request, identity, ...dates }));
+        }
+        for (const init of inits) {
+          await start(init);
+          assert.ok(init.certificates.validity.notAfter > Date.now(), "it needs no other manager");
+          assert.ok(!readdirSync(storeDirectory(init.dataDir)).includes("etcd-copy"));
+        }
+        await until(() => running.some(({ backend }) => backend?.mayWrite), { what: "a leader" });
+        await until(() => running.every(({ isOpen }) => isOpen), { what: "both stores" });
+        for (const { certificates, listenAddr } of inits) {
+          assert.deepEqual(await callAnyManager([listenAddr], certificates, "follows", {}), {
+            follows: true,
+          });
+        }
+      } finally {
+        await stopAll();
+      }
+    }),
+);
+
+/** Resolves when both have a vote. */
+async function twoManagers(directory: string, start: (init: ManagerInit) => Promise<ManagerRole>) {
+  const placeOf = async (name: string) => ({
+    dataDir: join(directory, name),
+    etcdRunDir: join(directory, `${name}-run`),
+    listenAddr: await freeAddr(),
+  });
+  const a = await placeOf("a");
+  const { store, certificates } = await createCluster(components, {
+    ...{ listenAddr: "", advertiseAddr: a.listenAddr, dataPathAddr: "", dataPathPort: 4789 },
+    ...{ defaultAddrPool: [], subnetSize: 24, forceNewCluster: false, availability: "active" },
+    ...{ spec: makeCluster().spec, dataDir: a.dataDir, hostRoutes: [], hasIPv6: false },
+  });
+  await start({ ...a, certificates, store });
+  const b = await placeOf("b");
+  const joined = await joinCluster({
+    ...{ remoteAddrs: [a.listenAddr], token: theCluster(store.view()).joinTokens.manager },
+    ...{ availability: "active", advertiseAddr: "", managerPort: 1 },
+    ...{ dataDir: b.dataDir, clock: systemClock },
+  });
+  const { nodeID } = joined.identity;
+  const admission = { nodeID, addr: b.listenAddr };
+  const answer = await callAnyManager([a.listenAddr], joined, "admit", admission);
+  new StoreBackendFile(storeDirectory(b.dataDir)).write(answer.managers);
+  const keys = new StoreKeys(storeDirectory(b.dataDir));
+  keys.accept(answer.keys);
+  const second = await start({ ...b, certificates: joined, keys, joining: answer.members });
+  const statusOf = () => second.store.view().get("node", nodeID)?.managerStatus;
+  await until(() => statusOf()?.reachability === "reachable", { what: "the second manager" });
+  const inits = [
+    { ...a, certificates },
+    { ...b, certificates: joined },
+  ];
+  return { inits, signer: openClusterCA(store) };
+}
+
+async function freeAddr(): Promise<string> {
+  const { host, port } = await freeAddress();
+  return `${host}:${port}`;
+}

@@ -1,0 +1,126 @@
+/**
+ * The work of the leading manager: the control loops, the dispatcher, the rotation of keys and roots, the encryption of
+ * the store, and the members of etcd.
+ */
+import type { Clock } from "../../base/clock.ts";
+import { defined } from "../../base/data/defined.ts";
+import { type Startable, stopAll } from "../../base/lifecycle.ts";
+import type { Logger } from "../../base/logger.ts";
+import { RootRotator } from "../../manager/ca/root-rotation.ts";
+import { Dispatcher } from "../../manager/dispatcher/dispatcher.ts";
+import { KeyRotation } from "../../manager/dispatcher/encryption/key-rotation.ts";
+import { GossipKeys } from "../../manager/dispatcher/gossip-keys.ts";
+import type { ReplicatedStore } from "../../manager/etcd/replicated-store.ts";
+import { startControlLoops } from "../../manager/orchestrator/control-loops.ts";
+import type { DriverStore } from "../../manager/store/driver-store.ts";
+import type { StoreKeys } from "../../manager/store/store-keys.ts";
+import { VolumeController } from "../../manager/volumes/volume-controller.ts";
+import { NO_PLUGINS, type Plugins } from "../../shared/plugins/plugins.ts";
+import { readHostRoutes } from "../host/host-routes.ts";
+import { ClusterLock } from "./cluster-lock.ts";
+import { ManagerMembers } from "./manager-members.ts";
+import type { OtherManagers } from "./other-managers.ts";
+
+export interface LeaderComponents {
+  readonly store: DriverStore;
+  readonly keys: StoreKeys;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** This manager's own node. */
+  readonly nodeID: string;
+  readonly others: OtherManagers;
+  /** The store in etcd. Undefined on the only manager. */
+  readonly replicated: () => ReplicatedStore | undefined;
+  /** Whether the store is in etcd, or is being copied there. */
+  readonly usesEtcd: () => boolean;
+  /** Called when this manager has been the only one of a replicated store for some time. */
+  readonly onAlone: () => void;
+  /** Docker's plugins of this host. */
+  readonly plugins?: Plugins | undefined;
+  /** IDs of the tasks that a node has announced as gone in the gossip. */
+  readonly goneTasks?: ((nodeID: string) => readonly string[]) | undefined;
+  /** A node has sent a frame. */
+  readonly onContact?: ((nodeID: string) => void) | undefined;
+}
+
+/** A new one is created each time this manager becomes the leader. */
+export class LeaderRole implements Startable {
+  readonly dispatcher: Dispatcher;
+  readonly gossipKeys: GossipKeys;
+  readonly tunnelKeys: KeyRotation;
+  readonly rootRotator: RootRotator;
+  readonly lock: ClusterLock;
+  readonly #components: LeaderComponents;
+  readonly #volumes: VolumeController;
+  #loops: Startable | undefined;
+  /** Present while the store is in etcd. */
+  #members: ManagerMembers | undefined;
+
+  constructor(components: LeaderComponents) {
+    const { store, clock, log, nodeID, plugins, others, onContact, goneTasks } = components;
+    this.#components = components;
+    this.dispatcher = new Dispatcher({
+      store,
+      clock,
+      log,
+      nodeID,
+      ...defined({ plugins, onContact, goneTasks }),
+      onGone: () => this.gossipKeys.shutOut(),
+    });
+    this.gossipKeys = new GossipKeys({
+      secrets: store.secrets,
+      clock,
+      log,
+      onKeys: (keys) => this.dispatcher.setGossipKeys(keys),
+    });
+    this.tunnelKeys = new KeyRotation({ store, clock, log });
+    this.rootRotator = new RootRotator({ store, clock, log });
+    this.#volumes = new VolumeController({ store, clock, log, plugins: plugins ?? NO_PLUGINS });
+    this.lock = new ClusterLock({
+      ...components,
+      isReplicated: components.usesEtcd,
+      others: () => others.nodeIDs,
+      exchange: (other, keys) => others.call(other, "keys", keys),
+    });
+  }
+
+  async start(): Promise<void> {
+    this.#loops = startControlLoops({ ...this.#components, hostRoutes: readHostRoutes });
+    await this.dispatcher.start({ isElected: this.#components.replicated() !== undefined });
+    await this.gossipKeys.start();
+    this.tunnelKeys.start();
+    this.rootRotator.start();
+    this.#volumes.start();
+    // With several managers this waits for most of them, and the leader must not.
+    if (this.#components.replicated() === undefined) await this.lock.apply();
+    this.lock.start();
+    this.followMembers();
+  }
+
+  /** Adds and removes etcd's members according to the nodes' roles, while the store is in etcd. */
+  followMembers(): void {
+    const replicated = this.#components.replicated();
+    if (replicated === undefined || this.#members !== undefined) return;
+    this.#members = new ManagerMembers({ ...this.#components, replicated });
+    this.#members.start();
+  }
+
+  async stopMembers(): Promise<void> {
+    const members = this.#members;
+    this.#members = undefined;
+    await members?.stop();
+  }
+
+  async stop(): Promise<void> {
+    await stopAll([
+      () => this.lock.stop(),
+      () => this.stopMembers(),
+      () => this.#volumes.stop(),
+      () => this.rootRotator.stop(),
+      () => this.tunnelKeys.stop(),
+      () => this.gossipKeys.stop(),
+      () => this.dispatcher.stop(),
+      () => this.#loops?.stop(),
+    ]);
+  }
+}

@@ -1,0 +1,98 @@
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
+import os from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { FakeClock, systemClock } from "../base/clock.ts";
+import { silentLogger } from "../base/logger.ts";
+import { systemRandom } from "../base/random.ts";
+import type { InitRequest, JoinRequest } from "./api/request/backend.ts";
+import type { NodeComponents } from "./life/node-life.ts";
+import { type NodeState, NodeStateFile } from "./life/node-state.ts";
+import { WeftNode } from "./node.ts";
+import { LoopbackCluster } from "./testing/loopback-cluster.ts";
+
+test("a node of an earlier version notes at its start which interface its address is of", async (t) => {
+  const dataDir = mkdtempSync(join(os.tmpdir(), "weft-node-"));
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  const file = new NodeStateFile(dataDir);
+  const state: NodeState = {
+    ...{ nodeID: "n", role: "worker", managers: ["192.168.99.100:2377"] },
+    ...{ listenAddr: "0.0.0.0:2377", advertiseAddr: "192.168.99.7:2377" },
+  };
+  file.write({ ...state, dataPathAddr: "192.168.99.7" });
+  const node = new WeftNode({ log: silentLogger } as NodeComponents, { dataDir });
+  for (const address of ["192.168.99.7", "192.168.99.8"]) {
+    moveTo(t, address);
+    await assert.rejects(node.start(), /its certificates .* are missing/);
+    // Its tunnels ended there as well, and go where it goes.
+    assert.deepEqual(file.read(), { ...state, advertiseInterface: "eth1" });
+  }
+});
+
+test("a node with a store of a later version is refused, and nothing is written", async (t) => {
+  const dataDir = mkdtempSync(join(os.tmpdir(), "weft-node-"));
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  const file = new NodeStateFile(dataDir);
+  const state: NodeState = {
+    ...{ nodeID: "n", role: "manager", managers: ["127.0.0.1:2377"] },
+    ...{ listenAddr: "0.0.0.0:2377", advertiseAddr: "192.168.99.7:2377" },
+  };
+  file.write(state);
+  mkdirSync(join(dataDir, "store"));
+  const engine = { format: 2, needs: "0.9.0", engine: "etcd", managers: {} };
+  writeFileSync(join(dataDir, "store", "engine.json"), JSON.stringify(engine));
+  moveTo(t, "192.168.99.7");
+  const node = new WeftNode({ log: silentLogger } as NodeComponents, { dataDir });
+  await assert.rejects(node.start(), /engine\.json has format 2, .*install Weft 0\.9\.0/);
+  // A start adds the interface of the address.
+  assert.deepEqual(file.read(), state);
+  assert.deepEqual(readdirSync(dataDir).toSorted(), ["node.json", "store"]);
+});
+
+test("a copy of a manager that runs does not start beside it, and does in its place", async (t) => {
+  await using cluster = await LoopbackCluster.start();
+  const dataDir = join(cluster.directory, "manager");
+  const advertiseAddr = cluster.addr;
+  const { nodeID } = cluster.certificates.identity;
+  new NodeStateFile(dataDir).write({
+    ...{ nodeID, role: "manager", managers: ["127.0.0.1:2377"] },
+    ...{ listenAddr: "0.0.0.0:2377", advertiseAddr },
+  });
+  moveTo(t, "192.0.2.7");
+  const components = { clock: systemClock, random: systemRandom, log: silentLogger };
+  const node = new WeftNode(components as NodeComponents, { dataDir });
+  const isCopy = new RegExp(`is a copy of the manager's at ${advertiseAddr}, which runs`);
+  await assert.rejects(node.start(), isCopy);
+  await cluster.stopManager();
+  // It has no cluster in its store, which is as far as it comes here.
+  await assert.rejects(node.start(), /the store in .* has no cluster: run .weft repair/);
+});
+
+test("a member that could not continue does not join another cluster, because it would lose its own", async (t) => {
+  const dataDir = mkdtempSync(join(os.tmpdir(), "weft-node-"));
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  new NodeStateFile(dataDir).write({
+    ...{ nodeID: "n", role: "manager", managers: ["127.0.0.1:2377"] },
+    ...{ listenAddr: "0.0.0.0:2377", advertiseAddr: "192.0.2.7:2377" },
+  });
+  const checkHost = () => Promise.reject(new Error("it goes on"));
+  const components = { clock: new FakeClock(), log: silentLogger, checkHost };
+  const node = new WeftNode(components as unknown as NodeComponents, { dataDir });
+  const nowhere = { listenAddr: "", advertiseAddr: "", dataPathAddr: "", availability: "active" };
+  const request = { ...nowhere, forceNewCluster: false } as InitRequest;
+  await assert.rejects(node.init(request), /could not continue/);
+  await assert.rejects(node.join(nowhere as JoinRequest), /could not continue/);
+  await assert.rejects(node.leave(true), /could not continue/);
+});
+
+/** This host has this address and no other. */
+function moveTo(t: TestContext, address: string): void {
+  t.mock.method(os, "networkInterfaces", () => ({ eth1: [{ address, family: "IPv4" }] }));
+  syncBuiltinESMExports();
+  t.after(() => {
+    t.mock.restoreAll();
+    syncBuiltinESMExports();
+  });
+}

@@ -1,0 +1,218 @@
+/**
+ * The API's backend on this host. It answers from the running components, and passes changes of the node itself to
+ * NodeLife.
+ */
+
+import type { IncomingMessage } from "node:http";
+import { UnavailableError } from "../base/errors.ts";
+import type { Startable } from "../base/lifecycle.ts";
+import { gauge, metricsPage } from "../base/metrics/metrics.ts";
+import { connectToManager, sendRequest, VIEW_PROTOCOL } from "../manager/etcd/manager-link.ts";
+import { SwarmLockedError } from "../manager/store/store-keys.ts";
+import type { GossipReport } from "../node/agent/gossip/report.ts";
+import type { EncryptionReport } from "../node/agent/node-encryption.ts";
+import { invalidityMessage } from "../shared/certificates/node-certificates.ts";
+import { NotLeaderError } from "../shared/cluster/not-leader.ts";
+import type { Network, PortConfig } from "../shared/cluster/objects.ts";
+import type { AssignedAttachment, AttachmentRequest } from "../shared/protocol/assignment.ts";
+import type {
+  BackupRequest,
+  InitRequest,
+  JoinRequest,
+  LeaderRequest,
+  LocalNodeStatus,
+  ManagerBackend,
+  NetworkPeer,
+  NodeBackend,
+  Prerequisite,
+  ReconnectRequest,
+} from "./api/request/backend.ts";
+import { NO_MEMBER, type NodeComponents, NodeLife } from "./life/node-life.ts";
+import type { NodeInit, RunningNode } from "./life/running-node.ts";
+import { processFamilies } from "./process-metrics.ts";
+
+export class WeftNode implements NodeBackend, Startable {
+  readonly electionMs: number | undefined;
+  readonly #components: NodeComponents;
+  readonly #dataDir: string;
+  readonly #life: NodeLife;
+  #managerAsked = 0;
+
+  constructor(components: NodeComponents, init: NodeInit) {
+    this.#components = components;
+    this.#dataDir = init.dataDir;
+    this.electionMs = init.electionMs;
+    this.#life = new NodeLife(components, init);
+  }
+
+  get #running(): RunningNode | undefined {
+    return this.#life.running;
+  }
+
+  /** Starts the node with the role that it had before the daemon ended. */
+  start(): Promise<void> {
+    return this.#life.start();
+  }
+
+  stop(): Promise<void> {
+    return this.#life.stop();
+  }
+
+  /** Hands the leadership to another manager before this daemon ends. */
+  async handOver(): Promise<void> {
+    await this.#running?.manager?.handOver();
+  }
+
+  /** The host shuts down: its tasks end while this node can still report it. */
+  async endTasks(): Promise<void> {
+    await this.#running?.member.endTasks();
+  }
+
+  init(request: InitRequest): Promise<string> {
+    return this.#life.init(request);
+  }
+
+  join(request: JoinRequest): Promise<void> {
+    return this.#life.join(request);
+  }
+
+  unlock(unlockKey: string): Promise<void> {
+    return this.#life.unlock(unlockKey);
+  }
+
+  reconnect(request: ReconnectRequest): Promise<void> {
+    return this.#life.reconnect(request);
+  }
+
+  leave(force: boolean): Promise<void> {
+    return this.#life.leave(force);
+  }
+
+  status(): LocalNodeStatus {
+    const running = this.#running;
+    const { isJoining, restartingID } = this.#life;
+    const outside = isJoining || restartingID !== undefined ? "pending" : "inactive";
+    const error =
+      this.#life.problem || this.#expiry() || (running?.member.certificateProblem ?? "");
+    const nodeID = running?.state.nodeID ?? restartingID ?? "";
+    if (running?.isLocked === true && error === "") {
+      return {
+        ...{ state: "locked", nodeID, nodeAddr: running.address, controlAvailable: false },
+        ...{ error: new SwarmLockedError().message, remoteManagers: [] },
+      };
+    }
+    return {
+      state: error !== "" ? "error" : running === undefined ? outside : "active",
+      nodeID,
+      nodeAddr: running?.address ?? "",
+      controlAvailable: running?.manager !== undefined,
+      error: error || [running?.manager?.problem, running?.addressProblem].join(" ").trim(),
+      warnings: running?.manager?.warnings ?? [],
+      outdated: running?.manager?.outdated,
+      diskProblem: running?.manager?.diskProblem,
+      remoteManagers: running?.remoteManagers ?? [],
+    };
+  }
+
+  /** Why managers refuse this node, and the fix. Empty while its certificate is valid. */
+  #expiry(): string {
+    const running = this.#running;
+    // A locked manager renews its certificate after the unlock, which needs the state "locked".
+    if (running === undefined || running.isLocked) return "";
+    return invalidityMessage(running.certificates, this.#components.clock.now(), running.manager);
+  }
+
+  manager(): ManagerBackend | undefined {
+    return this.#running?.manager?.backend;
+  }
+
+  async backup(request: BackupRequest): Promise<void> {
+    const { manager, state } = this.#running ?? {};
+    if (manager === undefined || state === undefined) throw new UnavailableError(NO_MEMBER);
+    const { sendBackup } = await import("./recovery/backup.ts");
+    const { clock } = this.#components;
+    await sendBackup({ dataDir: this.#dataDir, manager, state, clock }, request);
+  }
+
+  settled(): Promise<void> {
+    return this.#life.settled();
+  }
+
+  async refresh(needs: Prerequisite): Promise<void> {
+    await this.#running?.manager?.refresh(needs);
+  }
+
+  async caughtUp(revision: number): Promise<void> {
+    // The change was made even if this manager's store has stopped or is behind. Its next reads then have a warning.
+    await this.#running?.manager?.caughtUp(revision).catch(() => {});
+  }
+
+  async askLeader(request: LeaderRequest): Promise<IncomingMessage> {
+    const running = this.#running;
+    if (this.#life.restartingID !== undefined) throw new NotLeaderError();
+    if (running === undefined) throw new UnavailableError(NO_MEMBER);
+    if (running.manager !== undefined) return await running.manager.askLeader(request);
+    // A manager that does not lead refuses the request, so the next attempt goes to another one.
+    const managers = running.remoteManagers;
+    const manager = managers[this.#managerAsked++ % managers.length];
+    if (manager === undefined) throw new UnavailableError("no manager is known");
+    const { addr } = manager;
+    const socket = await connectToManager({ addr }, VIEW_PROTOCOL, running.certificates);
+    return await sendRequest(socket, request);
+  }
+
+  /** The metrics page. */
+  async metrics(): Promise<string> {
+    return metricsPage([
+      ...processFamilies(),
+      gauge(
+        "weft_member",
+        "Whether this node is part of a cluster.",
+        Number(this.#running !== undefined || this.#life.restartingID !== undefined),
+      ),
+      ...(this.#components.meters?.families() ?? []),
+      ...((await this.#running?.member.metrics()) ?? []),
+      ...(this.#running?.manager?.metrics() ?? []),
+    ]);
+  }
+
+  attach(request: AttachmentRequest): Promise<AssignedAttachment> {
+    const attachments = this.#running?.member.attachments;
+    if (attachments === undefined) {
+      return Promise.reject(new UnavailableError("this node is not part of a swarm"));
+    }
+    return attachments.attach(request);
+  }
+
+  settle(attachmentID: string): void {
+    this.#running?.member.attachments.settle(attachmentID);
+  }
+
+  localNetwork(reference: string): string | undefined {
+    return this.#running?.member.attachments.localName(reference);
+  }
+
+  networks(): readonly Network[] {
+    return this.manager()?.store.view().list("network") ?? this.#running?.member.networks ?? [];
+  }
+
+  peersIn(network: Network): readonly NetworkPeer[] {
+    return this.#running?.member.peersIn(network) ?? [];
+  }
+
+  hostPorts(taskID: string): readonly PortConfig[] {
+    return this.#running?.member.hostPorts(taskID) ?? [];
+  }
+
+  hidesIngress(taskID: string): boolean {
+    return this.#running?.member.hidesIngress(taskID) ?? false;
+  }
+
+  async encryption(): Promise<EncryptionReport | undefined> {
+    return await this.#running?.member.encryption();
+  }
+
+  gossip(): GossipReport | undefined {
+    return this.#running?.member.gossip();
+  }
+}

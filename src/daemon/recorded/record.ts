@@ -1,0 +1,30 @@
+/**
+ * Records the files of a manager, for recorded-files.test.ts. Run it when a format changes, with the commit that wrote it:
+ * `node src/daemon/recorded/record.ts COMMIT`, as root.
+ */
+import { cp, mkdir, rm } from "node:fs/promises";
+import { basename, join } from "node:path";
+import { createOneOfEach, EarlierVersion } from "../../../test/support/earlier-version.ts";
+import { Swarm } from "../../../test/support/swarm.ts";
+import { Lab } from "../../lab/lab.ts";
+
+const STATE = ["store", "certificates", "node.json", "agent", "keeper"];
+const RUNNING = ["/run/weft/gossip-keys.json", "/run/weft/datapath.json"];
+
+const [commit = "HEAD"] = process.argv.slice(2);
+const target = new URL(`${commit}/`, import.meta.url).pathname;
+await using version = await EarlierVersion.extract(commit);
+await using swarm = new Swarm(await Lab.create({ hosts: 2, clients: 1, images: ["nginx"] }));
+await Promise.all(swarm.hosts.map((host) => host.startDaemon({ program: version.program })));
+await swarm.form();
+await createOneOfEach(swarm, 8080);
+await swarm.answering(8080);
+const { manager } = swarm;
+await manager.stopDaemon();
+await rm(target, { recursive: true, force: true });
+await mkdir(target, { recursive: true });
+for (const name of STATE) {
+  await cp(manager.path(join("/var/lib/weft", name)), join(target, name), { recursive: true });
+}
+for (const path of RUNNING) await cp(manager.path(path), join(target, basename(path)));
+await rm(join(target, "keeper/keeper.log"));

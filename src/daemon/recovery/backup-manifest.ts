@@ -1,0 +1,72 @@
+/**
+ * The file in a backup that describes it: the number of objects, and a checksum of each other file. It lies in the
+ * store's directory, where Weft 0.2.0 ignores it. Backups of that version have none.
+ */
+import { createHash } from "node:crypto";
+import { createReadStream, existsSync, readdirSync, writeFileSync } from "node:fs";
+import { join, relative } from "node:path";
+import { pipeline } from "node:stream/promises";
+import { recordOf } from "../../base/data/decode.ts";
+import { type FileFormat, formatFields, readFormatted } from "../../base/disk/file-format.ts";
+import { readIfPresent } from "../../base/disk/files.ts";
+
+export const MANIFEST = "store/backup.json";
+const FORMAT: FileFormat = { current: 1, since: "0.3.0", migrations: [] };
+
+/** The number of objects by kind. Kinds without an object are left out. */
+export type Counts = Readonly<Record<string, number>>;
+
+export interface BackupManifest {
+  /** As in RFC 3339. */
+  readonly createdAt: string;
+  /** Whether most managers confirmed that no change was missing. */
+  readonly isCurrent: boolean;
+  readonly counts: Counts;
+}
+
+/** Completes the backup in `directory`. */
+export async function writeManifest(directory: string, manifest: BackupManifest): Promise<void> {
+  const content = { ...formatFields(FORMAT), ...manifest, sha256: await checksumsIn(directory) };
+  const text = `${JSON.stringify(content, undefined, 2)}\n`;
+  writeFileSync(join(directory, MANIFEST), text, { mode: 0o600 });
+}
+
+/** Throws if a file in `directory` is missing, added or changed. Undefined for a backup without a manifest. */
+export async function verifiedManifest(directory: string): Promise<BackupManifest | undefined> {
+  const found = await checksumsIn(directory);
+  const text = readIfPresent(join(directory, MANIFEST));
+  if (text === undefined) return undefined;
+  const { createdAt, isCurrent, counts, sha256 } = readFormatted(MANIFEST, text, FORMAT);
+  if (typeof createdAt !== "string" || typeof isCurrent !== "boolean") {
+    throw new Error(`${MANIFEST} is damaged`);
+  }
+  const expected = recordOf(sha256);
+  for (const name of Object.keys({ ...expected, ...found })) {
+    if (!existsSync(join(directory, name))) throw new Error(`${name} is missing`);
+    if (found[name] !== expected[name]) throw new Error(`${name} does not match its checksum`);
+  }
+  const numbers = Object.entries(recordOf(counts)).map(([kind, count]) => [kind, Number(count)]);
+  return { createdAt, isCurrent, counts: Object.fromEntries(numbers) as Counts };
+}
+
+/** SHA-256 by path. Throws for a link or a device, which would lead out of the directory. */
+async function checksumsIn(directory: string): Promise<Readonly<Record<string, string>>> {
+  const checksums: Record<string, string> = {};
+  const add = async (parent: string) => {
+    for (const entry of readdirSync(parent, { withFileTypes: true })) {
+      const path = join(parent, entry.name);
+      const name = relative(directory, path);
+      if (entry.isDirectory()) await add(path);
+      else if (!entry.isFile()) throw new Error(`${name} is not a regular file`);
+      else if (name !== MANIFEST) checksums[name] = await checksumOf(path);
+    }
+  };
+  await add(directory);
+  return checksums;
+}
+
+async function checksumOf(path: string): Promise<string> {
+  const hash = createHash("sha256");
+  await pipeline(createReadStream(path), hash);
+  return hash.digest("hex");
+}

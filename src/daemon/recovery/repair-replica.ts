@@ -1,0 +1,58 @@
+/**
+ * `weft repair` on one of several managers. Its etcd data is moved aside. At its next start, a manager without that data
+ * joins the others again and gets their state.
+ */
+import { copyFileSync, existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { ConflictError } from "../../base/errors.ts";
+import { etcdDirectory, type ManagerAddresses } from "../../manager/etcd/store-backend-file.ts";
+import { storeDirectory } from "../../manager/store/open-store.ts";
+import { managerAt } from "../../shared/certificates/client.ts";
+import { certificatesDirectory } from "../../shared/certificates/join.ts";
+import { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
+import { DEFAULT_MANAGER_PORT, parseHostPort } from "../host/addresses.ts";
+
+const ANSWER_MS_MAX = 5_000;
+/** The directory of the old data. It is outside the store's, which the daemon empties before it joins again. */
+export const REPLACED_STORE = "replaced-store";
+/** Files of the store that are needed to read etcd's data. */
+const COMPANIONS = ["keys.json", "engine.json"];
+
+/** Resolves with the directory of the old data. Throws unless the other managers are a quorum without this one. */
+export async function repairReplica(dataDir: string, managers: ManagerAddresses): Promise<string> {
+  const all = Object.keys(managers).length;
+  const answering = await countOthers(dataDir, managers);
+  if (answering <= all / 2) {
+    throw new ConflictError(
+      `this is one of several managers, and gets its state from the others. That needs more than half of all ${all} managers, ` +
+        `and ${answering} answer: start and unlock them. If there are too few for good, see "When most managers are lost" in MANAGERS.md`,
+    );
+  }
+  const storeDir = storeDirectory(dataDir);
+  const aside = join(dataDir, REPLACED_STORE);
+  if (!existsSync(etcdDirectory(storeDir))) return aside;
+  removeReplaced(dataDir);
+  mkdirSync(aside, { mode: 0o700 });
+  for (const name of COMPANIONS.filter((each) => existsSync(join(storeDir, each)))) {
+    copyFileSync(join(storeDir, name), join(aside, name));
+  }
+  renameSync(etcdDirectory(storeDir), etcdDirectory(aside));
+  return aside;
+}
+
+/** Removes the old data, which has secrets. Called when the node has the others' state, or needs none. */
+export function removeReplaced(dataDir: string): void {
+  rmSync(join(dataDir, REPLACED_STORE), { recursive: true, force: true });
+}
+
+/** The number of other managers that answer. */
+async function countOthers(dataDir: string, managers: ManagerAddresses): Promise<number> {
+  const certificates = NodeCertificates.loadLocked(certificatesDirectory(dataDir));
+  if (certificates === undefined) return 0;
+  const answers = Object.entries(managers).map(async ([nodeID, addr]) => {
+    if (nodeID === certificates.identity.nodeID) return false;
+    const server = parseHostPort(addr, DEFAULT_MANAGER_PORT);
+    return (await managerAt(server, certificates.material, ANSWER_MS_MAX))?.nodeID === nodeID;
+  });
+  return (await Promise.all(answers)).filter(Boolean).length;
+}

@@ -1,0 +1,103 @@
+/** Takes every trace of Weft off a host whose daemon does not run. */
+import { existsSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { systemClock } from "../../base/clock.ts";
+import { DAEMON_LOCK, lockNetworkNamespace } from "../../base/disk/lock.ts";
+import { messageOf, UnavailableError } from "../../base/errors.ts";
+import type { Logger } from "../../base/logger.ts";
+import { engineSocketOf } from "../../base/net/engine-socket.ts";
+import { removeTaskFiles, SECRETS_DIRECTORY } from "../../node/agent/tasks/task-files.ts";
+import { openDatapath } from "../../node/datapath/open-datapath.ts";
+import { HTTPKeeperClient } from "../../node/keeper/client.ts";
+import { keeperVersion } from "../../node/keeper/keeper-version.ts";
+import { ensureKeeper } from "../../node/keeper/launch.ts";
+import { KEEPER_SOCKET, PLUGIN_SOCKET } from "../../node/keeper/protocol.ts";
+import { answers } from "../../node/keeper/unix-listener.ts";
+import { DockerRuntime } from "../../node/runtime/docker/docker-runtime.ts";
+import { DockerSocket } from "../host/docker-socket.ts";
+import { REPLACED_STORE } from "./repair-replica.ts";
+
+export interface ResetOptions {
+  readonly dataDir: string;
+  /** Keeps the node's state, so that a daemon that starts later is back in its cluster. */
+  readonly keepsData: boolean;
+  /** Path of the Engine's unix socket. */
+  readonly engineSocket: string;
+  readonly apiSockets: readonly string[];
+  /** The command that runs `weft`, to start a keeper if none runs. */
+  readonly executable: readonly string[];
+  readonly log: Logger;
+  /** Called with one line for each step. */
+  readonly say: (text: string) => void;
+}
+
+/** Resolves with what could not be removed, in plain words; empty when nothing of Weft is left. */
+export async function resetHost(options: ResetOptions): Promise<readonly string[]> {
+  const { log, say } = options;
+  const lock = await lockNetworkNamespace(
+    DAEMON_LOCK,
+    "a weft daemon runs on this host: stop it first",
+  );
+  const failures: string[] = [];
+  const step = async (what: string, work: () => Promise<void>) => {
+    say(what);
+    try {
+      await work();
+    } catch (error) {
+      failures.push(`${what}: ${messageOf(error)}`);
+    }
+  };
+  // Containers and networks first: the Engine asks the keeper's plugin while it removes them.
+  await step("removing tasks' containers and Weft's networks", () => removeFromEngine(options));
+  await step("stopping the keeper", () => stopKeeper());
+  await step("removing links, routes and rules", async () => {
+    const kernel = await openDatapath({ log, clock: systemClock }, { isOffloading: false });
+    await kernel.datapath.reset();
+    await kernel.close();
+  });
+  const stateStep = options.keepsData ? "removing sockets" : `removing state in ${options.dataDir}`;
+  await step(stateStep, async () => {
+    for (const path of [KEEPER_SOCKET, PLUGIN_SOCKET, ...options.apiSockets]) {
+      rmSync(path, { force: true });
+    }
+    const socket = new DockerSocket({ path: options.engineSocket });
+    socket.release();
+    if (!options.keepsData) socket.choose("engine");
+    await removeTaskFiles(SECRETS_DIRECTORY);
+    rmSync("/run/weft", { recursive: true, force: true });
+    for (const entry of options.keepsData ? [] : STATE)
+      rmSync(join(options.dataDir, entry), { recursive: true, force: true });
+  });
+  lock.release();
+  return failures;
+}
+
+/** Weft's files below its data directory. The directory itself may be the user's. */
+const STATE = [
+  ...["store", "certificates", "agent", "keeper", "node.json", REPLACED_STORE, "backup.new"],
+  ...["daemon.lock", "daemon.lock-journal"],
+];
+
+/** With the keeper up, as each removal asks its plugin, and without an answer the Engine waits for long. */
+async function removeFromEngine(options: ResetOptions): Promise<void> {
+  const { engineSocket, dataDir, executable, log } = options;
+  // The file outlives an Engine that was killed.
+  if (!(await answers(engineSocketOf(engineSocket)))) {
+    if (!existsSync(join(dataDir, "node.json"))) return;
+    throw new UnavailableError(
+      "the Docker Engine does not run: start it and run 'weft reset --force' again for the containers and networks that it has of Weft's",
+    );
+  }
+  const runtime = new DockerRuntime({ clock: systemClock }, { socketPath: engineSocket });
+  const [containers, networks] = await Promise.all([runtime.list(), runtime.networks()]);
+  if (containers.length + networks.length === 0) return;
+  await ensureKeeper({ dataDir, version: keeperVersion(), executable, log });
+  await Promise.all(containers.map(({ containerID }) => runtime.remove(containerID)));
+  for (const name of networks) await runtime.removeNetwork(name);
+}
+
+async function stopKeeper(): Promise<void> {
+  // The file outlives a keeper that was killed.
+  if (!(await answers(KEEPER_SOCKET))) return;
+  await new HTTPKeeperClient({ socketPath: KEEPER_SOCKET }).stop();
+}

@@ -1,0 +1,68 @@
+/** `weft restore`: makes this host the only manager of the cluster in a backup. */
+import { existsSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import type { Clock } from "../../base/clock.ts";
+import { makePrivateDirectory } from "../../base/disk/files.ts";
+import { lockFile } from "../../base/disk/lock.ts";
+import { refuseUnreadable } from "../../base/disk/user-files.ts";
+import { ConflictError } from "../../base/errors.ts";
+import type { Logger } from "../../base/logger.ts";
+import { openStore } from "../../manager/store/open-store.ts";
+import { keepOnlyManager } from "../manager/manager-changes.ts";
+import { CONTENT } from "./backup-archive.ts";
+import { type CheckedBackup, unpackChecked } from "./backup-check.ts";
+import { backupDirectory } from "./backup-directory.ts";
+import { MANIFEST } from "./backup-manifest.ts";
+
+export interface RestoreInit {
+  readonly dataDir: string;
+  readonly file: string;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** The daemon must not run. The host's files change only after the backup has been verified. */
+export async function restoreBackup(init: RestoreInit): Promise<CheckedBackup> {
+  const { dataDir, file } = init;
+  refuseUnreadable(file);
+  const lock = lockFile(
+    join(dataDir, "daemon.lock"),
+    `a weft daemon uses ${dataDir}: stop it first`,
+  );
+  const unpacked = backupDirectory(dataDir);
+  try {
+    refuseMember(dataDir);
+    rmSync(unpacked, { recursive: true, force: true });
+    makePrivateDirectory(unpacked);
+    const backup = await unpackChecked(file, unpacked);
+    rmSync(join(unpacked, MANIFEST), { force: true });
+    // A locked manager does this when it is unlocked.
+    if (!backup.isLocked) await dropOtherManagers({ ...init, dataDir: unpacked }, backup);
+    for (const name of CONTENT) {
+      // A node that has left keeps a directory for certificates.
+      rmSync(join(dataDir, name), { recursive: true, force: true });
+      renameSync(join(unpacked, name), join(dataDir, name));
+    }
+    return backup;
+  } finally {
+    rmSync(unpacked, { recursive: true, force: true });
+    lock.release();
+  }
+}
+
+function refuseMember(dataDir: string): void {
+  const present = ["store", "node.json"].find((name) => existsSync(join(dataDir, name)));
+  if (present === undefined) return;
+  throw new ConflictError(
+    `this host is part of a cluster (${join(dataDir, present)} exists): run 'weft reset --force' first, which removes it`,
+  );
+}
+
+async function dropOtherManagers(init: RestoreInit, { state }: CheckedBackup): Promise<void> {
+  const store = await openStore(init);
+  try {
+    await store.update((tx) => keepOnlyManager(tx, state.nodeID));
+  } finally {
+    await store.close();
+  }
+}

@@ -1,0 +1,316 @@
+/**
+ * Deletes and lists conntrack entries through netlink, in process. The `conntrack` tool copies the whole table for each
+ * query, which took seconds with ten thousand connections on a busy host.
+ *
+ * A filtered list or deletion makes the kernel walk its table, which all network namespaces share. That takes 20 ms and
+ * more, even for an empty namespace. So the number of flows decides:
+ *
+ * - none: there is no query.
+ * - few: one list, and deletions by entry.
+ * - many: one filtered deletion for each address.
+ */
+
+import { SystemError } from "../../base/errors.ts";
+import { byFamily } from "../../base/net/ip-address.ts";
+import { Serial } from "../../base/serial.ts";
+import { allTo, type Forget } from "../../node/datapath/conntrack/forget.ts";
+import type { MeshProtocol } from "../../shared/mesh/mesh.ts";
+import { answerTo, errnosOf } from "../netlink/answers.ts";
+import { NETLINK_NETFILTER, openNetlinkSocket } from "../netlink/netlink-socket.ts";
+import { sendRawPackets } from "../packets/raw-packet.ts";
+import { abortOf } from "../packets/sctp-packet.ts";
+import { type Libc, libc } from "../system/libc.ts";
+import type { Within } from "../system/netns.ts";
+import { AF_INET6, MSG_DONTWAIT } from "../system/sockets.ts";
+import type { Conntrack } from "./conntrack.ts";
+import { IPS_DST_NAT } from "./ctnetlink.ts";
+import {
+  AF_UNSPEC,
+  candidatesMessage,
+  countMessage,
+  deletionMessage,
+  filteredListMessage,
+  flowDeletionMessage,
+  isByAddress6,
+  isByOwnPort,
+  listAllMessage6,
+  listLedMessage,
+  listMessage,
+  matcherOf,
+} from "./ctnetlink-messages.ts";
+import {
+  type DecodeFlow,
+  type Flow,
+  flowCountIn,
+  type ListedFlow,
+  listedFlow,
+  listPartOf,
+  openFlowOf,
+} from "./listed-flows.ts";
+import { questionOf } from "./question.ts";
+
+/** The kernel fills a buffer up to this size. */
+const LIST_BYTES = 32_768;
+/**
+ * At most this many clients are woken: each gets a packet (question.ts) whose answer is reset. Further clients find out
+ * when they send data.
+ */
+const WAKE_MAX = 10_000;
+/**
+ * Deletions sent in one call. All answers must fit into the socket's buffer. Each call yields the processor, and on a
+ * busy host it takes long to get it back.
+ */
+const DELETIONS_MAX = 32;
+const FLOWS_A_WALK = 4_000;
+const ENOENT = 2;
+
+/** Whether the kernel can delete by a filter (Linux 6.3 and newer). Undefined until the first deletion. */
+let isFiltering: boolean | undefined;
+/** Matches no flow. */
+const NOTHING: Forget = { kind: "half-open-to", address: "0.0.0.0" };
+
+/**
+ * Throws if the library or the kernel does not support it. `within` selects another network namespace. `flowsAWalk`:
+ * how many flows can be copied in the time of one walk over the table.
+ */
+export async function openConntrackSocket(
+  within: Within = (work) => work(),
+  flowsAWalk = FLOWS_A_WALK,
+): Promise<Conntrack> {
+  const library = libc();
+  const fd = within(() => openNetlinkSocket(library, NETLINK_NETFILTER));
+  const conntrack = new ConntrackSocket(library, fd, within, flowsAWalk);
+  try {
+    await conntrack.tryOut();
+  } catch (error) {
+    await conntrack.close();
+    throw error;
+  }
+  return conntrack;
+}
+
+class ConntrackSocket implements Conntrack {
+  readonly #libc: Libc;
+  readonly #fd: number;
+  readonly #within: Within;
+  readonly #flowsAWalk: number;
+  #sequence = 0;
+  /** One request at a time, so that the next answers belong to it. */
+  readonly #requests = new Serial();
+
+  constructor(library: Libc, fd: number, within: Within, flowsAWalk: number) {
+    this.#libc = library;
+    this.#fd = fd;
+    this.#within = within;
+    this.#flowsAWalk = flowsAWalk;
+  }
+
+  /** Throws if the kernel does not answer. */
+  async tryOut(): Promise<void> {
+    await this.#requests.run(() => this.#count());
+  }
+
+  async forget(forget: readonly Forget[]): Promise<void> {
+    if (forget.length === 0) return;
+    await this.#requests.run(async () => {
+      const count = await this.#count();
+      if (count > 0) await this.#forgetAll(forget, count);
+    });
+  }
+
+  async release(addresses: readonly string[]): Promise<number> {
+    if (addresses.length === 0) return 0;
+    const open = await this.#requests.run(async () => {
+      const forget = allTo(addresses);
+      const count = await this.#count();
+      if (count <= this.#flowsAWalk * forget.length) {
+        return count > 0 ? await this.#releaseListed(forget) : [];
+      }
+      const flows = await this.#flowsTo("tcp", addresses, WAKE_MAX, count);
+      const associations = await this.#flowsTo("sctp", addresses, WAKE_MAX, count);
+      this.#abort(associations);
+      await this.#forgetAll(forget, count);
+      return [...flows, ...associations];
+    });
+    // If the kernel refuses a packet, that client is not woken.
+    const connections = open.filter(({ tag }) => tag === undefined);
+    sendRawPackets(this.#libc, connections.map(questionOf), this.#within);
+    return open.length;
+  }
+
+  async flows(addresses: readonly string[], max: number): Promise<readonly Flow[]> {
+    if (addresses.length === 0) return [];
+    return await this.#requests.run(async () =>
+      this.#flowsTo("udp", addresses, max, await this.#count()),
+    );
+  }
+
+  async close(): Promise<void> {
+    await this.#requests.idle();
+    this.#libc.close(this.#fd);
+  }
+
+  /**
+   * Ends SCTP associations in the name of their task, while conntrack still translates the addresses. Without an entry,
+   * the packet would begin a flow of its own, to which the client's next packets would belong.
+   */
+  #abort(associations: readonly Flow[]): void {
+    const packets = associations.flatMap(({ task, replyTo, tag }) =>
+      tag === undefined ? [] : [abortOf(task, replyTo, tag)],
+    );
+    sendRawPackets(this.#libc, packets, this.#within);
+  }
+
+  /** `count`: number of flows in the namespace. */
+  async #flowsTo(
+    protocol: MeshProtocol,
+    addresses: readonly string[],
+    max: number,
+    count: number,
+  ): Promise<readonly Flow[]> {
+    const wanted = new Set(addresses);
+    const flows: Flow[] = [];
+    const decode = openFlowOf(protocol);
+    const each = listsOf(protocol, addresses);
+    const isFew = each.length > 1 && count <= this.#flowsAWalk * each.length;
+    for (const listOf of count === 0 ? [] : isFew ? [listLedMessage] : each) {
+      for await (const part of this.#parts(listOf(this.#nextSequence()), decode)) {
+        // The whole list is read. Otherwise the next answer would belong to it.
+        if (flows.length < max) flows.push(...part.filter(({ task }) => wanted.has(task.address)));
+      }
+    }
+    return flows.slice(0, max);
+  }
+
+  /** Deletes and returns flows from the same list. Their clients have to be woken. */
+  async #releaseListed(forget: readonly Forget[]): Promise<readonly Flow[]> {
+    const isForgotten = matcherOf(forget);
+    const decoders = [openFlowOf("tcp"), openFlowOf("sctp")];
+    const decode: DecodeFlow<{ readonly listed: ListedFlow; readonly open: readonly Flow[] }> = (
+      bytes,
+      flow,
+    ) =>
+      listedFlow(bytes, flow).map((listed) => ({
+        listed,
+        open: decoders.flatMap((openFlow) => openFlow(bytes, flow)),
+      }));
+    const list = candidatesMessage(forget, AF_UNSPEC, this.#nextSequence());
+    const left: ListedFlow[] = [];
+    const open: Flow[] = [];
+    for await (const part of this.#parts(list, decode)) {
+      for (const { listed, open: flows } of part.filter(({ listed }) => isForgotten(listed))) {
+        left.push(listed);
+        // If another node forwarded the flow, that node wakes its client.
+        if ((listed.status & IPS_DST_NAT) !== 0 && open.length < WAKE_MAX) open.push(...flows);
+      }
+    }
+    this.#abort(open);
+    // A flow may have ended since the list.
+    await this.#delete(left, flowDeletionMessage, [ENOENT]);
+    return open;
+  }
+
+  /** The number of flows in the namespace, of any protocol. */
+  async #count(): Promise<number> {
+    const sequence = this.#nextSequence();
+    // The kernel has one lock for conntrack queries, and a walk over the table holds it for long.
+    await this.#send(countMessage(sequence));
+    return answerTo(this.#libc, this.#fd, (answer) => flowCountIn(answer, sequence));
+  }
+
+  /** The answers to a list with the last sequence number. */
+  async *#parts<T>(list: Buffer, decode: DecodeFlow<T>): AsyncGenerator<readonly T[]> {
+    await this.#send(list);
+    for (;;) {
+      const answer = Buffer.alloc(LIST_BYTES);
+      // Each call makes the kernel walk on through its table, so it runs outside the event loop.
+      const length = await this.#libc.recvAside(this.#fd, answer, MSG_DONTWAIT);
+      if (length < 0) throw new SystemError("conntrack does not list its flows to the end");
+      const part = listPartOf(answer.subarray(0, length), this.#sequence, decode);
+      yield part.flows;
+      if (part.isLast) return;
+    }
+  }
+
+  #nextSequence(): number {
+    this.#sequence += 1;
+    return this.#sequence;
+  }
+
+  async #send(messages: Buffer): Promise<void> {
+    // The kernel deletes within this call, so it runs outside the event loop.
+    const sent = await this.#libc.sendAside(this.#fd, messages, 0);
+    if (sent !== messages.length)
+      throw new SystemError("the kernel did not accept all netlink messages");
+  }
+
+  async #forgetAll(forget: readonly Forget[], count: number): Promise<void> {
+    const listed = forget.filter(isByAddress6);
+    const walks = forget.length - listed.length + (listed.length > 0 ? 1 : 0);
+    const isFew = count <= this.#flowsAWalk * walks;
+    const candidates = (of: readonly Forget[], family: typeof AF_INET6 | typeof AF_UNSPEC) =>
+      this.#deleteListed(of, (sequence) => candidatesMessage(of, family, sequence));
+    if (isFew || !(await this.#filters())) return await candidates(forget, AF_UNSPEC);
+    // The kernel's filter cannot tell packets to this host from forwarded ones.
+    const unforwarded = forget.filter(({ kind }) => isByOwnPort(kind));
+    const filtered = forget.filter((one) => !isByAddress6(one) && !unforwarded.includes(one));
+    await this.#delete(filtered, deletionMessage, []);
+    for (const one of unforwarded) {
+      await this.#deleteListed([one], (sequence) => filteredListMessage(one, sequence));
+    }
+    if (listed.length > 0) await candidates(listed, AF_INET6);
+  }
+
+  /** Tested once by a deletion that matches nothing. */
+  async #filters(): Promise<boolean> {
+    isFiltering ??= await this.#delete([NOTHING], deletionMessage, []).then(
+      () => true,
+      () => false,
+    );
+    return isFiltering;
+  }
+
+  async #deleteListed(forget: readonly Forget[], listOf: ListOf): Promise<void> {
+    const isForgotten = matcherOf(forget);
+    const list = listOf(this.#nextSequence());
+    const flows: ListedFlow[] = [];
+    for await (const part of this.#parts(list, listedFlow)) flows.push(...part.filter(isForgotten));
+    // A flow may have ended since the list.
+    await this.#delete(flows, flowDeletionMessage, [ENOENT]);
+  }
+
+  /** Sends many messages in one call. The kernel answers each. */
+  async #delete<T>(
+    all: readonly T[],
+    messageOf: (one: T, sequence: number) => Buffer,
+    expected: readonly number[],
+  ): Promise<void> {
+    for (let done = 0; done < all.length; done += DELETIONS_MAX) {
+      const part = all.slice(done, done + DELETIONS_MAX);
+      const sequences = part.map(() => this.#nextSequence());
+      const messages = part.map((one, index) => messageOf(one, sequences[index] ?? 0));
+      await this.#send(Buffer.concat(messages));
+      const errnos = errnosOf(this.#libc, this.#fd, sequences);
+      const errno = errnos.find((each) => each !== 0 && !expected.includes(each));
+      if (errno !== undefined)
+        throw new SystemError(`conntrack entries cannot be deleted: errno ${errno}`);
+    }
+  }
+}
+
+type ListOf = (sequence: number) => Buffer;
+
+/**
+ * Lists that contain all flows to these addresses: one for each IPv4 address, and one for all IPv6 flows, because the
+ * kernel cannot filter those.
+ */
+function listsOf(protocol: MeshProtocol, addresses: readonly string[]): readonly ListOf[] {
+  const { ipv4, ipv6 } = byFamily(addresses);
+  const lists = ipv4.map(
+    (address): ListOf =>
+      (sequence) =>
+        listMessage(protocol, address, sequence),
+  );
+  const all6: ListOf = (sequence) => listAllMessage6(protocol, sequence);
+  return ipv6.length > 0 ? [...lists, all6] : lists;
+}

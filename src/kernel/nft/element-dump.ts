@@ -1,0 +1,215 @@
+/**
+ * Decodes the elements of Weft's large sets as the kernel lists them (linux/netfilter/nf_tables.h). libnftables needs
+ * twenty times the work and memory for them. They stay in the kernel's form, and become text on use.
+ */
+import { addressOfBytes } from "../../base/net/ip-address.ts";
+import { aligned, find, messagesIn, readU32, type Span } from "../netlink/message.ts";
+import { choiceOf, FIRST_CHOICE } from "./balance.ts";
+import { dumpSet, dumpSetAtOnce } from "./set-dump.ts";
+
+const NFTA_SET_ELEM_LIST_ELEMENTS = 3;
+const NFTA_LIST_ELEM = 1;
+const NFTA_SET_ELEM_KEY = 1;
+const NFTA_SET_ELEM_DATA = 2;
+const NFTA_SET_ELEM_KEY_END = 10;
+const NFTA_DATA_VALUE = 1;
+const NFTA_DATA_VERDICT = 2;
+const NFTA_VERDICT_CHAIN = 2;
+/** struct nfgenmsg. */
+const GENERIC_BYTES = 4;
+
+const PROTOCOLS: Readonly<Record<number, string>> = { 6: "tcp", 17: "udp", 132: "sctp" };
+
+/** How the kernel has a part of a key or value. Each part begins at a multiple of four bytes. */
+interface Part {
+  readonly bytes: number;
+  readonly text: (bytes: Buffer, at: number) => string;
+}
+
+const protocol: Part = {
+  bytes: 1,
+  text: (bytes, at) => PROTOCOLS[bytes[at] ?? 0] ?? `${bytes[at]}`,
+};
+const port: Part = { bytes: 2, text: (bytes, at) => `${bytes.readUInt16BE(at)}` };
+const choice: Part = { bytes: 4, text: (bytes, at) => choiceOf(readU32(bytes, at) - FIRST_CHOICE) };
+const ipv4: Part = {
+  bytes: 4,
+  text: (bytes, at) => `${bytes[at]}.${bytes[at + 1]}.${bytes[at + 2]}.${bytes[at + 3]}`,
+};
+const ipv6: Part = {
+  bytes: 16,
+  text: (bytes, at) => addressOfBytes(bytes.subarray(at, at + 16)) ?? "",
+};
+
+interface Layout {
+  readonly key: readonly Part[];
+  /** A chain's name when absent. */
+  readonly value?: readonly Part[];
+}
+
+const PORTS: Layout = { key: [protocol, port] };
+/** The sets that may be large, and most others, by name. */
+const LAYOUTS: Readonly<Record<string, Layout>> = {
+  held: PORTS,
+  awaited: PORTS,
+  restricted: PORTS,
+  bound: PORTS,
+  answered: PORTS,
+  peers: { key: [ipv4] },
+  peers6: { key: [ipv6] },
+  own_hosts: { key: [ipv4, ipv4] },
+  own_hosts6: { key: [ipv6, ipv6] },
+  draining: { key: [ipv4] },
+  draining6: { key: [ipv6] },
+  allowed6: { key: [protocol, port, ipv6] },
+  bound_to6: { key: [protocol, port, ipv6] },
+  services: PORTS,
+  services6: PORTS,
+  hairpin: { key: [ipv4, ipv4] },
+  hairpin6: { key: [ipv6, ipv6] },
+  tcp_choices: { key: [port, choice], value: [ipv4, port] },
+  udp_choices: { key: [port, choice], value: [ipv4, port] },
+  sctp_targets: { key: [ipv4, port] },
+  sctp_targets6: { key: [ipv6, port] },
+  sctp_choices: { key: [port, choice], value: [ipv4, port] },
+  tcp_choices6: { key: [port, choice], value: [ipv6, port] },
+  udp_choices6: { key: [port, choice], value: [ipv6, port] },
+  sctp_choices6: { key: [port, choice], value: [ipv6, port] },
+};
+
+/** Values by key, in the spelling of `decode.ts`. */
+export class DumpedElements implements ReadonlyMap<string, string> {
+  readonly #layout: Layout;
+  readonly #read: () => readonly Buffer[];
+  #answers: readonly Buffer[] | undefined;
+  #size: number | undefined;
+  #map: ReadonlyMap<string, string> | undefined;
+
+  /** `read` returns the kernel's answers. It is called at the first use. */
+  constructor(layout: Layout, read: () => readonly Buffer[]) {
+    this.#layout = layout;
+    this.#read = read;
+  }
+
+  get size(): number {
+    return (this.#size ??= this.#parts.reduce((sum, part) => sum + countOf(part), 0));
+  }
+
+  /** The kernel's answers without the parts that differ each time. */
+  *bodies(): Generator<Buffer> {
+    for (const part of this.#parts) {
+      for (const { isLast, body } of messagesIn(part))
+        if (!isLast) yield part.subarray(body.at + GENERIC_BYTES, body.end);
+    }
+  }
+
+  /** Keeps nothing in memory. */
+  *entries(): MapIterator<[string, string]> {
+    for (const part of this.#parts) {
+      for (const element of elementsIn(part)) yield decodeElement(part, element, this.#layout);
+    }
+  }
+
+  *keys(): MapIterator<string> {
+    for (const [key] of this.entries()) yield key;
+  }
+
+  *values(): MapIterator<string> {
+    for (const [, value] of this.entries()) yield value;
+  }
+
+  get(key: string): string | undefined {
+    return this.#all.get(key);
+  }
+
+  has(key: string): boolean {
+    return this.#all.has(key);
+  }
+
+  forEach(call: (value: string, key: string, map: ReadonlyMap<string, string>) => void): void {
+    for (const [key, value] of this.entries()) call(value, key, this);
+  }
+
+  [Symbol.iterator](): MapIterator<[string, string]> {
+    return this.entries();
+  }
+
+  get #parts(): readonly Buffer[] {
+    return (this.#answers ??= this.#read());
+  }
+
+  get #all(): ReadonlyMap<string, string> {
+    return (this.#map ??= new Map(this.entries()));
+  }
+}
+
+/** Whether this module can read the set. */
+export function isDumped(set: string): boolean {
+  return LAYOUTS[set] !== undefined;
+}
+
+/** The elements of a set in the table of this name and the family inet. Throws if the kernel does not list them. */
+export async function dumpElements(table: string, set: string): Promise<DumpedElements> {
+  const parts = await dumpSet(table, set);
+  return new DumpedElements(LAYOUTS[set] ?? PORTS, () => parts);
+}
+
+/** The same, but the kernel is asked only when the elements are used. That blocks the process. */
+export function deferredElements(table: string, set: string): DumpedElements {
+  return new DumpedElements(LAYOUTS[set] ?? PORTS, () => dumpSetAtOnce(table, set));
+}
+
+function countOf(part: Buffer): number {
+  let count = 0;
+  for (const _element of elementsIn(part)) count += 1;
+  return count;
+}
+
+function* elementsIn(part: Buffer): Generator<Span> {
+  for (const { isLast, body } of messagesIn(part)) {
+    if (isLast) return;
+    const attributes = { at: body.at + GENERIC_BYTES, end: body.end };
+    const list = find(part, attributes, NFTA_SET_ELEM_LIST_ELEMENTS);
+    for (let left = list; left !== undefined; ) {
+      const element = find(part, left, NFTA_LIST_ELEM);
+      if (element === undefined) break;
+      yield element;
+      left = { at: aligned(element.end), end: left.end };
+    }
+  }
+}
+
+function decodeElement(part: Buffer, element: Span, { key, value }: Layout): [string, string] {
+  const data = find(part, element, NFTA_SET_ELEM_DATA);
+  const [first, last] = [NFTA_SET_ELEM_KEY, NFTA_SET_ELEM_KEY_END].map((type) =>
+    find(part, find(part, element, type), NFTA_DATA_VALUE),
+  );
+  const keyText = textOf(part, first, key) + prefixLengthOf(part, first, last);
+  if (data === undefined) return [keyText, ""];
+  if (value !== undefined) return [keyText, textOf(part, find(part, data, NFTA_DATA_VALUE), value)];
+  const chain = find(part, find(part, data, NFTA_DATA_VERDICT), NFTA_VERDICT_CHAIN);
+  return [
+    keyText,
+    chain === undefined ? "" : `goto ${part.toString("latin1", chain.at, chain.end - 1)}`,
+  ];
+}
+
+/** As "/48" for a key that ends with an IPv6 network. Empty for a single value. */
+function prefixLengthOf(part: Buffer, first: Span | undefined, last: Span | undefined): string {
+  if (first === undefined || last === undefined) return "";
+  let hostBits = 0;
+  for (let back = 1; back <= ipv6.bytes; back++)
+    hostBits += 32 - Math.clz32(part.readUInt8(first.end - back) ^ part.readUInt8(last.end - back));
+  return hostBits === 0 ? "" : `/${ipv6.bytes * 8 - hostBits}`;
+}
+
+function textOf(part: Buffer, span: Span | undefined, parts: readonly Part[]): string {
+  let at = span?.at ?? 0;
+  let text = "";
+  for (const one of parts) {
+    if (text !== "") text += " . ";
+    text += one.text(part, at);
+    at = aligned(at + one.bytes);
+  }
+  return text;
+}

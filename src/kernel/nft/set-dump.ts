@@ -1,0 +1,85 @@
+/**
+ * Asks the kernel for the elements of a set in a table of the family inet (linux/netfilter/nf_tables.h). For each part of
+ * its answer, the kernel walks the set from the start. So the time grows with the square of the set's size.
+ */
+
+import { attribute, messagesIn, NLM_F_DUMP, request } from "../netlink/message.ts";
+import { NETLINK_NETFILTER, openNetlinkSocket } from "../netlink/netlink-socket.ts";
+import { CallError, libc } from "../system/libc.ts";
+
+const NFNL_SUBSYS_NFTABLES = 10;
+const NFT_MSG_GETSETELEM = 13;
+const NFTA_SET_ELEM_LIST_TABLE = 1;
+const NFTA_SET_ELEM_LIST_SET = 2;
+const NFPROTO_INET = 1;
+const LIST_BYTES = 65_536;
+/** Other programs may change rules during a list. */
+const ATTEMPTS_MAX = 5;
+
+interface Call {
+  readonly name: "send" | "recv";
+  readonly fd: number;
+  readonly bytes: Buffer;
+}
+
+/** Yields the system calls, and takes their results. */
+type Calls<Result> = Generator<Call, Result, number>;
+
+/** The parts of the kernel's answer. The system calls run on other threads. */
+export async function dumpSet(table: string, set: string): Promise<readonly Buffer[]> {
+  const calls = dumpWhole(table, set);
+  for (let step = calls.next(); ; ) {
+    if (step.done === true) return step.value;
+    const { name, fd, bytes } = step.value;
+    step = calls.next(await libc()[`${name}Aside`](fd, bytes, 0));
+  }
+}
+
+/** The same on this thread. */
+export function dumpSetAtOnce(table: string, set: string): readonly Buffer[] {
+  const calls = dumpWhole(table, set);
+  for (let step = calls.next(); ; ) {
+    if (step.done === true) return step.value;
+    const { name, fd, bytes } = step.value;
+    step = calls.next(libc()[name](fd, bytes, 0));
+  }
+}
+
+function* dumpWhole(table: string, set: string): Calls<readonly Buffer[]> {
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    const parts = yield* dumpOnce(table, set);
+    if (parts !== undefined) return parts;
+  }
+  throw new CallError(`set ${set} changes while it is read`, 0);
+}
+
+/** Undefined if the set was changed meanwhile. */
+function* dumpOnce(table: string, set: string): Calls<readonly Buffer[] | undefined> {
+  const fd = openNetlinkSocket(libc(), NETLINK_NETFILTER);
+  try {
+    const sent = yield { name: "send", fd, bytes: questionFor(table, set) };
+    if (sent < 0) throw new CallError(`cannot ask for set ${set}`, sent);
+    const parts: Buffer[] = [];
+    const bytes = Buffer.allocUnsafeSlow(LIST_BYTES);
+    for (;;) {
+      const length = yield { name: "recv", fd, bytes };
+      if (length < 0) throw new CallError(`cannot list set ${set}`, length);
+      const part = Buffer.from(bytes.subarray(0, length));
+      const messages = [...messagesIn(part)];
+      if (messages.some(({ isInterrupted }) => isInterrupted)) return undefined;
+      parts.push(part);
+      if (messages.some(({ isLast }) => isLast)) return parts;
+    }
+  } finally {
+    libc().close(fd);
+  }
+}
+
+function questionFor(table: string, set: string): Buffer {
+  const text = (kind: number, value: string) => attribute(kind, Buffer.from(`${value}\0`));
+  return request((NFNL_SUBSYS_NFTABLES << 8) | NFT_MSG_GETSETELEM, NLM_F_DUMP, 1, [
+    Buffer.from([NFPROTO_INET, 0, 0, 0]),
+    text(NFTA_SET_ELEM_LIST_TABLE, table),
+    text(NFTA_SET_ELEM_LIST_SET, set),
+  ]);
+}

@@ -1,0 +1,52 @@
+/**
+ * Routes a task's reply through the node that forwarded the request. Each other node has a routing table with a default
+ * route to it, and a routing rule selects that table by the reply's mark.
+ */
+import { isOfIPv6 } from "../../base/net/ip-address.ts";
+import { type MarkLayout, replyMark } from "../../node/datapath/desired/rules/mark.ts";
+import { LINK, ROUTE_PROTOCOL } from "../../shared/mesh/kernel-names.ts";
+import { NODE_INDEX_MAX } from "../../shared/mesh/mesh.ts";
+import { type JsonObject, numberOf, stringOf } from "../system/tool-json.ts";
+import type { Route, RoutingRule } from "./ip-state.ts";
+
+/**
+ * Before the main table and the rules of other programs. Version 0.2.0 has its rule at 1000, so these rules apply as
+ * soon as an upgrade adds them.
+ */
+export const REPLY_RULE_PRIORITY = 999;
+/** The protocol "kernel". systemd-networkd deletes foreign routing rules of all other protocols. */
+export const REPLY_RULE_PROTOCOL = 2;
+/** A node's table has this number plus the node's index. */
+const TABLE_BASE = 93_380_000;
+
+/** `nextHop`: the node's address in the mesh, IPv4 or IPv6. */
+export function replyRoute(nodeIndex: number, nextHop: string): Route {
+  const destination = isOfIPv6(nextHop) ? "::/0" : "default";
+  return { table: tableOf(nodeIndex), destination, device: LINK, via: nextHop };
+}
+
+/** `subnet`: the addresses of tasks. Other programs may use the same bits of the mark for other packets. */
+export function replyRule(nodeIndex: number, subnet: string, mark: MarkLayout): RoutingRule {
+  return {
+    priority: REPLY_RULE_PRIORITY,
+    from: subnet,
+    mark: replyMark(mark, nodeIndex),
+    mask: mark.mask,
+    table: tableOf(nodeIndex),
+  };
+}
+
+/** Whether a routing rule of the host's listing is Weft's. The rule of version 0.2.0 has the protocol of Weft's routes. */
+export function isOwnRule(rule: JsonObject): boolean {
+  if (stringOf(rule, "protocol") === `${ROUTE_PROTOCOL}`) return true;
+  const nodeIndex = Number(stringOf(rule, "table")) - TABLE_BASE;
+  const isOfNode = nodeIndex > 0 && nodeIndex <= NODE_INDEX_MAX;
+  return isOfNode && numberOf(rule, "priority") === REPLY_RULE_PRIORITY;
+}
+
+/** Matches the tables in the output of `ip`. */
+export const REPLY_TABLES = /\b(?:lookup|table) 933[89]\d{4}\b/;
+
+function tableOf(nodeIndex: number): string {
+  return `${TABLE_BASE + nodeIndex}`;
+}

@@ -1,0 +1,54 @@
+/** Plans the numbers and ingress addresses of nodes. */
+import { isWithin, withoutPrefixLength } from "../../base/net/ip-address.ts";
+import type { Node } from "../../shared/cluster/objects.ts";
+import { NODE_INDEX_MAX } from "../../shared/mesh/mesh.ts";
+import { findIngressNetwork } from "../store/queries/finders.ts";
+import type { Snapshot } from "../store/store.ts";
+import type { NetworkPools } from "./network-pools.ts";
+import type { Problems } from "./problems.ts";
+import type { Usage } from "./usage.ts";
+
+export function planNodes(
+  snapshot: Snapshot,
+  pools: NetworkPools,
+  usage: Usage,
+  problems: Problems,
+): readonly Node[] {
+  if (!usage.hasOpenNodes) return [];
+  const network = findIngressNetwork(snapshot);
+  const nodes = snapshot.list("node");
+  const subnets = network?.ipam.config.map(({ subnet }) => subnet) ?? [];
+  const isCurrent = ({ index, ingressAddress }: Node) =>
+    index !== undefined &&
+    ingressAddress !== undefined &&
+    (network === undefined || subnets.some((subnet) => isWithin(ingressAddress, subnet)));
+  usage.hasOpenNodes = !nodes.every(isCurrent);
+  if (!usage.hasOpenNodes) return [];
+  const ingress = network && pools.of(network);
+  const taken = new Set(nodes.map(({ index }) => index));
+  let next = 1;
+  const changed: Node[] = [];
+  for (const node of nodes) {
+    let { index } = node;
+    if (index === undefined) {
+      while (taken.has(next)) next++;
+      // Conntrack zones and packet marks have no more numbers.
+      if (next <= NODE_INDEX_MAX) index = next++;
+      else problems.add(`node ${node.id}`, `all of the ${NODE_INDEX_MAX} node numbers are in use`);
+    }
+    const old = node.ingressAddress;
+    // The ingress network may have been replaced by one with another subnet.
+    const isStill = old !== undefined && (ingress === undefined || ingress.holds(old));
+    const ingressAddress = isStill ? old : ingress?.take()?.map(withoutPrefixLength)[0];
+    if (ingressAddress === undefined && ingress !== undefined) {
+      problems.add(`node ${node.id}`, ingress.exhausted);
+    }
+    if (index === node.index && ingressAddress === node.ingressAddress) continue;
+    changed.push({
+      ...node,
+      ...(index === undefined ? {} : { index }),
+      ...(ingressAddress === undefined ? {} : { ingressAddress }),
+    });
+  }
+  return changed;
+}

@@ -1,0 +1,302 @@
+/**
+ * The used addresses and ports, and the objects that wait for some. This record is kept from pass to pass, so that a pass
+ * reads only the objects that have changed.
+ */
+import { messageOf } from "../../base/errors.ts";
+import { atOnce, type InParts } from "../../base/in-parts.ts";
+import { isOfIPv6 } from "../../base/net/ip-address.ts";
+import { addressNumber } from "../../shared/cluster/cidr.ts";
+import {
+  type Attachment,
+  isTerminal,
+  type Node,
+  type PortConfig,
+  type Service,
+  type Task,
+} from "../../shared/cluster/objects.ts";
+import { networkConfigsOf } from "../../shared/cluster/service-networks.ts";
+import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import type { Difference } from "../store/persistent-map.ts";
+import { findIngressNetwork } from "../store/queries/finders.ts";
+import type { KeptSnapshot, Kind, ObjectsByKind, Snapshot } from "../store/store.ts";
+
+/** Objects that `followInParts` reads before other work may run. */
+const OBJECTS_PER_PART = 2_000;
+
+/** The used IPv4 addresses of a network, as numbers, with the number of their users. */
+export type UsedAddresses = ReadonlyMap<number, number>;
+
+export interface Refusal {
+  readonly reason: string;
+  /** With the service's name. */
+  readonly problem: string;
+}
+
+interface Uses {
+  readonly addresses?: readonly (readonly [networkID: string, address: number])[];
+  /** Ports in ingress mode that the service has. */
+  readonly ports?: readonly string[];
+  /** Ports that must not be chosen for a service without a requested port. */
+  readonly avoided?: readonly string[];
+}
+
+export class Usage {
+  readonly #addresses = new Map<string, Map<number, number>>();
+  readonly #holders = new Map<string, Service>();
+  readonly #avoided = new Map<string, number>();
+  /** The errors of objects that cannot be read, by ID. Such an object counts as using nothing. */
+  readonly #unreadable = new Map<string, string>();
+  /** Services whose endpoint may not match their spec, and whether the service itself has changed. */
+  readonly openServices = new Map<string, boolean>();
+  /** Services without an endpoint, with the reason. They are examined again when something is released. */
+  readonly refusedServices = new Map<string, Refusal>();
+  /** New tasks that were not refused yet, oldest first. */
+  readonly newTasks = new Set<string>();
+  readonly waitingTasks = new Set<string>();
+  /** Waiting tasks that were not examined since something was released. */
+  waitingLeft = 0;
+  /** Whether a node may lack its number or address. */
+  hasOpenNodes = true;
+  #seen: KeptSnapshot | undefined;
+  #ingressID: string | undefined;
+
+  /** Applies what has changed since the last call. The first one reads everything, which takes long in a large cluster. */
+  follow(snapshot: Snapshot): void {
+    atOnce(this.followInParts(snapshot));
+  }
+
+  *followInParts(snapshot: Snapshot): InParts<void> {
+    const ingressID = findIngressNetwork(snapshot)?.id;
+    if (ingressID !== this.#ingressID) this.#clear();
+    this.#ingressID = ingressID;
+    const now = snapshot.kept();
+    const hasReleased = [
+      this.#followNetworks(now),
+      yield* this.#each("node", now, (node) => usesOfNode(node, ingressID)),
+      yield* this.#followServices(now),
+      yield* this.#each("attachment", now, usesOfAttachment),
+      yield* this.#followTasks(now),
+      changesOf("secret", now, this.#seen).length > 0,
+      changesOf("config", now, this.#seen).length > 0,
+    ].includes(true);
+    if (hasReleased) {
+      this.waitingLeft = this.waitingTasks.size;
+      for (const id of this.refusedServices.keys()) this.#open(id);
+    }
+    this.#seen = now;
+  }
+
+  addressesIn(networkID: string): UsedAddresses {
+    return this.#addresses.get(networkID) ?? new Map();
+  }
+
+  holderOf(port: string): Service | undefined {
+    return this.#holders.get(port);
+  }
+
+  isAvoided(port: string): boolean {
+    return this.#avoided.has(port);
+  }
+
+  /** Objects that cannot be read, and services without an endpoint. */
+  get problems(): readonly string[] {
+    const refused = [...this.refusedServices].filter(([id]) => !this.openServices.has(id));
+    return [...this.#unreadable.values(), ...refused.map(([, { problem }]) => problem)];
+  }
+
+  #clear(): void {
+    const maps = [this.#addresses, this.#holders, this.#avoided, this.#unreadable];
+    const sets = [this.openServices, this.refusedServices, this.newTasks, this.waitingTasks];
+    for (const part of [...maps, ...sets]) part.clear();
+    this.#seen = undefined;
+  }
+
+  #open(serviceID: string): void {
+    if (!this.openServices.has(serviceID)) this.openServices.set(serviceID, false);
+  }
+
+  #followNetworks(now: KeptSnapshot): boolean {
+    const changed = changesOf("network", now, this.#seen).flatMap(({ old, value }) =>
+      [old, value].filter((network) => network !== undefined),
+    );
+    if (changed.length === 0) return false;
+    const targets = new Set(changed.flatMap(({ id, spec }) => [id, spec.name]));
+    const isIngressNetwork = changed.some(({ spec }) => spec.ingress);
+    for (const { id, spec } of now.list("service")) {
+      // A service without a readable definition is examined, and refused.
+      const networks = spec?.taskTemplate === undefined ? undefined : networkConfigsOf(spec);
+      const isUser = networks?.some(({ target }) => targets.has(target)) ?? true;
+      if (isUser || isIngressNetwork) this.#open(id);
+    }
+    this.hasOpenNodes = true;
+    return true;
+  }
+
+  *#followServices(now: KeptSnapshot): InParts<boolean> {
+    const changes = changesOf("service", now, this.#seen);
+    for (const [at, { old, value }] of changes.entries()) {
+      if (at % OBJECTS_PER_PART === OBJECTS_PER_PART - 1) yield;
+      if (value !== undefined) this.openServices.set(value.id, true);
+      else if (old !== undefined) {
+        this.openServices.delete(old.id);
+        this.refusedServices.delete(old.id);
+      }
+      if (old !== undefined) this.#release(old, () => usesOfService(old));
+      if (value === undefined) continue;
+      const uses = this.#hold("service", value, () => usesOfService(value));
+      for (const port of uses.ports ?? []) this.#holders.set(port, value);
+    }
+    return changes.length > 0;
+  }
+
+  /** Returns whether a task has ended. */
+  *#followTasks(now: KeptSnapshot): InParts<boolean> {
+    let hasEnded = false;
+    const added: Task[] = [];
+    for (const [at, { old, value }] of changesOf("task", now, this.#seen).entries()) {
+      if (at % OBJECTS_PER_PART === OBJECTS_PER_PART - 1) yield;
+      if (old === undefined || value === undefined || !usesTheSame(old, value)) {
+        if (old !== undefined) this.#release(old, () => usesOfTask(old));
+        if (value !== undefined) this.#hold("task", value, () => usesOfTask(value));
+      }
+      hasEnded ||= old !== undefined && !isOver(old) && (value === undefined || isOver(value));
+      const id = (value ?? old)?.id ?? "";
+      const isNew = value !== undefined && isUnallocated(value);
+      if (!isNew || value.status.err !== undefined) this.newTasks.delete(id);
+      if (!isNew || value.status.err === undefined) this.waitingTasks.delete(id);
+      if (isNew) added.push(value);
+    }
+    added.sort((a, b) => a.version.index - b.version.index || (a.slot ?? 0) - (b.slot ?? 0));
+    for (const { id, status } of added) {
+      (status.err === undefined ? this.newTasks : this.waitingTasks).add(id);
+    }
+    return hasEnded;
+  }
+
+  *#each<K extends "node" | "attachment">(
+    kind: K,
+    now: KeptSnapshot,
+    usesOf: (object: ObjectsByKind[K]) => Uses,
+  ): InParts<boolean> {
+    const changes = changesOf(kind, now, this.#seen);
+    for (const [at, { old, value }] of changes.entries()) {
+      if (at % OBJECTS_PER_PART === OBJECTS_PER_PART - 1) yield;
+      if (old !== undefined) this.#release(old, () => usesOf(old));
+      if (value !== undefined) this.#hold(kind, value, () => usesOf(value));
+    }
+    if (kind === "node") this.hasOpenNodes ||= changes.length > 0;
+    return changes.length > 0;
+  }
+
+  #hold(kind: string, { id }: { readonly id: string }, usesOf: () => Uses): Uses {
+    let uses: Uses = {};
+    try {
+      uses = usesOf();
+    } catch (error) {
+      this.#unreadable.set(id, `${kind} ${id}: cannot be read: ${messageOf(error)}`);
+    }
+    for (const [networkID, address] of uses.addresses ?? []) {
+      const used = this.#addresses.get(networkID) ?? new Map<number, number>();
+      this.#addresses.set(networkID, used.set(address, (used.get(address) ?? 0) + 1));
+    }
+    for (const port of uses.avoided ?? []) {
+      this.#avoided.set(port, (this.#avoided.get(port) ?? 0) + 1);
+    }
+    return uses;
+  }
+
+  #release({ id }: { readonly id: string }, usesOf: () => Uses): void {
+    if (this.#unreadable.delete(id)) return;
+    const { addresses = [], ports = [], avoided = [] } = usesOf();
+    for (const [networkID, address] of addresses) {
+      decrease(this.#addresses.get(networkID) ?? new Map<number, number>(), address);
+    }
+    for (const port of avoided) decrease(this.#avoided, port);
+    for (const port of ports) {
+      if (this.#holders.get(port)?.id === id) this.#holders.delete(port);
+    }
+  }
+}
+
+export function portKey(port: PortConfig, publishedPort: number | undefined): string {
+  return `${port.protocol}/${publishedPort ?? ""}`;
+}
+
+export function isIngress(port: PortConfig): boolean {
+  return port.publishMode === "ingress";
+}
+
+export function isUnallocated(task: Task): boolean {
+  return task.status.state === "new" && isWanted(task);
+}
+
+function usesOfNode({ ingressAddress }: Node, ingressID: string | undefined): Uses {
+  if (ingressAddress === undefined || ingressID === undefined) return {};
+  return { addresses: addressesIn(ingressID, [ingressAddress]) };
+}
+
+/**
+ * Requested ports are avoided too. Host-mode ports are bound on the same hosts, and requested ingress ports are about
+ * to be allocated.
+ */
+function usesOfService({ endpoint, spec }: Service): Uses {
+  const ports = endpoint?.ports.filter(isIngress) ?? [];
+  const requested = spec.endpointSpec?.ports ?? [];
+  return {
+    addresses: (endpoint?.virtualIPs ?? []).flatMap(({ networkID, addr }) =>
+      addressesIn(networkID, [addr]),
+    ),
+    ports: ports.map((port) => portKey(port, port.publishedPort)),
+    avoided: requested.map((port) => portKey(port, port.publishedPort)),
+  };
+}
+
+/**
+ * Counts a task as long as it may have a container. The status has the ports that the node chose for host-mode ports
+ * without a number.
+ */
+function usesOfTask(task: Task): Uses {
+  const { status, networksAttachments } = task;
+  const ports = isTerminal(status.state) ? [] : (status.portStatus?.ports ?? []);
+  return {
+    addresses: isOver(task)
+      ? []
+      : networksAttachments.flatMap(({ network, addresses }) => addressesIn(network.id, addresses)),
+    avoided: ports.map((port) => portKey(port, port.publishedPort)),
+  };
+}
+
+/** Whether both versions of a task use the same addresses and ports. Most changes of a task keep them. */
+function usesTheSame(a: Task, b: Task): boolean {
+  return (
+    a.networksAttachments === b.networksAttachments &&
+    a.status.portStatus === b.status.portStatus &&
+    isOver(a) === isOver(b) &&
+    isTerminal(a.status.state) === isTerminal(b.status.state)
+  );
+}
+
+function usesOfAttachment({ networkID, addresses }: Attachment): Uses {
+  return { addresses: addressesIn(networkID, addresses) };
+}
+
+function addressesIn(networkID: string, addresses: readonly string[]) {
+  return addresses
+    .filter((address) => !isOfIPv6(address))
+    .map((address) => [networkID, addressNumber(address)] as const);
+}
+
+function changesOf<K extends Kind>(
+  kind: K,
+  now: KeptSnapshot,
+  seen: KeptSnapshot | undefined,
+): readonly Difference<ObjectsByKind[K]>[] {
+  if (seen !== undefined) return now.changesSince(kind, seen);
+  return now.list(kind).map((value) => ({ old: undefined, value }));
+}
+
+function decrease<K>(counts: Map<K, number>, key: K): void {
+  const count = (counts.get(key) ?? 0) - 1;
+  if (count > 0) counts.set(key, count);
+  else counts.delete(key);
+}

@@ -1,0 +1,286 @@
+/**
+ * The managers' side of all sessions. This file connects its parts, and passes on what changes in the store.
+ *
+ *     store ──▶ NodeUpdates ──▶ each node: the mesh, then its tasks
+ *     each node ──▶ NodeFrames ──▶ reports to the store, confirmed revisions to NodeUpdates
+ *     no heartbeat, or the gossip's suspicion ──▶ NodeLiveness ──▶ the node's state in the store
+ */
+import type { Clock } from "../../base/clock.ts";
+import { isTemporary } from "../../base/errors.ts";
+import type { NodeID } from "../../base/ids.ts";
+import type { Startable } from "../../base/lifecycle.ts";
+import type { Logger } from "../../base/logger.ts";
+import { type EndpointProbe, tcpEndpointProbe } from "../../base/net/endpoint-probe.ts";
+import type { TraceQuestion } from "../../node/datapath/trace/host-trace.ts";
+import type { KernelQuestion } from "../../node/datapath/trace/inspect.ts";
+import type { NodeIdentity } from "../../shared/certificates/identity.ts";
+import { isTaskStateAtLeast, type Task } from "../../shared/cluster/objects.ts";
+import { hasLeft, lacksRuntime } from "../../shared/cluster/task-lifecycle.ts";
+import { meshOf } from "../../shared/mesh/mesh-table.ts";
+import { NO_PLUGINS, type Plugins } from "../../shared/plugins/plugins.ts";
+import type {
+  LogSubscription,
+  MeshSurvey,
+  NodeTrace,
+  TaskLogMessage,
+} from "../../shared/protocol/assignment.ts";
+import type { PublishLogsRequest } from "../../shared/protocol/gen/weft_pb.ts";
+import { rootsOf } from "../ca/cluster-ca.ts";
+import { memberOf } from "../ca/node-ca.ts";
+import type { Change, Store, StoreEvent } from "../store/store.ts";
+import { Attachments } from "./attachments.ts";
+import { KernelSurvey } from "./kernel-survey.ts";
+import { KeySpread } from "./key-spread.ts";
+import { LogBroker } from "./log-broker.ts";
+import { managersIn, trustIn } from "./manager-facts.ts";
+import { isWaitedFor, runningEndpoints } from "./mesh/queries.ts";
+import { type AcceptedStream, NodeFrames } from "./node-frames.ts";
+import type { NodeSession } from "./node-session.ts";
+import { NodeUpdates } from "./node-updates.ts";
+import { Heartbeats } from "./nodes/heartbeat.ts";
+import { NodeLiveness } from "./nodes/liveness.ts";
+import type { Verdict } from "./nodes/liveness-step.ts";
+import { NetworkDiagnosis } from "./nodes/network-diagnosis.ts";
+import { markAllUnknown } from "./nodes/node-writes.ts";
+import { Verdicts } from "./nodes/verdicts.ts";
+import { ReportWriter } from "./report-writer.ts";
+import { DriverSecrets } from "./secrets/driver-secrets.ts";
+
+export interface DispatcherComponents {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** This manager's own node. */
+  readonly nodeID?: string;
+  readonly probe?: EndpointProbe;
+  /** Docker's plugins of this host. */
+  readonly plugins?: Plugins;
+  /** A node has left the cluster. It knows the gossip's keys, so they must change. */
+  readonly onGone?: () => void;
+  /** IDs of the tasks that a node has announced as gone in the gossip. */
+  readonly goneTasks?: (nodeID: string) => readonly string[];
+  /** A node has sent a frame. */
+  readonly onContact?: (nodeID: string) => void;
+}
+
+export class Dispatcher implements Startable {
+  readonly #store: Store;
+  readonly #clock: Clock;
+  readonly #log: Logger;
+  /** By node. Writer: NodeFrames. */
+  readonly #sessions = new Map<string, NodeSession>();
+  readonly #heartbeats: Heartbeats;
+  readonly #liveness: NodeLiveness;
+  readonly #verdicts: Verdicts;
+  readonly #attachments: Attachments;
+  readonly #driverSecrets: DriverSecrets;
+  readonly #updates: NodeUpdates;
+  readonly #reports: ReportWriter;
+  readonly #logs: LogBroker;
+  readonly #survey: KernelSurvey;
+  readonly #diagnosis: NetworkDiagnosis;
+  readonly #keys = new KeySpread();
+  readonly #frames: NodeFrames;
+  #unsubscribe: (() => void) | undefined;
+
+  constructor(components: DispatcherComponents) {
+    const { store, clock, log } = components;
+    const { probe = tcpEndpointProbe, plugins = NO_PLUGINS } = components;
+    const sessions = this.#sessions;
+    this.#store = store;
+    this.#clock = clock;
+    this.#log = log;
+    this.#heartbeats = new Heartbeats(store, components.nodeID);
+    this.#reports = new ReportWriter({ store, clock, log });
+    this.#survey = new KernelSurvey(clock);
+    this.#diagnosis = new NetworkDiagnosis({ store, clock, log });
+    this.#verdicts = new Verdicts(store, log);
+    this.#attachments = new Attachments(store);
+    this.#logs = new LogBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });
+    this.#liveness = new NodeLiveness({
+      ...{ clock, probe, timing: (nodeID) => this.#heartbeats.timing(nodeID) },
+      endpoints: (nodeID) => runningEndpoints(store.view(), nodeID),
+      goneTasks: components.goneTasks ?? (() => []),
+      hostAddress: (nodeID) => store.view().get("node", nodeID as NodeID)?.ingressAddress,
+      hasMesh: () =>
+        managersIn(store.view()).some(
+          ({ nodeId = "" }) => (sessions.get(nodeId)?.applied ?? 0) > 0,
+        ),
+      isWaitedFor: (nodeID) => isWaitedFor(store.view(), nodeID),
+      onVerdict: (nodeID, verdict) => this.#onVerdict(nodeID, verdict),
+      onEvidence: (nodeID) => this.#updates.markNode(nodeID),
+      requestHeartbeat: (nodeID) => {
+        sessions.get(nodeID)?.answerHeartbeat({ ...this.#heartbeats.answer(nodeID), nextMs: 0 });
+      },
+    });
+    const [liveness, attachments] = [this.#liveness, this.#attachments];
+    const driverSecrets = new DriverSecrets({
+      ...{ plugins, clock, log },
+      onAnswer: (nodeID) => this.#updates.markSession(nodeID),
+      onRejected: (task, reason) => this.#reject(task, reason),
+    });
+    this.#driverSecrets = driverSecrets;
+    this.#updates = new NodeUpdates({
+      ...{ store, clock, log, sessions, liveness, attachments, driverSecrets },
+    });
+    this.#frames = new NodeFrames({
+      ...{ store, clock, log, sessions, liveness, attachments },
+      ...{ updates: this.#updates, heartbeats: this.#heartbeats, verdicts: this.#verdicts },
+      ...{ reports: this.#reports, diagnosis: this.#diagnosis, survey: this.#survey },
+      ...{ logs: this.#logs, keys: this.#keys },
+      onGone: components.onGone ?? (() => {}),
+      onContact: components.onContact ?? (() => {}),
+    });
+  }
+
+  /**
+   * After an election the stored states are recent, and hold while the nodes reconnect. The only manager may have been off
+   * for long, so it marks all nodes `unknown`.
+   */
+  async start({ isElected = false } = {}): Promise<void> {
+    // Comes first. Any write starts a pass, which would otherwise expect no confirmations and release every stopping task.
+    for (const node of this.#store.view().list("node")) {
+      const { id, status } = node;
+      if (isElected && status.state === "ready") this.#liveness.remember(id, "ready");
+      else if (status.state !== "down" || lacksRuntime(node))
+        this.#liveness.remember(id, "awaited");
+      else if (!hasLeft(node)) this.#liveness.remember(id, "down");
+    }
+    this.#unsubscribe = this.#store.subscribe((event) => this.#onEvent(event));
+    try {
+      if (!isElected) await markAllUnknown(this.#store);
+      await this.#attachments.releaseOrphans();
+    } catch (error) {
+      // The manager starts in spite of a full disk. Nodes that do not return are detected by their silence.
+      if (!isTemporary(error)) throw error;
+      this.#log.error("the nodes' states are not updated", { error });
+    }
+    this.#updates.markAll();
+    this.#diagnosis.start();
+  }
+
+  async stop(): Promise<void> {
+    this.#unsubscribe?.();
+    this.#liveness.stop();
+    for (const session of this.#sessions.values()) session.end();
+    this.#sessions.clear();
+    await this.#updates.stop();
+    this.#driverSecrets.stop();
+    await this.#verdicts.stop();
+    await this.#diagnosis.stop();
+    await this.#reports.stop();
+  }
+
+  /** Ends a task that its node does not know yet. */
+  #reject(task: Task, reason: string): void {
+    const { id, nodeID = "", status } = task;
+    if (isTaskStateAtLeast(status.state, "accepted")) return;
+    const timestamp = new Date(this.#clock.now()).toISOString();
+    const rejected = { ...status, state: "rejected", timestamp, err: reason } as const;
+    const report = { nodeID, statuses: [{ taskID: id, status: rejected }] };
+    this.#reports.submit(report).catch((error: unknown) => {
+      this.#log.warn("the task is rejected later", { taskID: id, error });
+    });
+  }
+
+  /** Starts the session of a node's new stream. */
+  accept(accepted: AcceptedStream): void {
+    this.#frames.accept(accepted);
+  }
+
+  /** Receives a node's log lines for one subscription. */
+  async publishLogs(
+    identity: NodeIdentity,
+    requests: AsyncIterable<PublishLogsRequest>,
+  ): Promise<void> {
+    memberOf(this.#store.view(), identity);
+    await this.#logs.publish(identity.nodeID, requests);
+  }
+
+  /** Log lines of the tasks, from all nodes that run them. Ends after the last line, or with the signal. */
+  logs(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage> {
+    return this.#logs.logs(subscription, signal);
+  }
+
+  /** The number of open sessions. */
+  get sessions(): number {
+    return this.#sessions.size;
+  }
+
+  /** The mesh in the nodes' kernels, read back, beside the managers' mesh. */
+  async surveyMesh(what: KernelQuestion = "all"): Promise<MeshSurvey> {
+    const answers = await this.#survey.ask(this.#sessions.values(), what);
+    const kernels = new Map([...answers].map(([id, kernel]) => [id, this.#atNewest(id, kernel)]));
+    return { mesh: meshOf(this.#updates.mesh), kernels };
+  }
+
+  /** A node's answer with the revision of the newest mesh that its kernel has. */
+  #atNewest<T extends { readonly revision: number }>(nodeID: string, answer: T): T {
+    const { revision } = answer;
+    return { ...answer, revision: this.#sessions.get(nodeID)?.newestAt(revision) ?? revision };
+  }
+
+  /** Sends the gossip's keys to all nodes. Resolves when every node with a session has them. */
+  setGossipKeys(keys: readonly Uint8Array[]): Promise<void> {
+    return this.#keys.send(keys, this.#sessions);
+  }
+
+  /** The gossip of this manager's own node suspects a member, or has declared it dead. */
+  onMembership(nodeID: string, change: "suspected" | "dead"): void {
+    if (change === "suspected") this.#liveness.suspected(nodeID);
+    else this.#liveness.declaredDead(nodeID);
+  }
+
+  /** The way of a packet through the node. */
+  async traceOn(nodeID: string, packet: TraceQuestion): Promise<NodeTrace> {
+    const session = this.#sessions.get(nodeID);
+    const trace = session === undefined ? undefined : await this.#survey.askTrace(session, packet);
+    const { revision } = this.#updates.mesh;
+    return trace === undefined ? { revision } : { trace: this.#atNewest(nodeID, trace), revision };
+  }
+
+  #onVerdict(nodeID: string, verdict: Verdict): void {
+    // A silent node whose endpoints answer is judged repeatedly. One warning is enough.
+    const known = this.#store.view().get("node", nodeID as NodeID)?.status.state;
+    const level = known === verdict.kind ? "debug" : "warn";
+    this.#log[level]("node does not answer", {
+      nodeID,
+      verdict: verdict.kind,
+      why: verdict.message,
+    });
+    this.#sessions.get(nodeID)?.cut();
+    this.#verdicts.set(nodeID, verdict);
+  }
+
+  #onEvent(event: StoreEvent): void {
+    for (const change of event.changes) {
+      this.#updates.markChange(change);
+      if (change.kind === "cluster") this.#onCluster(change);
+      if (change.kind !== "node") continue;
+      const { object } = change;
+      this.#updates.markNode(object.id);
+      this.#diagnosis.markDirty();
+      if (change.action === "remove") this.#frames.onNodeRemoved(object);
+      if (change.action !== "update") continue;
+      const { old } = change;
+      if (old.spec.role !== object.spec.role) {
+        this.#sessions.get(object.id)?.setRole(object.spec.role);
+      }
+      // Otherwise nodes would look for a moved manager at its old address.
+      if (old.managerStatus?.addr !== object.managerStatus?.addr) {
+        for (const session of this.#sessions.values())
+          session.setManagers(managersIn(this.#store.view()));
+      }
+    }
+  }
+
+  /** Nodes must know a new heartbeat period before it applies to them. The root may have changed as well. */
+  #onCluster(change: Change & { readonly kind: "cluster" }): void {
+    const old = change.action === "update" ? rootsOf(change.old).join("") : "";
+    const isOtherRoot = old !== rootsOf(change.object).join("");
+    for (const session of this.#sessions.values()) {
+      session.answerHeartbeat(this.#heartbeats.answer(session.nodeID));
+      if (isOtherRoot) session.setTrust(trustIn(this.#store.view()));
+    }
+  }
+}

@@ -1,0 +1,99 @@
+/**
+ * Holds that keep requests from being lost: a task stops only after every reachable node has confirmed that it forwards no
+ * new connection there. Until then its assignment still says `running`. Pure.
+ */
+import type { TaskID } from "../../base/ids.ts";
+
+/**
+ * A task stops after this even without all confirmations, so that no node can block an operation. The time is for living
+ * nodes on busy hosts, where an earlier stop would cost requests. Unreachable nodes are not waited for.
+ */
+export const HOLD_MS_MAX = 15_000;
+
+/**
+ * A restarted or upgraded daemon has a session again within this. Until then its kernel forwards connections as before.
+ * After a restart of the manager this applies to every node.
+ */
+export const REJOIN_MS_MAX = 5_000;
+
+/**
+ * A service's last task waits this long for nodes without a session. The other nodes hold its clients meanwhile, and
+ * refuse them after 15 s without a successor.
+ */
+export const LAST_TASK_MS_MAX = 8_000;
+
+export interface Hold {
+  /** The first endpoint revision without the task among the live endpoints. */
+  readonly revision: number;
+  /** Monotonic milliseconds. */
+  readonly until: number;
+  /** The end of the wait for nodes without a session. */
+  readonly absentUntil: number;
+  /** A released task stays released: a node that connects later must not call it back. */
+  readonly released: boolean;
+}
+
+export type Holds = ReadonlyMap<TaskID, Hold>;
+
+export interface HoldFacts {
+  /** Tasks with connections that must stop, or are unhealthy. Holds of other tasks are dropped. */
+  readonly stopping: Iterable<TaskID>;
+  /** Whether no other task serves the clients of this one. */
+  readonly isLast: (taskID: TaskID) => boolean;
+  /** The mesh's present revision, in which none of `stopping` is live. */
+  readonly revision: number;
+  /** The confirmed revision of each session. */
+  readonly applied: readonly number[];
+  /** A node without a session is likely to return until then, so it is waited for. In the past if there is none. */
+  readonly expectedUntil: number;
+  readonly now: number;
+}
+
+export function planHolds(before: Holds, facts: HoldFacts): Holds {
+  const confirmed = Math.min(...facts.applied);
+  const after = new Map<TaskID, Hold>();
+  for (const taskID of facts.stopping) {
+    const hold = before.get(taskID) ?? {
+      revision: facts.revision,
+      until: facts.now + HOLD_MS_MAX,
+      absentUntil: facts.now + (facts.isLast(taskID) ? LAST_TASK_MS_MAX : HOLD_MS_MAX),
+      released: false,
+    };
+    const isExpecting = facts.now < Math.min(facts.expectedUntil, hold.absentUntil);
+    const isConfirmed = !isExpecting && confirmed >= hold.revision;
+    const released = hold.released || isConfirmed || facts.now >= hold.until;
+    after.set(taskID, { ...hold, released });
+  }
+  return after;
+}
+
+/** Tasks that must not stop yet. */
+export function heldTasks(holds: Holds): ReadonlySet<TaskID> {
+  return new Set([...holds].filter(([, hold]) => !hold.released).map(([taskID]) => taskID));
+}
+
+/** Tasks that may have got the order to stop. */
+export function releasedTasks(holds: Holds): ReadonlySet<TaskID> {
+  return new Set([...holds].filter(([, hold]) => hold.released).map(([taskID]) => taskID));
+}
+
+/** When a hold ends without an event. Undefined without holds. */
+export function nextHoldDeadline(
+  holds: Holds,
+  { now, expectedUntil }: Pick<HoldFacts, "now" | "expectedUntil">,
+): number | undefined {
+  const deadlines = [...holds.values()]
+    .filter((hold) => !hold.released)
+    .map(({ until, absentUntil }) => {
+      const absentEnd = Math.min(expectedUntil, absentUntil);
+      return now < absentEnd ? absentEnd : until;
+    });
+  return deadlines.length === 0 ? undefined : Math.min(...deadlines);
+}
+
+/** Tasks whose hold has reached its limit. */
+export function overdueTasks(holds: Holds, now: number): readonly TaskID[] {
+  return [...holds]
+    .filter(([, { released, until }]) => !released && now >= until)
+    .map(([taskID]) => taskID);
+}

@@ -1,0 +1,55 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { NetworkID, TaskID } from "../../../base/ids.ts";
+import { makeNode, makeTask, type TaskInit } from "../../../shared/cluster/testing/factories.ts";
+import { createMemoryStore } from "../../store/open-store.ts";
+import { updateLast } from "./last-tasks.ts";
+
+const NETWORK = { id: "ingress" as NetworkID, name: "ingress" };
+const TO_STOP: TaskInit = {
+  ...{ id: "old", desiredState: "shutdown" },
+  networksAttachments: [{ network: NETWORK, addresses: ["10.255.0.9/16"] }],
+};
+const NEXT: TaskInit = { id: "next", state: "ready", desiredState: "ready" };
+
+test("a stopping task is the last while no other serves and its successor is on its way", async () => {
+  const rows: [string, readonly TaskInit[], readonly string[]][] = [
+    ["one makes room for the next", [TO_STOP, NEXT], ["old"]],
+    ["two make room at once", [TO_STOP, { ...TO_STOP, id: "o2" }, NEXT], ["o2", "old"]],
+    ["another serves", [TO_STOP, NEXT, { id: "other" }], []],
+    [
+      "another runs and is sick",
+      [TO_STOP, NEXT, { id: "other", status: { unhealthy: true } }],
+      ["old"],
+    ],
+    ["another is on a node that is down", [TO_STOP, NEXT, { id: "o", nodeID: "down" }], ["old"]],
+    ["the service ends", [TO_STOP], []],
+    ["the next one waits for its place", [TO_STOP, { ...NEXT, state: "pending" }], ["old"]],
+    ["the next one has failed", [TO_STOP, { ...NEXT, state: "failed" }], []],
+    ["it is renewed", [{ ...TO_STOP, status: { renewed: true } }, NEXT], []],
+    ["its node does not say when it is", [{ ...TO_STOP, nodeID: "earlier" }, NEXT], []],
+    ["it is sick itself", [{ ...TO_STOP, status: { unhealthy: true } }, NEXT], []],
+    ["nobody is led to it", [{ ...TO_STOP, networksAttachments: [] }, NEXT], []],
+    ["it may have been told to stop", [{ ...TO_STOP, id: "told" }, TO_STOP, NEXT], ["old"]],
+    ["it does not run yet", [{ ...TO_STOP, state: "starting" }, NEXT], []],
+  ];
+  for (const [what, tasks, expected] of rows) {
+    const store = createMemoryStore();
+    await store.update((tx) => {
+      tx.put("node", makeNode({ id: "n1" }));
+      tx.put("node", makeNode({ id: "down", state: "down" }));
+      const { tellsRenewed: _never, ...description } = makeNode().description ?? {};
+      tx.put("node", { ...makeNode({ id: "earlier" }), description } as ReturnType<
+        typeof makeNode
+      >);
+      for (const init of tasks)
+        tx.put("task", makeTask({ serviceID: "web", nodeID: "n1", ...init }));
+    });
+    const facts = { lost: new Set<TaskID>(), released: new Set(["told" as TaskID]) };
+    const last = updateLast(new Map(), store.view(), facts, "all");
+    assert.deepEqual([...last.keys()].sort(), expected, what);
+    const dirt = { nodeIDs: new Set<string>(), networkIDs: new Set<string>() };
+    const others = { ...dirt, serviceIDs: new Set(["another"]) };
+    assert.deepEqual(updateLast(last, store.view(), facts, others), last, what);
+  }
+});

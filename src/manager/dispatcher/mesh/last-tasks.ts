@@ -1,0 +1,78 @@
+/**
+ * Tasks that still get new connections although they must stop. With the order stop-first, no task serves between the end
+ * of the old ones and the start of the new ones, and an old task stops only when its connections are done, which may take
+ * long. So the last serving tasks keep accepting clients meanwhile (docs/decisions/0020). Pure.
+ */
+
+import type { TaskID } from "../../../base/ids.ts";
+import type { Task } from "../../../shared/cluster/objects.ts";
+import { isDownWith, isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import type { Snapshot } from "../../store/store.ts";
+import { guarded, type OnFault } from "../faults.ts";
+import type { EndpointEvidence } from "./endpoint-state.ts";
+import type { MeshChange } from "./mesh-of-store.ts";
+
+/** Tasks that must stop and are the last of their services to serve, until their nodes report them as renewed. */
+export type LastTasks = ReadonlyMap<TaskID, Task>;
+
+/** The fields that decide whether a task serves. */
+export interface ServingFacts extends Pick<EndpointEvidence, "lost"> {
+  /** Tasks that may have got the order to stop, and are not called back. */
+  readonly released: ReadonlySet<TaskID>;
+  readonly onFault?: OnFault;
+}
+
+export function updateLast(
+  before: LastTasks,
+  snapshot: Snapshot,
+  facts: ServingFacts,
+  change: MeshChange,
+): LastTasks {
+  const serviceIDs =
+    change === "all"
+      ? new Set(snapshot.list("task").map(({ serviceID }) => serviceID))
+      : change.serviceIDs;
+  const kept = [...before.values()].filter(
+    ({ serviceID }) => change !== "all" && !serviceIDs.has(serviceID),
+  );
+  const found = Array.from(serviceIDs, (id) =>
+    guarded(facts.onFault, `service ${id}`, [], () => lastOfService(snapshot, id, facts)),
+  ).flat();
+  return new Map([...kept, ...found].map((task) => [task.id, task]));
+}
+
+/** Nodes with a task in only one of the two sets. */
+export function nodesBetween(a: LastTasks, b: LastTasks): readonly string[] {
+  const only = (one: LastTasks, other: LastTasks) =>
+    [...one.values()].filter(({ id }) => !other.has(id));
+  return [...only(a, b), ...only(b, a)].flatMap(({ nodeID = [] }) => nodeID);
+}
+
+/** None if no successor is planned, as when the service is removed. */
+function lastOfService(
+  snapshot: Snapshot,
+  serviceID: string,
+  { lost, released }: ServingFacts,
+): readonly Task[] {
+  const tasks = snapshot.tasksOfService(serviceID);
+  // The usual case.
+  if (tasks.every((task) => isWanted(task) || isOver(task))) return [];
+  const nodeOf = ({ nodeID }: Task) => snapshot.get("node", nodeID ?? "");
+  const serving = tasks.filter((task) => {
+    const { state, unhealthy } = task.status;
+    const isDown = isDownWith(task, nodeOf(task));
+    return state === "running" && unhealthy !== true && !lost.has(task.id) && !isDown;
+  });
+  // A successor without a node may get one when this task has made room.
+  const isComing = tasks.some((task) => isWanted(task) && !isOver(task));
+  if (serving.some(isWanted) || !isComing) return [];
+  return serving.filter(
+    (task) =>
+      // The mesh has no connections for a task without a network. On the host's network it would wait for the host's own
+      // connections.
+      task.networksAttachments.length > 0 &&
+      task.status.renewed !== true &&
+      !released.has(task.id) &&
+      nodeOf(task)?.description?.tellsRenewed === true,
+  );
+}

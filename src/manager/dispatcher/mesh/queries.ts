@@ -1,0 +1,84 @@
+/** Questions that concern both the store and the mesh. Pure. */
+
+import type { TaskID } from "../../../base/ids.ts";
+import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
+import { awaitsNode } from "../../../shared/cluster/failover.ts";
+import { isTaskStateAtLeast, type Network, type Task } from "../../../shared/cluster/objects.ts";
+import { isOver } from "../../../shared/cluster/task-lifecycle.ts";
+import type { MeshTable } from "../../../shared/mesh/mesh-table.ts";
+import { mustStop } from "../../../shared/protocol/assignment.ts";
+import type { Snapshot } from "../../store/store.ts";
+import { attachmentsOfNode } from "../attachment-index.ts";
+import { readableTasksOfNode } from "../faults.ts";
+import type { ProbeTarget } from "../nodes/liveness.ts";
+import { asEndpoint } from "./endpoint-state.ts";
+
+/** Stopping and unhealthy tasks that may still get connections from some node's kernel. */
+export function stoppingEndpoints(snapshot: Snapshot, mesh: MeshTable): readonly TaskID[] {
+  const stopping = new Set<TaskID>();
+  for (const { services } of mesh.networks.values()) {
+    for (const { endpoints } of services.values()) {
+      for (const endpoint of endpoints) {
+        if (endpoint.state !== "draining") continue;
+        const task = snapshot.get("task", endpoint.taskID);
+        if (task !== undefined && (mustStop(task.desiredState) || task.status.unhealthy === true)) {
+          stopping.add(task.id);
+        }
+      }
+    }
+  }
+  return [...stopping];
+}
+
+/**
+ * The overlay networks of a node's tasks, from their assignment to their end, and of its attached containers. Also the
+ * tasks' networks with local drivers, which have no part in the mesh.
+ */
+export function overlaysOfNode(snapshot: Snapshot, nodeID: string): ReadonlySet<string> {
+  const networks = new Set<string>();
+  for (const task of readableTasksOfNode(snapshot, nodeID)) {
+    if (!isTaskStateAtLeast(task.status.state, "assigned") || isOver(task)) continue;
+    for (const { network } of task.networksAttachments) networks.add(network.id);
+    for (const { id } of task.localNetworks ?? []) networks.add(id);
+  }
+  for (const { networkID } of attachmentsOfNode(snapshot, nodeID)) networks.add(networkID);
+  return networks;
+}
+
+/** The networks that a node shows its users: these, and the ingress network, which every node is in. */
+export function networksShownTo(snapshot: Snapshot, ids: ReadonlySet<string>): readonly Network[] {
+  return snapshot.list("network").filter(({ id, spec }) => spec.ingress || ids.has(id));
+}
+
+/** A task's address in the ingress network, without prefix length. Undefined if it publishes no port. */
+function ingressAddressOf(snapshot: Snapshot, task: Task): string | undefined {
+  const attachment = task.networksAttachments.find(
+    ({ network }) => snapshot.get("network", network.id)?.spec.ingress === true,
+  );
+  return attachment?.addresses.map(withoutPrefixLength)[0];
+}
+
+/**
+ * Addresses to probe for a node's running tasks and its users' containers. Tasks without a published port are unreachable
+ * from outside, so their host's address is probed. The same applies to a node without tasks, since its kernel still
+ * forwards clients to other nodes.
+ */
+export function runningEndpoints(snapshot: Snapshot, nodeID: string): readonly ProbeTarget[] {
+  const host = snapshot.get("node", nodeID)?.ingressAddress;
+  const target = (taskID: TaskID, address: string | undefined): readonly ProbeTarget[] =>
+    address === undefined ? [] : [{ taskID, address }];
+  const tasks = readableTasksOfNode(snapshot, nodeID)
+    .filter(({ status }) => status.state === "running")
+    .flatMap((task) => target(task.id, ingressAddressOf(snapshot, task) ?? host));
+  const containers = attachmentsOfNode(snapshot, nodeID).flatMap(({ id }) =>
+    target(asEndpoint(id), host),
+  );
+  const all = [...tasks, ...containers];
+  return all.length > 0 ? all : target(nodeID as TaskID, host);
+}
+
+/** Whether tasks wait for the node before they are replaced. */
+export function isWaitedFor(snapshot: Snapshot, nodeID: string): boolean {
+  const node = snapshot.get("node", nodeID);
+  return readableTasksOfNode(snapshot, nodeID).some((task) => awaitsNode(task, node));
+}

@@ -1,0 +1,143 @@
+/** A service in each of its networks, with its tasks as endpoints, and users' own containers. Pure. */
+import { present } from "../../../base/data/defined.ts";
+import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
+import {
+  type Node,
+  portsOverIPv6,
+  type Service,
+  type Task,
+} from "../../../shared/cluster/objects.ts";
+import { publishedPorts } from "../../../shared/cluster/predefined-networks.ts";
+import { serviceNetworks } from "../../../shared/cluster/service-networks.ts";
+import { lacksRuntime } from "../../../shared/cluster/task-lifecycle.ts";
+import { shortID, taskName } from "../../../shared/cluster/task-names.ts";
+import { expandHostname } from "../../../shared/cluster/template.ts";
+import {
+  type EndpointState,
+  INGRESS,
+  type MeshEndpoint,
+  type MeshService,
+} from "../../../shared/mesh/mesh.ts";
+import type { Snapshot } from "../../store/store.ts";
+import { attachmentsOfNetwork } from "../attachment-index.ts";
+import {
+  asEndpoint,
+  type EndpointFacts,
+  interruptionOf,
+  startingOrState,
+} from "./endpoint-state.ts";
+import { meshPorts, portTargetsOf, publishedTasks, routedPorts } from "./published-ports.ts";
+
+/**
+ * The service by network ID. Its ports are the present ones. Its endpoints are its tasks from their assignment on. If the
+ * service is removed or leaves a network, they stay until the tasks end, so that connections can finish.
+ */
+export function serviceParts(
+  snapshot: Snapshot,
+  serviceID: string,
+  facts: EndpointFacts,
+): ReadonlyMap<string, MeshService> {
+  const service = snapshot.get("service", serviceID);
+  const tasks = snapshot.tasksOfService(serviceID).toSorted((a, b) => (a.id < b.id ? -1 : 1));
+  const serviceName = service?.spec.name ?? tasks[0]?.serviceAnnotations.name ?? serviceID;
+  const common = { serviceID, serviceName, ...interruptionOf(tasks) };
+  const labels = service?.spec.labels ?? {};
+  const routed = routedPorts(snapshot, service, tasks);
+  const published = publishedTasks(snapshot, tasks, labels, facts);
+  const parts = new Map<string, MeshService & { readonly endpoints: MeshEndpoint[] }>();
+  const partIn = (networkID: string) => {
+    const known = parts.get(networkID);
+    const part = known ?? {
+      ...{ ...common, endpoints: [] },
+      ...(networkID === INGRESS
+        ? { ports: meshPorts(routed, labels), ...present({ published }) }
+        : { ports: [], ...present({ virtualIPs: virtualIPsOf(service, networkID) }) }),
+    };
+    parts.set(networkID, part);
+    return part;
+  };
+  // A service with published ports has a name before its first task runs.
+  if (isPublished(service) || published.length > 0) partIn(INGRESS);
+  for (const { network, config } of service ? serviceNetworks(snapshot, service.spec) : []) {
+    const { aliases } = config;
+    parts.set(network.id, { ...partIn(network.id), ...present({ aliases }) });
+  }
+  for (const task of tasks) {
+    const node = snapshot.get("node", task.nodeID ?? "");
+    const state = node && startingOrState(task, node, facts);
+    if (node?.index === undefined || state === undefined) continue;
+    for (const { network, addresses } of task.networksAttachments) {
+      const isIngress = snapshot.get("network", network.id)?.spec.ingress;
+      const [address, ...addresses6] = addresses.map(withoutPrefixLength);
+      if (isIngress === undefined || address === undefined) continue;
+      partIn(isIngress ? INGRESS : network.id).endpoints.push({
+        ...{ taskID: task.id, address, nodeIndex: node.index, state },
+        ...(isIngress
+          ? present({
+              ipv6Ports: portsOverIPv6(task.status),
+              portTargets: portTargetsOf(task, node, service, routed),
+            })
+          : {
+              taskName: taskName(task),
+              ...present({
+                addresses6,
+                aliases: namesOf(task, node),
+                begun: hasBegun(task, state),
+              }),
+            }),
+      });
+    }
+  }
+  return parts;
+}
+
+function isPublished(service: Service | undefined): boolean {
+  if (service?.endpoint === undefined) return false;
+  return publishedPorts(service.endpoint, service.spec.taskTemplate).length > 0;
+}
+
+/** Nodes report `starting` when they start the container. As on Swarm, a health check must pass first. */
+function hasBegun({ status }: Task, state: EndpointState): boolean {
+  return state === "starting" && status.state === "starting" && status.unchecked === true;
+}
+
+/** The container's own name for itself: its hostname, or the beginning of its ID. */
+function namesOf(task: Task, { id: nodeID, description }: Node): readonly string[] {
+  // Filled in as on the task's node. Empty if that fails, because the task then fails as well.
+  const hostname = description && expandHostname(task, { nodeID, ...description });
+  const containerID = task.status.containerStatus?.containerID;
+  return [...(hostname ? [hostname] : []), ...(containerID ? [shortID(containerID)] : [])];
+}
+
+/**
+ * Users' own containers, by attachment. Managers do not know whether such a container runs. Nothing replaces it elsewhere,
+ * so it stays while its host answers.
+ */
+export function containersOfNetwork(
+  snapshot: Snapshot,
+  networkID: string,
+  facts: EndpointFacts,
+): ReadonlyMap<string, MeshEndpoint> {
+  const containers = new Map<string, MeshEndpoint>();
+  for (const attachment of attachmentsOfNetwork(snapshot, networkID)) {
+    const { id, nodeID, containerName, containerID, aliases } = attachment;
+    const node = snapshot.get("node", nodeID);
+    const [address, ...addresses6] = attachment.addresses.map(withoutPrefixLength);
+    const endpoint = asEndpoint(id);
+    if (address === undefined || node?.index === undefined || facts.lost.has(endpoint)) continue;
+    const isThere = facts.answering.has(endpoint) || lacksRuntime(node);
+    if (node.status.state === "down" && !isThere) continue;
+    const names = [...aliases, ...(containerID === undefined ? [] : [shortID(containerID)])];
+    containers.set(id, {
+      ...{ taskID: id, address, nodeIndex: node.index, state: "live", taskName: containerName },
+      ...present({ addresses6, aliases: names }),
+    });
+  }
+  return containers;
+}
+
+function virtualIPsOf(service: Service | undefined, networkID: string): readonly string[] {
+  return (service?.endpoint?.virtualIPs ?? [])
+    .filter((virtualIP) => virtualIP.networkID === networkID)
+    .map(({ addr }) => withoutPrefixLength(addr));
+}

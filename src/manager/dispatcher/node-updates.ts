@@ -1,0 +1,246 @@
+/**
+ * Keeps each node up to date over its session: first the mesh, then its tasks. A task that must stop is held back until no
+ * node forwards new connections to it.
+ *
+ * A pass takes as long as the changes since the last one, and may be repeated at any time.
+ */
+import { setImmediate } from "node:timers/promises";
+import type { Clock, Timer } from "../../base/clock.ts";
+import { InvalidParameterError, messageOf } from "../../base/errors.ts";
+import type { TaskID } from "../../base/ids.ts";
+import { Reconciler } from "../../base/lifecycle.ts";
+import type { Logger } from "../../base/logger.ts";
+import { isAway, lacksRuntime } from "../../shared/cluster/task-lifecycle.ts";
+import type { TunnelKeys } from "../../shared/protocol/assignment.ts";
+import type { Change, Snapshot, Store } from "../store/store.ts";
+import type { Attachments } from "./attachments.ts";
+import { DirtySet, type TakenChanges } from "./dirty-set.ts";
+import { REJOIN_MS_MAX } from "./drain.ts";
+import { DrainHolds } from "./drain-holds.ts";
+import { updateTunnelKeys } from "./encryption/keyed-nodes.ts";
+import type { Oversized } from "./mesh/frames.ts";
+import { type LastTasks, nodesBetween, updateLast } from "./mesh/last-tasks.ts";
+import { type ClusterMesh, NO_CLUSTER_MESH, updateMesh } from "./mesh/mesh-of-store.ts";
+import { networksShownTo, overlaysOfNode, stoppingEndpoints } from "./mesh/queries.ts";
+import { assignmentsOfNode, payloadsOfNode } from "./node-assignments.ts";
+import type { NodeSession } from "./node-session.ts";
+import type { NodeLiveness } from "./nodes/liveness.ts";
+import type { DriverSecrets } from "./secrets/driver-secrets.ts";
+
+/** Beyond this the list is cleared, and faults that persist are logged again. */
+const FAULTS_MAX = 1_000;
+/**
+ * Each change of the mesh costs a message to every node, and its confirmation. With this many sessions or more, changes
+ * of nodes are collected for NODES_MS, multiplied by the number of sessions. Otherwise the cost of a join would grow with
+ * the cluster.
+ */
+const MANY_SESSIONS = 50;
+const NODES_MS = 1;
+
+export interface NodeUpdatesComponents {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly sessions: ReadonlyMap<string, NodeSession>;
+  readonly liveness: Pick<NodeLiveness, "evidence" | "isLate" | "expectedUntil">;
+  readonly attachments: Pick<Attachments, "answers">;
+  readonly driverSecrets: DriverSecrets;
+}
+
+export class NodeUpdates {
+  readonly #components: NodeUpdatesComponents;
+  readonly #loop: Reconciler;
+  readonly #holds: DrainHolds;
+  readonly #changes = new DirtySet();
+  #mesh = NO_CLUSTER_MESH;
+  #tunnelKeys: TunnelKeys | undefined;
+  /** Tasks in the mesh that must stop. */
+  #stopping: readonly TaskID[] = [];
+  #last: LastTasks = new Map();
+  /** Texts of the faults that are logged, by subject. */
+  readonly #faults = new Map<string, string>();
+  /** The time of the last change of nodes in the mesh. */
+  #nodesAt = Number.NEGATIVE_INFINITY;
+  #nodesTimer: Timer | undefined;
+
+  constructor(components: NodeUpdatesComponents) {
+    const { clock, log } = components;
+    this.#components = components;
+    this.#holds = new DrainHolds({ clock, log, onDue: () => this.markDirty() });
+    this.#loop = new Reconciler({
+      pass: () => this.#pass(),
+      onError: (error) => log.error("sessions are not updated", { error }),
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#holds.stop();
+    this.#nodesTimer?.cancel();
+    await this.#loop.stop();
+  }
+
+  /** The mesh of the last pass. */
+  get mesh(): ClusterMesh {
+    return this.#mesh;
+  }
+
+  /** A session has ended, or a hold. */
+  markDirty(): void {
+    this.#loop.markDirty();
+  }
+
+  /**
+   * A node has confirmed a revision. Only stopping tasks wait for that. Without this check, each of a thousand nodes would
+   * cause a pass over all sessions after each change of the mesh.
+   */
+  onConfirmed(): void {
+    if (this.#holds.isHolding) this.markDirty();
+  }
+
+  markAll(): void {
+    this.#changes.markAll();
+    this.markDirty();
+  }
+
+  markChange(change: Change): void {
+    this.#changes.markChange(change);
+    this.markDirty();
+  }
+
+  /** The node's own entry in the mesh, and its endpoints. */
+  markNode(nodeID: string): void {
+    this.#changes.markNode(nodeID, this.#components.store.view());
+    this.markDirty();
+  }
+
+  /** The node may lack updates. */
+  markSession(nodeID: string): void {
+    this.#changes.markSession(nodeID);
+    this.markDirty();
+  }
+
+  async #pass(): Promise<void> {
+    const { store, sessions, liveness, attachments, driverSecrets } = this.#components;
+    const snapshot = store.view();
+    const changes = this.#takeChanges();
+    const before = this.#mesh;
+    const evidence = liveness.evidence();
+    const onFault = this.#onFault;
+    const serving = { lost: evidence.lost, released: this.#holds.released, onFault };
+    const last = updateLast(this.#last, snapshot, serving, changes.mesh);
+    if (changes.sessions !== "all") {
+      for (const nodeID of nodesBetween(this.#last, last)) changes.sessions.add(nodeID);
+    }
+    this.#last = last;
+    this.#mesh = updateMesh(before, snapshot, { ...evidence, last, onFault }, changes.mesh);
+    this.#tunnelKeys = updateTunnelKeys(this.#tunnelKeys, snapshot);
+    if (this.#mesh !== before) this.#stopping = stoppingEndpoints(snapshot, this.#mesh);
+    const areNetworksDirty =
+      changes.sessions === "all" || changes.mesh === "all" || changes.mesh.networkIDs.size > 0;
+    for (const session of sessions.values()) {
+      const { nodeID } = session;
+      session.isBehind = liveness.isLate(nodeID) || isReturning(snapshot, nodeID);
+      if (session.isBehind) {
+        this.#changes.markSession(nodeID);
+        continue;
+      }
+      if (changes.sessions === "all" || changes.sessions.has(session.nodeID)) {
+        session.overlayIDs = overlaysOfNode(snapshot, session.nodeID);
+      }
+      session.syncMesh(this.#mesh);
+      if (this.#tunnelKeys !== undefined) session.syncTunnelKeys(this.#tunnelKeys);
+      if (areNetworksDirty || changes.sessions.has(nodeID)) {
+        session.syncNetworks(networksShownTo(snapshot, session.overlayIDs));
+      }
+    }
+    const held = this.#updateHolds(snapshot, changes.sessions);
+    for (const session of sessions.values()) {
+      if (session.isBehind) continue;
+      if (changes.sessions !== "all" && !changes.sessions.has(session.nodeID)) continue;
+      const assigned = assignmentsOfNode(snapshot, session.nodeID, { held, last, onFault });
+      const { tasks, payloads } = driverSecrets.complete(snapshot, session.nodeID, {
+        tasks: assigned,
+        payloads: payloadsOfNode(snapshot, assigned),
+      });
+      session.syncAssignments(tasks, payloads);
+      const answers = attachments.answers(snapshot, session.nodeID);
+      for (const answer of answers) session.answerAttach(answer);
+      // With many nodes and tasks, heartbeats and reports are read in between.
+      await setImmediate();
+    }
+    driverSecrets.keepNodes(sessions);
+  }
+
+  /** Leaves changes of nodes for a later pass if the last ones were sent recently. Other changes do not wait. */
+  #takeChanges(): TakenChanges {
+    const changes = this.#changes.take();
+    const { mesh } = changes;
+    if (mesh === "all" || mesh.nodeIDs.size === 0) return changes;
+    const { clock, sessions } = this.#components;
+    const now = clock.monotonic();
+    const pauseMs = sessions.size < MANY_SESSIONS ? 0 : NODES_MS * sessions.size;
+    const isAlone = mesh.serviceIDs.size === 0 && mesh.networkIDs.size === 0;
+    const waitMs = this.#nodesAt + pauseMs - now;
+    if (!isAlone || waitMs <= 0) {
+      this.#nodesAt = now;
+      return changes;
+    }
+    this.#changes.postponeNodes(mesh.nodeIDs);
+    this.#nodesTimer?.cancel();
+    this.#nodesTimer = clock.timer("mesh nodes", waitMs, () => this.markDirty());
+    return { ...changes, mesh: { ...mesh, nodeIDs: new Set() } };
+  }
+
+  /** The tasks that may not stop yet. Adds the nodes of released tasks to `nodeIDs`. */
+  #updateHolds(snapshot: Snapshot, nodeIDs: Set<string> | "all"): ReadonlySet<TaskID> {
+    const { sessions } = this.#components;
+    const { held, released } = this.#holds.update({
+      stopping: this.#stopping,
+      isLast: (taskID) => snapshot.get("task", taskID)?.status.renewed === true,
+      revision: this.#mesh.revision,
+      applied: [...sessions.values()].map(({ confirmed }) => confirmed),
+      expectedUntil: this.#expectedUntil(),
+    });
+    for (const taskID of released) {
+      const nodeID = snapshot.get("task", taskID)?.nodeID;
+      if (nodeID !== undefined && nodeIDs !== "all") nodeIDs.add(nodeID);
+    }
+    return held;
+  }
+
+  /** The time until which members without a session are likely to return. 0 if there are none. */
+  #expectedUntil(): number {
+    const { sessions, liveness } = this.#components;
+    const missing = [...liveness.expectedUntil(REJOIN_MS_MAX)].filter(
+      ([nodeID]) => !sessions.has(nodeID),
+    );
+    return missing.reduce((latest, [, until]) => Math.max(latest, until), 0);
+  }
+
+  /** Every session reports the same ones. */
+  onOversized(oversized: readonly Oversized[]): void {
+    for (const { name, bytes } of oversized) {
+      const advice = "reduce its ports, allowed networks, labels or environment";
+      const text = `${bytes} bytes are more than a message to a node may have: ${advice}`;
+      this.#onFault(name, new InvalidParameterError(text));
+    }
+  }
+
+  /** Logs each fault once, although every pass finds it again. */
+  readonly #onFault = (subject: string, error: unknown): void => {
+    const text = messageOf(error);
+    if (this.#faults.get(subject) === text) return;
+    if (this.#faults.size >= FAULTS_MAX) this.#faults.clear();
+    this.#faults.set(subject, text);
+    this.#components.log.error(`${subject} is not sent to the nodes`, { error });
+  };
+}
+
+/**
+ * The node has a session, and the store still has it as away. The mesh lacks its tasks until then. With that mesh, the node
+ * would reset its clients' connections.
+ */
+function isReturning(snapshot: Snapshot, nodeID: string): boolean {
+  const node = snapshot.get("node", nodeID);
+  return node !== undefined && isAway(node) && !lacksRuntime(node);
+}

@@ -1,0 +1,261 @@
+/**
+ * Decides whether one node is alive, as a pure function from state and event to the next state and effects. If no heartbeat
+ * arrives within the grace period, the manager probes the node's endpoints. If none answers, the node is down. Otherwise only
+ * its daemon is away, and the node keeps its tasks for as long as they answer.
+ *
+ *     alive ── no frame for graceMs, or dead in the gossip and no heartbeat on request ──▶ silent
+ *     awaited ── no frame for patienceMs, or dead in the gossip ──▶ silent
+ *     silent ── an endpoint answers ──▶ unknown
+ *     silent, unknown ── no endpoint answers ──▶ down
+ *     down ── its host answers again ──▶ awaited
+ *     any ── a frame arrives ──▶ alive
+ *
+ * An `awaited` node has time to reconnect, because this manager has just begun to lead or a network partition has ended.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { unreachable } from "../../../base/assert.ts";
+import type { TaskID } from "../../../base/ids.ts";
+import { REJOIN_MS_MAX } from "../drain.ts";
+import type { EndpointEvidence } from "../mesh/endpoint-state.ts";
+import type { HeartbeatTiming } from "./heartbeat.ts";
+
+/** A live node answers a heartbeat request within this time, even if a TCP segment is lost and repeated. */
+const HEARTBEAT_ANSWER_MS = 500;
+/**
+ * The time from the gossip's suspicion to the first probe of the endpoints, if the node has not sent the requested heartbeat. Gossip
+ * declares a node dead 1.5 s after the suspicion at the earliest, so the probes have finished by then.
+ */
+const EARLY_PROBE_MS = 1_050;
+/** Early probes that began longer ago are not used. */
+const FRESH_MS = 900;
+/** A living node that the other members have declared dead finds a new leader within this. */
+const DEAD_RECONNECT_MS = 2_000;
+const NEVER = Number.POSITIVE_INFINITY;
+
+export type Verdict =
+  /** The daemon does not answer. `lostTasks` is set after `patienceMs`: see `NodeStatus`. */
+  | { readonly kind: "unknown"; readonly message: string; readonly lostTasks?: readonly TaskID[] }
+  | { readonly kind: "down"; readonly message: string };
+
+/** Times are milliseconds of `LivenessWorld.now`. Infinite ones are not set. */
+export interface Liveness extends EndpointEvidence {
+  readonly phase: "alive" | "awaited" | "silent" | "unknown" | "down";
+  /** The last frame, or the beginning of this manager's watch. */
+  readonly lastFrameAt: number;
+  /** When this manager requested a heartbeat that has not come. */
+  readonly requestedAt: number;
+  /** The node counts as silent from then on, because the gossip has declared it dead. */
+  readonly deadAt: number;
+  /** The state `ready` from the previous leader holds until then. */
+  readonly doubtAt: number;
+  readonly probeAt: number;
+  /** A node that is down is probed until then, and for as long as tasks wait for it. */
+  readonly retryUntil: number;
+  readonly round: Round | undefined;
+}
+
+/** Probes of all of a node's endpoints. */
+interface Round {
+  readonly startedAt: number;
+  /** The round began at a suspicion. Its answers are kept, and count only if the node becomes silent. */
+  readonly isEarly: boolean;
+  readonly answers?: EndpointEvidence;
+}
+
+export interface LivenessWorld {
+  /** Monotonic time, without the time that this process has lost. */
+  readonly now: number;
+  readonly timing: HeartbeatTiming;
+  /** Whether this manager's kernel has the mesh, and so a route to endpoints. */
+  readonly hasMesh: () => boolean;
+  /** Whether tasks of the node wait for it before they are replaced. */
+  readonly isWaitedFor: () => boolean;
+}
+
+export type LivenessEvent =
+  | { readonly kind: "tick" }
+  /** The gossip suspects the node, or has declared it dead. */
+  | { readonly kind: "suspected" | "dead" }
+  /** The session has ended with the node's daemon, and perhaps with its host. */
+  | { readonly kind: "closed" }
+  /** Another node has connected, so this manager may have been cut off itself. */
+  | { readonly kind: "peer connected" }
+  | { readonly kind: "probed"; readonly startedAt: number; readonly answers: EndpointEvidence };
+
+export type LivenessEffect =
+  | { readonly kind: "request heartbeat" }
+  | { readonly kind: "probe"; readonly startedAt: number }
+  /** `lost` or `answering` has changed. */
+  | { readonly kind: "evidence" }
+  | { readonly kind: "verdict"; readonly verdict: Verdict }
+  /** The node is down, and answers again. */
+  | { readonly kind: "returned" };
+
+export interface LivenessStep {
+  readonly state: Liveness;
+  readonly effects: readonly LivenessEffect[];
+}
+
+/** `ready` is an awaited node that the previous leader has stored as ready. */
+export type Beginning = "alive" | "awaited" | "ready" | "down";
+
+const NOTHING: ReadonlySet<TaskID> = new Set();
+
+export function begin(
+  beginning: Beginning,
+  { now, timing }: Pick<LivenessWorld, "now" | "timing">,
+  answering = NOTHING,
+): Liveness {
+  return {
+    phase: beginning === "ready" ? "awaited" : beginning,
+    ...{ lastFrameAt: now, requestedAt: NEVER, deadAt: NEVER, retryUntil: now },
+    doubtAt: beginning === "ready" ? now + REJOIN_MS_MAX : NEVER,
+    probeAt: beginning === "alive" ? NEVER : now + timing.graceMs,
+    ...{ round: undefined, lost: NOTHING, answering },
+  };
+}
+
+/** An alive node has sent a frame, which ends all suspicions. No deadline becomes earlier. */
+export function afterFrame(state: Liveness, now: number): Liveness {
+  const round = state.round?.isEarly === true ? undefined : state.round;
+  return { ...state, lastFrameAt: now, requestedAt: NEVER, deadAt: NEVER, probeAt: NEVER, round };
+}
+
+/** The time of the next `tick`. Infinite if only another event can change the state. */
+export function nextDeadline(state: Liveness, timing: HeartbeatTiming): number {
+  return Math.min(silentAt(state, timing), state.doubtAt, state.probeAt);
+}
+
+export function step(state: Liveness, event: LivenessEvent, world: LivenessWorld): LivenessStep {
+  switch (event.kind) {
+    case "tick":
+      return tick(state, world);
+    case "suspected":
+      return suspect(state, world.now);
+    case "dead":
+      return declareDead(state, world.now);
+    case "closed":
+      // Endpoints that do not answer are lost at once. The verdict waits, since most daemons return within the grace period.
+      return state.phase === "alive" ? probe(state, world.now) : only(state);
+    case "peer connected":
+      if (state.phase !== "awaited") return only(state);
+      return withEvidence({ ...state, round: undefined }, { ...state, lost: NOTHING });
+    case "probed":
+      if (state.round?.startedAt !== event.startedAt) return only(state);
+      if (!state.round.isEarly) return receiveAnswers(state, event.answers, world);
+      return only({ ...state, round: { ...state.round, answers: event.answers } });
+    default:
+      return unreachable(event);
+  }
+}
+
+function silentAt({ phase, lastFrameAt, deadAt }: Liveness, timing: HeartbeatTiming): number {
+  if (phase === "alive") return Math.min(deadAt, lastFrameAt + timing.graceMs);
+  return phase === "awaited" ? Math.min(deadAt, lastFrameAt + timing.patienceMs) : NEVER;
+}
+
+function tick(state: Liveness, world: LivenessWorld): LivenessStep {
+  const { now, timing } = world;
+  if (now >= silentAt(state, timing)) return becomeSilent(state, world);
+  if (now >= state.doubtAt) {
+    return {
+      state: { ...state, doubtAt: NEVER },
+      effects: [{ kind: "verdict", verdict: DOUBTED }],
+    };
+  }
+  if (now < state.probeAt) return only(state);
+  if (state.phase === "awaited") {
+    // The node may still return, but its endpoints must not get clients if they are gone.
+    const waiting = { ...state, probeAt: now + timing.periodMs };
+    return world.hasMesh() ? probe(waiting, now) : only(waiting);
+  }
+  const due = { ...state, probeAt: NEVER };
+  const isGivenUp = state.phase === "down" && now >= state.retryUntil && !world.isWaitedFor();
+  return isGivenUp ? only(due) : probe(due, now, state.phase === "alive");
+}
+
+/** Requests a heartbeat, so that the answer arrives before the gossip declares the node dead. */
+function suspect(state: Liveness, now: number): LivenessStep {
+  if (state.phase !== "alive" || state.requestedAt !== NEVER) return only(state);
+  return {
+    state: { ...state, requestedAt: now, probeAt: now + EARLY_PROBE_MS },
+    effects: [{ kind: "request heartbeat" }],
+  };
+}
+
+/** A heartbeat still proves that the node is alive, because only its gossip traffic may be blocked. */
+function declareDead(known: Liveness, now: number): LivenessStep {
+  const { state, effects } = suspect(known, now);
+  // An awaited node has failed before this manager led, perhaps together with the last leader.
+  const deadAt =
+    state.phase === "alive" ? state.requestedAt + HEARTBEAT_ANSWER_MS : now + DEAD_RECONNECT_MS;
+  return { state: { ...state, deadAt: Math.min(state.deadAt, deadAt) }, effects };
+}
+
+function becomeSilent(known: Liveness, world: LivenessWorld): LivenessStep {
+  const state: Liveness = { ...known, phase: "silent", doubtAt: NEVER, probeAt: NEVER };
+  const { round } = state;
+  const isFresh = round !== undefined && world.now - round.startedAt < FRESH_MS;
+  if (!isFresh) return probe({ ...state, round: undefined }, world.now);
+  if (round.answers !== undefined) return receiveAnswers(state, round.answers, world);
+  return only({ ...state, round: { ...round, isEarly: false } });
+}
+
+/** Starts a round, unless one is under way whose answers count. */
+function probe(state: Liveness, now: number, isEarly = false): LivenessStep {
+  if (state.round?.isEarly === false) return only(state);
+  return {
+    state: { ...state, round: { startedAt: now, isEarly } },
+    effects: [{ kind: "probe", startedAt: now }],
+  };
+}
+
+function receiveAnswers(
+  known: Liveness,
+  answers: EndpointEvidence,
+  { now, timing }: LivenessWorld,
+): LivenessStep {
+  const { phase, lastFrameAt } = known;
+  const done = { ...known, round: undefined };
+  if (phase === "alive" || phase === "awaited") return withEvidence(done, answers);
+  const again = { ...done, probeAt: now + timing.periodMs };
+  const isThere = answers.answering.size > 0;
+  if (phase === "down") return { state: again, effects: isThere ? [{ kind: "returned" }] : [] };
+  const { state, effects } = withEvidence(again, answers);
+  const isPatienceOver = now - lastFrameAt >= timing.patienceMs;
+  if (isThere) {
+    const verdict = isPatienceOver ? { ...UNKNOWN, lostTasks: [...answers.lost].sort() } : UNKNOWN;
+    return {
+      state: { ...state, phase: "unknown" },
+      effects: [...effects, { kind: "verdict", verdict }],
+    };
+  }
+  // A node without a daemon cannot correct the verdict if only the probes were lost.
+  const retryUntil = phase === "unknown" ? now + timing.patienceMs : now;
+  const message = isPatienceOver ? FAILURE_WHILE_UNKNOWN : FAILURE;
+  return {
+    state: { ...state, phase: "down", retryUntil },
+    effects: [...effects, { kind: "verdict", verdict: { kind: "down", message } }],
+  };
+}
+
+function withEvidence(state: Liveness, { lost, answering }: EndpointEvidence): LivenessStep {
+  if (isDeepStrictEqual([lost, answering], [state.lost, state.answering])) return only(state);
+  return { state: { ...state, lost, answering }, effects: [{ kind: "evidence" }] };
+}
+
+function only(state: Liveness): LivenessStep {
+  return { state, effects: [] };
+}
+
+/** Docker's texts (swarmkit dispatcher.go). */
+const FAILURE = "heartbeat failure";
+const FAILURE_WHILE_UNKNOWN = 'heartbeat failure for node in "unknown" state';
+export const DOUBTED: Verdict = {
+  kind: "unknown",
+  message: 'Node moved to "unknown" state due to leadership change in cluster',
+};
+export const UNKNOWN = {
+  kind: "unknown",
+  message: "the node's daemon does not answer, its host does",
+} as const satisfies Verdict;

@@ -1,0 +1,85 @@
+/** Writes a node's state, addresses and description to the store. */
+import { defined } from "../../../base/data/defined.ts";
+import { elsewhere, hostOf } from "../../../base/net/host-port.ts";
+import type {
+  Node,
+  NodeDescription,
+  NodeState,
+  NodeStatus,
+} from "../../../shared/cluster/objects.ts";
+import { withExpected } from "../../store/queries/expected-nodes.ts";
+import type { NodeAddresses } from "../../store/queries/underlay.ts";
+import type { Store } from "../../store/store.ts";
+import { DOUBTED, type Verdict } from "./liveness-step.ts";
+
+export async function setNodeState(store: Store, nodeID: string, verdict: Verdict): Promise<void> {
+  await store.update((tx) => {
+    const node = tx.get("node", nodeID);
+    if (node === undefined) return;
+    // The previous leader's list holds until this one has its own.
+    const lostTasks =
+      verdict.kind === "unknown" ? (verdict.lostTasks ?? node.status.lostTasks) : undefined;
+    const status = { ...statusOf(node, verdict.kind, verdict.message), ...defined({ lostTasks }) };
+    tx.put("node", { ...node, status });
+  });
+}
+
+/** The node's description of itself. */
+export interface NodeReport {
+  readonly addresses?: NodeAddresses;
+  readonly description?: NodeDescription;
+}
+
+/** The node is in touch. It is ready, unless its runtime is away. */
+export async function setNodeReachable(
+  store: Store,
+  nodeID: string,
+  { addresses, description }: NodeReport = {},
+): Promise<void> {
+  await store.update((tx) => {
+    const node = tx.get("node", nodeID);
+    if (node === undefined) return;
+    const isFirst = node.description === undefined && description !== undefined;
+    const known = description === undefined ? node : { ...node, description };
+    const described = isFirst ? withExpected(tx, known) : known;
+    const status = statusOfReachable(described, addresses);
+    tx.put("node", { ...described, status, ...defined({ managerStatus: movedTo(node, status) }) });
+  });
+}
+
+/** A manager's address follows its host. Otherwise nodes could not join there, or find the manager again. */
+function movedTo({ managerStatus, status }: Node, { addr }: NodeStatus): Node["managerStatus"] {
+  if (managerStatus === undefined || hostOf(managerStatus.addr) !== status.addr)
+    return managerStatus;
+  return { ...managerStatus, addr: elsewhere(managerStatus.addr, addr) };
+}
+
+/** The status of a node that is in touch. */
+export function statusOfReachable(node: Node, addresses?: NodeAddresses): NodeStatus {
+  const problem = node.description?.runtimeProblem;
+  return statusOf(node, problem === undefined ? "ready" : "down", problem, addresses);
+}
+
+/** The only manager, which has just started, does not know which nodes live. Nodes that were down stay down until they connect. */
+export async function markAllUnknown(store: Store): Promise<void> {
+  await store.update((tx) => {
+    for (const node of tx.list("node")) {
+      if (node.status.state !== "ready") continue;
+      tx.put("node", { ...node, status: statusOf(node, "unknown", DOUBTED.message) });
+    }
+  });
+}
+
+function statusOf(
+  node: Node,
+  state: NodeState,
+  message?: string,
+  { addr, dataPathAddr }: NodeAddresses = node.status,
+): NodeStatus {
+  return {
+    state,
+    addr,
+    ...(dataPathAddr === undefined ? {} : { dataPathAddr }),
+    ...(message === undefined ? {} : { message }),
+  };
+}

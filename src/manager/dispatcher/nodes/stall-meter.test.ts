@@ -1,0 +1,40 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { FakeClock } from "../../../base/clock.ts";
+import { StallMeter } from "./stall-meter.ts";
+
+function setUp() {
+  const clock = new FakeClock();
+  const monotonic = clock.monotonic.bind(clock);
+  let stalledMs = 0;
+  clock.monotonic = () => monotonic() + stalledMs;
+  const meter = new StallMeter(clock);
+  /** Lets the process do nothing for this time, and returns what the meter finds. */
+  const lostIn = (ms: number) => {
+    const before = meter.lostMs();
+    stalledMs += ms;
+    // The timers that became due meanwhile fire.
+    clock.advance(1_000);
+    return meter.lostMs() - before;
+  };
+  return { clock, lostIn };
+}
+
+test("a process that runs loses no time, and a stall is measured too short by a second at most", () => {
+  const { clock, lostIn } = setUp();
+  assert.equal(lostIn(0), 0);
+  clock.advance(60_130);
+  const lostMs = lostIn(3_000);
+  assert.ok(lostMs >= 2_000 && lostMs <= 3_000, String(lostMs));
+});
+
+test("after one stall, stalls are measured too short by a quarter of a second at most", () => {
+  const { clock, lostIn } = setUp();
+  clock.advance(60_000);
+  lostIn(1_000);
+  for (let each = 0; each < 20; each++) {
+    clock.advance(90);
+    const lostMs = lostIn(600);
+    assert.ok(lostMs >= 350 && lostMs <= 600, String(lostMs));
+  }
+});

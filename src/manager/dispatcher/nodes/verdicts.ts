@@ -1,0 +1,57 @@
+/** Writes the states of nodes to the store, and repeats what a full disk has refused. */
+import { isTemporary } from "../../../base/errors.ts";
+import { Reconciler } from "../../../base/lifecycle.ts";
+import type { Logger } from "../../../base/logger.ts";
+import type { Store } from "../../store/store.ts";
+import type { Verdict } from "./liveness-step.ts";
+import { type NodeReport, setNodeReachable, setNodeState } from "./node-writes.ts";
+
+type Unwritten = Verdict | { readonly kind: "reachable"; readonly report: NodeReport | undefined };
+
+export class Verdicts {
+  readonly #store: Store;
+  readonly #unwritten = new Map<string, Unwritten>();
+  readonly #writer: Reconciler;
+
+  constructor(store: Store, log: Logger) {
+    this.#store = store;
+    this.#writer = new Reconciler({
+      pass: () => this.#write(),
+      onError: (error) => log.error("nodes' states not stored", { error }),
+    });
+  }
+
+  set(nodeID: string, verdict: Unwritten): void {
+    this.#unwritten.set(nodeID, verdict);
+    this.#writer.markDirty();
+  }
+
+  /** The node is in touch, which replaces any waiting verdict. Resolves also if the disk is full. */
+  async setReachable(nodeID: string, report?: NodeReport): Promise<void> {
+    this.#unwritten.delete(nodeID);
+    try {
+      await setNodeReachable(this.#store, nodeID, report);
+    } catch (error) {
+      if (!isTemporary(error)) throw error;
+      if (!this.#unwritten.has(nodeID)) this.set(nodeID, { kind: "reachable", report });
+    }
+  }
+
+  /** Resolves when no write is under way. */
+  idle(): Promise<void> {
+    return this.#writer.idle();
+  }
+
+  stop(): Promise<void> {
+    return this.#writer.stop();
+  }
+
+  async #write(): Promise<void> {
+    const written = [...this.#unwritten].map(async ([nodeID, verdict]) => {
+      if (verdict.kind === "reachable") await setNodeReachable(this.#store, nodeID, verdict.report);
+      else await setNodeState(this.#store, nodeID, verdict);
+      if (this.#unwritten.get(nodeID) === verdict) this.#unwritten.delete(nodeID);
+    });
+    await Promise.all(written);
+  }
+}

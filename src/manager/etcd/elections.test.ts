@@ -1,0 +1,24 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { FakeClock } from "../../base/clock.ts";
+import { Count } from "../../base/metrics/metrics.ts";
+import { Elections, parseElectionTimeout } from "./elections.ts";
+
+test("the election timeout is a duration from 1s to 10s", () => {
+  assert.deepEqual(["1s", "2500ms", "10s"].map(parseElectionTimeout), [1_000, 2_500, 10_000]);
+  for (const text of ["", "0", "5", "999ms", "11s", "-2s", "soon"]) {
+    assert.throws(() => parseElectionTimeout(text), /must be a duration from 1s to 10s, not/);
+  }
+});
+
+test("five elections within an hour give a warning, which ends when the leader stays", () => {
+  const [clock, total] = [new FakeClock(), new Count()];
+  const elections = new Elections(clock, total);
+  for (const term of [7n, 7n, 8n, 8n, 12n, 13n, 14n]) elections.noteTerm(term);
+  assert.deepEqual([total.value, elections.warning], [4, undefined]);
+  clock.advance(50 * 60_000);
+  elections.noteTerm(15n);
+  assert.match(elections.warning?.problem ?? "", /5 times within an hour/);
+  clock.advance(11 * 60_000);
+  assert.deepEqual([total.value, elections.warning], [5, undefined]);
+});

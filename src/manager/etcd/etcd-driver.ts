@@ -1,0 +1,378 @@
+/**
+ * The store's driver for clusters with several managers, which keeps the objects in etcd. A group of the store's
+ * transactions becomes one etcd transaction. It succeeds only if `w/head` has not changed since this manager read it,
+ * and this manager still leads.
+ *
+ *     commit ──▶ transaction guarded by w/head and w/leader ──▶ etcd
+ *     etcd ──▶ watch ──▶ recent events ──▶ every manager's store
+ */
+import { randomBytes } from "node:crypto";
+import { type Clock, delay, systemClock } from "../../base/clock.ts";
+import { InvalidParameterError, messageOf, UnavailableError } from "../../base/errors.ts";
+import { NO_LEADER_MESSAGE, NotLeaderError } from "../../shared/cluster/not-leader.ts";
+import { batchesOf, jsonBytesOf, writtenObjects } from "../store/batches.ts";
+import {
+  RevisionConflict,
+  type StoredObject,
+  type StoredState,
+  type WrittenEvent,
+} from "../store/driver.ts";
+import type { Change, Revision, StoreEvent } from "../store/store.ts";
+import type { StoreSuccessor } from "../store/store-copy.ts";
+import { PLAIN_VALUES, type ValueCodec } from "../store/value-codec.ts";
+import { checksumOf, type StoreDigest } from "./digest.ts";
+import type { EtcdClient } from "./etcd-client.ts";
+import { EtcdFeed, type KnownHead } from "./etcd-feed.ts";
+import type { KeyValue, TxnResponse } from "./gen/etcd_pb.ts";
+import {
+  bytesIn,
+  HEAD_KEY,
+  type Head,
+  headOf,
+  isUnchanged,
+  LEADER_KEY,
+  OBJECT_KEYS,
+  type Operation,
+  objectOf,
+  operationsOf,
+  put,
+  putObject,
+  putSecret,
+  removeObject,
+  SECRET_KEYS,
+  secretOf,
+  textOf,
+} from "./keys.ts";
+import { pagesOf } from "./pages.ts";
+import { explained, type Quota } from "./quota.ts";
+import { reseal } from "./reseal.ts";
+
+/** The timeout of one attempt to commit. A commit without an answer is sent again. */
+const TRY_MS = 1_000;
+/** A large commit has more time, as on a link of 8 Mbit/s. Each repetition would make the next one slower. */
+const BYTES_PER_MS = 1_000;
+/** The objects of one transaction. With encryption and the rest of its commit, that stays below etcd's limit. */
+const TRANSACTION_BYTES_MAX = 32 * 1024 * 1024;
+const RETRY_MS = 20;
+/** The time limit for all attempts of a commit. Then the caller gets the error that most managers are unreachable. */
+const COMMIT_MS_MAX = 10_000;
+/** The same limit for a manager that has lost the leadership. */
+const DEPOSED_MS_MAX = 1_500;
+/** The time limit for one batch of a store that moves here. Then the move fails. */
+const COPY_MS_MAX = 30_000;
+
+export interface EtcdDriverInit {
+  readonly client: EtcdClient;
+  /** This manager's node ID. It is the value of `w/leader` while this manager leads. */
+  readonly nodeID: string;
+  readonly clock?: Clock;
+  /** Whether only the leader may write, as in every cluster with several managers. */
+  readonly isFenced: boolean;
+  readonly commitMsMax?: number;
+  /** Called when the store cannot follow etcd and must be opened again. */
+  readonly onStale?: (reason: string) => void;
+  /** Encrypts the values. Without it they are stored in plain text. */
+  readonly codec?: ValueCodec;
+  readonly quota?: Quota;
+}
+
+export class EtcdDriver implements StoreSuccessor {
+  readonly #init: EtcdDriverInit;
+  readonly #client: EtcdClient;
+  readonly #clock: Clock;
+  readonly #codec: ValueCodec;
+  readonly #feed: EtcdFeed;
+  /** The etcd revision that the watch has to deliver before the store repeats a refused commit. */
+  #mustSee = 0n;
+  /** The etcd revision at which this manager became the leader. Undefined if it should not lead. */
+  #ledSince: bigint | undefined;
+  #isClosed = false;
+
+  constructor(init: EtcdDriverInit) {
+    this.#init = init;
+    this.#client = init.client;
+    this.#clock = init.clock ?? systemClock;
+    this.#codec = init.codec ?? PLAIN_VALUES;
+    this.#feed = new EtcdFeed({
+      client: this.#client,
+      clock: this.#clock,
+      codec: this.#codec,
+      onStale: (reason) => init.onStale?.(reason),
+    });
+  }
+
+  /** The newest revision that the watch has delivered. */
+  get newest(): Revision {
+    return this.#feed.newest;
+  }
+
+  /** The leader's node ID. Undefined until a manager has led the cluster. */
+  get leader(): string | undefined {
+    return this.#feed.leader?.nodeID;
+  }
+
+  async load(): Promise<StoredState> {
+    const { stored, modRevision, revision } = await this.#readHead();
+    this.#feed.noteHead(stored, modRevision);
+    const objects = await this.#readObjects(revision);
+    const secrets = await this.#client.range({ ...SECRET_KEYS, revision });
+    this.#feed.noteSecrets(secrets.kvs.map((each) => secretOf(each, this.#codec)));
+    const [leader] = (await this.#client.range({ key: LEADER_KEY, revision })).kvs;
+    if (leader !== undefined) this.#feed.noteLeader(textOf(leader.value), leader.modRevision);
+    this.#feed.start(stored.revision, revision);
+    return { revision: stored.revision, objects };
+  }
+
+  /** The digest of etcd's present objects, which are not kept in memory. */
+  async readDigest(): Promise<StoreDigest> {
+    const { stored, revision } = await this.#readHead();
+    let sum = 0;
+    for await (const page of pagesOf(this.#client, { ...OBJECT_KEYS, revision })) {
+      for (const kv of page) sum += checksumOf(objectOf(kv, this.#codec));
+    }
+    return { revision: stored.revision, sum };
+  }
+
+  /** The head, the etcd revision that wrote it, and etcd's present revision. */
+  async #readHead() {
+    const { header, kvs } = await this.#client.range({ key: HEAD_KEY });
+    const [kv] = kvs;
+    const stored = kv === undefined ? { revision: 0, token: "" } : headOf(kv);
+    return { stored, modRevision: kv?.modRevision ?? 0n, revision: header?.revision ?? 0n };
+  }
+
+  async #readObjects(revision: bigint): Promise<StoredObject[]> {
+    const objects: StoredObject[] = [];
+    for await (const page of pagesOf(this.#client, { ...OBJECT_KEYS, revision })) {
+      for (const kv of page) objects.push(objectOf(kv, this.#codec));
+    }
+    return objects;
+  }
+
+  // ---- writing ---------------------------------------------------------------------------------
+
+  check(changes: readonly Change[]): void {
+    this.#init.quota?.admit(changes);
+    const bytes = jsonBytesOf(writtenObjects(changes));
+    if (bytes <= TRANSACTION_BYTES_MAX) return;
+    const [size, limit] = [bytes, TRANSACTION_BYTES_MAX].map((each) => Math.ceil(each / 1024 ** 2));
+    throw new InvalidParameterError(
+      `this change has ${size} MB, and several managers can store ${limit} MB at once: make the definitions smaller`,
+    );
+  }
+
+  async commit(transactions: readonly StoreEvent[], base: Revision): Promise<void> {
+    const known = this.#feed.headAt(base);
+    const last = transactions.at(-1);
+    if (known === undefined) throw new RevisionConflict();
+    if (last === undefined) return;
+    const token = randomBytes(9).toString("base64");
+    const head: Head = { revision: last.revision, token };
+    const operations = [
+      put(HEAD_KEY, JSON.stringify(head)),
+      ...operationsOf(transactions, this.#codec),
+    ];
+    this.#feed.expect(token, transactions);
+    try {
+      const modRevision = await this.#write(operations, { known, head });
+      this.#feed.noteHead(head, modRevision);
+      this.#feed.consume(last.revision);
+    } catch (error) {
+      // After any other error the transaction may still have succeeded. The watch then delivers its events, as for
+      // another manager's transaction.
+      if (error instanceof RevisionConflict || error instanceof NotLeaderError) {
+        this.#feed.stopExpecting(token);
+      }
+      throw error;
+    }
+  }
+
+  /**
+   * Returns the etcd revision at which the operations were written. Throws RevisionConflict or NotLeaderError if they
+   * were certainly not written.
+   */
+  async #write(
+    operations: readonly Operation[],
+    { known, head }: { readonly known: KnownHead; readonly head: Head },
+  ): Promise<bigint> {
+    const fence = this.#fenceNow();
+    const read = [HEAD_KEY, LEADER_KEY].map(
+      (key): Operation => ({ request: { case: "requestRange", value: { key } } }),
+    );
+    const request = {
+      compare: [
+        isUnchanged(HEAD_KEY, known.modRevision),
+        ...(fence === undefined ? [] : [isUnchanged(LEADER_KEY, fence)]),
+      ],
+      success: [...operations],
+      failure: read,
+    };
+    const { response, isRepeated } = await this.#send(request);
+    if (response.succeeded) return response.header?.revision ?? 0n;
+    const [present, leader] = [0, 1].map((at) => kvOf(response, at));
+    const presentMod = present?.modRevision ?? 0n;
+    if (isRepeated) {
+      // The first try may have succeeded, and others may have written since.
+      await this.#feed.untilSeen(presentMod);
+      const written = this.#feed.headAt(head.revision);
+      if (written?.token === head.token) return written.modRevision;
+    }
+    if (fence !== undefined && leader?.modRevision !== fence) throw new NotLeaderError();
+    this.#mustSee = presentMod;
+    throw new RevisionConflict();
+  }
+
+  /**
+   * Sends the transaction until etcd answers. A repetition is safe, because the comparisons let it succeed only once.
+   */
+  async #send(request: Parameters<EtcdClient["txn"]>[0]) {
+    let until = this.#clock.monotonic() + (this.#init.commitMsMax ?? COMMIT_MS_MAX);
+    const isLeader = this.#fence !== undefined;
+    const tryMs = TRY_MS + Math.floor(bytesIn(request.success ?? []) / BYTES_PER_MS);
+    for (let tries = 1; ; tries++) {
+      try {
+        return { response: await this.#client.txn(request, tryMs), isRepeated: tries > 1 };
+      } catch (error) {
+        if (!isUnanswered(error)) throw explained(error);
+        const now = this.#clock.monotonic();
+        // The control loops of a deposed manager stop only after their last write, so that write gets a shorter limit.
+        if (isLeader && this.#fence === undefined) until = Math.min(until, now + DEPOSED_MS_MAX);
+        if (this.#isClosed || now >= until) {
+          throw new UnavailableError(NO_LEADER_MESSAGE, { cause: error });
+        }
+        await delay(this.#clock, "etcd commit", RETRY_MS);
+      }
+    }
+  }
+
+  /** The same revision as long as no other manager has become the leader. */
+  get #fence(): bigint | undefined {
+    const isDeposed = (this.#feed.leader?.modRevision ?? 0n) > (this.#ledSince ?? 0n);
+    return isDeposed ? undefined : this.#ledSince;
+  }
+
+  #fenceNow(): bigint | undefined {
+    if (this.#init.isFenced && this.#fence === undefined) throw new NotLeaderError();
+    return this.#fence;
+  }
+
+  // ---- leading ---------------------------------------------------------------------------------
+
+  /** Makes this manager the leader. Resolves when the watch has delivered everything that earlier leaders wrote. */
+  async lead(deadlineMs = TRY_MS): Promise<void> {
+    const response = await this.#client.txn(
+      {
+        compare: [isUnchanged(LEADER_KEY, this.#feed.leader?.modRevision ?? 0n)],
+        success: [put(LEADER_KEY, this.#init.nodeID)],
+      },
+      deadlineMs,
+    );
+    if (!response.succeeded) throw new NotLeaderError("another manager leads the cluster");
+    const modRevision = response.header?.revision ?? 0n;
+    await this.#feed.untilSeen(modRevision);
+    if (this.#feed.leader?.modRevision !== modRevision) throw new NotLeaderError();
+    this.#ledSince = modRevision;
+  }
+
+  /** Refuses all further writes of this manager. */
+  stopLeading(): void {
+    this.#ledSince = undefined;
+  }
+
+  /** Reads the store's newest revision from the quorum. Rejects while most managers are unreachable. */
+  async currentRevision(deadlineMs: number): Promise<Revision> {
+    const [kv] = (await this.#client.range({ key: HEAD_KEY }, deadlineMs)).kvs;
+    return kv === undefined ? 0 : headOf(kv).revision;
+  }
+
+  // ---- copying a store that moves here -----------------------------------------------------------
+
+  /** Writes and removes objects before this store is in use. */
+  async copy(objects: readonly StoredObject[], removed: readonly StoredObject[]): Promise<void> {
+    const write = (success: Operation[]) => this.#client.txn({ success }, COPY_MS_MAX);
+    for (const batch of batchesOf(objects)) {
+      await write(batch.map((object) => putObject(object, this.#codec)));
+    }
+    for (const batch of batchesOf(removed, ({ object }) => object.id)) {
+      await write(batch.map(removeObject));
+    }
+  }
+
+  /** Puts this store into use at this revision, with this manager as the leader. */
+  async begin(revision: Revision, secrets: ReadonlyMap<string, string>): Promise<void> {
+    const { nodeID } = this.#init;
+    const head: Head = { revision, token: "moved" };
+    const operations = [
+      put(HEAD_KEY, JSON.stringify(head)),
+      put(LEADER_KEY, nodeID),
+      ...[...secrets].map(([name, value]) => putSecret(name, value, this.#codec)),
+    ];
+    const { header } = await this.#client.txn({ success: operations });
+    const modRevision = header?.revision ?? 0n;
+    this.#feed.noteSecrets(secrets);
+    this.#feed.noteHead(head, modRevision);
+    this.#feed.noteLeader(nodeID, modRevision);
+    this.#ledSince = modRevision;
+    this.#feed.start(revision, modRevision);
+  }
+
+  // ---- following -------------------------------------------------------------------------------
+
+  async history(revision: Revision): Promise<readonly WrittenEvent[]> {
+    await this.#feed.untilSeen(this.#mustSee);
+    this.#feed.consume(revision);
+    return [...this.#feed.events];
+  }
+
+  watch(listener: () => void): () => void {
+    return this.#feed.watch(listener);
+  }
+
+  // ---- secrets ---------------------------------------------------------------------------------
+
+  async readSecrets(): Promise<ReadonlyMap<string, string>> {
+    return this.#feed.secrets;
+  }
+
+  secretNow(name: string): string | undefined {
+    return this.#feed.secrets.get(name);
+  }
+
+  async writeSecret(name: string, value: string): Promise<void> {
+    const fence = this.#fenceNow();
+    const { response } = await this.#send({
+      compare: fence === undefined ? [] : [isUnchanged(LEADER_KEY, fence)],
+      success: [putSecret(name, value, this.#codec)],
+    });
+    if (!response.succeeded) throw new NotLeaderError();
+    this.#feed.noteSecrets([[name, value]]);
+  }
+
+  /** Encrypts all values with the current key. */
+  async reseal(): Promise<void> {
+    await reseal(this.#client, this.#codec, () => {
+      const fence = this.#fenceNow();
+      return fence === undefined ? [] : [isUnchanged(LEADER_KEY, fence)];
+    });
+  }
+
+  async dropFreePages(signal: AbortSignal): Promise<void> {
+    await this.#client.defragment(signal);
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#feed.close();
+  }
+}
+
+/** Whether the result of a transaction is unknown, or etcd dropped it because its leader was about to change. */
+function isUnanswered(error: unknown): boolean {
+  return error instanceof UnavailableError || messageOf(error).includes("raft proposal dropped");
+}
+
+/** The result of a range in a transaction. */
+function kvOf({ responses }: TxnResponse, at: number): KeyValue | undefined {
+  const response = responses[at]?.response;
+  return response?.case === "responseRange" ? response.value.kvs[0] : undefined;
+}

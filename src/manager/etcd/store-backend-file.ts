@@ -1,0 +1,90 @@
+/**
+ * The file `<data-dir>/store/engine.json`, which exists while the cluster's store is in etcd. Writing it completes the
+ * move from SQLite, and removing it completes the move back. It also has the managers' addresses, which a manager needs
+ * before it can read its store.
+ */
+import { existsSync, mkdirSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { type FileFormat, formatFields, readFormatted } from "../../base/disk/file-format.ts";
+import { readIfPresent, removeFile, writeFileAtomic } from "../../base/disk/files.ts";
+import { SystemError } from "../../base/errors.ts";
+import type { Node } from "../../shared/cluster/objects.ts";
+import type { Change, Snapshot } from "../store/store.ts";
+
+const FORMAT: FileFormat = { current: 1, since: "0.2.0", migrations: [] };
+
+/** The directory of etcd's data. `storeDir` is the directory of the cluster's store. */
+export function etcdDirectory(storeDir: string): string {
+  return join(storeDir, "etcd");
+}
+
+/** Whether etcd can start with its data. A member that did not find the others at its first start has only a part. */
+export function hasEtcdData(directory: string): boolean {
+  return existsSync(join(directory, "member", "wal"));
+}
+
+/** `address:port` by node ID. */
+export type ManagerAddresses = Readonly<Record<string, string>>;
+
+export class StoreBackendFile {
+  readonly #path: string;
+
+  /** `storeDir` is the directory of the cluster's store. */
+  constructor(storeDir: string) {
+    this.#path = join(storeDir, "engine.json");
+  }
+
+  /** The managers' addresses. Undefined if the store is in SQLite. Throws NewerFormatError for a later version's file. */
+  read(): ManagerAddresses | undefined {
+    const text = readIfPresent(this.#path);
+    if (text === undefined) return undefined;
+    const { engine, managers } = parse(this.#path, text);
+    const isKnown = engine === "etcd" && typeof managers === "object" && managers !== null;
+    if (isKnown && Object.values(managers).every((addr) => typeof addr === "string")) {
+      return managers as ManagerAddresses;
+    }
+    throw new SystemError(`${this.#path} is damaged: restore it from a backup`);
+  }
+
+  write(managers: ManagerAddresses): void {
+    mkdirSync(dirname(this.#path), { recursive: true, mode: 0o700 });
+    const content = { ...formatFields(FORMAT), engine: "etcd", managers };
+    writeFileAtomic(this.#path, `${JSON.stringify(content, undefined, 2)}\n`);
+  }
+
+  /** Completes the move to SQLite. */
+  remove(): void {
+    removeFile(this.#path);
+  }
+}
+
+/** An empty object for a text that is no JSON object. */
+function parse(path: string, text: string): Readonly<Record<string, unknown>> {
+  try {
+    return readFormatted(path, text, FORMAT);
+  } catch (error) {
+    if (error instanceof SyntaxError) return {};
+    throw error;
+  }
+}
+
+/** The managers that have an etcd member, or are about to get one. */
+export function managersOf(snapshot: Snapshot): ManagerAddresses {
+  const managers = snapshot
+    .list("node")
+    .flatMap(({ id, managerStatus }) =>
+      managerStatus === undefined ? [] : [[id, managerStatus.addr] as const],
+    );
+  return Object.fromEntries(managers.sort(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+/** Whether a manager's node has changed, or one that was a manager. A thousand workers cause most changes of nodes. */
+export function concernsManagers(changes: readonly Change[]): boolean {
+  const isManager = ({ spec, managerStatus }: Node) =>
+    spec.role === "manager" || managerStatus !== undefined;
+  return changes.some(
+    (change) =>
+      change.kind === "node" &&
+      (isManager(change.object) || (change.action === "update" && isManager(change.old))),
+  );
+}

@@ -1,0 +1,15 @@
+/** Copies a service's labels for Weft to its tasks. They apply at once and replace no task. */
+import { sameValue } from "../../shared/cluster/same-value.ts";
+import { withServiceLabels } from "../../shared/cluster/service-labels.ts";
+import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import type { StepInParts } from "./service-context.ts";
+import { changedTasks } from "./slots.ts";
+
+export const annotateStep: StepInParts = ({ service }, tasks) =>
+  changedTasks(tasks, (task) => {
+    if (isOver(task) && !isWanted(task)) return task;
+    const { serviceAnnotations } = task;
+    const labels = withServiceLabels(serviceAnnotations.labels, service.spec.labels);
+    if (sameValue(labels, serviceAnnotations.labels)) return task;
+    return { ...task, serviceAnnotations: { ...serviceAnnotations, labels } };
+  });

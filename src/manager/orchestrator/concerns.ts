@@ -1,0 +1,82 @@
+/** Decides which changes in the store matter to the orchestrator. */
+import {
+  isTaskStateAtLeast,
+  type Node,
+  type ServiceMode,
+  type Task,
+  type Volume,
+} from "../../shared/cluster/objects.ts";
+import { sameValue } from "../../shared/cluster/same-value.ts";
+import { isOutOfService } from "../../shared/cluster/task-lifecycle.ts";
+import type { Change, Snapshot } from "../store/store.ts";
+import { isPrepared, isRefused } from "./drain-handover.ts";
+
+/** The services to plan again after a change. */
+export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonly string[] {
+  switch (change.kind) {
+    case "service":
+      return [change.object.id];
+    case "task":
+      return change.action === "update" && !hasMoved(change.object, change.old)
+        ? []
+        : [change.object.serviceID];
+    case "node": {
+      if (change.action === "update" && isSameToTasks(change.object, change.old)) return [];
+      const here = snapshot.tasksOfNode(change.object.id).map(({ serviceID }) => serviceID);
+      const global = snapshot.list("service").filter(({ spec }) => isOnEveryNode(spec.mode));
+      return [...here, ...global.map(({ id }) => id)];
+    }
+    case "network":
+    case "cluster":
+    case "secret":
+    case "config":
+    case "attachment":
+      return [];
+    case "volume":
+      // A drained volume's tasks have to leave it.
+      return change.object.spec.availability === "drain" ? usersOf(change.object, snapshot) : [];
+  }
+}
+
+function usersOf({ id, publishStatus = [] }: Volume, snapshot: Snapshot): readonly string[] {
+  return publishStatus
+    .flatMap(({ nodeID }) => snapshot.tasksOfNode(nodeID))
+    .filter(({ volumes = [] }) => volumes.some((volume) => volume.id === id))
+    .map(({ serviceID }) => serviceID);
+}
+
+function isOnEveryNode({ global, globalJob }: ServiceMode): boolean {
+  return global !== undefined || globalJob !== undefined;
+}
+
+/**
+ * Whether the change matters to the orchestrator. Other components handle the steps before a task runs, except where
+ * its predecessor waits for it.
+ */
+export function hasMoved(task: Task, old: Task): boolean {
+  if (task.desiredState !== old.desiredState) return true;
+  if (isRefused(task) !== isRefused(old) || isPrepared(task) !== isPrepared(old)) return true;
+  const { state, unhealthy, fullNetworks } = task.status;
+  if (!sameValue(fullNetworks, old.status.fullNetworks)) return true;
+  if (unhealthy !== old.status.unhealthy) return true;
+  return state !== old.status.state && isTaskStateAtLeast(state, "running");
+}
+
+/** Whether the node is as reachable as before. */
+export function isSameState(node: Node, old: Node): boolean {
+  return (
+    node.status.state === old.status.state &&
+    isOutOfService(node) === isOutOfService(old) &&
+    sameValue(node.status.lostTasks, old.status.lostTasks)
+  );
+}
+
+/** Whether a node's change matters to no task. */
+export function isSameToTasks(node: Node, old: Node): boolean {
+  return (
+    isSameState(node, old) &&
+    node.status.addr === old.status.addr &&
+    sameValue(node.spec, old.spec) &&
+    sameValue(node.description, old.description)
+  );
+}

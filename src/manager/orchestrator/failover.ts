@@ -1,0 +1,87 @@
+/**
+ * Keeps a slot with its data. A task waits for an absent node before it is replaced elsewhere. Its successors start on
+ * the same node. It takes its slot back from a replacement (docs/decisions/0018).
+ */
+import type { InParts } from "../../base/in-parts.ts";
+import { awaitsNode, failoverMsOf, isOriginal, keepsData } from "../../shared/cluster/failover.ts";
+import type { Node, Orchestration, Task } from "../../shared/cluster/objects.ts";
+import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import type { PlacementRules, ServiceContext } from "./service-context.ts";
+import { changedTasks, isOutOfReach, isRunning, slotsOf, withDesiredState } from "./slots.ts";
+
+/** Gives up tasks whose wait is over, and stops the replacements of tasks that have returned with their data. */
+export function* failoverStep(
+  context: ServiceContext,
+  tasks: readonly Task[],
+  { mustLeave }: Pick<PlacementRules, "mustLeave">,
+): InParts<readonly Task[]> {
+  const isBack = (task: Task) =>
+    isOriginal(task, nodeOf(context, task)) &&
+    !isOutOfReach(task, context.nodes) &&
+    !mustLeave(task);
+  const replacements = slotsOf(tasks).flatMap(({ wanted }) => {
+    const original = wanted.length > 1 ? wanted.find(isBack) : undefined;
+    return original === undefined ? [] : wanted.filter((task) => task !== original);
+  });
+  const left = withDesiredState(tasks, new Set(replacements), "shutdown");
+  return yield* changedTasks(left, (task) => noteWait(context, noteHome(task)));
+}
+
+function noteHome(task: Task): Task {
+  if (task.slot === undefined || task.orchestration?.isAtHome === true) return task;
+  const hasHome = isRunning(task) && (keepsData(task.spec) || failoverMsOf(task) > 0);
+  return hasHome ? noted(task, { isAtHome: true }) : task;
+}
+
+function noteWait({ nodes, deadlines }: ServiceContext, task: Task): Task {
+  const { slot, nodeID, desiredState, orchestration } = task;
+  if (slot === undefined || nodeID === undefined || (isOver(task) && !isWanted(task))) return task;
+  if (!isOutOfReach(task, nodes)) {
+    if (orchestration?.isGivenUp !== true) return task;
+    const { isGivenUp: _isGivenUp, ...rest } = orchestration;
+    return { ...task, orchestration: rest };
+  }
+  if (orchestration?.isGivenUp === true) return task;
+  const hasNoData = desiredState === "ready" && orchestration?.isAtHome !== true;
+  const isWaitOver =
+    hasNoData ||
+    !awaitsNode(task, nodes.get(nodeID)) ||
+    deadlines.hasLasted(nodeID, failoverMsOf(task));
+  return isWaitOver ? noted(task, { isGivenUp: true }) : task;
+}
+
+/** Binds a new task to its predecessor's node, if the slot has its data there. */
+export function atHomeOf(predecessor: Task | undefined, task: Task): Task {
+  if (predecessor?.nodeID === undefined || predecessor.orchestration?.isAtHome !== true)
+    return task;
+  if (failoverMsOf(task) === 0) return task;
+  return noted({ ...task, nodeID: predecessor.nodeID }, { isAtHome: true });
+}
+
+/** Whether a reachable node has refused a task that is bound to it for the whole wait, as when the node is paused. */
+export function isRefusedAtHome({ deadlines }: ServiceContext, task: Task, node: Node): boolean {
+  if (task.status.state !== "pending" || task.status.err === undefined) return false;
+  const waitMs = failoverMsOf(task);
+  return (
+    deadlines.hasLasted(node.id, waitMs) &&
+    deadlines.reached(task.id, Date.parse(task.createdAt), waitMs)
+  );
+}
+
+/** Whether the task keeps others out of its slot until its node returns. */
+export function isWaiting(context: ServiceContext, task: Task): boolean {
+  return awaitsNode(task, nodeOf(context, task));
+}
+
+/** Whether the task stays wanted beside its replacement, because its absent node has the data. */
+export function mayReclaim(context: ServiceContext, task: Task): boolean {
+  return isOriginal(task, nodeOf(context, task));
+}
+
+function nodeOf({ nodes }: ServiceContext, task: Task): Node | undefined {
+  return nodes.get(task.nodeID ?? "");
+}
+
+function noted(task: Task, notes: Orchestration): Task {
+  return { ...task, orchestration: { ...task.orchestration, ...notes } };
+}

@@ -1,0 +1,164 @@
+/** Plans the tasks of one service from a snapshot. Each step continues with the previous one's result. */
+
+import { atOnce, type InParts } from "../../base/in-parts.ts";
+import {
+  isJob,
+  type Node,
+  type Service,
+  type Task,
+  type VolumeAttachment,
+} from "../../shared/cluster/objects.ts";
+import { HOLD_LABEL } from "../../shared/cluster/service-labels.ts";
+import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { weightOf } from "../store/batches.ts";
+import type { Snapshot } from "../store/store.ts";
+import { annotateStep } from "./annotate.ts";
+import type { Delays, Moment } from "./delays.ts";
+import { failoverStep } from "./failover.ts";
+import { coverStep, globalRules, isOpen } from "./global.ts";
+import { jobStep } from "./jobs.ts";
+import { isDirty } from "./missed.ts";
+import { replicatedRules, scaleStep } from "./replicated.ts";
+import { promoteStep, restartStep } from "./restart.ts";
+import { retireStep } from "./retire.ts";
+import { Deadlines, type PlacementRules, type ServiceContext } from "./service-context.ts";
+import { isRunning, type Slot, slotKeyOf } from "./slots.ts";
+import { updateStep } from "./update.ts";
+
+export interface ServicePlan {
+  /** Changed and new tasks. */
+  readonly tasks: readonly Task[];
+  /** The service, if its update has progressed. */
+  readonly service?: Service;
+  /** When to plan again without an event, by the monotonic clock. */
+  readonly nextMs?: number;
+}
+
+export interface PlanServiceInit {
+  readonly serviceID: string;
+  readonly nodes: ReadonlyMap<string, Node>;
+  readonly moment: Moment;
+  readonly delays: Delays;
+  readonly nextVersion: number;
+}
+
+export function planService(snapshot: Snapshot, init: PlanServiceInit): ServicePlan {
+  return atOnce(planSteps(snapshot, init));
+}
+
+/** The same in steps, so that a caller can do other work between them. */
+export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<ServicePlan> {
+  const before = snapshot.tasksOfService(init.serviceID);
+  const service = snapshot.get("service", init.serviceID);
+  const hold = service?.spec.labels[HOLD_LABEL];
+  const isPrepared = hold === "prepared";
+  if (service === undefined || hold === "true" || (isPrepared && isJob(service.spec))) {
+    return { tasks: removed(before) };
+  }
+  const { nodes, nextVersion } = init;
+  const deadlines = new Deadlines(init.moment, init.delays);
+  const tasksOfNode = (nodeID: string) => snapshot.tasksOfNode(nodeID);
+  const context: ServiceContext = { service, nodes, tasksOfNode, deadlines, nextVersion };
+  if (isJob(service.spec)) {
+    const tasks = yield* planJob(context, before);
+    return { tasks, ...(deadlines.nextMs === undefined ? {} : { nextMs: deadlines.nextMs }) };
+  }
+  const isGlobal = service.spec.mode.global !== undefined;
+  const annotated = yield* annotateStep(context, before);
+  // Starts new tasks first, since leaving ones may have to wait for them.
+  const covered = isGlobal ? coverStep(context, annotated) : annotated;
+  const rules = withVolumes(
+    snapshot,
+    isGlobal ? globalRules(context, covered) : replicatedRules(context),
+  );
+  const waited = isGlobal ? covered : yield* failoverStep(context, covered, rules);
+  const restarted = yield* restartStep(context, waited, rules);
+  yield;
+  const counted = isGlobal ? restarted : yield* scaleStep(context, restarted);
+  yield;
+  const retired = retireStep(context, counted, rules);
+  yield;
+  const updated = yield* updateStep(
+    context,
+    retired,
+    isGlobal ? isOnOpenNode(context) : () => true,
+  );
+  yield;
+  const promoted = isPrepared
+    ? heldBack(context, updated.tasks)
+    : promoteStep(context, updated.tasks, rules);
+  yield;
+  return {
+    tasks: changesBetween(before, promoted),
+    ...(updated.service === service ? {} : { service: updated.service }),
+    ...(deadlines.nextMs === undefined ? {} : { nextMs: deadlines.nextMs }),
+  };
+}
+
+/** A task also has to leave a drained volume. */
+function withVolumes(snapshot: Snapshot, rules: PlacementRules): PlacementRules {
+  const isDrained = ({ id }: VolumeAttachment) =>
+    snapshot.get("volume", id)?.spec.availability === "drain";
+  return {
+    ...rules,
+    mustLeave: (task) => task.volumes?.some(isDrained) === true || rules.mustLeave(task),
+  };
+}
+
+function* planJob(context: ServiceContext, before: readonly Task[]): InParts<readonly Task[]> {
+  const annotated = yield* annotateStep(context, before);
+  return changesBetween(before, yield* jobStep(context, annotated));
+}
+
+function isOnOpenNode(context: ServiceContext): (slot: Slot) => boolean {
+  return ({ slotOrNode }) =>
+    "nodeID" in slotOrNode && isOpen(context, context.nodes.get(slotOrNode.nodeID));
+}
+
+/**
+ * Splits changes into parts of at most this weight, or one slot. The changes of one slot stay together, since the next plan
+ * starts from what is written.
+ */
+export function inWholeSlots(tasks: readonly Task[], room: number): readonly (readonly Task[])[] {
+  if (tasks.length === 0) return [];
+  if (tasks.length <= room && weightOf(tasks) <= room) return [tasks];
+  const parts: Task[][] = [];
+  let left = 0;
+  for (const slot of Map.groupBy(tasks, slotKeyOf).values()) {
+    const weight = weightOf(slot);
+    if (weight > left) {
+      parts.push([]);
+      left = room;
+    }
+    parts.at(-1)?.push(...slot);
+    left -= weight;
+  }
+  return parts;
+}
+
+/** The tasks of a service that is gone or held. */
+function removed(tasks: readonly Task[]): readonly Task[] {
+  return tasks
+    .filter((task) => task.desiredState !== "remove")
+    .map((task) => ({ ...task, desiredState: "remove" }));
+}
+
+/** Prepares new tasks without starting them. Tasks of an earlier spec need not wait for their replacements. */
+function heldBack(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
+  return tasks.map((task) => {
+    if (!isWanted(task) || isRunning(task)) return task;
+    if (isDirty(context, task)) return { ...task, desiredState: "shutdown" };
+    const isNew = task.version.index === 0;
+    return isNew && task.desiredState === "running" ? { ...task, desiredState: "ready" } : task;
+  });
+}
+
+function changesBetween(before: readonly Task[], after: readonly Task[]): readonly Task[] {
+  if (after === before) return [];
+  const known = new Map(before.map((task) => [task.id, task]));
+  return after.filter((task) => {
+    const old = known.get(task.id);
+    // A later step has cancelled this new task.
+    return old === undefined ? isWanted(task) : old !== task;
+  });
+}

@@ -1,0 +1,139 @@
+/**
+ * Stops the old tasks of a slot when their replacement can take over. `update.ts` creates the replacements.
+ */
+import { meetsExpressions } from "../../shared/cluster/constraints.ts";
+import { isTaskStateAtLeast, type Task } from "../../shared/cluster/objects.ts";
+import { isHopeless, isPrepared } from "./drain-handover.ts";
+import { isWaiting } from "./failover.ts";
+import { isComing, isDirty } from "./missed.ts";
+import { isDelayOver } from "./restart.ts";
+import {
+  configOf,
+  isStopFirst,
+  type PlacementRules,
+  type ServiceContext,
+} from "./service-context.ts";
+import {
+  isOutOfReach,
+  isRunning,
+  isServing,
+  isWell,
+  type Slot,
+  slotsOf,
+  withDesiredState,
+} from "./slots.ts";
+
+/** A node that has returned reports ended tasks within this time. After a reboot all of its tasks have ended. */
+const RETURNED_MS_MAX = 5_000;
+
+/**
+ * Stops tasks whose replacement runs. With stop-first, a task also stops when its replacement is prepared or has no
+ * room, and the replacement's delay is over. `restartStep` handles tasks that have to leave their node.
+ */
+export function retireStep(
+  context: ServiceContext,
+  tasks: readonly Task[],
+  { mustLeave }: Pick<PlacementRules, "mustLeave">,
+): readonly Task[] {
+  const slots = slotsOf(tasks);
+  const crowded = slots.filter((slot) => slot.wanted.length > 1);
+  if (crowded.length === 0) return tasks;
+  // Many replacements may become ready together, for example when a registry returns. The parallelism still limits how
+  // many slots stop serving.
+  const atOnceMax = configOf(context.service).parallelism || Number.POSITIVE_INFINITY;
+  let room = atOnceMax - slots.filter((slot) => isBetween(context, slot)).length;
+  const retired = new Set<Task>();
+  for (const slot of crowded) {
+    const wanted = slot.wanted.filter((task) => !mustLeave(task));
+    if (wanted.length < 2) continue;
+    const clean = wanted.filter((task) => !isDirty(context, task));
+    const [best] = [...clean].sort((a, b) => Number(isWell(b)) - Number(isWell(a)));
+    if (best === undefined) {
+      // All tasks of the slot are out of date. If one of them serves, the others need not start.
+      const serves = wanted.some((task) => isServing(task, context.nodes));
+      for (const task of wanted) if (serves && !isRunning(task)) retired.add(task);
+      continue;
+    }
+    const mustWait = wanted.some((task) => isWaiting(context, task));
+    if (mustWait && !isServing(best, context.nodes)) continue;
+    const turn = turnOf(context, best, wanted);
+    const isOver = turn === "over" || (turn === "with a gap" && room > 0);
+    if (isOver && turn === "with a gap") room--;
+    for (const task of wanted) {
+      if (task === best || mustStay(context, task, best)) continue;
+      if (isOver || clean.includes(task) || isOvertaken(context, task, best)) retired.add(task);
+    }
+  }
+  return withDesiredState(tasks, retired, "shutdown");
+}
+
+/**
+ * Whether the turn of the slot's old tasks is over. "with a gap": its replacement starts only when they have stopped, so
+ * the slot does not serve for a moment.
+ */
+function turnOf(
+  context: ServiceContext,
+  replacement: Task,
+  wanted: readonly Task[],
+): "over" | "with a gap" | "not over" {
+  if (isWell(replacement)) return "over";
+  const isNext =
+    isPrepared(replacement) ||
+    (isHopeless(context, replacement) &&
+      !isOutOfReach(replacement, context.nodes) &&
+      hasPlace(context, replacement) &&
+      holdAddressesFor(wanted, replacement));
+  if (!isStopFirst(context.service) || !isNext || !isDelayOver(context, replacement)) {
+    return "not over";
+  }
+  return wanted.some((task) => isServing(task, context.nodes)) ? "with a gap" : "over";
+}
+
+/** Keeps a task that has a node, in case the replacement has ended. A task without a node can be created again. */
+function mustStay(context: ServiceContext, task: Task, replacement: Task): boolean {
+  return isTaskStateAtLeast(task.status.state, "assigned") && mayHaveEnded(context, replacement);
+}
+
+/**
+ * Whether the task was about to start when a later update requested the replacement's version again. That one already
+ * has the order to run.
+ */
+function isOvertaken({ service }: ServiceContext, task: Task, replacement: Task): boolean {
+  return isStopFirst(service) && replacement.desiredState === "running" && !isRunning(task);
+}
+
+/**
+ * Whether any node meets the task's constraints. If none does, as after a typing error, stopping the old task would not
+ * help.
+ */
+function hasPlace({ nodes }: ServiceContext, { spec }: Task): boolean {
+  return [...nodes.values()].some((node) => meetsExpressions(spec.placement?.constraints, node));
+}
+
+/** Whether these tasks have an address in each network that is too full for the replacement. */
+function holdAddressesFor(tasks: readonly Task[], { status }: Task): boolean {
+  const used = tasks.flatMap((task) => task.networksAttachments.map(({ network }) => network.id));
+  return (status.fullNetworks ?? []).every((id) => used.includes(id));
+}
+
+/**
+ * Whether no task of the slot serves, and one could start at once. Slots with a failed replacement do not count,
+ * because they could delay the update for ever.
+ */
+function isBetween(context: ServiceContext, { tasks, wanted }: Slot): boolean {
+  if (wanted.some((task) => isServing(task, context.nodes))) return false;
+  if (tasks.some((task) => task.status.state === "failed" && !isDirty(context, task))) return false;
+  const isStarting = (task: Task) =>
+    isComing(task) &&
+    isTaskStateAtLeast(task.status.state, "ready") &&
+    !isOutOfReach(task, context.nodes) &&
+    isDelayOver(context, task);
+  return wanted.some(isStarting);
+}
+
+/** Whether the node returned so recently that it may not have reported the task's end. */
+function mayHaveEnded({ nodes, deadlines }: ServiceContext, task: Task): boolean {
+  const node = nodes.get(task.nodeID ?? "");
+  if (task.orchestration?.wasAway !== true || node === undefined) return false;
+  return !deadlines.reached(task.id, Date.parse(node.updatedAt), RETURNED_MS_MAX);
+}

@@ -1,0 +1,120 @@
+/** The data that each step of a plan needs: the service, the nodes, and the time. */
+
+import { type NodeID, newID } from "../../base/ids.ts";
+import type { InParts } from "../../base/in-parts.ts";
+import type {
+  Node,
+  Orchestration,
+  Service,
+  Task,
+  UpdateConfig,
+} from "../../shared/cluster/objects.ts";
+import type { Delays, Moment } from "./delays.ts";
+
+/** New tasks of one service in one plan. Their creation triggers the next plan, which continues. */
+export const NEW_TASKS_MAX = 5_000;
+
+const DEFAULT_CONFIG: UpdateConfig = { parallelism: 1 };
+
+/** A step receives the service's tasks and returns them as they should be. It writes nothing. */
+export type Step = (context: ServiceContext, tasks: readonly Task[]) => readonly Task[];
+
+/** The same for steps that examine every task each time. */
+export type StepInParts = (
+  context: ServiceContext,
+  tasks: readonly Task[],
+) => InParts<readonly Task[]>;
+
+export interface ServiceContext {
+  readonly service: Service;
+  readonly nodes: ReadonlyMap<string, Node>;
+  /** Of all services. */
+  readonly tasksOfNode: (nodeID: string) => readonly Task[];
+  readonly deadlines: Deadlines;
+  /** The store's revision in which the plan will be written. */
+  readonly nextVersion: number;
+}
+
+/** Rules for a task's slot or node, which depend on the service's mode. */
+export interface PlacementRules {
+  /** Whether the task has to leave its node. */
+  readonly mustLeave: (task: Task) => boolean;
+  /** Whether another task may take its slot. */
+  readonly mayReplace: (task: Task) => boolean;
+}
+
+/** The time of planning, and the earliest time at which the plan can change without an event. */
+export class Deadlines {
+  readonly nowMs: number;
+  readonly now: string;
+  readonly #moment: Moment;
+  readonly #delays: Delays;
+  #nextMs: number | undefined;
+
+  constructor(moment: Moment, delays: Delays) {
+    this.nowMs = moment.nowMs;
+    this.now = new Date(moment.nowMs).toISOString();
+    this.#moment = moment;
+    this.#delays = delays;
+  }
+
+  /** When to plan again, by the monotonic clock. Undefined if only an event can change the plan. */
+  get nextMs(): number | undefined {
+    return this.#nextMs;
+  }
+
+  /** Whether this much time has passed since a time of the object. If not, the service is planned again then. */
+  reached(id: string, timeMs: number, delayMs: number): boolean {
+    return this.#isPast(this.#delays.since(id, timeMs, this.#moment) + delayMs);
+  }
+
+  /** The same for the time that the node has been in its present state. */
+  hasLasted(nodeID: string, delayMs: number): boolean {
+    return delayMs === 0 || this.#isPast(this.#delays.stateSince(nodeID, this.#moment) + delayMs);
+  }
+
+  #isPast(atMs: number): boolean {
+    if (atMs <= this.#moment.monotonicMs) return true;
+    if (Number.isFinite(atMs)) this.#nextMs = Math.min(this.#nextMs ?? atMs, atMs);
+    return false;
+  }
+}
+
+/** The slot of a replica, or the node of a global task. */
+export type SlotOrNode = { readonly slot: number } | { readonly nodeID: NodeID };
+
+/** A task from the service's present spec. The store adds its version and times. */
+export function newTask(
+  { service, deadlines, nextVersion }: ServiceContext,
+  slotOrNode: SlotOrNode,
+  init: { readonly desiredState: "ready" | "running"; readonly orchestration?: Orchestration },
+): Task {
+  return {
+    id: newID(),
+    version: { index: 0 },
+    createdAt: deadlines.now,
+    updatedAt: deadlines.now,
+    serviceID: service.id,
+    madeAt: nextVersion,
+    ...slotOrNode,
+    ...(service.jobStatus === undefined ? {} : { jobIteration: service.jobStatus.jobIteration }),
+    spec: service.spec.taskTemplate,
+    specVersion: service.specVersion,
+    serviceAnnotations: { name: service.spec.name, labels: service.spec.labels },
+    status: { timestamp: deadlines.now, state: "new", message: "created" },
+    networksAttachments: [],
+    ...init,
+  };
+}
+
+/** The settings of the present update or rollback. */
+export function configOf({ spec, updateStatus }: Service): UpdateConfig {
+  const isRollback =
+    updateStatus?.state === "rollback_started" || updateStatus?.state === "rollback_paused";
+  return (isRollback ? spec.rollbackConfig : spec.updateConfig) ?? DEFAULT_CONFIG;
+}
+
+/** Whether a task starts only after its predecessor has stopped. */
+export function isStopFirst(service: Service): boolean {
+  return configOf(service).order !== "start-first";
+}

@@ -1,0 +1,145 @@
+/** Slots: a replica's number or a global task's node. The tasks of a slot follow one another. */
+import { assert } from "../../base/assert.ts";
+import { onceForEach } from "../../base/data/memo.ts";
+import type { InParts } from "../../base/in-parts.ts";
+import { keepsData } from "../../shared/cluster/failover.ts";
+import { isTerminal, type Node, type Task, type TaskState } from "../../shared/cluster/objects.ts";
+import { isAwayWith, isOver, isUnattended, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import type { SlotOrNode } from "./service-context.ts";
+
+export interface Slot {
+  readonly slotOrNode: SlotOrNode;
+  /** All stored tasks of the slot, oldest first. */
+  readonly tasks: readonly Task[];
+  readonly wanted: readonly Task[];
+}
+
+/**
+ * In the order of replica numbers or node IDs. Tasks that should be removed are in no slot. Computed once for each
+ * list, which the steps of a plan share.
+ */
+export const slotsOf = onceForEach((tasks: readonly Task[]): readonly Slot[] => {
+  // By number, which needs no sorting: there may be 50,000 slots.
+  const replicas: (Task[] | undefined)[] = [];
+  const byNode = new Map<string | undefined, Task[]>();
+  for (const task of tasks) {
+    if (task.desiredState === "remove") continue;
+    const list = task.slot === undefined ? byNode.get(task.nodeID) : replicas[task.slot];
+    if (list !== undefined) list.push(task);
+    else if (task.slot === undefined) byNode.set(task.nodeID, [task]);
+    else replicas[task.slot] = [task];
+  }
+  const slots: Slot[] = [];
+  // Skips numbers without a task.
+  replicas.forEach((list) => {
+    if (list !== undefined) slots.push(slotOf(list));
+  });
+  const nodes = [...byNode].sort(([a = ""], [b = ""]) => (a < b ? -1 : 1));
+  for (const [, list] of nodes) slots.push(slotOf(list));
+  return slots;
+});
+
+function slotOf(list: Task[]): Slot {
+  if (list.length > 1) list.sort(byAge);
+  const wanted = list.every(isWanted) ? list : list.filter(isWanted);
+  return { slotOrNode: slotOrNodeOf(list), tasks: list, wanted };
+}
+
+/** Tasks that a step of a plan examines before other work may run. */
+const TASKS_PER_PART = 5_000;
+
+/**
+ * Replaces each task by its successors, which may be itself. Pauses after each part of the list. Returns the same list
+ * if no task changes.
+ */
+export function* changedTasks(
+  tasks: readonly Task[],
+  change: (task: Task) => Task | readonly Task[],
+): InParts<readonly Task[]> {
+  let changed: Task[] | undefined;
+  for (const [at, task] of tasks.entries()) {
+    if (at % TASKS_PER_PART === TASKS_PER_PART - 1) yield;
+    const successors = change(task);
+    if (successors === task && changed === undefined) continue;
+    changed ??= tasks.slice(0, at);
+    if ("id" in successors) changed.push(successors);
+    else changed.push(...successors);
+  }
+  return changed ?? tasks;
+}
+
+/** The accepted items, with the same pauses. */
+export function* filtered<T>(
+  items: readonly T[],
+  accepts: (item: T) => boolean,
+): InParts<readonly T[]> {
+  const accepted: T[] = [];
+  for (const [at, item] of items.entries()) {
+    if (at % TASKS_PER_PART === TASKS_PER_PART - 1) yield;
+    if (accepts(item)) accepted.push(item);
+  }
+  return accepted;
+}
+
+export function slotKeyOf(task: Task): string {
+  return task.slot === undefined ? `node ${task.nodeID ?? ""}` : `slot ${task.slot}`;
+}
+
+/** Oldest first. Of tasks from the same moment, the wanted one comes last. */
+export function byAge(a: Task, b: Task): number {
+  return (
+    (a.madeAt ?? 0) - (b.madeAt ?? 0) ||
+    Date.parse(a.createdAt) - Date.parse(b.createdAt) ||
+    Number(isWanted(a)) - Number(isWanted(b))
+  );
+}
+
+/** Whether no task has to wait for this one's end: it has stopped, or its node will not report that. */
+export function hasStopped(task: Task, nodes: ReadonlyMap<string, Node>): boolean {
+  if (isOver(task)) return true;
+  if (task.nodeID === undefined) return false;
+  const node = nodes.get(task.nodeID);
+  if (node === undefined || node.status.state === "down" || isAwayWith(task, node)) return true;
+  return isUnattended(node) && !keepsData(task.spec);
+}
+
+/** Whether the task's node is unreachable. It may return with the task. */
+export function isOutOfReach(task: Task, nodes: ReadonlyMap<string, Node>): boolean {
+  return task.nodeID !== undefined && isAwayWith(task, nodes.get(task.nodeID));
+}
+
+export function isRunning({ status }: Task): boolean {
+  return status.state === "running";
+}
+
+/** Whether the task runs and is not unhealthy. */
+export function isWell(task: Task): boolean {
+  return isRunning(task) && task.status.unhealthy !== true;
+}
+
+/** Whether clients reach the task: it is healthy, and its node is reachable. */
+export function isServing(task: Task, nodes: ReadonlyMap<string, Node>): boolean {
+  return isWell(task) && !isOutOfReach(task, nodes);
+}
+
+/** Whether the task ended by itself while it should have run. */
+export function hasEnded(task: Task): boolean {
+  return isWanted(task) && isTerminal(task.status.state);
+}
+
+/** Sets the desired state of some of the tasks. */
+export function withDesiredState(
+  tasks: readonly Task[],
+  some: ReadonlySet<Task>,
+  desiredState: TaskState,
+): readonly Task[] {
+  if (some.size === 0) return tasks;
+  return tasks.map((task) => (some.has(task) ? { ...task, desiredState } : task));
+}
+
+function slotOrNodeOf([task]: readonly Task[]): SlotOrNode {
+  assert(task !== undefined, "a slot has a task");
+  if (task.slot !== undefined) return { slot: task.slot };
+  assert(task.nodeID !== undefined, `task ${task.id} has neither a slot nor a node`);
+  return { nodeID: task.nodeID };
+}

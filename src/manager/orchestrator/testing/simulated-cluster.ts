@@ -1,0 +1,293 @@
+/**
+ * A control plane in memory for tests: the real store and loops with a fake clock, and simulated agents. Each
+ * transaction is checked for the invariants.
+ */
+import assert from "node:assert/strict";
+import { FakeClock } from "../../../base/clock.ts";
+import type { Startable } from "../../../base/lifecycle.ts";
+import { silentLogger } from "../../../base/logger.ts";
+import {
+  isTaskStateAtLeast,
+  isTerminal,
+  type Node,
+  type Service,
+  type Task,
+  type TaskState,
+} from "../../../shared/cluster/objects.ts";
+import { isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import {
+  makeCluster,
+  makeNetwork,
+  makeNode,
+  makeService,
+  type NodeInit,
+} from "../../../shared/cluster/testing/factories.ts";
+import { mustStop } from "../../../shared/protocol/assignment.ts";
+import { hostPortsOf } from "../../scheduler/node-info.ts";
+import { createMemoryStore } from "../../store/open-store.ts";
+import type { Change, Snapshot, Store } from "../../store/store.ts";
+import { startControlLoops } from "../control-loops.ts";
+import { isOutOfReach } from "../slots.ts";
+
+/** After this many turns of the event loop without a write, the cluster is at rest. */
+const QUIET_TURNS = 30;
+/** A simulation that is not at rest after this many turns has failed. */
+const TURNS_MAX = 100_000;
+
+export class SimulatedCluster {
+  readonly clock = new FakeClock();
+  readonly store: Store = createMemoryStore({ clock: this.clock });
+  /** The final state of tasks with this image. By default they run. */
+  readonly fates = new Map<string, TaskState>();
+  /** Images that are in no registry. */
+  readonly missing = new Set<string>();
+  /** Images that are still being pulled. */
+  readonly pulled = new Set<string>();
+  /** Nodes that do not act yet, as with a busy Engine. */
+  readonly slow = new Set<string>();
+  /** Whether nodes report when the task is renewed, as the dispatcher requests. */
+  isLast: (task: Task) => boolean = () => false;
+  /** The state that the dispatcher requests from a task's node. Undefined before the task is assigned. */
+  requested: (task: Task) => TaskState | undefined = ({ desiredState, status }) =>
+    status.unhealthy === true ? "shutdown" : desiredState;
+  /** Called at each turn. */
+  beforeTurn: () => void = () => {};
+  /** `settle` ends after this many turns, even with work in progress. */
+  turnsMax: number | undefined;
+  readonly #plansInTurns: boolean;
+  #loops: Startable;
+  readonly #unsubscribe: () => void;
+
+  /** With `plansInTurns`, every service is planned like a large one. */
+  constructor({ plansInTurns = false } = {}) {
+    this.#plansInTurns = plansInTurns;
+    this.#loops = this.#start();
+    this.#unsubscribe = this.store.subscribe((event) => {
+      for (const change of event.changes) checkChange(change);
+      checkSnapshot(this.store.view());
+    });
+  }
+
+  static async of(
+    nodes: readonly string[],
+    init: ConstructorParameters<typeof SimulatedCluster>[0] = {},
+  ): Promise<SimulatedCluster> {
+    const cluster = new SimulatedCluster(init);
+    await cluster.store.update((tx) => {
+      tx.put("cluster", makeCluster());
+      tx.put("network", makeNetwork());
+      for (const id of nodes) tx.put("node", makeNode({ id, hostname: id }));
+    });
+    await cluster.settle();
+    return cluster;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#unsubscribe();
+    await this.#loops.stop();
+    await this.store.close();
+  }
+
+  /** Simulates a restart of the manager's daemon. Only the store remains. */
+  async restart(): Promise<void> {
+    await this.#loops.stop();
+    this.#loops = this.#start();
+    await this.settle();
+  }
+
+  /** Runs loops and agents until they are at rest, without a change of the clock. */
+  async settle(): Promise<Snapshot> {
+    let quiet = 0;
+    for (let turn = 0; quiet < QUIET_TURNS; turn++) {
+      if (turn === this.turnsMax) break;
+      assert.ok(turn < TURNS_MAX, "the control plane never comes to rest");
+      const { revision } = this.store.view();
+      this.beforeTurn();
+      await this.#actAsAgents();
+      await new Promise<void>((resolve) => setImmediate(resolve));
+      quiet = this.store.view().revision === revision ? quiet + 1 : 0;
+    }
+    return this.store.view();
+  }
+
+  async advance(ms: number): Promise<Snapshot> {
+    this.clock.advance(ms);
+    return this.settle();
+  }
+
+  async createService(init: Parameters<typeof makeService>[0] & { id: string }): Promise<Snapshot> {
+    await this.store.update((tx) =>
+      tx.put("service", makeService({ ...init, specVersion: { index: tx.nextRevision } })),
+    );
+    return this.settle();
+  }
+
+  /** As in the API: the old spec is kept, and the status of an update is removed. */
+  async updateService(
+    id: string,
+    change: (spec: Service["spec"]) => Service["spec"],
+  ): Promise<void> {
+    await this.store.update((tx) => {
+      const service = tx.get("service", id);
+      assert.ok(service);
+      const { updateStatus: _updateStatus, ...rest } = service;
+      const specVersion = { index: tx.nextRevision };
+      tx.put("service", {
+        ...rest,
+        spec: change(service.spec),
+        previousSpec: service.spec,
+        specVersion,
+      });
+    });
+  }
+
+  async changeNode(
+    id: string,
+    init: Pick<NodeInit, "availability" | "state" | "labels">,
+  ): Promise<Snapshot> {
+    await this.store.update((tx) => {
+      const node = tx.get("node", id);
+      assert.ok(node);
+      const { availability = node.spec.availability, labels = node.spec.labels } = init;
+      const status: Node["status"] = { ...node.status, state: init.state ?? node.status.state };
+      tx.put("node", { ...node, spec: { ...node.spec, availability, labels }, status });
+    });
+    return this.settle();
+  }
+
+  /** The task's health check fails. It gets no connections, and its node stops it. */
+  async sicken(id: string): Promise<Snapshot> {
+    await this.store.update((tx) => {
+      const task = tx.get("task", id);
+      if (task?.status.state !== "running") return;
+      tx.put("task", { ...task, status: { ...task.status, unhealthy: true } });
+    });
+    return this.settle();
+  }
+
+  /** Rolls back by hand, with the present number of replicas. */
+  async rollBack(id: string): Promise<void> {
+    await this.store.update((tx) => {
+      const service = tx.get("service", id);
+      if (service?.previousSpec === undefined) return;
+      tx.put("service", {
+        ...service,
+        spec: { ...service.previousSpec, mode: service.spec.mode },
+        previousSpec: service.spec,
+        specVersion: { index: tx.nextRevision },
+        updateStatus: { state: "rollback_started", message: "manually requested rollback" },
+      });
+    });
+  }
+
+  /** Reports a task's end, as its agent does. An ended task stays as it is. */
+  async endTask(
+    id: string,
+    state: TaskState,
+    how: Pick<Task["status"], "interrupted"> = {},
+  ): Promise<Snapshot> {
+    await this.store.update((tx) => {
+      const task = tx.get("task", id);
+      if (task === undefined || isOver(task)) return;
+      tx.put("task", { ...task, status: { ...task.status, ...how, state, message: "ended" } });
+    });
+    return this.settle();
+  }
+
+  /** Serving tasks: wanted, healthy, and on a reachable node. */
+  running(serviceID: string): readonly Task[] {
+    const snapshot = this.store.view();
+    const nodes = new Map(snapshot.list("node").map((node) => [node.id as string, node]));
+    return snapshot
+      .tasksOfService(serviceID)
+      .filter((task) => task.status.state === "running" && isWanted(task))
+      .filter((task) => task.status.unhealthy !== true && !isOutOfReach(task, nodes))
+      .sort(
+        (a, b) => (a.slot ?? 0) - (b.slot ?? 0) || (a.nodeID ?? "").localeCompare(b.nodeID ?? ""),
+      );
+  }
+
+  /** The number of wanted tasks on each node, as "n1:2 n2:1". */
+  spread(serviceID: string): string {
+    const counts = new Map<string, number>();
+    for (const { nodeID = "none" } of this.running(serviceID)) {
+      counts.set(nodeID, (counts.get(nodeID) ?? 0) + 1);
+    }
+    const parts = [...counts].sort(([a], [b]) => a.localeCompare(b));
+    return parts.map(([node, count]) => `${node}:${count}`).join(" ");
+  }
+
+  #start(): Startable {
+    return startControlLoops({
+      store: this.store,
+      clock: this.clock,
+      log: silentLogger,
+      hostRoutes: () => [],
+      ...(this.#plansInTurns ? { tasksAtOnceMax: 0 } : {}),
+    });
+  }
+
+  async #actAsAgents(): Promise<void> {
+    const acts = this.store
+      .view()
+      .list("task")
+      .some((task) => this.#next(task) !== undefined);
+    if (!acts) return;
+    await this.store.update((tx) => {
+      for (const task of tx.list("task")) {
+        const state = this.#next(task);
+        if (state === undefined) continue;
+        const renewal = state === task.status.state ? { renewed: true as const } : {};
+        tx.put("task", { ...task, status: { ...task.status, ...renewal, state, message: state } });
+      }
+    });
+  }
+
+  /** The next state that the task's node gives it. Undefined if the task is in its desired state. */
+  #next(task: Task): TaskState | undefined {
+    const node = this.store.view().get("node", task.nodeID ?? "");
+    const { state } = task.status;
+    const { image } = task.spec.containerSpec;
+    if (node?.status.state !== "ready" || isTerminal(state)) return undefined;
+    if (!isTaskStateAtLeast(state, "assigned") || this.slow.has(node.id)) return undefined;
+    const desired = this.requested(task);
+    if (desired === undefined) return undefined;
+    if (this.isLast(task) && task.status.renewed !== true) return state;
+    if (mustStop(desired)) return task.status.unhealthy === true ? "failed" : "shutdown";
+    if (state === "assigned") return "preparing";
+    if (state === "preparing" && this.pulled.has(image)) return undefined;
+    if (state === "preparing") return this.missing.has(image) ? "rejected" : "ready";
+    if (state === "ready" && desired === "running") {
+      return this.fates.get(image) ?? "running";
+    }
+    return undefined;
+  }
+}
+
+function checkChange(change: Change): void {
+  if (change.kind !== "task" || change.action !== "update") return;
+  const { object, old } = change;
+  const text = `task ${object.id}: ${old.status.state}/${old.desiredState} -> ${object.status.state}/${object.desiredState}`;
+  assert.ok(isTaskStateAtLeast(object.status.state, old.status.state), text);
+  assert.ok(isTaskStateAtLeast(object.desiredState, old.desiredState), text);
+  assert.ok(old.nodeID === undefined || old.nodeID === object.nodeID, `${text}: moved`);
+  assert.equal(object.slot, old.slot);
+}
+
+function checkSnapshot(snapshot: Snapshot): void {
+  const present = snapshot.list("task").filter((task) => !isOver(task));
+  const addresses = present.flatMap(({ networksAttachments }) =>
+    networksAttachments.flatMap((attachment) => attachment.addresses),
+  );
+  assert.equal(new Set(addresses).size, addresses.length, "an address is held twice");
+  const hostPorts = present
+    .filter((task) => isTaskStateAtLeast(task.status.state, "assigned"))
+    .flatMap((task) =>
+      hostPortsOf(task).map((port) => `${task.nodeID} ${port.protocol}/${port.publishedPort}`),
+    );
+  assert.equal(
+    new Set(hostPorts).size,
+    hostPorts.length,
+    `a host port is used twice: ${hostPorts.join(", ")}`,
+  );
+}

@@ -1,0 +1,127 @@
+/** What the scheduler knows about a node: its resources and ports, and their use by tasks. */
+import { onceForEach } from "../../base/data/memo.ts";
+import { claimResources } from "../../shared/cluster/generic-resources.ts";
+import {
+  type GenericResource,
+  isTaskStateAtLeast,
+  type Node,
+  type PortConfig,
+  type Resources,
+  type Task,
+} from "../../shared/cluster/objects.ts";
+import { isOnHostNetwork } from "../../shared/cluster/predefined-networks.ts";
+import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+
+/** The resources that a node's tasks use. */
+interface OwnUsage {
+  readonly hostPorts: Set<string>;
+  /** Wanted tasks by service. */
+  readonly byService: Map<string, number>;
+  wanted: number;
+  cpus: number;
+  memory: number;
+  /** Generic resources that are assigned to the tasks. */
+  generic: readonly GenericResource[];
+}
+
+type Usage = Readonly<Omit<OwnUsage, "hostPorts" | "byService">> & {
+  readonly hostPorts: ReadonlySet<string>;
+  readonly byService: ReadonlyMap<string, number>;
+};
+
+/** A node during one pass, with the tasks placed in it. */
+export class NodeInfo {
+  readonly node: Node;
+  #usage: Usage;
+  /**
+   * This pass's own copy of `#usage`, made when the first task is placed. Until then the usage is shared with other
+   * passes.
+   */
+  #own: OwnUsage | undefined;
+
+  /** `usage` is that of the node's existing tasks. */
+  constructor(node: Node, usage: Usage) {
+    this.node = node;
+    this.#usage = usage;
+  }
+
+  add(task: Task): void {
+    this.#own ??= copyOf(this.#usage);
+    this.#usage = this.#own;
+    addTask(this.#own, task);
+  }
+
+  /** Wanted tasks of all services. */
+  get tasks(): number {
+    return this.#usage.wanted;
+  }
+
+  tasksOfService(serviceID: string): number {
+    return this.#usage.byService.get(serviceID) ?? 0;
+  }
+
+  hasRoomFor(wanted: Resources): boolean {
+    const { nanoCPUs = 0, memoryBytes = 0 } = wanted;
+    const { nanoCPUs: cpus = 0, memoryBytes: memory = 0 } = this.node.description?.resources ?? {};
+    return (
+      nanoCPUs <= cpus - this.#usage.cpus &&
+      memoryBytes <= memory - this.#usage.memory &&
+      this.genericResourcesFor(wanted) !== undefined
+    );
+  }
+
+  /** The node's free generic resources that a task with these reservations gets. Undefined if they are not enough. */
+  genericResourcesFor({
+    genericResources = [],
+  }: Resources): readonly GenericResource[] | undefined {
+    if (genericResources.length === 0) return [];
+    const { genericResources: offered = [] } = this.node.description?.resources ?? {};
+    return claimResources(offered, this.#usage.generic, genericResources);
+  }
+
+  hasHostPort(port: PortConfig): boolean {
+    return this.#usage.hostPorts.has(hostPortKey(port));
+  }
+}
+
+/** Computed once for each list, since most nodes have the same tasks as in the previous pass. */
+export const usageOf = onceForEach((tasks: readonly Task[]): Usage => {
+  const usage = { hostPorts: new Set<string>(), byService: new Map<string, number>() };
+  const own: OwnUsage = { ...usage, wanted: 0, cpus: 0, memory: 0, generic: [] };
+  for (const task of tasks) addTask(own, task);
+  return own;
+});
+
+function copyOf({ hostPorts, byService, ...rest }: Usage): OwnUsage {
+  return { ...rest, hostPorts: new Set(hostPorts), byService: new Map(byService) };
+}
+
+/** A stopping task uses its resources until it has stopped. */
+function addTask(usage: OwnUsage, task: Task): void {
+  if (isOver(task) || !isTaskStateAtLeast(task.status.state, "assigned")) return;
+  const { nanoCPUs = 0, memoryBytes = 0 } = reservationsOf(task);
+  usage.cpus += nanoCPUs;
+  usage.memory += memoryBytes;
+  const { assignedGenericResources: assigned = [] } = task;
+  if (assigned.length > 0) usage.generic = [...usage.generic, ...assigned];
+  for (const port of hostPortsOf(task)) usage.hostPorts.add(hostPortKey(port));
+  if (!isWanted(task)) return;
+  usage.wanted += 1;
+  usage.byService.set(task.serviceID, (usage.byService.get(task.serviceID) ?? 0) + 1);
+}
+
+export function reservationsOf(task: Task): Resources {
+  return task.spec.resources?.reservations ?? {};
+}
+
+/** Host-mode ports with a fixed number. Without one, each task gets a random port. */
+export function hostPortsOf(task: Task): readonly PortConfig[] {
+  const { endpoint, spec } = task;
+  // A task on its host's own network gets no allocated ports. It uses the ports in its service's spec.
+  const ports = (isOnHostNetwork(spec) ? endpoint?.spec.ports : endpoint?.ports) ?? [];
+  return ports.filter((port) => port.publishMode === "host" && port.publishedPort !== undefined);
+}
+
+function hostPortKey({ protocol, publishedPort }: PortConfig): string {
+  return `${protocol}/${publishedPort ?? ""}`;
+}

@@ -1,0 +1,31 @@
+/** Applies all filters to one task, and explains why no node passes them. */
+import type { Node, Task } from "../../shared/cluster/objects.ts";
+import type { Snapshot } from "../store/store.ts";
+import { FILTERS, type Filter } from "./filters.ts";
+import type { NodeInfo } from "./node-info.ts";
+import type { VolumeUses } from "./volume-uses.ts";
+
+export class Pipeline {
+  readonly #filters: readonly Filter[];
+
+  constructor(task: Task, snapshot: Snapshot, volumes: VolumeUses) {
+    this.#filters = FILTERS.flatMap((factory) => factory(task, snapshot, volumes) ?? []);
+  }
+
+  accepts(info: NodeInfo): boolean {
+    return this.#filters.every((filter) => filter.accepts(info));
+  }
+
+  /** Why none of these nodes is suitable, with the most frequent reason first. A node counts for the first one. */
+  explain(infos: readonly NodeInfo[]): string {
+    const refusals = this.#filters.map((filter) => ({ filter, nodes: [] as Node[] }));
+    for (const info of infos) {
+      refusals.find(({ filter }) => !filter.accepts(info))?.nodes.push(info.node);
+    }
+    const reasons = refusals
+      .filter(({ nodes }) => nodes.length > 0)
+      .sort((a, b) => b.nodes.length - a.nodes.length)
+      .map(({ filter, nodes }) => filter.explain(nodes));
+    return reasons.length === 0 ? "no suitable node" : `no suitable node (${reasons.join("; ")})`;
+  }
+}

@@ -1,0 +1,217 @@
+/** Chooses nodes for pending tasks, from a snapshot. */
+
+import { onceForEach } from "../../base/data/memo.ts";
+import { messageOf } from "../../base/errors.ts";
+import { OBJECTS_PER_PASS_MIN } from "../../base/time-budget.ts";
+import type { Node, Task } from "../../shared/cluster/objects.ts";
+import { sameValue } from "../../shared/cluster/same-value.ts";
+import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import type { Snapshot } from "../store/store.ts";
+import { Candidates } from "./candidates.ts";
+import { NodeInfo, reservationsOf, usageOf } from "./node-info.ts";
+import { Pipeline } from "./pipeline.ts";
+import { FAILURES_MAX, type RecentFailures } from "./recent-failures.ts";
+import { needsVolumes, VolumeUses } from "./volume-uses.ts";
+
+const PENDING_MESSAGE = "pending task scheduling";
+
+export interface SchedulePlan {
+  /** Tasks with a new node or a new reason why they have none. */
+  readonly tasks: readonly Task[];
+  /** How many pending tasks were examined. */
+  readonly examined: number;
+}
+
+export interface ScheduleInit {
+  readonly failures: RecentFailures;
+  readonly nowMs: number;
+  readonly monotonicMs: number;
+  /** Ends the plan early. The other tasks follow in the next one. */
+  readonly isOutOfTime: () => boolean;
+  readonly onFailure: (task: Task, error: unknown) => void;
+}
+
+/** Tasks for one particular node come first, then the longest waiting ones. A service's tasks are adjacent. */
+export function inOrder(pending: readonly Task[]): readonly Task[] {
+  return pending.toSorted(
+    (a, b) =>
+      Number(a.nodeID === undefined) - Number(b.nodeID === undefined) ||
+      compare(a.createdAt, b.createdAt) ||
+      compare(a.serviceID, b.serviceID) ||
+      (a.slot ?? 0) - (b.slot ?? 0),
+  );
+}
+
+export function isPending(task: Task): boolean {
+  return task.status.state === "pending" && isWanted(task);
+}
+
+/** A task that cannot be planned gets the error as its reason, and the others continue. */
+export function planSchedule(
+  snapshot: Snapshot,
+  pending: readonly Task[],
+  init: ScheduleInit,
+): SchedulePlan {
+  const now = new Date(init.nowMs).toISOString();
+  const infos = nodeInfosOf(snapshot, pending);
+  const volumes = new VolumeUses(snapshot);
+  const changed: Task[] = [];
+  let group: ServiceGroup | undefined;
+  let examined = 0;
+  for (const task of pending) {
+    if (examined >= OBJECTS_PER_PASS_MIN && init.isOutOfTime()) break;
+    examined += 1;
+    let placed: Task;
+    try {
+      if (group?.includes(task) !== true)
+        group = new ServiceGroup(task, infos, { ...init, snapshot, volumes });
+      placed = group.place(task, now);
+    } catch (error) {
+      init.onFailure(task, error);
+      group = undefined;
+      placed = refused(task, `cannot be scheduled: ${messageOf(error)}`, now);
+    }
+    if (placed !== task) changed.push(placed);
+  }
+  return { tasks: changed, examined };
+}
+
+interface GroupInit extends ScheduleInit {
+  readonly snapshot: Snapshot;
+  readonly volumes: VolumeUses;
+}
+
+/** Adjacent tasks of one service with the same needs. */
+class ServiceGroup {
+  readonly #first: Task;
+  readonly #infos: ReadonlyMap<string, NodeInfo>;
+  readonly #pipeline: Pipeline;
+  readonly #volumes: VolumeUses;
+  readonly #isFailing: (info: NodeInfo) => boolean;
+  #candidates: Candidates | undefined;
+  /** Why no node is left. It applies to the rest of the group. */
+  #refusal: string | undefined;
+
+  constructor(
+    task: Task,
+    infos: ReadonlyMap<string, NodeInfo>,
+    { failures, monotonicMs, snapshot, volumes }: GroupInit,
+  ) {
+    this.#first = task;
+    this.#infos = infos;
+    this.#volumes = volumes;
+    this.#pipeline = new Pipeline(task, snapshot, volumes);
+    this.#isFailing = ({ node }) => failures.count(task, node.id, monotonicMs) >= FAILURES_MAX;
+  }
+
+  includes(task: Task): boolean {
+    const first = this.#first;
+    // A volume on one node can rule out all others for the next task.
+    if (needsVolumes(first)) return task === first;
+    return (
+      first.serviceID === task.serviceID &&
+      (first.nodeID === undefined) === (task.nodeID === undefined) &&
+      first.specVersion.index === task.specVersion.index &&
+      sameValue(first.endpoint, task.endpoint) &&
+      sameValue(first.spec, task.spec)
+    );
+  }
+
+  place(task: Task, now: string): Task {
+    if (task.nodeID !== undefined) return this.#confirm(task, task.nodeID, now);
+    this.#candidates ??= new Candidates(task, {
+      infos: [...this.#infos.values()],
+      accepts: (info) => this.#pipeline.accepts(info),
+      isFailing: this.#isFailing,
+    });
+    const placed = this.#candidates.place((info) => this.#assigned(task, info, now));
+    if (placed !== undefined) return placed;
+    this.#refusal ??= this.#pipeline.explain([...this.#infos.values()]);
+    return refused(task, this.#refusal, now);
+  }
+
+  /** A global service's task already has its node, which still has to accept it. */
+  #confirm(task: Task, nodeID: string, now: string): Task {
+    const info = this.#infos.get(nodeID);
+    if (info === undefined || !this.#pipeline.accepts(info)) {
+      return refused(task, this.#pipeline.explain(info === undefined ? [] : [info]), now);
+    }
+    const placed = this.#assigned(task, info, now);
+    info.add(placed);
+    return placed;
+  }
+
+  #assigned(task: Task, info: NodeInfo, now: string): Task {
+    const placed = assigned(task, info, now);
+    const volumes = this.#volumes.choose(task, info.node) ?? [];
+    if (volumes.length === 0) return placed;
+    const withVolumes = { ...placed, volumes };
+    this.#volumes.add(withVolumes);
+    return withVolumes;
+  }
+}
+
+/** Sorted once for each list, which stays the same while no node changes. */
+const byAge = onceForEach((nodes: readonly Node[]) =>
+  nodes.toSorted((a, b) => compare(a.createdAt, b.createdAt) || compare(a.id, b.id)),
+);
+
+/** By node ID, in the order in which the nodes joined, so that equal nodes are filled in a stable order. */
+function nodeInfosOf(snapshot: Snapshot, pending: readonly Task[]): ReadonlyMap<string, NodeInfo> {
+  const leaving = leavingTasks(snapshot, pending);
+  const nodes = byAge(snapshot.list("node"));
+  return new Map(
+    nodes.map((node) => {
+      const tasks = snapshot.tasksOfNode(node.id);
+      const isLeft = leaving.size > 0 && tasks.some((task) => leaving.has(task));
+      const staying = isLeft
+        ? tasks.map(
+            (task): Task => (leaving.has(task) ? { ...task, desiredState: "shutdown" } : task),
+          )
+        : tasks;
+      return [node.id, new NodeInfo(node, usageOf(staying))];
+    }),
+  );
+}
+
+/** Tasks that stop before a pending task of their slot starts. They do not count for the balance between nodes. */
+function leavingTasks(snapshot: Snapshot, pending: readonly Task[]): ReadonlySet<Task> {
+  const slots = new Map<string, Set<number | string | undefined>>();
+  for (const task of pending) {
+    if (task.desiredState !== "ready") continue;
+    const ofService = slots.get(task.serviceID) ?? new Set();
+    slots.set(task.serviceID, ofService.add(task.slot ?? task.nodeID));
+  }
+  const leaving = new Set<Task>();
+  for (const [serviceID, ofService] of slots) {
+    for (const task of snapshot.tasksOfService(serviceID)) {
+      if (ofService.has(task.slot ?? task.nodeID)) leaving.add(task);
+    }
+  }
+  return leaving;
+}
+
+function assigned(task: Task, info: NodeInfo, timestamp: string): Task {
+  const { node } = info;
+  const generic = info.genericResourcesFor(reservationsOf(task)) ?? [];
+  const message =
+    task.nodeID === undefined
+      ? "scheduler assigned task to node"
+      : "scheduler confirmed task can run on preassigned node";
+  return {
+    ...task,
+    nodeID: node.id,
+    ...(generic.length === 0 ? {} : { assignedGenericResources: generic }),
+    status: { timestamp, state: "assigned", message },
+  };
+}
+
+/** Returns the same task if it already has this reason, since a task may wait for days. */
+function refused(task: Task, err: string, timestamp: string): Task {
+  if (task.status.err === err && task.status.message === PENDING_MESSAGE) return task;
+  return { ...task, status: { timestamp, state: "pending", message: PENDING_MESSAGE, err } };
+}
+
+function compare(a: string, b: string): number {
+  return a < b ? -1 : Number(a > b);
+}

@@ -1,0 +1,44 @@
+/** Opens the cluster's store. */
+import { join } from "node:path";
+import { type Clock, systemClock } from "../../base/clock.ts";
+import { type Logger, silentLogger } from "../../base/logger.ts";
+import type { Meters } from "../../base/metrics/meters.ts";
+import { DriverStore } from "./driver-store.ts";
+import { MemoryDriver } from "./memory-driver.ts";
+import { SqliteDriver } from "./sqlite-driver.ts";
+import type { Store } from "./store.ts";
+import { StoreKeys } from "./store-keys.ts";
+
+export interface OpenStoreInit {
+  readonly dataDir: string;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly meters?: Meters;
+  /** The keys of a store with autolock; read from its directory when absent. */
+  readonly keys?: StoreKeys | undefined;
+}
+
+/** The store's directory below the data directory. Deleting it deletes the cluster. */
+export function storeDirectory(dataDir: string): string {
+  return join(dataDir, "store");
+}
+
+/**
+ * Opens or creates a manager's durable store. Only one process can open a data directory. Throws SwarmLockedError for a
+ * store with autolock whose keys are not given.
+ */
+export async function openStore(init: OpenStoreInit): Promise<DriverStore> {
+  const { clock, log, meters } = init;
+  const directory = storeDirectory(init.dataDir);
+  const keys = init.keys ?? StoreKeys.load(directory);
+  const driver = new SqliteDriver(directory, { codec: keys });
+  const components = { driver, clock, log: log.child("store"), meters, keys };
+  return new DriverStore(components, await driver.load(), await driver.readSecrets());
+}
+
+/** A store in memory, for tests and simulations. */
+export function createMemoryStore(init: { readonly clock?: Clock } = {}): Store {
+  const driver = new MemoryDriver();
+  const components = { driver, clock: init.clock ?? systemClock, log: silentLogger };
+  return new DriverStore(components, driver.state, new Map());
+}

@@ -1,0 +1,33 @@
+/** Which networks are encrypted between nodes, and which nodes can take part. */
+
+import type { Cluster, Network, NetworkSpec, Node } from "../../../shared/cluster/objects.ts";
+import type { Snapshot } from "../store.ts";
+
+/** Docker's driver option. Its value does not matter, except "false". */
+const ENCRYPTED_OPTION = "encrypted";
+
+export function isEncrypted({ driverOptions }: Pick<NetworkSpec, "driverOptions">): boolean {
+  const value = driverOptions[ENCRYPTED_OPTION];
+  return value !== undefined && value !== "false";
+}
+
+/** The generation of keys that nodes should have. 0 without encrypted networks. */
+export function wantedGeneration(snapshot: Snapshot, { tunnelKeys }: Cluster): number {
+  return snapshot.list("network").some(hasEncryption) ? (tunnelKeys?.generation ?? 0) : 0;
+}
+
+export function hasEncryption({ spec }: Network): boolean {
+  return spec.driver === "overlay" && isEncrypted(spec);
+}
+
+/** Why the node cannot take part in encrypted networks, after its name. Undefined if it can, as far as managers know. */
+export function whyUnableToEncrypt({ description }: Node): string | undefined {
+  if (description?.encryption === undefined) return "has an earlier version of Weft";
+  return description.encryption.problem;
+}
+
+/** The same for the present. A node makes its key when the cluster has its first encrypted network. */
+export function whyNotEncrypting(node: Node): string | undefined {
+  const hasNoKey = node.description?.encryption?.keys.length === 0;
+  return whyUnableToEncrypt(node) ?? (hasNoKey ? "has no key yet" : undefined);
+}

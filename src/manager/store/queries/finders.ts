@@ -1,0 +1,97 @@
+/**
+ * Finds objects as Docker does: by full ID, then by full name without case, then by ID prefix. An ambiguous prefix is
+ * refused.
+ */
+import { InvalidParameterError, NotFoundError } from "../../../base/errors.ts";
+import type {
+  Cluster,
+  Config,
+  Network,
+  Node,
+  Secret,
+  Service,
+  Task,
+  Volume,
+} from "../../../shared/cluster/objects.ts";
+import { taskName } from "../../../shared/cluster/task-names.ts";
+import type { Kind, ObjectsByKind, Snapshot } from "../store.ts";
+
+export function findService(snapshot: Snapshot, reference: string): Service {
+  return find(snapshot, "service", reference, (service) => [service.spec.name]);
+}
+
+export function findNode(snapshot: Snapshot, reference: string): Node {
+  return find(snapshot, "node", reference, (node) => [
+    node.description?.hostname ?? "",
+    node.spec.name ?? "",
+  ]);
+}
+
+export function findTask(snapshot: Snapshot, reference: string): Task {
+  return find(snapshot, "task", reference, (task) => [taskName(task)]);
+}
+
+export function findNetwork(snapshot: Snapshot, reference: string): Network {
+  return findNetworkAmong(snapshot.list("network"), reference);
+}
+
+/** For a node that knows only some of the networks. */
+export function findNetworkAmong(networks: readonly Network[], reference: string): Network {
+  return (
+    networks.find(({ id }) => id === reference) ??
+    findAmong("network", networks, reference, (network) => [network.spec.name])
+  );
+}
+
+export function findSecret(snapshot: Snapshot, reference: string): Secret {
+  return find(snapshot, "secret", reference, (secret) => [secret.spec.name]);
+}
+
+export function findConfig(snapshot: Snapshot, reference: string): Config {
+  return find(snapshot, "config", reference, (config) => [config.spec.name]);
+}
+
+export function findVolume(snapshot: Snapshot, reference: string): Volume {
+  return find(snapshot, "volume", reference, (volume) => [volume.spec.name]);
+}
+
+/** The store's only cluster. Undefined before it is created. */
+export function findCluster(snapshot: Snapshot): Cluster | undefined {
+  return snapshot.list("cluster")[0];
+}
+
+/** The network of published ports. Undefined if it was removed. */
+export function findIngressNetwork(snapshot: Snapshot): Network | undefined {
+  return snapshot.list("network").find((network) => network.spec.ingress);
+}
+
+function find<K extends Exclude<Kind, "cluster">>(
+  snapshot: Snapshot,
+  kind: K,
+  reference: string,
+  namesOf: (object: ObjectsByKind[K]) => readonly string[],
+): ObjectsByKind[K] {
+  return snapshot.get(kind, reference) ?? findAmong(kind, snapshot.list(kind), reference, namesOf);
+}
+
+function findAmong<K extends Exclude<Kind, "cluster">>(
+  kind: K,
+  objects: readonly ObjectsByKind[K][],
+  reference: string,
+  namesOf: (object: ObjectsByKind[K]) => readonly string[],
+): ObjectsByKind[K] {
+  if (reference === "") throw new NotFoundError(`${kind} ${reference} not found`);
+  const wanted = reference.toLowerCase();
+  const named = objects.filter((object) =>
+    namesOf(object).some((name) => name.toLowerCase() === wanted),
+  );
+  const matches = named.length > 0 ? named : objects.filter(({ id }) => id.startsWith(reference));
+  const [match] = matches;
+  if (match === undefined) throw new NotFoundError(`${kind} ${reference} not found`);
+  if (matches.length > 1) {
+    throw new InvalidParameterError(
+      `${kind} ${reference} is ambiguous (${matches.length} matches found)`,
+    );
+  }
+  return match;
+}

@@ -1,0 +1,373 @@
+/**
+ * A node's agent: runs the tasks that managers assign, brings the kernel to the managers' mesh, and reports the results. It
+ * needs no session to continue, because its last assignments and mesh are in files.
+ *
+ * This file creates the parts of the agent and gives them one table of facts. The parts watch that table; none calls the next.
+ */
+
+import { dirname, join } from "node:path";
+import { type Clock, within } from "../../base/clock.ts";
+import { type Startable, stopAll } from "../../base/lifecycle.ts";
+import type { Logger } from "../../base/logger.ts";
+import type { Meters } from "../../base/metrics/meters.ts";
+import type { MetricFamily } from "../../base/metrics/metrics.ts";
+import type { Random } from "../../base/random.ts";
+import type {
+  Network,
+  NodeDescription,
+  NodeRole,
+  PortConfig,
+} from "../../shared/cluster/objects.ts";
+import { hidesIngress } from "../../shared/cluster/service-networks.ts";
+import { endpointsOf, type Mesh, type MeshNode, withTunnelOf } from "../../shared/mesh/mesh.ts";
+import { MeshValidator } from "../../shared/mesh/mesh-validation.ts";
+import { NO_PLUGINS, type Plugins } from "../../shared/plugins/plugins.ts";
+import type {
+  LogSubscription,
+  Payloads,
+  SessionHandler,
+  SessionReporter,
+  TaskAssignment,
+  TaskLogMessage,
+  TunnelKeys,
+} from "../../shared/protocol/assignment.ts";
+import type { NodeNAT } from "../datapath/desired/mesh-view.ts";
+import type { HostTrace, TraceQuestion } from "../datapath/trace/host-trace.ts";
+import type { KernelMesh, KernelQuestion } from "../datapath/trace/inspect.ts";
+import type { KeeperClient } from "../keeper/protocol.ts";
+import type { Runtime } from "../runtime/runtime.ts";
+import { NodeAttachments } from "./attachments.ts";
+import { NetworkSweeper } from "./engine-networks.ts";
+import { FactTable } from "./facts.ts";
+import type { AgentGossip } from "./gossip/agent-gossip.ts";
+import { OwnAnnouncement } from "./gossip/own-announcement.ts";
+import { KeeperLink } from "./keeper-link.ts";
+import { MemoryFiles } from "./memory.ts";
+import { DEFAULT_ZONE, type ZoneInit } from "./mesh/answered-names.ts";
+import { MeshApplier, type MeshDatapath } from "./mesh/applier.ts";
+import { listeningPorts } from "./mesh/listening-ports.ts";
+import { NodePorts } from "./mesh/node-ports.ts";
+import { APPLIED_MS_MAX, NodeDeparture } from "./node-departure.ts";
+import { type Interfaces, NodeDescriber } from "./node-describer.ts";
+import { type EncryptionReport, NodeEncryptor } from "./node-encryption.ts";
+import { NodeQueries } from "./node-queries.ts";
+import { NodeVolumes } from "./node-volumes.ts";
+import { SessionReports } from "./session-reports.ts";
+import { LinkWatch } from "./tasks/link-watch.ts";
+import { type TaskProcessReader, taskProcesses } from "./tasks/processes.ts";
+import { SilentTasks } from "./tasks/silent-tasks.ts";
+import { SurvivingTasks } from "./tasks/surviving-tasks.ts";
+import { removeTaskFiles, TaskFiles } from "./tasks/task-files.ts";
+import { TaskLogs } from "./tasks/task-logs.ts";
+import { type TaskRequests, taskRequests } from "./tasks/task-requests.ts";
+import { TrafficWatch } from "./tasks/traffic-watch.ts";
+import { Worker } from "./tasks/worker.ts";
+
+/** The log lists at most this many invalid parts of a mesh, with their total number. */
+const REFUSED_LOGGED_MAX = 8;
+/** A node that leaves its cluster waits so long for its volumes to be unmounted. */
+const UNMOUNTED_MS_MAX = 30_000;
+
+export interface AgentComponents {
+  readonly runtime: Runtime;
+  readonly keeper: KeeperClient;
+  /** Starts a keeper if none answers. */
+  readonly ensureKeeper: () => Promise<void>;
+  readonly datapath: MeshDatapath;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Logger;
+  /** The host's interfaces; read from the system when absent. */
+  readonly interfaces?: () => Interfaces;
+  /** Makes sure that a directory is in memory; mounts a tmpfs if necessary when absent. */
+  readonly ensureInMemory?: (directory: string) => Promise<void>;
+  /** The nodes' announcements. Without it, only managers know of other nodes. */
+  readonly gossip?: AgentGossip;
+  /** Reads tasks' processes; from /proc when absent. */
+  readonly processes?: TaskProcessReader;
+  /** Finds idle connections of tasks; in the kernel when absent. */
+  readonly requests?: TaskRequests;
+  /** TCP ports that processes of this host listen on; read from the system when absent. */
+  readonly listening?: () => Promise<ReadonlySet<number> | undefined>;
+  readonly meters?: Meters | undefined;
+  /** Docker's plugins of this host. None when absent. */
+  readonly plugins?: Plugins | undefined;
+}
+
+export interface AgentInit {
+  readonly nodeID: string;
+  readonly hostname: string;
+  /** The daemon's data directory. The agent's files are in `agent/` below it. */
+  readonly dataDir: string;
+  /** For tasks' secrets and configs. It is in memory, as is its parent, where the agent keeps the mesh. */
+  readonly secretsDir: string;
+  /** The DNS zone for load balancers outside of containers. */
+  readonly zone?: ZoneInit | undefined;
+  /**
+   * The networks and interfaces at whose addresses published ports answer, unless a service names others. Absent for
+   * all addresses.
+   */
+  readonly publishDefault?: readonly string[];
+  /** Absent if a link of this host has had the tunnels' address. */
+  readonly nat?: NodeNAT | undefined;
+  /** The cluster no longer knows this node. */
+  readonly onRemoved: (reason: string) => void;
+  readonly onRole: (role: NodeRole) => void;
+}
+
+export class Agent implements Startable, SessionHandler {
+  readonly #init: AgentInit;
+  readonly #log: Logger;
+  readonly #clock: Clock;
+  readonly #facts = new FactTable();
+  readonly #gossip: AgentGossip | undefined;
+  readonly #link: KeeperLink;
+  readonly #ports: NodePorts;
+  readonly #files: TaskFiles;
+  readonly #applier: MeshApplier;
+  readonly #silent: SilentTasks;
+  readonly #surviving: SurvivingTasks;
+  readonly #reports: SessionReports;
+  readonly #announcement: OwnAnnouncement | undefined;
+  readonly #worker: Worker;
+  readonly #networks: NetworkSweeper;
+  readonly #links: LinkWatch;
+  readonly #describer: NodeDescriber;
+  readonly #encryptor: NodeEncryptor;
+  readonly #memory: MemoryFiles;
+  readonly #volumes: NodeVolumes;
+  readonly #logs: TaskLogs;
+  readonly #queries: NodeQueries;
+  readonly #departure: NodeDeparture;
+  readonly #validator = new MeshValidator();
+  readonly #described = Promise.withResolvers<void>();
+  #leaving = false;
+  /** Users' own containers in the cluster's networks. */
+  readonly attachments: NodeAttachments;
+
+  constructor(components: AgentComponents, init: AgentInit) {
+    const { runtime, datapath, clock, gossip, processes = taskProcesses } = components;
+    const { nodeID, publishDefault = [] } = init;
+    const facts = this.#facts;
+    const log = components.log.child("agent");
+    const shared = { ...components, facts, nodeID, log, processes, publishDefault };
+    this.#init = init;
+    this.#gossip = gossip;
+    this.#clock = clock;
+    this.#log = log;
+    this.#link = new KeeperLink(shared);
+    const link = this.#link;
+    this.#ports = new NodePorts({ ...shared, link });
+    const ports = this.#ports;
+    this.#files = new TaskFiles({ ...shared, directory: init.secretsDir });
+    this.#volumes = new NodeVolumes(
+      { ...shared, plugins: components.plugins ?? NO_PLUGINS },
+      join(init.dataDir, "agent"),
+    );
+    this.#reports = new SessionReports(facts);
+    this.#announcement = gossip && new OwnAnnouncement({ ...shared, gossip });
+    this.#applier = new MeshApplier({
+      ...{ ...shared, link, ports, zone: init.zone ?? DEFAULT_ZONE, nat: init.nat },
+      listening: components.listening ?? listeningPorts,
+    });
+    const applier = this.#applier;
+    this.#silent = new SilentTasks(shared);
+    this.#worker = new Worker({
+      ...{ ...shared, ports, files: this.#files, volumes: this.#volumes },
+      traffic: new TrafficWatch({
+        ...{ reader: processes, clock },
+        requests: components.requests ?? taskRequests(log),
+      }),
+      untilApplied: async () => void (await within(clock, APPLIED_MS_MAX, applier.idle())),
+    });
+    const worker = this.#worker;
+    this.#networks = new NetworkSweeper(shared);
+    this.attachments = new NodeAttachments(shared);
+    this.#links = new LinkWatch(shared);
+    this.#surviving = new SurvivingTasks(shared);
+    this.#describer = new NodeDescriber({ ...shared, hostname: init.hostname });
+    this.#encryptor = new NodeEncryptor({ ...shared, tunnels: datapath.encryption });
+    this.#memory = new MemoryFiles({
+      ...{ nodeID, facts, log, runDir: dirname(init.secretsDir) },
+      path: join(init.dataDir, "agent", "memory.json"),
+    });
+    this.#logs = new TaskLogs({ nodeID, runtime, worker });
+    this.#queries = new NodeQueries({ ...shared, datapath, ports });
+    this.#departure = new NodeDeparture({ ...shared, link, applier, worker, silent: this.#silent });
+    facts.watch(["description"], () => this.#described.resolve());
+    gossip?.onOverrides(() => facts.set("announced", gossip.overrides()));
+  }
+
+  /** Continues with the last daemon's tasks and mesh until a session brings newer ones. */
+  async start(): Promise<void> {
+    await this.#volumes.start();
+    const memory = await this.#memory.read();
+    if (memory !== undefined) {
+      const { statuses, drainingSince = {}, mesh, runtime } = memory;
+      this.#facts.set("last", { statuses, drainingSince });
+      this.#facts.set("engine", runtime);
+      const tasks = memory.tasks.map((task) => ({ task }));
+      this.#facts.set("assigned", { tasks, isCurrent: false });
+      this.#gossip?.restoreHidden(memory.hidden ?? []);
+      if (mesh !== undefined) this.#setMesh(mesh);
+    }
+    this.#link.start();
+    this.#describer.start();
+    this.#worker.start();
+    this.#links.start();
+  }
+
+  /** Containers, kernel and keeper stay as they are. */
+  async stop(): Promise<void> {
+    await stopAll([
+      () => this.#announcement?.stop(),
+      () => this.#encryptor.stop(),
+      () => this.#describer.stop(),
+      () => this.#surviving.stop(),
+      () => this.#links.stop(),
+      () => this.#networks.stop(),
+      () => this.attachments.stop(),
+      () => this.#worker.stop(),
+      () => this.#volumes.stop(),
+      () => this.#silent.stop(),
+      () => this.#applier.stop(),
+      () => this.#link.stop(),
+      () => this.#memory.stop(),
+    ]);
+  }
+
+  /** Ends all tasks, because the host shuts down. */
+  endTasks(): Promise<void> {
+    return this.#departure.endTasks();
+  }
+
+  /** The node leaves the cluster: removes its tasks, networks and files. */
+  async clear(): Promise<void> {
+    this.#leaving = true;
+    this.#reports.stop();
+    const isRemoved = await this.#departure.clear();
+    await this.#files.idle();
+    // A plugin that hangs does not keep the node in its cluster.
+    await within(this.#clock, UNMOUNTED_MS_MAX, this.#volumes.idle());
+    if (isRemoved) await removeTaskFiles(this.#init.secretsDir);
+    await this.#memory.forget();
+  }
+
+  /** The session for reports. It first gets the node's whole state. */
+  setReporter(reporter: SessionReporter): void {
+    this.#reports.setReporter(reporter);
+  }
+
+  /** Resolves when the runtime has described itself, or is known to be away. */
+  async description(): Promise<NodeDescription> {
+    await this.#described.promise;
+    return this.#facts.now.description as NodeDescription;
+  }
+
+  /** The present host-mode ports of a local task. */
+  hostPorts(taskID: string): readonly PortConfig[] {
+    return this.#ports.of(taskID);
+  }
+
+  /** Whether users see a local task without the ingress network. */
+  hidesIngress(taskID: string): boolean {
+    const local = this.#facts.now.tasks.get(taskID);
+    return local !== undefined && hidesIngress(local.task);
+  }
+
+  /** The address at which other nodes reach this one. Undefined until managers have sent the mesh. */
+  get address(): string | undefined {
+    const { nodeID } = this.#init;
+    return this.#facts.now.mesh?.nodes.find((node) => node.nodeID === nodeID)?.underlayAddress;
+  }
+
+  /** The nodes with endpoints in a network that this node takes part in. All nodes for the ingress network. */
+  nodesIn({ id, spec }: Network): readonly MeshNode[] {
+    const { mesh } = this.#facts.now;
+    const nodes = mesh?.nodes ?? [];
+    if (spec.ingress) return nodes;
+    const network = mesh?.networks.find(({ networkID }) => networkID === id);
+    const indices = new Set(network && endpointsOf(network).map(({ nodeIndex }) => nodeIndex));
+    return nodes.filter(({ index }) => indices.has(index));
+  }
+
+  /** The endpoint revision in this node's kernel. */
+  get appliedRevision(): number | undefined {
+    return this.#facts.now.applied?.revision;
+  }
+
+  encryption(): Promise<EncryptionReport> {
+    return this.#encryptor.report();
+  }
+
+  metrics(): Promise<readonly MetricFamily[]> {
+    return this.#queries.metrics();
+  }
+
+  // ---- SessionHandler --------------------------------------------------------------------------
+
+  onTasks(tasks: readonly TaskAssignment[], payloads: Payloads): void {
+    if (this.#leaving) return;
+    this.#files.setPayloads(payloads);
+    this.#volumes.setPayloads(payloads);
+    this.#facts.set("assigned", { tasks, isCurrent: true });
+  }
+
+  onMesh(mesh: Mesh): void {
+    if (!this.#leaving) this.#setMesh(mesh);
+  }
+
+  onTunnelKeys(keys: TunnelKeys): void {
+    if (!this.#leaving) this.#facts.set("tunnelKeys", keys);
+  }
+
+  /** Sets whether a peer gets no packets through the tunnel. */
+  setTunnelFault(isFaulty: boolean): void {
+    if (isFaulty !== this.#facts.now.tunnelFault) this.#facts.set("tunnelFault", isFaulty);
+  }
+
+  onLogs(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage> {
+    return this.#logs.read(subscription, signal);
+  }
+
+  onInspect(question: KernelQuestion): Promise<KernelMesh> {
+    return this.#queries.inspect(question);
+  }
+
+  onTrace(packet: TraceQuestion): Promise<HostTrace> {
+    return this.#queries.trace(packet);
+  }
+
+  onRemoved(reason: string): void {
+    this.#init.onRemoved(reason);
+  }
+
+  onRole(role: NodeRole): void {
+    this.#init.onRole(role);
+  }
+
+  /** For tests: resolves when all parts wait for an event. */
+  async idle(): Promise<void> {
+    await this.#worker.idle();
+    await this.#applier.idle();
+    await this.#networks.idle();
+    await this.#volumes.idle();
+    await this.#encryptor.idle();
+    await this.attachments.idle();
+    await this.#memory.idle();
+    await this.#files.idle();
+  }
+
+  #setMesh(received: Mesh): void {
+    const { mesh: valid, refused } = this.#validator.validate(received);
+    const mesh = withTunnelOf(this.#facts.now.mesh, valid);
+    if (refused.length > 0) {
+      const count = refused.length;
+      this.#log.error("invalid parts of the managers' mesh are left out", {
+        ...{ count, refused: refused.slice(0, REFUSED_LOGGED_MAX) },
+      });
+    }
+    this.#gossip?.setMesh(mesh);
+    this.#facts.set("mesh", mesh);
+  }
+}

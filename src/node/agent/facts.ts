@@ -1,0 +1,201 @@
+/**
+ * The centre of a node: one table with everything that its parts need to know of each other. Each field has one writer.
+ * All other parts read the field and watch it, so that no part has to call the next one.
+ *
+ * Values are never changed in place. The mesh may hold ten thousand services, and readers remember by identity what they
+ * have made of an object: pass the very same object on wherever nothing has changed.
+ */
+import { MTU_ETHERNET } from "../../shared/cluster/network-constants.ts";
+import type {
+  NodeCSIInfo,
+  NodeDescription,
+  NodeEncryption,
+  PortProblem,
+  Task,
+  TaskStatus,
+} from "../../shared/cluster/objects.ts";
+import type { Mesh } from "../../shared/mesh/mesh.ts";
+import type { TaskAssignment, TunnelKeys } from "../../shared/protocol/assignment.ts";
+import type { KeeperEndpoint, PortHold } from "../keeper/protocol.ts";
+import type { RuntimeDescription } from "../runtime/runtime.ts";
+import type { EndpointOverrides } from "./mesh/corrected-mesh.ts";
+import type { PortClaim } from "./mesh/node-ports.ts";
+
+export interface NodeFacts {
+  /** The mesh as managers have it, without invalid parts. Undefined until a session or the last daemon's files bring it. Writer: the agent. */
+  readonly mesh: Mesh | undefined;
+  /** This node's tasks as managers want them. Writer: the agent. */
+  readonly assigned: AssignedTasks;
+  /** From the last daemon's files. Writer: the agent, at its start. */
+  readonly last: LastTasks;
+  /** This node's tasks as they are, by ID. Empty until the runtime has listed its containers. Writer: Worker. */
+  readonly tasks: ReadonlyMap<string, LocalTask>;
+  /** Whether the runtime answers. Writer: Worker. */
+  readonly runtime: RuntimeAnswers;
+  /** Announced by the nodes themselves, which is newer than the managers' mesh. Writer: the gossip. */
+  readonly announced: EndpointOverrides;
+  /** Endpoints that the keeper has made for containers. Undefined until it has answered once. Writer: KeeperLink. */
+  readonly endpoints: readonly KeeperEndpoint[] | undefined;
+  /** Ports that the keeper was asked to reserve, by key, and the result. Writer: KeeperLink. */
+  readonly holds: ReadonlyMap<string, PortHold>;
+  /** Host-mode ports of local tasks, by task ID. Writer: NodePorts. */
+  readonly claims: ReadonlyMap<string, PortClaim>;
+  /** Local tasks that stopped serving although their runtime does not say so. Writer: SilentTasks. */
+  readonly silent: ReadonlySet<string>;
+  /** Local tasks that still run while the runtime has a problem. Undefined if it would end them. Writer: SurvivingTasks. */
+  readonly surviving: readonly string[] | undefined;
+  /** The mesh that the kernel has. Set again by each pass. Writer: MeshApplier. */
+  readonly applied: AppliedMesh | undefined;
+  /** The mesh has IPv6 on this host. Undefined until the kernel has a mesh. Writer: MeshApplier. */
+  readonly ipv6: boolean | undefined;
+  /** The MTU of the link that the tunnels use. Writer: MeshApplier. */
+  readonly uplinkMTU: number;
+  /** Addresses of local tasks that the kernel routes to. Writer: MeshApplier. */
+  readonly reachable: ReadonlySet<string>;
+  /** Local tasks without a link that the mesh still lists. Set again by each pass. Writer: MeshApplier. */
+  readonly gone: readonly string[];
+  /** Published ports that this node does not answer. Writer: MeshApplier. */
+  readonly portProblems: readonly PortProblem[];
+  /** Parts of the mesh that the kernel refuses, each as a sentence. Writer: MeshApplier. */
+  readonly kernelProblems: readonly string[];
+  /** The managers' view of the keys of encrypted networks. Undefined without such networks. Writer: the agent. */
+  readonly tunnelKeys: TunnelKeys | undefined;
+  /** Whether a peer gets no packets through the tunnel. Writer: the agent, as the tunnel's watch tells it. */
+  readonly tunnelFault: boolean;
+  /** This node's keys. Undefined until the kernel has been asked for them. Writer: NodeEncryptor. */
+  readonly encryption: NodeEncryption | undefined;
+  /** Undefined until the runtime has described itself, or is known to be away. Writer: NodeDescriber. */
+  readonly description: NodeDescription | undefined;
+  /** The runtime's part of the description, also from the last daemon's files. Writer: NodeDescriber. */
+  readonly engine: RuntimeDescription | undefined;
+  /** This node as its CSI plugins describe it. Writer: NodeVolumes. */
+  readonly csi: readonly NodeCSIInfo[];
+  /** Cluster volumes that are mounted here, or may be. Writer: NodeVolumes. */
+  readonly volumes: readonly string[];
+  /** Links of local tasks that were deleted, as `linksOf` names them. Writer: LinkWatch. */
+  readonly lostLinks: ReadonlySet<string>;
+}
+
+export interface AssignedTasks {
+  readonly tasks: readonly TaskAssignment[];
+  /** False for the tasks in the last daemon's files: a manager may have removed some of them. */
+  readonly isCurrent: boolean;
+}
+
+export interface LastTasks {
+  /** By task ID. */
+  readonly statuses: Readonly<Record<string, TaskStatus>>;
+  /** When tasks began to drain, in milliseconds since 1970. */
+  readonly drainingSince: Readonly<Record<string, number>>;
+}
+
+export interface LocalTask {
+  readonly task: Task;
+  readonly status: TaskStatus;
+  /** False while a task that managers have removed is being ended. */
+  readonly isAssigned: boolean;
+  /** Undefined until the task listens on its ports, or the time limit for that is over. */
+  readonly readiness: Readiness | undefined;
+  /** In milliseconds since 1970. */
+  readonly drainingSince?: number;
+  /** When its container last got a signal, by the monotonic clock. */
+  readonly signalledAt?: number;
+}
+
+/** Whether the node forwards connections to a task's host-mode ports. */
+export type Readiness =
+  | "running"
+  /** It listens, and its health check has not succeeded yet. */
+  | "listening"
+  /** It is about to stop, or has stopped serving. Clients are refused, so that they can turn to another node. */
+  | "closed";
+
+export interface RuntimeAnswers {
+  /** `silent`: it answered before. */
+  readonly state: "unknown" | "answers" | "silent";
+  /** The cause, once the runtime has been away for longer than a restart takes. */
+  readonly problem?: string;
+}
+
+export interface AppliedMesh {
+  /** The endpoint revision. */
+  readonly revision: number;
+  /** The value of `mesh` that the kernel's state was made from. */
+  readonly mesh: Mesh;
+}
+
+export type FactName = keyof NodeFacts;
+
+const NOTHING_KNOWN: NodeFacts = {
+  mesh: undefined,
+  assigned: { tasks: [], isCurrent: false },
+  last: { statuses: {}, drainingSince: {} },
+  tasks: new Map(),
+  runtime: { state: "unknown" },
+  announced: new Map(),
+  endpoints: undefined,
+  holds: new Map(),
+  claims: new Map(),
+  silent: new Set(),
+  surviving: undefined,
+  applied: undefined,
+  ipv6: undefined,
+  uplinkMTU: MTU_ETHERNET,
+  reachable: new Set(),
+  gone: [],
+  portProblems: [],
+  kernelProblems: [],
+  tunnelKeys: undefined,
+  tunnelFault: false,
+  encryption: undefined,
+  description: undefined,
+  engine: undefined,
+  csi: [],
+  volumes: [],
+  lostLinks: new Set(),
+};
+
+interface Watcher {
+  readonly names: readonly FactName[];
+  readonly onChange: () => void;
+}
+
+export class FactTable {
+  #now: NodeFacts;
+  readonly #watchers: Watcher[] = [];
+
+  constructor(known: Partial<NodeFacts> = {}) {
+    this.#now = { ...NOTHING_KNOWN, ...known };
+  }
+
+  /** The facts of this moment. The object never changes; ask again for later ones. */
+  get now(): NodeFacts {
+    return this.#now;
+  }
+
+  /** For the field's one writer. The same value again is no change. */
+  set<Name extends FactName>(name: Name, value: NodeFacts[Name]): void {
+    if (this.#now[name] === value) return;
+    this.#now = { ...this.#now, [name]: value };
+    for (const { names, onChange } of this.#watchers) if (names.includes(name)) onChange();
+  }
+
+  /** Calls back within each `set` that changes one of these fields, in the order in which parts began to watch. */
+  watch(names: readonly FactName[], onChange: () => void): void {
+    this.#watchers.push({ names, onChange });
+  }
+}
+
+/** The task's status. Until the runtime has listed its containers, it is the one in the last daemon's files. */
+export function statusOf({ tasks, last }: NodeFacts, taskID: string): TaskStatus | undefined {
+  return tasks.get(taskID)?.status ?? last.statuses[taskID];
+}
+
+/** Until the runtime has listed its containers, a task with claimed ports counts as listening: it started long ago. */
+export function readinessOf(facts: NodeFacts, taskID: string): Readiness | undefined {
+  // The kernel drops the resets of a draining task, so new clients would get no answer at all.
+  if (facts.silent.has(taskID)) return "closed";
+  const local = facts.tasks.get(taskID);
+  if (local !== undefined) return local.readiness;
+  return statusOf(facts, taskID)?.state === "running" ? "running" : "listening";
+}

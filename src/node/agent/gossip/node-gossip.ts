@@ -1,0 +1,272 @@
+/**
+ * Announcements between nodes without a manager: dead nodes, and endpoints that are gone, draining or ready. Only
+ * managers create endpoints.
+ *
+ *     a node announces its own endpoints ─▶ always applies
+ *     a node is dead ─▶ managers are informed; without a manager, its silent endpoints are hidden
+ *     only this node does not reach another one ─▶ its silent endpoints get no new connections here if there are others
+ */
+
+import { isDeepStrictEqual } from "node:util";
+import type { Clock } from "../../../base/clock.ts";
+import { stopAll } from "../../../base/lifecycle.ts";
+import type { Logger } from "../../../base/logger.ts";
+import type { EndpointProbe } from "../../../base/net/endpoint-probe.ts";
+import type { Random } from "../../../base/random.ts";
+import type { Mesh, MeshNode } from "../../../shared/mesh/mesh.ts";
+import type { PeerProblem } from "../../../shared/protocol/assignment.ts";
+import type { Address } from "../../gossip/address.ts";
+import type { AnnouncedEndpoint } from "../../gossip/endpoint-announcements.ts";
+import { EndpointBook } from "../../gossip/endpoint-book.ts";
+import type { MemberState } from "../../gossip/messages.ts";
+import type { Member, MemberChange } from "../../gossip/swim-state.ts";
+import type { Timings } from "../../gossip/timings.ts";
+import type { Transport } from "../../gossip/transport.ts";
+import type { EndpointOverrides } from "../mesh/corrected-mesh.ts";
+import type { AgentGossip } from "./agent-gossip.ts";
+import { type StartingTask } from "./assigned-endpoints.ts";
+import { EndpointCorrections } from "./endpoint-corrections.ts";
+import { GossipLag } from "./lag.ts";
+import { GossipMember } from "./member.ts";
+import { type GossipReport, gossipReport } from "./report.ts";
+
+export interface NodeGossipComponents {
+  readonly nodeID: string;
+  readonly hostname: string;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Logger;
+  /** `suspected`: a node does not answer the other members. `dead`: they have declared it dead, or it has left. */
+  readonly onMembership?: (nodeID: string, change: "suspected" | "dead") => void;
+  /**
+   * A node that was dead or suspected is back. `members` is the size of the cluster, `assigned` the node's address in the
+   * managers' mesh.
+   */
+  readonly onReturned?: (host: string, members: number, assigned: string | undefined) => void;
+  /** The host's address to which a router translates the advertised one. Any address when absent. */
+  readonly listenHost?: string | undefined;
+  readonly probe?: EndpointProbe;
+  readonly transport?: (bind: Address) => Transport;
+  readonly timings?: Timings;
+}
+
+export class NodeGossip implements AgentGossip {
+  readonly #components: NodeGossipComponents;
+  readonly #book: EndpointBook;
+  readonly #member: GossipMember;
+  readonly #endpoints: EndpointCorrections;
+  readonly #lag = new GossipLag();
+  #mesh: Mesh | undefined;
+  #own: readonly AnnouncedEndpoint[] = [];
+
+  constructor(components: NodeGossipComponents) {
+    const { nodeID, hostname, clock, random, probe, transport, timings } = components;
+    const log = components.log.child("gossip");
+    this.#components = components;
+    this.#book = new EndpointBook(nodeID, clock.now());
+    this.#member = new GossipMember({
+      nodeID,
+      hostname,
+      clock,
+      random,
+      log,
+      application: {
+        onAnnouncement: (payload) => this.#learn(payload),
+        state: () => this.#book.state(),
+        onState: (state) => this.#learn(state),
+        onDigest: (node, digest) => this.#onDigest(node, digest),
+      },
+      onBegin: () => this.#sendDigest(),
+      onChange: (change, member) => this.#onChange(change, member),
+      listenHost: components.listenHost,
+      transport,
+      timings,
+    });
+    this.#endpoints = new EndpointCorrections({
+      nodeID,
+      clock,
+      log,
+      probe,
+      stateOf: (id) => this.#stateOf(id),
+      announcedBy: (id) => (id === nodeID ? this.#own : this.#book.announcedBy(id)),
+    });
+  }
+
+  async stop(): Promise<void> {
+    await stopAll([() => this.#member.stop(), () => this.#endpoints.stop()]);
+  }
+
+  /** Announces that this node leaves for good, and stops. */
+  async leave(): Promise<void> {
+    await this.#member.leave();
+    await this.stop();
+  }
+
+  setKeys(keys: readonly Uint8Array[]): void {
+    this.#member.setKeys(keys);
+  }
+
+  /** Whether there is a session with a manager. */
+  setConnected(isConnected: boolean): void {
+    this.#endpoints.setConnected(isConnected);
+  }
+
+  setManagers(nodeIDs: readonly string[]): void {
+    this.#endpoints.setManagers(nodeIDs);
+  }
+
+  restoreHidden(taskIDs: readonly string[]): void {
+    this.#endpoints.restoreHidden(taskIDs);
+  }
+
+  setMesh(mesh: Mesh): void {
+    this.#mesh = mesh;
+    const nodeIDs = new Set(mesh.nodes.map(({ nodeID }) => nodeID));
+    this.#book.setNodes(nodeIDs);
+    this.#lag.keep(nodeIDs);
+    this.#sendDigest();
+    this.#member.setMesh(mesh);
+    this.#endpoints.setMesh(mesh);
+  }
+
+  /** Members that no packet reaches through the tunnel. */
+  setTunnelless(nodeIDs: ReadonlySet<string>): void {
+    this.#endpoints.setTunnelless(nodeIDs);
+  }
+
+  setOwn(own: readonly AnnouncedEndpoint[]): void {
+    if (isDeepStrictEqual(own, this.#own)) return;
+    this.#own = own;
+    const announcement = this.#book.setOwn(own);
+    if (announcement !== undefined) {
+      this.#member.node?.broadcast(EndpointBook.key, announcement);
+    }
+    this.#sendDigest();
+    this.#endpoints.decide();
+  }
+
+  /** The number of nodes in the managers' mesh. */
+  get memberCount(): number {
+    return this.#mesh?.nodes.length ?? 0;
+  }
+
+  /** IDs of the tasks that another node has announced as gone. */
+  goneTasks(nodeID: string): readonly string[] {
+    const gone = this.#book.announcedBy(nodeID).filter(({ state }) => state === "gone");
+    return gone.map(({ taskID }) => taskID);
+  }
+
+  report(): GossipReport {
+    const { node, fault } = this.#member;
+    const now = this.#components.clock.monotonic();
+    const { disputed } = this.#endpoints;
+    return gossipReport(node, fault, (nodeID) => this.#lag.of(nodeID), now, disputed);
+  }
+
+  /**
+   * The present address of the node that has this address in the managers' mesh. The same address if the gossip does not
+   * know the node.
+   */
+  currentAddress(assigned: string): string {
+    const node = this.#mesh?.nodes.find(({ underlayAddress }) => underlayAddress === assigned);
+    return this.#member.node?.member(node?.nodeID ?? "")?.address.host ?? assigned;
+  }
+
+  /** The node with this ID or host has just sent a frame over a session. */
+  noteContact(peer: string): void {
+    this.#member.node?.noteContact(peer);
+  }
+
+  /** Hosts whose packets no key decrypts. */
+  undecryptableHosts(): readonly string[] {
+    const peerProblems = this.#member.node?.peerProblems() ?? [];
+    return peerProblems.flatMap(({ kind, host }) => (kind === "key" ? [host] : []));
+  }
+
+  /** Members that should answer. */
+  peers(): readonly MeshNode[] {
+    const { nodeID: self } = this.#components;
+    return (this.#mesh?.nodes ?? []).filter(({ nodeID, down }) => {
+      const state = this.#stateOf(nodeID);
+      return nodeID !== self && down !== true && (state === "alive" || state === undefined);
+    });
+  }
+
+  /** Problems between this node and its peers. For unknown hosts there are only counters. */
+  problems(): readonly PeerProblem[] {
+    const { node, fault } = this.#member;
+    if (fault !== "") return [{ kind: "silent", peer: this.#components.nodeID, detail: fault }];
+    // A host that has joined again has the address of its former node.
+    const nodes = (this.#mesh?.nodes ?? []).toSorted((a, b) => rank(a) - rank(b));
+    const byHost = new Map(nodes.map((each) => [each.underlayAddress, each.nodeID]));
+    return (node?.peerProblems() ?? []).flatMap(({ kind, host, node: name }): PeerProblem[] => {
+      if (kind === "name") return name === undefined ? [] : [{ kind, peer: name, detail: host }];
+      const peer = byHost.get(host);
+      return peer === undefined ? [] : [{ kind, peer }];
+    });
+  }
+
+  /** Endpoints that managers know as starting. */
+  starting(): ReadonlyMap<string, StartingTask> {
+    return this.#endpoints.starting();
+  }
+
+  overrides(): EndpointOverrides {
+    return this.#endpoints.overrides();
+  }
+
+  onOverrides(callback: () => void): void {
+    this.#endpoints.onOverrides(callback);
+  }
+
+  /**
+   * New announcements are passed on. memberlist leaves that to the application. Most announcements arrive more than once.
+   */
+  #learn(bytes: Buffer): void {
+    const { revision } = this.#book;
+    const fresh = this.#book.learn(bytes, this.#components.clock.now());
+    if (this.#book.revision === revision) return;
+    for (const { key, payload } of fresh) this.#member.node?.broadcast(key, payload);
+    this.#sendDigest();
+    this.#endpoints.decide();
+  }
+
+  #onDigest(node: string, digest: Buffer): void {
+    this.#endpoints.noteWay(node, digest.length > 0);
+    const finding = this.#book.compare(node, digest);
+    if (finding === undefined) return;
+    const isDue = this.#lag.note(node, finding, this.#components.clock.monotonic());
+    if (isDue) this.#member.node?.exchange(node);
+  }
+
+  #onChange(change: MemberChange, { node, address }: Member): void {
+    const { onMembership, onReturned } = this.#components;
+    if (change === "joined" || change === "recovered") {
+      const assigned = this.#mesh?.nodes.find(({ nodeID }) => nodeID === node)?.underlayAddress;
+      const isItself = assigned === address.host || !this.#isDouble(node);
+      if (isItself) onReturned?.(address.host, this.#member.node?.members().length ?? 0, assigned);
+    }
+    if (change === "suspected") onMembership?.(node, "suspected");
+    if (change === "failed" || change === "left") onMembership?.(node, "dead");
+    this.#endpoints.noteMemberChange();
+  }
+
+  /** Whether two hosts use the node's certificate. The second host's address is no move of the node. */
+  #isDouble(nodeID: string): boolean {
+    const peerProblems = this.#member.node?.peerProblems() ?? [];
+    return peerProblems.some(({ kind, node }) => kind === "name" && node === nodeID);
+  }
+
+  #sendDigest(): void {
+    this.#member.node?.setDigest(this.#book.digest());
+  }
+
+  #stateOf(nodeID: string): MemberState | undefined {
+    return this.#member.node?.member(nodeID)?.state;
+  }
+}
+
+/** Nodes that are down come first. */
+function rank({ down }: MeshNode): number {
+  return down === true ? 0 : 1;
+}

@@ -1,0 +1,39 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { FakeClock } from "../../base/clock.ts";
+import { silentLogger } from "../../base/logger.ts";
+import { FactTable } from "./facts.ts";
+import { KeeperLink, reservedKeys } from "./keeper-link.ts";
+import { FakeKeeper } from "./testing/fakes.ts";
+
+const WEB = { protocol: "tcp", port: 8080 } as const;
+
+test("ports that another program made the keeper release are requested again, reserved ones are not", async () => {
+  const keeper = new FakeKeeper();
+  const facts = new FactTable();
+  let changed = Promise.withResolvers<void>();
+  facts.watch(["endpoints", "holds"], () => changed.resolve());
+  const link = new KeeperLink({
+    ...{ facts, keeper, ensureKeeper: async () => {} },
+    ...{ clock: new FakeClock(), log: silentLogger },
+  });
+  link.start();
+  const until = async (isSo: () => boolean) => {
+    while (!isSo()) {
+      await changed.promise;
+      changed = Promise.withResolvers();
+    }
+  };
+  const reserved = (keys: readonly string[]) =>
+    until(() => [...reservedKeys(facts.now.holds)].join() === keys.join());
+  await until(() => facts.now.endpoints !== undefined);
+  await link.reservePorts(() => [WEB]);
+  await reserved(["tcp/8080"]);
+  await link.reservePorts(() => [WEB]);
+  assert.deepEqual(keeper.asked, [["tcp/8080"]]);
+  await keeper.holdPorts([]);
+  await reserved([]);
+  await link.reservePorts(() => [WEB]);
+  assert.deepEqual(keeper.asked, [["tcp/8080"], [], ["tcp/8080"]]);
+  await link.stop();
+});

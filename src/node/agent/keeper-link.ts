@@ -1,0 +1,127 @@
+/**
+ * The agent's connection to the keeper. It keeps the table of facts up to date with the keeper's endpoints and reserved ports.
+ * These facts stay while the keeper is away, since its links and sockets stay as well.
+ */
+
+import { type Clock, delay } from "../../base/clock.ts";
+import { onceForEach } from "../../base/data/memo.ts";
+import type { Startable } from "../../base/lifecycle.ts";
+import type { Logger } from "../../base/logger.ts";
+import { Serial } from "../../base/serial.ts";
+import { portKey } from "../../shared/mesh/mesh.ts";
+import type { KeeperClient, KeeperEvent, PortHold, PortRequest } from "../keeper/protocol.ts";
+import { Backoff } from "./backoff.ts";
+import type { FactTable } from "./facts.ts";
+import type { NameSet } from "./mesh/answered-names.ts";
+import { NamePublisher } from "./mesh/name-publisher.ts";
+
+export interface KeeperLinkComponents {
+  readonly facts: FactTable;
+  readonly keeper: KeeperClient;
+  /** Starts a keeper if none answers. Called before each connection. */
+  readonly ensureKeeper: () => Promise<void>;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+export type PortHolds = ReadonlyMap<string, PortHold>;
+
+export class KeeperLink implements Startable {
+  readonly #components: KeeperLinkComponents;
+  readonly #stopping = new AbortController();
+  #following: Promise<void> | undefined;
+  /** The last request to the running keeper, as sorted keys. Undefined for a keeper that has had none. */
+  #requested: string | undefined;
+  readonly #portCalls = new Serial();
+  readonly #names: NamePublisher;
+  readonly #nameCalls = new Serial();
+
+  constructor(components: KeeperLinkComponents) {
+    this.#components = components;
+    this.#names = new NamePublisher(components.keeper, components.log);
+  }
+
+  start(): void {
+    this.#following ??= this.#follow();
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    await this.#following;
+    await this.#portCalls.idle();
+    await this.#nameCalls.idle();
+  }
+
+  /**
+   * Has the keeper reserve exactly these ports and resolves with the result. `ports` is called when earlier requests are done.
+   * The same request again does not reach the keeper.
+   */
+  reservePorts(ports: () => readonly PortRequest[]): Promise<PortHolds> {
+    return this.#portCalls.run(() => this.#reserve(ports()));
+  }
+
+  /** Resolves when the keeper answers with the names of these sets and no others. One call runs at a time. */
+  publishNames(sets: () => readonly NameSet[]): Promise<void> {
+    return this.#nameCalls.run(() => this.#names.publish(sets()));
+  }
+
+  async #reserve(ports: readonly PortRequest[]): Promise<PortHolds> {
+    const { facts, keeper } = this.#components;
+    const requested = requestText(ports);
+    if (requested === this.#requested) return facts.now.holds;
+    const holds = await keeper.holdPorts(ports);
+    this.#requested = requested;
+    this.#setHolds(holds);
+    return facts.now.holds;
+  }
+
+  async #follow(): Promise<void> {
+    const { keeper, ensureKeeper, clock, log } = this.#components;
+    const { signal } = this.#stopping;
+    const backoff = new Backoff();
+    while (!signal.aborted) {
+      try {
+        await ensureKeeper();
+        for await (const event of keeper.events(signal)) {
+          backoff.reset();
+          this.#onEvent(event);
+        }
+      } catch (error) {
+        if (!signal.aborted) log.warn("the keeper does not answer", { error });
+      }
+      // The next keeper may lack the last requests.
+      this.#requested = undefined;
+      this.#names.forget();
+      await delay(clock, "keeper-retry", backoff.next(), signal).catch(() => {});
+    }
+  }
+
+  #onEvent(event: KeeperEvent): void {
+    if (event.kind === "endpoints") {
+      this.#components.facts.set("endpoints", event.endpoints);
+      return;
+    }
+    // Another daemon has asked for other ports, or the keeper lost them: the next pass repeats its request.
+    if (requestText(event.ports) !== this.#requested) this.#requested = undefined;
+    this.#setHolds(event.ports);
+  }
+
+  #setHolds(holds: readonly PortHold[]): void {
+    const byKey = new Map(holds.map((hold) => [portKey(hold.protocol, hold.port), hold]));
+    this.#components.facts.set("holds", byKey);
+  }
+}
+
+/** Keys of the ports that the keeper has reserved, without those that another process has. */
+export const reservedKeys = onceForEach(
+  (holds: PortHolds): ReadonlySet<string> =>
+    new Set([...holds].filter(([, { state }]) => state === "held").map(([key]) => key)),
+);
+
+/** Sorted keys. Most lists are the same object as before. */
+const requestText = onceForEach((ports: readonly PortRequest[]) =>
+  ports
+    .map(({ protocol, port, boundTo = [] }) => [portKey(protocol, port), ...boundTo].join())
+    .sort()
+    .join(" "),
+);

@@ -1,0 +1,248 @@
+/**
+ * Applies the mesh to this node: sets the kernel's rules, has the keeper reserve the ports, publishes the names, and
+ * reports the revision that the kernel has. One pass runs at a time. A change during a pass causes one more.
+ */
+
+import { isDeepStrictEqual } from "node:util";
+import type { Clock } from "../../../base/clock.ts";
+import { messageOf } from "../../../base/errors.ts";
+import { Reconciler } from "../../../base/lifecycle.ts";
+import type { Logger } from "../../../base/logger.ts";
+import { MTU_ETHERNET } from "../../../shared/cluster/network-constants.ts";
+import type { PortProblem } from "../../../shared/cluster/objects.ts";
+import { type Mesh, portKey } from "../../../shared/mesh/mesh.ts";
+import type { HistoryStep } from "../../datapath/conntrack/flow-history.ts";
+import { type HostPort, type MeshView, type NodeNAT } from "../../datapath/desired/mesh-view.ts";
+import type { InterfaceAddresses } from "../../datapath/desired/publish-interfaces.ts";
+import type { HostTrace, TraceQuestion } from "../../datapath/trace/host-trace.ts";
+import type { KernelMesh } from "../../datapath/trace/inspect.ts";
+import type { PortTraffic } from "../../datapath/trace/port-traffic.ts";
+import type { PortRequest } from "../../keeper/protocol.ts";
+import type { FactTable } from "../facts.ts";
+import { type KeeperLink, reservedKeys } from "../keeper-link.ts";
+import type { TunnelEncryption } from "../node-encryption.ts";
+import { type NameSet, networkNames, type ZoneInit, zoneNames } from "./answered-names.ts";
+import { AwaitedServices } from "./awaited-services.ts";
+import { correctedMesh, overridesIn } from "./corrected-mesh.ts";
+import { goneEndpoints, meshView, portsWithoutAddress } from "./datapath-view.ts";
+import { LeavingVirtualIPs } from "./leaving-virtual-ips.ts";
+import type { NodePorts } from "./node-ports.ts";
+
+/** A failed pass is repeated after this. Its usual causes, a restarted keeper or a locked table, last moments. */
+const RETRY_MS = 500;
+
+/**
+ * After this many failures in a row, the node reports that the mesh is not applied. Most failures end sooner by
+ * themselves.
+ */
+const FAILURES_TOLERATED = 10;
+
+/** The datapath's findings about the host. */
+export interface MeshApplied {
+  /** Whether the mesh has IPv6 on this host. */
+  readonly ipv6: boolean;
+  /** The MTU of the link that the tunnels use. */
+  readonly uplinkMTU?: number;
+  /** Addresses of the interfaces to which services limit their ports. */
+  readonly interfaces?: InterfaceAddresses;
+  /** Rules that this host refuses and the mesh works without, each as a sentence. */
+  readonly refused?: readonly string[];
+}
+
+/** The kernel of this node. */
+export interface MeshDatapath {
+  /** Resolves when the kernel has all of the view. */
+  apply(view: MeshView): Promise<MeshApplied>;
+  inspect(): Promise<KernelMesh>;
+  trace(packet: TraceQuestion): Promise<HostTrace>;
+  /** Traffic of published ports through this node. Undefined without a counter. */
+  traffic(): Promise<PortTraffic | undefined>;
+  /** Traffic of the last 15 minutes. Undefined without a counter. */
+  trafficHistory(): Promise<readonly HistoryStep[] | undefined>;
+  /** Compares the kernel with the last view and repairs differences. */
+  audit(): Promise<unknown>;
+  /** Addresses of the view's local tasks whose link is missing. */
+  lostAddresses(): Promise<readonly string[]>;
+  /** Changes when a link or an address of the host may have changed. Absent if that is not known. */
+  readonly linkEvents?: number;
+  /** Calls back when the host differs from the result of the last `apply`. */
+  watchHost?(onChange: () => void): void;
+  /** Without it this node cannot take part in encrypted networks. */
+  readonly encryption?: TunnelEncryption;
+}
+
+export interface MeshApplierComponents {
+  readonly facts: FactTable;
+  readonly nodeID: string;
+  readonly clock: Clock;
+  readonly datapath: MeshDatapath;
+  readonly link: KeeperLink;
+  readonly ports: NodePorts;
+  /** TCP ports that processes of this host listen on. Undefined if they cannot be read. */
+  readonly listening: () => Promise<ReadonlySet<number> | undefined>;
+  readonly zone: ZoneInit;
+  readonly log: Logger;
+  /**
+   * The networks and interfaces at whose addresses published ports answer, unless a service names others. Empty for all
+   * addresses.
+   */
+  readonly publishDefault: readonly string[];
+  readonly nat?: NodeNAT | undefined;
+}
+
+export class MeshApplier {
+  readonly #components: MeshApplierComponents;
+  readonly #loop: Reconciler;
+  readonly #leaving: LeavingVirtualIPs;
+  readonly #awaited: AwaitedServices;
+  /** Ports whose service limits them to interfaces that this host does not have. */
+  #placeless: readonly PortProblem[] = [];
+  /** Failed attempts to apply the mesh since the last success. */
+  #failures = 0;
+  /** Local tasks' ports in the last pass. */
+  #hostPorts: readonly HostPort[] = [];
+
+  constructor(components: MeshApplierComponents) {
+    const { facts, clock, datapath, log } = components;
+    this.#components = components;
+    this.#leaving = new LeavingVirtualIPs(clock, () => this.markDirty());
+    this.#awaited = new AwaitedServices(clock, () => this.markDirty());
+    datapath.watchHost?.(() => this.markDirty());
+    this.#loop = new Reconciler({
+      pass: () => this.#pass(),
+      onError: (error) => log.warn("the mesh is not applied", { error }),
+      retryMs: RETRY_MS,
+    });
+    const sources = ["mesh", "announced", "silent", "endpoints", "holds", "claims"] as const;
+    facts.watch([...sources, "tunnelFault"], () => this.markDirty());
+    facts.watch(["tasks"], () => {
+      if (!isDeepStrictEqual(components.ports.hostPorts(), this.#hostPorts)) this.markDirty();
+    });
+    facts.watch(["runtime"], () => {
+      if (facts.now.runtime.state === "answers") void this.#audit();
+    });
+  }
+
+  #onFailure(error: unknown): never {
+    this.#failures += 1;
+    if (this.#failures >= FAILURES_TOLERATED) {
+      this.#setKernelProblems([`the mesh is not applied: ${messageOf(error)}`]);
+    }
+    throw error;
+  }
+
+  #setKernelProblems(problems: readonly string[]): void {
+    const { facts } = this.#components;
+    if (!isDeepStrictEqual(problems, facts.now.kernelProblems))
+      facts.set("kernelProblems", problems);
+  }
+
+  async stop(): Promise<void> {
+    await this.#loop.stop();
+    this.#leaving.stop();
+    this.#awaited.stop();
+  }
+
+  markDirty(): void {
+    this.#loop.markDirty();
+  }
+
+  /** Resolves when the kernel has all changes until now, or a pass has failed. */
+  idle(): Promise<void> {
+    return this.#loop.idle();
+  }
+
+  async #pass(): Promise<void> {
+    const { facts, ports } = this.#components;
+    if (facts.now.mesh === undefined || facts.now.endpoints === undefined) return;
+    // The kernel gets the rules of new ports first. The keeper listens on a reserved port and would accept clients itself.
+    const free = await this.#freePorts();
+    if (free.length > 0 && !(await this.#apply(free))) return;
+    // Without the keeper, the mesh continues with the ports that are reserved. The pass fails at its end and is repeated.
+    const [reserved] = await Promise.allSettled([ports.reserve()]);
+    this.#setProblems();
+    const applied = ports.wanted();
+    if (!(await this.#apply())) return;
+    if (reserved.status === "rejected") throw reserved.reason;
+    await ports.settle(applied);
+  }
+
+  /** Keys of new TCP ports that no process of the host has. */
+  async #freePorts(): Promise<readonly string[]> {
+    const { facts, ports, listening } = this.#components;
+    const isNew = ({ protocol, port }: PortRequest) =>
+      !facts.now.holds.has(portKey(protocol, port));
+    const wanted = ports.wanted().filter((port) => port.protocol === "tcp" && isNew(port));
+    const taken = wanted.length === 0 ? undefined : await listening();
+    if (taken === undefined) return [];
+    return wanted
+      .filter(({ port }) => !taken.has(port))
+      .map(({ protocol, port }) => portKey(protocol, port));
+  }
+
+  /** Resolves with false if this node is not in the mesh. `free`: ports that get rules before they are reserved. */
+  async #apply(free: readonly string[] = []): Promise<boolean> {
+    const { nodeID, facts, link, ports, datapath, publishDefault, nat } = this.#components;
+    const { mesh, endpoints = [], holds, tunnelFault } = facts.now;
+    if (mesh === undefined) return false;
+    const overrides = overridesIn(facts.now);
+    const corrected = this.#awaited.mark(correctedMesh(mesh, overrides), mesh, overrides);
+    const reserved = reservedKeys(holds);
+    this.#hostPorts = ports.hostPorts();
+    const view = meshView({
+      nodeID,
+      mesh: corrected,
+      hostPorts: this.#hostPorts,
+      endpoints,
+      reservedPorts: free.length === 0 ? reserved : new Set([...reserved, ...free]),
+      reservesTooWidely: ports.reservesTooWidely(),
+      publishDefault,
+      tunnelFault,
+      nat,
+    });
+    if (view === undefined) return false;
+    facts.set("gone", [...goneEndpoints({ nodeID, mesh, endpoints })]);
+    const networks = this.#leaving.networks(view.networks);
+    const applied = await datapath
+      .apply({ ...view, networks })
+      .catch((error: unknown) => this.#onFailure(error));
+    const { ipv6, uplinkMTU = MTU_ETHERNET, interfaces = new Map(), refused = [] } = applied;
+    this.#failures = 0;
+    this.#setKernelProblems(refused);
+    facts.set("ipv6", ipv6);
+    facts.set("uplinkMTU", uplinkMTU);
+    this.#placeless = portsWithoutAddress(view, interfaces);
+    this.#setProblems();
+    // Names follow the rules, so that each name resolves to an address that answers. The confirmation follows the
+    // names, because managers stop a draining task when no node forwards to it any more.
+    const [named] = await Promise.allSettled([
+      link.publishNames(() => this.#names(corrected, view)),
+    ]);
+    facts.set("reachable", new Set(view.localLinks.map(({ address }) => address)));
+    facts.set("applied", { revision: view.revision, mesh });
+    // A keeper that is away answers no names either. The next pass publishes them.
+    if (named.status === "rejected") throw named.reason;
+    return true;
+  }
+
+  /** An Engine that starts writes its firewall's chains again. Weft's rules in them may be gone or in the wrong order. */
+  async #audit(): Promise<void> {
+    const { datapath, log } = this.#components;
+    try {
+      await datapath.audit();
+    } catch (error) {
+      log.warn("the kernel cannot be compared with the mesh", { error });
+    }
+  }
+
+  #names(mesh: Mesh, view: MeshView): readonly NameSet[] {
+    return [...view.networks.map(networkNames), zoneNames(mesh, this.#components.zone)];
+  }
+
+  #setProblems(): void {
+    const { facts, ports } = this.#components;
+    const problems = [...ports.problems(), ...this.#placeless];
+    if (isDeepStrictEqual(problems, facts.now.portProblems)) return;
+    facts.set("portProblems", problems);
+  }
+}

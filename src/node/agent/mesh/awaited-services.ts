@@ -1,0 +1,91 @@
+/**
+ * Marks services without a serving task whose next task is about to start: the last task was stopped first, or was
+ * ended with its Engine. New connections wait until the next task serves. Clients of a service that never served, or
+ * whose task has failed, are refused at once.
+ */
+import type { Clock, Timer } from "../../../base/clock.ts";
+import { onceForEach } from "../../../base/data/memo.ts";
+import type { Mesh, MeshNetwork } from "../../../shared/mesh/mesh.ts";
+import { type EndpointOverrides, stateOf } from "./corrected-mesh.ts";
+
+/**
+ * New connections wait this long for the next task. Later it may never serve, and clients that wait cannot try
+ * elsewhere. The time covers Docker's grace period of ten seconds: a program that ignores its stop signal is killed
+ * after it, and only then the next task starts.
+ */
+export const AWAITED_MS_MAX = 15_000;
+
+interface Succession {
+  /** Fires after AWAITED_MS_MAX. */
+  readonly timer: Timer;
+  isOverdue: boolean;
+}
+
+export class AwaitedServices {
+  readonly #clock: Clock;
+  readonly #onOverdue: () => void;
+  #successions: ReadonlyMap<string, Succession> = new Map();
+  #awaited: ReadonlySet<string> = new Set();
+
+  /** `onOverdue`: a service is not awaited any more, so `mark` gives another result. */
+  constructor(clock: Clock, onOverdue: () => void) {
+    this.#clock = clock;
+    this.#onOverdue = onOverdue;
+  }
+
+  /** Marks the awaited services. Returns the same mesh if there are none. */
+  mark(corrected: Mesh, received: Mesh, overrides: EndpointOverrides): Mesh {
+    const now = new Map<string, Succession>();
+    for (const service of withSuccessor(received)) {
+      const { serviceID, interrupted } = service;
+      const states = service.endpoints.map((endpoint) => stateOf(endpoint, overrides));
+      if (states.includes("live") || !(interrupted || states.includes("starting"))) continue;
+      const known = this.#successions.get(serviceID) ?? now.get(serviceID);
+      if (known !== undefined || interrupted || states.includes("draining")) {
+        now.set(serviceID, known ?? this.#begin(serviceID));
+      }
+    }
+    for (const [id, { timer }] of this.#successions) if (!now.has(id)) timer.cancel();
+    this.#successions = now;
+    const awaited = [...now].filter(([, { isOverdue }]) => !isOverdue).map(([id]) => id);
+    const isSame = awaited.length === this.#awaited.size && awaited.every(this.#isAwaited);
+    if (!isSame) this.#awaited = new Set(awaited);
+    if (awaited.length === 0) return corrected;
+    return { ...corrected, networks: corrected.networks.map(markedIn(this.#awaited)) };
+  }
+
+  stop(): void {
+    for (const { timer } of this.#successions.values()) timer.cancel();
+  }
+
+  readonly #isAwaited = (serviceID: string): boolean => this.#awaited.has(serviceID);
+
+  #begin(serviceID: string): Succession {
+    const timer = this.#clock.timer("awaited service", AWAITED_MS_MAX, () => {
+      const succession = this.#successions.get(serviceID);
+      if (succession !== undefined) succession.isOverdue = true;
+      this.#onOverdue();
+    });
+    return { timer, isOverdue: false };
+  }
+}
+
+/** Searched once in each mesh, since few services have a starting task. */
+const withSuccessor = onceForEach(({ networks }: Mesh) =>
+  networks
+    .flatMap(({ services }) => services)
+    .filter(
+      ({ endpoints, interrupted }) =>
+        interrupted || endpoints.some(({ state }) => state === "starting"),
+    ),
+);
+
+const markedIn = onceForEach((awaited: ReadonlySet<string>) =>
+  onceForEach((network: MeshNetwork): MeshNetwork => {
+    if (!network.services.some(({ serviceID }) => awaited.has(serviceID))) return network;
+    const services = network.services.map((service) =>
+      awaited.has(service.serviceID) ? { ...service, awaited: true as const } : service,
+    );
+    return { ...network, services };
+  }),
+);

@@ -1,0 +1,228 @@
+/**
+ * Metrics of the mesh on this node. For published ports, conntrack counts the traffic of this node's clients, whichever
+ * node serves them. For this node's own tasks, their links and sockets do. Series disappear with the endpoints and tasks.
+ */
+
+import { readFileSync } from "node:fs";
+import {
+  counter,
+  gauge,
+  type MetricFamily,
+  type MetricSample,
+} from "../../../base/metrics/metrics.ts";
+import type { Task, TaskStatus } from "../../../shared/cluster/objects.ts";
+import { type MeshService, portKey } from "../../../shared/mesh/mesh.ts";
+import type { FlowTotals } from "../../datapath/conntrack/flow-ledger.ts";
+import type { EndpointTraffic, PortTraffic } from "../../datapath/trace/port-traffic.ts";
+import type { KeeperEndpoint } from "../../keeper/protocol.ts";
+import { taskAddress } from "../tasks/container-config.ts";
+import type { TaskProcessReader } from "../tasks/processes.ts";
+import type { TaskSockets } from "../tasks/task-sockets.ts";
+
+/** A running task of this node that publishes ports. */
+export interface MeteredTask {
+  readonly task: Task;
+  /** Undefined if the sockets cannot be read. */
+  readonly sockets: TaskSockets | undefined;
+}
+
+/** Counters of the host's end of a link. The task has sent what this end receives. */
+export interface LinkCounters {
+  readonly receivedBytes: number;
+  readonly receivedPackets: number;
+  readonly sentBytes: number;
+  readonly sentPackets: number;
+}
+
+export interface MeshMetricsFacts {
+  readonly tasks: readonly MeteredTask[];
+  /** By the task's address. */
+  readonly counters: ReadonlyMap<string, LinkCounters>;
+  /** Undefined without conntrack's counters. */
+  readonly traffic: PortTraffic | undefined;
+  readonly services: readonly MeshService[];
+  readonly portProblems: number;
+  readonly revision: number | undefined;
+}
+
+export function meshFamilies(facts: MeshMetricsFacts): readonly MetricFamily[] {
+  const traffic = (value: (counters: LinkCounters) => number) =>
+    facts.tasks.flatMap(({ task }): MetricSample[] => {
+      const counters = facts.counters.get(taskAddress(task) ?? "");
+      return counters === undefined ? [] : [{ labels: labelsOf(task), value: value(counters) }];
+    });
+  return [
+    ...portFamilies(facts),
+    gauge(
+      "weft_endpoint_connections",
+      "Open TCP connections from outside to a task of this node, by the port that it listens on.",
+      facts.tasks.flatMap(connectionSamples),
+    ),
+    counter(
+      "weft_endpoint_receive_bytes_total",
+      "Bytes that a task of this node has received from the mesh.",
+      traffic(({ sentBytes }) => sentBytes),
+    ),
+    counter(
+      "weft_endpoint_receive_packets_total",
+      "Packets that a task of this node has received from the mesh.",
+      traffic(({ sentPackets }) => sentPackets),
+    ),
+    counter(
+      "weft_endpoint_transmit_bytes_total",
+      "Bytes that a task of this node has sent into the mesh.",
+      traffic(({ receivedBytes }) => receivedBytes),
+    ),
+    counter(
+      "weft_endpoint_transmit_packets_total",
+      "Packets that a task of this node has sent into the mesh.",
+      traffic(({ receivedPackets }) => receivedPackets),
+    ),
+    gauge(
+      "weft_service_endpoints",
+      "Endpoints of a published port, on any node, by what this node does with new connections.",
+      facts.services.flatMap(serviceSamples),
+    ),
+    gauge(
+      "weft_port_problems",
+      "Published ports that a process of this host has, so that the mesh does not answer there.",
+      facts.portProblems,
+    ),
+    gauge(
+      "weft_applied_revision",
+      "Endpoint revision that this node's kernel has.",
+      facts.revision === undefined ? [] : facts.revision,
+    ),
+  ];
+}
+
+function portFamilies({ traffic, tasks }: MeshMetricsFacts): readonly MetricFamily[] {
+  const { ports = [], losses } = traffic ?? {};
+  const names = new Map(tasks.map(({ task }) => [task.id, task.serviceAnnotations.name]));
+  const samples = (value: (totals: FlowTotals) => number) =>
+    ports.map((port) => ({ labels: portLabels(port, names), value: value(port.totals) }));
+  return [
+    counter(
+      "weft_port_connections_total",
+      "Connections, or flows of datagrams, that clients of this node have opened to a published port and that an endpoint answered.",
+      samples(({ connections }) => connections),
+    ),
+    counter(
+      "weft_port_receive_bytes_total",
+      "Bytes that clients of this node have sent to an endpoint of a published port, with IP and TCP headers.",
+      samples(({ receivedBytes }) => receivedBytes),
+    ),
+    counter(
+      "weft_port_receive_packets_total",
+      "Packets that clients of this node have sent to an endpoint of a published port.",
+      samples(({ receivedPackets }) => receivedPackets),
+    ),
+    counter(
+      "weft_port_transmit_bytes_total",
+      "Bytes that an endpoint of a published port has sent to clients of this node, with IP and TCP headers.",
+      samples(({ sentBytes }) => sentBytes),
+    ),
+    counter(
+      "weft_port_transmit_packets_total",
+      "Packets that an endpoint of a published port has sent to clients of this node.",
+      samples(({ sentPackets }) => sentPackets),
+    ),
+    counter(
+      "weft_port_losses_total",
+      "Times that more connections ended than could be read, so that some are missing in what ports have carried.",
+      losses === undefined ? [] : losses,
+    ),
+  ];
+}
+
+/** Host-mode ports belong to this node's own tasks. */
+function portLabels(
+  { serviceName, protocol, publishedPort, taskID }: EndpointTraffic,
+  names: ReadonlyMap<string, string>,
+): Readonly<Record<string, string>> {
+  const service = serviceName ?? names.get(taskID) ?? "";
+  return { service, protocol, port: String(publishedPort), task_id: taskID };
+}
+
+function connectionSamples({ task, sockets }: MeteredTask): readonly MetricSample[] {
+  if (sockets === undefined) return [];
+  const counts = new Map<number, number>();
+  const keys = (task.endpoint?.ports ?? []).map((port) => portKey(port.protocol, port.targetPort));
+  for (const key of new Set(keys)) {
+    const [protocol, port] = key.split("/");
+    if (protocol === "udp") continue;
+    const open = protocol === "tcp" ? sockets.connections : sockets.associations;
+    const target = Number(port);
+    counts.set(target, (counts.get(target) ?? 0) + (open.get(target)?.size ?? 0));
+  }
+  return Array.from(counts, ([target, value]) => ({
+    labels: { ...labelsOf(task), port: String(target) },
+    value,
+  }));
+}
+
+function serviceSamples({ serviceName, ports, endpoints }: MeshService): readonly MetricSample[] {
+  const count = (wanted: "live" | "draining") =>
+    endpoints.filter(({ state }) => state === wanted).length;
+  return ports.flatMap(({ protocol, publishedPort }) =>
+    (["live", "draining"] as const).map((state) => ({
+      labels: { service: serviceName, protocol, port: String(publishedPort), state },
+      value: count(state),
+    })),
+  );
+}
+
+/** The slot identifies the replica, and the ID the present task in it. */
+function labelsOf(task: Task): Readonly<Record<string, string>> {
+  return {
+    service: task.serviceAnnotations.name,
+    slot: task.slot === undefined ? "" : String(task.slot),
+    task_id: task.id,
+  };
+}
+
+/** The running tasks that publish ports, with their sockets as they are now. */
+export async function meteredTasks(
+  machines: Iterable<{ readonly task: Task; readonly status: TaskStatus }>,
+  reader: TaskProcessReader,
+): Promise<readonly MeteredTask[]> {
+  const published = [...machines].filter(
+    ({ task, status }) => status.state === "running" && (task.endpoint?.ports ?? []).length > 0,
+  );
+  return await Promise.all(
+    published.map(async ({ task, status }) => {
+      const pid = status.containerStatus?.pid;
+      return { task, sockets: pid === undefined ? undefined : await reader.sockets(pid) };
+    }),
+  );
+}
+
+/** The links' present counters, by the endpoints' addresses. */
+export function linkCounters(
+  endpoints: readonly Pick<KeeperEndpoint, "address" | "link">[],
+): ReadonlyMap<string, LinkCounters> {
+  const links = decodeLinkCounters(readFileSync("/proc/net/dev", "latin1"));
+  return new Map(
+    endpoints.flatMap(({ address, link }) => {
+      const found = links.get(link);
+      return found === undefined ? [] : [[address, found] as const];
+    }),
+  );
+}
+
+/** The counters of all links, by name, from /proc/net/dev. */
+export function decodeLinkCounters(table: string): ReadonlyMap<string, LinkCounters> {
+  const counters = new Map<string, LinkCounters>();
+  for (const line of table.split("\n").slice(2)) {
+    const [name, rest] = line.split(":");
+    const [receivedBytes, receivedPackets, , , , , , , sentBytes, sentPackets] = (rest ?? "")
+      .trim()
+      .split(/\s+/)
+      .map(Number);
+    if (name === undefined || receivedBytes === undefined || receivedPackets === undefined)
+      continue;
+    if (sentBytes === undefined || sentPackets === undefined) continue;
+    counters.set(name.trim(), { receivedBytes, receivedPackets, sentBytes, sentPackets });
+  }
+  return counters;
+}

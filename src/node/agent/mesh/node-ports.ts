@@ -1,0 +1,337 @@
+/**
+ * The ports that this node publishes: those of the mesh, as on every node, and the host-mode ports of its own tasks. The
+ * keeper reserves each of them on the host. A port that it cannot reserve is not answered.
+ */
+
+import { isDeepStrictEqual } from "node:util";
+import { onceForEach } from "../../../base/data/memo.ts";
+import { ConflictError, InvalidParameterError } from "../../../base/errors.ts";
+import { type Random, randomBelow } from "../../../base/random.ts";
+import { DYNAMIC_PORT_FIRST, DYNAMIC_PORT_LAST } from "../../../shared/cluster/dynamic-ports.ts";
+import type { PortConfig, PortProblem, Task } from "../../../shared/cluster/objects.ts";
+import { type PublishAccess, publishAccess } from "../../../shared/cluster/publish-labels.ts";
+import { keyOfPort, type MeshPort, portKey } from "../../../shared/mesh/mesh.ts";
+import { type HostPort } from "../../datapath/desired/mesh-view.ts";
+import type { PortHold, PortRequest } from "../../keeper/protocol.ts";
+import { type FactTable, readinessOf, statusOf } from "../facts.ts";
+import type { KeeperLink, PortHolds } from "../keeper-link.ts";
+import { hostPortsOf, taskAddress } from "../tasks/container-config.ts";
+import { limitOf } from "./answered-at.ts";
+import { meshPortsOf } from "./datapath-view.ts";
+
+/** A task fails if other processes use this many of the tried dynamic ports. */
+const DYNAMIC_TRIES_MAX = 32;
+
+/** A task's host-mode ports with their numbers. */
+export interface PortClaim {
+  readonly address: string;
+  readonly ports: readonly PortConfig[];
+  /** The service's labels, which limit the access to ports. */
+  readonly labels: Readonly<Record<string, string>>;
+  /** False until the keeper has reserved the ports. The task gets no connections before. */
+  readonly granted: boolean;
+}
+
+export interface NodePortsComponents {
+  readonly facts: FactTable;
+  readonly link: KeeperLink;
+  readonly random: Random;
+  /** The networks and interfaces of ports whose service names none. Empty for all addresses. */
+  readonly publishDefault: readonly string[];
+}
+
+export class NodePorts {
+  readonly #facts: FactTable;
+  readonly #link: KeeperLink;
+  readonly #random: Random;
+  readonly #publishDefault: readonly string[];
+  #meshPorts: readonly MeshPort[] = [];
+  /** Ports that the kernel may still forward. They stay reserved until it has other rules. */
+  #applied: readonly PortRequest[] = [];
+  /** The last result of `wanted`, and what it was made from. */
+  #wanted:
+    | {
+        readonly mesh: readonly MeshPort[];
+        readonly host: string;
+        readonly list: readonly PortRequest[];
+      }
+    | undefined;
+
+  constructor({ facts, link, random, publishDefault }: NodePortsComponents) {
+    this.#facts = facts;
+    this.#link = link;
+    this.#random = random;
+    this.#publishDefault = publishDefault;
+    facts.watch(["mesh"], () => this.#onMesh());
+  }
+
+  get #claims(): ReadonlyMap<string, PortClaim> {
+    return this.#facts.now.claims;
+  }
+
+  /** Takes effect before the kernel has the new mesh, so that a task can claim a port that the mesh has given up. */
+  #onMesh(): void {
+    const { mesh } = this.#facts.now;
+    const ports = mesh === undefined ? [] : meshPortsOf(mesh);
+    if (!samePorts(this.#meshPorts, ports)) this.#meshPorts = ports;
+  }
+
+  /** The ports to reserve. The same list until they change, since there may be ten thousand. */
+  wanted(): readonly PortRequest[] {
+    const host = [...this.#claims.values()].flatMap(({ ports, labels }) =>
+      ports.map(requestOf).map((port) => this.#limited(port, publishAccess(labels, port.port))),
+    );
+    const source = { mesh: this.#meshPorts, host: JSON.stringify(host) };
+    const known = this.#wanted;
+    if (known?.mesh === source.mesh && known.host === source.host) return known.list;
+    const mesh = this.#meshPorts.map((port) => this.#limited(requestOf(port), port));
+    const list = unique([...mesh, ...host]);
+    this.#wanted = { ...source, list };
+    return list;
+  }
+
+  #limited(port: PortRequest, { boundTo = this.#publishDefault }: PublishAccess): PortRequest {
+    const limit = limitOf(boundTo);
+    return limit === undefined ? port : { ...port, boundTo: limit };
+  }
+
+  /** Whether the keeper has a port at all addresses, although it is limited to some. */
+  reservesTooWidely(): boolean {
+    return limitedOf(this.wanted()).some(({ protocol, port }) => {
+      const hold = this.#hold(protocol, port);
+      return hold?.state === "held" && hold.boundTo === undefined;
+    });
+  }
+
+  /** Reserves the wanted ports, and those that the kernel may still forward. */
+  reserve(): Promise<PortHolds> {
+    return this.#link.reservePorts(() => {
+      const wanted = this.wanted();
+      return wanted === this.#applied ? wanted : unique([...wanted, ...this.#applied]);
+    });
+  }
+
+  /**
+   * Releases ports that are not needed, once the kernel forwards exactly the `applied` ones. A port that became wanted
+   * in the meantime is reserved by the next pass, after the kernel has its rules.
+   */
+  async settle(applied: readonly PortRequest[]): Promise<void> {
+    this.#applied = applied;
+    await this.#link.reservePorts(() => {
+      const wanted = this.wanted();
+      if (wanted === applied) return wanted;
+      const isRequested = ({ protocol, port }: PortRequest) =>
+        this.#hold(protocol, port) !== undefined;
+      return unique([...wanted.filter(isRequested), ...applied]);
+    });
+  }
+
+  /** Reserves a task's host-mode ports, all or none. Throws a ConflictError in Docker's style if one is in use. */
+  async claim(task: Task, previous: readonly PortConfig[]): Promise<readonly PortConfig[]> {
+    const specs = hostPortsOf(task);
+    if (specs.length === 0) return [];
+    const existing = this.#claims.get(task.id);
+    if (existing?.granted === true) return existing.ports;
+    const address = taskAddress(task);
+    if (address === undefined) {
+      throw new InvalidParameterError("a task with host-mode ports has no address in the mesh");
+    }
+    try {
+      return await this.#claim(task, address, specs, previous);
+    } catch (error) {
+      this.release(task.id);
+      throw error;
+    }
+  }
+
+  /** Claims the ports of a task that has run since before this daemon. The keeper still has them. */
+  restore(task: Task, previous: readonly PortConfig[]): void {
+    const address = taskAddress(task);
+    const fixed = hostPortsOf(task).filter(({ publishedPort }) => publishedPort !== undefined);
+    const ports = previous.length > 0 ? previous : fixed;
+    if (address === undefined || ports.length === 0) return;
+    const { labels } = task.serviceAnnotations;
+    this.#setClaim(task.id, { address, ports, labels, granted: true });
+  }
+
+  /** Takes over the services' present labels: the access to a port may change while its task runs. */
+  relabel(tasks: readonly Task[]): void {
+    for (const { id, serviceAnnotations } of tasks) {
+      const claim = this.#claims.get(id);
+      const { labels } = serviceAnnotations;
+      if (claim === undefined || isDeepStrictEqual(claim.labels, labels)) continue;
+      this.#setClaim(id, { ...claim, labels });
+    }
+  }
+
+  /** The task's ports. None until the keeper has reserved them. */
+  of(taskID: string): readonly PortConfig[] {
+    const claim = this.#claims.get(taskID);
+    return claim?.granted === true ? claim.ports : [];
+  }
+
+  /** The keeper releases the ports after the kernel has removed their rules. */
+  release(taskID: string): void {
+    if (this.#claims.has(taskID)) this.#setClaim(taskID, undefined);
+  }
+
+  /**
+   * Host-mode ports for the kernel's rules. A task gets connections as soon as it listens, since its health check may wait for
+   * peers that connect there. A port that the mesh still serves goes to a running task only.
+   */
+  hostPorts(): readonly HostPort[] {
+    if (this.#claims.size === 0) return [];
+    const leaving = new Set(this.#meshPorts.filter((port) => port.leaving).map(keyOfPort));
+    return [...this.#claims].flatMap(([taskID, { address, ports, labels, granted }]) => {
+      const ready = readinessOf(this.#facts.now, taskID);
+      if (!granted || ready === "closed") return [];
+      const { ipv6Ports = [] } = statusOf(this.#facts.now, taskID) ?? {};
+      const serves6 = (port: PortConfig) =>
+        ipv6Ports.includes(portKey(port.protocol, port.targetPort));
+      return ports
+        .filter((port) => ready === "running" || !leaving.has(keyOf(requestOf(port))))
+        .map((port) => ({
+          taskID,
+          address,
+          protocol: port.protocol,
+          publishedPort: port.publishedPort ?? 0,
+          targetPort: port.targetPort,
+          ...(serves6(port) ? { ipv6: true } : {}),
+          ...(ready === undefined ? { awaited: true } : {}),
+          ...publishAccess(labels, port.publishedPort ?? 0),
+        }));
+    });
+  }
+
+  /** Published ports of the mesh that another process of this host has. */
+  problems(): readonly PortProblem[] {
+    return conflictsIn(this.#facts.now.holds).size === 0
+      ? []
+      : this.#meshPorts.flatMap(({ protocol, publishedPort }) => {
+          const hold = this.#hold(protocol, publishedPort);
+          return hold?.state === "busy" ? [{ protocol, publishedPort, reason: hold.reason }] : [];
+        });
+  }
+
+  async #claim(
+    task: Task,
+    address: string,
+    specs: readonly PortConfig[],
+    previous: readonly PortConfig[],
+  ): Promise<readonly PortConfig[]> {
+    const taskID = task.id;
+    const { labels } = task.serviceAnnotations;
+    const refused = new Set<string>();
+    for (;;) {
+      const named = specs.filter(({ publishedPort }) => publishedPort !== undefined);
+      const taken = new Set([...refused, ...named.map(requestOf).map(keyOf)]);
+      const ports = specs.map((spec) => {
+        const port = this.#choose(spec, previous, taken);
+        taken.add(keyOf(requestOf(port)));
+        return port;
+      });
+      this.#refuseTaken(taskID, ports);
+      this.#setClaim(taskID, { address, ports, labels, granted: false });
+      const holds = await this.reserve();
+      const busy = ports.find((port) => holds.get(keyOf(requestOf(port)))?.state !== "held");
+      if (busy === undefined) {
+        this.#setClaim(taskID, { address, ports, labels, granted: true });
+        return ports;
+      }
+      const isDynamic = specs[ports.indexOf(busy)]?.publishedPort === undefined;
+      refused.add(portKey(busy.protocol, busy.publishedPort ?? 0));
+      if (!isDynamic || refused.size >= DYNAMIC_TRIES_MAX) throw this.#conflictOf(busy);
+    }
+  }
+
+  #choose(
+    spec: PortConfig,
+    previous: readonly PortConfig[],
+    taken: ReadonlySet<string>,
+  ): PortConfig {
+    if (spec.publishedPort !== undefined) return spec;
+    const isFree = (port: number) => {
+      const key = portKey(spec.protocol, port);
+      return !taken.has(key) && !this.wanted().some((wanted) => keyOf(wanted) === key);
+    };
+    const before = previous.find(
+      ({ protocol, targetPort }) => protocol === spec.protocol && targetPort === spec.targetPort,
+    )?.publishedPort;
+    if (before !== undefined && isFree(before)) return { ...spec, publishedPort: before };
+    const size = DYNAMIC_PORT_LAST - DYNAMIC_PORT_FIRST + 1;
+    const first = randomBelow(this.#random, size);
+    for (let step = 0; step < size; step += 1) {
+      const port = DYNAMIC_PORT_FIRST + ((first + step) % size);
+      if (isFree(port)) return { ...spec, publishedPort: port };
+    }
+    throw new ConflictError(`no free ${spec.protocol} port is left on this node`);
+  }
+
+  /** Refuses ports of the mesh and of other local tasks. A port that leaves the mesh is free for tasks. */
+  #refuseTaken(taskID: string, ports: readonly PortConfig[]): void {
+    const others = [...this.#claims].filter(([owner]) => owner !== taskID);
+    const taken = new Set([
+      ...this.#meshPorts.filter(({ leaving }) => leaving !== true).map(keyOfPort),
+      ...others.flatMap(([, claim]) => claim.ports.map(requestOf).map(keyOf)),
+    ]);
+    const conflict = ports.find((port) => taken.has(keyOf(requestOf(port))));
+    if (conflict !== undefined) throw this.#conflictOf(conflict);
+  }
+
+  #conflictOf({ protocol, publishedPort = 0 }: PortConfig): ConflictError {
+    const hold = this.#hold(protocol, publishedPort);
+    const reason = hold?.state === "busy" ? hold.reason : "address already in use";
+    return new ConflictError(`port ${publishedPort}/${protocol}: ${reason}`);
+  }
+
+  #hold(protocol: string, port: number): PortHold | undefined {
+    return this.#facts.now.holds.get(portKey(protocol, port));
+  }
+
+  #setClaim(taskID: string, claim: PortClaim | undefined): void {
+    const claims = new Map(this.#claims);
+    if (claim === undefined) claims.delete(taskID);
+    else claims.set(taskID, claim);
+    this.#facts.set("claims", claims);
+  }
+}
+
+/** Keys of ports that another process has. */
+const conflictsIn = onceForEach(
+  (holds: PortHolds): ReadonlySet<string> =>
+    new Set([...holds].filter(([, { state }]) => state === "busy").map(([key]) => key)),
+);
+
+const limitedOf = onceForEach((ports: readonly PortRequest[]) =>
+  ports.filter(({ boundTo }) => boundTo !== undefined),
+);
+
+function requestOf({
+  protocol,
+  publishedPort = 0,
+}: Pick<PortConfig, "protocol" | "publishedPort">): PortRequest {
+  return { protocol, port: publishedPort };
+}
+
+function keyOf({ protocol, port }: PortRequest): string {
+  return portKey(protocol, port);
+}
+
+function samePorts(a: readonly MeshPort[], b: readonly MeshPort[]): boolean {
+  return a.length === b.length && a.every((port, at) => samePort(port, b[at]));
+}
+
+function samePort(a: MeshPort, b: MeshPort | undefined): boolean {
+  return (
+    a === b ||
+    (a.protocol === b?.protocol &&
+      a.publishedPort === b.publishedPort &&
+      a.leaving === b.leaving &&
+      a.boundTo?.join() === b.boundTo?.join())
+  );
+}
+
+/** The first request for a port counts. */
+function unique(ports: readonly PortRequest[]): readonly PortRequest[] {
+  return [...Map.groupBy(ports, keyOf).values()].flatMap((same) => same.slice(0, 1));
+}

@@ -1,0 +1,105 @@
+/** Ends a node's tasks for good: its host shuts down, or it leaves the cluster. */
+import { type Clock, delay, within } from "../../base/clock.ts";
+import type { Logger } from "../../base/logger.ts";
+import { DEFAULT_STOP_GRACE_MS, stopGraceMsOf } from "../../shared/cluster/stop-times.ts";
+import type { Runtime } from "../runtime/runtime.ts";
+import type { FactTable, NodeFacts } from "./facts.ts";
+import type { KeeperLink } from "./keeper-link.ts";
+import type { MeshApplier } from "./mesh/applier.ts";
+import type { SilentTasks } from "./tasks/silent-tasks.ts";
+import type { Worker } from "./tasks/worker.ts";
+
+/** Added to the longest grace period, since an Engine may wait for its network driver. */
+const CLEAR_MARGIN_MS = 60_000;
+/** The longest wait until the kernel has applied a change. */
+export const APPLIED_MS_MAX = 1_000;
+/** All nodes learn a change of this node's tasks within this. */
+const ANNOUNCED_MS = 500;
+
+export interface NodeDepartureComponents {
+  readonly facts: FactTable;
+  readonly nodeID: string;
+  readonly runtime: Runtime;
+  readonly worker: Worker;
+  readonly silent: SilentTasks;
+  readonly applier: MeshApplier;
+  readonly link: KeeperLink;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+export class NodeDeparture {
+  readonly #components: NodeDepartureComponents;
+
+  constructor(components: NodeDepartureComponents) {
+    this.#components = components;
+  }
+
+  /**
+   * The host shuts down. First the other nodes stop forwarding to tasks here whose service also runs elsewhere. Then all tasks
+   * end. Managers learn of each end and start the successors elsewhere at once.
+   */
+  async endTasks(): Promise<void> {
+    const { facts, worker, silent, applier, clock } = this.#components;
+    const served = servedElsewhere(facts.now);
+    silent.giveUp(({ serviceID }) => served.has(serviceID));
+    await within(clock, APPLIED_MS_MAX, applier.idle());
+    await delay(clock, "tasks given up", ANNOUNCED_MS);
+    await worker.endAll();
+    await delay(clock, "tasks ended", ANNOUNCED_MS);
+  }
+
+  /**
+   * The node leaves the cluster: removes its containers, networks and names. Resolves with false if containers are left, since
+   * an Engine that does not answer must not keep a node in its cluster. The next join removes them.
+   */
+  async clear(): Promise<boolean> {
+    const { facts, applier, link, clock, log } = this.#components;
+    const graces = [...facts.now.tasks.values()].map(({ task }) => stopGraceMsOf(task));
+    const waitMs = Math.max(DEFAULT_STOP_GRACE_MS, ...graces) + CLEAR_MARGIN_MS;
+    this.#forgetPeers();
+    const isRemoved = await within(clock, waitMs, this.#removeAll());
+    if (!isRemoved) log.warn("the node leaves the cluster and some containers are not removed");
+    // Otherwise a last pass would publish the names again.
+    await applier.stop();
+    await link
+      .publishNames(() => [])
+      .catch((error: unknown) => {
+        log.warn("the keeper still has the cluster's names", { error });
+      });
+    return isRemoved;
+  }
+
+  /**
+   * Removes the other nodes from the mesh. They drop this node's packets from now on, so clients here would wait in
+   * vain for tasks there.
+   */
+  #forgetPeers(): void {
+    const { facts, nodeID } = this.#components;
+    const { mesh } = facts.now;
+    if (mesh === undefined) return;
+    facts.set("mesh", { ...mesh, nodes: mesh.nodes.filter((node) => node.nodeID === nodeID) });
+  }
+
+  async #removeAll(): Promise<void> {
+    const { facts, runtime, worker, log } = this.#components;
+    facts.set("assigned", { tasks: [], isCurrent: true });
+    await worker.emptied();
+    if (facts.now.mesh === undefined) return;
+    try {
+      await runtime.sweepNetworks(() => false, true);
+    } catch (error) {
+      // A user's own container is on the network. As with Docker, the network stays until that container is removed.
+      log.warn("a network of the mesh stays on the Engine", { error });
+    }
+  }
+}
+
+/** IDs of services with a live task on another node. */
+function servedElsewhere({ mesh, tasks }: NodeFacts): ReadonlySet<string> {
+  const services = (mesh?.networks ?? []).flatMap((network) => network.services);
+  const served = services.filter(({ endpoints }) =>
+    endpoints.some(({ taskID, state }) => state === "live" && !tasks.has(taskID)),
+  );
+  return new Set(served.map(({ serviceID }) => serviceID));
+}

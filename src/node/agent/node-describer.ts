@@ -1,0 +1,213 @@
+/** This node's description: the runtime's own and the host's addresses. Both are read again at intervals. */
+
+import { networkInterfaces } from "node:os";
+import { type Clock, housekeeping, type Timer } from "../../base/clock.ts";
+import { defined } from "../../base/data/defined.ts";
+import type { Startable } from "../../base/lifecycle.ts";
+import type { Logger } from "../../base/logger.ts";
+import { MTU_ETHERNET } from "../../shared/cluster/network-constants.ts";
+import type { NodeDescription } from "../../shared/cluster/objects.ts";
+import type { Runtime, RuntimeDescription } from "../runtime/runtime.ts";
+import type { FactTable } from "./facts.ts";
+import type { MeshDatapath } from "./mesh/applier.ts";
+
+/** The managers get a new address of the host within this time. The kernel lists all links and addresses for each check. */
+const ADDRESS_POLL_MS = 5_000;
+/** Without an event about a link, the interfaces are read only after so many intervals. */
+const UNREAD_MAX = 12;
+/** The Engine starts two programs for its answer. */
+const ENGINE_POLL_MS = 300_000;
+/** Plugins may be installed at any time, and tasks wait for them. */
+const PLUGINS_POLL_MS = 15_000;
+/**
+ * A runtime that lists its containers but does not describe itself is asked again after this time. Without a
+ * description there is no session.
+ */
+const ENGINE_RETRY_MS = 5_000;
+/** Weft's own links: the tunnel and the host's ends of tasks' veth pairs. */
+const OWN_LINK = /^(weft|wv)/;
+
+export type Interfaces = ReturnType<typeof networkInterfaces>;
+
+export interface NodeDescriberComponents {
+  readonly facts: FactTable;
+  readonly hostname: string;
+  readonly runtime: Runtime;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly interfaces?: (() => Interfaces) | undefined;
+  /** Tells when the interfaces may have changed. */
+  readonly datapath?: Pick<MeshDatapath, "linkEvents">;
+  /** Addresses at which this node answers ports of services without such a label; all when absent. */
+  readonly publishDefault?: readonly string[];
+}
+
+export class NodeDescriber implements Startable {
+  readonly #components: NodeDescriberComponents;
+  readonly #interfaces: () => Interfaces;
+  /** The runtime has described itself, or is known to be away. */
+  #isKnown = false;
+  /** Part of the description while the runtime is away. */
+  #runtimeProblem: string | undefined;
+  #timer: Timer | undefined;
+  /** The datapath's count of events when the interfaces were read last, and the intervals since then. */
+  #linkEvents: number | undefined;
+  #unread = 0;
+  #engineTimer: Timer | undefined;
+  #pluginsTimer: Timer | undefined;
+  #stopped = false;
+
+  constructor(components: NodeDescriberComponents) {
+    this.#components = components;
+    this.#interfaces = components.interfaces ?? networkInterfaces;
+    components.facts.watch(["runtime"], () => void this.#onRuntime());
+    // Other nodes wait for a new key or a volume, and tasks for a plugin.
+    components.facts.watch(["encryption", "csi", "volumes", "uplinkMTU", "surviving"], () =>
+      this.#look(),
+    );
+  }
+
+  /** From the last daemon. It describes a node whose runtime does not start with the host. */
+  remember(runtime: RuntimeDescription | undefined): void {
+    this.#components.facts.set("engine", runtime);
+  }
+
+  start(): void {
+    this.#poll();
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#timer?.cancel();
+    this.#engineTimer?.cancel();
+    this.#pluginsTimer?.cancel();
+  }
+
+  /** Asks the runtime: it answers for the first time, or again and may be another version. */
+  async refresh(): Promise<void> {
+    const { facts, runtime } = this.#components;
+    try {
+      facts.set("engine", await runtime.describe());
+    } catch (error) {
+      this.#armEngineTimer(ENGINE_RETRY_MS);
+      throw error;
+    }
+    this.#isKnown = true;
+    this.#runtimeProblem = undefined;
+    this.#compare();
+    this.#armEngineTimer(ENGINE_POLL_MS);
+    this.#armPluginsTimer();
+  }
+
+  #armPluginsTimer(): void {
+    if (this.#stopped) return;
+    const { clock, log, runtime } = this.#components;
+    this.#pluginsTimer?.cancel();
+    this.#pluginsTimer = housekeeping(clock, "engine plugins", PLUGINS_POLL_MS, () => {
+      runtime
+        .hasOtherPlugins()
+        .then((isOther) => (isOther ? this.refresh() : this.#armPluginsTimer()))
+        .catch((error: unknown) => {
+          log.debug("the container runtime does not list its plugins", { error });
+          this.#armPluginsTimer();
+        });
+    });
+  }
+
+  #armEngineTimer(delayMs: number): void {
+    if (this.#stopped) return;
+    const { clock, log } = this.#components;
+    this.#engineTimer?.cancel();
+    this.#engineTimer = clock.timer("engine description", delayMs, () => {
+      this.refresh().catch((error: unknown) => {
+        log.debug("the container runtime does not describe itself", { error });
+      });
+    });
+  }
+
+  async #onRuntime(): Promise<void> {
+    const { facts, log } = this.#components;
+    const { state, problem } = facts.now.runtime;
+    if (state === "answers") {
+      await this.refresh().catch((error: unknown) => {
+        log.warn("the container runtime does not describe itself", { error });
+      });
+    } else if (problem !== undefined) {
+      this.#runtimeProblem = problem;
+      this.#isKnown = true;
+      this.#compare();
+    }
+  }
+
+  #poll(): void {
+    if (this.#stopped) return;
+    const { clock, datapath } = this.#components;
+    const events = datapath?.linkEvents;
+    this.#unread += 1;
+    if (events === undefined || events !== this.#linkEvents || this.#unread >= UNREAD_MAX) {
+      this.#linkEvents = events;
+      this.#unread = 0;
+      this.#look();
+    }
+    this.#timer = housekeeping(clock, "node-addresses", ADDRESS_POLL_MS, () => this.#poll());
+  }
+
+  #look(): void {
+    try {
+      this.#compare();
+    } catch (error) {
+      this.#unread = UNREAD_MAX;
+      // Reading them needs a file descriptor, and the process may have none left.
+      this.#components.log.warn("the host's addresses cannot be read", { error });
+    }
+  }
+
+  #compare(): void {
+    const { facts, hostname, publishDefault = [] } = this.#components;
+    const { engine, description, kernelProblems, encryption, csi, volumes, uplinkMTU } = facts.now;
+    if (engine === undefined || encryption === undefined || !this.#isKnown) return;
+    const found = this.#interfaces();
+    const { keepsContainers: _keeps, ...ofEngine } = engine;
+    const runtimeProblem = this.#runtimeProblem;
+    const survivingTasks = runtimeProblem === undefined ? undefined : facts.now.surviving;
+    const next: NodeDescription = {
+      ...ofEngine,
+      hostname,
+      addresses: hostAddresses(found),
+      interfaces: hostInterfaces(found),
+      ...(publishDefault.length === 0 ? {} : { publishDefault }),
+      ...(uplinkMTU === MTU_ETHERNET ? {} : { uplinkMTU }),
+      tellsRenewed: true,
+      canManage: true,
+      hasLocalNetworks: true,
+      encryption,
+      csi,
+      ...(volumes.length === 0 ? {} : { volumes }),
+      ...defined({ runtimeProblem, survivingTasks }),
+      ...(kernelProblems.length === 0 ? {} : { kernelProblems }),
+    };
+    if (JSON.stringify(next) !== JSON.stringify(description)) facts.set("description", next);
+  }
+}
+
+/** Every address that the host may use as a client, Docker's bridges included. Sorted, so that order is no change. */
+export function hostAddresses(interfaces: Interfaces): readonly string[] {
+  return hostInterfaces(interfaces)
+    .flatMap(({ addresses }) => addresses)
+    .sort();
+}
+
+/** Interfaces with such addresses, by name. */
+function hostInterfaces(interfaces: Interfaces): NonNullable<NodeDescription["interfaces"]> {
+  return Object.entries(interfaces)
+    .filter(([name]) => !OWN_LINK.test(name))
+    .map(([name, infos = []]) => ({
+      name,
+      addresses: infos
+        .filter(({ address, internal }) => !internal && !address.startsWith("fe80:"))
+        .map(({ address }) => address)
+        .sort(),
+    }))
+    .filter(({ addresses }) => addresses.length > 0)
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+}

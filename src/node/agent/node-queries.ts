@@ -1,0 +1,73 @@
+/** Answers questions about this node: its metrics, and what its kernel does. */
+
+import { defined } from "../../base/data/defined.ts";
+import type { MetricFamily } from "../../base/metrics/metrics.ts";
+import { ingressOf } from "../../shared/mesh/mesh.ts";
+import type { HostTrace, TraceQuestion } from "../datapath/trace/host-trace.ts";
+import { type KernelMesh, type KernelQuestion, kernelTraffic } from "../datapath/trace/inspect.ts";
+import type { FactTable } from "./facts.ts";
+import type { MeshDatapath } from "./mesh/applier.ts";
+import { correctedMesh, overridesIn } from "./mesh/corrected-mesh.ts";
+import { linkCounters, meshFamilies, meteredTasks } from "./mesh/endpoint-metrics.ts";
+import type { NodePorts } from "./mesh/node-ports.ts";
+import type { TaskProcessReader } from "./tasks/processes.ts";
+
+export interface NodeQueriesComponents {
+  readonly facts: FactTable;
+  readonly datapath: MeshDatapath;
+  readonly ports: NodePorts;
+  readonly processes: TaskProcessReader;
+  readonly publishDefault: readonly string[];
+}
+
+export class NodeQueries {
+  readonly #components: NodeQueriesComponents;
+
+  constructor(components: NodeQueriesComponents) {
+    this.#components = components;
+  }
+
+  /** Metrics of the mesh on this node. */
+  async metrics(): Promise<readonly MetricFamily[]> {
+    const { facts, datapath, ports, processes } = this.#components;
+    const { mesh, endpoints = [], tasks, applied } = facts.now;
+    return meshFamilies({
+      tasks: await meteredTasks(tasks.values(), processes),
+      counters: linkCounters(endpoints),
+      traffic: await datapath.traffic(),
+      services: mesh ? ingressOf(correctedMesh(mesh, overridesIn(facts.now))).services : [],
+      portProblems: ports.problems().length,
+      revision: applied?.revision,
+    });
+  }
+
+  /** The mesh in this node's kernel, read back. */
+  async inspect(question: KernelQuestion): Promise<KernelMesh> {
+    const { facts, datapath, publishDefault } = this.#components;
+    const [kernel, traffic, history] = await Promise.all([
+      question === "all" ? datapath.inspect() : undefined,
+      datapath.traffic(),
+      question === "history" ? datapath.trafficHistory() : undefined,
+    ]);
+    const revision = facts.now.applied?.revision ?? 0;
+    return {
+      ...(kernel ?? { revision, ports: [], routed: [], connections: {} }),
+      ...(publishDefault.length === 0 ? {} : { publishDefault }),
+      ...(traffic === undefined
+        ? {}
+        : { traffic: { ...kernelTraffic(traffic), ...defined({ history }) } }),
+    };
+  }
+
+  /** The way of a packet through this node. */
+  async trace(packet: TraceQuestion): Promise<HostTrace> {
+    const { facts, datapath } = this.#components;
+    const trace = await datapath.trace(packet);
+    const problem = facts.now.portProblems.find(
+      ({ protocol, publishedPort }) =>
+        protocol === packet.protocol && publishedPort === packet.port,
+    );
+    if (problem === undefined) return trace;
+    return { ...trace, port: { ...trace.port, problem: problem.reason } };
+  }
+}

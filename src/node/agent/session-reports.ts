@@ -1,0 +1,110 @@
+/** Reports this node's state to its session: the whole state to a new one, then each change. */
+import { defined } from "../../base/data/defined.ts";
+import { isTerminal, type TaskStatus } from "../../shared/cluster/objects.ts";
+import type { SessionReporter, TaskAssignment } from "../../shared/protocol/assignment.ts";
+import type { FactTable, NodeFacts } from "./facts.ts";
+
+export class SessionReports {
+  readonly #facts: FactTable;
+  #reporter: SessionReporter | undefined;
+  /** Statuses that managers know, because they were reported or equal the assigned task's state. */
+  readonly #reported = new WeakSet<TaskStatus>();
+  #tasks: NodeFacts["tasks"] = new Map();
+  #assigned: ReadonlySet<TaskAssignment> = new Set();
+  /** Managers wait for a confirmation. A new session waits for one also if the kernel has its mesh already. */
+  #owesConfirmation = false;
+  #hidesIPv6 = false;
+
+  /** Create it before the worker: what a manager assigns is compared with the tasks as they were. */
+  constructor(facts: FactTable) {
+    this.#facts = facts;
+    facts.watch(["assigned"], () => this.#onAssigned());
+    facts.watch(["tasks"], () => this.#reportChangedTasks());
+    facts.watch(["description"], () => this.#reportDescription());
+    facts.watch(["portProblems"], () => this.#reportPortProblems());
+    facts.watch(["mesh"], () => {
+      this.#owesConfirmation = true;
+    });
+    facts.watch(["applied"], () => this.#confirm());
+    facts.watch(["ipv6"], () => this.#onIPv6());
+  }
+
+  setReporter(reporter: SessionReporter): void {
+    this.#reporter = reporter;
+    this.#reportDescription();
+    this.#reportAllTasks();
+    this.#reportPortProblems();
+    const { applied } = this.#facts.now;
+    if (applied !== undefined) reporter.reportApplied(applied.revision);
+  }
+
+  /** The node leaves the cluster and reports nothing more. */
+  stop(): void {
+    this.#reporter = undefined;
+  }
+
+  /** A manager that was restored from a backup may not know the end of a task, and would count on it for ever. */
+  #onAssigned(): void {
+    const { assigned, tasks } = this.#facts.now;
+    const before = this.#assigned;
+    this.#assigned = new Set(assigned.tasks);
+    for (const assignment of assigned.tasks) {
+      const { id, status } = assignment.task;
+      const local = tasks.get(id)?.status;
+      const isUnknownEnd =
+        local !== undefined && isTerminal(local.state) && !isTerminal(status.state);
+      if (isUnknownEnd && !before.has(assignment)) this.#report(id, local);
+    }
+  }
+
+  #reportChangedTasks(): void {
+    const before = this.#tasks;
+    this.#tasks = this.#facts.now.tasks;
+    for (const [taskID, { task, status, isAssigned }] of this.#tasks) {
+      if (!isAssigned || this.#reported.has(status)) continue;
+      // The manager that assigns a task mostly knows its state.
+      const isKnown = !before.has(taskID) && status.state === task.status.state;
+      if (isKnown) this.#reported.add(status);
+      else this.#report(taskID, status);
+    }
+  }
+
+  #reportAllTasks(): void {
+    for (const [taskID, { status }] of this.#facts.now.tasks) this.#report(taskID, status);
+  }
+
+  /** Without IPv6 in the mesh here, IPv6 clients of other nodes could not reach the task: its IPv6 ports are left out. */
+  #report(taskID: string, status: TaskStatus): void {
+    this.#reported.add(status);
+    const { ipv6Ports, ...rest } = status;
+    const reachable = this.#hidesIPv6 ? undefined : ipv6Ports;
+    this.#reporter?.reportStatus({
+      taskID,
+      status: { ...rest, ...defined({ ipv6Ports: reachable }) },
+    });
+  }
+
+  #reportDescription(): void {
+    const { description } = this.#facts.now;
+    if (description !== undefined) this.#reporter?.reportDescription(description);
+  }
+
+  #reportPortProblems(): void {
+    this.#reporter?.reportPortProblems(this.#facts.now.portProblems);
+  }
+
+  #confirm(): void {
+    const { applied, mesh } = this.#facts.now;
+    if (applied === undefined || !this.#owesConfirmation) return;
+    this.#reporter?.reportApplied(applied.revision);
+    // A mesh that came during the pass is confirmed by the next one.
+    if (applied.mesh === mesh) this.#owesConfirmation = false;
+  }
+
+  #onIPv6(): void {
+    const hidesIPv6 = this.#facts.now.ipv6 === false;
+    if (hidesIPv6 === this.#hidesIPv6) return;
+    this.#hidesIPv6 = hidesIPv6;
+    this.#reportAllTasks();
+  }
+}

@@ -1,0 +1,26 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { ingressOf } from "../../shared/mesh/mesh.ts";
+import { meshOfStored, storedMeshText } from "./stored-mesh.ts";
+
+const RECORDED = new URL("../../daemon/recorded/39ba123/agent/memory.json", import.meta.url);
+
+test("the mesh is stored exactly as the first version of the format did", () => {
+  const { mesh: stored } = JSON.parse(readFileSync(RECORDED, "utf8"));
+  const [service] = stored.services;
+  const [endpoint] = service.endpoints;
+  Object.assign(stored.network, { subnet6: "fd00::/64", mtu: 1_400 });
+  Object.assign(endpoint, { ipv6Ports: ["tcp/80"], ledPorts: ["tcp/8080/80"] });
+  stored.networks[0].services[0].endpoints[0].addresses.push("fd00:1::5");
+  const mesh = meshOfStored(stored);
+  assert.deepEqual(ingressOf(mesh).services[0]?.endpoints[0]?.portTargets, ["tcp/8080/80"]);
+  assert.deepEqual(JSON.parse(storedMeshText(mesh)), stored);
+});
+
+test("a cluster without an ingress network has no tunnel in the file", () => {
+  const stored = { revision: 1, nodes: [], services: [] };
+  const mesh = meshOfStored(stored);
+  assert.equal(ingressOf(mesh).removed, true);
+  assert.deepEqual(JSON.parse(storedMeshText(mesh)), { ...stored, networks: [] });
+});

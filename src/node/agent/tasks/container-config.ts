@@ -1,0 +1,134 @@
+/** The container of a task: names and labels as in Docker, with defaults filled in. Pure. */
+
+import { defined } from "../../../base/data/defined.ts";
+import { InvalidParameterError } from "../../../base/errors.ts";
+import { isOfIPv6, withoutPrefixLength } from "../../../base/net/ip-address.ts";
+import { resourceVariables } from "../../../shared/cluster/generic-resources.ts";
+import type { Labels, Mount, PortConfig, Task } from "../../../shared/cluster/objects.ts";
+import { isOnHostNetwork } from "../../../shared/cluster/predefined-networks.ts";
+import { DOCKER_SOCKET_LABEL } from "../../../shared/cluster/service-labels.ts";
+import { stopGraceMsOf } from "../../../shared/cluster/stop-times.ts";
+import { taskName } from "../../../shared/cluster/task-names.ts";
+import { expandTemplates, type TemplateNode } from "../../../shared/cluster/template.ts";
+import type { ContainerConfig } from "../../runtime/runtime.ts";
+
+/** The task's address in the ingress network, without prefix length. Undefined if it publishes no port. */
+export function taskAddress(task: Task): string | undefined {
+  const ingress = task.networksAttachments.find(({ network }) => network.overlay !== true);
+  const [address] = ingress?.addresses ?? [];
+  return address && withoutPrefixLength(address);
+}
+
+/** The task's IPv6 address there. Undefined if the mesh has none. */
+export function taskAddress6(task: Task): string | undefined {
+  const ingress = task.networksAttachments.find(({ network }) => network.overlay !== true);
+  const address = ingress?.addresses.find(isOfIPv6);
+  return address && withoutPrefixLength(address);
+}
+
+/** Whether the task is in an overlay network, where all its ports are reachable. */
+export function isOnOverlay(task: Task): boolean {
+  return task.networksAttachments.some(({ network }) => network.overlay === true);
+}
+
+/** Whether the mesh may forward connections to the task, through a published port or an overlay network. */
+export function isReached(task: Task): boolean {
+  return (task.endpoint?.ports ?? []).length > 0 || isOnOverlay(task);
+}
+
+/** The task's host-mode ports. */
+export function hostPortsOf(task: Task): readonly PortConfig[] {
+  return (task.endpoint?.ports ?? []).filter(({ publishMode }) => publishMode === "host");
+}
+
+export interface ProvidedMounts {
+  /** The mounts of the task's secrets and configs. */
+  readonly files?: readonly Mount[];
+  /** The paths of its cluster volumes on this host, by the path in the container. */
+  readonly volumes?: ReadonlyMap<string, string>;
+}
+
+/** Throws the reason for which the task is rejected. */
+export function containerConfigOf(
+  task: Task,
+  node: TemplateNode,
+  { files = [], volumes = new Map() }: ProvidedMounts = {},
+): ContainerConfig {
+  const spec = expandTemplates(task, node);
+  // "process" means what Linux does anyway.
+  if (spec.isolation === "hyperv") {
+    throw new InvalidParameterError("invalid isolation 'hyperv' on linux");
+  }
+  const attached = task.networksAttachments.map(({ network, addresses }) => ({
+    name: network.name,
+    addresses: addresses.map(withoutPrefixLength),
+    ...(network.overlay === true ? {} : ({ isMesh: true } as const)),
+  }));
+  const local = (task.localNetworks ?? []).map(({ name }) => ({ name, addresses: [] }));
+  const networks = [...attached, ...local];
+  return {
+    name: taskName(task),
+    taskID: task.id,
+    image: spec.image,
+    labels: labelsOf(task),
+    env: [...(spec.env ?? []), ...resourceVariables(task.assignedGenericResources ?? [])],
+    mounts: [...(spec.mounts ?? []).map((mount) => withVolume(mount, volumes)), ...files],
+    stopGraceMs: stopGraceMsOf(task),
+    ...defined({
+      entrypoint: spec.command,
+      args: spec.args,
+      hostname: spec.hostname,
+      workingDir: spec.dir,
+      user: spec.user,
+      groups: spec.groups,
+      tty: spec.tty,
+      openStdin: spec.openStdin,
+      readOnly: spec.readOnly,
+      init: spec.init,
+      stopSignal: spec.stopSignal,
+      healthcheck: spec.healthcheck,
+      extraHosts: spec.hosts?.flatMap(extraHostsOf),
+      dns: spec.dnsConfig,
+      sysctls: spec.sysctls,
+      capabilityAdd: spec.capabilityAdd,
+      capabilityDrop: spec.capabilityDrop,
+      ulimits: spec.ulimits,
+      privileges: spec.privileges,
+      oomScoreAdj: spec.oomScoreAdj,
+      limits: task.spec.resources?.limits,
+      swapBytes: task.spec.resources?.swapBytes,
+      memorySwappiness: task.spec.resources?.memorySwappiness,
+      logDriver: task.spec.logDriver,
+    }),
+    ...(task.serviceAnnotations.labels[DOCKER_SOCKET_LABEL] === "engine" && { engineSocket: true }),
+    ...(isOnHostNetwork(task.spec) ? { hostNetwork: true } : {}),
+    ...(networks.length === 0 ? {} : { networks }),
+  };
+}
+
+/** The Engine does not know cluster volumes. It mounts the host's directory. */
+function withVolume(mount: Mount, volumes: ReadonlyMap<string, string>): Mount {
+  const { type, target, readOnly } = mount;
+  const source = volumes.get(target);
+  if (type !== "cluster" || source === undefined) return mount;
+  return { type: "bind", source, target, ...defined({ readOnly }) };
+}
+
+/** The spec's labels and those of Docker. A spec cannot override Docker's. */
+function labelsOf(task: Task): Labels {
+  return {
+    ...task.spec.containerSpec.labels,
+    "com.docker.swarm.node.id": task.nodeID ?? "",
+    "com.docker.swarm.service.id": task.serviceID,
+    "com.docker.swarm.service.name": task.serviceAnnotations.name,
+    "com.docker.swarm.task": "",
+    "com.docker.swarm.task.id": task.id,
+    "com.docker.swarm.task.name": taskName(task),
+  };
+}
+
+/** Converts a line of /etc/hosts, `address name alias…`, to the `name:address` pairs of the Engine's API. */
+function extraHostsOf(line: string): readonly string[] {
+  const [address, ...names] = line.trim().split(/\s+/);
+  return names.map((name) => `${name}:${address}`);
+}

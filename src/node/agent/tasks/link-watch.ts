@@ -1,0 +1,74 @@
+/**
+ * Finds local tasks that lost their network: the host's end of their link was deleted, and only the Engine can make another.
+ * A container that ends also loses its link, a moment before the Engine reports its end. So a link counts as deleted only when
+ * it is missing twice in a row.
+ */
+
+import { type Clock, housekeeping, type Timer } from "../../../base/clock.ts";
+import type { Startable } from "../../../base/lifecycle.ts";
+import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
+import type { Task } from "../../../shared/cluster/objects.ts";
+import { attachedNetwork, type Mesh } from "../../../shared/mesh/mesh.ts";
+import { overlayLinkKey } from "../../datapath/desired/mesh-view.ts";
+import type { FactTable } from "../facts.ts";
+import type { MeshDatapath } from "../mesh/applier.ts";
+
+const CHECK_MS = 1_000;
+
+export interface LinkWatchComponents {
+  readonly facts: FactTable;
+  readonly datapath: Pick<MeshDatapath, "lostAddresses">;
+  readonly clock: Clock;
+}
+
+export class LinkWatch implements Startable {
+  readonly #components: LinkWatchComponents;
+  #timer: Timer | undefined;
+  #check: Promise<void> = Promise.resolve();
+  #stopped = false;
+  /** Missing at the last check. */
+  #missing: ReadonlySet<string> = new Set();
+
+  constructor(components: LinkWatchComponents) {
+    this.#components = components;
+  }
+
+  start(): void {
+    this.#timer = housekeeping(this.#components.clock, "link-watch", CHECK_MS, () => {
+      this.#check = this.#checkOnce()
+        // Links that cannot be listed are listed at the next check.
+        .catch(() => {})
+        .then(() => {
+          if (!this.#stopped) this.start();
+        });
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#timer?.cancel();
+    await this.#check;
+  }
+
+  async #checkOnce(): Promise<void> {
+    const { facts, datapath } = this.#components;
+    const missing = await datapath.lostAddresses();
+    const lost = new Set(missing.filter((link) => this.#missing.has(link)));
+    this.#missing = new Set(missing);
+    const known = facts.now.lostLinks;
+    const isSame = lost.size === known.size && [...lost].every((link) => known.has(link));
+    if (!isSame) facts.set("lostLinks", lost);
+  }
+}
+
+/** The task's links, as the datapath names them: by an address, in overlay networks with the VNI before it. */
+export function linksOf(task: Task, mesh: Mesh | undefined): readonly string[] {
+  return task.networksAttachments.flatMap(({ network, addresses }) => {
+    const [first] = addresses;
+    if (first === undefined) return [];
+    const address = withoutPrefixLength(first);
+    if (network.overlay !== true) return address;
+    const vni = attachedNetwork(mesh, network)?.vni;
+    return vni === undefined ? [] : overlayLinkKey(vni, address);
+  });
+}

@@ -1,0 +1,59 @@
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { describe, it } from "node:test";
+import { until } from "../../../lab/until.ts";
+import { hearsSignal, taskProcesses, waitedMsIn, workedMsIn } from "./processes.ts";
+
+/** `caught` and `blocked`: masks as the kernel prints them, bit 0 for signal 1. */
+function status(caught: string, blocked = "0000000000000000", pids = "4242\t1"): string {
+  const masks = [`SigBlk:\t${blocked}`, "SigIgn:\t0000000000001000", `SigCgt:\t${caught}`];
+  return ["Name:\tsh", `NSpid:\t${pids}`, ...masks, ""].join("\n");
+}
+
+const SIGTERM = "0000000000004000";
+const SIGQUIT = "0000000000000004";
+const NONE = "0000000000000000";
+
+describe("the first process of a container", () => {
+  for (const [what, text, signal, isHeard] of [
+    ["a signal that it has a handler for", status(SIGTERM), undefined, true],
+    ["not one that it has none for", status(NONE), undefined, false],
+    ["one that it takes in turn, as an init does", status(NONE, SIGTERM), "SIGTERM", true],
+    ["what its image names, by name", status(SIGQUIT), "SIGQUIT", true],
+    ["by name without its prefix", status(SIGTERM), "quit", false],
+    ["by number", status(SIGQUIT), "3", true],
+    ["what nobody can keep from it", status(NONE), "SIGKILL", true],
+    ["one that is not known here, as far as anybody can tell", status(NONE), "SIGRTMIN+3", true],
+    ["any, where it is not the first after all", status(NONE, NONE, "4242"), undefined, true],
+    ["any, where it cannot be looked at", "", undefined, true],
+  ] as const) {
+    it(`hears ${what}`, () => assert.equal(hearsSignal(text, signal), isHeard));
+  }
+
+  it("is read from the kernel: this one is not the first of a container", async () => {
+    assert.equal(await taskProcesses.hears(process.pid), true);
+  });
+});
+
+describe("the work of a task", () => {
+  it("is its processes' time, with that of children that have ended", () => {
+    const before = "1 1 1 0 -1 4194560 100 200 0 0";
+    assert.equal(workedMsIn(`17 (a (b) c) S ${before} 5 6 7 8 20 0 1 0 33`), 260);
+  });
+
+  it("is recognized by the processes that it has started", async () => {
+    const child = spawn("sh", ["-c", "while :; do :; done & wait"], { detached: true });
+    try {
+      await until(async () => ((await taskProcesses.workedMs(child.pid ?? 0)) ?? 0) >= 100, {
+        what: "a tenth of a second's work",
+      });
+    } finally {
+      process.kill(-(child.pid ?? 0), "SIGKILL");
+    }
+    assert.equal(await taskProcesses.workedMs(2 ** 30), undefined);
+  });
+});
+
+it("a process's wait for the CPU is read in milliseconds, and is 0 where the kernel lacks it", () => {
+  assert.deepEqual(["40000000 1900000000 12\n", ""].map(waitedMsIn), [1_900, 0]);
+});

@@ -1,0 +1,144 @@
+/**
+ * Decides the next step of a task's machine. Pure, so that tests can cover every course of a task's life. States only move
+ * forward, in the order of TASK_STATES. Both the container and the desired state move them. Modelled on SwarmKit's exec.Do,
+ * with Docker's messages.
+ */
+import { isTaskStateAtLeast, isTerminal, type TaskState } from "../../../shared/cluster/objects.ts";
+import { mustStop } from "../../../shared/protocol/assignment.ts";
+import type { ContainerState } from "../../runtime/runtime.ts";
+
+export const UNHEALTHY = "dockerexec: unhealthy container";
+/** For a running task without its network. It cannot get another one. */
+export const CUT_OFF =
+  "the task's network link on the host was deleted by somebody, and a running container cannot get another";
+/** For a task that ended properly after a stop signal from outside the cluster. */
+export const STOPPED = "task: stopped by somebody else: by hand, or with the Docker Engine";
+export const DESTROYED = "dockerexec: container destroyed";
+
+/** Precedes the runtime's error. */
+export const START_FAILED = "starting container failed: ";
+
+export interface TaskView {
+  /** The last reported state. */
+  readonly state: TaskState;
+  readonly desired: TaskState;
+  /** False once no manager assigns the task: nothing of it may be left. */
+  readonly assigned: boolean;
+  readonly container: ContainerState | undefined;
+  /** The container was stopped because its health check failed. */
+  readonly sick: boolean;
+  /** The container got its stop signal. */
+  readonly signalled: boolean;
+  /** Managers know that the health check fails. */
+  readonly unhealthy: boolean;
+  /** The task is unhealthy, and nodes may still forward connections to it. Managers report when none does. */
+  readonly hiding: boolean;
+  /** The task's link was deleted. */
+  readonly cutOff: boolean;
+  /** Packets reach the task: it has its link and the kernel has the route, or it needs neither. */
+  readonly reachable: boolean;
+  /** The task listens on its published ports, or the time limit for that is over. */
+  readonly serving: boolean;
+  /** The task's connections are done, or their time limit is over. */
+  readonly drained: boolean;
+}
+
+export type TaskStep =
+  | { readonly kind: "wait" }
+  | {
+      readonly kind: "report";
+      readonly state: TaskState;
+      /** Absent to keep the last message. `err` describes a failure. */
+      readonly message?: string;
+      readonly err?: string;
+      readonly unhealthy?: true;
+      readonly interrupted?: true;
+      readonly unchecked?: true;
+    }
+  /** Pulls the image and creates network and container. */
+  | { readonly kind: "prepare" }
+  | { readonly kind: "start" }
+  | { readonly kind: "stop"; readonly sick?: boolean }
+  | { readonly kind: "remove" }
+  /** Nothing of the task is left on this node. */
+  | { readonly kind: "done" };
+
+const WAIT: TaskStep = { kind: "wait" };
+
+export function nextStep(view: TaskView): TaskStep {
+  const { state, desired, container } = view;
+  const runs = container?.phase === "running";
+  if (!view.assigned) {
+    if (runs) return { kind: "stop" };
+    return { kind: container === undefined ? "done" : "remove" };
+  }
+  if (isTerminal(state)) return runs ? { kind: "stop" } : WAIT;
+  if (mustStop(desired)) {
+    if (runs && state === "running" && !view.drained) return WAIT;
+    if (runs) return view.unhealthy ? { kind: "stop", sick: true } : { kind: "stop" };
+    // The task failed before it had to stop, and is replaced as a failed one.
+    if (view.unhealthy) return nextWhileRunning(view);
+    return { kind: "report", state: "shutdown", message: "shutdown" };
+  }
+  if (state === "preparing") {
+    if (container === undefined) return { kind: "prepare" };
+    return { kind: "report", state: "ready", message: "prepared" };
+  }
+  if (state === "starting") return nextWhileStarting(view);
+  if (state === "running") return nextWhileRunning(view);
+  return nextBeforeStart(view);
+}
+
+/** In these states a task waits until a later one is desired. */
+function nextBeforeStart({ state, desired, container }: TaskView): TaskStep {
+  if (isTaskStateAtLeast(state, desired)) return WAIT;
+  if (state === "ready") {
+    // The container has never run, so `docker system prune` may have removed it.
+    if (container === undefined) return { kind: "prepare" };
+    const unchecked = container.isChecked === true ? {} : { unchecked: true as const };
+    return { kind: "report", state: "starting", message: "starting", ...unchecked };
+  }
+  if (state === "accepted") return { kind: "report", state: "preparing", message: "preparing" };
+  return { kind: "report", state: "accepted", message: "accepted" };
+}
+
+function nextWhileStarting(view: TaskView): TaskStep {
+  const { container, reachable, serving } = view;
+  if (container === undefined) return { kind: "report", state: "failed", err: DESTROYED };
+  if (container.phase === "exited") return ended(view, container);
+  if (container.phase === "created") {
+    if (container.error === undefined) return { kind: "start" };
+    return { kind: "report", state: "failed", err: `${START_FAILED}${container.error}` };
+  }
+  if (container.health === "unhealthy") return { kind: "stop", sick: true };
+  if (container.health === "starting" || !reachable || !serving) return WAIT;
+  return { kind: "report", state: "running", message: "started" };
+}
+
+function nextWhileRunning(view: TaskView): TaskStep {
+  const { container } = view;
+  if (container === undefined || container.phase === "created") {
+    return { kind: "report", state: "failed", err: DESTROYED };
+  }
+  if (container.phase === "exited") return ended(view, container);
+  // Reported before the container is stopped, so that nodes stop forwarding to it.
+  if (view.cutOff) return { kind: "report", state: "failed", err: CUT_OFF };
+  // An unhealthy task stays so. If a later check succeeded, the task would be left running without clients.
+  if (view.unhealthy) return view.hiding ? WAIT : { kind: "stop", sick: true };
+  if (container.health !== "unhealthy") return WAIT;
+  return { kind: "report", state: "running", message: "unhealthy container", unhealthy: true };
+}
+
+/** An unhealthy task must be replaced, also if an earlier daemon has stopped it. */
+function ended({ sick, unhealthy, signalled }: TaskView, container: ContainerState): TaskStep {
+  const code = container.exitCode ?? 0;
+  const isSick = sick || unhealthy;
+  const cause = isSick ? UNHEALTHY : container.error;
+  const err = `task: non-zero exit (${code})${cause === undefined ? "" : `: ${cause}`}`;
+  const failed = { kind: "report", state: "failed", err } as const;
+  if (isSick) return failed;
+  // The task's work is not done. With the policy `on-failure` it would otherwise not return after the Engine's next
+  // upgrade.
+  if (signalled) return { ...failed, err: code === 0 ? STOPPED : err, interrupted: true };
+  return code === 0 ? { kind: "report", state: "complete", message: "finished" } : failed;
+}

@@ -1,0 +1,186 @@
+/** Secrets and configs as files of tasks, on a simulated node with a real directory. */
+import assert from "node:assert/strict";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, test } from "node:test";
+import { silentLogger } from "../../../base/logger.ts";
+import type { ConfigReference, SecretReference } from "../../../shared/cluster/objects.ts";
+import { NO_PAYLOADS } from "../../../shared/protocol/assignment.ts";
+import { FakeNode } from "../testing/fake-node.ts";
+import { makeMesh, makeTask } from "../testing/fakes.ts";
+import { TaskFiles } from "./task-files.ts";
+
+let directory: string;
+let node: FakeNode;
+beforeEach(async () => {
+  directory = mkdtempSync(join(tmpdir(), "weft-files-"));
+  node = await new FakeNode(directory).start();
+  node.agent.onMesh(makeMesh(1));
+});
+afterEach(async () => {
+  await node.agent.stop();
+  rmSync(directory, { recursive: true });
+});
+
+const me = { uid: String(process.getuid?.() ?? 0), gid: String(process.getgid?.() ?? 0) };
+const secret = (id: string, name: string, mode = 0o444): SecretReference => ({
+  secretID: id as SecretReference["secretID"],
+  secretName: name,
+  file: { name, ...me, mode },
+});
+const config = (id: string, name: string): ConfigReference => ({
+  configID: id as ConfigReference["configID"],
+  configName: name,
+  file: { name, ...me, mode: 0o640 },
+});
+const reading = (secrets: readonly SecretReference[], configs: readonly ConfigReference[] = []) =>
+  makeTask("t1", {
+    spec: { containerSpec: { image: "nginx:latest", secrets, configs }, forceUpdate: 0 },
+  });
+const filesOf = () => {
+  try {
+    return readdirSync(join(directory, "secrets"));
+  } catch {
+    return [];
+  }
+};
+
+test("a task reads its secrets and configs where it asked for them, with their modes", async () => {
+  node.secrets.set("s1", Buffer.from("hush"));
+  node.configs.set("c1", Buffer.from("open"));
+  await node.assign(
+    reading([secret("s1", "key", 0o400), secret("s1", "/etc/other")], [config("c1", "app.conf")]),
+  );
+  const mounts = node.runtime.containerOf("t1")?.config.mounts ?? [];
+  assert.deepEqual(
+    mounts.map(({ type, target, readOnly }) => [type, target, readOnly]),
+    [
+      ["bind", "/run/secrets/key", true],
+      ["bind", "/etc/other", true],
+      ["bind", "/app.conf", true],
+    ],
+  );
+  const [key = "", , conf = ""] = mounts.map(({ source }) => source);
+  assert.equal(readFileSync(key, "utf8"), "hush");
+  assert.equal(statSync(key).mode & 0o7777, 0o400);
+  assert.equal(readFileSync(conf, "utf8"), "open");
+  assert.equal(statSync(conf).mode & 0o7777, 0o640);
+  assert.equal(statSync(join(directory, "secrets")).mode & 0o7777, 0o700);
+});
+
+test("with remapped users, owners count from the host's IDs of the container's root", async () => {
+  // Only root may give a file to another user.
+  const isRoot = me.uid === "0";
+  node.runtime.root = isRoot ? { uid: 300_000, gid: 400_000 } : { uid: +me.uid, gid: +me.gid };
+  const [uid, gid] = isRoot ? [33, 44] : [0, 0];
+  node.secrets.set("s1", Buffer.from("hush"));
+  const file = { name: "key", uid: `${uid}`, gid: `${gid}`, mode: 0o400 };
+  await node.assign(reading([{ ...secret("s1", "key"), file }]));
+  const [mount] = node.runtime.containerOf("t1")?.config.mounts ?? [];
+  const found = statSync(mount?.source ?? "");
+  const { root } = node.runtime;
+  assert.deepEqual([found.uid, found.gid], [root.uid + uid, root.gid + gid]);
+  assert.equal(mount?.isOwnFile, true);
+});
+
+test("a template is filled in for the task that reads it, with what it has: its fields, variables, secrets and configs", async () => {
+  const template = `{{ .Task.Name }} {{ env "GREETING" }}: {{ secret "key" }}, {{ config "app.conf" }}`;
+  node.secrets.set("s1", Buffer.from("hush"));
+  node.configs.set("c1", Buffer.from("{{ open }}")).set("c2", Buffer.from(template));
+  node.templates.add("c2");
+  const configs = [config("c1", "app.conf"), config("c2", "page")];
+  const task = reading([secret("s1", "key")], configs);
+  const env = ["GREETING=on {{.Node.ID}}"];
+  const containerSpec = { ...task.spec.containerSpec, env };
+  await node.assign({ ...task, spec: { ...task.spec, containerSpec } });
+  const [, conf = "", page = ""] = (node.runtime.containerOf("t1")?.config.mounts ?? []).map(
+    ({ source = "" }) => source,
+  );
+  assert.equal(readFileSync(conf, "utf8"), "{{ open }}");
+  assert.equal(readFileSync(page, "utf8"), "web.1.t1 on node-1: hush, {{ open }}");
+});
+
+test("a task whose template refers to a missing file is rejected", async () => {
+  node.configs.set("c1", Buffer.from('{{ secret "key" }}'));
+  node.templates.add("c1");
+  await node.assign(reading([], [config("c1", "page")]));
+  assert.equal(node.reporter.statesOf("t1").at(-1), "rejected");
+  assert.deepEqual(filesOf(), []);
+});
+
+test("a task waits for a missing secret, and the data is in none of the agent's files or logs", async () => {
+  await node.assign(reading([secret("s1", "key")]));
+  assert.equal(node.reporter.statesOf("t1").at(-1), "preparing");
+  assert.deepEqual(filesOf(), []);
+  node.secrets.set("s1", Buffer.from("hush-hush"));
+  await node.assign(reading([secret("s1", "key")]));
+  await node.wait();
+  assert.equal(node.reporter.statesOf("t1").at(-1), "running");
+  const base64 = Buffer.from("hush-hush").toString("base64");
+  const memory = readFileSync(join(directory, "agent", "memory.json"), "utf8");
+  for (const text of [memory, node.logged.join("\n")]) {
+    assert.ok(!text.includes("hush-hush") && !text.includes(base64));
+  }
+});
+
+test("files outlive the daemon, and go with the task", async () => {
+  node.secrets.set("s1", Buffer.from("hush"));
+  await node.assign(reading([secret("s1", "key")]));
+  node.secrets.clear();
+  await node.restart();
+  assert.equal(node.reporter.statesOf("t1").at(-1), "running");
+  assert.deepEqual(filesOf(), ["t1"]);
+  await node.assign({ ...reading([secret("s1", "key")]), desiredState: "shutdown" });
+  assert.deepEqual(filesOf(), []);
+});
+
+test("a container that fails leaves no secret behind", async () => {
+  node.secrets.set("s1", Buffer.from("hush"));
+  await node.assign(reading([secret("s1", "key")]));
+  node.runtime.exit("t1", 1);
+  await node.settle();
+  assert.equal(node.reporter.statesOf("t1").at(-1), "failed");
+  assert.deepEqual(filesOf(), []);
+});
+
+test("files of an earlier daemon are removed once managers have sent this node's tasks", async () => {
+  node.secrets.set("s1", Buffer.from("hush"));
+  await node.assign(reading([secret("s1", "key")]));
+  await node.agent.stop();
+  node.runtime.containers.clear();
+  rmSync(join(directory, "agent"), { recursive: true });
+  await node.restart();
+  assert.deepEqual(filesOf(), ["t1"], "nobody has said yet that it is gone");
+  await node.assign();
+  assert.deepEqual(filesOf(), []);
+});
+
+test("a task that comes while the files of others are swept keeps its own", async () => {
+  const own = join(directory, "own");
+  const files = new TaskFiles({
+    ...{ directory: own, log: silentLogger, ensureInMemory: async () => {} },
+    runtime: node.runtime,
+  });
+  files.setPayloads({
+    ...NO_PAYLOADS,
+    secrets: new Map([["s1", Buffer.from("hush")]]),
+  });
+  const wanted = new Set<string>();
+  const swept = files.sweep((id) => wanted.has(id));
+  wanted.add("t1");
+  const platform = { os: "linux", architecture: "x86_64" };
+  await files.provide(reading([secret("s1", "key")]), { nodeID: "n1", hostname: "one", platform });
+  await swept;
+  assert.deepEqual(readdirSync(own), ["t1"]);
+});
+
+test("an owner that is no number is the task's fault", async () => {
+  node.secrets.set("s1", Buffer.from("hush"));
+  const file = { name: "key", uid: "root", gid: "0", mode: 0o400 };
+  await node.assign(reading([{ ...secret("s1", "key"), file }]));
+  assert.equal(
+    node.reporter.said.at(-1),
+    't1 rejected: strconv.Atoi: parsing "root": invalid syntax',
+  );
+});

@@ -1,0 +1,239 @@
+/**
+ * Secrets and configs as files for tasks. Each task has a directory in memory, mounted read-only into its container. The data
+ * comes from managers and is stored nowhere else. The files outlive the daemon and are removed with the task.
+ */
+import { execFile } from "node:child_process";
+import { mkdir, open, readdir, rename, rm, stat, statfs } from "node:fs/promises";
+import { join, posix } from "node:path";
+import { promisify } from "node:util";
+import { InvalidParameterError, SystemError, UnavailableError } from "../../../base/errors.ts";
+import type { Logger } from "../../../base/logger.ts";
+import { Serial } from "../../../base/serial.ts";
+import type { FileTarget, Task } from "../../../shared/cluster/objects.ts";
+import { expandPayload, type ReadPayload } from "../../../shared/cluster/payload-template.ts";
+import type { TemplateNode } from "../../../shared/cluster/template.ts";
+import type { Payloads } from "../../../shared/protocol/assignment.ts";
+import type { ContainerMount, FileOwner, Runtime } from "../../runtime/runtime.ts";
+
+/** Readable by root only, on a file system in memory. */
+export const SECRETS_DIRECTORY = "/run/weft/secrets";
+
+const DIRECTORY_MODE = 0o700;
+const PERMISSIONS = 0o777;
+/** Suffix of a directory that is being written. It is renamed when it is complete. */
+const UNFINISHED = ".next";
+/** statfs(2)'s numbers for file systems in memory: tmpfs and ramfs. */
+const MEMORY_FILE_SYSTEMS: ReadonlySet<number> = new Set([0x0102_1994, 0x8584_58f6]);
+
+const run = promisify(execFile);
+
+export interface TaskFilesInit {
+  readonly directory: string;
+  readonly log: Logger;
+  readonly runtime: Pick<Runtime, "containerRoot">;
+  /** Makes sure that the directory is in memory; mounts a tmpfs if necessary when absent. */
+  readonly ensureInMemory?: ((directory: string) => Promise<void>) | undefined;
+}
+
+interface TaskFile {
+  readonly kind: "secret" | "config";
+  readonly id: string;
+  readonly name: string;
+  /** The file's name in the task's directory on the host. */
+  readonly entry: string;
+  readonly target: FileTarget;
+}
+
+/** The task that reads the files, on its node. Templates refer to both. */
+interface Reader {
+  readonly task: Task;
+  readonly node: TemplateNode;
+}
+
+export class TaskFiles {
+  readonly #directory: string;
+  readonly #ensureInMemory: (directory: string) => Promise<void>;
+  readonly #log: Logger;
+  readonly #runtime: TaskFilesInit["runtime"];
+  readonly #removals = new Serial();
+  #payloads: Payloads | undefined;
+
+  constructor(init: TaskFilesInit) {
+    this.#directory = init.directory;
+    this.#log = init.log;
+    this.#runtime = init.runtime;
+    this.#ensureInMemory = init.ensureInMemory ?? ensureInMemory;
+  }
+
+  /** All secrets and configs of this node's tasks, from a manager. */
+  setPayloads(payloads: Payloads): void {
+    this.#payloads = payloads;
+  }
+
+  /** Writes the task's files unless they are there. Resolves with the mounts for its container. */
+  async provide(task: Task, node: TemplateNode): Promise<readonly ContainerMount[]> {
+    const files = filesOf(task);
+    if (files.length === 0) return [];
+    const directory = join(this.#directory, task.id);
+    if (!(await exists(directory))) await this.#write(directory, files, { task, node });
+    return files.map(({ kind, entry, target }) => ({
+      type: "bind",
+      source: join(directory, entry),
+      target: posix.resolve(kind === "secret" ? "/run/secrets" : "/", target.name),
+      readOnly: true,
+      isOwnFile: true,
+    }));
+  }
+
+  /** Removes the files of a task that has ended. Never rejects: a failed removal is logged, and repeated by the next sweep. */
+  release(taskID: string): Promise<void> {
+    return this.#run(() => this.#remove(taskID));
+  }
+
+  /**
+   * Removes the files of all tasks that are not wanted, such as those that an earlier daemon has left. `isWanted` is called
+   * right before each removal. Never rejects.
+   */
+  sweep(isWanted: (taskID: string) => boolean): Promise<void> {
+    return this.#run(async () => {
+      for (const entry of await entriesOf(this.#directory)) {
+        const taskID = entry.endsWith(UNFINISHED) ? entry.slice(0, -UNFINISHED.length) : entry;
+        if (!isWanted(taskID)) await this.#remove(taskID);
+      }
+    });
+  }
+
+  /** Resolves when no removal is under way. */
+  idle(): Promise<void> {
+    return this.#removals.idle();
+  }
+
+  #run(removal: () => Promise<void>): Promise<void> {
+    return this.#removals.run(removal).catch((error: unknown) => {
+      this.#log.error("secrets of a task that has ended are not removed", { error });
+    });
+  }
+
+  async #remove(taskID: string): Promise<void> {
+    const directory = join(this.#directory, taskID);
+    for (const path of [directory, `${directory}${UNFINISHED}`]) {
+      await rm(path, { recursive: true, force: true });
+    }
+  }
+
+  async #write(directory: string, files: readonly TaskFile[], reader: Reader): Promise<void> {
+    const contents = files.map((file) => this.#textOf(file, files, reader));
+    const root = await this.#runtime.containerRoot();
+    await mkdir(this.#directory, { recursive: true, mode: DIRECTORY_MODE });
+    await this.#ensureInMemory(this.#directory);
+    const unfinished = `${directory}${UNFINISHED}`;
+    await rm(unfinished, { recursive: true, force: true });
+    await mkdir(unfinished, { mode: DIRECTORY_MODE });
+    for (const [index, file] of files.entries()) {
+      const content = contents[index] as Uint8Array;
+      await writeOne(join(unfinished, file.entry), file.target, content, root);
+    }
+    await rename(unfinished, directory);
+  }
+
+  /** The file's content. A template may contain the task's other files. */
+  #textOf(file: TaskFile, files: readonly TaskFile[], reader: Reader): Uint8Array {
+    const data = this.#contentOf(file);
+    if (this.#payloads?.templates.has(file.id) !== true) return data;
+    const read: ReadPayload = (kind, target) => {
+      const asked = files.find((each) => each.kind === kind && each.target.name === target);
+      return asked && Buffer.from(this.#contentOf(asked)).toString("utf8");
+    };
+    return expandPayload(data, { ...reader, read });
+  }
+
+  #contentOf({ kind, id, name }: TaskFile): Uint8Array {
+    const known = kind === "secret" ? this.#payloads?.secrets : this.#payloads?.configs;
+    const data = known?.get(id);
+    if (data === undefined) throw new UnavailableError(`${kind} ${name} is not known here yet`);
+    return data;
+  }
+}
+
+/** Removes the directory and the file system that was mounted for it. */
+export async function removeTaskFiles(directory: string): Promise<void> {
+  if (!(await exists(directory))) return;
+  for (const entry of await entriesOf(directory)) {
+    await rm(join(directory, entry), { recursive: true, force: true });
+  }
+  const [own, parent] = await Promise.all([stat(directory), stat(join(directory, ".."))]);
+  if (own.dev !== parent.dev) await run("umount", [directory]);
+  await rm(directory, { recursive: true, force: true });
+}
+
+function filesOf(task: Task): readonly TaskFile[] {
+  const { secrets = [], configs = [] } = task.spec.containerSpec;
+  return [
+    ...secrets.map(({ secretID: id, secretName: name, file }) => ({
+      kind: "secret" as const,
+      id,
+      name,
+      target: file,
+    })),
+    ...configs.map(({ configID: id, configName: name, file }) => ({
+      kind: "config" as const,
+      id,
+      name,
+      target: file,
+    })),
+  ].flatMap(({ target, ...file }, index) =>
+    target === undefined ? [] : [{ ...file, target, entry: `${file.kind}-${index}` }],
+  );
+}
+
+async function writeOne(
+  path: string,
+  target: FileTarget,
+  content: Uint8Array,
+  root: FileOwner,
+): Promise<void> {
+  const [uid, gid] = [root.uid + ownerOf(target.uid), root.gid + ownerOf(target.gid)];
+  const file = await open(path, "wx", 0o600);
+  try {
+    await file.writeFile(content);
+    await file.chown(uid, gid);
+    await file.chmod(target.mode & PERMISSIONS);
+  } finally {
+    await file.close();
+  }
+}
+
+/** Docker parses the owner with Go's strconv.Atoi. An empty text is root. */
+function ownerOf(text: string): number {
+  if (text === "") return 0;
+  if (/^\d{1,10}$/.test(text) && Number(text) < 2 ** 32 - 1) return Number(text);
+  throw new InvalidParameterError(`strconv.Atoi: parsing ${JSON.stringify(text)}: invalid syntax`);
+}
+
+/** With systemd, /run is in memory. On other hosts the directory gets a tmpfs of its own. */
+async function ensureInMemory(directory: string): Promise<void> {
+  if (MEMORY_FILE_SYSTEMS.has((await statfs(directory)).type)) return;
+  const options = `mode=0${DIRECTORY_MODE.toString(8)},nosuid,nodev`;
+  try {
+    await run("mount", ["-t", "tmpfs", "-o", options, "weft-secrets", directory]);
+  } catch (cause) {
+    throw new SystemError(
+      `secrets are kept in memory only, and no tmpfs can be mounted on ${directory}`,
+      { cause },
+    );
+  }
+}
+
+async function exists(path: string): Promise<boolean> {
+  try {
+    await stat(path);
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return false;
+    throw error;
+  }
+}
+
+async function entriesOf(directory: string): Promise<readonly string[]> {
+  return (await exists(directory)) ? readdir(directory) : [];
+}

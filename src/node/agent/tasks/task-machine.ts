@@ -1,0 +1,486 @@
+/**
+ * The state machine of one assigned task, from the assignment to the removal of its container. It inspects the container, asks
+ * `nextStep`, does that step, and starts again. Events only mark it dirty.
+ */
+
+import { AssertionFault, failHard, unreachable } from "../../../base/assert.ts";
+import type { Clock, Timer } from "../../../base/clock.ts";
+import { defined } from "../../../base/data/defined.ts";
+import { isTemporary, messageOf, SystemError, UnavailableError } from "../../../base/errors.ts";
+import { Reconciler } from "../../../base/lifecycle.ts";
+import type { Logger } from "../../../base/logger.ts";
+import type { Meters } from "../../../base/metrics/meters.ts";
+import {
+  isTerminal,
+  type Task,
+  type TaskState,
+  type TaskStatus,
+} from "../../../shared/cluster/objects.ts";
+import { sameValue } from "../../../shared/cluster/same-value.ts";
+import { mustStop, type TaskAssignment } from "../../../shared/protocol/assignment.ts";
+import type { KeeperClient } from "../../keeper/protocol.ts";
+import type { ContainerState, Runtime } from "../../runtime/runtime.ts";
+import { Backoff } from "../backoff.ts";
+import type { LocalTask, Readiness } from "../facts.ts";
+import type { NodePorts } from "../mesh/node-ports.ts";
+import { taskAddress } from "./container-config.ts";
+import {
+  ContainerPreparation,
+  type ContainerPreparationComponents,
+} from "./container-preparation.ts";
+import { linksOf } from "./link-watch.ts";
+import { isStopSignal, type TaskProcessReader } from "./processes.ts";
+import { nextStep, START_FAILED, type TaskStep } from "./step.ts";
+import { newerStatus, reported, withLocalImage } from "./task-status.ts";
+import type { TrafficWatch } from "./traffic-watch.ts";
+import { TaskWaits } from "./waits.ts";
+
+/**
+ * Errors of a start after which the container must be created again. Either its network was pruned, which a container
+ * that never ran does not prevent. Or the Engine or the daemon ended while it created the container, so the container
+ * has no address.
+ */
+const NETWORK_LOST = /\bnetwork \S+ not found|no address was asked for|was left incomplete/;
+
+export interface TaskMachineComponents extends ContainerPreparationComponents {
+  readonly ports: NodePorts;
+  readonly keeper: Pick<KeeperClient, "expectStop">;
+  readonly traffic: TrafficWatch;
+  readonly processes: TaskProcessReader;
+  readonly clock: Clock;
+  readonly meters?: Meters | undefined;
+  /** Resolves when the kernel has rules for the present facts, or after a bounded time. */
+  readonly untilApplied: () => Promise<void>;
+  /** `local` has changed. */
+  readonly onChange: () => void;
+  /** No manager assigns the task any more, and nothing of it is left. */
+  readonly onDone: () => void;
+}
+
+export class TaskMachine {
+  readonly #components: TaskMachineComponents;
+  readonly #runtime: Runtime;
+  readonly #clock: Clock;
+  readonly #log: Logger;
+  readonly #loop: Reconciler;
+  readonly #backoff = new Backoff();
+  /** The error of the last step. Empty after a success. */
+  #fault = "";
+  #retry: Timer | undefined;
+  #assignment: TaskAssignment;
+  #assigned = true;
+  #status: TaskStatus;
+  #containerID: string | undefined;
+  /** An earlier daemon has started the container, so it may have connections. */
+  readonly #ranBefore: boolean;
+  /** The container at the last inspection. */
+  #seen: ContainerState | undefined;
+  /** The container's first process when the kernel last began to record its responses. A restart has another one. */
+  #observedPid: number | undefined;
+  #observing = Promise.resolve();
+  /** The container may have changed since the last inspection. */
+  #mustInspect = true;
+  /** Resolved and replaced with each step. */
+  #changed = Promise.withResolvers<void>();
+  /** The container was stopped because its health check failed. */
+  #sick = false;
+  /** The container got its stop signal. */
+  #signalled = false;
+  #signalledAt: number | undefined;
+  readonly #preparation: ContainerPreparation;
+  readonly #waits: TaskWaits;
+  #stopped = false;
+  /** Aborted when a preparation has become useless, such as a pull for a task that must stop. */
+  #preparing = new AbortController();
+
+  constructor(
+    components: TaskMachineComponents,
+    assignment: TaskAssignment,
+    container: ContainerState | undefined,
+  ) {
+    const { id, status } = assignment.task;
+    const { runtime, clock, log, facts, traffic, processes, meters } = components;
+    const { statuses, drainingSince } = facts.now.last;
+    this.#components = components;
+    this.#runtime = runtime;
+    this.#clock = clock;
+    this.#log = log;
+    this.#assignment = assignment;
+    this.#status = newerStatus(status, statuses[id]);
+    this.#containerID = container?.containerID;
+    this.#ranBefore = container?.phase === "running";
+    this.#loop = new Reconciler({ pass: () => this.#pass(), onError: failHard });
+    this.#preparation = new ContainerPreparation(components, (reason) =>
+      this.#setStatus(withLocalImage(this.#status, reason)),
+    );
+    this.#waits = new TaskWaits({
+      machine: this,
+      traffic,
+      processes,
+      clock,
+      drainingSince: drainingSince[id],
+      setStatus: (next) => this.#setStatus(next),
+      onOver: () => this.markDirty(),
+      onDraining: () => components.onChange(),
+      onReadiness: () => {
+        components.onChange();
+        return components.untilApplied();
+      },
+      onDrained: (durationMs) => meters?.drain.observe(durationMs),
+    });
+  }
+
+  /** The task as it is now. */
+  get local(): LocalTask {
+    return {
+      task: this.task,
+      status: this.#status,
+      isAssigned: this.#assigned,
+      readiness: this.#readiness,
+      ...defined({ drainingSince: this.#waits.drainingSince, signalledAt: this.#signalledAt }),
+    };
+  }
+
+  get task(): Task {
+    return this.#assignment.task;
+  }
+
+  get status(): TaskStatus {
+    return this.#status;
+  }
+
+  get isLast(): boolean {
+    return this.#assignment.isLast === true;
+  }
+
+  get #readiness(): Readiness | undefined {
+    if (this.#waits.isClosed) return "closed";
+    if (this.#status.state === "running") return "running";
+    return this.#ranBefore || this.#waits.isListening ? "listening" : undefined;
+  }
+
+  get containerID(): string | undefined {
+    return this.#containerID;
+  }
+
+  get assigned(): boolean {
+    return this.#assigned;
+  }
+
+  /** Something may have changed: inspects the container again. */
+  markDirty(): void {
+    this.#mustInspect = true;
+    this.#loop.markDirty();
+  }
+
+  /**
+   * Checks whether the task has what it waits for, such as a route. Does not inspect the container: with a hundred
+   * starting tasks, each change of the mesh would cause a hundred requests to the runtime.
+   */
+  reconsider(): void {
+    this.#loop.markDirty();
+  }
+
+  assign(assignment: TaskAssignment): void {
+    const before = this.task;
+    // A manager that has just started may not know yet that the task must stop. The task stops all the same.
+    const mustStillStop = mustStop(before.desiredState) && !mustStop(assignment.task.desiredState);
+    const task = mustStillStop
+      ? { ...assignment.task, desiredState: before.desiredState }
+      : assignment.task;
+    const hasNewTerms =
+      task.desiredState !== before.desiredState ||
+      !this.#assigned ||
+      assignment.isLast !== this.#assignment.isLast;
+    const hasNewPorts = !sameValue(task.endpoint?.ports, before.endpoint?.ports);
+    this.#assignment = { ...assignment, task };
+    this.#assigned = true;
+    if (mustStop(task.desiredState)) this.#preparing.abort();
+    if (hasNewPorts) this.#waits.lookForIPv6Again();
+    if (task !== before) this.#components.onChange();
+    if (hasNewTerms || hasNewPorts) this.markDirty();
+  }
+
+  /** No manager assigns the task any more: its container is stopped and removed. */
+  unassign(): void {
+    this.#assigned = false;
+    this.#preparing.abort();
+    this.#components.onChange();
+    this.markDirty();
+  }
+
+  /** The container got a signal. Its source is unknown, and not every signal ends a program. */
+  noteSignal(signal: string | undefined): void {
+    if (signal !== undefined) this.#signalled ||= isStopSignal(signal, this.#seen?.stopSignal);
+    this.#signalledAt = this.#clock.monotonic();
+    this.#components.onChange();
+  }
+
+  /** Ends the task because its host shuts down, while the daemon can still report it. The Engine would end it a moment later. */
+  async end(): Promise<void> {
+    if (this.#containerID === undefined || this.#status.state !== "running") return;
+    this.#signalled = true;
+    await this.#runtime.stop(this.#containerID, { graceMs: this.#waits.stopGraceMs });
+    this.markDirty();
+    await this.#loop.idle();
+  }
+
+  /** The container in the runtime's list. It is inspected only if it has changed. */
+  observe(container: ContainerState | undefined): void {
+    this.#containerID ??= container?.containerID;
+    const hasChanged =
+      container?.phase !== this.#seen?.phase || container?.health !== this.#seen?.health;
+    if (hasChanged) this.markDirty();
+  }
+
+  /** The ID of the task's container once it has started. Undefined if the task ends without one. */
+  async container(signal: AbortSignal): Promise<string | undefined> {
+    const hasStarted = () => this.#seen !== undefined && this.#seen.phase !== "created";
+    while (!hasStarted() && !signal.aborted && !this.#isOver()) {
+      await Promise.race([this.#changed.promise, abortOf(signal)]);
+    }
+    return this.#containerID;
+  }
+
+  /** Resolves when the machine waits for an event. */
+  idle(): Promise<void> {
+    return this.#loop.idle();
+  }
+
+  /** Stops the machine and leaves the container as it is. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#waits.stop();
+    this.#retry?.cancel();
+    this.#preparing.abort();
+    this.#notify();
+    await this.#loop.stop();
+  }
+
+  async #pass(): Promise<void> {
+    this.#retry?.cancel();
+    try {
+      await this.#advance();
+      this.#backoff.reset();
+      this.#fault = "";
+    } catch (error) {
+      if (error instanceof AssertionFault) throw error;
+      if (this.#stopped) return;
+      this.#mustInspect = true;
+      const delayMs = this.#backoff.next();
+      const fault = messageOf(error);
+      // A repeated error is only a debug message: an Engine may be away for hours, and each task keeps trying.
+      const level = fault === this.#fault ? "debug" : "warn";
+      this.#log[level]("a step of a task failed and is repeated", {
+        task: this.task.id,
+        error,
+        delayMs,
+      });
+      this.#fault = fault;
+      this.#retry = this.#clock.timer("task-retry", delayMs, () => this.markDirty());
+    }
+  }
+
+  async #advance(): Promise<void> {
+    let container = this.#mustInspect ? await this.#inspect() : this.#seen;
+    while (!this.#stopped) {
+      const step = nextStep({
+        state: this.#status.state,
+        desired: this.task.desiredState,
+        assigned: this.#assigned,
+        container,
+        sick: this.#sick,
+        signalled: this.#signalled,
+        cutOff: this.#hasLostLink(),
+        reachable: this.#isReachable(),
+        unhealthy: this.#status.unhealthy === true,
+        hiding: this.#waits.isHiding(),
+        serving: this.#waits.isServing(container),
+        drained: this.#waits.isDrained(container),
+      });
+      this.#waits.lookForIPv6(container);
+      this.#waits.lookForRenewal(container);
+      if (step.kind === "wait") return;
+      if (step.kind === "done") {
+        this.#releaseResources();
+        this.#components.onDone();
+        this.#notify();
+        return;
+      }
+      if (step.kind === "report") {
+        // The task gets connections from then on.
+        if (step.state === "running") await this.#observing;
+        this.#report(step, container);
+      } else {
+        await this.#act(step);
+        container = await this.#inspect();
+      }
+      this.#notify();
+    }
+  }
+
+  /**
+   * Does one step with the container. A permanent failure becomes the task's error. A temporary one is thrown, and the
+   * step is repeated.
+   */
+  async #act(step: Exclude<TaskStep, { kind: "wait" | "done" | "report" }>): Promise<void> {
+    switch (step.kind) {
+      case "prepare":
+        return this.#orReport("rejected", () => this.#prepare());
+      case "start":
+        return this.#orReport("failed", () => this.#start());
+      case "stop":
+        if (step.sick === true) this.#sick = true;
+        return this.#stop();
+      case "remove":
+        return this.#remove();
+      default:
+        return unreachable(step);
+    }
+  }
+
+  async #orReport(state: TaskState, action: () => Promise<void>): Promise<void> {
+    try {
+      await action();
+    } catch (error) {
+      if (error instanceof AssertionFault || isTemporary(error)) throw error;
+      // Aborted because the task must stop. The next step stops it.
+      if (this.#preparing.signal.aborted) return;
+      // A container that could not start has an exit code, such as 127 for a missing program.
+      const container = await this.#inspect().catch(() => undefined);
+      this.#report({ kind: "report", state, err: messageOf(error) }, container);
+    }
+  }
+
+  async #prepare(): Promise<void> {
+    this.#preparing = new AbortController();
+    const { signal } = this.#preparing;
+    const config = await this.#preparation.prepare(this.#assignment, signal);
+    signal.throwIfAborted();
+    // A container whose network was pruned is removed only now: a starting task without a container counts as failed.
+    await this.#remove();
+    this.#containerID = await this.#runtime.create(config);
+  }
+
+  async #start(): Promise<void> {
+    const containerID = this.#containerID;
+    if (containerID === undefined) return;
+    const { ports } = this.#components;
+    // The files are gone if the host was switched off after the container was created.
+    await this.#preparation.provideFiles(this.task);
+    const claimed = await ports.claim(this.task, this.#status.portStatus?.ports ?? []);
+    if (claimed.length > 0) {
+      // Stored before the start, so that a daemon that crashes in between finds the same ports again.
+      this.#status = { ...this.#status, portStatus: { ports: claimed } };
+      this.#components.onChange();
+    }
+    if (this.#isToStop()) return;
+    try {
+      await this.#runtime.start(containerID);
+    } catch (error) {
+      if (isTemporary(error)) throw error;
+      // The task got its order to stop meanwhile, so the failure does not matter.
+      if (this.#isToStop()) return;
+      if (NETWORK_LOST.test(messageOf(error))) {
+        await this.#prepare();
+        throw new UnavailableError("its container had lost its network before it started", {
+          cause: error,
+        });
+      }
+      throw new SystemError(`${START_FAILED}${messageOf(error)}`, { cause: error });
+    }
+  }
+
+  async #stop(): Promise<void> {
+    const containerID = this.#containerID;
+    if (containerID === undefined) return;
+    await this.#announceStop();
+    await this.#runtime.stop(containerID, { graceMs: this.#waits.stopGraceMs });
+    if ((await this.#inspect())?.phase === "running") {
+      throw new UnavailableError(`container ${containerID} was stopped and still runs`);
+    }
+  }
+
+  /** The task has left the mesh, so it may keep its links for its last bytes. It also stops if the keeper refuses that. */
+  async #announceStop(): Promise<void> {
+    const sandboxKey = this.#seen?.sandboxKey;
+    if (sandboxKey === undefined || !this.#isToStop()) return;
+    await this.#components.keeper.expectStop(sandboxKey).catch((error: unknown) => {
+      this.#log.debug("cannot announce a task's stop to the keeper", { task: this.task.id, error });
+    });
+  }
+
+  async #remove(): Promise<void> {
+    if (this.#containerID !== undefined) await this.#runtime.remove(this.#containerID);
+    this.#containerID = undefined;
+  }
+
+  async #inspect(): Promise<ContainerState | undefined> {
+    const id = this.#containerID;
+    this.#mustInspect = false;
+    this.#seen = id === undefined ? undefined : await this.#runtime.inspect(id);
+    this.#observe(this.#seen?.pid);
+    return this.#seen;
+  }
+
+  /** Prepares the kernel for the task's connections, once for each first process. The program begins to listen meanwhile. */
+  #observe(pid: number | undefined): void {
+    if (pid === undefined || pid === this.#observedPid) return;
+    this.#observedPid = pid;
+    if (this.task.networksAttachments.length === 0) return;
+    this.#observing = this.#components.traffic.observe(pid, this.task);
+  }
+
+  #isToStop(): boolean {
+    return !this.#assigned || mustStop(this.task.desiredState);
+  }
+
+  #isOver(): boolean {
+    return this.#stopped || !this.#assigned || isTerminal(this.#status.state);
+  }
+
+  #notify(): void {
+    this.#changed.resolve();
+    this.#changed = Promise.withResolvers<void>();
+  }
+
+  #hasLostLink(): boolean {
+    const { mesh, lostLinks } = this.#components.facts.now;
+    return lostLinks.size > 0 && linksOf(this.task, mesh).some((link) => lostLinks.has(link));
+  }
+
+  #isReachable(): boolean {
+    const address = taskAddress(this.task);
+    return address === undefined || this.#components.facts.now.reachable.has(address);
+  }
+
+  #releaseResources(): void {
+    const { ports, files } = this.#components;
+    ports.release(this.task.id);
+    void files.release(this.task.id);
+  }
+
+  #setStatus(status: TaskStatus): void {
+    this.#status = { ...status, timestamp: new Date(this.#clock.now()).toISOString() };
+    this.#components.onChange();
+  }
+
+  #report(
+    step: Extract<TaskStep, { kind: "report" }>,
+    container: ContainerState | undefined,
+  ): void {
+    const { state, err } = step;
+    const containerID = container?.containerID ?? this.#containerID;
+    const seen = containerID === undefined ? undefined : { ...container, containerID };
+    if (err !== undefined) this.#log.warn("task ended", { task: this.task.id, state, err });
+    if (isTerminal(state)) this.#releaseResources();
+    this.#setStatus(reported(this.#status, step, seen));
+  }
+}
+
+function abortOf(signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    if (signal.aborted) resolve();
+    else signal.addEventListener("abort", () => resolve(), { once: true });
+  });
+}

@@ -1,0 +1,110 @@
+/** Prepares a task's network namespace for its clients, and reads the state of its connections. */
+import { existsSync, readlinkSync } from "node:fs";
+import { systemClock } from "../../../base/clock.ts";
+import { messageOf } from "../../../base/errors.ts";
+import type { Logger } from "../../../base/logger.ts";
+import { runTool } from "../../../kernel/system/run.ts";
+import { runIn, sandboxAccess } from "../../datapath/overlay/sandbox-access.ts";
+import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
+import { connectionsOf, resetConnections } from "../../datapath/requests/connections.ts";
+import type { Connection } from "../../datapath/requests/socket-diag.ts";
+import { closeAfterAnswers, followRequests } from "../../datapath/requests/task-programs.ts";
+import { type AnsweringTask, answerThroughMesh } from "../../datapath/tasks/task-answers.ts";
+import { leaveUntracked, mayTranslate } from "../../datapath/tasks/task-conntrack.ts";
+
+/** The task's port, then the client's address and port as in /proc/net/tcp: "80 0100007F:C350". */
+export type ConnectionKey = string;
+
+export interface TaskRequests {
+  /**
+   * Prepares the kernel for the connections of a task that starts, given its first process. It counts the requests, and
+   * tracks no connections of `addresses`, which are the task's own for published ports.
+   */
+  observe(pid: number, addresses: readonly string[]): Promise<void>;
+  /** Makes a task with other networks answer the clients of its published ports through the mesh. */
+  routeAnswers(pid: number, task: AnsweringTask): Promise<void>;
+  /** Makes the clients of a stopping task close their HTTP/1 connections after the next response. */
+  closeAfterAnswers(pid: number): Promise<void>;
+  /** The task's established TCP connections. Empty if the kernel does not list them. */
+  connections(pid: number): Promise<ReadonlyMap<ConnectionKey, ConnectionState>>;
+  /** Resets the connections that `isWanted` chooses. Their clients open new ones, which reach other tasks. */
+  reset(
+    pid: number,
+    isWanted: (key: ConnectionKey, connection: ConnectionState) => boolean,
+  ): Promise<void>;
+}
+
+export function connectionKey(localPort: number, remote: string): ConnectionKey {
+  return `${localPort} ${remote}`;
+}
+
+/** Reads and resets the connections through this host's kernel. */
+export function taskRequests(log: Logger, clock = systemClock): TaskRequests {
+  const sandboxes = sandboxAccess(runTool, clock);
+  let isNoted = false;
+  const note = (error: unknown) => {
+    // ENOENT: the process has ended.
+    if (isNoted || (error as NodeJS.ErrnoException).code === "ENOENT") return;
+    isNoted = true;
+    log.info("the kernel cannot follow the requests of tasks", {
+      reason: messageOf(error),
+    });
+  };
+  const attach = async (pid: number, program: (namespace: string) => Promise<void>) => {
+    try {
+      const namespace = namespaceOf(pid);
+      // A task in the host's network namespace has no links of its own.
+      if (readlinkSync(namespace) === readlinkSync(namespaceOf(process.pid))) return;
+      await program(namespace);
+    } catch (error) {
+      note(error);
+    }
+  };
+  const listed = (pid: number): Promise<readonly Connection[]> =>
+    connectionsOf(namespaceOf(pid)).catch((error: unknown) => {
+      note(error);
+      return [];
+    });
+  return {
+    observe: async (pid, addresses) => {
+      await attach(pid, followRequests);
+      if (addresses.length === 0) return;
+      await attach(pid, async (namespace) => {
+        if (await mayTranslate(pid)) return;
+        const nft = sandboxes.nft(namespace, false);
+        try {
+          await leaveUntracked(nft, addresses);
+        } finally {
+          await nft.close();
+        }
+      });
+    },
+    routeAnswers: async (pid, task) => {
+      const namespace = namespaceOf(pid);
+      const nft = sandboxes.nft(namespace, false);
+      try {
+        await answerThroughMesh({ run: runIn(runTool, namespace), nft }, task);
+      } catch (error) {
+        // The process may have ended.
+        if (!existsSync(namespace)) return;
+        log.warn("a task cannot answer clients in the range of its networks", { error });
+      } finally {
+        await nft.close();
+      }
+    },
+    closeAfterAnswers: (pid) => attach(pid, closeAfterAnswers),
+    connections: async (pid) => new Map((await listed(pid)).map((one) => [keyOf(one), one])),
+    reset: async (pid, isWanted) => {
+      const wanted = (await listed(pid)).filter((one) => isWanted(keyOf(one), one));
+      if (wanted.length > 0) await resetConnections(namespaceOf(pid), wanted).catch(note);
+    },
+  };
+}
+
+function keyOf({ localPort, remote }: Connection): ConnectionKey {
+  return connectionKey(localPort, remote);
+}
+
+function namespaceOf(pid: number): string {
+  return `/proc/${pid}/ns/net`;
+}

@@ -1,0 +1,99 @@
+/** Changes of a local task's status. Pure. The machine adds the time. */
+
+import { defined } from "../../../base/data/defined.ts";
+import { shortList } from "../../../base/text/short-list.ts";
+import type { PortConfig, Task, TaskState, TaskStatus } from "../../../shared/cluster/objects.ts";
+import { isTaskStateAtLeast, isTerminal } from "../../../shared/cluster/objects.ts";
+import { hostPortsOf } from "./container-config.ts";
+import type { TaskStep } from "./step.ts";
+
+/** Precedes the list of ports in the status message. */
+const IPV4_ALONE = "; IPv6 clients are relayed, as nothing listens on IPv6 at";
+
+/** Precedes the reason of a failed pull in `err`. */
+const LOCAL_IMAGE = "the pull failed, so the node's own image is used: ";
+
+/** The container's part of a status. */
+export interface SeenContainer {
+  readonly containerID: string;
+  readonly pid?: number;
+  readonly exitCode?: number;
+}
+
+/** The known status, unless the manager's one is further. */
+export function newerStatus(reported: TaskStatus, known: TaskStatus | undefined): TaskStatus {
+  return known !== undefined && isTaskStateAtLeast(known.state, reported.state) ? known : reported;
+}
+
+/** The status after a step of the machine. */
+export function reported(
+  status: TaskStatus,
+  step: Extract<TaskStep, { kind: "report" }>,
+  container: SeenContainer | undefined,
+): TaskStatus {
+  const pullError = status.err?.startsWith(LOCAL_IMAGE) === true ? status.err : undefined;
+  const { state, message = status.message, err = pullError, ...marks } = step;
+  const { unhealthy, interrupted, unchecked } = marks;
+  const { err: _before, unhealthy: _sick, renewed: _last, unchecked: _start, ...kept } = status;
+  return {
+    ...kept,
+    state,
+    message,
+    ...defined({ err, unhealthy, interrupted, unchecked }),
+    ...(container === undefined ? {} : { containerStatus: containerStatusOf(container) }),
+  };
+}
+
+/** The status of a task whose image may be out of date. `err` has the reason until the task has another error. */
+export function withLocalImage(status: TaskStatus, reason: string): TaskStatus {
+  return { ...status, err: `${LOCAL_IMAGE}${reason}` };
+}
+
+/** The status of a draining task. `err` has the text as well, because `service ps` shows it. */
+export function draining(status: TaskStatus, connections: number): TaskStatus {
+  const message = `draining, ${connections} ${connections === 1 ? "connection" : "connections"}`;
+  return { ...status, message, err: message };
+}
+
+/**
+ * Adds target ports that are served over IPv6. Ports are never removed, since they may have connections. Returns the same
+ * status if none is new.
+ */
+export function servingIPv6(status: TaskStatus, served: readonly string[]): TaskStatus {
+  const known = status.ipv6Ports ?? [];
+  const ipv6Ports = [...new Set([...known, ...served])].sort();
+  return ipv6Ports.length > known.length ? { ...status, ipv6Ports } : status;
+}
+
+/**
+ * Names the ports that are served over IPv4 only, after the last check. Returns the same status if it names them already.
+ */
+export function relayed(status: TaskStatus, ports: readonly PortConfig[]): TaskStatus {
+  const left = ports.filter(
+    // Nothing relays SCTP.
+    (port) => port.protocol !== "sctp" && status.ipv6Ports?.includes(servedKey(port)) !== true,
+  );
+  const names = shortList(left.map(({ protocol, targetPort }) => `${targetPort}/${protocol}`));
+  const [before = ""] = status.message.split(IPV4_ALONE);
+  const message = left.length === 0 ? before : `${before}${IPV4_ALONE} ${names}`;
+  return message === status.message ? status : { ...status, message };
+}
+
+/** The form of a target port in `ipv6Ports`: "tcp/80". */
+export function servedKey({ protocol, targetPort }: PortConfig): string {
+  return `${protocol}/${targetPort}`;
+}
+
+/** Whether a task in this state has claimed its host-mode ports. */
+export function holdsPorts(task: Task, state: TaskState): boolean {
+  return (
+    hostPortsOf(task).length > 0 && isTaskStateAtLeast(state, "starting") && !isTerminal(state)
+  );
+}
+
+function containerStatusOf({ containerID, pid, exitCode }: SeenContainer) {
+  return {
+    containerID,
+    ...defined({ pid, exitCode }),
+  };
+}

@@ -1,0 +1,321 @@
+/**
+ * Waits until a starting task listens on its ports, and until the connections of a stopping task are done. Polls the
+ * task's sockets. Each wait has a time limit.
+ */
+import { type Clock, delay } from "../../../base/clock.ts";
+import { addressBytes } from "../../../base/net/ip-address.ts";
+import type { PortConfig, PortProtocol, Task } from "../../../shared/cluster/objects.ts";
+import type { IdleRule } from "../../../shared/cluster/service-labels.ts";
+import { isAnswered } from "./connection-use.ts";
+import { isOnOverlay, taskAddress, taskAddress6 } from "./container-config.ts";
+import { continuesSince, type Observation, startDrain, stepDrain } from "./drain-step.ts";
+import type { TaskProcessReader } from "./processes.ts";
+import { type ConnectionKey, connectionKey, type TaskRequests } from "./task-requests.ts";
+import type { TaskSockets } from "./task-sockets.ts";
+import { servedKey } from "./task-status.ts";
+
+/**
+ * After this time a task counts as running although it does not listen on all of its published ports. Docker counts it
+ * as running at once. A health check gives better control.
+ */
+export const SERVING_MS_MAX = 5_000;
+/**
+ * The limit for a task that listens on no port yet but uses the CPU, such as a large program that is still starting. If
+ * it counted as running, its clients would be refused, and an update would stop the tasks that serve.
+ */
+export const BEGINNING_MS_MAX = 60_000;
+/** A program is busy if it uses at least the share WORKING of one CPU over WORK_MS. */
+const WORK_MS = 2_000;
+const WORKING = 0.05;
+/** The pause between two checks. It is shorter for a starting task, because its service may have no other. */
+const LOOK_MS = 50;
+const LOOK_STARTING_MS = 20;
+/** Interval between two reads of all sockets while their number is the same. Only their states can have changed. */
+const STATES_MS = 500;
+/**
+ * The first such interval while requests are in progress. It is short, because a connection may be idle only for a
+ * moment. It grows with the wait, to the share LONGER of the time so far, and ends at STATES_MS.
+ */
+const REQUESTS_MS = 100;
+const LONGER = 0.25;
+/**
+ * A UDP task must have no unread datagrams for this long before it stops. It may still be working on an answer, or a
+ * datagram may be on its way. A local DNS lookup takes less time.
+ */
+export const ANSWER_MS = 300;
+/**
+ * An SCTP task must have no associations for this long before it stops. The kernel lists no client that has got only its
+ * first answer, and other tasks do not understand that client's next packet.
+ */
+export const HANDSHAKE_MS = 300;
+/** The pause between updates of the number of connections. */
+const TELL_MS = 1_000;
+/**
+ * The pause after a check is this many times as long as the check, so that checks take a tenth of the time. The maximum
+ * is for busy hosts, where a check mostly waits for the processor.
+ */
+const PAUSE_FACTOR = 10;
+export const PAUSE_MS_MAX = 500;
+
+export interface TrafficWatchComponents {
+  readonly reader: TaskProcessReader;
+  readonly requests: TaskRequests;
+  readonly clock: Clock;
+}
+
+/** The time limit of a wait for connections, and the rule by which a connection counts as idle. */
+export interface DrainLimits {
+  readonly timeoutMs: number;
+  readonly idle: IdleRule;
+}
+
+/** The result of a check. `over` ends the wait. The others name what it waits for: a `pause` may come at any time. */
+type Found = "over" | "open" | "requests" | "pause";
+
+export class TrafficWatch {
+  readonly #reader: TaskProcessReader;
+  readonly #requests: TaskRequests;
+  readonly #clock: Clock;
+
+  constructor({ reader, requests, clock }: TrafficWatchComponents) {
+    this.#reader = reader;
+    this.#requests = requests;
+    this.#clock = clock;
+  }
+
+  /** Prepares the kernel for a task's connections. Its responses show later which connections are idle. */
+  async observe(pid: number, task: Task): Promise<void> {
+    const addresses = [taskAddress(task), taskAddress6(task)].filter((one) => one !== undefined);
+    await this.#requests.observe(pid, addresses);
+    const hasOtherNetworks = isOnOverlay(task) || (task.localNetworks ?? []).length > 0;
+    if (addresses.length === 0 || !hasOtherNetworks) return;
+    const hasUDP = (task.endpoint?.ports ?? []).some(({ protocol }) => protocol === "udp");
+    await this.#requests.routeAnswers(pid, { addresses, hasUDP });
+  }
+
+  /** Resolves when the task listens on its published ports, or at once if the sockets cannot be read. */
+  async untilServed(pid: number, ports: readonly PortConfig[], signal: AbortSignal): Promise<void> {
+    const startedAt = this.#clock.monotonic();
+    const isWorking = this.#working(pid);
+    await this.#untilServing(pid, BEGINNING_MS_MAX, signal, async (served) => {
+      if (ports.every((port) => served.has(servedKey(port)))) return true;
+      const isAtWork = await isWorking();
+      const isOverdue = this.#clock.monotonic() - startedAt >= SERVING_MS_MAX;
+      return isOverdue && (served.size > 0 || !isAtWork);
+    });
+  }
+
+  /**
+   * Resolves when the task listens on one of these ports, such as "tcp/80". A program need not listen on every port
+   * that its image exposes.
+   */
+  async untilOneServed(pid: number, ports: readonly string[], signal: AbortSignal): Promise<void> {
+    await this.#untilServing(pid, SERVING_MS_MAX, signal, async (served) =>
+      ports.some((port) => served.has(port)),
+    );
+  }
+
+  async #untilServing(
+    pid: number,
+    timeoutMs: number,
+    signal: AbortSignal,
+    isServing: (served: ReadonlySet<string>) => Promise<boolean>,
+  ): Promise<void> {
+    const look = async () => {
+      const sockets = await this.#reader.sockets(pid);
+      return sockets === undefined || (await isServing(sockets.served)) ? "over" : "open";
+    };
+    await this.#look(pid, timeoutMs, signal, look, LOOK_STARTING_MS);
+  }
+
+  /**
+   * Returns a function that checks whether the task has used the CPU lately. CPU time that cannot be read counts as
+   * none.
+   */
+  #working(pid: number): () => Promise<boolean> {
+    let last: { readonly workedMs: number | undefined; readonly at: number } | undefined;
+    let isWorking = true;
+    return async () => {
+      const at = this.#clock.monotonic();
+      if (last !== undefined && at - last.at < WORK_MS) return isWorking;
+      const workedMs = await this.#reader.workedMs(pid);
+      if (last !== undefined) {
+        const share = ((workedMs ?? 0) - (last.workedMs ?? 0)) / (at - last.at);
+        isWorking = share >= WORKING;
+      }
+      last = { workedMs, at };
+      return isWorking;
+    };
+  }
+
+  /** The ports that IPv6 clients of this address reach, as "tcp/80", sorted. */
+  async ipv6Ports(
+    pid: number,
+    ports: readonly PortConfig[],
+    address6: string,
+  ): Promise<readonly string[]> {
+    const sockets = await this.#reader.sockets(pid);
+    const digits = addressBytes(address6)?.toString("hex");
+    if (digits === undefined || sockets?.addresses6.has(digits) !== true) return [];
+    const keys = ports.map(servedKey);
+    return [...new Set(keys)].filter((key) => sockets.served6.has(key)).sort();
+  }
+
+  /**
+   * Resolves when the requests and transfers of the first check are done, or after `timeoutMs`. Ignores later
+   * connections. Closes none, because their clients would connect to this task again.
+   */
+  async untilRenewed(
+    pid: number,
+    ports: readonly PortConfig[],
+    { timeoutMs, idle: rule }: DrainLimits,
+    onConnections: (count: number) => void,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const tell = this.#telling(onConnections);
+    const startedAt = this.#clock.monotonic();
+    let first: Observation["connections"] | undefined;
+    await this.#look(pid, timeoutMs, signal, async () => {
+      const open = connectionsOf(ports, await this.#reader.sockets(pid));
+      const connections = await this.#statesOf(pid, open, rule);
+      const time = { ageMs: this.#clock.monotonic() - startedAt, timeoutMs };
+      const left = [...(first ?? connections)].filter(
+        ([key, state]) => connections.has(key) && continuesSince(state, connections.get(key), time),
+      );
+      first = new Map(left);
+      tell(left.length);
+      if (left.length === 0) return "over";
+      return rule === "none" ? "open" : "requests";
+    });
+  }
+
+  /**
+   * Resolves when no connection delays the stop signal (drain-step.ts) and the task has no unread datagrams, or after
+   * `timeoutMs`. Asks the clients of HTTP/1 connections to close them. Unpublished ports count as
+   * well: clients in overlay networks need no published port, and a port may have clients from before it was
+   * unpublished.
+   */
+  async untilDrained(
+    pid: number,
+    ports: readonly PortConfig[],
+    { timeoutMs, idle: rule }: DrainLimits,
+    onConnections: (count: number) => void,
+    signal: AbortSignal,
+  ): Promise<void> {
+    if (rule !== "none") await this.#requests.closeAfterAnswers(pid);
+    const tell = this.#telling(onConnections);
+    const startedAt = this.#clock.monotonic();
+    let drain = startDrain(timeoutMs);
+    let silentSince = startedAt;
+    let emptySince: number | undefined;
+    await this.#look(pid, timeoutMs, signal, async () => {
+      const sockets = await this.#reader.sockets(pid);
+      const open = connectionsOf(ports, sockets);
+      if (rule === "answered") await this.#resetAnswered(pid, new Set(open));
+      const connections = await this.#statesOf(pid, open, rule);
+      const now = this.#clock.monotonic();
+      const { state, delays } = stepDrain(drain, { ageMs: now - startedAt, connections });
+      drain = state;
+      tell(delays.size);
+      const udp = [...portsOf("udp", ports), ...servedPorts("udp", sockets)];
+      if (udp.some((target) => sockets?.unread.has(target))) silentSince = now;
+      const isSilent = udp.length === 0 || now - silentSince >= ANSWER_MS;
+      const sctp = [...portsOf("sctp", ports), ...servedPorts("sctp", sockets)];
+      const hasAssociations = sctp.some((target) => sockets?.associations.has(target));
+      emptySince = hasAssociations ? undefined : (emptySince ?? now);
+      const isEmpty = emptySince !== undefined && now - emptySince >= HANDSHAKE_MS;
+      if (delays.size === 0 && isSilent && (sctp.length === 0 || isEmpty)) return "over";
+      if (!isSilent || !new Set(delays.values()).has("request")) return "pause";
+      return rule === "none" ? "open" : "requests";
+    });
+  }
+
+  /** With the rule `none` no state is known, so each connection counts until it is closed. */
+  async #statesOf(
+    pid: number,
+    open: readonly ConnectionKey[],
+    rule: IdleRule,
+  ): Promise<Observation["connections"]> {
+    const isAsked = open.length > 0 && rule !== "none";
+    const states = isAsked ? await this.#requests.connections(pid) : undefined;
+    return new Map(open.map((key) => [key, states?.get(key)]));
+  }
+
+  async #resetAnswered(pid: number, open: ReadonlySet<ConnectionKey>): Promise<void> {
+    if (open.size === 0) return;
+    await this.#requests.reset(pid, (key, connection) => open.has(key) && isAnswered(connection));
+  }
+
+  /** Reports the first number of connections at once, and changes from time to time. */
+  #telling(onConnections: (count: number) => void): (count: number) => void {
+    let reported = { count: 0, at: 0 };
+    return (count) => {
+      const now = this.#clock.monotonic();
+      const isNews =
+        reported.count === 0 || (count !== reported.count && now - reported.at >= TELL_MS);
+      if (count === 0 || !isNews) return;
+      onConnections(count);
+      reported = { count, at: now };
+    };
+  }
+
+  async #look(
+    pid: number,
+    timeoutMs: number,
+    signal: AbortSignal,
+    find: () => Promise<Found>,
+    lookMs = LOOK_MS,
+  ): Promise<void> {
+    const begunAt = this.#clock.monotonic();
+    const deadline = begunAt + timeoutMs;
+    let last: { readonly found: Found; readonly counts: string | undefined; readonly at: number } =
+      {
+        found: "pause",
+        counts: undefined,
+        at: 0,
+      };
+    while (!signal.aborted) {
+      const startedAt = this.#clock.monotonic();
+      const counts = await this.#reader.counts(pid);
+      const growingMs = Math.max(REQUESTS_MS, (startedAt - begunAt) * LONGER);
+      const statesMs = last.found === "requests" ? Math.min(STATES_MS, growingMs) : STATES_MS;
+      const isAsBefore =
+        counts !== undefined && counts === last.counts && startedAt - last.at < statesMs;
+      if (last.found === "pause" || !isAsBefore) {
+        last = { found: await find(), counts, at: startedAt };
+        if (last.found === "over") return;
+      }
+      const now = this.#clock.monotonic();
+      if (now >= deadline) return;
+      const pauseMs = Math.max(lookMs, Math.min(PAUSE_MS_MAX, (now - startedAt) * PAUSE_FACTOR));
+      await delay(this.#clock, "traffic", Math.min(pauseMs, deadline - now), signal).catch(
+        () => {},
+      );
+    }
+  }
+}
+
+function portsOf(protocol: PortProtocol, ports: readonly PortConfig[]): readonly number[] {
+  return ports.flatMap((port) => (port.protocol === protocol ? [port.targetPort] : []));
+}
+
+/** The connections to the task's listening ports. */
+function connectionsOf(
+  ports: readonly PortConfig[],
+  sockets: TaskSockets | undefined,
+): readonly ConnectionKey[] {
+  return (["tcp", "sctp"] as const).flatMap((protocol) => {
+    const open = protocol === "tcp" ? sockets?.connections : sockets?.associations;
+    const targets = new Set([...portsOf(protocol, ports), ...servedPorts(protocol, sockets)]);
+    return [...targets].flatMap((target) =>
+      [...(open?.get(target) ?? [])].map((remote) => connectionKey(target, remote)),
+    );
+  });
+}
+
+function servedPorts(protocol: PortProtocol, sockets: TaskSockets | undefined): readonly number[] {
+  const prefix = `${protocol}/`;
+  return [...(sockets?.served ?? [])].flatMap((key) =>
+    key.startsWith(prefix) ? [Number(key.slice(prefix.length))] : [],
+  );
+}

@@ -1,0 +1,179 @@
+import { join } from "node:path";
+import { delay, FakeClock } from "../../../base/clock.ts";
+import { createLogger } from "../../../base/logger.ts";
+import { Meters } from "../../../base/metrics/meters.ts";
+import { seededRandom } from "../../../base/random.ts";
+import type { Task } from "../../../shared/cluster/objects.ts";
+import { NO_PLUGINS, type Plugins } from "../../../shared/plugins/plugins.ts";
+import type { VolumeAssignment } from "../../../shared/protocol/assignment.ts";
+import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
+import { type FakeProgram, FakeRuntime } from "../../runtime/testing/fake-runtime.ts";
+import { Agent } from "../agent.ts";
+import type { ConnectionKey } from "../tasks/task-requests.ts";
+import type { TaskSockets } from "../tasks/task-sockets.ts";
+import { addressOf, FakeDatapath, FakeKeeper, FakeReporter } from "./fakes.ts";
+
+/** Enough turns of the event loop for any chain of events. */
+const TURNS_TO_SETTLE = 60;
+
+/** An agent with everything below it in memory. Only the agent's own files are on disk. */
+export class FakeNode {
+  readonly clock = new FakeClock();
+  readonly meters = new Meters();
+  readonly keeper = new FakeKeeper();
+  readonly datapath = new FakeDatapath();
+  readonly operations: string[] = [];
+  readonly programs = new Map<string, FakeProgram>();
+  held: Promise<void> | undefined;
+  /** Data of the tasks' secrets, by ID. */
+  readonly secrets = new Map<string, Uint8Array>();
+  readonly configs = new Map<string, Uint8Array>();
+  readonly templates = new Set<string>();
+  /** Tasks that managers mark as the last ones to serve. */
+  readonly last = new Set<string>();
+  readonly logged: string[] = [];
+  readonly runtime = new FakeRuntime({
+    program: ({ taskID }) => this.programs.get(taskID) ?? {},
+    before: async (operation, subject) => {
+      this.operations.push(`${operation} ${subject}`);
+      if (operation === "start") this.keeper.join(addressOf(subject));
+      if (operation === "stop") this.keeper.leave(addressOf(subject));
+      if (operation === "ensureImage") await this.held;
+    },
+  });
+  /** The sockets of every task. Undefined if they cannot be read. */
+  sockets: TaskSockets | undefined;
+  /** Ports of other processes on the host. Undefined if they cannot be read. */
+  listening: ReadonlySet<number> | undefined;
+  /** Whether tasks react to their stop signal. */
+  hearsSignals = true;
+  /** Processor time that the tasks have taken. */
+  workedMs = 0;
+  /** Undefined if they cannot be read. */
+  socketCounts: string | undefined;
+  socketReads = 0;
+  /** The connections that the agent has reset. */
+  readonly resets = new Set<ConnectionKey>();
+  /** Clients of a stopping task are asked to close their connections. */
+  asksToClose = false;
+  /** How long it takes to read the number of sockets. */
+  readMs = 0;
+  /** The connections whose state the kernel knows. */
+  readonly connections = new Map<ConnectionKey, ConnectionState>();
+  /** Cluster volumes that managers make available to the tasks. */
+  readonly volumes: VolumeAssignment[] = [];
+  reporter = new FakeReporter();
+  agent: Agent;
+  readonly #directory: string;
+  readonly #plugins: Plugins;
+
+  /** `plugins`: Docker's plugins of the host. */
+  constructor(directory: string, plugins = NO_PLUGINS) {
+    this.#directory = directory;
+    this.#plugins = plugins;
+    this.agent = this.#daemon();
+  }
+
+  #daemon(): Agent {
+    const { runtime, keeper, datapath, clock, meters } = this;
+    return new Agent(
+      {
+        runtime,
+        keeper,
+        ensureKeeper: async () => {},
+        datapath,
+        clock,
+        meters,
+        plugins: this.#plugins,
+        random: seededRandom(1),
+        log: createLogger({ level: "debug", write: (line) => void this.logged.push(line) }),
+        interfaces: () => ({}),
+        listening: async () => this.listening,
+        ensureInMemory: async () => {},
+        processes: {
+          sockets: async () => {
+            this.socketReads += 1;
+            return this.sockets;
+          },
+          counts: async () => {
+            if (this.readMs > 0) await delay(this.clock, "read", this.readMs);
+            return this.socketCounts;
+          },
+          hears: async () => this.hearsSignals,
+          workedMs: async () => this.workedMs,
+          runsIn: (_pid, containerID) =>
+            this.runtime.containers.get(containerID)?.state.phase === "running",
+        },
+        requests: {
+          routeAnswers: async () => {},
+          observe: async () => {},
+          closeAfterAnswers: async () => {
+            this.asksToClose = true;
+          },
+          connections: async () => this.connections,
+          reset: async (_pid, isWanted) => {
+            for (const [key, state] of this.connections)
+              if (isWanted(key, state)) this.resets.add(key);
+          },
+        },
+      },
+      {
+        nodeID: "node-1",
+        hostname: "n1",
+        dataDir: this.#directory,
+        secretsDir: join(this.#directory, "secrets"),
+        onRemoved: () => {},
+        onRole: () => {},
+      },
+    );
+  }
+
+  async start(): Promise<this> {
+    await this.agent.start();
+    this.agent.setReporter(this.reporter);
+    await this.settle();
+    return this;
+  }
+
+  /** Restarts the daemon. Disk, containers and keeper stay. */
+  async restart(): Promise<void> {
+    await this.agent.stop();
+    this.reporter = new FakeReporter();
+    this.operations.length = 0;
+    this.agent = this.#daemon();
+    await this.start();
+  }
+
+  async settle(): Promise<void> {
+    for (let turn = 0; turn < TURNS_TO_SETTLE; turn += 1) {
+      await new Promise<void>((resolve) => setImmediate(resolve));
+    }
+    if (this.held === undefined) await this.agent.idle();
+  }
+
+  /** Advances the clock past every usual delay. */
+  async wait(): Promise<void> {
+    for (let times = 0; times < 3; times += 1) {
+      this.clock.advance(2_500);
+      await this.settle();
+    }
+  }
+
+  async assign(...tasks: Task[]): Promise<void> {
+    const assignments = tasks.map((task) => ({
+      ...{ task, registryAuth: "c2VjcmV0" },
+      ...(this.last.has(task.id) ? { isLast: true as const } : {}),
+      ...(this.volumes.length === 0 ? {} : { volumes: [...this.volumes] }),
+    }));
+    this.agent.onTasks(assignments, {
+      secrets: this.secrets,
+      configs: this.configs,
+      templates: this.templates,
+    });
+    await this.settle();
+  }
+
+  phaseOf(taskID: string): string | undefined {
+    return this.runtime.containerOf(taskID)?.state.phase;
+  }
+}

@@ -1,0 +1,90 @@
+/** Reports problems between this node and its peers to the managers, as the gossip and the tunnel's watch find them. */
+
+import { type Clock, housekeeping, type Timer } from "../../../base/clock.ts";
+import type { Startable } from "../../../base/lifecycle.ts";
+import { tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
+import type { PeerProblem } from "../../../shared/protocol/assignment.ts";
+import type { NodeGossip } from "../gossip/node-gossip.ts";
+import type { ObservedProblem } from "../gossip/report.ts";
+import { type TunnelProblem, TunnelWatch } from "./watch.ts";
+
+/** The pause between two looks at the gossip's problems. */
+const LOOK_MS = 5_000;
+const PASSES_NOTHING: ReadonlySet<TunnelProblem> = new Set(["tunnel", "oneway"]);
+
+export interface PeerDiagnosisComponents {
+  readonly clock: Clock;
+  readonly gossip: NodeGossip;
+  readonly onProblems: (problems: readonly PeerProblem[]) => void;
+  /** Whether a peer gets no packets through the tunnel. */
+  readonly onTunnel: (isFaulty: boolean) => void;
+}
+
+export class PeerDiagnosis implements Startable {
+  readonly #components: PeerDiagnosisComponents;
+  readonly #tunnel: TunnelWatch;
+  #reported = "[]";
+  #timer: Timer | undefined;
+
+  constructor(components: PeerDiagnosisComponents) {
+    const { clock, gossip, onTunnel } = components;
+    this.#components = components;
+    this.#tunnel = new TunnelWatch({
+      clock,
+      peers: () => gossip.peers(),
+      onChange: () => {
+        const tunnelless = this.#tunnelless();
+        gossip.setTunnelless(tunnelless);
+        onTunnel(tunnelless.size > 0);
+        this.#look();
+      },
+    });
+  }
+
+  start(): void {
+    this.#tunnel.start();
+    this.#arm();
+  }
+
+  async stop(): Promise<void> {
+    this.#timer?.cancel();
+    await this.#tunnel.stop();
+  }
+
+  problems(): readonly PeerProblem[] {
+    const tunnel = [...this.#tunnel.peerProblems()].map(([peer, kind]) => ({ kind, peer }));
+    return [...this.#components.gossip.problems(), ...tunnel];
+  }
+
+  /** Problems of the tunnel, with the peers' addresses. */
+  tunnelProblems(): readonly ObservedProblem[] {
+    const peerProblems = this.#tunnel.peerProblems();
+    return this.#components.gossip.peers().flatMap((peer) => {
+      const kind = peerProblems.get(peer.nodeID);
+      return kind === undefined ? [] : [{ kind, host: tunnelAddressOf(peer) }];
+    });
+  }
+
+  #tunnelless(): ReadonlySet<string> {
+    const found = [...this.#tunnel.peerProblems()].filter(([, kind]) => PASSES_NOTHING.has(kind));
+    return new Set(found.map(([nodeID]) => nodeID));
+  }
+
+  /** Reports everything again, to a new session. */
+  tell(): void {
+    const problems = this.problems();
+    this.#reported = JSON.stringify(problems);
+    this.#components.onProblems(problems);
+  }
+
+  #arm(): void {
+    this.#timer = housekeeping(this.#components.clock, "peer-diagnosis", LOOK_MS, () => {
+      this.#look();
+      this.#arm();
+    });
+  }
+
+  #look(): void {
+    if (JSON.stringify(this.problems()) !== this.#reported) this.tell();
+  }
+}

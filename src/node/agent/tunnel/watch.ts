@@ -1,0 +1,198 @@
+/**
+ * Checks whether the tunnel carries small and full-size packets to each peer, with right checksums. It tests one peer after
+ * the other at a slow pace, since it looks for faults of networks and firewalls. A peer has a problem after two failures in
+ * a row.
+ */
+
+import { type Clock, housekeeping, type Timer } from "../../../base/clock.ts";
+import type { Startable } from "../../../base/lifecycle.ts";
+import { type RunTool, runTool } from "../../../kernel/system/run.ts";
+import { LINK } from "../../../shared/mesh/kernel-names.ts";
+import type { MeshNode } from "../../../shared/mesh/mesh.ts";
+import { checksumsArrive, longestArrives } from "./datagram-probe.ts";
+import { inboundPingByConntrack, type LastInboundPing } from "./last-inbound-ping.ts";
+
+/** The pause between two peers. */
+const LOOK_MS = 10_000;
+/** The pause before a repeated test, and before the first test of a new peer. */
+const AGAIN_MS = 2_000;
+/** IPv4 and ICMP headers. The size option of ping excludes them. */
+const PING_OVERHEAD = 28;
+
+/**
+ * After a ping of a peer, its packets count as arriving for this long, because the peer may have many others to test.
+ */
+const INBOUND_MS = 300_000;
+/** A ping that arrives within this time after the first loss may have been sent before the fault. */
+const FAULT_MS = 1_000;
+
+/**
+ * `tunnel`: no packet passes. `oneway`: only the peer's own packets pass. `mtu`: only small packets pass. `checksum`:
+ * only packets without a checksum pass.
+ */
+const TUNNEL_PROBLEMS = ["tunnel", "oneway", "mtu", "checksum"] as const;
+export type TunnelProblem = (typeof TUNNEL_PROBLEMS)[number];
+
+export interface TunnelWatchComponents {
+  readonly clock: Clock;
+  /** Members that are not declared dead. */
+  readonly peers: () => readonly MeshNode[];
+  readonly onChange: () => void;
+  readonly run?: RunTool;
+  /** The tunnel's MTU. Undefined if there is no tunnel. */
+  readonly readMTU?: () => Promise<number | undefined>;
+  /** Whether a packet of this length arrives with a right checksum. */
+  readonly longest?: (address: string, mtu: number, signal: AbortSignal) => Promise<boolean>;
+  /** Whether datagrams to this address arrive with their checksums. Undefined if this cannot be found out. */
+  readonly checksums?: (address: string, signal: AbortSignal) => Promise<boolean | undefined>;
+  readonly lastInboundPing?: LastInboundPing;
+}
+
+interface Seen {
+  readonly found: TunnelProblem | undefined;
+  /** Failures in a row. */
+  readonly times: number;
+  /** The time of the first of them. */
+  readonly since: number;
+  /** The last ping from the peer since then. */
+  readonly inboundAt?: number;
+}
+
+export class TunnelWatch implements Startable {
+  readonly #components: TunnelWatchComponents;
+  readonly #seen = new Map<string, Seen>();
+  #last = "";
+  #mtu: number | undefined;
+  #isAmiss = true;
+  #timer: Timer | undefined;
+  #look: Promise<void> = Promise.resolve();
+  readonly #stopping = new AbortController();
+
+  constructor(components: TunnelWatchComponents) {
+    this.#components = components;
+  }
+
+  start(): void {
+    this.#arm(AGAIN_MS);
+  }
+
+  /** Does not wait for answers, since missing ones would delay the daemon's restart by seconds. */
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    this.#timer?.cancel();
+    await this.#look;
+  }
+
+  /** By node. */
+  peerProblems(): ReadonlyMap<string, TunnelProblem> {
+    const found = [...this.#seen].flatMap(([nodeID, seen]) =>
+      seen.found !== undefined && seen.times > 1 ? [[nodeID, seen.found] as const] : [],
+    );
+    return new Map(found);
+  }
+
+  #arm(delayMs: number): void {
+    this.#timer = housekeeping(this.#components.clock, "tunnel-watch", delayMs, () => {
+      this.#look = this.#lookOnce()
+        // Without ping there is no result. `weft doctor` reports the missing program.
+        .catch(() => LOOK_MS)
+        .then((nextMs) => {
+          if (!this.#stopping.signal.aborted) this.#arm(nextMs);
+        });
+    });
+  }
+
+  /** Tests one peer and resolves with the pause before the next test. */
+  async #lookOnce(): Promise<number> {
+    const { peers, onChange, run = runTool } = this.#components;
+    const { readMTU = () => tunnelMTU(run) } = this.#components;
+    const all = peers();
+    const ids = new Set(all.map(({ nodeID }) => nodeID));
+    for (const nodeID of this.#seen.keys()) if (!ids.has(nodeID)) this.#seen.delete(nodeID);
+    const peer = this.#next(all);
+    // The MTU follows the uplink's, so it is read again after a failure.
+    if (this.#isAmiss) this.#mtu = await readMTU();
+    const mtu = this.#mtu;
+    if (peer === undefined || mtu === undefined) return LOOK_MS;
+    const before = this.#seen.get(peer.nodeID);
+    const seen = await this.#judge(peer, mtu, before);
+    this.#stopping.signal.throwIfAborted();
+    const { found } = seen;
+    this.#seen.set(peer.nodeID, seen);
+    this.#last = peer.nodeID;
+    this.#isAmiss = found !== undefined;
+    if (seen.times <= 2 || before?.found !== found) onChange();
+    const isWell = found === undefined && this.#seen.size === all.length;
+    return isWell && this.peerProblems().size === 0 ? LOOK_MS : AGAIN_MS;
+  }
+
+  /** First a peer whose last answer is missing, then a new one, then the next in turn. */
+  #next(all: readonly MeshNode[]): MeshNode | undefined {
+    const isDoubtful = ({ nodeID }: MeshNode) => {
+      const seen = this.#seen.get(nodeID);
+      return seen?.found !== undefined && seen.times === 1;
+    };
+    const at = all.findIndex(({ nodeID }) => nodeID === this.#last);
+    return (
+      all.find(isDoubtful) ??
+      all.find(({ nodeID }) => !this.#seen.has(nodeID)) ??
+      all[(at + 1) % all.length]
+    );
+  }
+
+  /**
+   * Counts equal results in a row, and keeps the time of the first one. A repeated `tunnel` becomes `oneway` if the
+   * peer's own pings still arrive.
+   */
+  async #judge(peer: MeshNode, mtu: number, before: Seen | undefined): Promise<Seen> {
+    const { clock, lastInboundPing = inboundPingByConntrack(this.#components.run) } =
+      this.#components;
+    const askedAt = clock.monotonic();
+    const found = await this.#ask(peer, mtu);
+    const isSame = (one: TunnelProblem | undefined) =>
+      (one === "oneway" ? "tunnel" : one) === found;
+    if (before === undefined || !isSame(before.found)) return { found, times: 1, since: askedAt };
+    const { since } = before;
+    const times = before.times + 1;
+    if (found !== "tunnel") return { found, times, since };
+    const now = clock.monotonic();
+    const agoMs = await lastInboundPing(peer.overlayAddress).catch(() => undefined);
+    const isInbound = agoMs !== undefined && now - agoMs >= since + FAULT_MS;
+    const inboundAt = isInbound ? now - agoMs : before.inboundAt;
+    if (inboundAt === undefined || now - inboundAt > INBOUND_MS) return { found, times, since };
+    return { found: "oneway", times, since, inboundAt };
+  }
+
+  async #ask({ overlayAddress }: MeshNode, mtu: number): Promise<TunnelProblem | undefined> {
+    const { clock } = this.#components;
+    const {
+      longest = (address, bytes, signal) => longestArrives(address, bytes, clock, signal),
+      checksums = (address, signal) => checksumsArrive(address, clock, signal),
+    } = this.#components;
+    const { signal } = this.#stopping;
+    // One packet is mostly enough. Only after a failure do further packets find the cause.
+    if (await longest(overlayAddress, mtu, signal).catch(() => false)) return undefined;
+    signal.throwIfAborted();
+    if (await this.#answers(overlayAddress, mtu)) {
+      // Undefined if this host cannot run the test.
+      const arrive = await checksums(overlayAddress, signal).catch(() => undefined);
+      return arrive === false ? "checksum" : undefined;
+    }
+    return (await this.#answers(overlayAddress)) ? "mtu" : "tunnel";
+  }
+
+  /** Sends two packets and waits for one answer. With `size`, the packets must not be fragmented. */
+  async #answers(address: string, size?: number): Promise<boolean> {
+    const { run = runTool } = this.#components;
+    const full = size === undefined ? [] : ["-M", "do", "-s", `${size - PING_OVERHEAD}`];
+    const args = ["-n", "-q", "-c", "2", "-i", "0.2", "-W", "1", ...full, address];
+    return (await run("ping", args, "", this.#stopping.signal)).status === 0;
+  }
+}
+
+async function tunnelMTU(run: RunTool): Promise<number | undefined> {
+  const { status, stdout } = await run("ip", ["-json", "link", "show", "dev", LINK]);
+  if (status !== 0) return undefined;
+  const [link] = JSON.parse(stdout) as readonly { readonly mtu?: unknown }[];
+  return typeof link?.mtu === "number" ? link.mtu : undefined;
+}

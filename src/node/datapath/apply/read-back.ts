@@ -1,0 +1,147 @@
+/** Reads Weft's part of the kernel's state, in the form that plans compare. */
+
+import { LazyMap } from "../../../base/data/lazy-map.ts";
+import { decodeTable } from "../../../kernel/nft/decode.ts";
+import { dumpElements } from "../../../kernel/nft/element-dump.ts";
+import { LastReading } from "../../../kernel/nft/generation.ts";
+import { readDeferredTable, readLargeTable } from "../../../kernel/nft/large-table.ts";
+import type { Nft } from "../../../kernel/nft/nft.ts";
+import type { Ruleset, Table } from "../../../kernel/nft/ruleset.ts";
+import type { HostListing, ListHost } from "../../../kernel/routes/host-listing.ts";
+import type { NetworkState } from "../../../kernel/routes/ip-state.ts";
+import { decodeNetwork, type NetworkReading } from "../../../kernel/routes/read.ts";
+import { readSysctls } from "../../../kernel/system/sysctl.ts";
+import {
+  EARLIER_TABLE,
+  LINK,
+  NOWHERE6,
+  TABLE,
+  TABLE_NAME,
+  TASK_LINK_PREFIX,
+} from "../../../shared/mesh/kernel-names.ts";
+import { type KernelState } from "../desired/kernel-state.ts";
+import {
+  acceptRA,
+  disableIPv6,
+  SYSCTL_COUNT_FLOWS,
+  SYSCTL_IP_FORWARD,
+  SYSCTL_IP6_FORWARD,
+  SYSCTL_LIBERAL,
+  SYSCTL_SCTP_CLOSED,
+} from "../host/facts.ts";
+import { isUplinkName } from "../host/ipv6-host.ts";
+
+const LARGEST_SET = "hairpin";
+/** Endpoints up to which the table stays in memory between two audits. */
+const KEPT_MAX = 1_000;
+const lastMain = new LastReading<Table | undefined>(
+  (table) => (table?.sets.get(LARGEST_SET)?.elements.size ?? 0) <= KEPT_MAX,
+);
+const lastEarlier = new LastReading<Table | undefined>();
+
+export interface KernelReading extends Omit<NetworkReading, "state"> {
+  readonly state: KernelState;
+  /** The listing that the links were decoded from. */
+  readonly listing: HostListing;
+  /** The number of nftables' last transaction before the reading. Undefined if it is unknown. */
+  readonly generation: number | undefined;
+}
+
+/** `knowsElements`: whether the caller has a digest of the main table's elements in this generation, and may not use them. */
+export async function readKernel(
+  nft: Nft,
+  list: ListHost,
+  knowsElements: (generation: number) => boolean = () => false,
+): Promise<KernelReading> {
+  const generation = nft.generation?.();
+  const defers = generation !== undefined && knowsElements(generation);
+  const [listing, ruleset] = await Promise.all([list(), readRuleset(nft, defers)]);
+  const { state, ...host } = decodeNetwork(listing);
+  const sysctls = readSysctls([
+    SYSCTL_IP_FORWARD,
+    SYSCTL_IP6_FORWARD,
+    SYSCTL_COUNT_FLOWS,
+    SYSCTL_LIBERAL,
+    SYSCTL_SCTP_CLOSED,
+    ...[...host.links].filter(isOurs).flatMap(settingsOf),
+    ...[...host.links].filter(isUplinkName).map(acceptRA),
+  ]);
+  const network = { ...state, sysctls };
+  return {
+    ...host,
+    listing,
+    generation,
+    state: { ruleset, network, endpoints: new LazyMap(() => endpointsOf(ruleset, network)) },
+  };
+}
+
+async function readRuleset(nft: Nft, defers: boolean): Promise<Ruleset> {
+  const tables = new Map<string, Table>();
+  const deferred = defers
+    ? await readDeferredTable(nft, TABLE_NAME).catch(() => undefined)
+    : undefined;
+  const main = deferred ?? (await lastMain.of(nft, () => readMainTable(nft)));
+  if (main !== undefined) tables.set(TABLE, main);
+  const earlier = await lastEarlier.of(nft, () => readTable(nft, EARLIER_TABLE));
+  if (earlier !== undefined) tables.set(EARLIER_TABLE, earlier);
+  return tables;
+}
+
+async function readMainTable(nft: Nft): Promise<Table | undefined> {
+  // After a failure the listing has the same content, and names the reason.
+  const large = await readLargeTable(nft, TABLE_NAME, LARGEST_SET).catch(() => undefined);
+  if (large !== undefined) return large;
+  const table = await readTable(nft, TABLE);
+  return table && (await withIPv6Networks(table));
+}
+
+/** Asks the kernel for the sets of IPv6 networks, because nftables 0.9.8 lists each shorter prefix as /64. */
+async function withIPv6Networks(table: Table): Promise<Table> {
+  const sets = new Map(table.sets);
+  for (const name of ["allowed6", "bound_to6"]) {
+    const set = sets.get(name);
+    if (set !== undefined && set.elements.size > 0)
+      sets.set(name, { ...set, elements: await dumpElements(TABLE_NAME, name) });
+  }
+  return { ...table, sets };
+}
+
+async function readTable(nft: Nft, name: string): Promise<Table | undefined> {
+  const listing = await nft.list(`table ${name}`);
+  return listing === undefined ? undefined : decodeTable(listing);
+}
+
+function isOurs(link: string): boolean {
+  return link === LINK || link.startsWith(TASK_LINK_PREFIX);
+}
+
+function settingsOf(link: string): string[] {
+  return [
+    ...(link === LINK
+      ? ["rp_filter", "src_valid_mark", "accept_local", "route_localnet", "forwarding"]
+      : ["rp_filter", "route_localnet", "forwarding"]
+    ).map((name) => `net/ipv4/conf/${link}/${name}`),
+    disableIPv6(link),
+  ];
+}
+
+/**
+ * An endpoint is an address with a route, or one in the rules' sets: when a task ends, its link and route are gone. The
+ * kernel does not know which ones were draining.
+ */
+function endpointsOf(ruleset: Ruleset, network: NetworkState): KernelState["endpoints"] {
+  const endpoints = new Map<string, "live">();
+  for (const { table, via, device, destination } of network.routes.values()) {
+    if (table !== "main" || via === NOWHERE6) continue;
+    if (via !== undefined || device.startsWith(TASK_LINK_PREFIX))
+      endpoints.set(destination, "live");
+  }
+  const sets = ruleset.get(TABLE)?.sets;
+  for (const name of ["hairpin", "hairpin6"]) {
+    for (const pair of sets?.get(name)?.elements.keys() ?? []) {
+      const address = pair.slice(0, pair.indexOf(" "));
+      if (!endpoints.has(address)) endpoints.set(address, "live");
+    }
+  }
+  return endpoints;
+}

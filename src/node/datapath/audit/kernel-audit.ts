@@ -1,0 +1,180 @@
+/** Compares the kernel with the view that was applied, and repairs differences. `auditor.ts` decides when. */
+import { isDeepStrictEqual } from "node:util";
+import { isDormant } from "../../../kernel/nft/dormant.ts";
+import { readSysctls } from "../../../kernel/system/sysctl.ts";
+import { TABLE, TABLE_NAME } from "../../../shared/mesh/kernel-names.ts";
+import { type HostKernel, type HostLook, type KeptMesh } from "../apply/host-kernel.ts";
+import { remembered } from "../apply/known-state.ts";
+import type { KernelReading } from "../apply/read-back.ts";
+import { SettledState } from "../apply/settled-state.ts";
+import type { DatapathParts } from "../datapath-parts.ts";
+import { EMPTY_STATE, type KernelState } from "../desired/kernel-state.ts";
+import { OPEN_GATE } from "../gate.ts";
+import { PolledSettings } from "../host/polled-settings.ts";
+import { isEmpty, type Plan, plan } from "../plan/kernel-plan.ts";
+import type { ViewOnHost } from "../plan/narrow-views.ts";
+import { type Drift, driftsOf } from "./describe.ts";
+import { DriftLog } from "./drift-log.ts";
+
+const NO_CHANGES = plan(EMPTY_STATE, EMPTY_STATE);
+
+/** Differences between the kernel and the view. */
+interface Comparison {
+  readonly repairs: Plan;
+  /** The repairs that the host's own changes do not explain. */
+  readonly damage: Plan;
+  readonly wanted: KernelState;
+}
+
+export class KernelAudit {
+  readonly #parts: DatapathParts;
+  readonly #kernel: HostKernel;
+  readonly #driftLog: DriftLog;
+  readonly #settings = new PolledSettings();
+  readonly #settled = new SettledState();
+  readonly #mesh: () => KeptMesh;
+  #onHostChange: () => void = () => {};
+
+  constructor(parts: DatapathParts, kernel: HostKernel, mesh: () => KeptMesh) {
+    this.#parts = parts;
+    this.#kernel = kernel;
+    this.#mesh = mesh;
+    this.#driftLog = new DriftLog(parts);
+  }
+
+  /** Calls back when an audit finds other addresses on interfaces that the view names, another MTU, or IPv6 turned on or off. */
+  watchHost(onChange: () => void): void {
+    this.#onHostChange = onChange;
+  }
+
+  stop(): void {
+    this.#settings.close();
+  }
+
+  /** Whether a setting without events differs from the applied one. Reads a few files, and none during a change. */
+  haveSettingsDrifted(): boolean {
+    return this.#differ((wanted) => this.#settings.poll(wanted));
+  }
+
+  #differ(compare: (wanted: ReadonlyMap<string, string>) => boolean): boolean {
+    const { known, firewalls } = this.#parts;
+    if (known.network === undefined || this.#mesh().view === undefined) return false;
+    return firewalls.mayHaveDrifted() || compare(known.network.sysctls);
+  }
+
+  /** Returns the repaired differences. `isQuiet`: the kernel has reported no change since the last audit. */
+  async run(isQuiet: boolean): Promise<Drift[]> {
+    const { log, turns } = this.#parts;
+    if (this.#mesh().view === undefined) return [];
+    if (isQuiet) {
+      const drifts = await turns.take(() => this.#auditUnreported());
+      if (drifts !== undefined) return drifts;
+    }
+    const woken = await this.#wakeTable();
+    const repaired = await turns.judge(
+      () => this.#kernel.look(),
+      async (seen) => {
+        try {
+          return await this.#auditOnce(seen);
+        } catch (error) {
+          // The other program may have been in the middle of its changes. Read once more.
+          log.debug("the repair failed, reading the state back", { error });
+          return await this.#auditOnce(await this.#kernel.look());
+        }
+      },
+    );
+    return [...woken, ...repaired];
+  }
+
+  /** Runs before the reading, because nftables 1.0.6 may list a dormant table as invalid JSON. */
+  async #wakeTable(): Promise<Drift[]> {
+    const { nft, turns } = this.#parts;
+    // There is no generation if this process cannot ask the kernel itself.
+    if (nft.generation?.() === undefined || !isDormant(TABLE_NAME)) return [];
+    await turns.take(() => nft.run(`add table ${TABLE}\n`));
+    return this.#note([{ text: `table ${TABLE} was dormant` }]);
+  }
+
+  /**
+   * Audits what the kernel reports no changes of: the programs at links, and keys. Undefined if there is more of that, in
+   * containers and in legacy iptables.
+   */
+  async #auditUnreported(): Promise<Drift[] | undefined> {
+    const { encryption, firewalls, known, offload } = this.#parts;
+    const on = known.applied;
+    if (on === undefined || on.view.overlayLinks.length > 0 || firewalls.isLegacy) return;
+    return this.#note([...offload.repair(on), ...(await encryption.audit())]);
+  }
+
+  async #auditOnce(seen: HostLook): Promise<Drift[]> {
+    const { encryption, host, nft, offload, overlays } = this.#parts;
+    const { view } = this.#mesh();
+    if (view === undefined) return [];
+    // The reading replaces the applied settings, so they are compared before.
+    const haveSettingsDrifted = this.#differ((wanted) => this.#settings.differFrom(wanted));
+    const reading = this.#kernel.use(seen);
+    const on = {
+      view,
+      facts: await this.#kernel.facts(view, reading.state.network, reading.links),
+    };
+    const isOtherHost = this.#isOtherHost(on);
+    const { repairs, damage, wanted } = this.#compare(reading, on, haveSettingsDrifted);
+    const drifts = [...driftsOf(damage), ...(await this.#kernel.repairFirewalls())];
+    await this.#kernel.execute(repairs, on, wanted);
+    // The rules may have been deleted, and a new keeper may have closed the gate in the meantime.
+    if (drifts.length > 0) await nft.run(OPEN_GATE);
+    drifts.push(...offload.repair(on));
+    if (isOtherHost) this.#onHostChange();
+    drifts.push(...(await overlays.audit(view, on.facts.localAddress, seen.overlays)));
+    drifts.push(...(await encryption.audit()));
+    const noted = this.#note(drifts);
+    host.reportHostProblems(view, on.facts);
+    return noted;
+  }
+
+  /** Counts and logs the differences. Returns those that are damage. */
+  #note(drifts: Drift[]): Drift[] {
+    const { meters } = this.#parts;
+    // State that this host never had is not damage. After a boot, its address may appear late.
+    const damage = this.#mesh().isOpen ? drifts : [];
+    meters.audits.add();
+    meters.repairs.add(damage.length);
+    this.#driftLog.add(damage);
+    return damage;
+  }
+
+  #isOtherHost({ facts }: ViewOnHost): boolean {
+    const was = this.#parts.known.appliedFacts ?? facts;
+    const isOtherLink = was.ipv6 !== facts.ipv6 || was.uplinkMTU !== facts.uplinkMTU;
+    return isOtherLink || !isDeepStrictEqual(was.interfaces, facts.interfaces);
+  }
+
+  #compare(reading: KernelReading, on: ViewOnHost, haveSettingsDrifted: boolean): Comparison {
+    const settled = haveSettingsDrifted ? undefined : this.#settled.wantedBy(reading, on);
+    if (settled !== undefined) return { repairs: NO_CHANGES, damage: NO_CHANGES, wanted: settled };
+    const { known } = this.#parts;
+    const { before, after: wanted, isRecognized } = known.changeTo(on);
+    const sysctls = readSysctls(wanted.network.sysctls.keys());
+    const withSettings = (state: KernelState) => ({
+      ...state,
+      network: { ...state.network, sysctls },
+    });
+    const repairs = plan(withSettings(before), wanted);
+    if (!isRecognized && known.refused.problems.length === 0 && isEmpty(repairs)) {
+      known.noteEqual(reading, on);
+      this.#settled.note(reading, on, remembered(wanted));
+    }
+    const facts = this.#factsBefore(on);
+    const damage = isDeepStrictEqual(facts, on.facts)
+      ? repairs
+      : plan(withSettings(reading.state), known.desired({ view: on.view, facts }));
+    return { repairs, damage, wanted };
+  }
+
+  /** Changes that follow the host's addresses, bridges or firewall are not damage. */
+  #factsBefore({ facts }: ViewOnHost): ViewOnHost["facts"] {
+    const { interfaces, dropsInput6, innerBridges, isOurForwarding4 } =
+      this.#parts.known.appliedFacts ?? facts;
+    return { ...facts, interfaces, dropsInput6, innerBridges, isOurForwarding4 };
+  }
+}

@@ -1,0 +1,265 @@
+/**
+ * Keeps this host's kernel as the mesh needs it: reads its state back, plans the changes and applies them. The kernel
+ * forwards packets without this process. A new daemon changes only what differs.
+ */
+
+import { explained } from "../../kernel/nft/open-nft.ts";
+import { EMPTY_NETWORK } from "../../kernel/routes/ip-state.ts";
+import { linksThere } from "../../kernel/routes/links.ts";
+import { TASK_LINK_PREFIX } from "../../shared/mesh/kernel-names.ts";
+import { tunnelAddressOf } from "../../shared/mesh/mesh.ts";
+import { HostKernel } from "./apply/host-kernel.ts";
+import { KnownLinks } from "./apply/known-links.ts";
+import type { Drift } from "./audit/describe.ts";
+import { KernelAudit } from "./audit/kernel-audit.ts";
+import type { Uplink } from "./audit/kernel-events.ts";
+import type { HistoryStep } from "./conntrack/flow-history.ts";
+import {
+  type DatapathComponents,
+  type DatapathInit,
+  type DatapathParts,
+  datapathParts,
+} from "./datapath-parts.ts";
+import { reportedMTU } from "./desired/desired-network.ts";
+import { EMPTY_STATE } from "./desired/kernel-state.ts";
+import { type MeshView, overlayLinkKey } from "./desired/mesh-view.ts";
+import type { InterfaceAddresses } from "./desired/publish-interfaces.ts";
+import type { EncryptedTunnels } from "./encryption/encrypted-tunnels.ts";
+import { OPEN_GATE } from "./gate.ts";
+import { removeOffload } from "./offload/offload.ts";
+import { plan, sizeOf } from "./plan/kernel-plan.ts";
+import type { HostTrace, TraceQuestion } from "./trace/host-trace.ts";
+import type { KernelMesh } from "./trace/inspect.ts";
+import { KernelQueries } from "./trace/kernel-queries.ts";
+import type { PortTraffic } from "./trace/port-traffic.ts";
+
+export interface AppliedReport {
+  readonly revision: number;
+  /** Number of executed commands. 0 if the kernel had the state already. */
+  readonly changes: number;
+  /** MTU of the link that the tunnels use, or the smaller one that it had when a running task started. */
+  readonly uplinkMTU: number;
+  /** Whether the mesh has IPv6 on this host. */
+  readonly ipv6: boolean;
+  /** Problems of this host that Weft cannot repair, each as a sentence. */
+  readonly problems: readonly string[];
+  /** Addresses of the interfaces to which services limit their ports. */
+  readonly interfaces: InterfaceAddresses;
+  /** Rules that this host refuses and the mesh works without, each as a sentence. */
+  readonly refused: readonly string[];
+}
+
+export class Datapath {
+  /** The tunnels of encrypted networks. */
+  readonly encryption: EncryptedTunnels;
+  readonly #parts: DatapathParts;
+  readonly #kernel: HostKernel;
+  readonly #audit: KernelAudit;
+  readonly #queries: KernelQueries;
+  readonly #links: KnownLinks;
+  #view: MeshView | undefined;
+  /** Whether clients of reserved ports reach the mesh's rules. See gate.ts. */
+  #isOpen = false;
+  /** Interfaces that the view names. */
+  #published: ReadonlySet<string> = new Set();
+
+  constructor(components: DatapathComponents, init: DatapathInit = {}) {
+    this.#parts = datapathParts(components, init);
+    this.encryption = this.#parts.encryption;
+    this.#kernel = new HostKernel(this.#parts);
+    const mesh = () => ({ view: this.#view, isOpen: this.#isOpen });
+    this.#audit = new KernelAudit(this.#parts, this.#kernel, mesh);
+    this.#queries = new KernelQueries(this.#parts, this.#kernel, mesh);
+    this.#links = new KnownLinks(this.#parts.clock);
+  }
+
+  /** Reads Weft's part of the kernel's state, so that the first `apply` changes only what differs. */
+  async adopt(): Promise<void> {
+    await this.#parts.turns.take(() => this.#kernel.readBack());
+  }
+
+  /** Stops waiting for containers. The kernel's state stays. */
+  async stop(): Promise<void> {
+    this.#audit.stop();
+    this.#parts.offload.stop();
+    await this.#parts.overlays.stop();
+  }
+
+  /** Resolves when the kernel has the view. The rules change in one transaction, and no packet is lost. */
+  async apply(view: MeshView): Promise<AppliedReport> {
+    const { firewalls, known, nft, turns } = this.#parts;
+    return await turns.take(async () => {
+      this.#view = view;
+      this.#watchPublished(view);
+      if (known.network === undefined) await this.#kernel.readBack();
+      if (!firewalls.isRepaired) await this.#kernel.repairFirewalls();
+      const report = await this.#applyInTwo(view);
+      if (!this.#isOpen) await nft.run(OPEN_GATE);
+      this.#isOpen = true;
+      return report;
+    });
+  }
+
+  /** Removes everything of Weft's from the host: tables, links, routes and rules. Restores the host's settings. */
+  async reset(): Promise<void> {
+    const { encryption, executor, firewalls, known, nft, overlays, settings, turns } = this.#parts;
+    await turns.take(async () => {
+      turns.noteChange();
+      const { state, links } = await this.#kernel.readBack();
+      const taskLinks = [...links].filter((name) => name.startsWith(TASK_LINK_PREFIX));
+      removeOffload(links);
+      await executor.clear(plan(state, EMPTY_STATE), taskLinks, [...state.endpoints.keys()]);
+      await overlays.reset();
+      await encryption.reset();
+      await firewalls.reset();
+      await settings.restore();
+      await nft.run(OPEN_GATE);
+      this.#isOpen = false;
+      known.forget();
+      this.#view = undefined;
+    });
+  }
+
+  /**
+   * Compares the kernel with the last view, repairs differences, and returns them. `isQuiet`: the kernel has reported no
+   * change since the last audit.
+   */
+  async audit(isQuiet = false): Promise<Drift[]> {
+    return await this.#audit.run(isQuiet);
+  }
+
+  /** Calls back when `apply` would report other addresses of interfaces, IPv6 on or off, or other refused rules. */
+  watchHost(onChange: () => void): void {
+    this.#audit.watchHost(onChange);
+    this.#parts.sandboxes.watchProblems(onChange);
+  }
+
+  /** Whether a kernel setting differs from the applied one. Reads one file per setting, and none during a change. */
+  haveSettingsDrifted(): boolean {
+    return this.#audit.haveSettingsDrifted();
+  }
+
+  /** Time of the last change to the kernel on the monotonic clock. Infinity during a change. */
+  get changedAt(): number {
+    return this.#parts.executor.changedAt;
+  }
+
+  /** The host's link that the tunnel uses. Undefined before the first view. */
+  get uplink(): Uplink | undefined {
+    if (this.#view === undefined) return undefined;
+    const { host, known } = this.#parts;
+    const address = tunnelAddressOf(this.#view.self);
+    const link = host.linkWith(known.appliedFacts?.localAddress ?? address);
+    const isAnyLink = link === undefined && this.#view.nat !== undefined;
+    const { subnet, subnet6 } = this.#view;
+    const subnets = subnet6 === undefined ? [subnet] : [subnet, subnet6];
+    return { address, link, isAnyLink, published: this.#published, subnets };
+  }
+
+  /**
+   * Addresses of local tasks in the view whose link is missing. Addresses in overlay networks have the form of
+   * `overlayLinkKey`. Cheap, because it is called often.
+   */
+  async lostAddresses(): Promise<readonly string[]> {
+    const { localLinks = [], overlayLinks = [] } = this.#view ?? {};
+    if (localLinks.length + overlayLinks.length === 0) return [];
+    const { names } = this.#links;
+    const isLost = ({ link }: { readonly link: string }) => !names.has(link);
+    return [
+      ...localLinks.filter(isLost).map(({ address }) => address),
+      ...overlayLinks.filter(isLost).map(({ vni, address }) => overlayLinkKey(vni, address)),
+    ];
+  }
+
+  /** A link was added, changed or deleted, so the links have to be listed again. */
+  noteLinkEvent(): void {
+    this.#links.noteEvent();
+  }
+
+  /** The number of events about links and their addresses so far. */
+  get linkEvents(): number {
+    return this.#links.events;
+  }
+
+  /** The mesh as the kernel has it. */
+  async inspect(): Promise<KernelMesh> {
+    return await this.#queries.inspect();
+  }
+
+  /** The kernel's actual and desired handling of a packet. */
+  async trace(question: TraceQuestion): Promise<HostTrace> {
+    return await this.#queries.trace(question);
+  }
+
+  /** Traffic of each published port through this node, by endpoint. Undefined if flows are not counted. */
+  async traffic(): Promise<PortTraffic | undefined> {
+    return await this.#queries.traffic();
+  }
+
+  /** Traffic of the published ports through this node in the last 15 minutes. Undefined if flows are not counted. */
+  async trafficHistory(): Promise<readonly HistoryStep[] | undefined> {
+    return await this.#queries.trafficHistory();
+  }
+
+  /**
+   * `ip monitor` lines about an interface are ignored until a view names it. So the state is read back for a new name.
+   */
+  #watchPublished(view: MeshView): void {
+    const { known } = this.#parts;
+    const named = known.interfacesOf(view);
+    if (![...named].every((name) => this.#published.has(name))) known.forget();
+    this.#published = named;
+  }
+
+  /** Repeats a failed apply after reading back. Usually another program changed Weft's state, or a link disappeared. */
+  async #applyInTwo(view: MeshView): Promise<AppliedReport> {
+    const { log, meters } = this.#parts;
+    try {
+      return await this.#applyOnce(view);
+    } catch (error) {
+      meters.applyFailures.add();
+      await this.#kernel.readBack();
+      const report = await this.#applyWhatIsAccepted(view);
+      log.warn("applied after reading back", { error, revision: view.revision });
+      return report;
+    }
+  }
+
+  /** Repeats until the kernel accepts the rules. Each attempt leaves out those that the last one was refused for. */
+  async #applyWhatIsAccepted(view: MeshView): Promise<AppliedReport> {
+    const { known, log, run } = this.#parts;
+    for (;;) {
+      try {
+        return await this.#applyOnce(view);
+      } catch (error) {
+        if (!known.refused.note(await explained(run, error))) throw error;
+        const { problems, minorEffects } = known.refused;
+        const level = problems.length > 0 ? "error" : "warn";
+        log[level]("rules are refused and left out", { problems, minorEffects });
+        await this.#kernel.readBack();
+      }
+    }
+  }
+
+  async #applyOnce(view: MeshView): Promise<AppliedReport> {
+    const { host, known, log, offload, overlays } = this.#parts;
+    const { revision } = view;
+    const links = linksThere(view.localLinks.map(({ link }) => link));
+    const facts = await this.#kernel.facts(view, known.network ?? EMPTY_NETWORK, links);
+    const on = { view, facts };
+    const { before, after, isRecognized } = known.changeTo(on);
+    if (isRecognized) log.debug("the kernel has this mesh", { revision });
+    const changing = plan(before, after);
+    await this.#kernel.execute(changing, on, after);
+    offload.attach(on);
+    const changes = sizeOf(changing) + (await overlays.apply(view, facts.localAddress));
+    if (changes > 0) log.debug("applied", { revision, changes });
+    return {
+      ...{ revision, changes, uplinkMTU: reportedMTU(view, facts.uplinkMTU, host.taskMTU) },
+      ipv6: facts.ipv6 && view.subnet6 !== undefined,
+      problems: host.problems(view, facts),
+      interfaces: facts.interfaces,
+      refused: [...known.refused.problems, ...this.#parts.sandboxes.problems],
+    };
+  }
+}

@@ -1,0 +1,53 @@
+/**
+ * Computes the state that this node's kernel should have. It depends only on the view and the host's facts, so equal
+ * input gives an equal state in the same order.
+ */
+
+import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
+import type { HostFacts } from "../host/facts.ts";
+import { desiredNetwork, meshMTU } from "./desired-network.ts";
+import type { EndpointState, KernelState } from "./kernel-state.ts";
+import type { MeshView } from "./mesh-view.ts";
+import { atAddresses } from "./publish-interfaces.ts";
+import { endpointsByAddress, Ways } from "./reachable-endpoints.ts";
+import { desiredRuleset } from "./rules/desired-ruleset.ts";
+import type { MarkLayout } from "./rules/mark.ts";
+import { markLayout } from "./rules/mark.ts";
+
+export function desired(
+  meshView: MeshView,
+  facts: HostFacts,
+  mark: MarkLayout = markLayout(),
+): KernelState {
+  const placed = atAddresses(meshView, facts.interfaces);
+  const view = facts.ipv6 ? placed : withoutIPv6(placed);
+  const ways = new Ways(view, facts.links);
+  const endpoints = new Map<string, EndpointState>();
+  for (const [address, endpoint] of endpointsByAddress(view)) {
+    if (ways.of(endpoint) === undefined) continue;
+    const state = endpoint.silent === true ? "silent" : endpoint.state;
+    endpoints.set(address, state);
+    if (view.subnet6 === undefined || endpoint.ipv6Ports === undefined) continue;
+    endpoints.set(ipv6Of(view.subnet6, view.subnet, address), state);
+  }
+  const mtu = meshMTU(view, facts.uplinkMTU);
+  return {
+    ruleset: desiredRuleset(view, ways, {
+      mark,
+      ...(facts.narrowestMTU < mtu ? {} : { mtu }),
+      isRouter: !facts.isOurForwarding4,
+      isRouter6: view.subnet6 === undefined || !facts.isOurForwarding6,
+      innerBridges: facts.innerBridges,
+      filtersPaths: facts.filtersPaths,
+      filtersPaths6: facts.filtersPaths6,
+      dropsInput6: facts.dropsInput6,
+      keepsUnanswered: facts.keepsUnanswered,
+    }),
+    network: desiredNetwork(view, ways, facts, mark),
+    endpoints,
+  };
+}
+
+function withoutIPv6({ subnet6: _none, ...view }: MeshView): MeshView {
+  return view;
+}

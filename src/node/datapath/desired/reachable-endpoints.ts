@@ -1,0 +1,145 @@
+/** Decides which endpoints of a view this node can reach, and by which way. Rules and routes both use it. */
+
+import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
+import {
+  type MeshEndpoint,
+  type MeshNode,
+  type MeshPort,
+  type MeshService,
+  portKey,
+} from "../../../shared/mesh/mesh.ts";
+import type { HostPort, MeshView } from "./mesh-view.ts";
+
+/** The way from this node to an endpoint. */
+export type Way =
+  | { readonly kind: "local"; readonly link: string }
+  | { readonly kind: "remote"; readonly via: MeshNode };
+
+/** A port with at least one live, reachable endpoint. */
+export interface AnsweredPort {
+  readonly port: MeshPort;
+  readonly targets: readonly string[];
+  /** IPv6 addresses of the targets that serve the port over IPv6. */
+  readonly targets6: readonly string[];
+}
+
+/** The ways of one view, computed once. */
+export class Ways {
+  readonly #self: number;
+  readonly #links: ReadonlyMap<string, string>;
+  readonly #peers: ReadonlyMap<number, Way>;
+
+  /** `links`: names of existing links. A task without its link is not reachable. */
+  constructor(view: MeshView, links: ReadonlySet<string>) {
+    this.#self = view.self.index;
+    this.#peers = new Map(view.peers.map((via) => [via.index, { kind: "remote", via }]));
+    const present = view.localLinks.filter((local) => links.has(local.link));
+    this.#links = new Map(present.map((local) => [local.address, local.link]));
+  }
+
+  /** Undefined if the endpoint's node is no peer, or if its link does not exist. */
+  of(endpoint: MeshEndpoint): Way | undefined {
+    if (endpoint.nodeIndex === this.#self) return this.local(endpoint.address);
+    return this.#peers.get(endpoint.nodeIndex);
+  }
+
+  local(address: string): Way | undefined {
+    const link = this.#links.get(address);
+    return link === undefined ? undefined : { kind: "local", link };
+  }
+}
+
+/**
+ * Answered ports in the view's order. Ports that the keeper has not reserved are left out, because a process may use
+ * them.
+ */
+export function* answeredPorts(view: MeshView, ways: Ways): Generator<AnsweredPort> {
+  for (const port of view.hostPorts) {
+    const isThere = port.awaited !== true && ways.local(port.address) !== undefined;
+    if (!isHeld(view, port) || !isThere) continue;
+    const targets = [`${port.address} . ${port.targetPort}`];
+    yield { port, targets, targets6: port.ipv6 === true ? targets6(view, [port]) : [] };
+  }
+  for (const service of view.services) {
+    const live = liveEndpoints(service, ways);
+    if (live.length === 0) continue;
+    for (const port of service.ports) {
+      if (!isHeld(view, port)) continue;
+      // In a loop, because there may be a hundred thousand endpoints.
+      const targets: string[] = [];
+      const serving6: { readonly address: string; readonly targetPort: number }[] = [];
+      for (const endpoint of live) {
+        const targetPort = targetPortOf(endpoint, port);
+        if (targetPort === undefined) continue;
+        const { address, ipv6Ports } = endpoint;
+        targets.push(`${address} . ${targetPort}`);
+        if (ipv6Ports?.includes(portKey(port.protocol, targetPort)) === true)
+          serving6.push({ address, targetPort });
+      }
+      if (targets.length === 0) continue;
+      yield { port, targets, targets6: targets6(view, serving6) };
+    }
+  }
+}
+
+/**
+ * The target port of an endpoint for one of its service's ports. Undefined if the port is not forwarded to this
+ * endpoint.
+ */
+export function targetPortOf(
+  { portTargets }: Pick<MeshEndpoint, "portTargets">,
+  { protocol, publishedPort, targetPort }: MeshPort,
+): number | undefined {
+  if (portTargets === undefined) return targetPort;
+  const prefix = `${portKey(protocol, publishedPort)}/`;
+  const own = portTargets.find((port) => port.startsWith(prefix));
+  return own === undefined ? undefined : Number(own.slice(prefix.length));
+}
+
+function targets6(
+  { subnet, subnet6 }: MeshView,
+  endpoints: readonly { readonly address: string; readonly targetPort: number }[],
+): string[] {
+  if (subnet6 === undefined) return [];
+  return endpoints.map(
+    ({ address, targetPort }) => `${ipv6Of(subnet6, subnet, address)} . ${targetPort}`,
+  );
+}
+
+/** Endpoints for new connections. */
+function liveEndpoints(service: MeshService, ways: Ways): MeshEndpoint[] {
+  return service.endpoints.filter((one) => one.state === "live" && ways.of(one));
+}
+
+/** A view's endpoints are needed several times for one ruleset, and there may be a hundred thousand. */
+const indexed = new WeakMap<MeshView, ReadonlyMap<string, MeshEndpoint>>();
+
+/** All endpoints by address, live and draining, with the tasks of host ports. */
+export function endpointsByAddress(view: MeshView): ReadonlyMap<string, MeshEndpoint> {
+  const known = indexed.get(view) ?? indexEndpoints(view);
+  indexed.set(view, known);
+  return known;
+}
+
+function indexEndpoints(view: MeshView): ReadonlyMap<string, MeshEndpoint> {
+  const endpoints = new Map<string, MeshEndpoint>();
+  for (const port of view.hostPorts) endpoints.set(port.address, hostEndpoint(view, port));
+  for (const service of view.services) {
+    for (const endpoint of service.endpoints) endpoints.set(endpoint.address, endpoint);
+  }
+  return endpoints;
+}
+
+function hostEndpoint(view: MeshView, port: HostPort): MeshEndpoint {
+  return {
+    taskID: port.taskID,
+    address: port.address,
+    nodeIndex: view.self.index,
+    state: "live",
+    ...(port.ipv6 === true ? { ipv6Ports: [portKey(port.protocol, port.targetPort)] } : {}),
+  };
+}
+
+function isHeld(view: MeshView, port: MeshPort): boolean {
+  return view.reservedPorts.has(portKey(port.protocol, port.publishedPort));
+}

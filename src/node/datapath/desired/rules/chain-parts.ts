@@ -1,0 +1,85 @@
+/** Matches that several chains use, and what all chains depend on. */
+
+import type { Family } from "../../../../kernel/nft/family.ts";
+import type { Chain } from "../../../../kernel/nft/ruleset.ts";
+import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
+import type { MeshView } from "../mesh-view.ts";
+import type { MarkLayout } from "./mark.ts";
+
+export interface RulesetInit {
+  readonly mark: MarkLayout;
+  /** Whether the host forwards IPv4 packets outside the mesh. */
+  readonly isRouter: boolean;
+  /** The same for IPv6. */
+  readonly isRouter6: boolean;
+  /** Bridges of containers and virtual machines. */
+  readonly innerBridges: readonly string[];
+  /** Whether the kernel filters IPv4 packets by reverse path. */
+  readonly filtersPaths: boolean;
+  /** Whether the host's firewall does it for IPv6. */
+  readonly filtersPaths6: boolean;
+  /** Whether the host's firewall must recognize clients that the keeper relays. */
+  readonly dropsInput6: boolean;
+  /** The MTU of the tunnel and of the tasks' links. Undefined if the host has a link with a smaller one. */
+  readonly mtu?: number;
+  /** Whether a reader exists for logged packets. */
+  readonly keepsUnanswered: boolean;
+}
+
+export type NamedChain = readonly [name: string, chain: Chain];
+
+/** Matches most packets. A flow's first packet has passed all checks. */
+export const KNOWN = "ct state established,related accept";
+
+/** Matches the tunnel's own packets. Other programs may use other VNIs on the same port. */
+export function ofTunnel({ dataPathPort, vni }: MeshView): string {
+  return `udp dport ${dataPathPort} @th,96,24 ${vni}`;
+}
+
+/**
+ * route_localnet admits 127.0.0.0/8 on these links (CVE-2020-8558). Only conntrack may produce such addresses. So no
+ * new flow may have one, and packets without a flow reach no process.
+ */
+export const NO_LOOPBACK = ["daddr", "saddr"].map(
+  (end) => `ip ${end} 127.0.0.0/8 jump no_loopback`,
+);
+
+export function limited(ports: string): string {
+  return `meta l4proto . th dport @${ports}`;
+}
+
+/**
+ * Matches packets whose address is in none of the port's networks. The protocol is read from the IP header: for a set
+ * with intervals, nftables 1.0.6 converts the byte order of `meta l4proto`, which Linux 6.12.117 refuses. So a packet
+ * with IPv6 extension headers counts as outside.
+ */
+export function outside(family: Family, address: "saddr" | "daddr", networks: string): string {
+  const protocol = family === "ip" ? "ip protocol" : "ip6 nexthdr";
+  return `${protocol} . th dport . ${family} ${address} != @${networks}`;
+}
+
+/**
+ * Accepts packets for a limited port at the host's other addresses, where another process may listen. A packet with IPv6
+ * extension headers only seems to be one.
+ */
+export function besidePublished({ reservesTooWidely }: MeshView): string[] {
+  if (reservesTooWidely === true) return [];
+  return [
+    `meta nfproto ipv4 ${limited("bound")} ${outside("ip", "daddr", "bound_to")} accept`,
+    `meta nfproto ipv6 ${limited("bound")} ip6 nexthdr { tcp, udp, sctp } ${outside("ip6", "daddr", "bound_to6")} accept`,
+  ];
+}
+
+/** Matches packets for tasks. */
+export function toTasks({ subnet, subnet6 }: MeshView): string[] {
+  return [`ip daddr ${subnet}`, ...(subnet6 === undefined ? [] : [`ip6 daddr ${subnet6}`])];
+}
+
+export function leavesMesh(): string {
+  return `oifname != "${LINK}" oifname != "${TASK_LINKS}"`;
+}
+
+/** One rule for each kind of the mesh's links. */
+export function intoEither(statement: string): string[] {
+  return [LINK, TASK_LINKS].map((name) => `oifname "${name}" ${statement}`);
+}

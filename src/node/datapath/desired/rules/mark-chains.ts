@@ -1,0 +1,78 @@
+/** Chains that send replies back through the node that has forwarded the request, by a mark. */
+
+import type { Family } from "../../../../kernel/nft/family.ts";
+import type { Chain } from "../../../../kernel/nft/ruleset.ts";
+import { baseChain, chain, PRIORITY } from "../../../../kernel/nft/ruleset.ts";
+import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
+import { NODE_INDEX_BITS } from "../../../../shared/mesh/mesh.ts";
+import type { MeshView } from "../mesh-view.ts";
+import { besidePublished, type NamedChain, type RulesetInit } from "./chain-parts.ts";
+import type { MarkLayout } from "./mark.ts";
+import { hex } from "./mark.ts";
+
+export function markChains(view: MeshView, init: RulesetInit): readonly NamedChain[] {
+  const { mark } = init;
+  const rules = markPrerouting(view, init);
+  return [
+    ["mark_prerouting", baseChain("filter", "prerouting", PRIORITY.mangle, rules)],
+    ...markInput(view, init),
+    ["mark_reply", chain(markReply(mark))],
+    ["mark_postrouting", baseChain("filter", "postrouting", PRIORITY.mangle, afterRouting(mark))],
+    ["unmark", chain(unmark(mark))],
+  ];
+}
+
+/** A task's reply has to return through the node that forwarded the request, because that node undoes its DNAT. */
+function markPrerouting(view: MeshView, init: RulesetInit): string[] {
+  const { subnet, subnet6 } = view;
+  return [
+    `ct direction reply ct original zone != 0 iifname "${TASK_LINKS}" jump mark_reply`,
+    ...(init.filtersPaths ? [hasWayBack("ip", subnet)] : []),
+    ...(init.filtersPaths6 && subnet6 !== undefined ? [hasWayBack("ip6", subnet6)] : []),
+  ];
+}
+
+/**
+ * The host may have no route to a client whose packets arrive by the tunnel. With the mark of its reply, the
+ * reverse-path filter finds the route through the tunnel. The packet's own route does not change.
+ */
+function hasWayBack(family: Family, subnet: string): string {
+  const isOfFamily = `meta nfproto ${family === "ip" ? "ipv4" : "ipv6"}`;
+  const isClients = `iifname "${LINK}" ct direction original ${family} saddr != ${subnet}`;
+  return `${isOfFamily} ${isClients} jump mark_reply`;
+}
+
+/** Marks clients that the keeper relays, so that the host's firewall can accept them (../firewalls). */
+function markInput(view: MeshView, { mark, dropsInput6 }: RulesetInit): [string, Chain][] {
+  if (!dropsInput6) return [];
+  const port = "meta l4proto . th dport";
+  const relayed = `meta nfproto ipv6 ct state new ${port} @held ${port} @answered`;
+  const rules = [
+    ...besidePublished(view),
+    `${relayed} meta mark set meta mark | ${hex(mark.flag)}`,
+  ];
+  return [["mark_input", baseChain("filter", "input", PRIORITY.mangle, rules)]];
+}
+
+/** Copies the zone, which is the index of a node, to the mark. Bit by bit, because nft cannot combine two values. */
+function markReply(mark: MarkLayout): string[] {
+  const bits = Array.from({ length: NODE_INDEX_BITS }, (_, bit) => {
+    const inZone = 1 << bit;
+    const inMark = hex((1 << (bit + mark.shift)) >>> 0);
+    return `ct original zone & ${inZone} == ${inZone} meta mark set meta mark | ${inMark}`;
+  });
+  return [`meta mark set meta mark & ${hex(mark.others)} | ${hex(mark.flag)}`, ...bits];
+}
+
+function afterRouting({ flag }: MarkLayout): string[] {
+  return [`meta mark & ${hex(flag)} == ${hex(flag)} jump unmark`];
+}
+
+function unmark({ others }: MarkLayout): string[] {
+  return [
+    // The encapsulated packet would inherit the mark.
+    `oifname "${LINK}" meta mark set meta mark & ${hex(others)} accept`,
+    // The node of this reply has left the cluster. The reply must not leave by an uplink with the task's address.
+    `iifname "${TASK_LINKS}" ct direction reply ct original zone != 0 drop`,
+  ];
+}

@@ -1,0 +1,81 @@
+/** Chains that run before conntrack. */
+
+import { UNHEARD } from "../../../../kernel/nft/balance.ts";
+import {
+  baseChain,
+  chain,
+  type ElementSet,
+  mapOf,
+  PRIORITY,
+} from "../../../../kernel/nft/ruleset.ts";
+import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
+import { macOf } from "../../../../shared/mesh/overlay-links.ts";
+import type { MeshView } from "../mesh-view.ts";
+import { type NamedChain, ofTunnel } from "./chain-parts.ts";
+import { LATE_ANSWER, PASS_BY } from "./late-answers.ts";
+import { TASK_REFUSAL } from "./task-refusals.ts";
+
+export function rawChains(view: MeshView): readonly NamedChain[] {
+  return [
+    ["raw_prerouting", baseChain("filter", "prerouting", PRIORITY.raw, rawPrerouting())],
+    ["raw_output", baseChain("filter", "output", PRIORITY.raw, [`${ofTunnel(view)} notrack`])],
+    ["not_tcp", chain(notTCP(view))],
+    ["from_member", chain(fromMember())],
+    ["late_answer", chain(LATE_ANSWER)],
+    ...zoneChains(view),
+  ];
+}
+
+/**
+ * Connections from one client port through two nodes to one task have equal addresses and ports here. The zone tells
+ * them apart. Each node has a chain, because versions of nftables differ in the byte order of a zone in a map.
+ */
+function zoneChains({ peers }: MeshView): NamedChain[] {
+  return peers.map(({ index }) => [zoneChainOf(index), chain([`ct original zone set ${index}`])]);
+}
+
+/** The map from a node's MAC address to its chain. */
+export function zoneMap({ peers }: MeshView): [name: string, map: ElementSet] {
+  const verdicts = peers.map(
+    ({ overlayAddress, index }) => [macOf(overlayAddress), `goto ${zoneChainOf(index)}`] as const,
+  );
+  return ["senders", mapOf("type ether_addr : verdict", verdicts)];
+}
+
+function zoneChainOf(nodeIndex: number): string {
+  return `zone_${nodeIndex}`;
+}
+
+/**
+ * Runs before conntrack. It drops forbidden packets, exempts some from conntrack, and sets the zone that identifies the
+ * sending node. Protocol and flags come first in a rule, because comparing link names costs more.
+ */
+function rawPrerouting(): string[] {
+  return [
+    "meta l4proto != tcp jump not_tcp",
+    `${TASK_REFUSAL} jump first_refusal`,
+    `iifname "${LINK}" ether saddr vmap @senders`,
+  ];
+}
+
+/** "w*" covers the mesh's links in one comparison. An uplink with such a name costs one more lookup. */
+function notTCP(view: MeshView): string[] {
+  return [
+    `${ofTunnel(view)} jump from_member`,
+    ...PASS_BY.map((rule) => `iifname "w*" ${rule}`),
+    ...UNHEARD.map((message) => `${message} iifname "${TASK_LINKS}" drop`),
+  ];
+}
+
+/**
+ * Only members may send tunnel packets, because their content is trusted. Conntrack ignores them, since the inner
+ * packets have flows of their own. The address lookup is the most expensive rule. It comes last, so members' packets
+ * never reach it.
+ */
+function fromMember(): string[] {
+  return [
+    "ip saddr @peers notrack accept",
+    "ip6 saddr @peers6 notrack accept",
+    "fib daddr type local drop",
+  ];
+}

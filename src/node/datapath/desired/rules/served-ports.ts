@@ -1,0 +1,194 @@
+/** Sets, maps and chains that forward published ports to endpoints. */
+
+import {
+  type Balance,
+  choiceOf,
+  endpointsType,
+  keepLong,
+  oneOf,
+  toChosen,
+} from "../../../../kernel/nft/balance.ts";
+import { addressTypeOf, FAMILIES, type Family, suffixOf } from "../../../../kernel/nft/family.ts";
+import {
+  type Chain,
+  chain,
+  type ElementSet,
+  mapOf,
+  type Ruleset,
+  setOf,
+  type Table,
+} from "../../../../kernel/nft/ruleset.ts";
+import { PORT_PROTOCOLS } from "../../../../shared/cluster/objects/ports.ts";
+import { TABLE } from "../../../../shared/mesh/kernel-names.ts";
+import type { MeshPort, MeshProtocol } from "../../../../shared/mesh/mesh.ts";
+import type { MeshView } from "../mesh-view.ts";
+import type { Ways } from "../reachable-endpoints.ts";
+import { answeredPorts } from "../reachable-endpoints.ts";
+
+/**
+ * Each answered port has a verdict, each of its endpoints has a map element, and each number of endpoints has a chain.
+ * So a changed service costs a few elements, and the number of rules does not grow with services. An anonymous map for
+ * each service would be simpler, but the n-th one costs the kernel time n: 14 s for 10,000 services instead of 0.5 s.
+ */
+export function servedPorts(view: MeshView, ways: Ways): Pick<Table, "sets" | "chains"> {
+  const chains = new Map(CHAINS_KEPT);
+  const answered: string[] = [];
+  let hasSCTP = false;
+  const { index } = view.self;
+  const targetsOf = {
+    ip: new PortTargets("ip", index, chains),
+    ip6: new PortTargets("ip6", index, chains),
+  };
+  for (const { port, targets, targets6 } of answeredPorts(view, ways)) {
+    answered.push(`${port.protocol} . ${port.publishedPort}`);
+    if (port.protocol === "sctp") hasSCTP = true;
+    targetsOf.ip.add(port, targets);
+    if (targets6.length > 0) targetsOf.ip6.add(port, targets6);
+  }
+  const sets = new Map([
+    ["answered", setOf("type inet_proto . inet_service", answered)],
+    ...targetsOf.ip.sets(),
+    ...targetsOf.ip6.sets(),
+  ]);
+  for (const [name, kept] of hasSCTP ? SCTP_CHAINS_KEPT : []) chains.set(name, kept);
+  return { chains, sets };
+}
+
+/** Target addresses of UDP ports in a ruleset, IPv4 and IPv6. */
+export function udpServers(rules: Ruleset): ReadonlySet<string> {
+  return new Set(Array.from(udpWays(rules).values(), ({ address }) => address));
+}
+
+/** The same for SCTP. */
+export function sctpServers(rules: Ruleset): ReadonlySet<string> {
+  return new Set(Array.from(waysOf("sctp", rules, FAMILIES).values(), ({ address }) => address));
+}
+
+/** Targets of UDP ports in a ruleset, by port and address. */
+export function udpWays(rules: Ruleset, families: readonly Family[] = FAMILIES): Targets {
+  return waysOf("udp", rules, families);
+}
+
+function waysOf(protocol: MeshProtocol, rules: Ruleset, families: readonly Family[]): Targets {
+  const sets = families.map((family) => rules.get(TABLE)?.sets.get(endpointsMap(protocol, family)));
+  return new Map(
+    sets.flatMap((set) =>
+      Array.from(set?.elements ?? [], ([key, target]) => {
+        const [port = ""] = key.split(" . ");
+        const [address = ""] = target.split(" . ");
+        return [`${port} ${target}`, { port: Number(port), address }] as const;
+      }),
+    ),
+  );
+}
+
+/** By port and target, as "53 10.255.0.9 . 53". */
+type Targets = ReadonlyMap<string, { readonly port: number; readonly address: string }>;
+
+/** Collects the targets of all ports for one address family. */
+class PortTargets {
+  readonly #family: Family;
+  readonly #nodeIndex: number;
+  readonly #chains: Map<string, Chain>;
+  readonly #verdicts: [string, string][] = [];
+  readonly #endpoints: Record<MeshProtocol, Map<string, string>> = {
+    tcp: new Map(),
+    udp: new Map(),
+    sctp: new Map(),
+  };
+
+  constructor(family: Family, nodeIndex: number, chains: Map<string, Chain>) {
+    this.#family = family;
+    this.#nodeIndex = nodeIndex;
+    this.#chains = chains;
+  }
+
+  add({ protocol, publishedPort }: MeshPort, targets: readonly string[]): void {
+    const name = chainOf(protocol, targets.length, this.#family);
+    this.#verdicts.push([`${protocol} . ${publishedPort}`, `goto ${name}`]);
+    const turned = (this.#nodeIndex - 1) % targets.length;
+    targets.toSorted().forEach((target, place) => {
+      const number = (place + turned) % targets.length;
+      this.#endpoints[protocol].set(`${publishedPort} . ${choiceOf(number)}`, target);
+    });
+    if (!this.#chains.has(name))
+      this.#chains.set(name, chooser(protocol, targets.length, this.#family));
+  }
+
+  /** Addresses and ports, which are the values of the endpoints' map. */
+  #sctpTargets(): ElementSet {
+    const targets = new Set(this.#endpoints.sctp.values());
+    return setOf(`type ${addressTypeOf(this.#family)} . inet_service`, [...targets]);
+  }
+
+  sets(): [string, ElementSet][] {
+    const suffix = suffixOf(this.#family);
+    const target = `${addressTypeOf(this.#family)} . inet_service`;
+    return [
+      [`services${suffix}`, mapOf("type inet_proto . inet_service : verdict", this.#verdicts)],
+      [`sctp_targets${suffix}`, this.#sctpTargets()],
+      ...PORT_PROTOCOLS.map((protocol): [string, ElementSet] => [
+        endpointsMap(protocol, this.#family),
+        mapOf(endpointsType("inet_service", target), this.#endpoints[protocol]),
+      ]),
+    ];
+  }
+}
+
+/** The name of the chain for this number of endpoints. */
+export function chainOf(protocol: MeshProtocol, endpoints: number, family: Family = "ip"): string {
+  return `${protocol}${suffixOf(family)}_one_of_${endpoints}`;
+}
+
+/** The name of the map from a published port and a choice to an endpoint. */
+export function endpointsMap(protocol: MeshProtocol, family: Family = "ip"): string {
+  return `${protocol}_choices${suffixOf(family)}`;
+}
+
+function chooser(protocol: MeshProtocol, count: number, family: Family): Chain {
+  return chain([oneOf(balanceOf(protocol, family), count, forwarderOf(protocol, family))]);
+}
+
+/** The name of the chain that forwards to the chosen endpoint. */
+function forwarderOf(protocol: MeshProtocol, family: Family): string {
+  return `${protocol}${suffixOf(family)}_to_chosen`;
+}
+
+function forwarder(protocol: MeshProtocol, family: Family): Chain {
+  const timeouts = protocol === "tcp" ? [keepLong(family)] : [];
+  return chain([...timeouts, ...toChosen(balanceOf(protocol, family))]);
+}
+
+/**
+ * Chains that always exist. During a transaction, a packet may see the new verdict with the old rules. A new chain has
+ * no old rules, so the packet would be refused.
+ */
+function keptChains(protocols: readonly MeshProtocol[]): readonly (readonly [string, Chain])[] {
+  const counts = Array.from({ length: KEPT_CHAINS }, (_, index) => index + 1);
+  return FAMILIES.flatMap((family) =>
+    protocols.flatMap((protocol) => [
+      [forwarderOf(protocol, family), forwarder(protocol, family)] as const,
+      ...counts.map(
+        (count) => [chainOf(protocol, count, family), chooser(protocol, count, family)] as const,
+      ),
+    ]),
+  );
+}
+
+/** Ports with more endpoints get their chain when they need it. */
+export const KEPT_CHAINS = 32;
+const CHAINS_KEPT = keptChains(["tcp", "udp"]);
+/** Few hosts need these. They exist while an SCTP port is answered. */
+const SCTP_CHAINS_KEPT = keptChains(["sctp"]);
+
+/**
+ * The client's port selects the endpoint. After a server closes a connection, it takes a new one from the same port for
+ * a continuation of the old one for a minute, unless the timestamps increase (RFC 7323 §5.2). They do through the same
+ * node, so the same port reaches the same endpoint there. Other nodes number the endpoints from another start, and
+ * reach another endpoint. With more nodes than endpoints, some nodes share one.
+ */
+function balanceOf(protocol: MeshProtocol, family: Family): Balance {
+  const map = endpointsMap(protocol, family);
+  const by = `${family} saddr . ${protocol} sport`;
+  return { family, key: `${protocol} dport`, map, hasPorts: true, by };
+}

@@ -1,0 +1,53 @@
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import type { Nft } from "../../../kernel/nft/nft.ts";
+import { lacksEngineRules } from "./engine-firewall.ts";
+import { HostFirewalls } from "./host-firewalls.ts";
+
+/** A host with one table of IPv6, which loses each change. */
+function hostWith(listing: string) {
+  const table = { handle: 1, packets: 0 };
+  const runs: string[] = [];
+  const list = async (what: string) =>
+    what === "table ip6 filter" ? { ...table, packets: 0, counter: table.packets } : undefined;
+  const firewalls = new HostFirewalls({
+    nft: { list } as unknown as Nft,
+    run: async (tool) => {
+      runs.push(tool);
+      return { status: 0, stdout: tool === "ip6tables-nft" ? listing : "", stderr: "" };
+    },
+    relayedFlag: 1,
+  });
+  return { firewalls, table, listings: () => runs.filter((tool) => tool.endsWith("-nft")).length };
+}
+
+it("a missing rule is damage only if it was added before", async () => {
+  const { firewalls } = hostWith("-P INPUT DROP\n");
+  const repairs = async () => {
+    firewalls.update(await firewalls.look());
+    return (await firewalls.repair()).map(({ text }) => text);
+  };
+  assert.deepEqual(await repairs(), []);
+  assert.deepEqual(await repairs(), ["INPUT of IPv6 lacked -m mark --mark 0x1/0x1 -j ACCEPT"]);
+});
+
+it("iptables runs again when its rules have changed, but not for their counters", async () => {
+  const { firewalls, table, listings } = hostWith("");
+  await firewalls.look();
+  table.packets += 1;
+  await firewalls.look();
+  assert.equal(listings(), 1);
+  table.handle += 1;
+  await firewalls.look();
+  assert.equal(listings(), 2);
+});
+
+it("the Engine's rules were flushed if only DOCKER-USER exists", async () => {
+  const lacks = (...chains: string[]) => {
+    const list = async (what: string) => (chains.includes(what) ? {} : undefined);
+    return lacksEngineRules({ list } as unknown as Nft);
+  };
+  assert.equal(await lacks("chain ip filter DOCKER-USER"), true);
+  assert.equal(await lacks("chain ip filter DOCKER-USER", "chain ip nat DOCKER"), false);
+  assert.equal(await lacks(), false, "an Engine that makes no rules");
+});

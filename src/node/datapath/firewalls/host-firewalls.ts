@@ -1,0 +1,152 @@
+/** Opens the host's firewalls for the mesh: iptables and firewalld. */
+
+import type { Nft } from "../../../kernel/nft/nft.ts";
+import type { RunTool } from "../../../kernel/system/run.ts";
+import type { Drift } from "../audit/describe.ts";
+import {
+  dropsInput6,
+  dropsWithoutEngine,
+  type Lack,
+  needsForward,
+  removalOf,
+  repairOf,
+} from "./accept-rules.ts";
+import { changeTable, type FilterTable, FilterTables } from "./filter-table.ts";
+import type { Firewalld } from "./firewalld.ts";
+import { readFirewalld, trustLinks, untrustLinks } from "./firewalld.ts";
+import { LegacyTables } from "./legacy-tables.ts";
+
+/** For a host that drops forwarded packets and has no chain of the Engine's. */
+export const DROPS =
+  "the host's firewall drops forwarded packets (FORWARD policy DROP), and there is no DOCKER-USER chain to accept the mesh's in: start the Docker Engine again; if it uses nftables, which has no such chain, run 'iptables -P FORWARD ACCEPT'";
+
+/** For a host whose Engine lost its rules. Only the Engine can restore them. */
+export const FLUSHED =
+  "the Docker Engine's own rules are gone, as after 'nft flush ruleset': containers have no way out of this host, and tasks in overlay networks may not start; start the Engine again";
+
+/** The chain of a missing rule, for messages. */
+export function chainOf({ isIPv6 }: FilterTable, { chain }: Lack): string {
+  return isIPv6 ? `${chain} of IPv6` : chain;
+}
+
+/** Result of reading the firewalls once. */
+export interface FirewallsFound {
+  /** The state of legacy iptables before the rest was read. */
+  readonly outlines: string;
+  readonly tables: readonly FilterTable[];
+  readonly firewalld: Firewalld;
+}
+
+export class HostFirewalls {
+  readonly #nft: Nft;
+  readonly #run: RunTool;
+  readonly #relayedFlag: number;
+  readonly #reader: FilterTables;
+  #tables: readonly FilterTable[] = [];
+  #firewalld: Firewalld;
+  /** The scopes that the last repair has filled. In other scopes a missing rule is no damage. */
+  #filled: ReadonlySet<string> = new Set();
+  #isRepaired = false;
+  readonly #legacy: LegacyTables;
+
+  constructor(components: {
+    readonly nft: Nft;
+    readonly run: RunTool;
+    readonly legacy?: LegacyTables;
+    /** The mark's bit for relayed clients. */
+    readonly relayedFlag: number;
+  }) {
+    this.#relayedFlag = components.relayedFlag;
+    this.#nft = components.nft;
+    this.#run = components.run;
+    this.#reader = new FilterTables(components.nft, components.run);
+    this.#legacy = components.legacy ?? new LegacyTables();
+  }
+
+  /** Whether legacy iptables, which has no events, may have changed since the last read. Cheap. */
+  mayHaveDrifted(): boolean {
+    return this.#legacy.haveChanged();
+  }
+
+  /** Whether the host has legacy iptables, whose changes cause no event. */
+  get isLegacy(): boolean {
+    return this.#legacy.isInUse;
+  }
+
+  /** Whether nothing was missing at the last read, or it was repaired. */
+  get isRepaired(): boolean {
+    return this.#isRepaired;
+  }
+
+  /** Does not change this object. The result is obsolete if a change happens meanwhile. */
+  async look(): Promise<FirewallsFound> {
+    // Read first, so that a change during the rest is noticed later.
+    const outlines = this.#legacy.outlines();
+    const [tables, firewalld] = await Promise.all([this.#reader.read(), readFirewalld(this.#nft)]);
+    return { outlines, tables, firewalld };
+  }
+
+  /** Sets the state that was read. */
+  update({ outlines, tables, firewalld }: FirewallsFound): void {
+    this.#isRepaired = false;
+    this.#legacy.note(outlines);
+    this.#tables = tables;
+    this.#firewalld = firewalld;
+  }
+
+  /** Adds everything that is missing, and returns what had been there before. */
+  async repair(): Promise<Drift[]> {
+    const drifts: Drift[] = [];
+    for (const table of this.#tables) {
+      const { lines, lacks } = repairOf(table, this.#relayedFlag);
+      await changeTable(this.#run, table, lines);
+      // Another flush before the next read would restore the noted state.
+      if (lines.length > 0) this.#legacy.invalidate();
+      const damage = lacks.filter(({ chain }) => this.#filled.has(scopeOf(table, chain)));
+      drifts.push(
+        ...damage.map((lack) => ({ text: `${chainOf(table, lack)} lacked ${lack.rule}` })),
+      );
+    }
+    this.#filled = new Set(this.#tables.flatMap(scopesOf));
+    const untrusted = this.#firewalld?.untrusted ?? [];
+    await trustLinks(this.#run, untrusted);
+    this.#isRepaired = true;
+    return [...drifts, ...untrusted.map((link) => ({ text: `firewalld had ${link} in no zone` }))];
+  }
+
+  /** Removes Weft's rules. */
+  async reset(): Promise<void> {
+    for (const table of this.#tables) {
+      await changeTable(this.#run, table, removalOf(table, this.#relayedFlag));
+    }
+    this.#filled = new Set();
+    if (this.#firewalld !== undefined) await untrustLinks(this.#run);
+  }
+
+  /** Whether firewalld runs. By default it filters IPv6 packets by reverse path. */
+  get filtersPaths6(): boolean {
+    return this.#firewalld !== undefined;
+  }
+
+  /** Whether the host drops incoming IPv6 packets that no rule accepts, as ufw does. */
+  get dropsInput6(): boolean {
+    return this.#tables.some(dropsInput6);
+  }
+
+  /** Problems that Weft cannot repair, each as a sentence. */
+  problems(): readonly string[] {
+    return this.#tables.some(dropsWithoutEngine) ? [DROPS] : [];
+  }
+}
+
+/** A table has two scopes that need Weft's rules independently: incoming and forwarded packets. */
+function scopeOf({ program }: FilterTable, chain: string): string {
+  return `${program} ${chain === "INPUT" ? "input" : "forward"}`;
+}
+
+function scopesOf(table: FilterTable): readonly string[] {
+  return [
+    ...(dropsInput6(table) ? [scopeOf(table, "INPUT")] : []),
+    ...(needsForward(table) ? [scopeOf(table, "FORWARD")] : []),
+  ];
+}

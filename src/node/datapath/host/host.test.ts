@@ -1,0 +1,33 @@
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import { createLogger } from "../../../base/logger.ts";
+import { makeFacts, makeView } from "../testing/datapath-views.ts";
+import { Host, type HostComponents } from "./host.ts";
+
+it("logs a problem of the host once, and its end", () => {
+  const logged: string[] = [];
+  const host = new Host({
+    firewalls: { problems: () => [] },
+    log: createLogger({ write: (line) => void logged.push(line.replace(/^time=\S+ /, "")) }),
+    mayForward: () => true,
+  } as unknown as HostComponents);
+  const view = makeView();
+  const { underlayAddress: address } = view.self;
+  const problem = `no link of this host has ${address}, which is this node's address for its peers`;
+  for (const holders of [new Map(), new Map(), new Map([[address, { link: "eth0", mtu: 1500 }]])]) {
+    host.update({
+      holders,
+      addresses: new Map(),
+      outer: new Set(),
+      bridges: new Set(),
+      innerBridges: new Set(),
+      markRules: [],
+      taskMTU: Infinity,
+    });
+    host.reportHostProblems(view, makeFacts(view));
+  }
+  assert.deepEqual(logged, [
+    `level=warn msg="a problem of this host affects the mesh" problem="${problem}"\n`,
+    `level=info msg="a problem of this host is solved" problem="${problem}"\n`,
+  ]);
+});

@@ -1,0 +1,62 @@
+/** Attaches the programs of flow offload to the links that the mesh uses. Does nothing on a host without flow offload. */
+import type { Meters } from "../../../base/metrics/meters.ts";
+import { linkNames } from "../../../kernel/routes/links.ts";
+import { isOverlayLink } from "../../../shared/mesh/overlay-links.ts";
+import type { Drift } from "../audit/describe.ts";
+import type { MeshView } from "../desired/mesh-view.ts";
+import type { Host } from "../host/host.ts";
+import type { ViewOnHost } from "../plan/narrow-views.ts";
+import { type Offload, removeOffload } from "./offload.ts";
+import { NO_PLACES, offloadPlaces } from "./places.ts";
+
+export interface MeshOffloadComponents {
+  readonly offload: Offload | undefined;
+  readonly host: Host;
+  readonly meters: Meters;
+}
+
+export class MeshOffload {
+  readonly #offload: Offload | undefined;
+  readonly #host: Host;
+  readonly #meters: Meters;
+
+  constructor({ offload, host, meters }: MeshOffloadComponents) {
+    this.#offload = offload;
+    this.#host = host;
+    this.#meters = meters;
+  }
+
+  attach(on: ViewOnHost): void {
+    this.#offload?.bring(fromInside(on), offloadPlaces(on, this.#host));
+    this.#countLinks();
+  }
+
+  /** Attaches missing programs and returns what was missing. */
+  repair(on: ViewOnHost): readonly Drift[] {
+    const repairs = this.#offload?.repair(fromInside(on), offloadPlaces(on, this.#host)) ?? [];
+    this.#countLinks();
+    return repairs;
+  }
+
+  /** Removes all programs, those of an earlier daemon too. */
+  detach(view: MeshView): void {
+    this.#offload?.bring(view, NO_PLACES);
+    // Overlay networks have programs of their own.
+    removeOffload([...linkNames()].filter((name) => !isOverlayLink(name)));
+  }
+
+  /** Ends with the daemon. Connections continue. */
+  stop(): void {
+    this.#offload?.stop();
+  }
+
+  #countLinks(): void {
+    this.#meters.offloadedLinks = this.#offload?.links ?? 0;
+  }
+}
+
+/** The programs write and compare the headers at the host's links. Behind NAT, those have the host's own address. */
+function fromInside({ view, facts: { localAddress } }: ViewOnHost): MeshView {
+  if (localAddress === undefined) return view;
+  return { ...view, self: { ...view.self, tunnelAddress: localAddress } };
+}

@@ -1,0 +1,60 @@
+import assert from "node:assert/strict";
+import { beforeEach, describe, test } from "node:test";
+import { silentLogger } from "../../../base/logger.ts";
+import { makeView } from "../testing/datapath-views.ts";
+import { Offload } from "./offload.ts";
+import { NO_PLACES, type OffloadPlaces } from "./places.ts";
+import type { Program } from "./programs.ts";
+import { FakePrograms } from "./testing/fake-programs.ts";
+
+/** The index of `lo`, which every host has. */
+const LO = 1;
+
+const AT_LO: OffloadPlaces = { ...NO_PLACES, ingress: new Map([["lo", "weft_client"]]) };
+const OTHERS: Program = { id: 50, name: "somebodys" };
+const EARLIER: Program = { id: 51, name: "weft_client" };
+/** The programs and maps of forward.c. */
+const NAMES = ["weft_client", "weft_task", "weft_tunnel", "mesh", "entries", "hosts", "links"];
+
+describe("flow offload", () => {
+  const view = makeView();
+  let kernel: FakePrograms;
+  let offload: Offload;
+  const atLo = () => kernel.at(LO).map(({ id }) => id);
+  beforeEach(async () => {
+    kernel = new FakePrograms(NAMES);
+    kernel.links.set(LO, [OTHERS, EARLIER]);
+    const object = await kernel.load();
+    offload = new Offload({
+      ingress: kernel,
+      egress: new FakePrograms(NAMES),
+      object,
+      log: silentLogger,
+    });
+  });
+
+  test("take the place of an earlier daemon's, and leave others' alone", () => {
+    offload.bring(view, AT_LO);
+    assert.deepEqual(atLo(), [OTHERS.id, 0]);
+    offload.bring(view, NO_PLACES);
+    assert.deepEqual(atLo(), [OTHERS.id]);
+  });
+
+  test("are put back where somebody has taken them away", () => {
+    offload.bring(view, AT_LO);
+    assert.deepEqual(offload.repair(view, AT_LO), []);
+    kernel.links.set(LO, []);
+    assert.deepEqual(offload.repair(view, AT_LO), [
+      { text: "link lo had lost its program of flow offload" },
+    ]);
+    assert.deepEqual(atLo(), [0]);
+  });
+
+  test("are left out for good once the kernel has refused one", () => {
+    kernel.refuses = true;
+    offload.bring(view, AT_LO);
+    kernel.refuses = false;
+    offload.bring(view, AT_LO);
+    assert.deepEqual(atLo(), [OTHERS.id]);
+  });
+});

@@ -1,0 +1,17 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { REASONS } from "./reasons.ts";
+
+const textOf = (path: string) => readFileSync(new URL(path, import.meta.url), "utf8");
+
+test("the daemon and the programs have the same reasons in the same order", () => {
+  const names = textOf("reasons.h").matchAll(/^\t([A-Z_]+),$/gm);
+  const inKernel = Array.from(names, ([, name = ""]) => name.toLowerCase());
+  assert.deepEqual(inKernel, [...Object.keys(REASONS), "reasons"]);
+});
+
+test("docs/METRICS.md explains every reason", () => {
+  const rows = textOf("../../../../docs/METRICS.md").matchAll(/^\| `reason="(\w+)"` \| (.*) \|$/gm);
+  assert.deepEqual(Object.fromEntries(Array.from(rows, (row) => row.slice(1))), REASONS);
+});

@@ -1,0 +1,73 @@
+/** Decides which conntrack entries of a container to delete when the endpoints of its virtual IPs change. Pure. */
+import { byFamily } from "../../../base/net/ip-address.ts";
+import type { Ruleset } from "../../../kernel/nft/ruleset.ts";
+import type { Forget } from "../conntrack/forget.ts";
+import { knownOf } from "./sandbox-rules.ts";
+import type { VirtualIP } from "./virtual-ips.ts";
+
+/** The known state of a container's kernel. */
+export interface Held {
+  /** Undefined after reading back. */
+  readonly virtualIPs: readonly VirtualIP[] | undefined;
+  readonly rules: Ruleset;
+  readonly endpoints: ReadonlyMap<string, "live" | "draining">;
+}
+
+export const NOTHING_HELD: Held = { virtualIPs: undefined, rules: new Map(), endpoints: new Map() };
+
+/** All endpoints of the virtual IPs. */
+export function endpointsOf(
+  virtualIPs: readonly VirtualIP[],
+): ReadonlyMap<string, "live" | "draining"> {
+  const endpoints = new Map<string, "live" | "draining">();
+  for (const { draining } of virtualIPs) for (const one of draining) endpoints.set(one, "draining");
+  for (const { live } of virtualIPs) for (const one of live) endpoints.set(one, "live");
+  return endpoints;
+}
+
+export interface ChangedFlows {
+  /**
+   * UDP flows to draining endpoints, and flows to a virtual IP that began before its rules. For a removed virtual IP,
+   * everything except TCP connections, because other flows have no end.
+   */
+  readonly forget: readonly Forget[];
+  /** Endpoints that may still answer some of these flows. */
+  readonly draining: readonly string[];
+  readonly gone: readonly string[];
+}
+
+export function changedFlows(before: Held, after: Omit<Held, "virtualIPs">): ChangedFlows {
+  const addresses = [...before.endpoints.keys()];
+  const away = addresses.filter((address) => !after.endpoints.has(address));
+  const kept = endpointsOfKept(before, after.rules);
+  const gone = away.filter((address) => kept.has(address));
+  const draining = addresses.filter(
+    (address) =>
+      after.endpoints.get(address) === "draining" && before.endpoints.get(address) === "live",
+  );
+  const forget: Forget[] = draining.map((address) => ({ kind: "udp-to", address }));
+  for (const address of away.filter((one) => !kept.has(one))) {
+    forget.push({ kind: "udp-to", address }, { kind: "half-open-to", address });
+  }
+  const known = new Set(knownOf(before.rules));
+  for (const address of knownOf(after.rules)) {
+    if (!known.has(address)) forget.push({ kind: "unforwarded-to", address });
+  }
+  // IPv4 comes first, so that a refused IPv6 deletion does not prevent it.
+  const { ipv4, ipv6 } = byFamily(forget, (one) => ("address" in one ? one.address : ""));
+  return { forget: [...ipv4, ...ipv6], draining, gone };
+}
+
+/**
+ * Earlier endpoints, without those of removed virtual IPs. The latter may still run, as after `--endpoint-mode dnsrr`
+ * or while a removed service drains, so their connections continue.
+ */
+function endpointsOfKept(
+  { rules, virtualIPs, endpoints }: Held,
+  now: Ruleset,
+): ReadonlySet<string> {
+  const known = new Set(knownOf(now));
+  if (knownOf(rules).every((address) => known.has(address))) return new Set(endpoints.keys());
+  const left = (virtualIPs ?? []).filter(({ address }) => known.has(address));
+  return new Set(left.flatMap(({ live, draining }) => [...live, ...draining]));
+}

@@ -1,0 +1,234 @@
+/**
+ * The rules in a container's own network namespace. The container's kernel forwards connections to a virtual IP to a
+ * live endpoint, for any protocol and without changing ports. The host has no rules for it.
+ */
+import { isOfIPv6 } from "../../../base/net/ip-address.ts";
+import {
+  type Balance,
+  choiceOf,
+  endpointsType,
+  IS_REFUSAL,
+  keepLong,
+  keptLong,
+  oneOf,
+  recentRefusals,
+  toChosen,
+  UNHEARD,
+} from "../../../kernel/nft/balance.ts";
+import { addressTypeOf, FAMILIES, type Family, suffixOf } from "../../../kernel/nft/family.ts";
+import type { Chain, ElementSet, Ruleset, Table } from "../../../kernel/nft/ruleset.ts";
+import { baseChain, chain, mapOf, PRIORITY, setOf } from "../../../kernel/nft/ruleset.ts";
+import { beginsWith } from "../../../kernel/nft/sctp-chunks.ts";
+import { ANSWER_MARK } from "../tasks/task-answers.ts";
+import { LOG_UNANSWERED } from "../unanswered/packet-log.ts";
+import { FROM_VIRTUAL_IP, INTO_OWN_ZONE, LATE_ANSWERS } from "./sandbox-late-answers.ts";
+import type { VirtualIP } from "./virtual-ips.ts";
+
+export const SANDBOX_TABLE = "inet weft_vip";
+
+/**
+ * Keeps the chains of `found`, since a packet may be in one. `keepsUnanswered`: whether rules may log packets of
+ * waiting clients.
+ */
+export function sandboxRules(
+  virtualIPs: readonly VirtualIP[],
+  found: Ruleset,
+  keepsUnanswered = false,
+): Ruleset {
+  const sets: (readonly [string, ElementSet])[] = [...LATE_ANSWERS];
+  const unanswered = chain([...(keepsUnanswered ? LOG_UNANSWERED : []), "drop"]);
+  const chains: [string, Chain][] = [["unanswered", unanswered], ...BASE_CHAINS];
+  for (const family of FAMILIES) {
+    const ofFamily = virtualIPs.filter(({ address }) => isOfIPv6(address) === (family === "ip6"));
+    sets.push(...setsOf(family, ofFamily));
+    const [balance, forwarder] = [balanceOf(family), `${family}_to_chosen`];
+    chains.push([forwarder, chain([`meta l4proto tcp ${keepLong(family)}`, ...toChosen(balance)])]);
+    for (const count of countsOf(family, ofFamily, found))
+      chains.push([chainOf(family, count), chain([oneOf(balance, count, forwarder)])]);
+  }
+  return new Map([[SANDBOX_TABLE, { sets: new Map(sets), chains: new Map(chains) }]]);
+}
+
+/**
+ * The present table with the missing chains of the desired one. The rest follows in a second step. During a
+ * transaction, a packet may see the new verdict with the old rules, and a new chain has no old rules.
+ */
+export function withNewChains(found: Ruleset, wanted: Ruleset): Ruleset {
+  const before = found.get(SANDBOX_TABLE);
+  const after = wanted.get(SANDBOX_TABLE);
+  if (before === undefined || after === undefined) return found;
+  const added = [...after.chains].filter(([name]) => !before.chains.has(name) && isBalancing(name));
+  const needed = [...after.sets].filter(([name]) => !before.sets.has(name));
+  const table: Table = {
+    sets: new Map([...before.sets, ...needed.map(([name, set]) => [name, emptied(set)] as const)]),
+    chains: new Map([...before.chains, ...added]),
+  };
+  return new Map([[SANDBOX_TABLE, table]]);
+}
+
+function emptied(set: ElementSet): ElementSet {
+  return { ...set, elements: new Map() };
+}
+
+/** Endpoints that may still have connections, from rules that were read back. */
+export function reachedOf(rules: Ruleset): readonly string[] {
+  return FAMILIES.flatMap((family) => elementsOf(rules, `reached${suffixOf(family)}`));
+}
+
+/** The virtual IPs in the rules. */
+export function knownOf(rules: Ruleset): readonly string[] {
+  return FAMILIES.flatMap((family) => elementsOf(rules, `known${suffixOf(family)}`));
+}
+
+/** Virtual IPs without a task, whose next one is starting. */
+export function awaitedOf(rules: Ruleset): readonly string[] {
+  return FAMILIES.flatMap((family) => elementsOf(rules, `awaited${suffixOf(family)}`));
+}
+
+function elementsOf(rules: Ruleset, name: string): string[] {
+  return [...(rules.get(SANDBOX_TABLE)?.sets.get(name)?.elements.keys() ?? [])];
+}
+
+/**
+ * An SCTP peer on another host may have an address of this container too, because each Engine assigns those of its
+ * bridge. This container would try that address with a HEARTBEAT, and abort the association itself.
+ */
+const NOT_TO_ITSELF = `${beginsWith("heartbeat")} fib daddr type local drop`;
+
+/** A client of a published port may have the same address as a virtual IP. */
+const TO_MESH_CLIENT = `meta mark ${ANSWER_MARK} accept`;
+
+/** Most packets need no other rule: those of published ports, answers, and packets to live or draining endpoints. */
+const USUAL_OUTPUT = [
+  "ct state untracked accept",
+  "ct direction reply accept",
+  ...FAMILIES.map((family) => `${family} daddr @reached${suffixOf(family)} accept`),
+  TO_MESH_CLIENT,
+];
+
+const BASE_CHAINS: readonly [string, Chain][] = [
+  ["late_prerouting", baseChain("filter", "prerouting", PRIORITY.raw, INTO_OWN_ZONE)],
+  ["late_input", baseChain("nat", "input", PRIORITY.srcnat, FROM_VIRTUAL_IP)],
+  [
+    "nat_output",
+    baseChain("nat", "output", PRIORITY.dstnat, [
+      NOT_TO_ITSELF,
+      TO_MESH_CLIENT,
+      ...FAMILIES.map(toOneOf),
+    ]),
+  ],
+  [
+    "guard_output",
+    baseChain("filter", "output", PRIORITY.filter, [...USUAL_OUTPUT, ...FAMILIES.flatMap(guard)]),
+  ],
+  ["refuse", chain(refuse())],
+  // After conntrack, so that the client's next SYN counts as a new connection.
+  ["refused_prerouting", baseChain("filter", "prerouting", PRIORITY.mangle, refused())],
+  ["first_refusal", chain(FAMILIES.flatMap(keepBack))],
+];
+
+function toOneOf(family: Family): string {
+  return `${family} daddr vmap @virtual_ips${suffixOf(family)}`;
+}
+
+/**
+ * Packets that still have a virtual IP as destination found no live endpoint. They are dropped if a task is starting,
+ * else refused. Connections to a removed endpoint are refused too.
+ */
+function guard(family: Family): string[] {
+  const suffix = suffixOf(family);
+  return [
+    `ct state new ${family} daddr @awaited${suffix} goto unanswered`,
+    `${family} daddr @known${suffix} jump refuse`,
+    `ct direction original ct status dnat ct original ${family} daddr @known${suffix} jump refuse`,
+  ];
+}
+
+function refuse(): string[] {
+  return [
+    "meta l4proto tcp reject with tcp reset",
+    "meta l4proto udp reject with icmpx type port-unreachable",
+    "reject with icmpx type host-unreachable",
+  ];
+}
+
+/** Refusals by a virtual IP's endpoint. */
+function refused(): string[] {
+  return [
+    `${IS_REFUSAL} ct direction reply ct status dnat jump first_refusal`,
+    "meta l4proto tcp accept",
+    // Errors of the container's own kernel arrive by lo, and pass.
+    ...UNHEARD.map((message) => `${message} ct status dnat iif != "lo" drop`),
+  ];
+}
+
+/**
+ * A task may run shortly before it listens, and after it has stopped listening. So the first refusal is dropped. The
+ * client retransmits its SYN within a second, and may reach another endpoint. The second refusal passes.
+ */
+function keepBack(family: Family): string[] {
+  const suffix = suffixOf(family);
+  const client = `${family} daddr . tcp dport`;
+  return [
+    `${client} @refusals${suffix} accept`,
+    `ct original ${family} daddr @known${suffix} add @refusals${suffix} { ${client} } drop`,
+  ];
+}
+
+const REFUSALS_MAX = 4_096;
+
+function setsOf(
+  family: Family,
+  virtualIPs: readonly VirtualIP[],
+): (readonly [string, ElementSet])[] {
+  const suffix = suffixOf(family);
+  const addressType = addressTypeOf(family);
+  const type = `type ${addressType}`;
+  const verdicts = virtualIPs
+    .filter(({ live }) => live.length > 0)
+    .map(({ address, live }) => [address, `goto ${chainOf(family, live.length)}`] as const);
+  const endpoints = virtualIPs.flatMap(({ address, live }) =>
+    live.map((endpoint, index) => [`${address} . ${choiceOf(index)}`, endpoint] as const),
+  );
+  const known = virtualIPs.map(({ address }) => address);
+  const awaited = virtualIPs.filter((one) => one.awaited).map(({ address }) => address);
+  const reached = virtualIPs.flatMap(({ live, draining }) => [...live, ...draining]);
+  return [
+    [`virtual_ips${suffix}`, mapOf(`${type} : verdict`, verdicts)],
+    [balanceOf(family).map, mapOf(endpointsType(addressType, addressType), endpoints)],
+    [`known${suffix}`, setOf(type, known)],
+    [`awaited${suffix}`, setOf(type, awaited)],
+    [`reached${suffix}`, setOf(type, reached)],
+    [`refusals${suffix}`, recentRefusals(`${type} . inet_service`, REFUSALS_MAX)],
+    keptLong(family),
+  ];
+}
+
+function balanceOf(family: Family): Balance {
+  const key = `${family} daddr`;
+  return { family, key, map: `choices${suffixOf(family)}`, hasPorts: false };
+}
+
+function chainOf(family: Family, count: number): string {
+  return `${family}_one_of_${count}`;
+}
+
+const ONE_OF = /^(ip6?)_one_of_(\d+)$/;
+
+function isBalancing(chainName: string): boolean {
+  return ONE_OF.test(chainName) || chainName.endsWith("_to_chosen");
+}
+
+/** Numbers of endpoints that need a chain, or have one. */
+function countsOf(
+  family: Family,
+  virtualIPs: readonly VirtualIP[],
+  found: Ruleset,
+): ReadonlySet<number> {
+  const counts = new Set(virtualIPs.map(({ live }) => live.length).filter((count) => count > 0));
+  for (const name of found.get(SANDBOX_TABLE)?.chains.keys() ?? []) {
+    const [, ofFamily, count] = ONE_OF.exec(name) ?? [];
+    if (ofFamily === family) counts.add(Number(count));
+  }
+  return counts;
+}

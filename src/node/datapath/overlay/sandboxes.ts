@@ -1,0 +1,347 @@
+/**
+ * Writes the virtual IPs of this node's containers into their network namespaces. Each container gets only the services
+ * of its own networks, and only changes are written. A starting container gets its rules as soon as its namespace
+ * exists, which is before its program runs.
+ */
+
+import type { Clock, Timer } from "../../../base/clock.ts";
+import { messageOf } from "../../../base/errors.ts";
+import type { Logger } from "../../../base/logger.ts";
+import { decodeTable } from "../../../kernel/nft/decode.ts";
+import type { Nft } from "../../../kernel/nft/nft.ts";
+import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
+import type { NftTransaction } from "../../../kernel/nft/transaction.ts";
+import { commit } from "../../../kernel/nft/transaction.ts";
+import type { Drift } from "../audit/describe.ts";
+import { driftsOf } from "../audit/describe.ts";
+import type { SandboxAccess } from "./sandbox-access.ts";
+import {
+  type ChangedFlows,
+  changedFlows,
+  endpointsOf,
+  type Held,
+  NOTHING_HELD,
+} from "./sandbox-flows.ts";
+import { SANDBOX_LATE_FLOWS_MAX, sandboxLateAnswers } from "./sandbox-late-answers.ts";
+import {
+  awaitedOf,
+  reachedOf,
+  SANDBOX_TABLE,
+  sandboxRules,
+  withNewChains,
+} from "./sandbox-rules.ts";
+import type { VirtualIP } from "./virtual-ips.ts";
+
+/**
+ * First interval for checks whether a starting container's namespace exists. It exists about ten milliseconds before
+ * the program starts.
+ */
+const LOOK_MS = 2;
+const LOOK_MS_MAX = 500;
+/** After this many checks the interval is doubled. */
+const LOOKS_OF_A_LENGTH = 500;
+/** Number of namespaces that are changed at the same time. */
+const AT_ONCE_MAX = 8;
+/**
+ * With more endpoints than this, a separate process lists the namespace's rules, because that takes several
+ * milliseconds.
+ */
+const LARGE = 500;
+/** Number of namespaces that one audit reads, beginning with those that have waited longest. */
+const AUDITED_AT_ONCE_MAX = 4;
+/** A namespace that was read within this time is not read again. */
+const AUDIT_MS = 30_000;
+
+export interface SandboxesComponents {
+  readonly access: SandboxAccess;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Whether packets of clients that wait for a task can be kept. */
+  readonly keepsUnanswered: boolean;
+}
+
+/** The desired and the known state of one namespace. */
+interface Sandbox {
+  readonly path: string;
+  wanted: readonly VirtualIP[];
+  /** Undefined when the state must be read back. */
+  held: Held | undefined;
+  /** Whether the namespace was missing at first. Then it has nothing of Weft's yet. */
+  isNew: boolean;
+  readAt: number;
+  /** The error of the last change, if it failed. */
+  problem?: string | undefined;
+  /** Exists while a virtual IP has no task and the next one is starting. */
+  unanswered: ReturnType<SandboxAccess["unanswered"]> | undefined;
+  turn: Promise<unknown>;
+  timer: Timer | undefined;
+}
+
+export class Sandboxes {
+  readonly #components: SandboxesComponents;
+  readonly #sandboxes = new Map<string, Sandbox>();
+  #free = AT_ONCE_MAX;
+  readonly #waiting: (() => void)[] = [];
+  #onProblems: () => void = () => {};
+
+  constructor(components: SandboxesComponents) {
+    this.#components = components;
+  }
+
+  /** One sentence about the containers that lack their rules, or none. */
+  get problems(): readonly string[] {
+    const reasons = [...this.#sandboxes.values()].flatMap(({ problem }) => problem ?? []);
+    if (reasons.length === 0) return [];
+    const subject = reasons.length === 1 ? "container reaches" : "containers reach";
+    return [`${reasons.length} ${subject} no virtual IP: ${reasons[0]}`];
+  }
+
+  /** Calls back when changes of a container begin or cease to fail. That also happens outside of `apply`. */
+  watchProblems(onChange: () => void): void {
+    this.#onProblems = onChange;
+  }
+
+  /** Resolves when all existing namespaces have their rules. A failure in one is among `problems`, and delays no other. */
+  async apply(wanted: ReadonlyMap<string, readonly VirtualIP[]>): Promise<void> {
+    for (const [path, sandbox] of this.#sandboxes) {
+      if (!wanted.has(path)) this.#drop(sandbox);
+    }
+    const changes: Promise<unknown>[] = [];
+    for (const [path, virtualIPs] of wanted) {
+      const sandbox = this.#sandboxes.get(path) ?? this.#add(path, virtualIPs);
+      sandbox.wanted = virtualIPs;
+      if (sandbox.held?.virtualIPs === virtualIPs || sandbox.timer !== undefined) continue;
+      changes.push(this.#bring(sandbox));
+    }
+    await Promise.all(changes);
+  }
+
+  /** Reads some namespaces back and repairs differences. */
+  async audit(): Promise<Drift[]> {
+    const now = this.#components.clock.monotonic();
+    const due = [...this.#sandboxes.values()]
+      .filter(({ timer, readAt }) => timer === undefined && now - readAt >= AUDIT_MS)
+      .sort((a, b) => a.readAt - b.readAt)
+      .slice(0, AUDITED_AT_ONCE_MAX);
+    const found = await Promise.all(due.map((sandbox) => this.#audit(sandbox)));
+    return found.flat();
+  }
+
+  /** Stops waiting for namespaces. Their rules stay. */
+  async stop(): Promise<void> {
+    const sandboxes = [...this.#sandboxes.values()];
+    for (const sandbox of sandboxes) this.#drop(sandbox);
+    await Promise.all(sandboxes.map(({ turn }) => turn));
+  }
+
+  #add(path: string, wanted: readonly VirtualIP[]): Sandbox {
+    const held = undefined;
+    const readAt = this.#components.clock.monotonic();
+    const turn = Promise.resolve();
+    const sandbox: Sandbox = {
+      ...{ path, wanted, held, isNew: false, readAt, turn },
+      ...{ unanswered: undefined, timer: undefined },
+    };
+    this.#sandboxes.set(path, sandbox);
+    if (!this.#isThere(sandbox)) {
+      sandbox.isNew = true;
+      this.#look(sandbox, 1);
+    }
+    return sandbox;
+  }
+
+  #drop(sandbox: Sandbox): void {
+    sandbox.timer?.cancel();
+    sandbox.unanswered?.close();
+    sandbox.unanswered = undefined;
+    this.#sandboxes.delete(sandbox.path);
+  }
+
+  #isThere({ path }: Sandbox): boolean {
+    return this.#components.access.isThere(path);
+  }
+
+  #look(sandbox: Sandbox, looks: number): void {
+    const length = LOOK_MS * 2 ** Math.floor(looks / LOOKS_OF_A_LENGTH);
+    const pause = Math.min(length, LOOK_MS_MAX);
+    sandbox.timer = this.#components.clock.timer("sandbox", pause, () => {
+      if (!this.#isThere(sandbox)) return this.#look(sandbox, looks + 1);
+      sandbox.timer = undefined;
+      void this.#bring(sandbox);
+    });
+  }
+
+  /** Changes of one namespace run one after another. Each applies the state that is desired at its start. */
+  #bring(sandbox: Sandbox): Promise<void> {
+    return this.#inTurn(sandbox, async () => {
+      const { wanted } = sandbox;
+      if (sandbox.held?.virtualIPs === wanted) return;
+      try {
+        await this.#change(sandbox, wanted);
+      } catch (error) {
+        sandbox.held = undefined;
+        if (!this.#isLive(sandbox)) return;
+        // Another program, or one in the container, may have changed the rules. Read back and try once more.
+        this.#components.log.debug("a container's rules are read back", { error });
+        await this.#change(sandbox, wanted);
+      }
+    });
+  }
+
+  async #audit(sandbox: Sandbox): Promise<readonly Drift[]> {
+    let drifts: readonly Drift[] = [];
+    await this.#inTurn(sandbox, async () => {
+      const endpoints = sandbox.held?.endpoints;
+      const found = await this.#read(sandbox);
+      sandbox.held = { ...found, endpoints: endpoints ?? found.endpoints };
+      drifts = await this.#change(sandbox, sandbox.wanted);
+    });
+    return drifts;
+  }
+
+  /** The namespace may disappear with its container. That is no failure. */
+  async #inTurn(sandbox: Sandbox, work: () => Promise<void>): Promise<void> {
+    const turn = sandbox.turn.then(async () => {
+      await this.#enter();
+      try {
+        if (this.#isLive(sandbox)) await work();
+        this.#setProblem(sandbox, undefined);
+      } catch (error) {
+        sandbox.held = undefined;
+        if (!this.#isLive(sandbox)) return;
+        const reason = messageOf(error);
+        this.#components.log.error("a container does not get its virtual IPs", {
+          sandbox: sandbox.path,
+          reason,
+        });
+        this.#setProblem(sandbox, reason.split("\n", 1)[0]);
+      } finally {
+        this.#leave();
+      }
+    });
+    sandbox.turn = turn;
+    await turn;
+  }
+
+  #setProblem(sandbox: Sandbox, problem: string | undefined): void {
+    if ((sandbox.problem === undefined) === (problem === undefined)) return;
+    sandbox.problem = problem;
+    this.#onProblems();
+  }
+
+  #isLive(sandbox: Sandbox): boolean {
+    return this.#sandboxes.get(sandbox.path) === sandbox && this.#isThere(sandbox);
+  }
+
+  async #change(sandbox: Sandbox, wanted: readonly VirtualIP[]): Promise<readonly Drift[]> {
+    const held = sandbox.held ?? (sandbox.isNew ? NOTHING_HELD : await this.#read(sandbox));
+    const { keepsUnanswered } = this.#components;
+    const rules = sandboxRules(wanted, held.rules, keepsUnanswered);
+    const awaited = awaitedOf(rules);
+    if (awaited.length > 0) this.#keepUnanswered(sandbox);
+    const endpoints = endpointsOf(wanted);
+    const prepared = withNewChains(held.rules, rules);
+    const steps = [planTransaction(held.rules, prepared), planTransaction(prepared, rules)];
+    sandbox.held = undefined;
+    await this.#withNft(sandbox, async (nft) => {
+      for (const step of steps) await commit(nft, step);
+      await this.#forget(sandbox, nft, changedFlows(held, { rules, endpoints }));
+    });
+    const isServed = awaitedOf(held.rules).some((address) => !awaited.includes(address));
+    // After a change that failed halfway, the rules may already be complete.
+    if (isServed || awaited.length === 0) this.#askAgain(sandbox, awaited.length > 0);
+    sandbox.held = { virtualIPs: wanted, rules, endpoints };
+    sandbox.isNew = false;
+    return driftsIn(sandbox.path, steps.flat());
+  }
+
+  /** Must run before the rules drop packets. Clients whose packets are not kept retransmit on their own. */
+  #keepUnanswered(sandbox: Sandbox): void {
+    const { access, keepsUnanswered, log } = this.#components;
+    if (!keepsUnanswered || sandbox.unanswered !== undefined || !this.#isLive(sandbox)) return;
+    try {
+      sandbox.unanswered = access.unanswered(sandbox.path);
+    } catch (error) {
+      log.debug("packets of a container's waiting connections are lost", {
+        path: sandbox.path,
+        error,
+      });
+    }
+  }
+
+  #askAgain(sandbox: Sandbox, isStillNeeded: boolean): void {
+    const { path, unanswered } = sandbox;
+    try {
+      unanswered?.askAgain();
+    } catch (error) {
+      this.#components.log.debug("packets of a container's waiting connections are lost", {
+        path,
+        error,
+      });
+    }
+    if (isStillNeeded) return;
+    unanswered?.close();
+    sandbox.unanswered = undefined;
+  }
+
+  async #withNft<T>({ path, wanted }: Sandbox, work: (nft: Nft) => Promise<T>): Promise<T> {
+    const weight = wanted.reduce(
+      (sum, { live, draining }) => sum + live.length + draining.length,
+      0,
+    );
+    const nft = this.#components.access.nft(path, weight > LARGE);
+    try {
+      return await work(nft);
+    } finally {
+      await nft.close();
+    }
+  }
+
+  async #read(sandbox: Sandbox): Promise<Held> {
+    const listing = await this.#withNft(sandbox, (nft) => nft.list(`table ${SANDBOX_TABLE}`));
+    sandbox.readAt = this.#components.clock.monotonic();
+    if (listing === undefined) return NOTHING_HELD;
+    const rules = new Map([[SANDBOX_TABLE, decodeTable(listing)]]);
+    const endpoints = new Map(reachedOf(rules).map((address) => [address, "live" as const]));
+    return { virtualIPs: undefined, rules, endpoints };
+  }
+
+  /** A failure is not fatal: the old connection only takes longer to end. */
+  async #forget(
+    { path }: Sandbox,
+    nft: Pick<Nft, "run">,
+    { forget, draining, gone }: ChangedFlows,
+  ): Promise<void> {
+    if (forget.length + gone.length === 0) return;
+    try {
+      const conntrack = await this.#components.access.conntrack(path);
+      try {
+        const flows = await conntrack.flows(draining, SANDBOX_LATE_FLOWS_MAX);
+        const transaction = sandboxLateAnswers(SANDBOX_TABLE, flows);
+        if (transaction !== "") await nft.run(transaction);
+        await conntrack.forget(forget);
+        await conntrack.release(gone);
+      } finally {
+        await conntrack.close();
+      }
+    } catch (error) {
+      this.#components.log.warn("cannot delete conntrack entries of a container", { path, error });
+    }
+  }
+
+  async #enter(): Promise<void> {
+    if (this.#free > 0) this.#free -= 1;
+    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+  }
+
+  #leave(): void {
+    const next = this.#waiting.shift();
+    if (next === undefined) this.#free += 1;
+    else next();
+  }
+}
+
+function driftsIn(path: string, transaction: NftTransaction): readonly Drift[] {
+  const drifts = driftsOf({ additions: [], transaction, removals: [] });
+  return drifts.map(({ text }) => ({ text: `in the container ${path}: ${text}` }));
+}

@@ -1,0 +1,146 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import * as fc from "fast-check";
+import { desired } from "../desired/desired.ts";
+import type { MeshView } from "../desired/mesh-view.ts";
+import {
+  anyView,
+  makeEndpoint,
+  makeFacts,
+  makeService,
+  makeView,
+} from "../testing/datapath-views.ts";
+import { type Plan, plan } from "./kernel-plan.ts";
+import { narrow } from "./narrow-views.ts";
+import { ServiceIndex } from "./service-index.ts";
+
+const onHost = (view: MeshView) => ({ view, facts: makeFacts(view) });
+const stateOf = (view: MeshView, of = view) => desired(view, makeFacts(of));
+
+/** The commands without their order, which does not matter between services. */
+function commandsOf({ additions, transaction, forget, removals, gone }: Plan): string[] {
+  const elements = transaction.flatMap((command): object[] => {
+    if (command.kind === "elements.add") {
+      return command.elements.map((element) => ({ ...command, elements: [element] }));
+    }
+    if (command.kind !== "elements.delete") return [command];
+    return command.keys.map((key) => ({ ...command, keys: [key] }));
+  });
+  return [...additions, ...elements, ...forget, ...removals, ...gone]
+    .map((one) => JSON.stringify(one))
+    .sort();
+}
+
+function assertSamePlan(from: MeshView, to: MeshView): void {
+  const { before, after } = narrow(onHost(from), onHost(to));
+  const narrowed = plan(stateOf(before, from), stateOf(after, to));
+  assert.deepEqual(commandsOf(narrowed), commandsOf(plan(stateOf(from), stateOf(to))));
+}
+
+/** Another view of the same nodes. */
+const anyViewOfTheSameMesh = anyView.map((view) => ({ ...makeView(view), ...MESH }));
+const { self, peers, subnet, vni, dataPathPort } = makeView();
+const MESH = { self, peers, subnet, vni, dataPathPort };
+
+test("a plan from narrow views is the plan from whole ones", () => {
+  fc.assert(
+    fc.property(anyViewOfTheSameMesh, anyViewOfTheSameMesh, (from, to) => assertSamePlan(from, to)),
+    { numRuns: 500 },
+  );
+});
+
+test("also when some services stay as they are", () => {
+  const anyChange = fc.record({
+    from: anyViewOfTheSameMesh,
+    to: anyViewOfTheSameMesh,
+    stays: fc.infiniteStream(fc.boolean()),
+  });
+  fc.assert(
+    fc.property(anyChange, ({ from, to, stays }) => {
+      const services = from.services.map((service, index) =>
+        stays.next().value ? service : (to.services[index] ?? service),
+      );
+      const reservedPorts = stays.next().value ? from.reservedPorts : to.reservedPorts;
+      const localLinks = stays.next().value ? from.localLinks : to.localLinks;
+      const hostPorts = stays.next().value ? from.hostPorts : to.hostPorts;
+      assertSamePlan(from, { ...from, services, reservedPorts, localLinks, hostPorts });
+    }),
+    { numRuns: 1_000 },
+  );
+});
+
+test("also with an index that has followed every view before", () => {
+  const anyLife = fc.array(
+    fc.record({
+      to: fc.oneof(anyViewOfTheSameMesh, anyView),
+      stays: fc.infiniteStream(fc.boolean()),
+    }),
+    { minLength: 2, maxLength: 6 },
+  );
+  fc.assert(
+    fc.property(anyLife, (life) => {
+      const index = new ServiceIndex();
+      let from = makeView(MESH);
+      for (const { to, stays } of life) {
+        const kept = from.services.filter(() => stays.next().value);
+        const ids = new Set(kept.map(({ serviceID }) => serviceID));
+        const others = to.services.filter(({ serviceID }) => !ids.has(serviceID));
+        const next = { ...to, services: [...kept, ...others] };
+        const { before, after } = narrow(onHost(from), onHost(next), index);
+        const alone = narrow(onHost(from), onHost(next));
+        assert.deepEqual({ before, after }, alone);
+        from = next;
+      }
+    }),
+    { numRuns: 300 },
+  );
+});
+
+test("also when nodes or the tunnel change", () => {
+  fc.assert(fc.property(anyView, anyView, assertSamePlan));
+});
+
+test("also when all that is new of an endpoint is that it may never answer", () => {
+  const [from, to] = [{}, { silent: true } as const].map((word) =>
+    makeView({
+      services: [makeService(8080, { endpoints: [makeEndpoint({ state: "draining", ...word })] })],
+    }),
+  );
+  assert.ok(from !== undefined && to !== undefined);
+  assertSamePlan(from, to);
+});
+
+const services = Array.from({ length: 100 }, (_, index) =>
+  makeService(1_000 + index, {
+    endpoints: [makeEndpoint({ address: `10.255.1.${index}` })],
+  }),
+);
+
+test("what did not change is not looked at: one service and no other is left", () => {
+  const [from, to] = [services, services.with(7, makeService(1_007))].map((all) =>
+    onHost(makeView({ services: structuredClone(all) })),
+  );
+  assert.ok(from !== undefined && to !== undefined);
+  const { before, after } = narrow(from, to);
+  assert.deepEqual([before.services.length, after.services.length], [1, 1]);
+  assert.equal(after.reservedPorts.size, 1);
+});
+
+test("a chain that others are in stays when a service leaves it", () => {
+  // More endpoints than the permanent chains have.
+  const many = (count: number) =>
+    Array.from({ length: count }, (_, index) => makeEndpoint({ address: `10.255.7.${index + 1}` }));
+  const crowded = services.map((service, index) =>
+    index === 7 || index === 8 ? { ...service, endpoints: many(33) } : service,
+  );
+  const from = makeView({ services: crowded });
+  const to = makeView({ services: crowded.with(7, makeService(1_007, { endpoints: many(34) })) });
+  const { before, after } = narrow(onHost(from), onHost(to));
+  assert.equal(after.services.length, 2);
+  const { transaction } = plan(stateOf(before), stateOf(after));
+  const chains = transaction.filter(({ kind }) => kind === "chain.add" || kind === "chain.delete");
+  assert.deepEqual(
+    chains.map((command) => "name" in command && command.name),
+    ["tcp_one_of_34"],
+  );
+});

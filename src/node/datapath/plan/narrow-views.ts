@@ -1,0 +1,202 @@
+/**
+ * Removes services from two views that are equal in both. The plan between the narrow views is the same as between the
+ * whole ones, and its cost depends on the changed services, not on all ten thousand.
+ */
+
+import { isDeepStrictEqual } from "node:util";
+import { isSameData } from "../../../base/data/same-data.ts";
+import { keyOfPort, type MeshService } from "../../../shared/mesh/mesh.ts";
+import type { MeshView } from "../desired/mesh-view.ts";
+import { type AnsweredPort, answeredPorts, Ways } from "../desired/reachable-endpoints.ts";
+import { chainOf, KEPT_CHAINS } from "../desired/rules/served-ports.ts";
+import type { HostFacts } from "../host/facts.ts";
+import { type ServiceChange, ServiceIndex } from "./service-index.ts";
+
+/** A view with the host's facts at that time. */
+export interface ViewOnHost {
+  readonly view: MeshView;
+  readonly facts: HostFacts;
+}
+
+export interface Narrowed {
+  readonly before: MeshView;
+  readonly after: MeshView;
+}
+
+/**
+ * Returns both views whole if the nodes, the tunnel or the host's addresses differ, because every service may then
+ * change. `index` is updated to the services of `after`, so a caller that keeps it pays only for changed services.
+ */
+export function narrow(
+  before: ViewOnHost,
+  after: ViewOnHost,
+  index: ServiceIndex = new ServiceIndex(),
+): Narrowed {
+  if (!isSameHost(before.facts, after.facts) || !isSameMesh(before.view, after.view))
+    return { before: before.view, after: after.view };
+  const changes = changesBetween(before.view, after.view, index);
+  const held = difference(before.view.reservedPorts, after.view.reservedPorts);
+  const changed = new Set(changes.flatMap(({ was, is }) => was?.serviceID ?? is?.serviceID ?? []));
+  for (const key of held) for (const id of index.ports.of(key)) changed.add(id);
+  for (const address of changedLinks(before, after))
+    for (const id of index.addresses.of(address)) changed.add(id);
+  // Tasks with host ports are also endpoints of services, which know whether they drain.
+  for (const { address } of [...before.view.hostPorts, ...after.view.hostPorts])
+    for (const id of index.addresses.of(address)) changed.add(id);
+  const kept = new Set([...changed, ...sharing(changes, changed, index)]);
+  for (const representative of representatives(before, after, kept)) kept.add(representative);
+  const services = { before: those(before.view, kept), after: those(after.view, kept) };
+  const ports = portsOf(held, [...services.before, ...services.after], [before.view, after.view]);
+  return {
+    before: only(before.view, services.before, ports),
+    after: only(after.view, services.after, ports),
+  };
+}
+
+function isSameHost(a: HostFacts, b: HostFacts): boolean {
+  return (
+    a.ipv6 === b.ipv6 &&
+    a.uplinkMTU === b.uplinkMTU &&
+    a.filtersPaths === b.filtersPaths &&
+    a.filtersPaths6 === b.filtersPaths6 &&
+    a.dropsInput6 === b.dropsInput6 &&
+    a.keepsUnanswered === b.keepsUnanswered &&
+    a.isOurForwarding4 === b.isOurForwarding4 &&
+    isDeepStrictEqual(a.innerBridges, b.innerBridges) &&
+    isDeepStrictEqual(a.interfaces, b.interfaces)
+  );
+}
+
+/** Whether the endpoints of other nodes are reached through the same tunnel in the same way. */
+function isSameMesh(a: MeshView, b: MeshView): boolean {
+  const meshOf = ({ self, peers, subnet, subnet6, vni, encrypted, dataPathPort }: MeshView) => [
+    ...[self, peers, subnet, subnet6, vni, encrypted, dataPathPort],
+  ];
+  if (a.mtu !== b.mtu) return false;
+  return a.reservesTooWidely === b.reservesTooWidely && isDeepStrictEqual(meshOf(a), meshOf(b));
+}
+
+/** Services that were added, removed or changed. */
+function changesBetween(
+  before: MeshView,
+  after: MeshView,
+  index: ServiceIndex,
+): readonly ServiceChange[] {
+  // Another view may have been indexed since.
+  index.follow(before.services);
+  return index
+    .follow(after.services)
+    .filter(({ was, is }) => was === undefined || is === undefined || !isSameService(was, is));
+}
+
+/** Addresses of local tasks whose link was added, removed or replaced. */
+function changedLinks(before: ViewOnHost, after: ViewOnHost): Set<string> {
+  const linksOf = ({ view, facts }: ViewOnHost) =>
+    new Set(
+      view.localLinks
+        .filter(({ link }) => facts.links.has(link))
+        .map(({ address, address6 = "", link }) => `${address} ${link} ${address6}`),
+    );
+  const changed = difference(linksOf(before), linksOf(after));
+  return new Set([...changed].map((link) => link.slice(0, link.indexOf(" "))));
+}
+
+/**
+ * Unchanged services that share a port or an address with a changed one. The last service in the view's order wins, so
+ * both must be in the narrow views.
+ */
+function* sharing(
+  changes: readonly ServiceChange[],
+  changed: ReadonlySet<string>,
+  index: ServiceIndex,
+): Generator<string> {
+  const versions = [
+    ...changes.map(({ was }) => was),
+    ...Array.from(changed, (id) => index.get(id)),
+  ];
+  for (const service of versions) {
+    for (const port of service?.ports ?? []) yield* index.ports.of(keyOfPort(port));
+    for (const { address } of service?.endpoints ?? []) yield* index.addresses.of(address);
+  }
+}
+
+/**
+ * Unchanged services that must stay in both views. Ports with the same number of endpoints share a chain. Without such
+ * a service the chain would seem to be added or removed.
+ */
+function* representatives(
+  before: ViewOnHost,
+  after: ViewOnHost,
+  kept: ReadonlySet<string>,
+): Generator<string> {
+  const wanted = difference(chainsOf(before, kept), chainsOf(after, kept));
+  if (wanted.size === 0) return;
+  const { view, facts } = after;
+  const ways = new Ways(view, facts.links);
+  for (const service of view.services) {
+    if (kept.has(service.serviceID) || service.endpoints.length <= KEPT_CHAINS) continue;
+    const names = chainsOfPorts(
+      answeredPorts({ ...view, hostPorts: [], services: [service] }, ways),
+    );
+    const isWitness = names.map((name) => wanted.delete(name)).includes(true);
+    if (isWitness) yield service.serviceID;
+    if (wanted.size === 0) return;
+  }
+}
+
+/** Chains of the view's services, without those that always exist. */
+function chainsOf({ view, facts }: ViewOnHost, kept: ReadonlySet<string>): Set<string> {
+  const services = those(view, kept).filter(({ endpoints }) => endpoints.length > KEPT_CHAINS);
+  if (services.length === 0) return new Set();
+  return new Set(chainsOfPorts(answeredPorts({ ...view, services }, new Ways(view, facts.links))));
+}
+
+function chainsOfPorts(ports: Iterable<AnsweredPort>): string[] {
+  return Array.from(ports, ({ port, targets, targets6 }) => [
+    chainOf(port.protocol, targets.length),
+    ...(targets6.length > 0 ? [chainOf(port.protocol, targets6.length, "ip6")] : []),
+  ]).flat();
+}
+
+/** Reserved ports that were added or removed, and those of the remaining services. */
+function portsOf(
+  held: ReadonlySet<string>,
+  services: readonly MeshService[],
+  views: readonly MeshView[],
+): Set<string> {
+  const ports = new Set(held);
+  for (const view of views) for (const port of view.hostPorts) ports.add(keyOfPort(port));
+  for (const service of services) for (const port of service.ports) ports.add(keyOfPort(port));
+  return ports;
+}
+
+/** The kept services in the view's order. */
+function those(view: MeshView, kept: ReadonlySet<string>): readonly MeshService[] {
+  return kept.size === 0 ? [] : view.services.filter(({ serviceID }) => kept.has(serviceID));
+}
+
+/** The view with these services and ports. Host ports and links are few, so all of them stay. */
+function only(
+  view: MeshView,
+  services: readonly MeshService[],
+  ports: ReadonlySet<string>,
+): MeshView {
+  const reservedPorts = new Set([...ports].filter((key) => view.reservedPorts.has(key)));
+  return { ...view, services, reservedPorts };
+}
+
+/** Compares everything that the kernel gets of a service. */
+function isSameService(a: MeshService, b: MeshService): boolean {
+  return (
+    a.awaited === b.awaited && isSameData(a.ports, b.ports) && isSameData(a.endpoints, b.endpoints)
+  );
+}
+
+/** Elements that only one of the sets has. */
+function difference(a: ReadonlySet<string>, b: ReadonlySet<string>): Set<string> {
+  const found = new Set<string>();
+  if (a === b) return found;
+  for (const one of a) if (!b.has(one)) found.add(one);
+  for (const one of b) if (!a.has(one)) found.add(one);
+  return found;
+}

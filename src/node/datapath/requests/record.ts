@@ -1,0 +1,56 @@
+/** Decodes the eBPF programs' record of a connection (record.h). Pure. */
+import { readU32, readU64 } from "../../../kernel/netlink/message.ts";
+import type { ConnectionRecord, ConnectionState } from "./connection-state.ts";
+
+const MAGIC = 0x5746_0002;
+/** Offsets in struct record. */
+const REQUESTS_AT = 8;
+const RESPONSES_AT = 72;
+const ANSWERED_AT = 136;
+const RECORD_BYTES = 144;
+/** Offsets in struct stream. */
+const FURTHEST_AT = 0;
+const POSITION_AT = 8;
+const BEGUN_AT = 36;
+const FINISHED_AT = 44;
+const STATE_AT = 48;
+const FLAGS_AT = 52;
+const IS_OPAQUE = 1 << 7;
+/** From enum state. */
+const OTHER = 1;
+const LOST = 2;
+
+/** Undefined for a value of another program or version. TCP's counters must not be newer than the value. */
+export function decodeRecord(
+  value: Buffer,
+  { received, sent }: Pick<ConnectionState, "received" | "sent">,
+): ConnectionRecord | undefined {
+  if (value.length < RECORD_BYTES || readU32(value, 0) !== MAGIC) return undefined;
+  const requests = streamAt(value, REQUESTS_AT, received);
+  const responses = streamAt(value, RESPONSES_AT, sent);
+  // The difference is negative if the task has answered after the kernel read its counters.
+  const unansweredBytes = Math.max(0, (received - readU32(value, ANSWERED_AT)) | 0);
+  if (requests.isOpaque) return { protocol: "opaque", unansweredBytes };
+  if (responses.isOpaque) return { protocol: "upgraded", unansweredBytes };
+  if (requests.isOther || responses.isOther) return { protocol: "other", unansweredBytes };
+  if (requests.isLost || responses.isLost) return { protocol: "unsure", unansweredBytes };
+  // The program passes over gaps in a body. The last request is complete only when TCP has filled them.
+  const arrived = requests.position > received ? requests.begun - 1 : requests.begun;
+  const finished = Math.max(0, Math.min(arrived, requests.finished, responses.finished));
+  return { protocol: "http1", requests: requests.begun, finished, unansweredBytes };
+}
+
+/** `delivered`: the bytes that TCP has counted. They include packets that did not pass the program. */
+function streamAt(value: Buffer, at: number, delivered: number) {
+  const state = value.readUInt8(at + STATE_AT);
+  const position = readU64(value, at + POSITION_AT);
+  const furthest = Math.max(delivered, readU64(value, at + FURTHEST_AT));
+  return {
+    isOpaque: (value.readUInt8(at + FLAGS_AT) & IS_OPAQUE) !== 0,
+    isOther: state === OTHER,
+    isLost: state === LOST || position < furthest,
+    position,
+    begun: readU32(value, at + BEGUN_AT),
+    finished: readU32(value, at + FINISHED_AT),
+  };
+}

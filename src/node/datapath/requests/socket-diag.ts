@@ -1,0 +1,155 @@
+/**
+ * Messages of the kernel's socket diagnosis (linux/inet_diag.h): lists the established TCP connections of a network
+ * namespace with their state, and closes one. Pure.
+ */
+
+import {
+  aligned,
+  attribute,
+  find,
+  messagesIn,
+  readU32,
+  readU64,
+  request,
+  type Span,
+  writeU32,
+} from "../../../kernel/netlink/message.ts";
+import { AF_INET6 } from "../../../kernel/system/sockets.ts";
+import type { ConnectionState } from "./connection-state.ts";
+import { decodeRecord } from "./record.ts";
+
+const SOCK_DIAG_BY_FAMILY = 20;
+const SOCK_DESTROY = 21;
+const INET_DIAG_REQ_SK_BPF_STORAGES = 2;
+const INET_DIAG_INFO = 2;
+const INET_DIAG_SK_BPF_STORAGES = 20;
+const SK_DIAG_BPF_STORAGE = 1;
+const SK_DIAG_BPF_STORAGE_MAP_VALUE = 3;
+const IPPROTO_TCP = 6;
+const TCP_ESTABLISHED = 1;
+
+/** Offsets in struct inet_diag_req_v2 and inet_diag_msg. The socket's identity is equal in both. */
+const REQUEST_BYTES = 56;
+const IDENTITY_IN_REQUEST = 8;
+const IDENTITY_IN_ANSWER = 4;
+const IDENTITY_BYTES = 48;
+/** In the identity. */
+const REMOTE_ADDRESS_AT = 20;
+const RQUEUE_AT = 56;
+const WQUEUE_AT = 60;
+const ANSWER_BYTES = 72;
+/** Offsets in struct tcp_info. */
+const LAST_DATA_SENT_AT = 44;
+const LAST_DATA_RECEIVED_AT = 52;
+const BYTES_ACKED_AT = 120;
+const BYTES_RECEIVED_AT = 128;
+const DATA_SEGMENTS_RECEIVED_AT = 152;
+
+export interface Connection extends ConnectionState {
+  readonly family: number;
+  /** The kernel's identity of the socket (struct inet_diag_sockid): ports, addresses, link and cookie. */
+  readonly identity: Buffer;
+  readonly localPort: number;
+  /** Address and port in the format of /proc/net/tcp. */
+  readonly remote: string;
+}
+
+/** Asks for all established connections. */
+export function listMessage(family: number, sequence: number, flags: number): Buffer {
+  const body = Buffer.alloc(REQUEST_BYTES);
+  body.writeUInt8(family, 0);
+  body.writeUInt8(IPPROTO_TCP, 1);
+  body.writeUInt8(1 << (INET_DIAG_INFO - 1), 2);
+  body.set(hostWord(1 << TCP_ESTABLISHED), 4);
+  // Without names of maps, the kernel adds the values of all maps.
+  const values = attribute(INET_DIAG_REQ_SK_BPF_STORAGES, Buffer.alloc(0));
+  return request(SOCK_DIAG_BY_FAMILY, flags, sequence, [body, values]);
+}
+
+/** Asks for the present state of one connection, without its record. */
+export function stateMessage({ family, identity }: Connection, sequence: number): Buffer {
+  const body = identified(family, identity);
+  body.writeUInt8(1 << (INET_DIAG_INFO - 1), 2);
+  return request(SOCK_DIAG_BY_FAMILY, 0, sequence, [body]);
+}
+
+/** Asks to reset a connection. The kernel refuses that if it was built without CONFIG_INET_DIAG_DESTROY. */
+export function resetMessage(
+  { family, identity }: Connection,
+  sequence: number,
+  flags: number,
+): Buffer {
+  return request(SOCK_DESTROY, flags, sequence, [identified(family, identity)]);
+}
+
+function identified(family: number, identity: Buffer): Buffer {
+  const body = Buffer.alloc(REQUEST_BYTES);
+  body.writeUInt8(family, 0);
+  body.writeUInt8(IPPROTO_TCP, 1);
+  identity.copy(body, IDENTITY_IN_REQUEST);
+  return body;
+}
+
+/** The connections in a part of the answer, and whether it is the last part. */
+export function connectionsIn(bytes: Buffer): {
+  readonly connections: readonly Connection[];
+  readonly isLast: boolean;
+} {
+  const connections: Connection[] = [];
+  for (const { type, isLast, body } of messagesIn(bytes)) {
+    if (isLast) return { connections, isLast };
+    if (type === SOCK_DIAG_BY_FAMILY) connections.push(connectionIn(bytes, body));
+  }
+  return { connections, isLast: false };
+}
+
+function connectionIn(bytes: Buffer, { at, end }: Span): Connection {
+  const attributes = { at: at + ANSWER_BYTES, end };
+  const info = find(bytes, attributes, INET_DIAG_INFO);
+  const family = bytes.readUInt8(at);
+  const from = at + IDENTITY_IN_ANSWER;
+  const identity = Buffer.from(bytes.subarray(from, from + IDENTITY_BYTES));
+  const received = info === undefined ? 0 : readU64(bytes, info.at + BYTES_RECEIVED_AT);
+  const sent = info === undefined ? 0 : readU64(bytes, info.at + BYTES_ACKED_AT);
+  const values = valuesIn(bytes, find(bytes, attributes, INET_DIAG_SK_BPF_STORAGES));
+  return {
+    family,
+    identity,
+    localPort: identity.readUInt16BE(0),
+    remote: remoteOf(identity, family),
+    unreadBytes: readU32(bytes, at + RQUEUE_AT),
+    unsentBytes: readU32(bytes, at + WQUEUE_AT),
+    received,
+    sent,
+    receivedSegments: info === undefined ? 0 : readU32(bytes, info.at + DATA_SEGMENTS_RECEIVED_AT),
+    receivedMs: info === undefined ? 0 : readU32(bytes, info.at + LAST_DATA_RECEIVED_AT),
+    sentMs: info === undefined ? 0 : readU32(bytes, info.at + LAST_DATA_SENT_AT),
+    record: values.flatMap((value) => decodeRecord(value, { received, sent }) ?? [])[0],
+  };
+}
+
+/** The values that eBPF programs have stored at the socket. Other programs than Weft's may have some, too. */
+function valuesIn(bytes: Buffer, storages: Span | undefined): readonly Buffer[] {
+  const storage = find(bytes, storages, SK_DIAG_BPF_STORAGE);
+  if (storages === undefined || storage === undefined) return [];
+  const value = find(bytes, storage, SK_DIAG_BPF_STORAGE_MAP_VALUE);
+  const later = valuesIn(bytes, { at: aligned(storage.end), end: storages.end });
+  return value === undefined ? later : [bytes.subarray(value.at, value.end), ...later];
+}
+
+/** Each word of the address is printed as a number of the host's byte order, as in /proc/net/tcp. */
+function remoteOf(identity: Buffer, family: number): string {
+  const words = family === AF_INET6 ? [0, 4, 8, 12] : [0];
+  const address = words.map((at) => hexadecimal(readU32(identity, REMOTE_ADDRESS_AT + at), 8));
+  return `${address.join("")}:${hexadecimal(identity.readUInt16BE(2), 4)}`;
+}
+
+function hexadecimal(value: number, digits: number): string {
+  return value.toString(16).toUpperCase().padStart(digits, "0");
+}
+
+function hostWord(value: number): Buffer {
+  const word = Buffer.alloc(4);
+  writeU32(word, value, 0);
+  return word;
+}

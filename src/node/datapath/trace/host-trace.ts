@@ -1,0 +1,192 @@
+/**
+ * Traces the first packet of a new connection through one node's kernel, in its actual and its desired state. The
+ * result has each possible way with the facts that explain it. Pure.
+ */
+
+import { defined } from "../../../base/data/defined.ts";
+import type { ReasonCount } from "../../../base/metrics/meters.ts";
+import { isOfIPv6 } from "../../../base/net/ip-address.ts";
+import { isLinkName } from "../../../base/net/link-name.ts";
+import type { Ruleset, Table } from "../../../kernel/nft/ruleset.ts";
+import { LINK, TABLE } from "../../../shared/mesh/kernel-names.ts";
+import type { MeshEndpoint } from "../../../shared/mesh/mesh.ts";
+import { type KernelState } from "../desired/kernel-state.ts";
+import type { LocalLink, MeshView } from "../desired/mesh-view.ts";
+import { addressesAt, type InterfaceAddresses } from "../desired/publish-interfaces.ts";
+import type { KnownConnection } from "./known-connection.ts";
+import { type Outcome, type Probe, type TracedHost, trace } from "./packet-trace.ts";
+import type { TraceQuestion } from "./trace-question.ts";
+
+export type { TraceQuestion } from "./trace-question.ts";
+
+export interface HostTrace {
+  /** The endpoint revision that the node applied last. */
+  readonly revision: number;
+  /** The node's facts about the port. */
+  readonly port: TracedPort;
+  /** Number of endpoints between which the kernel chooses with equal chances. 1 without a choice. */
+  readonly endpoints: number;
+  /** The ways of the kernel's actual state, one for each endpoint up to `WAYS_MAX`. */
+  readonly ways: readonly TracedWay[];
+  /** The ways of the desired state. Absent if they are equal. */
+  readonly wanted?: readonly TracedWay[];
+  /** Existing connections of the client's port. Absent if the question names no port. */
+  readonly known?: readonly KnownConnection[];
+  /** Chains with rules that another version of Weft wrote. Their effect is unknown. */
+  readonly unknown: readonly string[];
+  /** The node's packets by the reason for which they left flow offload, without zeros. Version 0.2.0 sends none. */
+  readonly offload?: readonly ReasonCount[];
+}
+
+export interface TracedPort {
+  /** Whether the keeper has reserved the port, according to the kernel. */
+  readonly held: boolean;
+  /** Whether the kernel forwards the port to an endpoint. For IPv6 also whether the keeper can proxy it. */
+  readonly answered: boolean;
+  readonly service?: {
+    readonly id: string;
+    readonly name: string;
+    readonly allowedSources?: readonly string[];
+    readonly boundTo?: readonly string[];
+    /** The addresses at which the port is answered, with interfaces resolved. Absent without a named interface. */
+    readonly answeredAt?: readonly string[];
+    readonly live: number;
+    readonly draining: number;
+    /** No task serves at the moment, and the next one is starting. */
+    readonly awaited?: true;
+  };
+  /** Why the keeper has not reserved the port. */
+  readonly problem?: string;
+}
+
+export interface TracedWay {
+  readonly steps: readonly string[];
+  readonly outcome: Outcome;
+}
+
+/** Ways in one result. The chances are still those of all endpoints. */
+export const WAYS_MAX = 32;
+
+export interface HostFactsForTrace {
+  readonly view: MeshView;
+  readonly actual: KernelState;
+  readonly wanted: KernelState;
+  /** All addresses of the host. */
+  readonly addresses: readonly string[];
+  /** Addresses of the interfaces that the view names. */
+  readonly interfaces: InterfaceAddresses;
+}
+
+export function hostTrace(facts: HostFactsForTrace, question: TraceQuestion): HostTrace {
+  const { view, actual, wanted } = facts;
+  const ruleset = withTexts(actual.ruleset, wanted.ruleset);
+  const { ways, endpoints } = waysOf({ ...actual, ruleset }, facts, question);
+  const expected = waysOf(wanted, facts, question);
+  const isSame = JSON.stringify(ways) === JSON.stringify(expected.ways);
+  return {
+    revision: view.revision,
+    port: tracedPort(facts, ruleset.get(TABLE), question),
+    endpoints,
+    ways,
+    ...(isSame ? {} : { wanted: expected.ways }),
+    unknown: unknownChains(ruleset),
+  };
+}
+
+function waysOf(
+  state: KernelState,
+  { view, addresses }: HostFactsForTrace,
+  question: TraceQuestion,
+): Pick<HostTrace, "endpoints" | "ways"> {
+  const node = { ...view.self, addresses: [...view.self.addresses, ...addresses] };
+  const host: TracedHost = { node, state };
+  const probe = probeOf(view, question);
+  let endpoints = 1;
+  const walk = (index: number): TracedWay => {
+    const choose = (n: number) => {
+      endpoints = n;
+      return index % n;
+    };
+    const { steps, outcome } = trace([host], probe, choose, view.peers);
+    return { steps, outcome };
+  };
+  const ways = [walk(0)];
+  while (ways.length < Math.min(endpoints, WAYS_MAX)) ways.push(walk(ways.length));
+  return { endpoints, ways };
+}
+
+function probeOf({ self, localLinks }: MeshView, question: TraceQuestion): Probe {
+  const { from, clientPort: _asked, ...packet } = question;
+  const host = self.nodeID;
+  switch (from.kind) {
+    case "process":
+      return { ...packet, from: { process: host } };
+    case "uplink":
+      return { ...packet, from: { host, link: "uplink" } };
+    case "tunnel":
+      return { ...packet, from: { host, link: LINK, etherSource: from.etherSource } };
+    case "task": {
+      const isIts = ({ address, address6 }: LocalLink) =>
+        [address, address6].includes(from.address);
+      const link = localLinks.find(isIts)?.link;
+      return { ...packet, from: { host, link: link ?? "uplink" } };
+    }
+  }
+}
+
+function tracedPort(
+  { view, interfaces }: HostFactsForTrace,
+  table: Table | undefined,
+  { protocol, port, destination }: TraceQuestion,
+): TracedPort {
+  const has = (set: string) => table?.sets.get(set)?.elements.has(`${protocol} . ${port}`) === true;
+  const facts = {
+    held: has("held"),
+    answered: has(isOfIPv6(destination) ? "answered" : "services"),
+  };
+  for (const { serviceID, serviceName, ports, endpoints, awaited } of view.services) {
+    const found = ports.find((one) => one.protocol === protocol && one.publishedPort === port);
+    if (found === undefined) continue;
+    const { allowedSources, boundTo } = found;
+    const count = (state: MeshEndpoint["state"]) =>
+      endpoints.filter((endpoint) => endpoint.state === state).length;
+    const service = {
+      id: serviceID,
+      name: serviceName,
+      live: count("live"),
+      draining: count("draining"),
+      ...defined({ awaited, allowedSources, boundTo }),
+      ...(boundTo?.some(isLinkName) === true
+        ? { answeredAt: addressesAt(boundTo, interfaces) }
+        : {}),
+    };
+    return { ...facts, service };
+  }
+  return facts;
+}
+
+/** A ruleset that was read back has only the rules' ids. The desired rules supply their text. */
+function withTexts(actual: Ruleset, known: Ruleset): Ruleset {
+  const texts = new Map<string, string>();
+  for (const { chains } of known.values()) {
+    for (const { rules } of chains.values()) for (const { id, text } of rules) texts.set(id, text);
+  }
+  const withText = (table: Table): Table => ({
+    sets: table.sets,
+    chains: new Map(
+      [...table.chains].map(([name, chain]) => [
+        name,
+        { ...chain, rules: chain.rules.map(({ id }) => ({ id, text: texts.get(id) ?? "" })) },
+      ]),
+    ),
+  });
+  return new Map([...actual].map(([name, table]) => [name, withText(table)]));
+}
+
+function unknownChains(ruleset: Ruleset): readonly string[] {
+  return [...ruleset].flatMap(([table, { chains }]) =>
+    [...chains].flatMap(([name, { rules }]) =>
+      rules.some(({ text }) => text === "") ? [`${table} ${name}`] : [],
+    ),
+  );
+}

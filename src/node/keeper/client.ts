@@ -1,0 +1,227 @@
+/** The daemon's client for the keeper's control socket. */
+
+import type { IncomingMessage } from "node:http";
+import { createInterface } from "node:readline";
+import { setTimeout as pause } from "node:timers/promises";
+import { defined } from "../../base/data/defined.ts";
+import {
+  errorOfCode,
+  InvalidParameterError,
+  SystemError,
+  UnavailableError,
+  type WeftError,
+} from "../../base/errors.ts";
+import { request as httpRequest } from "../../base/net/node-http.ts";
+import { PORT_PROTOCOLS } from "../../shared/cluster/objects/ports.ts";
+import {
+  BODY_BYTES_MAX,
+  type JSONObject,
+  listOf,
+  objectOf,
+  optionalString,
+  parseObject,
+  stringField,
+  textsOf,
+} from "./decode-state.ts";
+import type { NameSetChange } from "./dns/name-sets.ts";
+import type {
+  KeeperClient,
+  KeeperEndpoint,
+  KeeperEvent,
+  KeeperStatus,
+  PortHold,
+  PortRequest,
+} from "./protocol.ts";
+import { KEEPER_SOCKET } from "./protocol.ts";
+
+/** The keeper answers in milliseconds. A call that takes this long fails. */
+const CALL_TIMEOUT_MS = 10_000;
+
+/** A new process has to start within this time. */
+const HANDOVER_TIMEOUT_MS = 45_000;
+
+/** Interval between checks whether a stopping keeper has exited. */
+const STOP_LOOK_MS = 10;
+
+export interface KeeperClientInit {
+  readonly socketPath?: string;
+}
+
+interface Call {
+  readonly method: "GET" | "PUT" | "POST";
+  readonly path: string;
+  readonly body?: unknown;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Each call uses a new connection, so a replaced keeper leaves no stale one. */
+export class HTTPKeeperClient implements KeeperClient {
+  readonly #socketPath: string;
+
+  constructor(init: KeeperClientInit = {}) {
+    this.#socketPath = init.socketPath ?? KEEPER_SOCKET;
+  }
+
+  async status(): Promise<KeeperStatus> {
+    return decodeStatus(await this.#call({ method: "GET", path: "/status" }));
+  }
+
+  async holdPorts(ports: readonly PortRequest[]): Promise<readonly PortHold[]> {
+    try {
+      const answer = await this.#call({ method: "PUT", path: "/ports", body: { ports } });
+      return listOf(answer["ports"], "ports").map(decodeHold);
+    } catch (error) {
+      const others = ports.filter(({ protocol }) => protocol !== "sctp");
+      const isUnknown = error instanceof InvalidParameterError && others.length < ports.length;
+      if (!isUnknown) throw error;
+      // A keeper of an earlier version that could not be replaced refuses the whole list.
+      const reason = "the running keeper has an earlier version, which cannot reserve SCTP ports";
+      return [
+        ...(await this.holdPorts(others)),
+        ...ports.flatMap(({ protocol, port }) =>
+          protocol === "sctp" ? [{ protocol, port, state: "busy", reason } as const] : [],
+        ),
+      ];
+    }
+  }
+
+  async changeNames(change: NameSetChange): Promise<void> {
+    await this.#call({ method: "PUT", path: "/names", body: change });
+  }
+
+  async keepNames(sets: readonly string[]): Promise<void> {
+    await this.#call({ method: "PUT", path: "/name-sets", body: { sets } });
+  }
+
+  async expectStop(sandboxKey: string): Promise<void> {
+    await this.#call({ method: "POST", path: "/expected-stop", body: { sandboxKey } });
+  }
+
+  /** Asks the keeper to hand over to a new one started with this command. Resolves when that one is up. */
+  async handOver(command: readonly string[]): Promise<void> {
+    await this.#call({ method: "POST", path: "/handover", body: { command } }, HANDOVER_TIMEOUT_MS);
+  }
+
+  async stop(): Promise<void> {
+    await this.#call({ method: "POST", path: "/stop" });
+    const deadline = performance.now() + CALL_TIMEOUT_MS;
+    while (await this.#answers()) {
+      if (performance.now() > deadline) throw new SystemError("the keeper does not exit");
+      await pause(STOP_LOOK_MS);
+    }
+  }
+
+  async *events(signal: AbortSignal): AsyncGenerator<KeeperEvent> {
+    if (signal.aborted) return;
+    try {
+      const stream = await this.#open({ method: "GET", path: "/events", signal });
+      for await (const line of createInterface({ input: stream, crlfDelay: Infinity })) {
+        yield decodeEvent(parseObject(line, "an event"));
+      }
+    } catch (error) {
+      if (!signal.aborted) throw error;
+    }
+  }
+
+  async #answers(): Promise<boolean> {
+    try {
+      await this.status();
+      return true;
+    } catch (error) {
+      if (error instanceof UnavailableError) return false;
+      throw error;
+    }
+  }
+
+  async #call(call: Call, timeoutMs = CALL_TIMEOUT_MS): Promise<JSONObject> {
+    const signal = AbortSignal.timeout(timeoutMs);
+    const response = await this.#open({ ...call, signal });
+    return parseObject(await textOf(response), "the keeper's answer");
+  }
+
+  /** Resolves with a successful response, and rejects otherwise. */
+  async #open({ method, path, body, signal }: Call): Promise<IncomingMessage> {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      const request = httpRequest({
+        socketPath: this.#socketPath,
+        method,
+        path,
+        agent: false,
+        signal,
+      });
+      request.on("response", resolve);
+      request.on("error", (cause) => {
+        const text = `the keeper at ${this.#socketPath} does not answer: ${cause.message}`;
+        reject(new UnavailableError(text, { cause }));
+      });
+      request.end(body === undefined ? undefined : JSON.stringify(body));
+    });
+    if (response.statusCode === 200) return response;
+    throw refusal(await textOf(response));
+  }
+}
+
+async function textOf(response: IncomingMessage): Promise<string> {
+  let text = "";
+  response.setEncoding("utf8");
+  for await (const chunk of response as AsyncIterable<string>) {
+    text += chunk;
+    if (text.length > BODY_BYTES_MAX) throw new SystemError("the keeper's answer is too long");
+  }
+  return text;
+}
+
+function refusal(text: string): WeftError {
+  const body = parseObject(text, "the keeper's answer");
+  return errorOfCode(optionalString(body, "code") ?? "", stringField(body, "message"));
+}
+
+function decodeStatus(object: JSONObject): KeeperStatus {
+  return {
+    version: stringField(object, "version"),
+    pid: Number(object["pid"]),
+    networkNamespace: stringField(object, "networkNamespace"),
+    dataDir: stringField(object, "dataDir"),
+    ports: listOf(object["ports"], "ports").map(decodeHold),
+    endpoints: listOf(object["endpoints"], "endpoints").map(decodeEndpoint),
+  };
+}
+
+function decodeEvent(object: JSONObject): KeeperEvent {
+  switch (object["kind"]) {
+    case "ports":
+      return { kind: "ports", ports: listOf(object["ports"], "ports").map(decodeHold) };
+    case "endpoints": {
+      const endpoints = listOf(object["endpoints"], "endpoints").map(decodeEndpoint);
+      return { kind: "endpoints", endpoints };
+    }
+    default:
+      throw new SystemError(`the keeper sent an event of kind ${String(object["kind"])}`);
+  }
+}
+
+function decodeHold(value: unknown): PortHold {
+  const object = objectOf(value, "a port");
+  const protocol = PORT_PROTOCOLS.find((one) => one === object["protocol"]) ?? "tcp";
+  const port = Number(object["port"]);
+  const { boundTo } = object;
+  const limit = boundTo === undefined ? {} : { boundTo: textsOf(boundTo, "boundTo") };
+  if (object["state"] === "held") return { protocol, port, ...limit, state: "held" };
+  return { protocol, port, ...limit, state: "busy", reason: stringField(object, "reason") };
+}
+
+function decodeEndpoint(value: unknown): KeeperEndpoint {
+  const object = objectOf(value, "an endpoint");
+  return {
+    networkID: stringField(object, "networkID"),
+    endpointID: stringField(object, "endpointID"),
+    address: stringField(object, "address"),
+    link: stringField(object, "link"),
+    state: object["state"] === "joined" ? "joined" : "created",
+    ...defined({
+      addressIPv6: optionalString(object, "addressIPv6"),
+      vni: object["vni"] === undefined ? undefined : Number(object["vni"]),
+      sandboxKey: optionalString(object, "sandboxKey"),
+    }),
+  };
+}

@@ -1,0 +1,119 @@
+/** The keeper's server for the daemon: HTTP with JSON on a unix socket. protocol.ts describes the calls. */
+import type { IncomingMessage, Server, ServerResponse } from "node:http";
+import { InvalidParameterError, NotFoundError } from "../../base/errors.ts";
+import type { Logger } from "../../base/logger.ts";
+import { statusOf } from "../../base/net/http-status.ts";
+import { createServer } from "../../base/net/node-http.ts";
+import { type JSONObject, listOf, parseObject, stringField, textsOf } from "./decode-state.ts";
+import { decodeNameSetChange, type NameSetChange, nameSetID } from "./dns/name-sets.ts";
+import { errorBody, readBody, sendJSON } from "./http-body.ts";
+import { decodePorts } from "./keeper-state.ts";
+import type { KeeperEvent, KeeperStatus, PortHold, PortRequest } from "./protocol.ts";
+
+/**
+ * A reader with more unread bytes than this is disconnected, and gets the whole state when it reconnects. All
+ * ports of a host take less, and each change sends all of them.
+ */
+const EVENTS_BYTES_MAX = 16 * 1024 * 1024;
+
+export interface ControlServerComponents {
+  readonly log: Logger;
+  readonly status: () => KeeperStatus;
+  readonly holdPorts: (ports: readonly PortRequest[]) => Promise<readonly PortHold[]>;
+  /** Both resolve when containers and load balancers get the new answers. */
+  readonly changeNames: (change: NameSetChange) => Promise<void>;
+  readonly keepNames: (sets: readonly string[]) => Promise<void>;
+  readonly expectStop: (sandboxKey: string) => void;
+  /** Resolves when another keeper, started with this command, has taken over. */
+  readonly handOver: (command: readonly string[]) => Promise<void>;
+  /** Sends the answer first, then stops the keeper. */
+  readonly stop: () => void;
+}
+
+type Handler = (body: JSONObject, response: ServerResponse) => Promise<void> | void;
+
+export class ControlServer {
+  readonly server: Server;
+  readonly #components: ControlServerComponents;
+  readonly #readers = new Set<ServerResponse>();
+  readonly #handlers: Readonly<Record<string, Handler>> = {
+    "GET /status": (_body, response) => sendJSON(response, 200, this.#components.status()),
+    "PUT /ports": async (body, response) => {
+      sendJSON(response, 200, { ports: await this.#components.holdPorts(decodePorts(body)) });
+    },
+    "PUT /names": async (body, response) => {
+      await this.#components.changeNames(decodeNameSetChange(body));
+      sendJSON(response, 200, {});
+    },
+    "PUT /name-sets": async (body, response) => {
+      await this.#components.keepNames(textsOf(body["sets"], "sets").map(nameSetID));
+      sendJSON(response, 200, {});
+    },
+    "POST /expected-stop": (body, response) => {
+      this.#components.expectStop(stringField(body, "sandboxKey"));
+      sendJSON(response, 200, {});
+    },
+    "GET /events": (_body, response) => this.#startEvents(response),
+    "POST /handover": async (body, response) => {
+      await this.#components.handOver(decodeCommand(body));
+      response.on("finish", () => this.#components.stop());
+      sendJSON(response, 200, {});
+    },
+    "POST /stop": (_body, response) => {
+      response.on("finish", () => this.#components.stop());
+      sendJSON(response, 200, {});
+    },
+  };
+
+  constructor(components: ControlServerComponents) {
+    this.#components = components;
+    this.server = createServer((request, response) => void this.#serve(request, response));
+    this.server.keepAliveTimeout = 0;
+  }
+
+  /** Sends an event to all readers. */
+  publish(event: KeeperEvent): void {
+    const line = lineOf(event);
+    for (const reader of this.#readers) {
+      if (reader.writableLength + line.length > EVENTS_BYTES_MAX) reader.destroy();
+      else reader.write(line);
+    }
+  }
+
+  async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const route = `${request.method} ${request.url}`;
+    try {
+      const handler = Object.hasOwn(this.#handlers, route) ? this.#handlers[route] : undefined;
+      if (handler === undefined) throw new NotFoundError(`the keeper has no ${route}`);
+      await handler(parseObject(await readBody(request), "the request"), response);
+    } catch (error) {
+      this.#components.log.warn("refused a call from the daemon", { route, error });
+      // A partial answer cannot be replaced, and a second header would throw.
+      if (response.headersSent) response.destroy();
+      else sendJSON(response, statusOf(error), errorBody(error));
+    }
+  }
+
+  #startEvents(response: ServerResponse): void {
+    const { ports, endpoints } = this.#components.status();
+    response.writeHead(200, { "Content-Type": "application/jsonl" });
+    response.write(lineOf({ kind: "ports", ports }) + lineOf({ kind: "endpoints", endpoints }));
+    this.#readers.add(response);
+    response.on("close", () => this.#readers.delete(response));
+  }
+}
+
+/** No command of Weft has more arguments. */
+const ARGUMENTS_MAX = 64;
+
+function decodeCommand(body: JSONObject): readonly string[] {
+  const command = listOf(body["command"], "command");
+  if (command.length === 0 || command.length > ARGUMENTS_MAX) {
+    throw new InvalidParameterError("command is empty or too long");
+  }
+  return textsOf(command, "command");
+}
+
+function lineOf(event: KeeperEvent): string {
+  return `${JSON.stringify(event)}\n`;
+}

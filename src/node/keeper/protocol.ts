@@ -1,0 +1,94 @@
+/**
+ * The protocol between daemon and keeper: HTTP with JSON on the keeper's unix socket. The daemon always sends
+ * the whole desired state, so repeating a call is harmless. Names are the exception: there may be ten thousand,
+ * so they are sent as changes to a known revision.
+ */
+
+import type { PortProtocol } from "../../shared/cluster/objects/ports.ts";
+import type { NameSetChange } from "./dns/name-sets.ts";
+
+export const KEEPER_SOCKET = "/run/weft/keeper.sock";
+export const PLUGIN_SOCKET = "/run/docker/plugins/weft.sock";
+/** The name of Weft's network and IPAM driver on the local Engine, and of the plugin socket. */
+export const PLUGIN_NAME = "weft";
+
+export interface PortRequest {
+  readonly protocol: PortProtocol;
+  readonly port: number;
+  /**
+   * The networks and interfaces at whose addresses the port is reserved. All addresses when absent. Keepers up to 0.2.0
+   * ignore it, and leave it out of their answer.
+   */
+  readonly boundTo?: readonly string[];
+}
+
+/**
+ * `held`: the keeper has bound the port. `busy`: another process has it. The keeper takes it some time after it
+ * becomes free, and reports that.
+ */
+export type PortHold =
+  | (PortRequest & { readonly state: "held" })
+  | (PortRequest & { readonly state: "busy"; readonly reason: string });
+
+/** An endpoint that the Engine created through the plugin. */
+export interface KeeperEndpoint {
+  readonly networkID: string;
+  readonly endpointID: string;
+  /** Without prefix length. */
+  readonly address: string;
+  /** For overlay networks with IPv6, without prefix length. */
+  readonly addressIPv6?: string;
+  /** The host's end of the veth pair. */
+  readonly link: string;
+  /**
+   * The VXLAN network identifier of an overlay network. Absent for the mesh's own network, whose links are
+   * routed to.
+   */
+  readonly vni?: number;
+  /**
+   * The file of the container's network namespace. Only set while joined. The Engine may not have created it
+   * yet.
+   */
+  readonly sandboxKey?: string;
+  readonly state: "created" | "joined";
+}
+
+export interface KeeperStatus {
+  readonly version: string;
+  readonly pid: number;
+  /**
+   * The network namespace that it serves, as in /proc/self/ns/net. A daemon in another one must not use it.
+   */
+  readonly networkNamespace: string;
+  /** The location of its state. A daemon with another data directory must not use it. */
+  readonly dataDir: string;
+  readonly ports: readonly PortHold[];
+  readonly endpoints: readonly KeeperEndpoint[];
+}
+
+export type KeeperEvent =
+  | { readonly kind: "ports"; readonly ports: readonly PortHold[] }
+  | { readonly kind: "endpoints"; readonly endpoints: readonly KeeperEndpoint[] };
+
+/** The daemon's interface to the keeper. */
+export interface KeeperClient {
+  status(): Promise<KeeperStatus>;
+  /** Reserves exactly these ports. Resolves with the result for each, after trying to bind it. */
+  holdPorts(ports: readonly PortRequest[]): Promise<readonly PortHold[]>;
+  /**
+   * Changes a set of names. Rejects with a conflict if the keeper does not have the base revision. Then send the
+   * whole set.
+   */
+  changeNames(change: NameSetChange): Promise<void>;
+  /** Removes all other sets of names. */
+  keepNames(sets: readonly string[]): Promise<void>;
+  /**
+   * Announces the stop of the container with this sandbox. It then keeps its links until its clients have its last bytes.
+   * Keepers up to 0.2.0 refuse the call.
+   */
+  expectStop(sandboxKey: string): Promise<void>;
+  /** Yields the whole state at once, then each change, until the signal aborts or the keeper exits. */
+  events(signal: AbortSignal): AsyncIterable<KeeperEvent>;
+  /** Stops the keeper, which releases all ports. Resolves when it has exited. */
+  stop(): Promise<void>;
+}

@@ -1,0 +1,178 @@
+/**
+ * Images on the local Engine. As in Docker Swarm, an image named by a tag is pulled for each task, since the tag may
+ * have moved. The local image is used only if the pull fails.
+ */
+import type { Clock } from "../../../base/clock.ts";
+import { type Json, listOf, recordOf, stringOf } from "../../../base/data/decode.ts";
+import { messageOf, NotFoundError, SystemError, UnavailableError } from "../../../base/errors.ts";
+import type { EnsureImageInit } from "../runtime.ts";
+import { type EngineClient, EngineConnectionError } from "./engine-client.ts";
+import {
+  formatImageReference,
+  type ImageReference,
+  isImageID,
+  parseImageReference,
+  pullTagOf,
+  registryOf,
+} from "./image-reference.ts";
+import { jsonLines } from "./json-lines.ts";
+
+/** With a local image at hand, a registry that sends nothing for this long counts as absent. */
+const FIRST_ANSWER_MS = 10_000;
+/**
+ * With a local image at hand, a pull is given up when the registry owes data and the Engine reports nothing for this
+ * long. The Engine may report only every 512 kB.
+ */
+const STALL_MS = 300_000;
+/** For this long after a registry did not answer, local images are used without another attempt. */
+const ABSENT_MS = 60_000;
+
+export class ImagePulls {
+  readonly #client: EngineClient;
+  readonly #clock: Clock;
+  /** When each registry last failed to answer, by the monotonic clock. */
+  readonly #silentSince = new Map<string, number>();
+  /** The pulls in progress that their registries have answered. */
+  readonly #answered = new Set<ImageReference>();
+
+  constructor(client: EngineClient, clock: Clock) {
+    this.#client = client;
+    this.#clock = clock;
+  }
+
+  async ensure(image: string, init: EnsureImageInit): Promise<void> {
+    const local = await this.#inspect(image);
+    const isLocal = local !== undefined;
+    const reference = parseImageReference(image);
+    const isFixed = isImageID(image) || reference.digest !== undefined;
+    if (isLocal && (isFixed || init.acceptLocal === true)) return;
+    if (isImageID(image)) throw new NotFoundError(`No such image: ${image}`);
+    if (isLocal) {
+      const reason = await this.#refresh(reference, init);
+      if (reason !== undefined) init.onPullFailed?.(reason, isUnpublished(reference, local));
+      return;
+    }
+    try {
+      await this.#pull(reference, init);
+    } catch (cause) {
+      init.signal?.throwIfAborted();
+      if (cause instanceof UnavailableError) throw cause;
+      // Docker's own text, with the registry's reason: users see it as the task's error.
+      throw new NotFoundError(
+        `No such image: ${formatImageReference(reference)} (${messageOf(cause)})`,
+        { cause },
+      );
+    }
+  }
+
+  /** Pulls an image that is also local. Resolves with the reason of a failure. Only an Engine that goes away makes this reject. */
+  async #refresh(reference: ImageReference, init: EnsureImageInit): Promise<string | undefined> {
+    const registry = registryOf(reference);
+    const silentSince = this.#silentSince.get(registry) ?? Number.NEGATIVE_INFINITY;
+    if (this.#clock.monotonic() - silentSince < ABSENT_MS) return silenceOf(registry);
+    const stalled = new AbortController();
+    const signal = AbortSignal.any([stalled.signal, ...(init.signal ? [init.signal] : [])]);
+    const giveUp = (reason: string) => stalled.abort(new SystemError(reason));
+    const onSilence = () => {
+      // The answer may be late because the registry's other downloads fill the link.
+      if ([...this.#answered].some((other) => registryOf(other) === registry)) {
+        timer = this.#clock.timer("image-pull", FIRST_ANSWER_MS, onSilence);
+        return;
+      }
+      this.#silentSince.set(registry, this.#clock.monotonic());
+      giveUp(silenceOf(registry));
+    };
+    let timer = this.#clock.timer("image-pull", FIRST_ANSWER_MS, onSilence);
+    const layers = new Map<string, string>();
+    const onLine = (line: Json) => {
+      timer.cancel();
+      const [id, status = ""] = [stringOf(line["id"]), stringOf(line["status"])];
+      if (id !== undefined && !status.startsWith("Pulling from ")) layers.set(id, status);
+      if (!isRegistrysTurn([...layers.values()])) return;
+      timer = this.#clock.timer("image-pull", STALL_MS, () =>
+        giveUp("the download makes no progress"),
+      );
+    };
+    try {
+      await this.#pull(reference, { ...init, signal }, onLine);
+      return undefined;
+    } catch (error) {
+      init.signal?.throwIfAborted();
+      if (stalled.signal.aborted) return messageOf(stalled.signal.reason);
+      if (error instanceof EngineConnectionError) throw error;
+      return messageOf(error);
+    } finally {
+      timer.cancel();
+    }
+  }
+
+  /** The Engine gets the name as the user wrote it, since it may also be an image's ID. Undefined if it lacks the image. */
+  async #inspect(image: string): Promise<Json | undefined> {
+    try {
+      return recordOf(await this.#client.call("GET", `/images/${encodeURIComponent(image)}/json`));
+    } catch (error) {
+      if (error instanceof NotFoundError) return undefined;
+      throw error;
+    }
+  }
+
+  async #pull(
+    reference: ImageReference,
+    init: EnsureImageInit,
+    onLine?: (line: Json) => void,
+  ): Promise<void> {
+    const answer = await this.#client.stream("POST", "/images/create", {
+      query: { fromImage: reference.name, tag: pullTagOf(reference) },
+      headers: init.registryAuth === undefined ? {} : { "X-Registry-Auth": init.registryAuth },
+      signal: init.signal,
+    });
+    try {
+      for await (const line of jsonLines(answer)) {
+        // `error` is deprecated.
+        const error = stringOf(recordOf(line["errorDetail"])["message"]) ?? stringOf(line["error"]);
+        if (error !== undefined) throw new SystemError(error);
+        this.#answered.add(reference);
+        this.#silentSince.delete(registryOf(reference));
+        onLine?.(line);
+        init.onProgress?.(progressText(line));
+      }
+    } finally {
+      this.#answered.delete(reference);
+    }
+    init.signal?.throwIfAborted();
+  }
+}
+
+/**
+ * Whether a pull waits for the registry, by the last status of each layer. In every other status a layer may be silent
+ * for long: it waits for other pulls, or is extracted. The containerd image store calls a waiting layer "Pulling fs
+ * layer" and not "Waiting".
+ */
+function isRegistrysTurn(layers: readonly string[]): boolean {
+  return layers.length === 0 || layers.includes("Downloading");
+}
+
+/** Whether the local image was built or loaded on this host, under a name without a registry. */
+function isUnpublished({ name }: ImageReference, local: Json): boolean {
+  const namesRegistry = name.startsWith(`${registryOf({ name })}/`);
+  return !namesRegistry && listOf(local["RepoDigests"]).length === 0;
+}
+
+function silenceOf(registry: string): string {
+  return `the registry ${registry} does not answer`;
+}
+
+/** One line of progress as Docker's CLI prints it. */
+function progressText(line: Json): string {
+  const layer = stringOf(line["id"]);
+  const status = stringOf(line["status"]) ?? "";
+  const { current, total } = recordOf(line["progressDetail"]) as {
+    current?: unknown;
+    total?: unknown;
+  };
+  const share =
+    typeof current === "number" && typeof total === "number" && total > 0
+      ? ` ${Math.floor((current / total) * 100)}%`
+      : "";
+  return `${layer === undefined ? "" : `${layer}: `}${status}${share}`;
+}

@@ -1,0 +1,79 @@
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import { ForbiddenError } from "../../../base/errors.ts";
+import { FakeEngine } from "../testing/fake-engine.ts";
+import { EngineNetworks } from "./runtime-networks.ts";
+
+it("takes users' containers out of a network of Weft's before it removes it", async () => {
+  const network = {
+    ...{ Id: "4bz2", Name: "lan", Driver: "weft", Labels: { "weft.network": "lan" } },
+    Containers: { "87e7": { Name: "mine" }, "ep-6da5": { Name: "lost" } },
+  };
+  const bodies: unknown[] = [];
+  await using engine = await FakeEngine.serve((request, response) => {
+    let text = "";
+    request.on("data", (chunk) => (text += String(chunk)));
+    request.on("end", () => {
+      if (text !== "") bodies.push(JSON.parse(text));
+      response.end(request.method === "GET" ? JSON.stringify(network) : undefined);
+    });
+  });
+  await new EngineNetworks(engine.client).remove("lan");
+  assert.deepEqual(
+    engine.asked.map(({ call }) => call),
+    [
+      "GET /networks/lan",
+      "POST /networks/4bz2/disconnect",
+      "POST /networks/4bz2/disconnect",
+      "DELETE /networks/4bz2",
+    ],
+  );
+  assert.deepEqual(bodies, [
+    { Container: "mine", Force: true },
+    { Container: "lost", Force: true },
+  ]);
+});
+
+it("gives new containers the addresses that a used network has, after the host gains or loses IPv6", async () => {
+  const [subnets, addresses] = [
+    ["10.255.0.0/16", "fd00::/64"],
+    ["10.255.0.9", "fd00::9"],
+  ];
+  for (const [before, now] of [
+    [1, 1],
+    [1, 2],
+    [2, 1],
+  ]) {
+    const network = {
+      ...{ Id: "4bz2", Name: "ingress", Driver: "weft", Labels: { "weft.network": "ingress" } },
+      IPAM: { Driver: "weft", Config: subnets.slice(0, before).map((Subnet) => ({ Subnet })) },
+    };
+    await using engine = await FakeEngine.serve((request, response) => {
+      if (request.method === "DELETE") response.statusCode = 403;
+      response.end(JSON.stringify(network));
+    });
+    const networks = new EngineNetworks(engine.client);
+    await networks.ensure({ name: "ingress", subnets: subnets.slice(0, now) });
+    assert.deepEqual(
+      networks.addressesIn({ name: "ingress", addresses }),
+      addresses.slice(0, before),
+    );
+  }
+});
+
+it("sweeps what it can where a container is still on one of the networks", async () => {
+  const networks = ["busy", "idle"].map((name) => ({
+    ...{ Id: `id-${name}`, Name: name, Driver: "weft", Labels: { "weft.network": name } },
+  }));
+  await using engine = await FakeEngine.serve((request, response) => {
+    if (request.method === "DELETE" && request.url?.includes("busy")) response.statusCode = 403;
+    const one = networks.find(({ Name }) => request.url?.endsWith(`/networks/${Name}`));
+    response.end(JSON.stringify(one ?? networks));
+  });
+  await assert.rejects(
+    new EngineNetworks(engine.client).sweep(() => false),
+    ForbiddenError,
+  );
+  const calls = engine.asked.map(({ call }) => call);
+  assert.ok(calls.includes("DELETE /networks/id-idle"), calls.join("\n"));
+});

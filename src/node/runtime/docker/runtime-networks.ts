@@ -1,0 +1,305 @@
+/**
+ * The cluster's networks on the local Engine. Their network driver and IPAM driver are `weft`, with the managers' subnet.
+ * `docker network prune` may remove an idle one, so each task makes sure that its networks exist.
+ */
+
+import { isDeepStrictEqual } from "node:util";
+import { type Json, listOf, recordOf, stringOf } from "../../../base/data/decode.ts";
+import {
+  ConflictError,
+  ForbiddenError,
+  InvalidParameterError,
+  NotFoundError,
+  UnavailableError,
+} from "../../../base/errors.ts";
+import { isOfIPv6 } from "../../../base/net/ip-address.ts";
+import { Serial } from "../../../base/serial.ts";
+import { MTU_OPTION } from "../../../shared/cluster/network-constants.ts";
+import type { LocalNetwork } from "../../../shared/cluster/objects.ts";
+import {
+  KIND_OPTION,
+  KIND_OVERLAY,
+  OVERHEAD_OPTION,
+  VNI_OPTION,
+} from "../../keeper/plugin/network-options.ts";
+import { PLUGIN_NAME } from "../../keeper/protocol.ts";
+import type { ContainerNetwork, RuntimeNetwork } from "../runtime.ts";
+import type { EngineClient } from "./engine-client.ts";
+
+/** Label of the networks that Weft has created. Users' own networks lack it. */
+export const NETWORK_LABEL = "weft.network";
+/** Label with the ID of a user's overlay network. */
+export const NETWORK_ID_LABEL = "weft.network.id";
+
+interface EngineNetwork {
+  readonly id: string;
+  readonly driver: string;
+  readonly ours: boolean;
+  readonly ipamDriver: string;
+  readonly subnets: readonly string[];
+  readonly internal: boolean;
+  readonly networkID: string | undefined;
+  readonly options: Json;
+  /** Names of the present containers. */
+  readonly containers: readonly string[];
+}
+
+export class EngineNetworks {
+  readonly #client: EngineClient;
+  /** One change at a time, because the Engine would create two networks with the same name. */
+  readonly #changes = new Serial();
+  /** Networks without an IPv6 subnet on the Engine. */
+  readonly #withoutIPv6 = new Set<string>();
+  readonly #internal = new Set<string>();
+
+  constructor(client: EngineClient) {
+    this.#client = client;
+  }
+
+  ensure(network: RuntimeNetwork): Promise<void> {
+    if (network.overlay?.internal === true) this.#internal.add(network.name);
+    else this.#internal.delete(network.name);
+    return this.#changes.run(async () => {
+      const found = await this.#find(network.name);
+      if (found?.ours === false) throw foreignNetworkError(network.name, found.driver);
+      const stays = found && (isAsWanted(found, network) || !(await this.#replace(found, network)));
+      if (stays !== true) {
+        await this.#client.call("POST", "/networks/create", { body: networkBody(network) });
+      }
+      const { subnets } = stays === true ? found : network;
+      if (subnets.some(isOfIPv6)) this.#withoutIPv6.delete(network.name);
+      else this.#withoutIPv6.add(network.name);
+    });
+  }
+
+  ensureLocal(network: LocalNetwork): Promise<void> {
+    return this.#changes.run(async () => {
+      const found = await this.#find(network.name);
+      if (found !== undefined) {
+        if (!found.ours) throw foreignNetworkError(network.name, found.driver);
+        if (found.networkID === network.id) return;
+        await this.#removeOld(found);
+      }
+      const settings = await this.#settingsOf(network);
+      await this.#client.call("POST", "/networks/create", { body: localBody(network, settings) });
+    });
+  }
+
+  /**
+   * The settings of the node's configuration network (`--config-only`). They are copied, because the Engine takes no
+   * labels for a network that refers to them.
+   */
+  async #settingsOf({ configFrom }: LocalNetwork): Promise<Json> {
+    if (configFrom === undefined) return {};
+    const path = `/networks/${encodeURIComponent(configFrom)}`;
+    const answer = await this.#client.call("GET", path, { harmless: [404] });
+    const found = recordOf(answer);
+    if (found["ConfigOnly"] === true && found["Name"] === configFrom) return found;
+    throw new InvalidParameterError(
+      `configuration network ${JSON.stringify(configFrom)} does not exist`,
+    );
+  }
+
+  /** The addresses that a container can have in the network now. */
+  addressesIn({ name, addresses }: ContainerNetwork): readonly string[] {
+    if (!this.#withoutIPv6.has(name)) return addresses;
+    return addresses.filter((address) => !isOfIPv6(address));
+  }
+
+  isInternal(name: string): boolean {
+    return this.#internal.has(name);
+  }
+
+  /** Users' running containers are disconnected first. */
+  remove(name: string): Promise<void> {
+    return this.#changes.run(async () => {
+      const found = await this.#find(name);
+      if (found?.ours !== true) return;
+      for (const container of found.containers) {
+        const body = { Container: container, Force: true };
+        // 404: the container or the network is gone.
+        const path = `/networks/${found.id}/disconnect`;
+        await this.#client.call("POST", path, { body, harmless: [404] });
+      }
+      await this.#delete(found.id);
+    });
+  }
+
+  /** A network that still has a container does not hold back the others. */
+  sweep(isWanted: (name: string) => boolean, forGood = false): Promise<void> {
+    return this.#changes.run(async () => {
+      let used: unknown;
+      for (const name of await this.list()) {
+        if (isWanted(name)) continue;
+        try {
+          const found = await this.#find(name);
+          if (found?.ours !== true) continue;
+          // Nothing makes the network again when a user's own container starts. For overlay networks, attachments do.
+          if (!forGood && found.driver !== PLUGIN_NAME && (await this.#hasContainer(name))) {
+            throw new ConflictError(`a stopped container uses network ${name}`);
+          }
+          await this.#delete(found.id);
+        } catch (error) {
+          if (!isUsed(error)) throw error;
+          used ??= error;
+        }
+      }
+      if (used !== undefined) throw used;
+    });
+  }
+
+  /** Names of all networks that Weft made. */
+  async list(): Promise<readonly string[]> {
+    const filters = JSON.stringify({ label: [NETWORK_LABEL] });
+    const networks = listOf(
+      await this.#client.call("GET", `/networks?filters=${encodeURIComponent(filters)}`),
+    );
+    return networks.map((network) => stringOf(recordOf(network)["Name"]) ?? "");
+  }
+
+  /**
+   * Removes a network that differs from the wanted one. Resolves with false if it stays in use: a network stays while
+   * it has containers if the host has only gained or lost IPv6. Any other difference throws UnavailableError until the
+   * network's last container has ended.
+   */
+  async #replace(found: EngineNetwork, wanted: RuntimeNetwork): Promise<boolean> {
+    try {
+      await this.#delete(found.id);
+      return true;
+    } catch (error) {
+      if (!isUsed(error)) throw error;
+      if (isAsWanted(found, onlyIPv4(wanted)) || isAsWanted(onlyIPv4(found), wanted)) return false;
+      throw stillUsed(error);
+    }
+  }
+
+  /** Removes an earlier network with the same name. */
+  async #removeOld(found: EngineNetwork): Promise<void> {
+    try {
+      await this.#delete(found.id);
+    } catch (error) {
+      throw isUsed(error) ? stillUsed(error) : error;
+    }
+  }
+
+  /** Whether a container refers to the network, running or not. */
+  async #hasContainer(name: string): Promise<boolean> {
+    const filters = encodeURIComponent(JSON.stringify({ network: [name] }));
+    const path = `/containers/json?all=1&limit=1&filters=${filters}`;
+    return listOf(await this.#client.call("GET", path)).length > 0;
+  }
+
+  async #delete(id: string): Promise<void> {
+    await this.#client.call("DELETE", `/networks/${id}`, { harmless: [404] });
+  }
+
+  async #find(name: string): Promise<EngineNetwork | undefined> {
+    try {
+      const answer = recordOf(
+        await this.#client.call("GET", `/networks/${encodeURIComponent(name)}`),
+      );
+      // The Engine also accepts the beginning of an ID as a name.
+      return answer["Name"] === name ? networkOf(answer) : undefined;
+    } catch (error) {
+      if (error instanceof NotFoundError) return undefined;
+      throw error;
+    }
+  }
+}
+
+/** The Engine's refusal to remove a network with a container. */
+function isUsed(error: unknown): boolean {
+  return error instanceof ForbiddenError || error instanceof ConflictError;
+}
+
+function onlyIPv4<Network extends Pick<RuntimeNetwork, "subnets">>(network: Network): Network {
+  return { ...network, subnets: network.subnets.filter((subnet) => !isOfIPv6(subnet)) };
+}
+
+function stillUsed(cause: unknown): UnavailableError {
+  return new UnavailableError("containers of the network before are still ending", { cause });
+}
+
+function networkOf(answer: unknown): EngineNetwork {
+  const network = recordOf(answer);
+  const ipam = recordOf(network["IPAM"]);
+  return {
+    id: stringOf(network["Id"]) ?? "",
+    driver: stringOf(network["Driver"]) ?? "",
+    ours: recordOf(network["Labels"])[NETWORK_LABEL] !== undefined,
+    ipamDriver: stringOf(ipam["Driver"]) ?? "",
+    subnets: listOf(ipam["Config"]).map((config) => stringOf(recordOf(config)["Subnet"]) ?? ""),
+    internal: network["Internal"] === true,
+    networkID: stringOf(recordOf(network["Labels"])[NETWORK_ID_LABEL]),
+    options: recordOf(network["Options"]),
+    containers: Object.values(recordOf(network["Containers"])).flatMap(
+      (container) => stringOf(recordOf(container)["Name"]) ?? [],
+    ),
+  };
+}
+
+function isAsWanted(found: EngineNetwork, wanted: RuntimeNetwork): boolean {
+  return (
+    found.driver === PLUGIN_NAME &&
+    found.ipamDriver === PLUGIN_NAME &&
+    isDeepStrictEqual(found.subnets, wanted.subnets) &&
+    found.networkID === wanted.overlay?.networkID &&
+    found.internal === (wanted.overlay?.internal ?? false) &&
+    isDeepStrictEqual(found.options, driverOptionsOf(wanted))
+  );
+}
+
+function networkBody(network: RuntimeNetwork) {
+  const { name, subnets, overlay } = network;
+  const Config = subnets.map((subnet) => ({ Subnet: subnet }));
+  const Options = overlay === undefined ? {} : { [KIND_OPTION]: KIND_OVERLAY };
+  return {
+    Name: name,
+    CheckDuplicate: true,
+    Driver: PLUGIN_NAME,
+    Internal: overlay?.internal ?? false,
+    EnableIPv6: subnets.some(isOfIPv6),
+    IPAM: { Driver: PLUGIN_NAME, Options, Config },
+    Options: driverOptionsOf(network),
+    Labels: {
+      [NETWORK_LABEL]: name,
+      ...(overlay === undefined ? {} : { [NETWORK_ID_LABEL]: overlay.networkID }),
+    },
+  };
+}
+
+/** `settings`: the configuration network as the Engine describes it. */
+function localBody(network: LocalNetwork, settings: Json) {
+  const { id, name, driver, driverOptions, internal, ipv6Enabled, labels } = network;
+  const { Driver, Options = {}, Config = [] } = recordOf(settings["IPAM"]);
+  return {
+    Name: name,
+    CheckDuplicate: true,
+    Driver: driver,
+    Internal: internal,
+    EnableIPv6: ipv6Enabled || settings["EnableIPv6"] === true,
+    ...(Driver === undefined ? {} : { IPAM: { Driver, Options, Config } }),
+    Options: { ...recordOf(settings["Options"]), ...driverOptions },
+    Labels: {
+      ...{ ...recordOf(settings["Labels"]), ...labels },
+      ...{ [NETWORK_LABEL]: name, [NETWORK_ID_LABEL]: id },
+    },
+  };
+}
+
+function driverOptionsOf(network: RuntimeNetwork): Readonly<Record<string, string>> {
+  const { overlay, mtu, encryptionOverhead } = network;
+  return {
+    ...(overlay === undefined
+      ? {}
+      : { [KIND_OPTION]: KIND_OVERLAY, [VNI_OPTION]: String(overlay.vni) }),
+    ...(mtu === undefined ? {} : { [MTU_OPTION]: String(mtu) }),
+    ...(encryptionOverhead === undefined ? {} : { [OVERHEAD_OPTION]: String(encryptionOverhead) }),
+  };
+}
+
+function foreignNetworkError(name: string, driver: string): ConflictError {
+  return new ConflictError(
+    `network ${name} on this host's Docker Engine is not Weft's (driver ${driver}); remove it there so that Weft can make its own`,
+  );
+}

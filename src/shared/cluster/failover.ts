@@ -1,0 +1,75 @@
+/** Which tasks wait for an absent node, and which have their data there (docs/decisions/0018). */
+import { parseDuration } from "../../base/text/duration.ts";
+import type { Mount, Node, Task, TaskSpec } from "./objects.ts";
+import { FAILOVER_LABEL } from "./service-labels.ts";
+import { hasLeft, isOver, isWanted } from "./task-lifecycle.ts";
+
+/** The wait of a task with a writable mount. It outlasts the restart of a switch or of a Docker Engine. */
+const DATA_FAILOVER = "30s";
+
+const STORING_TYPES: ReadonlySet<Mount["type"]> = new Set(["volume", "bind", "cluster"]);
+/** Managers cannot see a node's files, so they recognize a socket by its name. */
+const SOCKET_ENDINGS = [".sock", ".socket"];
+
+/** Whether the task writes to its host's files or to a volume, which two copies must not do at once. */
+export function keepsData({ containerSpec }: TaskSpec): boolean {
+  return containerSpec.mounts?.some(isWritable) === true;
+}
+
+function isWritable({ type, readOnly, source = "", target }: Mount): boolean {
+  const isSocket = (path: string) => SOCKET_ENDINGS.some((ending) => path.endsWith(ending));
+  if (type === "bind" && (isSocket(source) || isSocket(target))) return false;
+  return STORING_TYPES.has(type) && readOnly !== true;
+}
+
+/**
+ * Whether a replacement on another node starts without the task's data. A cluster volume follows the replacement, so
+ * the task cannot continue after that.
+ */
+function hasLocalData({ containerSpec }: TaskSpec): boolean {
+  const writable = (containerSpec.mounts ?? []).filter(isWritable);
+  return writable.every(({ type }) => type !== "cluster") && !writable.every(isShared);
+}
+
+/** Whether all nodes reach the volume's storage: it has a plugin, or a network address as with NFS. */
+function isShared({ volumeOptions }: Mount): boolean {
+  const { name, options } = (volumeOptions?.["driverConfig"] ?? {}) as DriverConfig;
+  const { o = "", device = "" } = options ?? {};
+  const isRemote = o.includes("addr=") || device.includes(":/") || device.startsWith("//");
+  return isRemote || (name !== undefined && name !== "" && name !== "local");
+}
+
+interface DriverConfig {
+  readonly name?: string;
+  readonly options?: Readonly<Record<string, string>>;
+}
+
+/** The task's `weft.failover.after`, or its default. A global service's task is never replaced elsewhere. */
+export function failoverOf({ serviceAnnotations, spec, slot }: Task): string {
+  if (slot === undefined) return "0";
+  return serviceAnnotations.labels[FAILOVER_LABEL] ?? (keepsData(spec) ? DATA_FAILOVER : "0");
+}
+
+/** How long the task waits for an absent node. Infinite for `never`. */
+export function failoverMsOf(task: Task): number {
+  return parseDuration(failoverOf(task)) ?? Number.POSITIVE_INFINITY;
+}
+
+/** Whether the node cannot stop or start the task at present, and no other task may take its slot. */
+export function awaitsNode(task: Task, node: Node | undefined): boolean {
+  if (!isExpected(node) || node.status.state === "ready") return false;
+  if (task.orchestration?.isGivenUp === true || (isOver(task) && !isWanted(task))) return false;
+  return failoverMsOf(task) > 0;
+}
+
+/** Whether the task's wait is over, and it takes its slot back when its node returns with the data. */
+export function isOriginal(task: Task, node: Node | undefined): boolean {
+  const { isGivenUp, isAtHome } = task.orchestration ?? {};
+  if (isGivenUp !== true || isAtHome !== true || task.jobIteration !== undefined) return false;
+  return isWanted(task) && isExpected(node) && hasLocalData(task.spec);
+}
+
+/** Users declare a node as gone by draining or removing it. */
+function isExpected(node: Node | undefined): node is Node {
+  return node !== undefined && !hasLeft(node) && node.spec.availability !== "drain";
+}

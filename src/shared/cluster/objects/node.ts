@@ -1,0 +1,155 @@
+/** A node: its specification, its own description, and its status. */
+import type { NodeID } from "../../../base/ids.ts";
+import type { Labels, ObjectMeta } from "./meta.ts";
+import type { PortProtocol } from "./ports.ts";
+import type { Topology } from "./volume.ts";
+
+export const NODE_AVAILABILITIES = ["active", "pause", "drain"] as const;
+export type NodeAvailability = (typeof NODE_AVAILABILITIES)[number];
+export type NodeState = "unknown" | "down" | "ready" | "disconnected";
+export type NodeRole = "worker" | "manager";
+
+export interface NodeSpec {
+  readonly name?: string;
+  readonly labels: Labels;
+  readonly role: NodeRole;
+  readonly availability: NodeAvailability;
+}
+
+/** A resource that users define, such as GPUs: a number of equal ones, or one with a name. One field is set. */
+export interface GenericResource {
+  readonly discreteResourceSpec?: { readonly kind: string; readonly value: number };
+  readonly namedResourceSpec?: { readonly kind: string; readonly value: string };
+}
+
+export interface Resources {
+  readonly nanoCPUs?: number;
+  readonly memoryBytes?: number;
+  readonly pids?: number;
+  /** Offered by a node, or reserved by a task. */
+  readonly genericResources?: readonly GenericResource[];
+}
+
+/** The roots that a node trusts, and the issuer of its certificate. */
+export interface TLSInfo {
+  /** PEM, one or more certificates. */
+  readonly trustRoot: string;
+  /** DER in base64. */
+  readonly certIssuerSubject: string;
+  readonly certIssuerPublicKey: string;
+}
+
+/** A node's part in encrypted networks. Its private keys exist only in its kernel. */
+export interface NodeEncryption {
+  /** None until the managers ask for one. Two while keys change. */
+  readonly keys: readonly { readonly generation: number; readonly publicKey: string }[];
+  /** The oldest generation with which the node still sends. */
+  readonly sendsWith: number;
+  /** Why the node cannot encrypt, for example because its kernel has no WireGuard. */
+  readonly problem?: string;
+}
+
+/** A node as one of its CSI plugins describes it. */
+export interface NodeCSIInfo {
+  readonly pluginName: string;
+  /** The plugin's own ID of the node. */
+  readonly nodeID: string;
+  /** No limit when absent. */
+  readonly maxVolumesPerNode?: number;
+  readonly accessibleTopology?: Topology;
+}
+
+/** The node's own description, sent when its session begins and after each change. */
+export interface NodeDescription {
+  readonly hostname: string;
+  /** The node's version of Weft. The dispatcher adds it from the node's hello. Managers before 0.3.0 do not. */
+  readonly version?: string;
+  readonly platform: { readonly architecture: string; readonly os: string };
+  readonly resources: Resources;
+  readonly engine: {
+    readonly engineVersion: string;
+    readonly labels: Labels;
+    readonly plugins: readonly { readonly type: string; readonly name: string }[];
+  };
+  /**
+   * All addresses of the host, except loopback, link-local IPv6 and Weft's own. The mesh identifies members as clients
+   * by them.
+   */
+  readonly addresses: readonly string[];
+  /** The addresses of each interface, for service names that resolve to ports on a named interface. */
+  readonly interfaces?: readonly { readonly name: string; readonly addresses: readonly string[] }[];
+  /**
+   * Networks and interfaces at which the node answers a published port without a label of its own. Absent for all
+   * addresses.
+   */
+  readonly publishDefault?: readonly string[];
+  /** The MTU of the link that the node's tunnels use. Absent for Ethernet's 1500, and from earlier versions. */
+  readonly uplinkMTU?: number;
+  readonly tlsInfo?: TLSInfo;
+  /** Whether the node reports that its last serving task is renewed. Earlier versions do not. */
+  readonly tellsRenewed?: true;
+  /** Whether the node's version supports several managers. */
+  readonly canManage?: true;
+  /** Absent from nodes with an earlier version, which cannot encrypt. */
+  readonly encryption?: NodeEncryption;
+  /** Whether the node makes networks with local drivers. Earlier versions do not. */
+  readonly hasLocalNetworks?: true;
+  /** Its CSI plugins for cluster volumes. Absent from nodes of earlier versions, which have no such volumes. */
+  readonly csi?: readonly NodeCSIInfo[];
+  /** The cluster volumes that the node has mounted, or may have. */
+  readonly volumes?: readonly string[];
+  /** Why the node cannot run tasks, for example without its Docker Engine. Its status is then down. */
+  readonly runtimeProblem?: string;
+  /** With `runtimeProblem` and the Engine's `live-restore`: the tasks that still run. They keep their slots and clients. */
+  readonly survivingTasks?: readonly string[];
+  /** Rules of the mesh that the node's kernel refuses, one sentence each. */
+  readonly kernelProblems?: readonly string[];
+}
+
+/** A published port that a node does not answer, because it could not bind the port or lacks the interface. */
+export interface PortProblem {
+  readonly protocol: PortProtocol;
+  readonly publishedPort: number;
+  /** For example "address already in use" or "no interface eth1". */
+  readonly reason: string;
+}
+
+export interface NodeStatus {
+  readonly state: NodeState;
+  readonly message?: string;
+  /** The source address of its session, or its advertised address. */
+  readonly addr: string;
+  /** The destination of VXLAN packets, if it differs from `addr`. */
+  readonly dataPathAddr?: string;
+  /**
+   * Set in the state `unknown` when the daemon has been away for longer than a restart takes: the node's running tasks that do
+   * not answer probes.
+   */
+  readonly lostTasks?: readonly string[];
+}
+
+export interface Node extends ObjectMeta {
+  readonly id: NodeID;
+  /** Written by the API. */
+  readonly spec: NodeSpec;
+  /** Written by the dispatcher, from the node's description. */
+  readonly description?: NodeDescription;
+  /** Written by the dispatcher. */
+  readonly status: NodeStatus;
+  /** Written by the dispatcher, from the node's reports. */
+  readonly portProblems?: readonly PortProblem[];
+  /** The node's problems on the network. Written by the dispatcher, from the reports of all nodes. */
+  readonly networkProblems?: readonly string[];
+  readonly managerStatus?: {
+    readonly leader: boolean;
+    readonly reachability: "unknown" | "unreachable" | "reachable";
+    readonly addr: string;
+  };
+  /**
+   * The node's number in the mesh, 1 to 16383. It is the conntrack zone and mark of connections that came in through
+   * the node. Written by the allocator.
+   */
+  readonly index?: number;
+  /** The node's own address in the ingress network, without prefix length. Written by the allocator. */
+  readonly ingressAddress?: string;
+}

@@ -1,0 +1,153 @@
+/** A task: one container of a service on one node, and its state. */
+import type { NetworkID, NodeID, ServiceID, TaskID } from "../../../base/ids.ts";
+import type { Labels, ObjectMeta, Version } from "./meta.ts";
+import type { LocalNetwork } from "./network.ts";
+import type { GenericResource } from "./node.ts";
+import type { PortConfig } from "./ports.ts";
+import type { Endpoint, TaskSpec } from "./service.ts";
+import type { VolumeAttachment } from "./volume.ts";
+
+/** In order. A task's state never goes back (SwarmKit: design/task_model.md). `remove` is only a desired state. */
+export const TASK_STATES = [
+  "new",
+  "pending",
+  "assigned",
+  "accepted",
+  "preparing",
+  "ready",
+  "starting",
+  "running",
+  "complete",
+  "shutdown",
+  "failed",
+  "rejected",
+  "remove",
+  "orphaned",
+] as const;
+export type TaskState = (typeof TASK_STATES)[number];
+
+const RANKS = Object.fromEntries(TASK_STATES.map((state, rank) => [state, rank])) as Readonly<
+  Record<TaskState, number>
+>;
+
+export function isTaskStateAtLeast(state: TaskState, bound: TaskState): boolean {
+  return RANKS[state] >= RANKS[bound];
+}
+
+/** Whether the task has ended. It never runs again. */
+export function isTerminal(state: TaskState): boolean {
+  return isTaskStateAtLeast(state, "complete");
+}
+
+export interface ContainerStatus {
+  readonly containerID?: string;
+  readonly pid?: number;
+  readonly exitCode?: number;
+}
+
+export interface TaskStatus {
+  readonly timestamp: string;
+  readonly state: TaskState;
+  /** Docker's text, such as "started", "preparing" or "pending task scheduling". */
+  readonly message: string;
+  readonly err?: string;
+  /** Set on a new task: its networks without a free address. */
+  readonly fullNetworks?: readonly NetworkID[];
+  readonly containerStatus?: ContainerStatus;
+  /** Host-mode ports as the node has published them. */
+  readonly portStatus?: { readonly ports: readonly PortConfig[] };
+  /** The health check fails. The task gets no new connections and is about to be stopped. */
+  readonly unhealthy?: true;
+  /** Set on a stopping task when its connections have ended or used up their time. It gets no new connections. */
+  readonly renewed?: true;
+  /** Set on an ended task that was stopped from outside the cluster, by hand or with the Docker Engine. */
+  readonly interrupted?: true;
+  /** Set on a starting task without a health check. Others may look for it before it listens. */
+  readonly unchecked?: true;
+  /**
+   * Target ports that also answer over IPv6, such as "tcp/80". For others, a userspace proxy forwards IPv6 clients to
+   * IPv4.
+   */
+  readonly ipv6Ports?: readonly string[];
+  /**
+   * The same for SCTP, as "sctp/80", in the store only. A manager of an earlier version ignores it. In `ipv6Ports`, nodes
+   * of that version would refuse the endpoint.
+   */
+  readonly ipv6PortsSCTP?: readonly string[];
+}
+
+/** All target ports that answer over IPv6. */
+export function portsOverIPv6({ ipv6Ports = [], ipv6PortsSCTP = [] }: TaskStatus) {
+  return [...ipv6Ports, ...ipv6PortsSCTP];
+}
+
+export interface NetworkAttachment {
+  /** `overlay` marks a user's network, in which tasks are bridged. In the ingress network they are routed. */
+  readonly network: { readonly id: NetworkID; readonly name: string; readonly overlay?: true };
+  /** With prefix length, as "10.255.0.9/16". */
+  readonly addresses: readonly string[];
+}
+
+/**
+ * The orchestrator's notes on a task, which let delays and attempts survive a restart of the daemon. Not shown to
+ * users.
+ */
+export interface Orchestration {
+  /** Why the task was created: for an update, after its predecessor ended, or after its predecessor lost its node. */
+  readonly origin?: "update" | "restart" | "move";
+  /**
+   * The node was away while the task should run. If the task ended meanwhile, that does not count as a failed attempt.
+   */
+  readonly wasAway?: true;
+  /** The slot has its data on the task's node: the task has run there, or follows one that has. */
+  readonly isAtHome?: true;
+  /** The node has been away for the task's `weft.failover.after`. Another task may take the slot. */
+  readonly isGivenUp?: true;
+  /** No node had room for the task that this one replaces. The update does not wait for it. */
+  readonly isExcused?: true;
+  /** The predecessor was interrupted. This task starts without a delay, since clients wait for it. */
+  readonly isAwaited?: true;
+  /** The desired state stays `ready` until this time. */
+  readonly notBefore?: string;
+  /** When the slot was restarted with this spec. Kept only if the restart policy limits the attempts. */
+  readonly restarts?: readonly string[];
+  /** When this replacement was first seen running. */
+  readonly runningAt?: string;
+}
+
+export interface Task extends ObjectMeta {
+  readonly id: TaskID;
+  readonly serviceID: ServiceID;
+  /** From 1 in a replicated service. Absent in a global service, which has one task for each node. */
+  readonly slot?: number;
+  /**
+   * The revision in which the task was created. It gives the order of tasks even if clocks were changed. Absent in
+   * tasks of earlier versions.
+   */
+  readonly madeAt?: number;
+  /** Written by the scheduler, and by the orchestrator for global services and for tasks that stay with their data. */
+  readonly nodeID?: NodeID;
+  readonly spec: TaskSpec;
+  /** The service's `specVersion` when the task was created. */
+  readonly specVersion: Version;
+  /** The job's iteration. Absent in other services. */
+  readonly jobIteration?: number;
+  /** The service's name and labels when the task was created, so that a task can be shown without its service. */
+  readonly serviceAnnotations: { readonly name: string; readonly labels: Labels };
+  /** Written by the orchestrator. */
+  readonly desiredState: TaskState;
+  /** Written by the orchestrator. */
+  readonly orchestration?: Orchestration;
+  /** Written by the allocator and the scheduler up to `assigned`, then by the agent through the dispatcher. */
+  readonly status: TaskStatus;
+  /** A copy of the service's endpoint, written by the allocator. */
+  readonly endpoint?: Endpoint;
+  /** Written by the allocator. */
+  readonly networksAttachments: readonly NetworkAttachment[];
+  /** Its networks with local drivers. Written by the allocator. */
+  readonly localNetworks?: readonly LocalNetwork[];
+  /** The node's generic resources that the task has. Written by the scheduler. */
+  readonly assignedGenericResources?: readonly GenericResource[];
+  /** The cluster volumes for its mounts. Written by the scheduler. */
+  readonly volumes?: readonly VolumeAttachment[];
+}

@@ -1,0 +1,162 @@
+/**
+ * Service labels that begin with `weft.` set what Docker's CLI and stack files have no option for. Unknown ones are
+ * refused, because a misspelled label would have no effect.
+ */
+
+import { InvalidParameterError } from "../../base/errors.ts";
+import { parseDuration } from "../../base/text/duration.ts";
+import type { Labels } from "./objects.ts";
+import { isPublishLabel, validatePublishLabels } from "./publish-labels.ts";
+
+const PREFIX = "weft.";
+
+/** How long a stopping task's connections may continue, such as "30s". The default is the stop grace period. */
+export const DRAIN_TIMEOUT_LABEL = "weft.drain.timeout";
+
+/** How a stopping task treats idle connections: see `IdleRule`. */
+export const DRAIN_IDLE_LABEL = "weft.drain.idle";
+
+/**
+ * - `http`: idle connections do not delay the stop signal, and clients of HTTP/1 are asked to close theirs.
+ * - `answered`: the same, and a connection is reset when its client has had an answer for a second.
+ * - `none`: each connection delays the signal until it is closed.
+ */
+export type IdleRule = "http" | "answered" | "none";
+export const IDLE_RULES: readonly IdleRule[] = ["http", "answered", "none"];
+
+/** How long a task's node must be away before the task is replaced elsewhere: a duration, or "never". */
+export const FAILOVER_LABEL = "weft.failover.after";
+
+/** Keeps a service from starting: see `Hold`. `weft import` makes services so, until they are to start. */
+export const HOLD_LABEL = "weft.hold";
+
+/**
+ * - `true`: the service has no tasks.
+ * - `prepared`: its tasks have an image and a container, and wait for the label's removal to start.
+ * - `false`: the same as without the label.
+ */
+export type Hold = "true" | "prepared" | "false";
+const HOLDS: readonly Hold[] = ["true", "prepared", "false"];
+
+/** Which API a task reaches at /var/run/docker.sock: "cluster", the default, or "engine". */
+export const DOCKER_SOCKET_LABEL = "weft.docker.socket";
+
+interface ServiceLabel {
+  /** `[.PORT]` marks a label that may end in a published port. */
+  readonly name: string;
+  readonly value: string;
+  readonly example: string;
+  readonly help: string;
+  readonly default: string;
+}
+
+/** Every service label that Weft reads. docs/CONFIGURATION.md lists them. */
+export const SERVICE_LABELS: readonly ServiceLabel[] = [
+  {
+    name: DRAIN_TIMEOUT_LABEL,
+    value: "DURATION",
+    example: "2m",
+    help: "how long requests and transfers may delay a task's stop signal; 0 sends it at once",
+    default: "the stop grace period",
+  },
+  {
+    name: DRAIN_IDLE_LABEL,
+    value: IDLE_RULES.join("|"),
+    example: "answered",
+    help: "idle connections of a stopping task: http does not wait for them, answered resets them a second after an answer, none waits until they are closed",
+    default: "http",
+  },
+  {
+    name: FAILOVER_LABEL,
+    value: "DURATION|never",
+    example: "5m",
+    help: "how long a task's node must be away before the task is replaced on another node",
+    default: "30s for tasks with a writable mount, else 0",
+  },
+  {
+    name: "weft.publish.allow[.PORT]",
+    value: "NETWORK,…",
+    example: "192.168.99.0/24,fd00:1::/64",
+    help: "client networks and addresses that may reach the service's published ports",
+    default: "every client",
+  },
+  {
+    name: "weft.publish.address[.PORT]",
+    value: "NETWORK|INTERFACE,…",
+    example: "eth1,10.0.0.0/8",
+    help: "host addresses at which the published ports are answered; 0.0.0.0/0 is every address",
+    default: "`--publish-default-address` of each node, else every address",
+  },
+  {
+    name: DOCKER_SOCKET_LABEL,
+    value: "cluster|engine",
+    example: "engine",
+    help: "the API that tasks reach when /var/run/docker.sock is mounted: the cluster's, or their own Engine's",
+    default: "cluster",
+  },
+  {
+    name: HOLD_LABEL,
+    value: HOLDS.join("|"),
+    example: "true",
+    help: "true keeps the service without tasks, whatever its mode; prepared pulls its images and creates its containers, but starts none",
+    default: "false",
+  },
+];
+
+/** Throws an error for an invalid label with Weft's prefix. Other labels belong to the user. */
+export function validateServiceLabels(labels: Labels): void {
+  validatePublishLabels(labels);
+  for (const [key, value] of Object.entries(labels)) {
+    if (!key.startsWith(PREFIX) || isPublishLabel(key)) continue;
+    if (key === HOLD_LABEL) {
+      if (HOLDS.some((hold) => hold === value)) continue;
+      throw new InvalidParameterError(`${key}: "${value}" is none of ${HOLDS.join(", ")}`);
+    }
+    if (key === DOCKER_SOCKET_LABEL) {
+      if (value === "cluster" || value === "engine") continue;
+      throw new InvalidParameterError(`${key}: "${value}" is neither cluster nor engine`);
+    }
+    if (key === DRAIN_IDLE_LABEL) {
+      if (IDLE_RULES.some((rule) => rule === value)) continue;
+      throw new InvalidParameterError(`${key}: "${value}" is none of ${IDLE_RULES.join(", ")}`);
+    }
+    if (key === FAILOVER_LABEL) {
+      if (value === "never" || parseDuration(value) !== undefined) continue;
+      throw new InvalidParameterError(
+        `label ${key}: "${value}" is not a duration: expected for example 30s or 5m, 0 to replace tasks at once, or never`,
+      );
+    }
+    if (key !== DRAIN_TIMEOUT_LABEL) {
+      throw new InvalidParameterError(
+        `unknown label ${key}: the labels that begin with ${PREFIX} are ${SERVICE_LABELS.map(({ name }) => name).join(", ")}`,
+      );
+    }
+    if (parseDuration(value) === undefined) {
+      throw new InvalidParameterError(
+        `label ${key}: "${value}" is not a duration: expected for example 30s, 2m or 1m30s, or 0 to end connections at once`,
+      );
+    }
+  }
+}
+
+/** Weft's labels that only the containers of a service have, where Weft does not read them. */
+export function misplacedLabels(labels: Labels, containerLabels: Labels = {}): readonly string[] {
+  return Object.keys(containerLabels).filter(
+    (key) =>
+      labels[key] === undefined &&
+      (isPublishLabel(key) || SERVICE_LABELS.some(({ name }) => name === key)),
+  );
+}
+
+function hasWeftLabels(labels: Labels): boolean {
+  for (const key in labels) if (key.startsWith(PREFIX)) return true;
+  return false;
+}
+
+/** A task's labels with the service's current labels for Weft, which also apply to running tasks. */
+export function withServiceLabels(task: Labels, service: Labels): Labels {
+  if (!hasWeftLabels(task) && !hasWeftLabels(service)) return task;
+  const isForWeft = ([key]: readonly [string, string]) => key.startsWith(PREFIX);
+  const own = Object.entries(task).filter((label) => !isForWeft(label));
+  return Object.fromEntries([...own, ...Object.entries(service).filter(isForWeft)]);
+}

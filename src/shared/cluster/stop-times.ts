@@ -1,0 +1,29 @@
+/** How long a task's stop may take: first for its connections, then for the task itself. */
+import { millisecondsOf, parseDuration } from "../../base/text/duration.ts";
+import type { Task } from "./objects.ts";
+import {
+  DRAIN_IDLE_LABEL,
+  DRAIN_TIMEOUT_LABEL,
+  IDLE_RULES,
+  type IdleRule,
+} from "./service-labels.ts";
+
+/** Docker's default. */
+export const DEFAULT_STOP_GRACE_MS = 10_000;
+
+export function stopGraceMsOf(task: Task): number {
+  const grace = task.spec.containerSpec.stopGracePeriod;
+  return grace === undefined ? DEFAULT_STOP_GRACE_MS : millisecondsOf(grace);
+}
+
+/** How long the connections of a stopping task may continue: the service's label, or the stop grace period. */
+export function drainTimeoutMsOf(task: Task): number {
+  const label = task.serviceAnnotations.labels[DRAIN_TIMEOUT_LABEL];
+  return parseDuration(label ?? "") ?? stopGraceMsOf(task);
+}
+
+/** Which of its connections a stopping task need not wait for. */
+export function idleRuleOf(task: Task): IdleRule {
+  const label = task.serviceAnnotations.labels[DRAIN_IDLE_LABEL];
+  return IDLE_RULES.find((rule) => rule === label) ?? "http";
+}

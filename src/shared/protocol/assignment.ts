@@ -1,0 +1,215 @@
+/**
+ * The meaning of the messages in weft.proto, without their encoding. The dispatcher makes these values from the store, and
+ * the agent acts on them.
+ */
+
+import type { KeyedNode } from "../../node/datapath/encryption/wanted-keys.ts";
+import type { HostTrace, TraceQuestion } from "../../node/datapath/trace/host-trace.ts";
+import type { KernelMesh, KernelQuestion } from "../../node/datapath/trace/inspect.ts";
+import type {
+  Labels,
+  LocalNetwork,
+  NodeDescription,
+  NodeRole,
+  PortProblem,
+  Task,
+  TaskState,
+  TaskStatus,
+  VolumeAccessMode,
+  VolumeSecret,
+} from "../cluster/objects.ts";
+import type { ContainerNames } from "../cluster/task-names.ts";
+import type { Mesh } from "../mesh/mesh.ts";
+
+/** A task that this node must run, or must end. */
+export interface TaskAssignment {
+  /**
+   * The stored task, except for `desiredState`, which is what the agent may do now. A task that must stop keeps its old
+   * state until every reachable node has confirmed that it forwards no new connection there. An unhealthy task must stop
+   * from then on, although the store still wants it to run.
+   */
+  readonly task: Task;
+  readonly registryAuth?: string;
+  /**
+   * The task must stop, and no other task of its service serves. It accepts new clients until its present connections are
+   * done. Then its status reports `renewed`.
+   */
+  readonly isLast?: true;
+  /** The task's cluster volumes that are available to this node. The task waits for the others. */
+  readonly volumes?: readonly VolumeAssignment[];
+}
+
+/** A cluster volume that a node may mount, with what its CSI plugin needs. */
+export interface VolumeAssignment {
+  readonly id: string;
+  /** The plugin's own ID. */
+  readonly volumeID: string;
+  /** The plugin's name. */
+  readonly driver: string;
+  readonly accessMode: VolumeAccessMode;
+  readonly volumeContext?: Labels;
+  readonly publishContext?: Labels;
+  readonly secrets?: readonly VolumeSecret[];
+}
+
+/** Data of secrets and configs by ID. It is kept in memory only. */
+export interface Payloads {
+  readonly secrets: ReadonlyMap<string, Uint8Array>;
+  readonly configs: ReadonlyMap<string, Uint8Array>;
+  /** IDs of the templates. Their placeholders are filled in for each task. */
+  readonly templates: ReadonlySet<string>;
+}
+
+export const NO_PAYLOADS: Payloads = {
+  secrets: new Map(),
+  configs: new Map(),
+  templates: new Set(),
+};
+
+/** The managers' mesh, and the mesh in each node's kernel. Nodes that did not answer are missing. */
+export interface MeshSurvey {
+  readonly mesh: Mesh;
+  readonly kernels: ReadonlyMap<string, KernelMesh>;
+}
+
+/** The way of a packet through one node. */
+export interface NodeTrace {
+  /** Absent if the node has no session, or did not answer in time. */
+  readonly trace?: HostTrace;
+  /** The endpoint revision of the managers' mesh. */
+  readonly revision: number;
+}
+
+export const PEER_PROBLEM_KINDS = [
+  ...(["silent", "udp", "tcp", "key", "name"] as const),
+  ...(["tunnel", "oneway", "mtu", "checksum"] as const),
+] as const;
+export type PeerProblemKind = (typeof PEER_PROBLEM_KINDS)[number];
+
+/** A problem between two nodes, as one of them sees it. */
+export interface PeerProblem {
+  /** `silent`: the peer does not gossip. For the other kinds see src/node/gossip/peer-problems.ts and the tunnel's watch. */
+  readonly kind: PeerProblemKind;
+  readonly peer: string;
+  /** For `silent` the reason, for `name` the other host's address. */
+  readonly detail?: string;
+}
+
+/** A task's newest status, from its node. */
+export interface TaskStatusUpdate {
+  readonly taskID: string;
+  readonly status: TaskStatus;
+}
+
+/** A reported status that the manager does not store, and why. */
+export interface RefusedStatus {
+  readonly taskID: string;
+  readonly reason: string;
+}
+
+/** A node spreads more statuses over several reports. A larger report ends its session. */
+export const STATUSES_PER_REPORT_MAX = 1_000;
+
+/** A request for log lines of these tasks. */
+export interface LogSubscription {
+  readonly id: string;
+  readonly taskIDs: readonly string[];
+  readonly stdout: boolean;
+  readonly stderr: boolean;
+  readonly follow: boolean;
+  readonly tail?: number;
+  readonly since?: string;
+  readonly until?: string;
+}
+
+export interface TaskLogMessage {
+  readonly taskID: string;
+  readonly nodeID: string;
+  readonly stream: "stdout" | "stderr";
+  /** The runtime's timestamp: RFC 3339 with nanoseconds. */
+  readonly timestamp: string;
+  /** Details from the log driver (`--log-opt env=…`, `labels=…`) in the runtime's form: `a=1,b=2`, escaped as in a URL. */
+  readonly details?: string;
+  /** One line with its newline, or raw output of a TTY. */
+  readonly data: Uint8Array;
+}
+
+/** The data that nodes need to encrypt the traffic between them. */
+export interface TunnelKeys {
+  /** All nodes make a key of this generation. 0 without encrypted networks. */
+  readonly generation: number;
+  /** The port for tunnel packets. */
+  readonly port: number;
+  /** By node ID, this node included. */
+  readonly nodes: ReadonlyMap<string, KeyedNode>;
+}
+
+/** The part of the agent that handles a session's messages. The session calls it in order, and never after `stop`. */
+export interface SessionHandler {
+  /** All tasks of this node with their secrets and configs, after each change. */
+  onTasks(assignments: readonly TaskAssignment[], payloads: Payloads): void;
+  /** The complete mesh, after each change. */
+  onMesh(mesh: Mesh): void;
+  /** Everything that concerns encryption, after each change. Not called in clusters without an encrypted network. */
+  onTunnelKeys?(keys: TunnelKeys): void;
+  /** Log lines for one request. Ends after the last line, or with the signal. */
+  onLogs(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage>;
+  /** The mesh in this node's kernel, read back. */
+  onInspect(question: KernelQuestion): Promise<KernelMesh>;
+  /** The way of a packet through this node. */
+  onTrace(packet: TraceQuestion): Promise<HostTrace>;
+  /** The cluster no longer knows this node. */
+  onRemoved(reason: string): void;
+  onRole(role: NodeRole): void;
+}
+
+/**
+ * The part of a session that sends the agent's reports. It keeps each report until a manager has acknowledged it,
+ * across reconnects as well.
+ */
+export interface SessionReporter {
+  reportStatus(update: TaskStatusUpdate): void;
+  /** The endpoint revision that this node's kernel has applied. */
+  reportApplied(revision: number): void;
+  reportPortProblems(problems: readonly PortProblem[]): void;
+  reportDescription(description: NodeDescription): void;
+}
+
+/** A user's own container that joins one of the cluster's networks. */
+export interface AttachmentRequest {
+  /** Name, ID or the beginning of an ID. */
+  readonly network: string;
+  readonly containerName: string;
+  readonly aliases: readonly string[];
+  /** IPv4. Any free address when absent. */
+  readonly address?: string;
+}
+
+/** The address and the network of the container. */
+export interface AssignedAttachment {
+  readonly attachmentID: string;
+  readonly networkID: string;
+  readonly networkName: string;
+  /** Without prefix length, IPv4 first. */
+  readonly addresses: readonly string[];
+  /** Set for a network that each node makes by itself. Its Engine assigns the address. */
+  readonly localNetwork?: LocalNetwork;
+}
+
+/** Asks the managers for attachments. */
+export interface AttachmentClient {
+  /** Resolves when this node knows the network as well. Rejects with the managers' refusal. */
+  attach(request: AttachmentRequest): Promise<AssignedAttachment>;
+  /** Gives attachments back. Callers repeat this while the mesh lists them, since a session may lose it. */
+  detach(attachmentIDs: readonly string[]): void;
+  /**
+   * Reports the container that uses an attachment, if managers do not know it or know another name. Callers repeat this as
+   * well.
+   */
+  reportContainer(attachmentID: string, holder: ContainerNames): void;
+}
+
+/** Whether the agent must end a task with this desired state. */
+export function mustStop(desiredState: TaskState): boolean {
+  return desiredState === "shutdown" || desiredState === "remove" || desiredState === "complete";
+}

@@ -1,0 +1,218 @@
+/**
+ * The mesh on the wire. `Mesh` messages have the nodes and the ingress network, `Overlay` messages one overlay network each.
+ * The same functions serve both: they encode the fields of both messages, and each message takes those that it has.
+ *
+ * An empty field stands for an absent property. Decoding does not check values, because the node validates the whole mesh.
+ */
+import { present } from "../../../base/data/defined.ts";
+import {
+  addressesOf,
+  type EndpointState,
+  INGRESS,
+  type MeshEndpoint,
+  type MeshNode,
+  type MeshPort,
+  type MeshProtocol,
+  type MeshService,
+  type NetworkConfig,
+  NO_INGRESS,
+  type PublishedTask,
+} from "../../mesh/mesh.ts";
+import type { NetworkDelta } from "../../mesh/mesh-table.ts";
+import type {
+  MeshEndpoint as IngressEndpointMessage,
+  MeshService as IngressServiceMessage,
+  Mesh as MeshMessage,
+  MeshNode as MeshNodeMessage,
+  MeshPort as MeshPortMessage,
+  OverlayEndpoint as OverlayEndpointMessage,
+  Overlay as OverlayMessage,
+  OverlayService as OverlayServiceMessage,
+  PublishedTask as PublishedTaskMessage,
+} from "../gen/weft_pb.ts";
+
+/** One of two messages. A field that only the other one has is absent. */
+type Either<A, B> = Pick<A | B, keyof (A | B)> & Partial<Without<A, B>> & Partial<Without<B, A>>;
+type Without<A, B> = Omit<A, keyof (A | B)>;
+
+export function encodeNode(node: MeshNode) {
+  const {
+    nodeID: nodeId,
+    addresses,
+    publishDefault = [],
+    interfaces = [],
+    uplinkMTU,
+    ...rest
+  } = node;
+  return {
+    ...{ ...rest, nodeId, addresses: [...addresses], publishDefault: [...publishDefault] },
+    ...present({ uplinkMtu: uplinkMTU }),
+    interfaces: interfaces.map((one) => ({ name: one.name, addresses: [...one.addresses] })),
+  };
+}
+
+export function decodeNode(message: MeshNodeMessage): MeshNode {
+  const { nodeId: nodeID, index, underlayAddress, overlayAddress, addresses } = message;
+  const { tunnelAddress, uplinkMtu: uplinkMTU, publishDefault, down } = message;
+  const interfaces = message.interfaces.map((one) => ({
+    name: one.name,
+    addresses: one.addresses,
+  }));
+  return {
+    ...{ nodeID, index, underlayAddress, overlayAddress, addresses },
+    ...present({ tunnelAddress, uplinkMTU, publishDefault, interfaces, down }),
+  };
+}
+
+export function encodeNetwork({ config, services, containers }: NetworkDelta) {
+  const isRemoved = config?.kind === "ingress" && config.removed === true;
+  return {
+    ...(config === undefined || isRemoved ? {} : { network: encodeConfig(config) }),
+    networkRemoved: isRemoved,
+    putServices: services.put.map(encodeService),
+    removeServices: [...services.remove],
+    putContainers: containers.put.map(encodeEndpoint),
+    removeContainers: [...containers.remove],
+  };
+}
+
+export function decodeNetwork(message: Either<MeshMessage, OverlayMessage>): NetworkDelta {
+  const { putServices, removeServices, putContainers = [], removeContainers = [] } = message;
+  return {
+    ...present({ config: decodeConfig(message) }),
+    services: { put: putServices.map(decodeService), remove: removeServices },
+    containers: { put: putContainers.map(decodeEndpoint), remove: removeContainers },
+  };
+}
+
+/**
+ * Sends an encrypted network with VNI 0, and its real VNI in another field. Nodes with an earlier version cannot
+ * encrypt, and ignore networks with VNI 0.
+ */
+function encodeConfig({ vni, encrypted, ...config }: NetworkConfig) {
+  const [subnet = "", subnet6 = ""] = config.subnets;
+  const numbers = encrypted === true ? { vni: 0, encryptedVni: vni } : { vni };
+  return { ...config, ...numbers, subnet, subnet6, subnets: [...config.subnets] };
+}
+
+function decodeConfig(message: Either<MeshMessage, OverlayMessage>): NetworkConfig | undefined {
+  const { network, networkRemoved, networkId: networkID } = message;
+  if (network === undefined) return networkRemoved ? NO_INGRESS : undefined;
+  const { name, mtu, encryptedVni } = network;
+  const encrypted = encryptedVni > 0;
+  const vni = encrypted ? encryptedVni : network.vni;
+  const common = { name, vni, ...present({ mtu, encrypted }) };
+  if ("subnets" in network) {
+    const { subnets, internal } = network;
+    return { kind: "overlay", networkID: networkID ?? "", ...common, subnets, internal };
+  }
+  const { subnet, subnet6, dataPathPort } = network;
+  const subnets = [subnet, ...(subnet6 === "" ? [] : [subnet6])];
+  return { kind: "ingress", networkID: INGRESS, ...common, subnets, dataPathPort };
+}
+
+function encodeService(service: MeshService) {
+  const { serviceID: serviceId, serviceName, aliases = [], virtualIPs = [] } = service;
+  const { ports, published = [], endpoints, interrupted = false } = service;
+  const [staying, sctpPorts] = apart(ports.filter(({ leaving }) => leaving !== true));
+  const [leaving, sctpLeavingPorts] = apart(ports.filter((port) => port.leaving === true));
+  const [tasks, sctpPublished] = apart(published);
+  return {
+    ...{ serviceId, serviceName, interrupted, endpoints: endpoints.map(encodeEndpoint) },
+    ...{ aliases: [...aliases], virtualIps: [...virtualIPs] },
+    ...{ ports: staying.map(encodePort), sctpPorts: sctpPorts.map(encodePort) },
+    leavingPorts: leaving.map(encodePort),
+    sctpLeavingPorts: sctpLeavingPorts.map(encodePort),
+    published: tasks.map(encodePublishedTask),
+    sctpPublished: sctpPublished.map(encodePublishedTask),
+  };
+}
+
+/** Ports of TCP and UDP, and those of SCTP, which have fields of their own. */
+function apart<T extends Pick<MeshPort, "protocol">>(ports: readonly T[]): readonly [T[], T[]] {
+  return [
+    ports.filter(({ protocol }) => protocol !== "sctp"),
+    ports.filter(({ protocol }) => protocol === "sctp"),
+  ];
+}
+
+/** The same for keys such as "tcp/80". */
+function keysApart(keys: readonly string[] = []): readonly [string[], string[]] {
+  const isSCTP = (key: string) => key.startsWith("sctp/");
+  return [keys.filter((key) => !isSCTP(key)), keys.filter(isSCTP)];
+}
+
+function encodePublishedTask({ taskID: taskId, boundTo = [], ...task }: PublishedTask) {
+  return { ...task, taskId, boundTo: [...boundTo] };
+}
+
+function decodeService(message: Either<IngressServiceMessage, OverlayServiceMessage>): MeshService {
+  const { serviceId: serviceID, serviceName, interrupted, endpoints } = message;
+  const { ports = [], leavingPorts = [], published = [], aliases, virtualIps } = message;
+  const { sctpPorts = [], sctpLeavingPorts = [], sctpPublished = [] } = message;
+  return {
+    ...{ serviceID, serviceName, endpoints: endpoints.map(decodeEndpoint) },
+    ports: [
+      ...[...ports, ...sctpPorts].map((port) => decodePort(port, false)),
+      ...[...leavingPorts, ...sctpLeavingPorts].map((port) => decodePort(port, true)),
+    ],
+    ...present({
+      published: [...published, ...sctpPublished].map(decodePublishedTask),
+      interrupted,
+    }),
+    ...present({ aliases, virtualIPs: virtualIps }),
+  };
+}
+
+function encodeEndpoint(endpoint: MeshEndpoint) {
+  const { taskID: taskId, taskName = "", aliases = [], address, nodeIndex, state } = endpoint;
+  const [ipv6Ports, sctpIpv6Ports] = keysApart(endpoint.ipv6Ports);
+  const [ledPorts, sctpLedPorts] = keysApart(endpoint.portTargets);
+  return {
+    ...{ taskId, taskName, nodeIndex, state, address, addresses: [...addressesOf(endpoint)] },
+    ...{ draining: state === "draining", starting: state === "starting", aliases: [...aliases] },
+    begun: endpoint.begun === true,
+    ...{ ipv6Ports, ledPorts, sctpIpv6Ports, sctpLedPorts },
+  };
+}
+
+function decodeEndpoint(
+  message: Either<IngressEndpointMessage, OverlayEndpointMessage>,
+): MeshEndpoint {
+  const { taskId: taskID, taskName, aliases, nodeIndex, ipv6Ports = [], ledPorts = [] } = message;
+  const { sctpIpv6Ports = [], sctpLedPorts = [], begun } = message;
+  const [address = "", ...addresses6] = message.addresses ?? [message.address ?? ""];
+  const flagged = message.starting ? "starting" : message.draining ? "draining" : "live";
+  return {
+    ...{ taskID, address, nodeIndex, state: (message.state ?? flagged) as EndpointState },
+    ...present({ addresses6, taskName, aliases, ipv6Ports: [...ipv6Ports, ...sctpIpv6Ports] }),
+    ...present({ begun, portTargets: [...ledPorts, ...sctpLedPorts] }),
+  };
+}
+
+/**
+ * `encodePort` and `decodePort` do not compile if a property of a port is missing. `leaving` has no field in the
+ * message, because the service has a separate list for these ports.
+ */
+function encodePort({ allowedSources = [], boundTo = [], ...port }: MeshPort) {
+  const { protocol, publishedPort, targetPort, leaving } = port;
+  return {
+    ...{ protocol, publishedPort, targetPort, leaving },
+    ...{ allowedSources: [...allowedSources], boundTo: [...boundTo] },
+  } satisfies Record<keyof MeshPort, unknown>;
+}
+
+function decodePort(message: MeshPortMessage, leaving: boolean): MeshPort {
+  const { allowedSources, boundTo } = message;
+  const { protocol, publishedPort, targetPort, ...limits } = {
+    ...{ protocol: message.protocol as MeshProtocol, targetPort: message.targetPort },
+    ...{ publishedPort: message.publishedPort, allowedSources, boundTo, leaving },
+  } satisfies Record<keyof MeshPort, unknown>;
+  return { protocol, publishedPort, targetPort, ...present(limits) };
+}
+
+function decodePublishedTask(message: PublishedTaskMessage): PublishedTask {
+  const { taskId: taskID, publishedPort, targetPort, nodeIndex, boundTo } = message;
+  const protocol = message.protocol as MeshProtocol;
+  return { taskID, protocol, publishedPort, targetPort, nodeIndex, ...present({ boundTo }) };
+}

@@ -1,0 +1,218 @@
+/**
+ * The nodes' reports on the wire. A member with a valid certificate may run other code, so decoding checks shape, range and
+ * state.
+ */
+import { isIP } from "node:net";
+import { create } from "@bufbuild/protobuf";
+import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
+import { plainText } from "../../../base/text/plain-text.ts";
+import {
+  isTaskStateAtLeast,
+  PORT_PROTOCOLS,
+  type PortConfig,
+  type PortProblem,
+  type PortProtocol,
+  TASK_STATES,
+  type TaskState,
+  type TaskStatus,
+} from "../../cluster/objects.ts";
+import { isPortKey } from "../../mesh/mesh.ts";
+import {
+  PEER_PROBLEM_KINDS,
+  type PeerProblem,
+  type RefusedStatus,
+  type TaskStatusUpdate,
+} from "../assignment.ts";
+import {
+  type PeerProblems as PeerProblemsMessage,
+  PeerProblemsSchema,
+  type PortProblems as PortProblemsMessage,
+  PortProblemsSchema,
+  type PublishedPort as PublishedPortMessage,
+  type TaskStatusReport,
+  TaskStatusReportSchema,
+} from "../gen/weft_pb.ts";
+
+/** Longer texts are cut. They are for a line of `service ps`, and the store keeps them. */
+const TEXT_LENGTH_MAX = 4_096;
+/** Reported port conflicts. There are no more ports. */
+const PORT_PROBLEMS_MAX = 65_536;
+/** Reported problems with peers. A node that reaches no peer reports one problem. */
+const PEER_PROBLEMS_MAX = 1_024;
+/** The text becomes part of a node's status message. */
+const DETAIL_LENGTH_MAX = 256;
+const PORT_MAX = 65_535;
+/** Longer times and container IDs are refused, since the store keeps them. */
+const WORD_LENGTH_MAX = 128;
+
+export function encodeStatus(update: TaskStatusUpdate): TaskStatusReport {
+  const { status } = update;
+  const container = status.containerStatus;
+  return create(TaskStatusReportSchema, {
+    taskId: update.taskID,
+    timestamp: status.timestamp,
+    state: status.state,
+    message: status.message,
+    ...(status.err === undefined ? {} : { err: status.err }),
+    ...(container === undefined
+      ? {}
+      : {
+          container: {
+            ...(container.containerID === undefined ? {} : { containerId: container.containerID }),
+            ...(container.pid === undefined ? {} : { pid: container.pid }),
+            ...(container.exitCode === undefined ? {} : { exitCode: container.exitCode }),
+          },
+        }),
+    ...(status.portStatus === undefined
+      ? {}
+      : { ports: { ports: status.portStatus.ports.map((port) => ({ ...port })) } }),
+    ...(status.unhealthy === true ? { unhealthy: true } : {}),
+    ...(status.renewed === true ? { renewed: true } : {}),
+    ...(status.interrupted === true ? { interrupted: true } : {}),
+    ...(status.unchecked === true ? { unchecked: true } : {}),
+    ipv6Ports: [...(status.ipv6Ports ?? [])],
+  });
+}
+
+export function decodeStatus(message: TaskStatusReport): TaskStatusUpdate {
+  const { container, ports } = message;
+  const status: TaskStatus = {
+    timestamp: decodeTime(message.timestamp),
+    state: decodeReportedState(message.state),
+    message: decodeText(message.message, TEXT_LENGTH_MAX),
+    ...(message.err === undefined ? {} : { err: decodeText(message.err, TEXT_LENGTH_MAX) }),
+    ...(container === undefined
+      ? {}
+      : {
+          containerStatus: {
+            ...(container.containerId === undefined
+              ? {}
+              : { containerID: decodeContainerID(container.containerId) }),
+            ...(container.pid === undefined ? {} : { pid: container.pid }),
+            ...(container.exitCode === undefined ? {} : { exitCode: container.exitCode }),
+          },
+        }),
+    ...(ports === undefined ? {} : { portStatus: { ports: ports.ports.map(decodePort) } }),
+    ...(message.unhealthy ? { unhealthy: true } : {}),
+    ...(message.renewed ? { renewed: true } : {}),
+    ...(message.interrupted ? { interrupted: true } : {}),
+    ...(message.unchecked ? { unchecked: true } : {}),
+    ...ipv6Ports(message.ipv6Ports),
+  };
+  return { taskID: message.taskId, status };
+}
+
+/** A newer node may report a state that this manager does not know. Such a status costs no other one. */
+export function decodeStatuses(messages: readonly TaskStatusReport[]): {
+  readonly statuses: readonly TaskStatusUpdate[];
+  readonly refused: readonly RefusedStatus[];
+} {
+  const statuses: TaskStatusUpdate[] = [];
+  const refused: RefusedStatus[] = [];
+  for (const message of messages) {
+    try {
+      statuses.push(decodeStatus(message));
+    } catch (error) {
+      refused.push({ taskID: message.taskId.slice(0, WORD_LENGTH_MAX), reason: messageOf(error) });
+    }
+  }
+  return { statuses, refused };
+}
+
+export function encodePortProblems(problems: readonly PortProblem[]): PortProblemsMessage {
+  return create(PortProblemsSchema, { problems: problems.map((problem) => ({ ...problem })) });
+}
+
+export function decodePortProblems(message: PortProblemsMessage): readonly PortProblem[] {
+  return message.problems.slice(0, PORT_PROBLEMS_MAX).map((problem) => ({
+    protocol: decodeProtocol(problem.protocol),
+    publishedPort: decodePortNumber(problem.publishedPort),
+    reason: decodeText(problem.reason, TEXT_LENGTH_MAX),
+  }));
+}
+
+export function encodePeerProblems(problems: readonly PeerProblem[]): PeerProblemsMessage {
+  return create(PeerProblemsSchema, {
+    problems: problems.map(({ kind, peer, detail = "" }) => ({ kind, peer, detail })),
+  });
+}
+
+/** Kinds that this manager does not know are ignored. */
+export function decodePeerProblems(message: PeerProblemsMessage): readonly PeerProblem[] {
+  return message.problems.slice(0, PEER_PROBLEMS_MAX).flatMap(({ kind, peer, detail }) => {
+    const known = PEER_PROBLEM_KINDS.find((each) => each === kind);
+    if (known === undefined || peer.length > WORD_LENGTH_MAX) return [];
+    // The detail is the address of a second host with the node's certificate.
+    if (known === "name" && isIP(detail) === 0) return [];
+    const text = decodeText(detail, DETAIL_LENGTH_MAX);
+    return [{ kind: known, peer, ...(text === "" ? {} : { detail: text }) }];
+  });
+}
+
+/** States that only an agent sets. Managers set the earlier ones, `remove` and `orphaned`. */
+function decodeReportedState(text: string): TaskState {
+  const state = TASK_STATES.find((known) => known === text);
+  const isAgents =
+    state !== undefined &&
+    isTaskStateAtLeast(state, "assigned") &&
+    state !== "remove" &&
+    state !== "orphaned";
+  if (!isAgents)
+    throw new InvalidParameterError(`an agent cannot report task state ${quoted(text)}`);
+  return state;
+}
+
+/** RFC 3339 with nanoseconds at most. Docker's clients cannot read a list with any other time in it. */
+const TIME = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/;
+
+export function decodeTime(text: string): string {
+  const seconds = TIME.exec(text)?.[1];
+  const isTime = seconds !== undefined && !Number.isNaN(Date.parse(text));
+  // JavaScript reads the 30th of February as a day in March.
+  if (isTime && new Date(`${seconds}Z`).toISOString().startsWith(seconds)) return text;
+  throw new InvalidParameterError(`invalid time ${quoted(text)}`);
+}
+
+/** An invalid text for the manager's log. */
+function quoted(text: string): string {
+  return `"${text.slice(0, WORD_LENGTH_MAX)}"`;
+}
+
+/** Cuts a text to the bound. The copy releases the rest of the message from memory. */
+function decodeText(text: string, lengthMax: number): string {
+  return plainText(Buffer.from(text.slice(0, lengthMax)).toString());
+}
+
+/** At most one entry for each port. */
+function ipv6Ports(keys: readonly string[]): Pick<TaskStatus, "ipv6Ports"> {
+  const sound = keys.slice(0, PORT_PROBLEMS_MAX).filter(isPortKey);
+  return sound.length === 0 ? {} : { ipv6Ports: sound };
+}
+
+function decodeContainerID(text: string): string {
+  if (text.length > WORD_LENGTH_MAX) throw new InvalidParameterError("invalid container id");
+  return text;
+}
+
+function decodePort(port: PublishedPortMessage): PortConfig {
+  return {
+    ...(port.name === undefined ? {} : { name: port.name }),
+    protocol: decodeProtocol(port.protocol),
+    targetPort: decodePortNumber(port.targetPort),
+    ...(port.publishedPort === undefined
+      ? {}
+      : { publishedPort: decodePortNumber(port.publishedPort) }),
+    publishMode: port.publishMode === "host" ? "host" : "ingress",
+  };
+}
+
+function decodeProtocol(text: string): PortProtocol {
+  const protocol = PORT_PROTOCOLS.find((known) => known === text);
+  if (protocol === undefined) throw new InvalidParameterError(`unknown protocol ${quoted(text)}`);
+  return protocol;
+}
+
+function decodePortNumber(port: number): number {
+  if (port < 1 || port > PORT_MAX) throw new InvalidParameterError(`port ${port} is out of range`);
+  return port;
+}
