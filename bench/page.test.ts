@@ -37,8 +37,14 @@ test("a part's table replaces the old one, and the rest of the page stays", () =
 
 test("the page has the paths beside their baselines, and warns about a busy machine", () => {
   const path = (name: string, baseline?: string) => ({
-    ...{ path: name, baseline, rate: summary, cpu: summary, failed: 0, latency: undefined },
-    ...{ rateRatio: baseline && { median: 0.9 }, cpuRatio: baseline && { median: 1.25 } },
+    path: name,
+    baseline,
+    rate: summary,
+    cpu: summary,
+    failed: 0,
+    latency: undefined,
+    rateRatio: baseline && { median: 0.9 },
+    cpuRatio: baseline && { median: 1.25 },
   });
   const load = { load: "kept", title: "64 connections", isPaced: false };
   const paths = {

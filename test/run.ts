@@ -210,7 +210,11 @@ function moduleFiles(files: readonly string[]): readonly string[] {
 
 /** A module is a folder in one of the groups of src/, or else a folder of src/ or of the repository. */
 function moduleOf(file: string): string {
-  return /^(?:src\/(?:(?:shared|manager|node|commands)\/|daemon\/(?=api\/))?)?([^/]+)\//.exec(file)?.[1] ?? "";
+  return (
+    /^(?:src\/(?:(?:shared|manager|node|commands)\/|daemon\/(?=api\/))?)?([^/]+)\//.exec(
+      file,
+    )?.[1] ?? ""
+  );
 }
 
 function lanes(count: number, run: () => Promise<void>): readonly Promise<void>[] {

@@ -8,11 +8,13 @@ test("shows medians and the worst round, and a reason where no host answers", ()
   const text = renderFailures({
     clusters: [
       {
-        ...{ kind: "Weft", notes: [] },
+        kind: "Weft",
+        notes: [],
         rounds: { crash: weft, cut: [{ ...round(2_500), surplusGoneMs: 400 }] },
       },
       {
-        ...{ kind: "Docker Swarm", notes: ["its mesh is not there"] },
+        kind: "Docker Swarm",
+        notes: ["its mesh is not there"],
         rounds: { crash: [round(11_000)], cut: [round(12_000)] },
       },
     ],

@@ -13,22 +13,30 @@ interface Row {
 
 const ROWS: readonly Row[] = (["crash", "cut"] as const).flatMap((failure): readonly Row[] => [
   {
-    ...{ title: failure === "crash" ? "host crashed: noticed" : "host cut off: noticed" },
-    ...{ bound: "≤ 3 s", failure, value: ({ noticedMs }) => noticedMs },
+    title: failure === "crash" ? "host crashed: noticed" : "host cut off: noticed",
+    bound: "≤ 3 s",
+    failure,
+    value: ({ noticedMs }) => noticedMs,
   },
   {
-    ...{ title: "  last connection harmed after", bound: "≤ 3 s", failure },
+    title: "  last connection harmed after",
+    bound: "≤ 3 s",
+    failure,
     value: ({ lastHarmedMs }) => lastHarmedMs,
   },
   {
-    ...{ title: "  its tasks running elsewhere", bound: "≤ 5 s", failure },
+    title: "  its tasks running elsewhere",
+    bound: "≤ 5 s",
+    failure,
     value: ({ runningElsewhereMs }) => runningElsewhereMs,
   },
   ...(failure === "crash"
     ? []
     : [
         {
-          ...{ title: "  back again: surplus tasks gone", bound: "", failure },
+          title: "  back again: surplus tasks gone",
+          bound: "",
+          failure,
           value: ({ surplusGoneMs }: FailureRound) => surplusGoneMs,
         },
       ]),

@@ -91,18 +91,24 @@ function serviceOf(size: ClusterSize, at: number) {
   const ports = Array.from(
     { length: size.ports },
     (_, port): PortConfig => ({
-      ...{ protocol: "tcp", targetPort: port + 1, publishMode: "ingress" },
+      protocol: "tcp",
+      targetPort: port + 1,
+      publishMode: "ingress",
       publishedPort: 1_000 + at * size.ports + port,
     }),
   );
   const numbered = (count: number) => Array.from({ length: count }, (_, each) => `name${each}`);
   const secrets = Array.from({ length: size.secrets }, (_, secret) => ({
-    ...{ secretID: `secret${secret}` as SecretID, secretName: `secret${secret}` },
+    secretID: `secret${secret}` as SecretID,
+    secretName: `secret${secret}`,
     file: { name: `secret${secret}`, uid: "0", gid: "0", mode: 0o444 },
   }));
   const env = numbered(size.environment).map((name) => `${name}=value`);
   return makeService({
-    ...{ id: `service${at}`, name: `service${at}`, replicas: size.replicas, ports },
+    id: `service${at}`,
+    name: `service${at}`,
+    replicas: size.replicas,
+    ports,
     spec: { labels: Object.fromEntries(numbered(size.labels).map((name) => [name, "value"])) },
     task: {
       containerSpec: { image: "nginx", env, secrets },

@@ -3,8 +3,14 @@ import type { Progress } from "../progress.ts";
 import { type ClusterSize, type Convergence, converge } from "./control-loops.ts";
 
 const BASE: ClusterSize = {
-  ...{ nodes: 50, services: 100, replicas: 5, ports: 2, networks: 10 },
-  ...{ secrets: 5, labels: 10, environment: 20 },
+  nodes: 50,
+  services: 100,
+  replicas: 5,
+  ports: 2,
+  networks: 10,
+  secrets: 5,
+  labels: 10,
+  environment: 20,
 };
 /** The managers' half of the largest clusters. */
 const LARGEST: ClusterSize = { ...BASE, nodes: 1_000, services: 1, replicas: 20_000 };

@@ -93,8 +93,12 @@ async function joined(advertiseAddr: string, dataDir: string) {
   for (let tries = 1; ; tries++) {
     try {
       return await joinCluster({
-        ...{ remoteAddrs: managers, token, availability: "active", advertiseAddr },
-        ...{ dataDir, clock: systemClock },
+        remoteAddrs: managers,
+        token,
+        availability: "active",
+        advertiseAddr,
+        dataDir,
+        clock: systemClock,
       });
     } catch (error) {
       if (tries === JOIN_TRIES_MAX) throw error;

@@ -104,7 +104,11 @@ export async function benchManagers(
     .flatMap((each) => each.heartbeats);
   await agents.end("SIGKILL");
   return {
-    ...{ nodes, tasks, joined, started, footprints },
+    nodes,
+    tasks,
+    joined,
+    started,
+    footprints,
     assignedMs: summarize(assigned),
     heartbeatMs: summarize(heartbeats),
   };

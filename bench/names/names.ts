@@ -92,8 +92,13 @@ async function measure(services: number, seconds: number): Promise<NamesResult> 
     const steady = ["-c", "8", "-Q", String(STEADY_RATE), "-v"];
     const { latenciesMs } = await dnsperf(join(directory, "address"), seconds, steady);
     return {
-      ...{ services, address, list, nobody, change: summarize(times.changeMs) },
-      ...{ loadMs: times.loadMs, residentBytes: times.residentBytes },
+      services,
+      address,
+      list,
+      nobody,
+      change: summarize(times.changeMs),
+      loadMs: times.loadMs,
+      residentBytes: times.residentBytes,
       steadyP50Ms: quantile(latenciesMs, 0.5),
       steadyP99Ms: quantile(latenciesMs, 0.99),
     };

@@ -32,7 +32,10 @@ export function localContainer(at: number): LocalContainer {
   const address = addressOf(at, 0);
   const namespace = `bench${at}`;
   return {
-    ...{ vni: FIRST_VNI + at, address, mac: macOf(address), namespace },
+    vni: FIRST_VNI + at,
+    address,
+    mac: macOf(address),
+    namespace,
     link: `wo${at.toString(16).padStart(12, "0")}`,
     sandbox: `/run/netns/${namespace}`,
   };
@@ -42,7 +45,10 @@ export function networksView({ networks: count, underlayAddress }: NetworksInit)
   const bare = scaleView({ services: 1, underlayAddress });
   const containers = Array.from({ length: count }, (_, at) => localContainer(at));
   return {
-    ...{ ...bare, services: [], localLinks: [], reservedPorts: new Set<string>() },
+    ...bare,
+    services: [],
+    localLinks: [],
+    reservedPorts: new Set<string>(),
     networks: containers.map((_, at) => networkOf(at)),
     overlayLinks: containers.map(({ vni, address, link, sandbox }) => {
       return { vni, address, link, sandbox };
@@ -82,7 +88,11 @@ function networkOf(at: number): OverlayNetwork {
   });
   const service = { serviceID: name, serviceName: name, ports: [], endpoints };
   return {
-    ...{ kind: "overlay", networkID: name, name, vni: FIRST_VNI + at, internal: false },
+    kind: "overlay",
+    networkID: name,
+    name,
+    vni: FIRST_VNI + at,
+    internal: false,
     containers: [],
     subnets: [`${prefixOf(at)}.0/24`],
     services: [{ ...service, virtualIPs: [`${prefixOf(at)}.2`] }],

@@ -37,7 +37,9 @@ async function main(plan: NetworksWork): Promise<void> {
   }
   const cpu = process.cpuUsage(cpuBefore);
   const times: NetworksTimes = {
-    ...{ firstApplyMs, changeMs, residentBytes },
+    firstApplyMs,
+    changeMs,
+    residentBytes,
     idleMs: await timed(() => datapath.apply(view)),
     cpuMsPerChange: (cpu.user + cpu.system) / 1_000 / (2 * plan.changes),
   };

@@ -71,7 +71,10 @@ async function costsOf(kind: ClusterKind): Promise<ClusterCosts> {
   process.stderr.write(`${kind}: the service runs\n`);
   for (const host of lab.hosts) await untilAnswered(cluster, lab.client(), host);
   const requests: Record<PathName, number[]> = {
-    ...{ "kept-local": [], "kept-remote": [], "new-local": [], "new-remote": [] },
+    "kept-local": [],
+    "kept-remote": [],
+    "new-local": [],
+    "new-remote": [],
   };
   for (let round = 0; round < ROUNDS; round++) {
     for (const path of PATHS) {

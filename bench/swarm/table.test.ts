@@ -6,7 +6,10 @@ import { renderSwarm } from "./table.ts";
 const costs = (kind: ClusterCosts["kind"], request: number, atRest: number): ClusterCosts => {
   const rounds = [request, request * 2, request / 2];
   const requests = {
-    ...{ "kept-local": rounds, "kept-remote": rounds, "new-local": rounds, "new-remote": rounds },
+    "kept-local": rounds,
+    "kept-remote": rounds,
+    "new-local": rounds,
+    "new-remote": rounds,
   };
   return { kind, requests, atRest };
 };

@@ -163,7 +163,9 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
       meters,
     },
     {
-      ...{ dataDir, zone: options.zone, publishDefault: options.publishDefault },
+      dataDir,
+      zone: options.zone,
+      publishDefault: options.publishDefault,
       etcd: options.etcd,
       electionMs: options.electionMs,
       onApiConnection: (connection, from) => api.adopt(connection, from),

@@ -18,8 +18,11 @@ test("a node of an earlier version notes at its start which interface its addres
   t.after(() => rmSync(dataDir, { recursive: true }));
   const file = new NodeStateFile(dataDir);
   const state: NodeState = {
-    ...{ nodeID: "n", role: "worker", managers: ["192.168.99.100:2377"] },
-    ...{ listenAddr: "0.0.0.0:2377", advertiseAddr: "192.168.99.7:2377" },
+    nodeID: "n",
+    role: "worker",
+    managers: ["192.168.99.100:2377"],
+    listenAddr: "0.0.0.0:2377",
+    advertiseAddr: "192.168.99.7:2377",
   };
   file.write({ ...state, dataPathAddr: "192.168.99.7" });
   const node = new WeftNode({ log: silentLogger } as NodeComponents, { dataDir });
@@ -36,8 +39,11 @@ test("a node with a store of a later version is refused, and nothing is written"
   t.after(() => rmSync(dataDir, { recursive: true }));
   const file = new NodeStateFile(dataDir);
   const state: NodeState = {
-    ...{ nodeID: "n", role: "manager", managers: ["127.0.0.1:2377"] },
-    ...{ listenAddr: "0.0.0.0:2377", advertiseAddr: "192.168.99.7:2377" },
+    nodeID: "n",
+    role: "manager",
+    managers: ["127.0.0.1:2377"],
+    listenAddr: "0.0.0.0:2377",
+    advertiseAddr: "192.168.99.7:2377",
   };
   file.write(state);
   mkdirSync(join(dataDir, "store"));
@@ -57,8 +63,11 @@ test("a copy of a manager that runs does not start beside it, and does in its pl
   const advertiseAddr = cluster.addr;
   const { nodeID } = cluster.certificates.identity;
   new NodeStateFile(dataDir).write({
-    ...{ nodeID, role: "manager", managers: ["127.0.0.1:2377"] },
-    ...{ listenAddr: "0.0.0.0:2377", advertiseAddr },
+    nodeID,
+    role: "manager",
+    managers: ["127.0.0.1:2377"],
+    listenAddr: "0.0.0.0:2377",
+    advertiseAddr,
   });
   moveTo(t, "192.0.2.7");
   const components = { clock: systemClock, random: systemRandom, log: silentLogger };
@@ -74,8 +83,11 @@ test("a member that could not continue does not join another cluster, because it
   const dataDir = mkdtempSync(join(os.tmpdir(), "weft-node-"));
   t.after(() => rmSync(dataDir, { recursive: true }));
   new NodeStateFile(dataDir).write({
-    ...{ nodeID: "n", role: "manager", managers: ["127.0.0.1:2377"] },
-    ...{ listenAddr: "0.0.0.0:2377", advertiseAddr: "192.0.2.7:2377" },
+    nodeID: "n",
+    role: "manager",
+    managers: ["127.0.0.1:2377"],
+    listenAddr: "0.0.0.0:2377",
+    advertiseAddr: "192.0.2.7:2377",
   });
   const checkHost = () => Promise.reject(new Error("it goes on"));
   const components = { clock: new FakeClock(), log: silentLogger, checkHost };

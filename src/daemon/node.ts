@@ -97,8 +97,12 @@ export class WeftNode implements NodeBackend, Startable {
     const nodeID = running?.state.nodeID ?? restartingID ?? "";
     if (running?.isLocked === true && error === "") {
       return {
-        ...{ state: "locked", nodeID, nodeAddr: running.address, controlAvailable: false },
-        ...{ error: new SwarmLockedError().message, remoteManagers: [] },
+        state: "locked",
+        nodeID,
+        nodeAddr: running.address,
+        controlAvailable: false,
+        error: new SwarmLockedError().message,
+        remoteManagers: [],
       };
     }
     return {

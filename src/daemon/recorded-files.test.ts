@@ -45,7 +45,10 @@ for (const commit of readdirSync(RECORDED).filter((name) => /^[0-9a-f]{7}$/.test
     await store.close();
 
     const memory = new MemoryFiles({
-      ...{ nodeID, log, path: join(dataDir, "agent/memory.json"), runDir: join(dataDir, "run") },
+      nodeID,
+      log,
+      path: join(dataDir, "agent/memory.json"),
+      runDir: join(dataDir, "run"),
       facts: new FactTable(),
     });
     const known = await memory.read();

@@ -38,8 +38,17 @@ const O_CREAT = 0o100;
 const SET_ID_BITS = [0o4000, 0o2000];
 /** The calls that set a file's mode, and which argument has it. The flags of `open` come before the mode. */
 const MODE_ARGUMENTS = {
-  ...{ chmod: 1, fchmod: 1, fchmodat: 2, fchmodat2: 2, mkdir: 1, mkdirat: 2 },
-  ...{ mknod: 1, mknodat: 2, creat: 1, open: 2, openat: 3 },
+  chmod: 1,
+  fchmod: 1,
+  fchmodat: 2,
+  fchmodat2: 2,
+  mkdir: 1,
+  mkdirat: 2,
+  mknod: 1,
+  mknodat: 2,
+  creat: 1,
+  open: 2,
+  openat: 3,
 };
 
 /** Throws for a setting that the lab does not know, because the tests would not notice what it breaks. */

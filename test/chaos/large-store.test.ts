@@ -54,7 +54,8 @@ describe("500 MB of configs", { skip: (await labUnavailable()) ?? false }, () =>
     for (const host of lab.hosts) {
       const metrics = async () => (await unixHttp(host.weftSocket, { path: "/metrics" })).body;
       await until(async () => /^weft_store_comparisons_total [1-9]/m.test(await metrics()), {
-        ...{ what: `a comparison on ${host.name}`, ...SLOW },
+        what: `a comparison on ${host.name}`,
+        ...SLOW,
       });
       assert.match(await metrics(), /^weft_store_mismatches_total 0$/m);
     }
@@ -104,7 +105,8 @@ describe("500 MB of configs", { skip: (await labUnavailable()) ?? false }, () =>
   async function allReachable(): Promise<void> {
     const statuses = async () => Object.values(await managerStatuses(n1)).sort();
     await until(async () => (await statuses()).join() === "Leader,Reachable,Reachable", {
-      ...{ what: "three reachable managers", ...SLOW },
+      what: "three reachable managers",
+      ...SLOW,
     });
   }
 });

@@ -172,8 +172,12 @@ describe("the flow source", { skip: whyNot() }, () => {
     const told: unknown = JSON.parse(execFileSync("unshare", argv, { encoding: "utf8" }));
     const flows = ["tcp 8080 10.255.0.9", "udp 53 fd12::aff:9"];
     assert.deepEqual(told, {
-      ...{ listed: flows, before: [], ended: flows },
-      ...{ isMore: false, isLossy: false, after: [] },
+      listed: flows,
+      before: [],
+      ended: flows,
+      isMore: false,
+      isLossy: false,
+      after: [],
     });
   });
 });

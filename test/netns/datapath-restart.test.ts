@@ -240,7 +240,9 @@ describe("a running mesh", { skip: whyNot() }, () => {
   it("drops packets that are routed directly to a task", async () => {
     await inNamespace(client.namespace, ["ip", "route", "add", B2, "via", H2]);
     const answer = await client.ask({
-      ...{ protocol: "tcp", address: B2, port: 80 },
+      protocol: "tcp",
+      address: B2,
+      port: 80,
       deadlineMs: SILENT_MS,
     });
     await inNamespace(client.namespace, ["ip", "route", "del", B2]);

@@ -94,9 +94,19 @@ describe("a host's listing", { skip: whyNot() }, () => {
     const parts = { ...byKernel.state, ...byKernel.overlays };
     const sizes = Object.entries(parts).map(([name, part]) => [name, Object.keys(part).length]);
     assert.deepEqual(Object.fromEntries(sizes), {
-      ...{ links: 1, taskLinks: 1, addresses: 2, routes: ROUTES + 6, rules: 2 },
-      ...{ neighbours: 1, fdb: 1 },
-      ...{ bridges: 1, tunnels: 1, ports: 2, entries: 2, remotes: 1, sysctls: 5 },
+      links: 1,
+      taskLinks: 1,
+      addresses: 2,
+      routes: ROUTES + 6,
+      rules: 2,
+      neighbours: 1,
+      fdb: 1,
+      bridges: 1,
+      tunnels: 1,
+      ports: 2,
+      entries: 2,
+      remotes: 1,
+      sysctls: 5,
     });
   });
 });

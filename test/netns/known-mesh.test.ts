@@ -40,7 +40,7 @@ const run = inProcess(silentLogger, runTool);
 const open = (program, lines = []) => new Datapath(
   {
     log: createLogger({ level: "debug", write: (line) => lines.push(line) }),
-    ...{ nft, run, list: openHostLister(silentLogger, runTool), conntrack: conntrackTool(runTool) },
+    nft, run, list: openHostLister(silentLogger, runTool), conntrack: conntrackTool(runTool),
   },
   { memoPath: directory + "/memo.json", compared: { path: directory + "/compared.json", program } },
 );
@@ -90,8 +90,14 @@ it("a successor recognizes a large mesh, and finds each difference", { skip: why
   const unread = { ...known, reads: false };
   const changed = { isKnown: false, reads: true, changes: 1 };
   assert.deepEqual(JSON.parse(output), {
-    ...{ same: unread, audited: unread, again: known, repaired: known },
+    same: unread,
+    audited: unread,
+    again: known,
+    repaired: known,
     other: { isKnown: false, reads: true, changes: 0 },
-    ...{ view: changed, route: changed, element: changed, rule: changed },
+    view: changed,
+    route: changed,
+    element: changed,
+    rule: changed,
   });
 });

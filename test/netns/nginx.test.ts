@@ -76,7 +76,12 @@ describe("nginx in front of a service", { skip: whyNot() || noNginx }, () => {
   ): Promise<void> {
     const { host, port } = await freeAddress();
     const printed = nginxConfiguration({
-      ...{ service: "web", way, http: true, zone: "weft", slots: 10, resolvers: [resolver] },
+      service: "web",
+      way,
+      http: true,
+      zone: "weft",
+      slots: 10,
+      resolvers: [resolver],
       ports: [{ protocol: "tcp", listen: 80, targetPort: 80, publishedPort }],
       servers: hosts.map((address, at) => ({ name: `n${at}`, address })),
       ipv6: false,

@@ -80,8 +80,13 @@ const ESTABLISHED: readonly (readonly [string, Sender, Packet, number, Reason, n
 ];
 
 const OTHER_STATES: Readonly<Record<string, Reason>> = {
-  ...{ SYN_SENT: "handshake", SYN_RECV: "handshake", FIN_WAIT: "closing", CLOSE_WAIT: "closing" },
-  ...{ LAST_ACK: "closing", TIME_WAIT: "closing", CLOSE: "closing" },
+  SYN_SENT: "handshake",
+  SYN_RECV: "handshake",
+  FIN_WAIT: "closing",
+  CLOSE_WAIT: "closing",
+  LAST_ACK: "closing",
+  TIME_WAIT: "closing",
+  CLOSE: "closing",
 };
 
 const skip = whyNot() || (!isLinuxSince(6, 1) && "needs Linux 6.1");

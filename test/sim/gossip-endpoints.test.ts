@@ -59,7 +59,12 @@ class Cluster {
   constructor(seed: number, nodes: number, loss: number) {
     const names = Array.from({ length: nodes }, (_, index) => `n${index + 1}`);
     this.gossip = new SimulatedGossip({
-      ...{ seed, nodes, loss, timings: TIMINGS.lan, acquainted: true, delayMs: [0.1, 20] },
+      seed,
+      nodes,
+      loss,
+      timings: TIMINGS.lan,
+      acquainted: true,
+      delayMs: [0.1, 20],
       application: (actions) => {
         const speaker = new Speaker(actions, names);
         this.speakers.set(actions.node, speaker);

@@ -107,7 +107,10 @@ test("two nodes that cannot reach each other, in one or both directions, report 
   forSeeds(60, (seed) => {
     const detours = new Map<string, number>();
     const cluster = new SimulatedGossip({
-      ...{ seed, nodes: 3 + (seed % 3), timings: lan, acquainted: true },
+      seed,
+      nodes: 3 + (seed % 3),
+      timings: lan,
+      acquainted: true,
       application: (actions) => ({
         onAnnouncement: () => {},
         state: () => Buffer.alloc(0),

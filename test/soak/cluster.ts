@@ -53,8 +53,12 @@ const WATCH = ["--update-monitor", "200ms", "--rollback-monitor", "200ms"];
  * themselves.
  */
 const DRAINS: Readonly<Record<ServiceName, string>> = {
-  ...{ web: "1s", echo: "2s", dns: "2s" },
-  ...{ talk: "6s", inner: "1s", all: "1s" },
+  web: "1s",
+  echo: "2s",
+  dns: "2s",
+  talk: "6s",
+  inner: "1s",
+  all: "1s",
 };
 
 interface ApiService {

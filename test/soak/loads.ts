@@ -30,25 +30,34 @@ interface Kind extends Omit<LoadInit, "urls"> {
 }
 
 const UDP: Kind = {
-  ...{ service: "dns", at: { scheme: "udp", port: DNS_PORT } },
-  ...{ connections: 2, pauseMs: 10, timeoutMs: 1_000 },
+  service: "dns",
+  at: { scheme: "udp", port: DNS_PORT },
+  connections: 2,
+  pauseMs: 10,
+  timeoutMs: 1_000,
 };
 const WEB: Kind = {
-  ...{ service: "web", at: { scheme: "http", port: WEB_PORT } },
-  ...{ connections: 4, pauseMs: 20 },
+  service: "web",
+  at: { scheme: "http", port: WEB_PORT },
+  connections: 4,
+  pauseMs: 20,
 };
 const ECHO: Kind = { service: "echo", at: { scheme: "tcp", port: ECHO_PORT } };
 const INNER: Kind = {
-  ...{ service: "inner", at: { name: "inner" } },
-  ...{ connections: 2, pauseMs: 20 },
+  service: "inner",
+  at: { name: "inner" },
+  connections: 2,
+  pauseMs: 20,
 };
 const KINDS: Readonly<Record<LoadName, Kind>> = {
   "http fresh": WEB,
   "http kept": { ...WEB, keepAlive: true },
   "tcp streams": { ...ECHO, connections: 4, streamMs: 750 },
   "tcp long": {
-    ...{ service: "talk", at: { scheme: "tcp", port: TALK_PORT } },
-    ...{ connections: 3, streamMs: 4_000 },
+    service: "talk",
+    at: { scheme: "tcp", port: TALK_PORT },
+    connections: 3,
+    streamMs: 4_000,
   },
   "udp fresh": UDP,
   "udp kept": { ...UDP, keepAlive: true },

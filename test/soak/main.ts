@@ -47,7 +47,10 @@ process.exitCode = totalsOf(planned).failed === 0 ? 0 : 1;
 
 function jsonOf(all: readonly OperationResult[]): string {
   const operations = all.map(({ operation, tookMs, startedAt, spans }) => ({
-    ...{ name: operation.name, planned: operation.planned, startedAt, tookMs },
+    name: operation.name,
+    planned: operation.planned,
+    startedAt,
+    tookMs,
     loads: Object.fromEntries(spans),
   }));
   return JSON.stringify({ seed, minutes, operations }, undefined, 2);

@@ -106,7 +106,9 @@ export const importCommand: Command = {
       const check = async (manager: string) => {
         const { checkHost } = await import("../import/host-checks.ts");
         await checkHost({
-          ...{ manager, token, log: createLogger({ level: "error" }) },
+          manager,
+          token,
+          log: createLogger({ level: "error" }),
           engineSocket: options["docker-host"].replace(/^unix:\/\//, ""),
           askDaemon: (path) => askDaemon(options.host, path),
         });

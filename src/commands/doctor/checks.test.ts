@@ -432,7 +432,10 @@ describe("weft doctor", () => {
 
 describe("several managers", () => {
   const named = (hostname: string, isManager: boolean) => ({
-    ...{ hostname, isManager, state: "ready", message: "" },
+    hostname,
+    isManager,
+    state: "ready",
+    message: "",
   });
   const found = (facts: Partial<HostFacts>) =>
     findingsOf({ ...well, ...facts }).filter(({ about }) => about === "managers");

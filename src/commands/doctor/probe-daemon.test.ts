@@ -10,7 +10,9 @@ import { readGossip, readMember, readNodes } from "./probe-daemon.ts";
 
 const ANSWERS: Readonly<Record<string, unknown>> = {
   "/weft/node": {
-    ...{ LocalNodeState: "active", ControlAvailable: true, Error: "" },
+    LocalNodeState: "active",
+    ControlAvailable: true,
+    Error: "",
     ManagerWarnings: [{ Problem: "many elections", Fix: "wait longer" }],
     RemoteManagers: [{ Addr: "192.168.99.100:2377" }],
   },

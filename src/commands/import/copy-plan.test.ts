@@ -9,13 +9,17 @@ import { sshArguments } from "./swarm-source.ts";
 import { endsFirst } from "./switch-service.ts";
 
 const node = (ID: string, Role = "worker") => ({
-  ...{ ID, Spec: { Role, Labels: { rack: "a" } }, Description: { Hostname: `host-${ID}` } },
+  ID,
+  Spec: { Role, Labels: { rack: "a" } },
+  Description: { Hostname: `host-${ID}` },
 });
 
 const service = (name: string, container = {}, spec = {}) => ({
   ID: `id-${name}`,
   Spec: {
-    ...{ Name: name, Labels: {}, Mode: { Replicated: { Replicas: 2 } } },
+    Name: name,
+    Labels: {},
+    Mode: { Replicated: { Replicas: 2 } },
     TaskTemplate: {
       ContainerSpec: { Image: "nginx", ...container },
       Networks: [{ Target: "net1" }],
@@ -26,9 +30,16 @@ const service = (name: string, container = {}, spec = {}) => ({
 
 const VOLUME = { Mounts: [{ Type: "volume", Source: "data", Target: "/data" }] };
 const network = (Id: string, Name: string, more = {}) => ({
-  ...{ Id, Name, Driver: "overlay", Internal: false, Attachable: true, EnableIPv6: false },
-  ...{ Labels: {}, Options: { "com.docker.network.driver.overlay.vxlanid_list": "4097" } },
-  ...{ IPAM: { Driver: "default", Config: [{ Subnet: "10.50.0.0/24" }] }, ...more },
+  Id,
+  Name,
+  Driver: "overlay",
+  Internal: false,
+  Attachable: true,
+  EnableIPv6: false,
+  Labels: {},
+  Options: { "com.docker.network.driver.overlay.vxlanid_list": "4097" },
+  IPAM: { Driver: "default", Config: [{ Subnet: "10.50.0.0/24" }] },
+  ...more,
 });
 
 const SWARM: SwarmSnapshot = {
@@ -170,7 +181,10 @@ test("a host that has left is not moved, and one that joined again is moved once
 
 test("a volume stays on the host that had it last, also while that host is drained", () => {
   const task = (NodeID: string, CreatedAt: string, DesiredState: string) => ({
-    ...{ ServiceID: "id-db", NodeID, CreatedAt, DesiredState },
+    ServiceID: "id-db",
+    NodeID,
+    CreatedAt,
+    DesiredState,
   });
   const tasks = [
     task("b", "2026-01-02", "shutdown"),

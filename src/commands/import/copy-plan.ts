@@ -82,9 +82,14 @@ function networkRow(network: Json, existing: Existing): CopyRow {
   const { ConfigFrom } = network;
   const hasConfig = (stringOf(recordOf(ConfigFrom)["Network"]) ?? "") !== "";
   const body = {
-    ...{ Name: name, Driver: network["Driver"], Scope: "swarm", CheckDuplicate: true },
-    ...{ Internal: network["Internal"], Attachable: network["Attachable"] },
-    ...{ EnableIPv6: network["EnableIPv6"], Labels: network["Labels"] },
+    Name: name,
+    Driver: network["Driver"],
+    Scope: "swarm",
+    CheckDuplicate: true,
+    Internal: network["Internal"],
+    Attachable: network["Attachable"],
+    EnableIPv6: network["EnableIPv6"],
+    Labels: network["Labels"],
     // Docker shows the settings of the node's configuration network as the network's own.
     ...(hasConfig ? { ConfigFrom } : settings),
   };

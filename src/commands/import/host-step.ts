@@ -23,7 +23,12 @@ export async function hostStep(
   const manager = managerAddress(address);
   try {
     await moveHost({
-      ...{ engine, weft, clock, signal, token: options.token, isLast: options.last },
+      engine,
+      weft,
+      clock,
+      signal,
+      token: options.token,
+      isLast: options.last,
       manager,
       check: () => options.check(manager),
       backupFile: options.backupFile,

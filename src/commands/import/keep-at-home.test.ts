@@ -4,9 +4,11 @@ import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { keepAtHome } from "./keep-at-home.ts";
 
 const service = (ID: string, Mounts: readonly object[]) => ({
-  ...{ ID, Version: { Index: 7 } },
+  ID,
+  Version: { Index: 7 },
   Spec: {
-    ...{ Name: ID, Mode: { Replicated: { Replicas: 1 } } },
+    Name: ID,
+    Mode: { Replicated: { Replicas: 1 } },
     TaskTemplate: { ContainerSpec: { Mounts }, Placement: { Constraints: ["node.role==worker"] } },
   },
 });
@@ -20,7 +22,9 @@ test("an old service stays on the host of its volume when the host is drained", 
     return SERVICES.find(({ ID }) => path.endsWith(ID));
   };
   const tasks = SERVICES.map(({ ID }) => ({
-    ...{ ServiceID: ID, NodeID: "two", DesiredState: "running" },
+    ServiceID: ID,
+    NodeID: "two",
+    DesiredState: "running",
   }));
   const nodes = [
     { ID: "one", Description: { Hostname: "n1" } },

@@ -33,10 +33,17 @@ class Host {
       return { call } as unknown as EngineClient;
     };
     return {
-      ...{ engine: clientOf("engine"), weft: clientOf("weft"), clock: systemClock },
-      ...{ signal: new AbortController().signal, manager: "10.0.0.1:2377", token: "token" },
-      ...{ isLast: false, backupFile: join(tmpdir(), "never-written.tar") },
-      ...{ check: async () => {}, onProgress: () => {}, ...more },
+      engine: clientOf("engine"),
+      weft: clientOf("weft"),
+      clock: systemClock,
+      signal: new AbortController().signal,
+      manager: "10.0.0.1:2377",
+      token: "token",
+      isLast: false,
+      backupFile: join(tmpdir(), "never-written.tar"),
+      check: async () => {},
+      onProgress: () => {},
+      ...more,
     };
   }
 

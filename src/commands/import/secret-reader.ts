@@ -48,7 +48,8 @@ async function startReader(secrets: readonly Json[], init: SecretReaderInit): Pr
   const { client, clock, image, signal } = init;
   const info = recordOf(recordOf(await client.call("GET", "/info"))["Swarm"]);
   const mounted = secrets.map((secret) => ({
-    ...{ SecretID: secret["ID"], SecretName: nameOf(secret) },
+    SecretID: secret["ID"],
+    SecretName: nameOf(secret),
     // The file is named by the ID, because a secret's name may not be valid as a file name.
     File: { Name: secret["ID"], UID: "0", GID: "0", Mode: 0o400 },
   }));

@@ -50,12 +50,17 @@ class Cluster {
   #answer(path: string): unknown {
     const service = { ID: "s", Version: { Index: 1 }, Spec: this.spec };
     const nodes = [...this.states].map(([Hostname, State]) => ({
-      ...{ ID: Hostname, Description: { Hostname }, Status: { State } },
+      ID: Hostname,
+      Description: { Hostname },
+      Status: { State },
       Spec: { Availability: this.availability },
     }));
     const answers: Json = {
-      ...{ "/services": [service], "/services/db": service, "/nodes": nodes },
-      ...{ "/info": { Swarm: this.info }, "/swarm": { Spec: { Labels: this.labels } } },
+      "/services": [service],
+      "/services/db": service,
+      "/nodes": nodes,
+      "/info": { Swarm: this.info },
+      "/swarm": { Spec: { Labels: this.labels } },
       "/tasks": [{ ServiceID: "s", Slot: 1, NodeID: this.#home, ...this.#task() }],
     };
     return answers[path] ?? [];

@@ -34,15 +34,21 @@ function start(
     weft: clusterWith(Spec, tasks, onList),
     old: clusterWith(Spec, []),
     swarm: { ...nothing, services: [old] },
-    ...{ clock: { ...systemClock, timer }, signal: waiting.signal, onProgress },
+    clock: { ...systemClock, timer },
+    signal: waiting.signal,
+    onProgress,
   });
 }
 
 const replicated = (Replicas: number, Condition = "any") => ({
-  ...{ Mode: { Replicated: { Replicas } }, TaskTemplate: { RestartPolicy: { Condition } } },
+  Mode: { Replicated: { Replicas } },
+  TaskTemplate: { RestartPolicy: { Condition } },
 });
 const task = (Slot: number, State: string, DesiredState = "running") => ({
-  ...{ Slot, NodeID: "n", Status: { State }, DesiredState },
+  Slot,
+  NodeID: "n",
+  Status: { State },
+  DesiredState,
 });
 
 test("a service that is scaled to zero is started at once", async () => {
@@ -112,8 +118,12 @@ function switching(spec: object, prepared: string) {
   const nothing = { clusterID: "", nodes: [], networks: [], configs: [], secrets: [], tasks: [] };
   const waiting = new AbortController();
   const started = startHere("web", {
-    ...{ weft, old, swarm: { ...nothing, services: [before] }, clock: systemClock },
-    ...{ signal: waiting.signal, onProgress: () => waiting.abort() },
+    weft,
+    old,
+    swarm: { ...nothing, services: [before] },
+    clock: systemClock,
+    signal: waiting.signal,
+    onProgress: () => waiting.abort(),
   });
   return { log, started };
 }

@@ -48,7 +48,8 @@ interface Side {
 
 function sidesOf(name: string, { weft, old, swarm }: SwitchInit) {
   const here: Side = {
-    ...{ cluster: "Weft", client: weft },
+    cluster: "Weft",
+    client: weft,
     start: () => hold(weft, name, "false"),
     stop: async (wait) => {
       await hold(weft, name, "true");
@@ -57,7 +58,8 @@ function sidesOf(name: string, { weft, old, swarm }: SwitchInit) {
     },
   };
   const there: Side = {
-    ...{ cluster: "the old Swarm", client: old },
+    cluster: "the old Swarm",
+    client: old,
     start: () => resume(old, name),
     stop: async (wait) => {
       await end(old, name);

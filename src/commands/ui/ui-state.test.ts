@@ -3,7 +3,13 @@ import { test } from "node:test";
 import { applyChange, differences, STEP_MS, type UIState } from "./ui-state.ts";
 
 const EMPTY: UIState = {
-  ...{ at: 0, nodes: {}, services: {}, tasks: {}, marks: [], steps: [], rates: {} },
+  at: 0,
+  nodes: {},
+  services: {},
+  tasks: {},
+  marks: [],
+  steps: [],
+  rates: {},
 };
 
 test("a difference, applied, gives the new objects and keeps the others as they are", () => {

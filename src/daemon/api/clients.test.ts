@@ -141,7 +141,8 @@ describe("a network of the cluster", () => {
 
   it("shows its used and free addresses from API 1.52 on", async () => {
     const config = {
-      ...{ Subnet: "10.9.0.0/24", IPRange: "10.9.0.0/28" },
+      Subnet: "10.9.0.0/24",
+      IPRange: "10.9.0.0/28",
       AuxiliaryAddresses: { nas: "10.9.0.200" },
     };
     const more = { EnableIPv6: true, ...subnets(config, { Subnet: "fd00:9::/64" }) };

@@ -65,7 +65,9 @@ it("ports that many nodes do not answer are listed with their services", async (
   await store.update((tx) => {
     for (let at = 0; at < 100; at += 1) {
       const portProblems = taken.map(({ protocol, publishedPort = 0 }) => ({
-        ...{ protocol, publishedPort, reason: "address already in use" },
+        protocol,
+        publishedPort,
+        reason: "address already in use",
       }));
       tx.put("node", makeNode({ hostname: `n${at}`, portProblems }));
     }

@@ -127,8 +127,13 @@ it("sends events at once, and ends with the server", async () => {
 it("starts a stopped Engine only for requests that need it", async (t) => {
   const host = `unix://${api.engine.directory}/weft2.sock`;
   const server = new ApiServer({
-    ...{ hosts: [host], dockerHost: api.engine.host, isEngineStopped: async () => true },
-    ...{ backend: api.backend, clock: new FakeClock(), log: silentLogger, version: "0.0.0" },
+    hosts: [host],
+    dockerHost: api.engine.host,
+    isEngineStopped: async () => true,
+    backend: api.backend,
+    clock: new FakeClock(),
+    log: silentLogger,
+    version: "0.0.0",
   });
   await server.start();
   t.after(() => server.stop());

@@ -37,7 +37,10 @@ async function hostWith(driver?: string) {
   };
   const stopping = new AbortController();
   return {
-    ...{ clock, engine, forwarding, ran },
+    clock,
+    engine,
+    forwarding,
+    ran,
     startEngine: (is: boolean) => void (isStarted = is),
     watch: () => forwarding.watch(datapath, stopping.signal),
   };

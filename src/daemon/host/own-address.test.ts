@@ -20,8 +20,12 @@ function hostWith(first: readonly string[], learned: readonly string[] = []) {
   let own = new OwnAddress(clock, read);
   const addr = withPort(plain(first[0] ?? ""), 2377);
   const state: NodeState = {
-    ...{ nodeID: "n", role: "manager", managers: [addr], listenAddr: addr },
-    ...{ advertiseAddr: addr, advertiseInterface: "eth0" },
+    nodeID: "n",
+    role: "manager",
+    managers: [addr],
+    listenAddr: addr,
+    advertiseAddr: addr,
+    advertiseInterface: "eth0",
   };
   const host = {
     state,

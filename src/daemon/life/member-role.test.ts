@@ -37,19 +37,34 @@ test("a member whose first part cannot stop stops the others, and reports the fa
   const clock = new StuckClock(Date.now());
   const { rootCA } = await createClusterCA(createMemoryStore(), clock);
   const certificates = await createManagerCertificates({
-    ...{ rootCA, clock, nodeID: newID<NodeID>(), clusterID: newID<ClusterID>() },
-    ...{ directory: join(dataDir, "certificates"), validityMs: nodeValidityMs(makeCluster()) },
+    rootCA,
+    clock,
+    nodeID: newID<NodeID>(),
+    clusterID: newID<ClusterID>(),
+    directory: join(dataDir, "certificates"),
+    validityMs: nodeValidityMs(makeCluster()),
   });
   const member = new MemberRole(
     {
-      ...{ clock, random: systemRandom, log: silentLogger, ensureKeeper: async () => {} },
-      ...{ runtime: new FakeRuntime(), keeper: new FakeKeeper() },
+      clock,
+      random: systemRandom,
+      log: silentLogger,
+      ensureKeeper: async () => {},
+      runtime: new FakeRuntime(),
+      keeper: new FakeKeeper(),
       datapath: new FakeDatapath() as unknown as Datapath,
     },
     {
-      ...{ dataDir, certificates, managers: [], publishDefault: [], isLocked: true },
-      ...{ advertiseAddr: () => "", onManagers: () => {}, onRemoved: () => {} },
-      ...{ onRole: () => {}, onMembership: () => {} },
+      dataDir,
+      certificates,
+      managers: [],
+      publishDefault: [],
+      isLocked: true,
+      advertiseAddr: () => "",
+      onManagers: () => {},
+      onRemoved: () => {},
+      onRole: () => {},
+      onMembership: () => {},
     },
   );
   await member.start();

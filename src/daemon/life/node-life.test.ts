@@ -135,16 +135,30 @@ async function storedManager(t: TestContext, { isLocked = false } = {}) {
   const runtime = new FakeRuntime();
   runtime.setAvailable(false);
   const components = {
-    ...{ clock, random: systemRandom, log: silentLogger, runtime },
-    ...{ keeper: new FakeKeeper(), datapath: new FakeDatapath(), ensureKeeper: async () => {} },
+    clock,
+    random: systemRandom,
+    log: silentLogger,
+    runtime,
+    keeper: new FakeKeeper(),
+    datapath: new FakeDatapath(),
+    ensureKeeper: async () => {},
   } as unknown as NodeComponents;
   const port = await freePort();
   const addr = `127.0.0.1:${port}`;
   const spec = { ...makeCluster().spec, encryptionConfig: { autoLockManagers: isLocked } };
   const { store, certificates } = await createCluster(components, {
-    ...{ listenAddr: "", advertiseAddr: addr, dataPathAddr: "", dataPathPort: 4789 },
-    ...{ defaultAddrPool: [], subnetSize: 24, forceNewCluster: false, availability: "active" },
-    ...{ spec, dataDir, hostRoutes: [], hasIPv6: false },
+    listenAddr: "",
+    advertiseAddr: addr,
+    dataPathAddr: "",
+    dataPathPort: 4789,
+    defaultAddrPool: [],
+    subnetSize: 24,
+    forceNewCluster: false,
+    availability: "active",
+    spec,
+    dataDir,
+    hostRoutes: [],
+    hasIPv6: false,
   });
   const unlockKey = newUnlockKey();
   if (isLocked) {
@@ -154,7 +168,11 @@ async function storedManager(t: TestContext, { isLocked = false } = {}) {
   await store.close();
   const { nodeID } = certificates.identity;
   new NodeStateFile(dataDir).write({
-    ...{ nodeID, role: "manager", managers: [addr], listenAddr: addr, advertiseAddr: addr },
+    nodeID,
+    role: "manager",
+    managers: [addr],
+    listenAddr: addr,
+    advertiseAddr: addr,
   });
   return { components, clock, dataDir, port, unlockKey };
 }

@@ -139,7 +139,9 @@ export class NodeLife implements Startable {
       const { state, dataPathAddr } = stateOfInit(request);
       const { createCluster } = await import("./new-cluster.ts");
       const { store, certificates } = await createCluster(this.#components, {
-        ...{ ...request, dataPathAddr, dataDir: this.#dataDir },
+        ...request,
+        dataPathAddr,
+        dataDir: this.#dataDir,
         advertiseAddr: state.advertiseAddr,
         hostRoutes: readHostRoutes(),
         hasIPv6: hostAddresses(networkInterfaces()).some(isOfIPv6),
@@ -173,7 +175,9 @@ export class NodeLife implements Startable {
   async #join(request: JoinRequest): Promise<boolean> {
     const { state, dataPathAddr } = stateOfJoin(request);
     const certificates = await joinCluster({
-      ...{ dataPathAddr, dataDir: this.#dataDir, clock: this.#components.clock },
+      dataPathAddr,
+      dataDir: this.#dataDir,
+      clock: this.#components.clock,
       remoteAddrs: state.managers,
       // A token from a file that was saved on Windows has a line end.
       token: request.joinToken.trim(),

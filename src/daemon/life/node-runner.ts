@@ -211,7 +211,11 @@ export class NodeRunner {
     this.problem = "";
     try {
       this.#running = await RunningNode.create(this.#components, {
-        ...{ ...this.#init, events: this.#events, state, certificates, beginning },
+        ...this.#init,
+        events: this.#events,
+        state,
+        certificates,
+        beginning,
       });
       this.#keys = this.#running.manager?.keys;
       await this.#running.member.start();

@@ -10,8 +10,11 @@ test("what a node remembers comes back, from files of before its tunnels had an 
   try {
     const file = new NodeStateFile(directory);
     const state: NodeState = {
-      ...{ nodeID: "n", role: "worker", managers: ["10.0.0.1:2377"] },
-      ...{ listenAddr: "0.0.0.0:2377", advertiseAddr: "" },
+      nodeID: "n",
+      role: "worker",
+      managers: ["10.0.0.1:2377"],
+      listenAddr: "0.0.0.0:2377",
+      advertiseAddr: "",
     };
     for (const each of [state, { ...state, dataPathAddr: "10.1.0.7" }]) {
       file.write(each);

@@ -6,8 +6,12 @@ import { addressProblem, withAddresses } from "./reconnect.ts";
 
 const interfaces = { eth0: [{ address: "192.0.2.9", family: "IPv4" } as NetworkInterfaceInfo] };
 const STATE: NodeState = {
-  ...{ nodeID: "n", role: "manager", managers: ["127.0.0.1:2400"], listenAddr: "0.0.0.0:2400" },
-  ...{ advertiseAddr: "192.0.2.1:2400", advertiseInterface: "eth0" },
+  nodeID: "n",
+  role: "manager",
+  managers: ["127.0.0.1:2400"],
+  listenAddr: "0.0.0.0:2400",
+  advertiseAddr: "192.0.2.1:2400",
+  advertiseInterface: "eth0",
 };
 
 test("a new public address replaces the node's address, which then follows no interface", () => {

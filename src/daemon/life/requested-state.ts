@@ -60,7 +60,8 @@ export function stateAnew(request: InitRequest, before: NodeState): NodeState {
   const dataPathAddr =
     resolveDataPathAddr(request.dataPathAddr, interfaces) ?? dataPathAddrNow(before, interfaces);
   return {
-    ...{ nodeID: before.nodeID, role: before.role },
+    nodeID: before.nodeID,
+    role: before.role,
     managers: [ownManagerAddr(listenAddr)],
     listenAddr,
     ...addressFieldsOf(advertiseAddr, dataPathAddr),

@@ -35,7 +35,10 @@ export async function becomeManager(
   await runner.halt();
   rmSync(etcdDirectory(runner.storeDir), { recursive: true, force: true });
   const next: NodeState = {
-    ...{ nodeID, role: "manager", managers: [ownManagerAddr(listenAddr)], listenAddr },
+    nodeID,
+    role: "manager",
+    managers: [ownManagerAddr(listenAddr)],
+    listenAddr,
     ...addressFieldsOf(answer.managers[nodeID] ?? addr, dataPathAddr),
   };
   await runner.begin(next, certificates, { joining: answer.members, keys });

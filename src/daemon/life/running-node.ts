@@ -95,7 +95,10 @@ export class RunningNode {
     this.manager = manager;
     this.isLocked = state.role === "manager" && manager === undefined;
     this.member = new MemberRole(components, {
-      ...{ dataDir, certificates, zone, publishDefault },
+      dataDir,
+      certificates,
+      zone,
+      publishDefault,
       managers: state.managers,
       advertiseAddr: () => this.#followAddress(),
       addressProblem: () => {
@@ -124,7 +127,11 @@ export class RunningNode {
     // Loaded on demand. Workers need no memory for the modules that sign certificates.
     const { ManagerRole } = await import("../manager/manager-role.ts");
     const manager = new ManagerRole(components, {
-      ...{ ...beginning, dataDir, etcd, certificates, listenAddr: init.state.listenAddr },
+      ...beginning,
+      dataDir,
+      etcd,
+      certificates,
+      listenAddr: init.state.listenAddr,
       ...defined({ electionMs, onApiConnection }),
       failedMembers: () => running?.failedMembers() ?? [],
       goneTasks: (nodeID) => running?.member.goneTasks(nodeID) ?? [],

@@ -20,8 +20,14 @@ import { rebuildNodeState } from "./stored-cluster.ts";
 const components = { clock: systemClock, random: systemRandom, log: silentLogger };
 
 const REQUEST: InitRequest = {
-  ...{ listenAddr: "", advertiseAddr: "192.0.2.7:2377", dataPathAddr: "", dataPathPort: 4789 },
-  ...{ defaultAddrPool: [], subnetSize: 24, forceNewCluster: false, availability: "active" },
+  listenAddr: "",
+  advertiseAddr: "192.0.2.7:2377",
+  dataPathAddr: "",
+  dataPathPort: 4789,
+  defaultAddrPool: [],
+  subnetSize: 24,
+  forceNewCluster: false,
+  availability: "active",
   spec: makeCluster().spec,
 };
 
@@ -33,8 +39,12 @@ test("swarm init and join refuse a data directory with a cluster but no node.jso
   await assert.rejects(node.init(REQUEST), refusal);
   const { listenAddr, advertiseAddr, dataPathAddr, availability } = REQUEST;
   const join: JoinRequest = {
-    ...{ listenAddr, advertiseAddr, dataPathAddr, availability },
-    ...{ joinToken: "", remoteAddrs: ["127.0.0.1:1"] },
+    listenAddr,
+    advertiseAddr,
+    dataPathAddr,
+    availability,
+    joinToken: "",
+    remoteAddrs: ["127.0.0.1:1"],
   };
   await assert.rejects(node.join(join), refusal);
   assert.deepEqual(await configs(), ["kept"]);
@@ -57,7 +67,10 @@ test("an interrupted swarm init leaves an empty store, which the next one uses",
 test("node.json is rebuilt from the certificate and the store", async (t) => {
   const { dataDir, nodeID } = await dataDirWithCluster(t);
   assert.deepEqual(await rebuildNodeState({ dataDir, ...components }), {
-    ...{ nodeID, role: "manager", managers: ["127.0.0.1:2377"], listenAddr: "0.0.0.0:2377" },
+    nodeID,
+    role: "manager",
+    managers: ["127.0.0.1:2377"],
+    listenAddr: "0.0.0.0:2377",
     advertiseAddr: "192.0.2.7:2377",
   });
 });

@@ -34,7 +34,8 @@ test("autolock encrypts the whole store, and a restart needs the unlock key", ()
       });
     }
     const again = await openStore({
-      ...{ dataDir, ...components },
+      dataDir,
+      ...components,
       keys: StoreKeys.load(directory, unlockKey),
     });
     assert.equal(again.view().get("node", SECRET)?.id, SECRET);

@@ -71,16 +71,29 @@ async function twoManagers(directory: string, start: (init: ManagerInit) => Prom
   });
   const a = await placeOf("a");
   const { store, certificates } = await createCluster(components, {
-    ...{ listenAddr: "", advertiseAddr: a.listenAddr, dataPathAddr: "", dataPathPort: 4789 },
-    ...{ defaultAddrPool: [], subnetSize: 24, forceNewCluster: false, availability: "active" },
-    ...{ spec: makeCluster().spec, dataDir: a.dataDir, hostRoutes: [], hasIPv6: false },
+    listenAddr: "",
+    advertiseAddr: a.listenAddr,
+    dataPathAddr: "",
+    dataPathPort: 4789,
+    defaultAddrPool: [],
+    subnetSize: 24,
+    forceNewCluster: false,
+    availability: "active",
+    spec: makeCluster().spec,
+    dataDir: a.dataDir,
+    hostRoutes: [],
+    hasIPv6: false,
   });
   await start({ ...a, certificates, store });
   const b = await placeOf("b");
   const joined = await joinCluster({
-    ...{ remoteAddrs: [a.listenAddr], token: theCluster(store.view()).joinTokens.manager },
-    ...{ availability: "active", advertiseAddr: "", managerPort: 1 },
-    ...{ dataDir: b.dataDir, clock: systemClock },
+    remoteAddrs: [a.listenAddr],
+    token: theCluster(store.view()).joinTokens.manager,
+    availability: "active",
+    advertiseAddr: "",
+    managerPort: 1,
+    dataDir: b.dataDir,
+    clock: systemClock,
   });
   const { nodeID } = joined.identity;
   const admission = { nodeID, addr: b.listenAddr };

@@ -74,11 +74,9 @@ async function formerLeader() {
   const accepted = Promise.withResolvers<Socket>();
   const take = (socket: Socket) => Boolean(socket.once("data", () => accepted.resolve(socket)));
   const components = {
-    ...{
-      certificates: cluster.certificates,
-      log: silentLogger,
-      protocols: { [API_PROTOCOL]: take },
-    },
+    certificates: cluster.certificates,
+    log: silentLogger,
+    protocols: { [API_PROTOCOL]: take },
   } as unknown as ManagerServerComponents;
   const server = new ManagerServer(components, { host: "127.0.0.1", port: 0 });
   await server.start();
@@ -94,7 +92,8 @@ async function formerLeader() {
   const socket = (await accepted.promise).setNoDelay();
   store.leader = { ...leader, nodeID: "next" };
   return {
-    ...{ server, answer },
+    server,
+    answer,
     /** Resolves when the client has read the text. */
     async write(text: string) {
       await new Promise((resolve) => socket.write(text, resolve));

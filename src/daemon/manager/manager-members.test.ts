@@ -135,8 +135,12 @@ class ClusterWithLearner implements AsyncDisposable {
       return {} as never;
     };
     this.#members = new ManagerMembers({
-      ...{ nodeID: LEADER, store: this.#store, replicated, onAlone: () => {} },
-      ...{ clock: this.#clock, log: silentLogger },
+      nodeID: LEADER,
+      store: this.#store,
+      replicated,
+      onAlone: () => {},
+      clock: this.#clock,
+      log: silentLogger,
       others: { nodeIDs: [ABSENT], lost: [], call },
     });
     this.#members.start();

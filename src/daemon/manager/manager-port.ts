@@ -59,11 +59,15 @@ export class ManagerPort implements Startable {
     this.#protocols = managerProtocols({
       handlers: callHandlers({ certificates, clock: init.clock, store, writable, grow }),
       isManager: (identity) => this.#isManager(identity),
-      ...{ store, isMember, onApiConnection },
+      store,
+      isMember,
+      onApiConnection,
     });
     this.#server = new ManagerServer(
       {
-        ...{ certificates, log, protocols: this.#protocols.protocols },
+        certificates,
+        log,
+        protocols: this.#protocols.protocols,
         dispatcher: {
           accept: (accepted) => this.#accept(accepted),
           publishLogs: (...call) => this.#leading().dispatcher.publishLogs(...call),

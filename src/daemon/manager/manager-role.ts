@@ -108,15 +108,18 @@ export class ManagerRole implements Startable {
     });
     this.#others = new OtherManagers(init.certificates, this.#store);
     this.#contact = new LeaderContact({
-      ...{ clock: components.clock, electionMs: init.electionMs },
+      clock: components.clock,
+      electionMs: init.electionMs,
       replica: () => (this.isOpen && !this.#mayWrite ? this.#store.replicated : undefined),
     });
     this.#succession = new Succession({
-      ...{ ...components, others: this.#others },
+      ...components,
+      others: this.#others,
       store: () => this.#readable().view(),
     });
     this.#certificateCheck = new CertificateCheck({
-      ...{ ...components, certificates: init.certificates },
+      ...components,
+      certificates: init.certificates,
       store: () => this.#store.store,
       readWithoutQuorum: (signal) =>
         this.readAlone(
@@ -129,7 +132,10 @@ export class ManagerRole implements Startable {
     });
     if (init.store !== undefined) this.#open(init.store);
     this.#port = new ManagerPort({
-      ...{ ...init, clock: components.clock, log: components.log, store: this.#store },
+      ...init,
+      clock: components.clock,
+      log: components.log,
+      store: this.#store,
       opened: () => this.#opened,
       leader: () => this.#leader,
       grow: () => this.#grow(),
@@ -306,7 +312,10 @@ export class ManagerRole implements Startable {
     // Users can write before the control loops have started.
     this.#mayWrite = true;
     const leader = new LeaderRole({
-      ...{ ...this.#components, store: this.#readable(), keys: this.keys, others: this.#others },
+      ...this.#components,
+      store: this.#readable(),
+      keys: this.keys,
+      others: this.#others,
       nodeID: this.#init.certificates.identity.nodeID,
       replicated: () => this.#store.replicated,
       usesEtcd: () => this.#store.usesEtcd,

@@ -51,9 +51,18 @@ test(
 async function newCluster(dataDir: string): Promise<void> {
   const components = { clock: systemClock, random: systemRandom, log: silentLogger };
   const { store } = await createCluster(components, {
-    ...{ listenAddr: "", advertiseAddr: "192.0.2.7:2377", dataPathAddr: "", dataPathPort: 4789 },
-    ...{ defaultAddrPool: [], subnetSize: 24, forceNewCluster: false, availability: "active" },
-    ...{ spec: makeCluster().spec, dataDir, hostRoutes: [], hasIPv6: false },
+    listenAddr: "",
+    advertiseAddr: "192.0.2.7:2377",
+    dataPathAddr: "",
+    dataPathPort: 4789,
+    defaultAddrPool: [],
+    subnetSize: 24,
+    forceNewCluster: false,
+    availability: "active",
+    spec: makeCluster().spec,
+    dataDir,
+    hostRoutes: [],
+    hasIPv6: false,
   });
   await store.close();
 }

@@ -203,7 +203,8 @@ export class ManagerStore {
         removeReplaced(dataDir);
         onOpen(store);
       },
-      ...{ ...events, onStale },
+      ...events,
+      onStale,
     });
   }
 

@@ -41,11 +41,13 @@ export class StoreCleaner implements Startable {
   constructor(init: StoreCleanerInit) {
     this.#init = init;
     this.#reconciler = new Reconciler({
-      ...{ clock: init.clock, retryMs: RETRY_MS },
+      clock: init.clock,
+      retryMs: RETRY_MS,
       pass: () => this.#clean(),
       onError: (error) =>
         init.log.warn("this manager's files may have secrets that are not encrypted", {
-          ...{ error: messageOf(error), retryMs: RETRY_MS },
+          error: messageOf(error),
+          retryMs: RETRY_MS,
         }),
     });
   }

@@ -28,7 +28,9 @@ test("managers that return do not lead a cluster that was continued without them
   } as Pick<OtherManagers, "lost" | "addressOf" | "call">;
   const returning = () =>
     new Succession({
-      ...{ clock, log: silentLogger, others },
+      clock,
+      log: silentLogger,
+      others,
       store: () => old.view(),
     });
   const first = returning();
@@ -55,11 +57,16 @@ test("a manager that leads again during a check checks no more often than before
   const clock = new FakeClock();
   const answer = Promise.withResolvers<{ readonly generation: number }>();
   const others = {
-    ...{ lost: ["n3"], addressOf: () => "n3:2377", call: () => answer.promise },
+    lost: ["n3"],
+    addressOf: () => "n3:2377",
+    call: () => answer.promise,
   } as unknown as OtherManagers;
   const store = createMemoryStore();
   const succession = new Succession({
-    ...{ clock, log: silentLogger, others, store: () => store.view() },
+    clock,
+    log: silentLogger,
+    others,
+    store: () => store.view(),
   });
   succession.start();
   clock.advance(10_000);

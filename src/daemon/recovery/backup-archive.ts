@@ -15,7 +15,8 @@ export class CannotRunTarError extends SystemError {}
 /** The archive of the files in `directory`. It ends with an error unless tar has succeeded. */
 export async function* packed(directory: string): AsyncIterable<Uint8Array> {
   const tar = spawn("tar", ["-C", directory, "-cz", ...CONTENT], {
-    ...{ env: environment(), stdio: ["ignore", "pipe", "pipe"] },
+    env: environment(),
+    stdio: ["ignore", "pipe", "pipe"],
   });
   const ending = failureOf(tar);
   try {
@@ -34,7 +35,8 @@ export async function unpack(file: string, directory: string): Promise<void> {
     throw fileFailure("read", file, error);
   });
   const tar = spawn("tar", ["-C", directory, "--no-same-owner", "-xz", ...CONTENT], {
-    ...{ env: environment(), stdio: ["pipe", "ignore", "pipe"] },
+    env: environment(),
+    stdio: ["pipe", "ignore", "pipe"],
   });
   const ending = failureOf(tar);
   const bytes = input.createReadStream();

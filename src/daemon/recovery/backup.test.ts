@@ -171,8 +171,11 @@ async function backUp(
 ): Promise<string> {
   const file = `${dataDir}-${randomBytes(6).toString("hex")}.backup`;
   const state: NodeState = {
-    ...{ nodeID: certificates.identity.nodeID, role: "manager", managers: [addr] },
-    ...{ listenAddr: addr, advertiseAddr: addr },
+    nodeID: certificates.identity.nodeID,
+    role: "manager",
+    managers: [addr],
+    listenAddr: addr,
+    advertiseAddr: addr,
   };
   const send: BackupRequest["send"] = (archive) => pipeline(archive, fs.createWriteStream(file));
   await sendBackup(

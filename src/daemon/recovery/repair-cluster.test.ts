@@ -41,7 +41,11 @@ test("a damaged store with autolock is repaired with the unlock key", async (t) 
   const store = await openStore({ dataDir, ...components });
   assert.ok(store.keys);
   const lock = new ClusterLock({
-    ...{ ...components, store, keys: store.keys, isReplicated: () => false, others: () => [] },
+    ...components,
+    store,
+    keys: store.keys,
+    isReplicated: () => false,
+    others: () => [],
     exchange: async (_, keys) => keys,
   });
   await store.update((tx) => {
@@ -81,15 +85,27 @@ async function manager(t: TestContext) {
   const dataDir = mkdtempSync(join(tmpdir(), "weft-repair-"));
   t.after(() => rmSync(dataDir, { recursive: true }));
   const { store, certificates } = await createCluster(components, {
-    ...{ listenAddr: "", advertiseAddr: "192.0.2.7:2377", dataPathAddr: "", dataPathPort: 4789 },
-    ...{ defaultAddrPool: [], subnetSize: 24, forceNewCluster: false, availability: "active" },
-    ...{ spec: makeCluster().spec, dataDir, hostRoutes: [], hasIPv6: false },
+    listenAddr: "",
+    advertiseAddr: "192.0.2.7:2377",
+    dataPathAddr: "",
+    dataPathPort: 4789,
+    defaultAddrPool: [],
+    subnetSize: 24,
+    forceNewCluster: false,
+    availability: "active",
+    spec: makeCluster().spec,
+    dataDir,
+    hostRoutes: [],
+    hasIPv6: false,
   });
   await store.update((tx) => tx.put("service", makeService({ name: "web" })));
   await store.close();
   const { nodeID } = certificates.identity;
   new NodeStateFile(dataDir).write({
-    ...{ nodeID, role: "manager", managers: ["127.0.0.1:2377"], listenAddr: "0.0.0.0:2377" },
+    nodeID,
+    role: "manager",
+    managers: ["127.0.0.1:2377"],
+    listenAddr: "0.0.0.0:2377",
     advertiseAddr: "192.0.2.7:2377",
   });
   return { dataDir, nodeID };

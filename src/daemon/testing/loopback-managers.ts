@@ -38,10 +38,18 @@ export class LoopbackManagers implements AsyncDisposable {
   async init(autoLockManagers = false): Promise<LoopbackManager> {
     const [dataDir, addr] = [this.#nextDataDir(), await freeAddress()];
     const { store, certificates } = await createCluster(components, {
-      ...{ listenAddr: addr, advertiseAddr: addr, dataPathAddr: "", dataPathPort: 4789 },
-      ...{ defaultAddrPool: [], subnetSize: 24, forceNewCluster: false, availability: "active" },
+      listenAddr: addr,
+      advertiseAddr: addr,
+      dataPathAddr: "",
+      dataPathPort: 4789,
+      defaultAddrPool: [],
+      subnetSize: 24,
+      forceNewCluster: false,
+      availability: "active",
       spec: { ...makeCluster().spec, encryptionConfig: { autoLockManagers } },
-      ...{ dataDir, hostRoutes: [], hasIPv6: false },
+      dataDir,
+      hostRoutes: [],
+      hasIPv6: false,
     });
     return await this.#start({ certificates, dataDir, addr }, { store });
   }
@@ -52,8 +60,12 @@ export class LoopbackManagers implements AsyncDisposable {
     const leader = await this.leader();
     const certificates = await joinCluster({
       token: theCluster(leader.role.store.view()).joinTokens.manager,
-      ...{ remoteAddrs: [leader.addr], availability: "active", advertiseAddr: "127.0.0.1" },
-      ...{ dataDir, clock: systemClock, managerPort: Number(addr.split(":")[1]) },
+      remoteAddrs: [leader.addr],
+      availability: "active",
+      advertiseAddr: "127.0.0.1",
+      dataDir,
+      clock: systemClock,
+      managerPort: Number(addr.split(":")[1]),
     });
     const { nodeID } = certificates.identity;
     const answer = await callAnyManager([leader.addr], certificates, "admit", { nodeID, addr });
@@ -123,7 +135,11 @@ export class LoopbackManagers implements AsyncDisposable {
   ): Promise<LoopbackManager> {
     const { certificates, dataDir, addr } = node;
     const role = new ManagerRole(components, {
-      ...{ ...beginning, certificates, dataDir, listenAddr: addr, etcdRunDir: `${dataDir}-run` },
+      ...beginning,
+      certificates,
+      dataDir,
+      listenAddr: addr,
+      etcdRunDir: `${dataDir}-run`,
     });
     const manager = { ...node, role };
     this.all.push(manager);

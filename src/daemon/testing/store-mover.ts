@@ -50,7 +50,9 @@ const leading = Promise.withResolvers<void>();
 const managerStore = new ManagerStore(
   components,
   {
-    ...{ certificates, dataDir, etcdRunDir },
+    certificates,
+    dataDir,
+    etcdRunDir,
     ...(isInEtcd ? {} : { store: await openStore({ dataDir, ...components }) }),
   },
   {

@@ -153,7 +153,10 @@ export function openFlowOf(protocol: MeshProtocol): DecodeFlow<Flow> {
     if (request === undefined || reply === undefined) return [];
     return [
       {
-        ...{ client: request.from, server: request.to, task: reply.from, replyTo: reply.to },
+        client: request.from,
+        server: request.to,
+        task: reply.from,
+        replyTo: reply.to,
         ...(sctp === undefined ? {} : { tag }),
       },
     ];

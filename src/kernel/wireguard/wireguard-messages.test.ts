@@ -37,8 +37,13 @@ test("a device is read with its peers, also from several messages", () => {
   assert.equal(device.listenPort, 61_001);
   assert.equal(device.peers.size, 2);
   assert.deepEqual(device.peers.get(KEY.toString("base64")), {
-    ...{ endpoint: "192.168.99.101", port: 4_789, allowed: "10.0.0.2", keepalive: 25 },
-    ...{ handshakeAt: 1_700_000_000, receivedBytes: 0, sentBytes: 0 },
+    endpoint: "192.168.99.101",
+    port: 4_789,
+    allowed: "10.0.0.2",
+    keepalive: 25,
+    handshakeAt: 1_700_000_000,
+    receivedBytes: 0,
+    sentBytes: 0,
   });
 });
 

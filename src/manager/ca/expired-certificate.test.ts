@@ -20,8 +20,11 @@ async function expiredNode(cluster: LoopbackCluster, issuer = cluster) {
   const certificate = await issuer.rootCA.issue({ request, identity, ...dates });
   if (issuer === cluster) await certificates.renew(key, certificate);
   const renewer = new CertificateRenewer({
-    ...{ certificates, managers: () => [cluster.addr] },
-    ...{ clock: systemClock, random: systemRandom, log: cluster.log },
+    certificates,
+    managers: () => [cluster.addr],
+    clock: systemClock,
+    random: systemRandom,
+    log: cluster.log,
   });
   const setRole = (role: NodeRole) =>
     cluster.store.update((tx) => {

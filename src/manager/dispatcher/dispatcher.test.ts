@@ -296,7 +296,9 @@ async function speaker(cluster: LoopbackCluster) {
   const { identity } = await cluster.join("n1");
   const stream = Object.assign(new EventEmitter(), { write: () => true, end() {}, destroy() {} });
   cluster.dispatcher.accept({
-    ...{ identity, remoteAddress: "127.0.0.1", cutConnection() {} },
+    identity,
+    remoteAddress: "127.0.0.1",
+    cutConnection() {},
     stream: stream as unknown as AcceptedStream["stream"],
   });
   const say = (kind: NonNullable<MessageInitShape<typeof AgentFrameSchema>["kind"]>) =>
@@ -476,8 +478,12 @@ test("nodes are asked for their kernel tables, and those that do not answer are 
     traffic: {
       endpoints: [
         {
-          ...{ protocol: "tcp", publishedPort: 8080, taskID: "t1" },
-          ...{ connections: 4, receivedBytes: 100, sentBytes: 900 },
+          protocol: "tcp",
+          publishedPort: 8080,
+          taskID: "t1",
+          connections: 4,
+          receivedBytes: 100,
+          sentBytes: 900,
         },
       ],
       history: [{ at: 15_000, ports: [{ port: "tcp/8080", connections: 4, bytes: 1_000 }] }],
@@ -521,7 +527,8 @@ test("a node is asked for a packet's path; without an answer or a session there 
   const trace: HostTrace = {
     revision: 3,
     port: {
-      ...{ held: true, answered: true },
+      held: true,
+      answered: true,
       service: { id: "s", name: "web", live: 1, draining: 0, boundTo: ["10.0.0.0/8"] },
     },
     endpoints: 1,
@@ -530,10 +537,15 @@ test("a node is asked for a packet's path; without an answer or a session there 
       {
         steps: ["n1: led to 10.255.0.9:80"],
         outcome: {
-          ...{ kind: "tunnel", at: "n1", to: "n2" },
+          kind: "tunnel",
+          at: "n1",
+          to: "n2",
           packet: {
             from: { host: "n2", link: "weft0", etherSource: "02:42:0a:ff:00:02" },
-            ...{ source: "1.1.1.1", destination: "10.255.0.9", protocol: "tcp", port: 80 },
+            source: "1.1.1.1",
+            destination: "10.255.0.9",
+            protocol: "tcp",
+            port: 80,
           },
         },
       },
@@ -543,8 +555,11 @@ test("a node is asked for a packet's path; without an answer or a session there 
       {
         steps: [],
         outcome: {
-          ...{ kind: "task", at: "n1", to: "10.255.0.9:80" },
-          ...{ seenAs: "1.1.1.1", replyThrough: "n1" },
+          kind: "task",
+          at: "n1",
+          to: "10.255.0.9:80",
+          seenAs: "1.1.1.1",
+          replyThrough: "n1",
         },
       },
       { steps: [], outcome: { kind: "gone", at: "n1", source: "1.1.1.1" } },
@@ -561,7 +576,10 @@ test("a node is asked for a packet's path; without an answer or a session there 
   await eventually("both ready", () => talking.roles.length > 0 && silent.roles.length > 0);
   const packet: TraceQuestion = {
     from: { kind: "uplink" },
-    ...{ source: "1.1.1.1", destination: "192.168.99.100", protocol: "tcp", port: 8080 },
+    source: "1.1.1.1",
+    destination: "192.168.99.100",
+    protocol: "tcp",
+    port: 8080,
     clientPort: 4000,
   };
   const { revision, ...said } = await cluster.dispatcher.traceOn(talking.nodeID, packet);
@@ -577,7 +595,9 @@ test("a manager whose store is read-only starts nevertheless, with the nodes' st
   await store.update((tx) => tx.put("node", node));
   const error = new UnavailableError("cannot write the cluster store: the disk is full, make room");
   const full: Store = {
-    ...{ secrets: store.secrets, update: () => Promise.reject(error), close: () => store.close() },
+    secrets: store.secrets,
+    update: () => Promise.reject(error),
+    close: () => store.close(),
     view: () => store.view(),
     subscribe: (listener) => store.subscribe(listener),
     copyTo: (directory) => store.copyTo(directory),

@@ -98,7 +98,9 @@ export class Dispatcher implements Startable {
     this.#attachments = new Attachments(store);
     this.#logs = new LogBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });
     this.#liveness = new NodeLiveness({
-      ...{ clock, probe, timing: (nodeID) => this.#heartbeats.timing(nodeID) },
+      clock,
+      probe,
+      timing: (nodeID) => this.#heartbeats.timing(nodeID),
       endpoints: (nodeID) => runningEndpoints(store.view(), nodeID),
       goneTasks: components.goneTasks ?? (() => []),
       hostAddress: (nodeID) => store.view().get("node", nodeID as NodeID)?.ingressAddress,
@@ -115,19 +117,37 @@ export class Dispatcher implements Startable {
     });
     const [liveness, attachments] = [this.#liveness, this.#attachments];
     const driverSecrets = new DriverSecrets({
-      ...{ plugins, clock, log },
+      plugins,
+      clock,
+      log,
       onAnswer: (nodeID) => this.#updates.markSession(nodeID),
       onRejected: (task, reason) => this.#reject(task, reason),
     });
     this.#driverSecrets = driverSecrets;
     this.#updates = new NodeUpdates({
-      ...{ store, clock, log, sessions, liveness, attachments, driverSecrets },
+      store,
+      clock,
+      log,
+      sessions,
+      liveness,
+      attachments,
+      driverSecrets,
     });
     this.#frames = new NodeFrames({
-      ...{ store, clock, log, sessions, liveness, attachments },
-      ...{ updates: this.#updates, heartbeats: this.#heartbeats, verdicts: this.#verdicts },
-      ...{ reports: this.#reports, diagnosis: this.#diagnosis, survey: this.#survey },
-      ...{ logs: this.#logs, keys: this.#keys },
+      store,
+      clock,
+      log,
+      sessions,
+      liveness,
+      attachments,
+      updates: this.#updates,
+      heartbeats: this.#heartbeats,
+      verdicts: this.#verdicts,
+      reports: this.#reports,
+      diagnosis: this.#diagnosis,
+      survey: this.#survey,
+      logs: this.#logs,
+      keys: this.#keys,
       onGone: components.onGone ?? (() => {}),
       onContact: components.onContact ?? (() => {}),
     });

@@ -53,7 +53,9 @@ test("a task that is called off before it may start does not start while that is
   const [one, two] = [await cluster.startAgent("n1"), await cluster.startAgent("n2")];
   const running = await publish(cluster, [one, two]);
   const task: Task = {
-    ...{ ...running, id: "t2" as Task["id"], desiredState: "ready" },
+    ...running,
+    id: "t2" as Task["id"],
+    desiredState: "ready",
     networksAttachments: running.networksAttachments.map((attachment) => ({
       ...attachment,
       addresses: ["10.255.0.10/16"],
@@ -99,7 +101,8 @@ test("an order to stop a task is not taken back when the others have to stop too
   const [network] = task.networksAttachments;
   assert.ok(network);
   const other = {
-    ...{ ...task, id: "t2" as Task["id"] },
+    ...task,
+    id: "t2" as Task["id"],
     networksAttachments: [{ ...network, addresses: ["10.255.0.10/16"] }],
   };
   const next = { ...task, id: "t3" as Task["id"], networksAttachments: [] };

@@ -247,7 +247,8 @@ test("in any order of removals, members that confirm in time always understand e
       }
       const kept = new Map<string, string>();
       const keys = new GossipKeys({
-        ...{ clock, log: silentLogger },
+        clock,
+        log: silentLogger,
         secrets: {
           get: (name) => kept.get(name),
           set: async (n, value) => void kept.set(n, value),

@@ -211,7 +211,9 @@ test("idle connections without a certificate leave room for nodes that join", as
     ),
   );
   const root = await fetchRootCertificate({
-    ...{ addr: `${host}:${port}`, token: cluster.cluster.joinTokens.worker, deadlineMs: 10_000 },
+    addr: `${host}:${port}`,
+    token: cluster.cluster.joinTokens.worker,
+    deadlineMs: 10_000,
   });
   assert.equal(root, cluster.rootCA.certificate);
   await server.stop();
@@ -259,7 +261,12 @@ test("a member that connects again and again has the newest of its connections",
   const sockets: TLSSocket[] = [];
   const connectAgain = async () => {
     const socket = connectTLS({
-      ...{ host, port: Number(port), key, cert, ca, ALPNProtocols: ["h2"] },
+      host,
+      port: Number(port),
+      key,
+      cert,
+      ca,
+      ALPNProtocols: ["h2"],
       checkServerIdentity: () => undefined,
     });
     socket.on("error", () => {}).on("close", () => (open -= 1));

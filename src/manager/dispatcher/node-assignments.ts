@@ -80,7 +80,10 @@ function volumesOf(
     const { publishContext } = status;
     return [
       {
-        ...{ id, volumeID, driver: driver.name, accessMode },
+        id,
+        volumeID,
+        driver: driver.name,
+        accessMode,
         ...defined({ volumeContext, publishContext, secrets }),
       },
     ];

@@ -69,7 +69,10 @@ function updatesWith({
     readonly evidence?: NodeUpdatesComponents["liveness"]["evidence"];
   }): NodeUpdates {
   return new NodeUpdates({
-    ...{ store, clock, log: silentLogger, sessions },
+    store,
+    clock,
+    log: silentLogger,
+    sessions,
     liveness: { evidence, isLate: () => false, expectedUntil: () => new Map() },
     attachments: { answers: () => [] },
     driverSecrets: { keepNodes: () => {} },

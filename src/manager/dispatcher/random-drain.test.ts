@@ -23,13 +23,16 @@ const portAt = (publishedPort: number) => [makePort({ publishedPort })];
 const SERVICES: Readonly<Record<string, ServiceInit>> = {
   published: { ...updatedBy("start-first"), replicas: 3, ports: portAt(8_080) },
   inner: {
-    ...{ ...updatedBy("start-first"), replicas: 3 },
+    ...updatedBy("start-first"),
+    replicas: 3,
     task: { networks: [{ target: LAN, aliases: [] }] },
   },
   single: { ...updatedBy("stop-first"), replicas: 1, ports: portAt(9_000) },
   /** Two of it must never run at once. */
   data: {
-    ...{ ...updatedBy("stop-first"), replicas: 1, ports: portAt(9_001) },
+    ...updatedBy("stop-first"),
+    replicas: 1,
+    ports: portAt(9_001),
     task: { containerSpec: { image: "db", mounts: [{ type: "volume", target: "/data" }] } },
   },
 };

@@ -118,7 +118,9 @@ describe("what nodes report", () => {
   it("is paid for by the length of its port problems too", async () => {
     const { writer, clock } = await setUp();
     const portProblems = Array.from({ length: 15_250 }, (_, port) => ({
-      ...{ protocol: "tcp", publishedPort: port + 1, reason: "address already in use" },
+      protocol: "tcp",
+      publishedPort: port + 1,
+      reason: "address already in use",
     })) as readonly PortProblem[];
     await writer.submit({ nodeID: "loud", statuses: [], portProblems });
     const late = writer.submit({ nodeID: "loud", statuses: [], portProblems });

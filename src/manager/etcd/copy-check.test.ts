@@ -130,7 +130,9 @@ class Managers implements AsyncDisposable {
     if (nodeID === "leader") await driver.lead();
     this.#stores.push(store);
     const check = new CopyCheck({
-      ...{ ...components, store, meters: this.meters },
+      ...components,
+      store,
+      meters: this.meters,
       others: () => [...this.checks.keys()].filter((other) => other !== nodeID),
       ask: async (other, from) => {
         await this.beforeAnswer();

@@ -10,7 +10,9 @@ test("a manager with little disk space hands over once a minute, and recovers", 
   let free = 400 * 1024 ** 2;
   let handedOver = 0;
   const watch = new DiskWatch({
-    ...{ directory: "/var/lib/weft/store", clock, log: silentLogger },
+    directory: "/var/lib/weft/store",
+    clock,
+    log: silentLogger,
     handOver: async () => void (handedOver += 1),
     freeBytes: async () => free,
   });

@@ -5,10 +5,7 @@ import { SystemError } from "../../base/errors.ts";
 import { INSTALLATION_ROOT, installation } from "../../base/installation.ts";
 
 /** The program that `make setup` fetches, then a package's. */
-const PROGRAMS = [
-  join(INSTALLATION_ROOT, ".weft-lab/etcd"),
-  "/usr/lib/weft/etcd",
-];
+const PROGRAMS = [join(INSTALLATION_ROOT, ".weft-lab/etcd"), "/usr/lib/weft/etcd"];
 
 /** `given`: what --etcd names. */
 export function findEtcd(given?: string): string {

@@ -14,7 +14,9 @@ function setUp(...answering: readonly string[]) {
   const world = { answering, stored: { b: OLD } };
   const clock = new FakeClock();
   const moved = new MovedManagers({
-    ...{ clock, log: silentLogger, stored: () => world.stored },
+    clock,
+    log: silentLogger,
+    stored: () => world.stored,
     connect: async ({ addr }) => {
       if (world.answering.includes(addr)) return new PassThrough();
       throw new UnavailableError("no answer");

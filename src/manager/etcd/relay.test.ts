@@ -17,7 +17,10 @@ test("etcd's attempts to reach a lost manager cost few connections, and a return
     let tries = 0;
     let isStopping = false;
     const relay = new Relay({
-      ...{ nodeID: "a", runDir, clock, log: silentLogger },
+      nodeID: "a",
+      runDir,
+      clock,
+      log: silentLogger,
       connect: async () => {
         tries += 1;
         if (isStopping) return new PassThrough().destroy();

@@ -129,12 +129,21 @@ export class ReplicatedStore implements Startable {
     this.#dataDir = dataDir;
     const onExpelled = () => this.#onExpelled();
     this.#member = new EtcdMember({
-      ...{ program, nodeID, dataDir, runDir, electionMs, onExpelled, clock, log },
+      program,
+      nodeID,
+      dataDir,
+      runDir,
+      electionMs,
+      onExpelled,
+      clock,
+      log,
     });
     const { client } = this.#member;
     this.membership = new Membership({ client, clock });
     this.moved = new MovedManagers({
-      ...{ clock, log, stored: () => this.#managers },
+      clock,
+      log,
+      stored: () => this.#managers,
       connect: (at) => connectToManager(at, STORE_PROTOCOL, certificates),
     });
     const connect = (peer: string) => this.moved.connect(peer);
@@ -143,16 +152,28 @@ export class ReplicatedStore implements Startable {
     this.quota = new Quota({ client, clock, log, freeBytes: () => this.#disk.freeBytes });
     this.#stopped.signal.addEventListener("abort", () => void this.quota.stop());
     this.#driver = new EtcdDriver({
-      ...{ client, nodeID, clock, isFenced: true, codec: init.keys, quota: this.quota },
+      client,
+      nodeID,
+      clock,
+      isFenced: true,
+      codec: init.keys,
+      quota: this.quota,
       onStale: (reason) => this.#reload(reason),
     });
     this.#disk = new DiskWatch({
-      ...{ directory: storeDir, clock, log },
+      directory: storeDir,
+      clock,
+      log,
       handOver: () => this.handOver(),
     });
     this.elections = new Elections(clock, components.meters?.elections);
     this.#leadership = new Leadership({
-      ...{ nodeID, client, clock, log, electionMs, driver: this.#driver },
+      nodeID,
+      client,
+      clock,
+      log,
+      electionMs,
+      driver: this.#driver,
       onTerm: (term) => this.elections.noteTerm(term),
       quietMs: (peer) => this.#relay.quietMs(peer),
       mayLead: init.mayLead,
@@ -359,7 +380,9 @@ export class ReplicatedStore implements Startable {
   #checkCopy(store: DriverStore): void {
     const isOther = (nodeID: string) => nodeID !== this.#nodeID && this.isReachable(nodeID);
     const check = new CopyCheck({
-      ...{ ...this.#components, store, ask: this.#init.askDigest },
+      ...this.#components,
+      store,
+      ask: this.#init.askDigest,
       others: () => Object.keys(this.#managers).filter(isOther),
       readDigest: () => this.#driver.readDigest(),
       onWrong: () => this.#reload("its copy differs from etcd"),

@@ -46,7 +46,9 @@ test("scaling down keeps running tasks, even if others would be better balanced"
   await using cluster = await SimulatedCluster.of(THREE);
   for (const node of ["n2", "n3"]) await cluster.changeNode(node, { availability: "drain" });
   await cluster.createService({
-    ...{ id: "s", replicas: 3, task: { containerSpec: { image: "slow" } } },
+    id: "s",
+    replicas: 3,
+    task: { containerSpec: { image: "slow" } },
   });
   const before = cluster.running("s").map(({ id }) => id);
   assert.equal(cluster.spread("s"), "n1:3");
@@ -81,7 +83,8 @@ for (const [what, spoil] of [
       for (const image of ["v1", "v2"]) cluster.fates.set(image, "starting");
       await cluster.changeNode(nodeID ?? "", { state: "down" });
       await cluster.updateService("s", (spec) => ({
-        ...{ ...spec, updateConfig: { parallelism: 0, order: "start-first" } },
+        ...spec,
+        updateConfig: { parallelism: 0, order: "start-first" },
         taskTemplate: { ...spec.taskTemplate, containerSpec: { image: "v2" } },
       }));
       await cluster.settle();
@@ -495,7 +498,8 @@ test("a store that refuses writes is tried again after a pause", async () => {
     return Promise.reject(new UnavailableError("the disk is full"));
   };
   const orchestrator = new Orchestrator({
-    ...{ clock, log: silentLogger },
+    clock,
+    log: silentLogger,
     store: new Proxy(store, {
       get: (target, name) => (name === "update" ? update : Reflect.get(target, name).bind(target)),
     }),
@@ -648,7 +652,9 @@ test("a task that was cancelled before a node had it leaves no record beside its
   assert.ok(running !== undefined);
   const { nodeID: _, ...unassigned } = running;
   const cancelled: Task = {
-    ...{ ...unassigned, id: "cancelled" as Task["id"], desiredState: "shutdown" },
+    ...unassigned,
+    id: "cancelled" as Task["id"],
+    desiredState: "shutdown",
     createdAt: new Date(0).toISOString(),
     status: { state: "pending", message: "pending task scheduling", timestamp: running.createdAt },
   };

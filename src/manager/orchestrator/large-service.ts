@@ -156,7 +156,8 @@ function withPlan(current: Task, planned: Task): Task {
   const { desiredState, serviceAnnotations, orchestration } = planned;
   return {
     ...rest,
-    ...{ desiredState, serviceAnnotations },
+    desiredState,
+    serviceAnnotations,
     ...(orchestration === undefined ? {} : { orchestration }),
   };
 }

@@ -39,7 +39,9 @@ test("stop-first never runs two tasks of a slot at once, and the last available 
         await using cluster = await SimulatedCluster.of(NODES, { plansInTurns });
         const config = { parallelism: 1, order: "stop-first", failureAction: "continue" } as const;
         await cluster.createService({
-          ...{ id: "s", replicas: REPLICAS, ports: [makePort()] },
+          id: "s",
+          replicas: REPLICAS,
+          ports: [makePort()],
           spec: { updateConfig: config, rollbackConfig: config },
           task: { containerSpec: { image: "v0" } },
         });

@@ -36,7 +36,10 @@ async function schedule(nodes: readonly NodeInit[], tasks: readonly Task[]) {
 /** Plans all pending tasks at once. */
 function planned(snapshot: Snapshot, failures = new RecentFailures(), nowMs = 0): readonly Task[] {
   const { tasks } = planSchedule(snapshot, inOrder(snapshot.list("task").filter(isPending)), {
-    ...{ failures, nowMs, monotonicMs: nowMs, isOutOfTime: () => false },
+    failures,
+    nowMs,
+    monotonicMs: nowMs,
+    isOutOfTime: () => false,
     onFailure: (_task, error) => {
       throw error;
     },
@@ -326,7 +329,8 @@ test("the reason of a global service's task names only the task's own node", asy
   const problem = "has no WireGuard in its kernel";
   const nodes = ["n1", "n2"].map(
     (id): NodeInit => ({
-      ...{ id, hostname: id },
+      id,
+      hostname: id,
       description: { encryption: { keys: [], sendsWith: 0, problem } },
     }),
   );

@@ -50,7 +50,9 @@ async function scheduled(
       tx.put(
         "task",
         makeTask({
-          ...{ id, serviceID: id, state: on === undefined ? "pending" : "running" },
+          id,
+          serviceID: id,
+          state: on === undefined ? "pending" : "running",
           spec: { containerSpec: { image: "nginx", mounts: [mount] } },
           ...(away === "is given up" ? { orchestration: { isGivenUp: true } } : {}),
           ...(on === undefined
@@ -62,7 +64,10 @@ async function scheduled(
   });
   const pending = inOrder(store.view().list("task").filter(isPending));
   const { tasks } = planSchedule(store.view(), pending, {
-    ...{ failures: new RecentFailures(), nowMs: 0, monotonicMs: 0, isOutOfTime: () => false },
+    failures: new RecentFailures(),
+    nowMs: 0,
+    monotonicMs: 0,
+    isOutOfTime: () => false,
     onFailure: (_task, error) => {
       throw error;
     },

@@ -31,7 +31,9 @@ async function clusterWith(t: TestContext, init: VolumeInit, isNew = false) {
   const directory = mkdtempSync(join(tmpdir(), "weft-csi-"));
   const storage = join(directory, "storage");
   const plugin = await FakeCSIPlugin.listen({
-    ...{ socketPath: join(directory, "csi.sock"), storage, nodeID: "c1" },
+    socketPath: join(directory, "csi.sock"),
+    storage,
+    nodeID: "c1",
     mount: async (source, target) => {
       await mkdir(dirname(join(directory, target)), { recursive: true });
       await symlink(source, join(directory, target));

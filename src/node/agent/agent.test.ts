@@ -39,8 +39,12 @@ const published = (publishedPort?: number): Partial<Task> => {
 };
 
 const NOTHING_SEEN: TaskSockets = {
-  ...{ served: new Set(), served6: new Set(), addresses6: new Set() },
-  ...{ connections: new Map(), associations: new Map(), unread: new Set() },
+  served: new Set(),
+  served6: new Set(),
+  addresses6: new Set(),
+  connections: new Map(),
+  associations: new Map(),
+  unread: new Set(),
 };
 
 describe("a task on its node", () => {

@@ -167,15 +167,23 @@ export class Agent implements Startable, SessionHandler {
     this.#reports = new SessionReports(facts);
     this.#announcement = gossip && new OwnAnnouncement({ ...shared, gossip });
     this.#applier = new MeshApplier({
-      ...{ ...shared, link, ports, zone: init.zone ?? DEFAULT_ZONE, nat: init.nat },
+      ...shared,
+      link,
+      ports,
+      zone: init.zone ?? DEFAULT_ZONE,
+      nat: init.nat,
       listening: components.listening ?? listeningPorts,
     });
     const applier = this.#applier;
     this.#silent = new SilentTasks(shared);
     this.#worker = new Worker({
-      ...{ ...shared, ports, files: this.#files, volumes: this.#volumes },
+      ...shared,
+      ports,
+      files: this.#files,
+      volumes: this.#volumes,
       traffic: new TrafficWatch({
-        ...{ reader: processes, clock },
+        reader: processes,
+        clock,
         requests: components.requests ?? taskRequests(log),
       }),
       untilApplied: async () => void (await within(clock, APPLIED_MS_MAX, applier.idle())),
@@ -188,7 +196,10 @@ export class Agent implements Startable, SessionHandler {
     this.#describer = new NodeDescriber({ ...shared, hostname: init.hostname });
     this.#encryptor = new NodeEncryptor({ ...shared, tunnels: datapath.encryption });
     this.#memory = new MemoryFiles({
-      ...{ nodeID, facts, log, runDir: dirname(init.secretsDir) },
+      nodeID,
+      facts,
+      log,
+      runDir: dirname(init.secretsDir),
       path: join(init.dataDir, "agent", "memory.json"),
     });
     this.#logs = new TaskLogs({ nodeID, runtime, worker });
@@ -364,7 +375,8 @@ export class Agent implements Startable, SessionHandler {
     if (refused.length > 0) {
       const count = refused.length;
       this.#log.error("invalid parts of the managers' mesh are left out", {
-        ...{ count, refused: refused.slice(0, REFUSED_LOGGED_MAX) },
+        count,
+        refused: refused.slice(0, REFUSED_LOGGED_MAX),
       });
     }
     this.#gossip?.setMesh(mesh);

@@ -12,7 +12,9 @@ import { FactTable } from "./facts.ts";
 import { makeMesh } from "./testing/fakes.ts";
 
 const PLACE = {
-  ...{ attachmentID: "a1", networkID: "lan-id", networkName: "lan" },
+  attachmentID: "a1",
+  networkID: "lan-id",
+  networkName: "lan",
   addresses: ["10.7.0.5"],
 };
 const REQUEST = { network: "lan", containerName: "mine", aliases: [] };
@@ -20,7 +22,11 @@ const REQUEST = { network: "lan", containerName: "mine", aliases: [] };
 /** The mesh after the address was assigned, and whether this node has it. */
 function meshWith(...ids: readonly string[]): Mesh {
   const container = (taskID: string, nodeIndex: number) => ({
-    ...{ taskID, taskName: "mine", aliases: ["container-1"], address: "10.7.0.5", nodeIndex },
+    taskID,
+    taskName: "mine",
+    aliases: ["container-1"],
+    address: "10.7.0.5",
+    nodeIndex,
     state: "live" as const,
   });
   const containers = [container("other", 2), ...ids.map((id) => container(id, 1))];
@@ -39,7 +45,11 @@ beforeEach(() => {
   runtime = new FakeRuntime();
   released = [];
   attachments = new NodeAttachments({
-    ...{ facts, nodeID: "node-1", runtime, clock, log: silentLogger },
+    facts,
+    nodeID: "node-1",
+    runtime,
+    clock,
+    log: silentLogger,
   });
 });
 afterEach(() => attachments.stop());
@@ -58,8 +68,13 @@ async function settled(): Promise<readonly string[]> {
 
 test("a network that each node makes by itself is made for a user's container", async () => {
   const localNetwork = {
-    ...{ id: "vlan-id" as NetworkID, name: "vlan", driver: "ipvlan", driverOptions: {} },
-    ...{ labels: {}, internal: false, ipv6Enabled: false },
+    id: "vlan-id" as NetworkID,
+    name: "vlan",
+    driver: "ipvlan",
+    driverOptions: {},
+    labels: {},
+    internal: false,
+    ipv6Enabled: false,
   };
   const place = { ...PLACE, networkName: "vlan", addresses: [], localNetwork };
   attachments.setClient(desk(async () => place));

@@ -37,7 +37,9 @@ export function runtimeNetworkOf(
   const { internal } = network;
   const overhead = encryptionOverheadIn(mesh, network);
   return {
-    ...{ name, subnets, overlay: { networkID, vni, internal } },
+    name,
+    subnets,
+    overlay: { networkID, vni, internal },
     ...defined({ mtu, encryptionOverhead: overhead }),
   };
 }

@@ -14,8 +14,11 @@ test("ports that another program made the keeper release are requested again, re
   let changed = Promise.withResolvers<void>();
   facts.watch(["endpoints", "holds"], () => changed.resolve());
   const link = new KeeperLink({
-    ...{ facts, keeper, ensureKeeper: async () => {} },
-    ...{ clock: new FakeClock(), log: silentLogger },
+    facts,
+    keeper,
+    ensureKeeper: async () => {},
+    clock: new FakeClock(),
+    log: silentLogger,
   });
   link.start();
   const until = async (isSo: () => boolean) => {

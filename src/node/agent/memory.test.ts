@@ -25,7 +25,10 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true }));
 
 const ENDPOINT = makeMeshEndpoint({
-  ...{ address: "10.0.1.5", addresses6: ["fd00:1::5"], taskName: "web.1.t1", aliases: ["a"] },
+  address: "10.0.1.5",
+  addresses6: ["fd00:1::5"],
+  taskName: "web.1.t1",
+  aliases: ["a"],
 });
 const LAN = makeOverlay({
   services: [
@@ -35,7 +38,9 @@ const LAN = makeOverlay({
 });
 const task = makeTask("t1");
 const known: AgentMemory = {
-  ...{ tasks: [task], statuses: { t1: task.status }, drainingSince: { t1: 1_700_000_000_000 } },
+  tasks: [task],
+  statuses: { t1: task.status },
+  drainingSince: { t1: 1_700_000_000_000 },
   mesh: makeMesh(7),
 };
 
@@ -43,8 +48,11 @@ const pathOf = (name: string) => join(directory, name);
 
 function open(facts = new FactTable(), nodeID = "n1"): MemoryFiles {
   return new MemoryFiles({
-    ...{ nodeID, path: pathOf("memory.json"), runDir: join(directory, "run") },
-    ...{ log: silentLogger, facts },
+    nodeID,
+    path: pathOf("memory.json"),
+    runDir: join(directory, "run"),
+    log: silentLogger,
+    facts,
   });
 }
 

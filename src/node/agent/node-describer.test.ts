@@ -69,8 +69,12 @@ it("addresses that cannot be read now are read later", async ({ mock }) => {
   const facts = factsWithKeys();
   facts.watch(["description"], onChange);
   const describer = new NodeDescriber({
-    ...{ hostname: "n1", runtime: new FakeRuntime(), clock, log: silentLogger },
-    ...{ interfaces, facts },
+    hostname: "n1",
+    runtime: new FakeRuntime(),
+    clock,
+    log: silentLogger,
+    interfaces,
+    facts,
   });
   describer.start();
   await describer.refresh();
@@ -91,8 +95,13 @@ it("the host's interfaces are read after an event about a link, and once a minut
   const interfaces = mock.fn(() => HOST);
   const datapath = { linkEvents: 0 };
   const describer = new NodeDescriber({
-    ...{ hostname: "n1", runtime: new FakeRuntime(), clock, log: silentLogger },
-    ...{ interfaces, datapath, facts: factsWithKeys() },
+    hostname: "n1",
+    runtime: new FakeRuntime(),
+    clock,
+    log: silentLogger,
+    interfaces,
+    datapath,
+    facts: factsWithKeys(),
   });
   describer.start();
   await describer.refresh();
@@ -118,7 +127,11 @@ it("an Engine that lists its containers and does not describe itself yet is aske
   const facts = factsWithKeys();
   facts.watch(["description"], onChange);
   const describer = new NodeDescriber({
-    ...{ hostname: "n1", runtime, clock, log: silentLogger, facts },
+    hostname: "n1",
+    runtime,
+    clock,
+    log: silentLogger,
+    facts,
     interfaces: () => HOST,
   });
   runtime.setAvailable(false);

@@ -10,7 +10,11 @@ import { FactTable } from "./facts.ts";
 import { NodeEncryptor } from "./node-encryption.ts";
 
 const node = (nodeID: string, address: string): KeyedNode => ({
-  ...{ nodeID, address, keys: new Map(), sendsWith: 0, isDown: false },
+  nodeID,
+  address,
+  keys: new Map(),
+  sendsWith: 0,
+  isDown: false,
 });
 const KEYS: TunnelKeys = {
   generation: 1,
@@ -31,7 +35,10 @@ function nodeWith(
   const views: EncryptionView[] = [];
   let resets = 0;
   const encryptor = new NodeEncryptor({
-    ...{ facts, clock, nodeID: "n1", log: silentLogger },
+    facts,
+    clock,
+    nodeID: "n1",
+    log: silentLogger,
     tunnels: {
       left,
       apply: (view) => {

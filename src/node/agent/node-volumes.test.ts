@@ -12,7 +12,9 @@ import type { VolumeAssignment } from "../../shared/protocol/assignment.ts";
 import { FakeNode } from "./testing/fake-node.ts";
 
 const VOLUME: VolumeAssignment = {
-  ...{ id: "v1", volumeID: "vol-data", driver: "csi" },
+  id: "v1",
+  volumeID: "vol-data",
+  driver: "csi",
   accessMode: makeVolume().spec.accessMode,
   secrets: [{ key: "token", secret: "s1" as SecretID }],
 };
@@ -20,7 +22,9 @@ const VOLUME: VolumeAssignment = {
 /** Two tasks of one volume. */
 const user = (id: string, init: Partial<Task> = {}) =>
   makeTask({
-    ...{ id, nodeID: "node-1", state: "assigned" },
+    id,
+    nodeID: "node-1",
+    state: "assigned",
     spec: {
       containerSpec: {
         image: "nginx",
@@ -34,7 +38,9 @@ const user = (id: string, init: Partial<Task> = {}) =>
 async function nodeWithPlugin(t: TestContext) {
   const directory = mkdtempSync(join(tmpdir(), "weft-volumes-"));
   const plugin = await FakeCSIPlugin.listen({
-    ...{ socketPath: join(directory, "csi.sock"), storage: directory, nodeID: "host-1" },
+    socketPath: join(directory, "csi.sock"),
+    storage: directory,
+    nodeID: "host-1",
     mount: async () => {},
     unmount: async () => {},
   });

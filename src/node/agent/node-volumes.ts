@@ -60,12 +60,14 @@ export class NodeVolumes {
     this.#unmounting = new Reconciler({
       pass: () => this.#unmountUnused(),
       onError: (error) => log.warn("a cluster volume is not unmounted yet", { error }),
-      ...{ clock, retryMs: RETRY_MS },
+      clock,
+      retryMs: RETRY_MS,
     });
     this.#describing = new Reconciler({
       pass: () => this.#describe(),
       onError: (error) => log.warn("a CSI plugin does not describe this node", { error }),
-      ...{ clock, retryMs: RETRY_MS },
+      clock,
+      retryMs: RETRY_MS,
     });
     facts.watch(["assigned", "tasks"], () => {
       if (this.#mounted.size > 0) this.#unmounting.markDirty();

@@ -47,12 +47,16 @@ export interface StoredMesh {
 export function meshOfStored({ revision, nodes, network, services, networks }: StoredMesh): Mesh {
   const { subnet, subnet6, ...config } = network ?? { ...NO_INGRESS, subnet: "" };
   const ingress: IngressConfig = {
-    ...{ ...config, kind: "ingress", networkID: INGRESS },
+    ...config,
+    kind: "ingress",
+    networkID: INGRESS,
     subnets: [subnet, subnet6 ?? ""].filter((one) => one !== ""),
   };
   const overlays = (networks ?? []).map(
     (overlay): OverlayNetwork => ({
-      ...{ ...overlay, kind: "overlay", services: overlay.services.map(serviceOfStored) },
+      ...overlay,
+      kind: "overlay",
+      services: overlay.services.map(serviceOfStored),
       containers: overlay.containers.map(endpointOfStored),
     }),
   );

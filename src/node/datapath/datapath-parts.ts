@@ -100,23 +100,39 @@ export function datapathParts(components: DatapathComponents, init: DatapathInit
   const settings = new HostSettings(init.memoPath ?? DEFAULT_MEMO_PATH);
   const firewalls = new HostFirewalls({ nft, run, relayedFlag: mark.flag });
   const host = new Host({
-    ...{ settings, firewalls, log, keepsUnanswered },
+    settings,
+    firewalls,
+    log,
+    keepsUnanswered,
     mayForward: init.mayForward ?? (() => true),
     isForwardingLeft: init.isForwardingLeft ?? (() => false),
     isOffloading: components.offload !== undefined,
   });
   const executor = new KernelExecutor({
-    ...{ log, nft, run, conntrack, flows, unanswered, settings, clock, meters },
+    log,
+    nft,
+    run,
+    conntrack,
+    flows,
+    unanswered,
+    settings,
+    clock,
+    meters,
   });
   const access = sandboxAccess(run, clock);
   const sandboxes = new Sandboxes({ access, clock, log, keepsUnanswered });
   const fastPath = new FastPath({
-    ...{ nft, log, offload: components.offload },
+    nft,
+    log,
+    offload: components.offload,
     indexesOf: (names) => linkIndexes(run, names),
   });
   meters.offloadReasons = () => [...(components.offload?.reasons() ?? []), ...fastPath.reasons()];
   const overlays = new OverlayDatapath({
-    ...{ nft, run, list, sandboxes },
+    nft,
+    run,
+    list,
+    sandboxes,
     fastPath,
     changing(work) {
       turns.noteChange();
@@ -124,8 +140,20 @@ export function datapathParts(components: DatapathComponents, init: DatapathInit
     },
   });
   return {
-    ...{ log, clock, meters, nft, run, list, flows, turns },
-    ...{ settings, firewalls, host, executor, overlays, sandboxes },
+    log,
+    clock,
+    meters,
+    nft,
+    run,
+    list,
+    flows,
+    turns,
+    settings,
+    firewalls,
+    host,
+    executor,
+    overlays,
+    sandboxes,
     known: new KnownState(mark, init.compared && new ComparedStates(init.compared)),
     offload: new MeshOffload({ offload: components.offload, host, meters }),
     encryption: new EncryptedTunnels({ kernel: openKeyKernel({ nft, run }), clock, log }),

@@ -255,7 +255,9 @@ export class Datapath {
     const changes = sizeOf(changing) + (await overlays.apply(view, facts.localAddress));
     if (changes > 0) log.debug("applied", { revision, changes });
     return {
-      ...{ revision, changes, uplinkMTU: reportedMTU(view, facts.uplinkMTU, host.taskMTU) },
+      revision,
+      changes,
+      uplinkMTU: reportedMTU(view, facts.uplinkMTU, host.taskMTU),
       ipv6: facts.ipv6 && view.subnet6 !== undefined,
       problems: host.problems(view, facts),
       interfaces: facts.interfaces,

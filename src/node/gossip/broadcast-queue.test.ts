@@ -5,7 +5,10 @@ import { EMPTY_QUEUE, enqueue, hasBroadcast, isEmpty, takeBroadcasts } from "./b
 import type { Message } from "./messages.ts";
 
 const about = (node: string, incarnation: number): Message => ({
-  ...{ kind: "suspect", incarnation, node, from: "n0" },
+  kind: "suspect",
+  incarnation,
+  node,
+  from: "n0",
 });
 
 test("the newest announcement of each subject is sent, each as often as allowed", () => {

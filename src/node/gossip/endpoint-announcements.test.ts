@@ -127,7 +127,8 @@ test("SCTP ports do not change what nodes of earlier versions read and compare",
   const tcp = { protocol: "tcp", publishedPort: 80, targetPort: 80 } as const;
   const plain = { ...at, ports: [tcp], ipv6Ports: ["tcp/80"] };
   const whole = {
-    ...{ ...at, ports: [tcp, { ...tcp, protocol: "sctp" as const }] },
+    ...at,
+    ports: [tcp, { ...tcp, protocol: "sctp" as const }],
     ipv6Ports: ["tcp/80", "sctp/80"],
   };
   const news = { node: "n1", epoch: 1, version: 1 };
@@ -157,7 +158,8 @@ test("gone endpoints come first when there is not room for all", () => {
 
 test("state, addresses, networks and ports survive encoding", () => {
   const ready: AnnouncedEndpoint = {
-    ...{ taskID: "t1", state: "ready" },
+    taskID: "t1",
+    state: "ready",
     addresses: [
       { vni: 4_096, address: "10.255.0.9" },
       { vni: 4_097, address: "fd00::9" },

@@ -128,8 +128,13 @@ test("a reader that keeps up gets all events, however long they are", async () =
 test("names pass the socket unchanged", async () => {
   await using rig = await Rig.create();
   const change: NameSetChange = {
-    ...{ set: "network-4097", suffix: "front", subnets: ["10.0.1.0/24", "fd00::/64"] },
-    ...{ listen: ["127.0.0.1:9353", "[::1]:53"], base: "a", revision: "b", more: true },
+    set: "network-4097",
+    suffix: "front",
+    subnets: ["10.0.1.0/24", "fd00::/64"],
+    listen: ["127.0.0.1:9353", "[::1]:53"],
+    base: "a",
+    revision: "b",
+    more: true,
     put: [
       {
         id: "web",

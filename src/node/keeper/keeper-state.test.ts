@@ -70,7 +70,9 @@ test("an older keeper keeps the ports and endpoints that it can read in a newer 
   const joined = { ...endpoint, state: "joined", gateway: true } as const;
   const port = { protocol: "tcp", port: 80 } as const;
   const written = {
-    ...{ format: 3, needs: "9.0.0", networks: [{ networkID, later: true }] },
+    format: 3,
+    needs: "9.0.0",
+    networks: [{ networkID, later: true }],
     endpoints: [joined, { ...joined, endpointID: "2".repeat(64), state: "hibernated" }],
     ports: [port, { protocol: "quic", port: 443 }],
   };

@@ -28,7 +28,8 @@ function stateKeeperOn(disk: FakeDisk) {
   const clock = new FakeClock();
   const lines: string[] = [];
   const states = new StateKeeper({
-    ...{ path: "/var/lib/weft/keeper/state.json", clock },
+    path: "/var/lib/weft/keeper/state.json",
+    clock,
     log: createLogger({ write: (line) => void lines.push(line) }),
     onChange: () => {},
     save: (path, state) => disk.save(path, state),
@@ -73,7 +74,10 @@ test("containers that start together share writes, and each waits for its own ch
   const written: number[] = [];
   const disk = Promise.withResolvers<void>();
   const states = new StateKeeper({
-    ...{ path: "/nowhere", clock: new FakeClock(), log: silentLogger, onChange: () => {} },
+    path: "/nowhere",
+    clock: new FakeClock(),
+    log: silentLogger,
+    onChange: () => {},
     save: async (_path, state) => {
       written.push(state.ports.length);
       await disk.promise;

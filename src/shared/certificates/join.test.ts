@@ -298,7 +298,11 @@ test("a host that slept through its renewal time renews after it wakes up", asyn
   const clock = new FakeClock(Date.now());
   const managers = () => [cluster.addr];
   const renewer = new CertificateRenewer({
-    ...{ certificates, managers, clock, random: seededRandom(1), log: cluster.log },
+    certificates,
+    managers,
+    clock,
+    random: seededRandom(1),
+    log: cluster.log,
   });
   renewer.start();
   clock.set(0.9 * DAY_MS);
@@ -315,7 +319,11 @@ test("a certificate from a manager with a wrong clock does not replace a valid o
   const before = certificates.material;
   const managers = () => [cluster.addr];
   const renewer = new CertificateRenewer({
-    ...{ certificates, managers, clock: systemClock, random: seededRandom(1), log: cluster.log },
+    certificates,
+    managers,
+    clock: systemClock,
+    random: seededRandom(1),
+    log: cluster.log,
   });
   for (const wrongByMs of [-3 * DAY_MS, 3 * DAY_MS]) {
     clock.set(wrongByMs);
@@ -333,8 +341,11 @@ test("a certificate for another role than the new one is not accepted", async ()
   const certificates = await cluster.join("n1");
   const before = certificates.material;
   const renewer = new CertificateRenewer({
-    ...{ certificates, managers: () => [cluster.addr], clock: systemClock },
-    ...{ random: seededRandom(1), log: cluster.log },
+    certificates,
+    managers: () => [cluster.addr],
+    clock: systemClock,
+    random: seededRandom(1),
+    log: cluster.log,
   });
   await assert.rejects(renewer.renew("manager"), { message: /does not know this node's new role/ });
   assert.equal(certificates.material, before);

@@ -76,14 +76,19 @@ function dataOf(type: string, { service, labels, task, node }: Names): GoStruct 
   const { architecture: Architecture, os: OS } = node.platform;
   return struct(type, {
     Service: struct("struct { ID string; Name string; Labels map[string]string }", {
-      ...{ ID, Name, Labels: new Map(Object.entries(labels)) },
+      ID,
+      Name,
+      Labels: new Map(Object.entries(labels)),
     }),
     Node: struct("struct { ID string; Hostname string; Platform template.Platform }", {
-      ...{ ID: node.nodeID, Hostname: node.hostname },
+      ID: node.nodeID,
+      Hostname: node.hostname,
       Platform: struct("template.Platform", { Architecture, OS }),
     }),
     Task: struct("struct { ID string; Name string; Slot string }", {
-      ...{ ID: taskID, Name: name, Slot },
+      ID: taskID,
+      Name: name,
+      Slot,
     }),
   });
 }

@@ -27,11 +27,16 @@ const SERVICE = makeMeshService({
   endpoints: [makeMeshEndpoint(), makeMeshEndpoint({ taskID: "t2", address: "10.0.0.10" })],
 });
 const NODE: MeshNode = {
-  ...{ nodeID: "n1", index: 1, underlayAddress: "192.168.99.101", overlayAddress: "10.0.0.201" },
+  nodeID: "n1",
+  index: 1,
+  underlayAddress: "192.168.99.101",
+  overlayAddress: "10.0.0.201",
   addresses: ["192.168.99.101"],
 };
 const GOOD: Mesh = {
-  ...{ revision: 1, nodes: [NODE], networks: [makeIngress({ services: [SERVICE] })] },
+  revision: 1,
+  nodes: [NODE],
+  networks: [makeIngress({ services: [SERVICE] })],
 };
 
 const validate = (mesh: Mesh) => new MeshValidator().validate(mesh);
@@ -159,7 +164,8 @@ describe("validation of the mesh", () => {
   const inLan = makeMeshService({ virtualIPs: ["10.0.1.2"], endpoints: [endpoint] });
   const LAN = makeOverlay({
     subnets: ["10.0.1.0/24", "fd00:1::/64"],
-    ...{ services: [inLan], containers: [{ ...endpoint, taskID: "c1" }] },
+    services: [inLan],
+    containers: [{ ...endpoint, taskID: "c1" }],
   });
   const badNetworks: readonly Partial<OverlayNetwork>[] = [
     { vni: 4096 },

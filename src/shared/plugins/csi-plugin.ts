@@ -123,7 +123,9 @@ export class ControllerPlugin {
     await connected(this.#plugin, async (call) => {
       if (!(await publishes(call))) return;
       const request = create(ControllerUnpublishVolumeRequestSchema, {
-        ...{ volumeId: volumeID, nodeId: nodeID, secrets: { ...secrets } },
+        volumeId: volumeID,
+        nodeId: nodeID,
+        secrets: { ...secrets },
       });
       await call(Controller.method.controllerUnpublishVolume, request);
     });
@@ -144,7 +146,8 @@ export class NodePlugin {
       const { nodeId: nodeID, maxVolumesPerNode, accessibleTopology } = answer;
       const { segments = {} } = accessibleTopology ?? {};
       return {
-        ...{ pluginName, nodeID },
+        pluginName,
+        nodeID,
         ...(maxVolumesPerNode > 0n ? { maxVolumesPerNode: Number(maxVolumesPerNode) } : {}),
         ...(Object.keys(segments).length === 0 ? {} : { accessibleTopology: { segments } }),
       };
@@ -175,7 +178,8 @@ export class NodePlugin {
       }
       await makeDirectory(this.#plugin.hostPath(PUBLISHED));
       const request = create(NodePublishVolumeRequestSchema, {
-        ...{ ...shared, targetPath },
+        ...shared,
+        targetPath,
         ...(isStaged ? { stagingTargetPath } : {}),
       });
       await call(Node.method.nodePublishVolume, request);
@@ -186,12 +190,14 @@ export class NodePlugin {
   async unmount({ id, volumeID }: Pick<VolumeAssignment, "id" | "volumeID">): Promise<void> {
     await connected(this.#plugin, async (call) => {
       const unpublish = create(NodeUnpublishVolumeRequestSchema, {
-        ...{ volumeId: volumeID, targetPath: `${PUBLISHED}/${id}` },
+        volumeId: volumeID,
+        targetPath: `${PUBLISHED}/${id}`,
       });
       await call(Node.method.nodeUnpublishVolume, unpublish);
       if (!(await stages(call))) return;
       const unstage = create(NodeUnstageVolumeRequestSchema, {
-        ...{ volumeId: volumeID, stagingTargetPath: `${STAGED}/${id}` },
+        volumeId: volumeID,
+        stagingTargetPath: `${STAGED}/${id}`,
       });
       await call(Node.method.nodeUnstageVolume, unstage);
     });

@@ -114,33 +114,54 @@ test("the mesh is whole again after a gap too", () => {
 /** Every property, so that this does not compile while a new one is missing. */
 const NODE: Required<MeshNode> = {
   uplinkMTU: 1400,
-  ...{ nodeID: "n1", index: 1, underlayAddress: "192.168.99.100", overlayAddress: "10.255.0.2" },
-  ...{ addresses: ["192.168.99.100"], tunnelAddress: "10.1.0.2", down: true },
-  ...{ publishDefault: ["eth1"], interfaces: [{ name: "eth1", addresses: ["10.1.0.2"] }] },
+  nodeID: "n1",
+  index: 1,
+  underlayAddress: "192.168.99.100",
+  overlayAddress: "10.255.0.2",
+  addresses: ["192.168.99.100"],
+  tunnelAddress: "10.1.0.2",
+  down: true,
+  publishDefault: ["eth1"],
+  interfaces: [{ name: "eth1", addresses: ["10.1.0.2"] }],
 };
 const PORT: Required<MeshPort> = {
-  ...{ protocol: "udp", publishedPort: 53, targetPort: 5353, leaving: true },
-  ...{ allowedSources: ["10.0.0.0/8"], boundTo: ["eth1"] },
+  protocol: "udp",
+  publishedPort: 53,
+  targetPort: 5353,
+  leaving: true,
+  allowedSources: ["10.0.0.0/8"],
+  boundTo: ["eth1"],
 };
 const ENDPOINT = { taskID: "t1", address: "10.0.1.5", nodeIndex: 1 } as const;
 const IN_INGRESS: Required<
   Omit<MeshEndpoint, "addresses6" | "taskName" | "aliases" | "begun" | "silent">
 > = {
-  ...{ ...ENDPOINT, state: "starting", ipv6Ports: ["tcp/80"], portTargets: ["tcp/8080/80"] },
+  ...ENDPOINT,
+  state: "starting",
+  ipv6Ports: ["tcp/80"],
+  portTargets: ["tcp/8080/80"],
 };
 const IN_OVERLAY: Required<Omit<MeshEndpoint, "ipv6Ports" | "portTargets" | "silent">> = {
-  ...{ ...ENDPOINT, state: "starting", begun: true },
-  ...{ addresses6: ["fd00::5"], taskName: "a", aliases: ["b"] },
+  ...ENDPOINT,
+  state: "starting",
+  begun: true,
+  addresses6: ["fd00::5"],
+  taskName: "a",
+  aliases: ["b"],
 };
 const SERVICE = { serviceID: "s", serviceName: "dns", interrupted: true } as const;
 const PUBLISHED: Required<Omit<MeshService, "aliases" | "virtualIPs" | "awaited">> = {
-  ...{ ...SERVICE, ports: [PORT], endpoints: [IN_INGRESS] },
-  published: [
-    { ...{ taskID: "t1", protocol: "tcp", publishedPort: 80, targetPort: 80, nodeIndex: 1 } },
-  ],
+  ...SERVICE,
+  ports: [PORT],
+  endpoints: [IN_INGRESS],
+  published: [{ taskID: "t1", protocol: "tcp", publishedPort: 80, targetPort: 80, nodeIndex: 1 }],
 };
 const BRIDGED: Required<Omit<MeshService, "published" | "awaited">> = {
-  ...{ ...SERVICE, ports: [], endpoints: [IN_OVERLAY], aliases: ["c"], virtualIPs: ["10.0.1.2"] },
+  ...SERVICE,
+  ports: [],
+  endpoints: [IN_OVERLAY],
+  aliases: ["c"],
+  virtualIPs: ["10.0.1.2"],
 };
 
 test("each property of the mesh arrives as it was sent", () => {

@@ -258,8 +258,10 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
         .reduce((all, [, value]) => all + value, 0);
     return {
       connections: sum("connections"),
-      ...{ receivedBytes: sum("receive_bytes"), receivedPackets: sum("receive_packets") },
-      ...{ sentBytes: sum("transmit_bytes"), sentPackets: sum("transmit_packets") },
+      receivedBytes: sum("receive_bytes"),
+      receivedPackets: sum("receive_packets"),
+      sentBytes: sum("transmit_bytes"),
+      sentPackets: sum("transmit_packets"),
     };
   }
 

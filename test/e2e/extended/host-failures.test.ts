@@ -80,7 +80,10 @@ describe("hosts that fail", { skip: (await labUnavailable()) ?? false }, () => {
     const last = swarm.client().exec(["curl", "-sZ", "--parallel-immediate", ...slow.flat()]);
     const load = await startLoad(swarm.client(), {
       urls: [WEB, ONLY].map((port) => `http://${entry}:${port}/`),
-      ...{ keepAlive: false, connections: 4, pauseMs: 50, timeoutMs: 15_000 },
+      keepAlive: false,
+      connections: 4,
+      pauseMs: 50,
+      timeoutMs: 15_000,
     });
     await load.more(50);
     await host.stopDaemon();

@@ -108,7 +108,10 @@ async function installPlugin(host: Host, storage: string): Promise<void> {
     await host.execOk(["ln", "-s", `usr/${name}`, `${root}/${name}`]);
   }
   const bind = (source: string, destination: string, options: readonly string[]) => ({
-    ...{ Name: destination, Source: source, Destination: destination, Type: "bind" },
+    Name: destination,
+    Source: source,
+    Destination: destination,
+    Type: "bind",
     Options: ["rbind", ...options],
   });
   const config = {

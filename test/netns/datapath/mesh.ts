@@ -99,7 +99,10 @@ export class Mesh {
   ): void {
     const { address } = this.#task(task);
     const common = {
-      ...{ publishedPort: port, targetPort: TARGET_PORT, taskID: task, address },
+      publishedPort: port,
+      targetPort: TARGET_PORT,
+      taskID: task,
+      address,
       ipv6: true,
     };
     this.hostPorts.set(
@@ -161,7 +164,9 @@ export class Mesh {
     const { address, host } = this.#task(name);
     const nodeIndex = this.#lab.host(host).node.index;
     return {
-      ...{ taskID: name, address, nodeIndex },
+      taskID: name,
+      address,
+      nodeIndex,
       state: state === "draining" ? "draining" : "live",
       ...(this.ipv4Only.has(name)
         ? {}

@@ -101,8 +101,10 @@ class RawSCTP {
     const packet = bytes.subarray(this.#isIPv6 ? 0 : (bytes.readUInt8(0) & 0xf) * 4, length);
     return {
       from: addressOfBytes(this.#isIPv6 ? source.subarray(8, 24) : source.subarray(4, 8)) ?? "",
-      ...{ fromPort: packet.readUInt16BE(0), port: packet.readUInt16BE(2) },
-      ...{ tag: packet.readUInt32BE(4), chunk: packet.readUInt8(HEADER_BYTES) },
+      fromPort: packet.readUInt16BE(0),
+      port: packet.readUInt16BE(2),
+      tag: packet.readUInt32BE(4),
+      chunk: packet.readUInt8(HEADER_BYTES),
       value: packet.subarray(
         HEADER_BYTES + 4,
         HEADER_BYTES + packet.readUInt16BE(HEADER_BYTES + 2),

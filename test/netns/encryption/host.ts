@@ -66,7 +66,8 @@ async function startContainer(mtu: number): Promise<void> {
 /** Brings the links to this network, as the datapath does. */
 async function setNetwork(encrypted: boolean): Promise<void> {
   const place = makePlace({
-    ...{ selfIndex: own, tunnelAddress: address },
+    selfIndex: own,
+    tunnelAddress: address,
     peers: new Map([[3 - own, peer]]),
   });
   const endpoints = [1, 2].map((one) => makeEndpoint(byteOf(one), one));

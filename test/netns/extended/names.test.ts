@@ -40,7 +40,10 @@ const pathOf = (namespace: string) => `/run/netns/${namespace}`;
 /** A keeper state with these containers in these networks. */
 function stateOf(members: readonly (readonly [namespace: string, vni: number])[]): KeeperState {
   const endpoints = members.map(([namespace, vni], at) => ({
-    ...{ networkID: `engine-${vni}`, endpointID: `e${at}`, address: "10.0.1.5", link: `wo${at}` },
+    networkID: `engine-${vni}`,
+    endpointID: `e${at}`,
+    address: "10.0.1.5",
+    link: `wo${at}`,
     ...({ vni, sandboxKey: pathOf(namespace), state: "joined", gateway: false } as const),
   }));
   return { ...EMPTY_STATE, endpoints: new Map(endpoints.map((one) => [one.endpointID, one])) };

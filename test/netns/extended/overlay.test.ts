@@ -418,8 +418,12 @@ describe("overlay networks", { skip: whyNot() }, () => {
       const client = overlays.place("b1");
       const held = `held ${family}`;
       const asked = client.call({
-        ...{ call: "askTwice", name: held, protocol: "udp" },
-        ...{ address: virtualIP, port, deadlineMs: 10_000 },
+        call: "askTwice",
+        name: held,
+        protocol: "udp",
+        address: virtualIP,
+        port,
+        deadlineMs: 10_000,
       });
       const listing = ["conntrack", "-L", "-f", family.toLowerCase(), "-p", "udp"];
       const ofPort = [...listing, "--orig-port-dst", `${port}`];

@@ -53,7 +53,9 @@ export async function makeClients(lab: Lab, mesh: Mesh, task: string): Promise<C
     { name: "a bridge", place: bridged, hasIPv6: true },
     { name: "a tun link", place: tunnelled, hasIPv6: true },
     {
-      ...{ name: "a one-way link", place: await makeOneWayClient(lab), hasIPv6: false },
+      name: "a one-way link",
+      place: await makeOneWayClient(lab),
+      hasIPv6: false,
       without: ["the client resets"],
     },
   ];

@@ -48,9 +48,17 @@ function checksumOf(bytes: Buffer): number {
 
 /** The start of struct bpf_test_run_opts. */
 const OPTIONS = koffi.struct({
-  ...{ sz: "size_t", data_in: "void *", data_out: "void *" },
-  ...{ data_size_in: "uint32_t", data_size_out: "uint32_t", ctx_in: "void *", ctx_out: "void *" },
-  ...{ ctx_size_in: "uint32_t", ctx_size_out: "uint32_t", retval: "int32_t", repeat: "int32_t" },
+  sz: "size_t",
+  data_in: "void *",
+  data_out: "void *",
+  data_size_in: "uint32_t",
+  data_size_out: "uint32_t",
+  ctx_in: "void *",
+  ctx_out: "void *",
+  ctx_size_in: "uint32_t",
+  ctx_size_out: "uint32_t",
+  retval: "int32_t",
+  repeat: "int32_t",
 });
 
 /** Runs the program as if the frame had arrived by this link. Returns its verdict, and the frame after it. */
@@ -60,9 +68,17 @@ export function runProgram(program: number, link: string, frame: Buffer) {
   const context = Buffer.concat([Buffer.alloc(LINK_AT), u32(libc().if_nametoindex(link))]);
   const after = Buffer.alloc(FRAME_BYTES_MAX);
   const options = {
-    ...{ sz: koffi.sizeof(OPTIONS), data_in: frame, data_out: after },
-    ...{ data_size_in: frame.length, data_size_out: after.length, ctx_in: context, ctx_out: null },
-    ...{ ctx_size_in: context.length, ctx_size_out: 0, retval: 0, repeat: 1 },
+    sz: koffi.sizeof(OPTIONS),
+    data_in: frame,
+    data_out: after,
+    data_size_in: frame.length,
+    data_size_out: after.length,
+    ctx_in: context,
+    ctx_out: null,
+    ctx_size_in: context.length,
+    ctx_size_out: 0,
+    retval: 0,
+    repeat: 1,
   };
   done("run a program", run(program, options));
   return { verdict: VERDICTS[options.retval], frame: after.subarray(0, options.data_size_out) };

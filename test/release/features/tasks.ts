@@ -45,7 +45,12 @@ export const TASKS: Features = {
     if ((await n1.sh("docker version -f {{.Server.APIVersion}}")) < "1.42")
       return t.skip("Docker's CLI needs Engine 23.0 for cluster volumes");
     const types = ["docker.csicontroller/1.0", "docker.csinode/1.0"];
-    await installPlugin(n1, "csi", types, 'import "./src/shared/plugins/testing/csi-plugin-main.ts";');
+    await installPlugin(
+      n1,
+      "csi",
+      types,
+      'import "./src/shared/plugins/testing/csi-plugin-main.ts";',
+    );
     await n1.shows("docker node inspect -f {{.Description.CSIInfo}} n1", /csi/);
     await n1.sh("docker volume create --driver csi --type mount data");
     const mount = "--mount type=cluster,source=data,target=/data";
@@ -99,7 +104,10 @@ async function installPlugin(
 ): Promise<void> {
   const { outputFiles } = await build({
     stdin: { contents: source, resolveDir: REPOSITORY },
-    ...{ bundle: true, write: false, format: "esm", platform: "node" },
+    bundle: true,
+    write: false,
+    format: "esm",
+    platform: "node",
     banner: { js: 'const require = process.getBuiltinModule("module").createRequire("/");' },
   });
   const bind = (from: string, to: string) => {

@@ -24,8 +24,10 @@ const NODES: readonly NodeAnswer[] = [
   { ID: "d", Description: { Hostname: "unknown" }, Status: {} },
 ];
 const OPTIONS: BalancerOptions = {
-  ...{ http: false, resolvers: ["192.168.99.100:53", "127.0.0.1:9353"] },
-  ...{ zone: "weft", slots: 10 },
+  http: false,
+  resolvers: ["192.168.99.100:53", "127.0.0.1:9353"],
+  zone: "weft",
+  slots: 10,
 };
 
 type Port = NonNullable<NonNullable<ServiceAnswer["Endpoint"]>["Ports"]>[number];
@@ -67,7 +69,9 @@ const HOSTNAMES = [
   "x;}{",
 ];
 const ODD_NODES: readonly NodeAnswer[] = HOSTNAMES.map((Hostname, index) => ({
-  ...{ ID: `id${index}`, Description: { Hostname }, Status: { Addr: `192.168.99.${index}` } },
+  ID: `id${index}`,
+  Description: { Hostname },
+  Status: { Addr: `192.168.99.${index}` },
 }));
 
 test("a hostname cannot add a server to the configuration", () => {
@@ -80,7 +84,9 @@ test("a hostname cannot add a server to the configuration", () => {
 
 test("a hostname cannot take the name of another server", () => {
   const twins = ["n1", "n1", "n1-a", "n1-b", "n1-a-", "n 1", "n_1"].map((Hostname, index) => ({
-    ...{ ID: "abcdefg"[index] ?? "", Description: { Hostname }, Status: { Addr: "10.0.0.1" } },
+    ID: "abcdefg"[index] ?? "",
+    Description: { Hostname },
+    Status: { Addr: "10.0.0.1" },
   }));
   const names = planOf([web], {}, twins).servers.map(({ name }) => name);
   assert.equal(new Set(names).size, twins.length, names.join(" "));

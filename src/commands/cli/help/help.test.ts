@@ -17,8 +17,12 @@ test("the help text has each option's value, default and variable", () => {
 
 test("a command's help has its usage, options, exit statuses and examples", () => {
   const command: Command = {
-    ...{ summary: "Try it", operands: "[NAME]", description: ["First.", "Second."] },
-    ...{ options: OPTIONS, exitStatuses: { 0: "done" }, examples: ["weft try"] },
+    summary: "Try it",
+    operands: "[NAME]",
+    description: ["First.", "Second."],
+    options: OPTIONS,
+    exitStatuses: { 0: "done" },
+    examples: ["weft try"],
     run: async () => 0,
   };
   assert.match(

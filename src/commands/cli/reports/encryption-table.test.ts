@@ -12,8 +12,13 @@ test("one line for each other node", () => {
       Problem: "",
       Peers: [
         {
-          ...{ ID: "b", Hostname: "n2", Addr: "10.0.0.2", State: "encrypted", Generation: 3 },
-          ...{ HandshakeAt: "2026-01-01T00:00:18Z", ...bytes },
+          ID: "b",
+          Hostname: "n2",
+          Addr: "10.0.0.2",
+          State: "encrypted",
+          Generation: 3,
+          HandshakeAt: "2026-01-01T00:00:18Z",
+          ...bytes,
         },
         { ID: "c", Hostname: "n3", Addr: "10.0.0.3", State: "no key", ...bytes },
       ],

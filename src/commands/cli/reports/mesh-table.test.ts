@@ -16,10 +16,16 @@ const ANSWER: MeshAnswer = {
       Name: "web",
       Ports: [
         {
-          ...{ Protocol: "tcp", PublishedPort: 8080, TargetPort: 80 },
+          Protocol: "tcp",
+          PublishedPort: 8080,
+          TargetPort: 80,
           Endpoints: [
             {
-              ...{ TaskID: "t1", Slot: 1, Address: "10.255.0.9", NodeID: "a", Wanted: "draining" },
+              TaskID: "t1",
+              Slot: 1,
+              Address: "10.255.0.9",
+              NodeID: "a",
+              Wanted: "draining",
               Kernels: {
                 a: { State: "draining", Connections: 3 },
                 b: { State: "live", Connections: 0 },

@@ -4,18 +4,22 @@ import { describeOffload, describeTrace } from "./trace-text.ts";
 
 test("one line for each step, with differences and notes", () => {
   const lines = describeTrace({
-    ...{ Client: "192.168.99.200", Entry: "n1", Destination: "192.168.99.100" },
-    ...{ Port: 8080, Protocol: "tcp", Notes: ["n1 has reserved port 8080/tcp"] },
+    Client: "192.168.99.200",
+    Entry: "n1",
+    Destination: "192.168.99.100",
+    Port: 8080,
+    Protocol: "tcp",
+    Notes: ["n1 has reserved port 8080/tcp"],
     Ways: [
       {
         OneOf: 2,
         Hops: [
           {
-            ...{ NodeID: "a", Hostname: "n1", Steps: ["forwarded to 10.255.0.9:80"] },
-            ...{
-              Wanted: ["forwarded to 10.255.0.8:80"],
-              Notes: ["its kernel is at revision 3 of 4"],
-            },
+            NodeID: "a",
+            Hostname: "n1",
+            Steps: ["forwarded to 10.255.0.9:80"],
+            Wanted: ["forwarded to 10.255.0.8:80"],
+            Notes: ["its kernel is at revision 3 of 4"],
           },
         ],
         End: { Kind: "task", Why: "task web.1 at 10.255.0.9:80 sees the client 192.168.99.200" },
@@ -40,8 +44,13 @@ test("one line for each step, with differences and notes", () => {
 
 test("the counters of flow offload have their meaning, if this version knows it", () => {
   const answer = {
-    ...{ Client: "192.168.99.200", Entry: "n1", Destination: "192.168.99.100" },
-    ...{ Port: 8080, Protocol: "tcp", Notes: [], Ways: [] },
+    Client: "192.168.99.200",
+    Entry: "n1",
+    Destination: "192.168.99.100",
+    Port: 8080,
+    Protocol: "tcp",
+    Notes: [],
+    Ways: [],
   };
   const node = { NodeID: "a", Hostname: "n1", Path: "ports" };
   const Offload = [

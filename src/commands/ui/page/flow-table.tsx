@@ -41,7 +41,10 @@ export function FlowTable({ service, state, onTrace }: FlowTableProps) {
       {ports.map((port) => (
         <PortFlow
           key={`${port.Protocol}/${port.PublishedPort}`}
-          {...{ port, looks, state, onTrace }}
+          port={port}
+          looks={looks}
+          state={state}
+          onTrace={onTrace}
           isOneOfSeveral={ports.length > 1}
         />
       ))}
@@ -103,7 +106,10 @@ function PortFlow({ port, looks, state, onTrace, isOneOfSeveral }: PortFlowProps
   const nodes = looks.now.Nodes.toSorted((a, b) => inOrder(a.Hostname, b.Hostname));
   const hostOf = ({ NodeID }: MeshEndpointAnswer) => state.nodes[NodeID]?.Hostname ?? NodeID;
   const request = (client: string, to: string): TraceRequest => ({
-    ...{ client, to, port: PublishedPort, protocol: Protocol },
+    client,
+    to,
+    port: PublishedPort,
+    protocol: Protocol,
   });
   return (
     <div class="flow">
@@ -112,7 +118,11 @@ function PortFlow({ port, looks, state, onTrace, isOneOfSeveral }: PortFlowProps
           Port {PublishedPort}/{Protocol} to {TargetPort} in the tasks
           {isOneOfSeveral && (
             <TrafficChart
-              {...{ steps: state.steps, now: state.at, field: 0, width: 460, height: 60 }}
+              steps={state.steps}
+              now={state.at}
+              field={0}
+              width={460}
+              height={60}
               ports={[`${Protocol}/${PublishedPort}`]}
               format={rateText}
               label={`connections per second to port ${PublishedPort}`}
@@ -149,7 +159,11 @@ function PortFlow({ port, looks, state, onTrace, isOneOfSeveral }: PortFlowProps
               </th>
               {endpoints.map((endpoint) => (
                 <td key={endpoint.TaskID}>
-                  {Answered ? <Flow {...{ endpoint, looks, port }} nodeID={ID} /> : "no answer"}
+                  {Answered ? (
+                    <Flow endpoint={endpoint} looks={looks} port={port} nodeID={ID} />
+                  ) : (
+                    "no answer"
+                  )}
                 </td>
               ))}
             </tr>

@@ -31,7 +31,9 @@ export function NodeMap({ state, text, chosen, onChoose }: NodeMapProps) {
       {found.map((node) => (
         <NodeCard
           key={node.ID}
-          {...{ node, chosen, onChoose }}
+          node={node}
+          chosen={chosen}
+          onChoose={onChoose}
           services={state.services}
           tasks={tasksByNode.get(node.ID) ?? []}
         />
@@ -66,7 +68,8 @@ function NodeCard({ node, services, tasks, chosen, onChoose }: NodeCardProps) {
         {first.slice(0, TASKS_SHOWN).map((task) => (
           <TaskChip
             key={task.ID}
-            {...{ task, onChoose }}
+            task={task}
+            onChoose={onChoose}
             name={services[task.ServiceID]?.Name ?? "removed"}
             isChosen={task.ServiceID === chosen}
           />

@@ -50,13 +50,14 @@ function Page() {
           data-outdated={stream.problem !== undefined}
         >
           <div>
-            <NodeMap {...{ state, chosen }} text={choice.text} onChoose={choose} />
-            <ServiceTable {...{ state, choice, chosen }} onChoose={choose} />
+            <NodeMap state={state} chosen={chosen} text={choice.text} onChoose={choose} />
+            <ServiceTable state={state} choice={choice} chosen={chosen} onChoose={choose} />
           </div>
           {service !== undefined && (
             <ServiceDetail
               key={service.ID}
-              {...{ service, state }}
+              service={service}
+              state={state}
               onClose={() => choose(undefined)}
             />
           )}

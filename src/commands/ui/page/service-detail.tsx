@@ -39,13 +39,13 @@ export function ServiceDetail({ service, state, onClose }: ServiceDetailProps) {
           {Update.State.replaceAll("_", " ")}: {Update.Message}
         </p>
       )}
-      <Charts {...{ service, state }} />
-      <FlowTable {...{ service, state }} onTrace={setAsked} />
+      <Charts service={service} state={state} />
+      <FlowTable service={service} state={state} onTrace={setAsked} />
       {asked !== undefined && <PacketTrace key={JSON.stringify(asked)} request={asked} />}
       <h3>Tasks</h3>
       <ul class="list">
         {tasks.slice(0, TASKS_SHOWN).map((task) => (
-          <TaskLine key={task.ID} {...{ task, state }} />
+          <TaskLine key={task.ID} task={task} state={state} />
         ))}
       </ul>
       {tasks.length > TASKS_SHOWN && <p>and {tasks.length - TASKS_SHOWN} more</p>}
@@ -64,7 +64,7 @@ function Charts({ service, state }: Pick<ServiceDetailProps, "service" | "state"
       <TrafficChart {...shared} field={0} format={rateText} label="connections per second" />
       <h3>Bytes per second</h3>
       <TrafficChart {...shared} field={1} format={bytesText} label="bytes per second" />
-      <TaskCharts {...{ service, state }} />
+      <TaskCharts service={service} state={state} />
       {marks.length > 0 && (
         <ul class="list marks">
           {marks.slice(-5).map(({ At, Kind, Name, State }) => (

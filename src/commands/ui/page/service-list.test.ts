@@ -5,8 +5,14 @@ import { listedServices } from "./service-list.ts";
 import { endedTasks, isOnMap, lookOf } from "./task-look.ts";
 
 const service = (Name: string, PublishedPort: number, change = {}) => ({
-  ...{ ID: Name, Name, Image: `registry/${Name}:1`, Mode: "replicated", Running: 2, Desired: 2 },
-  ...{ Ports: [{ Protocol: "tcp", PublishedPort, TargetPort: 80, Mode: "ingress" }], ...change },
+  ID: Name,
+  Name,
+  Image: `registry/${Name}:1`,
+  Mode: "replicated",
+  Running: 2,
+  Desired: 2,
+  Ports: [{ Protocol: "tcp", PublishedPort, TargetPort: 80, Mode: "ingress" }],
+  ...change,
 });
 
 const STATE = {

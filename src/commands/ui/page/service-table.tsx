@@ -36,7 +36,9 @@ export function ServiceTable({ state, choice, chosen, onChoose }: ServiceTablePr
         {services.map((service) => (
           <ServiceRow
             key={service.ID}
-            {...{ service, state, onChoose }}
+            service={service}
+            state={state}
+            onChoose={onChoose}
             isChosen={service.ID === chosen}
           />
         ))}
@@ -69,7 +71,12 @@ function ServiceRow({ service, state, isChosen, onChoose }: ServiceRowProps) {
         <span class="rate">{ports.length > 0 && `${bytesText(bytes)}/s`}</span>
         {isSeen && ports.length > 0 && (
           <TrafficChart
-            {...{ ports, field: 0, width: 110, height: 24, now: state.at, steps: state.steps }}
+            ports={ports}
+            field={0}
+            width={110}
+            height={24}
+            now={state.at}
+            steps={state.steps}
             label={`connections to ${service.Name} in the last 15 minutes`}
           />
         )}

@@ -34,8 +34,10 @@ export function TrafficChart(props: ChartProps) {
     const axis = { stroke: ink, font: "12px system-ui", grid, ticks: { show: false } };
     plot.current = new uPlot(
       {
-        ...{ width: Math.min(width, box.current.clientWidth), height },
-        ...{ legend: { show: false }, cursor: { show: false } },
+        width: Math.min(width, box.current.clientWidth),
+        height,
+        legend: { show: false },
+        cursor: { show: false },
         ...(format === undefined ? { padding: [1, 0, 1, 0] } : {}),
         scales: { y: { range: (_, __, max) => [0, Math.max(max, 0.1)] } },
         axes:

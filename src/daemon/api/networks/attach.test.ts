@@ -45,7 +45,9 @@ describe("a container of a user's own", () => {
       NetworkingConfig: {
         EndpointsConfig: {
           lan: {
-            ...{ Aliases: null, DriverOpts: { "weft.aliases": '["foo"]' }, NetworkID: "" },
+            Aliases: null,
+            DriverOpts: { "weft.aliases": '["foo"]' },
+            NetworkID: "",
             IPAMConfig: { IPv4Address: "10.0.1.77" },
           },
         },
@@ -157,7 +159,9 @@ describe("a container of a user's own", () => {
     assert.deepEqual(lastBody(), {
       Container: "c1",
       EndpointConfig: {
-        ...{ Aliases: null, DriverOpts: { "weft.aliases": '["six"]' }, NetworkID: "" },
+        Aliases: null,
+        DriverOpts: { "weft.aliases": '["six"]' },
+        NetworkID: "",
         IPAMConfig: { IPv4Address: "10.0.1.9" },
       },
     });

@@ -50,7 +50,8 @@ describe("networks of the cluster", () => {
   it("a long wrong name is refused at once", async () => {
     const startedAt = performance.now();
     const [status, answer] = await send("POST", "/networks/create", {
-      ...{ Name: `${"a".repeat(100_000)}.x`, Driver: "overlay" },
+      Name: `${"a".repeat(100_000)}.x`,
+      Driver: "overlay",
     });
     assert.equal(status, 400);
     assert.match(JSON.stringify(answer), /name must be valid as a DNS name component/);
@@ -87,7 +88,10 @@ describe("networks of the cluster", () => {
   it("have the user's subnets, options and labels", async () => {
     const Config = [{ Subnet: "10.9.0.0/24", IPRange: "10.9.0.128/25", Gateway: "10.9.0.254" }];
     await make("own", {
-      ...{ Internal: true, Attachable: true, Labels: { a: "b" }, IPAM: { Config } },
+      Internal: true,
+      Attachable: true,
+      Labels: { a: "b" },
+      IPAM: { Config },
       Options: { "com.docker.network.driver.mtu": "1400" },
     });
     const own = await inspect("own");
@@ -152,7 +156,10 @@ describe("networks of the cluster", () => {
       ],
       [
         {
-          ...{ Name: "x", Driver: "macvlan", Scope: "swarm", ConfigFrom: { Network: "conf" } },
+          Name: "x",
+          Driver: "macvlan",
+          Scope: "swarm",
+          ConfigFrom: { Network: "conf" },
           Options: { parent: "eth0" },
         },
         /^400 user specified configurations are not supported if the network depends on a conf/,
@@ -345,7 +352,9 @@ describe("networks of the cluster", () => {
       tx.put(
         "service",
         makeService({
-          ...{ id: "s", name: "web", task: { networks: [{ target: id }] } },
+          id: "s",
+          name: "web",
+          task: { networks: [{ target: id }] },
           endpoint: {
             spec: { mode: "vip", ports: [] },
             ports: [],
@@ -441,7 +450,9 @@ describe("networks of the cluster", () => {
 
   it("keep the Engine's way out, with the subnet that its user gave it", async () => {
     const gateway = {
-      ...{ Name: "docker_gwbridge", Driver: "bridge", Labels: {} },
+      Name: "docker_gwbridge",
+      Driver: "bridge",
+      Labels: {},
       IPAM: { Driver: "default", Config: [{ Subnet: "10.11.0.0/16" }] },
       Options: { "com.docker.network.bridge.name": "docker_gwbridge" },
     };

@@ -142,7 +142,10 @@ describe("a task's container", () => {
     const port = makePort({ publishMode: "host", targetPort: 80, publishedPort: 8443 });
     api.backend.portsOfTasks.set("t1", [port]);
     const Ports = ["0.0.0.0", "::"].map((IP) => ({
-      ...{ IP, PrivatePort: 80, PublicPort: 8443, Type: "tcp" },
+      IP,
+      PrivatePort: 80,
+      PublicPort: 8443,
+      Type: "tcp",
     }));
     const bindings = ["0.0.0.0", "::"].map((HostIp) => ({ HostIp, HostPort: "8443" }));
     assert.deepEqual(await shown(), [
@@ -178,7 +181,10 @@ describe("a task's container in the ingress network", () => {
     ]);
     const [row, described] = await shown({ ingress });
     const published = ["0.0.0.0", "::"].map((IP) => ({
-      ...{ IP, PrivatePort: 443, PublicPort: 8443, Type: "tcp" },
+      IP,
+      PrivatePort: 443,
+      PublicPort: 8443,
+      Type: "tcp",
     }));
     assert.deepEqual(row?.["Ports"], [...published, { PrivatePort: 80, Type: "tcp" }]);
     const { Ports } = described["NetworkSettings"] as { Ports: Json };

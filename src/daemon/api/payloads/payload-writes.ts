@@ -161,13 +161,17 @@ function refersTo(service: Service, kind: PayloadKind, id: string): boolean {
 function referencesOf({ secrets = [], configs = [] }: ContainerSpec, kind: PayloadKind) {
   if (kind === "secret") {
     return secrets.map(({ secretID, secretName, file }) => ({
-      ...{ id: secretID as string, name: secretName },
-      ...{ file, runtime: undefined },
+      id: secretID as string,
+      name: secretName,
+      file,
+      runtime: undefined,
     }));
   }
   return configs.map(({ configID, configName, file, runtime }) => ({
-    ...{ id: configID as string, name: configName },
-    ...{ file, runtime },
+    id: configID as string,
+    name: configName,
+    file,
+    runtime,
   }));
 }
 

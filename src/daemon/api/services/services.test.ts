@@ -403,7 +403,8 @@ describe("services", () => {
 
   it("cannot be created if only its containers have a label that restricts a port", async () => {
     const withLabels = (Labels: Readonly<Record<string, string>>) => ({
-      ...{ ...spec, TaskTemplate: { ContainerSpec: { Image: "nginx", Labels } } },
+      ...spec,
+      TaskTemplate: { ContainerSpec: { Image: "nginx", Labels } },
       EndpointSpec: {},
     });
     const wordsOf = (label: string) =>
@@ -416,7 +417,8 @@ describe("services", () => {
     const warned = (await post("/services/create", held)) as { Warnings: unknown };
     assert.deepEqual(warned.Warnings, [wordsOf("weft.hold")]);
     const [status, message] = await refusal("/services/create", {
-      ...{ method: "POST", body: JSON.stringify(wrong) },
+      method: "POST",
+      body: JSON.stringify(wrong),
     });
     assert.deepEqual([status, message], [400, words]);
     await post("/services/create", spec);

@@ -41,7 +41,11 @@ describe("tasks", () => {
     await put(makeService({ id: "s1", name: "db" }));
     const mounts = [{ type: "volume", source: "data", target: "/data" }] as const;
     const task = makeTask({
-      ...{ id: "t1", serviceID: "s1", nodeID: "n2", slot: 1, state: "running" },
+      id: "t1",
+      serviceID: "s1",
+      nodeID: "n2",
+      slot: 1,
+      state: "running",
       spec: { containerSpec: { image: "db", mounts } },
     });
     const shown = async (orchestration: NonNullable<Task["orchestration"]>) => {

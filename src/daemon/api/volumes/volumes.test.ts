@@ -34,7 +34,11 @@ async function send(method: string, path: string, body?: unknown): Promise<[numb
 
 const MOUNT = { Scope: "single", Sharing: "none", MountVolume: {} };
 const asked = (spec: Json = {}, more: Json = {}) => ({
-  ...{ Name: "data", Driver: "csi", DriverOpts: { a: "b" }, Labels: { of: "db" }, ...more },
+  Name: "data",
+  Driver: "csi",
+  DriverOpts: { a: "b" },
+  Labels: { of: "db" },
+  ...more,
   ClusterVolumeSpec: { AccessMode: MOUNT, ...spec },
 });
 const stored = () => backend.store.view().list("volume")[0] as Volume;

@@ -19,11 +19,19 @@ describe("the gossip", () => {
       assert.equal(Counters.Unsealed, 1);
       assert.deepEqual(Ailments, [{ Kind: "udp", Addr: "192.168.99.101" }]);
       assert.deepEqual(Members[0], {
-        ...{ ID: NODE_ID, Hostname: "n1", Addr: "192.168.99.100:7946", State: "alive" },
+        ID: NODE_ID,
+        Hostname: "n1",
+        Addr: "192.168.99.100:7946",
+        State: "alive",
       });
       assert.deepEqual(Members[1], {
-        ...{ ID: "n2n2n2n2n2n2n2n2n2n2n2n2n", Hostname: "n2", Addr: "192.168.99.101:7946" },
-        ...{ State: "suspect", Lag: 2, Agrees: false, AnsweredMsAgo: 1_200 },
+        ID: "n2n2n2n2n2n2n2n2n2n2n2n2n",
+        Hostname: "n2",
+        Addr: "192.168.99.101:7946",
+        State: "suspect",
+        Lag: 2,
+        Agrees: false,
+        AnsweredMsAgo: 1_200,
       });
     }
     api.backend.part = "outside";

@@ -126,7 +126,8 @@ function endpointAnswer(endpoint: MeshEndpoint, port: MeshPort, facts: Facts): M
     const key = `${portKey(port.protocol, port.publishedPort)} ${endpoint.taskID}`;
     const carried = kernel.carried.get(key);
     const answer: MeshKernelAnswer = {
-      ...{ State: stateIn(kernel, endpoint, port), Connections },
+      State: stateIn(kernel, endpoint, port),
+      Connections,
       ...(carried === undefined
         ? {}
         : { Opened: carried.connections, Bytes: carried.receivedBytes + carried.sentBytes }),

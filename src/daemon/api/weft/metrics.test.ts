@@ -26,7 +26,10 @@ describe("the metrics page", () => {
     await using server = disposable(
       new ApiServer({
         ...common,
-        ...{ hosts: [host], dockerHost: engine.host, backend, metrics: async () => PAGE },
+        hosts: [host],
+        dockerHost: engine.host,
+        backend,
+        metrics: async () => PAGE,
       }),
     );
     await server.start();

@@ -13,23 +13,33 @@ import { historyOf, marksOf, overviewOf } from "./overview.ts";
 const NOW = Date.parse("2026-01-01T12:00:00Z");
 
 const carried = (taskID: string, publishedPort: number): KernelTraffic["endpoints"][number] => ({
-  ...{ protocol: "tcp", publishedPort, taskID },
-  ...{ connections: 2, receivedBytes: 10, sentBytes: 90 },
+  protocol: "tcp",
+  publishedPort,
+  taskID,
+  connections: 2,
+  receivedBytes: 10,
+  sentBytes: 90,
 });
 
 const kernel = (traffic?: Partial<KernelTraffic>): KernelMesh => ({
-  ...{ revision: 1, ports: [], routed: [], connections: {} },
+  revision: 1,
+  ports: [],
+  routed: [],
+  connections: {},
   ...(traffic === undefined ? {} : { traffic: { endpoints: [], history: [], ...traffic } }),
 });
 
 it("shows nodes, services and tasks, and what each node's ports carried", async () => {
   const store = createMemoryStore();
   const service = makeService({
-    ...{ id: "web", name: "web" },
+    id: "web",
+    name: "web",
     task: { containerSpec: { image: "nginx:1@sha256:abc" } },
   });
   const ended = (minutesAgo: number) => ({
-    ...{ state: "failed" as const, message: "started", err: "exit 1" },
+    state: "failed" as const,
+    message: "started",
+    err: "exit 1",
     timestamp: new Date(NOW - minutesAgo * 60_000).toISOString(),
   });
   await store.update((tx) => {
@@ -92,8 +102,12 @@ it("marks updates and node failures of the last 15 minutes", () => {
     attributes: Record<string, string>,
     at: number,
   ) => ({
-    ...{ Type, Action: "update" as const, scope: "swarm" as const, time: at / 1_000 },
-    ...{ Actor: { ID, Attributes: { name: ID, ...attributes } }, timeNano: at * 1e6 },
+    Type,
+    Action: "update" as const,
+    scope: "swarm" as const,
+    time: at / 1_000,
+    Actor: { ID, Attributes: { name: ID, ...attributes } },
+    timeNano: at * 1e6,
   });
   const events = [
     event("node", "n1", { "state.new": "down", "state.old": "ready" }, NOW - 20 * 60_000),

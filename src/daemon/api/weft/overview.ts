@@ -89,8 +89,10 @@ function serviceOf(service: Service, snapshot: Snapshot): OverviewService {
     Running: RunningTasks,
     Desired: DesiredTasks,
     Ports: ports.map(({ protocol, publishedPort, targetPort, publishMode }) => ({
-      ...{ Protocol: protocol, PublishedPort: publishedPort ?? 0 },
-      ...{ TargetPort: targetPort, Mode: publishMode },
+      Protocol: protocol,
+      PublishedPort: publishedPort ?? 0,
+      TargetPort: targetPort,
+      Mode: publishMode,
     })),
     ...(updateStatus === undefined
       ? {}

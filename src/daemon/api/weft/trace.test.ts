@@ -137,11 +137,15 @@ describe("a packet's trace", () => {
     assert.deepEqual([here?.OneOf, there?.OneOf], [2, 2]);
     assert.deepEqual(there?.Hops, [
       {
-        ...{ NodeID: "n1", Hostname: "host-n1", Notes: [] },
+        NodeID: "n1",
+        Hostname: "host-n1",
+        Notes: [],
         Steps: ["forwarded to 10.255.0.9:80", "to host-n2 by weft0"],
       },
       {
-        ...{ NodeID: "n2", Hostname: "host-n2", Notes: ["its kernel is at revision 6 of 7"] },
+        NodeID: "n2",
+        Hostname: "host-n2",
+        Notes: ["its kernel is at revision 6 of 7"],
         Steps: [
           "conntrack zone 1, by the sender's MAC 02:42:0a:ff:00:02",
           `to task 10.255.0.9:80 by wv10.255.0.9, from ${CLIENT}`,

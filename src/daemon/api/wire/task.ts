@@ -97,7 +97,9 @@ export function encodeTask(task: Task, snapshot: Snapshot, problem?: string) {
       ? {}
       : {
           Volumes: volumes.map(({ id, source, target }) => ({
-            ...{ ID: id, Source: source, Target: target },
+            ID: id,
+            Source: source,
+            Target: target,
           })),
         }),
     ...(task.jobIteration === undefined

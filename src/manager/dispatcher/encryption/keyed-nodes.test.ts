@@ -36,7 +36,10 @@ test("nodes get each other's public keys, and those of a removed node are taken 
         ]),
       );
     return {
-      ...{ agent, report, keys, nodeID: agent.nodeID },
+      agent,
+      report,
+      keys,
+      nodeID: agent.nodeID,
       generation: () => received?.generation,
     };
   };

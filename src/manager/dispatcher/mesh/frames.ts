@@ -155,7 +155,8 @@ const oneOverlayFrames = memoised((before: NetworkTable, after: NetworkTable) =>
       OverlaySchema,
       create(OverlaySchema, {
         ...encodeNetwork(isFirst ? withoutItems(delta) : NO_CHANGE),
-        ...{ networkId, complete: complete && isFirst },
+        networkId,
+        complete: complete && isFirst,
       }),
     ),
   );

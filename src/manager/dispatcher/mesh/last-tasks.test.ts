@@ -7,7 +7,8 @@ import { updateLast } from "./last-tasks.ts";
 
 const NETWORK = { id: "ingress" as NetworkID, name: "ingress" };
 const TO_STOP: TaskInit = {
-  ...{ id: "old", desiredState: "shutdown" },
+  id: "old",
+  desiredState: "shutdown",
   networksAttachments: [{ network: NETWORK, addresses: ["10.255.0.9/16"] }],
 };
 const NEXT: TaskInit = { id: "next", state: "ready", desiredState: "ready" };

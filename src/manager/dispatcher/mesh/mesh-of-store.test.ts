@@ -141,8 +141,13 @@ test("the mesh is the network, its members and the services that publish into it
   );
   assert.deepEqual(mesh.networks, [
     {
-      ...{ kind: "ingress", networkID: "ingress", name: "ingress", subnets: ["10.255.0.0/16"] },
-      ...{ vni: 4096, dataPathPort: 4790, containers: [] },
+      kind: "ingress",
+      networkID: "ingress",
+      name: "ingress",
+      subnets: ["10.255.0.0/16"],
+      vni: 4096,
+      dataPathPort: 4790,
+      containers: [],
       services: [
         {
           serviceID: "web",

@@ -174,7 +174,11 @@ function configOf(snapshot: Snapshot, id: string): NetworkConfig | undefined {
   if (network === undefined || network.spec.ingress || isLocal(network)) return undefined;
   const { spec, ipam, vni } = network;
   return {
-    ...{ kind: "overlay", networkID: id, name: spec.name, vni, internal: spec.internal },
+    kind: "overlay",
+    networkID: id,
+    name: spec.name,
+    vni,
+    internal: spec.internal,
     subnets: ipam.config.map(({ subnet }) => subnet),
     ...defined({ mtu: mtuOf(network), encrypted: isEncrypted(network) }),
   };
@@ -193,8 +197,12 @@ function ingressConfigOf(snapshot: Snapshot): NetworkConfig {
   }
   const { dataPathPort } = cluster;
   return {
-    ...{ kind: "ingress", networkID: INGRESS, name: network.spec.name, vni: network.vni },
-    ...{ dataPathPort, subnets: [...subnets.ipv4.slice(0, 1), ...subnets.ipv6.slice(0, 1)] },
+    kind: "ingress",
+    networkID: INGRESS,
+    name: network.spec.name,
+    vni: network.vni,
+    dataPathPort,
+    subnets: [...subnets.ipv4.slice(0, 1), ...subnets.ipv6.slice(0, 1)],
     ...defined({ mtu: mtuOf(network), encrypted: isEncrypted(network) }),
   };
 }
@@ -221,11 +229,16 @@ function meshNodeOf(node: Node | undefined, family: 4 | 6 | undefined): MeshNode
   if (hasLeft(node) || !areAddresses || !isOfFamily) return undefined;
   const { addresses = [], publishDefault, interfaces, uplinkMTU } = node.description ?? {};
   return {
-    ...{ nodeID: node.id, index: node.index, underlayAddress },
-    ...{ overlayAddress: node.ingressAddress, addresses },
+    nodeID: node.id,
+    index: node.index,
+    underlayAddress,
+    overlayAddress: node.ingressAddress,
+    addresses,
     ...defined({
       tunnelAddress: tunnelAddress === underlayAddress ? undefined : tunnelAddress,
-      ...{ publishDefault, interfaces, uplinkMTU },
+      publishDefault,
+      interfaces,
+      uplinkMTU,
       down: isOutOfService(node) ? (true as const) : undefined,
     }),
   };

@@ -42,7 +42,9 @@ const NO_EVIDENCE = { lost: new Set<TaskID>(), answering: new Set<TaskID>(), las
 function lanTask(id: string, nodeID: string, serviceID = "web", at = 5): Task {
   const network = { id: LAN, name: "lan" };
   return makeTask({
-    ...{ id, nodeID, serviceID },
+    id,
+    nodeID,
+    serviceID,
     networksAttachments: [{ network, addresses: [`10.0.1.${at}/24`] }],
   });
 }
@@ -54,7 +56,8 @@ async function prepare(cluster: LoopbackCluster, agents: readonly LoopbackAgent[
     tx.put(
       "service",
       makeService({
-        ...{ id: "web", name: "web" },
+        id: "web",
+        name: "web",
         task: { networks: [{ target: LAN, aliases: ["www"] }] },
         endpoint: {
           spec: { mode: "vip", ports: [] },
@@ -183,7 +186,8 @@ test("a change of one service is sent as a change of that service", async () => 
   };
   const after = updateMesh(before, store.view(), none, dirt);
   const sent = (mesh: MeshTable): SentMesh => ({
-    ...{ mesh, overlays: new Map([...mesh.networks].filter(([id]) => id === LAN)) },
+    mesh,
+    overlays: new Map([...mesh.networks].filter(([id]) => id === LAN)),
   });
   const frames = meshFrames(sent(before), sent(after)).frames.map(
     (bytes) => fromBinary(ManagerFrameSchema, bytes).kind,
@@ -236,13 +240,17 @@ test("an attachment for a user's container is granted over the session, sent to 
   });
   await eventually("sessions", () => one.mesh?.nodes.length === 2);
   const allocator = new Allocator({
-    ...{ store: cluster.store, clock: systemClock, log: silentLogger },
+    store: cluster.store,
+    clock: systemClock,
+    log: silentLogger,
     hostRoutes: () => [],
   });
   allocator.start();
   const ask = (network: string, address?: string) =>
     one.session.attach({
-      ...{ network, containerName: "mine", aliases: ["m"] },
+      network,
+      containerName: "mine",
+      aliases: ["m"],
       ...(address === undefined ? {} : { address }),
     });
   await assert.rejects(ask("lan"), /PermissionDenied desc = network lan not manually attachable/);

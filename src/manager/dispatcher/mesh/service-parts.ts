@@ -48,7 +48,8 @@ export function serviceParts(
   const partIn = (networkID: string) => {
     const known = parts.get(networkID);
     const part = known ?? {
-      ...{ ...common, endpoints: [] },
+      ...common,
+      endpoints: [],
       ...(networkID === INGRESS
         ? { ports: meshPorts(routed, labels), ...present({ published }) }
         : { ports: [], ...present({ virtualIPs: virtualIPsOf(service, networkID) }) }),
@@ -71,7 +72,10 @@ export function serviceParts(
       const [address, ...addresses6] = addresses.map(withoutPrefixLength);
       if (isIngress === undefined || address === undefined) continue;
       partIn(isIngress ? INGRESS : network.id).endpoints.push({
-        ...{ taskID: task.id, address, nodeIndex: node.index, state },
+        taskID: task.id,
+        address,
+        nodeIndex: node.index,
+        state,
         ...(isIngress
           ? present({
               ipv6Ports: portsOverIPv6(task.status),
@@ -129,7 +133,11 @@ export function containersOfNetwork(
     if (node.status.state === "down" && !isThere) continue;
     const names = [...aliases, ...(containerID === undefined ? [] : [shortID(containerID)])];
     containers.set(id, {
-      ...{ taskID: id, address, nodeIndex: node.index, state: "live", taskName: containerName },
+      taskID: id,
+      address,
+      nodeIndex: node.index,
+      state: "live",
+      taskName: containerName,
       ...present({ addresses6, aliases: names }),
     });
   }

@@ -108,10 +108,15 @@ export function begin(
 ): Liveness {
   return {
     phase: beginning === "ready" ? "awaited" : beginning,
-    ...{ lastFrameAt: now, requestedAt: NEVER, deadAt: NEVER, retryUntil: now },
+    lastFrameAt: now,
+    requestedAt: NEVER,
+    deadAt: NEVER,
+    retryUntil: now,
     doubtAt: beginning === "ready" ? now + REJOIN_MS_MAX : NEVER,
     probeAt: beginning === "alive" ? NEVER : now + timing.graceMs,
-    ...{ round: undefined, lost: NOTHING, answering },
+    round: undefined,
+    lost: NOTHING,
+    answering,
   };
 }
 

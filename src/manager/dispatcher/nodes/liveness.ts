@@ -204,7 +204,9 @@ export class NodeLiveness {
     if (node === undefined || !this.#isWatched(node)) return;
     const { hasMesh, isWaitedFor } = this.#components;
     const { state, effects } = step(node.state, event, {
-      ...{ now: this.#now(), timing: this.#timingOf(node), hasMesh },
+      now: this.#now(),
+      timing: this.#timingOf(node),
+      hasMesh,
       isWaitedFor: () => isWaitedFor(node.nodeID),
     });
     node.state = state;

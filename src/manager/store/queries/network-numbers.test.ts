@@ -25,7 +25,9 @@ async function storeWith(
 }
 
 const ask = (init: Partial<SubnetsRequest> = {}): SubnetsRequest => ({
-  ...{ config: [], ipv6Enabled: false, hostRoutes: [] },
+  config: [],
+  ipv6Enabled: false,
+  hostRoutes: [],
   ...init,
 });
 

@@ -170,7 +170,8 @@ function namedIPv6(config: SubnetsRequest["config"][number]): IPAMConfig {
     throw new InvalidParameterError(`no matching subnet for gateway ${gateway}`);
   }
   return {
-    ...{ subnet: text, gateway: gateway || ipv6At(text, 1) },
+    subnet: text,
+    gateway: gateway || ipv6At(text, 1),
     ...auxiliary(config, (address) => isIPv6(address) && isInside(address)),
   };
 }

@@ -11,7 +11,10 @@ test("endpoints that answer are asked rarely after a while, and often again once
   const endpoint = { taskID: "t1", address: "10.255.0.9", nodeIndex: 2, state: "live" } as const;
   const suspect = { overlayAddress: "10.255.0.2", endpoints: [endpoint], inner: [], isDead: true };
   const dead = new DeadEndpoints({
-    ...{ clock, log: silentLogger, suspects: () => [suspect], onRound: () => {} },
+    clock,
+    log: silentLogger,
+    suspects: () => [suspect],
+    onRound: () => {},
     probe: {
       answers: async () => {
         asked.push(clock.monotonic());

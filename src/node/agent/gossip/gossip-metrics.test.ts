@@ -8,7 +8,10 @@ test("members by state, lag and what was refused", () => {
   const member = { nodeID: "a", hostname: "n1", address: "10.0.0.1:7946" } as const;
   const page = metricsPage(
     gossipFamilies({
-      ...{ fault: "", keys: [], peerProblems: [], disputed: 1 },
+      fault: "",
+      keys: [],
+      peerProblems: [],
+      disputed: 1,
       counters: { ...NO_COUNTS, packetsIn: 7, unsealed: 2, exchangesFailed: 3 },
       members: [
         { ...member, state: "alive" },

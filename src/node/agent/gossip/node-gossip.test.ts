@@ -142,8 +142,11 @@ function starting(...taskIDs: readonly string[]): Mesh {
   }));
 }
 const readyAt = (taskID: string, address: string, vni = 4_096): AnnouncedEndpoint => ({
-  ...{ taskID, state: "ready", addresses: [{ vni, address }] },
-  ...{ ports: [], ipv6Ports: [] },
+  taskID,
+  state: "ready",
+  addresses: [{ vni, address }],
+  ports: [],
+  ipv6Ports: [],
 });
 
 test("without managers, a task that becomes ready is ready on all nodes, until it ends or managers send a newer state", async () => {

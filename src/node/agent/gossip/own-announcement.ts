@@ -31,7 +31,10 @@ export class OwnAnnouncement {
     const { mesh, gone, silent, tasks } = facts.now;
     if (mesh === undefined) return;
     const own = ownEndpoints({
-      ...{ nodeID, mesh, gone, silent },
+      nodeID,
+      mesh,
+      gone,
+      silent,
       now: clock.now(),
       starting: gossip.starting(),
       tasks: tasks.values(),

@@ -24,7 +24,12 @@ function words(
   const mesh = meshWith(state);
   const task = makeTask("t1");
   const announced = ownEndpoints({
-    ...{ nodeID, mesh, gone, silent, now: NOW, starting: new AssignedEndpoints(mesh).starting },
+    nodeID,
+    mesh,
+    gone,
+    silent,
+    now: NOW,
+    starting: new AssignedEndpoints(mesh).starting,
     tasks: [{ task, status: { ...task.status, ...status } }],
   });
   return announced.map(({ taskID, state }) => `${taskID} ${state}`);
@@ -61,13 +66,11 @@ test("with its addresses, their networks, and the host-mode ports that it really
     { ...port, publishMode: "ingress" as const, publishedPort: 53 },
   ];
   const [announced] = ownEndpoints({
-    ...{
-      nodeID: "node-1",
-      gone: [],
-      silent: new Set<string>(),
-      now: NOW,
-      starting: new AssignedEndpoints(mesh).starting,
-    },
+    nodeID: "node-1",
+    gone: [],
+    silent: new Set<string>(),
+    now: NOW,
+    starting: new AssignedEndpoints(mesh).starting,
     mesh: withOverlays(mesh, makeOverlay({ networkID: "o1" })),
     tasks: [
       {

@@ -28,16 +28,25 @@ const endpoint = (at: number, state: MeshEndpoint["state"] = "live"): MeshEndpoi
 });
 
 const NETWORK: OverlayNetwork = {
-  ...{ kind: "overlay", networkID: "lan-id", name: "lan", vni: 4097, internal: false },
+  kind: "overlay",
+  networkID: "lan-id",
+  name: "lan",
+  vni: 4097,
+  internal: false,
   subnets: ["10.0.1.0/24", "fd00::/64"],
   services: [
     {
-      ...{ serviceID: "web", serviceName: "Web", ports: [], aliases: ["www"] },
+      serviceID: "web",
+      serviceName: "Web",
+      ports: [],
+      aliases: ["www"],
       virtualIPs: ["10.0.1.100", "fd00::100"],
       endpoints: [endpoint(5), endpoint(6, "starting"), endpoint(7, "draining")],
     },
     {
-      ...{ serviceID: "rr", serviceName: "rr", ports: [] },
+      serviceID: "rr",
+      serviceName: "rr",
+      ports: [],
       endpoints: [endpoint(8), endpoint(9, "draining")],
     },
     { serviceID: "new", serviceName: "new", ports: [], endpoints: [] },
@@ -134,7 +143,10 @@ test("while the only task is being replaced, its names already resolve to the ne
 
 test("in several networks: a service that is in the first, and has no task there yet, is found in the next", () => {
   const inNetwork = (at: number, endpoints: readonly MeshEndpoint[]): OverlayNetwork => ({
-    ...{ ...NETWORK, networkID: `${at}`, name: `net${at}`, containers: [] },
+    ...NETWORK,
+    networkID: `${at}`,
+    name: `net${at}`,
+    containers: [],
     services: [
       {
         serviceID: "web",
@@ -165,7 +177,11 @@ test("in several networks: a service that is in the first, and has no task there
 
 test("in several networks: a service without tasks is not taken for another that has its name in the next, as stacks' services have", () => {
   const service = (serviceName: string, at: number, endpoints: readonly MeshEndpoint[]) => ({
-    ...{ serviceID: serviceName, serviceName, ports: [], aliases: ["api"], endpoints },
+    serviceID: serviceName,
+    serviceName,
+    ports: [],
+    aliases: ["api"],
+    endpoints,
     virtualIPs: [`10.0.${at}.2`],
   });
   const own = {
@@ -184,7 +200,10 @@ test("in several networks: a service without tasks is not taken for another that
 });
 
 const node = (index: number): MeshNode => ({
-  ...{ nodeID: `n${index}`, index, overlayAddress: `10.255.0.${index + 1}`, addresses: [] },
+  nodeID: `n${index}`,
+  index,
+  overlayAddress: `10.255.0.${index + 1}`,
+  addresses: [],
   underlayAddress: `192.168.99.10${index}`,
 });
 
@@ -197,7 +216,10 @@ test("outside: only addresses where a port is answered have its name", () => {
   const edge = { name: "eth1", addresses: ["10.7.0.2", "fd07::2"] };
   const tcp = { protocol: "tcp", targetPort: 80 } as const;
   const service = (name: string, rest: Partial<MeshService>) => ({
-    ...{ serviceID: name, serviceName: name, endpoints: [], ports: [] },
+    serviceID: name,
+    serviceName: name,
+    endpoints: [],
+    ports: [],
     ...rest,
   });
   const mesh: Mesh = {
@@ -265,11 +287,16 @@ test("outside: all nodes that answer for the ingress mode, and nodes with a live
       makeIngress({
         services: [
           {
-            ...{ serviceID: "web", serviceName: "my-web", endpoints: [] },
+            serviceID: "web",
+            serviceName: "my-web",
+            endpoints: [],
             ports: [{ protocol: "tcp", publishedPort: 8080, targetPort: 80 }],
           },
           {
-            ...{ serviceID: "dns", serviceName: "dns", endpoints: [], ports: [] },
+            serviceID: "dns",
+            serviceName: "dns",
+            endpoints: [],
+            ports: [],
             published: [
               { taskID: "a", protocol: "udp", publishedPort: 32_001, targetPort: 53, nodeIndex: 2 },
               { taskID: "b", protocol: "udp", publishedPort: 32_002, targetPort: 53, nodeIndex: 2 },

@@ -62,7 +62,10 @@ export function meshView(facts: MeshFacts): MeshView | undefined {
     ...(self.addresses.includes(tunnelAddressOf(self)) ? {} : defined({ nat: facts.nat })),
     ...(facts.tunnelFault === true ? { tunnelFault: true } : {}),
     peers: mesh.nodes.filter((node) => node.nodeID !== nodeID && isOfFamily(node, self)),
-    ...{ subnet, vni, dataPathPort, ...defined({ subnet6, mtu, encrypted }) },
+    subnet,
+    vni,
+    dataPathPort,
+    ...defined({ subnet6, mtu, encrypted }),
     services: services
       .map(withoutStarting)
       .filter(({ ports, endpoints }) => ports.length > 0 || endpoints.length > 0)

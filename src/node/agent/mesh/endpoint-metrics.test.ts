@@ -51,8 +51,8 @@ const FACTS: MeshMetricsFacts = {
   ]),
   traffic: {
     ports: [
-      { ...{ serviceName: "web", taskID: "t1" }, ...at(8080), totals: carried(4, 10) },
-      { ...{ serviceName: "web", taskID: "t3" }, ...at(8080), totals: carried(2, 5) },
+      { serviceName: "web", taskID: "t1", ...at(8080), totals: carried(4, 10) },
+      { serviceName: "web", taskID: "t3", ...at(8080), totals: carried(2, 5) },
       // In host mode the task names its service.
       { taskID: "t2", ...at(9000), totals: carried(1, 3) },
     ],

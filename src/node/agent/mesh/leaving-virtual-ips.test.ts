@@ -8,7 +8,10 @@ import { LeavingVirtualIPs } from "./leaving-virtual-ips.ts";
 function network(virtualIPs: Readonly<Record<string, readonly string[]>>): OverlayNetwork {
   const services = Object.entries(virtualIPs).map(
     ([serviceID, addresses]): MeshService => ({
-      ...{ serviceID, serviceName: serviceID, ports: [], endpoints: [] },
+      serviceID,
+      serviceName: serviceID,
+      ports: [],
+      endpoints: [],
       virtualIPs: addresses,
     }),
   );

@@ -69,7 +69,10 @@ const groupOf = (id: string, address: string): NameGroup => ({
   entries: [{ names: [id], addresses: [address] }],
 });
 const setOf = (set: string, groups: readonly NameGroup[], suffix = "lan"): NameSet => ({
-  ...{ set, suffix, subnets: [], groups },
+  set,
+  suffix,
+  subnets: [],
+  groups,
 });
 
 test("sends a set completely once, then its changes, then nothing", async () => {

@@ -126,7 +126,9 @@ export class NamePublisher {
         if (!(error instanceof InvalidParameterError) || group === undefined) throw error;
         if (others.length === 0) {
           this.#log.error("names are refused and not answered", {
-            ...{ network: frame.suffix, group: group.id, error },
+            network: frame.suffix,
+            group: group.id,
+            error,
           });
           // The last message of a set completes it, and the first one has the removals.
           if (parts.length === 0) parts.push([]);

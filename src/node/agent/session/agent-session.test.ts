@@ -121,8 +121,11 @@ test("a heartbeat shows both sides that the other one is there", async () => {
   const session = new AgentSession(
     { certificates, handler, clock, random: systemRandom, log: silentLogger },
     {
-      ...{ managers: [cluster.addr], description: describeHost("n1"), onManagers: () => {} },
-      ...{ advertiseAddr: () => "", onContact },
+      managers: [cluster.addr],
+      description: describeHost("n1"),
+      onManagers: () => {},
+      advertiseAddr: () => "",
+      onContact,
     },
   );
   session.start();
@@ -335,7 +338,10 @@ test("a manager that was restored on another host is found by its gossip, which 
   const startedAt = clock.monotonic();
   const session = new AgentSession(
     {
-      ...{ certificates, clock, random: systemRandom, log: silentLogger },
+      certificates,
+      clock,
+      random: systemRandom,
+      log: silentLogger,
       handler: new LoopbackAgent(certificates, { managers: [cluster.addr] }, true),
     },
     {
@@ -368,7 +374,10 @@ test("while a manager restarts, no other is tried if there was only one before",
   const clock = new FakeClock();
   const session = new AgentSession(
     {
-      ...{ certificates, clock, random: systemRandom, log: silentLogger },
+      certificates,
+      clock,
+      random: systemRandom,
+      log: silentLogger,
       handler: new LoopbackAgent(certificates, { managers: [cluster.addr] }, true),
     },
     {

@@ -87,7 +87,9 @@ export class ManagerConnection {
     this.#stream = client.duplex(Dispatcher.method.session);
     this.logs = new LogPublisher({ client, handler, log });
     this.pulse = new SessionPulse({
-      ...{ clock, meters, onSilent: onEnd },
+      clock,
+      meters,
+      onSilent: onEnd,
       beat: () => {
         this.#beat(clock);
         onHeartbeat();

@@ -133,7 +133,9 @@ describe("a task's next step", () => {
       "says that somebody outside the cluster had it stopped, though it did not hear",
       { state: "running", container: exited(137), signalled: true },
       {
-        ...{ kind: "report", state: "failed", err: "task: non-zero exit (137)" },
+        kind: "report",
+        state: "failed",
+        err: "task: non-zero exit (137)",
         interrupted: true,
       },
     ],

@@ -159,7 +159,9 @@ test("files of an earlier daemon are removed once managers have sent this node's
 test("a task that comes while the files of others are swept keeps its own", async () => {
   const own = join(directory, "own");
   const files = new TaskFiles({
-    ...{ directory: own, log: silentLogger, ensureInMemory: async () => {} },
+    directory: own,
+    log: silentLogger,
+    ensureInMemory: async () => {},
     runtime: node.runtime,
   });
   files.setPayloads({

@@ -545,7 +545,9 @@ describe("a task that is the last to serve, and then is not for a moment", () =>
 describe("a task with a port of its host", () => {
   const onHost = (): Task => {
     const port: PortConfig = {
-      ...{ protocol: "tcp", targetPort: 80, publishedPort: 8080 },
+      protocol: "tcp",
+      targetPort: 80,
+      publishedPort: 8080,
       publishMode: "host",
     };
     return makeTask("t1", {

@@ -161,7 +161,8 @@ export class FakeNode {
 
   async assign(...tasks: Task[]): Promise<void> {
     const assignments = tasks.map((task) => ({
-      ...{ task, registryAuth: "c2VjcmV0" },
+      task,
+      registryAuth: "c2VjcmV0",
       ...(this.last.has(task.id) ? { isLast: true as const } : {}),
       ...(this.volumes.length === 0 ? {} : { volumes: [...this.volumes] }),
     }));

@@ -63,14 +63,14 @@ function executor() {
     close: async () => {},
   };
   const made = new KernelExecutor({
-    ...{
-      nft: spawnedNft(run),
-      run,
-      conntrack,
-      flows,
-      unanswered: { askAgain: () => done.push("ask again") },
-    },
-    ...{ clock, meters: new Meters(), settings: new HostSettings("/nowhere") },
+    nft: spawnedNft(run),
+    run,
+    conntrack,
+    flows,
+    unanswered: { askAgain: () => done.push("ask again") },
+    clock,
+    meters: new Meters(),
+    settings: new HostSettings("/nowhere"),
     log: createLogger({ level: "error", write: () => {} }),
   });
   return { executor: made, done, host, flows };

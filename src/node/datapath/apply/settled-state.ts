@@ -33,8 +33,12 @@ export class SettledState {
     if (view.services.length > SERVICES_MAX) return;
     const { routes: _routes, ...network } = state.network;
     this.#last = {
-      ...{ view, facts, ruleset: state.ruleset, network },
-      ...{ routes: listing.routes, wanted },
+      view,
+      facts,
+      ruleset: state.ruleset,
+      network,
+      routes: listing.routes,
+      wanted,
     };
   }
 

@@ -72,13 +72,20 @@ test("a flow is known by the port that was asked and the task that answers", () 
   assert.equal(isLast, true);
   assert.deepEqual(counts, [
     {
-      ...{ key: "tcp 8080 10.255.0.9", isAnswered: true },
-      ...{ receivedPackets: 50_000_000, receivedBytes: 5_000_000_000 },
-      ...{ sentPackets: 0, sentBytes: 70 },
+      key: "tcp 8080 10.255.0.9",
+      isAnswered: true,
+      receivedPackets: 50_000_000,
+      receivedBytes: 5_000_000_000,
+      sentPackets: 0,
+      sentBytes: 70,
     },
     {
-      ...{ key: "udp 53 fd12::aff:9", isAnswered: false },
-      ...{ receivedPackets: 3, receivedBytes: 300, sentPackets: 0, sentBytes: 0 },
+      key: "udp 53 fd12::aff:9",
+      isAnswered: false,
+      receivedPackets: 3,
+      receivedBytes: 300,
+      sentPackets: 0,
+      sentBytes: 0,
     },
   ]);
 });

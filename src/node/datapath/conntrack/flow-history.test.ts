@@ -5,8 +5,13 @@ import { KEPT_MS } from "./flow-counts.ts";
 import { FlowHistory, HISTORY_STEP_MS } from "./flow-history.ts";
 
 const count = (key: string, change: Partial<FlowCount> = {}): FlowCount => ({
-  ...{ key, isAnswered: true, receivedPackets: 1, receivedBytes: 100, sentPackets: 1 },
-  ...{ sentBytes: 900, ...change },
+  key,
+  isAnswered: true,
+  receivedPackets: 1,
+  receivedBytes: 100,
+  sentPackets: 1,
+  sentBytes: 900,
+  ...change,
 });
 
 test("each step has what a port carried, over all its endpoints, when the flows ended", () => {

@@ -29,8 +29,13 @@ function state(
   handshakeAt = NOW.nowS - 60,
 ): KeyState {
   const known = (allowed: string): KnownPeer => ({
-    ...{ endpoint: allowed, port: 4789, allowed, keepalive: 0 },
-    ...{ handshakeAt, receivedBytes: 0, sentBytes: 0 },
+    endpoint: allowed,
+    port: 4789,
+    allowed,
+    keepalive: 0,
+    handshakeAt,
+    receivedBytes: 0,
+    sentBytes: 0,
   });
   const device = (keys: readonly string[]): WireGuardDevice => ({
     publicKey: "own",

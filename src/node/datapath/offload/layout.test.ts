@@ -73,7 +73,10 @@ describe("values that the daemon shares with its kernel program", { skip }, () =
       assert.deepEqual(carriedIn(Buffer.from(key, "hex"), value), {
         key: `tcp 8080 ${address}`,
         isAnswered: false,
-        ...{ receivedPackets: 4, sentPackets: 6, receivedBytes: 400, sentBytes: 6_000 },
+        receivedPackets: 4,
+        sentPackets: 6,
+        receivedBytes: 400,
+        sentBytes: 6_000,
       });
     });
   }

@@ -11,8 +11,10 @@ test("each link has the program of who comes by it", () => {
   const view = makeView({ services: [makeService(8080)], localLinks });
   const places = offloadPlaces({ view, facts: makeFacts(view) }, HOST);
   assert.deepEqual(Object.fromEntries(places.ingress), {
-    ...{ eth0: "weft_client", docker0: "weft_client" },
-    ...{ wv9: "weft_task", weft0: "weft_tunnel" },
+    eth0: "weft_client",
+    docker0: "weft_client",
+    wv9: "weft_task",
+    weft0: "weft_tunnel",
   });
   assert.deepEqual(Object.fromEntries(places.egress), { weft0: "weft_out" });
 });

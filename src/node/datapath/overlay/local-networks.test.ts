@@ -6,7 +6,9 @@ import { makeNetwork, sandboxOf } from "../testing/overlay-views.ts";
 import { LocalNetworks } from "./local-networks.ts";
 
 const linkOf = (vni: number): OverlayLink => ({
-  ...{ vni, address: "10.0.1.5", link: `wo${vni}` },
+  vni,
+  address: "10.0.1.5",
+  link: `wo${vni}`,
   sandbox: sandboxOf(vni),
 });
 

@@ -53,7 +53,9 @@ function consistent(state: OverlayState): OverlayState {
   );
   const ofTunnel = (key: string) => tunnels.has(wordsOf(key)[0]);
   return {
-    ...{ bridges, tunnels, ports },
+    bridges,
+    tunnels,
+    ports,
     entries: only(state.entries, (key, port) => ports.get(port)?.bridge === wordsOf(key)[0]),
     remotes: only(state.remotes, ofTunnel),
     neighbours: only(state.neighbours, ofTunnel),

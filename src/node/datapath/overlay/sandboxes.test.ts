@@ -174,8 +174,10 @@ describe("containers' virtual IPs", () => {
       const namespaces = new Namespaces();
       const client = { address: of, port: 40_000 };
       const flowTo = (address: string): Flow => ({
-        ...{ client, replyTo: client },
-        ...{ server: { address: virtualIPAddress, port: 53 }, task: { address, port: 53 } },
+        client,
+        replyTo: client,
+        server: { address: virtualIPAddress, port: 53 },
+        task: { address, port: 53 },
       });
       const list = (...[live, draining = []]: Parameters<typeof virtualIP>) =>
         virtualIP(live, draining).map((each) => ({ ...each, address: virtualIPAddress }));

@@ -139,8 +139,14 @@ export class Sandboxes {
     const readAt = this.#components.clock.monotonic();
     const turn = Promise.resolve();
     const sandbox: Sandbox = {
-      ...{ path, wanted, held, isNew: false, readAt, turn },
-      ...{ unanswered: undefined, timer: undefined },
+      path,
+      wanted,
+      held,
+      isNew: false,
+      readAt,
+      turn,
+      unanswered: undefined,
+      timer: undefined,
     };
     this.#sandboxes.set(path, sandbox);
     if (!this.#isThere(sandbox)) {

@@ -30,8 +30,12 @@ export function makeEndpoint(
   state: MeshEndpoint["state"] = "live",
 ): MeshEndpoint {
   return {
-    ...{ taskID: `t${byte}`, taskName: `t${byte}`, nodeIndex, state },
-    ...{ address: `10.0.1.${byte}`, addresses6: [`fd00:1::${byte.toString(16)}`] },
+    taskID: `t${byte}`,
+    taskName: `t${byte}`,
+    nodeIndex,
+    state,
+    address: `10.0.1.${byte}`,
+    addresses6: [`fd00:1::${byte.toString(16)}`],
   };
 }
 

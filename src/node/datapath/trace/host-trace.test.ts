@@ -76,7 +76,10 @@ describe("a packet on one host", () => {
       to: "n2",
       packet: {
         from: { host: "n2", link: "weft0", etherSource: "02:42:0a:ff:00:02" },
-        ...{ source: "192.168.99.200", destination: "10.255.0.9", protocol: "tcp", port: 80 },
+        source: "192.168.99.200",
+        destination: "10.255.0.9",
+        protocol: "tcp",
+        port: 80,
       },
     });
     const service = { id: "s8080", name: "s8080", live: 2, draining: 0 };
@@ -93,7 +96,10 @@ describe("a packet on one host", () => {
     const { ways } = ask({ from, destination: HERE.address, port: 80 });
     const [way] = ways;
     assert.deepEqual(way?.outcome, {
-      ...{ kind: "task", at: "n1", to: "10.255.0.8:80", seenAs: "192.168.99.200" },
+      kind: "task",
+      at: "n1",
+      to: "10.255.0.8:80",
+      seenAs: "192.168.99.200",
       replyThrough: "n2",
     });
     assert.ok(way.steps.some((step) => step.includes("conntrack zone 2")));

@@ -5,7 +5,10 @@ import { decodeKnownConnections, knownConnectionsArgs } from "./known-connection
 
 const QUESTION: TraceQuestion = {
   from: { kind: "uplink" },
-  ...{ source: "1.1.1.1", destination: "192.168.99.100", protocol: "tcp", port: 8080 },
+  source: "1.1.1.1",
+  destination: "192.168.99.100",
+  protocol: "tcp",
+  port: 8080,
 };
 
 test("conntrack is asked for one client port's connections, and for none when it is not known", () => {

@@ -6,7 +6,9 @@ import { portTraffic } from "./port-traffic.ts";
 
 test("sums by address are the endpoints' of the ports that were asked, over IPv4 and IPv6", () => {
   const ports = [8080, 8081].map((publishedPort) => ({
-    ...{ protocol: "tcp" as const, publishedPort, targetPort: 80 },
+    protocol: "tcp" as const,
+    publishedPort,
+    targetPort: 80,
   }));
   const endpoints = [makeEndpoint(), makeEndpoint({ taskID: "t2", address: "10.255.0.10" })];
   const host = { protocol: "udp", publishedPort: 53, targetPort: 53, taskID: "t3" } as const;

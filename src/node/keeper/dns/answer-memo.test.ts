@@ -25,7 +25,8 @@ function indexOf(web: readonly string[] = ADDRESSES): NameIndex {
 function responderOf(sets: () => readonly NameIndex[], answersMax?: number): Responder {
   const max = answersMax === undefined ? {} : { answersMax };
   return new Responder({
-    ...{ scope: () => ({ sets: sets(), zone: true }), random: seededRandom(1) },
+    scope: () => ({ sets: sets(), zone: true }),
+    random: seededRandom(1),
     ...max,
   });
 }

@@ -72,7 +72,8 @@ export class SandboxResolver {
       random,
       onFull: () => {
         log.warn("a container waits for too many DNS answers; further lookups fail at once", {
-          ...{ sandbox: path, limit: PENDING_MAX },
+          sandbox: path,
+          limit: PENDING_MAX,
         });
       },
     });

@@ -149,8 +149,11 @@ const overlay: PluginRequest = { kind: "network.create", networkID, vni: 4097, m
 test("an endpoint of an overlay network joins a bridge, and the Engine provides the way out", () => {
   const addressIPv6 = "fd00:1::5";
   const created = run(EMPTY_STATE, overlay, {
-    ...{ kind: "endpoint.create", networkID, endpointID: first },
-    ...{ address: "10.0.1.5", addressIPv6 },
+    kind: "endpoint.create",
+    networkID,
+    endpointID: first,
+    address: "10.0.1.5",
+    addressIPv6,
   });
   assert.deepEqual(created.response, { Interface: { MacAddress: "02:42:0a:00:01:05" } });
   const joined = run(created.state, join(first));
@@ -169,8 +172,15 @@ test("an endpoint of an overlay network joins a bridge, and the Engine provides 
     },
   ]);
   assert.deepEqual(joined.state.endpoints.get(first), {
-    ...{ networkID, endpointID: first, address: "10.0.1.5", addressIPv6 },
-    ...{ link: "woa10000000000", vni: 4097, state: "joined", sandboxKey, gateway: false },
+    networkID,
+    endpointID: first,
+    address: "10.0.1.5",
+    addressIPv6,
+    link: "woa10000000000",
+    vni: 4097,
+    state: "joined",
+    sandboxKey,
+    gateway: false,
   });
   const left = run(joined.state, { kind: "endpoint.leave", endpointID: first });
   assert.deepEqual(left.effects, [{ kind: "link.delete", link: "woa10000000000" }]);

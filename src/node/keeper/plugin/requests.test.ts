@@ -65,10 +65,15 @@ test("an overlay network is known by its kind and VNI, and by its subnets if it 
       },
     });
   assert.deepEqual(create({ "weft.kind": "overlay", "weft.vni": "4097" }), {
-    ...{ kind: "network.create", networkID, vni: 4097 },
+    kind: "network.create",
+    networkID,
+    vni: 4097,
   });
   assert.deepEqual(create({ "weft.kind": "overlay", "weft.vni": "4097" }, "10.0.2.0/24"), {
-    ...{ kind: "network.create", networkID, vni: 4097, subnets: ["10.0.1.0/24", "10.0.2.0/24"] },
+    kind: "network.create",
+    networkID,
+    vni: 4097,
+    subnets: ["10.0.1.0/24", "10.0.2.0/24"],
   });
   assert.throws(() => create({ "weft.kind": "overlay", "weft.vni": "4096" }), /from 4097/);
   assert.throws(() => create({ "weft.kind": "overlay" }), /weft\.vni is missing/);

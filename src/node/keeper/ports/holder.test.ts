@@ -59,8 +59,12 @@ function setUp(filesMax = 20_000) {
   const changes: (readonly PortHold[])[] = [];
   const onChange = (ports: readonly PortHold[]) => void changes.push(ports);
   const holder = new PortHolder({
-    ...{ clock, log: silentLogger, binder: host, onChange },
-    ...{ files: new OpenFiles(filesMax), readAddresses: () => host.addresses },
+    clock,
+    log: silentLogger,
+    binder: host,
+    onChange,
+    files: new OpenFiles(filesMax),
+    readAddresses: () => host.addresses,
   });
   /** Lets time pass, and waits for the work of the timers. */
   const pass = async (ms: number) => {

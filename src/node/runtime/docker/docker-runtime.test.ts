@@ -35,7 +35,9 @@ it("lists a container that the Engine cannot inspect as its list has it: the oth
 it("waits once for all containers that the Engine cannot look at just now, as they are being started", async () => {
   const clock = new FakeClock();
   const rows = Array.from({ length: 200 }, (_, index) => ({
-    ...{ Id: `c${index}`, State: "created", Labels: { "weft.task.id": `t${index}` } },
+    Id: `c${index}`,
+    State: "created",
+    Labels: { "weft.task.id": `t${index}` },
   }));
   const looks = Promise.withResolvers<void>();
   await using engine = await FakeEngine.serve((request, response) => {
@@ -52,8 +54,10 @@ it("waits once for all containers that the Engine cannot look at just now, as th
 
 it("compares containers with the last list by their state and health, not by their age", async () => {
   const row = (State: string, Status: string) => ({
-    ...{ Id: "c1", Labels: { "weft.task.id": "t1" } },
-    ...{ State, Status },
+    Id: "c1",
+    Labels: { "weft.task.id": "t1" },
+    State,
+    Status,
   });
   let rows = [row("running", "Up 5 seconds (health: starting)")];
   await using engine = await FakeEngine.serve((request, response) => {
@@ -180,7 +184,12 @@ it("with SELinux, the Engine is asked to label Weft's files for their container,
   t.after(() => runtime.close());
   const create = (target: string) =>
     runtime.create({
-      ...{ name: "db", taskID: "t1", image: "db", labels: {}, env: [], stopGraceMs: 1_000 },
+      name: "db",
+      taskID: "t1",
+      image: "db",
+      labels: {},
+      env: [],
+      stopGraceMs: 1_000,
       networks: APP_AND_MESH,
       mounts: [
         { type: "bind", source: "/srv", target: "/data" },

@@ -4,7 +4,8 @@ import { descriptionOf } from "./engine-description.ts";
 
 it("names built-in plugins, and enabled ones that were installed as images", () => {
   const managed = (Name: string, type: string, Enabled = true) => ({
-    ...{ Name, Enabled },
+    Name,
+    Enabled,
     Config: { Interface: { Types: [type] } },
   });
   const { engine } = descriptionOf({ Plugins: { Log: ["json-file"], Volume: ["local"] } }, [

@@ -6,7 +6,12 @@ import { hostsFile, needsHostsFile } from "./hosts-file.ts";
 const MESH: ContainerNetwork = { name: "ingress", addresses: ["10.255.0.6"], isMesh: true };
 const APP: ContainerNetwork = { name: "app", addresses: ["10.0.1.3", "fd77::3"] };
 const CONFIG: ContainerConfig = {
-  ...{ name: "db.1.t1", taskID: "t1", image: "db", labels: {}, env: [], mounts: [] },
+  name: "db.1.t1",
+  taskID: "t1",
+  image: "db",
+  labels: {},
+  env: [],
+  mounts: [],
   stopGraceMs: 10_000,
   networks: [MESH, APP],
 };

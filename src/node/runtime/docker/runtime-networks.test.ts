@@ -6,7 +6,10 @@ import { EngineNetworks } from "./runtime-networks.ts";
 
 it("takes users' containers out of a network of Weft's before it removes it", async () => {
   const network = {
-    ...{ Id: "4bz2", Name: "lan", Driver: "weft", Labels: { "weft.network": "lan" } },
+    Id: "4bz2",
+    Name: "lan",
+    Driver: "weft",
+    Labels: { "weft.network": "lan" },
     Containers: { "87e7": { Name: "mine" }, "ep-6da5": { Name: "lost" } },
   };
   const bodies: unknown[] = [];
@@ -45,7 +48,10 @@ it("gives new containers the addresses that a used network has, after the host g
     [2, 1],
   ]) {
     const network = {
-      ...{ Id: "4bz2", Name: "ingress", Driver: "weft", Labels: { "weft.network": "ingress" } },
+      Id: "4bz2",
+      Name: "ingress",
+      Driver: "weft",
+      Labels: { "weft.network": "ingress" },
       IPAM: { Driver: "weft", Config: subnets.slice(0, before).map((Subnet) => ({ Subnet })) },
     };
     await using engine = await FakeEngine.serve((request, response) => {
@@ -63,7 +69,10 @@ it("gives new containers the addresses that a used network has, after the host g
 
 it("sweeps what it can where a container is still on one of the networks", async () => {
   const networks = ["busy", "idle"].map((name) => ({
-    ...{ Id: `id-${name}`, Name: name, Driver: "weft", Labels: { "weft.network": name } },
+    Id: `id-${name}`,
+    Name: name,
+    Driver: "weft",
+    Labels: { "weft.network": name },
   }));
   await using engine = await FakeEngine.serve((request, response) => {
     if (request.method === "DELETE" && request.url?.includes("busy")) response.statusCode = 403;

@@ -281,8 +281,10 @@ function localBody(network: LocalNetwork, settings: Json) {
     ...(Driver === undefined ? {} : { IPAM: { Driver, Options, Config } }),
     Options: { ...recordOf(settings["Options"]), ...driverOptions },
     Labels: {
-      ...{ ...recordOf(settings["Labels"]), ...labels },
-      ...{ [NETWORK_LABEL]: name, [NETWORK_ID_LABEL]: id },
+      ...recordOf(settings["Labels"]),
+      ...labels,
+      [NETWORK_LABEL]: name,
+      [NETWORK_ID_LABEL]: id,
     },
   };
 }

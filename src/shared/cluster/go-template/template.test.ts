@@ -35,7 +35,8 @@ const DATA: GoStruct = {
     Node: {
       type: "struct { ID string; Hostname string; Platform template.Platform }",
       fields: {
-        ...{ ID: "n1", Hostname: "host-1" },
+        ID: "n1",
+        Hostname: "host-1",
         Platform: { type: "template.Platform", fields: { Architecture: "x86_64", OS: "linux" } },
       },
     },

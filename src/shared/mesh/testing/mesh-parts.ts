@@ -12,8 +12,14 @@ import {
 /** An ingress network 10.0.0.0/24 without services. */
 export function makeIngress(change: Partial<IngressNetwork> = {}): IngressNetwork {
   return {
-    ...{ kind: "ingress", networkID: "ingress", name: "ingress", vni: 4_096, dataPathPort: 4_789 },
-    ...{ subnets: ["10.0.0.0/24"], services: [], containers: [] },
+    kind: "ingress",
+    networkID: "ingress",
+    name: "ingress",
+    vni: 4_096,
+    dataPathPort: 4_789,
+    subnets: ["10.0.0.0/24"],
+    services: [],
+    containers: [],
     ...change,
   };
 }
@@ -21,8 +27,14 @@ export function makeIngress(change: Partial<IngressNetwork> = {}): IngressNetwor
 /** An overlay network "lan", 10.0.1.0/24, without members. */
 export function makeOverlay(change: Partial<OverlayNetwork> = {}): OverlayNetwork {
   return {
-    ...{ kind: "overlay", networkID: "lan-id", name: "lan", vni: 4_097, internal: false },
-    ...{ subnets: ["10.0.1.0/24"], services: [], containers: [] },
+    kind: "overlay",
+    networkID: "lan-id",
+    name: "lan",
+    vni: 4_097,
+    internal: false,
+    subnets: ["10.0.1.0/24"],
+    services: [],
+    containers: [],
     ...change,
   };
 }

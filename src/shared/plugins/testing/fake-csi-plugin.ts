@@ -132,7 +132,8 @@ export class FakeCSIPlugin implements AsyncDisposable {
     const { storage, nodeID: nodeId, topology, maxVolumesPerNode = 0 } = this.#init;
     return {
       nodeGetInfo: () => ({
-        ...{ nodeId, maxVolumesPerNode: BigInt(maxVolumesPerNode) },
+        nodeId,
+        maxVolumesPerNode: BigInt(maxVolumesPerNode),
         ...(topology === undefined ? {} : { accessibleTopology: { segments: { ...topology } } }),
       }),
       nodeGetCapabilities: () => {

@@ -13,10 +13,13 @@ export function encodeKernelMesh({ traffic, ...mesh }: KernelMesh): Buffer {
   const isSCTP = ({ protocol }: Pick<KernelPort, "protocol">) => protocol === "sctp";
   const isOther = (port: Pick<KernelPort, "protocol">) => !isSCTP(port);
   const value = {
-    ...{ ...mesh, ports: mesh.ports.filter(isOther), sctpPorts: mesh.ports.filter(isSCTP) },
+    ...mesh,
+    ports: mesh.ports.filter(isOther),
+    sctpPorts: mesh.ports.filter(isSCTP),
     ...(traffic && {
       traffic: {
-        ...{ ...traffic, endpoints: traffic.endpoints.filter(isOther) },
+        ...traffic,
+        endpoints: traffic.endpoints.filter(isOther),
         sctpEndpoints: traffic.endpoints.filter(isSCTP),
       },
     }),

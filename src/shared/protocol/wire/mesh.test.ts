@@ -15,7 +15,8 @@ test("SCTP ports arrive, and are not in the fields of earlier versions, which re
   ] as const;
   const at = { taskID: "t1", nodeIndex: 1 };
   const service: MeshService = {
-    ...{ serviceID: "s", serviceName: "web" },
+    serviceID: "s",
+    serviceName: "web",
     ports: [tcp, sctp, { ...tcp, leaving: true }, { ...sctp, leaving: true }],
     published: [
       { ...tcp, ...at },
@@ -23,7 +24,9 @@ test("SCTP ports arrive, and are not in the fields of earlier versions, which re
     ],
     endpoints: [
       {
-        ...{ ...at, address: "10.255.0.9", state: "live" },
+        ...at,
+        address: "10.255.0.9",
+        state: "live",
         ipv6Ports: ["tcp/80", "sctp/80"],
         portTargets: ["tcp/90/80", "sctp/90/80"],
       },

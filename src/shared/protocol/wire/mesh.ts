@@ -45,7 +45,10 @@ export function encodeNode(node: MeshNode) {
     ...rest
   } = node;
   return {
-    ...{ ...rest, nodeId, addresses: [...addresses], publishDefault: [...publishDefault] },
+    ...rest,
+    nodeId,
+    addresses: [...addresses],
+    publishDefault: [...publishDefault],
     ...present({ uplinkMtu: uplinkMTU }),
     interfaces: interfaces.map((one) => ({ name: one.name, addresses: [...one.addresses] })),
   };
@@ -59,7 +62,11 @@ export function decodeNode(message: MeshNodeMessage): MeshNode {
     addresses: one.addresses,
   }));
   return {
-    ...{ nodeID, index, underlayAddress, overlayAddress, addresses },
+    nodeID,
+    index,
+    underlayAddress,
+    overlayAddress,
+    addresses,
     ...present({ tunnelAddress, uplinkMTU, publishDefault, interfaces, down }),
   };
 }
@@ -118,9 +125,14 @@ function encodeService(service: MeshService) {
   const [leaving, sctpLeavingPorts] = apart(ports.filter((port) => port.leaving === true));
   const [tasks, sctpPublished] = apart(published);
   return {
-    ...{ serviceId, serviceName, interrupted, endpoints: endpoints.map(encodeEndpoint) },
-    ...{ aliases: [...aliases], virtualIps: [...virtualIPs] },
-    ...{ ports: staying.map(encodePort), sctpPorts: sctpPorts.map(encodePort) },
+    serviceId,
+    serviceName,
+    interrupted,
+    endpoints: endpoints.map(encodeEndpoint),
+    aliases: [...aliases],
+    virtualIps: [...virtualIPs],
+    ports: staying.map(encodePort),
+    sctpPorts: sctpPorts.map(encodePort),
     leavingPorts: leaving.map(encodePort),
     sctpLeavingPorts: sctpLeavingPorts.map(encodePort),
     published: tasks.map(encodePublishedTask),
@@ -151,7 +163,9 @@ function decodeService(message: Either<IngressServiceMessage, OverlayServiceMess
   const { ports = [], leavingPorts = [], published = [], aliases, virtualIps } = message;
   const { sctpPorts = [], sctpLeavingPorts = [], sctpPublished = [] } = message;
   return {
-    ...{ serviceID, serviceName, endpoints: endpoints.map(decodeEndpoint) },
+    serviceID,
+    serviceName,
+    endpoints: endpoints.map(decodeEndpoint),
     ports: [
       ...[...ports, ...sctpPorts].map((port) => decodePort(port, false)),
       ...[...leavingPorts, ...sctpLeavingPorts].map((port) => decodePort(port, true)),
@@ -169,10 +183,20 @@ function encodeEndpoint(endpoint: MeshEndpoint) {
   const [ipv6Ports, sctpIpv6Ports] = keysApart(endpoint.ipv6Ports);
   const [ledPorts, sctpLedPorts] = keysApart(endpoint.portTargets);
   return {
-    ...{ taskId, taskName, nodeIndex, state, address, addresses: [...addressesOf(endpoint)] },
-    ...{ draining: state === "draining", starting: state === "starting", aliases: [...aliases] },
+    taskId,
+    taskName,
+    nodeIndex,
+    state,
+    address,
+    addresses: [...addressesOf(endpoint)],
+    draining: state === "draining",
+    starting: state === "starting",
+    aliases: [...aliases],
     begun: endpoint.begun === true,
-    ...{ ipv6Ports, ledPorts, sctpIpv6Ports, sctpLedPorts },
+    ipv6Ports,
+    ledPorts,
+    sctpIpv6Ports,
+    sctpLedPorts,
   };
 }
 
@@ -184,7 +208,10 @@ function decodeEndpoint(
   const [address = "", ...addresses6] = message.addresses ?? [message.address ?? ""];
   const flagged = message.starting ? "starting" : message.draining ? "draining" : "live";
   return {
-    ...{ taskID, address, nodeIndex, state: (message.state ?? flagged) as EndpointState },
+    taskID,
+    address,
+    nodeIndex,
+    state: (message.state ?? flagged) as EndpointState,
     ...present({ addresses6, taskName, aliases, ipv6Ports: [...ipv6Ports, ...sctpIpv6Ports] }),
     ...present({ begun, portTargets: [...ledPorts, ...sctpLedPorts] }),
   };
@@ -197,16 +224,24 @@ function decodeEndpoint(
 function encodePort({ allowedSources = [], boundTo = [], ...port }: MeshPort) {
   const { protocol, publishedPort, targetPort, leaving } = port;
   return {
-    ...{ protocol, publishedPort, targetPort, leaving },
-    ...{ allowedSources: [...allowedSources], boundTo: [...boundTo] },
+    protocol,
+    publishedPort,
+    targetPort,
+    leaving,
+    allowedSources: [...allowedSources],
+    boundTo: [...boundTo],
   } satisfies Record<keyof MeshPort, unknown>;
 }
 
 function decodePort(message: MeshPortMessage, leaving: boolean): MeshPort {
   const { allowedSources, boundTo } = message;
   const { protocol, publishedPort, targetPort, ...limits } = {
-    ...{ protocol: message.protocol as MeshProtocol, targetPort: message.targetPort },
-    ...{ publishedPort: message.publishedPort, allowedSources, boundTo, leaving },
+    protocol: message.protocol as MeshProtocol,
+    targetPort: message.targetPort,
+    publishedPort: message.publishedPort,
+    allowedSources,
+    boundTo,
+    leaving,
   } satisfies Record<keyof MeshPort, unknown>;
   return { protocol, publishedPort, targetPort, ...present(limits) };
 }

@@ -186,7 +186,8 @@ export function decodeAssignment(message: Assignment): TaskAssignment {
   const task = value as unknown as Task;
   const { registryAuth, last, volumes } = message;
   return {
-    ...{ task, ...defined({ registryAuth }) },
+    task,
+    ...defined({ registryAuth }),
     ...(last ? { isLast: true } : {}),
     ...(volumes.length === 0 ? {} : { volumes: volumes.map(decodeVolume) }),
   };
@@ -301,7 +302,9 @@ function decodeResources(value: Readonly<Record<string, unknown>>): Resources {
     return { [key]: found };
   };
   return {
-    ...{ ...amount("nanoCPUs"), ...amount("memoryBytes"), ...amount("pids") },
+    ...amount("nanoCPUs"),
+    ...amount("memoryBytes"),
+    ...amount("pids"),
     ...(value["genericResources"] === undefined
       ? {}
       : { genericResources: decodeGenericResources(value["genericResources"]) }),

@@ -66,7 +66,10 @@ test("a node with an invalid address or key is not encrypted to", () => {
       [
         "n2",
         {
-          ...{ nodeID: "n2", address: "10.0.0.2", sendsWith: 0, isDown: false },
+          nodeID: "n2",
+          address: "10.0.0.2",
+          sendsWith: 0,
+          isDown: false,
           keys: new Map([[1, "short"]]),
         },
       ],

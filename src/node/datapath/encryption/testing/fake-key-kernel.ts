@@ -108,8 +108,13 @@ export class FakeKeyNetwork {
 }
 
 const NEW_PEER: KnownPeer = {
-  ...{ endpoint: "", port: 0, allowed: "", keepalive: 0 },
-  ...{ handshakeAt: 0, receivedBytes: 0, sentBytes: 0 },
+  endpoint: "",
+  port: 0,
+  allowed: "",
+  keepalive: 0,
+  handshakeAt: 0,
+  receivedBytes: 0,
+  sentBytes: 0,
 };
 
 /** Whether `one` has the present key of `other`, which has this address. */
