@@ -1,5 +1,5 @@
 // What nodes and managers say to each other on 2377, over mutual TLS. The meaning of the messages is
-// src/protocol/assignment.ts; `npm run generate` makes src/protocol/gen from this file.
+// src/shared/protocol/assignment.ts; `npm run generate` makes src/shared/protocol/gen from this file.
 //
 // Objects of the cluster are JSON everywhere (API, store); where a whole one travels it is JSON here
 // too, as bytes, so that a field added to it needs no change of this file.
