@@ -5,8 +5,8 @@
 # The Node.js that the project pins, and its tools; a shell that became root by su lacks the system's.
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH):/usr/sbin:/sbin
 
-# What `make test` runs: see test/run.ts. SUITES='unit netns e2e' is what everybody does with Weft, in half the time.
-SUITES ?= all
+# The suites of test/run.ts that `make test` runs; all but `slow` by default.
+SUITES ?=
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -38,7 +38,7 @@ tarball: deps ## dist/weft-VERSION-ARCH.tar.gz, for other systems with systemd
 demo: setup ## three hosts form a cluster, publish a service, and every host answers (root)
 	@bin/weft demo
 
-test: ## everything: format, lint, types, unit tests, kernel tests, real hosts (root)
+test: ## what CI runs: format, lint, types, unit tests, kernel tests, real hosts (root)
 	@scripts/setup.sh test
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync lint types
 	@node test/run.ts $(SUITES)
@@ -46,8 +46,9 @@ test: ## everything: format, lint, types, unit tests, kernel tests, real hosts (
 lint types:
 	@node --run $@
 
-release-check: setup ## install, upgrade and remove the packages on Debian 12 and 13 with systemd, and npm's ways (root)
+release-check: setup ## slow tests of rare things; the packages on Debian 12 and 13 with systemd, and npm's ways (root)
 	@scripts/setup.sh test
+	@node test/run.ts slow
 	@node --test --test-concurrency=1 'test/release/*.test.ts'
 
 check: deps ## what needs no root: format, lint, types, unit tests

@@ -1,9 +1,6 @@
 /**
- * Runs test suites and summarizes the results: `node test/run.ts unit netns e2e`, or `all`, or single files. All suites
- * run, even if one fails. Skipped tests are listed with their reasons.
- *
- * In CI, failed files run again, one at a time. A file that then passes is listed as unsteady, with its failed tests. So
- * a busy machine does not fail the run, and the problem stays visible.
+ * Runs test suites and summarizes the results: `node test/run.ts unit netns e2e`, or single files. Without arguments it
+ * runs all suites but `slow`. Each file runs once, even if another one fails. Skipped tests are listed with their reasons.
  */
 import { existsSync, globSync, mkdirSync, statSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
@@ -50,10 +47,13 @@ const SUITES: Readonly<Record<string, Suite>> = {
   netns: { pattern: "test/netns/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
   /** The functions that most users need. */
   e2e: { pattern: "test/e2e/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
-  /** Functions that some users need, and their surroundings. These take longer than all others together. */
+  /** Functions that some users need, and their surroundings. */
   extended: { pattern: "test/*/extended/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
   compat: { pattern: "test/compat/**/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
+  /** Slow tests of rare things. `make release-check` runs them. */
+  slow: { pattern: "test/*/slow/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
 };
+const DEFAULT_SUITES = Object.keys(SUITES).filter((suite) => suite !== "slow");
 
 /**
  * Files at a time. Tests with hosts often wait, so there are more of them than processors. When the other pool is
@@ -74,16 +74,14 @@ process.env["GOGC"] ??= "400";
 const LONGEST_FIRST = [
   // It may have to build a root file system before its hosts can start.
   "test/e2e/releases.test.ts",
-  "test/e2e/managers.test.ts",
-  "test/e2e/extended/manager-upgrade.test.ts",
   "test/e2e/survive.test.ts",
   "test/e2e/services.test.ts",
-  "test/e2e/extended/gossip.test.ts",
+  "test/compat/compat.test.ts",
+  "test/e2e/managers.test.ts",
   "test/e2e/extended/host-failures.test.ts",
   "test/e2e/extended/networks.test.ts",
-  "test/compat/compat.test.ts",
+  "test/e2e/extended/upgrade.test.ts",
   "test/e2e/extended/services.test.ts",
-  "test/e2e/extended/balancer.test.ts",
   "test/e2e/extended/beside.test.ts",
   "test/e2e/extended/members.test.ts",
   "test/netns/extended/datapath-healing.test.ts",
@@ -109,17 +107,13 @@ interface Pool {
 
 /** A cancelled file is killed after this further time. */
 const CANCELLING_MS = 30_000;
-/** With more failed files than this, nothing runs again. */
-const RERUN_FILES_MAX = 6;
-/** A file that still fails after this many more runs has failed. */
-const RERUNS_MAX = 2;
 
 const args = process.argv.slice(2);
 const askedFiles = args.filter(existsSync).map((file) => relative(process.cwd(), resolve(file)));
 const asked = args.filter((arg) => !existsSync(arg));
-const names = asked.includes("all") ? Object.keys(SUITES) : asked;
-if (args.length === 0 || names.some((name) => !(name in SUITES))) {
-  process.stderr.write(`usage: node test/run.ts ${Object.keys(SUITES).join("|")}|all|FILE…\n`);
+const names = args.length === 0 ? DEFAULT_SUITES : asked;
+if (names.some((name) => !(name in SUITES))) {
+  process.stderr.write(`usage: node test/run.ts [${Object.keys(SUITES).join("|")}|FILE]…\n`);
   process.exit(2);
 }
 const startedAt = performance.now();
@@ -139,7 +133,6 @@ await Promise.all([
     await runAll(hosts, ofHosts);
   }),
 ]);
-for (const pool of [processes, hosts]) await runAgain(pool);
 const results = [processes, hosts].flatMap(summedUp);
 const durations = [processes, hosts].flatMap(({ byFile }) =>
   [...byFile].map(([file, { durationMs }]) => [file, durationMs] as const),
@@ -242,17 +235,6 @@ function inOrder(files: readonly string[]): readonly string[] {
   return [...LONGEST_FIRST.filter((file) => files.includes(file)), ...rest];
 }
 
-/** In CI, runs failed files again, one at a time. The last result counts. */
-async function runAgain(pool: Pool): Promise<void> {
-  if (process.env["CI"] === undefined) return;
-  for (let rerun = 0; rerun < RERUNS_MAX; rerun += 1) {
-    const failed = [...pool.byFile].filter(([, counts]) => hasFailed(counts)).map(([file]) => file);
-    if (failed.length === 0 || failed.length > RERUN_FILES_MAX) return;
-    print(`\n── again, one at a time: ${failed.join(" ")}\n`);
-    await runAll(pool, failed);
-  }
-}
-
 /**
  * Runs a file, records its result, and prints its output in one piece, because others run at the same time.
  */
@@ -288,26 +270,7 @@ async function runFile({ byFile, suiteOf, timeoutMs }: Pool, file: string): Prom
     text += `✖ ${failedTests.at(-1)}\n`;
   }
   print(`\n── ${file}\n${text.replaceAll(TOTALS, "")}`);
-  noteRun(suiteOf.get(file), {
-    file,
-    failedTests,
-    isFailed: hasFailed(byFile.get(file) ?? NOTHING),
-  });
-}
-
-/** Counts a file's runs, starting with the first failed one. */
-function noteRun(
-  suite: SuiteResult | undefined,
-  { file, failedTests, isFailed }: { file: string; failedTests: string[]; isFailed: boolean },
-): void {
-  const known = suite?.failures.get(file);
-  if (known === undefined && !isFailed) return;
-  suite?.failures.set(file, {
-    file,
-    runs: (known?.runs ?? 0) + 1,
-    failedRuns: (known?.failedRuns ?? 0) + Number(isFailed),
-    tests: new Set([...(known?.tests ?? []), ...failedTests]),
-  });
+  if (hasFailed(byFile.get(file) ?? NOTHING)) suiteOf.get(file)?.failures.set(file, failedTests);
 }
 
 function countsOf(

@@ -5,8 +5,8 @@ import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
 import { until } from "../../src/lab/until.ts";
-import { managerStatuses } from "../support/manager-status.ts";
-import { allReachable, formManagers } from "../support/skewed-managers.ts";
+import { allReachable, managerStatuses } from "../support/manager-status.ts";
+import { formManagers } from "../support/skewed-managers.ts";
 import { FAULTS, fillDisk } from "./faults.ts";
 import { Rounds } from "./rounds.ts";
 

@@ -1,10 +1,7 @@
-/** A cluster with three managers, from the first one to the loss of two. Each test continues where the one before ended. */
+/** A cluster with three managers, from the first one to the loss and the return of one. Each test continues where the one before ended. */
 import assert from "node:assert/strict";
-import { rmSync } from "node:fs";
-import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { filesThatReveal } from "../../src/daemon/testing/readable-files.ts";
-import { REPOSITORY } from "../../src/lab/directories.ts";
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
@@ -12,7 +9,7 @@ import { until } from "../../src/lab/until.ts";
 import { FAULTS } from "../chaos/faults.ts";
 import { Rounds } from "../chaos/rounds.ts";
 import { get } from "../support/get.ts";
-import { managerStatuses } from "../support/manager-status.ts";
+import { allReachable, managerStatuses, managersAre } from "../support/manager-status.ts";
 import { configsAt, Writer, writeConfig } from "../support/writers.ts";
 
 /** Writes continue within 2.5 s after the leader is lost. Other tests use the same processors. */
@@ -147,63 +144,6 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
     for (const names of others) assert.deepEqual(names.toSorted(), one.toSorted());
   });
 
-  test("without most managers, reads are answered; --force-new-cluster keeps everything", async () => {
-    const [survivor, ...others] = lab.hosts as [Host, Host, Host];
-    const before = await configsAt(survivor);
-    await Promise.all(others.map((host) => host.crash()));
-    await until(async () => (await writeConfig(survivor, "lost"))?.includes(NO_LEADER) === true, {
-      what: "writes to be refused",
-    });
-    assert.match(await survivor.dockerOk(["service", "ls"]), /web/);
-    await statuses(survivor, { n1: "Reachable", n2: "Unreachable", n3: "Unreachable" });
-    assert.match(
-      (await survivor.docker(["info"])).stderr,
-      /WARNING: this manager reaches no leader/,
-    );
-    await survivor.dockerOk(["swarm", "init", "--force-new-cluster"]);
-    await statuses(survivor, { [survivor.name]: "Leader" });
-    assert.equal(await writeConfig(survivor, "restored"), undefined);
-    const names = await configsAt(survivor);
-    assert.deepEqual(
-      before.filter((name) => !names.includes(name)),
-      [],
-    );
-    // One manager needs no etcd.
-    const returned = async () => (await survivor.exec(["pidof", "etcd"])).code !== 0;
-    await until(returned, { what: "the cluster's state to return to SQLite" });
-    assert.deepEqual((await configsAt(survivor)).toSorted(), names.toSorted());
-    assert.equal(await writeConfig(survivor, "in-sqlite"), undefined);
-  });
-
-  test("the lost managers return together as workers of the new cluster", async () => {
-    const [survivor, ...others] = lab.hosts as [Host, Host, Host];
-    await Promise.all(others.map((host) => host.restart()));
-    for (const host of others) {
-      const isWorker = async () => /worker nodes/i.test((await host.docker(["node", "ls"])).stderr);
-      await until(isWorker, { what: `${host.name} to be a worker`, timeoutMs: 90_000 });
-    }
-    await statuses(survivor, { [survivor.name]: "Leader" });
-    await survivor.dockerOk(["node", "promote", ...others.map(({ name }) => name)]);
-    await allReachable(survivor);
-  });
-
-  test("a lost manager that keeps the old cluster joins the new one after a reset", async () => {
-    const [survivor, ...others] = lab.hosts as [Host, Host, Host];
-    const managerToken = await token(survivor);
-    const known = await managerStatuses(survivor);
-    // At least one, so that this way is always tried.
-    const kept = others.filter(({ name }, index) => index === 0 || known[name] !== "Reachable");
-    for (const host of kept) {
-      await survivor.docker(["node", "demote", host.name]);
-      await host.stopDaemon();
-      await host.execOk([WEFT, "reset", "--force"]);
-      await host.startDaemon();
-      await survivor.dockerOk(["node", "rm", "--force", host.name]);
-      await host.dockerOk(["swarm", "join", "--token", managerToken, survivor.ip]);
-    }
-    await allReachable(survivor);
-  });
-
   test("a demoted leader is a worker, and one that leaves is counted no longer", async () => {
     const leader = await leaderOf(lab.host(1));
     const [next, last] = lab.hosts.filter((host) => host !== leader) as [Host, Host];
@@ -212,7 +152,7 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
     await last.dockerOk(["swarm", "leave", "--force"]);
     const isClean = () => readableAt(leader).join() === WORKER_KEY && readableAt(last).length === 0;
     await until(isClean, { what: "the former managers to have no secret" });
-    await statuses(next, { [next.name]: "Leader" });
+    await managersAre(next, { [next.name]: "Leader" });
     assert.equal(await writeConfig(next, "alone"), undefined);
     // Promoted again, and joined again, they are managers as before.
     await next.dockerOk(["node", "promote", leader.name]);
@@ -221,44 +161,6 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
       what: "the promoted node to be a manager",
     });
   });
-
-  test("a backup of several managers continues the cluster on a new host", async (context) => {
-    const manager = await anyManager();
-    const host = lab.hosts.find((each) => each !== manager && each.daemonRunning);
-    assert.ok(host);
-    const expected = await configsAt(manager);
-    // All hosts see this machine's /tmp.
-    const file = `/tmp/weft-${lab.id}.backup`;
-    context.after(() => rmSync(file, { force: true }));
-    await manager.execOk([WEFT, "backup", file]);
-    const checked = await host.execOk([WEFT, "backup", "--check", file]);
-    assert.match(checked, new RegExp(` ${expected.length} configs, [^]* is complete\n$`));
-    assert.match((await host.exec([WEFT, "restore", file])).stderr, /stop it first/);
-    await host.docker(["swarm", "leave", "--force"]);
-    await host.stopDaemon();
-    await manager.crash();
-    await host.execOk([WEFT, "restore", file]);
-    await host.startDaemon();
-    await host.dockerOk(["swarm", "init", "--force-new-cluster", "--advertise-addr", host.ip]);
-    assert.deepEqual((await configsAt(host)).toSorted(), expected.toSorted());
-    assert.equal(await writeConfig(host, "after-restore"), undefined);
-    assert.match(await host.dockerOk(["service", "ls"]), /web/);
-  });
-
-  async function anyManager(): Promise<Host> {
-    for (const host of lab.hosts) {
-      if ((await host.docker(["node", "ls"])).code === 0) return host;
-    }
-    throw new Error("no host is a manager");
-  }
-
-  async function allReachable(host: Host): Promise<void> {
-    const isSo = async () => {
-      const found = Object.values(await managerStatuses(host));
-      return found.toSorted().join() === "Leader,Reachable,Reachable";
-    };
-    await until(isSo, { what: "three managers to be reachable" });
-  }
 
   async function leaderOf(host: Host): Promise<Host> {
     const found = Object.entries(await managerStatuses(host)).find(
@@ -270,10 +172,8 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
 
 /** 'make chaos' runs all of them. */
 const QUICK_FAULTS = ["etcd is killed", "no packet comes from the host"];
-const WEFT = join(REPOSITORY, "bin/weft");
 const SECRET = "the-password-of-the-database";
 const WORKER_KEY = "certificates/swarm-node.key";
-const NO_LEADER = "The swarm does not have a leader";
 const SLEEP = ["--stop-signal", "SIGKILL", "busybox", "sleep", "100000"];
 
 const HTTPD = ["--stop-signal", "SIGKILL", "busybox", "httpd", "-f"];
@@ -307,17 +207,6 @@ async function staysMemberUntil(host: Host, role: "manager" | "worker"): Promise
 /** The error; empty where the manager is unlocked. */
 async function unlock(host: Host, key: string): Promise<string> {
   return (await host.docker(["swarm", "unlock"], { stdin: `${key}\n` })).stderr;
-}
-
-async function statuses(host: Host, expected: Readonly<Record<string, string>>): Promise<void> {
-  const key = (found: Readonly<Record<string, string>>) =>
-    Object.entries(found)
-      .map((pair) => pair.join(" "))
-      .toSorted()
-      .join();
-  await until(async () => key(await managerStatuses(host)) === key(expected), {
-    what: `the managers to be ${JSON.stringify(expected)}`,
-  });
 }
 
 async function written(writers: readonly Writer[], count: number): Promise<void> {

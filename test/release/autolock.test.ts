@@ -11,7 +11,7 @@ import { labUnavailable } from "../../src/lab/requirements.ts";
 import { until } from "../../src/lab/until.ts";
 import { findEtcd } from "../../src/manager/etcd/etcd-program.ts";
 import { EarlierVersion, PREVIOUS_RELEASE } from "../support/earlier-version.ts";
-import { allReachable } from "../support/skewed-managers.ts";
+import { allReachable } from "../support/manager-status.ts";
 import { configsAt, Writer } from "../support/writers.ts";
 
 const skip =

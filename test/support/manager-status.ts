@@ -1,5 +1,7 @@
 /** The managers as `docker node ls` shows them. Reads the API, because a start of the CLI costs much CPU time. */
+import { isDeepStrictEqual } from "node:util";
 import type { Host } from "../../src/lab/host.ts";
+import { until } from "../../src/lab/until.ts";
 import { get } from "./get.ts";
 
 interface NodeJson {
@@ -15,6 +17,24 @@ export async function managerStatuses(host: Host): Promise<Readonly<Record<strin
       status === undefined ? [] : [[Description.Hostname, wordOf(status)]],
     ),
   );
+}
+
+/** Waits until the host shows exactly these managers. */
+export async function managersAre(
+  host: Host,
+  expected: Readonly<Record<string, string>>,
+): Promise<void> {
+  await until(async () => isDeepStrictEqual(await managerStatuses(host), expected), {
+    what: `the managers to be ${JSON.stringify(expected)}`,
+  });
+}
+
+export async function allReachable(host: Host): Promise<void> {
+  const isSo = async () =>
+    Object.values(await managerStatuses(host))
+      .toSorted()
+      .join() === "Leader,Reachable,Reachable";
+  await until(isSo, { what: "three managers to be reachable" });
 }
 
 function wordOf({ Leader, Reachability }: NonNullable<NodeJson["ManagerStatus"]>): string {

@@ -1,9 +1,7 @@
 /**
- * Loaded before the tests of the source. In CI, fast-check gives them the same values in each run, so that only a change can
- * break a test. Elsewhere each run gets new values.
+ * Loaded before the tests of the source. It gives fast-check the same values in each run, so that only a change can break a test.
+ * `SEED=17` gives other values, and so does each run of `node --test`.
  */
 import fc from "fast-check";
 
-const SEED = 1;
-
-if (process.env["CI"] !== undefined) fc.configureGlobal({ seed: SEED });
+fc.configureGlobal({ seed: Number(process.env["SEED"] ?? 1) });

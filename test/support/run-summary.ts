@@ -1,4 +1,4 @@
-/** What test/run.ts prints at the end: a table of the suites, and each file that failed at least once. */
+/** What test/run.ts prints at the end: a table of the suites, and each file that failed. */
 import { cpus } from "node:os";
 
 export interface Counts {
@@ -20,19 +20,12 @@ export const NOTHING: Counts = {
   durationMs: 0,
 };
 
-/** A file that failed in some of its runs, with the failed tests and their errors. */
-export interface FailedFile {
-  readonly file: string;
-  readonly runs: number;
-  readonly failedRuns: number;
-  readonly tests: ReadonlySet<string>;
-}
-
 export interface SuiteResult extends Counts {
   readonly suite: string;
   /** The number of skipped tests by reason. */
   readonly skips: Map<string, number>;
-  readonly failures: Map<string, FailedFile>;
+  /** The failed tests with their errors, by file. */
+  readonly failures: Map<string, readonly string[]>;
 }
 
 export interface RunInit {
@@ -96,11 +89,11 @@ export function summaryOf({ results, durationsMs, leftOut, tookMs, busy }: RunIn
 }
 
 function failuresOf({ suite, failures }: SuiteResult): readonly string[] {
-  return [...failures.values()].flatMap(({ file, runs, failedRuns, tests }) => {
-    const word = failedRuns < runs ? "UNSTEADY" : "FAILED";
-    const head = `${word} in ${suite}: ${file} failed in ${failedRuns} of ${runs} runs`;
-    return ["", head, ...[...tests].map((test) => `    ${test}`)];
-  });
+  return [...failures].flatMap(([file, tests]) => [
+    "",
+    `FAILED in ${suite}: ${file}`,
+    ...tests.map((test) => `    ${test}`),
+  ]);
 }
 
 /** Returns the share of the processors' time that was used after this call. */

@@ -1,7 +1,6 @@
 /** Three managers whose clocks differ by 30 s, each with a small disk. */
 import type { Host } from "../../src/lab/host.ts";
-import { until } from "../../src/lab/until.ts";
-import { managerStatuses } from "./manager-status.ts";
+import { allReachable } from "./manager-status.ts";
 
 const SKEW_MS = 30_000;
 const SKEWED_CLOCK = new URL("./skewed-clock.ts", import.meta.url).pathname;
@@ -25,12 +24,4 @@ export async function formManagers(hosts: readonly Host[]): Promise<void> {
   const join = ["swarm", "join", "--token", token, first.ip];
   await Promise.all(others.map((host) => host.dockerOk(join)));
   await allReachable(first);
-}
-
-export async function allReachable(host: Host): Promise<void> {
-  const isSo = async () =>
-    Object.values(await managerStatuses(host))
-      .toSorted()
-      .join() === "Leader,Reachable,Reachable";
-  await until(isSo, { what: "three managers to be reachable" });
 }

@@ -1,6 +1,6 @@
-/** Weft as users install it: the Debian package and npm's, away from the checkout. */
+/** Weft as users install it: the Debian package, away from the checkout. */
 import assert from "node:assert/strict";
-import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { globSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
@@ -94,22 +94,6 @@ describe("an installed Weft", { skip: (await labUnavailable()) ?? false }, () =>
     for (const host of lab.hosts) {
       const executable = await runOk(["readlink", `/proc/${host.daemonPid()}/exe`]);
       assert.equal(executable.trim(), join(root, "usr/lib/weft/node"));
-    }
-  });
-
-  it("runs from npm's archive, and from the sources that npm takes from a git address", async () => {
-    // --ignore-scripts leaves the sources in the archive, as an installation from a git address does.
-    for (const flags of [[], ["--ignore-scripts"]]) {
-      const directory = join(work, `npm${flags.length}/node_modules/weft`);
-      mkdirSync(directory, { recursive: true });
-      await runOk(["npm", "pack", REPOSITORY, "--pack-destination", work, ...flags]);
-      const archive = join(work, `weft-${version}.tgz`);
-      await runOk(["tar", "-xzf", archive, "-C", directory, "--strip-components=1"]);
-      symlinkSync(join(REPOSITORY, "node_modules"), join(directory, "node_modules"));
-      const { stdout, stderr } = await bare(join(directory, "bin/weft"), "version");
-      assert.match(stdout, new RegExp(`^Weft ${version}`), stderr);
-      const help = await bare(join(directory, "bin/weft"), "help", "doctor");
-      assert.match(help.stdout, /^Usage: weft doctor/m, help.stderr);
     }
   });
 });

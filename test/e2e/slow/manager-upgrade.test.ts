@@ -6,7 +6,8 @@ import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { unharmed } from "../../support/load.ts";
-import { allReachable, formManagers } from "../../support/skewed-managers.ts";
+import { allReachable } from "../../support/manager-status.ts";
+import { formManagers } from "../../support/skewed-managers.ts";
 import { Swarm } from "../../support/swarm.ts";
 import { Writer } from "../../support/writers.ts";
 
