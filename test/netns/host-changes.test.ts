@@ -14,7 +14,7 @@ import { silentLogger } from ${sourceOf("base/logger.ts")};
 import { LazyMap } from ${sourceOf("base/data/lazy-map.ts")};
 import { listHost } from ${sourceOf("kernel/routes/host-listing.ts")};
 import { inProcess } from ${sourceOf("kernel/routes/in-process.ts")};
-import { decodeNetwork } from ${sourceOf("kernel/routes/read.ts")};
+import { decodeNetwork } from ${sourceOf("node/datapath/apply/read-network.ts")};
 import { decodeLinks } from ${sourceOf("node/datapath/overlay/read-links.ts")};
 import { runTool } from ${sourceOf("kernel/system/run.ts")};
 const tools = [];

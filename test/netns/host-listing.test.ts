@@ -21,7 +21,7 @@ import { execFileSync } from "node:child_process";
 import { LazyMap } from ${sourceOf("base/data/lazy-map.ts")};
 import { silentLogger } from ${sourceOf("base/logger.ts")};
 import { listHost } from ${sourceOf("kernel/routes/host-listing.ts")};
-import { decodeNetwork } from ${sourceOf("kernel/routes/read.ts")};
+import { decodeNetwork } from ${sourceOf("node/datapath/apply/read-network.ts")};
 import { openHostLister } from ${sourceOf("kernel/routes/route-socket.ts")};
 import { decodeLinks } from ${sourceOf("node/datapath/overlay/read-links.ts")};
 import { runTool } from ${sourceOf("kernel/system/run.ts")};

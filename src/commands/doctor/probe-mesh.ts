@@ -3,9 +3,9 @@
 import { isWithin } from "../../base/net/ip-address.ts";
 import { decodeTable } from "../../kernel/nft/decode.ts";
 import type { Nft } from "../../kernel/nft/nft.ts";
-import type { LinkState } from "../../kernel/routes/read.ts";
-import { readNetwork } from "../../kernel/routes/read.ts";
 import type { RunTool } from "../../kernel/system/run.ts";
+import type { LinkState } from "../../node/datapath/apply/read-network.ts";
+import { readNetwork } from "../../node/datapath/apply/read-network.ts";
 import { sourceTowards } from "../../node/datapath/host/local-address.ts";
 import { LINK, TABLE, TABLE_LISTING, TABLE_NAME } from "../../shared/mesh/kernel-names.ts";
 import { macOf } from "../../shared/mesh/overlay-links.ts";

@@ -1,6 +1,7 @@
 /** Weft's routes in the kernel's form. There is one for each endpoint, so they are decoded on use. */
+
+import type { Route } from "../../node/datapath/desired/network-state.ts";
 import { type Message, messagesIn } from "../netlink/message.ts";
-import type { Route } from "./ip-state.ts";
 import type { RouteListing } from "./rtnetlink.ts";
 
 const PART_BYTES = 65_536;

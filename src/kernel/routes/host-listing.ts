@@ -4,12 +4,12 @@
  */
 
 import { defined } from "../../base/data/defined.ts";
+import type { Route } from "../../node/datapath/desired/network-state.ts";
 import { kernelHasIPv6 } from "../../node/datapath/host/ipv6-host.ts";
 import { ROUTE_PROTOCOL } from "../../shared/mesh/kernel-names.ts";
 import type { RunTool } from "../system/run.ts";
 import { type JsonObject, numberOf, objectsOf, stringOf } from "../system/tool-json.ts";
 import type { DumpedRoutes } from "./dumped-routes.ts";
-import type { Route } from "./ip-state.ts";
 import { listing } from "./listing.ts";
 
 export interface HostListing {

@@ -4,6 +4,7 @@
  * if_addr.h, neighbour.h and fib_rules.h. Pure.
  */
 import { addressOfBytes, isOfIPv6 } from "../../base/net/ip-address.ts";
+import type { Route } from "../../node/datapath/desired/network-state.ts";
 import { ROUTE_PROTOCOL } from "../../shared/mesh/kernel-names.ts";
 import {
   find,
@@ -17,7 +18,6 @@ import {
 } from "../netlink/message.ts";
 import { AF_INET, AF_INET6 } from "../system/sockets.ts";
 import type { JsonObject } from "../system/tool-json.ts";
-import type { Route } from "./ip-state.ts";
 
 /** Message type and structure size of each list. */
 const LISTS = {

@@ -4,7 +4,6 @@
  */
 
 import { explained } from "../../kernel/nft/open-nft.ts";
-import { EMPTY_NETWORK } from "../../kernel/routes/ip-state.ts";
 import { linksThere } from "../../kernel/routes/links.ts";
 import { TASK_LINK_PREFIX } from "../../shared/mesh/kernel-names.ts";
 import { tunnelAddressOf } from "../../shared/mesh/mesh.ts";
@@ -23,6 +22,7 @@ import {
 import { reportedMTU } from "./desired/desired-network.ts";
 import { EMPTY_STATE } from "./desired/kernel-state.ts";
 import { type MeshView, overlayLinkKey } from "./desired/mesh-view.ts";
+import { EMPTY_NETWORK } from "./desired/network-state.ts";
 import type { InterfaceAddresses } from "./desired/publish-interfaces.ts";
 import type { EncryptedTunnels } from "./encryption/encrypted-tunnels.ts";
 import { OPEN_GATE } from "./gate.ts";

@@ -1,10 +1,10 @@
 /** Reads the mesh's part of this host's kernel, and changes it by plans. All calls but `look` need a turn. */
 
-import type { NetworkState } from "../../../kernel/routes/ip-state.ts";
 import type { Drift } from "../audit/describe.ts";
 import type { DatapathParts } from "../datapath-parts.ts";
 import type { KernelState } from "../desired/kernel-state.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
+import type { NetworkState } from "../desired/network-state.ts";
 import type { FirewallsFound } from "../firewalls/host-firewalls.ts";
 import type { HostFacts } from "../host/facts.ts";
 import type { OverlaysFound } from "../overlay/overlay-datapath.ts";

@@ -6,13 +6,13 @@ import type { Conntrack } from "../../../kernel/conntrack/conntrack.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import { commit } from "../../../kernel/nft/transaction.ts";
 import { execute, executeRemovals } from "../../../kernel/routes/execute.ts";
-import { batches, type NetworkCommand } from "../../../kernel/routes/ip-command.ts";
 import type { RunTool } from "../../../kernel/system/run.ts";
 import type { FlowMeter } from "../conntrack/flow-meter.ts";
 import { allTo, type Forget } from "../conntrack/forget.ts";
 import { LATE_FLOWS_MAX, lateAnswersTransaction } from "../desired/rules/late-answers.ts";
 import type { HostSettings } from "../host/settings.ts";
 import type { Plan } from "../plan/kernel-plan.ts";
+import { batches, type NetworkCommand } from "../plan/network-command.ts";
 import type { Unanswered } from "../unanswered/unanswered.ts";
 
 /** Entries kept of failed plans. With more, clients of the oldest ones find out by timeout. */

@@ -3,10 +3,10 @@
  * or for an audit, and a change costs time for changed services only.
  */
 import { LazyMap } from "../../../base/data/lazy-map.ts";
-import type { NetworkState } from "../../../kernel/routes/ip-state.ts";
 import { desired } from "../desired/desired.ts";
 import { EMPTY_STATE, type KernelState } from "../desired/kernel-state.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
+import type { NetworkState } from "../desired/network-state.ts";
 import { interfacesNamed } from "../desired/publish-interfaces.ts";
 import type { MarkLayout } from "../desired/rules/mark.ts";
 import { RefusedRules } from "../desired/rules/refused-rules.ts";

@@ -8,8 +8,6 @@ import { readDeferredTable, readLargeTable } from "../../../kernel/nft/large-tab
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import type { Ruleset, Table } from "../../../kernel/nft/ruleset.ts";
 import type { HostListing, ListHost } from "../../../kernel/routes/host-listing.ts";
-import type { NetworkState } from "../../../kernel/routes/ip-state.ts";
-import { decodeNetwork, type NetworkReading } from "../../../kernel/routes/read.ts";
 import { readSysctls } from "../../../kernel/system/sysctl.ts";
 import {
   EARLIER_TABLE,
@@ -20,6 +18,7 @@ import {
   TASK_LINK_PREFIX,
 } from "../../../shared/mesh/kernel-names.ts";
 import { type KernelState } from "../desired/kernel-state.ts";
+import type { NetworkState } from "../desired/network-state.ts";
 import {
   acceptRA,
   disableIPv6,
@@ -30,6 +29,7 @@ import {
   SYSCTL_SCTP_CLOSED,
 } from "../host/facts.ts";
 import { isUplinkName } from "../host/ipv6-host.ts";
+import { decodeNetwork, type NetworkReading } from "./read-network.ts";
 
 const LARGEST_SET = "hairpin";
 /** Endpoints up to which the table stays in memory between two audits. */

@@ -3,10 +3,10 @@
 import { unreachable } from "../../../base/assert.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import type { NftCommand } from "../../../kernel/nft/transaction.ts";
-import type { NetworkCommand } from "../../../kernel/routes/ip-command.ts";
-import type { Route, TaskLink } from "../../../kernel/routes/ip-state.ts";
 import { LINK, TASK_GATEWAY, TASK_GATEWAY6 } from "../../../shared/mesh/kernel-names.ts";
+import type { Route, TaskLink } from "../desired/network-state.ts";
 import type { Plan } from "../plan/kernel-plan.ts";
+import type { NetworkCommand } from "../plan/network-command.ts";
 
 /** A difference between the kernel's actual and desired state. */
 export interface Drift {

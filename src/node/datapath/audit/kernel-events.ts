@@ -3,7 +3,6 @@
  * costs one audit. A missed line delays the repair until the next regular audit.
  */
 import { addressBytes, isWithin } from "../../../base/net/ip-address.ts";
-import { REPLY_TABLES } from "../../../kernel/routes/reply-routes.ts";
 import {
   LINK,
   NOWHERE,
@@ -13,6 +12,7 @@ import {
   TASK_LINK_PREFIX,
 } from "../../../shared/mesh/kernel-names.ts";
 import { BRIDGE_PREFIX, PORT_PREFIX, TUNNEL_PREFIX } from "../../../shared/mesh/overlay-links.ts";
+import { REPLY_TABLES } from "../desired/reply-routes.ts";
 import { OVERLAY_TABLE } from "../overlay/host-rules.ts";
 
 /**

@@ -1,15 +1,6 @@
 /** The links, routes, neighbours and settings that this node should have. The rules are in rules/. */
 
 import { defined } from "../../../base/data/defined.ts";
-import type {
-  NetworkState,
-  Route,
-  RoutingRule,
-  TaskLink,
-  VxlanLink,
-} from "../../../kernel/routes/ip-state.ts";
-import { routeKey, ruleKey } from "../../../kernel/routes/ip-state.ts";
-import { replyRoute, replyRule } from "../../../kernel/routes/reply-routes.ts";
 import { MTU_ETHERNET, MTU_MIN } from "../../../shared/cluster/network-constants.ts";
 import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
 import { LINK, NOWHERE, NOWHERE6, vxlanOverhead } from "../../../shared/mesh/kernel-names.ts";
@@ -27,8 +18,11 @@ import {
   SYSCTL_SCTP_CLOSED,
 } from "../host/facts.ts";
 import { type MeshView } from "./mesh-view.ts";
+import type { NetworkState, Route, RoutingRule, TaskLink, VxlanLink } from "./network-state.ts";
+import { routeKey, ruleKey } from "./network-state.ts";
 import type { Ways } from "./reachable-endpoints.ts";
 import { endpointsByAddress } from "./reachable-endpoints.ts";
+import { replyRoute, replyRule } from "./reply-routes.ts";
 import type { MarkLayout } from "./rules/mark.ts";
 
 export function desiredNetwork(

@@ -1,10 +1,10 @@
 /** Weft's part of the kernel's state as data. The desired and the actual state have the same form. */
 
 import type { Ruleset } from "../../../kernel/nft/ruleset.ts";
-import type { NetworkState } from "../../../kernel/routes/ip-state.ts";
-import { EMPTY_NETWORK } from "../../../kernel/routes/ip-state.ts";
 import { TABLE } from "../../../shared/mesh/kernel-names.ts";
 import type { MeshEndpoint } from "../../../shared/mesh/mesh.ts";
+import type { NetworkState } from "./network-state.ts";
+import { EMPTY_NETWORK } from "./network-state.ts";
 
 export type EndpointState = MeshEndpoint["state"] | "silent";
 

@@ -3,15 +3,15 @@
 import { defined } from "../../../base/data/defined.ts";
 import { SystemError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
-import type { NetworkState } from "../../../kernel/routes/ip-state.ts";
 import { isLink } from "../../../kernel/routes/links.ts";
-import type { NetworkReading } from "../../../kernel/routes/read.ts";
 import { readSysctl } from "../../../kernel/system/sysctl.ts";
 import { IPV6_MTU_MIN } from "../../../shared/mesh/ipv6.ts";
 import { LINK, vxlanOverhead } from "../../../shared/mesh/kernel-names.ts";
 import { tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
+import type { NetworkReading } from "../apply/read-network.ts";
 import { meshMTU } from "../desired/desired-network.ts";
 import { type MeshView } from "../desired/mesh-view.ts";
+import type { NetworkState } from "../desired/network-state.ts";
 import type { HostFirewalls } from "../firewalls/host-firewalls.ts";
 import type { HostFacts } from "./facts.ts";
 import {

@@ -3,8 +3,8 @@
  * own links disappear with the links.
  */
 
-import type { NetworkCommand } from "../../../kernel/routes/ip-command.ts";
 import { readSysctl, writeSysctl } from "../../../kernel/system/sysctl.ts";
+import type { NetworkCommand } from "../plan/network-command.ts";
 import {
   type HostFacts,
   linkOfAcceptRA,

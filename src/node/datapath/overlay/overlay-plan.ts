@@ -2,8 +2,8 @@
  * Computes the changes between two states of the overlay networks' links, in two parts: additions for before names and
  * virtual IPs change, and removals for after it. Pure.
  */
-import { differing } from "../../../kernel/routes/difference.ts";
-import { hasMoved } from "../../../kernel/routes/ip-plan.ts";
+import { differing } from "../plan/difference.ts";
+import { hasMoved } from "../plan/network-plan.ts";
 import type { OverlayCommand } from "./overlay-command.ts";
 import type { BridgePort, OverlayState, TunnelLink } from "./overlay-state.ts";
 import { wordsOf } from "./overlay-state.ts";

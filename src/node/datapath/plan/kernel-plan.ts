@@ -5,13 +5,13 @@
 
 import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
 import type { NftTransaction } from "../../../kernel/nft/transaction.ts";
-import type { NetworkCommand } from "../../../kernel/routes/ip-command.ts";
-import { planNetwork } from "../../../kernel/routes/ip-plan.ts";
 import { LINK } from "../../../shared/mesh/kernel-names.ts";
 import type { Forget } from "../conntrack/forget.ts";
 import { planForget, planGone } from "../conntrack/forget.ts";
 import { elementsOf, type KernelState } from "../desired/kernel-state.ts";
 import { planLateAnswers } from "../desired/rules/late-answers.ts";
+import type { NetworkCommand } from "./network-command.ts";
+import { planNetwork } from "./network-plan.ts";
 
 /** Steps in the order of execution. */
 export interface Plan {

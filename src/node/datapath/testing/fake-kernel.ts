@@ -4,11 +4,11 @@
  */
 
 import { unreachable } from "../../../base/assert.ts";
-import type { NetworkCommand } from "../../../kernel/routes/ip-command.ts";
-import type { NetworkState } from "../../../kernel/routes/ip-state.ts";
-import { routeKey, ruleKey } from "../../../kernel/routes/ip-state.ts";
 import { type KernelState } from "../desired/kernel-state.ts";
+import type { NetworkState } from "../desired/network-state.ts";
+import { routeKey, ruleKey } from "../desired/network-state.ts";
 import type { Plan } from "../plan/kernel-plan.ts";
+import type { NetworkCommand } from "../plan/network-command.ts";
 import { runTransaction } from "./fake-nft.ts";
 
 export class FakeKernelError extends Error {}

@@ -8,12 +8,10 @@ import type { Ruleset, Table } from "../../../kernel/nft/ruleset.ts";
 import { commit, renderTransaction } from "../../../kernel/nft/transaction.ts";
 import type { SettingBatch } from "../../../kernel/routes/batch.ts";
 import { execute } from "../../../kernel/routes/execute.ts";
-import { batches } from "../../../kernel/routes/ip-command.ts";
-import { planNetwork } from "../../../kernel/routes/ip-plan.ts";
-import { EMPTY_NETWORK } from "../../../kernel/routes/ip-state.ts";
 import type { RunTool } from "../../../kernel/system/run.ts";
 import { SYSCTL_ROOT } from "../../../kernel/system/sysctl.ts";
 import { desired } from "../desired/desired.ts";
+import { EMPTY_NETWORK } from "../desired/network-state.ts";
 import { RefusedRules } from "../desired/rules/refused-rules.ts";
 import { desiredLinks } from "../overlay/desired-links.ts";
 import { hostRules } from "../overlay/host-rules.ts";
@@ -21,6 +19,8 @@ import { overlayBatches } from "../overlay/overlay-command.ts";
 import { planLinks } from "../overlay/overlay-plan.ts";
 import { EMPTY_OVERLAYS } from "../overlay/overlay-state.ts";
 import { sandboxRules } from "../overlay/sandbox-rules.ts";
+import { batches } from "../plan/network-command.ts";
+import { planNetwork } from "../plan/network-plan.ts";
 import {
   TRIAL_FACTS,
   TRIAL_LINK,

@@ -2,11 +2,11 @@
  * Computes the changes between two network states in two parts: additions for before the rules change, and removals for
  * after it.
  */
-import { defined } from "../../base/data/defined.ts";
+import { defined } from "../../../base/data/defined.ts";
+import type { NetworkState, RoutingRule, TaskLink, VxlanLink } from "../desired/network-state.ts";
+import { EMPTY_NETWORK } from "../desired/network-state.ts";
 import { differing, surplus } from "./difference.ts";
-import type { NetworkCommand } from "./ip-command.ts";
-import type { NetworkState, RoutingRule, TaskLink, VxlanLink } from "./ip-state.ts";
-import { EMPTY_NETWORK } from "./ip-state.ts";
+import type { NetworkCommand } from "./network-command.ts";
 
 export interface NetworkPlan {
   readonly additions: readonly NetworkCommand[];

@@ -1,5 +1,5 @@
 /** Finds routing rules that flow offload cannot follow, because only the host's hooks know a packet's mark. Pure. */
-import { type JsonObject, numberOf, stringOf } from "../system/tool-json.ts";
+import { type JsonObject, numberOf, stringOf } from "../../../kernel/system/tool-json.ts";
 
 /** Tailscale's mark for its own packets, with which they skip its table. */
 const TAILSCALE_MARK = 0x80000;

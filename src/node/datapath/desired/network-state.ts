@@ -1,5 +1,5 @@
 /** Links, addresses, routes and other network state as data. Desired and actual state have the same form. */
-import { isOfIPv6 } from "../../base/net/ip-address.ts";
+import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 
 export interface VxlanLink {
   readonly vni: number;

@@ -2,12 +2,12 @@
  * Routes a task's reply through the node that forwarded the request. Each other node has a routing table with a default
  * route to it, and a routing rule selects that table by the reply's mark.
  */
-import { isOfIPv6 } from "../../base/net/ip-address.ts";
-import { type MarkLayout, replyMark } from "../../node/datapath/desired/rules/mark.ts";
-import { LINK, ROUTE_PROTOCOL } from "../../shared/mesh/kernel-names.ts";
-import { NODE_INDEX_MAX } from "../../shared/mesh/mesh.ts";
-import { type JsonObject, numberOf, stringOf } from "../system/tool-json.ts";
-import type { Route, RoutingRule } from "./ip-state.ts";
+import { isOfIPv6 } from "../../../base/net/ip-address.ts";
+import { type JsonObject, numberOf, stringOf } from "../../../kernel/system/tool-json.ts";
+import { LINK, ROUTE_PROTOCOL } from "../../../shared/mesh/kernel-names.ts";
+import { NODE_INDEX_MAX } from "../../../shared/mesh/mesh.ts";
+import type { Route, RoutingRule } from "./network-state.ts";
+import { type MarkLayout, replyMark } from "./rules/mark.ts";
 
 /**
  * Before the main table and the rules of other programs. Version 0.2.0 has its rule at 1000, so these rules apply as

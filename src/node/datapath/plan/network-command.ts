@@ -1,18 +1,18 @@
 /** A change of the network state, as data and as a line for `ip -batch` or `bridge -batch`. */
 
-import { unreachable } from "../../base/assert.ts";
-import { isOfIPv6 } from "../../base/net/ip-address.ts";
-import { within } from "../../node/datapath/encryption/key-namespace.ts";
+import { unreachable } from "../../../base/assert.ts";
+import { isOfIPv6 } from "../../../base/net/ip-address.ts";
+import { type Batch, joined, type Tool } from "../../../kernel/routes/batch.ts";
 import {
   LINK,
   ROUTE_PROTOCOL,
   TASK_GATEWAY,
   TASK_GATEWAY6,
   VXLAN_TTL,
-} from "../../shared/mesh/kernel-names.ts";
-import { type Batch, joined, type Tool } from "./batch.ts";
-import type { Route, RoutingRule, TaskLink, VxlanLink } from "./ip-state.ts";
-import { REPLY_RULE_PROTOCOL } from "./reply-routes.ts";
+} from "../../../shared/mesh/kernel-names.ts";
+import type { Route, RoutingRule, TaskLink, VxlanLink } from "../desired/network-state.ts";
+import { REPLY_RULE_PROTOCOL } from "../desired/reply-routes.ts";
+import { within } from "../encryption/key-namespace.ts";
 
 export type NetworkCommand =
   | { readonly kind: "link.add"; readonly name: string; readonly link: VxlanLink }

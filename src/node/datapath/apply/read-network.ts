@@ -1,23 +1,29 @@
 /** Decodes Weft's network state and the host's properties from the listings of `ip` and `bridge`. */
 
-import { LazyMap } from "../../base/data/lazy-map.ts";
-import { isOfIPv6, withoutPrefixLength } from "../../base/net/ip-address.ts";
+import { LazyMap } from "../../../base/data/lazy-map.ts";
+import { isOfIPv6, withoutPrefixLength } from "../../../base/net/ip-address.ts";
+import { type HostListing, listHost } from "../../../kernel/routes/host-listing.ts";
+import { isUp, kindOf, nameOf, vxlanOf } from "../../../kernel/routes/listing.ts";
+import type { RunTool } from "../../../kernel/system/run.ts";
+import type { JsonObject } from "../../../kernel/system/tool-json.ts";
+import { numberOf, objectsOf, stringOf } from "../../../kernel/system/tool-json.ts";
 import {
   LINK,
   TASK_GATEWAY,
   TASK_GATEWAY6,
   TASK_LINK_PREFIX,
-} from "../../shared/mesh/kernel-names.ts";
-import { BRIDGE_PREFIX } from "../../shared/mesh/overlay-links.ts";
-import type { RunTool } from "../system/run.ts";
-import type { JsonObject } from "../system/tool-json.ts";
-import { numberOf, objectsOf, stringOf } from "../system/tool-json.ts";
-import { type HostListing, listHost } from "./host-listing.ts";
-import type { NetworkState, Route, RoutingRule, TaskLink, VxlanLink } from "./ip-state.ts";
-import { routeKey, ruleKey } from "./ip-state.ts";
-import { isUp, kindOf, nameOf, vxlanOf } from "./listing.ts";
-import { markRulesOf } from "./mark-rules.ts";
-import { isOwnRule } from "./reply-routes.ts";
+} from "../../../shared/mesh/kernel-names.ts";
+import { BRIDGE_PREFIX } from "../../../shared/mesh/overlay-links.ts";
+import type {
+  NetworkState,
+  Route,
+  RoutingRule,
+  TaskLink,
+  VxlanLink,
+} from "../desired/network-state.ts";
+import { routeKey, ruleKey } from "../desired/network-state.ts";
+import { isOwnRule } from "../desired/reply-routes.ts";
+import { markRulesOf } from "../host/mark-rules.ts";
 
 /** The network state without the settings, which are files. */
 export type LinkState = Omit<NetworkState, "sysctls">;
