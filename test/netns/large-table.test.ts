@@ -12,7 +12,7 @@ const VIEWS = 15;
 const PROGRAM = `
 import { execFileSync } from "node:child_process";
 import fc from "fast-check";
-import { hasMesh } from ${moduleAt("node/datapath/gate.ts")};
+import { hasMesh } from ${moduleAt("shared/mesh/gate.ts")};
 import { desired } from ${moduleAt("node/datapath/desired/desired.ts")};
 import { anyView, makeFacts } from ${moduleAt("node/datapath/testing/datapath-views.ts")};
 import { TABLE, TABLE_LISTING } from ${moduleAt("shared/mesh/kernel-names.ts")};

@@ -5,7 +5,7 @@ import { Count, counter, Duration, gauge, type MetricFamily } from "./metrics.ts
 export interface ReasonCount {
   /** `ports` for published ports, `overlays` for overlay networks. */
   readonly path: string;
-  /** A key of `REASONS` in node/datapath/offload/reasons.ts. Nodes of other versions may have others. */
+  /** A key of `REASONS` in shared/mesh/offload-reasons.ts. Nodes of other versions may have others. */
   readonly reason: string;
   readonly packets: number;
 }

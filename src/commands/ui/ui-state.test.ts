@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { applyChange, differences, STEP_MS, type UIState } from "./ui-state.ts";
+import { HISTORY_STEP_MS } from "../../shared/mesh/traffic-history.ts";
+import { applyChange, differences, type UIState } from "./ui-state.ts";
 
 const EMPTY: UIState = {
   at: 0,
@@ -29,7 +30,7 @@ test("a difference, applied, gives the new objects and keeps the others as they 
 
 test("traffic is summed in steps of 15 seconds, and steps of more than 15 minutes ago go", () => {
   let state = EMPTY;
-  for (let at = 0; at <= 70 * STEP_MS; at += STEP_MS / 3) {
+  for (let at = 0; at <= 70 * HISTORY_STEP_MS; at += HISTORY_STEP_MS / 3) {
     state = applyChange(state, { at, carried: { "tcp/80": [2, 10] } });
   }
   assert.equal(state.steps.length, 60);

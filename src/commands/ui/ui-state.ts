@@ -5,6 +5,7 @@ import type {
   OverviewService,
   OverviewTask,
 } from "../../daemon/api/weft/overview-answer.ts";
+import { HISTORY_STEP_MS, HISTORY_STEPS } from "../../shared/mesh/traffic-history.ts";
 
 export type ByID<T> = Readonly<Record<string, T>>;
 
@@ -45,9 +46,6 @@ export type FeedMessage =
   | { readonly kind: "state"; readonly state: UIState }
   | { readonly kind: "change"; readonly change: UIChange }
   | { readonly kind: "problem"; readonly message: string };
-
-export const STEP_MS = 15_000;
-export const STEPS_KEPT = 60;
 
 export function applyChange(state: UIState, change: UIChange): UIState {
   const seconds = Math.max(0.5, (change.at - state.at) / 1_000);
@@ -106,11 +104,11 @@ export function withCarried(
   now: number,
   carried: ByID<Carried>,
 ): readonly TrafficStep[] {
-  const at = now - (now % STEP_MS);
+  const at = now - (now % HISTORY_STEP_MS);
   const last = steps.at(-1);
   const isSame = last?.at === at;
   const earlier = (isSame ? steps.slice(0, -1) : steps).filter(
-    (step) => step.at > at - STEPS_KEPT * STEP_MS,
+    (step) => step.at > at - HISTORY_STEPS * HISTORY_STEP_MS,
   );
   return [...earlier, { at, ports: summed(isSame ? last.ports : {}, carried) }];
 }

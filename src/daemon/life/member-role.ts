@@ -17,7 +17,6 @@ import { GOSSIP_KEYS_FILE, GossipKeysFile } from "../../node/agent/gossip/keys-f
 import { NodeGossip } from "../../node/agent/gossip/node-gossip.ts";
 import type { GossipReport } from "../../node/agent/gossip/report.ts";
 import type { ZoneInit } from "../../node/agent/mesh/answered-names.ts";
-import type { EncryptionReport } from "../../node/agent/node-encryption.ts";
 import { AgentSession, type AgentSessionInit } from "../../node/agent/session/agent-session.ts";
 import { SECRETS_DIRECTORY } from "../../node/agent/tasks/task-files.ts";
 import { PeerDiagnosis } from "../../node/agent/tunnel/peer-diagnosis.ts";
@@ -28,6 +27,7 @@ import type { Runtime } from "../../node/runtime/runtime.ts";
 import { CertificateRenewer } from "../../shared/certificates/certificate-renewer.ts";
 import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import type { Network, NodeRole, PortConfig } from "../../shared/cluster/objects.ts";
+import type { EncryptionReport } from "../../shared/mesh/tunnel-peers.ts";
 import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type { NetworkPeer } from "../api/request/backend.ts";
 import { rememberedManagers } from "./node-state.ts";

@@ -23,8 +23,6 @@ import { ManagerServer } from "../../manager/dispatcher/manager-server.ts";
 import { createMemoryStore } from "../../manager/store/open-store.ts";
 import type { Store } from "../../manager/store/store.ts";
 import { AgentSession, type AgentSessionInit } from "../../node/agent/session/agent-session.ts";
-import type { HostTrace, TraceQuestion } from "../../node/datapath/trace/host-trace.ts";
-import type { KernelMesh, KernelQuestion } from "../../node/datapath/trace/inspect.ts";
 import { certificatesDirectory, joinCluster } from "../../shared/certificates/join.ts";
 import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import type { Cluster, NodeDescription, NodeRole, Task } from "../../shared/cluster/objects.ts";
@@ -36,7 +34,9 @@ import {
   makeService,
   makeTask,
 } from "../../shared/cluster/testing/factories.ts";
+import type { KernelMesh, KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
 import { ingressOf, type Mesh } from "../../shared/mesh/mesh.ts";
+import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts";
 import type { Plugins } from "../../shared/plugins/plugins.ts";
 import {
   type LogSubscription,

@@ -14,7 +14,6 @@ import {
   LoopbackCluster,
   publish,
 } from "../../daemon/testing/loopback-cluster.ts";
-import type { HostTrace, TraceQuestion } from "../../node/datapath/trace/host-trace.ts";
 import type { Service, Task, TaskState, TaskStatus } from "../../shared/cluster/objects.ts";
 import {
   makeAttachment,
@@ -23,6 +22,7 @@ import {
   makeService,
   makeTask,
 } from "../../shared/cluster/testing/factories.ts";
+import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts";
 import { AgentFrameSchema } from "../../shared/protocol/gen/weft_pb.ts";
 import { encodeDescription } from "../../shared/protocol/wire/objects.ts";
 import { createMemoryStore } from "../store/open-store.ts";

@@ -11,12 +11,12 @@ import type { NodeID } from "../../base/ids.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { type EndpointProbe, tcpEndpointProbe } from "../../base/net/endpoint-probe.ts";
-import type { TraceQuestion } from "../../node/datapath/trace/host-trace.ts";
-import type { KernelQuestion } from "../../node/datapath/trace/inspect.ts";
 import type { NodeIdentity } from "../../shared/certificates/identity.ts";
 import { isTaskStateAtLeast, type Task } from "../../shared/cluster/objects.ts";
 import { hasLeft, lacksRuntime } from "../../shared/cluster/task-lifecycle.ts";
+import type { KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
 import { meshOf } from "../../shared/mesh/mesh-table.ts";
+import type { TraceQuestion } from "../../shared/mesh/trace-result.ts";
 import { NO_PLUGINS, type Plugins } from "../../shared/plugins/plugins.ts";
 import type {
   LogSubscription,

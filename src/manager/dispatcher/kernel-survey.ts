@@ -2,8 +2,8 @@
  * Asks the nodes for the mesh in their kernels, or for the way of a packet. `weft mesh` and `weft trace` show the answers.
  */
 import type { Clock } from "../../base/clock.ts";
-import type { HostTrace, TraceQuestion } from "../../node/datapath/trace/host-trace.ts";
-import type { KernelMesh, KernelQuestion } from "../../node/datapath/trace/inspect.ts";
+import type { KernelMesh, KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
+import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts";
 import type {
   KernelMesh as KernelMeshFrame,
   TraceAnswer,

@@ -7,10 +7,10 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { ServerDuplexStream } from "@grpc/grpc-js";
 import { newID } from "../../base/ids.ts";
 import { VERSION } from "../../base/version.ts";
-import type { TraceQuestion } from "../../node/datapath/trace/host-trace.ts";
-import type { KernelQuestion } from "../../node/datapath/trace/inspect.ts";
 import type { Network, NodeRole } from "../../shared/cluster/objects.ts";
+import type { KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
 import type { MeshTable, NetworkTable } from "../../shared/mesh/mesh-table.ts";
+import type { TraceQuestion } from "../../shared/mesh/trace-result.ts";
 import type {
   LogSubscription,
   TaskAssignment,

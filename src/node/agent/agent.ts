@@ -19,8 +19,11 @@ import type {
   PortConfig,
 } from "../../shared/cluster/objects.ts";
 import { hidesIngress } from "../../shared/cluster/service-networks.ts";
+import type { KernelMesh, KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
 import { endpointsOf, type Mesh, type MeshNode, withTunnelOf } from "../../shared/mesh/mesh.ts";
 import { MeshValidator } from "../../shared/mesh/mesh-validation.ts";
+import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts";
+import type { EncryptionReport } from "../../shared/mesh/tunnel-peers.ts";
 import { NO_PLUGINS, type Plugins } from "../../shared/plugins/plugins.ts";
 import type {
   LogSubscription,
@@ -32,8 +35,6 @@ import type {
   TunnelKeys,
 } from "../../shared/protocol/assignment.ts";
 import type { NodeNAT } from "../datapath/desired/mesh-view.ts";
-import type { HostTrace, TraceQuestion } from "../datapath/trace/host-trace.ts";
-import type { KernelMesh, KernelQuestion } from "../datapath/trace/inspect.ts";
 import type { KeeperClient } from "../keeper/protocol.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { NodeAttachments } from "./attachments.ts";
@@ -49,7 +50,7 @@ import { listeningPorts } from "./mesh/listening-ports.ts";
 import { NodePorts } from "./mesh/node-ports.ts";
 import { APPLIED_MS_MAX, NodeDeparture } from "./node-departure.ts";
 import { type Interfaces, NodeDescriber } from "./node-describer.ts";
-import { type EncryptionReport, NodeEncryptor } from "./node-encryption.ts";
+import { NodeEncryptor } from "./node-encryption.ts";
 import { NodeQueries } from "./node-queries.ts";
 import { NodeVolumes } from "./node-volumes.ts";
 import { SessionReports } from "./session-reports.ts";

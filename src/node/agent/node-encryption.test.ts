@@ -3,9 +3,10 @@ import { test } from "node:test";
 import { FakeClock } from "../../base/clock.ts";
 import { silentLogger } from "../../base/logger.ts";
 import { MissingWireGuardError } from "../../kernel/wireguard/wireguard-socket.ts";
+import type { KeyedNode } from "../../shared/mesh/tunnel-peers.ts";
 import type { TunnelKeys } from "../../shared/protocol/assignment.ts";
 import type { AppliedKeys, OwnKeys } from "../datapath/encryption/encrypted-tunnels.ts";
-import type { EncryptionView, KeyedNode } from "../datapath/encryption/wanted-keys.ts";
+import type { EncryptionView } from "../datapath/encryption/wanted-keys.ts";
 import { FactTable } from "./facts.ts";
 import { NodeEncryptor } from "./node-encryption.ts";
 

@@ -9,11 +9,8 @@ import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { MissingWireGuardError } from "../../kernel/wireguard/wireguard-socket.ts";
 import type { NodeEncryption } from "../../shared/cluster/objects.ts";
-import type {
-  AppliedKeys,
-  EncryptedPeer,
-  OwnKeys,
-} from "../datapath/encryption/encrypted-tunnels.ts";
+import type { EncryptedPeer, EncryptionReport } from "../../shared/mesh/tunnel-peers.ts";
+import type { AppliedKeys, OwnKeys } from "../datapath/encryption/encrypted-tunnels.ts";
 import type { EncryptionView } from "../datapath/encryption/wanted-keys.ts";
 import type { FactTable } from "./facts.ts";
 
@@ -36,15 +33,6 @@ export interface NodeEncryptorComponents {
   readonly log: Logger;
   /** Without it this node cannot encrypt. */
   readonly tunnels: TunnelEncryption | undefined;
-}
-
-/** What users see of this node's encryption. */
-export interface EncryptionReport {
-  /** The generation of keys that the managers want. 0 without encrypted networks. */
-  readonly generation: number;
-  /** Why this node cannot encrypt, after its name. Empty if it can. */
-  readonly problem: string;
-  readonly peers: readonly EncryptedPeer[];
 }
 
 /** Handshakes are checked after this, and less often while nodes do not answer. */

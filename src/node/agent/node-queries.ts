@@ -2,9 +2,10 @@
 
 import { defined } from "../../base/data/defined.ts";
 import type { MetricFamily } from "../../base/metrics/metrics.ts";
+import type { KernelMesh, KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
 import { ingressOf } from "../../shared/mesh/mesh.ts";
-import type { HostTrace, TraceQuestion } from "../datapath/trace/host-trace.ts";
-import { type KernelMesh, type KernelQuestion, kernelTraffic } from "../datapath/trace/inspect.ts";
+import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts";
+import { kernelTraffic } from "../datapath/trace/inspect.ts";
 import type { FactTable } from "./facts.ts";
 import type { MeshDatapath } from "./mesh/applier.ts";
 import { correctedMesh, overridesIn } from "./mesh/corrected-mesh.ts";

@@ -5,14 +5,17 @@
 
 import { explained } from "../../kernel/nft/open-nft.ts";
 import { linksThere } from "../../kernel/routes/links.ts";
+import { OPEN_GATE } from "../../shared/mesh/gate.ts";
+import type { KernelMesh } from "../../shared/mesh/kernel-mesh.ts";
 import { TASK_LINK_PREFIX } from "../../shared/mesh/kernel-names.ts";
 import { tunnelAddressOf } from "../../shared/mesh/mesh.ts";
+import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts";
+import type { HistoryStep } from "../../shared/mesh/traffic-history.ts";
 import { HostKernel } from "./apply/host-kernel.ts";
 import { KnownLinks } from "./apply/known-links.ts";
 import type { Drift } from "./audit/describe.ts";
 import { KernelAudit } from "./audit/kernel-audit.ts";
 import type { Uplink } from "./audit/kernel-events.ts";
-import type { HistoryStep } from "./conntrack/flow-history.ts";
 import {
   type DatapathComponents,
   type DatapathInit,
@@ -25,11 +28,8 @@ import { type MeshView, overlayLinkKey } from "./desired/mesh-view.ts";
 import { EMPTY_NETWORK } from "./desired/network-state.ts";
 import type { InterfaceAddresses } from "./desired/publish-interfaces.ts";
 import type { EncryptedTunnels } from "./encryption/encrypted-tunnels.ts";
-import { OPEN_GATE } from "./gate.ts";
 import { removeOffload } from "./offload/offload.ts";
 import { plan, sizeOf } from "./plan/kernel-plan.ts";
-import type { HostTrace, TraceQuestion } from "./trace/host-trace.ts";
-import type { KernelMesh } from "./trace/inspect.ts";
 import { KernelQueries } from "./trace/kernel-queries.ts";
 import type { PortTraffic } from "./trace/port-traffic.ts";
 

@@ -13,7 +13,7 @@ import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { isHeldByPeer } from "../../base/net/abstract-name.ts";
 import { systemRandom } from "../../base/random.ts";
-import { closedGate, hasMesh, OPEN_GATE } from "../datapath/gate.ts";
+import { closedGate, hasMesh, OPEN_GATE } from "../../shared/mesh/gate.ts";
 import { ControlServer } from "./control-server.ts";
 import { ContainerNames } from "./dns/container-names.ts";
 import { NameStore } from "./dns/name-store.ts";

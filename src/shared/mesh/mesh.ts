@@ -266,3 +266,17 @@ export function keyOfPort({
 }: Pick<MeshPort, "protocol" | "publishedPort">): string {
   return portKey(protocol, publishedPort);
 }
+
+/**
+ * The target port of an endpoint for one of its service's ports. Undefined if the port is not forwarded to this
+ * endpoint.
+ */
+export function targetPortOf(
+  { portTargets }: Pick<MeshEndpoint, "portTargets">,
+  { protocol, publishedPort, targetPort }: MeshPort,
+): number | undefined {
+  if (portTargets === undefined) return targetPort;
+  const prefix = `${portKey(protocol, publishedPort)}/`;
+  const own = portTargets.find((port) => port.startsWith(prefix));
+  return own === undefined ? undefined : Number(own.slice(prefix.length));
+}

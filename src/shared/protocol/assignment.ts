@@ -3,9 +3,6 @@
  * the agent acts on them.
  */
 
-import type { KeyedNode } from "../../node/datapath/encryption/wanted-keys.ts";
-import type { HostTrace, TraceQuestion } from "../../node/datapath/trace/host-trace.ts";
-import type { KernelMesh, KernelQuestion } from "../../node/datapath/trace/inspect.ts";
 import type {
   Labels,
   LocalNetwork,
@@ -19,7 +16,10 @@ import type {
   VolumeSecret,
 } from "../cluster/objects.ts";
 import type { ContainerNames } from "../cluster/task-names.ts";
+import type { KernelMesh, KernelQuestion } from "../mesh/kernel-mesh.ts";
 import type { Mesh } from "../mesh/mesh.ts";
+import type { HostTrace, TraceQuestion } from "../mesh/trace-result.ts";
+import type { KeyedNode } from "../mesh/tunnel-peers.ts";
 
 /** A task that this node must run, or must end. */
 export interface TaskAssignment {

@@ -7,7 +7,7 @@ import { startLoad } from "../../../src/lab/load.ts";
 import type { RunResult, Service } from "../../../src/lab/process.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
-import { OPEN_GATE } from "../../../src/node/datapath/gate.ts";
+import { OPEN_GATE } from "../../../src/shared/mesh/gate.ts";
 import { KeeperHost } from "./keeper-host.ts";
 
 const skip = (await labUnavailable()) ?? false;

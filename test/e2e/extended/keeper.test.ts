@@ -9,8 +9,8 @@ import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { timed } from "../../../src/lab/timed.ts";
 import { until } from "../../../src/lab/until.ts";
-import { OPEN_GATE } from "../../../src/node/datapath/gate.ts";
 import { STALLED_MS } from "../../../src/node/keeper/plugin/last-bytes.ts";
+import { OPEN_GATE } from "../../../src/shared/mesh/gate.ts";
 import { KeeperHost } from "./keeper-host.ts";
 
 const skip = (await labUnavailable()) ?? false;

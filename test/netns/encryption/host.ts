@@ -15,7 +15,6 @@ import { MSG_DONTWAIT, SOCK_CLOEXEC, SOCK_RAW } from "../../../src/kernel/system
 import { EncryptedTunnels } from "../../../src/node/datapath/encryption/encrypted-tunnels.ts";
 import { openKeyKernel } from "../../../src/node/datapath/encryption/key-kernel.ts";
 import { KEY_NAMESPACE } from "../../../src/node/datapath/encryption/key-namespace.ts";
-import type { KeyedNode } from "../../../src/node/datapath/encryption/wanted-keys.ts";
 import { desiredLinks } from "../../../src/node/datapath/overlay/desired-links.ts";
 import { executeLinks } from "../../../src/node/datapath/overlay/execute.ts";
 import { planLinks } from "../../../src/node/datapath/overlay/overlay-plan.ts";
@@ -28,6 +27,7 @@ import {
   makeService,
 } from "../../../src/node/datapath/testing/overlay-views.ts";
 import { macOf } from "../../../src/shared/mesh/overlay-links.ts";
+import type { KeyedNode } from "../../../src/shared/mesh/tunnel-peers.ts";
 
 const [index = "", address = "", peer = ""] = process.argv.slice(2);
 const own = Number(index);

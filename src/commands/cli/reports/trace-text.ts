@@ -6,7 +6,7 @@ import type {
   TraceHopAnswer,
   TraceWayAnswer,
 } from "../../../daemon/api/weft/trace.ts";
-import { REASONS } from "../../../node/datapath/offload/reasons.ts";
+import { REASONS } from "../../../shared/mesh/offload-reasons.ts";
 
 export function describeTrace(answer: TraceAnswer): string[] {
   const { Client, Entry, Destination, Port, Protocol, Notes, Ways } = answer;

@@ -1,6 +1,7 @@
 /** How a task is shown: one symbol and one word for each look, so that colour is never needed. Pure. */
 import type { OverviewTask } from "../../../daemon/api/weft/overview-answer.ts";
-import { type Carried, STEP_MS, type TrafficStep } from "../ui-state.ts";
+import { HISTORY_STEP_MS } from "../../../shared/mesh/traffic-history.ts";
+import type { Carried, TrafficStep } from "../ui-state.ts";
 
 export type TaskLook = "running" | "starting" | "draining" | "failed" | "ended";
 
@@ -35,7 +36,7 @@ export function endedTasks(tasks: readonly OverviewTask[]): readonly TrafficStep
     const look = lookOf(task);
     if (look !== "failed" && look !== "ended") continue;
     const since = Date.parse(task.Since);
-    const at = since - (since % STEP_MS);
+    const at = since - (since % HISTORY_STEP_MS);
     const counts = steps.get(at) ?? {};
     counts[look] = [(counts[look]?.[0] ?? 0) + 1, 0];
     steps.set(at, counts);

@@ -2,7 +2,8 @@
 import { useEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
 import type { OverviewMark } from "../../../daemon/api/weft/overview-answer.ts";
-import { STEP_MS, STEPS_KEPT, type TrafficStep } from "../ui-state.ts";
+import { HISTORY_STEP_MS, HISTORY_STEPS } from "../../../shared/mesh/traffic-history.ts";
+import type { TrafficStep } from "../ui-state.ts";
 
 export interface ChartProps {
   readonly label: string;
@@ -76,14 +77,17 @@ const PROGRESS_MS_MIN = 3_000;
 
 /** Every step has a point, also those without traffic. */
 function pointsOf({ now, steps, ports, field, isCount }: ChartProps): [number[], number[]] {
-  const current = now - (now % STEP_MS);
-  const last = now - current < PROGRESS_MS_MIN ? current - STEP_MS : current;
+  const current = now - (now % HISTORY_STEP_MS);
+  const last = now - current < PROGRESS_MS_MIN ? current - HISTORY_STEP_MS : current;
   const byTime = new Map(steps.map((step) => [step.at, step.ports]));
-  const times = Array.from({ length: STEPS_KEPT }, (_, n) => last - (STEPS_KEPT - 1 - n) * STEP_MS);
+  const times = Array.from(
+    { length: HISTORY_STEPS },
+    (_, n) => last - (HISTORY_STEPS - 1 - n) * HISTORY_STEP_MS,
+  );
   const values = times.map((at) => {
     const carried = byTime.get(at);
     const sum = ports.reduce((total, port) => total + (carried?.[port]?.[field] ?? 0), 0);
-    return isCount === true ? sum : sum / (Math.min(STEP_MS, now - at) / 1_000);
+    return isCount === true ? sum : sum / (Math.min(HISTORY_STEP_MS, now - at) / 1_000);
   });
   return [times.map((at) => at / 1_000), values];
 }

@@ -4,9 +4,6 @@ import type { IncomingMessage } from "node:http";
 import type { RootChange, RotationPlan } from "../../../manager/ca/root-rotation.ts";
 import type { Store } from "../../../manager/store/store.ts";
 import type { GossipReport } from "../../../node/agent/gossip/report.ts";
-import type { EncryptionReport } from "../../../node/agent/node-encryption.ts";
-import type { TraceQuestion } from "../../../node/datapath/trace/host-trace.ts";
-import type { KernelQuestion } from "../../../node/datapath/trace/inspect.ts";
 import type { ManagerWarning } from "../../../shared/cluster/manager-warning.ts";
 import type {
   ClusterSpec,
@@ -15,6 +12,9 @@ import type {
   NodeRole,
   PortConfig,
 } from "../../../shared/cluster/objects.ts";
+import type { KernelQuestion } from "../../../shared/mesh/kernel-mesh.ts";
+import type { TraceQuestion } from "../../../shared/mesh/trace-result.ts";
+import type { EncryptionReport } from "../../../shared/mesh/tunnel-peers.ts";
 import type {
   AssignedAttachment,
   AttachmentRequest,

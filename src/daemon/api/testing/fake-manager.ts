@@ -5,10 +5,10 @@ import { createMemoryStore } from "../../../manager/store/open-store.ts";
 import { findNetwork } from "../../../manager/store/queries/finders.ts";
 import type { Store } from "../../../manager/store/store.ts";
 import type { GossipReport } from "../../../node/agent/gossip/report.ts";
-import type { EncryptionReport } from "../../../node/agent/node-encryption.ts";
-import type { TraceQuestion } from "../../../node/datapath/trace/host-trace.ts";
 import type { Network, PortConfig } from "../../../shared/cluster/objects.ts";
 import { makeCluster, makeNetwork, makeNode } from "../../../shared/cluster/testing/factories.ts";
+import type { TraceQuestion } from "../../../shared/mesh/trace-result.ts";
+import type { EncryptionReport } from "../../../shared/mesh/tunnel-peers.ts";
 import { NO_PLUGINS, type Plugins } from "../../../shared/plugins/plugins.ts";
 import type {
   AssignedAttachment,

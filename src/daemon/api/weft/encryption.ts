@@ -3,7 +3,7 @@
  * Docker's API has neither path.
  */
 import { UnavailableError } from "../../../base/errors.ts";
-import type { EncryptedPeer } from "../../../node/datapath/encryption/encrypted-tunnels.ts";
+import type { EncryptedPeer } from "../../../shared/mesh/tunnel-peers.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
 import { requireManager } from "../request/manager.ts";
 

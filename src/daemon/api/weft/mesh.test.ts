@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { createMemoryStore } from "../../../manager/store/open-store.ts";
-import type { KernelMesh } from "../../../node/datapath/trace/inspect.ts";
 import { makeNode, makeTask } from "../../../shared/cluster/testing/factories.ts";
+import type { KernelMesh } from "../../../shared/mesh/kernel-mesh.ts";
 import type { MeshService } from "../../../shared/mesh/mesh.ts";
 import { makeIngress } from "../../../shared/mesh/testing/mesh-parts.ts";
 import type { MeshSurvey } from "../../../shared/protocol/assignment.ts";

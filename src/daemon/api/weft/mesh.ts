@@ -5,14 +5,14 @@
 
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import { targetPortOf } from "../../../node/datapath/desired/reachable-endpoints.ts";
-import type { EndpointSum, KernelMesh } from "../../../node/datapath/trace/inspect.ts";
+import type { EndpointSum, KernelMesh } from "../../../shared/mesh/kernel-mesh.ts";
 import {
   ingressOf,
   type MeshEndpoint,
   type MeshPort,
   type MeshService,
   portKey,
+  targetPortOf,
 } from "../../../shared/mesh/mesh.ts";
 import type { MeshSurvey } from "../../../shared/protocol/assignment.ts";
 import type { Answer, ApiCall } from "../request/call.ts";

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { createMemoryStore } from "../../../manager/store/open-store.ts";
-import type { KernelMesh, KernelTraffic } from "../../../node/datapath/trace/inspect.ts";
 import {
   makeNode,
   makePort,
   makeService,
   makeTask,
 } from "../../../shared/cluster/testing/factories.ts";
+import type { KernelMesh, KernelTraffic } from "../../../shared/mesh/kernel-mesh.ts";
 import { historyOf, marksOf, overviewOf } from "./overview.ts";
 
 const NOW = Date.parse("2026-01-01T12:00:00Z");

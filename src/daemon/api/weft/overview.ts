@@ -4,7 +4,6 @@
  */
 import { defined } from "../../../base/data/defined.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import type { KernelMesh } from "../../../node/datapath/trace/inspect.ts";
 import {
   isJob,
   isTerminal,
@@ -13,6 +12,7 @@ import {
   type Task,
 } from "../../../shared/cluster/objects.ts";
 import { publishedPorts } from "../../../shared/cluster/predefined-networks.ts";
+import type { KernelMesh } from "../../../shared/mesh/kernel-mesh.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
 import { requireLeaderForMember } from "../request/manager.ts";
 import { statusOfService } from "../services/service-view.ts";

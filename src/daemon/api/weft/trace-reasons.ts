@@ -2,9 +2,12 @@
 import { unreachable } from "../../../base/assert.ts";
 import { isWithin } from "../../../base/net/ip-address.ts";
 import { isLinkName } from "../../../base/net/link-name.ts";
-import type { TracedPort, TraceQuestion } from "../../../node/datapath/trace/host-trace.ts";
-import type { KnownConnection } from "../../../node/datapath/trace/known-connection.ts";
-import type { Outcome } from "../../../node/datapath/trace/packet-trace.ts";
+import type {
+  KnownConnection,
+  Outcome,
+  TracedPort,
+  TraceQuestion,
+} from "../../../shared/mesh/trace-result.ts";
 
 /** The entry node's state of the port, one line for each fact. */
 export function portNotes(port: TracedPort, asked: TraceQuestion, hostname: string): string[] {

@@ -6,15 +6,15 @@
 import { isIPv6 } from "node:net";
 import { hostOf, withPort } from "../../../base/net/host-port.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
+import type { Node } from "../../../shared/cluster/objects.ts";
+import { taskName } from "../../../shared/cluster/task-names.ts";
 import {
   type HostTrace,
+  type Outcome,
   type TracedWay,
   type TraceQuestion,
   WAYS_MAX,
-} from "../../../node/datapath/trace/host-trace.ts";
-import type { Outcome } from "../../../node/datapath/trace/packet-trace.ts";
-import type { Node } from "../../../shared/cluster/objects.ts";
-import { taskName } from "../../../shared/cluster/task-names.ts";
+} from "../../../shared/mesh/trace-result.ts";
 import type { NodeTrace } from "../../../shared/protocol/assignment.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
 import { requireLeaderForMember } from "../request/manager.ts";

@@ -4,8 +4,8 @@ import { InvalidParameterError, NotFoundError } from "../../../base/errors.ts";
 import { canonicalIPv6, withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import { findNode } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import type { TraceQuestion } from "../../../node/datapath/trace/host-trace.ts";
 import { type Node, PORT_PROTOCOLS } from "../../../shared/cluster/objects.ts";
+import type { TraceQuestion } from "../../../shared/mesh/trace-result.ts";
 
 const PORT_MAX = 65_535;
 

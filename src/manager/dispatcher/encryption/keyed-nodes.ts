@@ -1,8 +1,8 @@
 /** What the nodes must know of each other to encrypt, from the store. Pure. */
 import { isDeepStrictEqual } from "node:util";
-import type { KeyedNode } from "../../../node/datapath/encryption/wanted-keys.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
 import { hasLeft, isOutOfService } from "../../../shared/cluster/task-lifecycle.ts";
+import type { KeyedNode } from "../../../shared/mesh/tunnel-peers.ts";
 import type { TunnelKeys } from "../../../shared/protocol/assignment.ts";
 import { wantedGeneration } from "../../store/queries/encryption.ts";
 import { findCluster } from "../../store/queries/finders.ts";

@@ -2,16 +2,16 @@
 
 import { UnavailableError } from "../../../base/errors.ts";
 import type { NodeDescription, PortProblem, Task } from "../../../shared/cluster/objects.ts";
+import type { KernelMesh } from "../../../shared/mesh/kernel-mesh.ts";
 import { type Mesh, portKey } from "../../../shared/mesh/mesh.ts";
 import {
   makeIngress,
   makeMeshEndpoint,
   makeMeshService,
 } from "../../../shared/mesh/testing/mesh-parts.ts";
+import type { HostTrace } from "../../../shared/mesh/trace-result.ts";
 import type { SessionReporter, TaskStatusUpdate } from "../../../shared/protocol/assignment.ts";
 import { type MeshView } from "../../datapath/desired/mesh-view.ts";
-import type { HostTrace } from "../../datapath/trace/host-trace.ts";
-import type { KernelMesh } from "../../datapath/trace/inspect.ts";
 import type { NameSetChange } from "../../keeper/dns/name-sets.ts";
 import type {
   KeeperClient,

@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { isDormant } from "../../../kernel/nft/dormant.ts";
 import { readSysctls } from "../../../kernel/system/sysctl.ts";
+import { OPEN_GATE } from "../../../shared/mesh/gate.ts";
 import { TABLE, TABLE_NAME } from "../../../shared/mesh/kernel-names.ts";
 import { type HostKernel, type HostLook, type KeptMesh } from "../apply/host-kernel.ts";
 import { remembered } from "../apply/known-state.ts";
@@ -9,7 +10,6 @@ import type { KernelReading } from "../apply/read-back.ts";
 import { SettledState } from "../apply/settled-state.ts";
 import type { DatapathParts } from "../datapath-parts.ts";
 import { EMPTY_STATE, type KernelState } from "../desired/kernel-state.ts";
-import { OPEN_GATE } from "../gate.ts";
 import { PolledSettings } from "../host/polled-settings.ts";
 import { isEmpty, type Plan, plan } from "../plan/kernel-plan.ts";
 import type { ViewOnHost } from "../plan/narrow-views.ts";

@@ -1,24 +1,14 @@
 /** Traffic of published ports in the last 15 minutes, in steps, for charts. */
+
+import {
+  HISTORY_STEP_MS,
+  HISTORY_STEPS,
+  type HistoryStep,
+} from "../../../shared/mesh/traffic-history.ts";
 import { type FlowCount, KEPT_MS } from "./flow-counts.ts";
 
-export const HISTORY_STEP_MS = 15_000;
-const STEPS_KEPT = 60;
 /** Ports of one step. The history leaves out further ones, but the counters have them. */
 const PORTS_MAX = 1_000;
-
-export interface CarriedByPort {
-  /** As "tcp/8080". */
-  readonly port: string;
-  readonly connections: number;
-  /** In both directions. */
-  readonly bytes: number;
-}
-
-export interface HistoryStep {
-  /** The beginning in milliseconds since the epoch. */
-  readonly at: number;
-  readonly ports: readonly CarriedByPort[];
-}
 
 type Sum = { readonly connections: number; readonly bytes: number };
 type Sums = Map<string, Sum>;
@@ -31,7 +21,7 @@ export class FlowHistory {
   add(count: FlowCount, now: number): void {
     addTo(this.#steps, count, now - (count.endedMsAgo ?? KEPT_MS));
     const [oldest = 0] = this.#steps.keys();
-    if (oldest <= now - KEPT_MS - STEPS_KEPT * HISTORY_STEP_MS) this.#steps.delete(oldest);
+    if (oldest <= now - KEPT_MS - HISTORY_STEPS * HISTORY_STEP_MS) this.#steps.delete(oldest);
   }
 
   /** Oldest first. Includes ended flows that conntrack still lists. Steps without a flow are left out. */
@@ -44,7 +34,7 @@ export class FlowHistory {
       at,
       ports: Array.from(sums, ([port, sum]) => ({ port, ...sum })),
     }))
-      .filter(({ at }) => at > now - STEPS_KEPT * HISTORY_STEP_MS)
+      .filter(({ at }) => at > now - HISTORY_STEPS * HISTORY_STEP_MS)
       .sort((a, b) => a.at - b.at);
   }
 }

@@ -4,8 +4,9 @@
  */
 import { type Clock, housekeeping, type Timer } from "../../../base/clock.ts";
 import { Serial } from "../../../base/serial.ts";
+import type { HistoryStep } from "../../../shared/mesh/traffic-history.ts";
 import type { FlowCount } from "./flow-counts.ts";
-import { FlowHistory, type HistoryStep } from "./flow-history.ts";
+import { FlowHistory } from "./flow-history.ts";
 import { FlowLedger, type FlowTotals } from "./flow-ledger.ts";
 import type { FlowSource } from "./flow-source.ts";
 

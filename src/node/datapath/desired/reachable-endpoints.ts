@@ -7,6 +7,7 @@ import {
   type MeshPort,
   type MeshService,
   portKey,
+  targetPortOf,
 } from "../../../shared/mesh/mesh.ts";
 import type { HostPort, MeshView } from "./mesh-view.ts";
 
@@ -80,20 +81,6 @@ export function* answeredPorts(view: MeshView, ways: Ways): Generator<AnsweredPo
       yield { port, targets, targets6: targets6(view, serving6) };
     }
   }
-}
-
-/**
- * The target port of an endpoint for one of its service's ports. Undefined if the port is not forwarded to this
- * endpoint.
- */
-export function targetPortOf(
-  { portTargets }: Pick<MeshEndpoint, "portTargets">,
-  { protocol, publishedPort, targetPort }: MeshPort,
-): number | undefined {
-  if (portTargets === undefined) return targetPort;
-  const prefix = `${portKey(protocol, publishedPort)}/`;
-  const own = portTargets.find((port) => port.startsWith(prefix));
-  return own === undefined ? undefined : Number(own.slice(prefix.length));
 }
 
 function targets6(

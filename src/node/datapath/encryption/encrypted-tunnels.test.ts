@@ -3,9 +3,9 @@ import { test } from "node:test";
 import * as fc from "fast-check";
 import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
+import type { KeyedNode } from "../../../shared/mesh/tunnel-peers.ts";
 import { EncryptedTunnels, type OwnKeys } from "./encrypted-tunnels.ts";
 import { FakeKeyNetwork } from "./testing/fake-key-kernel.ts";
-import type { KeyedNode } from "./wanted-keys.ts";
 
 const ADDRESSES = ["192.168.99.100", "192.168.99.101", "192.168.99.102"];
 

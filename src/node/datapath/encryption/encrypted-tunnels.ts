@@ -9,6 +9,7 @@ import type {
   WireGuardDevice,
   WireGuardPeer,
 } from "../../../kernel/wireguard/wireguard-messages.ts";
+import type { EncryptedPeer } from "../../../shared/mesh/tunnel-peers.ts";
 import type { Drift } from "../audit/describe.ts";
 import type { KeyKernel, RouteChange } from "./key-kernel.ts";
 import { type EncryptionView, type KeyState, wantedKeys } from "./wanted-keys.ts";
@@ -29,19 +30,6 @@ export interface EncryptedTunnelsComponents {
   readonly kernel: KeyKernel;
   readonly clock: Clock;
   readonly log: Logger;
-}
-
-/** The encrypted tunnel to another node. */
-export interface EncryptedPeer {
-  readonly nodeID: string;
-  readonly address: string;
-  readonly isDown: boolean;
-  /** The generation of keys with which this node sends. Undefined without a key of the other node: packets are dropped. */
-  readonly generation?: number;
-  /** In seconds since 1970. 0 if the other node has never answered with these keys. */
-  readonly handshakeAt: number;
-  readonly receivedBytes: number;
-  readonly sentBytes: number;
 }
 
 /**

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { KnownPeer, WireGuardDevice } from "../../../kernel/wireguard/wireguard-messages.ts";
-import { type EncryptionView, type KeyedNode, type KeyState, wantedKeys } from "./wanted-keys.ts";
+import type { KeyedNode } from "../../../shared/mesh/tunnel-peers.ts";
+import { type EncryptionView, type KeyState, wantedKeys } from "./wanted-keys.ts";
 
 const NOW = { nowS: 10_000, isLate: false };
 

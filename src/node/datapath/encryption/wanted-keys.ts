@@ -12,19 +12,7 @@ import type {
   WireGuardDevice,
   WireGuardPeer,
 } from "../../../kernel/wireguard/wireguard-messages.ts";
-
-/** Another node, as the managers know it. */
-export interface KeyedNode {
-  readonly nodeID: string;
-  /** The address for tunnel packets. */
-  readonly address: string;
-  /** Public keys by generation. None if the node cannot encrypt. */
-  readonly keys: ReadonlyMap<number, string>;
-  /** The oldest generation with which the node still sends. */
-  readonly sendsWith: number;
-  /** Also if another node that is up has the address. */
-  readonly isDown: boolean;
-}
+import type { KeyedNode } from "../../../shared/mesh/tunnel-peers.ts";
 
 export interface EncryptionView {
   /** The generation that all nodes should use. */

@@ -4,7 +4,7 @@ import { SystemError } from "../../../base/errors.ts";
 import { LastReading } from "../../../kernel/nft/generation.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import type { RunTool } from "../../../kernel/system/run.ts";
-import { chainsOfListing } from "./mixed-chains.ts";
+import { chainsOfListing, type FilterChain } from "./mixed-chains.ts";
 
 /** The Engine's chain for the user's rules. */
 export const USER_CHAIN = "DOCKER-USER";
@@ -17,13 +17,6 @@ export const LEGACY_TABLES: Readonly<Record<FirewallTool, string>> = {
   iptables: "/proc/net/ip_tables_names",
   ip6tables: "/proc/net/ip6_tables_names",
 };
-
-export interface FilterChain {
-  /** Whether the chain's policy is DROP. */
-  readonly drops: boolean;
-  /** In the format of `iptables -S`, without the chain's name. */
-  readonly rules: readonly string[];
-}
 
 export interface FilterTable {
   /** The program for this table, such as `ip6tables-nft`. */

@@ -9,7 +9,6 @@ import {
   objectsOf,
   stringOf,
 } from "../../../kernel/system/tool-json.ts";
-import type { FilterChain } from "./filter-table.ts";
 
 /** Stands for each part of a rule that Weft's own rules do not have. */
 const OTHER = "-m other";
@@ -42,4 +41,11 @@ function wordsOf(statement: JsonObject): string[] {
   const [flag, link] = [LINK_FLAGS[key ?? ""], stringOf(match, "right")];
   if (flag === undefined || link === undefined || stringOf(match, "op") !== "==") return [OTHER];
   return [`${flag} ${link.replace(/\*$/, "+")}`];
+}
+
+export interface FilterChain {
+  /** Whether the chain's policy is DROP. */
+  readonly drops: boolean;
+  /** In the format of `iptables -S`, without the chain's name. */
+  readonly rules: readonly string[];
 }

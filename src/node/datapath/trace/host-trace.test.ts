@@ -2,11 +2,12 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Chain, Table } from "../../../kernel/nft/ruleset.ts";
 import { TABLE } from "../../../shared/mesh/kernel-names.ts";
+import { type TraceQuestion, WAYS_MAX } from "../../../shared/mesh/trace-result.ts";
 import { desired } from "../desired/desired.ts";
 import { type KernelState } from "../desired/kernel-state.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
 import { makeEndpoint, makeFacts, makeService, makeView } from "../testing/datapath-views.ts";
-import { hostTrace, type TraceQuestion, WAYS_MAX } from "./host-trace.ts";
+import { hostTrace } from "./host-trace.ts";
 
 const HERE = makeEndpoint({ taskID: "t1", address: "10.255.0.8", nodeIndex: 1 });
 const THERE = makeEndpoint({ taskID: "t2", address: "10.255.0.9", nodeIndex: 2 });

@@ -4,68 +4,23 @@
  */
 
 import { defined } from "../../../base/data/defined.ts";
-import type { ReasonCount } from "../../../base/metrics/meters.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { isLinkName } from "../../../base/net/link-name.ts";
 import type { Ruleset, Table } from "../../../kernel/nft/ruleset.ts";
 import { LINK, TABLE } from "../../../shared/mesh/kernel-names.ts";
 import type { MeshEndpoint } from "../../../shared/mesh/mesh.ts";
+import {
+  type HostTrace,
+  type Probe,
+  type TracedPort,
+  type TracedWay,
+  type TraceQuestion,
+  WAYS_MAX,
+} from "../../../shared/mesh/trace-result.ts";
 import { type KernelState } from "../desired/kernel-state.ts";
 import type { LocalLink, MeshView } from "../desired/mesh-view.ts";
 import { addressesAt, type InterfaceAddresses } from "../desired/publish-interfaces.ts";
-import type { KnownConnection } from "./known-connection.ts";
-import { type Outcome, type Probe, type TracedHost, trace } from "./packet-trace.ts";
-import type { TraceQuestion } from "./trace-question.ts";
-
-export type { TraceQuestion } from "./trace-question.ts";
-
-export interface HostTrace {
-  /** The endpoint revision that the node applied last. */
-  readonly revision: number;
-  /** The node's facts about the port. */
-  readonly port: TracedPort;
-  /** Number of endpoints between which the kernel chooses with equal chances. 1 without a choice. */
-  readonly endpoints: number;
-  /** The ways of the kernel's actual state, one for each endpoint up to `WAYS_MAX`. */
-  readonly ways: readonly TracedWay[];
-  /** The ways of the desired state. Absent if they are equal. */
-  readonly wanted?: readonly TracedWay[];
-  /** Existing connections of the client's port. Absent if the question names no port. */
-  readonly known?: readonly KnownConnection[];
-  /** Chains with rules that another version of Weft wrote. Their effect is unknown. */
-  readonly unknown: readonly string[];
-  /** The node's packets by the reason for which they left flow offload, without zeros. Version 0.2.0 sends none. */
-  readonly offload?: readonly ReasonCount[];
-}
-
-export interface TracedPort {
-  /** Whether the keeper has reserved the port, according to the kernel. */
-  readonly held: boolean;
-  /** Whether the kernel forwards the port to an endpoint. For IPv6 also whether the keeper can proxy it. */
-  readonly answered: boolean;
-  readonly service?: {
-    readonly id: string;
-    readonly name: string;
-    readonly allowedSources?: readonly string[];
-    readonly boundTo?: readonly string[];
-    /** The addresses at which the port is answered, with interfaces resolved. Absent without a named interface. */
-    readonly answeredAt?: readonly string[];
-    readonly live: number;
-    readonly draining: number;
-    /** No task serves at the moment, and the next one is starting. */
-    readonly awaited?: true;
-  };
-  /** Why the keeper has not reserved the port. */
-  readonly problem?: string;
-}
-
-export interface TracedWay {
-  readonly steps: readonly string[];
-  readonly outcome: Outcome;
-}
-
-/** Ways in one result. The chances are still those of all endpoints. */
-export const WAYS_MAX = 32;
+import { type TracedHost, trace } from "./packet-trace.ts";
 
 export interface HostFactsForTrace {
   readonly view: MeshView;

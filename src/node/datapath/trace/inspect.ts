@@ -1,56 +1,13 @@
 /** The mesh as one node's kernel has it, from the state that was read back. Pure. */
 
 import { PORT_PROTOCOLS } from "../../../shared/cluster/objects/ports.ts";
+import type { KernelMesh, KernelPort, KernelTraffic } from "../../../shared/mesh/kernel-mesh.ts";
 import { TABLE } from "../../../shared/mesh/kernel-names.ts";
 import type { MeshProtocol } from "../../../shared/mesh/mesh.ts";
 import { RESET_MS } from "../conntrack/flow-counts.ts";
-import type { HistoryStep } from "../conntrack/flow-history.ts";
 import { type KernelState } from "../desired/kernel-state.ts";
 import { endpointsMap } from "../desired/rules/served-ports.ts";
-import type { EndpointTraffic, PortTraffic } from "./port-traffic.ts";
-
-/** A published port with the endpoints of new connections. */
-export interface KernelPort {
-  readonly protocol: MeshProtocol;
-  readonly publishedPort: number;
-  readonly live: readonly string[];
-}
-
-export interface KernelMesh {
-  /** The endpoint revision that was applied last. 0 if the daemon has applied none. */
-  readonly revision: number;
-  readonly ports: readonly KernelPort[];
-  /** Addresses of all endpoints with a route, live or not. */
-  readonly routed: readonly string[];
-  /** Number of TCP and SCTP connections in conntrack, by endpoint address. */
-  readonly connections: Readonly<Record<string, number>>;
-  /** Networks of the node's addresses that answer ports without a limit of their own. All when absent. */
-  readonly publishDefault?: readonly string[];
-  /** Traffic between this node's clients and published ports. Absent if flows are not counted. */
-  readonly traffic?: KernelTraffic;
-}
-
-/**
- * - `all`: the mesh as the kernel has it, and its traffic.
- * - `traffic`: only the traffic, without reading the rules.
- * - `history`: the traffic, with that of the last 15 minutes.
- */
-export type KernelQuestion = "all" | "traffic" | "history";
-
-export interface KernelTraffic {
-  /** Counters since the daemon's start. */
-  readonly endpoints: readonly EndpointSum[];
-  /** Only on request. */
-  readonly history?: readonly HistoryStep[];
-}
-
-export interface EndpointSum
-  extends Pick<EndpointTraffic, "protocol" | "publishedPort" | "taskID"> {
-  readonly connections: number;
-  /** Bytes from clients. */
-  readonly receivedBytes: number;
-  readonly sentBytes: number;
-}
+import type { PortTraffic } from "./port-traffic.ts";
 
 export function kernelTraffic({ ports }: PortTraffic): KernelTraffic {
   const endpoints = ports.map(({ protocol, publishedPort, taskID, totals }) => {

@@ -1,11 +1,13 @@
 /** Answers questions of users about this node's kernel: its rules, a packet's way, and the traffic of ports. */
 import { UnavailableError } from "../../../base/errors.ts";
+import type { KernelMesh } from "../../../shared/mesh/kernel-mesh.ts";
+import type { HostTrace, TraceQuestion } from "../../../shared/mesh/trace-result.ts";
+import type { HistoryStep } from "../../../shared/mesh/traffic-history.ts";
 import type { HostKernel, KeptMesh } from "../apply/host-kernel.ts";
 import { type KernelReading, readKernel } from "../apply/read-back.ts";
-import type { HistoryStep } from "../conntrack/flow-history.ts";
 import type { DatapathParts } from "../datapath-parts.ts";
-import { type HostTrace, hostTrace, type TraceQuestion } from "./host-trace.ts";
-import { type KernelMesh, kernelMesh } from "./inspect.ts";
+import { hostTrace } from "./host-trace.ts";
+import { kernelMesh } from "./inspect.ts";
 import { decodeKnownConnections, knownConnectionsArgs } from "./known-connection.ts";
 import { type PortTraffic, portTraffic } from "./port-traffic.ts";
 

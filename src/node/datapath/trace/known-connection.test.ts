@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { TraceQuestion } from "./host-trace.ts";
+import type { TraceQuestion } from "../../../shared/mesh/trace-result.ts";
 import { decodeKnownConnections, knownConnectionsArgs } from "./known-connection.ts";
 
 const QUESTION: TraceQuestion = {

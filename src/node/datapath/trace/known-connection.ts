@@ -2,14 +2,7 @@
 
 import { withPort } from "../../../base/net/host-port.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
-import type { TraceQuestion } from "./trace-question.ts";
-
-export interface KnownConnection {
-  /** The state in conntrack's words. For UDP, whether an answer was seen. */
-  readonly state: string;
-  /** The address that answers: the task, or the original destination. */
-  readonly to: string;
-}
+import type { KnownConnection, TraceQuestion } from "../../../shared/mesh/trace-result.ts";
 
 /** Arguments of `conntrack` that list them. Undefined if the client's port is unknown. */
 export function knownConnectionsArgs(question: TraceQuestion): readonly string[] | undefined {

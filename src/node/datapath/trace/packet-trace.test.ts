@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import * as fc from "fast-check";
 import type { MeshService } from "../../../shared/mesh/mesh.ts";
+import type { Outcome, Probe } from "../../../shared/mesh/trace-result.ts";
 import { desired } from "../desired/desired.ts";
 import {
   makeEndpoint,
@@ -10,7 +11,7 @@ import {
   makeService,
   makeView,
 } from "../testing/datapath-views.ts";
-import type { Outcome, Probe, TracedHost } from "./packet-trace.ts";
+import type { TracedHost } from "./packet-trace.ts";
 import { trace } from "./packet-trace.ts";
 
 const NODES = [1, 2, 3].map(makeNode);

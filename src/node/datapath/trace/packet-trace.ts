@@ -6,8 +6,9 @@ import { isOfIPv6, isWithin } from "../../../base/net/ip-address.ts";
 import type { Hook, Packet, Surroundings, Verdict } from "../../../kernel/nft/interpret.ts";
 import { runHook } from "../../../kernel/nft/interpret.ts";
 import { LINK, TABLE, TASK_LINK_PREFIX } from "../../../shared/mesh/kernel-names.ts";
-import { type MeshNode, type MeshProtocol, tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
+import { type MeshNode, tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
 import { macOf } from "../../../shared/mesh/overlay-links.ts";
+import type { Outcome, Probe } from "../../../shared/mesh/trace-result.ts";
 import { type KernelState } from "../desired/kernel-state.ts";
 import type { Route } from "../desired/network-state.ts";
 import { hex } from "../desired/rules/mark.ts";
@@ -16,37 +17,6 @@ export interface TracedHost {
   readonly node: MeshNode;
   readonly state: KernelState;
 }
-
-/** The first packet of a connection. */
-export interface Probe {
-  /** The node ID for a packet of a local process. Otherwise the host and the link by which it arrives. */
-  readonly from:
-    | { readonly process: string }
-    /** `etherSource`: the sender's MAC address, for packets from the tunnel. */
-    | { readonly host: string; readonly link: string; readonly etherSource?: string };
-  readonly source: string;
-  readonly destination: string;
-  readonly protocol: MeshProtocol;
-  readonly port: number;
-}
-
-export type Outcome =
-  /** `replyThrough`: the node that gets the task's answer first. The task's own node if no other is needed. */
-  | {
-      readonly kind: "task";
-      readonly at: string;
-      readonly to: string;
-      readonly seenAs: string;
-      readonly replyThrough: string;
-    }
-  /** The packet leaves by the tunnel to a member whose state is unknown here. */
-  | { readonly kind: "tunnel"; readonly at: string; readonly to: string; readonly packet: Probe }
-  /** The packet reaches a local process without the mesh. */
-  | { readonly kind: "process"; readonly at: string }
-  | { readonly kind: "refused"; readonly at: string }
-  | { readonly kind: "dropped"; readonly at: string; readonly in: Hook }
-  /** The packet leaves by a link outside the mesh. */
-  | { readonly kind: "gone"; readonly at: string; readonly source: string };
 
 export interface Trace {
   /** Descriptions for people, as "n1: to n2 by weft0". */

@@ -2,12 +2,13 @@
 import type { ReasonCount } from "../../../base/metrics/meters.ts";
 import type {
   HostTrace,
+  KnownConnection,
+  Outcome,
+  Probe,
   TracedPort,
   TracedWay,
   TraceQuestion,
-} from "../../../node/datapath/trace/host-trace.ts";
-import type { KnownConnection } from "../../../node/datapath/trace/known-connection.ts";
-import type { Outcome, Probe } from "../../../node/datapath/trace/packet-trace.ts";
+} from "../../mesh/trace-result.ts";
 import {
   flagOf,
   listOf,

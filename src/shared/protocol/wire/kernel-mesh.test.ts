@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { KernelMesh } from "../../../node/datapath/trace/inspect.ts";
+import type { KernelMesh } from "../../mesh/kernel-mesh.ts";
 import { decodeKernelMesh, encodeKernelMesh } from "./kernel-mesh.ts";
 
 test("a node's report has its SCTP ports where earlier managers ignore them", () => {

@@ -1,11 +1,7 @@
 /** A node's report about its kernel. A member may run other code, so decoding checks it. */
-import type { HistoryStep } from "../../../node/datapath/conntrack/flow-history.ts";
-import type {
-  EndpointSum,
-  KernelMesh,
-  KernelPort,
-  KernelTraffic,
-} from "../../../node/datapath/trace/inspect.ts";
+
+import type { EndpointSum, KernelMesh, KernelPort, KernelTraffic } from "../../mesh/kernel-mesh.ts";
+import type { HistoryStep } from "../../mesh/traffic-history.ts";
 import { listOf, numberOf, parseRecord, protocolOf, recordOf, textOf, textsOf } from "./json.ts";
 
 /** SCTP ports are in lists of their own, because earlier managers refuse a report that has one. */

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fromBinary, toBinary } from "@bufbuild/protobuf";
 import * as fc from "fast-check";
-import type { KeyedNode } from "../../../node/datapath/encryption/wanted-keys.ts";
+import type { KeyedNode } from "../../mesh/tunnel-peers.ts";
 import type { TunnelKeys } from "../assignment.ts";
 import { TunnelKeysSchema } from "../gen/weft_pb.ts";
 import { decodeTunnelKeys, encodeTunnelKeys } from "./tunnel-keys.ts";

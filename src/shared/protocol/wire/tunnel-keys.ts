@@ -2,8 +2,8 @@
 
 import { create } from "@bufbuild/protobuf";
 import { canonicalAddress } from "../../../base/net/ip-address.ts";
-import type { KeyedNode } from "../../../node/datapath/encryption/wanted-keys.ts";
 import { applyDelta, diffKeyed } from "../../mesh/keyed-delta.ts";
+import type { KeyedNode } from "../../mesh/tunnel-peers.ts";
 import type { TunnelKeys } from "../assignment.ts";
 import {
   type KeyedNode as KeyedNodeMessage,

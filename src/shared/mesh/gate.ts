@@ -4,7 +4,7 @@
  * gate after a boot and at a join. The datapath opens it after the first apply.
  */
 import { byFamily } from "../../base/net/ip-address.ts";
-import { TABLE } from "../../shared/mesh/kernel-names.ts";
+import { TABLE } from "./kernel-names.ts";
 
 const GATE = "inet weft_gate";
 
