@@ -52,7 +52,7 @@ export function startCPUMeter(): { [Symbol.dispose](): void } {
 }
 
 /** The control group hierarchy that counts CPU time. Version 2 always does. */
-function accounting(): { mountPoint: string; usageOf: (group: string) => number } {
+export function accounting(): { mountPoint: string; usageOf: (group: string) => number } {
   const mounted = hierarchies();
   const unified = mounted.find(({ version }) => version === 2);
   if (unified !== undefined) {

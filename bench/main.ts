@@ -19,6 +19,7 @@ import { benchPaths } from "./paths/paths.ts";
 import { createProgress } from "./progress.ts";
 import { chartCaption, type Report, renderReport } from "./report.ts";
 import { benchScale } from "./scale/scale.ts";
+import { benchStarts } from "./starts/starts.ts";
 import { benchSwarm } from "./swarm/swarm.ts";
 import { benchUpdates } from "./updates/updates.ts";
 
@@ -56,6 +57,7 @@ async function measure(options: Options): Promise<Report> {
   const scale = has("scale") ? await benchScale(options, progress) : undefined;
   const networks = has("networks") ? await benchNetworks(options, progress) : undefined;
   const control = has("control") ? await benchControl(options, progress) : undefined;
+  const starts = has("starts") ? await benchStarts(options, progress) : undefined;
   const updates = has("updates") ? await benchUpdates(options, progress) : undefined;
   const drains = has("drains") ? await benchDrains(options, progress) : undefined;
   const failures = has("failures") ? await benchFailures(options, progress) : undefined;
@@ -75,6 +77,7 @@ async function measure(options: Options): Promise<Report> {
     ...(scale === undefined ? {} : { scale }),
     ...(networks === undefined ? {} : { networks }),
     ...(control === undefined ? {} : { control }),
+    ...(starts === undefined ? {} : { starts }),
     ...(updates === undefined ? {} : { updates }),
     ...(drains === undefined ? {} : { drains }),
     ...(failures === undefined ? {} : { failures }),

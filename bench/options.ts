@@ -8,6 +8,7 @@ export const PARTS = [
   "scale",
   "networks",
   "control",
+  "starts",
   "updates",
   "drains",
   "failures",
@@ -38,6 +39,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
   scale     thousands of services in one kernel
   networks  thousands of overlay networks in one kernel
   control   joining, deploying and stopping, compared with Docker Swarm
+  starts    CPU time for a task's start on two Docker Engines, compared with Docker Swarm
   updates   replacing a service's tasks, compared with Docker Swarm
   drains    requests that an update loses, by protocol and server, compared with a stop signal at once
   failures  hosts that crash or lose their network, compared with Docker Swarm

@@ -23,6 +23,8 @@ import { summarizePaths } from "./paths/summary.ts";
 import { renderPaths } from "./paths/table.ts";
 import type { ScaleReport } from "./scale/scale.ts";
 import { renderScale } from "./scale/table.ts";
+import type { StartsReport } from "./starts/starts.ts";
+import { renderStarts } from "./starts/table.ts";
 import type { SwarmReport } from "./swarm/swarm.ts";
 import { renderSwarm } from "./swarm/table.ts";
 import { renderUpdates } from "./updates/table.ts";
@@ -38,6 +40,7 @@ export interface Report {
   readonly scale?: ScaleReport;
   readonly networks?: NetworksReport;
   readonly control?: ControlReport;
+  readonly starts?: StartsReport;
   readonly updates?: UpdatesReport;
   readonly drains?: DrainsReport;
   readonly failures?: FailuresReport;
@@ -61,6 +64,7 @@ export function renderParts(report: Report, isShort = false): ReadonlyMap<Part, 
     scale: report.scale && renderScale(report.scale),
     networks: report.networks && renderNetworks(report.networks),
     control: report.control && renderControl(report.control),
+    starts: report.starts && renderStarts(report.starts),
     updates: report.updates && renderUpdates(report.updates),
     drains: report.drains && renderDrains(report.drains, isShort),
     failures: report.failures && renderFailures(report.failures),

@@ -1,6 +1,7 @@
 /**
  * One interface for Weft and Docker's Swarm mode: the same commands of the same CLI, sent to different sockets.
  */
+import { setTimeout as pause } from "node:timers/promises";
 import { LabError } from "../../src/lab/errors.ts";
 import type { Host } from "../../src/lab/host.ts";
 import type { ImageName } from "../../src/lab/images.ts";
@@ -11,6 +12,8 @@ export type ClusterKind = "Weft" | "Docker Swarm";
 
 /** Interval between checks of the manager's state, and so the precision of the times. */
 const LOOK_MS = 10;
+/** The same interval for measurements that the work of answering these checks would distort. */
+const QUIET_LOOK_MS = 1_000;
 const WAIT_MS = 120_000;
 /** A list of a thousand tasks is over a megabyte. */
 const CALL_TIMEOUT_MS = 30_000;
@@ -100,21 +103,29 @@ export class Cluster {
 
   /** Resolves when this many wanted tasks run, of one service or of all. */
   async untilRunning(count: number, service?: string, isElsewhere?: string): Promise<void> {
-    const enough = async () => {
-      const tasks = await this.tasks(service);
-      const running = tasks.filter(
-        ({ state, desiredState, nodeID }) =>
-          state === "running" && desiredState === "running" && nodeID !== isElsewhere,
-      );
-      // If this times out, the error shows the last states.
-      if (running.length < count) throw new LabError(statesOf(tasks));
-      return true;
-    };
-    await this.until(enough, `${count} running tasks`);
+    await this.until(() => this.#areRunning(count, service, isElsewhere), `${count} running tasks`);
   }
 
-  async until(look: () => Promise<boolean>, what: string): Promise<void> {
-    const options = { what: `${what} (${this.kind})`, intervalMs: LOOK_MS, timeoutMs: WAIT_MS };
+  /** The same with few requests to the manager. */
+  async untilRunningQuietly(count: number, service?: string): Promise<void> {
+    await pause(QUIET_LOOK_MS);
+    const what = `${count} running tasks`;
+    await this.until(() => this.#areRunning(count, service), what, QUIET_LOOK_MS);
+  }
+
+  /** Throws if too few run, so that the error of a wait that times out shows the last states. */
+  async #areRunning(count: number, service?: string, isElsewhere?: string): Promise<boolean> {
+    const tasks = await this.tasks(service);
+    const running = tasks.filter(
+      ({ state, desiredState, nodeID }) =>
+        state === "running" && desiredState === "running" && nodeID !== isElsewhere,
+    );
+    if (running.length < count) throw new LabError(statesOf(tasks));
+    return true;
+  }
+
+  async until(look: () => Promise<boolean>, what: string, intervalMs = LOOK_MS): Promise<void> {
+    const options = { what: `${what} (${this.kind})`, intervalMs, timeoutMs: WAIT_MS };
     await until(look, options);
   }
 

@@ -1,0 +1,44 @@
+/** CPU time of one lab host and of Weft's programs on it, counted by control groups. Ended children are included. */
+import { mkdirSync, readdirSync, readlinkSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import { CGROUP_PREFIX } from "../../src/lab/directories.ts";
+import type { Host } from "../../src/lab/host.ts";
+import type { Lab } from "../../src/lab/lab.ts";
+import { accounting } from "../cpu.ts";
+
+export interface CPUTime {
+  /** The Engine, containerd, the containers and Weft. */
+  readonly wholeMs: number;
+  /** The daemon, the keeper and the programs that they start. */
+  readonly ownMs: number;
+}
+
+const ENGINE_PROGRAMS = new Set(["dockerd", "containerd"]);
+
+/**
+ * Moves the host's programs into the control group that its containers run in, and returns a function that reads
+ * the CPU time so far. No container may run yet, because its shim would count as a program of Weft.
+ */
+export function meterHost(lab: Lab, host: Host): () => CPUTime {
+  const { mountPoint, usageOf } = accounting();
+  const whole = join(mountPoint, `${CGROUP_PREFIX}${lab.id}`, host.name);
+  const [engine, own] = [join(whole, "engine"), join(whole, "weft")];
+  mkdirSync(engine);
+  mkdirSync(own);
+  for (const { pid, program } of processesOf(host)) {
+    writeFileSync(join(ENGINE_PROGRAMS.has(program) ? engine : own, "cgroup.procs"), pid);
+  }
+  return () => ({ wholeMs: usageOf(whole) * 1_000, ownMs: usageOf(own) * 1_000 });
+}
+
+function processesOf(host: Host): readonly { readonly pid: string; readonly program: string }[] {
+  const namespace = readlinkSync(`/proc/${host.pid}/ns/pid`);
+  return readdirSync("/proc").flatMap((pid) => {
+    try {
+      if (readlinkSync(`/proc/${pid}/ns/pid`) !== namespace) return [];
+      return [{ pid, program: basename(readlinkSync(`/proc/${pid}/exe`)) }];
+    } catch {
+      return []; // the entry is no process, or the process has ended
+    }
+  });
+}
