@@ -8,6 +8,7 @@ import { systemRandom } from "../../base/random.ts";
 import { freeAddress } from "../../base/testing/free-address.ts";
 import { until } from "../../lab/until.ts";
 import { openClusterCA, theCluster } from "../../manager/ca/cluster-ca.ts";
+import { verifyRequest } from "../../manager/ca/root-ca.ts";
 import { StoreBackendFile } from "../../manager/etcd/store-backend-file.ts";
 import { missingEtcd, withDirectory } from "../../manager/etcd/testing/with-etcd.ts";
 import { storeDirectory } from "../../manager/store/open-store.ts";
@@ -42,7 +43,10 @@ test(
           const { key, request } = newKeyAndRequest();
           const dates = { validityMs: 90 * DAY_MS, now: Date.now() - 100 * DAY_MS };
           const { identity } = certificates;
-          await certificates.renew(key, await signer.issue({ request, identity, ...dates }));
+          await certificates.renew(
+            key,
+            await signer.issue({ request: await verifyRequest(request), identity, ...dates }),
+          );
         }
         for (const init of inits) {
           await start(init);

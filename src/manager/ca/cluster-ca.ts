@@ -12,7 +12,13 @@ import { NodeCertificates } from "../../shared/certificates/node-certificates.ts
 import type { Cluster, NodeRole } from "../../shared/cluster/objects.ts";
 import type { Snapshot, Store } from "../store/store.ts";
 import { ExternalCA, externalURLs } from "./external-ca.ts";
-import { createRootCA, NODE_VALIDITY_MS_MIN, RootCA, type RootCAMaterial } from "./root-ca.ts";
+import {
+  createRootCA,
+  NODE_VALIDITY_MS_MIN,
+  RootCA,
+  type RootCAMaterial,
+  verifyRequest,
+} from "./root-ca.ts";
 
 /** The name of the CA's private key in the store's secrets. During a rotation the value has both roots' keys. */
 const CA_KEY_SECRET = "ca-key";
@@ -134,7 +140,7 @@ export async function createManagerCertificates(init: {
 }): Promise<NodeCertificates> {
   const { key, request } = newKeyAndRequest();
   const certificate = await init.rootCA.issue({
-    request,
+    request: await verifyRequest(request),
     identity: { nodeID: init.nodeID, clusterID: init.clusterID, role: "manager" },
     validityMs: init.validityMs,
     now: init.clock.now(),
@@ -154,7 +160,7 @@ export async function renewManager(
 ): Promise<void> {
   const { key, request } = newKeyAndRequest();
   const certificate = await openClusterCA(store).issue({
-    request,
+    request: await verifyRequest(request),
     identity: certificates.identity,
     validityMs: nodeValidityMs(theCluster(store.view())),
     now: clock.now(),

@@ -8,6 +8,7 @@ import { newKeyAndRequest } from "../../shared/certificates/certificate-request.
 import { requestLateRenewal } from "../../shared/certificates/client.ts";
 import { isValidAt } from "../../shared/certificates/node-certificates.ts";
 import type { NodeRole } from "../../shared/cluster/objects.ts";
+import { verifyRequest } from "./root-ca.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -17,7 +18,11 @@ async function expiredNode(cluster: LoopbackCluster, issuer = cluster) {
   const { identity } = certificates;
   const { key, request } = newKeyAndRequest();
   const dates = { validityMs: 90 * DAY_MS, now: Date.now() - 100 * DAY_MS };
-  const certificate = await issuer.rootCA.issue({ request, identity, ...dates });
+  const certificate = await issuer.rootCA.issue({
+    request: await verifyRequest(request),
+    identity,
+    ...dates,
+  });
   if (issuer === cluster) await certificates.renew(key, certificate);
   const renewer = new CertificateRenewer({
     certificates,

@@ -13,7 +13,7 @@ import {
 } from "../../shared/certificates/identity.ts";
 import { certificatesIn } from "../../shared/certificates/pem.ts";
 import type { ExternalCASpec } from "../../shared/cluster/objects.ts";
-import { authorityRequest, type IssueInit, type RootCAMaterial, requestedKey } from "./root-ca.ts";
+import { authorityRequest, type IssueInit, type RootCAMaterial } from "./root-ca.ts";
 
 /** The timeout of a request, as in Docker. Then the next server is asked. */
 const ANSWER_MS_MAX = 5_000;
@@ -65,7 +65,7 @@ export class ExternalCA {
     const hosts = role === "manager" ? [unit, nodeID, CA_SERVER_NAME] : [unit, nodeID];
     const body = JSON.stringify({
       hosts,
-      certificate_request: init.request,
+      certificate_request: init.request.pem,
       subject: { CN: nodeID, names: [{ O: clusterID, OU: unit }] },
     });
     const certificate = await this.#ask(body, (pem) => this.#check(pem, init, hosts));
@@ -78,7 +78,7 @@ export class ExternalCA {
     const extensions = [{ id: BASIC_CONSTRAINTS, critical: true, value: IS_AUTHORITY }];
     const authority = new X509Certificate(other.certificate);
     const body = JSON.stringify({ certificate_request, extensions, profile: AUTHORITY_PROFILE });
-    return await this.#ask(body, async (pem) => {
+    return await this.#ask(body, (pem) => {
       const signed = new X509Certificate(pem);
       const isOfOther = signed.subject === authority.subject && signed.ca;
       if (this.#isIssuerOf(signed) && isOfOther && isSameKey(signed, authority)) return;
@@ -87,12 +87,12 @@ export class ExternalCA {
   }
 
   /** Asks one server after the other. Rejects with the last error. */
-  async #ask(body: string, check: (pem: string) => Promise<void>): Promise<string> {
+  async #ask(body: string, check: (pem: string) => void): Promise<string> {
     let last: unknown;
     for (const url of this.#urls) {
       try {
         const certificate = certificateIn(await this.#post(url, body));
-        await check(certificate);
+        check(certificate);
         return certificate;
       } catch (error) {
         last = new UnavailableError(`external CA ${url}: ${messageOf(error)}`, { cause: error });
@@ -107,14 +107,14 @@ export class ExternalCA {
   }
 
   /** Throws if the certificate differs from the request, or nodes would not accept it. */
-  async #check(pem: string, init: IssueInit, hosts: readonly string[]): Promise<void> {
+  #check(pem: string, init: IssueInit, hosts: readonly string[]): void {
     const certificate = new X509Certificate(pem);
     const key = certificate.publicKey.export({ format: "der", type: "spki" });
     const identity = identityOfCertificate(pem);
     const wanted = init.identity;
     const problem = [
       [!this.#isIssuerOf(certificate), "another issuer"],
-      [!key.equals(await requestedKey(init.request)), "another key"],
+      [!key.equals(init.request.spki), "another key"],
       [
         identity?.nodeID !== wanted.nodeID ||
           identity.clusterID !== wanted.clusterID ||

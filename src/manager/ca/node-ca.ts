@@ -35,7 +35,7 @@ import {
 import type { Snapshot, Store } from "../store/store.ts";
 import { nodeValidityMs, openClusterCA, rootsOf, type Signer, theCluster } from "./cluster-ca.ts";
 import { provenIdentity } from "./expired-certificate.ts";
-import { requestedKey } from "./root-ca.ts";
+import { type VerifiedRequest, verifyRequest } from "./root-ca.ts";
 
 export interface NodeCAComponents {
   readonly store: Store;
@@ -110,9 +110,10 @@ export class NodeCA {
     refuseOverlap(asked.hostRoutes, this.#store.view());
     const addresses = nodeAddressesOf(asked, caller.remoteAddress);
     refuseOtherFamily(addresses, this.#store.view());
+    const request = await verifyRequest(asked.csr);
     // The ID follows from the key, so a repeated join with the same key is the same member.
-    const nodeID = derivedID<NodeID>(await requestedKey(asked.csr));
-    const certificate = await this.#sign(asked.csr, nodeID, role, cluster);
+    const nodeID = derivedID<NodeID>(request.spki);
+    const certificate = await this.#sign(request, nodeID, role, cluster);
     await this.#store.update((tx) => {
       // Checked again, since the token may have been rotated while the certificate was signed.
       roleOfToken(theCluster(tx), asked.token);
@@ -136,28 +137,38 @@ export class NodeCA {
   }
 
   async #renew(asked: CertificateAsked, caller: Caller): Promise<CertificateIssued> {
-    const node =
-      caller.identity === undefined
-        ? await this.#memberByToken(asked)
-        : memberOf(this.#store.view(), caller.identity);
+    const { identity } = caller;
+    if (identity === undefined) return await this.#renewByToken(asked);
+    const node = memberOf(this.#store.view(), identity);
+    return await this.#signAgain(await verifyRequest(asked.csr), node);
+  }
+
+  /** For a member whose certificate has expired. A worker's token renews no manager. */
+  async #renewByToken(asked: CertificateAsked): Promise<CertificateIssued> {
+    const { csr, expiredCertificate = "", renewalToken = "" } = asked;
     const cluster = theCluster(this.#store.view());
-    const certificate = await this.#sign(asked.csr, node.id, node.spec.role, cluster);
+    const role = roleOfToken(cluster, renewalToken);
+    const request = await verifyRequest(csr);
+    const identity = provenIdentity(expiredCertificate, request.spki, rootsOf(cluster));
+    const node = memberOf(this.#store.view(), identity);
+    if (role === "manager" || node.spec.role === "worker")
+      return await this.#signAgain(request, node);
+    throw new ForbiddenError(`node ${node.id} has the role of a manager: use the managers' token`);
+  }
+
+  async #signAgain(request: VerifiedRequest, node: Node): Promise<CertificateIssued> {
+    const cluster = theCluster(this.#store.view());
+    const certificate = await this.#sign(request, node.id, node.spec.role, cluster);
     this.#log.info("certificate renewed", { nodeID: node.id, role: node.spec.role });
     return { nodeID: node.id, certificate };
   }
 
-  /** The member whose certificate has expired. A worker's token renews no manager. */
-  async #memberByToken(asked: CertificateAsked): Promise<Node> {
-    const { csr, expiredCertificate = "", renewalToken = "" } = asked;
-    const cluster = theCluster(this.#store.view());
-    const role = roleOfToken(cluster, renewalToken);
-    const identity = provenIdentity(expiredCertificate, await requestedKey(csr), rootsOf(cluster));
-    const node = memberOf(this.#store.view(), identity);
-    if (role === "manager" || node.spec.role === "worker") return node;
-    throw new ForbiddenError(`node ${node.id} has the role of a manager: use the managers' token`);
-  }
-
-  #sign(request: string, nodeID: NodeID, role: NodeRole, cluster: Cluster): Promise<string> {
+  #sign(
+    request: VerifiedRequest,
+    nodeID: NodeID,
+    role: NodeRole,
+    cluster: Cluster,
+  ): Promise<string> {
     return this.#signer(cluster).issue({
       request,
       identity: { nodeID, clusterID: cluster.id, role },

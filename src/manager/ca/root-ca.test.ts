@@ -8,7 +8,7 @@ import { test } from "node:test";
 import type { ClusterID, NodeID } from "../../base/ids.ts";
 import { newKeyAndRequest } from "../../shared/certificates/certificate-request.ts";
 import { identityOfCertificate, type NodeIdentity } from "../../shared/certificates/identity.ts";
-import { createRootCA, RootCA } from "./root-ca.ts";
+import { createRootCA, RootCA, verifyRequest } from "./root-ca.ts";
 
 const NOW = Date.UTC(2026, 0, 1, 12);
 const HOUR_MS = 3_600_000;
@@ -36,13 +36,23 @@ test("a node's certificate has its identity, its usage and its validity", async 
   for (const role of ["worker", "manager"] as const) {
     const { request, key } = newKeyAndRequest();
     const who = { ...identity, role };
-    const pem = await ca.issue({ request, identity: who, validityMs: 90 * DAY_MS, now: NOW });
+    const pem = await ca.issue({
+      request: await verifyRequest(request),
+      identity: who,
+      validityMs: 90 * DAY_MS,
+      now: NOW,
+    });
     const leaf = new X509Certificate(pem);
     assert.deepEqual(identityOfCertificate(pem), who);
     assert.equal(leaf.subject, `O=cluster1\nOU=swarm-${role}\nCN=node1`);
     assert.equal(Date.parse(leaf.validFrom), NOW - DAY_MS);
     assert.equal(Date.parse(leaf.validTo), NOW + 90 * DAY_MS);
-    const short = await ca.issue({ request, identity: who, validityMs: HOUR_MS, now: NOW });
+    const short = await ca.issue({
+      request: await verifyRequest(request),
+      identity: who,
+      validityMs: HOUR_MS,
+      now: NOW,
+    });
     assert.equal(Date.parse(new X509Certificate(short).validFrom), NOW - HOUR_MS);
     const ours = `DNS:swarm-${role}, DNS:node1`;
     assert.equal(leaf.subjectAltName, role === "manager" ? `${ours}, DNS:swarm-ca` : ours);
@@ -60,7 +70,12 @@ test("OpenSSL accepts the chain and the request", async (context) => {
   const now = Date.now();
   const ca = new RootCA(await createRootCA(now));
   const { request } = newKeyAndRequest();
-  const leaf = await ca.issue({ request, identity, validityMs: DAY_MS, now });
+  const leaf = await ca.issue({
+    request: await verifyRequest(request),
+    identity,
+    validityMs: DAY_MS,
+    now,
+  });
   writeFileSync(join(directory, "root.crt"), ca.certificate);
   writeFileSync(join(directory, "leaf.crt"), leaf);
   writeFileSync(join(directory, "node.csr"), request);
@@ -75,7 +90,6 @@ test("OpenSSL accepts the chain and the request", async (context) => {
 });
 
 test("an invalid request, or one without a proof of its key, is refused", async () => {
-  const ca = new RootCA(await createRootCA(NOW));
   const { request } = newKeyAndRequest();
   const lines = request.split("\n");
   // Changes one digit of the signature.
@@ -83,8 +97,7 @@ test("an invalid request, or one without a proof of its key, is refused", async 
   const line = lines[last] ?? "";
   lines[last] = `${line.startsWith("A") ? "B" : "A"}${line.slice(1)}`;
   for (const bad of ["", "nonsense", "x".repeat(10_000), lines.join("\n")]) {
-    const issuing = ca.issue({ request: bad, identity, validityMs: DAY_MS, now: NOW });
-    await assert.rejects(issuing, { code: "invalid_parameter" });
+    await assert.rejects(verifyRequest(bad), { code: "invalid_parameter" });
   }
 });
 

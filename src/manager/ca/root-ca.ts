@@ -39,9 +39,17 @@ export interface RootCAMaterial {
   readonly key: string;
 }
 
-export interface IssueInit {
+/** A certificate request whose signature proves that the sender has the private key. */
+export interface VerifiedRequest {
   /** PKCS#10, PEM. */
-  readonly request: string;
+  readonly pem: string;
+  readonly key: webcrypto.CryptoKey;
+  /** The same key as SubjectPublicKeyInfo, DER. */
+  readonly spki: Buffer;
+}
+
+export interface IssueInit {
+  readonly request: VerifiedRequest;
   readonly identity: NodeIdentity;
   readonly validityMs: number;
   /** Milliseconds since the epoch. */
@@ -99,7 +107,7 @@ export class RootCA {
   async issue(init: IssueInit): Promise<string> {
     const x509 = await loadX509();
     const { root, identifier } = await this.#root();
-    const publicKey = await publicKeyOfRequest(init.request);
+    const publicKey = init.request.key;
     const notAfter = Math.min(init.now + init.validityMs, root.notAfter.getTime());
     const backdateMs = Math.max(init.validityMs * BACKDATE_SHARE, BACKDATE_MS_MIN);
     const { nodeID, clusterID, role } = init.identity;
@@ -198,20 +206,15 @@ export async function authorityRequest({ certificate, key }: RootCAMaterial): Pr
   return `${request.toString("pem")}\n`;
 }
 
-/** The public key of a request, in DER. The request proves that the sender has the private key. */
-export async function requestedKey(request: string): Promise<Buffer> {
-  const key = await publicKeyOfRequest(request);
-  return Buffer.from(await webcrypto.subtle.exportKey("spki", key));
-}
-
-/** The key of a request, after its signature is verified. */
-async function publicKeyOfRequest(request: string): Promise<webcrypto.CryptoKey> {
+/** Throws InvalidParameterError for anything but a correctly signed request for a P-256 key. */
+export async function verifyRequest(pem: string): Promise<VerifiedRequest> {
   const x509 = await loadX509();
-  if (request.length > REQUEST_LENGTH_MAX) throw invalidRequest("it is too long");
+  if (pem.length > REQUEST_LENGTH_MAX) throw invalidRequest("it is too long");
   try {
-    const parsed = new x509.Pkcs10CertificateRequest(request);
+    const parsed = new x509.Pkcs10CertificateRequest(pem);
     const key = await parsed.publicKey.export(ALGORITHM, ["verify"]);
-    if (await parsed.verify()) return key;
+    const spki = Buffer.from(await webcrypto.subtle.exportKey("spki", key));
+    if (await parsed.verify()) return { pem, key, spki };
   } catch (cause) {
     throw invalidRequest("it is no PKCS#10 request for a P-256 key", cause);
   }

@@ -21,7 +21,7 @@ import { parseJoinToken, rootDigest } from "../../shared/certificates/join-token
 import { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import { issuerOf } from "../../shared/certificates/tls-info.ts";
 import { ExternalCA } from "./external-ca.ts";
-import { createRootCA } from "./root-ca.ts";
+import { createRootCA, verifyRequest } from "./root-ca.ts";
 import { type RootChange, RootRotator } from "./root-rotation.ts";
 import { CfsslServer } from "./testing/cfssl-server.ts";
 
@@ -275,7 +275,12 @@ test("an external authority's wrong certificates are refused", async (context) =
   await using server = await CfsslServer.start(other);
   const { request } = newKeyAndRequest();
   const identity = { nodeID: "n", clusterID: "c", role: "worker" } as unknown as NodeIdentity;
-  const init = { request, identity, validityMs: DAY_MS, now: Date.now() };
+  const init = {
+    request: await verifyRequest(request),
+    identity,
+    validityMs: DAY_MS,
+    now: Date.now(),
+  };
   await assert.rejects(new ExternalCA(own.certificate, [server.url]).issue(init), {
     message: /^external CA http.*: it returned a certificate with another issuer$/,
   });

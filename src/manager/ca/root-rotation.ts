@@ -26,7 +26,12 @@ import {
   theCluster,
 } from "./cluster-ca.ts";
 import { ExternalCA, externalURLs } from "./external-ca.ts";
-import { createRootCA, NODE_VALIDITY_MS_MIN, type RootCAMaterial } from "./root-ca.ts";
+import {
+  createRootCA,
+  NODE_VALIDITY_MS_MIN,
+  type RootCAMaterial,
+  verifyRequest,
+} from "./root-ca.ts";
 import { importParameters } from "./signing-key.ts";
 
 const DAY_MS = 86_400_000;
@@ -95,7 +100,7 @@ async function checkExternal(
   const urls = externalURLs(externalCAs, { root, presentRoot: rootCACertificate });
   if (urls.length === 0) throw invalid(NO_EXTERNAL);
   const identity = { nodeID: newID<NodeID>(), clusterID: id, role: "worker" } as const;
-  const { request } = newKeyAndRequest();
+  const request = await verifyRequest(newKeyAndRequest().request);
   const init = { request, identity, validityMs: NODE_VALIDITY_MS_MIN, now: clock.now() };
   await new ExternalCA(root, urls).issue(init).catch((error: unknown) => {
     throw invalid(`${NO_EXTERNAL}: ${messageOf(error)}`, error);

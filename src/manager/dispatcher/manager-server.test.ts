@@ -30,7 +30,7 @@ import { RpcClient } from "../../shared/protocol/rpc.ts";
 import { encodeDescription } from "../../shared/protocol/wire/objects.ts";
 import { createClusterCA } from "../ca/cluster-ca.ts";
 import { NodeCA } from "../ca/node-ca.ts";
-import type { RootCA } from "../ca/root-ca.ts";
+import { type RootCA, verifyRequest } from "../ca/root-ca.ts";
 import { createMemoryStore } from "../store/open-store.ts";
 import { ManagerServer, type ManagerServerInit } from "./manager-server.ts";
 
@@ -65,7 +65,7 @@ async function materialFrom(
   const { key, request } = newKeyAndRequest();
   const now = init.now ?? Date.now();
   const certificate = await ca.issue({
-    request,
+    request: await verifyRequest(request),
     identity: init.identity,
     validityMs: HOUR_MS,
     now,

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import type { ClusterID, NodeID } from "../../base/ids.ts";
-import { createRootCA, RootCA } from "../../manager/ca/root-ca.ts";
+import { createRootCA, RootCA, verifyRequest } from "../../manager/ca/root-ca.ts";
 import { newKeyAndRequest } from "./certificate-request.ts";
 import { invalidityMessage, NodeCertificates } from "./node-certificates.ts";
 
@@ -20,7 +20,12 @@ async function setUp(context: TestContext) {
   const ca = new RootCA(await createRootCA(Date.now()));
   const issue = async () => {
     const { key, request } = newKeyAndRequest();
-    const init = { request, identity, validityMs: 3_600_000, now: Date.now() };
+    const init = {
+      request: await verifyRequest(request),
+      identity,
+      validityMs: 3_600_000,
+      now: Date.now(),
+    };
     return { key, certificate: await ca.issue(init), rootCertificate: ca.certificate };
   };
   return { directory, issue };

@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import * as x509 from "@peculiar/x509";
 import { identityOfSubject } from "../../../shared/certificates/identity.ts";
-import { RootCA, type RootCAMaterial } from "../root-ca.ts";
+import { RootCA, type RootCAMaterial, verifyRequest } from "../root-ca.ts";
 import { signingKey } from "../signing-key.ts";
 
 const DAY_MS = 86_400_000;
@@ -70,7 +70,12 @@ async function sign(root: RootCAMaterial, asked: SignRequest): Promise<string> {
   const [names] = subject?.names ?? [];
   const identity = identityOfSubject({ ...names, CN: subject?.CN });
   if (identity === undefined) return await signAuthority(root, request);
-  const init = { request, identity, validityMs: 90 * DAY_MS, now: Date.now() };
+  const init = {
+    request: await verifyRequest(request),
+    identity,
+    validityMs: 90 * DAY_MS,
+    now: Date.now(),
+  };
   return await new RootCA(root).issue(init);
 }
 
