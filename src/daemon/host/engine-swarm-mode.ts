@@ -1,6 +1,5 @@
 /** Refuses a Docker Engine that is in swarm mode itself, because Weft replaces that mode. */
 import { delay, systemClock } from "../../base/clock.ts";
-import { recordOf, stringOf } from "../../base/data/decode.ts";
 import { ConflictError, UnavailableError } from "../../base/errors.ts";
 import { installation } from "../../base/installation.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -28,7 +27,7 @@ export async function refuseSwarmEngine(
   const patience = delay(systemClock, "engine answer", ENGINE_ANSWER_MS).then(() => {
     throw new UnavailableError(`no answer within ${ENGINE_ANSWER_MS} ms`);
   });
-  const state = await Promise.race([swarmStateOf(engine), patience]).catch((error: unknown) => {
+  const state = await Promise.race([engine.swarmState(), patience]).catch((error: unknown) => {
     log.warn("the Docker Engine does not answer yet", { error });
     return "inactive";
   });
@@ -39,11 +38,6 @@ export async function refuseSwarmEngine(
 
 /** Throws if this host cannot join a cluster, because its Engine does not answer or is in swarm mode. */
 export async function checkEngine(engine: EngineClient, socketPath: string): Promise<void> {
-  const state = await swarmStateOf(engine);
+  const state = await engine.swarmState();
   if (state !== "inactive") throw new ConflictError(`${socketPath}: ${SWARM_ENGINE}`);
-}
-
-async function swarmStateOf(engine: EngineClient): Promise<string> {
-  const { Swarm } = recordOf(await engine.call("GET", "/info"));
-  return stringOf(recordOf(Swarm)["LocalNodeState"]) || "inactive";
 }

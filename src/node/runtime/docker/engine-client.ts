@@ -3,7 +3,12 @@
  * answer is an UnavailableError. Other errors have the class of their status and the Engine's text.
  */
 
-import type { ClientRequest, Agent as HTTPAgent, IncomingMessage } from "node:http";
+import type {
+  ClientRequest,
+  Agent as HTTPAgent,
+  IncomingHttpHeaders,
+  IncomingMessage,
+} from "node:http";
 import { recordOf, stringOf } from "../../../base/data/decode.ts";
 import { parseLargeJson } from "../../../base/data/large-json.ts";
 import { messageOf, SystemError, UnavailableError, type WeftError } from "../../../base/errors.ts";
@@ -112,13 +117,25 @@ export class EngineClient {
 
   /** Resolves with the Engine's API version. `/version` and `/info` have it too, but start two programs each. */
   async ping(init: Pick<CallInit, "signal" | "timeoutMs"> = {}): Promise<string | undefined> {
+    return stringOf((await this.#ping(init))["api-version"]);
+  }
+
+  /** The state of the Engine's own swarm mode, such as "inactive". Engines before version 23 have it only in `/info`. */
+  async swarmState(): Promise<string> {
+    const header = stringOf((await this.#ping({}))["swarm"]);
+    if (header !== undefined) return header;
+    const { Swarm } = recordOf(await this.call("GET", "/info"));
+    return stringOf(recordOf(Swarm)["LocalNodeState"]) || "inactive";
+  }
+
+  async #ping(init: Pick<CallInit, "signal" | "timeoutMs">): Promise<IncomingHttpHeaders> {
     const timeoutMs = init.timeoutMs ?? CALL_TIMEOUT_MS;
     const agent = this.#questions;
     const attempt = { method: "GET", path: "/_ping", init, timeoutMs, agent } as const;
     const response = await this.#send(attempt);
     const text = await this.#textOf(response);
     if (response.statusCode !== 200) throw errorOf(response.statusCode ?? 0, text);
-    return stringOf(response.headers["api-version"]);
+    return response.headers;
   }
 
   /** Closes all connections. Present and later calls fail. The Engine finishes what it has begun. */

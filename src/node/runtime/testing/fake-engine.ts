@@ -13,6 +13,8 @@ export class FakeEngine implements AsyncDisposable {
   readonly socketPath: string;
   /** Method, path without version, and query of each call. */
   readonly asked: { readonly call: string; readonly query: URLSearchParams }[] = [];
+  /** The headers of the answer to a ping. */
+  readonly pingHeaders = new Map([["Api-Version", "1.41"]]);
   readonly #directory = mkdtempSync(join(tmpdir(), "weft-engine-"));
   readonly #server: Server;
 
@@ -22,7 +24,7 @@ export class FakeEngine implements AsyncDisposable {
     this.#server = createServer((request, response) => {
       const url = new URL(request.url ?? "/", "http://docker");
       if (url.pathname === "/_ping") {
-        return void response.setHeader("Api-Version", "1.41").end("OK");
+        return void response.setHeaders(this.pingHeaders).end("OK");
       }
       const path = url.pathname.replace(/^\/v[\d.]+/, "");
       this.asked.push({ call: `${request.method} ${path}`, query: url.searchParams });
