@@ -3,6 +3,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { silentLogger } from "../../base/logger.ts";
 import { eventually } from "../../daemon/testing/loopback-cluster.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
@@ -129,7 +130,7 @@ test("a change of the mesh does not write the whole cluster to the disk at once"
   assert.equal((await open().read())?.mesh?.revision, 8);
 });
 
-test("a change of a task is on the disk at once, without the mesh", async () => {
+test("a change of a task is soon on the disk, without the mesh", async () => {
   const facts = new FactTable({ mesh: makeMesh(7) });
   const files = open(facts);
   setTasks(facts, [task]);
@@ -142,6 +143,28 @@ test("a change of a task is on the disk at once, without the mesh", async () => 
   assert.ok(!readFileSync(pathOf("memory.json"), "utf8").includes('"t2"'));
   assert.equal((await open().read())?.tasks.length, 2);
   await files.stop();
+});
+
+test("the changes of a burst share one write", async (context) => {
+  context.mock.timers.enable({ apis: ["setTimeout"] });
+  const facts = new FactTable();
+  const files = open(facts);
+  for (const count of [1, 2, 3]) {
+    setTasks(facts, [task, makeTask("t2"), makeTask("t3")].slice(0, count));
+    await setImmediate();
+  }
+  await files.stop();
+  const written = ["tasks.json", "memory.json"].map((name) =>
+    JSON.parse(readFileSync(pathOf(name), "utf8")),
+  );
+  assert.deepEqual(
+    written.map(({ sequence }) => sequence).sort((a, b) => a - b),
+    [1, 2],
+  );
+  assert.deepEqual(
+    written.map(({ tasks }) => tasks.length),
+    [3, 3],
+  );
 });
 
 test("a file that an earlier version has written since counts", async () => {

@@ -2,8 +2,8 @@
  * The agent's tasks and mesh in files: a daemon that starts while no manager answers continues with it.
  *
  *     memory.json   everything, written seldom: it grows with the cluster, and each write reaches the disk
- *     tasks.json    this node's tasks, written at once
- *     mesh.json     the mesh and its hidden tasks, written at once, but in memory (/run), so a boot removes it
+ *     tasks.json    this node's tasks, written soon
+ *     mesh.json     the mesh and its hidden tasks, written soon, but in memory (/run), so a boot removes it
  *
  * Registry credentials are in none of them. The environment of tasks is, so the files are readable by root alone.
  */
@@ -22,9 +22,9 @@ import type { FactTable, NodeFacts } from "./facts.ts";
 import { meshOfStored, type StoredMesh, storedMeshText } from "./stored-mesh.ts";
 
 const FORMAT: FileFormat = { current: 1, since: "0.1.0", migrations: [] };
-/** Changes within this time after a write are written together. */
-const PAUSE_MS = 250;
-/** The same for memory.json. After a power loss, its content may be this old. */
+/** A write waits this long for further changes. A task's start makes several. */
+const GATHER_MS = 250;
+/** The pause after a write of memory.json. After a power loss, its content may be this old. */
 const SELDOM_MS = 10_000;
 
 export interface AgentMemory {
@@ -72,11 +72,11 @@ export class MemoryFiles {
     const file = (filePath: string, pauseMs: number, content: () => Partial<AgentMemory>) =>
       new KeptFile({ path: filePath, pauseMs, log, text: () => this.#textOf(content()) });
     this.#all = file(path, SELDOM_MS, snapshot);
-    this.#tasks = file(join(dirname(path), "tasks.json"), PAUSE_MS, () => {
+    this.#tasks = file(join(dirname(path), "tasks.json"), 0, () => {
       const { mesh: _mesh, ...own } = snapshot();
       return own;
     });
-    this.#mesh = file(join(runDir, "mesh.json"), PAUSE_MS, () => {
+    this.#mesh = file(join(runDir, "mesh.json"), 0, () => {
       const { mesh } = snapshot();
       return mesh === undefined ? {} : { mesh, ...present({ hidden: hiddenIn(facts.now) }) };
     });
@@ -153,29 +153,36 @@ export class MemoryFiles {
   }
 }
 
-/** A file that is written as a whole, soon after it was marked dirty. A pause follows each write. */
+/** A file that is written as a whole, soon after it was marked dirty. A pause may follow each write. */
 class KeptFile {
   readonly path: string;
-  readonly #pauseMs: number;
   readonly #loop: Reconciler;
   /** Callers of `idle()`. While there are any, no pause is made. */
   #waiting = 0;
+  /** Whether the last write lacks a change. */
+  #isDirty = false;
   #endPause = () => {};
 
   constructor(init: { path: string; pauseMs: number; text: () => string; log: Logger }) {
-    const { path, text, log } = init;
+    const { path, pauseMs, text, log } = init;
     this.path = path;
-    this.#pauseMs = init.pauseMs;
     this.#loop = new Reconciler({
       pass: async () => {
-        await replaceFile(path, text());
-        await this.#pause();
+        if (!this.#isDirty) return;
+        await this.#pause(GATHER_MS);
+        this.#isDirty = false;
+        await replaceFile(path, text()).catch((error: unknown) => {
+          this.#isDirty = true;
+          throw error;
+        });
+        await this.#pause(pauseMs);
       },
       onError: (error) => log.error("a file of the agent's is not written", { path, error }),
     });
   }
 
   markDirty(): void {
+    this.#isDirty = true;
     this.#loop.markDirty();
   }
 
@@ -191,10 +198,10 @@ class KeptFile {
     await this.#loop.stop();
   }
 
-  async #pause(): Promise<void> {
-    if (this.#waiting > 0) return;
+  async #pause(ms: number): Promise<void> {
+    if (this.#waiting > 0 || ms === 0) return;
     const { promise, resolve } = Promise.withResolvers<void>();
-    const timer = setTimeout(resolve, this.#pauseMs);
+    const timer = setTimeout(resolve, ms);
     this.#endPause = resolve;
     await promise;
     clearTimeout(timer);
