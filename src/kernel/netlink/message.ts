@@ -11,6 +11,7 @@ export const NLM_F_ACK = 4;
 export const NLM_F_DUMP = 0x300;
 const NLM_F_DUMP_INTR = 0x10;
 const NLA_F_NESTED = 0x8000;
+const NLMSGERR_ATTR_MSG = 1;
 
 const HEADER_BYTES = 16;
 const ATTRIBUTE_HEADER_BYTES = 4;
@@ -86,7 +87,9 @@ export interface Span {
 export interface Message {
   readonly type: number;
   readonly sequence: number;
-  /** Whether it ends a list. An error does too. */
+  /** In an event: the port ID of the socket whose request has caused it, or 0. */
+  readonly port: number;
+  /** Whether it ends a list, as the last part or as an error. */
   readonly isLast: boolean;
   /** Whether the list changed while it was read, so that parts may be missing. */
   readonly isInterrupted: boolean;
@@ -105,6 +108,7 @@ export function* messagesIn(bytes: Buffer): Generator<Message> {
     yield {
       type,
       sequence: readU32(bytes, at + 8),
+      port: readU32(bytes, at + 12),
       isLast: type === NLMSG_DONE || type === NLMSG_ERROR,
       isInterrupted: (readU16(bytes, at + 6) & NLM_F_DUMP_INTR) !== 0,
       start: at,
@@ -119,6 +123,23 @@ export function errnoOf(answer: Buffer, sequence: number): number | undefined {
   if (answer.length < HEADER_BYTES + 4 || readU16(answer, 4) !== NLMSG_ERROR) return undefined;
   if (readU32(answer, 8) !== sequence) return undefined;
   return -(LITTLE_ENDIAN ? answer.readInt32LE(HEADER_BYTES) : answer.readInt32BE(HEADER_BYTES));
+}
+
+export interface Acknowledgement {
+  /** 0 for success. */
+  readonly errno: number;
+  /** The kernel's words for an error, if it has any. */
+  readonly reason: string | undefined;
+}
+
+/** The same with the reason, for a socket with the options NETLINK_CAP_ACK and NETLINK_EXT_ACK. */
+export function acknowledgementOf(answer: Buffer, sequence: number): Acknowledgement | undefined {
+  const errno = errnoOf(answer, sequence);
+  if (errno === undefined) return undefined;
+  // The errno and the request's header come first.
+  const attributes = { at: HEADER_BYTES + 4 + HEADER_BYTES, end: answer.length };
+  const text = find(answer, attributes, NLMSGERR_ATTR_MSG);
+  return { errno, reason: text && answer.toString("utf8", text.at, text.end - 1) };
 }
 
 /** The value of the first attribute of this type. Without a generator, because it is called for each field of a list. */

@@ -1,6 +1,8 @@
 /** Opens netlink sockets. */
+
 import { CallError, type Libc, libc } from "../system/libc.ts";
 import { SOCK_CLOEXEC, SOCK_RAW } from "../system/sockets.ts";
+import { writeU16, writeU32 } from "./message.ts";
 
 export const AF_NETLINK = 16;
 export const SOL_NETLINK = 270;
@@ -20,4 +22,14 @@ export function openNetlinkSocket({ socket }: Libc, protocol: number): number {
   const fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, protocol);
   if (fd < 0) throw new CallError("no netlink socket", fd);
   return fd;
+}
+
+/** Port 0 lets the kernel choose one. `groups`: a bit for each group of events. Returns 0 or a negative errno. */
+export function bindNetlinkSocket({ bind }: Libc, fd: number, port: number, groups = 0): number {
+  // struct sockaddr_nl.
+  const address = Buffer.alloc(12);
+  writeU16(address, AF_NETLINK, 0);
+  writeU32(address, port, 4);
+  writeU32(address, groups, 8);
+  return bind(fd, address);
 }

@@ -15,9 +15,10 @@ export const OWN_NAMESPACE = "/proc/thread-self/ns/net";
 /**
  * Runs `work` in the network namespace of that file. `work` must not wait, spawn or start a thread, since these would
  * start in the other namespace, and /proc/net belongs to it for all threads meanwhile. If the thread cannot return, the
- * process ends: all later calls would change the wrong host.
+ * process ends: all later calls would change the wrong host. Without a file, `work` runs in the thread's own namespace.
  */
-export function inNetworkNamespace<T>(path: string, work: () => T): T {
+export function inNetworkNamespace<T>(path: string | undefined, work: () => T): T {
+  if (path === undefined) return work();
   const { setns } = libc();
   const own = openSync(OWN_NAMESPACE, "r");
   try {

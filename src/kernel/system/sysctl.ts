@@ -1,7 +1,9 @@
 /** Kernel settings, named by their path below /proc/sys. */
-import { readFileSync } from "node:fs";
-import { writeFile } from "node:fs/promises";
+
+import { closeSync, openSync, readFileSync, writeFile } from "node:fs";
+import { promisify } from "node:util";
 import { SystemError } from "../../base/errors.ts";
+import { inNetworkNamespace } from "./netns.ts";
 
 export const SYSCTL_ROOT = "/proc/sys";
 
@@ -21,9 +23,12 @@ export function readSysctls(paths: Iterable<string>): Map<string, string> {
   return new Map(read.filter((one): one is [string, string] => one[1] !== undefined));
 }
 
-export async function writeSysctl(path: string, value: string): Promise<void> {
+/** `namespace`: the file of another network namespace. */
+export async function writeSysctl(path: string, value: string, namespace?: string): Promise<void> {
   try {
-    await writeFile(`${SYSCTL_ROOT}/${path}`, value);
+    const fd = inNetworkNamespace(namespace, () => openSync(`${SYSCTL_ROOT}/${path}`, "w"));
+    // The kernel may wait for locks, so it writes outside the event loop.
+    await promisify(writeFile)(fd, value).finally(() => closeSync(fd));
   } catch (cause) {
     throw new SystemError(`cannot set ${path.replaceAll("/", ".")} to ${value}`, { cause });
   }

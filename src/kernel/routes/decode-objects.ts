@@ -1,0 +1,192 @@
+/** Decodes the bodies of rtnetlink's messages. Listings and events have the same ones. Pure. */
+import { addressOfBytes, isOfIPv6 } from "../../base/net/ip-address.ts";
+import { find, readU16, readU32, type Span } from "../netlink/message.ts";
+import { AF_INET6 } from "../system/sockets.ts";
+import type {
+  ForwardingEntry,
+  Link,
+  LinkAddress,
+  ListedRule,
+  Neighbour,
+  PortFlags,
+  Route,
+  Vxlan,
+} from "./network-objects.ts";
+import * as rt from "./rtnetlink-constants.ts";
+
+/** Names by the kernel's index. */
+export type LinkNames = ReadonlyMap<number, string>;
+
+const ARPHRD_ETHER = 1;
+const FIB_RULE_INVERT = 2;
+const NETCONFA_IFINDEX = 1;
+/** The indexes −1 and −2, without sign. */
+const NETCONF_GROUPS: LinkNames = new Map([
+  [0xffffffff, "all"],
+  [0xfffffffe, "default"],
+]);
+
+export function familyOf(bytes: Buffer, body: Span): number {
+  return bytes.readUInt8(body.at);
+}
+
+export function indexAndName(bytes: Buffer, body: Span): [index: number, name: string] {
+  const name = textIn(bytes, find(bytes, attributesOf("link", body), rt.IFLA_IFNAME));
+  return [readU32(bytes, body.at + 4), name ?? ""];
+}
+
+export function decodeLink(bytes: Buffer, body: Span, names: LinkNames): Link {
+  const attributes = attributesOf("link", body);
+  const [index, name] = indexAndName(bytes, body);
+  const info = find(bytes, attributes, rt.IFLA_LINKINFO);
+  const kind = textIn(bytes, find(bytes, info, rt.IFLA_INFO_KIND));
+  const isPort = textIn(bytes, find(bytes, info, rt.IFLA_INFO_SLAVE_KIND)) === "bridge";
+  return {
+    index,
+    name,
+    kind,
+    isEthernet: readU16(bytes, body.at + 2) === ARPHRD_ETHER,
+    up: (readU32(bytes, body.at + 8) & rt.IFF_UP) !== 0,
+    mtu: numberIn(bytes, find(bytes, attributes, rt.IFLA_MTU)),
+    mac: macIn(bytes, find(bytes, attributes, rt.IFLA_ADDRESS)) ?? "",
+    master: names.get(numberIn(bytes, find(bytes, attributes, rt.IFLA_MASTER))),
+    crossesNamespaces: find(bytes, attributes, rt.IFLA_LINK_NETNSID) !== undefined,
+    vxlan: kind === "vxlan" ? vxlanIn(bytes, find(bytes, info, rt.IFLA_INFO_DATA)) : undefined,
+    port: isPort ? portIn(bytes, find(bytes, info, rt.IFLA_INFO_SLAVE_DATA)) : undefined,
+  };
+}
+
+/** Whether the event reports that the link was turned off. The event of a new link marks all flags as changed. */
+export function wentDown(bytes: Buffer, body: Span): boolean {
+  const [flags, changed] = [readU32(bytes, body.at + 8), readU32(bytes, body.at + 12)];
+  return (~flags & changed & rt.IFF_UP) !== 0 && changed !== 0xffffffff;
+}
+
+export function decodeAddress(bytes: Buffer, body: Span, names: LinkNames): LinkAddress {
+  const attributes = attributesOf("address", body);
+  const local = find(bytes, attributes, rt.IFA_LOCAL) ?? find(bytes, attributes, rt.IFA_ADDRESS);
+  return {
+    device: deviceOf(bytes, body, names),
+    address: `${addressIn(bytes, local)}/${bytes[body.at + 1]}`,
+  };
+}
+
+/** The number by which the route's maker recognizes it. */
+export function protocolOfRoute(bytes: Buffer, body: Span): number {
+  return bytes.readUInt8(body.at + 5);
+}
+
+export function decodeRoute(bytes: Buffer, body: Span, names: LinkNames): Route {
+  const attributes = attributesOf("route", body);
+  const table = tableOf(numberIn(bytes, find(bytes, attributes, rt.RTA_TABLE)));
+  const destination = destinationOf(bytes, body);
+  const device = names.get(numberIn(bytes, find(bytes, attributes, rt.RTA_OIF))) ?? "";
+  const via = addressIn(bytes, find(bytes, attributes, rt.RTA_GATEWAY));
+  if (via === undefined) return { table, destination, device };
+  const mtu = numberIn(bytes, find(bytes, find(bytes, attributes, rt.RTA_METRICS), rt.RTAX_MTU));
+  return mtu === 0 ? { table, destination, device, via } : { table, destination, device, via, mtu };
+}
+
+export function decodeRule(bytes: Buffer, body: Span): ListedRule {
+  const attributes = attributesOf("rule", body);
+  const number = (type: number) => numberIn(bytes, find(bytes, attributes, type));
+  const protocol = find(bytes, attributes, rt.FRA_PROTOCOL);
+  const any = familyOf(bytes, body) === AF_INET6 ? "::" : "0.0.0.0";
+  return {
+    priority: number(rt.FRA_PRIORITY),
+    from: `${addressIn(bytes, find(bytes, attributes, rt.FRA_SRC)) ?? any}/${bytes[body.at + 2]}`,
+    mark: number(rt.FRA_FWMARK),
+    mask: number(rt.FRA_FWMASK),
+    table: tableOf(number(rt.FRA_TABLE)),
+    protocol: protocol === undefined ? 0 : bytes.readUInt8(protocol.at),
+    isInverted: (readU32(bytes, body.at + 8) & FIB_RULE_INVERT) !== 0,
+  };
+}
+
+export function decodeNeighbour(bytes: Buffer, body: Span, names: LinkNames): Neighbour {
+  const attributes = attributesOf("neighbour", body);
+  return {
+    device: deviceOf(bytes, body, names),
+    address: addressIn(bytes, find(bytes, attributes, rt.NDA_DST)) ?? "",
+    mac: macIn(bytes, find(bytes, attributes, rt.NDA_LLADDR)),
+    isPermanent: (readU16(bytes, body.at + 8) & rt.NUD_PERMANENT) !== 0,
+  };
+}
+
+/** The kernel sends forwarding entries as neighbours of the family AF_BRIDGE. */
+export function decodeEntry(bytes: Buffer, body: Span, names: LinkNames): ForwardingEntry {
+  const attributes = attributesOf("neighbour", body);
+  return {
+    device: deviceOf(bytes, body, names),
+    mac: macIn(bytes, find(bytes, attributes, rt.NDA_LLADDR)) ?? "",
+    to: addressIn(bytes, find(bytes, attributes, rt.NDA_DST)),
+    master: names.get(numberIn(bytes, find(bytes, attributes, rt.NDA_MASTER))),
+    isStatic: (readU16(bytes, body.at + 8) & (rt.NUD_PERMANENT | rt.NUD_NOARP)) === rt.NUD_NOARP,
+  };
+}
+
+/** The directory in /proc/sys/net/ipv4/conf or ipv6/conf whose settings a message is about. */
+export function deviceOfSettings(bytes: Buffer, body: Span, names: LinkNames): string {
+  const index = numberIn(bytes, find(bytes, attributesOf("netconf", body), NETCONFA_IFINDEX));
+  return NETCONF_GROUPS.get(index) ?? names.get(index) ?? "";
+}
+
+function attributesOf(object: rt.ObjectName, { at, end }: Span): Span {
+  return { at: at + rt.OBJECTS[object].structureBytes, end };
+}
+
+function deviceOf(bytes: Buffer, body: Span, names: LinkNames): string {
+  return names.get(readU32(bytes, body.at + 4)) ?? "";
+}
+
+function tableOf(number: number): string {
+  return number === rt.RT_TABLE_MAIN ? "main" : `${number}`;
+}
+
+function destinationOf(bytes: Buffer, body: Span): string {
+  const address = addressIn(bytes, find(bytes, attributesOf("route", body), rt.RTA_DST));
+  if (address === undefined) return familyOf(bytes, body) === AF_INET6 ? "::/0" : "default";
+  const length = bytes[body.at + 1];
+  return length === (isOfIPv6(address) ? 128 : 32) ? address : `${address}/${length}`;
+}
+
+function vxlanIn(bytes: Buffer, data: Span | undefined): Vxlan {
+  const port = find(bytes, data, rt.IFLA_VXLAN_PORT);
+  const local = find(bytes, data, rt.IFLA_VXLAN_LOCAL) ?? find(bytes, data, rt.IFLA_VXLAN_LOCAL6);
+  return {
+    vni: numberIn(bytes, find(bytes, data, rt.IFLA_VXLAN_ID)),
+    port: port === undefined ? 0 : bytes.readUInt16BE(port.at),
+    local: addressIn(bytes, local) ?? "",
+    learning: flagIn(bytes, find(bytes, data, rt.IFLA_VXLAN_LEARNING)),
+    proxy: flagIn(bytes, find(bytes, data, rt.IFLA_VXLAN_PROXY)),
+  };
+}
+
+function portIn(bytes: Buffer, data: Span | undefined): PortFlags {
+  return {
+    learning: flagIn(bytes, find(bytes, data, rt.IFLA_BRPORT_LEARNING)),
+    flood: flagIn(bytes, find(bytes, data, rt.IFLA_BRPORT_UNICAST_FLOOD)),
+  };
+}
+
+function flagIn(bytes: Buffer, value: Span | undefined): boolean {
+  return value !== undefined && bytes[value.at] !== 0;
+}
+
+/** 0 if it is missing. */
+function numberIn(bytes: Buffer, value: Span | undefined): number {
+  return value === undefined ? 0 : readU32(bytes, value.at);
+}
+
+/** Removes the final zero. */
+function textIn(bytes: Buffer, value: Span | undefined): string | undefined {
+  return value && bytes.toString("utf8", value.at, value.end - 1);
+}
+
+function macIn(bytes: Buffer, value: Span | undefined): string | undefined {
+  return value && bytes.toString("hex", value.at, value.end).replace(/..(?!$)/g, "$&:");
+}
+
+function addressIn(bytes: Buffer, value: Span | undefined): string | undefined {
+  return value && addressOfBytes(bytes.subarray(value.at, value.end));
+}

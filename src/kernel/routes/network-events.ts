@@ -1,0 +1,158 @@
+/** Receives the kernel's events about links, addresses, routes, rules, neighbours and settings in this process' namespace. */
+import { constants } from "node:os";
+import { type Message, messagesIn } from "../netlink/message.ts";
+import { bindNetlinkSocket, NETLINK_ROUTE, openNetlinkSocket } from "../netlink/netlink-socket.ts";
+import koffi from "../system/koffi.ts";
+import { CallError, libc } from "../system/libc.ts";
+import { MSG_DONTWAIT, SOL_SOCKET } from "../system/sockets.ts";
+import {
+  decodeAddress,
+  decodeEntry,
+  decodeLink,
+  decodeNeighbour,
+  decodeRoute,
+  decodeRule,
+  deviceOfSettings,
+  familyOf,
+  indexAndName,
+  type LinkNames,
+  protocolOfRoute,
+  wentDown,
+} from "./decode-objects.ts";
+import type {
+  ForwardingEntry,
+  Link,
+  LinkAddress,
+  ListedRule,
+  Neighbour,
+  Route,
+} from "./network-objects.ts";
+import { AF_BRIDGE, OBJECTS, RTM_DEL } from "./rtnetlink-constants.ts";
+import { isOwnPort, RtnetlinkSocket } from "./rtnetlink-socket.ts";
+
+export type NetworkEvent = Subject & {
+  readonly isDeleted: boolean;
+  /** Whether this process has asked for the change. The kernel does not tell that for links and forwarding entries. */
+  readonly isOwn: boolean;
+};
+
+/** A device's name is empty in events that come before that of the new link. */
+type Subject =
+  | { readonly kind: "link"; readonly link: Link; readonly wentDown: boolean }
+  | ({ readonly kind: "address" } & LinkAddress)
+  | { readonly kind: "route"; readonly route: Route; readonly protocol: number }
+  | { readonly kind: "rule"; readonly rule: ListedRule }
+  | ({ readonly kind: "neighbour" } & Neighbour)
+  | ({ readonly kind: "fdb" } & ForwardingEntry)
+  /** Forwarding or reverse-path filtering of a link, of "all" or of "default". */
+  | { readonly kind: "setting"; readonly device: string };
+
+export interface NetworkListener {
+  readonly onEvent: (event: NetworkEvent) => void;
+  /** The socket's buffer was full, and events are lost. */
+  readonly onGap: () => void;
+}
+
+/** RTNLGRP_LINK and NEIGH, then IFADDR, ROUTE, RULE and NETCONF of IPv4 and IPv6. */
+const GROUPS = [1, 3, 5, 7, 8, 24, 9, 11, 19, 25].reduce((all, one) => all | (1 << (one - 1)), 0);
+const SO_RCVBUFFORCE = 33;
+/** Room for some thousand unread events. A user namespace may not ask for it, and keeps the default. */
+const WAITING_BYTES = 4 * 1_024 * 1_024;
+const EVENT_BYTES = 32_768;
+/** Further events are read in the next turn of the event loop. */
+const EVENTS_AT_ONCE = 256;
+
+/** Listens when it returns. */
+export function watchNetwork({ onEvent, onGap }: NetworkListener): { close(): void } {
+  const fd = subscribe();
+  const buffer = Buffer.alloc(EVENT_BYTES);
+  let names = listNames();
+  let isClosed = false;
+  const receive = () => {
+    for (let read = 0; read < EVENTS_AT_ONCE && !isClosed; read++) {
+      const length = libc().recv(fd, buffer, MSG_DONTWAIT);
+      if (length === -constants.errno.ENOBUFS) return recover();
+      if (length < 0) return;
+      for (const message of messagesIn(buffer.subarray(0, length))) {
+        const event = eventOf(buffer, message, names);
+        if (event?.kind === "link" && event.isDeleted) names.delete(event.link.index);
+        else if (event?.kind === "link") names.set(event.link.index, event.link.name);
+        if (event !== undefined) onEvent(event);
+      }
+    }
+  };
+  const recover = () => {
+    // Until the buffer is empty, the kernel drops further events without another error.
+    while (libc().recv(fd, buffer, MSG_DONTWAIT) > 0);
+    names = listNames();
+    onGap();
+  };
+  const onReadable = () => {
+    // libuv stops polling a socket that has an error.
+    poll.start({ readable: true }, onReadable);
+    receive();
+  };
+  const poll = koffi.node.poll(fd, { readable: true }, onReadable);
+  return {
+    close() {
+      if (isClosed) return;
+      isClosed = true;
+      poll.close();
+      libc().close(fd);
+    },
+  };
+}
+
+function subscribe(): number {
+  const fd = openNetlinkSocket(libc(), NETLINK_ROUTE);
+  libc().setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, WAITING_BYTES);
+  const bound = bindNetlinkSocket(libc(), fd, 0, GROUPS);
+  if (bound === 0) return fd;
+  libc().close(fd);
+  throw new CallError("the kernel does not report changes of the network", bound);
+}
+
+/** Events have only a link's index, and the link may be gone when they are read. */
+function listNames(): Map<number, string> {
+  using socket = new RtnetlinkSocket(undefined);
+  const entries = [...socket.list("link")].flatMap((part) => part.entries);
+  return new Map(entries.map((entry) => indexAndName(...entry)));
+}
+
+function eventOf(bytes: Buffer, message: Message, names: LinkNames): NetworkEvent | undefined {
+  const subject = subjectOf(bytes, message, names);
+  const isDeleted = (message.type & RTM_DEL) !== 0;
+  return subject && { ...subject, isDeleted, isOwn: isOwnPort(message.port) };
+}
+
+function subjectOf(bytes: Buffer, { type, body }: Message, names: LinkNames): Subject | undefined {
+  const isOfBridge = familyOf(bytes, body) === AF_BRIDGE;
+  switch (type & ~RTM_DEL) {
+    case OBJECTS.link.type:
+      // A bridge reports its ports a second time. It reports a port that leaves as deleted.
+      if (isOfBridge) return undefined;
+      return {
+        kind: "link",
+        link: decodeLink(bytes, body, names),
+        wentDown: wentDown(bytes, body),
+      };
+    case OBJECTS.address.type:
+      return { kind: "address", ...decodeAddress(bytes, body, names) };
+    case OBJECTS.route.type:
+      return {
+        kind: "route",
+        route: decodeRoute(bytes, body, names),
+        protocol: protocolOfRoute(bytes, body),
+      };
+    case OBJECTS.rule.type:
+      return { kind: "rule", rule: decodeRule(bytes, body) };
+    case OBJECTS.neighbour.type:
+      return isOfBridge
+        ? { kind: "fdb", ...decodeEntry(bytes, body, names) }
+        : { kind: "neighbour", ...decodeNeighbour(bytes, body, names) };
+    case OBJECTS.netconf.type:
+      return { kind: "setting", device: deviceOfSettings(bytes, body, names) };
+    default:
+      return undefined;
+  }
+}

@@ -1,0 +1,103 @@
+/** The objects of a network namespace that rtnetlink lists and reports. Links are referred to by name. */
+
+export interface Link {
+  readonly index: number;
+  readonly name: string;
+  /** As "bridge" or "veth". Undefined for hardware. */
+  readonly kind: string | undefined;
+  readonly isEthernet: boolean;
+  readonly up: boolean;
+  readonly mtu: number;
+  readonly mac: string;
+  /** The bridge or bond that it belongs to. */
+  readonly master: string | undefined;
+  /** Whether its peer, or a tunnel's socket, is in another network namespace. */
+  readonly crossesNamespaces: boolean;
+  readonly vxlan: Vxlan | undefined;
+  /** Only for a port of a bridge. */
+  readonly port: PortFlags | undefined;
+}
+
+export interface AddressedLink extends Link {
+  /** With their prefix lengths. */
+  readonly addresses: readonly string[];
+}
+
+export interface Vxlan {
+  readonly vni: number;
+  readonly port: number;
+  readonly local: string;
+  readonly learning: boolean;
+  /** Whether the device answers for its neighbours, so that ARP requests do not leave the host. */
+  readonly proxy: boolean;
+}
+
+export interface PortFlags {
+  readonly learning: boolean;
+  /** Whether frames for unknown addresses go to this port. */
+  readonly flood: boolean;
+}
+
+export interface LinkAddress {
+  readonly device: string;
+  /** With its prefix length. */
+  readonly address: string;
+}
+
+export interface Route {
+  /** "main" or a number. */
+  readonly table: string;
+  /** "10.255.0.9" for a single address, CIDR for a network, and "default" or "::/0" for a default route. */
+  readonly destination: string;
+  readonly device: string;
+  /** The next hop, with the flag onlink. */
+  readonly via?: string;
+  /** Absent for the device's MTU. */
+  readonly mtu?: number;
+}
+
+/** A routing rule for packets from one network, with a mark. The mask 0 matches all marks. */
+export interface RoutingRule {
+  readonly priority: number;
+  /** CIDR. */
+  readonly from: string;
+  readonly mark: number;
+  readonly mask: number;
+  readonly table: string;
+}
+
+export interface ListedRule extends RoutingRule {
+  readonly protocol: number;
+  /** Whether it applies to the packets that do not match. */
+  readonly isInverted: boolean;
+}
+
+export interface Neighbour {
+  readonly device: string;
+  readonly address: string;
+  /** Undefined while it is not resolved. */
+  readonly mac: string | undefined;
+  readonly isPermanent: boolean;
+}
+
+/** An entry in the forwarding database of a bridge or of a VXLAN device. */
+export interface ForwardingEntry {
+  readonly device: string;
+  readonly mac: string;
+  /** The remote address, in an entry of a VXLAN device. */
+  readonly to: string | undefined;
+  /** The bridge, in an entry of a bridge. */
+  readonly master: string | undefined;
+  /** False for learned entries, and for the ports' own addresses. */
+  readonly isStatic: boolean;
+}
+
+export interface NetworkListing {
+  readonly links: readonly AddressedLink[];
+  /** The routes of one protocol, in all tables. */
+  readonly routes: readonly Route[];
+  readonly rules: readonly ListedRule[];
+  /** Only permanent ones. */
+  readonly neighbours: readonly Neighbour[];
+  readonly fdb: readonly ForwardingEntry[];
+}

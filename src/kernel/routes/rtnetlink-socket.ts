@@ -1,0 +1,124 @@
+/** A socket for rtnetlink's requests. The kernel has answered a request when `send` returns. */
+import { randomInt } from "node:crypto";
+import { constants } from "node:os";
+import { SystemError } from "../../base/errors.ts";
+import { answerTo } from "../netlink/answers.ts";
+import {
+  type Acknowledgement,
+  acknowledgementOf,
+  hostU32,
+  messagesIn,
+  NLM_F_DUMP,
+  request,
+  type Span,
+} from "../netlink/message.ts";
+import {
+  bindNetlinkSocket,
+  NETLINK_ROUTE,
+  openNetlinkSocket,
+  SOL_NETLINK,
+} from "../netlink/netlink-socket.ts";
+import { CallError, libc } from "../system/libc.ts";
+import { inNetworkNamespace } from "../system/netns.ts";
+import { MSG_DONTWAIT } from "../system/sockets.ts";
+import { familyOf } from "./decode-objects.ts";
+import {
+  AF_UNSPEC,
+  IFLA_EXT_MASK,
+  OBJECTS,
+  type ObjectName,
+  RTM_GET,
+} from "./rtnetlink-constants.ts";
+
+/** The kernel fills a buffer up to this size. */
+const PART_BYTES = 32_768;
+/** Errors come without a copy of the request, and with the kernel's reason. */
+const NETLINK_CAP_ACK = 10;
+const NETLINK_EXT_ACK = 11;
+/** Leaves out the counters, which are half of a link's message. */
+const RTEXT_FILTER_SKIP_STATS = 1 << 3;
+/** The kernel lacks the address family. The list is empty. */
+const UNSUPPORTED = [constants.errno.EAFNOSUPPORT, constants.errno.EOPNOTSUPP];
+
+/** This process' sockets have port IDs of one block. Other programs have their process ID, or a negative number. */
+const PORTS = 0x1_0000;
+const FIRST_PORT = randomInt(0x4000, 0x8000) * PORTS;
+let socketsOpened = 0;
+
+/** Whether a request of this process has caused the event with this port ID. */
+export function isOwnPort(port: number): boolean {
+  return port >= FIRST_PORT && port < FIRST_PORT + PORTS;
+}
+
+/** One message of a list. `bytes` stays as it is. */
+export type Entry = readonly [bytes: Buffer, body: Span];
+
+export interface ListPart {
+  readonly entries: readonly Entry[];
+  /** Whether the list has changed while it was read, so that entries may be missing. */
+  readonly isInterrupted: boolean;
+}
+
+export class RtnetlinkSocket implements Disposable {
+  readonly #fd: number;
+
+  /** `namespace`: the file of a network namespace. Undefined for that of this process. */
+  constructor(namespace: string | undefined) {
+    this.#fd = inNetworkNamespace(namespace, () => openNetlinkSocket(libc(), NETLINK_ROUTE));
+    for (const option of [NETLINK_CAP_ACK, NETLINK_EXT_ACK]) {
+      libc().setsockopt(this.#fd, SOL_NETLINK, option, 1);
+    }
+    // If the port is taken, the kernel chooses another one. Events then count as those of another program.
+    bindNetlinkSocket(libc(), this.#fd, FIRST_PORT + (socketsOpened++ % PORTS));
+  }
+
+  [Symbol.dispose](): void {
+    libc().close(this.#fd);
+  }
+
+  /** Must be read to its end. */
+  *list(object: ObjectName, family = AF_UNSPEC): Generator<ListPart> {
+    const asked = libc().send(this.#fd, listRequest(object, family), 0);
+    if (asked < 0) throw new CallError(`cannot ask for the ${object} list`, asked);
+    for (let isLast = false; !isLast; ) {
+      const buffer = Buffer.allocUnsafe(PART_BYTES);
+      const length = libc().recv(this.#fd, buffer, MSG_DONTWAIT);
+      if (length < 0) throw new CallError(`cannot read the ${object} list`, length);
+      const bytes = buffer.subarray(0, length);
+      const errno = acknowledgementOf(bytes, 0)?.errno ?? 0;
+      if (errno !== 0 && !UNSUPPORTED.includes(errno)) {
+        throw new CallError(`the kernel refuses the ${object} list`, -errno);
+      }
+      const messages = [...messagesIn(bytes)];
+      isLast = messages.some((message) => message.isLast);
+      // For a family that it lacks, the kernel may list the others.
+      const isAsked = (body: Span) => family === AF_UNSPEC || familyOf(bytes, body) === family;
+      yield {
+        entries: messages
+          .filter((message) => !message.isLast && isAsked(message.body))
+          .map(({ body }) => [bytes, body]),
+        isInterrupted: messages.some((message) => message.isInterrupted),
+      };
+    }
+  }
+
+  /** Each request has its place in the array as sequence number. The kernel continues after a refused one. */
+  async send(requests: readonly Buffer[]): Promise<readonly Acknowledgement[]> {
+    if (requests.length === 0) return [];
+    const bytes = Buffer.concat(requests);
+    // The kernel may wait for locks, so the call runs outside the event loop.
+    const sent = await libc().sendAside(this.#fd, bytes, 0);
+    if (sent !== bytes.length) throw new SystemError("the kernel does not accept netlink messages");
+    return requests.map((_, sequence) =>
+      answerTo(libc(), this.#fd, (answer) => acknowledgementOf(answer, sequence)),
+    );
+  }
+}
+
+function listRequest(object: ObjectName, family: number): Buffer {
+  const { type, structureBytes } = OBJECTS[object];
+  const structure = Buffer.alloc(structureBytes);
+  structure[0] = family;
+  const filter = object === "link" ? [hostU32(IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS)] : [];
+  return request(type + RTM_GET, NLM_F_DUMP, 0, [structure, ...filter]);
+}
