@@ -39,7 +39,6 @@ export interface StartTimes {
 
 const INIT = {
   memoPath: "/run/bench-datapath.json",
-  compared: { path: "/run/bench-compared.json", program: "bench" },
 };
 
 async function start(plan: ScalePlan): Promise<void> {
@@ -80,8 +79,6 @@ async function main(plan: ScalePlan): Promise<void> {
   }
   const cpu = process.cpuUsage(cpuBefore);
   const idleMs = await timed(() => datapath.apply(view));
-  // A daemon audits its own changes soon after the last one.
-  await datapath.audit();
   const times: ScaleTimes = {
     firstApplyMs,
     changeMs,

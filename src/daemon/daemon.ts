@@ -9,7 +9,6 @@ import { DAEMON_LOCK, lockFile, lockNetworkNamespace } from "../base/disk/lock.t
 import type { Logger, LogLevel } from "../base/logger.ts";
 import { Meters } from "../base/metrics/meters.ts";
 import { API_SOCKET } from "../base/net/engine-socket.ts";
-import { programDigest } from "../base/program-digest.ts";
 import { systemRandom } from "../base/random.ts";
 import { releaseMemory } from "../base/release-memory.ts";
 import { ResidentCode } from "../base/resident.ts";
@@ -72,9 +71,6 @@ const ENGINE_LEFT_MS = 1_000;
 /** A daemon that got SIGTERM ends after this time at the latest. The next one continues from the disk and the kernel. */
 const STOP_MS_MAX = 30_000;
 
-/** Lost at a reboot, as the kernel's state is. */
-const COMPARED_PATH = "/run/weft/compared.json";
-
 /** The time for tasks to end when the host shuts down. The Engine stops the remaining ones. */
 const TASKS_ENDED_MS_MAX = 15_000;
 
@@ -122,11 +118,9 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
     startForwarding: () => writeSysctl(SYSCTL_IP_FORWARD, "1"),
   });
   const meters = new Meters();
-  const program = programDigest();
   const kernel = await openDatapath(
     { log, clock: systemClock, meters },
     {
-      ...(program === undefined ? {} : { compared: { path: COMPARED_PATH, program } }),
       mayForward: () => forwarding.mayForward,
       isForwardingLeft: () => forwarding.isLeft,
       isOffloading: options.isOffloading,

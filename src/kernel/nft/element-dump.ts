@@ -5,7 +5,7 @@
 import { addressOfBytes } from "../../base/net/ip-address.ts";
 import { aligned, find, messagesIn, readU32, type Span } from "../netlink/message.ts";
 import { choiceOf, FIRST_CHOICE } from "./balance.ts";
-import { dumpSet, dumpSetAtOnce } from "./set-dump.ts";
+import { dumpSet } from "./set-dump.ts";
 
 const NFTA_SET_ELEM_LIST_ELEMENTS = 3;
 const NFTA_LIST_ELEM = 1;
@@ -80,27 +80,18 @@ const LAYOUTS: Readonly<Record<string, Layout>> = {
 /** Values by key, in the spelling of `decode.ts`. */
 export class DumpedElements implements ReadonlyMap<string, string> {
   readonly #layout: Layout;
-  readonly #read: () => readonly Buffer[];
-  #answers: readonly Buffer[] | undefined;
+  readonly #parts: readonly Buffer[];
   #size: number | undefined;
   #map: ReadonlyMap<string, string> | undefined;
 
-  /** `read` returns the kernel's answers. It is called at the first use. */
-  constructor(layout: Layout, read: () => readonly Buffer[]) {
+  /** `parts`: the kernel's answers. */
+  constructor(layout: Layout, parts: readonly Buffer[]) {
     this.#layout = layout;
-    this.#read = read;
+    this.#parts = parts;
   }
 
   get size(): number {
     return (this.#size ??= this.#parts.reduce((sum, part) => sum + countOf(part), 0));
-  }
-
-  /** The kernel's answers without the parts that differ each time. */
-  *bodies(): Generator<Buffer> {
-    for (const part of this.#parts) {
-      for (const { isLast, body } of messagesIn(part))
-        if (!isLast) yield part.subarray(body.at + GENERIC_BYTES, body.end);
-    }
   }
 
   /** Keeps nothing in memory. */
@@ -134,10 +125,6 @@ export class DumpedElements implements ReadonlyMap<string, string> {
     return this.entries();
   }
 
-  get #parts(): readonly Buffer[] {
-    return (this.#answers ??= this.#read());
-  }
-
   get #all(): ReadonlyMap<string, string> {
     return (this.#map ??= new Map(this.entries()));
   }
@@ -150,13 +137,7 @@ export function isDumped(set: string): boolean {
 
 /** The elements of a set in the table of this name and the family inet. Throws if the kernel does not list them. */
 export async function dumpElements(table: string, set: string): Promise<DumpedElements> {
-  const parts = await dumpSet(table, set);
-  return new DumpedElements(LAYOUTS[set] ?? PORTS, () => parts);
-}
-
-/** The same, but the kernel is asked only when the elements are used. That blocks the process. */
-export function deferredElements(table: string, set: string): DumpedElements {
-  return new DumpedElements(LAYOUTS[set] ?? PORTS, () => dumpSetAtOnce(table, set));
+  return new DumpedElements(LAYOUTS[set] ?? PORTS, await dumpSet(table, set));
 }
 
 function countOf(part: Buffer): number {

@@ -1,7 +1,7 @@
 /** Reads Weft's main table when it has many elements: its outline from nftables, and the elements from the kernel. */
 import { isObject, objectOf, objectsOf, stringOf } from "../system/tool-json.ts";
 import { decodeTable } from "./decode.ts";
-import { type DumpedElements, deferredElements, dumpElements, isDumped } from "./element-dump.ts";
+import { dumpElements, isDumped } from "./element-dump.ts";
 import type { Nft } from "./nft.ts";
 import type { ElementSet, Table } from "./ruleset.ts";
 
@@ -12,29 +12,13 @@ const FAMILY = "inet";
 /** Undefined if the table is small or absent, or cannot be read in this way. `largest`: the name of its largest set. */
 export async function readLargeTable(
   nft: Nft,
-  name: string,
+  table: string,
   largest: string,
   sizeMin = LARGE,
 ): Promise<Table | undefined> {
   if (nft.outline === undefined) return undefined;
-  const first = await dumpElements(name, largest);
+  const first = await dumpElements(table, largest);
   if (first.size < sizeMin) return undefined;
-  return await withElements(nft, name, (set) =>
-    set === largest ? first : dumpElements(name, set),
-  );
-}
-
-/** For a table that is known to be large. Most of its elements are read only if they are used. */
-export async function readDeferredTable(nft: Nft, name: string): Promise<Table | undefined> {
-  return await withElements(nft, name, (set) => deferredElements(name, set));
-}
-
-async function withElements(
-  nft: Nft,
-  table: string,
-  dump: (set: string) => DumpedElements | Promise<DumpedElements>,
-): Promise<Table | undefined> {
-  if (nft.outline === undefined) return undefined;
   const outline = await nft.outline(FAMILY);
   const objects = isObject(outline) ? outline["nftables"] : outline;
   const own = objectsOf(objects, "nft's listing").filter((object) =>
@@ -46,7 +30,9 @@ async function withElements(
   const filled = new Map<string, ElementSet>();
   for (const [name, set] of sets) {
     if (set.kind === "ct timeout" || timed.has(name)) filled.set(name, set);
-    else if (isDumped(name)) filled.set(name, { ...set, elements: await dump(name) });
+    else if (name === largest) filled.set(name, { ...set, elements: first });
+    else if (isDumped(name))
+      filled.set(name, { ...set, elements: await dumpElements(table, name) });
     else filled.set(name, await listed(nft, table, name, set));
   }
   return { chains, sets: filled };

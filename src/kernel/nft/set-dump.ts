@@ -16,53 +16,25 @@ const LIST_BYTES = 65_536;
 /** Other programs may change rules during a list. */
 const ATTEMPTS_MAX = 5;
 
-interface Call {
-  readonly name: "send" | "recv";
-  readonly fd: number;
-  readonly bytes: Buffer;
-}
-
-/** Yields the system calls, and takes their results. */
-type Calls<Result> = Generator<Call, Result, number>;
-
 /** The parts of the kernel's answer. The system calls run on other threads. */
 export async function dumpSet(table: string, set: string): Promise<readonly Buffer[]> {
-  const calls = dumpWhole(table, set);
-  for (let step = calls.next(); ; ) {
-    if (step.done === true) return step.value;
-    const { name, fd, bytes } = step.value;
-    step = calls.next(await libc()[`${name}Aside`](fd, bytes, 0));
-  }
-}
-
-/** The same on this thread. */
-export function dumpSetAtOnce(table: string, set: string): readonly Buffer[] {
-  const calls = dumpWhole(table, set);
-  for (let step = calls.next(); ; ) {
-    if (step.done === true) return step.value;
-    const { name, fd, bytes } = step.value;
-    step = calls.next(libc()[name](fd, bytes, 0));
-  }
-}
-
-function* dumpWhole(table: string, set: string): Calls<readonly Buffer[]> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const parts = yield* dumpOnce(table, set);
+    const parts = await dumpOnce(table, set);
     if (parts !== undefined) return parts;
   }
   throw new CallError(`set ${set} changes while it is read`, 0);
 }
 
 /** Undefined if the set was changed meanwhile. */
-function* dumpOnce(table: string, set: string): Calls<readonly Buffer[] | undefined> {
+async function dumpOnce(table: string, set: string): Promise<readonly Buffer[] | undefined> {
   const fd = openNetlinkSocket(libc(), NETLINK_NETFILTER);
   try {
-    const sent = yield { name: "send", fd, bytes: questionFor(table, set) };
+    const sent = await libc().sendAside(fd, questionFor(table, set), 0);
     if (sent < 0) throw new CallError(`cannot ask for set ${set}`, sent);
     const parts: Buffer[] = [];
     const bytes = Buffer.allocUnsafeSlow(LIST_BYTES);
     for (;;) {
-      const length = yield { name: "recv", fd, bytes };
+      const length = await libc().recvAside(fd, bytes, 0);
       if (length < 0) throw new CallError(`cannot list set ${set}`, length);
       const part = Buffer.from(bytes.subarray(0, length));
       const messages = [...messagesIn(part)];

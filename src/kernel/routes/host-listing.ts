@@ -9,14 +9,13 @@ import { kernelHasIPv6 } from "../../node/datapath/host/ipv6-host.ts";
 import { ROUTE_PROTOCOL } from "../../shared/mesh/kernel-names.ts";
 import type { RunTool } from "../system/run.ts";
 import { type JsonObject, numberOf, objectsOf, stringOf } from "../system/tool-json.ts";
-import type { DumpedRoutes } from "./dumped-routes.ts";
 import { listing } from "./listing.ts";
 
 export interface HostListing {
   /** All links, each with its addresses. */
   readonly links: readonly JsonObject[];
   /** Weft's routes, a list for each address family or for both. */
-  readonly routes: readonly (DumpedRoutes | readonly Route[])[];
+  readonly routes: readonly (readonly Route[])[];
   /** All routing rules, IPv4 and IPv6. */
   readonly rules: readonly JsonObject[];
   /** Permanent neighbour entries, IPv4 and IPv6. */

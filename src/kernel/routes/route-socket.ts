@@ -9,7 +9,6 @@ import { NETLINK_ROUTE, netlinkLibrary, openNetlinkSocket } from "../netlink/net
 import { CallError, type Libc } from "../system/libc.ts";
 import type { RunTool } from "../system/run.ts";
 import { AF_INET, AF_INET6, MSG_DONTWAIT } from "../system/sockets.ts";
-import { DumpedRoutes } from "./dumped-routes.ts";
 import { type HostListing, type ListHost, listHost } from "./host-listing.ts";
 import {
   ADDRESSES,
@@ -17,7 +16,6 @@ import {
   LINKS,
   type Listing,
   neighboursOf,
-  type RouteListing,
   routesOf,
   rulesOf,
 } from "./rtnetlink.ts";
@@ -52,8 +50,8 @@ async function listByNetlink(library: Libc): Promise<HostListing> {
         addr_info: addresses.get(link["ifindex"]) ?? [],
       })),
       routes: [
-        await socket.routes(routesOf(AF_INET, names)),
-        await socket.routes(routesOf(AF_INET6, names)),
+        await socket.list(routesOf(AF_INET, names)),
+        await socket.list(routesOf(AF_INET6, names)),
       ],
       rules: [...(await socket.list(rulesOf(AF_INET))), ...(await socket.list(rulesOf(AF_INET6)))],
       neighbours: await socket.list(neighboursOf(names)),
@@ -82,16 +80,6 @@ class RouteSocket {
         const one = decode(bytes, message);
         if (one !== undefined) found.push(one);
       });
-      return { found, isWhole };
-    });
-  }
-
-  async routes(listing: RouteListing): Promise<DumpedRoutes> {
-    return await this.#untilWhole(async () => {
-      const found = new DumpedRoutes(listing);
-      const isWhole = await this.#each(listing.question, (bytes, message) =>
-        found.add(bytes, message),
-      );
       return { found, isWhole };
     });
   }

@@ -83,12 +83,6 @@ export interface Listing<Entry = JsonObject> {
   readonly decode: (bytes: Buffer, message: Message) => Entry | undefined;
 }
 
-/** `decode` is for Weft's own routes. */
-export interface RouteListing extends Pick<Listing, "question"> {
-  readonly isOurs: (bytes: Buffer, message: Message) => boolean;
-  readonly decode: (bytes: Buffer, message: Message) => Route;
-}
-
 /** Names by the kernel's index. */
 export type LinkNames = ReadonlyMap<number, string>;
 
@@ -138,7 +132,10 @@ export const ADDRESSES: Listing = {
  * Weft's routes in all tables. There is one for each endpoint, so they are decoded without a step between, and the few
  * next hops are shared.
  */
-export function routesOf(family: typeof AF_INET | typeof AF_INET6, names: LinkNames): RouteListing {
+export function routesOf(
+  family: typeof AF_INET | typeof AF_INET6,
+  names: LinkNames,
+): Listing<Route> {
   const hops = new Map<string, string>();
   const shared = (hop: string) => {
     const known = hops.get(hop);
@@ -147,9 +144,9 @@ export function routesOf(family: typeof AF_INET | typeof AF_INET6, names: LinkNa
   };
   return {
     question: (sequence) => ask("routes", family, sequence),
-    // Without IPv6, the kernel answers with the routes of other families.
-    isOurs: (bytes, { body }) => bytes[body.at] === family && bytes[body.at + 5] === ROUTE_PROTOCOL,
     decode(bytes, { body }) {
+      // Without IPv6, the kernel answers with the routes of other families.
+      if (bytes[body.at] !== family || bytes[body.at + 5] !== ROUTE_PROTOCOL) return undefined;
       const attributes = attributesOf("routes", body);
       const number = numberIn(bytes, find(bytes, attributes, RTA_TABLE)) ?? bytes[body.at + 4];
       const table = number === RT_TABLE_MAIN ? "main" : `${number}`;

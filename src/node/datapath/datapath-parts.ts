@@ -8,7 +8,6 @@ import type { Nft } from "../../kernel/nft/nft.ts";
 import { type ListHost, listHost } from "../../kernel/routes/host-listing.ts";
 import { linkIndexes } from "../../kernel/routes/link-index.ts";
 import type { RunTool } from "../../kernel/system/run.ts";
-import { ComparedStates, type ComparedStatesInit } from "./apply/compared-states.ts";
 import { KernelExecutor } from "./apply/kernel-executor.ts";
 import { KnownState } from "./apply/known-state.ts";
 import { Turns } from "./apply/turns.ts";
@@ -60,8 +59,6 @@ export interface DatapathInit {
    * forwards only packets of the mesh and of containers.
    */
   readonly isForwardingLeft?: () => boolean;
-  /** Where to remember that the kernel has a large mesh. Without it, each start compares everything. */
-  readonly compared?: ComparedStatesInit;
 }
 
 export interface DatapathParts {
@@ -154,7 +151,7 @@ export function datapathParts(components: DatapathComponents, init: DatapathInit
     executor,
     overlays,
     sandboxes,
-    known: new KnownState(mark, init.compared && new ComparedStates(init.compared)),
+    known: new KnownState(mark),
     offload: new MeshOffload({ offload: components.offload, host, meters }),
     encryption: new EncryptedTunnels({ kernel: openKeyKernel({ nft, run }), clock, log }),
   };

@@ -120,12 +120,9 @@ export class Datapath {
     });
   }
 
-  /**
-   * Compares the kernel with the last view, repairs differences, and returns them. `isQuiet`: the kernel has reported no
-   * change since the last audit.
-   */
-  async audit(isQuiet = false): Promise<Drift[]> {
-    return await this.#audit.run(isQuiet);
+  /** Compares the kernel with the last view, repairs differences, and returns them. */
+  async audit(): Promise<Drift[]> {
+    return await this.#audit.run();
   }
 
   /** Calls back when `apply` would report other addresses of interfaces, IPv6 on or off, or other refused rules. */
@@ -247,8 +244,7 @@ export class Datapath {
     const links = linksThere(view.localLinks.map(({ link }) => link));
     const facts = await this.#kernel.facts(view, known.network ?? EMPTY_NETWORK, links);
     const on = { view, facts };
-    const { before, after, isRecognized } = known.changeTo(on);
-    if (isRecognized) log.debug("the kernel has this mesh", { revision });
+    const { before, after } = known.changeTo(on);
     const changing = plan(before, after);
     await this.#kernel.execute(changing, on, after);
     offload.attach(on);

@@ -17,30 +17,25 @@ const LOOK_MS = 20;
 interface Activity {
   /** A function for each pending timer of `DUE`, which fires it early. */
   readonly due: Set<() => void>;
-  startRegular: () => void;
   running: number;
-  /** Whether the kernel had reported nothing before the last audit. */
-  wasQuiet: boolean;
 }
 
 export class QuietAuditor extends Auditor {
   readonly #activity: Activity;
 
   constructor(datapath: Audited, log: Logger) {
-    const activity: Activity = { due: new Set(), startRegular() {}, running: 0, wasQuiet: false };
+    const activity: Activity = { due: new Set(), running: 0 };
     super({ datapath: watched(datapath, activity), clock: watchedClock(activity), log });
     this.#activity = activity;
   }
 
-  /** Leads to the state of a host on which nothing has happened for minutes. */
+  /** Resolves when no audit runs or is due. */
   async rest(): Promise<void> {
     const activity = this.#activity;
     let since = performance.now();
-    activity.wasQuiet = false;
     while (performance.now() - since < REST_MS) {
       const isBusy = activity.due.size > 0 || activity.running > 0;
-      if (isBusy || !activity.wasQuiet) since = performance.now();
-      if (!isBusy && !activity.wasQuiet) activity.startRegular();
+      if (isBusy) since = performance.now();
       for (const fire of activity.due) fire();
       await sleep(LOOK_MS);
     }
@@ -49,10 +44,9 @@ export class QuietAuditor extends Auditor {
 
 function watched(datapath: Audited, activity: Activity): Audited {
   return {
-    async audit(isQuiet) {
+    async audit() {
       activity.running += 1;
-      activity.wasQuiet = isQuiet;
-      return await datapath.audit(isQuiet).finally(() => (activity.running -= 1));
+      return await datapath.audit().finally(() => (activity.running -= 1));
     },
     haveSettingsDrifted: () => datapath.haveSettingsDrifted(),
     noteLinkEvent: () => datapath.noteLinkEvent(),
@@ -70,10 +64,7 @@ function watchedClock(activity: Activity): Clock {
   return {
     ...systemClock,
     timer(name, delayMs, callback, precision) {
-      if (name === "datapath audit") {
-        activity.startRegular = callback;
-        return { cancel() {} };
-      }
+      if (name === "datapath audit") return { cancel() {} };
       const cancel = () => {
         due.delete(fire);
         timer.cancel();

@@ -39,8 +39,8 @@ export class HostKernel {
    * meanwhile.
    */
   async look(): Promise<HostLook> {
-    const { nft, list, known, overlays, firewalls } = this.#parts;
-    const kernel = await readKernel(nft, list, (generation) => known.knowsElements(generation));
+    const { nft, list, overlays, firewalls } = this.#parts;
+    const kernel = await readKernel(nft, list);
     return {
       kernel,
       overlays: await overlays.look(kernel.listing),

@@ -2,8 +2,7 @@
  * The kernel's state as far as this process knows it. Plans start from it, so the state is read back only after a failure
  * or for an audit, and a change costs time for changed services only.
  */
-import { LazyMap } from "../../../base/data/lazy-map.ts";
-import { desired } from "../desired/desired.ts";
+import { desired, desiredEndpoints } from "../desired/desired.ts";
 import { EMPTY_STATE, type KernelState } from "../desired/kernel-state.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
 import type { NetworkState } from "../desired/network-state.ts";
@@ -13,14 +12,11 @@ import { RefusedRules } from "../desired/rules/refused-rules.ts";
 import type { HostFacts } from "../host/facts.ts";
 import { narrow, type ViewOnHost } from "../plan/narrow-views.ts";
 import { ServiceIndex } from "../plan/service-index.ts";
-import type { ComparedStates } from "./compared-states.ts";
 import type { KernelReading } from "./read-back.ts";
 
 interface LastState {
   /** The view that was applied last. Undefined after reading back. */
   readonly on: ViewOnHost | undefined;
-  /** What was read back. Undefined after an apply. */
-  readonly reading?: KernelReading;
   /** After reading back, the whole state. After an apply, links, settings and rules of the network only. */
   readonly state: KernelState;
 }
@@ -29,8 +25,6 @@ interface LastState {
 export interface StateChange {
   readonly before: KernelState;
   readonly after: KernelState;
-  /** Whether the state was read back, and an earlier comparison with the same view found no difference. */
-  readonly isRecognized: boolean;
 }
 
 const NOTHING: LastState = { on: undefined, state: EMPTY_STATE };
@@ -39,14 +33,12 @@ export class KnownState {
   /** Rules that this host refuses. They are in no wanted state. */
   readonly refused = new RefusedRules();
   readonly #mark: MarkLayout;
-  readonly #compared: ComparedStates | undefined;
   readonly #index = new ServiceIndex();
   #last: LastState | undefined;
   #appliedFacts: HostFacts | undefined;
 
-  constructor(mark: MarkLayout, compared: ComparedStates | undefined) {
+  constructor(mark: MarkLayout) {
     this.#mark = mark;
-    this.#compared = compared;
   }
 
   /** Undefined when the state must be read back. */
@@ -74,7 +66,7 @@ export class KnownState {
     const endpoints = this.#last && this.#endpointsOf(this.#last);
     const reading =
       endpoints === undefined ? found : { ...found, state: { ...found.state, endpoints } };
-    this.#last = { on: undefined, state: reading.state, reading };
+    this.#last = { on: undefined, state: reading.state };
     return reading;
   }
 
@@ -84,28 +76,13 @@ export class KnownState {
     this.#appliedFacts = on.facts;
   }
 
-  /** A comparison of the whole reading with the view has found no difference. */
-  noteEqual(reading: KernelReading, on: ViewOnHost): void {
-    this.#compared?.note(reading, on);
-  }
-
-  /** Whether the main table's elements were found equal to a view's in this generation of nftables. */
-  knowsElements(generation: number): boolean {
-    return this.#compared?.knowsElements(generation) === true;
-  }
-
   changeTo(wanted: ViewOnHost): StateChange {
-    const last = this.#last ?? NOTHING;
-    const isRecognized = this.#isKnownEqual(last, wanted);
-    const applied = isRecognized ? wanted : last.on;
-    if (applied === undefined) {
-      return { before: last.state, after: this.desired(wanted), isRecognized };
-    }
+    const { on: applied, state } = this.#last ?? NOTHING;
+    if (applied === undefined) return { before: state, after: this.desired(wanted) };
     const { before, after } = narrow(applied, wanted, this.#index);
     return {
       before: this.desired({ ...applied, view: before }),
       after: this.desired({ ...wanted, view: after }),
-      isRecognized,
     };
   }
 
@@ -120,17 +97,12 @@ export class KnownState {
     return new Set([...this.#index.interfaces.keys(), ...interfacesNamed(hostPorts)]);
   }
 
-  /** Whether an earlier comparison found no difference. Then nothing of the kernel's state is decoded. */
-  #isKnownEqual({ reading }: LastState, wanted: ViewOnHost): boolean {
-    return reading !== undefined && this.#compared?.areKnownEqual(reading, wanted) === true;
-  }
-
   #endpointsOf({ on, state }: LastState): KernelState["endpoints"] {
-    return on === undefined ? state.endpoints : new LazyMap(() => this.desired(on).endpoints);
+    return on === undefined ? state.endpoints : desiredEndpoints(on.view, on.facts);
   }
 }
 
 /** Everything else is computed from the view again. With thousands of services it would take much memory. */
-export function remembered({ network }: KernelState): KernelState {
+function remembered({ network }: KernelState): KernelState {
   return { ...EMPTY_STATE, network: { ...network, routes: EMPTY_STATE.network.routes } };
 }

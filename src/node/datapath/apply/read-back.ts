@@ -1,10 +1,8 @@
 /** Reads Weft's part of the kernel's state, in the form that plans compare. */
 
-import { LazyMap } from "../../../base/data/lazy-map.ts";
 import { decodeTable } from "../../../kernel/nft/decode.ts";
 import { dumpElements } from "../../../kernel/nft/element-dump.ts";
-import { LastReading } from "../../../kernel/nft/generation.ts";
-import { readDeferredTable, readLargeTable } from "../../../kernel/nft/large-table.ts";
+import { readLargeTable } from "../../../kernel/nft/large-table.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import type { Ruleset, Table } from "../../../kernel/nft/ruleset.ts";
 import type { HostListing, ListHost } from "../../../kernel/routes/host-listing.ts";
@@ -32,30 +30,15 @@ import { isUplinkName } from "../host/ipv6-host.ts";
 import { decodeNetwork, type NetworkReading } from "./read-network.ts";
 
 const LARGEST_SET = "hairpin";
-/** Endpoints up to which the table stays in memory between two audits. */
-const KEPT_MAX = 1_000;
-const lastMain = new LastReading<Table | undefined>(
-  (table) => (table?.sets.get(LARGEST_SET)?.elements.size ?? 0) <= KEPT_MAX,
-);
-const lastEarlier = new LastReading<Table | undefined>();
 
 export interface KernelReading extends Omit<NetworkReading, "state"> {
   readonly state: KernelState;
   /** The listing that the links were decoded from. */
   readonly listing: HostListing;
-  /** The number of nftables' last transaction before the reading. Undefined if it is unknown. */
-  readonly generation: number | undefined;
 }
 
-/** `knowsElements`: whether the caller has a digest of the main table's elements in this generation, and may not use them. */
-export async function readKernel(
-  nft: Nft,
-  list: ListHost,
-  knowsElements: (generation: number) => boolean = () => false,
-): Promise<KernelReading> {
-  const generation = nft.generation?.();
-  const defers = generation !== undefined && knowsElements(generation);
-  const [listing, ruleset] = await Promise.all([list(), readRuleset(nft, defers)]);
+export async function readKernel(nft: Nft, list: ListHost): Promise<KernelReading> {
+  const [listing, ruleset] = await Promise.all([list(), readRuleset(nft)]);
   const { state, ...host } = decodeNetwork(listing);
   const sysctls = readSysctls([
     SYSCTL_IP_FORWARD,
@@ -70,19 +53,15 @@ export async function readKernel(
   return {
     ...host,
     listing,
-    generation,
-    state: { ruleset, network, endpoints: new LazyMap(() => endpointsOf(ruleset, network)) },
+    state: { ruleset, network, endpoints: endpointsOf(ruleset, network) },
   };
 }
 
-async function readRuleset(nft: Nft, defers: boolean): Promise<Ruleset> {
+async function readRuleset(nft: Nft): Promise<Ruleset> {
   const tables = new Map<string, Table>();
-  const deferred = defers
-    ? await readDeferredTable(nft, TABLE_NAME).catch(() => undefined)
-    : undefined;
-  const main = deferred ?? (await lastMain.of(nft, () => readMainTable(nft)));
+  const main = await readMainTable(nft);
   if (main !== undefined) tables.set(TABLE, main);
-  const earlier = await lastEarlier.of(nft, () => readTable(nft, EARLIER_TABLE));
+  const earlier = await readTable(nft, EARLIER_TABLE);
   if (earlier !== undefined) tables.set(EARLIER_TABLE, earlier);
   return tables;
 }

@@ -1,7 +1,4 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { describe, it } from "node:test";
 import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
@@ -46,10 +43,8 @@ function auditor({ monitor = SILENT, networkMonitor = SILENT, tookMs = 0 }: Audi
     noteLinkEvent: () => void (datapath.linkEvents += 1),
     repairs: [] as readonly Drift[],
     haveSettingsDrifted: () => datapath.drifted,
-    wereQuiet: [] as boolean[],
-    audit: async (isQuiet: boolean) => {
+    audit: async () => {
       audits.push(clock.monotonic());
-      datapath.wereQuiet.push(isQuiet);
       clock.advance(tookMs);
       for (const go of waiting.splice(0)) go();
       return datapath.repairs;
@@ -236,35 +231,17 @@ describe("the auditor", () => {
     assert.deepEqual(clock.pending(), []);
   });
 
-  it("reads everything again after five minutes, and after any event", async () => {
-    const hasCome = join(mkdtempSync(join(tmpdir(), "auditor-")), "event");
-    const later = `
-      console.log("10.0.0.2 dev eth0 lladdr 02:42:0a:00:00:02 STALE ");
-      setInterval(() => fs.existsSync(${JSON.stringify(hasCome)}) && console.log("9: other0: <UP>"), 1)`;
-    const { made, clock, audited, datapath } = auditor({
-      networkMonitor: [process.execPath, "-e", later],
-    });
+  it("audits less often if audits take long", async () => {
+    const { made, clock, audits } = auditor({ tookMs: 2_000 });
     made.start();
-    const pass = async (ms: number) => {
-      await until(() => clock.pending().includes("datapath audit"));
-      const done = audited();
-      clock.advance(ms);
-      await done;
+    for (let passed = 0; audits.length < 6; passed += 1_000) {
+      assert.ok(passed < 1_000_000);
+      clock.advance(1_000);
       await new Promise((resolve) => setImmediate(resolve));
-    };
-    // The monitors begin to listen.
-    await pass(1_000);
-    await pass(29_000);
-    for (let each = 0; each < 10; each++) await pass(30_000);
-    const whole = datapath.wereQuiet.filter((isQuiet) => !isQuiet).length;
-    assert.equal(whole, 2, datapath.wereQuiet.join());
-    assert.equal(datapath.wereQuiet.at(-2), true);
-    const events = datapath.linkEvents;
-    writeFileSync(hasCome, "");
-    await until(() => datapath.linkEvents > events);
-    await pass(30_000);
-    assert.equal(datapath.wereQuiet.at(-1), false);
+    }
     await made.stop();
+    const [before = 0, last = 0] = audits.slice(-2);
+    assert.ok(last - before >= 200_000 && last - before < 210_000, audits.join());
   });
 
   it("restarts a monitor with a growing delay, and audits for missed events", async () => {

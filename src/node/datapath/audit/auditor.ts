@@ -9,16 +9,13 @@ import { Reconciler, type Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { Drift } from "./describe.ts";
 import type { Uplink, Urgency } from "./kernel-events.ts";
-import { isOfLink, isOfTraffic, urgencyOfNetwork, urgencyOfRules } from "./kernel-events.ts";
+import { isOfLink, urgencyOfNetwork, urgencyOfRules } from "./kernel-events.ts";
 import { Monitor } from "./monitor.ts";
 
 /** The part of a datapath that the auditor uses. */
 export interface Audited {
-  /**
-   * Repairs differences between the kernel and the mesh, and returns them. `isQuiet`: the kernel has reported no change since
-   * the last audit, so only state without events has to be read.
-   */
-  audit(isQuiet: boolean): Promise<readonly Drift[]>;
+  /** Repairs differences between the kernel and the mesh, and returns them. */
+  audit(): Promise<readonly Drift[]>;
   /** Whether a setting without events has changed. Cheap, because it is called often. */
   haveSettingsDrifted(): boolean;
   /** A link was added, changed or deleted, or an event about that may be missing. */
@@ -43,8 +40,9 @@ export interface AuditorInit {
 
 /** Interval of regular audits. They find changes without events. */
 const INTERVAL_MS = 30_000;
-/** State with events is read again after this, although none came. */
-const QUIET_MS_MAX = 300_000;
+/** Beside thousands of services, the interval is this many times an audit's duration, up to the maximum. */
+const INTERVAL_FACTOR = 100;
+const INTERVAL_MS_MAX = 300_000;
 /** Polling interval for route_localnet and legacy iptables, which have no events. */
 const SETTINGS_INTERVAL_MS = 800;
 /** Events during an own change, or this soon after it, are probably caused by it. */
@@ -90,8 +88,6 @@ export class Auditor implements Startable {
   #due: { readonly at: number; readonly timer: Timer } | undefined;
   /** The pending audit for own changes, with the time of the first event. */
   #settling: { readonly since: number; readonly timer: Timer } | undefined;
-  /** The start of the last whole audit. Undefined after any event, because it may concern what was read. */
-  #quietSince: number | undefined;
   /** Duration of the last audits. */
   #tookMs: readonly number[] = [];
   /** Audits for events start no earlier than this. */
@@ -110,7 +106,6 @@ export class Auditor implements Startable {
       onError: (error) => this.#onFailure(error),
     });
     const onGap = () => {
-      this.#quietSince = undefined;
       datapath.noteLinkEvent();
       this.#onAnnouncement("changed");
     };
@@ -120,7 +115,6 @@ export class Auditor implements Startable {
         {
           ...common,
           onLine: (line) => {
-            this.#quietSince = undefined;
             this.#onAnnouncement(urgencyOfRules(line));
           },
         },
@@ -131,7 +125,6 @@ export class Auditor implements Startable {
           ...common,
           onLine: (line) => {
             const urgency = urgencyOfNetwork(line, datapath.uplink);
-            if (urgency !== undefined || !isOfTraffic(line)) this.#quietSince = undefined;
             if (isOfLink(line)) datapath.noteLinkEvent();
             this.#onAnnouncement(urgency);
           },
@@ -163,15 +156,9 @@ export class Auditor implements Startable {
     // This audit covers all events until now.
     this.#settling?.timer.cancel();
     this.#settling = undefined;
-    const since = this.#quietSince;
-    const isQuiet = since !== undefined && startedAt - since < QUIET_MS_MAX;
-    if (!isQuiet) this.#quietSince = startedAt;
     try {
-      this.#noteRepairs(await datapath.audit(isQuiet));
+      this.#noteRepairs(await datapath.audit());
       this.#failure = undefined;
-    } catch (error) {
-      this.#quietSince = undefined;
-      throw error;
     } finally {
       const now = clock.monotonic();
       const took = now - startedAt;
@@ -228,10 +215,14 @@ export class Auditor implements Startable {
 
   /** No longer than the regular interval, since that audit comes in any case. */
   #ownSettleMs(): number {
-    const tookMs = Math.min(...this.#tookMs);
-    const areShort = this.#tookMs.length < AUDITS_COMPARED || tookMs < LONG_AUDIT_MS;
-    const settleMs = areShort ? OWN_SETTLE_MS : tookMs * OWN_SETTLE_FACTOR;
+    const settleMs =
+      this.#usualMs < LONG_AUDIT_MS ? OWN_SETTLE_MS : this.#usualMs * OWN_SETTLE_FACTOR;
     return Math.min(settleMs * this.#slowdown, INTERVAL_MS);
+  }
+
+  /** The shortest duration of the last audits. 0 until there are enough of them. */
+  get #usualMs(): number {
+    return this.#tookMs.length < AUDITS_COMPARED ? 0 : Math.min(...this.#tookMs);
   }
 
   /** Only one audit is scheduled, at the earliest requested time. */
@@ -250,7 +241,11 @@ export class Auditor implements Startable {
 
   #planInterval(): void {
     const { clock } = this.#components;
-    this.#interval = housekeeping(clock, "datapath audit", INTERVAL_MS, () => {
+    const intervalMs = Math.min(
+      Math.max(INTERVAL_MS, this.#usualMs * INTERVAL_FACTOR),
+      INTERVAL_MS_MAX,
+    );
+    this.#interval = housekeeping(clock, "datapath audit", intervalMs, () => {
       this.#loop.markDirty();
       this.#planInterval();
     });
@@ -266,7 +261,6 @@ export class Auditor implements Startable {
 
   /** If the kernel does not keep a setting as written, it differs at each poll. */
   #onSettingsDrift(): void {
-    this.#quietSince = undefined;
     if (this.#slowdown > 1) this.#settle(this.#components.clock.monotonic());
     else this.#onAnnouncement("changed");
   }

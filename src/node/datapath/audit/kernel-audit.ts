@@ -5,18 +5,14 @@ import { readSysctls } from "../../../kernel/system/sysctl.ts";
 import { OPEN_GATE } from "../../../shared/mesh/gate.ts";
 import { TABLE, TABLE_NAME } from "../../../shared/mesh/kernel-names.ts";
 import { type HostKernel, type HostLook, type KeptMesh } from "../apply/host-kernel.ts";
-import { remembered } from "../apply/known-state.ts";
 import type { KernelReading } from "../apply/read-back.ts";
-import { SettledState } from "../apply/settled-state.ts";
 import type { DatapathParts } from "../datapath-parts.ts";
-import { EMPTY_STATE, type KernelState } from "../desired/kernel-state.ts";
+import type { KernelState } from "../desired/kernel-state.ts";
 import { PolledSettings } from "../host/polled-settings.ts";
-import { isEmpty, type Plan, plan } from "../plan/kernel-plan.ts";
+import { type Plan, plan } from "../plan/kernel-plan.ts";
 import type { ViewOnHost } from "../plan/narrow-views.ts";
 import { type Drift, driftsOf } from "./describe.ts";
 import { DriftLog } from "./drift-log.ts";
-
-const NO_CHANGES = plan(EMPTY_STATE, EMPTY_STATE);
 
 /** Differences between the kernel and the view. */
 interface Comparison {
@@ -31,7 +27,6 @@ export class KernelAudit {
   readonly #kernel: HostKernel;
   readonly #driftLog: DriftLog;
   readonly #settings = new PolledSettings();
-  readonly #settled = new SettledState();
   readonly #mesh: () => KeptMesh;
   #onHostChange: () => void = () => {};
 
@@ -53,23 +48,15 @@ export class KernelAudit {
 
   /** Whether a setting without events differs from the applied one. Reads a few files, and none during a change. */
   haveSettingsDrifted(): boolean {
-    return this.#differ((wanted) => this.#settings.poll(wanted));
-  }
-
-  #differ(compare: (wanted: ReadonlyMap<string, string>) => boolean): boolean {
     const { known, firewalls } = this.#parts;
     if (known.network === undefined || this.#mesh().view === undefined) return false;
-    return firewalls.mayHaveDrifted() || compare(known.network.sysctls);
+    return firewalls.mayHaveDrifted() || this.#settings.poll(known.network.sysctls);
   }
 
-  /** Returns the repaired differences. `isQuiet`: the kernel has reported no change since the last audit. */
-  async run(isQuiet: boolean): Promise<Drift[]> {
+  /** Returns the repaired differences. */
+  async run(): Promise<Drift[]> {
     const { log, turns } = this.#parts;
     if (this.#mesh().view === undefined) return [];
-    if (isQuiet) {
-      const drifts = await turns.take(() => this.#auditUnreported());
-      if (drifts !== undefined) return drifts;
-    }
     const woken = await this.#wakeTable();
     const repaired = await turns.judge(
       () => this.#kernel.look(),
@@ -95,30 +82,17 @@ export class KernelAudit {
     return this.#note([{ text: `table ${TABLE} was dormant` }]);
   }
 
-  /**
-   * Audits what the kernel reports no changes of: the programs at links, and keys. Undefined if there is more of that, in
-   * containers and in legacy iptables.
-   */
-  async #auditUnreported(): Promise<Drift[] | undefined> {
-    const { encryption, firewalls, known, offload } = this.#parts;
-    const on = known.applied;
-    if (on === undefined || on.view.overlayLinks.length > 0 || firewalls.isLegacy) return;
-    return this.#note([...offload.repair(on), ...(await encryption.audit())]);
-  }
-
   async #auditOnce(seen: HostLook): Promise<Drift[]> {
     const { encryption, host, nft, offload, overlays } = this.#parts;
     const { view } = this.#mesh();
     if (view === undefined) return [];
-    // The reading replaces the applied settings, so they are compared before.
-    const haveSettingsDrifted = this.#differ((wanted) => this.#settings.differFrom(wanted));
     const reading = this.#kernel.use(seen);
     const on = {
       view,
       facts: await this.#kernel.facts(view, reading.state.network, reading.links),
     };
     const isOtherHost = this.#isOtherHost(on);
-    const { repairs, damage, wanted } = this.#compare(reading, on, haveSettingsDrifted);
+    const { repairs, damage, wanted } = this.#compare(reading, on);
     const drifts = [...driftsOf(damage), ...(await this.#kernel.repairFirewalls())];
     await this.#kernel.execute(repairs, on, wanted);
     // The rules may have been deleted, and a new keeper may have closed the gate in the meantime.
@@ -149,25 +123,16 @@ export class KernelAudit {
     return isOtherLink || !isDeepStrictEqual(was.interfaces, facts.interfaces);
   }
 
-  #compare(reading: KernelReading, on: ViewOnHost, haveSettingsDrifted: boolean): Comparison {
-    const settled = haveSettingsDrifted ? undefined : this.#settled.wantedBy(reading, on);
-    if (settled !== undefined) return { repairs: NO_CHANGES, damage: NO_CHANGES, wanted: settled };
+  #compare(reading: KernelReading, on: ViewOnHost): Comparison {
     const { known } = this.#parts;
-    const { before, after: wanted, isRecognized } = known.changeTo(on);
+    const wanted = known.desired(on);
     const sysctls = readSysctls(wanted.network.sysctls.keys());
-    const withSettings = (state: KernelState) => ({
-      ...state,
-      network: { ...state.network, sysctls },
-    });
-    const repairs = plan(withSettings(before), wanted);
-    if (!isRecognized && known.refused.problems.length === 0 && isEmpty(repairs)) {
-      known.noteEqual(reading, on);
-      this.#settled.note(reading, on, remembered(wanted));
-    }
+    const actual = { ...reading.state, network: { ...reading.state.network, sysctls } };
+    const repairs = plan(actual, wanted);
     const facts = this.#factsBefore(on);
     const damage = isDeepStrictEqual(facts, on.facts)
       ? repairs
-      : plan(withSettings(reading.state), known.desired({ view: on.view, facts }));
+      : plan(actual, known.desired({ view: on.view, facts }));
     return { repairs, damage, wanted };
   }
 

@@ -121,7 +121,7 @@ export function isOfLink(line: string): boolean {
  * Whether a line without urgency is about a neighbour that follows traffic, or a multicast address. Such lines come all
  * the time. The kernel reports the deletion of Weft's own neighbours in the same words.
  */
-export function isOfTraffic(line: string): boolean {
+function isOfTraffic(line: string): boolean {
   return /^(Deleted )?ff0|\b(REACHABLE|STALE|DELAY|PROBE|INCOMPLETE|FAILED)\s*$/.test(line);
 }
 

@@ -19,17 +19,8 @@ export function desired(
   facts: HostFacts,
   mark: MarkLayout = markLayout(),
 ): KernelState {
-  const placed = atAddresses(meshView, facts.interfaces);
-  const view = facts.ipv6 ? placed : withoutIPv6(placed);
+  const view = onHost(meshView, facts);
   const ways = new Ways(view, facts.links);
-  const endpoints = new Map<string, EndpointState>();
-  for (const [address, endpoint] of endpointsByAddress(view)) {
-    if (ways.of(endpoint) === undefined) continue;
-    const state = endpoint.silent === true ? "silent" : endpoint.state;
-    endpoints.set(address, state);
-    if (view.subnet6 === undefined || endpoint.ipv6Ports === undefined) continue;
-    endpoints.set(ipv6Of(view.subnet6, view.subnet, address), state);
-  }
   const mtu = meshMTU(view, facts.uplinkMTU);
   return {
     ruleset: desiredRuleset(view, ways, {
@@ -44,8 +35,32 @@ export function desired(
       keepsUnanswered: facts.keepsUnanswered,
     }),
     network: desiredNetwork(view, ways, facts, mark),
-    endpoints,
+    endpoints: endpointStates(view, ways),
   };
+}
+
+/** The `endpoints` of the desired state, without the rest. */
+export function desiredEndpoints(meshView: MeshView, facts: HostFacts): KernelState["endpoints"] {
+  const view = onHost(meshView, facts);
+  return endpointStates(view, new Ways(view, facts.links));
+}
+
+function endpointStates(view: MeshView, ways: Ways): KernelState["endpoints"] {
+  const endpoints = new Map<string, EndpointState>();
+  for (const [address, endpoint] of endpointsByAddress(view)) {
+    if (ways.of(endpoint) === undefined) continue;
+    const state = endpoint.silent === true ? "silent" : endpoint.state;
+    endpoints.set(address, state);
+    if (view.subnet6 === undefined || endpoint.ipv6Ports === undefined) continue;
+    endpoints.set(ipv6Of(view.subnet6, view.subnet, address), state);
+  }
+  return endpoints;
+}
+
+/** The view with the addresses of named interfaces, and without IPv6 if the host has none. */
+function onHost(meshView: MeshView, facts: HostFacts): MeshView {
+  const view = atAddresses(meshView, facts.interfaces);
+  return facts.ipv6 ? view : withoutIPv6(view);
 }
 
 function withoutIPv6({ subnet6: _none, ...view }: MeshView): MeshView {

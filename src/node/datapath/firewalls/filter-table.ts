@@ -1,7 +1,6 @@
 /** Reads and changes iptables' table `filter`. A host may have one for each address family and each backend. */
 import { readFileSync } from "node:fs";
 import { SystemError } from "../../../base/errors.ts";
-import { LastReading } from "../../../kernel/nft/generation.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import type { RunTool } from "../../../kernel/system/run.ts";
 import { chainsOfListing, type FilterChain } from "./mixed-chains.ts";
@@ -58,10 +57,6 @@ const FAMILIES: Readonly<Record<FirewallTool, string>> = { iptables: "ip", ip6ta
 export class FilterTables {
   readonly #nft: Nft;
   readonly #run: RunTool;
-  readonly #listings = {
-    iptables: new LastReading<string | undefined>(),
-    ip6tables: new LastReading<string | undefined>(),
-  };
   readonly #last = new Map<FirewallTool, { listing: string; table: FilterTable }>();
 
   constructor(nft: Nft, run: RunTool) {
@@ -76,11 +71,9 @@ export class FilterTables {
   }
 
   async #readNft(tool: FirewallTool): Promise<FilterTable | undefined> {
-    const listing = await this.#listings[tool].of(this.#nft, async () => {
-      const listed = await this.#nft.list(`table ${FAMILIES[tool]} filter`);
-      return listed === undefined ? undefined : JSON.stringify(listed, withoutCounters);
-    });
-    if (listing === undefined) return undefined;
+    const listed = await this.#nft.list(`table ${FAMILIES[tool]} filter`);
+    if (listed === undefined) return undefined;
+    const listing = JSON.stringify(listed, withoutCounters);
     const last = this.#last.get(tool);
     if (last?.listing === listing) return last.table;
     const program = `${tool}-nft`;

@@ -5,7 +5,6 @@
  */
 import { readFile } from "node:fs/promises";
 import { SystemError } from "../../../base/errors.ts";
-import { LastReading } from "../../../kernel/nft/generation.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import type { RunTool } from "../../../kernel/system/run.ts";
 import { LINK, TASK_LINK_PREFIX } from "../../../shared/mesh/kernel-names.ts";
@@ -24,18 +23,11 @@ const DEFAULT_ZONE = "/usr/lib/firewalld/zones/trusted.xml";
 /** Weft's links without a zone. Undefined if firewalld does not run. */
 export type Firewalld = { readonly untrusted: readonly string[] } | undefined;
 
-/** The kernel removes the table of an ended firewalld without a transaction, so only its absence is kept. */
-const lastReading = new LastReading<Firewalld>((firewalld) => firewalld === undefined);
-
 /**
  * A link stays in a zone that the user has chosen. In all versions of firewalld, some rule names each link that is in a
  * zone. The names of the chains differ.
  */
-export function readFirewalld(nft: Nft): Promise<Firewalld> {
-  return lastReading.of(nft, () => readTable(nft));
-}
-
-async function readTable(nft: Nft): Promise<Firewalld> {
+export async function readFirewalld(nft: Nft): Promise<Firewalld> {
   const listing = await nft.list("table inet firewalld");
   if (listing === undefined) return undefined;
   const text = JSON.stringify(listing);

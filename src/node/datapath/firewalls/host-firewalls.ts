@@ -68,11 +68,6 @@ export class HostFirewalls {
     return this.#legacy.haveChanged();
   }
 
-  /** Whether the host has legacy iptables, whose changes cause no event. */
-  get isLegacy(): boolean {
-    return this.#legacy.isInUse;
-  }
-
   /** Whether nothing was missing at the last read, or it was repaired. */
   get isRepaired(): boolean {
     return this.#isRepaired;

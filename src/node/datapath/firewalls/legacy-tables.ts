@@ -45,11 +45,6 @@ export class LegacyTables {
     this.#known = "";
   }
 
-  /** Whether a table existed at the last `note`. */
-  get isInUse(): boolean {
-    return this.#known !== undefined && /[^,]/.test(this.#known);
-  }
-
   /** Whether a table has changed since `note`. False before. */
   haveChanged(): boolean {
     return this.#known !== undefined && this.outlines() !== this.#known;

@@ -14,7 +14,6 @@ type Setting = readonly [file: string, value: string];
 
 interface Settings {
   readonly wanted: object;
-  readonly all: readonly Setting[];
   /** The settings without reports. */
   readonly ofHost: readonly Setting[];
   readonly ofTasks: readonly Setting[];
@@ -31,12 +30,7 @@ export class PolledSettings {
     this.#root = root;
   }
 
-  /** Reads all settings. `wanted`: values by path, as in a `NetworkState`. */
-  differFrom(wanted: ReadonlyMap<string, string>): boolean {
-    return this.#anyDiffers(this.#settingsOf(wanted).all);
-  }
-
-  /** The same for the settings that are due in this poll. */
+  /** Whether a setting that is due in this poll differs. `wanted`: values by path, as in a `NetworkState`. */
   poll(wanted: ReadonlyMap<string, string>): boolean {
     const { ofHost, ofTasks } = this.#settingsOf(wanted);
     const first = this.#turn < ofTasks.length ? this.#turn : 0;
@@ -55,11 +49,11 @@ export class PolledSettings {
   #settingsOf(wanted: ReadonlyMap<string, string>): Settings {
     if (wanted === this.#settings?.wanted) return this.#settings;
     const all = Array.from(wanted, ([path, value]): Setting => [`${this.#root}/${path}`, value]);
-    this.#files.keep(new Map(all));
     const unreported = all.filter(([file]) => !REPORTED.test(file));
+    this.#files.keep(new Map(unreported));
     const ofHost = unreported.filter(([file]) => !file.includes(OF_TASK_LINK));
     const ofTasks = unreported.filter(([file]) => file.includes(OF_TASK_LINK));
-    this.#settings = { wanted, all, ofHost, ofTasks };
+    this.#settings = { wanted, ofHost, ofTasks };
     return this.#settings;
   }
 }
