@@ -9,10 +9,10 @@ import type { Startable } from "../base/lifecycle.ts";
 import { gauge, metricsPage } from "../base/metrics/metrics.ts";
 import { connectToManager, sendRequest, VIEW_PROTOCOL } from "../manager/etcd/manager-link.ts";
 import { SwarmLockedError } from "../manager/store/store-keys.ts";
-import type { GossipReport } from "../node/agent/gossip/report.ts";
 import { invalidityMessage } from "../shared/certificates/node-certificates.ts";
 import { NotLeaderError } from "../shared/cluster/not-leader.ts";
 import type { Network, PortConfig } from "../shared/cluster/objects.ts";
+import type { GossipReport } from "../shared/mesh/gossip-report.ts";
 import type { EncryptionReport } from "../shared/mesh/tunnel-peers.ts";
 import type { AssignedAttachment, AttachmentRequest } from "../shared/protocol/assignment.ts";
 import type {

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { createLogger } from "../../src/base/logger.ts";
+import { commit } from "../../src/kernel/nft/commit.ts";
 import { planTransaction } from "../../src/kernel/nft/nft-plan.ts";
 import { spawnedNft } from "../../src/kernel/nft/open-nft.ts";
-import { commit } from "../../src/kernel/nft/transaction.ts";
 import { runTool } from "../../src/kernel/system/run.ts";
 import { taskRequests } from "../../src/node/agent/tasks/task-requests.ts";
 import { sandboxRules } from "../../src/node/datapath/overlay/sandbox-rules.ts";

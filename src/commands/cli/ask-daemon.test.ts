@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { UnavailableError } from "../../base/errors.ts";
 import { askDaemon } from "./ask-daemon.ts";
-import { UsageError } from "./command.ts";
+import { UsageError } from "./usage-error.ts";
 
 test("status 400 is a usage error, and any other one an error of the daemon", async () => {
   const directory = mkdtempSync(join(tmpdir(), "weft-ask-"));

@@ -3,7 +3,7 @@
 import { UnavailableError } from "../../base/errors.ts";
 import { request } from "../../base/net/node-http.ts";
 import { WARNING_HEADER } from "../../shared/cluster/manager-warning.ts";
-import { UsageError } from "./command.ts";
+import { UsageError } from "./usage-error.ts";
 
 const TIMEOUT_MS = 10_000;
 

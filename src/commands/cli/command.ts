@@ -20,8 +20,3 @@ export interface Command {
 
 export type NamedCommand = readonly [name: string, command: Command];
 export type LoadCommands = () => Promise<readonly NamedCommand[]>;
-
-/** A mistake in how the command was called. The user sees it with a hint to the help text; the exit status is 2. */
-export class UsageError extends Error {
-  override readonly name = "UsageError";
-}

@@ -1,6 +1,7 @@
 /** `weft demo` */
 import { installation } from "../../base/installation.ts";
-import { type Command, UsageError } from "./command.ts";
+import type { Command } from "./command.ts";
+import { UsageError } from "./usage-error.ts";
 
 export const demoCommand: Command = {
   summary: "Run a demonstration cluster of three hosts on this machine",

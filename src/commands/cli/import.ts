@@ -3,10 +3,11 @@ import { join } from "node:path";
 import { systemClock } from "../../base/clock.ts";
 import { createLogger } from "../../base/logger.ts";
 import { askDaemon } from "./ask-daemon.ts";
-import { type Command, UsageError } from "./command.ts";
+import type { Command } from "./command.ts";
 import { DAEMON_HOST_OPTION } from "./options/common-options.ts";
 import { DAEMON_OPTIONS } from "./options/daemon-options.ts";
 import { type OptionTable, readOptions, splitWords } from "./options/options.ts";
+import { UsageError } from "./usage-error.ts";
 
 const OPTIONS = {
   host: DAEMON_HOST_OPTION,

@@ -2,9 +2,9 @@
 import { AssertionFault } from "../../base/assert.ts";
 import { explainedFailure, fileFailure } from "../../base/disk/files.ts";
 import { messageOf } from "../../base/errors.ts";
-import { UsageError } from "./command.ts";
 import { COMMANDS, loadCommands } from "./commands.ts";
 import { commandHelp, overviewHelp } from "./help/help.ts";
+import { UsageError } from "./usage-error.ts";
 
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   // A reader such as `head` closes the pipe when it has enough. That is a normal end.

@@ -3,11 +3,12 @@ import { isIP } from "node:net";
 import { systemClock } from "../../base/clock.ts";
 import { parseTcpAddress } from "../../daemon/api/server/address.ts";
 import { askDaemon } from "./ask-daemon.ts";
-import { type Command, UsageError } from "./command.ts";
+import type { Command } from "./command.ts";
 import { DAEMON_HOST_OPTION } from "./options/common-options.ts";
 import { type OptionTable, readOptions } from "./options/options.ts";
 import { readTlsFiles } from "./options/tls-files.ts";
 import { describeTrace } from "./reports/trace-text.ts";
+import { UsageError } from "./usage-error.ts";
 
 const OPTIONS = {
   host: DAEMON_HOST_OPTION,

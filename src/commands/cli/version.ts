@@ -1,7 +1,8 @@
 /** `weft version` */
 import { VERSION } from "../../base/version.ts";
 import { buildCommit } from "./build-commit.ts";
-import { type Command, UsageError } from "./command.ts";
+import type { Command } from "./command.ts";
+import { UsageError } from "./usage-error.ts";
 
 export const versionCommand: Command = {
   summary: "Print the versions of Weft and Node.js, and the commit",

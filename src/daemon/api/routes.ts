@@ -30,7 +30,7 @@ import {
   postPayloadUpdate,
 } from "./payloads/payloads.ts";
 import type { Prerequisite } from "./request/backend.ts";
-import type { Handler } from "./request/call.ts";
+import type { ApiRoute, Handler } from "./request/call.ts";
 import { serviceLogs, taskLogs } from "./services/service-logs.ts";
 import {
   deleteService,
@@ -59,19 +59,6 @@ import { getMetrics } from "./weft/metrics.ts";
 import { getOverview } from "./weft/overview.ts";
 import { postReconnect } from "./weft/reconnect.ts";
 import { tracePacket } from "./weft/trace.ts";
-
-export interface ApiRoute {
-  readonly method: "GET" | "HEAD" | "POST" | "PUT" | "DELETE";
-  /** The path without its version. `:name` is a variable, and `:name+` is a variable that may contain slashes. */
-  readonly path: string;
-  readonly owner: "weft" | "merged";
-  /** One line for the documentation. */
-  readonly does: string;
-  /** Whether it changes only the cluster's state, which the leader does. */
-  readonly isChange?: true;
-  readonly needs: Prerequisite;
-  readonly handle: Handler;
-}
 
 export const API_ROUTES: readonly ApiRoute[] = [
   needing(

@@ -68,3 +68,28 @@ export function joinAddress(advertiseAddr: string): string {
   const { host, port } = parseHostPort(advertiseAddr, DEFAULT_MANAGER_PORT);
   return withPort(resolveAddress(host, networkInterfaces()), port);
 }
+
+/**
+ * The cause and the fix if a change of addresses keeps the node from working. Otherwise empty. `knownAt` is the address
+ * that the managers sent last.
+ */
+export function addressProblem(
+  { advertiseAddr, advertiseInterface }: Pick<NodeState, "advertiseAddr" | "advertiseInterface">,
+  { hasSession, knownAt }: { readonly hasSession: boolean; readonly knownAt: string | undefined },
+  interfaces = networkInterfaces,
+): string {
+  const host = hostOf(advertiseAddr);
+  const isGone = (address: string) => interfaceOf(address, interfaces()) === undefined;
+  if (advertiseInterface !== undefined && isGone(host)) {
+    return (
+      `This host has lost the node's address ${host}, and no address of ${advertiseInterface} is clearly its successor. ` +
+      "Run 'weft reconnect --advertise-addr ADDRESS' here."
+    );
+  }
+  if (hasSession || knownAt === undefined) return "";
+  if (host === "" ? !isGone(knownAt) : host === knownAt) return "";
+  return (
+    `This host's address has changed from ${knownAt}, and the node has not reached a leading manager. ` +
+    "If the managers' addresses have changed too, run 'weft reconnect MANAGER' on each host, with the new address of one manager."
+  );
+}

@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import type { NetworkInterfaceInfo } from "node:os";
 import { test } from "node:test";
+import { addressProblem } from "../host/advertised-address.ts";
 import type { NodeState } from "./node-state.ts";
-import { addressProblem, withAddresses } from "./reconnect.ts";
+import { withAddresses } from "./reconnect.ts";
 
 const interfaces = { eth0: [{ address: "192.0.2.9", family: "IPv4" } as NetworkInterfaceInfo] };
 const STATE: NodeState = {

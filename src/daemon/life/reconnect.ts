@@ -10,13 +10,12 @@ import type { ReconnectRequest } from "../api/request/backend.ts";
 import {
   DEFAULT_MANAGER_PORT,
   dataPathAddrNow,
-  interfaceOf,
   parseHostPort,
   resolveAddress,
   resolveDataPathAddr,
   withDefaultPort,
 } from "../host/addresses.ts";
-import { addressFieldsOf, hostOf } from "../host/advertised-address.ts";
+import { addressFieldsOf } from "../host/advertised-address.ts";
 import { movedTo } from "../host/own-address.ts";
 import type { NodeRunner } from "./node-runner.ts";
 import type { NodeState } from "./node-state.ts";
@@ -86,30 +85,5 @@ function checkFamily(address: string, present: string): void {
   if (family === 0 || isIP(address) === family) return;
   throw new InvalidParameterError(
     `this node reaches the others over IPv${family}, and ${address} is not such an address`,
-  );
-}
-
-/**
- * The cause and the fix if a change of addresses keeps the node from working. Otherwise empty. `knownAt` is the address
- * that the managers sent last.
- */
-export function addressProblem(
-  { advertiseAddr, advertiseInterface }: Pick<NodeState, "advertiseAddr" | "advertiseInterface">,
-  { hasSession, knownAt }: { readonly hasSession: boolean; readonly knownAt: string | undefined },
-  interfaces = networkInterfaces,
-): string {
-  const host = hostOf(advertiseAddr);
-  const isGone = (address: string) => interfaceOf(address, interfaces()) === undefined;
-  if (advertiseInterface !== undefined && isGone(host)) {
-    return (
-      `This host has lost the node's address ${host}, and no address of ${advertiseInterface} is clearly its successor. ` +
-      "Run 'weft reconnect --advertise-addr ADDRESS' here."
-    );
-  }
-  if (hasSession || knownAt === undefined) return "";
-  if (host === "" ? !isGone(knownAt) : host === knownAt) return "";
-  return (
-    `This host's address has changed from ${knownAt}, and the node has not reached a leading manager. ` +
-    "If the managers' addresses have changed too, run 'weft reconnect MANAGER' on each host, with the new address of one manager."
   );
 }

@@ -7,12 +7,11 @@ import type { StoreKeys } from "../../manager/store/store-keys.ts";
 import type { ZoneInit } from "../../node/agent/mesh/answered-names.ts";
 import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import type { NodeRole } from "../../shared/cluster/objects.ts";
-import { hostOf, listenHostOf, natOf } from "../host/advertised-address.ts";
+import { addressProblem, hostOf, listenHostOf, natOf } from "../host/advertised-address.ts";
 import { OwnAddress } from "../host/own-address.ts";
 import type { ManagerComponents, ManagerRole } from "../manager/manager-role.ts";
 import { type MemberComponents, MemberRole } from "./member-role.ts";
 import type { NodeState } from "./node-state.ts";
-import { addressProblem } from "./reconnect.ts";
 
 export interface NodeInit {
   readonly dataDir: string;

@@ -1,8 +1,6 @@
 /** A change of the ruleset, as data and as text for nft. */
 
 import { unreachable } from "../../base/assert.ts";
-import { partsOf } from "./long-transaction.ts";
-import { isTooLong, type Nft } from "./nft.ts";
 import type { BaseChain, ElementSet, Rule, SetKind } from "./ruleset.ts";
 
 export type NftCommand =
@@ -48,18 +46,6 @@ export type NftCommand =
     };
 
 export type NftTransaction = readonly NftCommand[];
-
-/** Runs the transaction if it is not empty. The kernel accepts all of it or nothing, unless it is too long for one message. */
-export async function commit(nft: Pick<Nft, "run">, transaction: NftTransaction): Promise<void> {
-  if (transaction.length === 0) return;
-  try {
-    await nft.run(renderTransaction(transaction));
-  } catch (error) {
-    if (!isTooLong(error)) throw error;
-    const parts = partsOf(transaction, (commands) => renderTransaction(commands).length);
-    for (const part of parts) await nft.run(renderTransaction(part));
-  }
-}
 
 export function renderTransaction(transaction: NftTransaction): string {
   return transaction.map((command) => `${renderCommand(command)}\n`).join("");

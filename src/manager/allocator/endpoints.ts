@@ -9,8 +9,8 @@ import type {
 } from "../../shared/cluster/objects.ts";
 import { isOnHostNetwork } from "../../shared/cluster/predefined-networks.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
-import { serviceNetworks } from "../../shared/cluster/service-networks.ts";
 import { findIngressNetwork } from "../store/queries/finders.ts";
+import { serviceNetworks } from "../store/queries/service-networks.ts";
 import type { Snapshot } from "../store/store.ts";
 import type { NetworkPools } from "./network-pools.ts";
 import type { PortSpace } from "./ports.ts";

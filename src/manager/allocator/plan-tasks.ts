@@ -10,15 +10,15 @@ import type {
   Task,
 } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
-import {
-  localNetworks,
-  missingNetwork,
-  serviceNetworks,
-} from "../../shared/cluster/service-networks.ts";
 import { isTaskDirty } from "../../shared/cluster/task-dirty.ts";
 import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { batchesOf, weightOf } from "../store/batches.ts";
 import { findIngressNetwork } from "../store/queries/finders.ts";
+import {
+  localNetworks,
+  missingNetwork,
+  serviceNetworks,
+} from "../store/queries/service-networks.ts";
 import type { Snapshot } from "../store/store.ts";
 import { type EndpointResult, NO_INGRESS_NETWORK, publishesPorts } from "./endpoints.ts";
 import type { NetworkPools } from "./network-pools.ts";

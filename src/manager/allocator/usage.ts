@@ -6,6 +6,7 @@ import { messageOf } from "../../base/errors.ts";
 import { atOnce, type InParts } from "../../base/in-parts.ts";
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
 import { addressNumber } from "../../shared/cluster/cidr.ts";
+import { networkConfigsOf } from "../../shared/cluster/network-properties.ts";
 import {
   type Attachment,
   isTerminal,
@@ -14,7 +15,6 @@ import {
   type Service,
   type Task,
 } from "../../shared/cluster/objects.ts";
-import { networkConfigsOf } from "../../shared/cluster/service-networks.ts";
 import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import type { Difference } from "../store/persistent-map.ts";
 import { findIngressNetwork } from "../store/queries/finders.ts";

@@ -3,7 +3,7 @@
 import type { Task, Volume } from "../../shared/cluster/objects.ts";
 import type { Change, Snapshot } from "../store/store.ts";
 import { attachmentsOfNode } from "./attachment-index.ts";
-import type { MeshChange } from "./mesh/mesh-of-store.ts";
+import type { MeshChange } from "./mesh/mesh-change.ts";
 
 export interface TakenChanges {
   readonly mesh: MeshChange;

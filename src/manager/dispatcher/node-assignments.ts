@@ -17,7 +17,7 @@ import {
 } from "../../shared/protocol/assignment.ts";
 import type { Snapshot } from "../store/store.ts";
 import { guarded, type OnFault } from "./faults.ts";
-import type { LastTasks } from "./mesh/last-tasks.ts";
+import type { LastTasks } from "./mesh/endpoint-state.ts";
 
 /** Tasks that must stop and do not know it yet. */
 export interface LeavingTasks {

@@ -12,13 +12,13 @@ import type { Logger } from "../../base/logger.ts";
 import type { Meters } from "../../base/metrics/meters.ts";
 import type { MetricFamily } from "../../base/metrics/metrics.ts";
 import type { Random } from "../../base/random.ts";
+import { hidesIngress } from "../../shared/cluster/network-properties.ts";
 import type {
   Network,
   NodeDescription,
   NodeRole,
   PortConfig,
 } from "../../shared/cluster/objects.ts";
-import { hidesIngress } from "../../shared/cluster/service-networks.ts";
 import type { KernelMesh, KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
 import { endpointsOf, type Mesh, type MeshNode, withTunnelOf } from "../../shared/mesh/mesh.ts";
 import { MeshValidator } from "../../shared/mesh/mesh-validation.ts";

@@ -10,6 +10,7 @@ import type {
   NodeCSIInfo,
   NodeDescription,
   NodeEncryption,
+  PortConfig,
   PortProblem,
   Task,
   TaskStatus,
@@ -19,7 +20,6 @@ import type { TaskAssignment, TunnelKeys } from "../../shared/protocol/assignmen
 import type { KeeperEndpoint, PortHold } from "../keeper/protocol.ts";
 import type { RuntimeDescription } from "../runtime/runtime.ts";
 import type { EndpointOverrides } from "./mesh/corrected-mesh.ts";
-import type { PortClaim } from "./mesh/node-ports.ts";
 
 export interface NodeFacts {
   /** The mesh as managers have it, without invalid parts. Undefined until a session or the last daemon's files bring it. Writer: the agent. */
@@ -198,4 +198,14 @@ export function readinessOf(facts: NodeFacts, taskID: string): Readiness | undef
   const local = facts.tasks.get(taskID);
   if (local !== undefined) return local.readiness;
   return statusOf(facts, taskID)?.state === "running" ? "running" : "listening";
+}
+
+/** A task's host-mode ports with their numbers. */
+export interface PortClaim {
+  readonly address: string;
+  readonly ports: readonly PortConfig[];
+  /** The service's labels, which limit the access to ports. */
+  readonly labels: Readonly<Record<string, string>>;
+  /** False until the keeper has reserved the ports. The task gets no connections before. */
+  readonly granted: boolean;
 }

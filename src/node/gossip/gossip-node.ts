@@ -10,13 +10,14 @@ import { messageOf } from "../../base/errors.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Random } from "../../base/random.ts";
+import type { GossipCounters, GossipProblem } from "../../shared/mesh/gossip-report.ts";
 import { type Address, addressText, sameAddress } from "./address.ts";
 import { InboundStreams } from "./inbound-streams.ts";
 import { DecryptionError, type Keyring } from "./keyring.ts";
 import { encodeMessage, type Message, type PushPull } from "./messages.ts";
 import { DecodeError } from "./msgpack.ts";
 import { decodePacket, encodePacket } from "./packet.ts";
-import { type GossipProblem, PeerProblems } from "./peer-problems.ts";
+import { PeerProblems } from "./peer-problems.ts";
 import { hasFewMembers } from "./probe-schedule.ts";
 import { encodeStream, StreamDecoder, type StreamMessage } from "./stream.ts";
 import { step } from "./swim.ts";
@@ -67,19 +68,6 @@ export interface GossipApplication {
    * over TCP.
    */
   onDigest?(node: string, digest: Buffer): void;
-}
-
-/** Counts of packets, exchanges and errors, for diagnosis. They only increase. */
-export interface GossipCounters {
-  packetsIn: number;
-  packetsOut: number;
-  bytesOut: number;
-  /** Truncated, corrupt, or not gossip at all. */
-  undecodable: number;
-  /** Encrypted with an unknown key, or not encrypted. */
-  unsealed: number;
-  exchanges: number;
-  exchangesFailed: number;
 }
 
 /** The counters before the start. */

@@ -2,21 +2,7 @@
  * Finds network problems between this member and others from what arrives: a port that is open for one protocol
  * only, a different key, two nodes with one name. Each problem is listed while it lasts.
  */
-
-/**
- * udp: only TCP passes. tcp: only UDP passes. key: no key decrypts the packets. name: two nodes have one name.
- */
-export type GossipProblemKind = "udp" | "tcp" | "key" | "name";
-
-export interface GossipProblem {
-  readonly kind: GossipProblemKind;
-  /** The other member's address without port. For `name`, the address of the second node. */
-  readonly host: string;
-  /** For `name`: the name in conflict. */
-  readonly node?: string;
-  /** For `key`: how many packets in a row no key decrypted. */
-  readonly packets?: number;
-}
+import type { GossipProblem } from "../../shared/mesh/gossip-report.ts";
 
 /** UDP is blocked after this many answers over TCP without a packet in between. */
 const STREAM_ONLY_ANSWERS = 3;

@@ -9,8 +9,6 @@ import type { NameSetChange } from "./dns/name-sets.ts";
 
 export const KEEPER_SOCKET = "/run/weft/keeper.sock";
 export const PLUGIN_SOCKET = "/run/docker/plugins/weft.sock";
-/** The name of Weft's network and IPAM driver on the local Engine, and of the plugin socket. */
-export const PLUGIN_NAME = "weft";
 
 export interface PortRequest {
   readonly protocol: PortProtocol;

@@ -16,6 +16,7 @@ import type {
   VolumeSecret,
 } from "../cluster/objects.ts";
 import type { ContainerNames } from "../cluster/task-names.ts";
+import { GOSSIP_PROBLEMS, TUNNEL_PROBLEMS } from "../mesh/gossip-report.ts";
 import type { KernelMesh, KernelQuestion } from "../mesh/kernel-mesh.ts";
 import type { Mesh } from "../mesh/mesh.ts";
 import type { HostTrace, TraceQuestion } from "../mesh/trace-result.ts";
@@ -80,15 +81,12 @@ export interface NodeTrace {
   readonly revision: number;
 }
 
-export const PEER_PROBLEM_KINDS = [
-  ...(["silent", "udp", "tcp", "key", "name"] as const),
-  ...(["tunnel", "oneway", "mtu", "checksum"] as const),
-] as const;
+export const PEER_PROBLEM_KINDS = ["silent", ...GOSSIP_PROBLEMS, ...TUNNEL_PROBLEMS] as const;
 export type PeerProblemKind = (typeof PEER_PROBLEM_KINDS)[number];
 
 /** A problem between two nodes, as one of them sees it. */
 export interface PeerProblem {
-  /** `silent`: the peer does not gossip. For the other kinds see src/node/gossip/peer-problems.ts and the tunnel's watch. */
+  /** `silent`: the peer does not gossip. For the other kinds see gossip-report.ts. */
   readonly kind: PeerProblemKind;
   readonly peer: string;
   /** For `silent` the reason, for `name` the other host's address. */

@@ -1,7 +1,7 @@
 /** Collects what a load balancer's configuration needs from the daemon's answers. Pure. */
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { canonicalAddress, isOfIPv6 } from "../../../base/net/ip-address.ts";
-import { UsageError } from "../command.ts";
+import { UsageError } from "../usage-error.ts";
 import { configWordOf, isConfigWord } from "./lb-words.ts";
 
 /**

@@ -1,7 +1,7 @@
 /** `weft lb` */
 import { isDomainName, parseListener } from "../../../node/keeper/dns/name-sets.ts";
 import { askDaemon } from "../ask-daemon.ts";
-import { type Command, UsageError } from "../command.ts";
+import type { Command } from "../command.ts";
 import {
   choiceOf,
   MANAGER_HOST_OPTION,
@@ -9,6 +9,7 @@ import {
   TEXT_FORMATS,
 } from "../options/common-options.ts";
 import { type OptionTable, readOptions, splitWords } from "../options/options.ts";
+import { UsageError } from "../usage-error.ts";
 import { haproxyConfiguration } from "./lb-haproxy.ts";
 import { nginxConfiguration } from "./lb-nginx.ts";
 import {

@@ -1,7 +1,10 @@
 /** docs/CONFIGURATION.md, generated from the tables of options, commands and labels. `npm run docs` writes it. */
 
-import { TASK_LABEL } from "../../../node/runtime/docker/container-create.ts";
-import { NETWORK_ID_LABEL, NETWORK_LABEL } from "../../../node/runtime/docker/runtime-networks.ts";
+import {
+  NETWORK_ID_LABEL,
+  NETWORK_LABEL,
+  TASK_LABEL,
+} from "../../../shared/cluster/engine-labels.ts";
 import { SERVICE_LABELS } from "../../../shared/cluster/service-labels.ts";
 import type { NamedCommand } from "../command.ts";
 import { DEFAULT_CONFIG_FILE } from "../options/common-options.ts";

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { INSTALLATION_ROOT } from "../../../base/installation.ts";
 import { LOG_LEVELS, type LogLevel } from "../../../base/logger.ts";
-import { UsageError } from "../command.ts";
+import { UsageError } from "../usage-error.ts";
 import type { OptionSpec } from "./options.ts";
 
 /** The program `weft`. The daemon starts its keeper with it. */

@@ -10,7 +10,7 @@ import { parseElectionTimeout } from "../../../manager/etcd/elections.ts";
 import { isDomainName, parseListener } from "../../../node/keeper/dns/name-sets.ts";
 import { parseGenericResources } from "../../../shared/cluster/generic-resources.ts";
 import { parsePlaces } from "../../../shared/cluster/publish-labels.ts";
-import { UsageError } from "../command.ts";
+import { UsageError } from "../usage-error.ts";
 import { logLevelOf } from "./common-options.ts";
 import { DAEMON_OPTIONS, readHostOptions } from "./daemon-options.ts";
 import { readTlsFiles } from "./tls-files.ts";

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { UsageError } from "../command.ts";
+import { UsageError } from "../usage-error.ts";
 import { type OptionTable, readOptions } from "./options.ts";
 
 const table = {

@@ -6,7 +6,7 @@ import { accessSync, constants } from "node:fs";
 import { parseArgs } from "node:util";
 import { readUserJson } from "../../../base/disk/user-files.ts";
 import { messageOf } from "../../../base/errors.ts";
-import { UsageError } from "../command.ts";
+import { UsageError } from "../usage-error.ts";
 
 export interface OptionSpec {
   readonly kind: "string" | "strings" | "boolean";

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { createRootCA } from "../../../manager/ca/root-ca.ts";
-import { UsageError } from "../command.ts";
+import { UsageError } from "../usage-error.ts";
 import { readTlsFiles } from "./tls-files.ts";
 
 const [own, other] = await Promise.all([createRootCA(Date.now()), createRootCA(Date.now())]);

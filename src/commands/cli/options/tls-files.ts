@@ -3,7 +3,7 @@ import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readUserFile, textOfFile } from "../../../base/disk/user-files.ts";
 import { messageOf } from "../../../base/errors.ts";
 import type { TlsFiles } from "../../../daemon/api/server/server.ts";
-import { UsageError } from "../command.ts";
+import { UsageError } from "../usage-error.ts";
 
 /** Undefined if no file is named. Throws a UsageError that names the wrong option or file. */
 export function readTlsFiles({

@@ -8,9 +8,10 @@ import { writeUserFile } from "../../../base/disk/user-files.ts";
 import { UnavailableError } from "../../../base/errors.ts";
 import { request } from "../../../base/net/node-http.ts";
 import { noAnswer } from "../ask-daemon.ts";
-import { type Command, UsageError } from "../command.ts";
+import type { Command } from "../command.ts";
 import { DAEMON_OPTIONS, readHostOptions } from "../options/daemon-options.ts";
 import { type OptionTable, splitWords } from "../options/options.ts";
+import { UsageError } from "../usage-error.ts";
 import { OUTDATED_WARNING, summaryOf } from "./backup-summary.ts";
 
 const OPTIONS = {

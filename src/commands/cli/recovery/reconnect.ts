@@ -1,8 +1,9 @@
 /** `weft reconnect` */
 import { askDaemon } from "../ask-daemon.ts";
-import { type Command, UsageError } from "../command.ts";
+import type { Command } from "../command.ts";
 import { DAEMON_HOST_OPTION } from "../options/common-options.ts";
 import { type OptionTable, readOptions, splitWords } from "../options/options.ts";
+import { UsageError } from "../usage-error.ts";
 
 /** The daemon may ask a manager, and start its components again. */
 const ANSWER_MS_MAX = 90_000;

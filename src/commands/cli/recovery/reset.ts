@@ -1,9 +1,10 @@
 /** `weft reset` */
 import { createLogger } from "../../../base/logger.ts";
-import { type Command, UsageError } from "../command.ts";
+import type { Command } from "../command.ts";
 import { EXECUTABLE } from "../options/common-options.ts";
 import { DAEMON_OPTIONS, readHostOptions } from "../options/daemon-options.ts";
 import type { OptionTable } from "../options/options.ts";
+import { UsageError } from "../usage-error.ts";
 
 const OPTIONS = {
   config: DAEMON_OPTIONS.config,

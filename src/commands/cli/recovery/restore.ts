@@ -1,9 +1,10 @@
 /** `weft restore` */
 import { systemClock } from "../../../base/clock.ts";
 import { createLogger } from "../../../base/logger.ts";
-import { type Command, UsageError } from "../command.ts";
+import type { Command } from "../command.ts";
 import { DAEMON_OPTIONS, readHostOptions } from "../options/daemon-options.ts";
 import { type OptionTable, splitWords } from "../options/options.ts";
+import { UsageError } from "../usage-error.ts";
 import { summaryOf } from "./backup-summary.ts";
 
 const OPTIONS = {

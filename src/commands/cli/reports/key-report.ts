@@ -1,6 +1,6 @@
 /** Commands that show a report about this node's peers, or replace the keys that they share. */
 import { askDaemon } from "../ask-daemon.ts";
-import { type Command, UsageError } from "../command.ts";
+import type { Command } from "../command.ts";
 import {
   choiceOf,
   DAEMON_HOST_OPTION,
@@ -8,6 +8,7 @@ import {
   TABLE_FORMATS,
 } from "../options/common-options.ts";
 import { type OptionTable, readOptions, splitWords } from "../options/options.ts";
+import { UsageError } from "../usage-error.ts";
 
 const OPTIONS = {
   host: DAEMON_HOST_OPTION,

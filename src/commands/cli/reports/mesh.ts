@@ -3,7 +3,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { messageOf } from "../../../base/errors.ts";
 import type { MeshAnswer } from "../../../daemon/api/weft/mesh-answer.ts";
 import { askDaemon } from "../ask-daemon.ts";
-import { type Command, UsageError } from "../command.ts";
+import type { Command } from "../command.ts";
 import {
   choiceOf,
   DAEMON_HOST_OPTION,
@@ -11,6 +11,7 @@ import {
   TABLE_FORMATS,
 } from "../options/common-options.ts";
 import { type OptionTable, readOptions, splitWords } from "../options/options.ts";
+import { UsageError } from "../usage-error.ts";
 import { describeMesh, describeService } from "./mesh-table.ts";
 
 const OPTIONS = {

@@ -1,7 +1,7 @@
 /** `weft trace` */
 import type { TraceAnswer } from "../../../daemon/api/weft/trace.ts";
 import { askDaemon } from "../ask-daemon.ts";
-import { type Command, UsageError } from "../command.ts";
+import type { Command } from "../command.ts";
 import {
   choiceOf,
   DAEMON_HOST_OPTION,
@@ -9,6 +9,7 @@ import {
   TEXT_FORMATS,
 } from "../options/common-options.ts";
 import { type OptionTable, readOptions, splitWords } from "../options/options.ts";
+import { UsageError } from "../usage-error.ts";
 import { describeOffload, describeTrace } from "./trace-text.ts";
 
 const OPTIONS = {

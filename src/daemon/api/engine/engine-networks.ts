@@ -1,6 +1,6 @@
 /** The local Engine's networks, including the placeholders for the cluster's networks. */
 import { type Json, listOf, recordOf } from "../../../base/data/decode.ts";
-import { NETWORK_LABEL } from "../../../node/runtime/docker/runtime-networks.ts";
+import { NETWORK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import type { ApiCall } from "../request/call.ts";
 import { jsonOf } from "./engine.ts";
 

@@ -1,7 +1,7 @@
 /** Containers as the Engine lists and describes them, with the IDs of the cluster's networks and the ports of tasks. */
 
 import { type Json, recordOf, stringOf } from "../../../base/data/decode.ts";
-import { TASK_LABEL } from "../../../node/runtime/docker/container-create.ts";
+import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import type { PortConfig } from "../../../shared/cluster/objects.ts";
 import { jsonOf } from "../engine/engine.ts";
 import { exposedPorts } from "../engine/image-ports.ts";

@@ -3,11 +3,11 @@
 import { byFamily, withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import { addressRange } from "../../../manager/allocator/address-pool.ts";
 import { auxiliaryAddresses } from "../../../manager/allocator/network-pools.ts";
+import { serviceNetworks } from "../../../manager/store/queries/service-networks.ts";
 import { dataPathAddrOf } from "../../../manager/store/queries/underlay.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { addressNumber } from "../../../shared/cluster/cidr.ts";
 import type { Attachment, Network, Node, Service, Task } from "../../../shared/cluster/objects.ts";
-import { serviceNetworks } from "../../../shared/cluster/service-networks.ts";
 import { isOver } from "../../../shared/cluster/task-lifecycle.ts";
 import { taskName } from "../../../shared/cluster/task-names.ts";
 import type { NetworkPeer } from "../request/backend.ts";

@@ -1,9 +1,9 @@
 /** Finds the users of networks, which prevent a removal. Texts are SwarmKit's. */
 
+import { localNetworks, serviceNetworks } from "../../../manager/store/queries/service-networks.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import type { Attachment, Network, Task } from "../../../shared/cluster/objects.ts";
 import { isTaskStateAtLeast } from "../../../shared/cluster/objects.ts";
-import { localNetworks, serviceNetworks } from "../../../shared/cluster/service-networks.ts";
 
 /**
  * Returns a function that gives a network's user, or undefined for an unused network. One pass over the services, tasks and

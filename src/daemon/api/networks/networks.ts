@@ -13,10 +13,10 @@ import {
 import { parseDuration } from "../../../base/text/duration.ts";
 import { findNetworkAmong } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot, Store } from "../../../manager/store/store.ts";
+import { isLocal } from "../../../shared/cluster/network-properties.ts";
 import { NotLeaderError } from "../../../shared/cluster/not-leader.ts";
 import type { Network } from "../../../shared/cluster/objects.ts";
 import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
-import { isLocal } from "../../../shared/cluster/service-networks.ts";
 import { jsonOf } from "../engine/engine.ts";
 import {
   engineNetwork,

@@ -4,7 +4,7 @@
  */
 
 import { type Json, recordOf, stringOf } from "../../../base/data/decode.ts";
-import { NETWORK_ID_LABEL, NETWORK_LABEL } from "../../../node/runtime/docker/runtime-networks.ts";
+import { NETWORK_ID_LABEL, NETWORK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import type { Network } from "../../../shared/cluster/objects.ts";
 import { engineNetworks } from "../engine/engine-networks.ts";
 import type { ApiCall } from "../request/call.ts";

@@ -4,7 +4,7 @@
  */
 
 import { type Json, listOf, recordOf, stringOf } from "../../../base/data/decode.ts";
-import { TASK_LABEL } from "../../../node/runtime/docker/container-create.ts";
+import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import type { PortConfig } from "../../../shared/cluster/objects.ts";
 
 export interface TaskPorts {

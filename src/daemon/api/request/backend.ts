@@ -3,7 +3,6 @@
 import type { IncomingMessage } from "node:http";
 import type { RootChange, RotationPlan } from "../../../manager/ca/root-rotation.ts";
 import type { Store } from "../../../manager/store/store.ts";
-import type { GossipReport } from "../../../node/agent/gossip/report.ts";
 import type { ManagerWarning } from "../../../shared/cluster/manager-warning.ts";
 import type {
   ClusterSpec,
@@ -12,6 +11,7 @@ import type {
   NodeRole,
   PortConfig,
 } from "../../../shared/cluster/objects.ts";
+import type { GossipReport } from "../../../shared/mesh/gossip-report.ts";
 import type { KernelQuestion } from "../../../shared/mesh/kernel-mesh.ts";
 import type { TraceQuestion } from "../../../shared/mesh/trace-result.ts";
 import type { EncryptionReport } from "../../../shared/mesh/tunnel-peers.ts";

@@ -7,7 +7,7 @@ import type { Engine, ForwardOptions } from "../engine/engine.ts";
 import type { ImagePorts } from "../engine/image-ports.ts";
 import type { ClusterEvents } from "../system/cluster-events.ts";
 import { type Codec, decodeText } from "../wire/schema.ts";
-import type { NodeBackend } from "./backend.ts";
+import type { NodeBackend, Prerequisite } from "./backend.ts";
 import { readBody, sendError } from "./http.ts";
 
 /** Shared by all handlers. */
@@ -98,4 +98,17 @@ export function versionParam(query: URLSearchParams, what: string): number {
   throw new InvalidParameterError(
     `invalid ${what} version '${text}': strconv.ParseUint: parsing ${JSON.stringify(text)}: ${reason}`,
   );
+}
+
+export interface ApiRoute {
+  readonly method: "GET" | "HEAD" | "POST" | "PUT" | "DELETE";
+  /** The path without its version. `:name` is a variable, and `:name+` is a variable that may contain slashes. */
+  readonly path: string;
+  readonly owner: "weft" | "merged";
+  /** One line for the documentation. */
+  readonly does: string;
+  /** Whether it changes only the cluster's state, which the leader does. */
+  readonly isChange?: true;
+  readonly needs: Prerequisite;
+  readonly handle: Handler;
 }

@@ -10,9 +10,8 @@ import { ELECTION_MS } from "../../../manager/etcd/elections.ts";
 import { WARNING_HEADER } from "../../../shared/cluster/manager-warning.ts";
 import { NO_LEADER_MESSAGE, NotLeaderError } from "../../../shared/cluster/not-leader.ts";
 import { jsonOf } from "../engine/engine.ts";
-import type { Answer, ApiCall } from "../request/call.ts";
+import type { Answer, ApiCall, ApiRoute } from "../request/call.ts";
 import { readBody, sendError } from "../request/http.ts";
-import type { ApiRoute } from "../routes.ts";
 import { warnIfOutdated } from "./outdated.ts";
 
 /** The header of requests from another manager. */

@@ -1,5 +1,6 @@
 /** Adds the number of tasks and the defaults to a stored service. */
 
+import { localNetworks } from "../../../manager/store/queries/service-networks.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import {
   isJob,
@@ -9,7 +10,6 @@ import {
   type TaskState,
 } from "../../../shared/cluster/objects.ts";
 import { publishedPorts } from "../../../shared/cluster/predefined-networks.ts";
-import { localNetworks } from "../../../shared/cluster/service-networks.ts";
 import { isAwayWith } from "../../../shared/cluster/task-lifecycle.ts";
 import { encodeIteration, encodeMeta } from "../wire/meta.ts";
 import { endpoint, serviceSpec, updateStatus } from "../wire/service.ts";

@@ -4,9 +4,12 @@
  */
 
 import { UnavailableError } from "../../../base/errors.ts";
-import type { GossipMemberReport, GossipReport } from "../../../node/agent/gossip/report.ts";
-import type { TunnelProblem } from "../../../node/agent/tunnel/watch.ts";
-import type { GossipProblemKind } from "../../../node/gossip/peer-problems.ts";
+import type {
+  GossipMemberReport,
+  GossipProblemKind,
+  GossipReport,
+  TunnelProblem,
+} from "../../../shared/mesh/gossip-report.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
 import { requireManager } from "../request/manager.ts";
 

@@ -2,6 +2,7 @@
 import { defined } from "../../../base/data/defined.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { awaitsNode, failoverOf, isOriginal } from "../../../shared/cluster/failover.ts";
+import { hidesIngress, isLocal } from "../../../shared/cluster/network-properties.ts";
 import {
   type ContainerStatus,
   isTerminal,
@@ -13,7 +14,6 @@ import {
   type TaskStatus,
 } from "../../../shared/cluster/objects.ts";
 import { FAILOVER_LABEL } from "../../../shared/cluster/service-labels.ts";
-import { hidesIngress, isLocal } from "../../../shared/cluster/service-networks.ts";
 import { isAwayWith, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
 import { encodeIteration, encodeMeta } from "./meta.ts";
 import {

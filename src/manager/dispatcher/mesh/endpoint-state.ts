@@ -9,7 +9,6 @@ import {
   lacksRuntime,
 } from "../../../shared/cluster/task-lifecycle.ts";
 import type { OnFault } from "../faults.ts";
-import type { LastTasks } from "./last-tasks.ts";
 
 /** Results of probing the endpoints of nodes whose daemon does not answer. */
 export interface EndpointEvidence {
@@ -75,3 +74,6 @@ export function interruptionOf(tasks: readonly Task[]): { readonly interrupted?:
   });
   return isInterrupted ? { interrupted: true } : {};
 }
+
+/** Tasks that must stop and are the last of their services to serve, until their nodes report them as renewed. */
+export type LastTasks = ReadonlyMap<TaskID, Task>;

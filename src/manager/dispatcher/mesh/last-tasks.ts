@@ -9,11 +9,8 @@ import type { Task } from "../../../shared/cluster/objects.ts";
 import { isDownWith, isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { guarded, type OnFault } from "../faults.ts";
-import type { EndpointEvidence } from "./endpoint-state.ts";
-import type { MeshChange } from "./mesh-of-store.ts";
-
-/** Tasks that must stop and are the last of their services to serve, until their nodes report them as renewed. */
-export type LastTasks = ReadonlyMap<TaskID, Task>;
+import type { EndpointEvidence, LastTasks } from "./endpoint-state.ts";
+import type { MeshChange } from "./mesh-change.ts";
 
 /** The fields that decide whether a task serves. */
 export interface ServingFacts extends Pick<EndpointEvidence, "lost"> {

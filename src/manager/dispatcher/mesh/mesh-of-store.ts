@@ -9,8 +9,8 @@ import { defined } from "../../../base/data/defined.ts";
 import { byFamily } from "../../../base/net/ip-address.ts";
 import { reachableAddress } from "../../../shared/cluster/cidr6.ts";
 import { MTU_OPTION } from "../../../shared/cluster/network-constants.ts";
+import { isLocal } from "../../../shared/cluster/network-properties.ts";
 import type { Network, Node } from "../../../shared/cluster/objects.ts";
-import { isLocal } from "../../../shared/cluster/service-networks.ts";
 import { hasLeft, isOutOfService } from "../../../shared/cluster/task-lifecycle.ts";
 import {
   INGRESS,
@@ -26,6 +26,7 @@ import { dataPathAddrOf, dataPathFamily } from "../../store/queries/underlay.ts"
 import type { Snapshot } from "../../store/store.ts";
 import { guarded } from "../faults.ts";
 import type { EndpointFacts } from "./endpoint-state.ts";
+import type { MeshChange } from "./mesh-change.ts";
 import { containersOfNetwork, serviceParts } from "./service-parts.ts";
 
 /** The mesh of the whole cluster. */
@@ -33,16 +34,6 @@ export interface ClusterMesh extends MeshTable {
   /** The networks of each service. */
   readonly networksOf: ReadonlyMap<string, ReadonlySet<string>>;
 }
-
-/** Changes since the mesh was made. */
-export type MeshChange =
-  | "all"
-  | {
-      readonly nodeIDs: ReadonlySet<string>;
-      readonly serviceIDs: ReadonlySet<string>;
-      /** Overlay networks. */
-      readonly networkIDs: ReadonlySet<string>;
-    };
 
 export const NO_CLUSTER_MESH: ClusterMesh = { ...EMPTY_MESH, networksOf: new Map() };
 

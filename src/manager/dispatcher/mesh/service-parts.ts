@@ -8,7 +8,6 @@ import {
   type Task,
 } from "../../../shared/cluster/objects.ts";
 import { publishedPorts } from "../../../shared/cluster/predefined-networks.ts";
-import { serviceNetworks } from "../../../shared/cluster/service-networks.ts";
 import { lacksRuntime } from "../../../shared/cluster/task-lifecycle.ts";
 import { shortID, taskName } from "../../../shared/cluster/task-names.ts";
 import { expandHostname } from "../../../shared/cluster/template.ts";
@@ -18,6 +17,7 @@ import {
   type MeshEndpoint,
   type MeshService,
 } from "../../../shared/mesh/mesh.ts";
+import { serviceNetworks } from "../../store/queries/service-networks.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { attachmentsOfNetwork } from "../attachment-index.ts";
 import {

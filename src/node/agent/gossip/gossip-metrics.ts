@@ -1,7 +1,7 @@
 /** Metrics of a node's gossip. Pure. */
 import { counter, gauge, type MetricFamily } from "../../../base/metrics/metrics.ts";
+import type { GossipReport } from "../../../shared/mesh/gossip-report.ts";
 import { MEMBER_STATES } from "../../gossip/messages.ts";
-import type { GossipReport } from "./report.ts";
 
 export function gossipFamilies({ counters, members, disputed }: GossipReport): MetricFamily[] {
   const states = MEMBER_STATES.map((state) => ({

@@ -13,6 +13,7 @@ import { stopAll } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { EndpointProbe } from "../../../base/net/endpoint-probe.ts";
 import type { Random } from "../../../base/random.ts";
+import type { GossipReport } from "../../../shared/mesh/gossip-report.ts";
 import type { Mesh, MeshNode } from "../../../shared/mesh/mesh.ts";
 import type { PeerProblem } from "../../../shared/protocol/assignment.ts";
 import type { Address } from "../../gossip/address.ts";
@@ -28,7 +29,7 @@ import { type StartingTask } from "./assigned-endpoints.ts";
 import { EndpointCorrections } from "./endpoint-corrections.ts";
 import { GossipLag } from "./lag.ts";
 import { GossipMember } from "./member.ts";
-import { type GossipReport, gossipReport } from "./report.ts";
+import { gossipReport } from "./report.ts";
 
 export interface NodeGossipComponents {
   readonly nodeID: string;

@@ -4,42 +4,10 @@
  */
 import { createHash } from "node:crypto";
 import { plainText } from "../../../base/text/plain-text.ts";
+import type { GossipMemberReport, GossipReport } from "../../../shared/mesh/gossip-report.ts";
 import { addressText } from "../../gossip/address.ts";
-import { type GossipCounters, type GossipNode, NO_COUNTS } from "../../gossip/gossip-node.ts";
-import type { MemberState } from "../../gossip/messages.ts";
-import type { GossipProblem } from "../../gossip/peer-problems.ts";
-import type { TunnelProblem } from "../tunnel/watch.ts";
+import { type GossipNode, NO_COUNTS } from "../../gossip/gossip-node.ts";
 import type { Lag } from "./lag.ts";
-
-export interface GossipReport {
-  /** Why the node does not take part. Empty if it does. */
-  readonly fault: string;
-  /** Fingerprints. The first key encrypts, all decrypt. */
-  readonly keys: readonly string[];
-  readonly counters: GossipCounters;
-  readonly members: readonly GossipMemberReport[];
-  /** Ignored announcements that contradict the managers' mesh. */
-  readonly disputed: number;
-  /** Problems between this node and other hosts, unknown ones and the tunnel's included. */
-  readonly peerProblems: readonly ObservedProblem[];
-}
-
-/** Found by the gossip or by the tunnel's watch. */
-export type ObservedProblem =
-  | GossipProblem
-  | { readonly kind: TunnelProblem; readonly host: string };
-
-export interface GossipMemberReport {
-  readonly nodeID: string;
-  readonly hostname: string;
-  readonly address: string;
-  readonly state: MemberState;
-  /** Announcements of the member that have not arrived here. Absent for this node, and before the first answer. */
-  readonly lag?: number;
-  /** Whether both nodes know the same announcements. */
-  readonly agrees?: boolean;
-  readonly answeredMsAgo?: number;
-}
 
 /** Hexadecimal digits. They show which keys two nodes share, and reveal nothing of a key. */
 const FINGERPRINT_LENGTH = 8;

@@ -10,7 +10,6 @@ import type {
   PublishedTask,
 } from "../../../shared/mesh/mesh.ts";
 import type { AnnouncedState, EndpointPort } from "../../gossip/endpoint-announcements.ts";
-import type { NodeFacts } from "../facts.ts";
 
 /** An announcement that replaces the managers' state of an endpoint. */
 export interface EndpointOverride {
@@ -30,7 +29,11 @@ export function correctedMesh(mesh: Mesh, overrides: EndpointOverrides): Mesh {
 }
 
 /** The nodes' announcements, and local tasks that stopped serving while the runtime does not answer. */
-export function overridesIn({ announced, silent }: Pick<NodeFacts, "announced" | "silent">) {
+export function overridesIn(facts: {
+  readonly announced: EndpointOverrides;
+  readonly silent: ReadonlySet<string>;
+}): EndpointOverrides {
+  const { announced, silent } = facts;
   return silent.size === 0 ? announced : withSilent(announced)(silent);
 }
 

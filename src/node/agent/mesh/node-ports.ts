@@ -13,7 +13,7 @@ import { type PublishAccess, publishAccess } from "../../../shared/cluster/publi
 import { keyOfPort, type MeshPort, portKey } from "../../../shared/mesh/mesh.ts";
 import { type HostPort } from "../../datapath/desired/mesh-view.ts";
 import type { PortHold, PortRequest } from "../../keeper/protocol.ts";
-import { type FactTable, readinessOf, statusOf } from "../facts.ts";
+import { type FactTable, type PortClaim, readinessOf, statusOf } from "../facts.ts";
 import type { KeeperLink, PortHolds } from "../keeper-link.ts";
 import { hostPortsOf, taskAddress } from "../tasks/container-config.ts";
 import { limitOf } from "./answered-at.ts";
@@ -21,16 +21,6 @@ import { meshPortsOf } from "./datapath-view.ts";
 
 /** A task fails if other processes use this many of the tried dynamic ports. */
 const DYNAMIC_TRIES_MAX = 32;
-
-/** A task's host-mode ports with their numbers. */
-export interface PortClaim {
-  readonly address: string;
-  readonly ports: readonly PortConfig[];
-  /** The service's labels, which limit the access to ports. */
-  readonly labels: Readonly<Record<string, string>>;
-  /** False until the keeper has reserved the ports. The task gets no connections before. */
-  readonly granted: boolean;
-}
 
 export interface NodePortsComponents {
   readonly facts: FactTable;

@@ -2,11 +2,11 @@
 
 import { type Clock, housekeeping, type Timer } from "../../../base/clock.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
+import type { ObservedProblem, TunnelProblem } from "../../../shared/mesh/gossip-report.ts";
 import { tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
 import type { PeerProblem } from "../../../shared/protocol/assignment.ts";
 import type { NodeGossip } from "../gossip/node-gossip.ts";
-import type { ObservedProblem } from "../gossip/report.ts";
-import { type TunnelProblem, TunnelWatch } from "./watch.ts";
+import { TunnelWatch } from "./watch.ts";
 
 /** The pause between two looks at the gossip's problems. */
 const LOOK_MS = 5_000;

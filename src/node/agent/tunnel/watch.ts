@@ -7,6 +7,7 @@
 import { type Clock, housekeeping, type Timer } from "../../../base/clock.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
 import { type RunTool, runTool } from "../../../kernel/system/run.ts";
+import type { TunnelProblem } from "../../../shared/mesh/gossip-report.ts";
 import { LINK } from "../../../shared/mesh/kernel-names.ts";
 import type { MeshNode } from "../../../shared/mesh/mesh.ts";
 import { checksumsArrive, longestArrives } from "./datagram-probe.ts";
@@ -25,13 +26,6 @@ const PING_OVERHEAD = 28;
 const INBOUND_MS = 300_000;
 /** A ping that arrives within this time after the first loss may have been sent before the fault. */
 const FAULT_MS = 1_000;
-
-/**
- * `tunnel`: no packet passes. `oneway`: only the peer's own packets pass. `mtu`: only small packets pass. `checksum`:
- * only packets without a checksum pass.
- */
-const TUNNEL_PROBLEMS = ["tunnel", "oneway", "mtu", "checksum"] as const;
-export type TunnelProblem = (typeof TUNNEL_PROBLEMS)[number];
 
 export interface TunnelWatchComponents {
   readonly clock: Clock;

@@ -6,8 +6,8 @@
 import { messageOf } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { ReasonCount } from "../../../base/metrics/meters.ts";
+import { commit } from "../../../kernel/nft/commit.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
-import { commit } from "../../../kernel/nft/transaction.ts";
 import type { Drift } from "../audit/describe.ts";
 import { localPorts, type Offload } from "../offload/offload.ts";
 import { fastNetworks, ownEnd } from "./fast-entries.ts";

@@ -5,12 +5,12 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { defined } from "../../../base/data/defined.ts";
+import { commit } from "../../../kernel/nft/commit.ts";
 import { decodeTable } from "../../../kernel/nft/decode.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
 import type { Ruleset } from "../../../kernel/nft/ruleset.ts";
 import type { NftTransaction } from "../../../kernel/nft/transaction.ts";
-import { commit } from "../../../kernel/nft/transaction.ts";
 import type { HostListing, ListHost } from "../../../kernel/routes/host-listing.ts";
 import { isLink, linkNames } from "../../../kernel/routes/links.ts";
 import { nameOf } from "../../../kernel/routes/listing.ts";

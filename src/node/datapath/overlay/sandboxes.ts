@@ -7,11 +7,11 @@
 import type { Clock, Timer } from "../../../base/clock.ts";
 import { messageOf } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
+import { commit } from "../../../kernel/nft/commit.ts";
 import { decodeTable } from "../../../kernel/nft/decode.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
 import type { NftTransaction } from "../../../kernel/nft/transaction.ts";
-import { commit } from "../../../kernel/nft/transaction.ts";
 import type { Drift } from "../audit/describe.ts";
 import { driftsOf } from "../audit/describe.ts";
 import type { SandboxAccess } from "./sandbox-access.ts";

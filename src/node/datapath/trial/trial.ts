@@ -1,11 +1,12 @@
 /** Tests whether a host can run the mesh: plans the first changes of a small cluster as the daemon does, and executes them. */
 import { SystemError } from "../../../base/errors.ts";
+import { commit } from "../../../kernel/nft/commit.ts";
 import { decodeTable } from "../../../kernel/nft/decode.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
 import { spawnedNft } from "../../../kernel/nft/open-nft.ts";
 import type { Ruleset, Table } from "../../../kernel/nft/ruleset.ts";
-import { commit, renderTransaction } from "../../../kernel/nft/transaction.ts";
+import { renderTransaction } from "../../../kernel/nft/transaction.ts";
 import type { SettingBatch } from "../../../kernel/routes/batch.ts";
 import { execute } from "../../../kernel/routes/execute.ts";
 import type { RunTool } from "../../../kernel/system/run.ts";

@@ -14,6 +14,13 @@ import {
   VNI_MIN,
 } from "../../../shared/cluster/network-constants.ts";
 import {
+  INTERFACE_OPTION,
+  KIND_OPTION,
+  KIND_OVERLAY,
+  OVERHEAD_OPTION,
+  VNI_OPTION,
+} from "../../../shared/plugins/network-plugin.ts";
+import {
   addressIPv6Of,
   addressOf,
   integerIn,
@@ -25,13 +32,6 @@ import {
   stringField,
 } from "../decode-state.ts";
 import { ADDRESS_SPACE } from "./ipam.ts";
-import {
-  INTERFACE_OPTION,
-  KIND_OPTION,
-  KIND_OVERLAY,
-  OVERHEAD_OPTION,
-  VNI_OPTION,
-} from "./network-options.ts";
 
 export type PluginRequest =
   | { readonly kind: "activate" }

@@ -4,12 +4,10 @@ import { type Json, recordOf } from "../../../base/data/decode.ts";
 import { defined } from "../../../base/data/defined.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
+import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import type { HealthConfig, Mount, Privileges } from "../../../shared/cluster/objects.ts";
-import { INTERFACE_OPTION } from "../../keeper/plugin/network-options.ts";
+import { INTERFACE_OPTION } from "../../../shared/plugins/network-plugin.ts";
 import type { ContainerConfig, ContainerNetwork } from "../runtime.ts";
-
-/** Label of every task's container, with the task's ID. Weft never touches containers without it. */
-export const TASK_LABEL = "weft.task.id";
 
 /** Where programs expect Docker's API. */
 const DOCKER_SOCKETS = ["/var/run/docker.sock", "/run/docker.sock"];

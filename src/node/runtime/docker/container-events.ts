@@ -8,8 +8,8 @@ import type { Clock } from "../../../base/clock.ts";
 import { type Json, numberOf, recordOf, stringOf } from "../../../base/data/decode.ts";
 import { defined } from "../../../base/data/defined.ts";
 import { UnavailableError } from "../../../base/errors.ts";
+import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import type { ContainerEvent, RuntimeEvent } from "../runtime.ts";
-import { TASK_LABEL } from "./container-create.ts";
 import type { CallInit, EngineClient } from "./engine-client.ts";
 import { jsonLines } from "./json-lines.ts";
 

@@ -2,8 +2,8 @@
 
 import { listOf, numberOf, recordOf, stringOf } from "../../../base/data/decode.ts";
 import { defined } from "../../../base/data/defined.ts";
+import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import type { ContainerHealth, ContainerPhase, ContainerState } from "../runtime.ts";
-import { TASK_LABEL } from "./container-create.ts";
 
 /**
  * Errors of a start that the Engine aborted, because it was shutting down or, since 23.0, because its client went away. The

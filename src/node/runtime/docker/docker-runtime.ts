@@ -13,6 +13,7 @@ import {
   isClusterSocket,
   movedSocketOf,
 } from "../../../base/net/engine-socket.ts";
+import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import type { GenericResource, LocalNetwork } from "../../../shared/cluster/objects.ts";
 import type { ContainerNames } from "../../../shared/cluster/task-names.ts";
 import type {
@@ -28,7 +29,7 @@ import type {
   RuntimeEvent,
   RuntimeNetwork,
 } from "../runtime.ts";
-import { createBody, endpointConfigOf, inOrder, TASK_LABEL } from "./container-create.ts";
+import { createBody, endpointConfigOf, inOrder } from "./container-create.ts";
 import { ContainerEvents } from "./container-events.ts";
 import {
   CUT_SHORT,

@@ -14,22 +14,18 @@ import {
 } from "../../../base/errors.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { Serial } from "../../../base/serial.ts";
+import { NETWORK_ID_LABEL, NETWORK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import { MTU_OPTION } from "../../../shared/cluster/network-constants.ts";
 import type { LocalNetwork } from "../../../shared/cluster/objects.ts";
 import {
   KIND_OPTION,
   KIND_OVERLAY,
   OVERHEAD_OPTION,
+  PLUGIN_NAME,
   VNI_OPTION,
-} from "../../keeper/plugin/network-options.ts";
-import { PLUGIN_NAME } from "../../keeper/protocol.ts";
+} from "../../../shared/plugins/network-plugin.ts";
 import type { ContainerNetwork, RuntimeNetwork } from "../runtime.ts";
 import type { EngineClient } from "./engine-client.ts";
-
-/** Label of the networks that Weft has created. Users' own networks lack it. */
-export const NETWORK_LABEL = "weft.network";
-/** Label with the ID of a user's overlay network. */
-export const NETWORK_ID_LABEL = "weft.network.id";
 
 interface EngineNetwork {
   readonly id: string;

@@ -1,24 +1,24 @@
 /** The cluster's networks that a service uses. */
 
-import type { Snapshot } from "../../manager/store/store.ts";
+import {
+  isLocal,
+  localNetworkOf,
+  type NetworksOfService,
+  networkConfigsOf,
+} from "../../../shared/cluster/network-properties.ts";
 import type {
   LocalNetwork,
   Network,
   NetworkAttachmentConfig,
-  ServiceSpec,
-  Task,
-} from "./objects.ts";
-import { isPredefined } from "./predefined-networks.ts";
-
-const OVERLAY_DRIVER = "overlay";
+} from "../../../shared/cluster/objects.ts";
+import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
+import type { Snapshot } from "../store.ts";
 
 /** A network of a service, with its options. */
 export interface ServiceNetwork {
   readonly network: Network;
   readonly config: NetworkAttachmentConfig;
 }
-
-type NetworksOfService = Pick<ServiceSpec, "taskTemplate" | "networks">;
 
 /** The service's overlay networks in its order, without those that were removed. */
 export function serviceNetworks(
@@ -37,26 +37,6 @@ export function localNetworks(
   return [...new Set(used.filter(isLocal))].map(localNetworkOf);
 }
 
-/** What a node needs to make the network. */
-export function localNetworkOf({ id, spec }: Network): LocalNetwork {
-  const { attachable: _, ingress: __, ...settings } = spec;
-  return { id, ...settings };
-}
-
-/**
- * Whether the task publishes ports in host mode only. Weft forwards those through the ingress network. Docker does not,
- * so users do not see that network there.
- */
-export function hidesIngress({ endpoint }: Pick<Task, "endpoint">): boolean {
-  const ports = endpoint?.ports ?? [];
-  return ports.length > 0 && ports.every(({ publishMode }) => publishMode === "host");
-}
-
-/** Whether the driver connects only the containers of one host. */
-export function isLocal({ spec }: Network): boolean {
-  return spec.driver !== OVERLAY_DRIVER;
-}
-
 function usersNetworks(snapshot: Snapshot, spec: NetworksOfService): readonly ServiceNetwork[] {
   return networkConfigsOf(spec).flatMap((config) => {
     const network = networkNamed(snapshot, config.target);
@@ -69,11 +49,6 @@ export function missingNetwork(snapshot: Snapshot, spec: NetworksOfService): str
   return networkConfigsOf(spec)
     .map(({ target }) => target)
     .find((target) => !isPredefined(target) && networkNamed(snapshot, target) === undefined);
-}
-
-export function networkConfigsOf(spec: NetworksOfService): readonly NetworkAttachmentConfig[] {
-  const own = spec.taskTemplate.networks ?? [];
-  return own.length > 0 ? own : (spec.networks ?? []);
 }
 
 function networkNamed(snapshot: Snapshot, target: string): Network | undefined {

@@ -1,6 +1,6 @@
 /**
- * The options of a network on the local Engine, set by the agent and read by the plugin. Without them a network
- * is routed like the mesh's own: each task has an address of its own, and there is no bridge.
+ * The name of Weft's network plugin and the options of its networks. The runtime sets them, and the keeper reads them.
+ * A network without options is routed like the mesh's own: each task has an address of its own, and there is no bridge.
  */
 
 /** For the driver (`--opt`) and IPAM (`--ipam-opt`). `overlay` is a bridged network. */
@@ -12,3 +12,6 @@ export const VNI_OPTION = "weft.vni";
 export const OVERHEAD_OPTION = "weft.encryption-overhead";
 /** For a container's endpoint, as `DriverOpts`: what its interface's name begins with, in place of `eth`. */
 export const INTERFACE_OPTION = "weft.interface";
+
+/** The name of Weft's network and IPAM driver on the local Engine, and of the plugin socket. */
+export const PLUGIN_NAME = "weft";
