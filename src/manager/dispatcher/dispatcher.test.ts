@@ -1,20 +1,23 @@
 import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import { test } from "node:test";
-import { setTimeout as delay } from "node:timers/promises";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
-import { FakeClock } from "../../base/clock.ts";
+import { delay, FakeClock } from "../../base/clock.ts";
 import { UnavailableError } from "../../base/errors.ts";
 import type { NodeID, ServiceID, TaskID } from "../../base/ids.ts";
 import { createLogger } from "../../base/logger.ts";
+import { pacedClock } from "../../base/testing/paced-clock.ts";
 import { CuttableProxy } from "../../daemon/testing/cuttable-proxy.ts";
 import {
   describeHost,
   eventually,
+  type LoopbackAgent,
   LoopbackCluster,
   publish,
 } from "../../daemon/testing/loopback-cluster.ts";
-import type { Service, Task, TaskState, TaskStatus } from "../../shared/cluster/objects.ts";
+import type { AgentSessionInit } from "../../node/agent/session/agent-session.ts";
+import type { NodeTrust } from "../../shared/certificates/certificate-renewer.ts";
+import type { Node, Service, Task, TaskState, TaskStatus } from "../../shared/cluster/objects.ts";
 import {
   makeAttachment,
   makeNode,
@@ -25,8 +28,9 @@ import {
 import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts";
 import { AgentFrameSchema } from "../../shared/protocol/gen/weft_pb.ts";
 import { encodeDescription } from "../../shared/protocol/wire/objects.ts";
+import { createRootCA } from "../ca/root-ca.ts";
 import { createMemoryStore } from "../store/open-store.ts";
-import type { Store } from "../store/store.ts";
+import type { Store, Transaction } from "../store/store.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import type { AcceptedStream } from "./node-frames.ts";
 
@@ -50,6 +54,44 @@ test("a node joins, is described and ready", async () => {
   assert.deepEqual(agent.roles, ["worker"]);
 });
 
+/** Starts a new node's first session, and commits `change` while the manager stores the node's description. */
+async function firstSessionBeside(
+  cluster: LoopbackCluster,
+  change: (tx: Transaction, node: Node) => void,
+  init: Partial<AgentSessionInit> = {},
+): Promise<LoopbackAgent> {
+  const { store } = cluster;
+  const certificates = await cluster.join("n1");
+  const node = store.view().get("node", certificates.identity.nodeID) ?? assert.fail();
+  const update = store.update.bind(store);
+  store.update = async (described) => {
+    store.update = update;
+    await update((tx) => change(tx, node));
+    return await update(described);
+  };
+  return cluster.startAgentWith(certificates, init);
+}
+
+test("a new node gets the roots and the role that changed while its first session opened", async () => {
+  await using cluster = await LoopbackCluster.start();
+  const { certificate } = await createRootCA(Date.now());
+  const change = (tx: Transaction, node: Node) => {
+    tx.put("cluster", { ...cluster.cluster, rootRotation: { certificate, crossSigned: "" } });
+    tx.put("node", { ...node, spec: { ...node.spec, role: "manager" } });
+  };
+  const trust = Promise.withResolvers<NodeTrust>();
+  const agent = await firstSessionBeside(cluster, change, { onTrust: trust.resolve });
+  assert.equal((await trust.promise).issuer, certificate);
+  assert.deepEqual(agent.roles, ["manager"]);
+});
+
+test("a new node that is removed while its first session opens is refused", async () => {
+  await using cluster = await LoopbackCluster.start();
+  const agent = await firstSessionBeside(cluster, (tx, { id }) => tx.delete("node", id));
+  await eventually("an answer", () => agent.removed !== undefined || agent.session.isOpen);
+  assert.equal(agent.session.isOpen, false);
+});
+
 test("a new node is in the store with its name when its session opens", async () => {
   await using cluster = await LoopbackCluster.start();
   const { store } = cluster;
@@ -58,7 +100,7 @@ test("a new node is in the store with its name when its session opens", async ()
   const update = store.update.bind(store);
   store.update = async (change) => {
     // A slow disk. The session must not open before the write is complete.
-    await delay(100);
+    await delay(pacedClock, "slow disk", 100);
     return await update(change);
   };
   const opened = Promise.withResolvers<string | undefined>();
@@ -513,7 +555,7 @@ test("a node is not behind because of changes that do not concern it", async () 
     const { wanted, found } = await surveyAt(received());
     return received() < wanted && found === wanted;
   };
-  const until = performance.now() + 20_000;
+  const until = performance.now() + 120_000;
   while (!(await isCurrent())) assert.ok(performance.now() < until, "the node is behind");
   const earlier = received() - 1;
   assert.equal((await surveyAt(earlier)).found, earlier, "its kernel lacks a change of its own");

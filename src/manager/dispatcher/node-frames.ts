@@ -193,28 +193,23 @@ export class NodeFrames {
     if (await liveness.findReturned(session.nodeID)) await verdicts.idle();
     if (await this.#isCopy(session)) return;
     if (session.isEnded) return;
-    const snapshot = store.view();
-    let node: Node;
-    try {
-      node = memberOf(snapshot, accepted.identity);
-      // The node's daemon ended before it had removed all tasks. This answer makes it remove the rest.
-      if (hasLeft(node)) throw new ForbiddenError(`node ${node.id} has left the cluster`);
-    } catch (error) {
-      log.warn("session refused", { nodeID: session.nodeID, error });
-      session.remove(messageOf(error));
-      return;
-    }
+    const known = this.#admit(session, accepted);
+    if (known === undefined) return;
     const version = versionOfNode(hello.version);
     session.version = version;
     const description = { ...decodeDescription(hello.description), version };
     const addresses = nodeAddressesOf(hello, accepted.remoteAddress);
     liveness.connected(session.nodeID);
     // `docker swarm join` ends with the welcome, and the next command may name the node.
-    const isNew = node.description === undefined;
+    const isNew = known.description === undefined;
     if (isNew) {
-      await verdicts.setReachable(node.id, { addresses, description });
+      await verdicts.setReachable(known.id, { addresses, description });
       if (session.isEnded) return liveness.closed(session.nodeID);
     }
+    // Changes during that write have reached only the open sessions, so the store is read again.
+    const node = this.#admit(session, accepted);
+    if (node === undefined) return;
+    const snapshot = store.view();
     sessions.get(session.nodeID)?.cut();
     sessions.set(session.nodeID, session);
     logs.sessionOpened(session.nodeID);
@@ -226,6 +221,21 @@ export class NodeFrames {
     log.info("session open", { nodeID: node.id, addr: addresses.addr, version });
     diagnosis.noteSession(node.id, accepted.remoteAddress);
     if (!isNew) await verdicts.setReachable(node.id, { addresses, description });
+  }
+
+  /** The session's node, if it is a member. Otherwise the session ends. */
+  #admit(session: NodeSession, { identity }: AcceptedStream): Node | undefined {
+    const { log, store } = this.#components;
+    try {
+      const node = memberOf(store.view(), identity);
+      // The node's daemon ended before it had removed all tasks. This answer makes it remove the rest.
+      if (hasLeft(node)) throw new ForbiddenError(`node ${node.id} has left the cluster`);
+      return node;
+    } catch (error) {
+      log.warn("session refused", { nodeID: session.nodeID, error });
+      session.remove(messageOf(error));
+      return undefined;
+    }
   }
 
   /**
