@@ -4,9 +4,10 @@ import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { FakeClock, systemClock } from "../base/clock.ts";
+import { FakeClock } from "../base/clock.ts";
 import { silentLogger } from "../base/logger.ts";
 import { systemRandom } from "../base/random.ts";
+import { pacedClock } from "../base/testing/paced-clock.ts";
 import type { InitRequest, JoinRequest } from "./api/request/backend.ts";
 import type { NodeComponents } from "./life/node-life.ts";
 import { type NodeState, NodeStateFile } from "./life/node-state.ts";
@@ -70,7 +71,7 @@ test("a copy of a manager that runs does not start beside it, and does in its pl
     advertiseAddr,
   });
   moveTo(t, "192.0.2.7");
-  const components = { clock: systemClock, random: systemRandom, log: silentLogger };
+  const components = { clock: pacedClock, random: systemRandom, log: silentLogger };
   const node = new WeftNode(components as NodeComponents, { dataDir });
   const isCopy = new RegExp(`is a copy of the manager's at ${advertiseAddr}, which runs`);
   await assert.rejects(node.start(), isCopy);

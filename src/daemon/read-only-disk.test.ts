@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { systemClock } from "../base/clock.ts";
 import { silentLogger } from "../base/logger.ts";
+import { pacedClock } from "../base/testing/paced-clock.ts";
 import { openStore } from "../manager/store/open-store.ts";
 
 const MAIN = new URL("../commands/cli/main.ts", import.meta.url).pathname;
@@ -29,7 +29,7 @@ test("each write at the start of a daemon on a read-only disk names the cause an
 }, async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), "weft-read-only-"));
   t.after(() => rmSync(dataDir, { recursive: true }));
-  await (await openStore({ dataDir, clock: systemClock, log: silentLogger })).close();
+  await (await openStore({ dataDir, clock: pacedClock, log: silentLogger })).close();
   const empty = join(dataDir, "empty");
   mkdirSync(empty);
   const script = `

@@ -3,8 +3,8 @@ import { cpSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { systemClock } from "../base/clock.ts";
 import { createLogger } from "../base/logger.ts";
+import { pacedClock } from "../base/testing/paced-clock.ts";
 import { openClusterCA } from "../manager/ca/cluster-ca.ts";
 import { openStore } from "../manager/store/open-store.ts";
 import { FactTable } from "../node/agent/facts.ts";
@@ -32,7 +32,7 @@ for (const commit of readdirSync(RECORDED).filter((name) => /^[0-9a-f]{7}$/.test
     const certificates = NodeCertificates.load(certificatesDirectory(dataDir));
     assert.equal(certificates?.identity.nodeID, nodeID);
 
-    const store = await openStore({ dataDir, clock: systemClock, log });
+    const store = await openStore({ dataDir, clock: pacedClock, log });
     const view = store.view();
     const names = (["service", "secret", "config", "network"] as const).flatMap((kind) =>
       view.list(kind).map(({ spec }) => spec.name),
@@ -58,7 +58,7 @@ for (const commit of readdirSync(RECORDED).filter((name) => /^[0-9a-f]{7}$/.test
     const keeper = await loadState(join(dataDir, "keeper/state.json"), log);
     assert.deepEqual(keeper.ports, [{ protocol: "tcp", port: 8080 }]);
     assert.ok(keeper.endpoints.size > 0 && keeper.networks.size > 0);
-    const keeperNames = new NameStore({ clock: systemClock, log }, join(dataDir, "keeper/names"));
+    const keeperNames = new NameStore({ clock: pacedClock, log }, join(dataDir, "keeper/names"));
     await keeperNames.load();
     assert.ok(keeperNames.get("outside") !== undefined);
 

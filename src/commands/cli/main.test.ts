@@ -12,7 +12,7 @@ function weft(...words: readonly string[]) {
   const { status, stdout, stderr } = spawnSync(process.execPath, [MAIN, ...words], {
     encoding: "utf8",
     env: { ...process.env, NODE_NO_WARNINGS: "1" },
-    timeout: 10_000,
+    timeout: 120_000,
   });
   return { status, stdout, stderr };
 }

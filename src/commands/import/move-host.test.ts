@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { systemClock } from "../../base/clock.ts";
 import { ConflictError } from "../../base/errors.ts";
+import { pacedClock } from "../../base/testing/paced-clock.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { type MoveHostInit, moveHost } from "./move-host.ts";
 
@@ -35,7 +35,7 @@ class Host {
     return {
       engine: clientOf("engine"),
       weft: clientOf("weft"),
-      clock: systemClock,
+      clock: pacedClock,
       signal: new AbortController().signal,
       manager: "10.0.0.1:2377",
       token: "token",

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Clock, systemClock } from "../../base/clock.ts";
+import { type Clock } from "../../base/clock.ts";
 import { type Json, recordOf } from "../../base/data/decode.ts";
+import { pacedClock } from "../../base/testing/paced-clock.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { type StartRequest, startServices } from "./start-step.ts";
 
@@ -88,8 +89,8 @@ function migration(container: Json = {}) {
     interrupt = new AbortController();
     for (const cluster of [old, weft]) cluster.updates.length = 0;
     let [now, last] = [0, ""];
-    const timer: Clock["timer"] = (name, _ms, run) => systemClock.timer(name, 0, run);
-    const clock = { ...systemClock, timer, monotonic: () => (now += 1_000) };
+    const timer: Clock["timer"] = (name, _ms, run) => pacedClock.timer(name, 0, run);
+    const clock = { ...pacedClock, timer, monotonic: () => (now += 1_000) };
     const clients = { weft: weft.client, source: old.client };
     const status = await startServices(
       { names: ["db"], back: false, ended: false, ...clients, ...request },

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Clock, systemClock } from "../../base/clock.ts";
+import { type Clock } from "../../base/clock.ts";
+import { pacedClock } from "../../base/testing/paced-clock.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { startHere } from "./switch-service.ts";
 
@@ -29,12 +30,12 @@ function start(
   const onList = () => {
     if (++looks === 3) waiting.abort();
   };
-  const timer: Clock["timer"] = (name, _ms, run) => systemClock.timer(name, 0, run);
+  const timer: Clock["timer"] = (name, _ms, run) => pacedClock.timer(name, 0, run);
   return startHere("web", {
     weft: clusterWith(Spec, tasks, onList),
     old: clusterWith(Spec, []),
     swarm: { ...nothing, services: [old] },
-    clock: { ...systemClock, timer },
+    clock: { ...pacedClock, timer },
     signal: waiting.signal,
     onProgress,
   });
@@ -121,7 +122,7 @@ function switching(spec: object, prepared: string) {
     weft,
     old,
     swarm: { ...nothing, services: [before] },
-    clock: systemClock,
+    clock: pacedClock,
     signal: waiting.signal,
     onProgress: () => waiting.abort(),
   });

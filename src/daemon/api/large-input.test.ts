@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { NetworkID } from "../../base/ids.ts";
+import { processorTime } from "../../base/testing/processor-time.ts";
 import { createMemoryStore } from "../../manager/store/open-store.ts";
 import { publishAccess } from "../../shared/cluster/publish-labels.ts";
 import {
@@ -19,7 +20,7 @@ import { networkUsers } from "./networks/network-users.ts";
 import { portProblems } from "./services/port-problems.ts";
 import { createService } from "./services/service-writes.ts";
 
-/** A busy machine is some ten times slower than an idle one, on which each test takes half a second at most. */
+/** Each test takes half a second of processor time at most. */
 const TIME_MS_MAX = 10_000;
 const PORTS = 30_000;
 
@@ -30,10 +31,9 @@ function ports(first: number) {
 }
 
 function quickly<T>(work: () => T): T {
-  const startedAt = performance.now();
+  const usedMs = processorTime();
   const result = work();
-  const elapsedMs = performance.now() - startedAt;
-  assert.ok(elapsedMs < TIME_MS_MAX, `took ${Math.round(elapsedMs)} ms`);
+  assert.ok(usedMs() < TIME_MS_MAX, `took ${Math.round(usedMs())} ms`);
   return result;
 }
 

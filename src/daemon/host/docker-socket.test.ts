@@ -5,10 +5,10 @@ import { createServer, get, type IncomingMessage, type Server } from "node:http"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { it, type TestContext } from "node:test";
-import { systemClock } from "../../base/clock.ts";
 import { ConflictError } from "../../base/errors.ts";
 import { silentLogger } from "../../base/logger.ts";
 import { engineSocketOf } from "../../base/net/engine-socket.ts";
+import { pacedClock } from "../../base/testing/paced-clock.ts";
 import { until } from "../../lab/until.ts";
 import { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { DockerSocket, DockerSocketGuard } from "./docker-socket.ts";
@@ -93,7 +93,7 @@ it("an Engine that creates its socket anew does not keep the path", async (t) =>
   const run = await Run.with(t);
   const guard = new DockerSocketGuard({
     socket: run.socket,
-    clock: systemClock,
+    clock: pacedClock,
     log: silentLogger,
   });
   t.after(() => guard.stop());

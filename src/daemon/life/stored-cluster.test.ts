@@ -3,10 +3,10 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { systemClock } from "../../base/clock.ts";
 import type { ConfigID } from "../../base/ids.ts";
 import { silentLogger } from "../../base/logger.ts";
 import { systemRandom } from "../../base/random.ts";
+import { pacedClock } from "../../base/testing/paced-clock.ts";
 import { openStore, storeDirectory } from "../../manager/store/open-store.ts";
 import { certificatesDirectory } from "../../shared/certificates/join.ts";
 import { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
@@ -17,7 +17,7 @@ import { createCluster, type NewClusterRequest } from "./new-cluster.ts";
 import type { NodeComponents } from "./node-life.ts";
 import { rebuildNodeState } from "./stored-cluster.ts";
 
-const components = { clock: systemClock, random: systemRandom, log: silentLogger };
+const components = { clock: pacedClock, random: systemRandom, log: silentLogger };
 
 const REQUEST: InitRequest = {
   listenAddr: "",

@@ -7,9 +7,10 @@ import { DatabaseSync } from "node:sqlite";
 import { pipeline } from "node:stream/promises";
 import { test } from "node:test";
 import { promisify } from "node:util";
-import { type Clock, systemClock } from "../../base/clock.ts";
+import { type Clock } from "../../base/clock.ts";
 import type { ConfigID } from "../../base/ids.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { pacedClock } from "../../base/testing/paced-clock.ts";
 import { missingEtcd } from "../../manager/etcd/testing/with-etcd.ts";
 import { openStore, storeDirectory } from "../../manager/store/open-store.ts";
 import { StoreKeys } from "../../manager/store/store-keys.ts";
@@ -25,7 +26,7 @@ import { backupDirectory } from "./backup-directory.ts";
 import { MANIFEST, writeManifest } from "./backup-manifest.ts";
 import { restoreBackup } from "./restore.ts";
 
-const components = { clock: systemClock, log: silentLogger };
+const components = { clock: pacedClock, log: silentLogger };
 const execute = promisify(execFile);
 
 test("a backup of a cluster with autolock needs the unlock key, and has everything", async () => {
@@ -140,7 +141,7 @@ test("without a quorum, a backup is made only on request", { skip: missingEtcd()
   await leader.role.stop();
   // The time limit is over after the first attempt.
   let now = 0;
-  const clock = { ...systemClock, monotonic: () => (now += 6_000) };
+  const clock = { ...pacedClock, monotonic: () => (now += 6_000) };
   const savesOnRequest = async (manager: LoopbackManager) => {
     await assert.rejects(backUp(manager, {}, clock), /--allow-outdated/);
     const file = await backUp(manager, { allowsOutdated: true }, clock);
@@ -167,7 +168,7 @@ async function addConfigs(managers: LoopbackManagers, count: number): Promise<vo
 async function backUp(
   { role, dataDir, addr, certificates }: LoopbackManager,
   request: Partial<BackupRequest> = {},
-  clock: Clock = systemClock,
+  clock: Clock = pacedClock,
 ): Promise<string> {
   const file = `${dataDir}-${randomBytes(6).toString("hex")}.backup`;
   const state: NodeState = {

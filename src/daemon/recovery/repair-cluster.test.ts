@@ -4,9 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { type TestContext, test } from "node:test";
-import { systemClock } from "../../base/clock.ts";
 import { silentLogger } from "../../base/logger.ts";
 import { systemRandom } from "../../base/random.ts";
+import { pacedClock } from "../../base/testing/paced-clock.ts";
 import { StoreBackendFile } from "../../manager/etcd/store-backend-file.ts";
 import { openStore, storeDirectory } from "../../manager/store/open-store.ts";
 import { storeFile } from "../../manager/store/sqlite-driver.ts";
@@ -18,7 +18,7 @@ import { ClusterLock } from "../manager/cluster-lock.ts";
 import { LoopbackCluster } from "../testing/loopback-cluster.ts";
 import { repairCluster } from "./repair-cluster.ts";
 
-const components = { clock: systemClock, random: systemRandom, log: silentLogger };
+const components = { clock: pacedClock, random: systemRandom, log: silentLogger };
 
 test("a manager whose own node was damaged is in its store again, with all other objects", async (t) => {
   const { dataDir, nodeID } = await manager(t);

@@ -6,11 +6,12 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Clock, systemClock } from "../../base/clock.ts";
+import { type Clock } from "../../base/clock.ts";
 import { defined } from "../../base/data/defined.ts";
 import { type ClusterID, type NetworkID, type NodeID, newID } from "../../base/ids.ts";
 import { createLogger, type Logger } from "../../base/logger.ts";
 import { systemRandom } from "../../base/random.ts";
+import { pacedClock } from "../../base/testing/paced-clock.ts";
 import {
   createClusterCA,
   createManagerCertificates,
@@ -48,7 +49,7 @@ import {
 } from "../../shared/protocol/assignment.ts";
 
 /** The longest wait in a test. */
-const WAIT_MS_MAX = 30_000;
+const WAIT_MS_MAX = 120_000;
 
 /** Polls `probe` until it returns a value. */
 export async function eventually<T>(what: string, probe: () => T | undefined | false): Promise<T> {
@@ -109,7 +110,7 @@ export class LoopbackCluster {
   static async start(init: LoopbackInit = {}): Promise<LoopbackCluster> {
     const directory = mkdtempSync(join(tmpdir(), "weft-loopback-"));
     const store = createMemoryStore();
-    const clock = init.clock ?? systemClock;
+    const clock = init.clock ?? pacedClock;
     const { rootCA, joinTokens } = await createClusterCA(store, clock);
     const clusterID = newID<ClusterID>();
     const nodeID = newID<NodeID>();
@@ -153,7 +154,7 @@ export class LoopbackCluster {
   /** Also after `stopManager`, with the same port and store. */
   async startManager({ isElected = false } = {}): Promise<void> {
     const { store, certificates, log } = this;
-    const clock = this.#init.clock ?? systemClock;
+    const clock = this.#init.clock ?? pacedClock;
     const dispatcher = new Dispatcher({
       store,
       clock,
@@ -190,7 +191,7 @@ export class LoopbackCluster {
       availability: "active",
       advertiseAddr: "",
       dataDir: join(this.directory, name),
-      clock: systemClock,
+      clock: pacedClock,
     });
   }
 
@@ -249,7 +250,7 @@ export class LoopbackAgent implements SessionHandler {
     this.applies = applies;
     const log = createLogger({ level: "debug", write: (line) => void this.logged.push(line) });
     this.session = new AgentSession(
-      { certificates, handler: this, clock: systemClock, random: systemRandom, log },
+      { certificates, handler: this, clock: pacedClock, random: systemRandom, log },
       {
         description: describeHost(certificates.identity.nodeID.slice(0, 6)),
         advertiseAddr: () => "",

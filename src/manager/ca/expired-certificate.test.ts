@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { systemClock } from "../../base/clock.ts";
 import { systemRandom } from "../../base/random.ts";
+import { pacedClock } from "../../base/testing/paced-clock.ts";
 import { eventually, LoopbackCluster } from "../../daemon/testing/loopback-cluster.ts";
 import { CertificateRenewer } from "../../shared/certificates/certificate-renewer.ts";
 import { newKeyAndRequest } from "../../shared/certificates/certificate-request.ts";
@@ -27,7 +27,7 @@ async function expiredNode(cluster: LoopbackCluster, issuer = cluster) {
   const renewer = new CertificateRenewer({
     certificates,
     managers: () => [cluster.addr],
-    clock: systemClock,
+    clock: pacedClock,
     random: systemRandom,
     log: cluster.log,
   });

@@ -5,8 +5,9 @@ import { mkdirSync, mkdtempSync, readFileSync, rmdirSync, rmSync } from "node:fs
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { type Clock, FakeClock, systemClock } from "../../base/clock.ts";
+import { type Clock, FakeClock } from "../../base/clock.ts";
 import { systemRandom } from "../../base/random.ts";
+import { pacedClock } from "../../base/testing/paced-clock.ts";
 import {
   endpointState,
   eventually,
@@ -29,7 +30,7 @@ const DAY_MS = 86_400_000;
 const KEEP: RootChange = { forceRotate: 0, signingCACert: "", signingCAKey: "" };
 
 /** A cluster in which the manager's node has an agent like the others. */
-async function rotatable(context: TestContext, clock: Clock = systemClock) {
+async function rotatable(context: TestContext, clock: Clock = pacedClock) {
   const cluster = await LoopbackCluster.start();
   const rotator = new RootRotator({ store: cluster.store, clock, log: cluster.log });
   rotator.start();
@@ -38,7 +39,7 @@ async function rotatable(context: TestContext, clock: Clock = systemClock) {
     const renewer = new CertificateRenewer({
       certificates,
       managers: () => [cluster.addr],
-      clock: systemClock,
+      clock: pacedClock,
       random: systemRandom,
       log: cluster.log,
     });

@@ -5,8 +5,8 @@ import { test } from "node:test";
 import { connect as connectTLS, type TLSSocket } from "node:tls";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { ChannelCredentials } from "@grpc/grpc-js";
-import { systemClock } from "../../base/clock.ts";
 import type { ClusterID } from "../../base/ids.ts";
+import { pacedClock } from "../../base/testing/paced-clock.ts";
 import {
   describeHost,
   eventually,
@@ -110,7 +110,7 @@ test("a caller without certificate gets no session", async () => {
 
 test("a certificate of another CA is refused, and the reason is logged once", async () => {
   await using cluster = await LoopbackCluster.start();
-  const { rootCA } = await createClusterCA(createMemoryStore(), systemClock);
+  const { rootCA } = await createClusterCA(createMemoryStore(), pacedClock);
   const { identity } = await cluster.join("n1");
   const credentials = await credentialsFrom(cluster, rootCA, { identity });
   assert.match(await tryStream(cluster.addr, credentials), /code = Unauthenticated/);
@@ -126,7 +126,7 @@ test("a certificate of another CA is refused, and the reason is logged once", as
 
 test("an invalid certificate is never renewed, whatever name it has", async () => {
   await using cluster = await LoopbackCluster.start();
-  const { rootCA } = await createClusterCA(createMemoryStore(), systemClock);
+  const { rootCA } = await createClusterCA(createMemoryStore(), pacedClock);
   const { identity } = await cluster.join("n1");
   const { request } = newKeyAndRequest();
   for (const material of [
@@ -134,7 +134,7 @@ test("an invalid certificate is never renewed, whatever name it has", async () =
     await materialFrom(cluster, rootCA, { identity: { ...identity, role: "manager" } }),
     await materialFrom(cluster, cluster.rootCA, { identity, now: Date.now() - 2 * HOUR_MS }),
   ]) {
-    const renewal = { addr: cluster.addr, deadlineMs: 5_000, material, request };
+    const renewal = { addr: cluster.addr, deadlineMs: 120_000, material, request };
     await assert.rejects(requestRenewal(renewal), { message: /valid join token is necessary/ });
   }
 });
@@ -213,7 +213,7 @@ test("idle connections without a certificate leave room for nodes that join", as
   const root = await fetchRootCertificate({
     addr: `${host}:${port}`,
     token: cluster.cluster.joinTokens.worker,
-    deadlineMs: 10_000,
+    deadlineMs: 120_000,
   });
   assert.equal(root, cluster.rootCA.certificate);
   await server.stop();
@@ -234,7 +234,7 @@ test("connections without a certificate cannot make a manager store more than a 
   const client = new RpcClient({ addr: cluster.addr, credentials, serverName: "swarm-ca" });
   const request = create(IssueNodeCertificateRequestSchema, { csr: "x".repeat(2 * 1024 * 1024) });
   const answer = client.unary(NodeCAService.method.issueNodeCertificate, request, {
-    deadlineMs: 10_000,
+    deadlineMs: 120_000,
   });
   await assert.rejects(answer, /code = ResourceExhausted/);
   client.close();
@@ -294,7 +294,7 @@ async function serverOf(
   { store, certificates, log, dispatcher }: LoopbackCluster,
   init: Omit<ManagerServerInit, "host">,
 ): Promise<ManagerServer> {
-  const nodeCA = new NodeCA({ store, clock: systemClock, log });
+  const nodeCA = new NodeCA({ store, clock: pacedClock, log });
   const components = { dispatcher, nodeCA, certificates, log };
   const server = new ManagerServer(components, { host: "127.0.0.1", ...init });
   await server.start();

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import type { NetworkID, NodeID } from "../../base/ids.ts";
+import { processorTime } from "../../base/testing/processor-time.ts";
 import { meetsExpressions } from "../../shared/cluster/constraints.ts";
 import { parseGenericResources } from "../../shared/cluster/generic-resources.ts";
 import type { Labels, Task } from "../../shared/cluster/objects.ts";
@@ -211,10 +212,9 @@ test("a thousand tasks are placed evenly on a hundred nodes in less than a secon
     }),
   );
   const snapshot = await snapshotOf(nodes, tasks);
-  // Processor time does not depend on the machine's load.
-  const start = process.cpuUsage();
+  const usedMs = processorTime();
   const placed = planned(snapshot);
-  const took = process.cpuUsage(start).user / 1_000;
+  const took = usedMs();
   assert.ok(took < 1_000, `${took} ms`);
   const perNode = new Map<string, number>();
   for (const { nodeID = "" } of placed) perNode.set(nodeID, (perNode.get(nodeID) ?? 0) + 1);

@@ -4,10 +4,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { type TestContext, test } from "node:test";
-import { setImmediate } from "node:timers/promises";
 import { FakeClock } from "../../base/clock.ts";
 import type { SecretID } from "../../base/ids.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { eventually } from "../../daemon/testing/loopback-cluster.ts";
 import {
   makeCluster,
   makeNode,
@@ -30,7 +30,10 @@ test("a copy is made each day, and the newest three are kept", async (t) => {
   for (let day = 1; day <= 5; day++) {
     await store.update((tx) => tx.put("node", makeNode({ id: `n${day}` })));
     for (let hour = 0; hour < 24; hour++) clock.advance(DAY_MS / 24);
-    await until(() => copiesIn(directory).length === Math.min(day, 3) && isQuiet(directory));
+    await eventually(
+      "the copy",
+      () => copiesIn(directory).length === Math.min(day, 3) && isQuiet(directory),
+    );
   }
   await copies.stop();
   const newest = join(copiesIn(directory)[0] ?? "");
@@ -42,7 +45,7 @@ test("a store is removed without its copies", async (t) => {
   const copies = new AutomaticCopies({ store, clock, log: silentLogger }, directory);
   copies.start();
   clock.advance(DAY_MS);
-  await until(() => copiesIn(directory).length === 1 && isQuiet(directory));
+  await eventually("the copy", () => copiesIn(directory).length === 1 && isQuiet(directory));
   await copies.stop();
   const kept = copiesIn(directory);
   removeAllButCopies(directory);
@@ -57,7 +60,7 @@ test("a removed secret stays in no copy", async (t) => {
   await store.update((tx) => tx.put("secret", { id: "s1" as SecretID, spec }));
   copies.start();
   clock.advance(60_000);
-  await until(() => copiesIn(directory).length === 1);
+  await eventually("the copy", () => copiesIn(directory).length === 1);
   const isCopied = () => {
     const [copy = ""] = copiesIn(directory);
     const files = readdirSync(copy).map((file) => readFileSync(join(copy, file), "latin1"));
@@ -187,9 +190,4 @@ function zeroPage(directory: string, page: number): void {
 
 function isQuiet(directory: string): boolean {
   return !readdirSync(join(directory, "copies")).includes("unfinished");
-}
-
-async function until(isSo: () => boolean): Promise<void> {
-  for (let turn = 0; turn < 20_000 && !isSo(); turn++) await setImmediate();
-  assert.ok(isSo());
 }

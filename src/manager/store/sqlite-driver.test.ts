@@ -7,9 +7,10 @@ import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { FakeClock, systemClock } from "../../base/clock.ts";
+import { FakeClock } from "../../base/clock.ts";
 import type { ConfigID, SecretID } from "../../base/ids.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { pacedClock } from "../../base/testing/paced-clock.ts";
 import { makeNode, makeTask, makeVolume } from "../../shared/cluster/testing/factories.ts";
 import { DriverStore } from "./driver-store.ts";
 import { openStore, storeDirectory } from "./open-store.ts";
@@ -52,7 +53,7 @@ test("objects of later kinds are where earlier versions do not look", () =>
   withDirectory(async (directory) => {
     const open = async () => {
       const driver = new SqliteDriver(directory);
-      const components = { driver, clock: systemClock, log: silentLogger };
+      const components = { driver, clock: pacedClock, log: silentLogger };
       return new DriverStore(components, await driver.load(), await driver.readSecrets());
     };
     const store = await open();
@@ -80,7 +81,7 @@ test("objects of later kinds are where earlier versions do not look", () =>
 
 test("a data directory can be opened only once at a time", () =>
   withDirectory(async (dataDir) => {
-    const init = { dataDir, clock: systemClock, log: silentLogger };
+    const init = { dataDir, clock: pacedClock, log: silentLogger };
     const store = await openStore(init);
     await store.update((tx) => tx.put("node", makeNode({ id: "n1" })));
     await assert.rejects(openStore(init), { name: "ConflictError", message: /in use by another/ });
@@ -93,7 +94,7 @@ test("a data directory can be opened only once at a time", () =>
 
 test("only the owner can read the files", () =>
   withDirectory(async (dataDir) => {
-    const store = await openStore({ dataDir, clock: systemClock, log: silentLogger });
+    const store = await openStore({ dataDir, clock: pacedClock, log: silentLogger });
     await store.secrets.set("ca-key", "secret");
     const directory = storeDirectory(dataDir);
     assert.equal((await stat(directory)).mode & 0o777, 0o700);
@@ -144,7 +145,7 @@ test("a store of an older format is copied, then migrated", () =>
 
 test("a damaged object is named, with the file and the repair", () =>
   withDirectory(async (dataDir) => {
-    const init = { dataDir, clock: systemClock, log: silentLogger };
+    const init = { dataDir, clock: pacedClock, log: silentLogger };
     const store = await openStore(init);
     await store.update((tx) => tx.put("node", makeNode({ id: "n1" })));
     await store.close();
@@ -159,7 +160,7 @@ test("a damaged object is named, with the file and the repair", () =>
 
 test("a page of zeros is reported with the file and the repair", () =>
   withDirectory(async (dataDir) => {
-    const init = { dataDir, clock: systemClock, log: silentLogger };
+    const init = { dataDir, clock: pacedClock, log: silentLogger };
     const store = await openStore(init);
     const nodes = Array.from({ length: 200 }, (_, at) => makeNode({ id: `n${at}` }));
     await store.update((tx) => nodes.forEach((node) => tx.put("node", node)));
@@ -176,7 +177,7 @@ test("a page of zeros is reported with the file and the repair", () =>
 
 test("the file has no history, and shrinks if an earlier version left one", () =>
   withDirectory(async (dataDir) => {
-    const init = { dataDir, clock: systemClock, log: silentLogger };
+    const init = { dataDir, clock: pacedClock, log: silentLogger };
     const path = storeFile(storeDirectory(dataDir));
     let store = await openStore(init);
     const serviceAnnotations = { name: "web", labels: { text: "x".repeat(4_000) } };
@@ -221,7 +222,7 @@ test("kill -9 at any moment loses no acknowledged write", () =>
       await once(child, "close");
       // An incomplete line was not acknowledged.
       acknowledged.push(...output.split("\n").slice(0, -1));
-      const store = await openStore({ dataDir, clock: systemClock, log: silentLogger });
+      const store = await openStore({ dataDir, clock: pacedClock, log: silentLogger });
       const stored = new Set(
         store
           .view()
@@ -238,7 +239,7 @@ test("kill -9 at any moment loses no acknowledged write", () =>
 
 test("replaced configs use no space on the disk", () =>
   withDirectory(async (dataDir) => {
-    const store = await openStore({ dataDir, clock: systemClock, log: silentLogger });
+    const store = await openStore({ dataDir, clock: pacedClock, log: silentLogger });
     const data = "x".repeat(500_000);
     for (let version = 0; version < 40; version++) {
       const id = `c${version}` as ConfigID;

@@ -4,9 +4,9 @@ import { mkdir, symlink, unlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { systemClock } from "../../base/clock.ts";
 import type { SecretID, TaskID, VolumeID } from "../../base/ids.ts";
 import { createLogger } from "../../base/logger.ts";
+import { pacedClock } from "../../base/testing/paced-clock.ts";
 import { eventually } from "../../daemon/testing/loopback-cluster.ts";
 import type { Task, Volume } from "../../shared/cluster/objects.ts";
 import {
@@ -60,7 +60,7 @@ async function clusterWith(t: TestContext, init: VolumeInit, isNew = false) {
     tx.put("volume", isNew || info === undefined ? volume : { ...volume, info });
   });
   const log = createLogger({ level: "error", write: () => {} });
-  const controller = new VolumeController({ store, plugins, clock: systemClock, log });
+  const controller = new VolumeController({ store, plugins, clock: pacedClock, log });
   controller.start();
   t.after(async () => {
     await controller.stop();

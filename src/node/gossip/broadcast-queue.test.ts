@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { processorTime } from "../../base/testing/processor-time.ts";
 import { EMPTY_QUEUE, enqueue, hasBroadcast, isEmpty, takeBroadcasts } from "./broadcast-queue.ts";
 import type { Message } from "./messages.ts";
 
@@ -46,11 +47,11 @@ test("the newest announcement of each subject is sent, each as often as allowed"
 
 test("a cluster whose members all join at once is not slower for each of them", () => {
   const timeOf = (count: number) => {
-    const startedAt = performance.now();
+    const usedMs = processorTime();
     let queue = EMPTY_QUEUE;
     for (let at = 0; at < count; at++) queue = enqueue(queue, `n${at}`, about(`n${at}`, at));
     assert.equal(takeBroadcasts(queue, 1_000, 10, 4).messages.length, 10);
-    return performance.now() - startedAt;
+    return usedMs();
   };
   timeOf(1_000);
   const [few, many] = [timeOf(2_000), timeOf(20_000)];

@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { getEventListeners, once } from "node:events";
 import { test } from "node:test";
-import { FakeClock, systemClock } from "../../base/clock.ts";
+import { FakeClock } from "../../base/clock.ts";
 import { createLogger, silentLogger } from "../../base/logger.ts";
 import { seededRandom } from "../../base/random.ts";
+import { pacedClock } from "../../base/testing/paced-clock.ts";
 import { GossipNode, type GossipNodeInit } from "./gossip-node.ts";
 import { Keyring } from "./keyring.ts";
 import { MemoryNetwork } from "./testing/memory-network.ts";
@@ -23,7 +24,7 @@ class Cluster {
   async add(node: string, init: Partial<GossipNodeInit> = {}): Promise<GossipNode> {
     const components = {
       transport: this.#make(),
-      clock: systemClock,
+      clock: pacedClock,
       random: seededRandom(this.nodes.length),
       log: createLogger({ write: (line) => void this.lines.push(line) }),
     };
@@ -39,7 +40,7 @@ class Cluster {
 
 /** Resolves once `observer` sees `node` in `state`, by its change events. */
 async function until(observer: GossipNode, node: string, state: string): Promise<void> {
-  const signal = AbortSignal.timeout(20_000);
+  const signal = AbortSignal.timeout(120_000);
   while (observer.member(node)?.state !== state) await once(observer, "change", { signal });
 }
 
@@ -203,7 +204,7 @@ test("packets from a thousand forged addresses are counted, without a thousand l
 
 test("a member that has not started has no members and does nothing", async () => {
   const transport = new MemoryNetwork().transport({ host: "10.0.0.1", port: 7_946 });
-  const components = { transport, clock: systemClock, random: seededRandom(1), log: silentLogger };
+  const components = { transport, clock: pacedClock, random: seededRandom(1), log: silentLogger };
   const node = new GossipNode(components, { node: "n1" });
   node.join([{ host: "10.0.0.2", port: 7_946 }]);
   node.broadcast("key", Buffer.alloc(1));

@@ -4,8 +4,9 @@ import { existsSync, readdirSync, statSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
-import { delay, FakeClock, systemClock } from "../../base/clock.ts";
+import { delay, FakeClock } from "../../base/clock.ts";
 import { seededRandom } from "../../base/random.ts";
+import { pacedClock } from "../../base/testing/paced-clock.ts";
 import { eventually, LoopbackCluster } from "../../daemon/testing/loopback-cluster.ts";
 import { createClusterCA, rotateJoinToken } from "../../manager/ca/cluster-ca.ts";
 import { createMemoryStore } from "../../manager/store/open-store.ts";
@@ -21,7 +22,7 @@ test("refusals have Docker's texts, and nothing is left of them", async () => {
   await using cluster = await LoopbackCluster.start();
   const good = cluster.cluster.joinTokens.worker;
   const otherSecret = newJoinToken(cluster.rootCA.certificate);
-  const { rootCA: otherCA } = await createClusterCA(createMemoryStore(), systemClock);
+  const { rootCA: otherCA } = await createClusterCA(createMemoryStore(), pacedClock);
   const otherCluster = newJoinToken(otherCA.certificate);
   const { digest } = parseJoinToken(otherCluster);
   const before = cluster.store.view().list("node").length;
@@ -47,7 +48,7 @@ test("refusals have Docker's texts, and nothing is left of them", async () => {
       availability: "active",
       advertiseAddr: "",
       dataDir,
-      clock: systemClock,
+      clock: pacedClock,
     });
     await assert.rejects(joining, { message });
   }
@@ -65,7 +66,7 @@ test("a joining node has the role and address that it asked for", async () => {
     availability: "drain",
     advertiseAddr: "192.168.99.101",
     dataDir,
-    clock: systemClock,
+    clock: pacedClock,
   });
   const node = cluster.store.view().get("node", certificates.identity.nodeID);
   assert.deepEqual(node?.spec, { labels: {}, role: "worker", availability: "drain" });
@@ -93,7 +94,7 @@ test("a host whose own network overlaps with the cluster's is refused, and both 
       advertiseAddr: "",
       hostRoutes,
       dataDir: join(cluster.directory, "n1"),
-      clock: systemClock,
+      clock: pacedClock,
     });
   await assert.rejects(joinWith(["172.17.0.0/16", "10.255.128.0/20"]), {
     message:
@@ -128,7 +129,7 @@ test("a host with an address of the other IP family is refused, with the right f
       advertiseAddr,
       dataPathAddr,
       dataDir: join(cluster.directory, "n1"),
-      clock: systemClock,
+      clock: pacedClock,
     });
   await assert.rejects(joinAs("fd00::7"), {
     message: /nodes reach each other over IPv4, and fd00::7 is not such an address/,
@@ -153,7 +154,7 @@ test("a repeated join with the same key is the same member", async () => {
       availability,
       advertiseAddr: "",
       dataDir,
-      clock: systemClock,
+      clock: pacedClock,
     });
   const directory = certificatesDirectory(dataDir);
   const first = await joining("active");
@@ -198,7 +199,7 @@ test("a node joins once when its manager restarts before it has answered", async
     unsubscribe();
     manager.close();
     for (const socket of connections) socket.destroy();
-    isStarted = delay(systemClock, "restart", 700).then(
+    isStarted = delay(pacedClock, "restart", 700).then(
       async () => void (await listen(managerPort)),
     );
   });
@@ -208,7 +209,7 @@ test("a node joins once when its manager restarts before it has answered", async
     availability: "active",
     advertiseAddr: "",
     dataDir: join(cluster.directory, "n1"),
-    clock: systemClock,
+    clock: pacedClock,
   });
   await isStarted;
   manager.close();
@@ -241,7 +242,7 @@ test("a join to a host that is no manager fails after Docker's twenty seconds", 
   // The clock jumps, so the 20 s are over after two attempts.
   let now = 0;
   const clock = {
-    ...systemClock,
+    ...pacedClock,
     monotonic: () => (now += 11_000),
     timer: (_name: string, _delayMs: number, callback: () => void) => {
       setImmediate(callback);
@@ -321,7 +322,7 @@ test("a certificate from a manager with a wrong clock does not replace a valid o
   const renewer = new CertificateRenewer({
     certificates,
     managers,
-    clock: systemClock,
+    clock: pacedClock,
     random: seededRandom(1),
     log: cluster.log,
   });
@@ -343,7 +344,7 @@ test("a certificate for another role than the new one is not accepted", async ()
   const renewer = new CertificateRenewer({
     certificates,
     managers: () => [cluster.addr],
-    clock: systemClock,
+    clock: pacedClock,
     random: seededRandom(1),
     log: cluster.log,
   });
@@ -418,7 +419,7 @@ test("new connections see a manager's new certificate, and old connections stay"
   const renewer = new CertificateRenewer({
     certificates: cluster.certificates,
     managers: () => [cluster.addr],
-    clock: systemClock,
+    clock: pacedClock,
     random: seededRandom(1),
     log: cluster.log,
   });
@@ -438,7 +439,7 @@ test("a removed node gets no new certificate", async () => {
   const renewer = new CertificateRenewer({
     certificates,
     managers: () => [cluster.addr],
-    clock: systemClock,
+    clock: pacedClock,
     random: seededRandom(1),
     log: cluster.log,
   });

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { ChannelCredentials, status } from "@grpc/grpc-js";
+import { processorTime } from "../../base/testing/processor-time.ts";
 import { isTrustError, RpcClient } from "./rpc.ts";
 
 const client = new RpcClient({
@@ -28,9 +29,9 @@ it("a rejected certificate is an error of trust", () => {
 
 it("a long error text is read in proportion to its length", () => {
   const repeated = (text: string) => text.repeat(4_000_000 / text.length);
-  const startedAt = performance.now();
+  const usedMs = processorTime();
   errorOf(repeated("Last error:"));
   isTrustError(errorOf(repeated("authentication handshake failed: ")));
   // Trying every occurrence takes minutes.
-  assert.ok(performance.now() - startedAt < 10_000);
+  assert.ok(usedMs() < 10_000);
 });

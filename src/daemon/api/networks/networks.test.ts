@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { beforeEach, describe, it } from "node:test";
 import type { NetworkID, NodeID } from "../../../base/ids.ts";
+import { processorTime } from "../../../base/testing/processor-time.ts";
 import { hasEncryption } from "../../../manager/store/queries/encryption.ts";
 import { findIngressNetwork } from "../../../manager/store/queries/finders.ts";
 import {
@@ -48,14 +49,14 @@ const inspect = async (name: string) => (await send("GET", `/networks/${name}`))
 
 describe("networks of the cluster", () => {
   it("a long wrong name is refused at once", async () => {
-    const startedAt = performance.now();
+    const usedMs = processorTime();
     const [status, answer] = await send("POST", "/networks/create", {
       Name: `${"a".repeat(100_000)}.x`,
       Driver: "overlay",
     });
     assert.equal(status, 400);
     assert.match(JSON.stringify(answer), /name must be valid as a DNS name component/);
-    assert.ok(performance.now() - startedAt < 5_000);
+    assert.ok(usedMs() < 5_000);
   });
 
   it("are created with their own number and subnet", async () => {

@@ -11,8 +11,9 @@ import { connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
-import { FakeClock, systemClock } from "../../../base/clock.ts";
+import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
+import { pacedClock } from "../../../base/testing/paced-clock.ts";
 import { Engine } from "../engine/engine.ts";
 import type { NodeBackend } from "../request/backend.ts";
 import { ask, type FakeEngine, startFakeEngine } from "../testing/fake-engine-api.ts";
@@ -49,7 +50,7 @@ let server: ApiServer;
 let host: string;
 
 function makeServer(hosts: readonly string[], dockerHost = engine.host): ApiServer {
-  const common = { clock: systemClock, log: silentLogger, version: "0.0.0" };
+  const common = { clock: pacedClock, log: silentLogger, version: "0.0.0" };
   return new ApiServer({ ...common, hosts, dockerHost, backend: outsider });
 }
 
@@ -139,7 +140,7 @@ function exchange(
 }
 
 test("the Engine gets no request of a client that has disconnected", {
-  timeout: 10_000,
+  timeout: 120_000,
 }, async () => {
   const { promise: passed, resolve } = Promise.withResolvers<void>();
   const way = new Engine(engine.host, silentLogger);

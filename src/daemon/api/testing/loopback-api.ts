@@ -1,6 +1,6 @@
 /** A running API for tests and benchmarks, with a manager in memory and a fake Engine. */
-import { systemClock } from "../../../base/clock.ts";
 import { type Logger, silentLogger } from "../../../base/logger.ts";
+import { pacedClock } from "../../../base/testing/paced-clock.ts";
 import { ApiServer } from "../server/server.ts";
 import { type FakeEngine, startFakeEngine } from "./fake-engine-api.ts";
 import { FakeBackend } from "./fake-manager.ts";
@@ -27,7 +27,7 @@ export class LoopbackApi implements AsyncDisposable {
       hosts: [this.host],
       dockerHost: engine.host,
       backend,
-      clock: systemClock,
+      clock: pacedClock,
       log: init.log ?? silentLogger,
       ...(init.connectionsMax === undefined ? {} : { connectionsMax: init.connectionsMax }),
       version: "0.0.0",

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, describe, it } from "node:test";
-import { systemClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
 import { withPort } from "../../../base/net/host-port.ts";
 import { freeAddress } from "../../../base/testing/free-address.ts";
+import { pacedClock } from "../../../base/testing/paced-clock.ts";
 import { ApiServer } from "../server/server.ts";
 import { ask, type FakeEngine, startFakeEngine } from "../testing/fake-engine-api.ts";
 import { FakeBackend } from "../testing/fake-manager.ts";
@@ -22,7 +22,7 @@ describe("the metrics page", () => {
     const backend = new FakeBackend();
     backend.part = "outside";
     const host = `unix://${engine.directory}/weft.sock`;
-    const common = { clock: systemClock, log: silentLogger, version: "0.0.0" };
+    const common = { clock: pacedClock, log: silentLogger, version: "0.0.0" };
     await using server = disposable(
       new ApiServer({
         ...common,

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { create, fromBinary } from "@bufbuild/protobuf";
-import { systemClock } from "../../../base/clock.ts";
 import type { NetworkID, TaskID } from "../../../base/ids.ts";
 import { silentLogger } from "../../../base/logger.ts";
+import { pacedClock } from "../../../base/testing/paced-clock.ts";
 import {
   describeHost,
   eventually,
@@ -241,7 +241,7 @@ test("an attachment for a user's container is granted over the session, sent to 
   await eventually("sessions", () => one.mesh?.nodes.length === 2);
   const allocator = new Allocator({
     store: cluster.store,
-    clock: systemClock,
+    clock: pacedClock,
     log: silentLogger,
     hostRoutes: () => [],
   });

@@ -59,8 +59,13 @@ test("a node behind a cut cable is down after its grace period and ready after t
 for (const restarts of [false, true])
   test(`after a cut between a manager${restarts ? ", started again meanwhile," : ""} and its nodes, the first that is back is not told that the others are gone`, async () => {
     let isThere = true;
-    await using cluster = await LoopbackCluster.start({ cluster: FAST, answers: () => isThere });
-    const cables = [new CuttableProxy(cluster.addr), new CuttableProxy(cluster.addr)] as const;
+    // The manager probes only nodes that fell silent at the same time. With this clock they do.
+    const clock = new FakeClock(Date.now());
+    const answers = () => isThere;
+    await using cluster = await LoopbackCluster.start({ cluster: FAST, clock, answers });
+    using first = new CuttableProxy(cluster.addr);
+    using second = new CuttableProxy(cluster.addr);
+    const cables = [first, second];
     const laid = cables.map(async (cable, index) => {
       const managers = [await cable.lay()];
       return cluster.startAgentWith(await cluster.join(`n${index + 1}`), { managers });
@@ -71,17 +76,18 @@ for (const restarts of [false, true])
     await publish(cluster, [one, two]);
     isThere = false;
     for (const cable of cables) cable.cut();
+    clock.advance(1_000);
     await eventually("down", () => states().every((state) => state === "down"));
     if (restarts) {
       await cluster.stopManager();
       await cluster.startManager();
     }
     isThere = true;
-    cables[1].mend();
-    await eventually("one is back", () => states()[1] === "ready");
-    assert.equal(states()[0], "unknown");
+    two.mesh = undefined;
+    second.mend();
+    await eventually("its first mesh", () => two.mesh !== undefined);
     assert.equal(endpointState(two), "live");
-    for (const cable of cables) cable[Symbol.dispose]();
+    assert.deepEqual(states(), ["unknown", "ready"]);
   });
 
 test("a node that was down for its runtime, and is gone when the manager restarts, gets a heartbeat failure", async () => {

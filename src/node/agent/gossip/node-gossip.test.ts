@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Clock, systemClock } from "../../../base/clock.ts";
+import { type Clock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
 import { seededRandom } from "../../../base/random.ts";
+import { pacedClock } from "../../../base/testing/paced-clock.ts";
 import { eventually } from "../../../daemon/testing/loopback-cluster.ts";
 import type { Mesh } from "../../../shared/mesh/mesh.ts";
 import {
@@ -54,7 +55,7 @@ class Nodes implements AsyncDisposable {
 
   readonly #timings: Timings;
 
-  constructor(clock: Clock = systemClock, timings: Timings = TIMINGS.local) {
+  constructor(clock: Clock = pacedClock, timings: Timings = TIMINGS.local) {
     this.#timings = timings;
     for (const nodeID of ["n1", "n2", "n3"]) this.start(nodeID, mesh(), clock);
   }
@@ -62,7 +63,7 @@ class Nodes implements AsyncDisposable {
   start(
     nodeID: string,
     told: Mesh,
-    clock: Clock = systemClock,
+    clock: Clock = pacedClock,
     hidden?: readonly string[],
   ): NodeGossip {
     const node = new NodeGossip({
@@ -224,7 +225,7 @@ test("a daemon that restarts without managers hides dead nodes' endpoints from i
   await using nodes = new Nodes();
   for (const node of nodes.nodes.values()) await node.stop();
   nodes.answering.clear();
-  const restarted = nodes.start("n1", mesh(), systemClock, ["t2"]);
+  const restarted = nodes.start("n1", mesh(), pacedClock, ["t2"]);
   assert.deepEqual([...restarted.overrides()], [["t2", { state: "gone" }]]);
   // The third node has died while no daemon ran here.
   await nodes.until(() => restarted.overrides().size !== 1);
@@ -315,7 +316,7 @@ test("a node that was disconnected reports which others are reachable again, and
 
 test("a node whose host has moved is reachable at its new address before a manager reports it", async () => {
   // The members of a quiet cluster seldom ping each other, and exchange their states once a minute.
-  await using nodes = new Nodes(systemClock, { ...TIMINGS.lan, pushPullIntervalMs: 3_600_000 });
+  await using nodes = new Nodes(pacedClock, { ...TIMINGS.lan, pushPullIntervalMs: 3_600_000 });
   await nodes.until(() => ["n2", "n3"].every((id) => nodes.returned.get(id)?.has("192.168.9.1")));
   const [n1, ...others] = mesh().nodes;
   assert.ok(n1);
@@ -343,9 +344,9 @@ test("of two hosts that go by one certificate, the other is not where a node has
   // They differ from a node that moves in how long the conflict lasts.
   const hurry = 20;
   const clock: Clock = {
-    now: () => systemClock.now(),
-    monotonic: () => systemClock.monotonic() * hurry,
-    timer: (name, delayMs, callback) => systemClock.timer(name, delayMs / hurry, callback),
+    now: () => pacedClock.now(),
+    monotonic: () => pacedClock.monotonic() * hurry,
+    timer: (name, delayMs, callback) => pacedClock.timer(name, delayMs / hurry, callback),
   };
   await using nodes = new Nodes(clock);
   await nodes.until(() => nodes.returned.get("n3")?.has("192.168.9.1") === true);

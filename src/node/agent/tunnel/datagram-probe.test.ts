@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock, systemClock } from "../../../base/clock.ts";
+import { FakeClock } from "../../../base/clock.ts";
+import { pacedClock } from "../../../base/testing/paced-clock.ts";
 import { checksumsArrive, longestArrives } from "./datagram-probe.ts";
 
 /** Whether those with and without checksums are refused, time after time. */
@@ -29,8 +30,8 @@ for (const [what, withChecksum, without, expected] of CASES) {
 test("this host's kernel refuses a datagram to a closed port", async () => {
   // The clock's own timers keep no process alive.
   const alive = setInterval(() => {}, 1_000);
-  assert.equal(await checksumsArrive("127.0.0.1", systemClock), true);
-  assert.equal(await longestArrives("127.0.0.1", 1_450, systemClock), true);
-  assert.equal(await longestArrives("127.0.0.1", 70_000, systemClock), false, "too long a packet");
+  assert.equal(await checksumsArrive("127.0.0.1", pacedClock), true);
+  assert.equal(await longestArrives("127.0.0.1", 1_450, pacedClock), true);
+  assert.equal(await longestArrives("127.0.0.1", 70_000, pacedClock), false, "too long a packet");
   clearInterval(alive);
 });

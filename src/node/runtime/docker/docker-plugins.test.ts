@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { systemClock } from "../../../base/clock.ts";
+import { pacedClock } from "../../../base/testing/paced-clock.ts";
 import { FakeEngine } from "../testing/fake-engine.ts";
 import { FakePlugin, secretAnswer } from "../testing/fake-plugin.ts";
 import { DockerPlugins } from "./docker-plugins.ts";
@@ -28,7 +28,7 @@ async function hostWith(t: TestContext, managed: Readonly<Record<string, unknown
   });
   const directories = { sockets: join(directory, "run"), specs: [join(directory, "etc")] };
   for (const path of [directories.sockets, ...directories.specs]) mkdirSync(path);
-  const plugins = new DockerPlugins({ engine: engine.client, clock: systemClock, directories });
+  const plugins = new DockerPlugins({ engine: engine.client, clock: pacedClock, directories });
   const call = async (name: string) =>
     (await plugins.find(name, "secretprovider")).call(METHOD, { SecretName: "key" });
   return { directories, plugins, call, specs: directories.specs[0] as string };

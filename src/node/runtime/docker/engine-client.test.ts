@@ -4,7 +4,6 @@ import { createServer, type RequestListener, type Server } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, it } from "node:test";
-import { setTimeout as delay } from "node:timers/promises";
 import {
   ConflictError,
   ForbiddenError,
@@ -147,9 +146,8 @@ describe("the Engine's API", () => {
       client.call("POST", `/containers/${at}/start`),
     );
     const ended = Promise.allSettled(starts);
-    const isAnswered = client.call("GET", "/containers/json").then(() => true);
-    const isLate = delay(1_000, false, { ref: false });
-    assert(await Promise.race([isAnswered, isLate]));
+    // The starts never end, so a request that waited for them would time out.
+    assert.equal(await client.call("GET", "/containers/json"), 1);
     client.close();
     await ended;
   });

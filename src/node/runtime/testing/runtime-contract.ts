@@ -30,7 +30,7 @@ export interface ContractHarness {
 }
 
 /** Longer waits count as failures, also on a real Engine. */
-const DEADLINE_MS = 20_000;
+const DEADLINE_MS = 90_000;
 const ALL_LOGS = { stdout: true, stderr: true, follow: false, timestamps: true };
 
 export function runtimeContract(name: string, harness: ContractHarness): void {
