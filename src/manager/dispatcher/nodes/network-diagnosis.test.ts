@@ -83,6 +83,20 @@ test("a wrong clock is named once, although each heartbeat measures it a little 
   await diagnosis.stop();
 });
 
+test("a wrong clock is logged once, although its node connects again", async () => {
+  const { diagnosis, problemsOf, clock, lines } = await setUp();
+  for (let session = 0; session < 2; session++) {
+    for (let heartbeat = 0; heartbeat < 2; heartbeat++)
+      diagnosis.noteClock("id2", clock.now() + 98_000);
+    await problemsOf("id2");
+    diagnosis.closed("id2");
+    diagnosis.noteSession("id2", "192.168.99.101");
+    await problemsOf("id2");
+  }
+  assert.equal(lines.filter((line) => line.includes("network problems")).length, 1);
+  await diagnosis.stop();
+});
+
 test("two hosts that take the session from each other are reported; one that has moved is not", async () => {
   const { diagnosis, problemsOf, clock } = await setUp();
   diagnosis.noteSession("id1", "192.168.99.100");

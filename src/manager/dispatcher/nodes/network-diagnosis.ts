@@ -94,15 +94,15 @@ export class NetworkDiagnosis implements Startable {
     this.markDirty();
   }
 
-  /** The node's session is over, and its reports may be outdated. */
+  /** The node's session is over, and its reports may be outdated. Its clock stays as it is. */
   closed(nodeID: string): void {
-    this.#skews.delete(nodeID);
     if (this.#reports.delete(nodeID)) this.markDirty();
   }
 
   /** The node is no member any more. */
   forget(nodeID: string): void {
     this.closed(nodeID);
+    this.#skews.delete(nodeID);
     this.#sessions.delete(nodeID);
   }
 
