@@ -74,6 +74,29 @@ describe("a task on its node", () => {
     assert.deepEqual([hasEnded, reports], [true, []]);
   });
 
+  for (const hasManager of [true, false]) {
+    const when = hasManager ? "after it has left the mesh" : "also if no manager answers";
+    it(`that is its service's last one ends with its host ${when}`, async () => {
+      const node = await makeNode().start();
+      node.agent.onMesh(makeMesh(1, [8080], ["t1"]));
+      await node.assign(makeTask("t1"));
+      const pass = async (ms: number) => {
+        for (let passed = 0; passed < ms; passed += 100) {
+          await node.settle();
+          node.clock.advance(100);
+        }
+      };
+      void node.agent.endTasks();
+      await pass(1_000);
+      const announced = { state: "running", interrupted: true };
+      assert.partialDeepStrictEqual(node.reporter.statuses.at(-1)?.status, announced);
+      assert.equal(node.phaseOf("t1"), "running");
+      if (hasManager) node.agent.onMesh(makeMesh(2, [8080]));
+      await pass(hasManager ? 800 : 2_000);
+      assert.equal(node.phaseOf("t1"), "exited");
+    });
+  }
+
   it("shows a failed pull while it runs the local image, unless no registry should have it", async () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));

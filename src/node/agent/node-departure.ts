@@ -13,6 +13,8 @@ import type { Worker } from "./tasks/worker.ts";
 const CLEAR_MARGIN_MS = 60_000;
 /** The longest wait until the kernel has applied a change. */
 export const APPLIED_MS_MAX = 1_000;
+/** The longest wait until managers have taken the last tasks of services out of the mesh. No manager may be reachable. */
+const LEFT_MESH_MS_MAX = 2_000;
 /** All nodes learn a change of this node's tasks within this. */
 const ANNOUNCED_MS = 500;
 
@@ -36,17 +38,33 @@ export class NodeDeparture {
   }
 
   /**
-   * The host shuts down. First the other nodes stop forwarding to tasks here whose service also runs elsewhere. Then all tasks
-   * end. Managers learn of each end and start the successors elsewhere at once.
+   * The host shuts down. First the other nodes stop forwarding to tasks here. Then all tasks end. Managers learn of each
+   * end and start the successors elsewhere at once.
    */
   async endTasks(): Promise<void> {
     const { facts, worker, silent, applier, clock } = this.#components;
     const served = servedElsewhere(facts.now);
     silent.giveUp(({ serviceID }) => served.has(serviceID));
+    await this.#interrupt(liveTasksHere(facts.now, served));
     await within(clock, APPLIED_MS_MAX, applier.idle());
     await delay(clock, "tasks given up", ANNOUNCED_MS);
     await worker.endAll();
     await delay(clock, "tasks ended", ANNOUNCED_MS);
+  }
+
+  /**
+   * Lets managers take these tasks out of the mesh, so that new clients wait for their successors. Otherwise a task that
+   * closes its socket would reset the connections that it has not accepted yet.
+   */
+  async #interrupt(taskIDs: readonly string[]): Promise<void> {
+    const { facts, worker, clock } = this.#components;
+    if (taskIDs.length === 0) return;
+    const left = Promise.withResolvers<void>();
+    facts.watch(["mesh"], () => {
+      if (!liveTasksHere(facts.now).some((taskID) => taskIDs.includes(taskID))) left.resolve();
+    });
+    for (const taskID of taskIDs) worker.machineOf(taskID)?.interrupt();
+    await within(clock, LEFT_MESH_MS_MAX, left.promise);
   }
 
   /**
@@ -102,4 +120,17 @@ function servedElsewhere({ mesh, tasks }: NodeFacts): ReadonlySet<string> {
     endpoints.some(({ taskID, state }) => state === "live" && !tasks.has(taskID)),
   );
   return new Set(served.map(({ serviceID }) => serviceID));
+}
+
+/** This node's tasks that get new connections, except those of the given services. */
+function liveTasksHere(
+  { mesh, tasks }: NodeFacts,
+  except?: ReadonlySet<string>,
+): readonly string[] {
+  return (mesh?.networks ?? [])
+    .flatMap((network) => network.services)
+    .filter(({ serviceID }) => except?.has(serviceID) !== true)
+    .flatMap(({ endpoints }) => endpoints)
+    .filter(({ taskID, state }) => state === "live" && tasks.has(taskID))
+    .map(({ taskID }) => taskID);
 }

@@ -38,7 +38,7 @@ export function endpointState(
   if (isDownWith(task, node)) {
     return facts.answering.has(task.id) || lacksRuntime(node) ? "draining" : undefined;
   }
-  if (task.status.unhealthy === true) return "draining";
+  if (task.status.unhealthy === true || task.status.interrupted === true) return "draining";
   return isWanted(task) || facts.last.has(task.id) ? "live" : "draining";
 }
 
@@ -63,13 +63,13 @@ export function startingOrState(
 }
 
 /**
- * Whether one of the service's tasks was ended from outside, and its immediate successor does not run yet. Clients wait
+ * Whether one of the service's tasks is ended from outside, and its immediate successor does not run yet. Clients wait
  * meanwhile.
  */
 export function interruptionOf(tasks: readonly Task[]): { readonly interrupted?: true } {
   const isInterrupted = tasks.some((task) => {
     if (!isWanted(task)) return false;
-    if (isOver(task)) return isSucceededAtOnce(task);
+    if (isOver(task) || task.status.interrupted === true) return isSucceededAtOnce(task);
     return task.orchestration?.isAwaited === true && task.status.state !== "running";
   });
   return isInterrupted ? { interrupted: true } : {};

@@ -365,6 +365,15 @@ test("clients wait for the successor of a task that was interrupted, from its en
   assert.equal(await isAwaited(next("running")), false);
 });
 
+test("a task that is about to end with its host gets no new clients, which wait for its successor", async () => {
+  const store = await storeWithMesh();
+  await store.update((tx) => tx.put("task", meshTask({ id: "t1", status: { interrupted: true } })));
+  assert.partialDeepStrictEqual(webOf(meshOf(store)), {
+    interrupted: true,
+    endpoints: [{ taskID: "t1", state: "draining" }],
+  });
+});
+
 test("a successor that comes later or never is not waited for", async () => {
   for (const restartPolicy of [{ condition: "none" }, { delay: 5e9 }] as const) {
     const store = await storeWithMesh();

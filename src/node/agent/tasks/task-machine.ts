@@ -216,6 +216,11 @@ export class TaskMachine {
     this.#components.onChange();
   }
 
+  /** Reports that the task is about to end with its host. */
+  interrupt(): void {
+    if (this.#status.state === "running") this.#setStatus({ ...this.#status, interrupted: true });
+  }
+
   /** Ends the task because its host shuts down, while the daemon can still report it. The Engine would end it a moment later. */
   async end(): Promise<void> {
     if (this.#containerID === undefined || this.#status.state !== "running") return;

@@ -60,7 +60,10 @@ export interface TaskStatus {
   readonly unhealthy?: true;
   /** Set on a stopping task when its connections have ended or used up their time. It gets no new connections. */
   readonly renewed?: true;
-  /** Set on an ended task that was stopped from outside the cluster, by hand or with the Docker Engine. */
+  /**
+   * Set on an ended task that was stopped from outside the cluster, by hand or with the Docker Engine. Also set on a
+   * running task that is about to end with its host. It gets no new connections.
+   */
   readonly interrupted?: true;
   /** Set on a starting task without a health check. Others may look for it before it listens. */
   readonly unchecked?: true;

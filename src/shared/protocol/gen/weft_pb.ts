@@ -431,7 +431,7 @@ export type TaskStatusReport = Message<"weft.v1.TaskStatusReport"> & {
   renewed: boolean;
 
   /**
-   * It has ended after somebody outside the cluster had it stopped.
+   * It has ended after somebody outside the cluster had it stopped, or is about to end with its host.
    *
    * @generated from field: bool interrupted = 11;
    */
