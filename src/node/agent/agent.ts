@@ -39,7 +39,7 @@ import type { KeeperClient } from "../keeper/protocol.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { NodeAttachments } from "./attachments.ts";
 import { NetworkSweeper } from "./engine-networks.ts";
-import { FactTable } from "./facts.ts";
+import { type FactReader, type FactsOf, FactTable, type Writers } from "./facts.ts";
 import type { AgentGossip } from "./gossip/agent-gossip.ts";
 import { OwnAnnouncement } from "./gossip/own-announcement.ts";
 import { KeeperLink } from "./keeper-link.ts";
@@ -120,7 +120,7 @@ export class Agent implements Startable, SessionHandler {
   readonly #init: AgentInit;
   readonly #log: Logger;
   readonly #clock: Clock;
-  readonly #facts = new FactTable();
+  readonly #facts: FactsOf<"Agent">;
   readonly #gossip: AgentGossip | undefined;
   readonly #link: KeeperLink;
   readonly #ports: NodePorts;
@@ -149,26 +149,32 @@ export class Agent implements Startable, SessionHandler {
   constructor(components: AgentComponents, init: AgentInit) {
     const { runtime, datapath, clock, gossip, processes = taskProcesses } = components;
     const { nodeID, publishDefault = [] } = init;
-    const facts = this.#facts;
+    const table = new FactTable();
+    const facts: FactReader = table;
     const log = components.log.child("agent");
     const shared = { ...components, facts, nodeID, log, processes, publishDefault };
+    const sharedWith = <Part extends keyof Writers>(part: Part) => ({
+      ...shared,
+      facts: table.of(part),
+    });
+    this.#facts = table.of("Agent");
     this.#init = init;
     this.#gossip = gossip;
     this.#clock = clock;
     this.#log = log;
-    this.#link = new KeeperLink(shared);
+    this.#link = new KeeperLink(sharedWith("KeeperLink"));
     const link = this.#link;
-    this.#ports = new NodePorts({ ...shared, link });
+    this.#ports = new NodePorts({ ...sharedWith("NodePorts"), link });
     const ports = this.#ports;
     this.#files = new TaskFiles({ ...shared, directory: init.secretsDir });
     this.#volumes = new NodeVolumes(
-      { ...shared, plugins: components.plugins ?? NO_PLUGINS },
+      { ...sharedWith("NodeVolumes"), plugins: components.plugins ?? NO_PLUGINS },
       join(init.dataDir, "agent"),
     );
     this.#reports = new SessionReports(facts);
     this.#announcement = gossip && new OwnAnnouncement({ ...shared, gossip });
     this.#applier = new MeshApplier({
-      ...shared,
+      ...sharedWith("MeshApplier"),
       link,
       ports,
       zone: init.zone ?? DEFAULT_ZONE,
@@ -176,9 +182,9 @@ export class Agent implements Startable, SessionHandler {
       listening: components.listening ?? listeningPorts,
     });
     const applier = this.#applier;
-    this.#silent = new SilentTasks(shared);
+    this.#silent = new SilentTasks(sharedWith("SilentTasks"));
     this.#worker = new Worker({
-      ...shared,
+      ...sharedWith("Worker"),
       ports,
       files: this.#files,
       volumes: this.#volumes,
@@ -192,10 +198,16 @@ export class Agent implements Startable, SessionHandler {
     const worker = this.#worker;
     this.#networks = new NetworkSweeper(shared);
     this.attachments = new NodeAttachments(shared);
-    this.#links = new LinkWatch(shared);
-    this.#surviving = new SurvivingTasks(shared);
-    this.#describer = new NodeDescriber({ ...shared, hostname: init.hostname });
-    this.#encryptor = new NodeEncryptor({ ...shared, tunnels: datapath.encryption });
+    this.#links = new LinkWatch(sharedWith("LinkWatch"));
+    this.#surviving = new SurvivingTasks(sharedWith("SurvivingTasks"));
+    this.#describer = new NodeDescriber({
+      ...sharedWith("NodeDescriber"),
+      hostname: init.hostname,
+    });
+    this.#encryptor = new NodeEncryptor({
+      ...sharedWith("NodeEncryptor"),
+      tunnels: datapath.encryption,
+    });
     this.#memory = new MemoryFiles({
       nodeID,
       facts,
@@ -207,7 +219,7 @@ export class Agent implements Startable, SessionHandler {
     this.#queries = new NodeQueries({ ...shared, datapath, ports });
     this.#departure = new NodeDeparture({ ...shared, link, applier, worker, silent: this.#silent });
     facts.watch(["description"], () => this.#described.resolve());
-    gossip?.onOverrides(() => facts.set("announced", gossip.overrides()));
+    gossip?.onOverrides(() => this.#facts.set("announced", gossip.overrides()));
   }
 
   /** Continues with the last daemon's tasks and mesh until a session brings newer ones. */
@@ -217,7 +229,7 @@ export class Agent implements Startable, SessionHandler {
     if (memory !== undefined) {
       const { statuses, drainingSince = {}, mesh, runtime } = memory;
       this.#facts.set("last", { statuses, drainingSince });
-      this.#facts.set("engine", runtime);
+      this.#describer.remember(runtime);
       const tasks = memory.tasks.map((task) => ({ task }));
       this.#facts.set("assigned", { tasks, isCurrent: false });
       this.#gossip?.restoreHidden(memory.hidden ?? []);
@@ -257,6 +269,8 @@ export class Agent implements Startable, SessionHandler {
   async clear(): Promise<void> {
     this.#leaving = true;
     this.#reports.stop();
+    this.#forgetPeers();
+    this.#facts.set("assigned", { tasks: [], isCurrent: true });
     const isRemoved = await this.#departure.clear();
     await this.#files.idle();
     // A plugin that hangs does not keep the node in its cluster.
@@ -368,6 +382,14 @@ export class Agent implements Startable, SessionHandler {
     await this.attachments.idle();
     await this.#memory.idle();
     await this.#files.idle();
+  }
+
+  /** The other nodes drop the packets of a node that leaves, so its clients would wait in vain for tasks there. */
+  #forgetPeers(): void {
+    const { mesh } = this.#facts.now;
+    if (mesh === undefined) return;
+    const nodes = mesh.nodes.filter(({ nodeID }) => nodeID === this.#init.nodeID);
+    this.#facts.set("mesh", { ...mesh, nodes });
   }
 
   #setMesh(received: Mesh): void {

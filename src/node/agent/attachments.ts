@@ -17,7 +17,7 @@ import type {
 } from "../../shared/protocol/assignment.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { runtimeNetworkOf } from "./engine-networks.ts";
-import type { FactTable } from "./facts.ts";
+import type { FactReader } from "./facts.ts";
 
 /** The removal of a stopped container causes no event, so its address is free after this at most. */
 const CHECK_MS = 10_000;
@@ -25,7 +25,7 @@ const CHECK_MS = 10_000;
 const SETTLE_MS_MAX = 60_000;
 
 export interface NodeAttachmentsComponents {
-  readonly facts: FactTable;
+  readonly facts: FactReader;
   readonly nodeID: string;
   readonly runtime: Runtime;
   readonly clock: Clock;

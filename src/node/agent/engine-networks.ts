@@ -13,7 +13,7 @@ import {
 } from "../../shared/mesh/mesh.ts";
 import { encryptionOverhead } from "../datapath/encryption/key-namespace.ts";
 import type { Runtime, RuntimeNetwork } from "../runtime/runtime.ts";
-import type { FactTable, NodeFacts } from "./facts.ts";
+import type { FactReader, NodeFacts } from "./facts.ts";
 
 /** A network that still has a container is tried again after this. */
 const RETRY_MS = 10_000;
@@ -55,7 +55,7 @@ function encryptionOverheadIn(
 }
 
 export interface NetworkSweeperComponents {
-  readonly facts: FactTable;
+  readonly facts: FactReader;
   readonly runtime: Runtime;
   readonly log: Logger;
 }

@@ -1,9 +1,9 @@
 /**
- * The centre of a node: one table with everything that its parts need to know of each other. Each field has one writer.
- * All other parts read the field and watch it, so that no part has to call the next one.
+ * The centre of a node: one table with everything that its parts need to know of each other. Each field has one writer,
+ * which `Writers` names. All other parts read the field and watch it, so that no part has to call the next one.
  *
- * Values are never changed in place. The mesh may hold ten thousand services, and readers remember by identity what they
- * have made of an object: pass the very same object on wherever nothing has changed.
+ * Values are never changed in place. The mesh may hold ten thousand services, so readers cache their results by an
+ * object's identity. Pass the same object on wherever nothing has changed.
  */
 import { MTU_ETHERNET } from "../../shared/cluster/network-constants.ts";
 import type {
@@ -22,57 +22,57 @@ import type { RuntimeDescription } from "../runtime/runtime.ts";
 import type { EndpointOverrides } from "./mesh/corrected-mesh.ts";
 
 export interface NodeFacts {
-  /** The mesh as managers have it, without invalid parts. Undefined until a session or the last daemon's files bring it. Writer: the agent. */
+  /** The mesh as managers have it, without invalid parts. Undefined until a session or the last daemon's files bring it. */
   readonly mesh: Mesh | undefined;
-  /** This node's tasks as managers want them. Writer: the agent. */
+  /** This node's tasks as managers want them. */
   readonly assigned: AssignedTasks;
-  /** From the last daemon's files. Writer: the agent, at its start. */
+  /** From the last daemon's files. */
   readonly last: LastTasks;
-  /** This node's tasks as they are, by ID. Empty until the runtime has listed its containers. Writer: Worker. */
+  /** This node's tasks as they are, by ID. Empty until the runtime has listed its containers. */
   readonly tasks: ReadonlyMap<string, LocalTask>;
-  /** Whether the runtime answers. Writer: Worker. */
+  /** Whether the runtime answers. */
   readonly runtime: RuntimeAnswers;
-  /** Announced by the nodes themselves, which is newer than the managers' mesh. Writer: the gossip. */
+  /** Announced by the nodes themselves, which is newer than the managers' mesh. */
   readonly announced: EndpointOverrides;
-  /** Endpoints that the keeper has made for containers. Undefined until it has answered once. Writer: KeeperLink. */
+  /** Endpoints that the keeper has made for containers. Undefined until it has answered once. */
   readonly endpoints: readonly KeeperEndpoint[] | undefined;
-  /** Ports that the keeper was asked to reserve, by key, and the result. Writer: KeeperLink. */
+  /** Ports that the keeper was asked to reserve, by key, and the result. */
   readonly holds: ReadonlyMap<string, PortHold>;
-  /** Host-mode ports of local tasks, by task ID. Writer: NodePorts. */
+  /** Host-mode ports of local tasks, by task ID. */
   readonly claims: ReadonlyMap<string, PortClaim>;
-  /** Local tasks that stopped serving although their runtime does not say so. Writer: SilentTasks. */
+  /** Local tasks that stopped serving although their runtime does not say so. */
   readonly silent: ReadonlySet<string>;
-  /** Local tasks that still run while the runtime has a problem. Undefined if it would end them. Writer: SurvivingTasks. */
+  /** Local tasks that still run while the runtime has a problem. Undefined if it would end them. */
   readonly surviving: readonly string[] | undefined;
-  /** The mesh that the kernel has. Set again by each pass. Writer: MeshApplier. */
+  /** The mesh that the kernel has. Set again by each pass. */
   readonly applied: AppliedMesh | undefined;
-  /** The mesh has IPv6 on this host. Undefined until the kernel has a mesh. Writer: MeshApplier. */
+  /** The mesh has IPv6 on this host. Undefined until the kernel has a mesh. */
   readonly ipv6: boolean | undefined;
-  /** The MTU of the link that the tunnels use. Writer: MeshApplier. */
+  /** The MTU of the link that the tunnels use. */
   readonly uplinkMTU: number;
-  /** Addresses of local tasks that the kernel routes to. Writer: MeshApplier. */
+  /** Addresses of local tasks that the kernel routes to. */
   readonly reachable: ReadonlySet<string>;
-  /** Local tasks without a link that the mesh still lists. Set again by each pass. Writer: MeshApplier. */
+  /** Local tasks without a link that the mesh still lists. Set again by each pass. */
   readonly gone: readonly string[];
-  /** Published ports that this node does not answer. Writer: MeshApplier. */
+  /** Published ports that this node does not answer. */
   readonly portProblems: readonly PortProblem[];
-  /** Parts of the mesh that the kernel refuses, each as a sentence. Writer: MeshApplier. */
+  /** Parts of the mesh that the kernel refuses, each as a sentence. */
   readonly kernelProblems: readonly string[];
-  /** The managers' view of the keys of encrypted networks. Undefined without such networks. Writer: the agent. */
+  /** The managers' view of the keys of encrypted networks. Undefined without such networks. */
   readonly tunnelKeys: TunnelKeys | undefined;
-  /** Whether a peer gets no packets through the tunnel. Writer: the agent, as the tunnel's watch tells it. */
+  /** Whether a peer gets no packets through the tunnel. */
   readonly tunnelFault: boolean;
-  /** This node's keys. Undefined until the kernel has been asked for them. Writer: NodeEncryptor. */
+  /** This node's keys. Undefined until the kernel has been asked for them. */
   readonly encryption: NodeEncryption | undefined;
-  /** Undefined until the runtime has described itself, or is known to be away. Writer: NodeDescriber. */
+  /** Undefined until the runtime has described itself, or is known to be away. */
   readonly description: NodeDescription | undefined;
-  /** The runtime's part of the description, also from the last daemon's files. Writer: NodeDescriber. */
+  /** The runtime's part of the description, also from the last daemon's files. */
   readonly engine: RuntimeDescription | undefined;
-  /** This node as its CSI plugins describe it. Writer: NodeVolumes. */
+  /** This node as its CSI plugins describe it. */
   readonly csi: readonly NodeCSIInfo[];
-  /** Cluster volumes that are mounted here, or may be. Writer: NodeVolumes. */
+  /** Cluster volumes that are mounted here, or may be. */
   readonly volumes: readonly string[];
-  /** Links of local tasks that were deleted, as `linksOf` names them. Writer: LinkWatch. */
+  /** Links of local tasks that were deleted, as `linksOf` names them. */
   readonly lostLinks: ReadonlySet<string>;
 }
 
@@ -126,6 +126,41 @@ export interface AppliedMesh {
 
 export type FactName = keyof NodeFacts;
 
+/** The facts that each part writes. */
+export interface Writers {
+  Agent: "mesh" | "assigned" | "last" | "announced" | "tunnelKeys" | "tunnelFault";
+  Worker: "tasks" | "runtime";
+  KeeperLink: "endpoints" | "holds";
+  NodePorts: "claims";
+  SilentTasks: "silent";
+  SurvivingTasks: "surviving";
+  MeshApplier:
+    | "applied"
+    | "ipv6"
+    | "uplinkMTU"
+    | "reachable"
+    | "gone"
+    | "portProblems"
+    | "kernelProblems";
+  NodeEncryptor: "encryption";
+  NodeDescriber: "description" | "engine";
+  NodeVolumes: "csi" | "volumes";
+  LinkWatch: "lostLinks";
+}
+
+/** The table for a part that writes nothing. */
+export type FactReader = Pick<FactTable, "now" | "watch">;
+
+/** The table for a part that writes these facts. */
+export interface FactWriter<Name extends FactName> extends FactReader {
+  readonly set: (...change: Changes[Name]) => void;
+}
+
+/** The table for one of the `Writers`. */
+export type FactsOf<Part extends keyof Writers> = FactWriter<Writers[Part]>;
+
+type Changes = { [Name in FactName]: [name: Name, value: NodeFacts[Name]] };
+
 const NOTHING_KNOWN: NodeFacts = {
   mesh: undefined,
   assigned: { tasks: [], isCurrent: false },
@@ -173,8 +208,13 @@ export class FactTable {
     return this.#now;
   }
 
-  /** For the field's one writer. The same value again is no change. */
-  set<Name extends FactName>(name: Name, value: NodeFacts[Name]): void {
+  /** The same table, with a type that allows only this part's changes. */
+  of<Part extends keyof Writers>(_part: Part): NoInfer<FactsOf<Part>> {
+    return this;
+  }
+
+  /** The same value again is no change. */
+  set(...[name, value]: Changes[FactName]): void {
     if (this.#now[name] === value) return;
     this.#now = { ...this.#now, [name]: value };
     for (const { names, onChange } of this.#watchers) if (names.includes(name)) onChange();

@@ -11,12 +11,12 @@ import { Serial } from "../../base/serial.ts";
 import { portKey } from "../../shared/mesh/mesh.ts";
 import type { KeeperClient, KeeperEvent, PortHold, PortRequest } from "../keeper/protocol.ts";
 import { Backoff } from "./backoff.ts";
-import type { FactTable } from "./facts.ts";
+import type { FactsOf } from "./facts.ts";
 import type { NameSet } from "./mesh/answered-names.ts";
 import { NamePublisher } from "./mesh/name-publisher.ts";
 
 export interface KeeperLinkComponents {
-  readonly facts: FactTable;
+  readonly facts: FactsOf<"KeeperLink">;
   readonly keeper: KeeperClient;
   /** Starts a keeper if none answers. Called before each connection. */
   readonly ensureKeeper: () => Promise<void>;

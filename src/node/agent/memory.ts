@@ -18,7 +18,7 @@ import type { Logger } from "../../base/logger.ts";
 import type { Task, TaskStatus } from "../../shared/cluster/objects.ts";
 import type { Mesh } from "../../shared/mesh/mesh.ts";
 import type { RuntimeDescription } from "../runtime/runtime.ts";
-import type { FactTable, NodeFacts } from "./facts.ts";
+import type { FactReader, NodeFacts } from "./facts.ts";
 import { meshOfStored, type StoredMesh, storedMeshText } from "./stored-mesh.ts";
 
 const FORMAT: FileFormat = { current: 1, since: "0.1.0", migrations: [] };
@@ -55,7 +55,7 @@ export interface MemoryInit {
   /** A directory in memory, for mesh.json. */
   readonly runDir: string;
   readonly log: Logger;
-  readonly facts: FactTable;
+  readonly facts: FactReader;
 }
 
 export class MemoryFiles {

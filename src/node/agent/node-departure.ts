@@ -3,7 +3,7 @@ import { type Clock, delay, within } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
 import { DEFAULT_STOP_GRACE_MS, stopGraceMsOf } from "../../shared/cluster/stop-times.ts";
 import type { Runtime } from "../runtime/runtime.ts";
-import type { FactTable, NodeFacts } from "./facts.ts";
+import type { FactReader, NodeFacts } from "./facts.ts";
 import type { KeeperLink } from "./keeper-link.ts";
 import type { MeshApplier } from "./mesh/applier.ts";
 import type { SilentTasks } from "./tasks/silent-tasks.ts";
@@ -19,8 +19,7 @@ const LEFT_MESH_MS_MAX = 2_000;
 const ANNOUNCED_MS = 500;
 
 export interface NodeDepartureComponents {
-  readonly facts: FactTable;
-  readonly nodeID: string;
+  readonly facts: FactReader;
   readonly runtime: Runtime;
   readonly worker: Worker;
   readonly silent: SilentTasks;
@@ -68,14 +67,14 @@ export class NodeDeparture {
   }
 
   /**
-   * The node leaves the cluster: removes its containers, networks and names. Resolves with false if containers are left, since
-   * an Engine that does not answer must not keep a node in its cluster. The next join removes them.
+   * The node leaves the cluster, and no task is assigned to it. Removes its containers, networks and names. Resolves with
+   * false if containers are left: an Engine that does not answer must not keep a node in its cluster. The next join
+   * removes them.
    */
   async clear(): Promise<boolean> {
     const { facts, applier, link, clock, log } = this.#components;
     const graces = [...facts.now.tasks.values()].map(({ task }) => stopGraceMsOf(task));
     const waitMs = Math.max(DEFAULT_STOP_GRACE_MS, ...graces) + CLEAR_MARGIN_MS;
-    this.#forgetPeers();
     const isRemoved = await within(clock, waitMs, this.#removeAll());
     if (!isRemoved) log.warn("the node leaves the cluster and some containers are not removed");
     // Otherwise a last pass would publish the names again.
@@ -88,20 +87,8 @@ export class NodeDeparture {
     return isRemoved;
   }
 
-  /**
-   * Removes the other nodes from the mesh. They drop this node's packets from now on, so clients here would wait in
-   * vain for tasks there.
-   */
-  #forgetPeers(): void {
-    const { facts, nodeID } = this.#components;
-    const { mesh } = facts.now;
-    if (mesh === undefined) return;
-    facts.set("mesh", { ...mesh, nodes: mesh.nodes.filter((node) => node.nodeID === nodeID) });
-  }
-
   async #removeAll(): Promise<void> {
     const { facts, runtime, worker, log } = this.#components;
-    facts.set("assigned", { tasks: [], isCurrent: true });
     await worker.emptied();
     if (facts.now.mesh === undefined) return;
     try {

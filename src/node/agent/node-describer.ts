@@ -8,7 +8,7 @@ import type { Logger } from "../../base/logger.ts";
 import { MTU_ETHERNET } from "../../shared/cluster/network-constants.ts";
 import type { NodeDescription } from "../../shared/cluster/objects.ts";
 import type { Runtime, RuntimeDescription } from "../runtime/runtime.ts";
-import type { FactTable } from "./facts.ts";
+import type { FactsOf } from "./facts.ts";
 import type { MeshDatapath } from "./mesh/applier.ts";
 
 /** The managers get a new address of the host within this time. The kernel lists all links and addresses for each check. */
@@ -30,7 +30,7 @@ const OWN_LINK = /^(weft|wv)/;
 export type Interfaces = ReturnType<typeof networkInterfaces>;
 
 export interface NodeDescriberComponents {
-  readonly facts: FactTable;
+  readonly facts: FactsOf<"NodeDescriber">;
   readonly hostname: string;
   readonly runtime: Runtime;
   readonly clock: Clock;

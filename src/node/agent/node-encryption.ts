@@ -12,7 +12,7 @@ import type { NodeEncryption } from "../../shared/cluster/objects.ts";
 import type { EncryptedPeer, EncryptionReport } from "../../shared/mesh/tunnel-peers.ts";
 import type { AppliedKeys, OwnKeys } from "../datapath/encryption/encrypted-tunnels.ts";
 import type { EncryptionView } from "../datapath/encryption/wanted-keys.ts";
-import type { FactTable } from "./facts.ts";
+import type { FactsOf } from "./facts.ts";
 
 /** The encrypted tunnels of this host. */
 export interface TunnelEncryption {
@@ -27,7 +27,7 @@ export interface TunnelEncryption {
 }
 
 export interface NodeEncryptorComponents {
-  readonly facts: FactTable;
+  readonly facts: FactsOf<"NodeEncryptor">;
   readonly nodeID: string;
   readonly clock: Clock;
   readonly log: Logger;

@@ -6,7 +6,7 @@ import type { KernelMesh, KernelQuestion } from "../../shared/mesh/kernel-mesh.t
 import { ingressOf } from "../../shared/mesh/mesh.ts";
 import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts";
 import { kernelTraffic } from "../datapath/trace/inspect.ts";
-import type { FactTable } from "./facts.ts";
+import type { FactReader } from "./facts.ts";
 import type { MeshDatapath } from "./mesh/applier.ts";
 import { correctedMesh, overridesIn } from "./mesh/corrected-mesh.ts";
 import { linkCounters, meshFamilies, meteredTasks } from "./mesh/endpoint-metrics.ts";
@@ -14,7 +14,7 @@ import type { NodePorts } from "./mesh/node-ports.ts";
 import type { TaskProcessReader } from "./tasks/processes.ts";
 
 export interface NodeQueriesComponents {
-  readonly facts: FactTable;
+  readonly facts: FactReader;
   readonly datapath: MeshDatapath;
   readonly ports: NodePorts;
   readonly processes: TaskProcessReader;

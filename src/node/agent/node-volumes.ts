@@ -20,7 +20,7 @@ import type {
   TaskAssignment,
   VolumeAssignment,
 } from "../../shared/protocol/assignment.ts";
-import { type FactTable, type NodeFacts, statusOf } from "./facts.ts";
+import { type FactsOf, type NodeFacts, statusOf } from "./facts.ts";
 
 /** The capability of plugins that nodes call, and the type under which the node's description lists them. */
 export const CSI_NODE = "csinode";
@@ -34,7 +34,7 @@ const CALL_UNDER_WAY = /code = Aborted/;
 type MountedVolume = Pick<VolumeAssignment, "id" | "volumeID" | "driver">;
 
 export interface NodeVolumesComponents {
-  readonly facts: FactTable;
+  readonly facts: FactsOf<"NodeVolumes">;
   readonly plugins: Plugins;
   readonly clock: Clock;
   readonly log: Logger;

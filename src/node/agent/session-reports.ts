@@ -2,10 +2,10 @@
 import { defined } from "../../base/data/defined.ts";
 import { isTerminal, type TaskStatus } from "../../shared/cluster/objects.ts";
 import type { SessionReporter, TaskAssignment } from "../../shared/protocol/assignment.ts";
-import type { FactTable, NodeFacts } from "./facts.ts";
+import type { FactReader, NodeFacts } from "./facts.ts";
 
 export class SessionReports {
-  readonly #facts: FactTable;
+  readonly #facts: FactReader;
   #reporter: SessionReporter | undefined;
   /** Statuses that managers know, because they were reported or equal the assigned task's state. */
   readonly #reported = new WeakSet<TaskStatus>();
@@ -16,7 +16,7 @@ export class SessionReports {
   #hidesIPv6 = false;
 
   /** Create it before the worker: what a manager assigns is compared with the tasks as they were. */
-  constructor(facts: FactTable) {
+  constructor(facts: FactReader) {
     this.#facts = facts;
     facts.watch(["assigned"], () => this.#onAssigned());
     facts.watch(["tasks"], () => this.#reportChangedTasks());

@@ -1,11 +1,11 @@
 /** Announces this node's own endpoints to the gossip, and withdraws in time what holds only for a while. */
 import type { Clock, Timer } from "../../../base/clock.ts";
-import type { FactTable } from "../facts.ts";
+import type { FactReader } from "../facts.ts";
 import type { AgentGossip } from "./agent-gossip.ts";
 import { ownEndpoints, READY_MS } from "./own-endpoints.ts";
 
 export interface OwnAnnouncementComponents {
-  readonly facts: FactTable;
+  readonly facts: FactReader;
   readonly nodeID: string;
   readonly clock: Clock;
   readonly gossip: AgentGossip;

@@ -18,7 +18,7 @@ import { type HostPort, type MeshView, type NodeNAT } from "../../datapath/desir
 import type { InterfaceAddresses } from "../../datapath/desired/publish-interfaces.ts";
 import type { PortTraffic } from "../../datapath/trace/port-traffic.ts";
 import type { PortRequest } from "../../keeper/protocol.ts";
-import type { FactTable } from "../facts.ts";
+import type { FactsOf } from "../facts.ts";
 import { type KeeperLink, reservedKeys } from "../keeper-link.ts";
 import type { TunnelEncryption } from "../node-encryption.ts";
 import { type NameSet, networkNames, type ZoneInit, zoneNames } from "./answered-names.ts";
@@ -72,7 +72,7 @@ export interface MeshDatapath {
 }
 
 export interface MeshApplierComponents {
-  readonly facts: FactTable;
+  readonly facts: FactsOf<"MeshApplier">;
   readonly nodeID: string;
   readonly clock: Clock;
   readonly datapath: MeshDatapath;

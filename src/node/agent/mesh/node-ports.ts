@@ -13,7 +13,7 @@ import { type PublishAccess, publishAccess } from "../../../shared/cluster/publi
 import { keyOfPort, type MeshPort, portKey } from "../../../shared/mesh/mesh.ts";
 import { type HostPort } from "../../datapath/desired/mesh-view.ts";
 import type { PortHold, PortRequest } from "../../keeper/protocol.ts";
-import { type FactTable, type PortClaim, readinessOf, statusOf } from "../facts.ts";
+import { type FactsOf, type PortClaim, readinessOf, statusOf } from "../facts.ts";
 import type { KeeperLink, PortHolds } from "../keeper-link.ts";
 import { hostPortsOf, taskAddress } from "../tasks/container-config.ts";
 import { limitOf } from "./answered-at.ts";
@@ -23,7 +23,7 @@ import { meshPortsOf } from "./datapath-view.ts";
 const DYNAMIC_TRIES_MAX = 32;
 
 export interface NodePortsComponents {
-  readonly facts: FactTable;
+  readonly facts: FactsOf<"NodePorts">;
   readonly link: KeeperLink;
   readonly random: Random;
   /** The networks and interfaces of ports whose service names none. Empty for all addresses. */
@@ -31,7 +31,7 @@ export interface NodePortsComponents {
 }
 
 export class NodePorts {
-  readonly #facts: FactTable;
+  readonly #facts: FactsOf<"NodePorts">;
   readonly #link: KeeperLink;
   readonly #random: Random;
   readonly #publishDefault: readonly string[];

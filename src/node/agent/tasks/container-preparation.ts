@@ -7,13 +7,13 @@ import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
 import { hostHasIPv6 } from "../../datapath/host/ipv6-host.ts";
 import type { ContainerConfig, Runtime } from "../../runtime/runtime.ts";
 import { runtimeNetworkOf } from "../engine-networks.ts";
-import type { FactTable } from "../facts.ts";
+import type { FactReader } from "../facts.ts";
 import type { NodeVolumes } from "../node-volumes.ts";
 import { containerConfigOf } from "./container-config.ts";
 import type { TaskFiles } from "./task-files.ts";
 
 export interface ContainerPreparationComponents {
-  readonly facts: FactTable;
+  readonly facts: FactReader;
   readonly nodeID: string;
   readonly runtime: Runtime;
   readonly files: TaskFiles;

@@ -10,13 +10,13 @@ import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { attachedNetwork, type Mesh } from "../../../shared/mesh/mesh.ts";
 import { overlayLinkKey } from "../../datapath/desired/mesh-view.ts";
-import type { FactTable } from "../facts.ts";
+import type { FactsOf } from "../facts.ts";
 import type { MeshDatapath } from "../mesh/applier.ts";
 
 const CHECK_MS = 1_000;
 
 export interface LinkWatchComponents {
-  readonly facts: FactTable;
+  readonly facts: FactsOf<"LinkWatch">;
   readonly datapath: Pick<MeshDatapath, "lostAddresses">;
   readonly clock: Clock;
 }

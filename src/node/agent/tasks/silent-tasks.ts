@@ -6,7 +6,7 @@
 import type { Clock, Timer } from "../../../base/clock.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
-import type { FactTable, LocalTask } from "../facts.ts";
+import type { FactsOf, LocalTask } from "../facts.ts";
 import { isReached } from "./container-config.ts";
 import type { TaskProcessReader } from "./processes.ts";
 
@@ -22,7 +22,7 @@ const SIGNALLED_MS = 10_000;
 const PAUSE_FACTOR = 9;
 
 export interface SilentTasksComponents {
-  readonly facts: FactTable;
+  readonly facts: FactsOf<"SilentTasks">;
   readonly clock: Clock;
   readonly processes: TaskProcessReader;
 }

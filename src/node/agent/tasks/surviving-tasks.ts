@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Clock, Timer } from "../../../base/clock.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
-import { type FactTable, statusOf } from "../facts.ts";
+import { type FactsOf, statusOf } from "../facts.ts";
 import type { TaskProcessReader } from "./processes.ts";
 
 /** Managers learn of a container's end within this time. */
@@ -14,7 +14,7 @@ const CHECK_MS = 1_000;
 const TASKS_MAX = 1_000;
 
 export interface SurvivingTasksComponents {
-  readonly facts: FactTable;
+  readonly facts: FactsOf<"SurvivingTasks">;
   readonly clock: Clock;
   readonly processes: Pick<TaskProcessReader, "runsIn">;
 }

@@ -11,6 +11,7 @@ import { DEFAULT_STOP_GRACE_MS } from "../../../shared/cluster/stop-times.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
 import type { ContainerState, RuntimeEvent } from "../../runtime/runtime.ts";
 import { Backoff } from "../backoff.ts";
+import type { FactsOf } from "../facts.ts";
 import { TaskMachine, type TaskMachineComponents } from "./task-machine.ts";
 import { holdsPorts, newerStatus } from "./task-status.ts";
 
@@ -30,7 +31,9 @@ const COMPARISONS_MAX = 10;
 const LIST_MS_MAX = 15_000;
 const WAITING_STATES: ReadonlySet<TaskState> = new Set(["preparing", "starting"]);
 
-export type WorkerComponents = Omit<TaskMachineComponents, "onChange" | "onDone">;
+export interface WorkerComponents extends Omit<TaskMachineComponents, "onChange" | "onDone"> {
+  readonly facts: FactsOf<"Worker">;
+}
 
 export class Worker implements Startable {
   readonly #components: WorkerComponents;
