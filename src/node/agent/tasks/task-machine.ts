@@ -28,12 +28,14 @@ import {
   ContainerPreparation,
   type ContainerPreparationComponents,
 } from "./container-preparation.ts";
+import { IPv6Discovery } from "./ipv6-discovery.ts";
 import { linksOf } from "./link-watch.ts";
+import { ListeningWait } from "./listening-wait.ts";
 import { isStopSignal, type TaskProcessReader } from "./processes.ts";
 import { nextStep, START_FAILED, type TaskStep } from "./step.ts";
 import { newerStatus, reported, withLocalImage } from "./task-status.ts";
+import { TaskStop } from "./task-stop.ts";
 import type { TrafficWatch } from "./traffic-watch.ts";
-import { TaskWaits } from "./waits.ts";
 
 /**
  * Errors of a start after which the container must be created again. Either its network was pruned, which a container
@@ -88,8 +90,11 @@ export class TaskMachine {
   #signalled = false;
   #signalledAt: number | undefined;
   readonly #preparation: ContainerPreparation;
-  readonly #waits: TaskWaits;
-  #stopped = false;
+  readonly #listening: ListeningWait;
+  readonly #ipv6: IPv6Discovery;
+  readonly #stopping: TaskStop;
+  /** Aborted when the machine stops. */
+  readonly #end = new AbortController();
   /** Aborted when a preparation has become useless, such as a pull for a task that must stop. */
   #preparing = new AbortController();
 
@@ -99,7 +104,7 @@ export class TaskMachine {
     container: ContainerState | undefined,
   ) {
     const { id, status } = assignment.task;
-    const { runtime, clock, log, facts, traffic, processes, meters } = components;
+    const { runtime, clock, log, facts, meters } = components;
     const { statuses, drainingSince } = facts.now.last;
     this.#components = components;
     this.#runtime = runtime;
@@ -113,19 +118,18 @@ export class TaskMachine {
     this.#preparation = new ContainerPreparation(components, (reason) =>
       this.#setStatus(withLocalImage(this.#status, reason)),
     );
-    this.#waits = new TaskWaits({
+    const waits = {
+      ...components,
       machine: this,
-      traffic,
-      processes,
-      clock,
-      drainingSince: drainingSince[id],
-      setStatus: (next) => this.#setStatus(next),
+      signal: this.#end.signal,
+      setStatus: (next: TaskStatus) => this.#setStatus(next),
       onOver: () => this.markDirty(),
-      onDraining: () => components.onChange(),
-      onReadiness: () => {
-        components.onChange();
-        return components.untilApplied();
-      },
+    };
+    this.#listening = new ListeningWait(waits);
+    this.#ipv6 = new IPv6Discovery(waits);
+    this.#stopping = new TaskStop({
+      ...waits,
+      drainingSince: drainingSince[id],
       onDrained: (durationMs) => meters?.drain.observe(durationMs),
     });
   }
@@ -137,7 +141,7 @@ export class TaskMachine {
       status: this.#status,
       isAssigned: this.#assigned,
       readiness: this.#readiness,
-      ...defined({ drainingSince: this.#waits.drainingSince, signalledAt: this.#signalledAt }),
+      ...defined({ drainingSince: this.#stopping.drainingSince, signalledAt: this.#signalledAt }),
     };
   }
 
@@ -154,9 +158,9 @@ export class TaskMachine {
   }
 
   get #readiness(): Readiness | undefined {
-    if (this.#waits.isClosed) return "closed";
+    if (this.#stopping.isClosed) return "closed";
     if (this.#status.state === "running") return "running";
-    return this.#ranBefore || this.#waits.isListening ? "listening" : undefined;
+    return this.#ranBefore || this.#listening.isDone ? "listening" : undefined;
   }
 
   get containerID(): string | undefined {
@@ -196,7 +200,7 @@ export class TaskMachine {
     this.#assignment = { ...assignment, task };
     this.#assigned = true;
     if (mustStop(task.desiredState)) this.#preparing.abort();
-    if (hasNewPorts) this.#waits.lookForIPv6Again();
+    if (hasNewPorts) this.#ipv6.repeat();
     if (task !== before) this.#components.onChange();
     if (hasNewTerms || hasNewPorts) this.markDirty();
   }
@@ -225,7 +229,7 @@ export class TaskMachine {
   async end(): Promise<void> {
     if (this.#containerID === undefined || this.#status.state !== "running") return;
     this.#signalled = true;
-    await this.#runtime.stop(this.#containerID, { graceMs: this.#waits.stopGraceMs });
+    await this.#runtime.stop(this.#containerID, { graceMs: this.#stopping.graceMs });
     this.markDirty();
     await this.#loop.idle();
   }
@@ -254,8 +258,7 @@ export class TaskMachine {
 
   /** Stops the machine and leaves the container as it is. */
   async stop(): Promise<void> {
-    this.#stopped = true;
-    this.#waits.stop();
+    this.#end.abort();
     this.#retry?.cancel();
     this.#preparing.abort();
     this.#notify();
@@ -270,7 +273,7 @@ export class TaskMachine {
       this.#fault = "";
     } catch (error) {
       if (error instanceof AssertionFault) throw error;
-      if (this.#stopped) return;
+      if (this.#end.signal.aborted) return;
       this.#mustInspect = true;
       const delayMs = this.#backoff.next();
       const fault = messageOf(error);
@@ -288,7 +291,7 @@ export class TaskMachine {
 
   async #advance(): Promise<void> {
     let container = this.#mustInspect ? await this.#inspect() : this.#seen;
-    while (!this.#stopped) {
+    while (!this.#end.signal.aborted) {
       const step = nextStep({
         state: this.#status.state,
         desired: this.task.desiredState,
@@ -299,12 +302,10 @@ export class TaskMachine {
         cutOff: this.#hasLostLink(),
         reachable: this.#isReachable(),
         unhealthy: this.#status.unhealthy === true,
-        hiding: this.#waits.isHiding(),
-        serving: this.#waits.isServing(container),
-        drained: this.#waits.isDrained(container),
+        serving: this.#listening.check(container),
+        ...this.#stopping.check(container),
       });
-      this.#waits.lookForIPv6(container);
-      this.#waits.lookForRenewal(container);
+      this.#ipv6.check(container);
       if (step.kind === "wait") return;
       if (step.kind === "done") {
         this.#releaseResources();
@@ -400,7 +401,7 @@ export class TaskMachine {
     const containerID = this.#containerID;
     if (containerID === undefined) return;
     await this.#announceStop();
-    await this.#runtime.stop(containerID, { graceMs: this.#waits.stopGraceMs });
+    await this.#runtime.stop(containerID, { graceMs: this.#stopping.graceMs });
     if ((await this.#inspect())?.phase === "running") {
       throw new UnavailableError(`container ${containerID} was stopped and still runs`);
     }
@@ -441,7 +442,7 @@ export class TaskMachine {
   }
 
   #isOver(): boolean {
-    return this.#stopped || !this.#assigned || isTerminal(this.#status.state);
+    return this.#end.signal.aborted || !this.#assigned || isTerminal(this.#status.state);
   }
 
   #notify(): void {

@@ -1,0 +1,147 @@
+/** Runs `stop-step.ts` for one task: feeds it events and carries out its effects. */
+import { failHard, unreachable } from "../../../base/assert.ts";
+import { type Clock, delay } from "../../../base/clock.ts";
+import { isTerminal, type TaskStatus } from "../../../shared/cluster/objects.ts";
+import { idleRuleOf, stopGraceMsOf } from "../../../shared/cluster/stop-times.ts";
+import type { ContainerState } from "../../runtime/runtime.ts";
+import type { TaskProcessReader } from "./processes.ts";
+import type { TaskView } from "./step.ts";
+import {
+  isDrained,
+  isHiding,
+  NOT_STOPPING,
+  type StopEffect,
+  type StopEvent,
+  type StopWorld,
+  step,
+} from "./stop-step.ts";
+import { draining } from "./task-status.ts";
+import type { TrafficWatch } from "./traffic-watch.ts";
+
+export interface TaskStopComponents {
+  readonly machine: Pick<StopWorld, "task" | "status" | "isLast">;
+  readonly traffic: TrafficWatch;
+  readonly processes: TaskProcessReader;
+  readonly clock: Clock;
+  /** Ends all waits. */
+  readonly signal: AbortSignal;
+  /** When an earlier daemon saw the task begin to drain, in milliseconds since 1970. */
+  readonly drainingSince: number | undefined;
+  readonly setStatus: (status: TaskStatus) => void;
+  /** A wait is over. */
+  readonly onOver: () => void;
+  /** `drainingSince` or `isClosed` has changed. */
+  readonly onChange: () => void;
+  /** Resolves when the kernel has rules for the present facts. */
+  readonly untilApplied: () => Promise<void>;
+  /** The connections are done, or their time is over. */
+  readonly onDrained: (durationMs: number) => void;
+}
+
+export class TaskStop {
+  readonly #components: TaskStopComponents;
+  #state = NOT_STOPPING;
+  #stopSignal: ContainerState["stopSignal"];
+
+  constructor(components: TaskStopComponents) {
+    this.#components = components;
+  }
+
+  /** The task's host-mode ports accept no new connections. */
+  get isClosed(): boolean {
+    const { drain } = this.#state;
+    return drain.phase !== "none" && drain.isClosed;
+  }
+
+  /** The start of the drain, in milliseconds since 1970. */
+  get drainingSince(): number | undefined {
+    return this.#state.start?.wall;
+  }
+
+  /** The time between the stop signal and the kill. */
+  get graceMs(): number {
+    return this.#state.hasHadGrace ? 0 : stopGraceMsOf(this.#components.machine.task);
+  }
+
+  /** Begins the waits that are due, and returns what they allow. */
+  check(container: ContainerState | undefined): Pick<TaskView, "hiding" | "drained"> {
+    const pid = container?.pid;
+    this.#stopSignal = container?.stopSignal;
+    this.#feed({ kind: "check", pid });
+    const world = this.#world();
+    return { hiding: isHiding(this.#state, world), drained: isDrained(this.#state, world, pid) };
+  }
+
+  #world(): StopWorld {
+    const { machine, clock, drainingSince } = this.#components;
+    const { task, status, isLast } = machine;
+    const now = { monotonic: clock.monotonic(), wall: clock.now() };
+    return { now, task, status, isLast, drainingSince };
+  }
+
+  #feed(event: StopEvent): void {
+    if (this.#components.signal.aborted) return;
+    const { state, effects } = step(this.#state, event, this.#world());
+    this.#state = state;
+    for (const effect of effects) void this.#apply(effect).catch(failHard);
+  }
+
+  async #apply(effect: StopEffect): Promise<void> {
+    const { machine, traffic, signal, setStatus, onChange } = this.#components;
+    const ports = machine.task.endpoint?.ports ?? [];
+    const idle = idleRuleOf(machine.task);
+    switch (effect.kind) {
+      case "wait for hiding":
+        await this.#delay("hiding", effect.timeoutMs);
+        return this.#feed({ kind: "hiding over" });
+      case "renew": {
+        const { pid, timeoutMs } = effect;
+        await Promise.all([
+          traffic.untilRenewed(pid, ports, { timeoutMs, idle }, this.#showConnections, signal),
+          this.#useGrace(pid),
+        ]);
+        return this.#feed({ kind: "renewed" });
+      }
+      case "close ports":
+        onChange();
+        await this.#components.untilApplied();
+        return this.#feed({ kind: "closed" });
+      case "drain": {
+        const { pid, timeoutMs } = effect;
+        await traffic.untilDrained(pid, ports, { timeoutMs, idle }, this.#showConnections, signal);
+        return this.#feed({ kind: "drained" });
+      }
+      case "store start":
+        return onChange();
+      case "report renewed":
+        return setStatus({ ...machine.status, renewed: true });
+      case "report duration":
+        return this.#components.onDrained(effect.durationMs);
+      case "continue":
+        return this.#components.onOver();
+      default:
+        return unreachable(effect);
+    }
+  }
+
+  /**
+   * Waits for the grace period if the process ignores its stop signal. The task serves meanwhile, and the stop then
+   * kills it at once. Otherwise clients would wait during the grace period.
+   */
+  async #useGrace(pid: number): Promise<void> {
+    const { machine, processes } = this.#components;
+    if (machine.status.unhealthy === true || (await processes.hears(pid, this.#stopSignal))) return;
+    await this.#delay("grace", stopGraceMsOf(machine.task));
+    this.#feed({ kind: "grace over" });
+  }
+
+  #delay(name: string, delayMs: number): Promise<void> {
+    const { clock, signal } = this.#components;
+    return delay(clock, name, delayMs, signal).catch(() => {});
+  }
+
+  readonly #showConnections = (count: number): void => {
+    const { machine, setStatus } = this.#components;
+    if (!isTerminal(machine.status.state)) setStatus(draining(machine.status, count));
+  };
+}
