@@ -11,9 +11,11 @@ export interface EndpointProbe {
 
 /** No service publishes this port, so no task sees the probe. The task's kernel answers with a reset. */
 const PROBE_PORT = 1;
-const PROBE_TIMEOUT_MS = 400;
+export const PROBE_TIMEOUT_MS = 400;
 /** All at once, because a lost SYN is repeated only after a second. */
 const PROBE_TRIES = 2;
+/** The addresses of one node that are probed at a time. */
+export const PROBES_PER_ROUND_MAX = 64;
 
 /** Uses the path of the mesh. An accepted or refused connection is an answer. Silence and "no route" are not. */
 export const tcpEndpointProbe: EndpointProbe = {

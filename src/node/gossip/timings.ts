@@ -2,6 +2,8 @@
  * Intervals and timeouts of the protocol. docs/decisions/0006 compares them with memberlist's and gives the
  * reasons. The simulation in test/sim checks them.
  */
+import { SUSPICION_MS_MIN } from "../../shared/mesh/gossip-limits.ts";
+
 export interface Timings {
   /** One member is probed per interval. A probe without an answer by the end of the interval has failed. */
   readonly probeIntervalMs: number;
@@ -48,7 +50,7 @@ export const TIMINGS = {
     probeTimeoutMs: 100,
     indirectChecks: 3,
     awarenessMax: 4,
-    suspicionTimeoutMsMin: 1_500,
+    suspicionTimeoutMsMin: SUSPICION_MS_MIN,
     suspicionTimeoutMsMax: 3_000,
     confirmations: 1,
     gossipIntervalMs: 100,

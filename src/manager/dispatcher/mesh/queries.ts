@@ -10,7 +10,7 @@ import { mustStop } from "../../../shared/protocol/assignment.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { attachmentsOfNode } from "../attachment-index.ts";
 import { readableTasksOfNode } from "../faults.ts";
-import type { ProbeTarget } from "../nodes/liveness.ts";
+import type { ProbeTarget } from "../nodes/probe-round.ts";
 import { asEndpoint } from "./endpoint-state.ts";
 
 /** Stopping and unhealthy tasks that may still get connections from some node's kernel. */

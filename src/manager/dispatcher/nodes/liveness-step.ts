@@ -15,6 +15,8 @@
 import { isDeepStrictEqual } from "node:util";
 import { unreachable } from "../../../base/assert.ts";
 import type { TaskID } from "../../../base/ids.ts";
+import { PROBE_TIMEOUT_MS } from "../../../base/net/endpoint-probe.ts";
+import { SUSPICION_MS_MIN } from "../../../shared/mesh/gossip-limits.ts";
 import { REJOIN_MS_MAX } from "../drain.ts";
 import type { EndpointEvidence } from "../mesh/endpoint-state.ts";
 import type { HeartbeatTiming } from "./heartbeat.ts";
@@ -22,14 +24,16 @@ import type { HeartbeatTiming } from "./heartbeat.ts";
 /** A live node answers a heartbeat request within this time, even if a TCP segment is lost and repeated. */
 const HEARTBEAT_ANSWER_MS = 500;
 /**
- * The time from the gossip's suspicion to the first probe of the endpoints, if the node has not sent the requested heartbeat. Gossip
- * declares a node dead 1.5 s after the suspicion at the earliest, so the probes have finished by then.
+ * The time from the gossip's suspicion to the first probe of the endpoints, if the node has not sent the requested heartbeat. The
+ * probes finish 50 ms before gossip can declare the node dead.
  */
-const EARLY_PROBE_MS = 1_050;
+const EARLY_PROBE_MS = SUSPICION_MS_MIN - PROBE_TIMEOUT_MS - 50;
 /** Early probes that began longer ago are not used. */
 const FRESH_MS = 900;
 /** A living node that the other members have declared dead finds a new leader within this. */
 const DEAD_RECONNECT_MS = 2_000;
+/** A heartbeat is late after this many periods, since a busy host may delay it. */
+const LATE_PERIODS = 1.25;
 const NEVER = Number.POSITIVE_INFINITY;
 
 export type Verdict =
@@ -131,6 +135,35 @@ export function nextDeadline(state: Liveness, timing: HeartbeatTiming): number {
   return Math.min(silentAt(state, timing), state.doubtAt, state.probeAt);
 }
 
+export function isUnsuspected({ phase, requestedAt }: Liveness): boolean {
+  return phase === "alive" && requestedAt === NEVER;
+}
+
+export function isLate(state: Liveness, now: number, { periodMs }: HeartbeatTiming): boolean {
+  return state.phase !== "alive" || now - state.lastFrameAt > periodMs * LATE_PERIODS;
+}
+
+/** The time until which the node may return, which is later while its host answers. Undefined if it is down. */
+export function expectedUntil(
+  { phase, lastFrameAt }: Liveness,
+  { patienceMs }: HeartbeatTiming,
+  rejoinMs: number,
+): number | undefined {
+  if (phase === "down") return undefined;
+  const isSilent = phase === "silent" || phase === "unknown";
+  return lastFrameAt + (isSilent ? Math.max(rejoinMs, patienceMs) : rejoinMs);
+}
+
+/** Whether the node has probes that `peer connected` discards. */
+export function hasDoubtfulProbes({ phase, round, lost }: Liveness): boolean {
+  return phase === "awaited" && (round !== undefined || lost.size > 0);
+}
+
+/** Whether the node is down, and fell silent at about the same time as the other one. */
+export function isDownTogether(node: Liveness, other: Liveness, timing: HeartbeatTiming): boolean {
+  return node.phase === "down" && Math.abs(node.lastFrameAt - other.lastFrameAt) <= timing.graceMs;
+}
+
 export function step(state: Liveness, event: LivenessEvent, world: LivenessWorld): LivenessStep {
   switch (event.kind) {
     case "tick":
@@ -143,7 +176,7 @@ export function step(state: Liveness, event: LivenessEvent, world: LivenessWorld
       // Endpoints that do not answer are lost at once. The verdict waits, since most daemons return within the grace period.
       return state.phase === "alive" ? probe(state, world.now) : only(state);
     case "peer connected":
-      if (state.phase !== "awaited") return only(state);
+      if (!hasDoubtfulProbes(state)) return only(state);
       return withEvidence({ ...state, round: undefined }, { ...state, lost: NOTHING });
     case "probed":
       if (state.round?.startedAt !== event.startedAt) return only(state);
@@ -181,7 +214,7 @@ function tick(state: Liveness, world: LivenessWorld): LivenessStep {
 
 /** Requests a heartbeat, so that the answer arrives before the gossip declares the node dead. */
 function suspect(state: Liveness, now: number): LivenessStep {
-  if (state.phase !== "alive" || state.requestedAt !== NEVER) return only(state);
+  if (!isUnsuspected(state)) return only(state);
   return {
     state: { ...state, requestedAt: now, probeAt: now + EARLY_PROBE_MS },
     effects: [{ kind: "request heartbeat" }],
@@ -191,7 +224,7 @@ function suspect(state: Liveness, now: number): LivenessStep {
 /** A heartbeat still proves that the node is alive, because only its gossip traffic may be blocked. */
 function declareDead(known: Liveness, now: number): LivenessStep {
   const { state, effects } = suspect(known, now);
-  // An awaited node has failed before this manager led, perhaps together with the last leader.
+  // An awaited node has failed before this manager became the leader, perhaps together with the last leader.
   const deadAt =
     state.phase === "alive" ? state.requestedAt + HEARTBEAT_ANSWER_MS : now + DEAD_RECONNECT_MS;
   return { state: { ...state, deadAt: Math.min(state.deadAt, deadAt) }, effects };

@@ -1,14 +1,17 @@
 /** Runs `liveness-step.ts` for each node: feeds it events, keeps its timer, and carries out its effects. */
 import { unreachable } from "../../../base/assert.ts";
-import { beforeDeadline, type Clock, delay, type Timer } from "../../../base/clock.ts";
-import type { TaskID } from "../../../base/ids.ts";
-import type { EndpointProbe } from "../../../base/net/endpoint-probe.ts";
+import { beforeDeadline, type Timer } from "../../../base/clock.ts";
 import type { EndpointEvidence } from "../mesh/endpoint-state.ts";
 import type { HeartbeatTiming } from "./heartbeat.ts";
 import {
   afterFrame,
   type Beginning,
   begin,
+  expectedUntil,
+  hasDoubtfulProbes,
+  isDownTogether,
+  isLate,
+  isUnsuspected,
   type Liveness,
   type LivenessEffect,
   type LivenessEvent,
@@ -17,34 +20,13 @@ import {
   UNKNOWN,
   type Verdict,
 } from "./liveness-step.ts";
+import { type ProbeRoundComponents, probeRound } from "./probe-round.ts";
+import { ReturningHosts, type ReturningHostsComponents } from "./returning-hosts.ts";
 import { StallMeter } from "./stall-meter.ts";
 
-/** Endpoints of a node that are probed in a round. If any of them answers, the others count as answering too. */
-const PROBES_PER_ROUND_MAX = 64;
-/** A heartbeat is late after this many periods, since a busy host may delay it. */
-const LATE_PERIODS = 1.25;
-/**
- * After a network partition, the hosts are probed for this time. The kernel retries neighbour discovery once a second.
- */
-const RETURN_MS_MAX = 2_000;
-const RETURN_PAUSE_MS = 100;
-
-export interface ProbeTarget {
-  readonly taskID: TaskID;
-  readonly address: string;
-}
-
-export interface NodeLivenessComponents {
-  readonly clock: Clock;
-  readonly probe: EndpointProbe;
+export interface NodeLivenessComponents extends ProbeRoundComponents, ReturningHostsComponents {
   /** The heartbeats of one node, or those of most nodes. */
   readonly timing: (nodeID?: string) => HeartbeatTiming;
-  /** The running endpoints of a node. */
-  readonly endpoints: (nodeID: string) => readonly ProbeTarget[];
-  /** Tasks that the node has announced as gone. A locked node has no session, and still gossips. */
-  readonly goneTasks: (nodeID: string) => readonly string[];
-  /** The host's address in the ingress network. A node that is down has no endpoints, but its host may answer. */
-  readonly hostAddress: (nodeID: string) => string | undefined;
   /** Whether this manager's kernel has the mesh, and so a route to endpoints. */
   readonly hasMesh: () => boolean;
   /** Whether tasks of the node wait for it before they are replaced. */
@@ -66,21 +48,19 @@ export class NodeLiveness {
   readonly #components: NodeLivenessComponents;
   readonly #stalls: StallMeter;
   readonly #nodes = new Map<string, Watched>();
-  /** Set while nodes that failed together are probed again. */
-  #returning: Promise<unknown> | undefined;
+  readonly #returning: ReturningHosts;
 
   constructor(components: NodeLivenessComponents) {
     this.#components = components;
     this.#stalls = new StallMeter(components.clock);
+    this.#returning = new ReturningHosts(components);
   }
 
   /** The node has a new session. Earlier suspicions are dropped. */
   connected(nodeID: string): void {
     this.#watch(nodeID, "alive");
     for (const node of this.#nodes.values()) {
-      const { phase, round, lost } = node.state;
-      const isProbed = phase === "awaited" && (round !== undefined || lost.size > 0);
-      if (isProbed) this.#feed(node, { kind: "peer connected" });
+      if (hasDoubtfulProbes(node.state)) this.#feed(node, { kind: "peer connected" });
     }
   }
 
@@ -102,9 +82,7 @@ export class NodeLiveness {
    */
   isLate(nodeID: string): boolean {
     const state = this.#nodes.get(nodeID)?.state;
-    if (state === undefined) return false;
-    const { periodMs } = this.#components.timing(nodeID);
-    return state.phase !== "alive" || this.#now() - state.lastFrameAt > periodMs * LATE_PERIODS;
+    return state !== undefined && isLate(state, this.#now(), this.#components.timing(nodeID));
   }
 
   /** The gossip suspects the node. */
@@ -122,7 +100,7 @@ export class NodeLiveness {
     this.#feed(this.#nodes.get(nodeID), { kind: "closed" });
   }
 
-  /** A member from before this manager led. Several that are down may have been cut off together: see `findReturned`. */
+  /** A member from before this manager became the leader. Several that are down may have been cut off together: see `findReturned`. */
   remember(nodeID: string, stored: Exclude<Beginning, "alive">): void {
     if (!this.#nodes.has(nodeID)) this.#watch(nodeID, stored);
   }
@@ -135,10 +113,11 @@ export class NodeLiveness {
     const node = this.#nodes.get(nodeID);
     const isBack = node?.state.phase === "down";
     if (isBack) this.#probePeers(node);
-    if (this.#returning === undefined) return false;
+    const { search } = this.#returning;
+    if (search === undefined) return false;
     // The store has the node as ready only later. Until then it must stay in the mesh.
     if (isBack) this.#markUnknown(nodeID);
-    await this.#returning;
+    await search;
     return true;
   }
 
@@ -153,14 +132,12 @@ export class NodeLiveness {
    * longer while a host answers.
    */
   expectedUntil(rejoinMs: number): ReadonlyMap<string, number> {
-    const { patienceMs } = this.#components.timing();
+    const timing = this.#components.timing();
     const lostMs = this.#stalls.lostMs();
     const until = new Map<string, number>();
     for (const { nodeID, state } of this.#nodes.values()) {
-      if (state.phase === "down") continue;
-      const isSilent = state.phase === "silent" || state.phase === "unknown";
-      const waitMs = isSilent ? Math.max(rejoinMs, patienceMs) : rejoinMs;
-      until.set(nodeID, state.lastFrameAt + lostMs + waitMs);
+      const at = expectedUntil(state, timing, rejoinMs);
+      if (at !== undefined) until.set(nodeID, at + lostMs);
     }
     return until;
   }
@@ -216,14 +193,12 @@ export class NodeLiveness {
 
   #arm(node: Watched): void {
     const { clock } = this.#components;
-    const { phase, requestedAt } = node.state;
     node.timer?.cancel();
     const leftMs = Math.max(0, nextDeadline(node.state, this.#timingOf(node)) - this.#now());
     if (!Number.isFinite(leftMs)) return;
     const name = `node ${node.nodeID} liveness`;
     const onDue = () => this.#feed(node, { kind: "tick" });
-    const isUnsuspected = phase === "alive" && !Number.isFinite(requestedAt);
-    node.timer = isUnsuspected
+    node.timer = isUnsuspected(node.state)
       ? beforeDeadline(clock, name, leftMs, onDue)
       : clock.timer(name, leftMs, onDue);
   }
@@ -234,7 +209,7 @@ export class NodeLiveness {
       case "request heartbeat":
         return this.#components.requestHeartbeat(nodeID);
       case "probe":
-        return void this.#round(nodeID).then((answers) => {
+        return void probeRound(this.#components, nodeID).then((answers) => {
           this.#feed(node, { kind: "probed", startedAt: effect.startedAt, answers });
         });
       case "evidence":
@@ -251,32 +226,17 @@ export class NodeLiveness {
 
   /** Probes the hosts that went down together with this one. */
   #probePeers(node: Watched): void {
-    if (this.#returning !== undefined) return;
-    const { graceMs } = this.#components.timing();
+    const timing = this.#components.timing();
     const peers = [...this.#nodes.values()].filter(
-      (peer) =>
-        peer !== node &&
-        peer.state.phase === "down" &&
-        Math.abs(peer.state.lastFrameAt - node.state.lastFrameAt) <= graceMs,
+      (peer) => peer !== node && isDownTogether(peer.state, node.state, timing),
     );
-    if (peers.length === 0) return;
-    this.#returning = Promise.all(peers.map((peer) => this.#probeHost(peer)));
-    void this.#returning.then(() => (this.#returning = undefined));
-  }
-
-  /** Probes the host until it answers or the node returns. After RETURN_MS_MAX the node stays down. Never rejects. */
-  async #probeHost(node: Watched): Promise<void> {
-    const { probe, hostAddress, clock } = this.#components;
-    const endsAt = clock.monotonic() + RETURN_MS_MAX;
-    while (this.#isWatched(node) && clock.monotonic() < endsAt) {
-      const address = hostAddress(node.nodeID);
-      if (address === undefined) return;
-      if (await probe.answers(address)) {
-        if (this.#isWatched(node)) this.#markUnknown(node.nodeID);
-        return;
-      }
-      await delay(clock, `node ${node.nodeID} host probe`, RETURN_PAUSE_MS);
-    }
+    this.#returning.start(
+      peers.map((peer) => ({
+        nodeID: peer.nodeID,
+        isDown: () => this.#isWatched(peer),
+        onAnswer: () => this.#markUnknown(peer.nodeID),
+      })),
+    );
   }
 
   /** Marks a node that was down as unknown. Its tasks get traffic again, and it has time to reconnect. */
@@ -285,24 +245,5 @@ export class NodeLiveness {
     const { onVerdict, onEvidence } = this.#components;
     onVerdict(nodeID, UNKNOWN);
     onEvidence(nodeID);
-  }
-
-  /** Probes all endpoints, each address once. Never rejects. */
-  async #round(nodeID: string): Promise<EndpointEvidence> {
-    const { probe, endpoints, goneTasks } = this.#components;
-    const all = endpoints(nodeID);
-    // Several endpoints may share an address: the host answers for tasks without a published port.
-    const addresses = [...new Set(all.map(({ address }) => address))];
-    const probed = addresses.slice(0, PROBES_PER_ROUND_MAX);
-    const answers = await Promise.all(probed.map((address) => probe.answers(address)));
-    const found = probed.filter((_, at) => answers[at]);
-    const rest = found.length > 0 ? addresses.slice(PROBES_PER_ROUND_MAX) : [];
-    const reached = new Set([...found, ...rest]);
-    const gone = new Set(goneTasks(nodeID));
-    const [lost, answering] = [new Set<TaskID>(), new Set<TaskID>()];
-    for (const { taskID, address } of all) {
-      (reached.has(address) && !gone.has(taskID) ? answering : lost).add(taskID);
-    }
-    return { lost, answering };
   }
 }

@@ -7,7 +7,11 @@
 import type { Clock, Timer } from "../../../base/clock.ts";
 import { Reconciler } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
-import { type EndpointProbe, tcpEndpointProbe } from "../../../base/net/endpoint-probe.ts";
+import {
+  type EndpointProbe,
+  PROBES_PER_ROUND_MAX,
+  tcpEndpointProbe,
+} from "../../../base/net/endpoint-probe.ts";
 import type { MeshEndpoint } from "../../../shared/mesh/mesh.ts";
 
 /**
@@ -18,8 +22,6 @@ const LOOK_MS = 300;
 const LOOK_MS_MAX = 2_400;
 /** An endpoint counts as silent after this many missing answers in a row. */
 const SILENT_ROUNDS = 2;
-/** Endpoints of one node that are probed in a round. The node's other endpoints share the result. */
-const PROBES_PER_ROUND_MAX = 64;
 
 /** A node with endpoints to probe. */
 export interface Suspect {
