@@ -1,0 +1,14 @@
+/** The form of a check. Checks look at the hosts from outside, and change nothing. */
+
+export interface Check {
+  readonly name: string;
+  /** Throws if a promise is broken. It is called ten times in each second, also during faults. */
+  always?(): void;
+  /** What is still wrong with a cluster that should have converged. Undefined if nothing is. */
+  settled?(): string | undefined;
+}
+
+/** A broken promise of the product, as opposed to an error of the simulation. */
+export class Violation extends Error {
+  override readonly name = "Violation";
+}

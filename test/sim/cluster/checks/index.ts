@@ -1,0 +1,14 @@
+/** The promises that each run checks. */
+import type { Cluster } from "../cluster.ts";
+import type { Check } from "./check.ts";
+import { connections } from "./connections.ts";
+import { convergence } from "./convergence.ts";
+import { singleWriter } from "./single-writer.ts";
+import { uniqueness } from "./uniqueness.ts";
+
+export const CHECKS: readonly ((cluster: Cluster) => Check)[] = [
+  uniqueness,
+  connections,
+  singleWriter,
+  convergence,
+];

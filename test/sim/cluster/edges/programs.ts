@@ -1,0 +1,113 @@
+/** The programs in containers, as the agent sees them in /proc and as clients reach them. */
+import type { ContainerConfig } from "../../../../src/node/runtime/runtime.ts";
+import type { Host } from "../world/host.ts";
+
+/** Every program listens on this port. */
+export const TARGET_PORT = 80;
+
+export interface Image {
+  /** The longest time from the start until the program listens. */
+  readonly startMs: number;
+  /** The longest time from the stop signal to its end. */
+  readonly stopMs: number;
+  readonly hasHealthCheck?: true;
+  /** The program exits with an error instead of listening. */
+  readonly isBroken?: true;
+}
+
+/** The images of the registry. */
+export const IMAGES: Readonly<Record<string, Image>> = {
+  "quick:latest": { startMs: 50, stopMs: 20 },
+  "slow:latest": { startMs: 3_000, stopMs: 3_000 },
+  "checked:latest": { startMs: 2_000, stopMs: 500, hasHealthCheck: true },
+  "broken:latest": { startMs: 100, stopMs: 20, isBroken: true },
+};
+
+const LISTEN = "0A";
+const ESTABLISHED = "01";
+
+/** The first process of a running container. */
+export class Program {
+  readonly host: Host;
+  readonly config: ContainerConfig;
+  readonly pid: number;
+  readonly startedAt: number;
+  /** The clients' ports of open connections. */
+  readonly #clients = new Set<number>();
+  #isListening = false;
+  #hasEnded = false;
+
+  constructor(host: Host, config: ContainerConfig, containerID: string, pid: number) {
+    this.host = host;
+    this.config = config;
+    this.pid = pid;
+    this.startedAt = host.world.now;
+    this.#files.mkdir(`/proc/${pid}/net`, { recursive: true });
+    this.#files.writeFile(`/proc/${pid}/cgroup`, `0::/docker/${containerID}\n`);
+    for (const table of ["tcp6", "udp", "udp6", "if_inet6", "sockstat6"]) this.#write(table, "");
+    this.#writeSockets();
+  }
+
+  /** The name of the task's service. */
+  get service(): string {
+    return this.config.name.slice(0, this.config.name.indexOf("."));
+  }
+
+  /** Its address in the ingress network. */
+  get meshAddress(): string | undefined {
+    return this.config.networks?.find(({ isMesh }) => isMesh)?.addresses[0];
+  }
+
+  get isListening(): boolean {
+    return this.#isListening;
+  }
+
+  get hasEnded(): boolean {
+    return this.#hasEnded;
+  }
+
+  listen(isListening: boolean): void {
+    this.#isListening = isListening && !this.#hasEnded;
+    this.#writeSockets();
+  }
+
+  /** Opens a connection. Returns the function that closes it. */
+  accept(clientPort: number): () => void {
+    this.#clients.add(clientPort);
+    this.#writeSockets();
+    return () => {
+      this.#clients.delete(clientPort);
+      this.#writeSockets();
+    };
+  }
+
+  end(): void {
+    this.#isListening = false;
+    this.#hasEnded = true;
+    this.#files.rm(`/proc/${this.pid}`, { recursive: true, force: true });
+  }
+
+  get #files() {
+    return this.host.disk.filesAt("/proc");
+  }
+
+  #writeSockets(): void {
+    const lines = [...this.#clients].map((port) =>
+      socketLine(`0163A8C0:${hex(port)}`, ESTABLISHED),
+    );
+    if (this.#isListening) lines.unshift(socketLine("00000000:0000", LISTEN));
+    this.#write("tcp", ["sl local_address rem_address st", ...lines].join("\n"));
+    this.#write("sockstat", `TCP: inuse ${lines.length}\nUDP: inuse 0\n`);
+  }
+
+  #write(table: string, text: string): void {
+    if (!this.#hasEnded) this.#files.writeFile(`/proc/${this.pid}/net/${table}`, text);
+  }
+}
+
+const hex = (port: number) => port.toString(16).toUpperCase().padStart(4, "0");
+
+/** In the format of proc_net_tcp(5). */
+function socketLine(remote: string, state: string): string {
+  return `0: 00000000:${hex(TARGET_PORT)} ${remote} ${state} 0:0 00:0 0 0 0 1`;
+}

@@ -1,0 +1,63 @@
+/** Faults of containers and of the Docker Engine. */
+import type { Random } from "../../../../src/base/random.ts";
+import type { Cluster } from "../cluster.ts";
+import type { Engine } from "../edges/engine.ts";
+import { between, pick } from "../world/chance.ts";
+import { type Fault, lasting, victim } from "./fault.ts";
+
+export const ENGINE_FAULTS: readonly Fault[] = [
+  {
+    name: "a task crashes",
+    weight: 3,
+    inject: async (cluster, random) =>
+      strike(cluster, random, "crashes", (engine, taskID) => engine.exit(taskID, 1)),
+  },
+  {
+    name: "a health check fails",
+    weight: 1,
+    inject: async (cluster, random) =>
+      strike(cluster, random, "fails its health check, if it has one", (engine, taskID) => {
+        if (engine.containerOf(taskID)?.state.health === "healthy")
+          engine.setHealth(taskID, "unhealthy");
+      }),
+  },
+  {
+    name: "an Engine restarts",
+    weight: 2,
+    async inject(cluster, random) {
+      const { engine, services, name } = victim(cluster, random);
+      services.post(0, () => {
+        engine.setAvailable(false);
+        for (const taskID of engine.programs.keys()) {
+          engine.signal(taskID);
+          engine.exit(taskID, 0);
+        }
+      });
+      await lasting(cluster, random, `the Engine of ${name} is stopped`);
+      services.post(0, () => engine.setAvailable(true));
+    },
+  },
+  {
+    name: "an Engine is slow",
+    weight: 1,
+    async inject(cluster, random) {
+      const { engine, name } = victim(cluster, random);
+      engine.slowness = between(random, 5, 50);
+      await lasting(cluster, random, `the Engine of ${name} is ${engine.slowness} times as slow`);
+      engine.slowness = 1;
+    },
+  },
+];
+
+function strike(
+  cluster: Cluster,
+  random: Random,
+  what: string,
+  happen: (engine: Engine, taskID: string) => void,
+): void {
+  const { engine, services } = victim(cluster, random);
+  const { config } = pick(random, [...engine.programs.values()]) ?? {};
+  if (config === undefined) return;
+  cluster.note(`FAULT: ${config.name} ${what}`);
+  services.post(0, () => happen(engine, config.taskID));
+}

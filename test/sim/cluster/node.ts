@@ -1,0 +1,159 @@
+/** A host with Weft installed: the real daemon on a simulated Engine, keeper and kernel. */
+
+import { AssertionFault } from "../../../src/base/assert.ts";
+import { within } from "../../../src/base/clock.ts";
+import { makePrivateDirectory } from "../../../src/base/disk/files.ts";
+import { messageOf } from "../../../src/base/errors.ts";
+import { API_SOCKET } from "../../../src/base/net/engine-socket.ts";
+import { VERSION } from "../../../src/base/version.ts";
+import { ApiServer } from "../../../src/daemon/api/server/server.ts";
+import type { NodeState } from "../../../src/daemon/life/node-state.ts";
+import { WeftNode } from "../../../src/daemon/node.ts";
+import { FakeKeeper } from "../../../src/node/agent/testing/fakes.ts";
+import type { Datapath } from "../../../src/node/datapath/datapath.ts";
+import { ENGINE_SOCKET, Engine } from "./edges/engine.ts";
+import { Kernel } from "./edges/kernel.ts";
+import { remote } from "./edges/remote.ts";
+import { plugins, STORAGE_PLUGINS, serveStorage } from "./edges/storage.ts";
+import * as net from "./platform/net.ts";
+import type { Host } from "./world/host.ts";
+import type { SimProcess } from "./world/process.ts";
+
+const DATA_DIR = "/var/lib/weft";
+const STATE_FILE = `${DATA_DIR}/node.json`;
+/** As in daemon/daemon.ts. */
+const STOP_MS_MAX = 30_000;
+const TASKS_ENDED_MS_MAX = 15_000;
+/** systemd starts a daemon again after this time, if its start has failed. */
+const RESTART_MS = 1_000;
+
+export class SimNode {
+  readonly host: Host;
+  readonly keeper = new FakeKeeper();
+  readonly engine: Engine;
+  readonly kernel = new Kernel();
+  /** The process of Engine, keeper and CSI plugin. It outlives daemons. */
+  services: SimProcess;
+  /** Undefined while no daemon runs. */
+  daemon: SimProcess | undefined;
+  /** The running daemon's backend, for checks. They only read it. */
+  weft: WeftNode | undefined;
+  #stop: ((isHostStopping: boolean) => Promise<void>) | undefined;
+
+  constructor(host: Host) {
+    this.host = host;
+    this.engine = new Engine(host, this.keeper);
+    this.engine.plugins = STORAGE_PLUGINS;
+    this.services = this.#boot();
+  }
+
+  get name(): string {
+    return this.host.name;
+  }
+
+  /** Empty outside of a cluster. */
+  get nodeID(): string {
+    const files = this.host.disk.filesAt(STATE_FILE);
+    if (!files.exists(STATE_FILE)) return "";
+    return (JSON.parse(String(files.readFile(STATE_FILE))) as NodeState).nodeID;
+  }
+
+  /** Does nothing while the host is off, or has a daemon. */
+  startDaemon(): void {
+    if (!this.host.isUp || this.daemon !== undefined) return;
+    const daemon = this.host.spawn("weft", (process) => this.#main(process));
+    this.daemon = daemon;
+    daemon.onExit(() => {
+      this.daemon = undefined;
+      this.weft = undefined;
+      this.#stop = undefined;
+    });
+  }
+
+  /** SIGTERM. Resolves when the daemon has ended. */
+  async stopDaemon({ isHostStopping = false } = {}): Promise<void> {
+    const { daemon } = this;
+    const stop = this.#stop ?? (async () => {});
+    await daemon
+      ?.call(async () => {
+        if (await within(daemon.clock, STOP_MS_MAX, stop(isHostStopping))) return;
+        daemon.note("the daemon does not come to its end, and is ended");
+      })
+      .catch((error: unknown) => daemon.note(`the stop fails: ${messageOf(error)}`));
+    daemon?.kill();
+  }
+
+  powerOff(): void {
+    this.host.powerOff();
+  }
+
+  powerOn(): void {
+    if (this.host.isUp) return;
+    this.host.powerOn();
+    this.services = this.#boot();
+  }
+
+  #boot(): SimProcess {
+    const proc = this.host.disk.filesAt("/proc");
+    proc.mkdir("/proc/net", { recursive: true });
+    for (const table of ["route", "tcp"]) proc.writeFile(`/proc/net/${table}`, "heading\n");
+    const services = this.host.spawn("engine", async () => {
+      this.engine.setAvailable(true);
+      this.engine.listen();
+      await serveStorage(this.host);
+    });
+    services.onExit(() => {
+      this.engine.losePower();
+      this.kernel.view = undefined;
+    });
+    this.startDaemon();
+    return services;
+  }
+
+  /** The part of daemon/daemon.ts that does not concern the real host: locks, signals, systemd and the Engine's socket. */
+  async #main(process: SimProcess): Promise<void> {
+    const { clock, random, log } = process;
+    const weft = new WeftNode(
+      {
+        clock,
+        random,
+        log,
+        plugins,
+        runtime: remote(this.engine, () => this.services),
+        keeper: remote(this.keeper, () => this.services),
+        datapath: this.kernel as unknown as Datapath,
+        ensureKeeper: async () => {},
+        checkHost: async () => {},
+      },
+      { dataDir: DATA_DIR, onApiConnection: (connection, from) => api.adopt(connection, from) },
+    );
+    const api = new ApiServer({
+      backend: weft,
+      clock,
+      log,
+      version: VERSION,
+      hosts: [],
+      dockerHost: `unix://${ENGINE_SOCKET}`,
+    });
+    try {
+      makePrivateDirectory(DATA_DIR);
+      await weft.start();
+    } catch (error) {
+      if (error instanceof AssertionFault || error instanceof TypeError) throw error;
+      process.note(`the daemon cannot start: ${messageOf(error)}`);
+      process.world.at(RESTART_MS, () => this.startDaemon());
+      return process.kill();
+    }
+    await api.start();
+    const listener = net.createServer((socket) => api.adopt(socket, "manager")).listen(API_SOCKET);
+    if (!process.isAlive) return;
+    this.weft = weft;
+    this.#stop = async (isHostStopping) => {
+      await weft.handOver();
+      if (isHostStopping) await within(clock, TASKS_ENDED_MS_MAX, weft.endTasks());
+      listener.close();
+      await api.stop();
+      await weft.stop();
+    };
+  }
+}

@@ -1,0 +1,26 @@
+/** The things that only a user can finish, after faults have interrupted the user's commands. */
+import type { Random } from "../../../../src/base/random.ts";
+import type { Cluster } from "../cluster.ts";
+import { join, removeNode } from "./nodes.ts";
+import { setImage } from "./services.ts";
+import { BROKEN_IMAGE, GOOD_IMAGES } from "./specs.ts";
+
+/** Undefined if the cluster needs nothing from its user. */
+export function nextChore(cluster: Cluster, random: Random): (() => Promise<void>) | undefined {
+  const { objects, nodes } = cluster;
+  if (objects === undefined) return undefined;
+  const outside = nodes.find(({ weft }) => weft?.status().state === "inactive");
+  if (outside !== undefined) return () => join(cluster, random, outside, "Worker");
+  const members = new Set(nodes.map(({ nodeID }) => nodeID));
+  const left = objects.list("node").find(({ id }) => !members.has(id));
+  if (left !== undefined && !members.has("")) return () => removeNode(cluster, random, left.id);
+  // An update pauses for good if one of its tasks fails, also by a fault.
+  const stuck = objects
+    .list("service")
+    .find(
+      ({ spec, updateStatus }) =>
+        spec.taskTemplate.containerSpec.image === BROKEN_IMAGE ||
+        updateStatus?.state.endsWith("paused"),
+    );
+  return stuck && (() => setImage(cluster, random, stuck.spec.name, GOOD_IMAGES[0]));
+}

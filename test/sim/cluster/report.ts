@@ -1,0 +1,27 @@
+/** The text for a failed run. */
+import { Violation } from "./checks/check.ts";
+import type { Outcome } from "./run.ts";
+import { entryText } from "./world/history.ts";
+
+/** The lines of the short history: the operator's, and the last ones of all others. */
+const STEPS_SHOWN = 15;
+const OTHERS_SHOWN = 15;
+const LINE_LENGTH_MAX = 200;
+
+export function failureText({ seed, world, error }: Outcome): string {
+  const { entries } = world.history;
+  const steps = entries.filter(({ who }) => who === "operator");
+  const others = entries.filter(
+    ({ who, text }) => who !== "operator" && !text.startsWith("level=debug"),
+  );
+  const shown = new Set([...steps.slice(-STEPS_SHOWN), ...others.slice(-OTHERS_SHOWN)]);
+  const cause =
+    error instanceof Violation ? error.message : ((error as Error).stack ?? String(error));
+  return [
+    `seed ${seed} fails at ${(world.now / 1_000).toFixed(3)} s: ${cause}`,
+    ...entries
+      .filter((entry) => shown.has(entry))
+      .map((entry) => entryText(entry).slice(0, LINE_LENGTH_MAX)),
+    `replay it with: make sim SEED=${seed}`,
+  ].join("\n");
+}

@@ -1,0 +1,79 @@
+/** The rounds of a run. Each begins with a converged cluster, and disturbs it in its own way. */
+import type { Random } from "../../../src/base/random.ts";
+import { servedPorts } from "./checks/convergence.ts";
+import { hostDies, taskDies } from "./checks/limits.ts";
+import { type Cluster, CommandError } from "./cluster.ts";
+import type { Fault } from "./faults/fault.ts";
+import type { Operation } from "./operations/operation.ts";
+import { between, duration, fork, pickByWeight } from "./world/chance.ts";
+
+/** The operations and faults that a seed uses. */
+export interface Repertoire {
+  readonly operations: readonly Operation[];
+  readonly faults: readonly Fault[];
+}
+
+export interface Round {
+  readonly name: string;
+  readonly weight: number;
+  play(cluster: Cluster, random: Random, repertoire: Repertoire): Promise<void>;
+}
+
+export const ROUNDS: readonly Round[] = [
+  {
+    name: "planned operations",
+    weight: 4,
+    async play(cluster, random, { operations }) {
+      cluster.calm = { entries: new Set(cluster.nodes), ports: servedPorts(cluster) };
+      await operate(cluster, random, operations);
+    },
+  },
+  {
+    name: "faults and operations",
+    weight: 5,
+    async play(cluster, random, { operations, faults }) {
+      await Promise.all([
+        operate(cluster, fork(random), operations),
+        injectFaults(cluster, fork(random), faults),
+      ]);
+    },
+  },
+  { name: "a host dies", weight: 1, play: hostDies },
+  { name: "a task dies", weight: 0.5, play: taskDies },
+];
+
+/** The time between two operations, and between two faults. Mostly the cluster is still busy with the last one. */
+const PAUSE_MS = { min: 20, max: 15_000 };
+
+async function operate(cluster: Cluster, random: Random, operations: readonly Operation[]) {
+  for (let left = between(random, 1, 8); left > 0; left--) {
+    await cluster.world.sleep(duration(random, PAUSE_MS.min, PAUSE_MS.max));
+    const operation = pickByWeight(random, operations);
+    if (operation && (await attempt(cluster, () => operation.run(cluster, random))))
+      cluster.count(operation.name);
+  }
+}
+
+async function injectFaults(cluster: Cluster, random: Random, faults: readonly Fault[]) {
+  const lasting: Promise<void>[] = [];
+  for (let left = between(random, 1, 5); left > 0; left--) {
+    await cluster.world.sleep(duration(random, PAUSE_MS.min, PAUSE_MS.max));
+    const fault = pickByWeight(random, faults);
+    if (fault === undefined) continue;
+    cluster.count(fault.name);
+    lasting.push(fault.inject(cluster, fork(random)));
+  }
+  await Promise.all(lasting);
+}
+
+/** Whether the user's commands have succeeded. */
+export async function attempt(cluster: Cluster, commands: () => Promise<void>): Promise<boolean> {
+  try {
+    await commands();
+    return true;
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    cluster.note(`failed: ${error.message}`);
+    return false;
+  }
+}

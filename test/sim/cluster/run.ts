@@ -1,0 +1,111 @@
+/** One run: a seed chooses a cluster and plays rounds with it, under the eyes of all checks. */
+import type { Random } from "../../../src/base/random.ts";
+import { type Check, Violation } from "./checks/check.ts";
+import { CHECKS } from "./checks/index.ts";
+import { Cluster } from "./cluster.ts";
+import { FAULTS } from "./faults/index.ts";
+import { nextChore } from "./operations/chores.ts";
+import { OPERATIONS } from "./operations/index.ts";
+import { createService } from "./operations/services.ts";
+import { attempt, ROUNDS } from "./rounds.ts";
+import { chooseSize, formCluster, type Size } from "./setup.ts";
+import { between, chance, fork, pickByWeight } from "./world/chance.ts";
+import type { Entry } from "./world/history.ts";
+import { World } from "./world/world.ts";
+
+const ROUNDS_PER_RUN = 6;
+const CHECK_MS = 100;
+/**
+ * The time for a cluster to converge. An update takes about ten seconds for each task, and a volume waits a minute for a
+ * lost node.
+ */
+const CONVERGED_MS = { base: 120_000, perTask: 10_000 };
+
+export interface Outcome {
+  readonly seed: number;
+  readonly world: World;
+  readonly counts: ReadonlyMap<string, number>;
+  /** Undefined if the run has passed. */
+  readonly error: unknown;
+}
+
+export interface Stage {
+  readonly cluster: Cluster;
+  readonly random: Random;
+  /** Resolves when the cluster has converged, and ends its calm. Rejects if that takes too long. */
+  readonly converge: () => Promise<void>;
+}
+
+export function runSeed(seed: number, onEntry?: (entry: Entry) => void): Promise<Outcome> {
+  return simulate({ seed, onEntry }, async ({ cluster, random, converge }) => {
+    // A seed leaves out some operations and faults, so that the others come more often and meet each other.
+    const some = <T>(all: readonly T[]) => all.filter(() => chance(random, 0.7));
+    const repertoire = { operations: some(OPERATIONS), faults: some(FAULTS) };
+    for (let left = between(random, 1, 4); left > 0; left--)
+      await attempt(cluster, () => createService(cluster, random));
+    await converge();
+    for (let number = 1; number <= ROUNDS_PER_RUN; number++) {
+      const round = pickByWeight(random, ROUNDS);
+      cluster.note(`ROUND ${number}: ${round?.name}`);
+      await round?.play(cluster, fork(random), repertoire);
+      await converge();
+    }
+  });
+}
+
+export interface SimulationInit {
+  readonly seed: number;
+  /** The seed chooses it when absent. */
+  readonly size?: Size;
+  readonly onEntry?: ((entry: Entry) => void) | undefined;
+}
+
+/** Forms a cluster and runs `script` as its operator, with all checks. */
+export async function simulate(
+  { seed, size, onEntry }: SimulationInit,
+  script: (stage: Stage) => Promise<void>,
+): Promise<Outcome> {
+  const world = new World(seed);
+  const cluster = new Cluster(world);
+  const random = fork(world.random);
+  world.history.onEntry = onEntry;
+  const error = await world
+    .run(async () => {
+      const checks = CHECKS.map((check) => check(cluster));
+      void keepChecking(cluster, checks);
+      await formCluster(cluster, random, size ?? chooseSize(random));
+      await script({ cluster, random, converge: () => converge(cluster, random, checks) });
+    })
+    .catch((failure: unknown) => failure);
+  return { seed, world, counts: cluster.counts, error };
+}
+
+async function keepChecking(cluster: Cluster, checks: readonly Check[]): Promise<never> {
+  for (;;) {
+    for (const check of checks) check.always?.();
+    await cluster.world.sleep(CHECK_MS);
+  }
+}
+
+async function converge(cluster: Cluster, random: Random, checks: readonly Check[]) {
+  const { world } = cluster;
+  const since = world.now;
+  const problem = () => {
+    if (nextChore(cluster, random) !== undefined) return "the user's last commands keep failing";
+    for (const check of checks) {
+      const found = check.settled?.();
+      if (found !== undefined) return found;
+    }
+    return undefined;
+  };
+  for (let found = problem(); found !== undefined; found = problem()) {
+    const limitMs = CONVERGED_MS.base + CONVERGED_MS.perTask * cluster.programs.length;
+    if (world.now - since > limitMs)
+      throw new Violation(`${limitMs / 1_000} s after the last fault or operation, ${found}`);
+    const chore = nextChore(cluster, random);
+    if (chore !== undefined) await attempt(cluster, chore);
+    await world.sleep(500);
+  }
+  cluster.calm = undefined;
+  cluster.note(`converged in ${((world.now - since) / 1_000).toFixed(1)} s`);
+}
