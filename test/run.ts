@@ -87,8 +87,6 @@ const LONGEST_FIRST = [
   "test/netns/extended/datapath-healing.test.ts",
   "test/e2e/extended/keeper.test.ts",
 ];
-/** These tests inspect their own process and need it for themselves. */
-const ALONE = ["src/base/resident.test.ts"];
 /** The directory for the generated files that import a module's tests. */
 const MODULE_FILES = ".weft-lab/modules";
 /** Ends a test file that left something open. */
@@ -183,14 +181,12 @@ function poolOf(name: PoolName): Pool {
   };
 }
 
-/**
- * Generates one file for each module that imports all of its tests. Tests that must run alone stay separate.
- */
+/** Generates one file for each module that imports all of its tests. */
 function moduleFiles(files: readonly string[]): readonly string[] {
   mkdirSync(MODULE_FILES, { recursive: true });
-  const together = files.filter((file) => !ALONE.includes(file)).sort();
+  const together = files.toSorted();
   const byModule = Map.groupBy(together, (file) => moduleOf(file));
-  const made = [...byModule].map(([room, tests]) => {
+  return [...byModule].map(([room, tests]) => {
     const file = join(MODULE_FILES, `${room}.test.ts`);
     const lines = [RANDOM_VALUES, ...tests].map(
       (test) => `import ${JSON.stringify(resolve(test))};\n`,
@@ -198,7 +194,6 @@ function moduleFiles(files: readonly string[]): readonly string[] {
     writeFileSync(file, lines.join(""));
     return file;
   });
-  return [...made, ...files.filter((file) => ALONE.includes(file))];
 }
 
 /** A module is a folder in one of the groups of src/, or else a folder of src/ or of the repository. */

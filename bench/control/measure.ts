@@ -72,11 +72,7 @@ export async function measureControl(
   const hasMesh = answering.length > 0;
   step("at rest");
   await pause(SETTLE_MS);
-  const footprint = await footprintOf(
-    cluster.hosts[1] ?? cluster.manager,
-    cluster.kind,
-    sizes.restMs,
-  );
+  const footprint = await footprintOf(cluster.hosts[1] ?? cluster.manager, sizes.restMs);
   step("a task is killed");
   const killed = hasMesh ? await killTask(cluster, client) : undefined;
   step("three of six tasks are stopped");

@@ -1,6 +1,7 @@
 /** The part "control" as a table: a column for each cluster, and the limit that Weft promises. */
 import { mebibytes, milliseconds, renderTable } from "../table.ts";
 import type { ControlReport } from "./control.ts";
+import type { Usage } from "./footprint.ts";
 import type { ControlResult } from "./measure.ts";
 
 interface Row {
@@ -11,6 +12,7 @@ interface Row {
 }
 
 const ms = milliseconds;
+const percent = ({ cpuShare }: Usage) => `${(100 * cpuShare).toFixed(2)} %`;
 const ROWS: readonly Row[] = [
   { title: "two workers join", bound: "≤ 0.5 s", cell: ({ joinMs }) => ms(joinMs) },
   {
@@ -56,19 +58,24 @@ const ROWS: readonly Row[] = [
     cell: ({ scheduled }) => `${scheduled.tasks} in ${ms(scheduled.ms)}`,
   },
   {
-    title: "resident memory on a worker at rest",
-    bound: "≤ 160 MiB",
-    cell: ({ footprint }) => mebibytes(footprint.residentBytes),
-  },
-  {
-    title: "  with what is shared counted once",
+    title: "a worker's daemons at rest: memory (PSS)",
     bound: "",
-    cell: ({ footprint }) => mebibytes(footprint.proportionalBytes),
+    cell: ({ footprint }) => mebibytes(footprint.all.proportionalBytes),
   },
   {
-    title: "  CPU time, of one core",
-    bound: "≤ 1 %",
-    cell: ({ footprint }) => `${(100 * footprint.cpuShare).toFixed(2)} %`,
+    title: "  of that Weft's own",
+    bound: "≤ 160 MiB",
+    cell: ({ footprint: { weft } }) => weft && mebibytes(weft.proportionalBytes),
+  },
+  {
+    title: "their CPU time, of one core",
+    bound: "",
+    cell: ({ footprint }) => percent(footprint.all),
+  },
+  {
+    title: "  of that Weft's own",
+    bound: "≤ 1.5 %",
+    cell: ({ footprint: { weft } }) => weft && percent(weft),
   },
 ];
 

@@ -22,10 +22,7 @@ const ROUNDS = 5;
 const ROUNDS_QUICK = 3;
 const WORKER = new URL("./worker.ts", import.meta.url).pathname;
 /** Node.js with the settings of bin/weft. They decide how much memory it takes. */
-const DAEMON_LIKE = [
-  ...["env", "MALLOC_ARENA_MAX=1"],
-  ...[process.execPath, "--max-semi-space-size=1"],
-];
+const DAEMON_LIKE = ["env", "MALLOC_ARENA_MAX=1", process.execPath, "--max-semi-space-size=8"];
 const WORKER_TIMEOUT_MS = 300_000;
 const GATEWAY = "169.254.1.1";
 

@@ -10,8 +10,6 @@ import type { Logger, LogLevel } from "../base/logger.ts";
 import { Meters } from "../base/metrics/meters.ts";
 import { API_SOCKET } from "../base/net/engine-socket.ts";
 import { systemRandom } from "../base/random.ts";
-import { releaseMemory } from "../base/release-memory.ts";
-import { ResidentCode } from "../base/resident.ts";
 import { VERSION } from "../base/version.ts";
 import { runTool } from "../kernel/system/run.ts";
 import { readSysctl, writeSysctl } from "../kernel/system/sysctl.ts";
@@ -202,9 +200,6 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
     await metrics.start();
     started.defer(() => metrics.stop());
   }
-  const code = new ResidentCode({ clock: systemClock, release: releaseMemory });
-  code.start();
-  started.defer(() => code.stop());
   log.info("the daemon is up", { version: VERSION, pid: process.pid });
   await tellSystemd(log);
   log.info("the daemon stops", { signal: await stopped });

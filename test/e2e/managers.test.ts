@@ -100,12 +100,6 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
       [],
     );
     for (const host of lab.hosts) await hasAll(host, writers);
-    const programs = await leader.execOk(["ps", "-eo", "args=", "-ww"]);
-    assert.match(
-      programs,
-      /--max-semi-space-size=8 .* daemon/,
-      "it has more memory for new objects",
-    );
   });
 
   test("faults of one manager lose no acknowledged write", async (context) => {

@@ -1,7 +1,6 @@
 /** `weft daemon` */
 import { installation } from "../../base/installation.ts";
 import { createLogger } from "../../base/logger.ts";
-import { keepTickShape } from "../../base/tick-shape.ts";
 import type { Command } from "./command.ts";
 import { DEFAULT_CONFIG_FILE, EXECUTABLE } from "./options/common-options.ts";
 import { DAEMON_OPTIONS } from "./options/daemon-options.ts";
@@ -32,7 +31,6 @@ export const daemonCommand: Command = {
     refuseUnfitHost();
     // The daemon survives the end of the process that reads its log from a pipe.
     process.stderr.on("error", () => {});
-    keepTickShape();
     const { runDaemon } = await import("../../daemon/daemon.ts");
     const log = createLogger({ level: settings.logLevel });
     await runDaemon({ ...settings, executable: [EXECUTABLE], log });

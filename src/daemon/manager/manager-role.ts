@@ -10,7 +10,6 @@ import { type Clock, delay, within } from "../../base/clock.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import { type Startable, stopAll } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
-import { endMemorySaver } from "../../base/memory-saver.ts";
 import type { MetricFamily } from "../../base/metrics/metrics.ts";
 import { NodeCA } from "../../manager/ca/node-ca.ts";
 import type { ManagerRequest } from "../../manager/etcd/manager-link.ts";
@@ -148,7 +147,6 @@ export class ManagerRole implements Startable {
    * stopped again.
    */
   async start(): Promise<void> {
-    endMemorySaver();
     try {
       this.#unsubscribe = this.#store.keys.onChanged(() => this.#onKeys());
       this.#onKeys();

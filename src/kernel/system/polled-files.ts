@@ -29,20 +29,9 @@ export class PolledFiles {
     return this.#content(file);
   }
 
-  /** Whether the file exists with another content than this and a newline. Makes no text of it. */
+  /** Whether the file exists with another content than this. */
   differs(path: string, content: string): boolean {
-    const known = this.#open.get(path);
-    if (known === undefined) return (this.read(path) ?? content) !== content;
-    try {
-      const length = readSync(known, this.#buffer, 0, LENGTH_MAX, 0);
-      if (length !== content.length + 1) return true;
-      for (let at = 0; at < content.length; at++) {
-        if (this.#buffer[at] !== content.charCodeAt(at)) return true;
-      }
-      return false;
-    } catch {
-      return (this.read(path) ?? content) !== content;
-    }
+    return (this.read(path) ?? content) !== content;
   }
 
   /** Closes all files except these. */

@@ -3,7 +3,6 @@ import { isAbsolute } from "node:path";
 import { systemClock } from "../../base/clock.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
 import { createLogger, type Logger, type LogLevel } from "../../base/logger.ts";
-import { ResidentCode } from "../../base/resident.ts";
 import { boundedStderr } from "./bounded-log.ts";
 import { Keeper } from "./keeper.ts";
 
@@ -30,21 +29,10 @@ export async function runKeeper(options: RunKeeperOptions): Promise<void> {
   process.on("SIGHUP", () => {});
   const keeper = new Keeper({ clock: systemClock, log }, init);
   await keeper.start();
-  const code = new ResidentCode({ clock: systemClock, release: loadAndRelease });
-  code.start();
   await Promise.race([keeper.stopRequested, ...SIGNALS.map(signalled)]);
   // Stopping may wait for open connections. A second signal exits at once.
   for (const signal of SIGNALS) process.removeAllListeners(signal);
-  await code.stop();
   await keeper.stop();
-}
-
-/** Loads koffi only when the keeper is idle. If that fails, no memory is released. */
-function loadAndRelease(): void {
-  import("../../base/release-memory.ts").then(
-    ({ releaseMemory }) => releaseMemory(),
-    () => {},
-  );
 }
 
 function signalled(name: (typeof SIGNALS)[number]): Promise<void> {
