@@ -272,10 +272,10 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
     assert.equal(await atLinks(host), AT_H1);
   });
 
-  it("meets only programs that version 0.1.0 replaces, after the daemon has stopped", async () => {
+  it("keeps its programs while the daemon is stopped", async () => {
     const host = lab.host("h1");
     await host.stopDaemon();
-    assert.equal(await atLinks(host), AT_H1.replace("weft0 weft_out\n", ""));
+    assert.equal(await atLinks(host), AT_H1);
     assert.match(await client.ask({ protocol: "tcp", address: H1, port: REMOTE }), /^b2 /);
     host.startDaemon();
     await host.apply(mesh.view(host));

@@ -186,6 +186,7 @@ export class LoopbackCluster {
     token = this.cluster.joinTokens[role],
   ): Promise<NodeCertificates> {
     return await joinCluster({
+      managerPort: 2377,
       remoteAddrs: [this.addr],
       token,
       availability: "active",

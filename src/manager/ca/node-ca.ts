@@ -24,6 +24,7 @@ import {
   type NodeRole,
 } from "../../shared/cluster/objects.ts";
 import { subnetsOverlap } from "../../shared/cluster/subnet-overlap.ts";
+import { FIRST_VERSION_NODE } from "../../shared/protocol/first-version.ts";
 import {
   type AnnouncedAddresses,
   dataPathAddrOf,
@@ -41,9 +42,7 @@ export interface NodeCAComponents {
   readonly store: Store;
   readonly clock: Clock;
   readonly log: Logger;
-  /**
-   * Prepares the cluster for one more manager, and rejects if it can have no other. Absent if one manager is the limit.
-   */
+  /** Prepares the cluster for one more manager, and rejects if it can have no other. */
   readonly prepareForManager?: () => Promise<void>;
 }
 
@@ -105,7 +104,8 @@ export class NodeCA {
   async #join(asked: CertificateAsked, caller: Caller): Promise<CertificateIssued> {
     const cluster = theCluster(this.#store.view());
     const role = roleOfToken(cluster, asked.token);
-    if (role === "manager") await this.#prepareForManager(asked.managerPort);
+    if (asked.managerPort === 0) throw new NotImplementedError(FIRST_VERSION_NODE);
+    if (role === "manager") await this.#prepare?.();
     const availability = decodeAvailability(asked.availability);
     refuseOverlap(asked.hostRoutes, this.#store.view());
     const addresses = nodeAddressesOf(asked, caller.remoteAddress);
@@ -126,14 +126,6 @@ export class NodeCA {
     });
     this.#log.info("node joined", { nodeID, role, addr: addresses.addr });
     return { nodeID, certificate };
-  }
-
-  async #prepareForManager(managerPort: number): Promise<void> {
-    if (managerPort > 0 && this.#prepare !== undefined) return await this.#prepare();
-    throw new NotImplementedError(
-      "this node runs a version of Weft that cannot be one of several managers: update it, or " +
-        'join as a worker, with the token of "docker swarm join-token worker"',
-    );
   }
 
   async #renew(asked: CertificateAsked, caller: Caller): Promise<CertificateIssued> {

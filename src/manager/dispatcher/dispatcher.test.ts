@@ -7,6 +7,7 @@ import { UnavailableError } from "../../base/errors.ts";
 import type { NodeID, ServiceID, TaskID } from "../../base/ids.ts";
 import { createLogger } from "../../base/logger.ts";
 import { pacedClock } from "../../base/testing/paced-clock.ts";
+import { VERSION } from "../../base/version.ts";
 import { CuttableProxy } from "../../daemon/testing/cuttable-proxy.ts";
 import {
   describeHost,
@@ -356,7 +357,10 @@ test("of several reports that a node sends after it was declared down, the last 
     const description = encodeDescription({ ...describeHost("n1"), addresses: [address] });
     say({ case: "report", value: { sequence, description } });
   };
-  say({ case: "hello", value: { description: encodeDescription(describeHost("n1")) } });
+  say({
+    case: "hello",
+    value: { description: encodeDescription(describeHost("n1")), version: VERSION },
+  });
   await eventually("ready", () => node()?.status.state === "ready");
   cluster.dispatcher.onMembership(identity.nodeID, "dead");
   await eventually("given up", () => node()?.status.state === "down");
@@ -371,7 +375,6 @@ test("of several reports that a node sends after it was declared down, the last 
 });
 
 for (const [version, shown] of [
-  ["", "0.1.0"],
   ["0.1.0", "0.2.0"],
   ["0.3.0", "0.3.0"],
 ] as const) {
@@ -392,7 +395,10 @@ test("a node that has announced its leave is gone, whatever it still reports", a
   await using cluster = await LoopbackCluster.start();
   const { identity, say } = await speaker(cluster);
   const said = () => cluster.store.view().get("node", identity.nodeID)?.status.state;
-  say({ case: "hello", value: { description: encodeDescription(describeHost("n1")) } });
+  say({
+    case: "hello",
+    value: { description: encodeDescription(describeHost("n1")), version: VERSION },
+  });
   await eventually("ready", () => said() === "ready");
   const description = encodeDescription({ ...describeHost("n1"), addresses: ["192.168.99.102"] });
   say({ case: "report", value: { sequence: 1, description } });
@@ -410,7 +416,10 @@ test("a node that asks for more than can be written has its session ended, and t
   const { stream, say } = await speaker(cluster);
   const failures: { details?: string }[] = [];
   stream.on("error", (error: { details?: string }) => failures.push(error));
-  say({ case: "hello", value: { description: encodeDescription(describeHost("n1")) } });
+  say({
+    case: "hello",
+    value: { description: encodeDescription(describeHost("n1")), version: VERSION },
+  });
   await eventually("a session", () => cluster.dispatcher.sessions === 1);
   for (let question = 0; question <= 1_024; question++) {
     say({ case: "attach", value: { question, network: "none" } });

@@ -7,6 +7,7 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { ChannelCredentials } from "@grpc/grpc-js";
 import type { ClusterID } from "../../base/ids.ts";
 import { pacedClock } from "../../base/testing/paced-clock.ts";
+import { VERSION } from "../../base/version.ts";
 import {
   describeHost,
   eventually,
@@ -41,6 +42,7 @@ async function tryStream(
   addr: string,
   credentials: ChannelCredentials,
   advertiseAddr = "",
+  version = VERSION,
 ): Promise<string> {
   const client = new RpcClient({ addr, credentials, serverName: "swarm-manager" });
   const stream = client.duplex(DispatcherService.method.session);
@@ -48,7 +50,7 @@ async function tryStream(
     return await new Promise<string>((resolve) => {
       stream.on("data", ({ kind }) => resolve(kind.case ?? ""));
       stream.on("error", (error) => resolve(client.error(error).message));
-      const value = { description: encodeDescription(describeHost("x")), advertiseAddr };
+      const value = { description: encodeDescription(describeHost("x")), advertiseAddr, version };
       stream.write(create(AgentFrameSchema, { kind: { case: "hello", value } }));
     });
   } finally {
@@ -106,6 +108,16 @@ test("a caller without certificate gets no session", async () => {
     await tryStream(cluster.addr, ChannelCredentials.createSsl(root)),
     "rpc error: code = Unauthenticated desc = a certificate of this cluster is needed for this call",
   );
+});
+
+test("a node of 0.1.0 gets no session, and stays a member", async () => {
+  await using cluster = await LoopbackCluster.start();
+  const credentials = memberCredentials((await cluster.join("n1")).material);
+  assert.match(
+    await tryStream(cluster.addr, credentials, "", ""),
+    /runs Weft 0\.1\.0.*upgrade the node/,
+  );
+  assert.equal(await tryStream(cluster.addr, credentials), "welcome");
 });
 
 test("a certificate of another CA is refused, and the reason is logged once", async () => {
@@ -190,7 +202,10 @@ test("a refusal whose text is cut within a character reaches the node", async ()
   stream.once("data", () => {
     say({ case: "report", value: { portProblems: { problems: [{ protocol }] } } });
   });
-  say({ case: "hello", value: { description: encodeDescription(describeHost("n1")) } });
+  say({
+    case: "hello",
+    value: { description: encodeDescription(describeHost("n1")), version: VERSION },
+  });
   assert.match(client.error((await refused)[0]).message, /unknown protocol "x+/);
   client.close();
 });

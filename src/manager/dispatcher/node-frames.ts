@@ -146,9 +146,7 @@ export class NodeFrames {
         await this.#onReport(session, kind.value);
         break;
       case "heartbeat":
-        if (kind.value.clockMs > 0n) {
-          diagnosis.noteClock(session.nodeID, Number(kind.value.clockMs));
-        }
+        diagnosis.noteClock(session.nodeID, Number(kind.value.clockMs));
         session.answerHeartbeat(heartbeats.answer(session.nodeID));
         break;
       case "resync":

@@ -184,23 +184,6 @@ describe("what nodes report", () => {
     assert.deepEqual(statusOf(store, "loud-0")?.ipv6Ports, ["tcp/80", "tcp/8080"]);
   });
 
-  it("of an SCTP port over IPv6 is stored where earlier managers ignore it", async () => {
-    const { writer, store } = await setUp();
-    const ports = [makePort({ targetPort: 80 }), makePort({ targetPort: 80, protocol: "sctp" })];
-    const endpoint = { spec: { mode: "vip" as const, ports }, ports, virtualIPs: [] };
-    await store.update((tx) => {
-      tx.put("task", { ...(tx.get("task", "loud-0") ?? makeTask()), endpoint });
-    });
-    const { taskID, status } = update("loud-0", "running");
-    const ipv6Ports = ["sctp/80", "tcp/80"];
-    await writer.submit({
-      nodeID: "loud",
-      statuses: [{ taskID, status: { ...status, ipv6Ports } }],
-    });
-    const written = statusOf(store, "loud-0");
-    assert.deepEqual([written?.ipv6Ports, written?.ipv6PortsSCTP], [["tcp/80"], ["sctp/80"]]);
-  });
-
   it("waits for space on a full disk, together with later reports", async () => {
     const { writer, store, clock } = await setUp();
     const write = store.update.bind(store);

@@ -283,15 +283,12 @@ function withOwnPorts(task: Task | undefined, update: TaskStatusUpdate): TaskSta
   const named = new Set(ipv6Ports);
   const known = new Set([...own.map(targetKey), ...(task ? portsOverIPv6(task.status) : [])]);
   const served = [...known].filter((key) => named.has(key)).sort();
-  const isSCTP = (key: string) => key.startsWith("sctp/");
-  const others = served.filter((key) => !isSCTP(key));
   return {
     ...update,
     status: {
       ...status,
       ...(portStatus === undefined ? {} : { portStatus: { ports } }),
-      ...(others.length === 0 ? {} : { ipv6Ports: others }),
-      ...(served.some(isSCTP) ? { ipv6PortsSCTP: served.filter(isSCTP) } : {}),
+      ...(served.length === 0 ? {} : { ipv6Ports: served }),
     },
   };
 }

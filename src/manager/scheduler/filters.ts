@@ -53,10 +53,7 @@ const plugins: FilterFactory = (task) => {
   return {
     accepts: ({ node }) =>
       drivers.every((driver) => hasPlugin(node, "Volume", driver)) &&
-      networks.every(
-        (driver) =>
-          node.description?.hasLocalNetworks === true && hasPlugin(node, "Network", driver),
-      ) &&
+      networks.every((driver) => hasPlugin(node, "Network", driver)) &&
       (!hasLogDriver || hasPlugin(node, "Log", logDriver)),
     explain: (nodes) => `missing plugin on ${count(nodes)}`,
   };

@@ -261,8 +261,7 @@ function prepareAll(database: DatabaseSync) {
   const prepare = (sql: string): StatementSync => database.prepare(sql);
   return {
     meta: prepare("SELECT value FROM meta WHERE name = ?"),
-    // Earlier versions read the events after 'compacted' from a table that this version does not write.
-    setRevision: prepare("UPDATE meta SET value = ? WHERE name IN ('revision', 'compacted')"),
+    setRevision: prepare("UPDATE meta SET value = ? WHERE name = 'revision'"),
     secrets: prepare("SELECT name, value FROM secrets"),
     setSecret: prepare("INSERT OR REPLACE INTO secrets VALUES (?, ?)"),
   };

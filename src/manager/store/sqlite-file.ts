@@ -20,7 +20,7 @@ const TABLES = `
     kind TEXT NOT NULL, id TEXT NOT NULL, json TEXT NOT NULL, PRIMARY KEY (kind, id)) WITHOUT ROWID;
   CREATE TABLE IF NOT EXISTS secrets (name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
   INSERT OR IGNORE INTO meta VALUES
-    ('schema', ${FORMAT.current}), ('needs', '${FORMAT.since}'), ('revision', 0), ('compacted', 0);
+    ('schema', ${FORMAT.current}), ('needs', '${FORMAT.since}'), ('revision', 0);
 `;
 
 /** A larger write-ahead log is truncated after a checkpoint. */
@@ -119,10 +119,7 @@ function copyInto(database: DatabaseSync, path: string): void {
   if (statSync(path).size === 0) database.prepare("VACUUM INTO ?").run(path);
 }
 
-/**
- * Gives unused space back to the file system. Earlier versions kept a log of changes in the file, which an older program
- * creates again.
- */
+/** Gives unused space back to the file system. Weft 0.1.0 kept a log of changes in the file. */
 function shrink(database: DatabaseSync): void {
   const count = (sql: string) => Number(Object.values(database.prepare(sql).get() ?? {})[0]);
   try {

@@ -43,7 +43,7 @@ export interface AgentMemory {
 /** One file as it was read. */
 interface Kept extends Partial<Omit<AgentMemory, "mesh">> {
   readonly mesh?: StoredMesh;
-  /** Counts up with each write of any file. Absent in files of versions that have one file. */
+  /** Counts up with each write of any file. Absent in files of 0.1.0. */
   readonly sequence?: number;
 }
 
@@ -89,7 +89,7 @@ export class MemoryFiles {
   async read(): Promise<AgentMemory | undefined> {
     const [all, tasks, mesh] = await Promise.all(this.#files.map(({ path }) => this.#read(path)));
     this.#sequence = Math.max(...[all, tasks, mesh].map((kept) => kept?.sequence ?? 0));
-    // An earlier version has written this file last, and knows no other.
+    // Weft 0.1.0 has written this file last, and knows no other.
     const isAlone = all !== undefined && all.sequence === undefined;
     const newest = (other: Kept | undefined) =>
       isAlone || (all?.sequence ?? 0) > (other?.sequence ?? 0) ? all : other;

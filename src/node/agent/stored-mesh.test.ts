@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { ingressOf } from "../../shared/mesh/mesh.ts";
+import { ingressOf, overlaysOf } from "../../shared/mesh/mesh.ts";
 import { meshOfStored, storedMeshText } from "./stored-mesh.ts";
 
 const RECORDED = new URL("../../daemon/recorded/39ba123/agent/memory.json", import.meta.url);
 
-test("the mesh is stored exactly as the first version of the format did", () => {
+test("the mesh of an earlier version is read whole, and is the same after it was stored again", () => {
   const { mesh: stored } = JSON.parse(readFileSync(RECORDED, "utf8"));
   const [service] = stored.services;
   const [endpoint] = service.endpoints;
@@ -15,7 +15,8 @@ test("the mesh is stored exactly as the first version of the format did", () => 
   stored.networks[0].services[0].endpoints[0].addresses.push("fd00:1::5");
   const mesh = meshOfStored(stored);
   assert.deepEqual(ingressOf(mesh).services[0]?.endpoints[0]?.portTargets, ["tcp/8080/80"]);
-  assert.deepEqual(JSON.parse(storedMeshText(mesh)), stored);
+  assert.deepEqual(overlaysOf(mesh)[0]?.services[0]?.endpoints[0]?.addresses6, ["fd00:1::5"]);
+  assert.deepEqual(meshOfStored(JSON.parse(storedMeshText(mesh))), mesh);
 });
 
 test("a cluster without an ingress network has no tunnel in the file", () => {

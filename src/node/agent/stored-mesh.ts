@@ -1,7 +1,4 @@
-/**
- * The mesh in the agent's files. Their form is that of Weft 0.1.0, so that a node can go back to that version: the ingress
- * network is apart from the overlay networks, whose endpoints have a list of addresses.
- */
+/** The mesh in the agent's files. The ingress network is apart from the overlay networks, where Weft 0.2.0 looks for it. */
 import { defined, present } from "../../base/data/defined.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import {
@@ -17,14 +14,15 @@ import {
   overlaysOf,
 } from "../../shared/mesh/mesh.ts";
 
-interface StoredEndpoint extends Omit<MeshEndpoint, "address" | "addresses6" | "portTargets"> {
+interface StoredEndpoint extends Omit<MeshEndpoint, "address"> {
   readonly address?: string;
+  /** Versions before 0.3.0 write these two in place of `address`, `addresses6` and `portTargets`. */
   readonly addresses?: readonly string[];
   readonly ledPorts?: readonly string[];
 }
 
 interface StoredService extends Omit<MeshService, "endpoints" | "ports"> {
-  /** Absent in overlay networks. */
+  /** Versions before 0.3.0 leave it out in overlay networks. */
   readonly ports?: MeshService["ports"];
   readonly endpoints: readonly StoredEndpoint[];
 }
@@ -81,28 +79,11 @@ export function storedMeshText(mesh: Mesh): string {
   const network = subnet && { name, subnet, subnet6, vni, dataPathPort, mtu };
   const head = JSON.stringify({ revision: mesh.revision, ...defined({ network }) });
   const lists = Object.entries({
-    nodes: mesh.nodes.map(nodeText),
-    services: services.map(serviceText),
-    networks: overlaysOf(mesh).map(overlayText),
+    nodes: mesh.nodes.map(textOf),
+    services: services.map(textOf),
+    networks: overlaysOf(mesh).map(textOf),
   }).map(([list, texts]) => `"${list}":[${texts.join(",")}]`);
   return `${head.slice(0, -1)},${lists.join(",")}}`;
 }
 
-const nodeText = onceForEach((node: MeshNode) => JSON.stringify(node));
-
-const serviceText = onceForEach((service: MeshService) => {
-  const endpoints = service.endpoints.map(({ portTargets: ledPorts, ...endpoint }) => {
-    return { ...endpoint, ledPorts };
-  });
-  return JSON.stringify({ ...service, endpoints });
-});
-
-const overlayText = onceForEach(({ kind: _kind, ...network }: OverlayNetwork) => {
-  const stored = ({ address, addresses6 = [], ...endpoint }: MeshEndpoint) => {
-    return { taskName: "", aliases: [], ...endpoint, addresses: [address, ...addresses6] };
-  };
-  const services = network.services.map(({ ports: _ports, ...service }) => {
-    return { aliases: [], virtualIPs: [], ...service, endpoints: service.endpoints.map(stored) };
-  });
-  return JSON.stringify({ ...network, services, containers: network.containers.map(stored) });
-});
+const textOf = onceForEach((part: object) => JSON.stringify(part));

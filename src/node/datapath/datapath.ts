@@ -81,7 +81,6 @@ export class Datapath {
   /** Stops waiting for containers. The kernel's state stays. */
   async stop(): Promise<void> {
     this.#audit.stop();
-    this.#parts.offload.stop();
     await this.#parts.overlays.stop();
   }
 

@@ -15,7 +15,7 @@ import { DecodeError, type Packed, PackedReader, packFields } from "./msgpack.ts
 export const ANNOUNCED_STATES = ["gone", "draining", "ready"] as const;
 export type AnnouncedState = (typeof ANNOUNCED_STATES)[number];
 
-/** Earlier versions refuse any other. SCTP ports have a field of their own, which they ignore. */
+/** Nodes of 0.2.0 refuse any other here. SCTP ports have a field of their own. */
 const PACKED_PROTOCOLS = ["tcp", "udp"] as const;
 
 /** One endpoint as its own node sees it. */
@@ -82,7 +82,7 @@ export function mergeAnnouncement(
 
 /**
  * Whether `news` is the later announcement of the same node. If both have the same version, every node chooses the one
- * with the greater bytes. That is the complete one, if the other came through a node of an earlier version.
+ * with the greater bytes.
  */
 export function isNewer(news: EndpointAnnouncement, than: EndpointAnnouncement): boolean {
   if (news.epoch !== than.epoch) return news.epoch > than.epoch;
@@ -108,8 +108,8 @@ export function boundedEndpoints(
 }
 
 /**
- * Equal on nodes with equal tables, in whatever order the announcements arrived. It covers what all versions know:
- * otherwise nodes of different versions would exchange their tables all the time.
+ * Equal on nodes with equal tables, in whatever order the announcements arrived. It leaves SCTP ports out, as 0.2.0
+ * does: otherwise nodes of different versions would exchange their tables all the time.
  */
 export function hashOfAnnouncements(all: Iterable<EndpointAnnouncement>): Buffer {
   const sum = Buffer.alloc(TABLE_HASH_BYTES);
@@ -130,7 +130,7 @@ export function encodeAnnouncement(news: EndpointAnnouncement): Buffer {
   return packFields({ ...commonFields(news), SCTP: sctp.length === 0 ? undefined : sctp });
 }
 
-/** Without SCTP ports, as all versions know it. */
+/** Without SCTP ports. */
 function encodeCommon(news: EndpointAnnouncement): Buffer {
   return packFields(commonFields(news));
 }

@@ -4,13 +4,7 @@ import type { IncomingMessage } from "node:http";
 import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
 import { defined } from "../../base/data/defined.ts";
-import {
-  errorOfCode,
-  InvalidParameterError,
-  SystemError,
-  UnavailableError,
-  type WeftError,
-} from "../../base/errors.ts";
+import { errorOfCode, SystemError, UnavailableError, type WeftError } from "../../base/errors.ts";
 import { request as httpRequest } from "../../base/net/node-http.ts";
 import { PORT_PROTOCOLS } from "../../shared/cluster/objects/ports.ts";
 import {
@@ -67,22 +61,8 @@ export class HTTPKeeperClient implements KeeperClient {
   }
 
   async holdPorts(ports: readonly PortRequest[]): Promise<readonly PortHold[]> {
-    try {
-      const answer = await this.#call({ method: "PUT", path: "/ports", body: { ports } });
-      return listOf(answer["ports"], "ports").map(decodeHold);
-    } catch (error) {
-      const others = ports.filter(({ protocol }) => protocol !== "sctp");
-      const isUnknown = error instanceof InvalidParameterError && others.length < ports.length;
-      if (!isUnknown) throw error;
-      // A keeper of an earlier version that could not be replaced refuses the whole list.
-      const reason = "the running keeper has an earlier version, which cannot reserve SCTP ports";
-      return [
-        ...(await this.holdPorts(others)),
-        ...ports.flatMap(({ protocol, port }) =>
-          protocol === "sctp" ? [{ protocol, port, state: "busy", reason } as const] : [],
-        ),
-      ];
-    }
+    const answer = await this.#call({ method: "PUT", path: "/ports", body: { ports } });
+    return listOf(answer["ports"], "ports").map(decodeHold);
   }
 
   async changeNames(change: NameSetChange): Promise<void> {

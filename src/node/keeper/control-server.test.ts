@@ -37,17 +37,12 @@ class Rig implements AsyncDisposable {
   readonly kept: (readonly string[])[] = [];
   /** `holdPorts` waits for this promise. */
   gate: Promise<void> = Promise.resolve();
-  /** Refuses SCTP ports, as version 0.1.0 does. */
-  isEarlier = false;
   stopped = 0;
   endsOnStop = false;
   readonly control = new ControlServer({
     log: silentLogger,
     status: () => STATUS,
     holdPorts: async (ports): Promise<readonly PortHold[]> => {
-      if (this.isEarlier && ports.some(({ protocol }) => protocol === "sctp")) {
-        throw new InvalidParameterError("protocol sctp is neither tcp nor udp");
-      }
       this.asked.push(ports);
       await this.gate;
       return ports.map((port) => ({ ...port, state: "held" }));
@@ -193,19 +188,4 @@ test("a missing keeper is an UnavailableError, so the call can be repeated", asy
   const client = new HTTPKeeperClient({ socketPath: "/nowhere/keeper.sock" });
   await assert.rejects(client.status(), UnavailableError);
   await assert.rejects(client.events(new AbortController().signal).next(), UnavailableError);
-});
-
-test("a keeper of an earlier version reserves all ports but those of SCTP", async () => {
-  await using rig = await Rig.create();
-  rig.isEarlier = true;
-  const tcp = { protocol: "tcp", port: 80 } as const;
-  const holds = await rig.client.holdPorts([{ protocol: "sctp", port: 80 }, tcp]);
-  assert.deepEqual(
-    holds.map(({ protocol, state }) => [protocol, state]),
-    [
-      ["tcp", "held"],
-      ["sctp", "busy"],
-    ],
-  );
-  assert.deepEqual(rig.asked, [[tcp]]);
 });

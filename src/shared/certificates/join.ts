@@ -33,8 +33,8 @@ export interface JoinInit {
   readonly dataPathAddr?: string;
   /** CIDRs of this host's routes. */
   readonly hostRoutes?: readonly string[];
-  /** The port for connections from other managers. Absent if the node cannot be a manager. */
-  readonly managerPort?: number;
+  /** The port for connections from other managers. */
+  readonly managerPort: number;
   readonly dataDir: string;
   readonly clock: Clock;
   readonly signal?: AbortSignal;
@@ -128,7 +128,6 @@ async function joinAt(
   const call = { addr, deadlineMs: CALL_TIMEOUT_MS, signal: init.signal, token: init.token };
   const rootCertificate = await fetchRootCertificate(call);
   const { availability, advertiseAddr, dataPathAddr = "", hostRoutes = [] } = init;
-  const { managerPort = 0 } = init;
   const certificate = await requestMembership({
     ...call,
     rootCertificate,
@@ -137,7 +136,7 @@ async function joinAt(
     advertiseAddr,
     dataPathAddr,
     hostRoutes,
-    managerPort,
+    managerPort: init.managerPort,
   });
   return await NodeCertificates.create(certificatesDirectory(init.dataDir), {
     key,

@@ -29,14 +29,14 @@ function idsOf(received: ReturnType<AssignmentsInbox["receive"]>): string[] | st
   return received.kind === "set" ? received.value.tasks.map(({ task }) => task.id) : received.kind;
 }
 
-test("earlier versions find no valid VNI in an encrypted network, and leave it out", () => {
+test("an encrypted network arrives, also with the VNI 0 of a manager of 0.2.0", () => {
   for (const [config, schema] of [
     [makeIngress({ encrypted: true }), MeshSchema],
     [makeOverlay({ encrypted: true }), OverlaySchema],
   ] as const) {
     const { services: _, containers: __, ...rest } = config;
     const message = create(schema, encodeNetwork({ ...NO_CHANGE, config: rest }));
-    assert.equal(message.network?.vni, 0);
+    Object.assign(message.network ?? assert.fail(), { vni: 0 });
     const received = decodeNetwork({ ...message, networkId: config.networkID }).config;
     assert.deepEqual([received?.vni, received?.encrypted], [config.vni, true]);
   }

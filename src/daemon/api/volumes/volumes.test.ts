@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { afterEach, beforeEach, describe, it } from "node:test";
 import type { NodeID, SecretID } from "../../../base/ids.ts";
 import type { Volume } from "../../../shared/cluster/objects.ts";
-import { makeNode } from "../../../shared/cluster/testing/factories.ts";
 import { ask, type FakeEngine } from "../testing/fake-engine-api.ts";
 import { FakeBackend, NODE_ID } from "../testing/fake-manager.ts";
 import { LoopbackApi } from "../testing/loopback-api.ts";
@@ -102,15 +101,6 @@ describe("cluster volumes", () => {
     assert.equal(await refusal(asked({ Secrets })), "secrets not found: x, y");
     await send("POST", "/volumes/create", asked());
     assert.equal(await refusal(asked()), "name conflicts with an existing object");
-  });
-
-  it("are refused while a manager has a version that does not know them", async () => {
-    await backend.store.update((tx) =>
-      tx.put("node", makeNode({ role: "manager", hostname: "m2" })),
-    );
-    const [status, { message }] = await send("POST", "/volumes/create", asked());
-    assert.equal(status, 400);
-    assert.match(message as string, /^manager m2 runs a version of Weft without cluster volumes/);
   });
 
   it("change their availability, and go when no node has them", async () => {

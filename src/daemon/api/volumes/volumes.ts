@@ -4,7 +4,7 @@
  */
 
 import { listOf, recordOf } from "../../../base/data/decode.ts";
-import { InvalidParameterError, UnavailableError } from "../../../base/errors.ts";
+import { UnavailableError } from "../../../base/errors.ts";
 import { newID, type VolumeID } from "../../../base/ids.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import { findSecret, findVolume } from "../../../manager/store/queries/finders.ts";
@@ -125,17 +125,6 @@ export async function deleteVolume(call: ApiCall): Promise<Answer> {
 }
 
 function createVolume(tx: Transaction, spec: VolumeSpec): VolumeID {
-  const outdated = tx
-    .list("node")
-    .find(
-      ({ spec: { role }, description }) => role === "manager" && description?.csi === undefined,
-    );
-  if (outdated !== undefined) {
-    const name = outdated.description?.hostname ?? outdated.id;
-    throw new InvalidParameterError(
-      `manager ${name} runs a version of Weft without cluster volumes: update it first`,
-    );
-  }
   const { name, secrets = [] } = spec;
   if (hasVolume(tx, name)) {
     throw rpcError("Unknown", "name conflicts with an existing object");

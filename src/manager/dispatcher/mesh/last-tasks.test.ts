@@ -28,7 +28,6 @@ test("a stopping task is the last while no other serves and its successor is on 
     ["the next one waits for its place", [TO_STOP, { ...NEXT, state: "pending" }], ["old"]],
     ["the next one has failed", [TO_STOP, { ...NEXT, state: "failed" }], []],
     ["it is renewed", [{ ...TO_STOP, status: { renewed: true } }, NEXT], []],
-    ["its node does not say when it is", [{ ...TO_STOP, nodeID: "earlier" }, NEXT], []],
     ["it is sick itself", [{ ...TO_STOP, status: { unhealthy: true } }, NEXT], []],
     ["nobody is led to it", [{ ...TO_STOP, networksAttachments: [] }, NEXT], []],
     ["it may have been told to stop", [{ ...TO_STOP, id: "told" }, TO_STOP, NEXT], ["old"]],
@@ -39,10 +38,6 @@ test("a stopping task is the last while no other serves and its successor is on 
     await store.update((tx) => {
       tx.put("node", makeNode({ id: "n1" }));
       tx.put("node", makeNode({ id: "down", state: "down" }));
-      const { tellsRenewed: _never, ...description } = makeNode().description ?? {};
-      tx.put("node", { ...makeNode({ id: "earlier" }), description } as ReturnType<
-        typeof makeNode
-      >);
       for (const init of tasks)
         tx.put("task", makeTask({ serviceID: "web", nodeID: "n1", ...init }));
     });

@@ -67,9 +67,6 @@ function lastOfService(
     (task) =>
       // The mesh has no connections for a task without a network. On the host's network it would wait for the host's own
       // connections.
-      task.networksAttachments.length > 0 &&
-      task.status.renewed !== true &&
-      !released.has(task.id) &&
-      nodeOf(task)?.description?.tellsRenewed === true,
+      task.networksAttachments.length > 0 && task.status.renewed !== true && !released.has(task.id),
   );
 }

@@ -201,7 +201,6 @@ function localLinksOf(endpoints: readonly KeeperEndpoint[]): readonly LocalLink[
     }));
 }
 
-/** An older keeper does not report the sandbox, and without it the container cannot be found. */
 function overlayLinksOf(endpoints: readonly KeeperEndpoint[]): readonly OverlayLink[] {
   return endpoints.flatMap(({ state, vni, address, link, sandboxKey: sandbox }) =>
     state === "joined" && vni !== undefined && sandbox !== undefined

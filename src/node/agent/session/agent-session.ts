@@ -4,7 +4,12 @@
  */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { Clock } from "../../../base/clock.ts";
-import { messageOf, UnavailableError, type WeftError } from "../../../base/errors.ts";
+import {
+  messageOf,
+  NotImplementedError,
+  UnavailableError,
+  type WeftError,
+} from "../../../base/errors.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { Meters } from "../../../base/metrics/meters.ts";
@@ -23,6 +28,7 @@ import type {
   SessionReporter,
   TaskStatusUpdate,
 } from "../../../shared/protocol/assignment.ts";
+import { FIRST_VERSION_MANAGER } from "../../../shared/protocol/first-version.ts";
 import type {
   AgentFrameSchema,
   ManagerFrame,
@@ -412,8 +418,9 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
   }
 
   #onWelcome(connection: ManagerConnection, welcome: Welcome): void {
+    if (welcome.version === "") throw new NotImplementedError(FIRST_VERSION_MANAGER);
     connection.isWelcomed = true;
-    if (welcome.version !== "") connection.version = `Weft ${welcome.version}`;
+    connection.version = `Weft ${welcome.version}`;
     this.#certificateProblem = undefined;
     this.#init.onConnected?.(true);
     connection.settled = this.#components.clock.timer("session settled", SETTLED_MS, () => {

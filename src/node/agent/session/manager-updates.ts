@@ -22,7 +22,6 @@ import {
   type RefusedTask,
 } from "../../../shared/protocol/inbox.ts";
 import { decodeTraceQuestion } from "../../../shared/protocol/wire/host-trace.ts";
-import { encodeKernelMesh } from "../../../shared/protocol/wire/kernel-mesh.ts";
 import { decodeNetwork } from "../../../shared/protocol/wire/objects.ts";
 import { decodeTunnelKeys } from "../../../shared/protocol/wire/tunnel-keys.ts";
 import type { ManagerConnection } from "./manager-connection.ts";
@@ -138,7 +137,7 @@ export class ManagerUpdates {
     const { handler, log } = this.#components;
     try {
       const what = withHistory ? "history" : trafficOnly ? "traffic" : "all";
-      const mesh = encodeKernelMesh(await handler.onInspect(what));
+      const mesh = Buffer.from(JSON.stringify(await handler.onInspect(what)));
       connection.send({ case: "kernelMesh", value: { question, mesh } });
     } catch (error) {
       log.warn("the kernel's mesh cannot be read", { error });

@@ -53,12 +53,6 @@ export class AttachedPrograms {
     return [...lost];
   }
 
-  /** Removes the programs that this process has attached. */
-  detach(): void {
-    for (const [index, program] of this.#links) this.#programs.detach(program, index);
-    this.#links.clear();
-  }
-
   remove(places: Places): void {
     removeFrom(this.#programs, places.keys());
     this.#links.clear();

@@ -45,11 +45,6 @@ export class MeshOffload {
     removeOffload([...linkNames()].filter((name) => !isOverlayLink(name)));
   }
 
-  /** Ends with the daemon. Connections continue. */
-  stop(): void {
-    this.#offload?.stop();
-  }
-
   #countLinks(): void {
     this.#meters.offloadedLinks = this.#offload?.links ?? 0;
   }

@@ -138,14 +138,6 @@ export class Offload {
     return [...lost].map((link) => ({ text: `link ${link} had lost its program of flow offload` }));
   }
 
-  /**
-   * Removes the programs that version 0.1.0 does not know, and would leave with outdated addresses. Without them, packets
-   * take the VXLAN device.
-   */
-  stop(): void {
-    this.#attached.egress.detach();
-  }
-
   /** On a failure, all programs are removed. Some might have outdated values. */
   #trying(places: OffloadPlaces, work: () => void): void {
     if (this.#isOff) return;

@@ -121,13 +121,6 @@ describe("the fast path", () => {
     assert.equal(tunnelEnd(), end);
   });
 
-  it("is removed when the daemon stops, because version 0.1.0 would leave it at the links", async () => {
-    const link = indexOf("wx001001");
-    await path.bring({ state: linksOf(4097) });
-    path.stop();
-    assert.equal(own(link), 0);
-  });
-
   it("is removed after a failure, which is logged once, and returns with an audit", async () => {
     const link = indexOf("wx001001");
     await path.bring({ state: linksOf(4097) });

@@ -37,7 +37,7 @@ export interface FastScope {
 /** Without this node's address, the program neither adds nor removes headers. */
 const NO_END = Buffer.alloc(12);
 
-/** Earlier versions had the fast path in nftables. */
+/** Weft 0.1.0 had the fast path in this table. After an upgrade, it would forward frames by outdated addresses. */
 const EARLIER_TABLE = "netdev weft_overlay";
 
 export class FastPath {
@@ -72,15 +72,6 @@ export class FastPath {
   /** The frames that have left the programs, by reason. */
   reasons(): readonly ReasonCount[] {
     return this.#forwarder?.reasons() ?? [];
-  }
-
-  /**
-   * Removes the programs. Version 0.1.0 does not know them, and would leave them with outdated addresses. The bridge
-   * carries all frames until the next start.
-   */
-  stop(): void {
-    this.#forwarder?.detach();
-    this.#forwarder = undefined;
   }
 
   /** Removes what does not disappear with the links. */

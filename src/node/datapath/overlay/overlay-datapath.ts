@@ -149,7 +149,6 @@ export class OverlayDatapath {
   }
 
   async stop(): Promise<void> {
-    this.#fastPath.stop();
     await this.#sandboxes.stop();
   }
 

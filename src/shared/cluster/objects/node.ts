@@ -86,15 +86,13 @@ export interface NodeDescription {
   /** The MTU of the link that the node's tunnels use. Absent for Ethernet's 1500, and from earlier versions. */
   readonly uplinkMTU?: number;
   readonly tlsInfo?: TLSInfo;
-  /** Whether the node reports that its last serving task is renewed. Earlier versions do not. */
+  /** These three are absent only from nodes of 0.1.0. Managers of 0.2.0 need them. */
   readonly tellsRenewed?: true;
-  /** Whether the node's version supports several managers. */
   readonly canManage?: true;
-  /** Absent from nodes with an earlier version, which cannot encrypt. */
-  readonly encryption?: NodeEncryption;
-  /** Whether the node makes networks with local drivers. Earlier versions do not. */
   readonly hasLocalNetworks?: true;
-  /** Its CSI plugins for cluster volumes. Absent from nodes of earlier versions, which have no such volumes. */
+  /** Absent from nodes that last connected with 0.1.0. */
+  readonly encryption?: NodeEncryption;
+  /** Its CSI plugins for cluster volumes. */
   readonly csi?: readonly NodeCSIInfo[];
   /** The cluster volumes that the node has mounted, or may have. */
   readonly volumes?: readonly string[];

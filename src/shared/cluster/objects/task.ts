@@ -72,10 +72,7 @@ export interface TaskStatus {
    * IPv4.
    */
   readonly ipv6Ports?: readonly string[];
-  /**
-   * The same for SCTP, as "sctp/80", in the store only. A manager of an earlier version ignores it. In `ipv6Ports`, nodes
-   * of that version would refuse the endpoint.
-   */
+  /** Only managers of 0.2.0 store SCTP ports apart from the others. */
   readonly ipv6PortsSCTP?: readonly string[];
 }
 

@@ -94,7 +94,7 @@ export type IssueNodeCertificateRequest = Message<"weft.v1.IssueNodeCertificateR
   dataPathAddr: string;
 
   /**
-   * The port that it listens on as a manager. 0 from a version that cannot be one of several.
+   * The port that it listens on as a manager. 0 from Weft 0.1.0, which is refused.
    *
    * @generated from field: uint32 manager_port = 20;
    */
@@ -306,7 +306,7 @@ export type Hello = Message<"weft.v1.Hello"> & {
   dataPathAddr: string;
 
   /**
-   * Weft's version on the node; empty from nodes that do not send it.
+   * Weft's version on the node; empty from 0.1.0, which is refused.
    *
    * @generated from field: string version = 4;
    */
@@ -630,7 +630,7 @@ export const PortProblemSchema: GenMessage<PortProblem> = /*@__PURE__*/
  */
 export type Heartbeat = Message<"weft.v1.Heartbeat"> & {
   /**
-   * The node's clock, in milliseconds since 1970; 0 from a node that does not tell.
+   * The node's clock, in milliseconds since 1970.
    *
    * @generated from field: uint64 clock_ms = 1;
    */
@@ -998,7 +998,7 @@ export type Welcome = Message<"weft.v1.Welcome"> & {
   heartbeat?: HeartbeatAnswer | undefined;
 
   /**
-   * Weft's version on the manager; empty from managers that do not send it.
+   * Weft's version on the manager; empty from 0.1.0, which is refused.
    *
    * @generated from field: string version = 5;
    */
@@ -1272,7 +1272,7 @@ export type MeshNetwork = Message<"weft.v1.MeshNetwork"> & {
   mtu?: number | undefined;
 
   /**
-   * The VNI of an encrypted network. `vni` is 0 then, which earlier versions refuse: they would send in plain text.
+   * The VNI again, if the network is encrypted. Managers of 0.2.0 leave `vni` 0 then.
    *
    * @generated from field: uint32 encrypted_vni = 20;
    */
@@ -1424,7 +1424,7 @@ export type MeshService = Message<"weft.v1.MeshService"> & {
   interrupted: boolean;
 
   /**
-   * SCTP ports are apart, because earlier versions refuse them, or the whole endpoint.
+   * Only managers of 0.2.0 send SCTP ports apart from the others.
    *
    * @generated from field: repeated weft.v1.MeshPort sctp_ports = 20;
    */
@@ -1580,7 +1580,7 @@ export type MeshEndpoint = Message<"weft.v1.MeshEndpoint"> & {
   ledPorts: string[];
 
   /**
-   * The same two for SCTP.
+   * Only managers of 0.2.0 send SCTP ports apart from the others.
    *
    * @generated from field: repeated string sctp_ipv6_ports = 20;
    */
@@ -1959,7 +1959,7 @@ export type AskKernelMesh = Message<"weft.v1.AskKernelMesh"> & {
   question: number;
 
   /**
-   * Only what published ports have carried. Earlier nodes answer with all that they have.
+   * Only what published ports have carried.
    *
    * @generated from field: bool traffic_only = 2;
    */

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { KernelMesh } from "../../mesh/kernel-mesh.ts";
-import { decodeKernelMesh, encodeKernelMesh } from "./kernel-mesh.ts";
+import type { KernelMesh } from "../../../node/datapath/trace/inspect.ts";
+import { decodeKernelMesh } from "./kernel-mesh.ts";
 
-test("a node's report has its SCTP ports where earlier managers ignore them", () => {
+test("a report has its SCTP ports, also from a node of 0.2.0, which sends them apart", () => {
   const tcp = { protocol: "tcp", publishedPort: 80, live: ["10.255.0.9"] } as const;
   const sum = { taskID: "t1", connections: 1, receivedBytes: 2, sentBytes: 3 };
   const mesh: KernelMesh = {
@@ -18,8 +18,12 @@ test("a node's report has its SCTP ports where earlier managers ignore them", ()
       ],
     },
   };
-  const bytes = encodeKernelMesh(mesh);
-  assert.deepEqual(decodeKernelMesh(bytes), mesh);
-  const { ports, traffic } = JSON.parse(bytes.toString()) as KernelMesh;
-  assert.deepEqual([ports.length, traffic?.endpoints.length], [1, 1]);
+  const decode = (sent: object) => decodeKernelMesh(Buffer.from(JSON.stringify(sent)));
+  assert.deepEqual(decode(mesh), mesh);
+  const [first, ...sctpEndpoints] = mesh.traffic?.endpoints ?? [];
+  const traffic = { endpoints: [first], sctpEndpoints };
+  assert.deepEqual(
+    decode({ ...mesh, ports: [tcp], sctpPorts: mesh.ports.slice(1), traffic }),
+    mesh,
+  );
 });

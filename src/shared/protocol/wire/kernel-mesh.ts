@@ -4,25 +4,6 @@ import type { EndpointSum, KernelMesh, KernelPort, KernelTraffic } from "../../m
 import type { HistoryStep } from "../../mesh/traffic-history.ts";
 import { listOf, numberOf, parseRecord, protocolOf, recordOf, textOf, textsOf } from "./json.ts";
 
-/** SCTP ports are in lists of their own, because earlier managers refuse a report that has one. */
-export function encodeKernelMesh({ traffic, ...mesh }: KernelMesh): Buffer {
-  const isSCTP = ({ protocol }: Pick<KernelPort, "protocol">) => protocol === "sctp";
-  const isOther = (port: Pick<KernelPort, "protocol">) => !isSCTP(port);
-  const value = {
-    ...mesh,
-    ports: mesh.ports.filter(isOther),
-    sctpPorts: mesh.ports.filter(isSCTP),
-    ...(traffic && {
-      traffic: {
-        ...traffic,
-        endpoints: traffic.endpoints.filter(isOther),
-        sctpEndpoints: traffic.endpoints.filter(isSCTP),
-      },
-    }),
-  };
-  return Buffer.from(JSON.stringify(value));
-}
-
 /** Throws an InvalidParameterError for an invalid report. */
 export function decodeKernelMesh(bytes: Uint8Array): KernelMesh {
   const value = parseRecord(bytes);

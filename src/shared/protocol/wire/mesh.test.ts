@@ -7,7 +7,7 @@ import { decodeNetwork, encodeNetwork } from "./mesh.ts";
 
 const NONE = { put: [], remove: [] };
 
-test("SCTP ports arrive, and are not in the fields of earlier versions, which refuse them", () => {
+test("SCTP ports arrive, also in the fields in which a manager of 0.2.0 sends them", () => {
   const port = { publishedPort: 90, targetPort: 80 };
   const [tcp, sctp] = [
     { protocol: "tcp", ...port },
@@ -36,12 +36,13 @@ test("SCTP ports arrive, and are not in the fields of earlier versions, which re
   const bytes = toBinary(MeshSchema, create(MeshSchema, encodeNetwork(delta)));
   const message = fromBinary(MeshSchema, bytes);
   assert.deepEqual(decodeNetwork(message).services.put, [service]);
-  const [{ ports, leavingPorts, published, endpoints } = assert.fail()] = message.putServices;
-  for (const list of [ports, leavingPorts, published]) {
-    assert.deepEqual(
-      list.map(({ protocol }) => protocol),
-      ["tcp"],
-    );
+  const [sent = assert.fail()] = message.putServices;
+  sent.sctpPorts = sent.ports.splice(1);
+  sent.sctpLeavingPorts = sent.leavingPorts.splice(1);
+  sent.sctpPublished = sent.published.splice(1);
+  for (const endpoint of sent.endpoints) {
+    endpoint.sctpIpv6Ports = endpoint.ipv6Ports.splice(1);
+    endpoint.sctpLedPorts = endpoint.ledPorts.splice(1);
   }
-  assert.deepEqual([endpoints[0]?.ipv6Ports, endpoints[0]?.ledPorts], [["tcp/80"], ["tcp/90/80"]]);
+  assert.deepEqual(decodeNetwork(message).services.put, [service]);
 });

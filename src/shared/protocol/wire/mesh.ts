@@ -92,14 +92,10 @@ export function decodeNetwork(message: Either<MeshMessage, OverlayMessage>): Net
   };
 }
 
-/**
- * Sends an encrypted network with VNI 0, and its real VNI in another field. Nodes with an earlier version cannot
- * encrypt, and ignore networks with VNI 0.
- */
-function encodeConfig({ vni, encrypted, ...config }: NetworkConfig) {
+function encodeConfig({ encrypted, ...config }: NetworkConfig) {
   const [subnet = "", subnet6 = ""] = config.subnets;
-  const numbers = encrypted === true ? { vni: 0, encryptedVni: vni } : { vni };
-  return { ...config, ...numbers, subnet, subnet6, subnets: [...config.subnets] };
+  const encryptedVni = encrypted === true ? config.vni : 0;
+  return { ...config, encryptedVni, subnet, subnet6, subnets: [...config.subnets] };
 }
 
 function decodeConfig(message: Either<MeshMessage, OverlayMessage>): NetworkConfig | undefined {
@@ -121,9 +117,6 @@ function decodeConfig(message: Either<MeshMessage, OverlayMessage>): NetworkConf
 function encodeService(service: MeshService) {
   const { serviceID: serviceId, serviceName, aliases = [], virtualIPs = [] } = service;
   const { ports, published = [], endpoints, interrupted = false } = service;
-  const [staying, sctpPorts] = apart(ports.filter(({ leaving }) => leaving !== true));
-  const [leaving, sctpLeavingPorts] = apart(ports.filter((port) => port.leaving === true));
-  const [tasks, sctpPublished] = apart(published);
   return {
     serviceId,
     serviceName,
@@ -131,27 +124,10 @@ function encodeService(service: MeshService) {
     endpoints: endpoints.map(encodeEndpoint),
     aliases: [...aliases],
     virtualIps: [...virtualIPs],
-    ports: staying.map(encodePort),
-    sctpPorts: sctpPorts.map(encodePort),
-    leavingPorts: leaving.map(encodePort),
-    sctpLeavingPorts: sctpLeavingPorts.map(encodePort),
-    published: tasks.map(encodePublishedTask),
-    sctpPublished: sctpPublished.map(encodePublishedTask),
+    ports: ports.filter(({ leaving }) => leaving !== true).map(encodePort),
+    leavingPorts: ports.filter(({ leaving }) => leaving === true).map(encodePort),
+    published: published.map(encodePublishedTask),
   };
-}
-
-/** Ports of TCP and UDP, and those of SCTP, which have fields of their own. */
-function apart<T extends Pick<MeshPort, "protocol">>(ports: readonly T[]): readonly [T[], T[]] {
-  return [
-    ports.filter(({ protocol }) => protocol !== "sctp"),
-    ports.filter(({ protocol }) => protocol === "sctp"),
-  ];
-}
-
-/** The same for keys such as "tcp/80". */
-function keysApart(keys: readonly string[] = []): readonly [string[], string[]] {
-  const isSCTP = (key: string) => key.startsWith("sctp/");
-  return [keys.filter((key) => !isSCTP(key)), keys.filter(isSCTP)];
 }
 
 function encodePublishedTask({ taskID: taskId, boundTo = [], ...task }: PublishedTask) {
@@ -180,8 +156,6 @@ function decodeService(message: Either<IngressServiceMessage, OverlayServiceMess
 
 function encodeEndpoint(endpoint: MeshEndpoint) {
   const { taskID: taskId, taskName = "", aliases = [], address, nodeIndex, state } = endpoint;
-  const [ipv6Ports, sctpIpv6Ports] = keysApart(endpoint.ipv6Ports);
-  const [ledPorts, sctpLedPorts] = keysApart(endpoint.portTargets);
   return {
     taskId,
     taskName,
@@ -193,10 +167,8 @@ function encodeEndpoint(endpoint: MeshEndpoint) {
     starting: state === "starting",
     aliases: [...aliases],
     begun: endpoint.begun === true,
-    ipv6Ports,
-    ledPorts,
-    sctpIpv6Ports,
-    sctpLedPorts,
+    ipv6Ports: [...(endpoint.ipv6Ports ?? [])],
+    ledPorts: [...(endpoint.portTargets ?? [])],
   };
 }
 
