@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { KernelMesh } from "../../../node/datapath/trace/inspect.ts";
+import type { KernelMesh } from "../../mesh/kernel-mesh.ts";
 import { decodeKernelMesh } from "./kernel-mesh.ts";
 
 test("a report has its SCTP ports, also from a node of 0.2.0, which sends them apart", () => {

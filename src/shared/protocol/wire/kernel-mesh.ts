@@ -1,59 +1,46 @@
 /** A node's report about its kernel. A member may run other code, so decoding checks it. */
+import * as v from "valibot";
+import type { KernelMesh } from "../../mesh/kernel-mesh.ts";
+import { decodeJson, dictionary, protocol, text, texts } from "./json.ts";
 
-import type { EndpointSum, KernelMesh, KernelPort, KernelTraffic } from "../../mesh/kernel-mesh.ts";
-import type { HistoryStep } from "../../mesh/traffic-history.ts";
-import { listOf, numberOf, parseRecord, protocolOf, recordOf, textOf, textsOf } from "./json.ts";
+const ports = v.array(v.object({ protocol, publishedPort: v.number(), live: texts }));
+const sums = v.array(
+  v.object({
+    protocol,
+    publishedPort: v.number(),
+    taskID: text,
+    connections: v.number(),
+    receivedBytes: v.number(),
+    sentBytes: v.number(),
+  }),
+);
+const step = v.object({
+  at: v.number(),
+  ports: v.array(v.object({ port: text, connections: v.number(), bytes: v.number() })),
+});
+
+/** Nodes of 0.2.0 send SCTP ports in lists of their own. */
+const report = v.object({
+  revision: v.number(),
+  ports,
+  sctpPorts: v.optional(ports, []),
+  routed: texts,
+  connections: dictionary(v.number()),
+  publishDefault: v.exactOptional(texts),
+  traffic: v.exactOptional(
+    v.object({
+      endpoints: sums,
+      sctpEndpoints: v.optional(sums, []),
+      history: v.exactOptional(v.array(step)),
+    }),
+  ),
+});
 
 /** Throws an InvalidParameterError for an invalid report. */
 export function decodeKernelMesh(bytes: Uint8Array): KernelMesh {
-  const value = parseRecord(bytes);
-  const { publishDefault, traffic } = value;
-  return {
-    revision: numberOf(value["revision"]),
-    ports: [...listOf(value["ports"]), ...listOf(value["sctpPorts"] ?? [])].map(decodePort),
-    routed: textsOf(value["routed"]),
-    connections: Object.fromEntries(
-      Object.entries(recordOf(value["connections"])).map(([address, n]) => [address, numberOf(n)]),
-    ),
-    ...(publishDefault === undefined ? {} : { publishDefault: textsOf(publishDefault) }),
-    ...(traffic === undefined ? {} : { traffic: decodeTraffic(recordOf(traffic)) }),
-  };
-}
-
-function decodePort(value: unknown): KernelPort {
-  const { protocol, publishedPort, live } = recordOf(value);
-  return {
-    protocol: protocolOf(protocol),
-    publishedPort: numberOf(publishedPort),
-    live: textsOf(live),
-  };
-}
-
-function decodeTraffic(traffic: Readonly<Record<string, unknown>>): KernelTraffic {
-  const { endpoints, sctpEndpoints = [], history } = traffic;
-  return {
-    endpoints: [...listOf(endpoints), ...listOf(sctpEndpoints)].map((each): EndpointSum => {
-      const sum = recordOf(each);
-      return {
-        protocol: protocolOf(sum["protocol"]),
-        publishedPort: numberOf(sum["publishedPort"]),
-        taskID: textOf(sum["taskID"]),
-        connections: numberOf(sum["connections"]),
-        receivedBytes: numberOf(sum["receivedBytes"]),
-        sentBytes: numberOf(sum["sentBytes"]),
-      };
-    }),
-    ...(history === undefined ? {} : { history: listOf(history).map(decodeStep) }),
-  };
-}
-
-function decodeStep(each: unknown): HistoryStep {
-  const { at, ports } = recordOf(each);
-  return {
-    at: numberOf(at),
-    ports: listOf(ports).map((one) => {
-      const { port, connections, bytes } = recordOf(one);
-      return { port: textOf(port), connections: numberOf(connections), bytes: numberOf(bytes) };
-    }),
-  };
+  const { sctpPorts, traffic, ...mesh } = decodeJson(report, bytes);
+  mesh.ports = [...mesh.ports, ...sctpPorts];
+  if (traffic === undefined) return mesh;
+  const { endpoints, sctpEndpoints, ...rest } = traffic;
+  return { ...mesh, traffic: { ...rest, endpoints: [...endpoints, ...sctpEndpoints] } };
 }

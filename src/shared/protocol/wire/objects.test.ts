@@ -32,10 +32,18 @@ test("one node's text cannot keep Docker's clients from reading the others", () 
   for (const lie of [
     { resources: { nanoCPUs: 0.5 } },
     { resources: { memoryBytes: 1e300 } },
+    { resources: [] },
     { tlsInfo: { ...tlsInfo, certIssuerSubject: "no bytes!" } },
   ])
     assert.throws(() => decode(lie), { message: /^malformed message: (resources|tlsInfo)/ });
   assert.equal(decode({ hostname: "n1\u001b[A\u009b2Kn2" }).hostname, "n1 [A 2Kn2");
+});
+
+test("a description keeps every label, and loses unknown fields and an impossible MTU", () => {
+  const host = describeHost("n1");
+  const engine = { ...host.engine, labels: { prototype: "yes", constructor: "acme" } };
+  const sent = { ...host, engine, uplinkMTU: 1, ofLaterVersion: true };
+  assert.deepEqual(decodeDescription(encodeDescription(sent)), { ...host, engine });
 });
 
 test("invalid JSON from a node is refused as a wrong message, for each kind of object", () => {

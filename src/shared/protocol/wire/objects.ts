@@ -1,20 +1,11 @@
 /** Whole objects on the wire, as JSON. */
 import { create } from "@bufbuild/protobuf";
+import * as v from "valibot";
 import { defined } from "../../../base/data/defined.ts";
 import { canonicalAddress } from "../../../base/net/ip-address.ts";
 import { isLinkName } from "../../../base/net/link-name.ts";
-import { plainText } from "../../../base/text/plain-text.ts";
 import { isMTU } from "../../cluster/network-constants.ts";
-import type {
-  GenericResource,
-  Network,
-  NodeCSIInfo,
-  NodeDescription,
-  NodeEncryption,
-  Resources,
-  Task,
-  TLSInfo,
-} from "../../cluster/objects.ts";
+import type { Network, NodeDescription, Task } from "../../cluster/objects.ts";
 import { TASK_STATES } from "../../cluster/objects.ts";
 import { parsePlaces } from "../../cluster/publish-labels.ts";
 import type {
@@ -31,7 +22,7 @@ import {
   type SubscribeLogs,
   SubscribeLogsSchema,
 } from "../gen/weft_pb.ts";
-import { listOf, malformed, parseRecord, recordOf, stringOf, textOf, textsOf } from "./json.ts";
+import { checkJson, decodeJson, dictionary, malformed, record, text, texts } from "./json.ts";
 import { decodeTime } from "./status.ts";
 
 /** A description has some hundred bytes, and some kilobytes with many plugins and labels. */
@@ -44,6 +35,111 @@ const PUBLIC_KEY_BYTES = 32;
 /** Generations have 32 bits on the wire. */
 const GENERATION_MAX = 2 ** 32 - 1;
 
+/** Docker's clients cannot read a list of nodes with a fraction, a negative number or invalid base64 in it. */
+const amount = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+const base64 = v.pipe(
+  v.string(),
+  v.check((found) => Buffer.from(found, "base64").toString("base64") === found),
+);
+
+const genericResource = v.union([
+  v.object({ discreteResourceSpec: v.object({ kind: text, value: amount }) }),
+  v.object({ namedResourceSpec: v.object({ kind: text, value: text }) }),
+]);
+const resources = v.object({
+  nanoCPUs: v.exactOptional(amount),
+  memoryBytes: v.exactOptional(amount),
+  pids: v.exactOptional(amount),
+  genericResources: v.exactOptional(v.array(genericResource)),
+});
+
+/** In the kernel's spelling. Otherwise nodes would find differences when they read their rules back. */
+const addresses = v.pipe(
+  texts,
+  v.transform((all) => all.flatMap((address) => canonicalAddress(address) ?? [])),
+  v.transform((all) => [...new Set(all)].slice(0, ADDRESSES_MAX)),
+);
+const interfaces = v.pipe(
+  v.array(v.object({ name: text, addresses })),
+  v.transform((all) => all.filter(({ name }) => isLinkName(name)).slice(0, ADDRESSES_MAX)),
+);
+const places = v.pipe(
+  texts,
+  v.transform((all) => parsePlaces("publishDefault", all.join())),
+);
+
+const generation = v.pipe(amount, v.maxValue(GENERATION_MAX));
+const publicKey = v.pipe(
+  base64,
+  v.check((key) => Buffer.from(key, "base64").length === PUBLIC_KEY_BYTES),
+);
+const encryption = v.object({
+  keys: v.pipe(
+    v.array(v.object({ generation, publicKey })),
+    v.transform((all) => all.slice(-KEYS_MAX)),
+  ),
+  sendsWith: generation,
+  problem: v.exactOptional(text),
+});
+
+const csiPlugin = v.object({
+  pluginName: text,
+  nodeID: text,
+  maxVolumesPerNode: v.exactOptional(v.pipe(amount, v.minValue(1))),
+  accessibleTopology: v.exactOptional(v.object({ segments: dictionary(text) })),
+});
+
+const nodeDescription = v.object({
+  hostname: text,
+  platform: v.object({ architecture: text, os: text }),
+  resources: v.pipe(record, resources),
+  engine: v.object({
+    engineVersion: text,
+    labels: dictionary(text),
+    plugins: v.array(v.object({ type: text, name: text })),
+  }),
+  addresses,
+  interfaces: v.exactOptional(interfaces),
+  publishDefault: v.exactOptional(places),
+  uplinkMTU: v.optional(v.unknown()),
+  tlsInfo: v.exactOptional(
+    v.object({ trustRoot: v.string(), certIssuerSubject: base64, certIssuerPublicKey: base64 }),
+  ),
+  tellsRenewed: v.exactOptional(v.literal(true)),
+  canManage: v.exactOptional(v.literal(true)),
+  hasLocalNetworks: v.exactOptional(v.literal(true)),
+  encryption: v.exactOptional(encryption),
+  csi: v.exactOptional(v.array(csiPlugin)),
+  volumes: v.exactOptional(texts),
+  runtimeProblem: v.exactOptional(text),
+  survivingTasks: v.exactOptional(texts),
+  kernelProblems: v.exactOptional(texts),
+});
+
+/** The fields that every task needs. The manager has checked their values. */
+const taskFields = v.object({
+  id: v.string(),
+  serviceID: v.string(),
+  desiredState: v.picklist(TASK_STATES),
+  status: v.object({ state: v.picklist(TASK_STATES) }),
+  serviceAnnotations: v.object({ name: v.string(), labels: record }),
+  spec: v.object({ containerSpec: v.object({ image: v.string() }) }),
+  networksAttachments: v.array(
+    v.object({ network: v.object({ name: v.string() }), addresses: v.array(v.string()) }),
+  ),
+  endpoint: v.optional(v.object({ ports: v.array(v.unknown()) })),
+});
+
+const volumeFields = v.object({ id: text, volumeID: text, driver: text, accessMode: record });
+
+/** The node only shows a network, so these are the fields that users see. */
+const networkFields = v.object({
+  id: text,
+  createdAt: text,
+  spec: v.object({ name: text, driver: text, labels: record }),
+  ipam: v.object({ config: v.array(v.unknown()) }),
+});
+
 export function encodeDescription(description: NodeDescription): Uint8Array {
   return Buffer.from(JSON.stringify(description));
 }
@@ -51,123 +147,8 @@ export function encodeDescription(description: NodeDescription): Uint8Array {
 /** Checks a node's description field by field, because it is stored, shown and used for scheduling. */
 export function decodeDescription(bytes: Uint8Array): NodeDescription {
   if (bytes.length > DESCRIPTION_BYTES_MAX) throw malformed("it is too long");
-  const root = parseRecord(bytes, "description");
-  const platform = recordOf(root["platform"], "platform");
-  const engine = recordOf(root["engine"], "engine");
-  const plugins = listOf(engine["plugins"], "engine.plugins").map((value) => {
-    const plugin = recordOf(value, "engine.plugins");
-    return { type: textOf(plugin["type"], "type"), name: textOf(plugin["name"], "name") };
-  });
-  return {
-    hostname: textOf(root["hostname"], "hostname"),
-    platform: {
-      architecture: textOf(platform["architecture"], "platform.architecture"),
-      os: textOf(platform["os"], "platform.os"),
-    },
-    resources: decodeResources(recordOf(root["resources"], "resources")),
-    engine: {
-      engineVersion: textOf(engine["engineVersion"], "engine.engineVersion"),
-      labels: decodeLabels(recordOf(engine["labels"], "engine.labels")),
-      plugins,
-    },
-    addresses: addressesOf(root["addresses"]),
-    ...(root["interfaces"] === undefined
-      ? {}
-      : { interfaces: decodeInterfaces(root["interfaces"]) }),
-    ...(root["publishDefault"] === undefined
-      ? {}
-      : { publishDefault: decodePlaces(root["publishDefault"]) }),
-    ...(isMTU(root["uplinkMTU"]) ? { uplinkMTU: root["uplinkMTU"] } : {}),
-    ...(root["tlsInfo"] === undefined ? {} : { tlsInfo: decodeTLSInfo(root["tlsInfo"]) }),
-    ...(root["tellsRenewed"] === true ? { tellsRenewed: true } : {}),
-    ...(root["canManage"] === true ? { canManage: true } : {}),
-    ...(root["hasLocalNetworks"] === true ? { hasLocalNetworks: true } : {}),
-    ...(root["encryption"] === undefined
-      ? {}
-      : { encryption: decodeEncryption(root["encryption"]) }),
-    ...(root["csi"] === undefined ? {} : { csi: decodeCSI(root["csi"]) }),
-    ...(root["volumes"] === undefined ? {} : { volumes: textsOf(root["volumes"], "volumes") }),
-    ...(root["runtimeProblem"] === undefined
-      ? {}
-      : { runtimeProblem: textOf(root["runtimeProblem"], "runtimeProblem") }),
-    ...(root["survivingTasks"] === undefined
-      ? {}
-      : { survivingTasks: textsOf(root["survivingTasks"], "survivingTasks") }),
-    ...(root["kernelProblems"] === undefined
-      ? {}
-      : { kernelProblems: textsOf(root["kernelProblems"], "kernelProblems") }),
-  };
-}
-
-function decodeCSI(value: unknown): readonly NodeCSIInfo[] {
-  return listOf(value, "csi").map((one) => {
-    const info = recordOf(one, "csi");
-    const { maxVolumesPerNode: most, accessibleTopology: topology } = info;
-    if (most !== undefined && !(Number.isSafeInteger(most) && Number(most) > 0)) {
-      throw malformed("csi.maxVolumesPerNode");
-    }
-    const place = topology === undefined ? {} : recordOf(topology, "csi.accessibleTopology");
-    return {
-      pluginName: textOf(info["pluginName"], "csi.pluginName"),
-      nodeID: textOf(info["nodeID"], "csi.nodeID"),
-      ...(most === undefined ? {} : { maxVolumesPerNode: Number(most) }),
-      ...(topology === undefined
-        ? {}
-        : { accessibleTopology: { segments: decodeLabels(recordOf(place["segments"], "csi")) } }),
-    };
-  });
-}
-
-function decodeEncryption(value: unknown): NodeEncryption {
-  const { keys, sendsWith, problem } = recordOf(value, "encryption");
-  return {
-    keys: listOf(keys, "encryption.keys").slice(-KEYS_MAX).map(decodeKey),
-    sendsWith: generationOf(sendsWith),
-    ...(problem === undefined ? {} : { problem: textOf(problem, "encryption.problem") }),
-  };
-}
-
-function decodeKey(value: unknown): NodeEncryption["keys"][number] {
-  const { generation, publicKey } = recordOf(value, "encryption.keys");
-  const key = base64Of(publicKey, "encryption.keys.publicKey");
-  if (Buffer.from(key, "base64").length !== PUBLIC_KEY_BYTES) throw malformed("a public key");
-  return { generation: generationOf(generation), publicKey: key };
-}
-
-function generationOf(value: unknown): number {
-  if (typeof value !== "number" || !Number.isInteger(value) || value < 0 || value > GENERATION_MAX)
-    throw malformed("the generation of a key");
-  return value;
-}
-
-/** Converts addresses to the kernel's spelling. Otherwise nodes would find differences when they read their rules back. */
-function addressesOf(value: unknown): readonly string[] {
-  const addresses = textsOf(value, "addresses").flatMap((text) => canonicalAddress(text) ?? []);
-  return [...new Set(addresses)].slice(0, ADDRESSES_MAX);
-}
-
-function decodeInterfaces(value: unknown): NonNullable<NodeDescription["interfaces"]> {
-  return listOf(value, "interfaces")
-    .map((one) => {
-      const found = recordOf(one, "interfaces");
-      const name = textOf(found["name"], "interfaces.name");
-      return { name, addresses: addressesOf(found["addresses"]) };
-    })
-    .filter(({ name }) => isLinkName(name))
-    .slice(0, ADDRESSES_MAX);
-}
-
-function decodePlaces(value: unknown): readonly string[] {
-  return parsePlaces("publishDefault", textsOf(value, "publishDefault").join());
-}
-
-function decodeTLSInfo(value: unknown): TLSInfo {
-  const info = recordOf(value, "tlsInfo");
-  return {
-    trustRoot: stringOf(info["trustRoot"], "tlsInfo.trustRoot"),
-    certIssuerSubject: base64Of(info["certIssuerSubject"], "tlsInfo.certIssuerSubject"),
-    certIssuerPublicKey: base64Of(info["certIssuerPublicKey"], "tlsInfo.certIssuerPublicKey"),
-  };
+  const { uplinkMTU, ...description } = decodeJson(nodeDescription, bytes);
+  return isMTU(uplinkMTU) ? { ...description, uplinkMTU } : description;
 }
 
 export function encodeAssignment(assignment: TaskAssignment): Assignment {
@@ -181,9 +162,7 @@ export function encodeAssignment(assignment: TaskAssignment): Assignment {
 
 /** Throws if the agent cannot run this task: a newer manager may have renamed a field, or use a state unknown here. */
 export function decodeAssignment(message: Assignment): TaskAssignment {
-  const value = parseRecord(message.task, "task");
-  checkTask(value);
-  const task = value as unknown as Task;
+  const task = checkJson(taskFields, message.task) as Task;
   const { registryAuth, last, volumes } = message;
   return {
     task,
@@ -194,58 +173,24 @@ export function decodeAssignment(message: Assignment): TaskAssignment {
 }
 
 function decodeVolume(bytes: Uint8Array): VolumeAssignment {
-  const value = parseRecord(bytes, "volume");
-  for (const key of ["id", "volumeID", "driver"]) stringOf(value[key], `volume.${key}`);
-  recordOf(value["accessMode"], "volume.accessMode");
-  return value as unknown as VolumeAssignment;
+  return checkJson(volumeFields, bytes) as VolumeAssignment;
 }
 
 /** The task's ID, also if the rest is unreadable; undefined if there is none. */
 export function taskIDOf(message: Assignment): string | undefined {
   try {
-    return stringOf(parseRecord(message.task)["id"]);
+    return decodeJson(v.pick(taskFields, ["id"]), message.task).id;
   } catch {
     return undefined;
   }
-}
-
-/** Checks the fields that every task needs. The manager has checked their values. */
-function checkTask(task: Readonly<Record<string, unknown>>): void {
-  for (const key of ["id", "serviceID"]) stringOf(task[key], key);
-  checkState(task["desiredState"], "desiredState");
-  checkState(recordOf(task["status"], "status")["state"], "status.state");
-  const annotations = recordOf(task["serviceAnnotations"], "serviceAnnotations");
-  stringOf(annotations["name"], "serviceAnnotations.name");
-  recordOf(annotations["labels"], "serviceAnnotations.labels");
-  const container = recordOf(task["spec"], "spec")["containerSpec"];
-  stringOf(recordOf(container, "spec.containerSpec")["image"], "spec.containerSpec.image");
-  for (const attachment of listOf(task["networksAttachments"], "networksAttachments")) {
-    const { network, addresses } = recordOf(attachment, "networksAttachments");
-    stringOf(recordOf(network, "networksAttachments.network")["name"], "network.name");
-    for (const address of listOf(addresses, "addresses")) stringOf(address, "addresses");
-  }
-  const { endpoint } = task;
-  if (endpoint !== undefined) listOf(recordOf(endpoint, "endpoint")["ports"], "endpoint.ports");
-}
-
-function checkState(value: unknown, what: string): void {
-  if (!TASK_STATES.some((state) => state === value)) throw malformed(what);
 }
 
 export function encodeNetwork(network: Network): Uint8Array {
   return Buffer.from(JSON.stringify(network));
 }
 
-/** The node only shows the network, so this checks what users see. */
 export function decodeNetwork(bytes: Uint8Array): Network {
-  const value = parseRecord(bytes, "network");
-  const spec = recordOf(value["spec"], "network.spec");
-  for (const key of ["name", "driver"]) textOf(spec[key], key);
-  recordOf(spec["labels"], "network.spec.labels");
-  listOf(recordOf(value["ipam"], "network.ipam")["config"], "network.ipam.config");
-  textOf(value["id"], "id");
-  textOf(value["createdAt"], "createdAt");
-  return value as unknown as Network;
+  return checkJson(networkFields, bytes) as Network;
 }
 
 export function encodeSubscription(subscription: LogSubscription): SubscribeLogs {
@@ -291,51 +236,4 @@ export function decodeLogLine(line: LogLine, nodeID: string): TaskLogMessage {
     ...(line.details === "" ? {} : { details: line.details }),
     data: Buffer.from(line.data),
   };
-}
-
-function decodeResources(value: Readonly<Record<string, unknown>>): Resources {
-  const amount = (key: string) => {
-    const found = value[key];
-    if (found === undefined) return {};
-    // Docker's clients cannot read a list of nodes with a fraction or a negative number in it.
-    if (!Number.isSafeInteger(found) || Number(found) < 0) throw malformed(`resources.${key}`);
-    return { [key]: found };
-  };
-  return {
-    ...amount("nanoCPUs"),
-    ...amount("memoryBytes"),
-    ...amount("pids"),
-    ...(value["genericResources"] === undefined
-      ? {}
-      : { genericResources: decodeGenericResources(value["genericResources"]) }),
-  };
-}
-
-function decodeGenericResources(value: unknown): readonly GenericResource[] {
-  const what = "resources.genericResources";
-  return listOf(value, what).map((item) => {
-    const { discreteResourceSpec: discrete, namedResourceSpec: named } = recordOf(item, what);
-    if (discrete === undefined) {
-      const spec = recordOf(named, what);
-      const [kind, name] = [textOf(spec["kind"], what), textOf(spec["value"], what)];
-      return { namedResourceSpec: { kind, value: name } };
-    }
-    const spec = recordOf(discrete, what);
-    const amount = spec["value"];
-    if (!Number.isSafeInteger(amount) || Number(amount) < 0) throw malformed(what);
-    return { discreteResourceSpec: { kind: textOf(spec["kind"], what), value: Number(amount) } };
-  });
-}
-
-function decodeLabels(value: Readonly<Record<string, unknown>>): Readonly<Record<string, string>> {
-  return Object.fromEntries(
-    Object.entries(value).map(([key, label]) => [plainText(key), textOf(label, "labels")]),
-  );
-}
-
-/** Docker's clients cannot read a list of nodes with invalid base64 in it. */
-function base64Of(value: unknown, what: string): string {
-  const found = stringOf(value, what);
-  if (Buffer.from(found, "base64").toString("base64") !== found) throw malformed(what);
-  return found;
 }
