@@ -7,9 +7,8 @@ import {
   addressOfBytes,
   byFamily,
   canonicalIPv6,
-  formatIPv6Groups,
-  ipv6Groups,
   ipv6OfDigits,
+  isWithin,
 } from "./ip-address.ts";
 
 const CASES = [
@@ -18,6 +17,7 @@ const CASES = [
   ["::1", "00000000000000000000000000000001"],
   ["fd00::", "fd000000000000000000000000000000"],
   ["2001:db8::2:1", "20010db8000000000000000000020001"],
+  ["::10.0.0.1", "0000000000000000000000000a000001"],
   ["1:0:0:2::3", "00010000000000020000000000000003"],
 ] as const;
 
@@ -33,7 +33,7 @@ test("an IPv4-mapped address is read as IPv4, also in dotted notation", () => {
 });
 
 test("other texts have no bytes, and other lengths are no address", () => {
-  for (const text of ["", "host", "1.2.3", "fe80::1%eth0"])
+  for (const text of ["", "host", "1.2.3", "010.0.0.1", "0x7f.0.0.1", "16777217", "fe80::1%eth0"])
     assert.equal(addressBytes(text), undefined);
   assert.equal(addressOfBytes(Buffer.alloc(5)), undefined);
 });
@@ -46,6 +46,19 @@ test("any IPv6 address survives both conversions", () => {
       assert.deepEqual(addressOfBytes(addressBytes(back) ?? Buffer.alloc(0)), back);
     }),
   );
+});
+
+test("an address is within a network of its own family, and within itself", () => {
+  for (const [address, network, expected] of [
+    ["10.0.1.9", "10.0.0.0/23", true],
+    ["10.0.2.0", "10.0.0.0/23", false],
+    ["10.0.0.1", "10.0.0.2", false],
+    ["fd00::1", "fd00:0::1", true],
+    ["fd00::1", "::/0", true],
+    ["10.0.0.1", "::/0", false],
+  ] as const) {
+    assert.equal(isWithin(address, network), expected, `${address} in ${network}`);
+  }
 });
 
 test("addresses, networks and objects with them are separated by family", () => {
@@ -70,10 +83,9 @@ test("IPv6 addresses are written as the system writes them", () => {
   const groups = fc.oneof(any, embedding);
   fc.assert(
     fc.property(groups, (made) => {
-      const text = formatIPv6Groups(made);
-      assert.deepEqual(ipv6Groups(text), made);
       const whole = made.map((each) => each.toString(16).padStart(4, "0"));
-      assert.equal(text, new SocketAddress({ address: whole.join(":"), family: "ipv6" }).address);
+      const text = new SocketAddress({ address: whole.join(":"), family: "ipv6" }).address;
+      assert.equal(addressBytes(text)?.toString("hex"), whole.join(""));
       assert.equal(ipv6OfDigits(whole.join("")), text);
       assert.equal(canonicalIPv6(whole.join(":").toUpperCase()), text);
     }),

@@ -1,5 +1,6 @@
 /** Converts IP addresses between text and bytes. */
-import { isIPv4, isIPv6 } from "node:net";
+import { isIP } from "node:net";
+import ipaddr from "ipaddr.js";
 import { assert } from "../assert.ts";
 
 /** Whether an address or a network is IPv6. The text has to be valid. */
@@ -25,31 +26,19 @@ export function withoutPrefixLength(address: string): string {
 export function isWithin(address: string, cidr: string): boolean {
   const [network = "", length] = cidr.split("/");
   if (isOfIPv6(network) !== isOfIPv6(address)) return false;
-  const bits = isOfIPv6(network) ? 128 : 32;
-  const shift = BigInt(bits - Number(length ?? bits));
-  return bitsOf(address) >> shift === bitsOf(network) >> shift;
-}
-
-function bitsOf(address: string): bigint {
-  const bytes = addressBytes(address);
-  assert(bytes !== undefined, `${address} is no address`);
-  return BigInt(`0x${bytes.toString("hex")}`);
+  return parse(address).match(parse(network), Number(length ?? (isOfIPv6(network) ? 128 : 32)));
 }
 
 /** The 4 or 16 bytes of an IP address. Undefined for other texts. */
 export function addressBytes(text: string): Buffer | undefined {
-  if (isIPv4(text)) return Buffer.from(text.split(".").map(Number));
-  if (!isIPv6(text) || text.includes("%")) return undefined;
-  return Buffer.from(ipv6Groups(text).flatMap((group) => [group >> 8, group & 0xff]));
+  return isAddress(text) ? Buffer.from(parse(text).toByteArray()) : undefined;
 }
 
 /** The canonical text of 4 or 16 bytes. An IPv4-mapped address becomes its IPv4 address. */
 export function addressOfBytes(bytes: Uint8Array): string | undefined {
   if (bytes.length === 4) return `${bytes[0]}.${bytes[1]}.${bytes[2]}.${bytes[3]}`;
   if (bytes.length !== 16) return undefined;
-  const buffer = Buffer.from(bytes);
-  if (buffer.subarray(0, 12).equals(IPV4_MAPPED)) return buffer.subarray(12).join(".");
-  return ipv6OfDigits(buffer.toString("hex"));
+  return format(new ipaddr.IPv6([...bytes])).replace(/^::ffff:(?=\d+\.)/, "");
 }
 
 /** The address as rules and routes show it. Undefined for other texts and for link-local addresses. */
@@ -58,47 +47,37 @@ export function canonicalAddress(text: string): string | undefined {
   return bytes === undefined ? undefined : addressOfBytes(bytes);
 }
 
-const IPV4_MAPPED = Buffer.from([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff]);
-const GROUPS = 8;
-
-/** The eight groups of a valid IPv6 address. */
-export function ipv6Groups(address: string): number[] {
-  const [head = "", tail] = address.split("::");
-  const left = groupsOf(head);
-  if (tail === undefined) return left;
-  const right = groupsOf(tail);
-  return [...left, ...new Array<number>(GROUPS - left.length - right.length).fill(0), ...right];
-}
-
-function groupsOf(part: string): number[] {
-  if (part === "") return [];
-  return part.split(":").flatMap((group) => {
-    if (!group.includes(".")) return [Number.parseInt(group, 16)];
-    const [a = 0, b = 0, c = 0, d = 0] = group.split(".").map(Number);
-    return [a * 256 + b, c * 256 + d];
-  });
-}
-
-/** The address with these eight groups, in canonical form. */
-export function formatIPv6Groups(groups: readonly number[]): string {
-  return canonicalIPv6(groups.map((group) => group.toString(16)).join(":"));
-}
-
 /** The address with these 32 digits, as /proc and reverse names have it, in canonical form. */
 export function ipv6OfDigits(digits: string): string {
-  return canonicalIPv6(digits.replace(/.{4}(?!$)/g, "$&:"));
+  return format(new ipaddr.IPv6([...Buffer.from(digits, "hex")]));
 }
 
-/** A valid IPv6 address as `ip` and `nft` write it: RFC 5952 §4, with dots where an IPv4 address is inside. */
+/** A valid IPv6 address as `ip` and `nft` write it. */
 export function canonicalIPv6(address: string): string {
-  const text = new URL(`http://[${address}]`).hostname.slice(1, -1);
-  const [, before, high = "", low = ""] = EMBEDDING_IPV4.exec(text) ?? [];
-  if (before === undefined) return text;
-  const bytes = [high, low].flatMap((group) => {
-    const number = Number.parseInt(group, 16);
-    return [number >> 8, number & 0xff];
-  });
-  return `${before}${bytes.join(".")}`;
+  return format(parse(address));
 }
 
-const EMBEDDING_IPV4 = /^(::(?:ffff:)?)([\da-f]{1,4}):([\da-f]{1,4})$/;
+/** The IPv6 address with this number as its last 32 bits, in canonical form. */
+export function ipv6EndingIn(address: string, number: number): string {
+  const { parts } = parse(address) as ipaddr.IPv6;
+  return format(new ipaddr.IPv6([...parts.slice(0, 6), number >>> 16, number & 0xffff]));
+}
+
+/** ipaddr.js would also accept zones, and octal, hexadecimal and short forms of IPv4. */
+function isAddress(text: string): boolean {
+  return isIP(text) !== 0 && !text.includes("%");
+}
+
+function parse(text: string): ipaddr.IPv4 | ipaddr.IPv6 {
+  assert(isAddress(text), `${text} is no address`);
+  if (!isOfIPv6(text)) return ipaddr.IPv4.parse(text);
+  // ipaddr.js would read "::10.0.0.1" as "::ffff:10.0.0.1".
+  return ipaddr.IPv6.parse(text.replace(/^::(?=\d+\.)/, "0::"));
+}
+
+/** As in RFC 5952 §4, with dots where an IPv4 address is inside. */
+function format(address: ipaddr.IPv4 | ipaddr.IPv6): string {
+  const text = address.toString();
+  const prefix = /^(::(?:ffff:)?)[\da-f]{1,4}:[\da-f]{1,4}$/.exec(text)?.[1];
+  return prefix === undefined ? text : prefix + address.toByteArray().slice(12).join(".");
+}

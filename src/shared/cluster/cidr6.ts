@@ -1,7 +1,12 @@
 /** IPv6 networks as numbers, for the addresses that are allocated in them. */
-import { isIPv4, isIPv6 } from "node:net";
+import { isIPv6 } from "node:net";
 import { InvalidParameterError } from "../../base/errors.ts";
-import { canonicalAddress, ipv6Groups, ipv6OfDigits } from "../../base/net/ip-address.ts";
+import {
+  addressBytes,
+  canonicalAddress,
+  ipv6OfDigits,
+  isWithin,
+} from "../../base/net/ip-address.ts";
 
 export interface Cidr6 {
   /** The network address as an unsigned 128-bit number. */
@@ -38,14 +43,9 @@ export function overlaps6(a: Cidr6, b: Cidr6): boolean {
 
 /** The address as the kernel writes it, if other hosts can reach it. Undefined for other texts. */
 export function reachableAddress(text: string): string | undefined {
-  if (isIPv4(text)) return text;
-  if (!isIPv6(text) || text.includes("%") || isLinkLocal(text)) return undefined;
-  return canonicalAddress(text);
-}
-
-/** A link-local address (RFC 4291 §2.5.6) has no meaning on other links. */
-function isLinkLocal(address: string): boolean {
-  return contains6(parseCidr6("fe80::/10"), parseCidr6(`${address}/128`));
+  const address = canonicalAddress(text);
+  // A link-local address (RFC 4291 §2.5.6) has no meaning on other links.
+  return address === undefined || isWithin(address, "fe80::/10") ? undefined : address;
 }
 
 /** The address at this offset in a subnet. */
@@ -55,7 +55,7 @@ export function ipv6At(cidr: string, offset: number): string {
 
 /** The number of a valid address. */
 export function ipv6Number(address: string): bigint {
-  return ipv6Groups(address).reduce((number, group) => (number << 16n) | BigInt(group), 0n);
+  return BigInt(`0x${addressBytes(address)?.toString("hex")}`);
 }
 
 /** Formats the address as in RFC 5952 §4, which omits the longest run of two or more zero groups. */
