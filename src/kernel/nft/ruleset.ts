@@ -45,18 +45,8 @@ export type Ruleset = ReadonlyMap<string, Table>;
 const RULE_ID_LENGTH = 12;
 const RULE_ID_PREFIX = "weft:";
 
-/** Cached rules. Successive views have nearly the same ones. The cache is cleared at this size. */
-const RULES_KEPT_MAX = 4_096;
-const kept = new Map<string, Rule>();
-
 export function rule(text: string): Rule {
-  const known = kept.get(text);
-  if (known !== undefined) return known;
-  const id = `${RULE_ID_PREFIX}${hash("sha256", text).slice(0, RULE_ID_LENGTH)}`;
-  if (kept.size >= RULES_KEPT_MAX) kept.clear();
-  const made = { id, text };
-  kept.set(text, made);
-  return made;
+  return { id: `${RULE_ID_PREFIX}${hash("sha256", text).slice(0, RULE_ID_LENGTH)}`, text };
 }
 
 export function chain(rules: readonly string[], base?: BaseChain): Chain {

@@ -4,7 +4,6 @@
  */
 
 import { explained } from "../../kernel/nft/open-nft.ts";
-import { linksThere } from "../../kernel/routes/links.ts";
 import { OPEN_GATE } from "../../shared/mesh/gate.ts";
 import type { KernelMesh } from "../../shared/mesh/kernel-mesh.ts";
 import { TASK_LINK_PREFIX } from "../../shared/mesh/kernel-names.ts";
@@ -25,7 +24,6 @@ import {
 import { reportedMTU } from "./desired/desired-network.ts";
 import { EMPTY_STATE } from "./desired/kernel-state.ts";
 import { type MeshView, overlayLinkKey } from "./desired/mesh-view.ts";
-import { EMPTY_NETWORK } from "./desired/network-state.ts";
 import type { InterfaceAddresses } from "./desired/publish-interfaces.ts";
 import type { EncryptedTunnels } from "./encryption/encrypted-tunnels.ts";
 import { removeOffload } from "./offload/offload.ts";
@@ -240,8 +238,7 @@ export class Datapath {
   async #applyOnce(view: MeshView): Promise<AppliedReport> {
     const { host, known, log, offload, overlays } = this.#parts;
     const { revision } = view;
-    const links = linksThere(view.localLinks.map(({ link }) => link));
-    const facts = await this.#kernel.facts(view, known.network ?? EMPTY_NETWORK, links);
+    const facts = await this.#kernel.factsForApply(view);
     const on = { view, facts };
     const { before, after } = known.changeTo(on);
     const changing = plan(before, after);

@@ -1,10 +1,11 @@
 /** Reads the mesh's part of this host's kernel, and changes it by plans. All calls but `look` need a turn. */
+import { linksThere } from "../../../kernel/routes/links.ts";
 
 import type { Drift } from "../audit/describe.ts";
 import type { DatapathParts } from "../datapath-parts.ts";
 import type { KernelState } from "../desired/kernel-state.ts";
-import type { MeshView } from "../desired/mesh-view.ts";
-import type { NetworkState } from "../desired/network-state.ts";
+import { isSameTopology, type MeshView } from "../desired/mesh-view.ts";
+import { EMPTY_NETWORK, type NetworkState } from "../desired/network-state.ts";
 import type { FirewallsFound } from "../firewalls/host-firewalls.ts";
 import type { HostFacts } from "../host/facts.ts";
 import type { OverlaysFound } from "../overlay/overlay-datapath.ts";
@@ -68,6 +69,19 @@ export class HostKernel {
   ): Promise<HostFacts> {
     const { host, known } = this.#parts;
     return await host.facts(view, network, links, known.interfacesOf(view));
+  }
+
+  /**
+   * The same for an apply. While only services and tasks change, the host's settings are not read again: an audit follows
+   * each change of them. Forwarding that is still off may have been allowed meanwhile.
+   */
+  async factsForApply(view: MeshView): Promise<HostFacts> {
+    const { host, known } = this.#parts;
+    const { applied, network = EMPTY_NETWORK } = known;
+    const links = linksThere(view.localLinks.map(({ link }) => link));
+    if (applied?.facts.forwarding !== true || !isSameTopology(applied.view, view))
+      return await this.facts(view, network, links);
+    return { ...applied.facts, links, interfaces: host.addressesOf(known.interfacesOf(view)) };
   }
 
   /** Resolves when the kernel has the whole plan, and with it the view. `after`: the state that was planned. */

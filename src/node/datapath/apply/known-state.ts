@@ -2,7 +2,7 @@
  * The kernel's state as far as this process knows it. Plans start from it, so the state is read back only after a failure
  * or for an audit, and a change costs time for changed services only.
  */
-import { desired, desiredEndpoints } from "../desired/desired.ts";
+import { desired, desiredEndpoints, desiredWithoutFixedRules } from "../desired/desired.ts";
 import { EMPTY_STATE, type KernelState } from "../desired/kernel-state.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
 import type { NetworkState } from "../desired/network-state.ts";
@@ -79,22 +79,27 @@ export class KnownState {
   changeTo(wanted: ViewOnHost): StateChange {
     const { on: applied, state } = this.#last ?? NOTHING;
     if (applied === undefined) return { before: state, after: this.desired(wanted) };
-    const { before, after } = narrow(applied, wanted, this.#index);
+    const narrowed = narrow(applied, wanted, this.#index);
+    if (narrowed === undefined)
+      return { before: this.desired(applied), after: this.desired(wanted) };
     return {
-      before: this.desired({ ...applied, view: before }),
-      after: this.desired({ ...wanted, view: after }),
+      before: this.#accepted(desiredWithoutFixedRules(narrowed.before, applied.facts, this.#mark)),
+      after: this.#accepted(desiredWithoutFixedRules(narrowed.after, wanted.facts, this.#mark)),
     };
   }
 
   desired({ view, facts }: ViewOnHost): KernelState {
-    const state = desired(view, facts, this.#mark);
-    return { ...state, ruleset: this.refused.without(state.ruleset) };
+    return this.#accepted(desired(view, facts, this.#mark));
   }
 
   /** Interfaces to which services of the view limit their ports. */
   interfacesOf({ services, hostPorts }: MeshView): ReadonlySet<string> {
     this.#index.follow(services);
     return new Set([...this.#index.interfaces.keys(), ...interfacesNamed(hostPorts)]);
+  }
+
+  #accepted(state: KernelState): KernelState {
+    return { ...state, ruleset: this.refused.without(state.ruleset) };
   }
 
   #endpointsOf({ on, state }: LastState): KernelState["endpoints"] {

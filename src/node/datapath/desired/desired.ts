@@ -3,6 +3,7 @@
  * input gives an equal state in the same order.
  */
 
+import type { Table } from "../../../kernel/nft/ruleset.ts";
 import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
 import type { HostFacts } from "../host/facts.ts";
 import { desiredNetwork, meshMTU } from "./desired-network.ts";
@@ -10,7 +11,7 @@ import type { EndpointState, KernelState } from "./kernel-state.ts";
 import type { MeshView } from "./mesh-view.ts";
 import { atAddresses } from "./publish-interfaces.ts";
 import { endpointsByAddress, Ways } from "./reachable-endpoints.ts";
-import { desiredRuleset } from "./rules/desired-ruleset.ts";
+import { fixedRules, mainTable, serviceRules } from "./rules/desired-ruleset.ts";
 import type { MarkLayout } from "./rules/mark.ts";
 import { markLayout } from "./rules/mark.ts";
 
@@ -20,29 +21,48 @@ export function desired(
   mark: MarkLayout = markLayout(),
 ): KernelState {
   const view = onHost(meshView, facts);
-  const ways = new Ways(view, facts.links);
   const mtu = meshMTU(view, facts.uplinkMTU);
-  return {
-    ruleset: desiredRuleset(view, ways, {
-      mark,
-      ...(facts.narrowestMTU < mtu ? {} : { mtu }),
-      isRouter: !facts.isOurForwarding4,
-      isRouter6: view.subnet6 === undefined || !facts.isOurForwarding6,
-      innerBridges: facts.innerBridges,
-      filtersPaths: facts.filtersPaths,
-      filtersPaths6: facts.filtersPaths6,
-      dropsInput6: facts.dropsInput6,
-      keepsUnanswered: facts.keepsUnanswered,
-    }),
-    network: desiredNetwork(view, ways, facts, mark),
-    endpoints: endpointStates(view, ways),
-  };
+  const fixed = fixedRules(view, {
+    mark,
+    ...(facts.narrowestMTU < mtu ? {} : { mtu }),
+    isRouter: !facts.isOurForwarding4,
+    isRouter6: view.subnet6 === undefined || !facts.isOurForwarding6,
+    innerBridges: facts.innerBridges,
+    filtersPaths: facts.filtersPaths,
+    filtersPaths6: facts.filtersPaths6,
+    dropsInput6: facts.dropsInput6,
+    keepsUnanswered: facts.keepsUnanswered,
+  });
+  return stateOf(view, facts, mark, [fixed]);
+}
+
+/** The same without the rules that no service changes. A plan between two narrow views does not need them. */
+export function desiredWithoutFixedRules(
+  meshView: MeshView,
+  facts: HostFacts,
+  mark: MarkLayout = markLayout(),
+): KernelState {
+  return stateOf(onHost(meshView, facts), facts, mark, []);
 }
 
 /** The `endpoints` of the desired state, without the rest. */
 export function desiredEndpoints(meshView: MeshView, facts: HostFacts): KernelState["endpoints"] {
   const view = onHost(meshView, facts);
   return endpointStates(view, new Ways(view, facts.links));
+}
+
+function stateOf(
+  view: MeshView,
+  facts: HostFacts,
+  mark: MarkLayout,
+  otherRules: readonly Table[],
+): KernelState {
+  const ways = new Ways(view, facts.links);
+  return {
+    ruleset: mainTable(...otherRules, serviceRules(view, ways)),
+    network: desiredNetwork(view, ways, facts, mark),
+    endpoints: endpointStates(view, ways),
+  };
 }
 
 function endpointStates(view: MeshView, ways: Ways): KernelState["endpoints"] {

@@ -2,6 +2,7 @@
  * The input of the datapath: the mesh as this node's kernel should have it. The agent makes it from the managers' mesh and the
  * keeper's reserved ports.
  */
+import { isDeepStrictEqual } from "node:util";
 import type { MeshNode, MeshPort, MeshService, OverlayNetwork } from "../../../shared/mesh/mesh.ts";
 
 /** A host-mode port of this node. It has one local task. */
@@ -87,4 +88,24 @@ export interface MeshView {
    * refuse clients at the other addresses.
    */
   readonly reservesTooWidely?: true;
+}
+
+/** The part of a view that no service or task changes: the nodes, the subnets and the tunnel. */
+export type Topology = Omit<MeshView, (typeof CHANGING)[number]>;
+
+/** Every other field of a view belongs to its topology, so a plan cannot overlook a new one. */
+const CHANGING = [
+  "revision",
+  "tunnelFault",
+  "services",
+  "networks",
+  "hostPorts",
+  "localLinks",
+  "overlayLinks",
+  "reservedPorts",
+] as const satisfies readonly (keyof MeshView)[];
+
+export function isSameTopology(a: MeshView, b: MeshView): boolean {
+  const cleared = Object.fromEntries(CHANGING.map((field) => [field, undefined]));
+  return isDeepStrictEqual({ ...a, ...cleared }, { ...b, ...cleared });
 }

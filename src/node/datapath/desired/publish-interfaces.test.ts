@@ -3,7 +3,6 @@ import { it } from "node:test";
 import * as fc from "fast-check";
 import { isWithin } from "../../../base/net/ip-address.ts";
 import { plan } from "../plan/kernel-plan.ts";
-import { narrow } from "../plan/narrow-views.ts";
 import { anyView, makeFacts, makeService, makeView } from "../testing/datapath-views.ts";
 import { desired } from "./desired.ts";
 import { addressesAt, atAddresses, publishedInterfaces } from "./publish-interfaces.ts";
@@ -51,17 +50,15 @@ it("no address or network of a port is within another one, which the kernel's se
   );
 });
 
-it("a changed address changes only set elements, in the same way as for whole views", () => {
+it("a changed address changes only set elements", () => {
   const port = { protocol: "tcp", publishedPort: 8080, targetPort: 80, boundTo: ["eth1"] } as const;
   const view = makeView({ services: [makeService(8080, { ports: [port] }), makeService(9090)] });
   const facts = makeFacts(view);
   const moved = { ...facts, interfaces: new Map([["eth1", ["10.7.0.2", "fd07::1"]]]) };
-  const { before, after } = narrow({ view, facts }, { view, facts: moved });
-  const narrowed = plan(desired(before, facts), desired(after, moved));
-  assert.deepEqual(narrowed, plan(desired(view, facts), desired(view, moved)));
-  assert.deepEqual(narrowed.additions, []);
+  const changes = plan(desired(view, facts), desired(view, moved));
+  assert.deepEqual(changes.additions, []);
   assert.deepEqual(
-    narrowed.transaction.map(({ kind }) => kind),
+    changes.transaction.map(({ kind }) => kind),
     ["elements.delete", "elements.add"],
   );
 });

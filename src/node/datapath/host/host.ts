@@ -91,6 +91,11 @@ export class Host {
     return this.#read.taskMTU;
   }
 
+  /** The addresses of those interfaces that exist. */
+  addressesOf(names: ReadonlySet<string>): HostFacts["interfaces"] {
+    return new Map([...this.#read.addresses].filter(([name]) => names.has(name)));
+  }
+
   /** The link with this address. Undefined if none has it. */
   linkWith(address: string): string | undefined {
     return this.#read.holders.get(address)?.link;
@@ -108,7 +113,7 @@ export class Host {
   ): Promise<HostFacts> {
     const { settings, firewalls, mayForward, isOffloading, keepsUnanswered, isForwardingLeft } =
       this.#components;
-    const { holders, addresses, innerBridges } = this.#read;
+    const { holders, innerBridges } = this.#read;
     const tunnel = network.links.get(LINK);
     const localAddress = await addressBehindNAT(view, (one) => holders.has(one));
     const address = localAddress ?? tunnelAddressOf(view.self);
@@ -116,11 +121,6 @@ export class Host {
       holders.get(address)?.mtu ??
       (tunnel === undefined ? undefined : tunnel.mtu + vxlanOverhead(address));
     if (uplinkMTU === undefined) throw new SystemError(noHolder(view));
-    const interfaces = new Map<string, readonly string[]>();
-    for (const name of published) {
-      const own = addresses.get(name);
-      if (own !== undefined) interfaces.set(name, own);
-    }
     const hasIPv6 = view.subnet6 !== undefined;
     const { isEnabled, ...ipv6 } = await settings.readIPv6(isLink, hasIPv6, innerBridges);
     // The tunnel's own MTU is about to follow the uplink's.
@@ -143,7 +143,7 @@ export class Host {
       innerBridges: [...innerBridges].sort(),
       filtersPaths6: firewalls.filtersPaths6,
       dropsInput6: firewalls.dropsInput6,
-      interfaces,
+      interfaces: this.addressesOf(published),
     };
   }
 

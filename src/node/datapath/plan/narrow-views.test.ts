@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as fc from "fast-check";
-import { desired } from "../desired/desired.ts";
+import { desired, desiredWithoutFixedRules } from "../desired/desired.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
 import {
   anyView,
@@ -11,11 +11,23 @@ import {
   makeView,
 } from "../testing/datapath-views.ts";
 import { type Plan, plan } from "./kernel-plan.ts";
-import { narrow } from "./narrow-views.ts";
+import { type Narrowed, narrow } from "./narrow-views.ts";
 import { ServiceIndex } from "./service-index.ts";
 
 const onHost = (view: MeshView) => ({ view, facts: makeFacts(view) });
-const stateOf = (view: MeshView, of = view) => desired(view, makeFacts(of));
+const stateOf = (view: MeshView) => desired(view, makeFacts(view));
+
+function narrowed(from: MeshView, to: MeshView): Narrowed {
+  return narrow(onHost(from), onHost(to)) ?? assert.fail("the views are not narrowed");
+}
+
+function narrowPlan(from: MeshView, to: MeshView): Plan {
+  const { before, after } = narrowed(from, to);
+  return plan(
+    desiredWithoutFixedRules(before, makeFacts(from)),
+    desiredWithoutFixedRules(after, makeFacts(to)),
+  );
+}
 
 /** The commands without their order, which does not matter between services. */
 function commandsOf({ additions, transaction, forget, removals, gone }: Plan): string[] {
@@ -32,9 +44,7 @@ function commandsOf({ additions, transaction, forget, removals, gone }: Plan): s
 }
 
 function assertSamePlan(from: MeshView, to: MeshView): void {
-  const { before, after } = narrow(onHost(from), onHost(to));
-  const narrowed = plan(stateOf(before, from), stateOf(after, to));
-  assert.deepEqual(commandsOf(narrowed), commandsOf(plan(stateOf(from), stateOf(to))));
+  assert.deepEqual(commandsOf(narrowPlan(from, to)), commandsOf(plan(stateOf(from), stateOf(to))));
 }
 
 /** Another view of the same nodes. */
@@ -86,9 +96,10 @@ test("also with an index that has followed every view before", () => {
         const ids = new Set(kept.map(({ serviceID }) => serviceID));
         const others = to.services.filter(({ serviceID }) => !ids.has(serviceID));
         const next = { ...to, services: [...kept, ...others] };
-        const { before, after } = narrow(onHost(from), onHost(next), index);
-        const alone = narrow(onHost(from), onHost(next));
-        assert.deepEqual({ before, after }, alone);
+        assert.deepEqual(
+          narrow(onHost(from), onHost(next), index),
+          narrow(onHost(from), onHost(next)),
+        );
         from = next;
       }
     }),
@@ -96,8 +107,27 @@ test("also with an index that has followed every view before", () => {
   );
 });
 
-test("also when nodes or the tunnel change", () => {
-  fc.assert(fc.property(anyView, anyView, assertSamePlan));
+test("another topology or any other fact of the host needs a whole plan", () => {
+  const on = onHost(makeView());
+  for (const change of [{ vni: 4097 }, { peers: [] }, { nat: {} }, { futureField: true }])
+    assert.equal(narrow(on, { ...on, view: { ...on.view, ...change } }), undefined);
+  for (const name of [...Object.keys(on.facts), "futureFact"].filter((one) => one !== "links"))
+    assert.equal(narrow(on, { ...on, facts: { ...on.facts, [name]: "other" } }), undefined, name);
+});
+
+test("the chains and the setting of SCTP stay while any service needs them", () => {
+  const sctp = (port: number, endpoints = [makeEndpoint({ address: `10.255.1.${port}` })]) =>
+    makeService(port, {
+      ports: [{ protocol: "sctp", publishedPort: port, targetPort: 80 }],
+      endpoints,
+    });
+  const staying = [sctp(1, []), sctp(2)];
+  const few = makeView({ services: staying });
+  const more = makeView({ services: [...staying, sctp(3)] });
+  assertSamePlan(few, more);
+  assertSamePlan(more, few);
+  const { after } = narrowed(few, makeView({ services: [...staying, makeService(8080)] }));
+  assert.deepEqual(stateOf(after).network.sysctls, stateOf(few).network.sysctls);
 });
 
 test("also when all that is new of an endpoint is that it may never answer", () => {
@@ -116,12 +146,12 @@ const services = Array.from({ length: 100 }, (_, index) =>
   }),
 );
 
-test("what did not change is not looked at: one service and no other is left", () => {
+test("only the changed service is left", () => {
   const [from, to] = [services, services.with(7, makeService(1_007))].map((all) =>
-    onHost(makeView({ services: structuredClone(all) })),
+    makeView({ services: structuredClone(all) }),
   );
   assert.ok(from !== undefined && to !== undefined);
-  const { before, after } = narrow(from, to);
+  const { before, after } = narrowed(from, to);
   assert.deepEqual([before.services.length, after.services.length], [1, 1]);
   assert.equal(after.reservedPorts.size, 1);
 });
@@ -135,9 +165,8 @@ test("a chain that others are in stays when a service leaves it", () => {
   );
   const from = makeView({ services: crowded });
   const to = makeView({ services: crowded.with(7, makeService(1_007, { endpoints: many(34) })) });
-  const { before, after } = narrow(onHost(from), onHost(to));
-  assert.equal(after.services.length, 2);
-  const { transaction } = plan(stateOf(before), stateOf(after));
+  assert.equal(narrowed(from, to).after.services.length, 2);
+  const { transaction } = narrowPlan(from, to);
   const chains = transaction.filter(({ kind }) => kind === "chain.add" || kind === "chain.delete");
   assert.deepEqual(
     chains.map((command) => "name" in command && command.name),

@@ -6,9 +6,9 @@
 import { isDeepStrictEqual } from "node:util";
 import { isSameData } from "../../../base/data/same-data.ts";
 import { keyOfPort, type MeshService } from "../../../shared/mesh/mesh.ts";
-import type { MeshView } from "../desired/mesh-view.ts";
-import { type AnsweredPort, answeredPorts, Ways } from "../desired/reachable-endpoints.ts";
-import { chainOf, KEPT_CHAINS } from "../desired/rules/served-ports.ts";
+import { isSameTopology, type MeshView } from "../desired/mesh-view.ts";
+import { answeredPorts, Ways } from "../desired/reachable-endpoints.ts";
+import { mayHaveOptionalChains, optionalChainsOf } from "../desired/rules/served-ports.ts";
 import type { HostFacts } from "../host/facts.ts";
 import { type ServiceChange, ServiceIndex } from "./service-index.ts";
 
@@ -24,56 +24,45 @@ export interface Narrowed {
 }
 
 /**
- * Returns both views whole if the nodes, the tunnel or the host's addresses differ, because every service may then
- * change. `index` is updated to the services of `after`, so a caller that keeps it pays only for changed services.
+ * Undefined if the topology or a fact of the host differs, because every rule and service may then change.
+ * `index` is updated to the services of `after`, so a caller that keeps it pays only for changed services.
  */
 export function narrow(
   before: ViewOnHost,
   after: ViewOnHost,
   index: ServiceIndex = new ServiceIndex(),
-): Narrowed {
-  if (!isSameHost(before.facts, after.facts) || !isSameMesh(before.view, after.view))
-    return { before: before.view, after: after.view };
+): Narrowed | undefined {
+  if (!isSameHost(before.facts, after.facts) || !isSameTopology(before.view, after.view))
+    return undefined;
   const changes = changesBetween(before.view, after.view, index);
-  const held = difference(before.view.reservedPorts, after.view.reservedPorts);
+  const reserved = difference(before.view.reservedPorts, after.view.reservedPorts);
   const changed = new Set(changes.flatMap(({ was, is }) => was?.serviceID ?? is?.serviceID ?? []));
-  for (const key of held) for (const id of index.ports.of(key)) changed.add(id);
+  for (const key of reserved) for (const id of index.ports.of(key)) changed.add(id);
   for (const address of changedLinks(before, after))
     for (const id of index.addresses.of(address)) changed.add(id);
   // Tasks with host ports are also endpoints of services, which know whether they drain.
   for (const { address } of [...before.view.hostPorts, ...after.view.hostPorts])
     for (const id of index.addresses.of(address)) changed.add(id);
+  // One of the host's settings depends on whether any service has an SCTP port.
+  const [withSCTP] = index.withSCTP;
+  if (withSCTP !== undefined) changed.add(withSCTP);
   const kept = new Set([...changed, ...sharing(changes, changed, index)]);
   for (const representative of representatives(before, after, kept)) kept.add(representative);
   const services = { before: those(before.view, kept), after: those(after.view, kept) };
-  const ports = portsOf(held, [...services.before, ...services.after], [before.view, after.view]);
+  const ports = portsOf(
+    reserved,
+    [...services.before, ...services.after],
+    [before.view, after.view],
+  );
   return {
     before: only(before.view, services.before, ports),
     after: only(after.view, services.after, ports),
   };
 }
 
+/** Compares all facts but the links, which `changedLinks` follows. */
 function isSameHost(a: HostFacts, b: HostFacts): boolean {
-  return (
-    a.ipv6 === b.ipv6 &&
-    a.uplinkMTU === b.uplinkMTU &&
-    a.filtersPaths === b.filtersPaths &&
-    a.filtersPaths6 === b.filtersPaths6 &&
-    a.dropsInput6 === b.dropsInput6 &&
-    a.keepsUnanswered === b.keepsUnanswered &&
-    a.isOurForwarding4 === b.isOurForwarding4 &&
-    isDeepStrictEqual(a.innerBridges, b.innerBridges) &&
-    isDeepStrictEqual(a.interfaces, b.interfaces)
-  );
-}
-
-/** Whether the endpoints of other nodes are reached through the same tunnel in the same way. */
-function isSameMesh(a: MeshView, b: MeshView): boolean {
-  const meshOf = ({ self, peers, subnet, subnet6, vni, encrypted, dataPathPort }: MeshView) => [
-    ...[self, peers, subnet, subnet6, vni, encrypted, dataPathPort],
-  ];
-  if (a.mtu !== b.mtu) return false;
-  return a.reservesTooWidely === b.reservesTooWidely && isDeepStrictEqual(meshOf(a), meshOf(b));
+  return isDeepStrictEqual(a, { ...b, links: a.links });
 }
 
 /** Services that were added, removed or changed. */
@@ -121,8 +110,8 @@ function* sharing(
 }
 
 /**
- * Unchanged services that must stay in both views. Ports with the same number of endpoints share a chain. Without such
- * a service the chain would seem to be added or removed.
+ * Unchanged services that must stay in both views. Ports with the same number of endpoints share a chain, and so do
+ * SCTP ports. Without such a service the chain would seem to be added or removed.
  */
 function* representatives(
   before: ViewOnHost,
@@ -134,37 +123,30 @@ function* representatives(
   const { view, facts } = after;
   const ways = new Ways(view, facts.links);
   for (const service of view.services) {
-    if (kept.has(service.serviceID) || service.endpoints.length <= KEPT_CHAINS) continue;
-    const names = chainsOfPorts(
-      answeredPorts({ ...view, hostPorts: [], services: [service] }, ways),
-    );
-    const isWitness = names.map((name) => wanted.delete(name)).includes(true);
-    if (isWitness) yield service.serviceID;
+    if (kept.has(service.serviceID) || !mayHaveOptionalChains(service)) continue;
+    const ports = answeredPorts({ ...view, hostPorts: [], services: [service] }, ways);
+    const found = [...ports].flatMap(optionalChainsOf).filter((name) => wanted.delete(name));
+    if (found.length > 0) yield service.serviceID;
     if (wanted.size === 0) return;
   }
 }
 
 /** Chains of the view's services, without those that always exist. */
 function chainsOf({ view, facts }: ViewOnHost, kept: ReadonlySet<string>): Set<string> {
-  const services = those(view, kept).filter(({ endpoints }) => endpoints.length > KEPT_CHAINS);
-  if (services.length === 0) return new Set();
-  return new Set(chainsOfPorts(answeredPorts({ ...view, services }, new Ways(view, facts.links))));
-}
-
-function chainsOfPorts(ports: Iterable<AnsweredPort>): string[] {
-  return Array.from(ports, ({ port, targets, targets6 }) => [
-    chainOf(port.protocol, targets.length),
-    ...(targets6.length > 0 ? [chainOf(port.protocol, targets6.length, "ip6")] : []),
-  ]).flat();
+  const ports = answeredPorts(
+    { ...view, services: those(view, kept) },
+    new Ways(view, facts.links),
+  );
+  return new Set([...ports].flatMap(optionalChainsOf));
 }
 
 /** Reserved ports that were added or removed, and those of the remaining services. */
 function portsOf(
-  held: ReadonlySet<string>,
+  reserved: ReadonlySet<string>,
   services: readonly MeshService[],
   views: readonly MeshView[],
 ): Set<string> {
-  const ports = new Set(held);
+  const ports = new Set(reserved);
   for (const view of views) for (const port of view.hostPorts) ports.add(keyOfPort(port));
   for (const service of services) for (const port of service.ports) ports.add(keyOfPort(port));
   return ports;

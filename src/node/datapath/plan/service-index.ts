@@ -16,6 +16,8 @@ export class ServiceIndex {
   readonly addresses = new Owners();
   /** Services by the interfaces that their ports name. */
   readonly interfaces = new Owners();
+  /** Services with an SCTP port. */
+  readonly withSCTP = new Set<string>();
   readonly #byID = new Map<string, MeshService>();
   #services: readonly MeshService[] = [];
 
@@ -35,6 +37,7 @@ export class ServiceIndex {
   #note(service: MeshService): void {
     const { serviceID, ports, endpoints } = service;
     this.#byID.set(serviceID, service);
+    if (ports.some(({ protocol }) => protocol === "sctp")) this.withSCTP.add(serviceID);
     for (const key of portKeysOf(ports)) this.ports.add(key, serviceID);
     for (const { address } of endpoints) this.addresses.add(address, serviceID);
     for (const name of interfacesNamed(ports)) this.interfaces.add(name, serviceID);
@@ -42,6 +45,7 @@ export class ServiceIndex {
 
   #forget({ serviceID, ports, endpoints }: MeshService): void {
     this.#byID.delete(serviceID);
+    this.withSCTP.delete(serviceID);
     for (const key of portKeysOf(ports)) this.ports.remove(key, serviceID);
     for (const { address } of endpoints) this.addresses.remove(address, serviceID);
     for (const name of interfacesNamed(ports)) this.interfaces.remove(name, serviceID);

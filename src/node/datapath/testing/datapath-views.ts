@@ -100,12 +100,12 @@ const anyEndpoint = fc
     nodeIndex: fc.integer({ min: 1, max: NODES_MAX }),
     state: fc.constantFrom("live" as const, "draining" as const),
     ipv6Ports: fc.subarray(["tcp/53", "tcp/80", "udp/53", "udp/80"]),
-    ledPorts: fc.subarray(["tcp/8080/53", "tcp/8081/80", "udp/8082/53"]),
+    portTargets: fc.subarray(["tcp/8080/53", "tcp/8081/80", "udp/8082/53"]),
   })
-  .map(({ ipv6Ports, ledPorts, ...endpoint }) => ({
+  .map(({ ipv6Ports, portTargets, ...endpoint }) => ({
     ...endpoint,
     ...(ipv6Ports.length === 0 ? {} : { ipv6Ports }),
-    ...(ledPorts.length === 0 ? {} : { ledPorts }),
+    ...(portTargets.length === 0 ? {} : { portTargets }),
   }));
 
 const anyLimit = fc.option(fc.subarray(["192.168.99.0/24", "10.0.0.0/8", "172.16.0.1"]), {
@@ -113,7 +113,7 @@ const anyLimit = fc.option(fc.subarray(["192.168.99.0/24", "10.0.0.0/8", "172.16
 });
 
 /** Networks and interfaces. One interface is within a network, one has no address, and one does not exist. */
-const anyPlace = fc.option(
+const anyBinding = fc.option(
   fc.subarray(["192.168.99.0/24", "10.0.0.0/8", "fd07::/64", "eth1", "eth2", "eth7"]),
   { nil: undefined },
 );
@@ -124,7 +124,7 @@ const anyPort = fc
     publishedPort: fc.integer({ min: 8080, max: 8090 }),
     targetPort: fc.constantFrom(53, 80),
     allowedSources: anyLimit,
-    boundTo: anyPlace,
+    boundTo: anyBinding,
   })
   .map(({ allowedSources, boundTo, ...port }) => ({
     ...port,
@@ -165,12 +165,12 @@ export const anyView: fc.Arbitrary<MeshView> = fc
     services: fc.array(anyService, { maxLength: SERVICES_MAX }),
     hostPorts: fc.uniqueArray(anyHostPort, { maxLength: 2, selector: keyOfPort }),
     peers: fc.subarray([2, 3, 4, NODES_MAX]),
-    held: fc.infiniteStream(fc.boolean()),
+    reserved: fc.infiniteStream(fc.boolean()),
     links: fc.subarray([10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20]),
     vni: fc.constantFrom(4096, 4097),
     dataPathPort: fc.constantFrom(4789, 7789),
   })
-  .map(({ services, hostPorts, peers, held, links, ...tunnel }) => {
+  .map(({ services, hostPorts, peers, reserved, links, ...tunnel }) => {
     const seen = new Set<string>();
     const distinct = services.map((service, index) => ({
       ...service,
@@ -190,7 +190,7 @@ export const anyView: fc.Arbitrary<MeshView> = fc
         link: `wv${byte}`,
       })),
       reservedPorts: new Set(
-        [...seen, ...hostPorts.map(keyOfPort)].filter(() => held.next().value),
+        [...seen, ...hostPorts.map(keyOfPort)].filter(() => reserved.next().value),
       ),
     });
   });

@@ -3,7 +3,7 @@
 import type { Family } from "../../../../kernel/nft/family.ts";
 import type { Chain } from "../../../../kernel/nft/ruleset.ts";
 import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
-import type { MeshView } from "../mesh-view.ts";
+import type { Topology } from "../mesh-view.ts";
 import type { MarkLayout } from "./mark.ts";
 
 export interface RulesetInit {
@@ -32,7 +32,7 @@ export type NamedChain = readonly [name: string, chain: Chain];
 export const KNOWN = "ct state established,related accept";
 
 /** Matches the tunnel's own packets. Other programs may use other VNIs on the same port. */
-export function ofTunnel({ dataPathPort, vni }: MeshView): string {
+export function ofTunnel({ dataPathPort, vni }: Topology): string {
   return `udp dport ${dataPathPort} @th,96,24 ${vni}`;
 }
 
@@ -62,7 +62,7 @@ export function outside(family: Family, address: "saddr" | "daddr", networks: st
  * Accepts packets for a limited port at the host's other addresses, where another process may listen. A packet with IPv6
  * extension headers only seems to be one.
  */
-export function besidePublished({ reservesTooWidely }: MeshView): string[] {
+export function besidePublished({ reservesTooWidely }: Topology): string[] {
   if (reservesTooWidely === true) return [];
   return [
     `meta nfproto ipv4 ${limited("bound")} ${outside("ip", "daddr", "bound_to")} accept`,
@@ -71,7 +71,7 @@ export function besidePublished({ reservesTooWidely }: MeshView): string[] {
 }
 
 /** Matches packets for tasks. */
-export function toTasks({ subnet, subnet6 }: MeshView): string[] {
+export function toTasks({ subnet, subnet6 }: Topology): string[] {
   return [`ip daddr ${subnet}`, ...(subnet6 === undefined ? [] : [`ip6 daddr ${subnet6}`])];
 }
 

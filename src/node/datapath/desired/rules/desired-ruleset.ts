@@ -1,27 +1,26 @@
 /**
- * The nftables rules of this node. Each file of chains covers one part of a packet's way, which README.md describes. The
+ * The nftables rules of this node. Each file of chains covers one part of a packet's path, which ../../README.md describes. The
  * sets are in desired-sets.ts, and the targets of published ports in served-ports.ts.
  */
 
 import type { Ruleset, Table } from "../../../../kernel/nft/ruleset.ts";
 import { TABLE } from "../../../../shared/mesh/kernel-names.ts";
-import type { MeshView } from "../mesh-view.ts";
+import type { MeshView, Topology } from "../mesh-view.ts";
 import type { Ways } from "../reachable-endpoints.ts";
 import type { RulesetInit } from "./chain-parts.ts";
-import { desiredSets } from "./desired-sets.ts";
+import { fixedSets, serviceSets } from "./desired-sets.ts";
 import { guardChains } from "./guard-chains.ts";
 import { inputChains } from "./input-chains.ts";
 import { markChains } from "./mark-chains.ts";
 import { natChains } from "./nat-chains.ts";
 import { rawChains } from "./raw-chains.ts";
-import { servedPorts } from "./served-ports.ts";
+import { FIXED_PORT_CHAINS, servedPorts } from "./served-ports.ts";
 import { refusalChains } from "./task-refusals.ts";
 
-/** Equal views give equal rulesets in the same order. */
-export function desiredRuleset(view: MeshView, ways: Ways, init: RulesetInit): Ruleset {
-  const ports = servedPorts(view, ways);
-  const main: Table = {
-    sets: new Map([...desiredSets(view), ...ports.sets]),
+/** The rules that no service changes. */
+export function fixedRules(view: Topology, init: RulesetInit): Table {
+  return {
+    sets: new Map(fixedSets(view)),
     chains: new Map([
       ...rawChains(view),
       ...refusalChains(),
@@ -29,8 +28,20 @@ export function desiredRuleset(view: MeshView, ways: Ways, init: RulesetInit): R
       ...natChains(view),
       ...inputChains(view, init),
       ...guardChains(view, init),
-      ...ports.chains,
+      ...FIXED_PORT_CHAINS,
     ]),
   };
-  return new Map([[TABLE, main]]);
+}
+
+/** The sets that follow services, and the chains that only some services need. */
+export function serviceRules(view: MeshView, ways: Ways): Table {
+  const { sets, chains } = servedPorts(view, ways);
+  return { sets: new Map([...serviceSets(view), ...sets]), chains };
+}
+
+/** The main table with these parts. */
+export function mainTable(...parts: readonly Table[]): Ruleset {
+  const sets = new Map(parts.flatMap((part) => [...part.sets]));
+  const chains = new Map(parts.flatMap((part) => [...part.chains]));
+  return new Map([[TABLE, { sets, chains }]]);
 }

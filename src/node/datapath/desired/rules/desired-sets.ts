@@ -14,26 +14,31 @@ import {
   type MeshPort,
   tunnelAddressOf,
 } from "../../../../shared/mesh/mesh.ts";
-import { type MeshView } from "../mesh-view.ts";
+import type { MeshView, Topology } from "../mesh-view.ts";
 import { endpointsByAddress } from "../reachable-endpoints.ts";
 import { LATE_ANSWER_SETS } from "./late-answers.ts";
 import { zoneMap } from "./raw-chains.ts";
 
 const REFUSALS_MAX = 65_535;
 
-/** The sets and maps of this node's rules, by name. */
-export function desiredSets(view: MeshView): [string, ElementSet][] {
-  const { peers } = view;
+/** The sets that follow services and their endpoints, by name. */
+export function serviceSets(view: MeshView): [string, ElementSet][] {
   return [
-    ["held", setOf("type inet_proto . inet_service", heldKeys(view))],
+    ["held", setOf("type inet_proto . inet_service", reservedKeys(view))],
     ["awaited", setOf("type inet_proto . inet_service", awaitedKeys(view))],
-    ...bothFamilies("peers", ["ipv4_addr"], peers.map(tunnelAddressOf)),
-    zoneMap(view),
     ...accessSets(view),
-    ...bothFamilies("own_hosts", ["ipv4_addr", "ipv4_addr"], ownHosts(view)),
     ...bothFamilies("hairpin", ["ipv4_addr", "ipv4_addr"], hairpins(view)),
-    ...FAMILIES.map(keptLong),
     ...bothFamilies("draining", ["ipv4_addr"], endpointAddresses(view, isDraining)),
+  ];
+}
+
+/** The other sets, maps and timeouts, by name. */
+export function fixedSets(view: Topology): [string, ElementSet][] {
+  return [
+    ...bothFamilies("peers", ["ipv4_addr"], view.peers.map(tunnelAddressOf)),
+    zoneMap(view),
+    ...bothFamilies("own_hosts", ["ipv4_addr", "ipv4_addr"], ownHosts(view)),
+    ...FAMILIES.map(keptLong),
     ...FAMILIES.map((family): [string, ElementSet] => [
       `refusals${suffixOf(family)}`,
       refusals(family),
@@ -90,7 +95,7 @@ function accessSets(view: MeshView): [string, ElementSet][] {
 }
 
 /** `reservedPorts` has keys such as "tcp/8080". */
-function heldKeys(view: MeshView): string[] {
+function reservedKeys(view: MeshView): string[] {
   return [...view.reservedPorts].map((key) => key.replace("/", " . "));
 }
 
@@ -106,7 +111,7 @@ function awaitedKeys({ hostPorts, services, reservedPorts }: MeshView): string[]
 }
 
 /** Each member's own addresses with the next hop to that member, IPv4 and IPv6. */
-function ownHosts({ peers, subnet, subnet6 }: MeshView): string[] {
+function ownHosts({ peers, subnet, subnet6 }: Topology): string[] {
   return peers.flatMap((peer) => {
     const { addresses, underlayAddress, overlayAddress } = peer;
     const overlay6 = subnet6 === undefined ? undefined : ipv6Of(subnet6, subnet, overlayAddress);

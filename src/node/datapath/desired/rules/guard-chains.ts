@@ -3,7 +3,7 @@ import { isLinkName } from "../../../../base/net/link-name.ts";
 import { baseChain, chain, PRIORITY } from "../../../../kernel/nft/ruleset.ts";
 import { LINK, NOWHERE6, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
 import { BRIDGE_PREFIX } from "../../../../shared/mesh/overlay-links.ts";
-import type { MeshView } from "../mesh-view.ts";
+import type { Topology } from "../mesh-view.ts";
 import {
   intoEither,
   KNOWN,
@@ -15,7 +15,7 @@ import {
 } from "./chain-parts.ts";
 import { TO_LATE_ANSWER } from "./late-answers.ts";
 
-export function guardChains(view: MeshView, init: RulesetInit): readonly NamedChain[] {
+export function guardChains(view: Topology, init: RulesetInit): readonly NamedChain[] {
   return [
     ["gone", chain(gone())],
     ["guard_forward", baseChain("filter", "forward", PRIORITY.filter, guardForward(view, init))],
@@ -34,7 +34,7 @@ export function guardChains(view: MeshView, init: RulesetInit): readonly NamedCh
  * next hop, and must not reach the LAN. With flow offload, most packets here begin a connection. Without it, most belong to an
  * assured flow.
  */
-function guardForward(view: MeshView, { isRouter, isRouter6 }: RulesetInit): string[] {
+function guardForward(view: Topology, { isRouter, isRouter6 }: RulesetInit): string[] {
   return [
     "tcp flags syn jump opening",
     ...(view.subnet6 === undefined ? [] : [`rt ip6 nexthop ${NOWHERE6} jump gone`]),
@@ -117,7 +117,7 @@ const IPV6_AND_TCP = 60;
  * The first packets of a TCP connection. Their maximum segment size is limited to the mesh's MTU, because many networks
  * drop the kernel's message about a packet that is too long. Then most connections to tasks need no other rule.
  */
-function opening({ subnet, subnet6 }: MeshView, { mtu }: RulesetInit): string[] {
+function opening({ subnet, subnet6 }: Topology, { mtu }: RulesetInit): string[] {
   // The route's MTU costs the kernel another route lookup.
   const clamp = (headers: number) =>
     `tcp option maxseg size set ${mtu === undefined ? "rt mtu" : mtu - headers}`;
@@ -132,7 +132,7 @@ function opening({ subnet, subnet6 }: MeshView, { mtu }: RulesetInit): string[] 
 }
 
 /** The first rule handles the tunnel's packets, which are most of the output. */
-function guardOutput(view: MeshView): string[] {
+function guardOutput(view: Topology): string[] {
   return [
     "meta l4proto udp ct state untracked accept",
     "ct status dnat jump led_out",
@@ -152,7 +152,7 @@ const CLAMP_SIZE = "tcp option maxseg size set rt mtu";
  * Packets of local processes to published ports. At this hook they still have lo as their link, so its MTU is wrong.
  * The set of endpoints shows whether the task exists.
  */
-function ledOut({ subnet, subnet6 }: MeshView): string[] {
+function ledOut({ subnet, subnet6 }: Topology): string[] {
   const families = [
     ["ip", subnet, "hairpin"],
     ["ip6", subnet6, "hairpin6"],

@@ -2,7 +2,7 @@
 
 import { baseChain, chain, PRIORITY } from "../../../../kernel/nft/ruleset.ts";
 import { LOG_UNANSWERED } from "../../unanswered/packet-log.ts";
-import type { MeshView } from "../mesh-view.ts";
+import type { Topology } from "../mesh-view.ts";
 import {
   besidePublished,
   KNOWN,
@@ -13,7 +13,7 @@ import {
   type RulesetInit,
 } from "./chain-parts.ts";
 
-export function inputChains(view: MeshView, init: RulesetInit): readonly NamedChain[] {
+export function inputChains(view: Topology, init: RulesetInit): readonly NamedChain[] {
   return [
     ["refuse_input", baseChain("filter", "input", PRIORITY.filter, refuseInput(view))],
     ["passed_by", chain(passedBy(view))],
@@ -36,7 +36,7 @@ const FORBIDDEN_IPV6 = [
  * listener would accept it. IPv6 clients of a port with endpoints pass, since the keeper relays them. Connections of a
  * process that used the port before are established and continue.
  */
-function refuseInput(view: MeshView): string[] {
+function refuseInput(view: Topology): string[] {
   return [
     "ct state untracked goto passed_by",
     KNOWN,
@@ -67,6 +67,6 @@ function unanswered({ keepsUnanswered }: RulesetInit): string[] {
 }
 
 /** Accepts the tunnel's packets, late answers, and packets that other programs exempt from conntrack. */
-function passedBy({ dataPathPort }: MeshView): string[] {
+function passedBy({ dataPathPort }: Topology): string[] {
   return [`udp dport ${dataPathPort} accept`, ...NO_LOOPBACK, "meta l4proto udp jump late_answer"];
 }

@@ -5,12 +5,12 @@ import type { Chain } from "../../../../kernel/nft/ruleset.ts";
 import { baseChain, chain, PRIORITY } from "../../../../kernel/nft/ruleset.ts";
 import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
 import { NODE_INDEX_BITS } from "../../../../shared/mesh/mesh.ts";
-import type { MeshView } from "../mesh-view.ts";
+import type { Topology } from "../mesh-view.ts";
 import { besidePublished, type NamedChain, type RulesetInit } from "./chain-parts.ts";
 import type { MarkLayout } from "./mark.ts";
 import { hex } from "./mark.ts";
 
-export function markChains(view: MeshView, init: RulesetInit): readonly NamedChain[] {
+export function markChains(view: Topology, init: RulesetInit): readonly NamedChain[] {
   const { mark } = init;
   const rules = markPrerouting(view, init);
   return [
@@ -23,7 +23,7 @@ export function markChains(view: MeshView, init: RulesetInit): readonly NamedCha
 }
 
 /** A task's reply has to return through the node that forwarded the request, because that node undoes its DNAT. */
-function markPrerouting(view: MeshView, init: RulesetInit): string[] {
+function markPrerouting(view: Topology, init: RulesetInit): string[] {
   const { subnet, subnet6 } = view;
   return [
     `ct direction reply ct original zone != 0 iifname "${TASK_LINKS}" jump mark_reply`,
@@ -43,7 +43,7 @@ function hasWayBack(family: Family, subnet: string): string {
 }
 
 /** Marks clients that the keeper relays, so that the host's firewall can accept them (../firewalls). */
-function markInput(view: MeshView, { mark, dropsInput6 }: RulesetInit): [string, Chain][] {
+function markInput(view: Topology, { mark, dropsInput6 }: RulesetInit): [string, Chain][] {
   if (!dropsInput6) return [];
   const port = "meta l4proto . th dport";
   const relayed = `meta nfproto ipv6 ct state new ${port} @held ${port} @answered`;

@@ -6,7 +6,7 @@ import { baseChain, chain, PRIORITY } from "../../../../kernel/nft/ruleset.ts";
 import { beginsWith } from "../../../../kernel/nft/sctp-chunks.ts";
 import { ipv6Of } from "../../../../shared/mesh/ipv6.ts";
 import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
-import type { MeshView } from "../mesh-view.ts";
+import type { Topology } from "../mesh-view.ts";
 import {
   intoEither,
   leavesMesh,
@@ -16,7 +16,7 @@ import {
   outside,
 } from "./chain-parts.ts";
 
-export function natChains(view: MeshView): readonly NamedChain[] {
+export function natChains(view: Topology): readonly NamedChain[] {
   return [
     [
       "nat_prerouting",
@@ -73,7 +73,7 @@ const TO_SERVICE = [
  * New flows that another node forwarded here. `accept_local` admits the host's own addresses as sources on the tunnel's
  * link, and no flow may have one. TCP connections get long timeouts here, others with the DNAT rule.
  */
-function fromEntry({ subnet, self }: MeshView): string[] {
+function fromEntry({ subnet, self }: Topology): string[] {
   return [
     "fib saddr type local drop",
     `meta nfproto ipv4 meta l4proto tcp ${keepLong("ip")}`,
@@ -87,7 +87,7 @@ function fromEntry({ subnet, self }: MeshView): string[] {
 }
 
 /** Keeps the client's address, except where its own host would drop the packet as a martian. */
-function sourceChains(view: MeshView): readonly NamedChain[] {
+function sourceChains(view: Topology): readonly NamedChain[] {
   const { self, subnet, subnet6 } = view;
   const asThisNode = `snat ip to ${self.overlayAddress}`;
   const rules = [
@@ -109,7 +109,7 @@ function sourceChains(view: MeshView): readonly NamedChain[] {
 }
 
 /** Like IPv4, but without a rule for ::1, which is never forwarded. */
-function natPostrouting6({ self, subnet }: MeshView, subnet6: string): string[] {
+function natPostrouting6({ self, subnet }: Topology, subnet6: string): string[] {
   const asThisNode = `snat ip6 to ${ipv6Of(subnet6, subnet, self.overlayAddress)}`;
   return [
     `meta nfproto ipv6 oifname "${LINK}" ip6 saddr . rt ip6 nexthop @own_hosts6 ${asThisNode}`,

@@ -10,12 +10,12 @@ import {
 } from "../../../../kernel/nft/ruleset.ts";
 import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
 import { macOf } from "../../../../shared/mesh/overlay-links.ts";
-import type { MeshView } from "../mesh-view.ts";
+import type { Topology } from "../mesh-view.ts";
 import { type NamedChain, ofTunnel } from "./chain-parts.ts";
 import { LATE_ANSWER, PASS_BY } from "./late-answers.ts";
 import { TASK_REFUSAL } from "./task-refusals.ts";
 
-export function rawChains(view: MeshView): readonly NamedChain[] {
+export function rawChains(view: Topology): readonly NamedChain[] {
   return [
     ["raw_prerouting", baseChain("filter", "prerouting", PRIORITY.raw, rawPrerouting())],
     ["raw_output", baseChain("filter", "output", PRIORITY.raw, [`${ofTunnel(view)} notrack`])],
@@ -30,12 +30,12 @@ export function rawChains(view: MeshView): readonly NamedChain[] {
  * Connections from one client port through two nodes to one task have equal addresses and ports here. The zone tells
  * them apart. Each node has a chain, because versions of nftables differ in the byte order of a zone in a map.
  */
-function zoneChains({ peers }: MeshView): NamedChain[] {
+function zoneChains({ peers }: Topology): NamedChain[] {
   return peers.map(({ index }) => [zoneChainOf(index), chain([`ct original zone set ${index}`])]);
 }
 
 /** The map from a node's MAC address to its chain. */
-export function zoneMap({ peers }: MeshView): [name: string, map: ElementSet] {
+export function zoneMap({ peers }: Topology): [name: string, map: ElementSet] {
   const verdicts = peers.map(
     ({ overlayAddress, index }) => [macOf(overlayAddress), `goto ${zoneChainOf(index)}`] as const,
   );
@@ -59,7 +59,7 @@ function rawPrerouting(): string[] {
 }
 
 /** "w*" covers the mesh's links in one comparison. An uplink with such a name costs one more lookup. */
-function notTCP(view: MeshView): string[] {
+function notTCP(view: Topology): string[] {
   return [
     `${ofTunnel(view)} jump from_member`,
     ...PASS_BY.map((rule) => `iifname "w*" ${rule}`),

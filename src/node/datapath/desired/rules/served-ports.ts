@@ -20,18 +20,18 @@ import {
 } from "../../../../kernel/nft/ruleset.ts";
 import { PORT_PROTOCOLS } from "../../../../shared/cluster/objects/ports.ts";
 import { TABLE } from "../../../../shared/mesh/kernel-names.ts";
-import type { MeshPort, MeshProtocol } from "../../../../shared/mesh/mesh.ts";
+import type { MeshPort, MeshProtocol, MeshService } from "../../../../shared/mesh/mesh.ts";
 import type { MeshView } from "../mesh-view.ts";
 import type { Ways } from "../reachable-endpoints.ts";
-import { answeredPorts } from "../reachable-endpoints.ts";
+import { type AnsweredPort, answeredPorts } from "../reachable-endpoints.ts";
 
 /**
  * Each answered port has a verdict, each of its endpoints has a map element, and each number of endpoints has a chain.
  * So a changed service costs a few elements, and the number of rules does not grow with services. An anonymous map for
  * each service would be simpler, but the n-th one costs the kernel time n: 14 s for 10,000 services instead of 0.5 s.
  */
-export function servedPorts(view: MeshView, ways: Ways): Pick<Table, "sets" | "chains"> {
-  const chains = new Map(CHAINS_KEPT);
+export function servedPorts(view: MeshView, ways: Ways): Table {
+  const chains = new Map<string, Chain>();
   const answered: string[] = [];
   let hasSCTP = false;
   const { index } = view.self;
@@ -52,6 +52,24 @@ export function servedPorts(view: MeshView, ways: Ways): Pick<Table, "sets" | "c
   ]);
   for (const [name, kept] of hasSCTP ? SCTP_CHAINS_KEPT : []) chains.set(name, kept);
   return { chains, sets };
+}
+
+/** Names of the shared chains that exist only while a port like this one is answered. One name stands for all of SCTP's. */
+export function optionalChainsOf({
+  port: { protocol },
+  targets,
+  targets6,
+}: AnsweredPort): string[] {
+  return [
+    ...(protocol === "sctp" ? [forwarderOf(protocol, "ip")] : []),
+    ...(targets.length > KEPT_CHAINS ? [chainOf(protocol, targets.length, "ip")] : []),
+    ...(targets6.length > KEPT_CHAINS ? [chainOf(protocol, targets6.length, "ip6")] : []),
+  ];
+}
+
+/** False if no port of the service can have such a chain. Cheap. */
+export function mayHaveOptionalChains({ ports, endpoints }: MeshService): boolean {
+  return endpoints.length > KEPT_CHAINS || ports.some(({ protocol }) => protocol === "sctp");
 }
 
 /** Target addresses of UDP ports in a ruleset, IPv4 and IPv6. */
@@ -111,7 +129,7 @@ class PortTargets {
       const number = (place + turned) % targets.length;
       this.#endpoints[protocol].set(`${publishedPort} . ${choiceOf(number)}`, target);
     });
-    if (!this.#chains.has(name))
+    if (targets.length > KEPT_CHAINS && !this.#chains.has(name))
       this.#chains.set(name, chooser(protocol, targets.length, this.#family));
   }
 
@@ -136,7 +154,7 @@ class PortTargets {
 }
 
 /** The name of the chain for this number of endpoints. */
-export function chainOf(protocol: MeshProtocol, endpoints: number, family: Family = "ip"): string {
+function chainOf(protocol: MeshProtocol, endpoints: number, family: Family): string {
   return `${protocol}${suffixOf(family)}_one_of_${endpoints}`;
 }
 
@@ -176,8 +194,8 @@ function keptChains(protocols: readonly MeshProtocol[]): readonly (readonly [str
 }
 
 /** Ports with more endpoints get their chain when they need it. */
-export const KEPT_CHAINS = 32;
-const CHAINS_KEPT = keptChains(["tcp", "udp"]);
+const KEPT_CHAINS = 32;
+export const FIXED_PORT_CHAINS = keptChains(["tcp", "udp"]);
 /** Few hosts need these. They exist while an SCTP port is answered. */
 const SCTP_CHAINS_KEPT = keptChains(["sctp"]);
 
