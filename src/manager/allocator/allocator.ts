@@ -29,6 +29,8 @@ export class Allocator implements Startable {
   readonly #hostRoutes: () => readonly string[];
   readonly #reconciler: Reconciler;
   #cursors: AllocationCursors = {};
+  /** Undefined after a pass that was not written, so that the next one reads everything. */
+  #usage: Usage | undefined;
   #problems: readonly string[] = [];
   #isStopped = false;
   #unsubscribe = () => {};
@@ -61,23 +63,26 @@ export class Allocator implements Startable {
   }
 
   async #reconcile(): Promise<void> {
-    // The record of used addresses is removed while the transaction runs. If the transaction fails or is repeated, the
-    // next plan reads everything again.
-    const { usage = await this.#readAll(), ...cursors } = this.#cursors;
+    let kept: Usage | undefined = this.#usage ?? (await this.#readAll());
     if (this.#isStopped) return;
-    this.#cursors = cursors;
-    let known: AllocationCursors = { ...cursors, usage };
+    this.#usage = undefined;
     const plan = await this.#store.update((tx) => {
       const now = new Date(this.#clock.now()).toISOString();
       const refusal = this.#giveIngressIPv6(tx);
-      const planned = planAllocation(tx, known, now, passBudget(this.#clock));
-      known = cursors;
+      const isOutOfTime = passBudget(this.#clock);
+      // The record follows this transaction, so it is of no use if the transaction is repeated.
+      const usage = kept ?? new Usage();
+      kept = undefined;
+      usage.follow(tx);
+      const planned = planAllocation(tx, usage, this.#cursors, now, isOutOfTime);
       for (const service of planned.services) tx.put("service", service);
       for (const node of planned.nodes) tx.put("node", node);
       for (const task of planned.tasks) tx.put("task", task);
       for (const attachment of planned.attachments) tx.put("attachment", attachment);
-      return { ...planned, problems: [...planned.problems, ...refusal] };
+      return { ...planned, usage, problems: [...planned.problems, ...refusal] };
     });
+    plan.usage.advance(plan.progress);
+    this.#usage = plan.usage;
     this.#cursors = plan.cursors;
     for (const problem of plan.problems) {
       if (!this.#problems.includes(problem)) this.#log.warn("cannot allocate", { problem });

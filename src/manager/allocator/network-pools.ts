@@ -5,7 +5,7 @@ import { ipv6At, parseCidr6 } from "../../shared/cluster/cidr6.ts";
 import type { IPAMConfig, Network } from "../../shared/cluster/objects.ts";
 import type { Snapshot } from "../store/store.ts";
 import { AddressPool, addressRange } from "./address-pool.ts";
-import type { Usage, UsedAddresses } from "./usage.ts";
+import type { UsageView, UsedAddresses } from "./usage.ts";
 
 /** Where the search in each subnet continues, by CIDR. */
 export type NetworkCursor = Readonly<Record<string, number>>;
@@ -126,10 +126,10 @@ export function auxiliaryAddresses(
 export class NetworkPools {
   readonly #snapshot: Snapshot;
   readonly #before: NetworkCursors;
-  readonly #usage: Usage;
+  readonly #usage: UsageView;
   readonly #pools = new Map<string, NetworkPool>();
 
-  constructor(snapshot: Snapshot, cursors: NetworkCursors, usage: Usage) {
+  constructor(snapshot: Snapshot, cursors: NetworkCursors, usage: UsageView) {
     this.#usage = usage;
     this.#snapshot = snapshot;
     this.#before = cursors;

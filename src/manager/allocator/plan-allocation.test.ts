@@ -24,13 +24,18 @@ const NOW = "2026-01-01T00:00:00.000Z";
 /** A store to which the plan is applied after each change, as in the allocator's loop. */
 class Cluster {
   readonly store: Store = createMemoryStore();
+  readonly #usage = new Usage();
   cursors: AllocationCursors = {};
   plan: AllocationPlan | undefined;
 
   async change(write: Parameters<Store["update"]>[0]): Promise<Snapshot> {
     await this.store.update(write);
     await this.store.update((tx) => {
-      this.plan = planAllocation(tx, this.cursors, NOW);
+      this.#usage.follow(tx);
+      this.plan = planAllocation(tx, this.#usage, this.cursors, NOW);
+      const again = planAllocation(tx, this.#usage, this.cursors, NOW);
+      assert.deepEqual(again, this.plan, "a plan changes none of its inputs");
+      this.#usage.advance(this.plan.progress);
       for (const service of this.plan.services) tx.put("service", service);
       for (const node of this.plan.nodes) tx.put("node", node);
       for (const task of this.plan.tasks) tx.put("task", task);
@@ -42,7 +47,7 @@ class Cluster {
   }
   /** The record that is kept from pass to pass equals a new one. */
   #checkUsage(): void {
-    const [kept, read] = [this.cursors.usage ?? new Usage(), new Usage()];
+    const [kept, read] = [this.#usage, new Usage()];
     for (const usage of [kept, read]) usage.follow(this.store.view());
     for (const { id } of this.store.view().list("network")) {
       assert.deepEqual(kept.addressesIn(id), read.addressesIn(id));
@@ -54,8 +59,8 @@ class Cluster {
         assert.equal(kept.isAvoided(key), read.isAvoided(key));
       }
     }
-    assert.deepEqual(kept.newTasks, read.newTasks);
-    assert.deepEqual(new Set(kept.waitingTasks), read.waitingTasks);
+    assert.deepEqual(kept.backlog.newTasks, read.backlog.newTasks);
+    assert.deepEqual(new Set(kept.backlog.waitingTasks), read.backlog.waitingTasks);
   }
 
   ports(serviceID: string): (number | undefined)[] | undefined {

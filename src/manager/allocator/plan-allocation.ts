@@ -4,6 +4,7 @@
  */
 import type { Attachment, Node, Service, Task } from "../../shared/cluster/objects.ts";
 import type { Snapshot } from "../store/store.ts";
+import type { Progress } from "./backlog.ts";
 import { type NetworkCursors, NetworkPools } from "./network-pools.ts";
 import { planAttachments } from "./plan-attachments.ts";
 import { planEndpoints } from "./plan-endpoints.ts";
@@ -11,17 +12,12 @@ import { planNodes } from "./plan-nodes.ts";
 import { planPublishedLater, planSuccessors, planTasks } from "./plan-tasks.ts";
 import { type PortCursors, PortSpace } from "./ports.ts";
 import { Problems } from "./problems.ts";
-import { Usage } from "./usage.ts";
+import type { UsageView } from "./usage.ts";
 
-/**
- * The state that a pass leaves for the next one. The next pass continues the round-robin searches, and reads only
- * changed objects.
- */
+/** The positions at which the next pass continues its round-robin searches. */
 export interface AllocationCursors {
   readonly networks?: NetworkCursors;
   readonly ports?: PortCursors;
-  /** Absent after a pass that was not written, so that the next one reads everything. */
-  readonly usage?: Usage;
 }
 
 export interface AllocationPlan {
@@ -30,31 +26,37 @@ export interface AllocationPlan {
   readonly tasks: readonly Task[];
   readonly attachments: readonly Attachment[];
   readonly cursors: AllocationCursors;
+  readonly progress: Progress;
   /** Failed allocations, each with the name of its service or node. */
   readonly problems: readonly string[];
   /** Whether new tasks are left for the next pass. */
   readonly hasMore: boolean;
 }
 
-/** An object that cannot be planned gets the error as its reason, and the others continue. */
+/**
+ * Changes none of its arguments. `usage` must have followed the snapshot. An object that cannot be planned gets the error
+ * as its reason, and the others continue.
+ */
 export function planAllocation(
   snapshot: Snapshot,
+  usage: UsageView,
   cursors: AllocationCursors,
   now: string,
   isOutOfTime: () => boolean = () => false,
 ): AllocationPlan {
-  const usage = cursors.usage ?? new Usage();
-  usage.follow(snapshot);
+  const { backlog } = usage;
   const problems = new Problems(usage.problems);
   const pools = new NetworkPools(snapshot, cursors.networks ?? {}, usage);
   const ports = new PortSpace(snapshot, cursors.ports, usage);
-  const successors = planSuccessors(snapshot, pools, { usage, now });
-  const nodes = planNodes(snapshot, pools, usage, problems);
-  const open = usage.openServices.size;
-  const endpoints = planEndpoints(snapshot, pools, ports, { usage, isOutOfTime, problems });
-  const allocated = planTasks(snapshot, pools, { usage, endpoints, now, isOutOfTime, problems });
-  const published = planPublishedLater(snapshot, endpoints, usage);
-  const tasks = [...successors, ...allocated.tasks, ...published.tasks];
+  const pass = { backlog, now, isOutOfTime, problems };
+  const successors = planSuccessors(snapshot, pools, pass);
+  const placed = new Set<string>(successors.map(({ id }) => id));
+  const due = backlog.dueTasks.filter((id) => !placed.has(id));
+  const { nodes, hasOpenNodes } = planNodes(snapshot, pools, backlog, problems);
+  const { endpoints, examined } = planEndpoints(snapshot, pools, ports, pass);
+  const allocated = planTasks(snapshot, pools, { ...pass, due, endpoints });
+  const { tasks: published, unfinishedServices } = planPublishedLater(snapshot, endpoints);
+  const tasks = [...successors, ...allocated.tasks, ...published];
   const attachments = planAttachments(snapshot, pools);
   const services = [...endpoints.values()].flatMap(({ service, result }) =>
     result.kind === "endpoint" && result.endpoint !== service.endpoint
@@ -67,7 +69,16 @@ export function planAllocation(
     tasks,
     attachments,
     problems: problems.texts,
-    hasMore: allocated.hasMore || published.hasMore || endpoints.size < open,
-    cursors: { ports: ports.cursors, networks: pools.cursors, usage },
+    hasMore:
+      allocated.hasMore ||
+      unfinishedServices.length > 0 ||
+      endpoints.size < backlog.openServices.size,
+    cursors: { ports: ports.cursors, networks: pools.cursors },
+    progress: {
+      services: examined,
+      unfinishedServices,
+      dueTasks: [...placed, ...allocated.retried],
+      hasOpenNodes,
+    },
   };
 }

@@ -5,11 +5,11 @@ import { CHANGES_PER_PASS, OBJECTS_PER_PASS_MIN } from "../../base/time-budget.t
 import type { Service } from "../../shared/cluster/objects.ts";
 import { weightOf } from "../store/batches.ts";
 import type { Snapshot } from "../store/store.ts";
+import type { BacklogView, Progress, Refusal } from "./backlog.ts";
 import { allocateEndpoint, type EndpointResult, isEndpointCurrent } from "./endpoints.ts";
 import type { NetworkPools } from "./network-pools.ts";
 import type { PortSpace } from "./ports.ts";
 import type { Problems } from "./problems.ts";
-import type { Usage } from "./usage.ts";
 
 export interface ServiceEndpoint {
   /** Whether the service itself has changed, and not only a network. */
@@ -26,41 +26,41 @@ export function planEndpoints(
   pools: NetworkPools,
   ports: PortSpace,
   init: {
-    readonly usage: Usage;
+    readonly backlog: BacklogView;
     readonly isOutOfTime: () => boolean;
     readonly problems: Problems;
   },
-): EndpointsByService {
-  const { usage, isOutOfTime, problems } = init;
+): { readonly endpoints: EndpointsByService; readonly examined: Progress["services"] } {
+  const { backlog, isOutOfTime, problems } = init;
   const endpoints = new Map<string, ServiceEndpoint>();
-  const open = [...usage.openServices.keys()].flatMap((id) => snapshot.get("service", id) ?? []);
+  const examined = new Map<string, "current" | "allocated" | Refusal>();
+  const open = [...backlog.openServices.keys()].flatMap((id) => snapshot.get("service", id) ?? []);
   let room = CHANGES_PER_PASS;
   // Older services are served first.
   for (const service of open.sort((a, b) => a.version.index - b.version.index)) {
     if (room <= 0 || (endpoints.size >= OBJECTS_PER_PASS_MIN && isOutOfTime())) break;
     const { endpoint } = service;
-    const isChanged = usage.openServices.get(service.id) === true;
+    const isChanged = backlog.openServices.get(service.id) === true;
+    examined.set(service.id, "allocated");
     const result = orRefusal((): EndpointResult => {
       if (endpoint === undefined || !isEndpointCurrent(snapshot, service)) {
         return allocateEndpoint(snapshot, service, pools, ports);
       }
-      usage.openServices.delete(service.id);
+      examined.set(service.id, "current");
       return { kind: "endpoint", endpoint };
     });
-    usage.refusedServices.delete(service.id);
     if (result.kind === "refused") {
       const { reason } = result;
       const problem = `${nameOf(service)}: ${reason}`;
       problems.add(nameOf(service), reason);
-      usage.openServices.delete(service.id);
-      usage.refusedServices.set(service.id, { reason, problem });
+      examined.set(service.id, { reason, problem });
     }
     if (result.kind === "endpoint" && result.endpoint !== endpoint) {
       room -= weightOf([{ ...service, endpoint: result.endpoint }]);
     }
     endpoints.set(service.id, { service, result, isChanged });
   }
-  return endpoints;
+  return { endpoints, examined };
 }
 
 /** A damaged service may have no spec. */

@@ -4,17 +4,19 @@ import type { Node } from "../../shared/cluster/objects.ts";
 import { NODE_INDEX_MAX } from "../../shared/mesh/mesh.ts";
 import { findIngressNetwork } from "../store/queries/finders.ts";
 import type { Snapshot } from "../store/store.ts";
+import type { BacklogView } from "./backlog.ts";
 import type { NetworkPools } from "./network-pools.ts";
 import type { Problems } from "./problems.ts";
-import type { Usage } from "./usage.ts";
+
+const ALL_CURRENT = { nodes: [], hasOpenNodes: false };
 
 export function planNodes(
   snapshot: Snapshot,
   pools: NetworkPools,
-  usage: Usage,
+  backlog: BacklogView,
   problems: Problems,
-): readonly Node[] {
-  if (!usage.hasOpenNodes) return [];
+): { readonly nodes: readonly Node[]; readonly hasOpenNodes: boolean } {
+  if (!backlog.hasOpenNodes) return ALL_CURRENT;
   const network = findIngressNetwork(snapshot);
   const nodes = snapshot.list("node");
   const subnets = network?.ipam.config.map(({ subnet }) => subnet) ?? [];
@@ -22,8 +24,7 @@ export function planNodes(
     index !== undefined &&
     ingressAddress !== undefined &&
     (network === undefined || subnets.some((subnet) => isWithin(ingressAddress, subnet)));
-  usage.hasOpenNodes = !nodes.every(isCurrent);
-  if (!usage.hasOpenNodes) return [];
+  if (nodes.every(isCurrent)) return ALL_CURRENT;
   const ingress = network && pools.of(network);
   const taken = new Set(nodes.map(({ index }) => index));
   let next = 1;
@@ -50,5 +51,5 @@ export function planNodes(
       ...(ingressAddress === undefined ? {} : { ingressAddress }),
     });
   }
-  return changed;
+  return { nodes: changed, hasOpenNodes: true };
 }

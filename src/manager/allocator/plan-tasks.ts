@@ -20,6 +20,7 @@ import {
   serviceNetworks,
 } from "../store/queries/service-networks.ts";
 import type { Snapshot } from "../store/store.ts";
+import type { BacklogView } from "./backlog.ts";
 import { type EndpointResult, NO_INGRESS_NETWORK, publishesPorts } from "./endpoints.ts";
 import type { NetworkPools } from "./network-pools.ts";
 import {
@@ -29,7 +30,6 @@ import {
   type ServiceEndpoint,
 } from "./plan-endpoints.ts";
 import type { Problems } from "./problems.ts";
-import type { Usage } from "./usage.ts";
 
 /**
  * Plans new tasks first, then tasks that could not be allocated earlier. The latter take turns, because there may be
@@ -39,14 +39,16 @@ export function planTasks(
   snapshot: Snapshot,
   pools: NetworkPools,
   init: {
-    readonly usage: Usage;
+    readonly backlog: BacklogView;
+    /** The due tasks that `planSuccessors` has left. */
+    readonly due: readonly string[];
     readonly endpoints: EndpointsByService;
     readonly now: string;
     readonly isOutOfTime: () => boolean;
     readonly problems: Problems;
   },
 ) {
-  const { usage, endpoints, now, isOutOfTime, problems } = init;
+  const { backlog, due, endpoints, now, isOutOfTime, problems } = init;
   const tasks: Task[] = [];
   let examined = 0;
   let room = CHANGES_PER_PASS;
@@ -55,7 +57,7 @@ export function planTasks(
     examined += 1;
     const task = snapshot.get("task", id);
     const entry =
-      task && (endpoints.get(task.serviceID) ?? allocated(snapshot, usage, task.serviceID));
+      task && (endpoints.get(task.serviceID) ?? allocated(snapshot, backlog, task.serviceID));
     if (task === undefined || entry === undefined) return;
     const result = orRefusal(() => allocateTask(snapshot, task, entry, pools, now));
     const isFailed = result !== undefined && "kind" in result;
@@ -65,18 +67,15 @@ export function planTasks(
     tasks.push(changed);
     room -= weightOf([changed]);
   };
-  for (const id of usage.newTasks) {
-    if (!hasRoom()) return { tasks, hasMore: true };
+  for (const id of backlog.newTasks) {
+    if (!hasRoom()) return { tasks, retried: [], hasMore: true };
     plan(id);
   }
-  for (const id of [...usage.waitingTasks].slice(0, usage.waitingLeft)) {
-    if (!hasRoom()) return { tasks, hasMore: true };
+  for (const [at, id] of due.entries()) {
+    if (!hasRoom()) return { tasks, retried: due.slice(0, at), hasMore: true };
     plan(id);
-    usage.waitingLeft -= 1;
-    usage.waitingTasks.delete(id);
-    usage.waitingTasks.add(id);
   }
-  return { tasks, hasMore: false };
+  return { tasks, retried: due, hasMore: false };
 }
 
 /**
@@ -86,20 +85,18 @@ export function planTasks(
 export function planSuccessors(
   snapshot: Snapshot,
   pools: NetworkPools,
-  { usage, now }: { readonly usage: Usage; readonly now: string },
+  { backlog, now }: { readonly backlog: BacklogView; readonly now: string },
 ): readonly Task[] {
   const tasks: Task[] = [];
   let room = CHANGES_PER_PASS;
-  for (const id of [...usage.waitingTasks].slice(0, usage.waitingLeft)) {
+  for (const id of backlog.dueTasks) {
     const task = snapshot.get("task", id);
     if (task?.orchestration?.origin === undefined || room <= 0) continue;
-    const entry = task.status.fullNetworks && allocated(snapshot, usage, task.serviceID);
+    const entry = task.status.fullNetworks && allocated(snapshot, backlog, task.serviceID);
     const result = entry && orRefusal(() => allocateTask(snapshot, task, entry, pools, now));
     if (result === undefined || "kind" in result || result.status.state === "new") continue;
     tasks.push(result);
     room -= weightOf([result]);
-    usage.waitingTasks.delete(id);
-    usage.waitingLeft -= 1;
   }
   return tasks;
 }
@@ -107,13 +104,13 @@ export function planSuccessors(
 /** The known result for a service that this pass has not examined. Undefined if the next pass has to examine it. */
 function allocated(
   snapshot: Snapshot,
-  usage: Usage,
+  backlog: BacklogView,
   serviceID: string,
 ): ServiceEndpoint | undefined {
-  if (usage.openServices.has(serviceID)) return undefined;
+  if (backlog.openServices.has(serviceID)) return undefined;
   const service = snapshot.get("service", serviceID);
   if (service === undefined) return undefined;
-  const refusal = usage.refusedServices.get(serviceID);
+  const refusal = backlog.refusedServices.get(serviceID);
   const { endpoint } = service;
   if (refusal !== undefined) {
     return { service, result: { kind: "refused", reason: refusal.reason }, isChanged: false };
@@ -126,11 +123,7 @@ function allocated(
  * Gives newly published ports to the tasks that keep running. Looks only at changed services. A service whose tasks do
  * not fit into this pass stays open for the next one.
  */
-export function planPublishedLater(
-  snapshot: Snapshot,
-  endpoints: EndpointsByService,
-  usage: Usage,
-) {
+export function planPublishedLater(snapshot: Snapshot, endpoints: EndpointsByService) {
   const all = [...endpoints.values()].flatMap(({ service, result, isChanged }) => {
     if (!isChanged || result.kind !== "endpoint") return [];
     const { endpoint } = result;
@@ -146,8 +139,7 @@ export function planPublishedLater(
       .map((task) => ({ ...task, endpoint }));
   });
   const [tasks = []] = batchesOf(all);
-  for (const { serviceID } of all.slice(tasks.length)) usage.openServices.set(serviceID, true);
-  return { tasks, hasMore: tasks.length < all.length };
+  return { tasks, unfinishedServices: all.slice(tasks.length).map(({ serviceID }) => serviceID) };
 }
 
 /** The task as PENDING, or with the reason why it waits. Undefined if it already has that reason. */

@@ -10,7 +10,7 @@ import {
   type Service,
 } from "../../shared/cluster/objects.ts";
 import type { Snapshot } from "../store/store.ts";
-import { isIngress, portKey, type Usage } from "./usage.ts";
+import { isIngress, portKey, type UsageView } from "./usage.ts";
 
 const PORT_MAX = 65_535;
 const DYNAMIC_PORTS = DYNAMIC_PORT_LAST - DYNAMIC_PORT_FIRST + 1;
@@ -24,13 +24,13 @@ type PortsResult =
 
 /** The service of each port in the cluster, during one pass. */
 export class PortSpace {
-  readonly #usage: Usage;
+  readonly #usage: UsageView;
   /** Changes of this pass. Undefined for a released port. */
   readonly #changed = new Map<string, Service | undefined>();
   #cursors: PortCursors;
 
   /** Without cursors the search continues above the ports in use. */
-  constructor(snapshot: Snapshot, cursors: PortCursors | undefined, usage: Usage) {
+  constructor(snapshot: Snapshot, cursors: PortCursors | undefined, usage: UsageView) {
     this.#cursors = cursors ?? highestDynamic(snapshot.list("service"));
     this.#usage = usage;
   }

@@ -19,18 +19,13 @@ import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import type { Difference } from "../store/persistent-map.ts";
 import { findIngressNetwork } from "../store/queries/finders.ts";
 import type { KeptSnapshot, Kind, ObjectsByKind, Snapshot } from "../store/store.ts";
+import { Backlog, type BacklogView, type Progress } from "./backlog.ts";
 
 /** Objects that `followInParts` reads before other work may run. */
 const OBJECTS_PER_PART = 2_000;
 
 /** The used IPv4 addresses of a network, as numbers, with the number of their users. */
 export type UsedAddresses = ReadonlyMap<number, number>;
-
-export interface Refusal {
-  readonly reason: string;
-  /** With the service's name. */
-  readonly problem: string;
-}
 
 interface Uses {
   readonly addresses?: readonly (readonly [networkID: string, address: number])[];
@@ -40,23 +35,16 @@ interface Uses {
   readonly avoided?: readonly string[];
 }
 
+/** The record as plans read it. */
+export type UsageView = Omit<Usage, "follow" | "followInParts" | "advance">;
+
 export class Usage {
   readonly #addresses = new Map<string, Map<number, number>>();
   readonly #holders = new Map<string, Service>();
   readonly #avoided = new Map<string, number>();
   /** The errors of objects that cannot be read, by ID. Such an object counts as using nothing. */
   readonly #unreadable = new Map<string, string>();
-  /** Services whose endpoint may not match their spec, and whether the service itself has changed. */
-  readonly openServices = new Map<string, boolean>();
-  /** Services without an endpoint, with the reason. They are examined again when something is released. */
-  readonly refusedServices = new Map<string, Refusal>();
-  /** New tasks that were not refused yet, oldest first. */
-  readonly newTasks = new Set<string>();
-  readonly waitingTasks = new Set<string>();
-  /** Waiting tasks that were not examined since something was released. */
-  waitingLeft = 0;
-  /** Whether a node may lack its number or address. */
-  hasOpenNodes = true;
+  #backlog = new Backlog();
   #seen: KeptSnapshot | undefined;
   #ingressID: string | undefined;
 
@@ -79,11 +67,17 @@ export class Usage {
       changesOf("secret", now, this.#seen).length > 0,
       changesOf("config", now, this.#seen).length > 0,
     ].includes(true);
-    if (hasReleased) {
-      this.waitingLeft = this.waitingTasks.size;
-      for (const id of this.refusedServices.keys()) this.#open(id);
-    }
+    if (hasReleased) this.#backlog.retryRefused();
     this.#seen = now;
+  }
+
+  /** Call it when a pass's plan is written. */
+  advance(progress: Progress): void {
+    this.#backlog.advance(progress);
+  }
+
+  get backlog(): BacklogView {
+    return this.#backlog;
   }
 
   addressesIn(networkID: string): UsedAddresses {
@@ -100,19 +94,16 @@ export class Usage {
 
   /** Objects that cannot be read, and services without an endpoint. */
   get problems(): readonly string[] {
-    const refused = [...this.refusedServices].filter(([id]) => !this.openServices.has(id));
+    const { refusedServices, openServices } = this.#backlog;
+    const refused = [...refusedServices].filter(([id]) => !openServices.has(id));
     return [...this.#unreadable.values(), ...refused.map(([, { problem }]) => problem)];
   }
 
   #clear(): void {
     const maps = [this.#addresses, this.#holders, this.#avoided, this.#unreadable];
-    const sets = [this.openServices, this.refusedServices, this.newTasks, this.waitingTasks];
-    for (const part of [...maps, ...sets]) part.clear();
+    for (const map of maps) map.clear();
+    this.#backlog = new Backlog();
     this.#seen = undefined;
-  }
-
-  #open(serviceID: string): void {
-    if (!this.openServices.has(serviceID)) this.openServices.set(serviceID, false);
   }
 
   #followNetworks(now: KeptSnapshot): boolean {
@@ -126,9 +117,9 @@ export class Usage {
       // A service without a readable definition is examined, and refused.
       const networks = spec?.taskTemplate === undefined ? undefined : networkConfigsOf(spec);
       const isUser = networks?.some(({ target }) => targets.has(target)) ?? true;
-      if (isUser || isIngressNetwork) this.#open(id);
+      if (isUser || isIngressNetwork) this.#backlog.openService(id);
     }
-    this.hasOpenNodes = true;
+    this.#backlog.hasOpenNodes = true;
     return true;
   }
 
@@ -136,10 +127,10 @@ export class Usage {
     const changes = changesOf("service", now, this.#seen);
     for (const [at, { old, value }] of changes.entries()) {
       if (at % OBJECTS_PER_PART === OBJECTS_PER_PART - 1) yield;
-      if (value !== undefined) this.openServices.set(value.id, true);
+      if (value !== undefined) this.#backlog.openServices.set(value.id, true);
       else if (old !== undefined) {
-        this.openServices.delete(old.id);
-        this.refusedServices.delete(old.id);
+        this.#backlog.openServices.delete(old.id);
+        this.#backlog.refusedServices.delete(old.id);
       }
       if (old !== undefined) this.#release(old, () => usesOfService(old));
       if (value === undefined) continue;
@@ -162,13 +153,13 @@ export class Usage {
       hasEnded ||= old !== undefined && !isOver(old) && (value === undefined || isOver(value));
       const id = (value ?? old)?.id ?? "";
       const isNew = value !== undefined && isUnallocated(value);
-      if (!isNew || value.status.err !== undefined) this.newTasks.delete(id);
-      if (!isNew || value.status.err === undefined) this.waitingTasks.delete(id);
+      if (!isNew || value.status.err !== undefined) this.#backlog.newTasks.delete(id);
+      if (!isNew || value.status.err === undefined) this.#backlog.waitingTasks.delete(id);
       if (isNew) added.push(value);
     }
     added.sort((a, b) => a.version.index - b.version.index || (a.slot ?? 0) - (b.slot ?? 0));
     for (const { id, status } of added) {
-      (status.err === undefined ? this.newTasks : this.waitingTasks).add(id);
+      (status.err === undefined ? this.#backlog.newTasks : this.#backlog.waitingTasks).add(id);
     }
     return hasEnded;
   }
@@ -184,7 +175,7 @@ export class Usage {
       if (old !== undefined) this.#release(old, () => usesOf(old));
       if (value !== undefined) this.#hold(kind, value, () => usesOf(value));
     }
-    if (kind === "node") this.hasOpenNodes ||= changes.length > 0;
+    if (kind === "node") this.#backlog.hasOpenNodes ||= changes.length > 0;
     return changes.length > 0;
   }
 
