@@ -15,3 +15,5 @@ export function hostOf(addr: string): string {
 export function elsewhere(addr: string, host: string): string {
   return withPort(host, Number(addr.slice(addr.lastIndexOf(":") + 1)));
 }
+
+export const PORT_MAX = 65_535;

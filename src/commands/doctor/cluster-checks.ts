@@ -1,4 +1,6 @@
 /** Judges the facts about a host's cluster: its managers, its nodes, and the packets between them. Pure. */
+
+import { SKEW_MS_MAX } from "../../manager/dispatcher/nodes/network-messages.ts";
 import { subnetsOverlap } from "../../shared/cluster/subnet-overlap.ts";
 import { LEFT_MESSAGE } from "../../shared/cluster/task-lifecycle.ts";
 import { LINK, TABLE, vxlanOverhead } from "../../shared/mesh/kernel-names.ts";
@@ -15,7 +17,6 @@ import type {
 import { type Finding, fail, ok, REPAIRED_BY_DAEMON, warn } from "./finding.ts";
 
 /** TLS refuses a certificate from the future. Weft dates its certificates one day back. */
-const SKEW_MS_MAX = 30_000;
 const SKEW_MS_FATAL = 23 * 3_600_000;
 /** The tunnel's packets bypass conntrack. */
 const UNTRACKED = "a rule of your own with 'ct state new' needs 'ct state { new, untracked }'";

@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeClock } from "../../base/clock.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { RUNTIME_AWAY_MS } from "../../node/runtime/runtime.ts";
 import { FakeEngine } from "../../node/runtime/testing/fake-engine.ts";
-import { ENGINE_AWAY_MS, HostForwarding } from "./host-forwarding.ts";
+import { HostForwarding } from "./host-forwarding.ts";
 
 /** A member whose Engine names this backend, or none. */
 async function hostWith(driver?: string) {
@@ -63,7 +64,7 @@ describe("forwarding of a host", () => {
       assert.equal(host.forwarding.mayForward, false);
       const watching = host.watch();
       await until(() => host.forwarding.mayForward);
-      host.clock.advance(ENGINE_AWAY_MS);
+      host.clock.advance(RUNTIME_AWAY_MS);
       await watching;
       assert.equal(host.forwarding.isLeft, isLeft);
       assert.deepEqual(host.ran, [], "the firewall is the Engine's");
@@ -80,13 +81,13 @@ describe("forwarding of a host", () => {
       host.startEngine(false);
       const watching = host.watch();
       await until(() => host.clock.pending().includes("engine up"));
-      host.clock.advance(ENGINE_AWAY_MS);
+      host.clock.advance(RUNTIME_AWAY_MS);
       await until(() => host.forwarding.mayForward);
       const closed = ["iptables -w -P FORWARD DROP", "iptables -w -N DOCKER-USER", "forward"];
       assert.deepEqual(host.ran, closed);
       host.startEngine(true);
       await until(() => host.clock.pending().includes("engine up"));
-      host.clock.advance(ENGINE_AWAY_MS);
+      host.clock.advance(RUNTIME_AWAY_MS);
       await watching;
       assert.equal(host.ran.includes("iptables -w -P FORWARD ACCEPT"), reopens);
     });

@@ -11,9 +11,7 @@ import type { RunTool } from "../../kernel/system/run.ts";
 import type { Datapath } from "../../node/datapath/datapath.ts";
 import { closeForEngine, reopenForEngine } from "../../node/datapath/firewalls/engine-firewall.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
-
-/** The time to wait for an Engine that does not answer. Clients of published ports must not wait longer. */
-export const ENGINE_AWAY_MS = 10_000;
+import { RUNTIME_AWAY_MS } from "../../node/runtime/runtime.ts";
 
 /** The interval and the timeout of requests to an Engine that does not answer. */
 const ENGINE_POLL_MS = 500;
@@ -87,7 +85,7 @@ export class HostForwarding {
     signal: AbortSignal,
   ): Promise<void> {
     const { clock, isForwarding, startForwarding, log, run } = this.#components;
-    await delay(clock, "engine away", ENGINE_AWAY_MS, signal);
+    await delay(clock, "engine away", RUNTIME_AWAY_MS, signal);
     // If the host forwards, the Engine or an administrator has set that.
     if (this.#isEngineUp || datapath.uplink === undefined || isForwarding()) return;
     log.warn("the Docker Engine does not start: this host forwards for the mesh alone");

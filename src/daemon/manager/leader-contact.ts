@@ -2,6 +2,7 @@
 
 import { type Clock, delay } from "../../base/clock.ts";
 import { ELECTION_MS } from "../../manager/etcd/elections.ts";
+import { QUIET_MS } from "../../manager/etcd/leadership.ts";
 import type { ReplicatedStore } from "../../manager/etcd/replicated-store.ts";
 import type { Outdated } from "../api/request/backend.ts";
 
@@ -9,8 +10,6 @@ import type { Outdated } from "../api/request/backend.ts";
 const REFRESH_MS_MAX = 500;
 /** An election takes two election timeouts at most. The winner leads within this time. */
 const TAKE_OVER_MS = 2_000;
-/** A leader sends a heartbeat every 100 ms. After this time without one it may be lost. */
-const QUIET_MS = 300;
 const POLL_MS = 50;
 
 const CUT_OFF = {

@@ -2,6 +2,8 @@
  * Allocates published ports in ingress mode: the requested port, else the service's previous one, else the next one of
  * the dynamic range. Host-mode ports belong to nodes and stay as they are.
  */
+
+import { PORT_MAX } from "../../base/net/host-port.ts";
 import { DYNAMIC_PORT_FIRST, DYNAMIC_PORT_LAST } from "../../shared/cluster/dynamic-ports.ts";
 import {
   PORT_PROTOCOLS,
@@ -12,7 +14,6 @@ import {
 import type { Snapshot } from "../store/store.ts";
 import { isIngress, portKey, type UsageView } from "./usage.ts";
 
-const PORT_MAX = 65_535;
 const DYNAMIC_PORTS = DYNAMIC_PORT_LAST - DYNAMIC_PORT_FIRST + 1;
 
 /** The last allocated dynamic port for each protocol. */

@@ -10,18 +10,17 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import { ConflictError, SystemError, UnavailableError } from "../../base/errors.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
+import { GOSSIP_KEYS_MAX } from "../../shared/mesh/gossip-limits.ts";
 import type { SecretBox } from "../store/store.ts";
 
 /** Name of the keys in the store's secret box. */
 const GOSSIP_KEYS_SECRET = "gossip-keys";
 /** AES-128, as in Docker. */
 const KEY_BYTES = 16;
-/** As in Docker. */
-const ROTATION_MS = 12 * 3_600_000;
+/** As in Docker. The tunnels' keys change at the same interval. */
+export const ROTATION_MS = 12 * 3_600_000;
 /** A new key only decrypts for this long. Nodes with a session get it within moments, and others when they reconnect. */
 const SPREAD_MS = 60_000;
-/** A node holds no more keys. After two missed rotations it has to ask a manager. */
-const KEYS_MAX = 3;
 /**
  * While a member is excluded, nodes that have not confirmed a step within this are not waited for. They get the keys when
  * they reconnect.
@@ -51,7 +50,7 @@ function nextKeys({ keys, isSpreading }: KeptKeys, now: number, newKey: string):
   if (isSpreading && second !== undefined) {
     return { keys: [second, first, ...older], changedAt: now, isSpreading: false };
   }
-  const spread = [first, newKey, ...keys.slice(1)].slice(0, KEYS_MAX);
+  const spread = [first, newKey, ...keys.slice(1)].slice(0, GOSSIP_KEYS_MAX);
   return { keys: spread, changedAt: now, isSpreading: true };
 }
 

@@ -16,7 +16,7 @@ const POLL_MS = 1_000;
 /** The shorter interval while the leader may have failed. */
 const ALERT_POLL_MS = 50;
 /** The leader may have failed after this time without data. Its etcd sends a heartbeat every 100 ms. */
-const QUIET_MS = 300;
+export const QUIET_MS = 300;
 /** The shorter interval continues for this time after the last sign of a failure, because the leader may return. */
 const ALERT_MS = 2_000;
 const STATUS_MS = 500;

@@ -15,6 +15,7 @@ import {
   type Task,
   type TaskState,
 } from "../../shared/cluster/objects.ts";
+import { DEFAULT_RESTART_DELAY_MS } from "../../shared/cluster/service-defaults.ts";
 import { drainTimeoutMsOf, stopGraceMsOf } from "../../shared/cluster/stop-times.ts";
 import { hasLeft, isSucceededAtOnce, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { handoverOf, lastToLeave } from "./drain-handover.ts";
@@ -38,7 +39,6 @@ import {
   withDesiredState,
 } from "./slots.ts";
 
-const RESTART_DELAY_MS = 5_000;
 /**
  * How long a prepared replacement waits for its predecessor, in addition to the time that the predecessor may take to
  * stop. Then it starts anyway.
@@ -275,7 +275,7 @@ function restarted(context: ServiceContext, task: Task, { slotOrNode }: Slot): T
 function restartDelayMsOf(task: Task): number {
   if (isSucceededAtOnce(task)) return 0;
   const { delay } = policyOf(task);
-  return delay === undefined ? RESTART_DELAY_MS : millisecondsOf(delay);
+  return delay === undefined ? DEFAULT_RESTART_DELAY_MS : millisecondsOf(delay);
 }
 
 /** The attempts that count for the successor. A new version of the spec begins with none. */

@@ -15,6 +15,7 @@ import {
   type UpdateConfig,
   type UpdateStatus,
 } from "../../shared/cluster/objects.ts";
+import { DEFAULT_MONITOR_MS } from "../../shared/cluster/service-defaults.ts";
 import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { atHomeOf, isWaiting, mayReclaim } from "./failover.ts";
 import { isComing, isDirty, isDue, isExcusedAfter, missedOf } from "./missed.ts";
@@ -31,7 +32,6 @@ import {
   withDesiredState,
 } from "./slots.ts";
 
-const MONITOR_MS = 5_000;
 /** An update pauses after this if it needs a node whose daemon or Engine is away while its task continues. */
 const STALL_MS_MAX = 60_000;
 
@@ -193,7 +193,8 @@ function advance(context: ServiceContext, tasks: readonly Task[], progress: Prog
   if (inHand.some((task) => isDue(context, task)) || status === undefined || !isUnderWay(status)) {
     return { tasks, service };
   }
-  const monitorMs = config.monitor === undefined ? MONITOR_MS : millisecondsOf(config.monitor);
+  const monitorMs =
+    config.monitor === undefined ? DEFAULT_MONITOR_MS : millisecondsOf(config.monitor);
   const lastMs = made.map((task) => finishedMs(task) ?? 0).reduce((a, b) => Math.max(a, b), 0);
   if (!deadlines.reached(service.id, lastMs, monitorMs)) return { tasks, service };
   return { tasks, service: completed(service, status, deadlines.now) };
@@ -334,7 +335,7 @@ function hasFailedEarly(task: Task, { monitor }: UpdateConfig): boolean {
   // The task ended with its host.
   if (wasAway === true) return false;
   if (runningAt === undefined) return true;
-  const monitorMs = monitor === undefined ? MONITOR_MS : millisecondsOf(monitor);
+  const monitorMs = monitor === undefined ? DEFAULT_MONITOR_MS : millisecondsOf(monitor);
   return Date.parse(task.updatedAt) - Date.parse(runningAt) <= monitorMs;
 }
 

@@ -3,7 +3,8 @@ import { createCipheriv } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import fc from "fast-check";
-import { DecryptionError, KEYS_MAX, Keyring } from "./keyring.ts";
+import { GOSSIP_KEYS_MAX } from "../../shared/mesh/gossip-limits.ts";
+import { DecryptionError, Keyring } from "./keyring.ts";
 import { lzwCompress } from "./lzw.ts";
 import {
   encodeMessage,
@@ -289,7 +290,7 @@ test("a new key first decrypts, then encrypts, then the old one is removed; a ri
   assert.deepEqual(two.keys, [b], "a wrong key changes nothing");
   one.replace(a, [d, a, c, b]);
   assert.deepEqual(one.keys, [a, d, c], "duplicates are removed, and keys above the limit");
-  assert.equal(one.keys.length, KEYS_MAX);
+  assert.equal(one.keys.length, GOSSIP_KEYS_MAX);
 });
 
 test("the older, padded form of encryption is decoded, and wrong padding is refused", () => {

@@ -6,7 +6,9 @@
  * matter. It covers only endpoints that a manager assigned to that node.
  */
 import { createHash } from "node:crypto";
+import { PORT_MAX } from "../../base/net/host-port.ts";
 import { addressBytes, addressOfBytes } from "../../base/net/ip-address.ts";
+import { VNI_MAX } from "../../shared/cluster/network-constants.ts";
 import type { PortProtocol } from "../../shared/cluster/objects/ports.ts";
 import { Fields, NAME_BYTES_MAX, textOfBytes } from "./messages.ts";
 import { DecodeError, type Packed, PackedReader, packFields } from "./msgpack.ts";
@@ -66,8 +68,6 @@ export const ANNOUNCEMENT_BYTES_MAX = 1_200;
 const ANNOUNCING_NODES_MAX = 10_000;
 /** Length of the table's hash. Two different tables have the same one with a probability of 2⁻⁶⁴. */
 export const TABLE_HASH_BYTES = 8;
-const VNI_MAX = 2 ** 24 - 1;
-const PORT_MAX = 65_535;
 
 /** The table with this announcement. Returns the same table if the announcement is not newer. */
 export function mergeAnnouncement(

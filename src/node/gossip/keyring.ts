@@ -10,6 +10,7 @@ import {
   randomFillSync,
 } from "node:crypto";
 import { InvalidParameterError } from "../../base/errors.ts";
+import { GOSSIP_KEYS_MAX } from "../../shared/mesh/gossip-limits.ts";
 import { DecodeError } from "./msgpack.ts";
 
 /** The cipher by the key's length in bytes. */
@@ -24,8 +25,6 @@ const FORM_PADDED = 0;
 const BLOCK_BYTES = 16;
 /** Bytes added by encryption. */
 export const ENCRYPTION_BYTES = 1 + NONCE_BYTES + TAG_BYTES;
-/** Further keys are dropped. */
-export const KEYS_MAX = 3;
 
 const NO_DATA = Buffer.alloc(0);
 
@@ -102,7 +101,7 @@ type Ring = readonly [Buffer, ...Buffer[]];
 function ringOf(primary: Uint8Array, others: readonly Uint8Array[]): Ring {
   const ring: [Buffer, ...Buffer[]] = [keyOf(primary)];
   for (const key of others.map(keyOf)) {
-    if (ring.length < KEYS_MAX && !ring.some((each) => each.equals(key))) ring.push(key);
+    if (ring.length < GOSSIP_KEYS_MAX && !ring.some((each) => each.equals(key))) ring.push(key);
   }
   return ring;
 }

@@ -16,6 +16,9 @@ import type {
 } from "../../shared/cluster/objects.ts";
 import type { ContainerNames } from "../../shared/cluster/task-names.ts";
 
+/** A restarted runtime answers again within this time. After it, the node works on without the runtime. */
+export const RUNTIME_AWAY_MS = 10_000;
+
 /** A container to create, without templates and with defaults filled in. */
 export interface ContainerConfig {
   /** Unique on the node: `service.slot.taskID`. */

@@ -12,6 +12,7 @@
 
 import { onceForEach } from "../../base/data/memo.ts";
 import { InvalidParameterError, messageOf } from "../../base/errors.ts";
+import { PORT_MAX } from "../../base/net/host-port.ts";
 import { byFamily } from "../../base/net/ip-address.ts";
 import { isLinkName } from "../../base/net/link-name.ts";
 import { type Cidr, contains, formatAddress, formatCidr, parseCidr } from "./cidr.ts";
@@ -20,7 +21,6 @@ import type { Labels, PortConfig } from "./objects.ts";
 
 const PREFIX = "weft.publish.";
 const KEY = /^weft\.publish\.(allow|address)(?:\.([1-9]\d{0,4}))?$/;
-const PORT_MAX = 65_535;
 /** Networks in one label. Each one is a set element in every node's kernel. */
 const NETWORKS_MAX = 256;
 const FULL_LENGTH = 32;

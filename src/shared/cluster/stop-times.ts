@@ -1,15 +1,13 @@
 /** How long a task's stop may take: first for its connections, then for the task itself. */
 import { millisecondsOf, parseDuration } from "../../base/text/duration.ts";
 import type { Task } from "./objects.ts";
+import { DEFAULT_STOP_GRACE_MS } from "./service-defaults.ts";
 import {
   DRAIN_IDLE_LABEL,
   DRAIN_TIMEOUT_LABEL,
   IDLE_RULES,
   type IdleRule,
 } from "./service-labels.ts";
-
-/** Docker's default. */
-export const DEFAULT_STOP_GRACE_MS = 10_000;
 
 export function stopGraceMsOf(task: Task): number {
   const grace = task.spec.containerSpec.stopGracePeriod;

@@ -7,6 +7,7 @@
 import { isIP, isIPv4 } from "node:net";
 import { isDeepStrictEqual } from "node:util";
 import { defined } from "../../base/data/defined.ts";
+import { PORT_MAX } from "../../base/net/host-port.ts";
 import { contains, formatCidr, parseCidr } from "../cluster/cidr.ts";
 import { formatCidr6, parseCidr6, reachableAddress } from "../cluster/cidr6.ts";
 import { isMTU, VNI_MAX, VNI_MIN } from "../cluster/network-constants.ts";
@@ -32,7 +33,6 @@ export interface ValidatedMesh {
   readonly refused: readonly string[];
 }
 
-const PORT_MAX = 65_535;
 /** Logged faults that are remembered. At the bound the list is cleared, and they are logged again. */
 const LOGGED_MAX = 1_000;
 /** An invalid value is quoted up to this length. */

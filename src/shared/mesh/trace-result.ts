@@ -106,3 +106,6 @@ export interface TracedWay {
 
 /** Ways in one result. The chances are still those of all endpoints. */
 export const WAYS_MAX = 32;
+
+/** A packet that passes more nodes is in a loop. */
+export const HOPS_MAX = 4;

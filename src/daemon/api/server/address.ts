@@ -1,11 +1,10 @@
 /** Addresses in the notation of Docker's `--host`. */
 import { InvalidParameterError } from "../../../base/errors.ts";
+import { PORT_MAX } from "../../../base/net/host-port.ts";
 
 export type HostAddress =
   | { readonly kind: "unix"; readonly path: string }
   | ({ readonly kind: "tcp" } & TcpAddress);
-
-const PORT_MAX = 65_535;
 
 /** Reads `unix:///path` or `tcp://host:port`. */
 export function parseHost(text: string): HostAddress {

@@ -1,5 +1,6 @@
 /** Adds the number of tasks and the defaults to a stored service. */
 
+import { NANOSECONDS_PER_MILLISECOND } from "../../../base/text/duration.ts";
 import { localNetworks } from "../../../manager/store/queries/service-networks.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import {
@@ -10,14 +11,18 @@ import {
   type TaskState,
 } from "../../../shared/cluster/objects.ts";
 import { publishedPorts } from "../../../shared/cluster/predefined-networks.ts";
+import {
+  DEFAULT_MONITOR_MS,
+  DEFAULT_RESTART_DELAY_MS,
+  DEFAULT_STOP_GRACE_MS,
+} from "../../../shared/cluster/service-defaults.ts";
 import { isAwayWith } from "../../../shared/cluster/task-lifecycle.ts";
 import { encodeIteration, encodeMeta } from "../wire/meta.ts";
 import { endpoint, serviceSpec, updateStatus } from "../wire/service.ts";
 
-const SECOND = 1_000_000_000;
-const DEFAULT_STOP_GRACE_PERIOD = 10 * SECOND;
-const DEFAULT_RESTART_DELAY = 5 * SECOND;
-const DEFAULT_MONITOR = 5 * SECOND;
+const DEFAULT_STOP_GRACE_PERIOD = DEFAULT_STOP_GRACE_MS * NANOSECONDS_PER_MILLISECOND;
+const DEFAULT_RESTART_DELAY = DEFAULT_RESTART_DELAY_MS * NANOSECONDS_PER_MILLISECOND;
+const DEFAULT_MONITOR = DEFAULT_MONITOR_MS * NANOSECONDS_PER_MILLISECOND;
 
 export function encodeService(service: Service, snapshot: Snapshot) {
   return {

@@ -4,6 +4,7 @@
  * accepted here, and the service's tasks show why they cannot run.
  */
 import { InvalidParameterError, SystemError } from "../../../base/errors.ts";
+import { NANOSECONDS_PER_MILLISECOND } from "../../../base/text/duration.ts";
 import { parseConstraints } from "../../../shared/cluster/constraints.ts";
 import type {
   ContainerSpec,
@@ -31,7 +32,6 @@ const TASKS_MAX = 50_000;
 /** Thousandths of a core, in NanoCPUs. */
 const MIN_NANO_CPUS = 1_000_000;
 const MIN_MEMORY_BYTES = 4 * 1024 * 1024;
-const NANOSECONDS_PER_MILLISECOND = 1_000_000;
 
 /** Throws the first error of the spec. */
 export function validateServiceSpec(spec: ServiceSpec): void {

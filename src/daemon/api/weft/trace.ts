@@ -9,6 +9,7 @@ import type { Snapshot } from "../../../manager/store/store.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
 import { taskName } from "../../../shared/cluster/task-names.ts";
 import {
+  HOPS_MAX,
   type HostTrace,
   type Outcome,
   type TracedWay,
@@ -22,8 +23,6 @@ import { whyUnanswered } from "./trace-clients.ts";
 import { connectionNotes, isPublishedAt, portNotes, whyNot } from "./trace-reasons.ts";
 import { readTracedPacket, type TracedPacket, taskAt } from "./traced-packet.ts";
 
-/** A packet that passes more nodes is in a loop. */
-const HOPS_MAX = 4;
 /** The maximum number of paths in an answer. A faulty node may report any number of paths that lead back to itself. */
 const WAYS_TOLD_MAX = WAYS_MAX * HOPS_MAX;
 

@@ -1,13 +1,12 @@
 /** The packet that a request to trace names: its client, its destination, and the node that sees it first. */
 import { isIP, isIPv4, isIPv6 } from "node:net";
 import { InvalidParameterError, NotFoundError } from "../../../base/errors.ts";
+import { PORT_MAX } from "../../../base/net/host-port.ts";
 import { canonicalIPv6, withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import { findNode } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { type Node, PORT_PROTOCOLS } from "../../../shared/cluster/objects.ts";
 import type { TraceQuestion } from "../../../shared/mesh/trace-result.ts";
-
-const PORT_MAX = 65_535;
 
 export interface TracedPacket {
   readonly client: string;

@@ -12,9 +12,8 @@ import type { Cluster, Node } from "../../../shared/cluster/objects.ts";
 import { hasEncryption, wantedGeneration } from "../../store/queries/encryption.ts";
 import { findCluster } from "../../store/queries/finders.ts";
 import type { Snapshot, Store } from "../../store/store.ts";
+import { ROTATION_MS } from "../gossip-keys.ts";
 
-/** As for the gossip's keys, and as in Docker. */
-const ROTATION_MS = 12 * 3_600_000;
 /** A node that does not complete a change holds back the next one for this long at most. */
 const UNSETTLED_MS_MAX = 24 * 3_600_000;
 

@@ -28,7 +28,7 @@ export interface NetworkFacts {
   readonly dataPathPort: number;
 }
 
-/** Certificates are dated back by an hour. Tokens, logs and backoffs suffer from smaller differences. */
+/** Tokens, logs and backoffs suffer from larger differences between two clocks. Certificates allow an hour at least. */
 export const SKEW_MS_MAX = 30_000;
 /** A message names so many peers, and the number of the others. */
 const NAMES_MAX = 3;

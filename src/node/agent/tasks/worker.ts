@@ -7,18 +7,13 @@ import { messageOf, UnavailableError } from "../../../base/errors.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { Task, TaskState } from "../../../shared/cluster/objects.ts";
-import { DEFAULT_STOP_GRACE_MS } from "../../../shared/cluster/stop-times.ts";
+import { DEFAULT_STOP_GRACE_MS } from "../../../shared/cluster/service-defaults.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
-import type { ContainerState, RuntimeEvent } from "../../runtime/runtime.ts";
+import { type ContainerState, RUNTIME_AWAY_MS, type RuntimeEvent } from "../../runtime/runtime.ts";
 import { Backoff } from "../backoff.ts";
 import type { FactsOf } from "../facts.ts";
 import { TaskMachine, type TaskMachineComponents } from "./task-machine.ts";
 import { holdsPorts, newerStatus } from "./task-status.ts";
-
-/**
- * A restarted runtime answers again within this time. After it, the node reports that its container runtime is away.
- */
-const RUNTIME_AWAY_MS = 10_000;
 
 /** After this, the containers are compared with the last list, in case an event was lost. */
 const RESYNC_MS = 30_000;

@@ -8,7 +8,7 @@ import { runHook } from "../../../kernel/nft/interpret.ts";
 import { LINK, TABLE, TASK_LINK_PREFIX } from "../../../shared/mesh/kernel-names.ts";
 import { type MeshNode, tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
 import { macOf } from "../../../shared/mesh/overlay-links.ts";
-import type { Outcome, Probe } from "../../../shared/mesh/trace-result.ts";
+import { HOPS_MAX, type Outcome, type Probe } from "../../../shared/mesh/trace-result.ts";
 import { type KernelState } from "../desired/kernel-state.ts";
 import type { Route } from "../desired/network-state.ts";
 import { hex } from "../desired/rules/mark.ts";
@@ -24,8 +24,6 @@ export interface Trace {
   readonly outcome: Outcome;
 }
 
-/** A packet with more hops is in a loop. */
-const HOPS_MAX = 4;
 const UPLINK = "uplink";
 
 /** `others`: members with unknown state. The walk ends at them. */

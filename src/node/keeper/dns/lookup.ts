@@ -1,4 +1,6 @@
 /** Looks up a question in the sets of names that its client may see. Pure except for the random order. */
+
+import { PORT_MAX } from "../../../base/net/host-port.ts";
 import { ipv6OfDigits, isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { type Random, randomBelow } from "../../../base/random.ts";
 import type { ClientAddresses, Found, NameIndex } from "./name-index.ts";
@@ -42,8 +44,6 @@ export interface SearchScope {
   /** Absent for clients outside of containers. */
   readonly client?: ClientAddresses;
 }
-
-const PORT_MAX = 65_535;
 
 const NOTHING_YET: Found = { addresses: [], ports: [], isIdle: false };
 const NO_DATA: Lookup = { kind: "data", answers: [], additionals: [] };

@@ -5,6 +5,7 @@
 import { isIP } from "node:net";
 import { create } from "@bufbuild/protobuf";
 import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
+import { PORT_MAX } from "../../../base/net/host-port.ts";
 import { plainText } from "../../../base/text/plain-text.ts";
 import {
   isTaskStateAtLeast,
@@ -41,7 +42,6 @@ const PORT_PROBLEMS_MAX = 65_536;
 const PEER_PROBLEMS_MAX = 1_024;
 /** The text becomes part of a node's status message. */
 const DETAIL_LENGTH_MAX = 256;
-const PORT_MAX = 65_535;
 /** Longer times and container IDs are refused, since the store keeps them. */
 const WORD_LENGTH_MAX = 128;
 
