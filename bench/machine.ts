@@ -44,12 +44,12 @@ export async function describeMachine(busyBefore: number): Promise<MachineReport
   };
 }
 
-const LOOK_MS = 1_000;
+const SAMPLE_MS = 1_000;
 
 /** Measures the load of other programs before the benchmark starts anything. */
 export async function busyShare(): Promise<number> {
   const before = readFileSync("/proc/stat", "utf8");
-  await pause(LOOK_MS);
+  await pause(SAMPLE_MS);
   return busyShareOf(before, readFileSync("/proc/stat", "utf8"));
 }
 

@@ -11,9 +11,9 @@ import { until } from "../../src/lab/until.ts";
 export type ClusterKind = "Weft" | "Docker Swarm";
 
 /** Interval between checks of the manager's state, and so the precision of the times. */
-const LOOK_MS = 10;
+const POLL_MS = 10;
 /** The same interval for measurements that the work of answering these checks would distort. */
-const QUIET_LOOK_MS = 1_000;
+const QUIET_POLL_MS = 1_000;
 const WAIT_MS = 120_000;
 /** A list of a thousand tasks is over a megabyte. */
 const CALL_TIMEOUT_MS = 30_000;
@@ -108,9 +108,9 @@ export class Cluster {
 
   /** The same with few requests to the manager. */
   async untilRunningQuietly(count: number, service?: string): Promise<void> {
-    await pause(QUIET_LOOK_MS);
+    await pause(QUIET_POLL_MS);
     const what = `${count} running tasks`;
-    await this.until(() => this.#areRunning(count, service), what, QUIET_LOOK_MS);
+    await this.until(() => this.#areRunning(count, service), what, QUIET_POLL_MS);
   }
 
   /** Throws if too few run, so that the error of a wait that times out shows the last states. */
@@ -124,7 +124,7 @@ export class Cluster {
     return true;
   }
 
-  async until(look: () => Promise<boolean>, what: string, intervalMs = LOOK_MS): Promise<void> {
+  async until(look: () => Promise<boolean>, what: string, intervalMs = POLL_MS): Promise<void> {
     const options = { what: `${what} (${this.kind})`, intervalMs, timeoutMs: WAIT_MS };
     await until(look, options);
   }

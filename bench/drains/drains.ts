@@ -31,7 +31,7 @@ const FIRST_PORT = 9000;
 /** The clients go on for this time after the update, so that each uses its connection again. */
 const AFTER_MS = 1_000;
 /** Interval between checks of an update, and so the precision of its time. */
-const LOOK_MS = 50;
+const POLL_MS = 50;
 const WAIT_MS = 120_000;
 /** Without the second label, Weft would still ask clients to close while the Engine delivers the signal. */
 const AT_ONCE = ["--label", `${DRAIN_TIMEOUT_LABEL}=0`, "--label", `${DRAIN_IDLE_LABEL}=none`];
@@ -171,7 +171,7 @@ async function update(cluster: Cluster, service: string): Promise<number> {
     if (now.length === REPLICAS && !now.some((id) => old.includes(id))) {
       return performance.now() - startedAt;
     }
-    await pause(LOOK_MS);
+    await pause(POLL_MS);
   }
   throw new Error(`the update of ${service} took more than ${WAIT_MS / 1_000} s`);
 }

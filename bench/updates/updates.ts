@@ -11,7 +11,7 @@ const ROUNDS_QUICK = 2;
 const SERVICE = "bench";
 const PORT = 8080;
 const REPLICAS = 2;
-const LOOK_MS = 20;
+const POLL_MS = 20;
 const WAIT_MS = 120_000;
 
 /** Times of one update. */
@@ -97,7 +97,7 @@ async function update(cluster: Cluster): Promise<UpdateRound> {
     if (running.length === REPLICAS && running.every(({ ID }) => !old.has(ID))) {
       return { tookMs: now - startedAt, stopMs: longest.stop, startMs: longest.start };
     }
-    await pause(LOOK_MS);
+    await pause(POLL_MS);
   }
   throw new Error(`${cluster.kind}: the update took more than ${WAIT_MS / 1_000} s`);
 }

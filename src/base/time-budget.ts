@@ -10,7 +10,7 @@ export const CHANGES_PER_PASS = 500;
 /** A pass handles at least this many objects, since its preparation takes time too. */
 export const OBJECTS_PER_PASS_MIN = 250;
 
-/** Returns a function that tells whether the pass has used its time. */
+/** The returned function checks whether the pass has used its time. */
 export function passBudget(clock: Clock): () => boolean {
   const until = clock.monotonic() + PASS_MS_MAX;
   return () => clock.monotonic() > until;

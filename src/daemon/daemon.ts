@@ -22,7 +22,7 @@ import { DockerPlugins } from "../node/runtime/docker/docker-plugins.ts";
 import { DockerRuntime } from "../node/runtime/docker/docker-runtime.ts";
 import { EngineClient } from "../node/runtime/docker/engine-client.ts";
 import type { GenericResource } from "../shared/cluster/objects.ts";
-import { isSocketHeld } from "./api/server/listeners.ts";
+import { hasSystemdSocket } from "./api/server/listeners.ts";
 import { ApiServer, type TlsFiles } from "./api/server/server.ts";
 import { type MetricsAddress, MetricsServer } from "./api/weft/metrics.ts";
 import { DockerSocket, DockerSocketGuard } from "./host/docker-socket.ts";
@@ -192,7 +192,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
   started.defer(() => {
     guard.stop();
     // With systemd the API's socket outlives the daemon, and clients wait for the next one.
-    if (!isSocketHeld()) dockerSocket.release();
+    if (!hasSystemdSocket()) dockerSocket.release();
   });
   if (options.metricsAddr !== undefined) {
     const page = () => node.metrics();

@@ -194,10 +194,10 @@ function spawned(argv: readonly string[], child: ChildProcess): Promise<void> {
 }
 
 /** A program has this many milliseconds to start its child. */
-const FORK_LOOKS_MAX = 5_000;
+const FORK_POLLS_MAX = 5_000;
 
 async function forkedPid(child: ChildProcess): Promise<number | undefined> {
-  for (let look = 0; look < FORK_LOOKS_MAX; look++) {
+  for (let poll = 0; poll < FORK_POLLS_MAX; poll++) {
     if (hasEnded(child)) return undefined;
     // Earlier children may have ended without being collected.
     const pid = childrenOf(child.pid).at(-1);

@@ -33,7 +33,7 @@ const CLIENT_PORTS = "40000 40999";
 /** Enough for scaling to twelve, or for a task's grace period, on a machine that is busy with the load. */
 const SETTLE_MS = 90_000;
 /** Each check makes the manager list everything. */
-const LOOK_MS = 250;
+const POLL_MS = 250;
 
 /** A server that exits with its first SIGTERM, which cuts all its connections. */
 export const echoOn = (port: number) => `trap "exit 0" TERM; nc -ll -p ${port} -e cat & wait`;
@@ -156,7 +156,7 @@ export class SoakCluster implements AsyncDisposable {
     await until(look, {
       what: "the services to settle",
       timeoutMs: SETTLE_MS,
-      intervalMs: LOOK_MS,
+      intervalMs: POLL_MS,
     });
   }
 
@@ -180,7 +180,7 @@ export class SoakCluster implements AsyncDisposable {
       ]);
       return tasks.every(({ NodeID, Status }) => NodeID !== ID || ENDED.has(Status.State));
     };
-    await until(look, { what: `${node} to be empty`, timeoutMs: SETTLE_MS, intervalMs: LOOK_MS });
+    await until(look, { what: `${node} to be empty`, timeoutMs: SETTLE_MS, intervalMs: POLL_MS });
   }
 
   /** State of the service's last update. */

@@ -7,7 +7,7 @@ import { createServer, type Server } from "node:net";
 import { dirname } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { ConflictError, messageOf } from "../errors.ts";
-import { isHeldByPeer } from "../net/abstract-name.ts";
+import { isBoundByPeer } from "../net/abstract-name.ts";
 import { makePrivateDirectory, writeFailure } from "./files.ts";
 
 /** The name of the lock that a daemon holds in its network namespace. */
@@ -59,7 +59,7 @@ export function lockNetworkNamespace(name: string, refusal: string): Promise<Loc
     server.unref();
     server.once("error", (error: NodeJS.ErrnoException) => {
       if (error.code !== "EADDRINUSE") reject(error);
-      else if (isHeldByPeer(name)) reject(new ConflictError(refusal, { cause: error }));
+      else if (isBoundByPeer(name)) reject(new ConflictError(refusal, { cause: error }));
       else resolve({ release() {} });
     });
     server.listen(`\0${name}`, () => resolve({ release: () => void server.close() }));

@@ -101,7 +101,7 @@ export async function writeUserFile(
   }
 }
 
-/** Where the path's symbolic links lead. A new file would replace the link itself. */
+/** The path with its symbolic links resolved. A new file would replace the link itself. */
 function linkedPath(path: string): string {
   // Throws for links that form a loop.
   statSync(path, { throwIfNoEntry: false });

@@ -11,7 +11,7 @@ const [INODE, NAME] = [6, 7];
  * Whether a process of root or of this process' user has the name. Other processes do not hold a lock. This reads all
  * processes, so call it only when the name is taken.
  */
-export function isHeldByPeer(name: string): boolean {
+export function isBoundByPeer(name: string): boolean {
   const sockets = new Set(
     readFileSync("/proc/net/unix", "utf8")
       .split("\n")

@@ -109,7 +109,7 @@ it("a user without root gets no advice about programs that only look stopped", (
   );
 });
 
-it("the doctor says who answers at the Engine's usual socket", () => {
+it("the doctor names the program that answers at the Engine's usual socket", () => {
   const saidOf = (api: "cluster" | "engine") =>
     renderFindings(findingsOf({ ...well, socket: { ...well.socket, api } }));
   assert.match(saidOf("cluster"), /Weft answers at \/var\/run\/docker\.sock/);
@@ -171,7 +171,7 @@ const PROBLEMS: readonly (readonly [string, HostFacts, "warn" | "fail", RegExp])
     /the mesh does not work on Linux 6\.1\.0: nft refused/,
   ],
   [
-    "a kernel without the faster way",
+    "a kernel without flow offload",
     { ...well, kernel: { ...KERNEL, offloadProblem: "Error" } },
     "warn",
     /lacks flow offload/,

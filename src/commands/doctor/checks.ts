@@ -94,8 +94,8 @@ function tools({ missingTools, canPing, usesDnf }: HostFacts): Finding[] {
 
 function engine({ engine: found, socket: { path } }: HostFacts): Finding[] {
   if (found === undefined) {
-    const cure = `start it: systemctl start docker. If its socket is not ${path}, set docker-host`;
-    return [fail("Engine", "the Docker Engine does not answer", cure)];
+    const fix = `start it: systemctl start docker. If its socket is not ${path}, set docker-host`;
+    return [fail("Engine", "the Docker Engine does not answer", fix)];
   }
   if (found.swarm !== "inactive") {
     return [

@@ -57,8 +57,8 @@ function manager({ addr, error, skewMs }: ManagerFacts): Finding[] {
   }
   if (skewMs === undefined || Math.abs(skewMs) <= SKEW_MS_MAX) return [ok(about, "reached")];
   const found = `its clock is ${Math.round(skewMs / 1000)} s off this host's`;
-  const cure = "synchronize both hosts with the same time server (timedatectl set-ntp true)";
-  return [Math.abs(skewMs) >= SKEW_MS_FATAL ? fail(about, found, cure) : warn(about, found, cure)];
+  const fix = "synchronize both hosts with the same time server (timedatectl set-ntp true)";
+  return [Math.abs(skewMs) >= SKEW_MS_FATAL ? fail(about, found, fix) : warn(about, found, fix)];
 }
 
 /** A manager whose state may be outdated puts its warning on every node. The doctor shows it once. */
@@ -68,12 +68,12 @@ function isOwnWarning(message: string, { member }: HostFacts): boolean {
 
 /** Only managers see the clocks, addresses and certificates of all nodes, so their reports count here. */
 function node({ hostname, state, message }: NodeFacts): Finding[] {
-  const cure =
+  const fix =
     message === LEFT_MESSAGE
       ? "remove it from the list: 'docker node rm' with its ID"
       : "run 'weft doctor' on that host too";
-  if (message !== "") return [warn(`node ${hostname}`, message, cure)];
-  return state === "ready" ? [] : [warn(`node ${hostname}`, `it is ${state}`, cure)];
+  if (message !== "") return [warn(`node ${hostname}`, message, fix)];
+  return state === "ready" ? [] : [warn(`node ${hostname}`, `it is ${state}`, fix)];
 }
 
 function severalManagers({ member, nodes, etcdProblem, isEtcdNamed }: HostFacts): Finding[] {
@@ -82,8 +82,8 @@ function severalManagers({ member, nodes, etcdProblem, isEtcdNamed }: HostFacts)
     warn("managers", problem, fix),
   );
   if ((isEtcdNamed || member?.isManager === true) && etcdProblem !== "") {
-    const [problem = "", cure = ""] = etcdProblem.split(/: (.*)/s);
-    findings.push(warn("managers", problem, cure));
+    const [problem = "", fix = ""] = etcdProblem.split(/: (.*)/s);
+    findings.push(warn("managers", problem, fix));
   }
   if (managers.length === 2) {
     findings.push(
@@ -97,7 +97,7 @@ function severalManagers({ member, nodes, etcdProblem, isEtcdNamed }: HostFacts)
   return findings;
 }
 
-const GOSSIP_CURES: Readonly<Record<string, readonly [found: string, cure: string]>> = {
+const GOSSIP_FIXES: Readonly<Record<string, readonly [found: string, fix: string]>> = {
   udp: ["7946/tcp is open, 7946/udp is closed", "open 7946/udp in the firewalls of both hosts"],
   tcp: ["7946/udp is open, 7946/tcp is closed", "open 7946/tcp in the firewalls of both hosts"],
   key: [
@@ -124,10 +124,10 @@ function checksums({ peerProblems }: GossipFacts): Finding[] {
 }
 
 function gossip({ fault, peerProblems }: GossipFacts): Finding[] {
-  const cure = "check that this host reaches a manager, and that no other program uses port 7946";
-  if (fault !== "") return [fail("gossip", `this host does not gossip: ${fault}`, cure)];
+  const fix = "check that this host reaches a manager, and that no other program uses port 7946";
+  if (fault !== "") return [fail("gossip", `this host does not gossip: ${fault}`, fix)];
   const findings = peerProblems.flatMap(({ kind, host }) => {
-    const known = GOSSIP_CURES[kind];
+    const known = GOSSIP_FIXES[kind];
     return known === undefined ? [] : [fail(`gossip ${host}`, known[0], known[1])];
   });
   return findings.length > 0 ? findings : [ok("gossip", "works with all nodes")];
@@ -181,9 +181,9 @@ function present({ peers, local }: MeshFacts, advertised = local): readonly Peer
 const NEW_ADDRESS = "run 'weft reconnect' with the new --advertise-addr or --data-path-addr";
 
 function drift({ hasTable, tunnelUp, tunnelMTU, uplinkMTU, local }: MeshFacts): Finding[] {
-  const cure = REPAIRED_BY_DAEMON;
-  const findings = hasTable ? [] : [fail("kernel state", `table ${TABLE} is missing`, cure)];
-  if (!tunnelUp) findings.push(fail("kernel state", `${LINK} is down`, cure));
+  const fix = REPAIRED_BY_DAEMON;
+  const findings = hasTable ? [] : [fail("kernel state", `table ${TABLE} is missing`, fix)];
+  if (!tunnelUp) findings.push(fail("kernel state", `${LINK} is down`, fix));
   if (uplinkMTU === undefined) {
     findings.push(
       fail(
@@ -197,7 +197,7 @@ function drift({ hasTable, tunnelUp, tunnelMTU, uplinkMTU, local }: MeshFacts): 
       fail(
         "kernel state",
         `${LINK} has MTU ${tunnelMTU}, too much for the uplink's ${uplinkMTU}`,
-        cure,
+        fix,
       ),
     );
   }

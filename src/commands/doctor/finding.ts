@@ -7,7 +7,7 @@ export interface Finding {
   /** The subject in a word or two, as "kernel" or "peer 192.168.99.101". */
   readonly about: string;
   readonly found: string;
-  /** How to fix the problem; absent with level "ok". */
+  /** How to fix the problem; absent with level "ok". `--format json` prints this name. */
   readonly cure?: string;
 }
 
@@ -15,12 +15,12 @@ export function ok(about: string, found: string): Finding {
   return { level: "ok", about, found };
 }
 
-export function warn(about: string, found: string, cure: string): Finding {
-  return { level: "warn", about, found, cure };
+export function warn(about: string, found: string, fix: string): Finding {
+  return { level: "warn", about, found, cure: fix };
 }
 
-export function fail(about: string, found: string, cure: string): Finding {
-  return { level: "fail", about, found, cure };
+export function fail(about: string, found: string, fix: string): Finding {
+  return { level: "fail", about, found, cure: fix };
 }
 
 /** 1 when a problem stops Weft, else 0. */
@@ -42,6 +42,6 @@ export function renderFindings(findings: readonly Finding[]): string {
   return [...lines, "", counts.join(", "), ""].join("\n");
 }
 
-/** The cure for kernel state that the daemon compares with the mesh. */
+/** The fix for kernel state that the daemon compares with the mesh. */
 export const REPAIRED_BY_DAEMON =
   "the daemon repairs this within a second. If not, its log says why";

@@ -195,7 +195,7 @@ test("an interrupted service stays in Weft if the host of its volume has moved",
   assert.deepEqual([old.isWanted, weft.isWanted], [false, true]);
 });
 
-test("a service runs in Weft again if the old Swarm is lost on the way back", async () => {
+test("a service runs in Weft again if the old Swarm is lost during the return", async () => {
   const { old, weft, start } = migration();
   await start();
   old.onCall = () => assert.ok(weft.isWanted, "no route to host");

@@ -1,4 +1,4 @@
-/** What the steps of `weft import` share. */
+/** The context that the steps of `weft import` share. */
 import type { Clock } from "../../base/clock.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
 import { EngineClient } from "../../node/runtime/docker/engine-client.ts";

@@ -17,7 +17,7 @@ import {
   type UIState,
 } from "./ui-state.ts";
 
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 
 type Listener = (message: FeedMessage) => void;
 type Counters = OverviewAnswer["Traffic"];
@@ -33,7 +33,7 @@ export class ClusterFeed {
   #state: UIState | undefined;
   #counters: Counters = {};
   #timer: Timer | undefined;
-  #isLooking = false;
+  #isPolling = false;
 
   constructor(components: ClusterFeedComponents) {
     this.#components = components;
@@ -43,7 +43,7 @@ export class ClusterFeed {
   follow(listener: Listener): () => void {
     this.#listeners.add(listener);
     if (this.#state !== undefined) listener({ kind: "state", state: this.#state });
-    if (this.#listeners.size === 1) void this.#look();
+    if (this.#listeners.size === 1) void this.#poll();
     return () => {
       this.#listeners.delete(listener);
       if (this.#listeners.size > 0) return;
@@ -53,9 +53,9 @@ export class ClusterFeed {
     };
   }
 
-  async #look(): Promise<void> {
-    if (this.#isLooking) return;
-    this.#isLooking = true;
+  async #poll(): Promise<void> {
+    if (this.#isPolling) return;
+    this.#isPolling = true;
     const { clock, ask } = this.#components;
     const startedAt = clock.monotonic();
     try {
@@ -65,10 +65,10 @@ export class ClusterFeed {
     } catch (error) {
       this.#publish({ kind: "problem", message: messageOf(error) });
     }
-    this.#isLooking = false;
+    this.#isPolling = false;
     if (this.#listeners.size === 0) return;
-    const restMs = Math.max(LOOK_MS / 4, LOOK_MS - (clock.monotonic() - startedAt));
-    this.#timer = clock.timer("overview", restMs, () => void this.#look());
+    const restMs = Math.max(POLL_MS / 4, POLL_MS - (clock.monotonic() - startedAt));
+    this.#timer = clock.timer("overview", restMs, () => void this.#poll());
   }
 
   #take(overview: OverviewAnswer): void {

@@ -178,7 +178,7 @@ test("a data path address is one of this host's, or an interface's", () => {
   assert.equal(resolveDataPathAddr("203.0.113.7", both), "203.0.113.7", "behind NAT");
 });
 
-test("a manager that is reached by IPv6 listens there, unless it was told where", () => {
+test("a manager that is reached by IPv6 listens there, unless it has a listen address", () => {
   assert.equal(listenAddrFor("[fd00::1]:2377", "0.0.0.0:2377"), "[::]:2377");
   assert.equal(listenAddrFor("[fd00::1]:2377", "192.168.99.100:2377"), "192.168.99.100:2377");
   assert.equal(listenAddrFor("192.168.99.100:2377", "0.0.0.0:2377"), "0.0.0.0:2377");

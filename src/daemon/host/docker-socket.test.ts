@@ -43,7 +43,7 @@ class Run {
     await once(server.listen(join(this.directory, file)), "listening");
   }
 
-  /** Who answers a client that knows nothing of Weft. */
+  /** The server that answers a client without DOCKER_HOST. */
   async answering(path = this.path): Promise<string> {
     const request = get({ socketPath: path, path: "/_ping", agent: false });
     const [response] = (await once(request, "response")) as [IncomingMessage];

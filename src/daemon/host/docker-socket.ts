@@ -1,5 +1,5 @@
 /**
- * Lets Weft answer at the Docker Engine's usual socket, /var/run/docker.sock, so that nobody has to set DOCKER_HOST.
+ * Lets Weft answer at the Docker Engine's usual socket, /var/run/docker.sock, so that users need not set DOCKER_HOST.
  *
  * The Engine keeps its listening socket, and only the file gets another name. So the Engine is not restarted, and its
  * configuration does not change. Each change of the path is one rename(2), so there is always an API behind it.

@@ -1,6 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isLedOut, parseResolvers, parseRouteTable, parseRouteTable6 } from "./host-routes.ts";
+import {
+  listsDefaultRoute,
+  parseResolvers,
+  parseRouteTable,
+  parseRouteTable6,
+} from "./host-routes.ts";
 
 const TABLE = `Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT
 eth0\t00000000\t0163A8C0\t0003\t0\t0\t0\t00000000\t0\t0\t0
@@ -51,9 +56,9 @@ test("a default route of either family leads out, one that refuses or is the tun
   const [heading = "", ipv4 = "", ...others] = TABLE.split("\n");
   const withoutIPv4 = [heading, ...others].join("\n");
   const none = `${line("fe80", "40", "1", "eth0")}${line("", "00", "200200", "lo")}${line("", "00", "3", "weft0")}`;
-  assert.equal(isLedOut(`${heading}\n${ipv4}\n`, ""), true);
-  assert.equal(isLedOut(withoutIPv4, none), false);
-  assert.equal(isLedOut(withoutIPv4, `${none}${line("", "00", "3", "eth0")}`), true);
+  assert.equal(listsDefaultRoute(`${heading}\n${ipv4}\n`, ""), true);
+  assert.equal(listsDefaultRoute(withoutIPv4, none), false);
+  assert.equal(listsDefaultRoute(withoutIPv4, `${none}${line("", "00", "3", "eth0")}`), true);
 });
 
 test("resolvers of IPv4 are read off resolv.conf", () => {

@@ -32,14 +32,14 @@ export function readHostRoutes(): string[] {
 
 /** Whether this host has a default route for IPv4 or IPv6. One of them is enough. */
 export function hasDefaultRoute(): boolean {
-  return isLedOut(readFileSync("/proc/net/route", "utf8"), readIfThere(TABLE6));
+  return listsDefaultRoute(readFileSync("/proc/net/route", "utf8"), readIfThere(TABLE6));
 }
 
 /**
  * Whether one of the kernel's route tables has a default route. A route to lo rejects packets, and the tunnel's route
  * is only for replies.
  */
-export function isLedOut(table: string, table6: string): boolean {
+export function listsDefaultRoute(table: string, table6: string): boolean {
   return (
     /^\S+\t0{8}\t.*\t0{8}\t\d+\t\d+\t\d+\s*$/m.test(table) ||
     /^0{32} 00 .* (?!lo$|weft0$)\S+$/m.test(table6)

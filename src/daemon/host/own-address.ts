@@ -27,7 +27,7 @@ function readHostAddresses(): HostAddresses {
 export class OwnAddress {
   readonly #clock: Pick<Clock, "monotonic">;
   readonly #read: () => HostAddresses;
-  /** The time at which each floating address was added. Undefined before the first look. */
+  /** The time at which each floating address was added. Undefined before the first check. */
   #addedAt: Map<string, number> | undefined;
 
   constructor(clock: Pick<Clock, "monotonic">, read = readHostAddresses) {

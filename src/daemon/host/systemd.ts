@@ -10,8 +10,8 @@ export async function isHostStopping(): Promise<boolean> {
   if (process.env["NOTIFY_SOCKET"] === undefined) return false;
   const late = AbortSignal.timeout(SYSTEMD_ANSWER_MS);
   const asking = runTool("systemctl", ["is-system-running"], "", late);
-  const said = await asking.catch(() => undefined);
-  return said?.stdout.trim() === "stopping";
+  const result = await asking.catch(() => undefined);
+  return result?.stdout.trim() === "stopping";
 }
 
 /** Reports to systemd that the API answers. `systemctl restart weft` waits for this. */

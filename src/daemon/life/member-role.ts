@@ -108,8 +108,8 @@ export class MemberRole implements Startable {
       clock,
       random,
       log,
-      onReturned: (host, members, told) =>
-        this.#session?.onReturned(host, members * RETURN_MS, told),
+      onReturned: (host, members, before) =>
+        this.#session?.onReturned(host, members * RETURN_MS, before),
       onMembership: init.onMembership,
       listenHost: init.listenHost,
     });

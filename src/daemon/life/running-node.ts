@@ -44,7 +44,7 @@ export interface KnownManager {
   readonly addr: string;
 }
 
-/** What the components report about the node itself. */
+/** The components' reports about the node itself. */
 export interface NodeEvents {
   /** The managers' list of all managers. This node reached one at `foundAt`. */
   onManagers(managers: readonly KnownManager[], foundAt: string): void;

@@ -96,7 +96,7 @@ test("a certificate of another cluster is named, and nothing is rebuilt", async 
   assert.deepEqual(await one.configs(), ["kept"]);
 });
 
-test("a damaged node.json is named with what each way out deletes", async (t) => {
+test("a damaged node.json is reported with the data that each repair deletes", async (t) => {
   const { dataDir } = await dataDirWithCluster(t);
   writeFileSync(join(dataDir, "node.json"), "{");
   const node = new WeftNode(components as NodeComponents, { dataDir });
@@ -106,7 +106,7 @@ test("a damaged node.json is named with what each way out deletes", async (t) =>
   assert.ok(existsSync(storeDirectory(dataDir)));
 });
 
-/** What a manager leaves on its disk, without node.json. Its cluster has one config, "kept". */
+/** A manager's files, without node.json. Its cluster has one config, "kept". */
 async function dataDirWithCluster(t: TestContext) {
   const dataDir = temporaryDirectory(t);
   const { store, certificates } = await createCluster(components, requestFor(dataDir));

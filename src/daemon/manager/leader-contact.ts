@@ -1,8 +1,7 @@
-/** Brings a manager's copy of the store up to date before a read, and says so when that is not possible. */
+/** Brings a manager's copy of the store up to date before a read, and warns when that is not possible. */
 
 import { type Clock, delay } from "../../base/clock.ts";
-import { ELECTION_MS } from "../../manager/etcd/elections.ts";
-import { QUIET_MS } from "../../manager/etcd/leadership.ts";
+import { ELECTION_MS, QUIET_MS } from "../../manager/etcd/elections.ts";
 import type { ReplicatedStore } from "../../manager/etcd/replicated-store.ts";
 import type { Outdated } from "../api/request/backend.ts";
 

@@ -17,7 +17,7 @@ import { Participation, type ParticipationInit } from "./participation.ts";
 /** The interval at which the managers' reachability is checked. This costs no request. */
 const PERIOD_MS = 500;
 /** The interval at which etcd is asked for its members when nothing has changed. */
-const LOOK_MS = 10_000;
+const LIST_INTERVAL_MS = 10_000;
 /** The time for a new manager to catch up. Then its member is removed. */
 const CATCH_UP_MS_MAX = 60_000;
 /** A reachable one has more time for a large store, as on a link of 8 Mbit/s. */
@@ -54,7 +54,7 @@ export class ManagerMembers implements Startable {
   #timer: Timer | undefined;
   /** The situation in which the last pass had nothing left to do. Undefined if the pass has to be repeated. */
   #settledIn: string | undefined;
-  #lookedAt = Number.NEGATIVE_INFINITY;
+  #listedAt = Number.NEGATIVE_INFINITY;
   #unsubscribe = () => {};
   #stopped = false;
 
@@ -87,7 +87,7 @@ export class ManagerMembers implements Startable {
   #tick(): void {
     if (this.#stopped) return;
     const { clock } = this.#components;
-    const isDue = clock.monotonic() - this.#lookedAt >= LOOK_MS;
+    const isDue = clock.monotonic() - this.#listedAt >= LIST_INTERVAL_MS;
     if (isDue || this.#settledIn !== this.#situation()) this.#reconciler.markDirty();
     this.#timer = clock.timer("managers", PERIOD_MS, () => this.#tick());
   }
@@ -123,7 +123,7 @@ export class ManagerMembers implements Startable {
     for (const member of members) if (!surplus.includes(member)) await this.#promote(member);
     await this.#writeStatuses(members.filter((member) => !surplus.includes(member)));
     this.#checkAlone(members);
-    this.#lookedAt = clock.monotonic();
+    this.#listedAt = clock.monotonic();
     const isSettled = surplus.length === 0 && members.length > 1;
     if (isSettled && members.every(({ hasVote }) => hasVote)) this.#settledIn = situation;
   }

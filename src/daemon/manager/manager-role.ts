@@ -329,7 +329,7 @@ export class ManagerRole implements Startable {
     }
     this.#leader = leader;
     this.#succession.start();
-    // Nodes that failed before this manager led, such as the previous leader.
+    // Nodes that failed before this manager became the leader, such as the previous leader.
     const failed = this.#store.replicated === undefined ? [] : (this.#init.failedMembers?.() ?? []);
     for (const nodeID of failed) leader.dispatcher.onMembership(nodeID, "dead");
   }

@@ -27,7 +27,7 @@ export class OtherManagers {
     return this.#store.managers[nodeID] ?? "";
   }
 
-  /** Those that send no data to this manager's etcd. */
+  /** The managers that send no data to this manager's etcd. */
   get lost(): readonly string[] {
     const { replicated } = this.#store;
     return this.nodeIDs.filter((nodeID) => replicated?.isReachable(nodeID) === false);

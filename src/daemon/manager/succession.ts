@@ -54,7 +54,7 @@ export class Succession implements Startable {
   async mayLead(): Promise<boolean> {
     const { clock } = this.#init;
     if (clock.monotonic() - this.#startedAt > RETURNING_MS) return this.#successor === undefined;
-    await this.#look();
+    await this.#check();
     return this.#successor === undefined;
   }
 
@@ -63,7 +63,7 @@ export class Succession implements Startable {
     // A check from before the last stop may still run, and would set a timer of its own.
     this.#timer?.cancel();
     this.#timer = housekeeping(this.#init.clock, "succession", PERIOD_MS, () => {
-      void this.#look().finally(() => {
+      void this.#check().finally(() => {
         if (this.#timer !== undefined) this.start();
       });
     });
@@ -74,7 +74,7 @@ export class Succession implements Startable {
     this.#timer = undefined;
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const { store, others, clock, log } = this.#init;
     const own = generationOf(store());
     const found: string[] = [];

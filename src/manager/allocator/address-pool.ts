@@ -10,7 +10,7 @@ export interface AddressRange {
   readonly first: number;
   readonly last: number;
   readonly prefixLength: number;
-  /** Of the whole subnet, even if only a range of it is allocated. */
+  /** The bounds of the whole subnet, even if only a range of it is allocated. */
   readonly lowest: number;
   readonly highest: number;
   readonly gateway: number;
@@ -65,8 +65,8 @@ export class AddressPool {
     const size = last - first + 1;
     const isHere = (number: number) => number >= first && number <= last;
     const taken = [...this.#taken].filter((number) => isHere(number) && !this.#used.has(number));
-    const held = [...this.#used.keys()].filter(isHere).length + taken.length;
-    return size - held > Math.floor(size / SPARED_SHARE);
+    const usedCount = [...this.#used.keys()].filter(isHere).length + taken.length;
+    return size - usedCount > Math.floor(size / SPARED_SHARE);
   }
 
   /** The next free address, without prefix length. Undefined if none is free. */
@@ -88,7 +88,7 @@ export class AddressPool {
     const start = this.#cursor >= first && this.#cursor < last ? this.#cursor + 1 : first;
     for (let i = 0; i < size; i++) {
       const candidate = first + ((start - first + i) % size);
-      if (!this.#isHeld(candidate)) return candidate;
+      if (!this.#isUsed(candidate)) return candidate;
     }
     return undefined;
   }
@@ -97,12 +97,12 @@ export class AddressPool {
   claim(address: string): boolean {
     const number = addressNumber(address);
     const { lowest, highest } = this.#range;
-    if (number < lowest || number > highest || this.#isHeld(number)) return false;
+    if (number < lowest || number > highest || this.#isUsed(number)) return false;
     this.#taken.add(number);
     return true;
   }
 
-  #isHeld(number: number): boolean {
+  #isUsed(number: number): boolean {
     return this.#used.has(number) || this.#taken.has(number);
   }
 

@@ -7,7 +7,7 @@ import type { Snapshot } from "../store/store.ts";
 import { AddressPool, addressRange } from "./address-pool.ts";
 import type { UsageView, UsedAddresses } from "./usage.ts";
 
-/** Where the search in each subnet continues, by CIDR. */
+/** The position at which the search in each subnet continues, by CIDR. */
 export type NetworkCursor = Readonly<Record<string, number>>;
 export type NetworkCursors = Readonly<Record<string, NetworkCursor>>;
 

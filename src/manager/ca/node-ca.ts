@@ -195,11 +195,11 @@ function refuseOverlap(hostRoutes: readonly string[], snapshot: Snapshot): void 
     const hidden = networks.find(({ subnet }) => subnetsOverlap(route, subnet));
     if (hidden === undefined) continue;
     // The cluster's IPv6 prefix is random, so a new cluster has another one.
-    const cure = isOfIPv6(route)
+    const fix = isOfIPv6(route)
       ? "make the cluster anew"
       : "make the cluster with --default-addr-pool";
     throw new InvalidParameterError(
-      `this host has a route to ${route}, which overlaps with ${hidden.subnet} of the cluster's network ${hidden.name}: give the host's network (a Docker bridge, a VPN) another subnet, or ${cure}`,
+      `this host has a route to ${route}, which overlaps with ${hidden.subnet} of the cluster's network ${hidden.name}: give the host's network (a Docker bridge, a VPN) another subnet, or ${fix}`,
     );
   }
 }

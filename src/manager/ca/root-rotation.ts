@@ -90,7 +90,7 @@ async function rotationTo(
   return { certificate: material.certificate, crossSigned };
 }
 
-/** Requests a certificate that nobody uses, because nodes could not renew theirs without the authority. */
+/** Requests a trial certificate, because nodes could not renew theirs without the authority. */
 async function checkExternal(
   root: string,
   { externalCAs }: RootChange,
@@ -208,13 +208,13 @@ export class RootRotator implements Startable {
       const isConcerned = changes.some(({ kind }) => kind === "node" || kind === "cluster");
       if (isConcerned) this.#reconciler.markDirty();
     });
-    this.#lookDaily();
+    this.#checkDaily();
   }
 
   /** Starts a pass each day, because a root can expire without any other change. */
-  #lookDaily(): void {
+  #checkDaily(): void {
     this.#reconciler.markDirty();
-    this.#timer = this.#clock.timer("root's end", DAY_MS, () => this.#lookDaily());
+    this.#timer = this.#clock.timer("root's end", DAY_MS, () => this.#checkDaily());
   }
 
   async stop(): Promise<void> {
@@ -233,7 +233,7 @@ export class RootRotator implements Startable {
     });
   }
 
-  /** Nodes could never renew their certificates if nobody had the key of their root. */
+  /** Nodes could never renew their certificates without the key of their root. */
   #checkSigner({ rootRotation }: RotationPlan, { externalCAs }: RootChange): void {
     const { rootCACertificate: presentRoot } = theCluster(this.#store.view());
     const root = rootRotation?.certificate ?? presentRoot;

@@ -1,4 +1,4 @@
-/** The attachments of one node or network, without a look at all others. */
+/** The attachments of one node or network, without a scan of all others. */
 import { onceForEach } from "../../base/data/memo.ts";
 import type { Attachment } from "../../shared/cluster/objects.ts";
 import type { Snapshot } from "../store/store.ts";

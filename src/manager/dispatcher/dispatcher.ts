@@ -251,7 +251,7 @@ export class Dispatcher implements Startable {
     else this.#liveness.declaredDead(nodeID);
   }
 
-  /** The way of a packet through the node. */
+  /** The path of a packet through the node. */
   async traceOn(nodeID: string, packet: TraceQuestion): Promise<NodeTrace> {
     const session = this.#sessions.get(nodeID);
     const trace = session === undefined ? undefined : await this.#survey.askTrace(session, packet);

@@ -34,7 +34,7 @@ for (const [which, changed] of [
     (task: Task): Task => ({ ...task, status: { ...task.status, unhealthy: true } }),
   ],
 ] as const)
-  test(`a task ${which} is told to stop when the slowest node has confirmed, not before`, async () => {
+  test(`a task ${which} gets its order to stop when the slowest node has confirmed, not before`, async () => {
     await using cluster = await LoopbackCluster.start();
     const [one, two] = [await cluster.startAgent("n1"), await cluster.startAgent("n2")];
     const task = await publish(cluster, [one, two]);

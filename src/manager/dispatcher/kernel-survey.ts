@@ -1,5 +1,5 @@
 /**
- * Asks the nodes for the mesh in their kernels, or for the way of a packet. `weft mesh` and `weft trace` show the answers.
+ * Asks the nodes for the mesh in their kernels, or for the path of a packet. `weft mesh` and `weft trace` show the answers.
  */
 import type { Clock } from "../../base/clock.ts";
 import type { KernelMesh, KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";

@@ -96,7 +96,7 @@ export class LogBroker {
         const { tasks, reader } = stream;
         const own = request.lines.filter(({ taskId }) => tasks.has(taskId));
         const lines = own.map((line) => decodeLogLine(line, nodeID));
-        await reader.push(lines.filter((line) => isNews(line, tasks.get(line.taskID))));
+        await reader.push(lines.filter((line) => isUnseen(line, tasks.get(line.taskID))));
       }
       if (stream !== undefined) this.#finish(stream);
     } catch (error) {
@@ -199,7 +199,7 @@ function goingOn(asked: LogSubscription, receivedUntil: readonly bigint[]): LogS
   return { ...rest, since: `${digits.slice(0, -9)}.${digits.slice(-9)}` };
 }
 
-function isNews({ timestamp }: TaskLogMessage, receivedUntil = NOTHING_YET): boolean {
+function isUnseen({ timestamp }: TaskLogMessage, receivedUntil = NOTHING_YET): boolean {
   return receivedUntil === NOTHING_YET || nanosecondsOf(timestamp) > receivedUntil;
 }
 

@@ -125,7 +125,7 @@ export function payloadsOfNode(
 }
 
 /**
- * Whether a node that has `a` can do without `b`. The status does not count: it comes from the node, and an echo would cost
+ * Whether two assignments are equal for their node. The status does not count: it comes from the node, and an echo would cost
  * a message per report.
  */
 export function isSameAssignment(a: TaskAssignment, b: TaskAssignment): boolean {

@@ -58,3 +58,6 @@ export class Elections {
     return this.#times.filter((at) => at > since);
   }
 }
+
+/** The leader may have failed after this time without data. Its etcd sends a heartbeat every 100 ms. */
+export const QUIET_MS = 300;

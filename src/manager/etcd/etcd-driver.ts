@@ -85,7 +85,7 @@ export class EtcdDriver implements StoreSuccessor {
   /** The etcd revision that the watch has to deliver before the store repeats a refused commit. */
   #mustSee = 0n;
   /** The etcd revision at which this manager became the leader. Undefined if it should not lead. */
-  #ledSince: bigint | undefined;
+  #leaderSince: bigint | undefined;
   #isClosed = false;
 
   constructor(init: EtcdDriverInit) {
@@ -106,7 +106,7 @@ export class EtcdDriver implements StoreSuccessor {
     return this.#feed.newest;
   }
 
-  /** The leader's node ID. Undefined until a manager has led the cluster. */
+  /** The leader's node ID. Undefined until the cluster has had a leader. */
   get leader(): string | undefined {
     return this.#feed.leader?.nodeID;
   }
@@ -247,8 +247,8 @@ export class EtcdDriver implements StoreSuccessor {
 
   /** The same revision as long as no other manager has become the leader. */
   get #fence(): bigint | undefined {
-    const isDeposed = (this.#feed.leader?.modRevision ?? 0n) > (this.#ledSince ?? 0n);
-    return isDeposed ? undefined : this.#ledSince;
+    const isDeposed = (this.#feed.leader?.modRevision ?? 0n) > (this.#leaderSince ?? 0n);
+    return isDeposed ? undefined : this.#leaderSince;
   }
 
   #fenceNow(): bigint | undefined {
@@ -271,12 +271,12 @@ export class EtcdDriver implements StoreSuccessor {
     const modRevision = response.header?.revision ?? 0n;
     await this.#feed.untilSeen(modRevision);
     if (this.#feed.leader?.modRevision !== modRevision) throw new NotLeaderError();
-    this.#ledSince = modRevision;
+    this.#leaderSince = modRevision;
   }
 
   /** Refuses all further writes of this manager. */
   stopLeading(): void {
-    this.#ledSince = undefined;
+    this.#leaderSince = undefined;
   }
 
   /** Reads the store's newest revision from the quorum. Rejects while most managers are unreachable. */
@@ -312,7 +312,7 @@ export class EtcdDriver implements StoreSuccessor {
     this.#feed.noteSecrets(secrets);
     this.#feed.noteHead(head, modRevision);
     this.#feed.noteLeader(nodeID, modRevision);
-    this.#ledSince = modRevision;
+    this.#leaderSince = modRevision;
     this.#feed.start(revision, modRevision);
   }
 

@@ -67,7 +67,7 @@ export class EtcdFeed {
     return this.#newest;
   }
 
-  /** Undefined until a manager has led the cluster. */
+  /** Undefined until the cluster has had a leader. */
   get leader(): KnownLeader | undefined {
     return this.#leader;
   }

@@ -7,7 +7,7 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
-import { ELECTION_MS } from "./elections.ts";
+import { ELECTION_MS, QUIET_MS } from "./elections.ts";
 import type { EtcdClient } from "./etcd-client.ts";
 import type { EtcdDriver } from "./etcd-driver.ts";
 
@@ -15,8 +15,6 @@ import type { EtcdDriver } from "./etcd-driver.ts";
 const POLL_MS = 1_000;
 /** The shorter interval while the leader may have failed. */
 const ALERT_POLL_MS = 50;
-/** The leader may have failed after this time without data. Its etcd sends a heartbeat every 100 ms. */
-export const QUIET_MS = 300;
 /** The shorter interval continues for this time after the last sign of a failure, because the leader may return. */
 const ALERT_MS = 2_000;
 const STATUS_MS = 500;
@@ -55,7 +53,7 @@ export class Leadership implements Startable {
   /** The time of the last sign that the leader may have changed. */
   #alertedAt = Number.NEGATIVE_INFINITY;
   /** The time at which etcd last knew a leader. */
-  #ledAt: number;
+  #leaderSeenAt: number;
   #isLeaderless = false;
   #timer: Timer | undefined;
   #checking: Promise<void> | undefined;
@@ -63,7 +61,7 @@ export class Leadership implements Startable {
 
   constructor(init: LeadershipInit) {
     this.#init = init;
-    this.#ledAt = init.clock.monotonic();
+    this.#leaderSeenAt = init.clock.monotonic();
   }
 
   get isLeading(): boolean {
@@ -77,7 +75,7 @@ export class Leadership implements Startable {
 
   /** The time since etcd last knew a leader. */
   get leaderlessMs(): number {
-    return this.#init.clock.monotonic() - this.#ledAt;
+    return this.#init.clock.monotonic() - this.#leaderSeenAt;
   }
 
   /** `isLeading` is true if this manager has just moved its store to etcd, and leads already. */
@@ -168,7 +166,7 @@ export class Leadership implements Startable {
     this.#answeredAt = clock.monotonic();
     this.#isLeaderless = leader === 0n;
     if (this.#isLeaderless) return false;
-    this.#ledAt = this.#answeredAt;
+    this.#leaderSeenAt = this.#answeredAt;
     onTerm?.(raftTerm);
     return leader === header?.memberId;
   }

@@ -15,7 +15,7 @@ export const HANDOVER_MS_MAX = 60_000;
 /** The limit while the successor's image is pulled. A large image takes minutes, but a drain has to end. */
 export const PULL_MS_MAX = 600_000;
 
-/** What happens to a task that has to leave. */
+/** The next step for a task that has to leave. */
 export type Handover =
   /** It stops first, and its successor is created. */
   | "move"

@@ -17,12 +17,12 @@ import type { Delays, Moment } from "./delays.ts";
 import { failoverStep } from "./failover.ts";
 import { coverStep, globalRules, isOpen } from "./global.ts";
 import { jobStep } from "./jobs.ts";
-import { isDirty } from "./missed.ts";
 import { replicatedRules, scaleStep } from "./replicated.ts";
 import { promoteStep, restartStep } from "./restart.ts";
 import { retireStep } from "./retire.ts";
 import { Deadlines, type PlacementRules, type ServiceContext } from "./service-context.ts";
 import { isRunning, type Slot, slotKeyOf } from "./slots.ts";
+import { isDirty } from "./unavailable-tasks.ts";
 import { updateStep } from "./update.ts";
 
 export interface ServicePlan {

@@ -20,7 +20,6 @@ import { drainTimeoutMsOf, stopGraceMsOf } from "../../shared/cluster/stop-times
 import { hasLeft, isSucceededAtOnce, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { handoverOf, lastToLeave } from "./drain-handover.ts";
 import { atHomeOf, isWaiting } from "./failover.ts";
-import { isDirty } from "./missed.ts";
 import {
   isStopFirst,
   newTask,
@@ -38,6 +37,7 @@ import {
   slotsOf,
   withDesiredState,
 } from "./slots.ts";
+import { isDirty } from "./unavailable-tasks.ts";
 
 /**
  * How long a prepared replacement waits for its predecessor, in addition to the time that the predecessor may take to

@@ -5,7 +5,6 @@ import { meetsExpressions } from "../../shared/cluster/constraints.ts";
 import { isTaskStateAtLeast, type Task } from "../../shared/cluster/objects.ts";
 import { isHopeless, isPrepared } from "./drain-handover.ts";
 import { isWaiting } from "./failover.ts";
-import { isComing, isDirty } from "./missed.ts";
 import { isDelayOver } from "./restart.ts";
 import {
   configOf,
@@ -22,6 +21,7 @@ import {
   slotsOf,
   withDesiredState,
 } from "./slots.ts";
+import { isComing, isDirty } from "./unavailable-tasks.ts";
 
 /** A node that has returned reports ended tasks within this time. After a reboot all of its tasks have ended. */
 const RETURNED_MS_MAX = 5_000;
@@ -81,7 +81,7 @@ function turnOf(
     isPrepared(replacement) ||
     (isHopeless(context, replacement) &&
       !isOutOfReach(replacement, context.nodes) &&
-      hasPlace(context, replacement) &&
+      hasEligibleNode(context, replacement) &&
       holdAddressesFor(wanted, replacement));
   if (!isStopFirst(context.service) || !isNext || !isDelayOver(context, replacement)) {
     return "not over";
@@ -106,7 +106,7 @@ function isOvertaken({ service }: ServiceContext, task: Task, replacement: Task)
  * Whether any node meets the task's constraints. If none does, as after a typing error, stopping the old task would not
  * help.
  */
-function hasPlace({ nodes }: ServiceContext, { spec }: Task): boolean {
+function hasEligibleNode({ nodes }: ServiceContext, { spec }: Task): boolean {
   return [...nodes.values()].some((node) => meetsExpressions(spec.placement?.constraints, node));
 }
 

@@ -85,7 +85,7 @@ export function slotKeyOf(task: Task): string {
   return task.slot === undefined ? `node ${task.nodeID ?? ""}` : `slot ${task.slot}`;
 }
 
-/** Oldest first. Of tasks from the same moment, the wanted one comes last. */
+/** Oldest first. The wanted task comes last among tasks from the same moment. */
 export function byAge(a: Task, b: Task): number {
   return (
     (a.madeAt ?? 0) - (b.madeAt ?? 0) ||

@@ -18,7 +18,6 @@ import {
 import { DEFAULT_MONITOR_MS } from "../../shared/cluster/service-defaults.ts";
 import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { atHomeOf, isWaiting, mayReclaim } from "./failover.ts";
-import { isComing, isDirty, isDue, isExcusedAfter, missedOf } from "./missed.ts";
 import { isSettled, shouldRestart } from "./restart.ts";
 import { configOf, NEW_TASKS_MAX, newTask, type ServiceContext } from "./service-context.ts";
 import {
@@ -31,6 +30,13 @@ import {
   slotsOf,
   withDesiredState,
 } from "./slots.ts";
+import {
+  isComing,
+  isDirty,
+  isDue,
+  replacesUnschedulable,
+  unavailableCount,
+} from "./unavailable-tasks.ts";
 
 /** An update pauses after this if it needs a node whose daemon or Engine is away while its task continues. */
 const STALL_MS_MAX = 60_000;
@@ -173,16 +179,16 @@ function advance(context: ServiceContext, tasks: readonly Task[], progress: Prog
   const { config, dirty, made } = progress;
   const { service, deadlines } = context;
   // Includes tasks of an earlier spec with the same task template, as after scaling.
-  const inHand = tasks.filter(
+  const replacements = tasks.filter(
     (task) => task.orchestration?.origin === "update" && !isDirty(context, task),
   );
   if (dirty.length > 0) {
     const delayMs = millisecondsOf(config.delay ?? 0);
-    const resting = inHand.filter(
+    const resting = replacements.filter(
       (task) => !deadlines.reached(task.id, finishedMs(task) ?? 0, delayMs),
     );
     const atOnceMax = config.parallelism || Number.POSITIVE_INFINITY;
-    const room = atOnceMax - missedOf(context, tasks) - resting.length;
+    const room = atOnceMax - unavailableCount(context, tasks) - resting.length;
     const serves = ({ wanted }: Slot) => wanted.some((task) => isServing(task, context.nodes));
     const free = dirty.filter((slot) => !slot.tasks.some((task) => isWaiting(context, task)));
     const brokenFirst = free.sort((a, b) => Number(serves(a)) - Number(serves(b)));
@@ -190,7 +196,11 @@ function advance(context: ServiceContext, tasks: readonly Task[], progress: Prog
     return { tasks: replaceSlots(context, tasks, chosen, config), service };
   }
   const status = service.updateStatus;
-  if (inHand.some((task) => isDue(context, task)) || status === undefined || !isUnderWay(status)) {
+  if (
+    replacements.some((task) => isDue(context, task)) ||
+    status === undefined ||
+    !isUnderWay(status)
+  ) {
     return { tasks, service };
   }
   const monitorMs =
@@ -231,7 +241,7 @@ function replaceSlots(
       .filter((task) => !mayReclaim(context, task)),
   );
   const added = slots.map(({ slotOrNode, wanted }) => {
-    const isExcused = isExcusedAfter(context, tasks, wanted);
+    const isUnschedulable = replacesUnschedulable(context, tasks, wanted);
     // An update must not separate a task from the data for which it has just waited.
     const returned = wanted.find(
       (task) =>
@@ -241,7 +251,7 @@ function replaceSlots(
     const replacement = newTask(context, slotOrNode, {
       // With stop-first it starts after its predecessor has stopped.
       desiredState: startFirst ? "running" : "ready",
-      orchestration: { origin: "update", ...(isExcused ? { isExcused } : {}) },
+      orchestration: { origin: "update", ...(isUnschedulable ? { isExcused: true } : {}) },
     });
     return atHomeOf(returned, replacement);
   });
@@ -259,13 +269,13 @@ function isIdle({ nodes }: ServiceContext, task: Task, wanted: readonly Task[]):
 }
 
 /**
- * With start-first, the old tasks that can stop at once because they do not serve: tasks without a node, and an earlier
- * update's replacements that do not run yet. The new ones may need their room.
+ * With start-first, the old tasks that can stop at once because they do not serve. These are tasks without a node, and an
+ * earlier update's replacements that do not run yet. The new ones may need their room.
  */
 function supersededEarly(wanted: readonly Task[]): readonly Task[] {
   const hasNode = ({ status }: Task) => isTaskStateAtLeast(status.state, "assigned");
-  const isMissed = wanted.some(isRunning) ? isRunning : hasNode;
-  return wanted.filter((task) => !isMissed(task));
+  const isNeeded = wanted.some(isRunning) ? isRunning : hasNode;
+  return wanted.filter((task) => !isNeeded(task));
 }
 
 function dirtySlots(
@@ -297,11 +307,11 @@ function noteRunning(
   { service, deadlines }: ServiceContext,
   tasks: readonly Task[],
 ): InParts<readonly Task[]> {
-  const isNews = (task: Task) =>
+  const isNewlyRunning = (task: Task) =>
     isReplacement(service, task) && isRunning(task) && task.orchestration?.runningAt === undefined;
   const noted = { origin: "update", runningAt: deadlines.now } as const;
   return changedTasks(tasks, (task) =>
-    isNews(task) ? { ...task, orchestration: { ...task.orchestration, ...noted } } : task,
+    isNewlyRunning(task) ? { ...task, orchestration: { ...task.orchestration, ...noted } } : task,
   );
 }
 

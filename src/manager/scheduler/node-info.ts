@@ -1,4 +1,4 @@
-/** What the scheduler knows about a node: its resources and ports, and their use by tasks. */
+/** The scheduler's view of a node: its resources and ports, and their use by tasks. */
 import { onceForEach } from "../../base/data/memo.ts";
 import { claimResources } from "../../shared/cluster/generic-resources.ts";
 import {

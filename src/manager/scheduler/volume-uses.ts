@@ -122,7 +122,7 @@ export class VolumeUses {
     return this.#uses;
   }
 
-  /** A dead node's tasks give their volumes free after their wait, so that others can replace them. */
+  /** A dead node's tasks release their volumes after their failover wait, so that other tasks can replace them. */
   #counts(task: Task): boolean {
     const node = this.#snapshot.get("node", task.nodeID ?? "");
     if (isOver(task) || node === undefined) return false;

@@ -63,7 +63,7 @@ export class PersistentMap<V> {
     return new PersistentMap(root, this.size - 1);
   }
 
-  /** What has changed since an earlier version of this map. Skips what both share, so it costs as much as has changed. */
+  /** The changes since an earlier version of this map. Skips what both share, so it costs as much as has changed. */
   changesSince(earlier: PersistentMap<V>): readonly Difference<V>[] {
     const found: Difference<V>[] = [];
     compare(earlier.#root, this.#root, found);

@@ -55,7 +55,7 @@ export interface Snapshot {
   tasksOfNode(nodeID: string): readonly Task[];
   /** An immutable copy, also of a transaction's present state. It is shared, so the call costs nothing. */
   kept(): KeptSnapshot;
-  /** What differs from an earlier snapshot of the same store. Costs as much as has changed. */
+  /** The differences from an earlier snapshot of the same store. Costs as much as has changed. */
   changesSince<K extends Kind>(
     kind: K,
     earlier: KeptSnapshot,

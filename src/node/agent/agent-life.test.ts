@@ -1,4 +1,4 @@
-/** Whatever happens to a node in whatever order, what must hold of its tasks in the end, and at each step. */
+/** Invariants of a node's tasks under random events: after each step, and at the end. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

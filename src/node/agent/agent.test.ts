@@ -135,7 +135,7 @@ describe("a task on its node", () => {
     assert.deepEqual(node.runtime.networks.get("ingress"), { subnet: "10.0.0.0/24", ours: true });
   });
 
-  it("runs only when the kernel has the way to it", async () => {
+  it("runs only when the kernel has the route to it", async () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
     await node.settle();
@@ -480,7 +480,7 @@ describe("an Engine that is started again", () => {
     assert.equal(node.reporter.said.at(-1), "t1 failed: task: non-zero exit (137)");
   });
 
-  it("may have made its firewall anew: the kernel is looked at", async () => {
+  it("may have rebuilt its firewall, so the kernel is audited", async () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
     await node.settle();
@@ -504,7 +504,7 @@ describe("an Engine that is started again", () => {
 });
 
 describe("published ports of the mesh", () => {
-  it("are held before the kernel has them, and let go after", async () => {
+  it("are reserved before the kernel has them, and released after", async () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1, [8080]));
     await node.settle();

@@ -36,7 +36,7 @@ export interface NodeDescriberComponents {
   readonly clock: Clock;
   readonly log: Logger;
   readonly interfaces?: (() => Interfaces) | undefined;
-  /** Tells when the interfaces may have changed. */
+  /** Reports when the interfaces may have changed. */
   readonly datapath?: Pick<MeshDatapath, "linkEvents">;
   /** Addresses at which this node answers ports of services without such a label; all when absent. */
   readonly publishDefault?: readonly string[];
@@ -63,7 +63,7 @@ export class NodeDescriber implements Startable {
     components.facts.watch(["runtime"], () => void this.#onRuntime());
     // Other nodes wait for a new key or a volume, and tasks for a plugin.
     components.facts.watch(["encryption", "csi", "volumes", "uplinkMTU", "surviving"], () =>
-      this.#look(),
+      this.#check(),
     );
   }
 
@@ -147,12 +147,12 @@ export class NodeDescriber implements Startable {
     if (events === undefined || events !== this.#linkEvents || this.#unread >= UNREAD_MAX) {
       this.#linkEvents = events;
       this.#unread = 0;
-      this.#look();
+      this.#check();
     }
     this.#timer = housekeeping(clock, "node-addresses", ADDRESS_POLL_MS, () => this.#poll());
   }
 
-  #look(): void {
+  #check(): void {
     try {
       this.#compare();
     } catch (error) {

@@ -61,8 +61,8 @@ export class NodeEncryptor {
       pass: () => this.#pass(),
       onError: (error) => log.warn("encrypted networks are not up to date", { error }),
     });
-    facts.watch(["tunnelKeys"], () => this.#lookAgain());
-    tunnels?.watch(() => this.#lookAgain());
+    facts.watch(["tunnelKeys"], () => this.#checkAgain());
+    tunnels?.watch(() => this.#checkAgain());
     // The managers must know whether this node can encrypt before the cluster has an encrypted network.
     this.#loop.markDirty();
   }
@@ -84,7 +84,7 @@ export class NodeEncryptor {
     return { generation: tunnelKeys?.generation ?? 0, problem, peers: peers ?? [] };
   }
 
-  #lookAgain(): void {
+  #checkAgain(): void {
     this.#againMs = AGAIN_MS;
     this.#loop.markDirty();
   }

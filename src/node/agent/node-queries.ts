@@ -60,7 +60,7 @@ export class NodeQueries {
     };
   }
 
-  /** The way of a packet through this node. */
+  /** The path of a packet through this node. */
   async trace(packet: TraceQuestion): Promise<HostTrace> {
     const { facts, datapath } = this.#components;
     const trace = await datapath.trace(packet);

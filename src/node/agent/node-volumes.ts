@@ -30,7 +30,7 @@ const RETRY_MS = 5_000;
 /** The plugin's answer while an earlier call for the volume has not ended. */
 const CALL_UNDER_WAY = /code = Aborted/;
 
-/** What a plugin needs to unmount a volume. */
+/** The values that a plugin needs to unmount a volume. */
 type MountedVolume = Pick<VolumeAssignment, "id" | "volumeID" | "driver">;
 
 export interface NodeVolumesComponents {

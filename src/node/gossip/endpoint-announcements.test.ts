@@ -180,7 +180,7 @@ test("books that exchange announcements agree, and nothing is forwarded twice", 
   assert.equal(
     a.setOwn(announcedEndpoints({ gone: ["t1", "t2"] })),
     undefined,
-    "the same again is no news",
+    "the same again is no change",
   );
   assert.equal(b.learn(payload, NOW).length, 1);
   assert.deepEqual(b.learn(payload, NOW), []);

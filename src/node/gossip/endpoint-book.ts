@@ -90,21 +90,23 @@ export class EndpointBook {
    * replaces it with a later epoch. `now` is the clock's time.
    */
   learn(bytes: Buffer, now: number): readonly FreshAnnouncements[] {
-    return read(bytes).flatMap((news) => {
-      if (news.epoch > now + AHEAD_MS_MAX || news.version > VERSION_MAX) return [];
-      if (news.node === this.#node) return this.#outbid(news);
-      if (!this.#nodes.has(news.node)) return [];
+    return read(bytes).flatMap((announcement) => {
+      if (announcement.epoch > now + AHEAD_MS_MAX || announcement.version > VERSION_MAX) return [];
+      if (announcement.node === this.#node) return this.#outbid(announcement);
+      if (!this.#nodes.has(announcement.node)) return [];
       const before = this.#table;
-      this.#setTable(mergeAnnouncement(before, news));
-      const payload = this.#table === before ? undefined : forPacket(news);
-      return payload === undefined ? [] : [{ key: `${EndpointBook.key} ${news.node}`, payload }];
+      this.#setTable(mergeAnnouncement(before, announcement));
+      const payload = this.#table === before ? undefined : forPacket(announcement);
+      return payload === undefined
+        ? []
+        : [{ key: `${EndpointBook.key} ${announcement.node}`, payload }];
     });
   }
 
   /** The endpoints that this node announced. */
   announcedBy(node: string): readonly AnnouncedEndpoint[] {
-    const news = node === this.#node ? this.#own : this.#table.get(node);
-    return news?.endpoints ?? NOTHING;
+    const announcement = node === this.#node ? this.#own : this.#table.get(node);
+    return announcement?.endpoints ?? NOTHING;
   }
 
   /** All announcements, for an exchange. */
@@ -141,10 +143,14 @@ export class EndpointBook {
    * An announcement of this node came back with a later epoch, because its clock went back. The node continues
    * above that epoch.
    */
-  #outbid(news: EndpointAnnouncement): readonly FreshAnnouncements[] {
+  #outbid(announcement: EndpointAnnouncement): readonly FreshAnnouncements[] {
     const { epoch, version } = this.#own;
-    if (news.epoch < epoch || (news.epoch === epoch && news.version <= version)) return [];
-    this.#setOwn({ ...this.#own, epoch: news.epoch + 1 });
+    if (
+      announcement.epoch < epoch ||
+      (announcement.epoch === epoch && announcement.version <= version)
+    )
+      return [];
+    this.#setOwn({ ...this.#own, epoch: announcement.epoch + 1 });
     const payload = forPacket(this.#own);
     return payload === undefined ? [] : [{ key: EndpointBook.key, payload }];
   }
@@ -179,8 +185,8 @@ export class EndpointBook {
   }
 }
 
-function forPacket(news: EndpointAnnouncement): Buffer | undefined {
-  const payload = encodeAnnouncement(news);
+function forPacket(announcement: EndpointAnnouncement): Buffer | undefined {
+  const payload = encodeAnnouncement(announcement);
   return payload.length <= ANNOUNCEMENT_BYTES_MAX ? payload : undefined;
 }
 

@@ -205,7 +205,7 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
 
   /** The member with this name or host has just sent something over another connection. */
   noteContact(peer: string): void {
-    // Only then it changes anything, and managers of large clusters have many sessions.
+    // Contacts matter only in a small cluster, and managers of large ones have many sessions.
     if (this.#state === undefined || !hasFewMembers(this.#state)) return;
     this.#step({ kind: "contact", peer });
   }

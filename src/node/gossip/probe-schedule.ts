@@ -70,7 +70,7 @@ function takeSilent(draft: Draft): Member | undefined {
   return member;
 }
 
-/** The live member whose probe is due first. A new member is due at once. Without any, the time for another look. */
+/** The live member whose probe is due first. A new member is due at once. Without any, the time for another check. */
 function firstDue({ state, now }: Draft): { member: Member | undefined; dueAt: number } {
   let first: Member | undefined;
   let firstAt = Number.POSITIVE_INFINITY;

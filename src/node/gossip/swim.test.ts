@@ -105,7 +105,7 @@ test("without an answer, helpers and TCP are tried, then the member is suspect, 
   assert.ok(member.sent("dead").some(({ node, from }) => node === "n2" && from === "n1"));
 });
 
-test("an answer by any way ends the probe", () => {
+test("an answer by any path ends the probe", () => {
   const ways: ((member: Member, sequence: number) => void)[] = [
     (member, sequence) => member.hear("n2", { kind: "ack", sequence }),
     (member, sequence) => member.step({ kind: "streamAck", sequence }),

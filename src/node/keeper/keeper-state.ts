@@ -122,11 +122,11 @@ export function decodePort(value: unknown): PortRequest {
   if (known === undefined) throw new InvalidParameterError(`unknown protocol ${String(protocol)}`);
   const request = { protocol: known, port: integerIn(port, "port", 1, 65_535) };
   if (boundTo === undefined) return request;
-  return { ...request, boundTo: textsOf(boundTo, "boundTo").map(checkedPlace) };
+  return { ...request, boundTo: textsOf(boundTo, "boundTo").map(checkedNetworkOrInterface) };
 }
 
 /** An interface, an address or a network. */
-function checkedPlace(word: string): string {
+function checkedNetworkOrInterface(word: string): string {
   const [, address = "", length = "0"] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(word) ?? [];
   const bytes = addressBytes(address);
   if (isLinkName(word) || (bytes !== undefined && Number(length) <= bytes.length * 8)) return word;

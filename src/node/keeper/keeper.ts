@@ -11,7 +11,7 @@ import type { Clock } from "../../base/clock.ts";
 import { ConflictError } from "../../base/errors.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
-import { isHeldByPeer } from "../../base/net/abstract-name.ts";
+import { isBoundByPeer } from "../../base/net/abstract-name.ts";
 import { systemRandom } from "../../base/random.ts";
 import { closedGate, hasMesh, OPEN_GATE } from "../../shared/mesh/gate.ts";
 import { ControlServer } from "./control-server.ts";
@@ -255,7 +255,7 @@ export class Keeper implements Startable {
   async #takeLock(): Promise<void> {
     await new Promise<void>((resolve, reject) => {
       this.#lock.once("error", (cause) => {
-        if (!isHeldByPeer(LOCK_NAME)) return resolve();
+        if (!isBoundByPeer(LOCK_NAME)) return resolve();
         const text = "a keeper runs in this network namespace already; a host has one";
         reject(new ConflictError(text, { cause }));
       });

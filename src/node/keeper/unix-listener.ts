@@ -11,7 +11,7 @@ import { ConflictError } from "../../base/errors.ts";
 
 export interface UnixListenInit {
   readonly path: string;
-  /** What listens here, for the error message if the path is in use. */
+  /** The listener's name, for the error message if the path is in use. */
   readonly what: string;
   /** Mode of the directory if it has to be created. */
   readonly directoryMode: number;

@@ -12,7 +12,7 @@ const OVERLAY_DRIVER = "overlay";
 
 export type NetworksOfService = Pick<ServiceSpec, "taskTemplate" | "networks">;
 
-/** What a node needs to make the network. */
+/** The settings that a node needs to make the network. */
 export function localNetworkOf({ id, spec }: Network): LocalNetwork {
   const { attachable: _, ingress: __, ...settings } = spec;
   return { id, ...settings };

@@ -10,7 +10,7 @@ import { expandTemplates, fillIn, type TemplateNode, templateData } from "./temp
 /** The text of a secret or config that the task reads under this file name; undefined when it reads none. */
 export type ReadPayload = (kind: "secret" | "config", target: string) => string | undefined;
 
-/** Throws the reason for which no task could ever read the template. What else is wrong with it, its tasks report. */
+/** Throws the reason for which no task could ever read the template. Its tasks report all other faults. */
 export function checkPayloadTemplate(data: Uint8Array): void {
   if (!isUtf8(data)) throw new InvalidParameterError("a template is text in UTF-8");
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
   parseNetworks,
-  parsePlaces,
+  parseNetworksAndInterfaces,
   publishAccess,
   validatePublishLabels,
 } from "./publish-labels.ts";
@@ -47,8 +47,8 @@ describe("labels for access to a port", () => {
     validatePublishLabels(labels);
     const boundTo = ["10.0.0.0/8", "fd00::7", "eth0.100", "br-1f"];
     assert.deepEqual(publishAccess(labels, 80), { boundTo });
-    assert.deepEqual(parsePlaces("--x", boundTo.join()), boundTo);
-    assert.deepEqual(parsePlaces("--x", "lo"), ["lo"]);
+    assert.deepEqual(parseNetworksAndInterfaces("--x", boundTo.join()), boundTo);
+    assert.deepEqual(parseNetworksAndInterfaces("--x", "lo"), ["lo"]);
   });
 
   for (const [key, value, expected] of [

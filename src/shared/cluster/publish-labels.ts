@@ -100,11 +100,11 @@ export function publishAccess(labels: Labels, publishedPort: number): PublishAcc
 }
 
 function parserOf(what: string | undefined) {
-  return what === "address" ? parsePlaces : parseNetworks;
+  return what === "address" ? parseNetworksAndInterfaces : parseNetworks;
 }
 
 /** As `parseNetworks`, with interface names at the end. */
-export function parsePlaces(what: string, value: string): readonly string[] {
+export function parseNetworksAndInterfaces(what: string, value: string): readonly string[] {
   const words = wordsOf(what, value);
   const names = [...new Set(words.filter(isLinkName))];
   const networks = words.filter((word) => !isLinkName(word));

@@ -12,7 +12,7 @@ import { contains, formatCidr, parseCidr } from "../cluster/cidr.ts";
 import { formatCidr6, parseCidr6, reachableAddress } from "../cluster/cidr6.ts";
 import { isMTU, VNI_MAX, VNI_MIN } from "../cluster/network-constants.ts";
 import { PORT_PROTOCOLS } from "../cluster/objects/ports.ts";
-import { parseNetworks, parsePlaces } from "../cluster/publish-labels.ts";
+import { parseNetworks, parseNetworksAndInterfaces } from "../cluster/publish-labels.ts";
 import {
   type EndpointState,
   isPortKey,
@@ -143,7 +143,12 @@ function validNode(node: MeshNode, refused: string[]): MeshNode | undefined {
   );
   const { publishDefault = [], interfaces = [] } = node;
   const isNamed =
-    passes(isParsed(parsePlaces, publishDefault), refused, `${what}: networks`, publishDefault) &&
+    passes(
+      isParsed(parseNetworksAndInterfaces, publishDefault),
+      refused,
+      `${what}: networks`,
+      publishDefault,
+    ) &&
     interfaces.every(({ name, addresses: own }) =>
       passes(own.every(isAddress), refused, `${what}: addresses of ${text(name)}`, own),
     );
@@ -181,7 +186,7 @@ const PORT_CHECKS: { readonly [Key in keyof MeshPort]-?: (value: MeshPort[Key]) 
   publishedPort: (port) => isWithin(port, PORT_MAX),
   targetPort: (port) => isWithin(port, PORT_MAX),
   allowedSources: (networks) => isParsed(parseNetworks, networks),
-  boundTo: (networks) => isParsed(parsePlaces, networks),
+  boundTo: (networks) => isParsed(parseNetworksAndInterfaces, networks),
   leaving: () => true,
 };
 

@@ -66,10 +66,10 @@ export interface HostTrace {
   readonly port: TracedPort;
   /** Number of endpoints between which the kernel chooses with equal chances. 1 without a choice. */
   readonly endpoints: number;
-  /** The ways of the kernel's actual state, one for each endpoint up to `WAYS_MAX`. */
-  readonly ways: readonly TracedWay[];
-  /** The ways of the desired state. Absent if they are equal. */
-  readonly wanted?: readonly TracedWay[];
+  /** The paths of the kernel's actual state, one for each endpoint up to `PATHS_MAX`. */
+  readonly ways: readonly TracedPath[];
+  /** The paths of the desired state. Absent if they are equal. */
+  readonly wanted?: readonly TracedPath[];
   /** Existing connections of the client's port. Absent if the question names no port. */
   readonly known?: readonly KnownConnection[];
   /** Chains with rules that another version of Weft wrote. Their effect is unknown. */
@@ -99,13 +99,13 @@ export interface TracedPort {
   readonly problem?: string;
 }
 
-export interface TracedWay {
+export interface TracedPath {
   readonly steps: readonly string[];
   readonly outcome: Outcome;
 }
 
-/** Ways in one result. The chances are still those of all endpoints. */
-export const WAYS_MAX = 32;
+/** Paths in one result. The chances are still those of all endpoints. */
+export const PATHS_MAX = 32;
 
 /** A packet that passes more nodes is in a loop. */
 export const HOPS_MAX = 4;

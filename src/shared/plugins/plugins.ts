@@ -15,11 +15,11 @@ export interface Plugin {
 
 export interface ManagedPlugin {
   readonly socketPath: string;
-  /** Where the host has one of the plugin's own paths. */
+  /** The host's path for one of the plugin's own paths. */
   hostPath(path: string): string;
 }
 
-/** Of a host without plugins. */
+/** For a host without plugins. */
 export const NO_PLUGINS: Plugins = {
   find: (name) => Promise.reject(pluginNotFound(name)),
   locate: (name) => Promise.reject(pluginNotFound(name)),

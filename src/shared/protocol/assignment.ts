@@ -73,7 +73,7 @@ export interface MeshSurvey {
   readonly kernels: ReadonlyMap<string, KernelMesh>;
 }
 
-/** The way of a packet through one node. */
+/** The path of a packet through one node. */
 export interface NodeTrace {
   /** Absent if the node has no session, or did not answer in time. */
   readonly trace?: HostTrace;
@@ -154,7 +154,7 @@ export interface SessionHandler {
   onLogs(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage>;
   /** The mesh in this node's kernel, read back. */
   onInspect(question: KernelQuestion): Promise<KernelMesh>;
-  /** The way of a packet through this node. */
+  /** The path of a packet through this node. */
   onTrace(packet: TraceQuestion): Promise<HostTrace>;
   /** The cluster no longer knows this node. */
   onRemoved(reason: string): void;

@@ -87,7 +87,7 @@ export class AssignmentsInbox {
   /** A newer manager may send a task that this version cannot read. A task that runs here stays as it was. */
   #decode(message: Assignment): TaskAssignment | undefined {
     try {
-      return this.#withoutWayBack(decodeAssignment(message));
+      return this.#keepingStopOrder(decodeAssignment(message));
     } catch (error) {
       const taskID = taskIDOf(message) ?? "";
       const known = this.#lastSet.get(taskID);
@@ -98,10 +98,11 @@ export class AssignmentsInbox {
     }
   }
 
-  #withoutWayBack(next: TaskAssignment): TaskAssignment {
+  #keepingStopOrder(next: TaskAssignment): TaskAssignment {
     const before = this.#lastSet.get(next.task.id)?.task.desiredState;
-    const isWayBack = before !== undefined && mustStop(before) && !mustStop(next.task.desiredState);
-    return isWayBack ? { ...next, task: { ...next.task, desiredState: before } } : next;
+    const revokesStop =
+      before !== undefined && mustStop(before) && !mustStop(next.task.desiredState);
+    return revokesStop ? { ...next, task: { ...next.task, desiredState: before } } : next;
   }
 }
 

@@ -37,8 +37,8 @@ function describeLimits(nodes: readonly MeshNodeAnswer[]): string[] {
       })),
     ).map(({ ports, reason }) => `${Hostname} does not answer ${ports}: ${reason}`),
   );
-  const said = [...defaults, ...unanswered];
-  return said.length === 0 ? [] : ["", ...said];
+  const notes = [...defaults, ...unanswered];
+  return notes.length === 0 ? [] : ["", ...notes];
 }
 
 /** For example "its addresses in 10.0.0.0/8 and those of eth1". */

@@ -4,7 +4,7 @@ import { withPort } from "../../../base/net/host-port.ts";
 import type {
   TraceAnswer,
   TraceHopAnswer,
-  TraceWayAnswer,
+  TracePathAnswer,
 } from "../../../daemon/api/weft/trace.ts";
 import { REASONS } from "../../../shared/mesh/offload-reasons.ts";
 
@@ -13,7 +13,7 @@ export function describeTrace(answer: TraceAnswer): string[] {
   return [
     `${Client} -> ${withPort(Destination, Port)}/${Protocol} (${Entry})`,
     ...Notes.map((note) => `  ${note}`),
-    ...Ways.flatMap((way) => ["", ...describeWay(way)]),
+    ...Ways.flatMap((path) => ["", ...describePath(path)]),
   ];
 }
 
@@ -28,7 +28,7 @@ export function describeOffload({ Offload = [] }: TraceAnswer): string[] {
   return ["", "flow offload: all packets since each daemon's start", ...lines];
 }
 
-function describeWay({ OneOf, Hops, End }: TraceWayAnswer): string[] {
+function describePath({ OneOf, Hops, End }: TracePathAnswer): string[] {
   const lines = Hops.flatMap(describeHop);
   const last = `  ${End.Kind === "task" ? "served" : End.Kind}: ${End.Why}`;
   return [OneOf === 1 ? "all connections" : `1 of ${OneOf} connections`, ...lines, last];

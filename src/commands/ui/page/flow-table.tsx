@@ -11,7 +11,7 @@ import { rateText } from "./format.ts";
 import type { TraceRequest } from "./packet-trace.tsx";
 import { TrafficChart } from "./traffic-chart.tsx";
 
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 
 const SYMBOL_OF = { live: "●", draining: "◐", hidden: "·" } as const;
 
@@ -22,27 +22,27 @@ export interface FlowTableProps {
 }
 
 /** Number of answers that are kept. Rates are computed over their time. */
-const LOOKS_KEPT = 5;
+const SAMPLES_KEPT = 5;
 
 /** The newest answer and the oldest one that is kept. Rates are their difference over `seconds`. */
-interface Looks {
+interface Samples {
   readonly now: MeshAnswer;
   readonly before: MeshAnswer;
   readonly seconds: number;
 }
 
 export function FlowTable({ service, state, onTrace }: FlowTableProps) {
-  const [looks, problem] = useMesh(service.ID);
+  const [samples, problem] = useMesh(service.ID);
   if (!service.Ports.some(({ Mode }) => Mode === "ingress")) return null;
-  if (looks === undefined) return <p class="none">{problem ?? "Reading the nodes' kernels…"}</p>;
-  const ports = looks.now.Services[0]?.Ports ?? [];
+  if (samples === undefined) return <p class="none">{problem ?? "Reading the nodes' kernels…"}</p>;
+  const ports = samples.now.Services[0]?.Ports ?? [];
   return (
     <>
       {ports.map((port) => (
         <PortFlow
           key={`${port.Protocol}/${port.PublishedPort}`}
           port={port}
-          looks={looks}
+          samples={samples}
           state={state}
           onTrace={onTrace}
           isOneOfSeveral={ports.length > 1}
@@ -56,31 +56,31 @@ export function FlowTable({ service, state, onTrace }: FlowTableProps) {
   );
 }
 
-function useMesh(serviceID: string): readonly [Looks | undefined, string | undefined] {
-  const [found, setFound] = useState<readonly [Looks | undefined, string | undefined]>([
+function useMesh(serviceID: string): readonly [Samples | undefined, string | undefined] {
+  const [found, setFound] = useState<readonly [Samples | undefined, string | undefined]>([
     undefined,
     undefined,
   ]);
   useEffect(() => {
     let timer: ReturnType<typeof setTimeout>;
-    let looks: readonly { readonly answer: MeshAnswer; readonly at: number }[] = [];
+    let samples: readonly { readonly answer: MeshAnswer; readonly at: number }[] = [];
     const abort = new AbortController();
-    const look = async () => {
+    const poll = async () => {
       try {
         const response = await fetch(`mesh?service=${encodeURIComponent(serviceID)}`, abort);
         const answer: unknown = await response.json();
         if (!response.ok) throw new Error((answer as { readonly message: string }).message);
         const now = { answer: answer as MeshAnswer, at: performance.now() };
-        looks = [...looks, now].slice(-LOOKS_KEPT);
-        const before = looks[0] ?? now;
+        samples = [...samples, now].slice(-SAMPLES_KEPT);
+        const before = samples[0] ?? now;
         const seconds = Math.max(1, (now.at - before.at) / 1_000);
         setFound([{ now: now.answer, before: before.answer, seconds }, undefined]);
       } catch (error) {
         if (!abort.signal.aborted) setFound([undefined, String(error)]);
       }
-      if (!abort.signal.aborted) timer = setTimeout(() => void look(), LOOK_MS);
+      if (!abort.signal.aborted) timer = setTimeout(() => void poll(), POLL_MS);
     };
-    void look();
+    void poll();
     return () => {
       abort.abort();
       clearTimeout(timer);
@@ -95,15 +95,15 @@ function inOrder(a: string, b: string): number {
 
 interface PortFlowProps extends Pick<FlowTableProps, "state" | "onTrace"> {
   readonly port: MeshPortAnswer;
-  readonly looks: Looks;
+  readonly samples: Samples;
   /** With several ports, each has a chart of its own. */
   readonly isOneOfSeveral: boolean;
 }
 
-function PortFlow({ port, looks, state, onTrace, isOneOfSeveral }: PortFlowProps) {
+function PortFlow({ port, samples, state, onTrace, isOneOfSeveral }: PortFlowProps) {
   const { Protocol, PublishedPort, TargetPort } = port;
   const endpoints = port.Endpoints.toSorted((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0));
-  const nodes = looks.now.Nodes.toSorted((a, b) => inOrder(a.Hostname, b.Hostname));
+  const nodes = samples.now.Nodes.toSorted((a, b) => inOrder(a.Hostname, b.Hostname));
   const hostOf = ({ NodeID }: MeshEndpointAnswer) => state.nodes[NodeID]?.Hostname ?? NodeID;
   const request = (client: string, to: string): TraceRequest => ({
     client,
@@ -160,7 +160,7 @@ function PortFlow({ port, looks, state, onTrace, isOneOfSeveral }: PortFlowProps
               {endpoints.map((endpoint) => (
                 <td key={endpoint.TaskID}>
                   {Answered ? (
-                    <Flow endpoint={endpoint} looks={looks} port={port} nodeID={ID} />
+                    <Flow endpoint={endpoint} samples={samples} port={port} nodeID={ID} />
                   ) : (
                     "no answer"
                   )}
@@ -176,18 +176,18 @@ function PortFlow({ port, looks, state, onTrace, isOneOfSeveral }: PortFlowProps
 
 interface FlowProps {
   readonly endpoint: MeshEndpointAnswer;
-  readonly looks: Looks;
+  readonly samples: Samples;
   readonly port: MeshPortAnswer;
   readonly nodeID: string;
 }
 
-function Flow({ endpoint, looks, port, nodeID }: FlowProps) {
+function Flow({ endpoint, samples, port, nodeID }: FlowProps) {
   const kernel = endpoint.Kernels[nodeID];
   if (kernel === undefined) return <>·</>;
-  const earlier = looks.before.Services[0]?.Ports.find(
+  const earlier = samples.before.Services[0]?.Ports.find(
     (one) => one.PublishedPort === port.PublishedPort && one.Protocol === port.Protocol,
   )?.Endpoints.find(({ TaskID }) => TaskID === endpoint.TaskID)?.Kernels[nodeID];
-  const rate = Math.max(0, (kernel.Opened ?? 0) - (earlier?.Opened ?? 0)) / looks.seconds;
+  const rate = Math.max(0, (kernel.Opened ?? 0) - (earlier?.Opened ?? 0)) / samples.seconds;
   return (
     <span class={rate > 0 ? "flowing" : ""} title={`${kernel.State}, ${kernel.Connections} open`}>
       <span aria-label={kernel.State}>{SYMBOL_OF[kernel.State]}</span> {rate > 0 && rateText(rate)}

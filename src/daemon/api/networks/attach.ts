@@ -23,7 +23,7 @@ import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
 import { type Answer, type ApiCall, bodyOf, param, passOn } from "../request/call.ts";
 import { inventName } from "../services/service-names.ts";
 import { hiddenAliases } from "./aliases.ts";
-import { DETACH_LOOK_MS, DETACH_MS_MAX } from "./detaching.ts";
+import { DETACH_MS_MAX, DETACH_POLL_MS } from "./detaching.ts";
 
 /** Values of NetworkMode that are not names of networks. */
 const OWN_MODES = /^(default|bridge|host|none|container:.*)?$/;
@@ -141,13 +141,13 @@ async function attach(
 /** Nodes report a removed container with a delay, so a conflict over its address is retried for some time. */
 async function insist(call: ApiCall, request: AttachmentRequest): Promise<AssignedAttachment> {
   const { backend, clock } = call.context;
-  for (let waitedMs = 0; ; waitedMs += DETACH_LOOK_MS) {
+  for (let waitedMs = 0; ; waitedMs += DETACH_POLL_MS) {
     try {
       return await backend.attach(request);
     } catch (error) {
       if (!(error instanceof ConflictError) || waitedMs >= DETACH_MS_MAX) throw error;
       backend.settle("");
-      await delay(clock, "detach", DETACH_LOOK_MS, call.signal);
+      await delay(clock, "detach", DETACH_POLL_MS, call.signal);
     }
   }
 }
@@ -258,8 +258,8 @@ async function forwarded(
   body: unknown,
 ): Promise<Answer> {
   const answer = await call.context.engine.ask(method, path, call.signal, body);
-  const { status, body: said } = answer;
-  return said.length === 0 ? { status } : { status, body: jsonOf(answer) };
+  const { status } = answer;
+  return answer.body.length === 0 ? { status } : { status, body: jsonOf(answer) };
 }
 
 function textOf(value: unknown): string {

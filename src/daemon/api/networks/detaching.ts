@@ -7,7 +7,7 @@ import type { ApiCall } from "../request/call.ts";
 
 /** After this time, a network with containers counts as used. */
 export const DETACH_MS_MAX = 2_000;
-export const DETACH_LOOK_MS = 100;
+export const DETACH_POLL_MS = 100;
 
 /** A script may remove a container and then its network. */
 export async function untilDetached(call: ApiCall, network: Network): Promise<void> {
@@ -37,10 +37,10 @@ async function untilGone(
   isAwaited: (attachment: Attachment) => boolean,
 ): Promise<void> {
   const { backend, clock } = call.context;
-  for (let waitedMs = 0; waitedMs < DETACH_MS_MAX; waitedMs += DETACH_LOOK_MS) {
+  for (let waitedMs = 0; waitedMs < DETACH_MS_MAX; waitedMs += DETACH_POLL_MS) {
     if (!attachmentsOf(call).some(isAwaited)) return;
     backend.settle("");
-    await delay(clock, "detach", DETACH_LOOK_MS, call.signal);
+    await delay(clock, "detach", DETACH_POLL_MS, call.signal);
   }
 }
 

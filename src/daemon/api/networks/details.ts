@@ -50,10 +50,10 @@ export function networkServices(snapshot: Snapshot, network: Network) {
 export function networkStatus(snapshot: Snapshot, network: Network) {
   const { ipv4, ipv6 } = byFamily(network.ipam.config, ({ subnet }) => subnet);
   const allocated = allocatedAddresses(snapshot, network).map(addressNumber);
-  const held = [...allocated, ...auxiliaryAddresses(ipv4, ipv6)];
+  const taken = [...allocated, ...auxiliaryAddresses(ipv4, ipv6)];
   const numbers = ipv4.map((config) => {
     const { first, last, lowest, highest, gateway } = addressRange(config);
-    const used = [...new Set([gateway, ...held])];
+    const used = [...new Set([gateway, ...taken])];
     const usedIn = (from: number, to: number) => used.filter((n) => n >= from && n <= to).length;
     return {
       // Docker counts the network's and the broadcast address too.

@@ -34,8 +34,10 @@ export interface Outdated {
 }
 
 /**
- * What a request waits for. Each includes the ones before, and each wait has a limit. `role`: the end of a promotion or
- * demotion, and a manager's newest state. `store`: a store that cannot be read yet. `leader`: the end of an election.
+ * The condition for which a request waits. Each includes the ones before, and each wait has a limit.
+ * `role`: the end of a promotion or demotion, and a manager's newest state.
+ * `store`: a store that cannot be read yet.
+ * `leader`: the end of an election.
  */
 export type Prerequisite = "nothing" | "role" | "store" | "leader";
 
@@ -62,7 +64,7 @@ export interface InitRequest {
   readonly defaultAddrPool: readonly string[];
   readonly subnetSize: number;
   readonly forceNewCluster: boolean;
-  /** Of a Swarm whose services are copied; a new one when absent. */
+  /** The ID of a Swarm whose services are copied. A new one when absent. */
   readonly clusterID?: string;
   readonly availability: NodeAvailability;
   /** The same as in the spec. Clients set either. */

@@ -18,8 +18,8 @@ const LISTEN_FDS_START = 3;
 
 /** Listens on a unix socket. If systemd has passed one for this path, that one is used. */
 export async function listenUnix(server: Server, path: string, log: Logger): Promise<void> {
-  const held = heldSocket(path);
-  await (held === undefined ? bindUnix(server, path) : listen(server, { fd: held }));
+  const inherited = systemdSocket(path);
+  await (inherited === undefined ? bindUnix(server, path) : listen(server, { fd: inherited }));
   const gid = groupID(SOCKET_GROUP);
   if (gid === undefined) {
     log.info("the host has no group docker, so only root can use the API socket", { path });
@@ -33,14 +33,14 @@ export async function listenUnix(server: Server, path: string, log: Logger): Pro
  * A socket that outlives the daemon (packaging/systemd/weft.socket names its descriptor after the path). Containers
  * that have mounted it stay connected when the daemon restarts.
  */
-function heldSocket(path: string): number | undefined {
+function systemdSocket(path: string): number | undefined {
   const { LISTEN_FDNAMES = "" } = process.env;
   const index = LISTEN_FDNAMES.split(":").indexOf(path);
-  return isSocketHeld() && index >= 0 ? LISTEN_FDS_START + index : undefined;
+  return hasSystemdSocket() && index >= 0 ? LISTEN_FDS_START + index : undefined;
 }
 
 /** Whether systemd has passed a socket to this process, which outlives it. */
-export function isSocketHeld(): boolean {
+export function hasSystemdSocket(): boolean {
   return Number(process.env["LISTEN_PID"]) === process.pid;
 }
 

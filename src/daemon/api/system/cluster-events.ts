@@ -130,7 +130,7 @@ function serviceChanges(old: Service | undefined, service: Service): Attributes 
   return {
     ...difference("replicas", replicasOf(old), replicasOf(service)),
     ...difference("image", imageOf(old), imageOf(service)),
-    // An update removes the status of the one before. That is no news.
+    // An update removes the status of the one before. That is no event.
     ...(service.updateStatus === undefined
       ? {}
       : difference("updatestate", old.updateStatus?.state, service.updateStatus.state)),

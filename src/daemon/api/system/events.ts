@@ -50,10 +50,10 @@ export async function streamEvents(call: ApiCall): Promise<Answer> {
   const rewrite = rewriterOf(call, placeholders);
   const lines = new WholeLines((line) => pastUntil(timeOf(line)) + rewrite(line), pastUntil);
   const tell = (event?: ClusterEvent) => {
-    const told = pastUntil() + (event && matches(event) ? lineOf(event) : "");
-    if (told === "") return;
+    const output = pastUntil() + (event && matches(event) ? lineOf(event) : "");
+    if (output === "") return;
     if (lines.readableLength > MAX_BACKLOG_BYTES) lines.destroy();
-    else lines.push(told, "latin1");
+    else lines.push(output, "latin1");
   };
   const timer = clock.timer("past events", ENGINES_PAST_MS, () => tell());
   const unsubscribe = events.subscribe(tell);
@@ -87,8 +87,8 @@ class WholeLines extends Transform {
     const text = this.#partial + chunk.toString("latin1");
     const end = text.lastIndexOf("\n") + 1;
     this.#partial = text.slice(end);
-    const told = text.slice(0, end).replaceAll(/.*\n/gy, this.#rewrite);
-    callback(null, Buffer.from(told, "latin1"));
+    const output = text.slice(0, end).replaceAll(/.*\n/gy, this.#rewrite);
+    callback(null, Buffer.from(output, "latin1"));
   }
 
   override _flush(callback: TransformCallback): void {
@@ -126,8 +126,8 @@ function rewriterOf(
     if (!filters.prefix("network", [id ?? ID, name])) return "";
     if (!isPlaceholder) return line;
     // The text is edited, because JavaScript's numbers cannot hold the time in nanoseconds.
-    const told = id === undefined ? line : line.replaceAll(`"${ID}"`, `"${id}"`);
-    return told.replace(`"type":"${WEFT_DRIVER}"`, '"type":"overlay"');
+    const output = id === undefined ? line : line.replaceAll(`"${ID}"`, `"${id}"`);
+    return output.replace(`"type":"${WEFT_DRIVER}"`, '"type":"overlay"');
   };
 }
 

@@ -13,12 +13,14 @@ import type {
 export function portNotes(port: TracedPort, asked: TraceQuestion, hostname: string): string[] {
   const name = `port ${asked.port}/${asked.protocol}`;
   const { service, held, problem } = port;
-  const isHeld = held ? `${hostname} has reserved ${name}` : `${hostname} has not reserved ${name}`;
-  const holding = problem === undefined ? isHeld : `${isHeld}: ${problem}`;
-  if (service === undefined) return [holding, `no service publishes ${name} in the mesh`];
+  const reservation = held
+    ? `${hostname} has reserved ${name}`
+    : `${hostname} has not reserved ${name}`;
+  const reserved = problem === undefined ? reservation : `${reservation}: ${problem}`;
+  if (service === undefined) return [reserved, `no service publishes ${name} in the mesh`];
   const { allowedSources, boundTo } = service;
   return [
-    holding,
+    reserved,
     `service ${service.name} publishes it, ${service.live} live and ${service.draining} draining endpoints`,
     ...(allowedSources === undefined ? [] : [`allowed clients: ${allowedSources.join(", ")}`]),
     ...(boundTo === undefined ? [] : [`answers at ${answeredText(boundTo, service.answeredAt)}`]),

@@ -120,7 +120,7 @@ describe("a packet's trace", () => {
     assert.match(await ends("10.255.3.3"), /^(dropped: .* lies in the ingress network.*\n?){2}$/);
   });
 
-  it("has the counters of flow offload once for each node on its ways", async () => {
+  it("has the counters of flow offload once for each node on its paths", async () => {
     const counted = { Path: "ports", Reason: "forwarded" };
     assert.deepEqual((await trace(CLIENT, "host-n1")).Offload, [
       { NodeID: "n1", Hostname: "host-n1", ...counted, Packets: 1 },

@@ -12,9 +12,9 @@ import {
   HOPS_MAX,
   type HostTrace,
   type Outcome,
-  type TracedWay,
+  PATHS_MAX,
+  type TracedPath,
   type TraceQuestion,
-  WAYS_MAX,
 } from "../../../shared/mesh/trace-result.ts";
 import type { NodeTrace } from "../../../shared/protocol/assignment.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
@@ -24,7 +24,7 @@ import { connectionNotes, isPublishedAt, portNotes, whyNot } from "./trace-reaso
 import { readTracedPacket, type TracedPacket, taskAt } from "./traced-packet.ts";
 
 /** The maximum number of paths in an answer. A faulty node may report any number of paths that lead back to itself. */
-const WAYS_TOLD_MAX = WAYS_MAX * HOPS_MAX;
+const PATHS_FOLLOWED_MAX = PATHS_MAX * HOPS_MAX;
 
 export interface TraceAnswer {
   readonly Client: string;
@@ -35,8 +35,8 @@ export interface TraceAnswer {
   readonly Protocol: string;
   /** The state of the port and of its known connections on the entry node. */
   readonly Notes: readonly string[];
-  readonly Ways: readonly TraceWayAnswer[];
-  /** The counters of flow offload on the nodes of these ways. They cover all traffic. Version 0.2.0 has none. */
+  readonly Ways: readonly TracePathAnswer[];
+  /** The counters of flow offload on the nodes of these paths. They cover all traffic. Version 0.2.0 has none. */
   readonly Offload?: readonly TraceOffloadAnswer[];
 }
 
@@ -49,7 +49,7 @@ export interface TraceOffloadAnswer {
   readonly Packets: number;
 }
 
-export interface TraceWayAnswer {
+export interface TracePathAnswer {
   /** The number of equally likely paths of which this is one. */
   readonly OneOf: number;
   readonly Hops: readonly TraceHopAnswer[];
@@ -100,7 +100,7 @@ class Tracer {
   /** By the ID of the node. */
   readonly #offload = new Map<string, readonly TraceOffloadAnswer[]>();
   /** The number of paths that were followed. */
-  #ways = 0;
+  #paths = 0;
 
   constructor(snapshot: Snapshot, asked: TracedPacket, ask: AskNode) {
     this.#snapshot = snapshot;
@@ -110,7 +110,7 @@ class Tracer {
 
   async answer(): Promise<TraceAnswer> {
     const { client, entry, first, question } = this.#asked;
-    const ways = await this.#follow(first, question, []);
+    const paths = await this.#follow(first, question, []);
     return {
       Client: client,
       Entry: hostnameOf(entry),
@@ -118,7 +118,7 @@ class Tracer {
       Port: question.port,
       Protocol: question.protocol,
       Notes: this.#notes,
-      Ways: ways,
+      Ways: paths,
       Offload: [...this.#offload.values()].flat(),
     };
   }
@@ -127,9 +127,9 @@ class Tracer {
     node: Node,
     question: TraceQuestion,
     before: readonly TraceHopAnswer[],
-  ): Promise<readonly TraceWayAnswer[]> {
+  ): Promise<readonly TracePathAnswer[]> {
     const { trace, revision } = await this.#askOnce(node, question);
-    const end = (Kind: TraceWayAnswer["End"]["Kind"], Why: string) => [
+    const end = (Kind: TracePathAnswer["End"]["Kind"], Why: string) => [
       { OneOf: 1, Hops: before, End: { Kind, Why } },
     ];
     if (trace === undefined) {
@@ -146,17 +146,17 @@ class Tracer {
         ...connectionNotes(trace.known ?? [], hostnameOf(node)),
       ];
     }
-    const ways: TraceWayAnswer[] = [];
-    for (const [index, way] of trace.ways.entries()) {
-      this.#ways += 1;
-      if (this.#ways > WAYS_TOLD_MAX) {
-        return [...ways, ...end("circles", "there are too many ways to follow")];
+    const paths: TracePathAnswer[] = [];
+    for (const [index, path] of trace.ways.entries()) {
+      this.#paths += 1;
+      if (this.#paths > PATHS_FOLLOWED_MAX) {
+        return [...paths, ...end("circles", "there are too many ways to follow")];
       }
-      const hop = this.#hop(node, way, trace, index, revision);
-      const further = await this.#further(node, way, trace, question, [...before, hop]);
-      ways.push(...further.map((one) => ({ ...one, OneOf: one.OneOf * trace.endpoints })));
+      const hop = this.#hop(node, path, trace, index, revision);
+      const further = await this.#further(node, path, trace, question, [...before, hop]);
+      paths.push(...further.map((one) => ({ ...one, OneOf: one.OneOf * trace.endpoints })));
     }
-    return ways;
+    return paths;
   }
 
   #askOnce(node: Node, question: TraceQuestion): Promise<NodeTrace> {
@@ -168,11 +168,11 @@ class Tracer {
 
   async #further(
     node: Node,
-    { outcome }: TracedWay,
+    { outcome }: TracedPath,
     trace: HostTrace,
     question: TraceQuestion,
     hops: readonly TraceHopAnswer[],
-  ): Promise<readonly TraceWayAnswer[]> {
+  ): Promise<readonly TracePathAnswer[]> {
     const { entry } = this.#asked;
     if (outcome.kind === "tunnel") {
       const next = this.#snapshot.get("node", outcome.to);
@@ -203,7 +203,7 @@ class Tracer {
     node: Node,
     question: TraceQuestion,
     hops: readonly TraceHopAnswer[],
-  ): Promise<readonly TraceWayAnswer[]> {
+  ): Promise<readonly TracePathAnswer[]> {
     const { clientPort: _theirs, ...packet } = question;
     const to = withPort(LOOPBACK, question.port);
     // The host's INPUT rules apply to connections that the userspace proxy accepts, but not to forwarded packets. Local
@@ -230,13 +230,13 @@ class Tracer {
 
   #hop(
     node: Node,
-    way: TracedWay,
+    path: TracedPath,
     trace: HostTrace,
     index: number,
     revision: number,
   ): TraceHopAnswer {
     const wanted = trace.wanted === undefined ? undefined : trace.wanted[index];
-    const isSame = trace.wanted === undefined || JSON.stringify(wanted) === JSON.stringify(way);
+    const isSame = trace.wanted === undefined || JSON.stringify(wanted) === JSON.stringify(path);
     const lag =
       trace.revision === revision
         ? []
@@ -245,13 +245,13 @@ class Tracer {
     return {
       NodeID: node.id,
       Hostname: hostnameOf(node),
-      Steps: this.#steps(node, way.steps),
+      Steps: this.#steps(node, path.steps),
       ...(isSame ? {} : { Wanted: this.#wantedSteps(node, wanted) }),
       Notes: [...lag, ...strange],
     };
   }
 
-  #wantedSteps(node: Node, wanted: TracedWay | undefined): readonly string[] {
+  #wantedSteps(node: Node, wanted: TracedPath | undefined): readonly string[] {
     if (wanted === undefined) return ["forward the packet in another way"];
     return [...this.#steps(node, wanted.steps), `result: ${wanted.outcome.kind}`];
   }

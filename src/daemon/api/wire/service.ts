@@ -271,7 +271,7 @@ const amounts = {
   pids: unlessEmpty("Pids", int64),
 };
 
-/** Of nodes, and of services' reservations. */
+/** A resource of a node, or of a service's reservation. */
 export const resources = struct<Resources>("swarm.Resources", { ...amounts, genericResources });
 const limits = struct<Omit<Resources, "genericResources">>("swarm.Limit", amounts);
 

@@ -189,7 +189,7 @@ function encodeSwarmNetwork(network: Network) {
   };
 }
 
-/** The driver as requested. Nobody requests the one of the ingress network. */
+/** The driver as requested. The ingress network has no requested driver. */
 function driverConfiguration({ spec }: Network) {
   if (spec.ingress) return {};
   const isPlain = Object.keys(spec.driverOptions).length === 0;

@@ -1,4 +1,4 @@
-/** What the nodes must know of each other to encrypt, from the store. Pure. */
+/** The nodes' addresses and public keys for encrypted tunnels, from the store. Pure. */
 import { isDeepStrictEqual } from "node:util";
 import type { Node } from "../../../shared/cluster/objects.ts";
 import { hasLeft, isOutOfService } from "../../../shared/cluster/task-lifecycle.ts";

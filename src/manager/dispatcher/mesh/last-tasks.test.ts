@@ -19,7 +19,7 @@ test("a stopping task is the last while no other serves and its successor is on 
     ["two make room at once", [TO_STOP, { ...TO_STOP, id: "o2" }, NEXT], ["o2", "old"]],
     ["another serves", [TO_STOP, NEXT, { id: "other" }], []],
     [
-      "another runs and is sick",
+      "another runs and is unhealthy",
       [TO_STOP, NEXT, { id: "other", status: { unhealthy: true } }],
       ["old"],
     ],

@@ -79,7 +79,7 @@ function hostPortsOf({ endpoint, spec, status }: Task): readonly PortConfig[] {
 }
 
 /**
- * The port targets of a task that an update is about to replace. It listens as its own, older spec says. So its earlier
+ * The port targets of a task that an update is about to replace. It listens on the ports of its own, older spec. So its earlier
  * ports keep their targets, and new ports include it only if it listens there. Empty for a task that stays, since
  * publishing a port restarts nothing.
  */

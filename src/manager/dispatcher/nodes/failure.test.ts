@@ -57,7 +57,7 @@ test("a node behind a cut cable is down after its grace period and ready after t
 });
 
 for (const restarts of [false, true])
-  test(`after a cut between a manager${restarts ? ", started again meanwhile," : ""} and its nodes, the first that is back is not told that the others are gone`, async () => {
+  test(`after a cut between a manager${restarts ? ", started again meanwhile," : ""} and its nodes, the first that returns gets a mesh with the others`, async () => {
     let isThere = true;
     // The manager probes only nodes that fell silent at the same time. With this clock they do.
     const clock = new FakeClock(Date.now());

@@ -269,7 +269,7 @@ test("a daemon that is away may be back soon; while its host answers it is waite
   assert.equal(liveness.expectedUntil(5_000).size, 0);
 });
 
-test("members of before a manager's start are given time to find the way back", async () => {
+test("members from before a manager's start have time to reconnect", async () => {
   const { liveness, verdicts, pass } = setUp();
   liveness.remember("n1", "awaited");
   liveness.remember("n2", "awaited");
@@ -320,7 +320,7 @@ test("and probes from before another node returned do not count", async () => {
   assert.deepEqual(liveness.evidence().lost, new Set([T1]));
 });
 
-test("a manager that was held up itself does not blame its nodes", async () => {
+test("a manager that was stalled itself does not blame its nodes", async () => {
   const { clock, liveness, verdicts, pass } = setUp();
   // The loop stands still for ten seconds: what nodes sent meanwhile is still to be read.
   let late = 0;

@@ -24,7 +24,7 @@ test("without reports there are no problems", () => {
   assert.deepEqual(messages({ id1: [], id2: [] }), {});
 });
 
-test("the node that most others cannot hear is reported, with their names", () => {
+test("the node whose packets most others do not receive is reported, with their names", () => {
   const told = messages({
     id1: [{ kind: "udp", peer: "id3" }],
     id2: [{ kind: "udp", peer: "id3" }],
@@ -38,7 +38,7 @@ test("the node that most others cannot hear is reported, with their names", () =
   });
 });
 
-test("a node without a tunnel is told if its address is not on its host, and one behind working NAT is not", () => {
+test("a node without a tunnel gets a message if its address is not on its host, and one behind working NAT is not", () => {
   const nodes = NODES.slice(0, 3).map((node) => ({ ...node, ownAddresses: ["172.31.2.10"] }));
   const closed = [{ kind: "tunnel", peer: "id3" }] as const;
   assert.deepEqual(messages({ id1: closed, id2: closed }, { nodes }), {

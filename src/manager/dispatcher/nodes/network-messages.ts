@@ -53,54 +53,54 @@ export function networkMessages(input: NetworkFacts): ReadonlyMap<string, readon
   const facts = { ...input, reports: believed(input.reports, byID) };
   const up = input.nodes.filter(({ isDown }) => isDown !== true);
   const messages = new Map<string, string[]>();
-  const say = (nodeID: string, text: string) => {
+  const report = (nodeID: string, text: string) => {
     const texts = messages.get(nodeID) ?? [];
     if (!texts.includes(text)) messages.set(nodeID, [...texts, text]);
   };
   for (const [reporter, problems] of facts.reports) {
     for (const { kind, peer, detail = "" } of problems) {
       const node = byID.get(peer);
-      if (kind === "silent" && peer === reporter) say(peer, `it does not gossip: ${detail}`);
+      if (kind === "silent" && peer === reporter) report(peer, `it does not gossip: ${detail}`);
       // Hosts that share a certificate change the address with each session. They have a message of their own.
       const isOther = detail !== node?.addr && !facts.rivals.has(peer);
-      if (kind === "name" && node !== undefined && isOther) say(peer, twice(node.addr, detail));
+      if (kind === "name" && node !== undefined && isOther) report(peer, twice(node.addr, detail));
     }
   }
   const namesOf = (nodeIDs: readonly string[]) =>
     named(nodeIDs.map((nodeID) => byID.get(nodeID)?.hostname ?? nodeID));
-  const ways = directedOf("oneway", facts);
+  const directed = directedOf("oneway", facts);
   // One-way tunnels count when the faulty node is searched.
   const closed = [...pairsOf("tunnel", facts), ...pairsOf("oneway", facts)];
   const distinct = [...new Map(closed.map((pair) => [pair.join(), pair])).values()];
   const isOneWay = ([a, b]: Pair) =>
-    ways.some(([from, to]) => (from === a && to === b) || (from === b && to === a));
+    directed.some(([from, to]) => (from === a && to === b) || (from === b && to === a));
   for (const nodeID of blame(distinct, distinct, byID).keys()) {
     const address = foreignAddress(byID.get(nodeID));
-    if (address !== undefined) say(nodeID, foreignText(address, facts.dataPathPort));
+    if (address !== undefined) report(nodeID, foreignText(address, facts.dataPathPort));
   }
   for (const kind of Object.keys(PAIR_TEXTS) as PairKind[]) {
     const pairs = pairsOf(kind, facts);
     // A node that receives nothing does not know that the other one does.
-    const sound = kind === "tunnel" ? pairs.filter((pair) => !isOneWay(pair)) : pairs;
-    for (const [blamed, others] of blame(sound, kind === "tunnel" ? distinct : pairs, byID)) {
-      say(blamed, PAIR_TEXTS[kind](namesOf(others), facts.dataPathPort));
+    const symmetric = kind === "tunnel" ? pairs.filter((pair) => !isOneWay(pair)) : pairs;
+    for (const [blamed, others] of blame(symmetric, kind === "tunnel" ? distinct : pairs, byID)) {
+      report(blamed, PAIR_TEXTS[kind](namesOf(others), facts.dataPathPort));
     }
   }
-  for (const [blamed, others] of blame(ways, distinct, byID)) {
-    const isLost = (from: string, to: string) => ways.some(([a, b]) => a === from && b === to);
+  for (const [blamed, others] of blame(directed, distinct, byID)) {
+    const isLost = (from: string, to: string) => directed.some(([a, b]) => a === from && b === to);
     const from = others.filter((other) => isLost(other, blamed));
     const to = others.filter((other) => isLost(blamed, other));
-    if (from.length > 0) say(blamed, oneWayText(namesOf(from), "it", facts.dataPathPort));
-    if (to.length > 0) say(blamed, oneWayText("it", namesOf(to), facts.dataPathPort));
+    if (from.length > 0) report(blamed, oneWayText(namesOf(from), "it", facts.dataPathPort));
+    if (to.length > 0) report(blamed, oneWayText("it", namesOf(to), facts.dataPathPort));
   }
   for (const [nodeID, pairs] of Map.groupBy(directedOf("checksum", facts), ([from]) => from)) {
-    say(nodeID, checksumText(namesOf(pairs.map(([, to]) => to))));
+    report(nodeID, checksumText(namesOf(pairs.map(([, to]) => to))));
   }
   for (const { nodeID } of up) {
     const skewMs = facts.skews.get(nodeID) ?? 0;
-    if (Math.abs(skewMs) > SKEW_MS_MAX) say(nodeID, skewText(skewMs));
+    if (Math.abs(skewMs) > SKEW_MS_MAX) report(nodeID, skewText(skewMs));
     const [first, second] = facts.rivals.get(nodeID) ?? [];
-    if (first !== undefined && second !== undefined) say(nodeID, twice(first, second));
+    if (first !== undefined && second !== undefined) report(nodeID, twice(first, second));
   }
   const owners = new Map<string, DiagnosedNode>();
   for (const node of up) {
@@ -108,8 +108,8 @@ export function networkMessages(input: NetworkFacts): ReadonlyMap<string, readon
       const other = owners.get(addr);
       owners.set(addr, node);
       if (other === undefined) continue;
-      say(node.nodeID, `its address ${addr} is ${other.hostname}'s too`);
-      say(other.nodeID, `its address ${addr} is ${node.hostname}'s too`);
+      report(node.nodeID, `its address ${addr} is ${other.hostname}'s too`);
+      report(other.nodeID, `its address ${addr} is ${node.hostname}'s too`);
     }
   }
   return messages;

@@ -44,7 +44,7 @@ export class StallMeter {
   #arm(): void {
     const now = this.#clock.monotonic();
     const tickMs = now < this.#busyUntil ? BUSY_TICK_MS : TICK_MS;
-    // Where other timers fire too.
+    // The timer fires together with other timers.
     this.#dueAt = (Math.floor((now + EARLY_MS) / tickMs) + 1) * tickMs;
     const tick = () => {
       if (this.#lateMs() > TOLERANCE_MS) this.#busyUntil = this.#clock.monotonic() + BUSY_MS;

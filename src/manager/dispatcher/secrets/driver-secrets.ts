@@ -30,7 +30,7 @@ export interface DriverSecretsComponents {
   readonly onRejected: (task: Task, reason: string) => void;
 }
 
-/** What a node gets. */
+/** The values for one node. */
 export interface NodeSet {
   readonly tasks: ReadonlyMap<string, TaskAssignment>;
   readonly payloads: NodePayloads;

@@ -18,8 +18,8 @@ import type { MeshEndpoint } from "../../../shared/mesh/mesh.ts";
  * The pause between two rounds. It doubles while all endpoints answer, because only the gossip of their node may be
  * broken, and that may last.
  */
-const LOOK_MS = 300;
-const LOOK_MS_MAX = 2_400;
+const PROBE_INTERVAL_MS = 300;
+const PROBE_INTERVAL_MS_MAX = 2_400;
 /** An endpoint counts as silent after this many missing answers in a row. */
 const SILENT_ROUNDS = 2;
 
@@ -49,7 +49,7 @@ export class DeadEndpoints {
   readonly #loop: Reconciler;
   /** By task: missing answers in a row. */
   #silent: ReadonlyMap<string, number> = new Map();
-  #lookMs = LOOK_MS;
+  #intervalMs = PROBE_INTERVAL_MS;
   #timer: Timer | undefined;
   #stopped = false;
 
@@ -74,7 +74,7 @@ export class DeadEndpoints {
 
   /** The set of dead nodes may have changed. */
   markDirty(): void {
-    this.#lookMs = LOOK_MS;
+    this.#intervalMs = PROBE_INTERVAL_MS;
     this.#loop.markDirty();
   }
 
@@ -97,9 +97,9 @@ export class DeadEndpoints {
     onRound();
     this.#timer?.cancel();
     if (this.#stopped || asked.length === 0) return;
-    if (this.#silent.size > 0) this.#lookMs = LOOK_MS;
-    this.#timer = clock.timer("gossip look", this.#lookMs, () => this.#loop.markDirty());
-    this.#lookMs = Math.min(this.#lookMs * 2, LOOK_MS_MAX);
+    if (this.#silent.size > 0) this.#intervalMs = PROBE_INTERVAL_MS;
+    this.#timer = clock.timer("gossip probe", this.#intervalMs, () => this.#loop.markDirty());
+    this.#intervalMs = Math.min(this.#intervalMs * 2, PROBE_INTERVAL_MS_MAX);
   }
 
   async #silentOf({ endpoints, inner, overlayAddress }: Suspect): Promise<readonly string[]> {

@@ -135,7 +135,7 @@ export class EndpointCorrections {
   }
 
   /** Notes whether the member's answer came directly. */
-  noteWay(node: string, isDirect: boolean): void {
+  noteAnswer(node: string, isDirect: boolean): void {
     const before = this.#detours.get(node) ?? 0;
     if (isDirect) this.#detours.delete(node);
     else this.#detours.set(node, before + 1);

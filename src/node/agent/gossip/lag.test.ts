@@ -6,7 +6,7 @@ const SAME = { lag: 0, agrees: true };
 const DIFFERENT = { lag: 0, agrees: false };
 const BEHIND = { lag: 3, agrees: false };
 
-test("news on its way is no difference; one with a node that lasts is repaired, at most once a second", () => {
+test("an announcement in flight is no difference, and a lasting difference is repaired at most once a second", () => {
   const lag = new GossipLag();
   assert.equal(lag.note("n2", BEHIND, 0), false);
   assert.equal(lag.note("n2", BEHIND, 1_999), false);

@@ -327,11 +327,11 @@ test("a node whose host has moved is reachable at its new address before a manag
   assert.deepEqual(
     addresses.map((told) => nodes.of("n3").currentAddress(told)),
     ["192.168.9.9", "192.168.9.2", "192.168.9.8"],
-    "for whoever asks later",
+    "for later requests",
   );
 });
 
-test("news that fits into no packet is found missing by the digests, and fetched", async () => {
+test("an announcement that fits into no packet is found missing by the digests, and fetched", async () => {
   await using nodes = new Nodes();
   const others = Array.from({ length: 60 }, (_, index) => `${"x".repeat(25)}${index}`);
   nodes.of("n3").setOwn(announcedEndpoints({ gone: ["t3"] }));
@@ -359,7 +359,7 @@ test("of two hosts that go by one certificate, the other is not where a node has
   await eventually("two of one name", () => n3.problems().some(({ kind }) => kind === "name"));
   await original.stop();
   await eventually(
-    "the other to be heard",
+    "the other's announcement",
     () => n3.currentAddress("192.168.9.1") === "192.168.9.9",
   );
   assert.ok(!nodes.returned.get("n3")?.has("192.168.9.9, not 192.168.9.1"));

@@ -233,7 +233,7 @@ export class NodeGossip implements AgentGossip {
   }
 
   #onDigest(node: string, digest: Buffer): void {
-    this.#endpoints.noteWay(node, digest.length > 0);
+    this.#endpoints.noteAnswer(node, digest.length > 0);
     const finding = this.#book.compare(node, digest);
     if (finding === undefined) return;
     const isDue = this.#lag.note(node, finding, this.#components.clock.monotonic());

@@ -259,7 +259,7 @@ function limitedGroup(service: MeshService, nodes: readonly MeshNode[]): NameGro
   return { id: serviceID, entries: [own, ...hosts.values(), ...entries] };
 }
 
-/** Addresses that answer all of the service's ports. If there are none, those that answer any. */
+/** Addresses that answer all of the service's ports. If no address does, those that answer any port. */
 function addressesOfAll(
   { ports, published = [] }: MeshService,
   nodes: readonly MeshNode[],

@@ -167,7 +167,7 @@ test("heartbeats seldom read the host's addresses", async () => {
   await session.stop();
 });
 
-test("a session with a manager that is there again is made sure of, however rarely nodes are to beat", async () => {
+test("a session is checked when its manager returns, however long the heartbeat period is", async () => {
   const spec = makeClusterSpec({ dispatcher: { heartbeatPeriod: 300_000_000_000 } });
   await using cluster = await LoopbackCluster.start({ cluster: { spec } });
   using cable = new CuttableProxy(cluster.addr);
@@ -190,7 +190,7 @@ test("a session with a manager that is there again is made sure of, however rare
   session.start();
   await eventually("a session", () => session.isOpen);
   session.onReturned("127.0.0.1", 0);
-  await eventually("an answer to the beat", () => answered(meters) === 1);
+  await eventually("an answer to the heartbeat", () => answered(meters) === 1);
   clock.advance(10_000);
   assert.deepEqual(connected, [true], "one that answers is believed for as long as ever");
 
@@ -279,7 +279,7 @@ test("a node logs once a minute that its manager is still away", async () => {
   await session.stop();
 });
 
-test("a node beats in time, however often its cluster is changed meanwhile", async () => {
+test("a node sends heartbeats in time, however often its cluster is changed meanwhile", async () => {
   await using cluster = await LoopbackCluster.start();
   const certificates = await cluster.join("n1");
   const handler = new LoopbackAgent(certificates, { managers: [cluster.addr] }, true);
@@ -295,7 +295,7 @@ test("a node beats in time, however often its cluster is changed meanwhile", asy
   );
   session.start();
   await eventually("a session", () => session.isOpen);
-  // A beat is due after a second at the latest.
+  // A heartbeat is due after a second at the latest.
   for (const change of ["1", "2", "3", "4"]) {
     const before = clock.planned;
     await cluster.store.update((tx) => {
@@ -305,7 +305,7 @@ test("a node beats in time, however often its cluster is changed meanwhile", asy
     await eventually("the node to be told", () => clock.planned > before);
     clock.advance(300);
   }
-  await eventually("a beat", () => answered(meters) === 1);
+  await eventually("a heartbeat", () => answered(meters) === 1);
   await session.stop();
 });
 

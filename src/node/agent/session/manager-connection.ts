@@ -70,7 +70,7 @@ export class ManagerConnection {
   readonly #client: RpcClient;
   readonly #stream: ClientDuplexStream<AgentFrame, ManagerFrame>;
   #isClosed = false;
-  #beats = 0;
+  #heartbeats = 0;
 
   constructor(components: ManagerConnectionComponents, init: ManagerConnectionInit) {
     const { certificates, handler, clock, meters, log } = components;
@@ -90,8 +90,8 @@ export class ManagerConnection {
       clock,
       meters,
       onSilent: onEnd,
-      beat: () => {
-        this.#beat(clock);
+      sendHeartbeat: () => {
+        this.#sendHeartbeat(clock);
         onHeartbeat();
       },
     });
@@ -107,8 +107,8 @@ export class ManagerConnection {
     if (!this.#isClosed) this.#stream.write(create(AgentFrameSchema, { kind }));
   }
 
-  #beat(clock: Clock): void {
-    const hasClock = this.#beats++ % CLOCK_ROUND < CLOCKS_IN_ROUND;
+  #sendHeartbeat(clock: Clock): void {
+    const hasClock = this.#heartbeats++ % CLOCK_ROUND < CLOCKS_IN_ROUND;
     if (hasClock)
       this.send({ case: "heartbeat", value: { clockMs: BigInt(Math.round(clock.now())) } });
     else if (!this.#isClosed) this.#stream.write(BARE_HEARTBEAT);

@@ -27,7 +27,7 @@ export interface SessionPulseComponents {
   readonly clock: Clock;
   readonly meters?: Meters | undefined;
   /** Sends a heartbeat. */
-  readonly beat: () => void;
+  readonly sendHeartbeat: () => void;
   /** The manager has not answered for too long. */
   readonly onSilent: (why: string) => void;
 }
@@ -83,19 +83,19 @@ export class SessionPulse {
   makeSure(): void {
     const leftMs = this.#silentBy - this.#components.clock.monotonic();
     if (leftMs > ANSWER_MS_MAX) this.#expectWithin(ANSWER_MS_MAX, NO_ANSWER);
-    this.#beat();
+    this.#sendHeartbeat();
   }
 
   #arm(pauseMs: number): Timer {
     const { clock } = this.#components;
-    const beat = () => this.#beat();
-    if (pauseMs < SHARED_PAUSE_MS_MIN) return clock.timer("heartbeat", pauseMs, beat);
-    return housekeeping(clock, "heartbeat", pauseMs - SHARED_LATE_MS, beat);
+    const sendHeartbeat = () => this.#sendHeartbeat();
+    if (pauseMs < SHARED_PAUSE_MS_MIN) return clock.timer("heartbeat", pauseMs, sendHeartbeat);
+    return housekeeping(clock, "heartbeat", pauseMs - SHARED_LATE_MS, sendHeartbeat);
   }
 
-  #beat(): void {
+  #sendHeartbeat(): void {
     this.#heartbeatAt = this.#components.clock.monotonic();
-    this.#components.beat();
+    this.#components.sendHeartbeat();
   }
 
   /**

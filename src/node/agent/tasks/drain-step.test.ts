@@ -115,7 +115,7 @@ describe("the stop signal", () => {
     }
   });
 
-  it("tells large answers from a download by the size of the client's messages", () => {
+  it("distinguishes large answers from a download by the size of the client's messages", () => {
     const answered = (messageBytes: number) => (ms: number) => {
       const count = Math.floor(Math.min(ms, 7_000) / 200);
       const silentMs = ms - count * 200;

@@ -5,7 +5,7 @@ export const SCTP_TABLES = ["sctp/eps", "sctp/assocs"] as const;
 
 export interface SCTPSockets {
   readonly served: readonly SCTPServer[];
-  /** Remote ends of associations from outside, by the task's port. */
+  /** Remote addresses and ports of associations from outside, by the task's port. */
   readonly associations: ReadonlyMap<number, ReadonlySet<string>>;
 }
 
@@ -34,8 +34,8 @@ export function decodeSCTP(endpoints: string, associations: string): SCTPSockets
     const remote = words[words.indexOf(ARROW) + 1] ?? "";
     if (isLoopback(remote)) continue;
     const port = Number(words[PORT]);
-    const ends = open.get(port) ?? new Set();
-    open.set(port, ends.add(`${remote}/${words[REMOTE_PORT]}`));
+    const remotes = open.get(port) ?? new Set();
+    open.set(port, remotes.add(`${remote}/${words[REMOTE_PORT]}`));
   }
   return { served, associations: open };
 }

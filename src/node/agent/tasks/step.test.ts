@@ -13,7 +13,7 @@ import { DESTROYED, nextStep, type TaskStep, type TaskView, UNHEALTHY } from "./
 
 const created = { containerID: "c", taskID: "t", phase: "created", health: "none" } as const;
 const running = { ...created, phase: "running" } as const;
-const sick = { ...running, health: "unhealthy" } as const;
+const unhealthy = { ...running, health: "unhealthy" } as const;
 const exited = (exitCode: number): ContainerState => ({ ...created, phase: "exited", exitCode });
 
 function view(overrides: Partial<TaskView>): TaskView {
@@ -22,7 +22,7 @@ function view(overrides: Partial<TaskView>): TaskView {
     desired: "running",
     assigned: true,
     container: undefined,
-    sick: false,
+    failedCheck: false,
     signalled: false,
     cutOff: false,
     unhealthy: false,
@@ -95,33 +95,45 @@ describe("a task's next step", () => {
       { kind: "report", state: "running", message: "started" },
     ],
     [
-      "tells of what is sick",
+      "reports a failed health check",
       { state: "running", container: { ...running, health: "unhealthy" } },
       { kind: "report", state: "running", message: "unhealthy container", unhealthy: true },
     ],
     [
-      "does not stop it while connections may be led to it",
-      { state: "running", container: sick, unhealthy: true, hiding: true },
+      "does not stop it while nodes may forward connections to it",
+      { state: "running", container: unhealthy, unhealthy: true, hiding: true },
       { kind: "wait" },
     ],
     [
       "then stops it",
-      { state: "running", container: sick, unhealthy: true },
-      { kind: "stop", sick: true },
+      { state: "running", container: unhealthy, unhealthy: true },
+      { kind: "stop", failedCheck: true },
     ],
     [
-      "stops it though it is well again: nobody is led to it any more",
+      "stops it though it is healthy again, because no node forwards to it",
       { state: "running", container: { ...running, health: "healthy" }, unhealthy: true },
-      { kind: "stop", sick: true },
+      { kind: "stop", failedCheck: true },
     ],
     [
-      "stops it when its manager says so, and its connections are done",
-      { state: "running", desired: "shutdown", container: sick, unhealthy: true, hiding: true },
-      { kind: "stop", sick: true },
+      "stops it on its manager's order, and its connections are done",
+      {
+        state: "running",
+        desired: "shutdown",
+        container: unhealthy,
+        unhealthy: true,
+        hiding: true,
+      },
+      { kind: "stop", failedCheck: true },
     ],
     [
-      "fails then too: nobody wanted its end",
-      { state: "running", desired: "shutdown", container: exited(0), unhealthy: true, sick: true },
+      "fails then too, because it failed before the order",
+      {
+        state: "running",
+        desired: "shutdown",
+        container: exited(0),
+        unhealthy: true,
+        failedCheck: true,
+      },
       { kind: "report", state: "failed", err: `task: non-zero exit (0): ${UNHEALTHY}` },
     ],
     [
@@ -130,7 +142,7 @@ describe("a task's next step", () => {
       { kind: "report", state: "failed", err: `task: non-zero exit (0): ${UNHEALTHY}` },
     ],
     [
-      "says that somebody outside the cluster had it stopped, though it did not hear",
+      "reports a stop from outside the cluster, also if it ignored the signal",
       { state: "running", container: exited(137), signalled: true },
       {
         kind: "report",
@@ -142,16 +154,16 @@ describe("a task's next step", () => {
     [
       "stops what never got well",
       { state: "starting", container: { ...running, health: "unhealthy" } },
-      { kind: "stop", sick: true },
+      { kind: "stop", failedCheck: true },
     ],
     [
       "fails as unhealthy",
-      { state: "running", container: exited(143), sick: true },
+      { state: "running", container: exited(143), failedCheck: true },
       { kind: "report", state: "failed", err: `task: non-zero exit (143): ${UNHEALTHY}` },
     ],
     [
       "fails as unhealthy though it ended well",
-      { state: "running", container: exited(0), sick: true },
+      { state: "running", container: exited(0), failedCheck: true },
       { kind: "report", state: "failed", err: `task: non-zero exit (0): ${UNHEALTHY}` },
     ],
     [
@@ -201,7 +213,7 @@ describe("a task's next step", () => {
       { kind: "wait" },
     ],
     [
-      "removes it when nobody assigns it",
+      "removes it when no manager assigns it",
       { state: "failed", assigned: false, container: exited(3) },
       { kind: "remove" },
     ],
@@ -233,7 +245,7 @@ const views: fc.Arbitrary<TaskView> = fc.record({
   desired: fc.constantFrom<TaskState[]>("ready", "running", "shutdown", "remove", "complete"),
   assigned: fc.boolean(),
   container,
-  sick: fc.boolean(),
+  failedCheck: fc.boolean(),
   signalled: fc.boolean(),
   cutOff: fc.boolean(),
   unhealthy: fc.boolean(),
@@ -308,5 +320,9 @@ function obeyed(before: TaskView, step: TaskStep): TaskView {
   if (step.kind === "start") return { ...before, container: { ...running, health: "starting" } };
   if (step.kind === "remove") return { ...before, container: undefined };
   if (step.kind !== "stop") return before;
-  return { ...before, sick: before.sick || step.sick === true, container: exited(143) };
+  return {
+    ...before,
+    failedCheck: before.failedCheck || step.failedCheck === true,
+    container: exited(143),
+  };
 }

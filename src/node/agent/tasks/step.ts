@@ -26,7 +26,7 @@ export interface TaskView {
   readonly assigned: boolean;
   readonly container: ContainerState | undefined;
   /** The container was stopped because its health check failed. */
-  readonly sick: boolean;
+  readonly failedCheck: boolean;
   /** The container got its stop signal. */
   readonly signalled: boolean;
   /** Managers know that the health check fails. */
@@ -58,7 +58,7 @@ export type TaskStep =
   /** Pulls the image and creates network and container. */
   | { readonly kind: "prepare" }
   | { readonly kind: "start" }
-  | { readonly kind: "stop"; readonly sick?: boolean }
+  | { readonly kind: "stop"; readonly failedCheck?: boolean }
   | { readonly kind: "remove" }
   /** Nothing of the task is left on this node. */
   | { readonly kind: "done" };
@@ -75,7 +75,7 @@ export function nextStep(view: TaskView): TaskStep {
   if (isTerminal(state)) return runs ? { kind: "stop" } : WAIT;
   if (mustStop(desired)) {
     if (runs && state === "running" && !view.drained) return WAIT;
-    if (runs) return view.unhealthy ? { kind: "stop", sick: true } : { kind: "stop" };
+    if (runs) return view.unhealthy ? { kind: "stop", failedCheck: true } : { kind: "stop" };
     // The task failed before it had to stop, and is replaced as a failed one.
     if (view.unhealthy) return nextWhileRunning(view);
     return { kind: "report", state: "shutdown", message: "shutdown" };
@@ -110,7 +110,7 @@ function nextWhileStarting(view: TaskView): TaskStep {
     if (container.error === undefined) return { kind: "start" };
     return { kind: "report", state: "failed", err: `${START_FAILED}${container.error}` };
   }
-  if (container.health === "unhealthy") return { kind: "stop", sick: true };
+  if (container.health === "unhealthy") return { kind: "stop", failedCheck: true };
   if (container.health === "starting" || !reachable || !serving) return WAIT;
   return { kind: "report", state: "running", message: "started" };
 }
@@ -124,19 +124,22 @@ function nextWhileRunning(view: TaskView): TaskStep {
   // Reported before the container is stopped, so that nodes stop forwarding to it.
   if (view.cutOff) return { kind: "report", state: "failed", err: CUT_OFF };
   // An unhealthy task stays so. If a later check succeeded, the task would be left running without clients.
-  if (view.unhealthy) return view.hiding ? WAIT : { kind: "stop", sick: true };
+  if (view.unhealthy) return view.hiding ? WAIT : { kind: "stop", failedCheck: true };
   if (container.health !== "unhealthy") return WAIT;
   return { kind: "report", state: "running", message: "unhealthy container", unhealthy: true };
 }
 
 /** An unhealthy task must be replaced, also if an earlier daemon has stopped it. */
-function ended({ sick, unhealthy, signalled }: TaskView, container: ContainerState): TaskStep {
+function ended(
+  { failedCheck, unhealthy, signalled }: TaskView,
+  container: ContainerState,
+): TaskStep {
   const code = container.exitCode ?? 0;
-  const isSick = sick || unhealthy;
-  const cause = isSick ? UNHEALTHY : container.error;
+  const hasFailedCheck = failedCheck || unhealthy;
+  const cause = hasFailedCheck ? UNHEALTHY : container.error;
   const err = `task: non-zero exit (${code})${cause === undefined ? "" : `: ${cause}`}`;
   const failed = { kind: "report", state: "failed", err } as const;
-  if (isSick) return failed;
+  if (hasFailedCheck) return failed;
   // The task's work is not done. With the policy `on-failure` it would otherwise not return after the Engine's next
   // upgrade.
   if (signalled) return { ...failed, err: code === 0 ? STOPPED : err, interrupted: true };

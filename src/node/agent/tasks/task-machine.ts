@@ -85,7 +85,7 @@ export class TaskMachine {
   /** Resolved and replaced with each step. */
   #changed = Promise.withResolvers<void>();
   /** The container was stopped because its health check failed. */
-  #sick = false;
+  #failedCheck = false;
   /** The container got its stop signal. */
   #signalled = false;
   #signalledAt: number | undefined;
@@ -297,7 +297,7 @@ export class TaskMachine {
         desired: this.task.desiredState,
         assigned: this.#assigned,
         container,
-        sick: this.#sick,
+        failedCheck: this.#failedCheck,
         signalled: this.#signalled,
         cutOff: this.#hasLostLink(),
         reachable: this.#isReachable(),
@@ -336,7 +336,7 @@ export class TaskMachine {
       case "start":
         return this.#orReport("failed", () => this.#start());
       case "stop":
-        if (step.sick === true) this.#sick = true;
+        if (step.failedCheck === true) this.#failedCheck = true;
         return this.#stop();
       case "remove":
         return this.#remove();

@@ -23,7 +23,7 @@ function line(
 ): string {
   return `   0: ${local} ${remote} ${state} 00000000:${unread} ${timer}     0        0 ${inode} 1\n`;
 }
-/** One whose bytes were sent so often in vain. */
+/** A socket that has retransmitted its data this many times, without an acknowledgement. */
 const repeated = (state: string, times: string) =>
   line(TASK_80, CLIENT, state, 7, "00000000", `01:0000012C 000000${times}`);
 const ANY = "00000000:0000";

@@ -34,7 +34,13 @@ export function reported(
   const pullError = status.err?.startsWith(LOCAL_IMAGE) === true ? status.err : undefined;
   const { state, message = status.message, err = pullError, ...marks } = step;
   const { unhealthy, interrupted, unchecked } = marks;
-  const { err: _before, unhealthy: _sick, renewed: _last, unchecked: _start, ...kept } = status;
+  const {
+    err: _before,
+    unhealthy: _unhealthy,
+    renewed: _last,
+    unchecked: _start,
+    ...kept
+  } = status;
   return {
     ...kept,
     state,

@@ -271,7 +271,7 @@ describe("a task that publishes a port", () => {
     assert.equal(stateNow()?.state, "shutdown");
   });
 
-  it("is not looked at again and again while it has as many sockets as before", async () => {
+  it("has its sockets read rarely while their number is the same", async () => {
     node.sockets = sockets(["tcp/80"], 1);
     node.socketCounts = "TCP: inuse 2";
     const task = publishing("tcp", { "weft.drain.idle": "none" });

@@ -27,8 +27,8 @@ const HEADERS_BYTES = 28;
 /** TCP port service multiplexer. No host serves it over UDP. */
 const UNUSED_PORT = 1;
 /** The refusal arrives within a round trip. It is polled at this pace, for this long. */
-const LOOK_MS = 100;
-const LOOKS = 10;
+const POLL_MS = 100;
+const POLLS = 10;
 /** Hosts send one refusal a second to each sender. */
 const REFUSAL_MS = 1_100;
 
@@ -69,8 +69,8 @@ function refusal(clock: Clock, signal: AbortSignal | undefined): AskRefusal {
       if (!checksum) setsockopt(fd, SOL_SOCKET, SO_NO_CHECK, 1);
       if (connect(fd, socketAddress(address, UNUSED_PORT)) < 0) return false;
       if (send(fd, Buffer.alloc(bytes), 0) < 0) return false;
-      for (let look = 0; look < LOOKS; look += 1) {
-        await delay(clock, "checksum probe", LOOK_MS, signal);
+      for (let poll = 0; poll < POLLS; poll += 1) {
+        await delay(clock, "checksum probe", POLL_MS, signal);
         if (recv(fd, Buffer.alloc(1), 0) !== -constants.errno.EAGAIN) return true;
       }
       return false;

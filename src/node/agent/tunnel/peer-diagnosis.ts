@@ -8,8 +8,8 @@ import type { PeerProblem } from "../../../shared/protocol/assignment.ts";
 import type { NodeGossip } from "../gossip/node-gossip.ts";
 import { TunnelWatch } from "./watch.ts";
 
-/** The pause between two looks at the gossip's problems. */
-const LOOK_MS = 5_000;
+/** The pause between two checks of the gossip's problems. */
+const CHECK_INTERVAL_MS = 5_000;
 const PASSES_NOTHING: ReadonlySet<TunnelProblem> = new Set(["tunnel", "oneway"]);
 
 export interface PeerDiagnosisComponents {
@@ -36,7 +36,7 @@ export class PeerDiagnosis implements Startable {
         const tunnelless = this.#tunnelless();
         gossip.setTunnelless(tunnelless);
         onTunnel(tunnelless.size > 0);
-        this.#look();
+        this.#check();
       },
     });
   }
@@ -78,13 +78,13 @@ export class PeerDiagnosis implements Startable {
   }
 
   #arm(): void {
-    this.#timer = housekeeping(this.#components.clock, "peer-diagnosis", LOOK_MS, () => {
-      this.#look();
+    this.#timer = housekeeping(this.#components.clock, "peer-diagnosis", CHECK_INTERVAL_MS, () => {
+      this.#check();
       this.#arm();
     });
   }
 
-  #look(): void {
+  #check(): void {
     if (JSON.stringify(this.problems()) !== this.#reported) this.tell();
   }
 }

@@ -104,7 +104,7 @@ test("a peer that sends but does not answer has a path in one direction, until i
   assert.deepEqual(
     [...watch.peerProblems()],
     [["n1", "tunnel"]],
-    "it was heard before the fault alone",
+    "its packets arrived only before the fault",
   );
   heard.set("10.255.0.1", 1_000);
   await pass(10_000);

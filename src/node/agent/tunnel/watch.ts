@@ -14,7 +14,7 @@ import { checksumsArrive, longestArrives } from "./datagram-probe.ts";
 import { inboundPingByConntrack, type LastInboundPing } from "./last-inbound-ping.ts";
 
 /** The pause between two peers. */
-const LOOK_MS = 10_000;
+const PEER_INTERVAL_MS = 10_000;
 /** The pause before a repeated test, and before the first test of a new peer. */
 const AGAIN_MS = 2_000;
 /** IPv4 and ICMP headers. The size option of ping excludes them. */
@@ -59,7 +59,7 @@ export class TunnelWatch implements Startable {
   #mtu: number | undefined;
   #isAmiss = true;
   #timer: Timer | undefined;
-  #look: Promise<void> = Promise.resolve();
+  #testing: Promise<void> = Promise.resolve();
   readonly #stopping = new AbortController();
 
   constructor(components: TunnelWatchComponents) {
@@ -74,7 +74,7 @@ export class TunnelWatch implements Startable {
   async stop(): Promise<void> {
     this.#stopping.abort();
     this.#timer?.cancel();
-    await this.#look;
+    await this.#testing;
   }
 
   /** By node. */
@@ -87,9 +87,9 @@ export class TunnelWatch implements Startable {
 
   #arm(delayMs: number): void {
     this.#timer = housekeeping(this.#components.clock, "tunnel-watch", delayMs, () => {
-      this.#look = this.#lookOnce()
+      this.#testing = this.#testNextPeer()
         // Without ping there is no result. `weft doctor` reports the missing program.
-        .catch(() => LOOK_MS)
+        .catch(() => PEER_INTERVAL_MS)
         .then((nextMs) => {
           if (!this.#stopping.signal.aborted) this.#arm(nextMs);
         });
@@ -97,7 +97,7 @@ export class TunnelWatch implements Startable {
   }
 
   /** Tests one peer and resolves with the pause before the next test. */
-  async #lookOnce(): Promise<number> {
+  async #testNextPeer(): Promise<number> {
     const { peers, onChange, run = runTool } = this.#components;
     const { readMTU = () => tunnelMTU(run) } = this.#components;
     const all = peers();
@@ -107,7 +107,7 @@ export class TunnelWatch implements Startable {
     // The MTU follows the uplink's, so it is read again after a failure.
     if (this.#isAmiss) this.#mtu = await readMTU();
     const mtu = this.#mtu;
-    if (peer === undefined || mtu === undefined) return LOOK_MS;
+    if (peer === undefined || mtu === undefined) return PEER_INTERVAL_MS;
     const before = this.#seen.get(peer.nodeID);
     const seen = await this.#judge(peer, mtu, before);
     this.#stopping.signal.throwIfAborted();
@@ -117,7 +117,7 @@ export class TunnelWatch implements Startable {
     this.#isAmiss = found !== undefined;
     if (seen.times <= 2 || before?.found !== found) onChange();
     const isWell = found === undefined && this.#seen.size === all.length;
-    return isWell && this.peerProblems().size === 0 ? LOOK_MS : AGAIN_MS;
+    return isWell && this.peerProblems().size === 0 ? PEER_INTERVAL_MS : AGAIN_MS;
   }
 
   /** First a peer whose last answer is missing, then a new one, then the next in turn. */

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Chain, Table } from "../../../kernel/nft/ruleset.ts";
 import { TABLE } from "../../../shared/mesh/kernel-names.ts";
-import { type TraceQuestion, WAYS_MAX } from "../../../shared/mesh/trace-result.ts";
+import { PATHS_MAX, type TraceQuestion } from "../../../shared/mesh/trace-result.ts";
 import { desired } from "../desired/desired.ts";
 import { type KernelState } from "../desired/kernel-state.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
@@ -143,11 +143,11 @@ describe("a packet on one host", () => {
   });
 
   it("has the chance of all endpoints even if some ways are left out", () => {
-    const endpoints = Array.from({ length: WAYS_MAX + 8 }, (_, n) =>
+    const endpoints = Array.from({ length: PATHS_MAX + 8 }, (_, n) =>
       makeEndpoint({ taskID: `t${n}`, address: `10.255.1.${n}` }),
     );
     const view = makeView({ services: [makeService(8080, { endpoints })] });
     const trace = ask({}, (state) => state, view);
-    assert.deepEqual([trace.endpoints, trace.ways.length], [WAYS_MAX + 8, WAYS_MAX]);
+    assert.deepEqual([trace.endpoints, trace.ways.length], [PATHS_MAX + 8, PATHS_MAX]);
   });
 });

@@ -11,11 +11,11 @@ import { LINK, TABLE } from "../../../shared/mesh/kernel-names.ts";
 import type { MeshEndpoint } from "../../../shared/mesh/mesh.ts";
 import {
   type HostTrace,
+  PATHS_MAX,
   type Probe,
+  type TracedPath,
   type TracedPort,
-  type TracedWay,
   type TraceQuestion,
-  WAYS_MAX,
 } from "../../../shared/mesh/trace-result.ts";
 import { type KernelState } from "../desired/kernel-state.ts";
 import type { LocalLink, MeshView } from "../desired/mesh-view.ts";
@@ -57,7 +57,7 @@ function waysOf(
   const host: TracedHost = { node, state };
   const probe = probeOf(view, question);
   let endpoints = 1;
-  const walk = (index: number): TracedWay => {
+  const walk = (index: number): TracedPath => {
     const choose = (n: number) => {
       endpoints = n;
       return index % n;
@@ -66,7 +66,7 @@ function waysOf(
     return { steps, outcome };
   };
   const ways = [walk(0)];
-  while (ways.length < Math.min(endpoints, WAYS_MAX)) ways.push(walk(ways.length));
+  while (ways.length < Math.min(endpoints, PATHS_MAX)) ways.push(walk(ways.length));
   return { endpoints, ways };
 }
 

@@ -36,7 +36,7 @@ export function isAddressMissing(error: unknown): boolean {
 /** The destination of proxied clients. The kernel's rules balance what the host sends there. */
 export const PROXY_TARGET = "127.0.0.1";
 
-/** The kernel forwards IPv4 clients. One that arrives here matched no rule. */
+/** The kernel forwards IPv4 clients. An IPv4 client that arrives here matched no rule. */
 export function isIPv4Client(address: string | undefined): boolean {
   return address === undefined || !isOfIPv6(address) || address.startsWith("::ffff:");
 }

@@ -18,7 +18,7 @@ import type { BoundSocket } from "./binder.ts";
 const IPPROTO_SCTP = 132;
 const SO_REUSEPORT = 15;
 const { EADDRINUSE, EACCES, EADDRNOTAVAIL, EAFNOSUPPORT, EPROTONOSUPPORT } = constants.errno;
-/** Node.js does not name it. */
+/** Missing in Node.js's `os.constants.errno`. */
 const ESOCKTNOSUPPORT = 94;
 const CODES: Readonly<Record<number, string>> = {
   [EADDRINUSE]: "EADDRINUSE",

@@ -9,7 +9,7 @@ import type { HealthConfig, Mount, Privileges } from "../../../shared/cluster/ob
 import { INTERFACE_OPTION } from "../../../shared/plugins/network-plugin.ts";
 import type { ContainerConfig, ContainerNetwork } from "../runtime.ts";
 
-/** Where programs expect Docker's API. */
+/** The path at which programs expect Docker's API. */
 const DOCKER_SOCKETS = ["/var/run/docker.sock", "/run/docker.sock"];
 
 export interface CreatingHost {

@@ -51,7 +51,7 @@ export class ContainerEvents {
     this.#since = BigInt(Math.floor(clock.now())) * 1_000_000n;
   }
 
-  /** Differs after plugins may have changed. Undefined while nobody reads the events. */
+  /** Differs after plugins may have changed. Undefined while the events have no reader. */
   get pluginChanges(): number | undefined {
     return this.#isFollowed ? this.#pluginChanges : undefined;
   }

@@ -32,7 +32,7 @@ it("lists a container that the Engine cannot inspect as its list has it: the oth
   );
 });
 
-it("waits once for all containers that the Engine cannot look at just now, as they are being started", async () => {
+it("waits once for all containers that the Engine cannot inspect while they start", async () => {
   const clock = new FakeClock();
   const rows = Array.from({ length: 200 }, (_, index) => ({
     Id: `c${index}`,
@@ -96,7 +96,7 @@ it("a start that the Engine's own end cut short is tried again, and no failure o
   const runtime = new DockerRuntime({ clock }, { socketPath: engine.socketPath });
   for (message of messages) await assert.rejects(runtime.start("c1"), UnavailableError, message);
   clock.advance(60_000);
-  // An Engine that stays has an endpoint in the way that nobody will tidy up.
+  // An Engine that keeps running never removes a stale endpoint.
   await assert.rejects(runtime.start("c1"), SystemError);
   runtime.close();
 });

@@ -51,7 +51,7 @@ import { EngineNetworks } from "./runtime-networks.ts";
 /** Added to the grace period of a stop. Without its network driver the Engine waits 15 s on each call. */
 const STOP_MARGIN_MS = 120_000;
 /** Containers that cannot be inspected within this have the state from the Engine's list. */
-const LOOK_MS = 5_000;
+const INSPECT_TIMEOUT_MS = 5_000;
 /** Length of the ID that the Engine gives a container as its hostname. */
 const HOSTNAME_CHARACTERS = 12;
 /** An Engine that shuts down has ended within this time. A later error of this kind is the task's failure. */
@@ -228,12 +228,14 @@ export class DockerRuntime implements Runtime {
   async list(): Promise<readonly ContainerState[]> {
     const rows = await this.#rowsAndSweep();
     this.#listed = outlineOf(rows);
-    const looking = new AbortController();
-    const timer = this.#clock.timer("containers looked at", LOOK_MS, () => looking.abort());
+    const inspecting = new AbortController();
+    const timer = this.#clock.timer("containers inspected", INSPECT_TIMEOUT_MS, () =>
+      inspecting.abort(),
+    );
     const states = rows.map(async (row) => {
       const id = stringOf(recordOf(row)["Id"]) ?? "";
       try {
-        return containerStateOf(await this.#inspect(id, { signal: looking.signal }));
+        return containerStateOf(await this.#inspect(id, { signal: inspecting.signal }));
       } catch {
         return containerStateOfRow(row);
       }
@@ -366,9 +368,12 @@ export class DockerRuntime implements Runtime {
   async #adoptNamed(config: ContainerConfig, conflict: ConflictError): Promise<string> {
     const holder = await this.#inspect(config.name);
     if (holder === undefined) {
-      throw new UnavailableError(`the Docker Engine is still at ${config.name}`, {
-        cause: conflict,
-      });
+      throw new UnavailableError(
+        `the Docker Engine has not finished creating or removing container ${config.name}`,
+        {
+          cause: conflict,
+        },
+      );
     }
     if (containerStateOf(holder)?.taskID !== config.taskID) throw conflict;
     return containerIDOf(holder);

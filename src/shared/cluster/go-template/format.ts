@@ -21,7 +21,7 @@ function composite(value: GoMap | GoStruct, format: (part: Value) => string): st
   return `map[${entries.map(([key, text]) => `${format(key)}:${format(text)}`).join(" ")}]`;
 }
 
-/** What an action prints: a pointer is followed. */
+/** The text that an action prints. Follows a pointer. */
 export function formatPrinted(value: Value): string {
   if (value === undefined) return "<no value>";
   return isStruct(value) ? formatValue(value).replace(/^&/, "") : formatValue(value);

@@ -21,7 +21,7 @@ export interface Token {
   readonly kind: TokenKind;
   /** As written; of an error its text. */
   readonly text: string;
-  /** Where it begins in the template. */
+  /** Its offset in the template. */
   readonly at: number;
   /** 1 for the first line. */
   readonly line: number;

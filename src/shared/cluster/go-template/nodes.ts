@@ -2,7 +2,7 @@
 import type { Value } from "./values.ts";
 
 interface Positioned {
-  /** Where the node begins in the template. */
+  /** The node's offset in the template. */
   readonly at: number;
 }
 

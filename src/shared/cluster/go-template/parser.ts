@@ -10,7 +10,7 @@ export function parseTemplate(source: string, functions: ReadonlySet<string>): P
   return new Parser(source, functions).run();
 }
 
-/** What ends a list of statements. */
+/** The token that ends a list of statements. */
 type End = "end" | "else";
 
 class Parser {

@@ -22,16 +22,16 @@ import {
   type Value,
 } from "./values.ts";
 
-/** Loops and templates that call each other end here: nobody writes so many steps, and the daemon has other work. */
+/** Loops and templates that call each other fail after this many steps. Real templates need far fewer. */
 const STEPS_MAX = 100_000;
-/** Of the output, and of each value. */
+/** The limit for the output, and for each value. */
 const LENGTH_MAX = 4 * 1024 * 1024;
 const CALL_DEPTH_MAX = 100;
 
 export interface TemplateInit {
   /** Beside those that every template has. */
   readonly functions?: Functions;
-  /** What `.Labels.key` is without such a key: an error, or "". */
+  /** The result of `.Labels.key` without such a key: an error, or "". */
   readonly missingKey?: "error" | "zero";
 }
 
@@ -62,7 +62,7 @@ class Run {
   #variables: Variable[] = [];
   /** Names of the templates that run, the innermost last. */
   readonly #running = ["expansion"];
-  /** What errors are about. */
+  /** The node that errors name. */
   #node: Pipe | Command | Operand | Statement | undefined;
 
   constructor(template: ParsedTemplate, functions: Functions, missingKey: "error" | "zero") {

@@ -2,7 +2,7 @@
 import { type Token, tokensOf } from "./lexer.ts";
 import { TemplateError } from "./values.ts";
 
-/** Of parentheses and blocks within each other. Go allows more; nobody writes so many. */
+/** The depth of nested parentheses and blocks. Go allows more, and real templates need far fewer. */
 const DEPTH_MAX = 500;
 
 export class TokenReader {

@@ -10,7 +10,7 @@ export interface GoStruct {
 /** A `map[string]string`. */
 export type GoMap = ReadonlyMap<string, string>;
 
-/** An int is a bigint and a float64 a number, since Go tells 1 from 1.0. Undefined is nil. */
+/** An int is a bigint and a float64 a number, since Go distinguishes 1 from 1.0. Undefined is nil. */
 export type Value = string | bigint | number | boolean | GoMap | GoStruct | undefined;
 
 export function isMap(value: Value): value is GoMap {

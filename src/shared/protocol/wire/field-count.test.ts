@@ -13,7 +13,7 @@ test("fields are counted in messages within messages too, known or not, and not 
   );
   assert.equal(countFields(AgentFrameSchema, frame, 1_000), 1 + 1 + 100 * 4);
   assert.equal(countFields(AgentFrameSchema, frame, 10), 11);
-  // Number 15 is nobody's, with an empty value.
+  // An unknown field with number 15 and an empty value.
   const unknown = Buffer.alloc(50, Buffer.of(0x7a, 0));
   assert.equal(countFields(AgentFrameSchema, unknown, 1_000), 25);
   assert.throws(() => countFields(AgentFrameSchema, frame.subarray(0, -1), 1_000));

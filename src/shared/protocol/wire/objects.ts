@@ -7,7 +7,7 @@ import { isLinkName } from "../../../base/net/link-name.ts";
 import { isMTU } from "../../cluster/network-constants.ts";
 import type { Network, NodeDescription, Task } from "../../cluster/objects.ts";
 import { TASK_STATES } from "../../cluster/objects.ts";
-import { parsePlaces } from "../../cluster/publish-labels.ts";
+import { parseNetworksAndInterfaces } from "../../cluster/publish-labels.ts";
 import type {
   LogSubscription,
   TaskAssignment,
@@ -65,7 +65,7 @@ const interfaces = v.pipe(
 );
 const places = v.pipe(
   texts,
-  v.transform((all) => parsePlaces("publishDefault", all.join())),
+  v.transform((all) => parseNetworksAndInterfaces("publishDefault", all.join())),
 );
 
 const generation = v.pipe(amount, v.maxValue(GENERATION_MAX));

@@ -59,7 +59,7 @@ test("what is kept of a long message does not keep the message", async () => {
   const before = used();
   const kept = Array.from({ length: 16 }, () => [
     decodeStatus(fromBinary(TaskStatusReportSchema, report)),
-    // As one of many lines, which may be for nobody.
+    // As one of many lines, which may have no reader.
     decodeLogLine(
       fromBinary(LogLineSchema, Buffer.concat([line], 4 * 2 ** 20).subarray(0, line.length)),
       "n1",

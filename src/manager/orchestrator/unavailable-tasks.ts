@@ -9,8 +9,8 @@ import { isHopeless } from "./drain-handover.ts";
 import type { ServiceContext } from "./service-context.ts";
 import { isOutOfReach } from "./slots.ts";
 
-/** Replacements made by updates, and tasks that moved because they lost their node, while they do not run yet. */
-export function missedOf(context: ServiceContext, tasks: readonly Task[]): number {
+/** Counts the tasks that do not run yet: replacements made by updates, and tasks that moved because they lost their node. */
+export function unavailableCount(context: ServiceContext, tasks: readonly Task[]): number {
   const wanted = tasks.filter(isWanted);
   const clean = wanted.filter((task) => !isDirty(context, task));
   const moved = clean.filter((task) => task.orchestration?.origin === "move");
@@ -18,18 +18,18 @@ export function missedOf(context: ServiceContext, tasks: readonly Task[]): numbe
   const coming = [...made, ...moved].filter((task) => isDue(context, task));
   const refused = coming.filter((task) => isHopeless(context, task));
   // Only the number counts, since any of them can take the next free node.
-  const excused = moved.length + wanted.filter(isExcused).length;
-  return coming.length - Math.min(refused.length, excused);
+  const unschedulable = moved.length + wanted.filter(wasUnschedulable).length;
+  return coming.length - Math.min(refused.length, unschedulable);
 }
 
 /** Whether the update must not wait for the replacement of these tasks, because they had no node either. */
-export function isExcusedAfter(
+export function replacesUnschedulable(
   context: ServiceContext,
   tasks: readonly Task[],
   replaced: readonly Task[],
 ): boolean {
   const isRefused = (task: Task) => isWanted(task) && isHopeless(context, task);
-  if (replaced.some(isExcused)) return tasks.some(isRefused);
+  if (replaced.some(wasUnschedulable)) return tasks.some(isRefused);
   const isFirst = (task: Task) => isRefused(task) && task.orchestration?.origin !== "update";
   const here = replaced.filter((task) => !isOutOfReach(task, context.nodes));
   return here.length > 0 && here.every(isFirst);
@@ -48,6 +48,6 @@ export function isDirty({ service, nodes }: ServiceContext, task: Task): boolean
   return isTaskDirty(service, task, nodes.get(task.nodeID ?? ""));
 }
 
-function isExcused({ orchestration }: Task): boolean {
+function wasUnschedulable({ orchestration }: Task): boolean {
   return orchestration?.isExcused === true;
 }
