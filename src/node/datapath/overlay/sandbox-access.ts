@@ -2,10 +2,8 @@
  * Access to containers' network namespaces. Short nftables transactions run in process while the library is free.
  * Others run in a process with `nsenter`.
  */
-import { statSync } from "node:fs";
-import { dirname } from "node:path";
 import { setImmediate } from "node:timers/promises";
-import type { Clock } from "../../../base/clock.ts";
+import type { Clock, Timer } from "../../../base/clock.ts";
 import type { Conntrack } from "../../../kernel/conntrack/conntrack.ts";
 import { openConntrackIn } from "../../../kernel/conntrack/open-conntrack.ts";
 import { CLOSE_AFTER_MS, EnteredNft } from "../../../kernel/nft/entered-nft.ts";
@@ -16,13 +14,16 @@ import {
 } from "../../../kernel/nft/libnftables.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import { spawnedNft } from "../../../kernel/nft/open-nft.ts";
+import { isNamespace, whenNamespace } from "../../../kernel/system/namespace-file.ts";
 import { inNetworkNamespace } from "../../../kernel/system/netns.ts";
 import type { RunTool } from "../../../kernel/system/run.ts";
 import { type Unanswered, unansweredIn } from "../unanswered/unanswered.ts";
 
 export interface SandboxAccess {
-  /** Whether the namespace exists. The Engine first makes an empty file, and then mounts the namespace on it. */
+  /** Whether the namespace exists. */
   isThere(path: string): boolean;
+  /** Calls back once, when the namespace exists. */
+  whenThere(path: string, onThere: () => void): Timer;
   /** Must be closed. `isLarge`: listing the rules takes long, so it must run in a process. */
   nft(path: string, isLarge: boolean): Nft;
   /** Must be closed. */
@@ -36,7 +37,8 @@ const IN_PROCESS_MAX = 32_768;
 
 export function sandboxAccess(run: RunTool, clock: Clock): SandboxAccess {
   return {
-    isThere,
+    isThere: isNamespace,
+    whenThere: (path, onThere) => whenNamespace(clock, path, onThere),
     nft: (path, isLarge) => {
       const spawned = spawnedNft(runIn(run, path));
       const entered = enteredNft(path, clock);
@@ -91,10 +93,4 @@ function eitherNft(entered: Nft, spawned: Nft, isLarge: boolean): Nft {
     list: async (what) => await (await free(!isLarge)).list(what),
     close: async () => await entered.close(),
   };
-}
-
-function isThere(path: string): boolean {
-  const file = statSync(path, { throwIfNoEntry: false });
-  const directory = statSync(dirname(path), { throwIfNoEntry: false });
-  return file !== undefined && directory !== undefined && file.dev !== directory.dev;
 }

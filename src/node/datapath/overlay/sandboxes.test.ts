@@ -8,8 +8,6 @@ import { Sandboxes } from "./sandboxes.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
 
 const PATH = "/run/docker/netns/a1";
-/** The longest pause between two checks for a namespace. */
-const LOOK_MS_MAX = 500;
 const OTHER = "/run/docker/netns/b2";
 
 function virtualIP(
@@ -22,6 +20,8 @@ function virtualIP(
 /** Fake namespaces. They record transactions and conntrack deletions. */
 class Namespaces {
   readonly there = new Set<string>([PATH]);
+  /** Callbacks that wait for a namespace. */
+  readonly waiting = new Map<string, () => void>();
   readonly transactions: string[] = [];
   readonly forgotten: Forget[] = [];
   /** Removed endpoints, as reported to conntrack. */
@@ -58,8 +58,12 @@ class Namespaces {
       note("keep");
       return { askAgain: () => (note("repeat"), 1), close: () => note("close") };
     };
+    const whenThere = (path: string, onThere: () => void) => {
+      this.waiting.set(path, onThere);
+      return { cancel: () => void this.waiting.delete(path) };
+    };
     this.sandboxes = new Sandboxes({
-      access: { isThere: (path) => this.there.has(path), nft, conntrack, unanswered },
+      access: { isThere: (path) => this.there.has(path), whenThere, nft, conntrack, unanswered },
       keepsUnanswered: true,
       clock: this.clock,
       log: silentLogger,
@@ -119,9 +123,8 @@ describe("containers' virtual IPs", () => {
     const list = virtualIP(["10.0.1.11"]);
     await namespaces.apply(list, OTHER);
     assert.deepEqual(namespaces.transactions, []);
-    namespaces.clock.advance(1_000);
     namespaces.there.add(OTHER);
-    namespaces.clock.advance(LOOK_MS_MAX);
+    namespaces.waiting.get(OTHER)?.();
     await namespaces.apply(list, OTHER);
     assert.deepEqual(namespaces.changed, [OTHER]);
   });
@@ -130,8 +133,7 @@ describe("containers' virtual IPs", () => {
     const namespaces = new Namespaces();
     await namespaces.apply(virtualIP([]), PATH, OTHER);
     await namespaces.apply(virtualIP([]));
-    namespaces.there.add(OTHER);
-    namespaces.clock.advance(10_000);
+    assert.equal(namespaces.waiting.size, 0);
     await namespaces.sandboxes.stop();
     assert.deepEqual(namespaces.changed, [PATH]);
   });

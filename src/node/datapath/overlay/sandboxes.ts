@@ -32,14 +32,6 @@ import {
 } from "./sandbox-rules.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
 
-/**
- * First interval for checks whether a starting container's namespace exists. It exists about ten milliseconds before
- * the program starts.
- */
-const LOOK_MS = 2;
-const LOOK_MS_MAX = 500;
-/** After this many checks the interval is doubled. */
-const LOOKS_OF_A_LENGTH = 500;
 /** Number of namespaces that are changed at the same time. */
 const AT_ONCE_MAX = 8;
 /**
@@ -74,7 +66,8 @@ interface Sandbox {
   /** Exists while a virtual IP has no task and the next one is starting. */
   unanswered: ReturnType<SandboxAccess["unanswered"]> | undefined;
   turn: Promise<unknown>;
-  timer: Timer | undefined;
+  /** Exists until the namespace does. */
+  wait: Timer | undefined;
 }
 
 export class Sandboxes {
@@ -110,7 +103,7 @@ export class Sandboxes {
     for (const [path, virtualIPs] of wanted) {
       const sandbox = this.#sandboxes.get(path) ?? this.#add(path, virtualIPs);
       sandbox.wanted = virtualIPs;
-      if (sandbox.held?.virtualIPs === virtualIPs || sandbox.timer !== undefined) continue;
+      if (sandbox.held?.virtualIPs === virtualIPs || sandbox.wait !== undefined) continue;
       changes.push(this.#bring(sandbox));
     }
     await Promise.all(changes);
@@ -120,7 +113,7 @@ export class Sandboxes {
   async audit(): Promise<Drift[]> {
     const now = this.#components.clock.monotonic();
     const due = [...this.#sandboxes.values()]
-      .filter(({ timer, readAt }) => timer === undefined && now - readAt >= AUDIT_MS)
+      .filter(({ wait, readAt }) => wait === undefined && now - readAt >= AUDIT_MS)
       .sort((a, b) => a.readAt - b.readAt)
       .slice(0, AUDITED_AT_ONCE_MAX);
     const found = await Promise.all(due.map((sandbox) => this.#audit(sandbox)));
@@ -146,18 +139,21 @@ export class Sandboxes {
       readAt,
       turn,
       unanswered: undefined,
-      timer: undefined,
+      wait: undefined,
     };
     this.#sandboxes.set(path, sandbox);
     if (!this.#isThere(sandbox)) {
       sandbox.isNew = true;
-      this.#look(sandbox, 1);
+      sandbox.wait = this.#components.access.whenThere(path, () => {
+        sandbox.wait = undefined;
+        void this.#bring(sandbox);
+      });
     }
     return sandbox;
   }
 
   #drop(sandbox: Sandbox): void {
-    sandbox.timer?.cancel();
+    sandbox.wait?.cancel();
     sandbox.unanswered?.close();
     sandbox.unanswered = undefined;
     this.#sandboxes.delete(sandbox.path);
@@ -165,16 +161,6 @@ export class Sandboxes {
 
   #isThere({ path }: Sandbox): boolean {
     return this.#components.access.isThere(path);
-  }
-
-  #look(sandbox: Sandbox, looks: number): void {
-    const length = LOOK_MS * 2 ** Math.floor(looks / LOOKS_OF_A_LENGTH);
-    const pause = Math.min(length, LOOK_MS_MAX);
-    sandbox.timer = this.#components.clock.timer("sandbox", pause, () => {
-      if (!this.#isThere(sandbox)) return this.#look(sandbox, looks + 1);
-      sandbox.timer = undefined;
-      void this.#bring(sandbox);
-    });
   }
 
   /** Changes of one namespace run one after another. Each applies the state that is desired at its start. */

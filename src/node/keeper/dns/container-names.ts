@@ -3,8 +3,9 @@ import type { Clock, Timer } from "../../../base/clock.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { Random } from "../../../base/random.ts";
 import { Serial } from "../../../base/serial.ts";
+import { isNamespace, whenNamespace } from "../../../kernel/system/namespace-file.ts";
 import type { KeeperState } from "../keeper-state.ts";
-import { ContainerNamespace, isNamespace } from "./container-namespace.ts";
+import { ContainerNamespace } from "./container-namespace.ts";
 import type { SearchScope } from "./lookup.ts";
 import { networkSetID } from "./name-sets.ts";
 import type { NameStore } from "./name-store.ts";
@@ -17,19 +18,14 @@ export interface ContainerNamesComponents {
   readonly log: Logger;
 }
 
-/**
- * How often a new container's namespace is looked for. The Engine creates it some time after Join, and then sets
- * up its own resolver for tens of milliseconds before the container's process runs.
- */
-const LOOK_MS = 3;
-/** After this time a container that has not started is looked for less often. */
-const TIMEOUT_MS = 30_000;
-const SLOW_LOOK_MS = 500;
+/** The pause after a container has not got its resolver. */
+const RETRY_MS = 500;
 
 interface PendingContainer {
-  readonly since: number;
   /** Whether a problem with this container was logged. */
   isLogged: boolean;
+  /** The wait for its namespace, or for the next try. Before version 28 the Engine creates the namespace after Join. */
+  wait?: Timer;
 }
 
 export class ContainerNames {
@@ -40,7 +36,6 @@ export class ContainerNames {
   readonly #pending = new Map<string, PendingContainer>();
   /** By sandbox. */
   #networks: ReadonlyMap<string, ContainerNetworks> = new Map();
-  #look: Timer | undefined;
 
   constructor(components: ContainerNamesComponents) {
     this.#components = components;
@@ -52,14 +47,15 @@ export class ContainerNames {
    * retry succeeds.
    */
   follow(state: KeeperState): Promise<void> {
-    const { clock } = this.#components;
     this.#networks = networksOf(state);
-    for (const sandbox of this.#pending.keys()) {
-      if (!this.#networks.has(sandbox)) this.#pending.delete(sandbox);
+    for (const [sandbox, { wait }] of this.#pending) {
+      if (this.#networks.has(sandbox)) continue;
+      wait?.cancel();
+      this.#pending.delete(sandbox);
     }
     for (const sandbox of this.#networks.keys()) {
       if (this.#resolvers.has(sandbox) || this.#pending.has(sandbox)) continue;
-      this.#pending.set(sandbox, { since: clock.monotonic(), isLogged: false });
+      this.#pending.set(sandbox, { isLogged: false });
     }
     return this.#serial.run(async () => {
       for (const [sandbox, resolver] of this.#resolvers) {
@@ -71,7 +67,7 @@ export class ContainerNames {
       // Loads the libraries before the container's process exists. If this fails, so does each container below,
       // which is logged.
       if (this.#pending.size > 0) await ContainerNamespace.prepare().catch(() => {});
-      await this.#answerPending();
+      for (const sandbox of this.#pending.keys()) await this.#answerOrWait(sandbox);
     });
   }
 
@@ -79,8 +75,8 @@ export class ContainerNames {
    * With `handedOver`, another keeper answers in the same namespaces. Otherwise the Engine's resolver does.
    */
   async stop({ handedOver }: { readonly handedOver: boolean }): Promise<void> {
+    for (const { wait } of this.#pending.values()) wait?.cancel();
     this.#pending.clear();
-    this.#look?.cancel();
     await this.#serial.run(async () => {
       for (const resolver of this.#resolvers.values()) {
         if (!handedOver) resolver.restore();
@@ -90,22 +86,26 @@ export class ContainerNames {
     });
   }
 
-  async #answerPending(): Promise<void> {
-    for (const [sandbox, pending] of this.#pending) {
-      if (!isNamespace(sandbox)) continue;
-      try {
-        await this.#answer(sandbox);
-        this.#pending.delete(sandbox);
-      } catch (error) {
-        const { log } = this.#components;
-        if (!pending.isLogged) {
-          log.error("a container cannot resolve the names of its networks", { sandbox, error });
-        }
-        pending.isLogged = true;
-      }
+  async #answerOrWait(sandbox: string): Promise<void> {
+    const { clock, log } = this.#components;
+    const pending = this.#pending.get(sandbox);
+    if (pending === undefined) return;
+    const again = () => void this.#serial.run(() => this.#answerOrWait(sandbox));
+    pending.wait?.cancel();
+    if (!isNamespace(sandbox)) {
+      pending.wait = whenNamespace(clock, sandbox, again);
+      return;
     }
-    this.#look?.cancel();
-    this.#look = this.#pending.size === 0 ? undefined : this.#nextLook();
+    try {
+      await this.#answer(sandbox);
+      this.#pending.delete(sandbox);
+    } catch (error) {
+      if (!pending.isLogged) {
+        log.error("a container cannot resolve the names of its networks", { sandbox, error });
+      }
+      pending.isLogged = true;
+      pending.wait = clock.timer("keeper.dns.retry", RETRY_MS, again);
+    }
   }
 
   async #answer(sandbox: string): Promise<void> {
@@ -119,16 +119,6 @@ export class ContainerNames {
       throw error;
     }
     this.#resolvers.set(sandbox, resolver);
-  }
-
-  #nextLook(): Timer {
-    const { clock } = this.#components;
-    const isUrgent = [...this.#pending.values()].some(
-      ({ since, isLogged }) => !isLogged && clock.monotonic() - since < TIMEOUT_MS,
-    );
-    return clock.timer("keeper.dns.namespaces", isUrgent ? LOOK_MS : SLOW_LOOK_MS, () => {
-      void this.#serial.run(() => this.#answerPending());
-    });
   }
 
   #scopeOf(sandbox: string): SearchScope {

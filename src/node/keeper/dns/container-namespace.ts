@@ -4,7 +4,6 @@
  * namespace.
  */
 import { spawnSync } from "node:child_process";
-import { statfsSync } from "node:fs";
 import { constants } from "node:os";
 import { SystemError } from "../../../base/errors.ts";
 import type { CallError, Libc } from "../../../kernel/system/libc.ts";
@@ -45,21 +44,6 @@ export interface ServingSockets {
   readonly port: number;
   readonly datagrams: number;
   readonly streams: number;
-}
-
-/** Magic number of the namespace file system (linux/magic.h). */
-const NSFS_MAGIC = 0x6e736673;
-
-/**
- * Whether the file is a namespace already. The Engine mounts it when it creates the container's process, after
- * Join.
- */
-export function isNamespace(path: string): boolean {
-  try {
-    return statfsSync(path).type === NSFS_MAGIC;
-  } catch {
-    return false;
-  }
 }
 
 let calls: SystemCalls | undefined;
