@@ -104,11 +104,11 @@ function bodyOf(change: NetlinkChange, indexOf: IndexOf): Body {
 }
 
 function newLink(link: LinkAddition): Body {
-  return ["link", ...namedLink(link), linkInfo(link.type.kind, dataOf(link.type))];
+  return ["link", ...namedLink(link, link.index), linkInfo(link.type.kind, dataOf(link.type))];
 }
 
-function namedLink(link: LinkProperties): Buffer[] {
-  return [linkStructure(0), text(rt.IFLA_IFNAME, link.name), ...linkProperties(link)];
+function namedLink(link: LinkProperties, index = 0): Buffer[] {
+  return [linkStructure(index), text(rt.IFLA_IFNAME, link.name), ...linkProperties(link)];
 }
 
 /** struct ifinfomsg. Flags that are not in `flags` stay as they are. */

@@ -43,6 +43,8 @@ export interface LinkProperties {
 export interface LinkAddition extends LinkProperties {
   readonly kind: "link.add";
   readonly type: LinkType;
+  /** Absent for the next free one. */
+  readonly index?: number;
   /** For a tunnel: the file of another network namespace, in which it sends and receives. */
   readonly underlay?: string;
 }

@@ -9,11 +9,6 @@ const IP_TIMEOUT_MS = 5_000;
 /** The call fails if there is more output. */
 const IP_OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Runs `ip` with these arguments and returns its output. An error contains its message. */
-export function ip(args: readonly string[], input = ""): Promise<string> {
-  return run("ip", args, input);
-}
-
 async function run(
   tool: "ip" | "bridge" | "nft",
   args: readonly string[],
@@ -34,16 +29,6 @@ async function run(
     const end = typeof code === "number" ? `exit status ${code}` : `ended by ${signal}`;
     throw new SystemError(`${tool} ${args.join(" ")}: ${stderr.trim() || end}`, { cause });
   }
-}
-
-/** Runs many commands in one process, up to the first failure. */
-export async function ipBatch(commands: readonly string[]): Promise<void> {
-  await ip(["-batch", "-"], `${commands.join("\n")}\n`);
-}
-
-/** The same for `bridge`. */
-export async function bridgeBatch(commands: readonly string[]): Promise<void> {
-  await run("bridge", ["-batch", "-"], `${commands.join("\n")}\n`);
 }
 
 /** The same for `nft`, as one transaction. */

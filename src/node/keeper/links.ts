@@ -3,36 +3,36 @@
  * answers for the gateway and carries the route to the task.
  */
 import { existsSync } from "node:fs";
-import { readFile, writeFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import type { Logger } from "../../base/logger.ts";
+import { changeNetwork, removeFromNetwork } from "../../kernel/routes/change-network.ts";
+import type { NetworkChange } from "../../kernel/routes/network-change.ts";
+import type { Route } from "../../kernel/routes/network-objects.ts";
 import { IPV6_MTU_MIN } from "../../shared/mesh/ipv6.ts";
 import { TASK_GATEWAY, TASK_GATEWAY6 } from "../../shared/mesh/kernel-names.ts";
 import {
-  bridgeCommands,
   bridgeName,
   bridgeSettings,
+  type LinkSetting,
   macOf,
   noLinkLocal,
-  portCommands,
-  portEntryCommand,
 } from "../../shared/mesh/overlay-links.ts";
-import { bridgeBatch, ip, ipBatch } from "./ip.ts";
 import type { EndpointRecord } from "./keeper-state.ts";
 import { type LinkEffect, peerOf } from "./plugin/driver.ts";
 import { tunnelMTU } from "./uplink.ts";
 
-const SYSCTL = "/proc/sys";
-const CONF = `${SYSCTL}/net/ipv4/conf`;
+/** RTPROT_BOOT, the default of `ip`. The datapath would remove a route with its own protocol number. */
+const ROUTE_PROTOCOL = 3;
 
 /** Reads /proc, which shows the current network namespace. /sys shows the one it was mounted in. */
 export function linkExists(link: string): boolean {
-  return existsSync(`${CONF}/${link}`);
+  return existsSync(`/proc/sys/net/ipv4/conf/${link}`);
 }
 
 export async function applyLinkEffect(effect: LinkEffect): Promise<void> {
   if (effect.kind === "link.create") return createLink(effect);
   if (effect.kind === "port.create") return createPort(effect);
-  if (linkExists(effect.link)) await deleteLink(effect.link);
+  await deleteLink(effect.link);
 }
 
 /**
@@ -47,37 +47,33 @@ export async function applyLinkEffect(effect: LinkEffect): Promise<void> {
  */
 async function createLink(effect: Extract<LinkEffect, { kind: "link.create" }>): Promise<void> {
   const { link, address, addressIPv6 } = effect;
-  const ipv6 = addressIPv6 === undefined ? [] : ipv6Commands(link, addressIPv6);
-  // Starting `ip` is most of the cost. A second run is needed only on hosts whose new links have no IPv6.
-  const isAtOnce = !linkExists(link) && (await beginsWithIPv6());
-  const commands = [
-    ...(await pairCommands(effect)),
-    `addr replace ${TASK_GATEWAY}/32 dev ${link} scope link`,
-    `link set ${link} up`,
-    `route replace ${address}/32 via ${address} dev ${link} onlink`,
-    ...(isAtOnce ? ipv6 : []),
-  ];
-  await ipBatch(commands);
-  // No packet has passed yet: the other end is down until the Engine has its answer.
-  await writeFile(`${CONF}/${link}/rp_filter`, "2");
-  await writeFile(`${CONF}/${link}/route_localnet`, "1");
-  if (isAtOnce || ipv6.length === 0) return;
-  await writeSetting(`net/ipv6/conf/${link}/disable_ipv6`, "0");
-  await ipBatch(ipv6);
+  await changeNetwork([
+    ...(await pairChanges(effect)),
+    settingChange([`net/ipv4/conf/${link}/rp_filter`, "2"]),
+    settingChange([`net/ipv4/conf/${link}/route_localnet`, "1"]),
+    { kind: "link.set", name: link, up: true },
+    { kind: "address.replace", device: link, address: `${TASK_GATEWAY}/32`, scope: "link" },
+    routeChange({ destination: address, via: address, device: link }),
+    ...(addressIPv6 === undefined ? [] : ipv6Changes(link, addressIPv6)),
+  ]);
 }
 
-/** Without duplicate address detection, which would delay the first connections by a second. */
-function ipv6Commands(link: string, address: string): readonly string[] {
+/** The host's default may be that new links have no IPv6. */
+function ipv6Changes(link: string, address: string): readonly NetworkChange[] {
   return [
-    `addr replace ${TASK_GATEWAY6}/64 dev ${link} nodad`,
-    `route replace ${address}/128 dev ${link}`,
+    settingChange([`net/ipv6/conf/${link}/disable_ipv6`, "0"]),
+    { kind: "address.replace", device: link, address: `${TASK_GATEWAY6}/64` },
+    routeChange({ destination: address, device: link }),
   ];
 }
 
-/** Whether new links have IPv6 enabled. */
-async function beginsWithIPv6(): Promise<boolean> {
-  const setting = `${SYSCTL}/net/ipv6/conf/default/disable_ipv6`;
-  return (await readFile(setting, "utf8").catch(() => "")).trim() === "0";
+function routeChange(route: Omit<Route, "table">): NetworkChange {
+  return { kind: "route.replace", route: { ...route, table: "main" }, protocol: ROUTE_PROTOCOL };
+}
+
+/** A link without IPv6 has no such settings and needs none. */
+function settingChange([path, value]: LinkSetting): NetworkChange {
+  return { kind: "sysctl.set", path, value, isOptional: path.startsWith("net/ipv6/") };
 }
 
 /**
@@ -90,16 +86,17 @@ async function createPort(
 ): Promise<void> {
   const { link, vni, mac } = effect;
   const bridge = bridgeName(vni);
-  const isNew = !linkExists(bridge);
   try {
-    if (isNew) await ipBatch(bridgeCommands(bridge));
-    for (const [path, value] of isNew ? bridgeSettings(bridge) : [])
-      await writeSetting(path, value);
-    const made = [...(await pairCommands(effect)), ...portCommands(link, bridge)];
-    await ipBatch(made);
-    // The port gets no address before its other end is up.
-    await writeSetting(...noLinkLocal(link));
-    await bridgeBatch([portEntryCommand(link, mac)]);
+    await changeNetwork([
+      ...(linkExists(bridge) ? [] : bridgeChanges(bridge)),
+      ...(await pairChanges(effect)),
+      settingChange(noLinkLocal(link)),
+      { kind: "link.set", name: link, master: bridge },
+      // A port does not learn addresses, so no container can take another one's frames with a forged address.
+      { kind: "port.set", name: link, learning: false },
+      { kind: "link.set", name: link, up: true },
+      { kind: "fdb.replace", device: link, mac },
+    ]);
   } catch (error) {
     // The datapath may have removed or created the bridge at the same moment.
     if (attempt === ATTEMPTS_MAX) throw error;
@@ -110,25 +107,33 @@ async function createPort(
 /** Creating or removing a bridge takes one step, so one retry after a lost race is enough. */
 const ATTEMPTS_MAX = 3;
 
-/** A link without IPv6 has no such settings and needs none. */
-async function writeSetting(path: string, value: string): Promise<void> {
-  if (existsSync(`${SYSCTL}/${path}`)) await writeFile(`${SYSCTL}/${path}`, value);
+function bridgeChanges(name: string): readonly NetworkChange[] {
+  return [
+    { kind: "link.add", name, type: { kind: "bridge" } },
+    ...bridgeSettings(name).map(settingChange),
+    { kind: "link.set", name, up: true },
+  ];
 }
 
-/** No commands if the pair exists, as when the Engine repeats a call. */
-async function pairCommands(
+/** No changes if the pair exists, as when the Engine repeats a call. */
+async function pairChanges(
   effect: Exclude<LinkEffect, { kind: "link.delete" }>,
-): Promise<readonly string[]> {
+): Promise<readonly NetworkChange[]> {
   const { kind, link, peer, addressIPv6, mtu, encryptionOverhead = 0 } = effect;
   if (linkExists(link) && linkExists(peer)) return [];
   if (linkExists(link)) await deleteLink(link);
   const fitting = mtu ?? (await tunnelMTU()) - encryptionOverhead;
   // The Engine does not start a container whose link refuses its IPv6 address.
   const bytes = addressIPv6 === undefined ? fitting : Math.max(fitting, IPV6_MTU_MIN);
+  const isRouted = kind === "link.create";
+  const hostEnd = {
+    name: link,
+    mtu: bytes,
+    ...(isRouted && { mac: gatewayMacOf(effect.address) }),
+  };
   // Only the first end can get an index.
-  const index = kind === "link.create" ? `index ${lastIndex(peer)} ` : "";
-  const mac = kind === "link.create" ? ` address ${gatewayMacOf(effect.address)}` : "";
-  return [`link add ${peer} ${index}mtu ${bytes} type veth peer name ${link} mtu ${bytes}${mac}`];
+  const containerEnd = { name: peer, mtu: bytes, ...(isRouted && { index: lastIndex(peer) }) };
+  return [{ kind: "link.add", ...containerEnd, type: { kind: "veth", peer: hostEnd } }];
 }
 
 /**
@@ -154,13 +159,9 @@ const INDEX_FIRST = 2 ** 30;
 /** Hexadecimal digits of the endpoint's ID. The index has 31 bits. */
 const INDEX_DIGITS = 5;
 
-async function deleteLink(link: string): Promise<void> {
-  try {
-    await ip(["link", "delete", link]);
-  } catch (error) {
-    // The kernel removes the pair itself when the container's namespace ends.
-    if (linkExists(link)) throw error;
-  }
+/** The kernel removes the pair itself when the container's namespace ends. */
+function deleteLink(name: string): Promise<void> {
+  return removeFromNetwork([{ kind: "link.delete", name }]);
 }
 
 /**

@@ -24,11 +24,11 @@ test("without a default route all links to other hosts count, but none to contai
 });
 
 test("the smallest MTU of several uplinks is used, and Ethernet's if it is unknown", () => {
-  const output = JSON.stringify([
-    { ifname: "eth0", mtu: 9000 },
-    { ifname: "eth1", mtu: 1400 },
-    { ifname: "lo", mtu: 65_536 },
-  ]);
-  assert.equal(smallestMTU(output, ["eth0", "eth1"]), 1400);
-  assert.equal(smallestMTU(output, ["eth9"]), 1500);
+  const links = [
+    { name: "eth0", mtu: 9000 },
+    { name: "eth1", mtu: 1400 },
+    { name: "lo", mtu: 65_536 },
+  ];
+  assert.equal(smallestMTU(links, ["eth0", "eth1"]), 1400);
+  assert.equal(smallestMTU(links, ["eth9"]), 1500);
 });

@@ -1,7 +1,9 @@
 /** The MTU for tasks: that of the mesh's tunnel, or derived from the uplink's. */
 import { readFile } from "node:fs/promises";
+import { listLinks } from "../../kernel/routes/list-network.ts";
+import type { Link } from "../../kernel/routes/network-objects.ts";
+import { readSysctl } from "../../kernel/system/sysctl.ts";
 import { LINK, VXLAN_OVERHEAD } from "../../shared/mesh/kernel-names.ts";
-import { ip } from "./ip.ts";
 
 const MTU_DEFAULT = 1500;
 
@@ -9,17 +11,17 @@ const MTU_DEFAULT = 1500;
 export const INNER_LINK =
   /^(lo|docker|br-|virbr|veth|weft|wv|wc|vx|w[bx][0-9a-f]{6}$|wo[0-9a-f]{12}$)/;
 
-/** The kernel's file for the tunnel's MTU, which saves a run of `ip`. It exists if the tunnel has IPv6. */
-const TUNNEL_MTU = `/proc/sys/net/ipv6/conf/${LINK}/mtu`;
+/** The kernel's setting for the tunnel's MTU, which saves a list of all links. It exists if the tunnel has IPv6. */
+const TUNNEL_MTU = `net/ipv6/conf/${LINK}/mtu`;
 
 /** The MTU of the mesh's tunnel, or the one that it will have over IPv4. */
 export async function tunnelMTU(): Promise<number> {
-  const known = Number(await readFile(TUNNEL_MTU, "utf8").catch(() => 0));
-  if (known > 0) return known;
-  const shown = await ip(["-json", "link", "show"]);
-  const [tunnel] = mtusOf(shown, [LINK]);
-  if (tunnel !== undefined) return tunnel;
-  return smallestMTU(shown, uplinks(await readFile("/proc/net/route", "utf8"))) - VXLAN_OVERHEAD;
+  const known = readSysctl(TUNNEL_MTU);
+  if (known !== undefined) return Number(known);
+  const links = await listLinks();
+  const tunnel = links.find(({ name }) => name === LINK);
+  if (tunnel !== undefined) return tunnel.mtu;
+  return smallestMTU(links, uplinks(await readFile("/proc/net/route", "utf8"))) - VXLAN_OVERHEAD;
 }
 
 /**
@@ -37,18 +39,11 @@ export function uplinks(routes: string): readonly string[] {
   return names(rows).filter((name) => !INNER_LINK.test(name));
 }
 
-/**
- * The smallest MTU of these links in the output of `ip -json link show`. Ethernet's if none of them is listed.
- */
-export function smallestMTU(output: string, links: readonly string[]): number {
-  const found = mtusOf(output, links);
+/** The smallest MTU of the links with these names. Ethernet's if there is none. */
+export function smallestMTU(
+  links: readonly Pick<Link, "name" | "mtu">[],
+  names: readonly string[],
+): number {
+  const found = links.filter(({ name }) => names.includes(name)).map(({ mtu }) => mtu);
   return found.length === 0 ? MTU_DEFAULT : Math.min(...found);
-}
-
-function mtusOf(output: string, links: readonly string[]): readonly number[] {
-  const entries: unknown = JSON.parse(output);
-  if (!Array.isArray(entries)) return [];
-  return entries.flatMap((entry: { ifname?: unknown; mtu?: unknown }) =>
-    typeof entry.ifname === "string" && links.includes(entry.ifname) ? [Number(entry.mtu)] : [],
-  );
 }
