@@ -7,6 +7,7 @@ import { writeU16, writeU32 } from "./message.ts";
 export const AF_NETLINK = 16;
 export const SOL_NETLINK = 270;
 export const NETLINK_ROUTE = 0;
+export const NETLINK_SOCK_DIAG = 4;
 export const NETLINK_NETFILTER = 12;
 export const NETLINK_GENERIC = 16;
 

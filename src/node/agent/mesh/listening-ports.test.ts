@@ -8,7 +8,7 @@ const portOf = (server: Server) => (server.address() as { port: number }).port;
 
 test("finds listening ports, also on a single address, and not those of connections", async () => {
   // More than the kernel returns in one read.
-  const servers = Array.from({ length: 60 }, () => createServer().listen(0, "127.0.0.1"));
+  const servers = Array.from({ length: 300 }, () => createServer().listen(0, "127.0.0.1"));
   const anywhere = createServer().listen(0);
   await Promise.all([...servers, anywhere].map((server) => once(server, "listening")));
   const client = connect(portOf(anywhere), "127.0.0.1");

@@ -2,7 +2,13 @@
 import { readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { constants } from "node:os";
-import { socketCountsOf, socketsOf, type TaskSockets } from "./task-sockets.ts";
+import {
+  serversOf,
+  socketCountsOf,
+  socketsOf,
+  type TaskServers,
+  type TaskSockets,
+} from "./task-sockets.ts";
 
 export interface TaskProcessReader {
   /**
@@ -10,6 +16,8 @@ export interface TaskProcessReader {
    * invisible here.
    */
   sockets(pid: number): Promise<TaskSockets | undefined>;
+  /** The same without connections, which is cheaper. */
+  servers(pid: number): Promise<TaskServers | undefined>;
   /** The kernel's socket counts by kind. Undefined if they cannot be read. Cheap, unlike the sockets themselves. */
   counts(pid: number): Promise<string | undefined>;
   /** Time that the process and its children have used or awaited the CPU. Undefined if it cannot be read. */
@@ -23,6 +31,7 @@ export interface TaskProcessReader {
 /** From /proc. */
 export const taskProcesses: TaskProcessReader = {
   sockets: socketsOf,
+  servers: serversOf,
   counts: socketCountsOf,
   workedMs: async (pid) => {
     try {

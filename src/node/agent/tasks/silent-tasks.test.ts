@@ -76,6 +76,7 @@ function checked() {
       counts: async () => undefined,
       hears: async () => true,
       workedMs: async () => 0,
+      servers: async () => undefined,
       runsIn: () => true,
     },
   });

@@ -1,9 +1,13 @@
 import assert from "node:assert/strict";
-import { connect, createServer } from "node:net";
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer } from "node:net";
+import { networkInterfaces } from "node:os";
 import { after, before, describe, it } from "node:test";
+import { tcpListeners } from "../../../kernel/sockets/tcp-listeners.ts";
 import {
   decodeSockets,
   type SocketTables,
+  serversOf,
   socketCounts,
   socketCountsOf,
   socketsOf,
@@ -118,6 +122,27 @@ describe("this process's own sockets", () => {
     client.destroy();
   });
 
+  it("serve the same ports by socket diagnosis as by the tables", async (context) => {
+    const hasIPv6 = Object.values(networkInterfaces())
+      .flat()
+      .some((one) => one?.address === "::1");
+    const hosts = ["0.0.0.0", "127.0.0.1", ...(hasIPv6 ? ["::", "::1", "::ffff:127.0.0.1"] : [])];
+    const servers = hosts.map((host) => createServer().listen(0, host));
+    context.after(() => servers.forEach((one) => void one.close()));
+    await Promise.all(servers.map((one) => once(one, "listening")));
+    const ports = servers.map((one) => `tcp/${(one.address() as AddressInfo).port}`);
+    const hostsIn = (served?: ReadonlySet<string>) =>
+      hosts.filter((_, at) => served?.has(ports[at] ?? ""));
+    const ipv6 = hasIPv6 ? ["::"] : [];
+    const listed = decodeSockets({}, tcpListeners());
+    for (const found of [listed, await serversOf(process.pid), await socketsOf(process.pid)]) {
+      assert.deepEqual(
+        [hostsIn(found?.served), hostsIn(found?.served6)],
+        [["0.0.0.0", ...ipv6], ipv6],
+      );
+    }
+  });
+
   it("are counted at once", async () => {
     const counts = await socketCountsOf(process.pid);
     assert.ok(Number(/TCP: inuse (\d+)/.exec(counts ?? "")?.[1]) >= 1, counts);
@@ -132,6 +157,7 @@ describe("this process's own sockets", () => {
 
   it("are unknown of a process that is not there", async () => {
     assert.equal(await socketsOf(2 ** 30), undefined);
+    assert.equal(await serversOf(2 ** 30), undefined);
   });
 });
 

@@ -3,9 +3,11 @@
  * They are more exact than conntrack.
  *
  * For each TCP table the kernel walks over the connections of all namespaces, which takes some 5 ms even for an empty one. The
- * number of sockets in a namespace is cheap.
+ * number of sockets in a namespace is cheap, and so is the list of listening ones.
  */
+import { existsSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
+import { type TCPListener, tcpListeners } from "../../../kernel/sockets/tcp-listeners.ts";
 import { decodeSCTP, SCTP_TABLES } from "./sctp-sockets.ts";
 
 export interface TaskSockets {
@@ -25,22 +27,42 @@ export interface TaskSockets {
 
 const TABLES = ["tcp", "tcp6", "udp", "udp6"] as const;
 const ADDRESS_TABLE = "if_inet6";
-export type SocketTables = Readonly<
-  Record<(typeof TABLES)[number] | typeof ADDRESS_TABLE, string> &
-    Partial<Record<(typeof SCTP_TABLES)[number], string>>
->;
+type Table = (typeof TABLES)[number] | typeof ADDRESS_TABLE | (typeof SCTP_TABLES)[number];
+export type SocketTables = Readonly<Partial<Record<Table, string>>>;
+
+/** The part of a task's sockets that a start needs. */
+export type TaskServers = Pick<TaskSockets, "served" | "served6" | "addresses6">;
 
 /** Undefined if the sockets cannot be read, since the process has ended or is invisible here. */
 export async function socketsOf(pid: number): Promise<TaskSockets | undefined> {
+  const tables = await tablesOf(pid, TABLES);
+  return tables && decodeSockets(tables);
+}
+
+/** The same without the TCP tables. UDP's are cheap, and some kernels have no socket diagnosis for UDP. */
+export async function serversOf(pid: number): Promise<TaskServers | undefined> {
+  let listeners: readonly TCPListener[];
   try {
-    const counts = await socketCountsOf(pid);
-    const tables = await Promise.all(
-      [...TABLES, ADDRESS_TABLE, ...SCTP_TABLES].map(async (table) => {
-        const isEmpty = counts !== undefined && hasNone(counts, table);
-        return [table, isEmpty ? "" : await read(pid, table)] as const;
-      }),
-    );
-    return decodeSockets(Object.fromEntries(tables) as SocketTables);
+    listeners = tcpListeners(`/proc/${pid}/ns/net`);
+  } catch {
+    // The process has ended, or the kernel has no socket diagnosis at all.
+    return await socketsOf(pid);
+  }
+  const tables = await tablesOf(pid, ["udp", "udp6"]);
+  return tables && decodeSockets(tables, listeners);
+}
+
+async function tablesOf(pid: number, wanted: readonly string[]): Promise<SocketTables | undefined> {
+  const counts = await socketCountsOf(pid);
+  if (counts === undefined) return undefined;
+  const tables = [
+    ...wanted.filter((table) => !hasNone(counts, table)),
+    ADDRESS_TABLE,
+    ...SCTP_TABLES,
+  ];
+  const read = async (table: string) => [table, await readFile(pathOf(pid, table), "latin1")];
+  try {
+    return Object.fromEntries(await Promise.all(present(pid, tables).map(read))) as SocketTables;
   } catch {
     return undefined;
   }
@@ -49,7 +71,9 @@ export async function socketsOf(pid: number): Promise<TaskSockets | undefined> {
 /** The kernel's socket counts by kind. Undefined if they cannot be read. Cheap, unlike the sockets themselves. */
 export async function socketCountsOf(pid: number): Promise<string | undefined> {
   try {
-    return socketCounts((await read(pid, "sockstat")) + (await read(pid, "sockstat6")));
+    const tables = ["sockstat", ...present(pid, ["sockstat6"])];
+    // The thread pool would take ten times as long.
+    return socketCounts(tables.map((table) => readFileSync(pathOf(pid, table), "latin1")).join(""));
   } catch {
     return undefined;
   }
@@ -66,33 +90,37 @@ export function socketCounts(stat: string): string {
 }
 
 /** A host without IPv6 or SCTP lacks their tables. */
-async function read(pid: number, table: string): Promise<string> {
-  const path = `/proc/${pid}/net/${table}`;
-  return await readFile(path, "latin1").catch((error: unknown) => {
-    if (table.endsWith("6") || table.startsWith("sctp/")) return "";
-    throw error;
-  });
+function present(pid: number, tables: readonly string[]): readonly string[] {
+  return tables.filter((table) => existsSync(pathOf(pid, table)));
 }
 
-/** The tables have the format of proc(5). */
-export function decodeSockets(tables: SocketTables): TaskSockets {
+function pathOf(pid: number, table: string): string {
+  return `/proc/${pid}/net/${table}`;
+}
+
+/** The tables have the format of proc(5). `listeners` stands for the TCP tables if these were not read. */
+export function decodeSockets(
+  tables: SocketTables,
+  listeners: readonly TCPListener[] = [],
+): TaskSockets {
   const served = new Set<string>();
   const served6 = new Set<string>();
+  const serve = (port: string, address: string) => {
+    if (isLoopback(address)) return;
+    served.add(port);
+    if (address.length > IPV4_DIGITS && !isMapped(address)) served6.add(port);
+  };
+  for (const { address, port } of listeners) serve(`tcp/${port}`, digitsOf(address));
   const connections = new Map<number, Set<string>>();
   const unread = new Set<number>();
   for (const table of TABLES) {
     const protocol = table.startsWith("tcp") ? "tcp" : "udp";
-    for (const line of tables[table].split("\n").slice(1)) {
+    for (const line of (tables[table] ?? "").split("\n").slice(1)) {
       const socket = decodeSocketLine(line);
       if (socket === undefined) continue;
       const { state, localPort } = socket;
       const isServer = protocol === "tcp" ? state === LISTEN : state === UNCONNECTED;
-      if (isServer && !isLoopback(socket.localAddress)) {
-        served.add(`${protocol}/${localPort}`);
-        if (table.endsWith("6") && !isMapped(socket.localAddress)) {
-          served6.add(`${protocol}/${localPort}`);
-        }
-      }
+      if (isServer) serve(`${protocol}/${localPort}`, socket.localAddress);
       if (protocol === "udp" && socket.unreadBytes > 0) unread.add(localPort);
       if (protocol === "tcp" && isConnection(socket) && !isLoopback(socket.remoteAddress)) {
         const ends = connections.get(localPort) ?? new Set();
@@ -106,7 +134,7 @@ export function decodeSockets(tables: SocketTables): TaskSockets {
     if (isIPv6) served6.add(`sctp/${port}`);
   }
   const addresses6 = new Set(
-    tables[ADDRESS_TABLE].split("\n").map((line) => line.split(" ")[0] ?? ""),
+    (tables[ADDRESS_TABLE] ?? "").split("\n").map((line) => line.split(" ")[0] ?? ""),
   );
   return { served, served6, addresses6, connections, associations: sctp.associations, unread };
 }
@@ -133,7 +161,7 @@ const FIN_WAIT2 = 0x05;
 const UNCONNECTED = 0x07;
 const CLOSE_WAIT = 0x08;
 const LAST_ACK = 0x09;
-export const LISTEN = 0x0a;
+const LISTEN = 0x0a;
 const CLOSING = 0x0b;
 /** The connection may still transfer data. */
 const OPEN = new Set([ESTABLISHED, SYN_RECV, FIN_WAIT1, CLOSE_WAIT, LAST_ACK, CLOSING]);
@@ -147,9 +175,10 @@ const TIMER_REPEAT = "01";
 const REPEATS_MAX = 4;
 
 const HEX = 16;
+const IPV4_DIGITS = 8;
 
 /** One line in the format of proc(5). Undefined for the heading, which has no numbers. */
-export function decodeSocketLine(line: string): SocketLine | undefined {
+function decodeSocketLine(line: string): SocketLine | undefined {
   const [, local, remote, state, queues, timer, repeats, , , inode] = line.trim().split(/\s+/);
   if (local === undefined || remote === undefined || inode === undefined) return undefined;
   const [localAddress = "", port = ""] = local.split(":");
@@ -169,6 +198,11 @@ export function decodeSocketLine(line: string): SocketLine | undefined {
 function isConnection({ state, inode, repeats }: SocketLine): boolean {
   if (repeats > REPEATS_MAX) return false;
   return OPEN.has(state) || (state === FIN_WAIT2 && inode !== 0);
+}
+
+/** An address as the tables have it: words in the machine's byte order. */
+function digitsOf(address: Buffer): string {
+  return Buffer.from(address).swap32().toString("hex").toUpperCase();
 }
 
 /** An IPv4 address mapped into IPv6, ::ffff:0:0/96, as words in the machine's byte order. */

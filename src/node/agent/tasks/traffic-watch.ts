@@ -122,8 +122,8 @@ export class TrafficWatch {
     isServing: (served: ReadonlySet<string>) => Promise<boolean>,
   ): Promise<void> {
     const look = async () => {
-      const sockets = await this.#reader.sockets(pid);
-      return sockets === undefined || (await isServing(sockets.served)) ? "over" : "open";
+      const servers = await this.#reader.servers(pid);
+      return servers === undefined || (await isServing(servers.served)) ? "over" : "open";
     };
     await this.#look(pid, timeoutMs, signal, look, LOOK_STARTING_MS);
   }
@@ -154,11 +154,11 @@ export class TrafficWatch {
     ports: readonly PortConfig[],
     address6: string,
   ): Promise<readonly string[]> {
-    const sockets = await this.#reader.sockets(pid);
+    const servers = await this.#reader.servers(pid);
     const digits = addressBytes(address6)?.toString("hex");
-    if (digits === undefined || sockets?.addresses6.has(digits) !== true) return [];
+    if (digits === undefined || servers?.addresses6.has(digits) !== true) return [];
     const keys = ports.map(servedKey);
-    return [...new Set(keys)].filter((key) => sockets.served6.has(key)).sort();
+    return [...new Set(keys)].filter((key) => servers.served6.has(key)).sort();
   }
 
   /**

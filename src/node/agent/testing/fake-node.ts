@@ -95,6 +95,10 @@ export class FakeNode {
             this.socketReads += 1;
             return this.sockets;
           },
+          servers: async () => {
+            this.socketReads += 1;
+            return this.sockets;
+          },
           counts: async () => {
             if (this.readMs > 0) await delay(this.clock, "read", this.readMs);
             return this.socketCounts;

@@ -2,7 +2,7 @@
 
 import { answerTo, errnosOf } from "../../../kernel/netlink/answers.ts";
 import { errnoOf, NLM_F_ACK, NLM_F_DUMP } from "../../../kernel/netlink/message.ts";
-import { openNetlinkSocket } from "../../../kernel/netlink/netlink-socket.ts";
+import { NETLINK_SOCK_DIAG, openNetlinkSocket } from "../../../kernel/netlink/netlink-socket.ts";
 import { CallError, libc } from "../../../kernel/system/libc.ts";
 import { inNetworkNamespace } from "../../../kernel/system/netns.ts";
 import { AF_INET, AF_INET6 } from "../../../kernel/system/sockets.ts";
@@ -14,7 +14,6 @@ import {
   stateMessage,
 } from "./socket-diag.ts";
 
-const NETLINK_SOCK_DIAG = 4;
 /** The kernel fills a buffer up to this size. */
 const LIST_BYTES = 32_768;
 
