@@ -548,6 +548,20 @@ describe("published ports of the mesh", () => {
     assert.deepEqual(new Set(early), new Set(["tcp/8080"]), "somebody else has that");
   });
 
+  it("that are new take two applies, and a task's link takes one", async () => {
+    const node = await makeNode().start();
+    node.listening = new Set();
+    const appliesOf = async (change: () => void) => {
+      const before = node.datapath.views.length;
+      change();
+      await node.settle();
+      return node.datapath.views.length - before;
+    };
+    assert.equal(await appliesOf(() => node.agent.onMesh(makeMesh(1, [8080]))), 2);
+    assert.equal(await appliesOf(() => node.keeper.create("10.0.0.1")), 0);
+    assert.equal(await appliesOf(() => node.keeper.join("10.0.0.1")), 1);
+  });
+
   it("that a process has are a problem and not answered, until they are free", async () => {
     const node = await makeNode().start();
     node.keeper.setBusy("tcp/8080", true);

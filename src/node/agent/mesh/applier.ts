@@ -17,7 +17,7 @@ import type { HistoryStep } from "../../../shared/mesh/traffic-history.ts";
 import { type HostPort, type MeshView, type NodeNAT } from "../../datapath/desired/mesh-view.ts";
 import type { InterfaceAddresses } from "../../datapath/desired/publish-interfaces.ts";
 import type { PortTraffic } from "../../datapath/trace/port-traffic.ts";
-import type { PortRequest } from "../../keeper/protocol.ts";
+import type { KeeperEndpoint, PortRequest } from "../../keeper/protocol.ts";
 import type { FactsOf } from "../facts.ts";
 import { type KeeperLink, reservedKeys } from "../keeper-link.ts";
 import type { TunnelEncryption } from "../node-encryption.ts";
@@ -101,6 +101,8 @@ export class MeshApplier {
   #failures = 0;
   /** Local tasks' ports in the last pass. */
   #hostPorts: readonly HostPort[] = [];
+  /** The keeper's endpoints that have a link. */
+  #joined: readonly KeeperEndpoint[] | undefined;
 
   constructor(components: MeshApplierComponents) {
     const { facts, clock, datapath, log } = components;
@@ -113,8 +115,14 @@ export class MeshApplier {
       onError: (error) => log.warn("the mesh is not applied", { error }),
       retryMs: RETRY_MS,
     });
-    const sources = ["mesh", "announced", "silent", "endpoints", "holds", "claims"] as const;
+    const sources = ["mesh", "announced", "silent", "holds", "claims"] as const;
     facts.watch([...sources, "tunnelFault"], () => this.markDirty());
+    facts.watch(["endpoints"], () => {
+      // The Engine creates an endpoint before it joins it, and deletes it after it has left. Neither changes the mesh.
+      const joined = facts.now.endpoints?.filter(({ state }) => state === "joined");
+      if (!isDeepStrictEqual(joined, this.#joined)) this.markDirty();
+      this.#joined = joined;
+    });
     facts.watch(["tasks"], () => {
       if (!isDeepStrictEqual(components.ports.hostPorts(), this.#hostPorts)) this.markDirty();
     });
@@ -159,7 +167,10 @@ export class MeshApplier {
     const free = await this.#freePorts();
     if (free.length > 0 && !(await this.#apply(free))) return;
     // Without the keeper, the mesh continues with the ports that are reserved. The pass fails at its end and is repeated.
+    const { holds } = facts.now;
     const [reserved] = await Promise.allSettled([ports.reserve()]);
+    // The new reservations have caused another pass, which does the rest.
+    if (free.length > 0 && facts.now.holds !== holds) return;
     this.#setProblems();
     const applied = ports.wanted();
     if (!(await this.#apply())) return;

@@ -1,5 +1,6 @@
 /** A keeper, a kernel and a session in memory, for tests of the agent. */
 
+import { isDeepStrictEqual } from "node:util";
 import { UnavailableError } from "../../../base/errors.ts";
 import type { NodeDescription, PortProblem, Task } from "../../../shared/cluster/objects.ts";
 import type { KernelMesh } from "../../../shared/mesh/kernel-mesh.ts";
@@ -52,11 +53,15 @@ export class FakeKeeper implements KeeperClient {
   async *events(signal: AbortSignal): AsyncIterable<KeeperEvent> {
     signal.addEventListener("abort", () => this.#notify(), { once: true });
     let told = -1;
+    let holds: readonly PortHold[] | undefined;
     while (!signal.aborted) {
       this.#check();
       if (told !== this.#version) {
         told = this.#version;
-        yield { kind: "ports", ports: this.#holds() };
+        if (!isDeepStrictEqual(holds, this.#holds())) {
+          holds = this.#holds();
+          yield { kind: "ports", ports: holds };
+        }
         yield { kind: "endpoints", endpoints: this.endpoints };
       } else {
         await this.#wake.promise;
@@ -89,18 +94,26 @@ export class FakeKeeper implements KeeperClient {
 
   async stop(): Promise<void> {}
 
+  /** The Engine has asked for an endpoint with this address. */
+  create(address: string): void {
+    this.#put(address, "created");
+  }
+
   /** The Engine has moved an interface with this address into a container. */
   join(address: string): void {
-    const link = `wv${address}`;
+    this.#put(address, "joined");
+  }
+
+  #put(address: string, state: KeeperEndpoint["state"]): void {
     const others = this.endpoints.filter((endpoint) => endpoint.address !== address);
-    const joined = {
+    const endpoint = {
       networkID: "net",
       endpointID: address,
       address,
-      link,
-      state: "joined",
-    } as const;
-    this.endpoints = [...others, joined];
+      link: `wv${address}`,
+      state,
+    };
+    this.endpoints = [...others, endpoint];
     this.#notify();
   }
 
