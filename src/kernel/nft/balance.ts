@@ -63,11 +63,13 @@ export function endpointsType(key: string, target: string): string {
  * - close_wait: an hour instead of a minute, because a half-closed connection still transfers data.
  * - close: after a reset by the server, the entry is gone before the client's SYN is repeated. Otherwise the client
  *   would reach the same endpoint.
- *
- * Existing hosts and containers keep an object of this name unchanged. So another policy needs another name.
  */
+export const TCP_TIMEOUTS_S = { established: 432_000, closeWait: 3_600, close: 1 } as const;
+
+/** The object with these timeouts. Hosts and containers keep an existing object unchanged, so other values need another name. */
 export function keptLong(family: Family): [name: string, timeout: ElementSet] {
-  const type = `protocol tcp; l3proto ${family}; policy = { established : 432000, close_wait : 3600, close : 1 }`;
+  const { established, closeWait, close } = TCP_TIMEOUTS_S;
+  const type = `protocol tcp; l3proto ${family}; policy = { established : ${established}, close_wait : ${closeWait}, close : ${close} }`;
   return [nameOfKeptLong(family), { kind: "ct timeout", type, elements: new Map() }];
 }
 
@@ -76,6 +78,7 @@ export function keepLong(family: Family): string {
   return `ct timeout set "${nameOfKeptLong(family)}"`;
 }
 
+/** Open connections refer to the object that earlier versions made, and would lose their timeouts with it. So the name stays. */
 function nameOfKeptLong(family: Family): string {
   return `led_tcp${suffixOf(family)}`;
 }

@@ -2,7 +2,7 @@
 /* Adapts the checksum of TCP or UDP to other addresses and ports. */
 
 /* How other addresses change a checksum: the one's complement sum of the differences. 0 if they are the same. */
-static __always_inline __u32 difference(const struct ends *before, const struct ends *after, int words)
+static __always_inline __u32 difference(const struct tuple *before, const struct tuple *after, int words)
 {
 	__u64 sum = 0;
 	for (int word = 0; word < words; word++) {
@@ -33,8 +33,8 @@ static __always_inline enum summed summed_of(struct __sk_buff *skb)
 }
 
 /* The new checksum of a TCP packet that is not CHECKSUM_COMPLETE (RFC 1624). `changed`: the result of `difference`. */
-static __always_inline __u16 adapted(__u16 check, enum summed summed, __u32 changed, const struct ends *before,
-				     const struct ends *after)
+static __always_inline __u16 adapted(__u16 check, enum summed summed, __u32 changed, const struct tuple *before,
+				     const struct tuple *after)
 {
 	if (summed == CHECKSUM_PARTIAL)
 		return folded(check + words_of(changed));
@@ -47,7 +47,7 @@ static __always_inline __u16 adapted(__u16 check, enum summed summed, __u32 chan
  * if the packet is unchanged, because this kernel does not support the flag for IPv6.
  */
 static __always_inline int adapt_by_kernel(struct __sk_buff *skb, int at, int family, __u8 protocol, __u32 changed,
-					   const struct ends *before, const struct ends *after)
+					   const struct tuple *before, const struct tuple *after)
 {
 	const int check = at + (protocol == IPPROTO_TCP ? TCP_CHECK : UDP_CHECK);
 	/* A datagram without a checksum gets none. */

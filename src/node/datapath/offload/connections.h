@@ -2,19 +2,18 @@
 /*
  * Decides whether conntrack has to see a packet of a known connection. It sees the handshake, the first FIN and all packets
  * after that. In between, each packet renews the timeout here.
+ *
+ * The compiler gets three timeouts from the daemon's sources (testing/constants.ts):
+ * - ESTABLISHED_MS: that of established connections.
+ * - RESET_BY_TASK_MS: after a reset by the task. The entry is gone before a client repeats a SYN.
+ * - RESET_BY_CLIENT_MS: after a reset by the client. It may be forged, and the next packet then renews the entry.
  */
 
-/* Conntrack's timeout for established connections of the mesh, as in `keptLong`. */
-enum { KEPT_MS = 432000000 };
 /*
  * The timeout while the client has not acknowledged data, so that a vanished client is forgotten. It is longer than
  * conntrack's own (`mesh.awaiting`), which shows that conntrack has seen the data.
  */
 enum { UNACKNOWLEDGED_MS = 600000 };
-/* The timeout after a reset by the task. The entry is gone before a client repeats a SYN, as with `keptLong`. */
-enum { RESET_BY_TASK_MS = 1000 };
-/* The same after a reset by the client. It may be forged, and the next packet then renews the entry. flow-counts.ts has it too. */
-enum { RESET_BY_CLIENT_MS = 10000 };
 
 /* A TCP packet as far as its connection's state depends on it. */
 struct segment {
@@ -50,11 +49,11 @@ static __always_inline enum reason track_tcp(struct nf_conn *ct, unsigned long s
 	if (segment.flags & RST)
 		return keep_for(ct, direction == REPLY ? RESET_BY_TASK_MS : RESET_BY_CLIENT_MS);
 	if (direction == ORIGINAL)
-		return keep_for(ct, KEPT_MS);
+		return keep_for(ct, ESTABLISHED_MS);
 	/* The client's packets may arrive by a link without a program. Conntrack then needs the replies to follow them. */
 	if (!was_reset && left <= (__s32)here->awaiting)
 		return UNACKNOWLEDGED;
-	return keep_for(ct, segment.has_data || was_reset ? UNACKNOWLEDGED_MS : KEPT_MS);
+	return keep_for(ct, segment.has_data || was_reset ? UNACKNOWLEDGED_MS : ESTABLISHED_MS);
 }
 
 static __always_inline enum reason track_udp(struct nf_conn *ct, unsigned long status, const struct mesh *here)

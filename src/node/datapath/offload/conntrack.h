@@ -67,36 +67,36 @@ enum direction { ORIGINAL, REPLY };
 enum { IPS_SEEN_REPLY = 1 << 1, IPS_ASSURED = 1 << 2, IPS_DST_NAT = 1 << 5, IPS_SEQ_ADJUST = 1 << 6, IPS_HELPER = 1 << 13 };
 enum { TCP_CONNTRACK_ESTABLISHED = 3 };
 
-/* `source` and `destination`: src and dst, or turned for the packets in the other direction. */
-#define ENDS(ends, tuple, source, destination, words)                \
-	do {                                                         \
-		COPY((ends)->from, (tuple)->source.u3.all, words);   \
-		COPY((ends)->to, (tuple)->destination.u3.all, words); \
-		(ends)->from_port = (tuple)->source.u.all;           \
-		(ends)->to_port = (tuple)->destination.u.all;        \
+/* Copies one of conntrack's tuples, reversed. That is the tuple of the other direction's packets after translation. */
+#define COPY_REVERSED(copy, original, words)                       \
+	do {                                                       \
+		COPY((copy)->from, (original)->dst.u3.all, words); \
+		COPY((copy)->to, (original)->src.u3.all, words);   \
+		(copy)->from_port = (original)->dst.u.all;         \
+		(copy)->to_port = (original)->src.u.all;           \
 	} while (0)
 
-/* Searches conntrack for a packet's flow, or with `is_turned` for the flow of its answer. */
-static __always_inline struct nf_conn *look_up(struct __sk_buff *skb, const struct ends *ends, int family, int is_turned,
+/* Searches conntrack for a packet's flow, or with `is_reversed` for the flow of its answer. */
+static __always_inline struct nf_conn *look_up(struct __sk_buff *skb, const struct tuple *tuple, int family, int is_reversed,
 					       struct bpf_ct_opts *opts)
 {
-	struct bpf_sock_tuple tuple = {};
+	struct bpf_sock_tuple key = {};
 	const __u32 opts_size = SEES_ZONES ? sizeof(*opts) : OPTS_WITHOUT_ZONE;
-	const __be32 *from = is_turned ? ends->to : ends->from, *to = is_turned ? ends->from : ends->to;
-	__be16 from_port = is_turned ? ends->to_port : ends->from_port;
-	__be16 to_port = is_turned ? ends->from_port : ends->to_port;
+	const __be32 *from = is_reversed ? tuple->to : tuple->from, *to = is_reversed ? tuple->from : tuple->to;
+	__be16 from_port = is_reversed ? tuple->to_port : tuple->from_port;
+	__be16 to_port = is_reversed ? tuple->from_port : tuple->to_port;
 	if (family == AF_INET) {
-		tuple.ipv4.saddr = from[0];
-		tuple.ipv4.daddr = to[0];
-		tuple.ipv4.sport = from_port;
-		tuple.ipv4.dport = to_port;
-		return bpf_skb_ct_lookup(skb, &tuple, sizeof(tuple.ipv4), opts, opts_size);
+		key.ipv4.saddr = from[0];
+		key.ipv4.daddr = to[0];
+		key.ipv4.sport = from_port;
+		key.ipv4.dport = to_port;
+		return bpf_skb_ct_lookup(skb, &key, sizeof(key.ipv4), opts, opts_size);
 	}
-	COPY(tuple.ipv6.saddr, from, 4);
-	COPY(tuple.ipv6.daddr, to, 4);
-	tuple.ipv6.sport = from_port;
-	tuple.ipv6.dport = to_port;
-	return bpf_skb_ct_lookup(skb, &tuple, sizeof(tuple.ipv6), opts, opts_size);
+	COPY(key.ipv6.saddr, from, 4);
+	COPY(key.ipv6.daddr, to, 4);
+	key.ipv6.sport = from_port;
+	key.ipv6.dport = to_port;
+	return bpf_skb_ct_lookup(skb, &key, sizeof(key.ipv6), opts, opts_size);
 }
 
 /* Whether the host has IPsec policies. Only its own hooks know which packets must be encrypted. */

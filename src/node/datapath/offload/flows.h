@@ -11,7 +11,7 @@ struct {
 
 /* The flow of a packet in conntrack. */
 struct flow {
-	struct ends led;		/* the packet's addresses after translation */
+	struct tuple translated;		/* the packet's addresses after translation */
 	struct port_of_endpoint port;	/* the published port and the endpoint */
 	__u32 zone;
 	__be32 entry;			/* the overlay address of the node that the zone identifies */
@@ -21,7 +21,7 @@ struct flow {
 
 /* A packet whose flow is not known yet. */
 struct packet {
-	struct ends ends;
+	struct tuple tuple;
 	__u32 length;			/* from the IP header on; of one segment, if it is segmented later */
 	__be32 traffic_class;		/* IPv4's TOS, or IPv6's class and flow label */
 	__u8 protocol;
@@ -41,7 +41,7 @@ struct packet {
  * searched.
  */
 struct moved_flow {
-	struct ends ends;
+	struct tuple tuple;
 	__be32 sender;
 };
 struct {
@@ -58,23 +58,23 @@ static __always_inline __be32 entry_of(__u32 zone)
 }
 
 /* Searches conntrack for a flow that another node has forwarded here. Such a flow is found by its answer's addresses. */
-static __always_inline struct nf_conn *look_up_led(struct __sk_buff *skb, const struct packet *packet, int family,
+static __always_inline struct nf_conn *look_up_from_entry(struct __sk_buff *skb, const struct packet *packet, int family,
 						   struct bpf_ct_opts *opts)
 {
 	/* A SYN may begin another flow. */
 	if (packet->segment.flags & SYN)
-		return look_up(skb, &packet->ends, family, 1, opts);
-	struct nf_conn *ct = look_up(skb, &packet->ends, family, 1, opts);
+		return look_up(skb, &packet->tuple, family, 1, opts);
+	struct nf_conn *ct = look_up(skb, &packet->tuple, family, 1, opts);
 	if (ct) {
-		if (ct->tuplehash[ORIGINAL].tuple.src.u.all == packet->ends.from_port && entry_of(ct->zone.id) == packet->sender)
+		if (ct->tuplehash[ORIGINAL].tuple.src.u.all == packet->tuple.from_port && entry_of(ct->zone.id) == packet->sender)
 			return ct;
 		bpf_ct_release(ct);
 	}
-	struct moved_flow flow = { .ends = packet->ends, .sender = packet->sender };
+	struct moved_flow flow = { .tuple = packet->tuple, .sender = packet->sender };
 	__be16 *port = bpf_map_lookup_elem(&moved, &flow);
 	if (port)
-		flow.ends.from_port = *port;
-	return look_up(skb, &flow.ends, family, 1, opts);
+		flow.tuple.from_port = *port;
+	return look_up(skb, &flow.tuple, family, 1, opts);
 }
 
 /* Remembers the client's other port of a flow for the next packet to the task. */
@@ -84,11 +84,11 @@ static __always_inline void note_moved(const struct flow *flow, __be16 port)
 	if (zone_of(&entry))
 		return;
 	struct moved_flow key = { .sender = flow->entry };
-	/* The answer's addresses, turned. */
-	COPY(key.ends.from, flow->led.to, 4);
-	COPY(key.ends.to, flow->led.from, 4);
-	key.ends.from_port = flow->led.to_port;
-	key.ends.to_port = flow->led.from_port;
+	/* The answer's addresses, reversed. */
+	COPY(key.tuple.from, flow->translated.to, 4);
+	COPY(key.tuple.to, flow->translated.from, 4);
+	key.tuple.from_port = flow->translated.to_port;
+	key.tuple.to_port = flow->translated.from_port;
 	__be16 *known = bpf_map_lookup_elem(&moved, &key);
 	if (!known || *known != port)
 		bpf_map_update_elem(&moved, &key, &port, BPF_ANY);
@@ -125,9 +125,10 @@ static __always_inline void note_answered(__be16 port)
 static __always_inline enum reason find_flow(struct __sk_buff *skb, const struct packet *packet, int family,
 					     const struct mesh *here, struct flow *flow)
 {
-	const int words = family == AF_INET ? 1 : 4, is_turned = packet->sender != 0;
+	const int words = family == AF_INET ? 1 : 4, is_reversed = packet->sender != 0;
 	struct bpf_ct_opts opts = { .netns_id = -1, .l4proto = packet->protocol, .ct_zone_id = packet->zone };
-	struct nf_conn *ct = is_turned ? look_up_led(skb, packet, family, &opts) : look_up(skb, &packet->ends, family, 0, &opts);
+	struct nf_conn *ct = is_reversed ? look_up_from_entry(skb, packet, family, &opts) :
+					   look_up(skb, &packet->tuple, family, 0, &opts);
 	if (!ct)
 		return UNKNOWN_FLOW;
 	if (has_policies(ct)) {
@@ -137,21 +138,21 @@ static __always_inline enum reason find_flow(struct __sk_buff *skb, const struct
 	flow->is_found = 1;
 	unsigned long status = ct->status;
 	flow->zone = ct->zone.id;
-	flow->direction = is_turned ? !opts.dir : opts.dir;
+	flow->direction = is_reversed ? !opts.dir : opts.dir;
 	if (flow->direction == ORIGINAL)
-		ENDS(&flow->led, &ct->tuplehash[REPLY].tuple, dst, src, words);
+		COPY_REVERSED(&flow->translated, &ct->tuplehash[REPLY].tuple, words);
 	else
-		ENDS(&flow->led, &ct->tuplehash[ORIGINAL].tuple, dst, src, words);
+		COPY_REVERSED(&flow->translated, &ct->tuplehash[ORIGINAL].tuple, words);
 	/* The kernel checks each read of the entry, so these values come from the packet. */
-	COPY(flow->port.address, flow->direction == ORIGINAL ? flow->led.to : packet->ends.from, words);
-	flow->port.published_port = flow->direction == ORIGINAL ? packet->ends.to_port : flow->led.from_port;
+	COPY(flow->port.address, flow->direction == ORIGINAL ? flow->translated.to : packet->tuple.from, words);
+	flow->port.published_port = flow->direction == ORIGINAL ? packet->tuple.to_port : flow->translated.from_port;
 	flow->port.protocol = packet->protocol;
 	flow->port.family = family;
 
 	flow->entry = entry_of(flow->zone);
 	int is_ours = flow->direction == packet->direction && (flow->zone ? flow->entry : status & IPS_DST_NAT);
 	/* This may be another flow of the same client, see `moved`. */
-	if (is_turned && (ct->tuplehash[ORIGINAL].tuple.src.u.all != packet->ends.from_port || flow->entry != packet->sender))
+	if (is_reversed && (ct->tuplehash[ORIGINAL].tuple.src.u.all != packet->tuple.from_port || flow->entry != packet->sender))
 		is_ours = 0;
 
 	enum reason reason;
@@ -171,8 +172,8 @@ static __always_inline enum reason find_flow(struct __sk_buff *skb, const struct
 	if (is_ours && flow->direction == REPLY) {
 		if (!flow->zone)
 			note_answered(flow->port.published_port);
-		else if (flow->led.to_port != packet->ends.to_port)
-			note_moved(flow, packet->ends.to_port);
+		else if (flow->translated.to_port != packet->tuple.to_port)
+			note_moved(flow, packet->tuple.to_port);
 	}
 	return reason;
 }

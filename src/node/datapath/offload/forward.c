@@ -35,7 +35,7 @@ static __always_inline enum reason read_packet(struct __sk_buff *skb, const stru
 	struct transport *transport = data + outer + transport_at(family);
 	if ((void *)transport + UDP_HEADER > end)
 		return HEADER;
-	struct ends *ends = &packet->ends;
+	struct tuple *tuple = &packet->tuple;
 	__u32 length, headers = transport_at(family) - ETHERNET_HEADER;
 	if (family == AF_INET) {
 		/* Only without IP options, and not fragmented. */
@@ -44,16 +44,16 @@ static __always_inline enum reason read_packet(struct __sk_buff *skb, const stru
 		length = bpf_ntohs(ip->length);
 		packet->protocol = ip->protocol;
 		packet->traffic_class = ip->tos;
-		ends->from[0] = ip->from;
-		ends->to[0] = ip->to;
+		tuple->from[0] = ip->from;
+		tuple->to[0] = ip->to;
 	} else {
 		if (ip6->hop_limit <= 1)
 			return HEADER;
 		length = bpf_ntohs(ip6->payload_length) + sizeof(struct ipv6);
 		packet->protocol = ip6->protocol;
 		packet->traffic_class = ip6->version_and_class & bpf_htonl(0x0fffffff);
-		COPY(ends->from, ip6->from, 4);
-		COPY(ends->to, ip6->to, 4);
+		COPY(tuple->from, ip6->from, 4);
+		COPY(tuple->to, ip6->to, 4);
 	}
 	if (packet->protocol == IPPROTO_TCP) {
 		if ((void *)(transport + 1) > end)
@@ -69,16 +69,16 @@ static __always_inline enum reason read_packet(struct __sk_buff *skb, const stru
 		return PROTOCOL;
 	}
 	packet->length = skb->gso_size ? skb->gso_size + headers : length;
-	ends->from_port = transport->from;
-	ends->to_port = transport->to;
+	tuple->from_port = transport->from;
+	tuple->to_port = transport->to;
 
 	/* The tunnel carries replies of remote tasks, and packets that other nodes forward to local tasks. */
-	int is_led_here = origin == TUNNEL && !is_of_mesh(ends->from, family, here);
-	if (is_led_here) {
+	int is_from_entry = origin == TUNNEL && !is_of_mesh(tuple->from, family, here);
+	if (is_from_entry) {
 		packet->zone = zone_of(&ethernet->from);
 		packet->sender = packet->zone ? 0 : overlay_of(&ethernet->from);
 	}
-	packet->direction = origin == CLIENT || is_led_here ? ORIGINAL : REPLY;
+	packet->direction = origin == CLIENT || is_from_entry ? ORIGINAL : REPLY;
 	return FORWARDED;
 }
 
@@ -87,7 +87,7 @@ static __always_inline enum reason screen(struct __sk_buff *skb, const struct pa
 					  const int outer)
 {
 	if (!(packet->segment.flags & SYN))
-		return origin == CLIENT && !is_answered(packet->ends.to_port) ? OTHER_PORT : FORWARDED;
+		return origin == CLIENT && !is_answered(packet->tuple.to_port) ? OTHER_PORT : FORWARDED;
 	/* `weft_tunnel` sees it next. */
 	if (outer)
 		return may_need_ipsec(skb) ? FORWARDED : HANDSHAKE;
@@ -96,16 +96,16 @@ static __always_inline enum reason screen(struct __sk_buff *skb, const struct pa
 }
 
 /* Gives the packet its flow's addresses. Returns 0, or the verdict for a packet that is unchanged or damaged. */
-static __always_inline int rewrite(struct __sk_buff *skb, const struct packet *packet, const struct ends *led,
-				   const struct way *way, int family, const int outer)
+static __always_inline int rewrite(struct __sk_buff *skb, const struct packet *packet, const struct tuple *translated,
+				   const struct next_hop *hop, int family, const int outer)
 {
-	const struct ends *ends = &packet->ends;
+	const struct tuple *tuple = &packet->tuple;
 	if (outer && bpf_skb_adjust_room(skb, -outer, BPF_ADJ_ROOM_MAC, 0))
 		return NEXT;
-	__u32 changed = difference(ends, led, family == AF_INET ? 1 : 4);
+	__u32 changed = difference(tuple, translated, family == AF_INET ? 1 : 4);
 	enum summed summed = changed && packet->protocol == IPPROTO_TCP ? summed_of(skb) : CHECKSUM_COMPLETE;
 	if (summed == CHECKSUM_COMPLETE &&
-	    !adapt_by_kernel(skb, transport_at(family), family, packet->protocol, changed, ends, led))
+	    !adapt_by_kernel(skb, transport_at(family), family, packet->protocol, changed, tuple, translated))
 		return outer ? DROP : NEXT;
 
 	/* The kernel may have moved the packet's data. */
@@ -116,21 +116,21 @@ static __always_inline int rewrite(struct __sk_buff *skb, const struct packet *p
 	if (summed != CHECKSUM_COMPLETE) {
 		if ((void *)(transport + 1) > end)
 			return DROP;
-		transport->check = adapted(transport->check, summed, changed, ends, led);
+		transport->check = adapted(transport->check, summed, changed, tuple, translated);
 	}
 	struct ethernet *ethernet = data;
-	ethernet->to = way->to;
-	ethernet->from = way->from;
-	transport->from = led->from_port;
-	transport->to = led->to_port;
+	ethernet->to = hop->to;
+	ethernet->from = hop->from;
+	transport->from = translated->from_port;
+	transport->to = translated->to_port;
 	if (family == AF_INET) {
 		struct ipv4 *ip = data + ETHERNET_HEADER;
 		__u16 *ttl = (__u16 *)&ip->ttl;
 		__u32 sum = (__u16)~ip->check + (__u16)~*ttl;
 		ip->ttl -= 1;
 		ip->check = ~folded(sum + *ttl + words_of(changed));
-		ip->from = led->from[0];
-		ip->to = led->to[0];
+		ip->from = translated->from[0];
+		ip->to = translated->to[0];
 	} else {
 		struct ipv6 *ip6 = data + ETHERNET_HEADER;
 		__u16 *hops = (__u16 *)&ip6->protocol;
@@ -138,24 +138,24 @@ static __always_inline int rewrite(struct __sk_buff *skb, const struct packet *p
 		ip6->hop_limit -= 1;
 		/* Some network cards have summed up the whole packet. The other changes cancel each other out. */
 		bpf_csum_update(skb, ~before + *hops);
-		COPY(ip6->from, led->from, 4);
-		COPY(ip6->to, led->to, 4);
+		COPY(ip6->from, translated->from, 4);
+		COPY(ip6->to, translated->to, 4);
 	}
 	return 0;
 }
 
-static __always_inline int send(struct __sk_buff *skb, const struct mesh *here, enum direction direction, struct way *way,
+static __always_inline int send(struct __sk_buff *skb, const struct mesh *here, enum direction direction, struct next_hop *hop,
 				int family)
 {
-	if (way->link == here->tunnel) {
+	if (hop->link == here->tunnel) {
 		int sent = family == AF_INET ? wrap(skb, here) : NEXT;
-		return sent == NEXT ? bpf_redirect(way->link, 0) : sent;
+		return sent == NEXT ? bpf_redirect(hop->link, 0) : sent;
 	}
 	/* The packet is at once where the task's own end of the link would receive it. */
 	if (direction == ORIGINAL)
-		return bpf_redirect_peer(way->link, 0);
+		return bpf_redirect_peer(hop->link, 0);
 	/* The kernel checks a stale neighbour only if a packet uses its entry. */
-	return bpf_redirect_neigh(way->link, &way->hop, sizeof(way->hop), 0);
+	return bpf_redirect_neigh(hop->link, &hop->neighbour, sizeof(hop->neighbour), 0);
 }
 
 /* `outer`: the size of the tunnel's headers, if the packet still has them. */
@@ -164,19 +164,19 @@ static __always_inline int forward(struct __sk_buff *skb, const struct mesh *her
 {
 	struct packet packet = {};
 	struct flow flow = {};
-	struct way way;
+	struct next_hop hop;
 	enum reason reason = read_packet(skb, here, origin, family, outer, &packet) ?:
 			     screen(skb, &packet, origin, outer) ?:
 			     find_flow(skb, &packet, family, here, &flow) ?:
-			     find_next_hop(skb, &packet, &flow, family, origin == TUNNEL ? here->tunnel : link_of(skb), here, &way);
+			     find_next_hop(skb, &packet, &flow, family, origin == TUNNEL ? here->tunnel : link_of(skb), here, &hop);
 	if (reason != FORWARDED)
 		return leave(reason, outer && (flow.is_found || !may_need_ipsec(skb)) ? unwrap(skb, here) : NEXT);
-	int verdict = rewrite(skb, &packet, &flow.led, &way, family, outer);
+	int verdict = rewrite(skb, &packet, &flow.translated, &hop, family, outer);
 	if (verdict)
 		return leave(FAILED, verdict);
 	if (!flow.zone)
 		count(&flow.port, flow.direction, skb->len - ETHERNET_HEADER);
-	return leave(FORWARDED, send(skb, here, flow.direction, &way, family));
+	return leave(FORWARDED, send(skb, here, flow.direction, &hop, family));
 }
 
 static __always_inline int forward_any(struct __sk_buff *skb, enum origin origin)
@@ -231,11 +231,11 @@ static __always_inline enum reason check_outgoing(struct __sk_buff *skb, const s
 		return TUNNEL_DEVICE;
 	if (SEES_PACKETS)
 		return may_need_ipsec(skb) ? IPSEC : WRAPPED;
-	struct ends ends = { .from = { ip->from }, .to = { ip->to }, .from_port = transport->from, .to_port = transport->to };
+	struct tuple tuple = { .from = { ip->from }, .to = { ip->to }, .from_port = transport->from, .to_port = transport->to };
 	struct bpf_ct_opts opts = { .netns_id = -1, .l4proto = ip->protocol };
 	/* A client's packet has the task's address already. Conntrack knows that from the answer. */
-	int is_turned = !is_of_mesh(ends.from, AF_INET, here);
-	struct nf_conn *ct = look_up(skb, &ends, AF_INET, is_turned, &opts);
+	int is_reversed = !is_of_mesh(tuple.from, AF_INET, here);
+	struct nf_conn *ct = look_up(skb, &tuple, AF_INET, is_reversed, &opts);
 	if (!ct)
 		return UNKNOWN_FLOW;
 	int must_pass = has_policies(ct);

@@ -27,47 +27,47 @@ static __always_inline enum origin kind_of(__u32 link)
 }
 
 /* Returns FORWARDED if the programs forward the replies to a request that leaves by this link. */
-static __always_inline enum reason check_way_back(struct __sk_buff *skb, const struct route *request, int words, __u32 link)
+static __always_inline enum reason check_reply_route(struct __sk_buff *skb, const struct route *request, int words, __u32 link)
 {
 	struct route reply = {
-		.ends = { .from_port = request->ends.to_port, .to_port = request->ends.from_port },
+		.tuple = { .from_port = request->tuple.to_port, .to_port = request->tuple.from_port },
 		.arrival = link,
 		.protocol = request->protocol,
 		.family = request->family,
 	};
-	COPY(reply.ends.from, request->ends.to, words);
-	COPY(reply.ends.to, request->ends.from, words);
-	struct way way;
-	return find_way(skb, &reply, words, UDP_HEADER, &way) ?: kind_of(way.link) == CLIENT ? FORWARDED : OTHER_LINK;
+	COPY(reply.tuple.from, request->tuple.to, words);
+	COPY(reply.tuple.to, request->tuple.from, words);
+	struct next_hop hop;
+	return find_route(skb, &reply, words, UDP_HEADER, &hop) ?: kind_of(hop.link) == CLIENT ? FORWARDED : OTHER_LINK;
 }
 
 /* `arrival`: the link by which the packet came. Returns FORWARDED, or the reason why the host has to forward it. */
 static __always_inline enum reason find_next_hop(struct __sk_buff *skb, const struct packet *packet, const struct flow *flow,
-						 int family, __u32 arrival, const struct mesh *here, struct way *way)
+						 int family, __u32 arrival, const struct mesh *here, struct next_hop *hop)
 {
 	const int words = family == AF_INET ? 1 : 4;
 	if (flow->direction == REPLY && flow->entry) {
 		/* The reply returns through the entry node, which undoes its address translation. */
-		*way = (struct way){ .link = here->tunnel, .to = mac_of(flow->entry), .from = here->address };
+		*hop = (struct next_hop){ .link = here->tunnel, .to = mac_of(flow->entry), .from = here->address };
 		/* Requests from an address of the mesh take the rules, because they look like replies. */
-		return is_of_mesh(flow->led.to, family, here) ? OTHER_LINK : FORWARDED;
+		return is_of_mesh(flow->translated.to, family, here) ? OTHER_LINK : FORWARDED;
 	}
 	struct route route = {
-		.ends = { .from_port = packet->ends.from_port, .to_port = flow->led.to_port },
+		.tuple = { .from_port = packet->tuple.from_port, .to_port = flow->translated.to_port },
 		.arrival = arrival,
 		.traffic_class = packet->traffic_class,
 		.protocol = packet->protocol,
 		.family = family,
 	};
-	COPY(route.ends.from, packet->ends.from, words);
-	COPY(route.ends.to, flow->led.to, words);
-	enum reason reason = find_way(skb, &route, words, packet->length, way);
+	COPY(route.tuple.from, packet->tuple.from, words);
+	COPY(route.tuple.to, flow->translated.to, words);
+	enum reason reason = find_route(skb, &route, words, packet->length, hop);
 	if (reason != FORWARDED)
 		return reason;
 	if (flow->direction == REPLY)
-		return kind_of(way->link) == CLIENT ? FORWARDED : OTHER_LINK;
-	/* A routing rule may lead elsewhere, and lo has the route for removed tasks. */
-	if (way->link != here->tunnel && kind_of(way->link) != TASK)
+		return kind_of(hop->link) == CLIENT ? FORWARDED : OTHER_LINK;
+	/* A routing rule may route it elsewhere, and lo has the route for removed tasks. */
+	if (hop->link != here->tunnel && kind_of(hop->link) != TASK)
 		return NO_ROUTE;
-	return flow->entry ? FORWARDED : check_way_back(skb, &route, words, way->link);
+	return flow->entry ? FORWARDED : check_reply_route(skb, &route, words, hop->link);
 }

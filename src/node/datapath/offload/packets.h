@@ -52,7 +52,7 @@ struct transport {
 enum { UDP_HEADER = 8, UDP_CHECK = 6, TCP_CHECK = 16, FIN = 0x01, SYN = 0x02, RST = 0x04, ACK = 0x10 };
 
 /* Source and destination. An IPv4 address is in the first word. */
-struct ends {
+struct tuple {
 	__be32 from[4];
 	__be32 to[4];
 	__be16 from_port;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT OR GPL-2.0-only */
-/* Counts how each run of a program ends. reasons.ts has the same list, with the meanings. */
+/* Counts how each run of a program ends. shared/mesh/offload-reasons.ts has the same list, with the meanings. */
 
 enum reason {
 	FORWARDED,

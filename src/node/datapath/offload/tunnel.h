@@ -4,7 +4,7 @@
 
 /*
  * The other nodes' addresses, by the last 16 bits of the overlay address. Empty if the device handles all packets. It also
- * handles those of a node that has lost its place to another one, which needs a subnet larger than /16.
+ * handles those of a node that has lost its slot to another one, which needs a subnet larger than /16.
  */
 struct host {
 	__be16 network;		/* the first 16 bits of the overlay address */
@@ -45,8 +45,8 @@ static __always_inline struct mac mac_of(__be32 address)
 /* The node with this MAC address, or 0. */
 static __always_inline const struct host *node_of(const struct mac *mac)
 {
-	__u32 place = bpf_ntohs(mac->parts[2]);
-	struct host *host = bpf_map_lookup_elem(&hosts, &place);
+	__u32 slot = bpf_ntohs(mac->parts[2]);
+	struct host *host = bpf_map_lookup_elem(&hosts, &slot);
 	return host && host->network == mac->parts[1] ? host : 0;
 }
 

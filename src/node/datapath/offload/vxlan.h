@@ -6,7 +6,7 @@
  * The device handles the rest: IPv6, ICMP, fragments, and most arriving packets that the kernel has combined from many. A
  * firewall may block only those. So the daemon tests the tunnel, and turns the programs' part off if a peer does not answer.
  */
-#include "ways.h"
+#include "route-cache.h"
 
 enum { ECN = 0x03, ECN_CE = 0x03, ECN_ECT_0 = 0x02 };
 enum { TTL = 64, IP_LENGTH_MAX = 0xffff };
@@ -88,13 +88,13 @@ static __always_inline int add_headers(struct __sk_buff *skb, const struct under
 	__u16 inner_id = ip->id;
 	__u8 tos = (ip->tos & ECN) == ECN_CE ? ECN_ECT_0 : ip->tos & ECN;
 	struct route route = {
-		.ends = { .from = { here->host }, .to = { host }, .to_port = here->port },
+		.tuple = { .from = { here->host }, .to = { host }, .to_port = here->port },
 		.arrival = LOOPBACK,
 		.protocol = IPPROTO_UDP,
 		.family = AF_INET,
 	};
-	struct way way;
-	if (find_way(skb, &route, 1, on_wire, &way) != FORWARDED)
+	struct next_hop hop;
+	if (find_route(skb, &route, 1, on_wire, &hop) != FORWARDED)
 		return NEXT;
 	/* Like the device, so that all packets of a flow take the same path through the underlay. */
 	__u32 hash = bpf_get_hash_recalc(skb);
@@ -107,8 +107,8 @@ static __always_inline int add_headers(struct __sk_buff *skb, const struct under
 		return DROP;
 	/* The room is behind the link header. */
 	*INNER(data) = *link;
-	link->to = way.to;
-	link->from = way.from;
+	link->to = hop.to;
+	link->from = hop.from;
 	struct outer *outer = OUTER(data);
 	__u32 sum = bpf_htons(0x4500 | tos) + bpf_htons(length) + id + bpf_htons(TTL << 8 | IPPROTO_UDP);
 	outer->ip.version_and_length = 0x45;
@@ -127,7 +127,7 @@ static __always_inline int add_headers(struct __sk_buff *skb, const struct under
 	outer->check = 0;
 	outer->flags = VXLAN_FLAGS;
 	outer->vni = vni;
-	return bpf_redirect(way.link, 0);
+	return bpf_redirect(hop.link, 0);
 }
 
 /*

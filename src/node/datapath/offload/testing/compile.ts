@@ -3,6 +3,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
+import { DEFINITIONS } from "./constants.ts";
 
 const ROOT = new URL("../../../../..", import.meta.url).pathname;
 
@@ -24,7 +25,7 @@ export function compile(source: string): Buffer {
   const names = [`-ffile-prefix-map=${ROOT}=`, "-ffile-compilation-dir=."];
   const options = ["-target", "bpf", "-mcpu=v3", "-O2", "-g", ...names, ...warnings, include];
   try {
-    run("clang-14", [...options, "-c", source, "-o", object]);
+    run("clang-14", [...options, ...DEFINITIONS, "-c", source, "-o", object]);
     // Remove what only debuggers use. libbpf needs the types, to adapt the program to the running kernel.
     run("llvm-strip-14", ["-g", object]);
     run("llvm-objcopy-14", ["--remove-section=.rel.BTF", "--remove-section=.rel.BTF.ext", object]);

@@ -1,0 +1,9 @@
+/** Values that the daemon shares with the eBPF programs. The compiler gets them as macros, so each stands once. */
+import { TCP_TIMEOUTS_S } from "../../../../kernel/nft/balance.ts";
+import { RESET_MS } from "../../conntrack/flow-counts.ts";
+
+export const DEFINITIONS: readonly string[] = [
+  `-DESTABLISHED_MS=${TCP_TIMEOUTS_S.established * 1_000}`,
+  `-DRESET_BY_TASK_MS=${TCP_TIMEOUTS_S.close * 1_000}`,
+  `-DRESET_BY_CLIENT_MS=${RESET_MS}`,
+];
