@@ -1,7 +1,7 @@
 -- wrk's result as one line of JSON. The first argument is how many milliseconds each connection pauses
 -- on average before a request: that makes a rate that does not depend on how fast the answers are.
 
--- The latencies are told as shares below a value: wrk looks each value of its histogram up from the start, and
+-- The latencies are printed as shares below a value: wrk looks each value of its histogram up from the start, and
 -- telling all of them took as much CPU time as a seventh of the requests.
 local percents = {}
 for percent = 1, 99 do percents[#percents + 1] = percent end

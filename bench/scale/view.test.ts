@@ -11,7 +11,7 @@ test("no two endpoints share an address, and none is a node's", () => {
   assert.equal(addresses.size, 10_000 + 3);
 });
 
-test("the last service alone is local, on links that are told", () => {
+test("the last service alone is local, on the given links", () => {
   const local = view.services.filter(({ endpoints }) =>
     endpoints.some(({ nodeIndex }) => nodeIndex === view.self.index),
   );

@@ -29,8 +29,8 @@ class Speaker implements SimulatedApplication {
     this.book.setNodes(nodes);
   }
   say(endpoints: readonly AnnouncedEndpoint[]): void {
-    const news = this.book.setOwn(endpoints);
-    if (news !== undefined) this.#actions.broadcast(EndpointBook.key, news);
+    const announcement = this.book.setOwn(endpoints);
+    if (announcement !== undefined) this.#actions.broadcast(EndpointBook.key, announcement);
     this.#actions.setDigest(this.book.digest());
   }
   onAnnouncement(payload: Buffer): void {

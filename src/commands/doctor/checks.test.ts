@@ -110,19 +110,19 @@ it("a user without root gets no advice about programs that only look stopped", (
 });
 
 it("the doctor names the program that answers at the Engine's usual socket", () => {
-  const saidOf = (api: "cluster" | "engine") =>
+  const reportedOf = (api: "cluster" | "engine") =>
     renderFindings(findingsOf({ ...well, socket: { ...well.socket, api } }));
-  assert.match(saidOf("cluster"), /Weft answers at \/var\/run\/docker\.sock/);
-  assert.match(saidOf("engine"), /Docker Engine answers at \/var\/run\/docker\.sock, not Weft/);
+  assert.match(reportedOf("cluster"), /Weft answers at \/var\/run\/docker\.sock/);
+  assert.match(reportedOf("engine"), /Docker Engine answers at \/var\/run\/docker\.sock, not Weft/);
 });
 
 it("only an empty Docker Swarm may be left", () => {
-  const saidOf = (isSwarmEmpty: boolean) =>
+  const reportedOf = (isSwarmEmpty: boolean) =>
     renderFindings(
       findingsOf({ ...fresh, engine: { version: "28.5.2", swarm: "active", isSwarmEmpty } }),
     );
-  assert.match(saidOf(true), /'docker swarm leave --force' to end it/);
-  assert.match(saidOf(false), /Do not run 'docker swarm leave'/);
+  assert.match(reportedOf(true), /'docker swarm leave --force' to end it/);
+  assert.match(reportedOf(false), /Do not run 'docker swarm leave'/);
 });
 
 const silent: PeerFacts = { ...peer, overlay: "10.255.0.9", small: false, full: false };
@@ -370,14 +370,14 @@ describe("weft doctor", () => {
       assert.equal(exitCodeOf(findings), 0);
     });
   }
-  for (const [name, facts, level, said] of PROBLEMS) {
+  for (const [name, facts, level, reported] of PROBLEMS) {
     it(`reports only ${name}, with a fix`, () => {
       const findings = findingsOf(facts).filter((one) => one.level !== "ok");
       assert.deepEqual(
         findings.map((one) => one.level),
         [level],
       );
-      assert.match(`${findings[0]?.about} ${findings[0]?.found}`, said);
+      assert.match(`${findings[0]?.about} ${findings[0]?.found}`, reported);
       assert.ok((findings[0]?.cure ?? "").length > 10);
       assert.equal(exitCodeOf(findings), level === "fail" ? 1 : 0);
     });
@@ -410,9 +410,9 @@ describe("weft doctor", () => {
     const closed = { ...mesh, tunnelPort: 7789, peers: [{ ...peer, full: false, small: false }] };
     for (const peerProblems of [[], [{ kind: "oneway", host: peer.underlay }]]) {
       const findings = findingsOf({ ...well, mesh: closed, gossip: { fault: "", peerProblems } });
-      const said = JSON.stringify(findings.filter(({ level }) => level === "fail"));
-      assert.match(said, /7789\/udp is closed.*open 7789\/udp in/);
-      assert.doesNotMatch(said, /4789/);
+      const reported = JSON.stringify(findings.filter(({ level }) => level === "fail"));
+      assert.match(reported, /7789\/udp is closed.*open 7789\/udp in/);
+      assert.doesNotMatch(reported, /4789/);
     }
   });
 

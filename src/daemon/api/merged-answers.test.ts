@@ -181,9 +181,9 @@ it("answers the cluster's paths while the Engine hangs", async () => {
   assert.equal(Swarm?.["NodeID"], NODE_ID);
   assert.match(textOf(Warnings), /WARNING: the local Docker Engine does not answer/);
   api.backend.part = "outside";
-  const heard = once(hung, "connection");
+  const connected = once(hung, "connection");
   const patient = ask(other, "/_ping");
-  const [engineSide] = (await heard) as [Socket];
+  const [engineSide] = (await connected) as [Socket];
   clock.advance(5_000);
   engineSide.end("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nOK");
   assert.equal((await patient).status, 200, "where there is no cluster all is the Engine's");

@@ -32,9 +32,9 @@ test("what a node remembers comes back, from files of before its tunnels had an 
 
 test("the address that a node joined by is kept behind those that managers advertise, within a bound", () => {
   const joined = ["203.0.113.5:2377"];
-  const told = rememberedManagers(["10.0.0.1:2377"], joined);
-  assert.deepEqual(told, ["10.0.0.1:2377", "203.0.113.5:2377"]);
-  assert.deepEqual(rememberedManagers(["10.0.0.1:2377"], told), told);
+  const remembered = rememberedManagers(["10.0.0.1:2377"], joined);
+  assert.deepEqual(remembered, ["10.0.0.1:2377", "203.0.113.5:2377"]);
+  assert.deepEqual(rememberedManagers(["10.0.0.1:2377"], remembered), remembered);
   const many = Array.from({ length: 40 }, (_, index) => `10.0.1.${index}:2377`);
   assert.deepEqual(rememberedManagers(["10.0.0.1:2377"], many).slice(0, 2), [
     "10.0.0.1:2377",

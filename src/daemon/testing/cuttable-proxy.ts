@@ -24,7 +24,7 @@ export class CuttableProxy {
     this.#isCut = true;
     for (const socket of this.#sockets) socket.pause();
   }
-  mend(): void {
+  restore(): void {
     this.#isCut = false;
     for (const socket of this.#sockets) socket.resume();
   }

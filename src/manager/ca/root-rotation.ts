@@ -158,7 +158,7 @@ function parsed(certificate: string): X509Certificate {
   throw invalid("the desired CA certificate is not signed by itself");
 }
 
-/** With the same key in both roots, certificate chains could not be told apart. */
+/** With the same key in both roots, certificate chains would be ambiguous. */
 function refuseSameKey({ certificate }: RootCAMaterial, { rootCACertificate }: Cluster): void {
   const [next, present] = [issuerOf(certificate), issuerOf(rootCACertificate)];
   if (next.certIssuerPublicKey !== present.certIssuerPublicKey) return;

@@ -21,7 +21,7 @@ const TEMPLATES = new Set(["b", "d"]);
 function some<V>(all: ReadonlyMap<string, V>): fc.Arbitrary<ReadonlyMap<string, V>> {
   return fc.subarray([...all]).map((entries) => new Map(entries));
 }
-const told: fc.Arbitrary<SentAssignments> = fc.record({
+const sent: fc.Arbitrary<SentAssignments> = fc.record({
   tasks: some(TASKS),
   secrets: some(SECRETS),
   configs: some(CONFIGS),
@@ -30,7 +30,7 @@ const told: fc.Arbitrary<SentAssignments> = fc.record({
 
 test("a node that received each change has the complete assignment", () => {
   fc.assert(
-    fc.property(fc.array(told, { minLength: 1, maxLength: 6 }), (sets) => {
+    fc.property(fc.array(sent, { minLength: 1, maxLength: 6 }), (sets) => {
       const inbox = new AssignmentsInbox();
       let sequence = 0;
       let before: SentAssignments | undefined;
@@ -46,8 +46,8 @@ test("a node that received each change has the complete assignment", () => {
           known?.tasks.map(({ task }) => task.id).sort((a, b) => a.localeCompare(b)),
           [...set.tasks.keys()].sort((a, b) => a.localeCompare(b)),
         );
-        const toldNow = [...set.secrets.keys(), ...set.configs.keys()];
-        const templates = new Set(toldNow.filter((id) => TEMPLATES.has(id)));
+        const sentNow = [...set.secrets.keys(), ...set.configs.keys()];
+        const templates = new Set(sentNow.filter((id) => TEMPLATES.has(id)));
         assert.deepEqual(known?.payloads.templates, templates);
         for (const kind of ["secrets", "configs"] as const) {
           const payloads: ReadonlyMap<string, Uint8Array> = known?.payloads[kind] ?? new Map();

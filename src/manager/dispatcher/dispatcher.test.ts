@@ -117,17 +117,17 @@ test("a node that reports its runtime as unavailable is down, whenever the repor
   await using cluster = await LoopbackCluster.start();
   const certificates = await cluster.join("n1");
   const { nodeID } = certificates.identity;
-  const said = () => cluster.store.view().get("node", nodeID)?.status;
+  const reported = () => cluster.store.view().get("node", nodeID)?.status;
   const agent = cluster.startAgentWith(certificates, {});
-  await eventually("ready", () => said()?.state === "ready");
+  await eventually("ready", () => reported()?.state === "ready");
   const description = describeHost("n1");
   const runtimeProblem = "its container runtime is away: no answer";
   agent.session.reportDescription({ ...description, runtimeProblem });
-  await eventually("down", () => said()?.state === "down");
-  assert.equal(said()?.message, runtimeProblem);
+  await eventually("down", () => reported()?.state === "down");
+  assert.equal(reported()?.message, runtimeProblem);
   agent.session.reportDescription(description);
-  await eventually("ready again", () => said()?.state === "ready");
-  assert.equal(said()?.message, undefined);
+  await eventually("ready again", () => reported()?.state === "ready");
+  assert.equal(reported()?.message, undefined);
 });
 
 test("a full disk on the manager ends no session, and nodes' reports are written when there is space", async () => {
@@ -148,10 +148,10 @@ test("a full disk on the manager ends no session, and nodes' reports are written
   await session.stop();
   session.reportDescription(describeHost("renamed"));
   session.start();
-  await eventually("open, and all said", () => session.isOpen && refused > 2);
+  await eventually("open, and all sent", () => session.isOpen && refused > 2);
   assert.ok(!agent.logged.some((line) => line.includes("session lost")), agent.logged.join(""));
   cluster.store.update = write;
-  await eventually("told", () => {
+  await eventually("the message", () => {
     const task = cluster.store.view().get("task", "t1" as TaskID);
     return task?.status.state === "failed" && node()?.description?.hostname === "renamed";
   });
@@ -161,16 +161,19 @@ test("a node reports the address of its tunnels, and the others get it until the
   await using cluster = await LoopbackCluster.start();
   const certificates = await cluster.join("n1");
   const { nodeID } = certificates.identity;
-  const said = () => cluster.store.view().get("node", nodeID)?.status;
+  const reported = () => cluster.store.view().get("node", nodeID)?.status;
   const agent = cluster.startAgentWith(certificates, { dataPathAddr: "10.1.0.7" });
-  await eventually("heard", () => said()?.dataPathAddr === "10.1.0.7");
-  assert.equal(said()?.addr, "127.0.0.1");
+  await eventually("stored", () => reported()?.dataPathAddr === "10.1.0.7");
+  assert.equal(reported()?.addr, "127.0.0.1");
   await agent.session.stop();
   cluster.startAgentWith(certificates, {});
-  await eventually("heard again", () => said()?.state === "ready" && !said()?.dataPathAddr);
+  await eventually(
+    "stored again",
+    () => reported()?.state === "ready" && !reported()?.dataPathAddr,
+  );
   const hostile = cluster.startAgentWith(certificates, { dataPathAddr: "10.1.0.7; flush" });
   await eventually("refused", () => hostile.logged.some((line) => line.includes("invalid")));
-  assert.equal(said()?.dataPathAddr, undefined);
+  assert.equal(reported()?.dataPathAddr, undefined);
 });
 
 test("a node that has left is no member again, though its daemon ended before it was done", async () => {
@@ -179,7 +182,7 @@ test("a node that has left is no member again, though its daemon ended before it
   await eventually("a session", () => agent.session.isOpen);
   await agent.session.leave();
   const again = cluster.startAgentWith(agent.certificates, {});
-  assert.match(await eventually("told", () => again.removed), /has left the cluster/);
+  assert.match(await eventually("the message", () => again.removed), /has left the cluster/);
   const node = cluster.store.view().get("node", agent.nodeID);
   assert.equal(node?.status.state, "down");
 });
@@ -210,10 +213,10 @@ test("a node whose own address changes reports it at once", async () => {
   let addr = "192.168.99.101";
   const agent = cluster.startAgentWith(certificates, { advertiseAddr: () => addr });
   const isAt = () => cluster.store.view().get("node", agent.nodeID)?.status.addr === addr;
-  await eventually("told", isAt);
+  await eventually("the message", isAt);
   addr = "192.168.99.151";
   agent.session.reportDescription(describeHost("n1"));
-  await eventually("told again", isAt);
+  await eventually("the next message", isAt);
 });
 
 test("assignments come whole, then as changes; statuses go back and are stored", async () => {
@@ -242,7 +245,7 @@ test("assignments come whole, then as changes; statuses go back and are stored",
 
   await cluster.store.update((tx) => tx.delete("task", "t2"));
   await eventually("one task", () => agent.tasks.length === 1);
-  assert.equal(agent.taskSets, setsBefore + 1, "a node is not told what it said itself");
+  assert.equal(agent.taskSets, setsBefore + 1, "a node gets no echo of its own report");
 });
 
 test("a restarted manager is found again, and gets the missed reports", async () => {
@@ -282,9 +285,9 @@ test("a manager that moves notifies its connected nodes", async () => {
   await move("192.168.99.100:2377");
   const agent = await cluster.startAgent("n1");
   const isKnownAt = (addr: string) => () => agent.managers[0]?.addr === addr;
-  await eventually("told at first", isKnownAt("192.168.99.100:2377"));
+  await eventually("the first list", isKnownAt("192.168.99.100:2377"));
   await move("192.168.99.150:2377");
-  await eventually("told again", isKnownAt("192.168.99.150:2377"));
+  await eventually("the next message", isKnownAt("192.168.99.150:2377"));
 });
 
 test("a removed node is notified, and refused when it connects again", async () => {
@@ -292,7 +295,7 @@ test("a removed node is notified, and refused when it connects again", async () 
   const agent = await cluster.startAgent("n1");
   await eventually("mesh", () => agent.mesh !== undefined);
   await cluster.store.update((tx) => tx.delete("node", agent.nodeID));
-  const reason = await eventually("told", () => agent.removed);
+  const reason = await eventually("the message", () => agent.removed);
   assert.equal(reason, `node ${agent.nodeID} was removed from the cluster`);
   const again = cluster.startAgentWith(agent.certificates, {});
   assert.equal(await eventually("refused", () => again.removed), reason);
@@ -371,7 +374,7 @@ test("of several reports that a node sends after it was declared down, the last 
     return last.startsWith("10.") && last;
   });
   assert.equal(address, "10.0.0.2");
-  await eventually("heard", () => node()?.status.state === "ready");
+  await eventually("stored", () => node()?.status.state === "ready");
 });
 
 for (const [version, shown] of [
@@ -394,12 +397,12 @@ for (const [version, shown] of [
 test("a node that has announced its leave is gone, whatever it still reports", async () => {
   await using cluster = await LoopbackCluster.start();
   const { identity, say } = await speaker(cluster);
-  const said = () => cluster.store.view().get("node", identity.nodeID)?.status.state;
+  const reported = () => cluster.store.view().get("node", identity.nodeID)?.status.state;
   say({
     case: "hello",
     value: { description: encodeDescription(describeHost("n1")), version: VERSION },
   });
-  await eventually("ready", () => said() === "ready");
+  await eventually("ready", () => reported() === "ready");
   const description = encodeDescription({ ...describeHost("n1"), addresses: ["192.168.99.102"] });
   say({ case: "report", value: { sequence: 1, description } });
   say({ case: "leave", value: {} });
@@ -408,7 +411,7 @@ test("a node that has announced its leave is gone, whatever it still reports", a
     const node = cluster.store.view().get("node", identity.nodeID);
     return node?.description?.addresses[0] === "192.168.99.102";
   });
-  assert.equal(said(), "down");
+  assert.equal(reported(), "down");
 });
 
 test("a node that asks for more than can be written has its session ended, and the store goes on", async () => {
@@ -586,7 +589,7 @@ test("a node is asked for a packet's path; without an answer or a session there 
     offload: [{ path: "ports", reason: "forwarded", packets: 5 }],
     ways: [
       {
-        steps: ["n1: led to 10.255.0.9:80"],
+        steps: ["n1: forwarded to 10.255.0.9:80"],
         outcome: {
           kind: "tunnel",
           at: "n1",
@@ -633,8 +636,8 @@ test("a node is asked for a packet's path; without an answer or a session there 
     port: 8080,
     clientPort: 4000,
   };
-  const { revision, ...said } = await cluster.dispatcher.traceOn(talking.nodeID, packet);
-  assert.deepEqual(said, { trace });
+  const { revision, ...reported } = await cluster.dispatcher.traceOn(talking.nodeID, packet);
+  assert.deepEqual(reported, { trace });
   assert.deepEqual(asked, [packet]);
   assert.deepEqual(await cluster.dispatcher.traceOn(silent.nodeID, packet), { revision });
   assert.deepEqual(await cluster.dispatcher.traceOn("nobody", packet), { revision });

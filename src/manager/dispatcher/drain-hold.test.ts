@@ -45,7 +45,7 @@ for (const [which, changed] of [
     }
     await isHeldBack(cluster, one);
     two.session.reportApplied(two.mesh?.revision ?? 0);
-    await eventually("told to stop", () => desiredState(one) === "shutdown");
+    await eventually("ordered to stop", () => desiredState(one) === "shutdown");
   });
 
 test("a task that is called off before it may start does not start while that is confirmed", async () => {
@@ -73,7 +73,7 @@ test("a task that is called off before it may start does not start while that is
   await eventually("marker", () => one.tasks.length === 3);
   assert.equal(desired(), "ready");
   two.session.reportApplied(two.mesh?.revision ?? 0);
-  await eventually("told to stop", () => desired() === "shutdown");
+  await eventually("ordered to stop", () => desired() === "shutdown");
 });
 
 test("the last task that serves keeps its traffic until its node reports that it is renewed", async () => {
@@ -85,13 +85,13 @@ test("the last task that serves keeps its traffic until its node reports that it
     tx.put("task", { ...next, desiredState: "ready", status: { ...task.status, state: "ready" } });
     tx.put("task", { ...task, desiredState: "shutdown" });
   });
-  const told = () => one.tasks.find((each) => each.task.id === task.id);
-  await eventually("last", () => told()?.isLast === true);
-  assert.deepEqual([told()?.task.desiredState, endpointState(two)], ["running", "live"]);
+  const sent = () => one.tasks.find((each) => each.task.id === task.id);
+  await eventually("last", () => sent()?.isLast === true);
+  assert.deepEqual([sent()?.task.desiredState, endpointState(two)], ["running", "live"]);
   one.session.reportStatus({ taskID: task.id, status: { ...task.status, renewed: true } });
   await eventually("draining", () => endpointState(two) === "draining");
-  await eventually("told to stop", () => told()?.task.desiredState === "shutdown");
-  assert.equal(told()?.isLast, undefined);
+  await eventually("ordered to stop", () => sent()?.task.desiredState === "shutdown");
+  assert.equal(sent()?.isLast, undefined);
 });
 
 test("an order to stop a task is not taken back when the others have to stop too", async () => {
@@ -111,10 +111,10 @@ test("an order to stop a task is not taken back when the others have to stop too
     tx.put("task", { ...next, desiredState: "ready", status: { ...task.status, state: "ready" } });
   });
   await stop(cluster, task);
-  const told = (id: string) => agent.tasks.find((each) => each.task.id === id);
-  await eventually("told to stop", () => told("t1")?.task.desiredState === "shutdown");
+  const sent = (id: string) => agent.tasks.find((each) => each.task.id === id);
+  await eventually("ordered to stop", () => sent("t1")?.task.desiredState === "shutdown");
   await stop(cluster, other);
-  await eventually("the last", () => told("t2")?.isLast === true);
+  await eventually("the last", () => sent("t2")?.isLast === true);
   const states = agent.mesh?.networks[0]?.services[0]?.endpoints.map(({ taskID, state }) => [
     taskID,
     state,
@@ -133,7 +133,7 @@ test("a node that went away is not waited for", async () => {
   await stop(cluster, task);
   await eventually("draining", () => endpointState(two) === "draining");
   await two.session.stop();
-  await eventually("told to stop", () => desiredState(one) === "shutdown");
+  await eventually("ordered to stop", () => desiredState(one) === "shutdown");
 });
 
 test("a manager that has just started waits for the nodes to be back, and for what they confirm then", async () => {
@@ -153,7 +153,7 @@ test("a manager that has just started waits for the nodes to be back, and for wh
   await eventually("both back", () => cluster.dispatcher.sessions === 2);
   await isHeldBack(cluster, one);
   two.session.reportApplied(two.mesh?.revision ?? 0);
-  await eventually("told to stop", () => desiredState(one) === "shutdown");
+  await eventually("ordered to stop", () => desiredState(one) === "shutdown");
 });
 
 test("a node whose daemon restarts is waited for", async () => {
@@ -166,7 +166,7 @@ test("a node whose daemon restarts is waited for", async () => {
   await eventually("draining", () => endpointState(one) === "draining");
   await isHeldBack(cluster, one);
   const back = cluster.startAgentWith(two.certificates, {});
-  await eventually("told to stop", () => desiredState(one) === "shutdown");
+  await eventually("ordered to stop", () => desiredState(one) === "shutdown");
   assert.equal(endpointState(back), "draining");
 });
 
@@ -178,7 +178,7 @@ test("a task without published ports is ordered to stop at once", async () => {
   const quiet = makeTask({ id: "quiet", nodeID: one.nodeID });
   await cluster.store.update((tx) => tx.put("task", quiet));
   await stop(cluster, quiet);
-  await eventually("told", () =>
+  await eventually("the assignment", () =>
     one.tasks.some(({ task }) => task.id === "quiet" && task.desiredState === "shutdown"),
   );
 });
@@ -188,7 +188,7 @@ test("a manager that has just started does not take back an order to stop a task
   const [one, two] = [await cluster.startAgent("n1"), await cluster.startAgent("n2")];
   const task = await publish(cluster, [one, two]);
   await stop(cluster, task);
-  await eventually("told to stop", () => desiredState(one) === "shutdown");
+  await eventually("ordered to stop", () => desiredState(one) === "shutdown");
   two.applies = false;
   await cluster.stopManager();
   await cluster.startManager();

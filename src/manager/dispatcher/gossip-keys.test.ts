@@ -14,14 +14,14 @@ const NO_KEY = Buffer.alloc(16);
 
 function manager(kept = new Map<string, string>()) {
   const clock = new FakeClock();
-  const told: string[][] = [];
+  const sent: string[][] = [];
   const secrets = {
     get: (name: string) => kept.get(name),
     set: async (name: string, value: string) => void kept.set(name, value),
   };
   let confirm = () => {};
   const onKeys = (keys: readonly Uint8Array[]) => {
-    told.push(keys.map((key) => Buffer.from(key).toString("hex")));
+    sent.push(keys.map((key) => Buffer.from(key).toString("hex")));
     return new Promise<void>((resolve) => {
       confirm = resolve;
     });
@@ -35,11 +35,11 @@ function manager(kept = new Map<string, string>()) {
     confirm();
     await setImmediate();
   };
-  return { keys, told, pass, kept, confirmed };
+  return { keys, sent, pass, kept, confirmed };
 }
 
 test("a new key opens everywhere for a minute before it seals, and the ring holds three", async () => {
-  const { keys, told, pass } = manager();
+  const { keys, sent, pass } = manager();
   await keys.start();
   for (let rotation = 0; rotation < 3; rotation++) {
     await pass(12 * HOUR_MS);
@@ -47,11 +47,11 @@ test("a new key opens everywhere for a minute before it seals, and the ring hold
   }
   await keys.stop();
   const [first = "", second = "", third = "", fourth = ""] = [0, 2, 4, 6].map(
-    (at) => told[at]?.[0],
+    (at) => sent[at]?.[0],
   );
   assert.equal(new Set([first, second, third, fourth]).size, 4);
   assert.equal(Buffer.from(first, "hex").length, 16);
-  assert.deepEqual(told, [
+  assert.deepEqual(sent, [
     [first],
     [first, second],
     [second, first],
@@ -69,83 +69,83 @@ test("a manager that starts again goes on with the keys, also in the middle of a
   await before.keys.stop();
   const after = manager(before.kept);
   await after.keys.start();
-  assert.deepEqual(after.told, [before.told.at(-1)]);
+  assert.deepEqual(after.sent, [before.sent.at(-1)]);
   await after.pass(12 * HOUR_MS + 60_000);
-  assert.deepEqual(after.told.at(-1), before.told.at(-1)?.toReversed());
+  assert.deepEqual(after.sent.at(-1), before.sent.at(-1)?.toReversed());
   await after.keys.stop();
 });
 
 test("a change that cannot be written is not sent, and is tried again", async () => {
-  const { keys, told, pass, kept } = manager();
+  const { keys, sent, pass, kept } = manager();
   await keys.start();
   const set = kept.set.bind(kept);
   kept.set = () => {
     throw new Error("disk full");
   };
   await pass(12 * HOUR_MS);
-  assert.equal(told.length, 1);
+  assert.equal(sent.length, 1);
   kept.set = set;
   await pass(10_000);
-  assert.equal(told.length, 2);
+  assert.equal(sent.length, 2);
   await keys.stop();
 });
 
 test("a key can be changed at any time, but not while the last change spreads", async () => {
-  const { keys, told, pass } = manager();
+  const { keys, sent, pass } = manager();
   await keys.start();
   await pass(HOUR_MS);
   await keys.rotate();
-  assert.equal(told.length, 2);
+  assert.equal(sent.length, 2);
   await assert.rejects(keys.rotate(), /spreads already/);
   await pass(60_000);
-  assert.deepEqual(told.at(-1), told[1]?.toReversed());
+  assert.deepEqual(sent.at(-1), sent[1]?.toReversed());
   await pass(12 * HOUR_MS - 1);
-  assert.equal(told.length, 3);
+  assert.equal(sent.length, 3);
   await pass(1);
-  assert.equal(told.length, 4, "the next by itself comes twelve hours later");
+  assert.equal(sent.length, 4, "the next by itself comes twelve hours later");
   await keys.stop();
 });
 
 test("a removed node knows none of the keys once all others have confirmed each step", async () => {
-  const { keys, told, confirmed, pass } = manager();
+  const { keys, sent, confirmed, pass } = manager();
   await keys.start();
   await keys.rotate();
-  const known = new Set(told.flat());
-  const [old = "", spreading = ""] = told.at(-1) ?? [];
+  const known = new Set(sent.flat());
+  const [old = "", spreading = ""] = sent.at(-1) ?? [];
   keys.shutOut();
   await pass(0);
-  const fresh = told.at(-1)?.[1] ?? "";
+  const fresh = sent.at(-1)?.[1] ?? "";
   assert.ok(!known.has(fresh));
-  assert.deepEqual(told.at(-1), [old, fresh, spreading], "all go on hearing each other");
+  assert.deepEqual(sent.at(-1), [old, fresh, spreading], "all go on hearing each other");
   await confirmed();
-  assert.deepEqual(told.at(-1), [fresh, old, spreading]);
+  assert.deepEqual(sent.at(-1), [fresh, old, spreading]);
   await confirmed();
-  assert.deepEqual(told.at(-1), [fresh]);
-  const count = told.length;
+  assert.deepEqual(sent.at(-1), [fresh]);
+  const count = sent.length;
   await pass(12 * HOUR_MS - 1);
-  assert.equal(told.length, count, "the rotation begins anew");
+  assert.equal(sent.length, count, "the rotation begins anew");
   await pass(1);
-  assert.equal(told.length, count + 1);
+  assert.equal(sent.length, count + 1);
   await keys.stop();
 });
 
 test("nodes that do not confirm are waited for briefly; one that leaves meanwhile is excluded by another round", async () => {
-  const { keys, told, pass } = manager();
+  const { keys, sent, pass } = manager();
   await keys.start();
   keys.shutOut();
   await pass(0);
-  const [, first = ""] = told.at(-1) ?? [];
+  const [, first = ""] = sent.at(-1) ?? [];
   for (let gone = 0; gone < 5; gone++) keys.shutOut();
   for (let step = 0; step < 8; step++) await pass(5_000);
   await keys.stop();
   assert.deepEqual(
-    told.at(4),
-    [first, told.at(4)?.[1]],
+    sent.at(4),
+    [first, sent.at(4)?.[1]],
     "the next round begins with what is in use",
   );
-  assert.equal(told.length, 7, "one at the start, three in each round");
-  assert.equal(told.at(-1)?.length, 1);
-  assert.ok(!told.at(-1)?.includes(first));
+  assert.equal(sent.length, 7, "one at the start, three in each round");
+  assert.equal(sent.at(-1)?.length, 1);
+  assert.ok(!sent.at(-1)?.includes(first));
 });
 
 test("a manager that starts again, or cannot write, goes on shutting out", async () => {
@@ -163,9 +163,9 @@ test("a manager that starts again, or cannot write, goes on shutting out", async
   await after.pass(0);
   after.kept.set = set;
   for (let step = 0; step < 10; step++) await after.pass(10_000);
-  assert.equal(after.told.at(-1)?.length, 1);
-  const all = before.told.flat();
-  assert.ok(!all.slice(0, 1).includes(after.told.at(-1)?.[0] ?? ""));
+  assert.equal(after.sent.at(-1)?.length, 1);
+  const all = before.sent.flat();
+  assert.ok(!all.slice(0, 1).includes(after.sent.at(-1)?.[0] ?? ""));
   await after.keys.stop();
 });
 
@@ -179,20 +179,20 @@ test("a node that leaves during the exclusion of another is excluded too, also o
   const after = manager(before.kept);
   await after.keys.start();
   await after.pass(4_000);
-  assert.equal(after.told.length, 1, "the nodes come back first");
+  assert.equal(after.sent.length, 1, "the nodes come back first");
   for (let step = 0; step < 10; step++) await after.pass(5_000);
   await after.keys.stop();
-  const known = new Set(before.told.flat());
+  const known = new Set(before.sent.flat());
   assert.deepEqual(
-    after.told.at(-1)?.map((key) => known.has(key)),
+    after.sent.at(-1)?.map((key) => known.has(key)),
     [false],
   );
 });
 
 test("a manual key change does not delay the exclusion of removed nodes", async () => {
-  const { keys, told, pass, kept } = manager();
+  const { keys, sent, pass, kept } = manager();
   await keys.start();
-  const [old = ""] = told[0] ?? [];
+  const [old = ""] = sent[0] ?? [];
   const set = kept.set.bind(kept);
   kept.set = () => {
     throw new Error("disk full");
@@ -203,8 +203,8 @@ test("a manual key change does not delay the exclusion of removed nodes", async 
   await keys.rotate();
   for (let step = 0; step < 4; step++) await pass(5_000);
   await keys.stop();
-  assert.equal(told.at(-1)?.length, 1);
-  assert.ok(!told.at(-1)?.includes(old));
+  assert.equal(sent.at(-1)?.length, 1);
+  assert.ok(!sent.at(-1)?.includes(old));
 });
 
 /** A node of the cluster. It installs keys some time after it gets them, and confirms them later. */
@@ -226,9 +226,9 @@ class Member {
     this.#inbox.push(() => {
       if (this.ring === undefined) this.ring = new Keyring(first, others);
       else this.ring.replace(first, others);
-      this.#clock.timer("said", this.#delay(), () => this.onInstalled(generation));
+      this.#clock.timer("confirm", this.#delay(), () => this.onInstalled(generation));
     });
-    this.#clock.timer("told", this.#delay(), () => this.#inbox.shift()?.());
+    this.#clock.timer("deliver", this.#delay(), () => this.#inbox.shift()?.());
   }
 }
 
@@ -253,7 +253,7 @@ test("in any order of removals, members that confirm in time always understand e
           get: (name) => kept.get(name),
           set: async (n, value) => void kept.set(n, value),
         },
-        onKeys: (told) => spread.send(told, members),
+        onKeys: (sent) => spread.send(sent, members),
       });
       const pass = async (ms: number) => {
         for (let at = 0; at < ms; at += 150) {
@@ -290,5 +290,5 @@ test("in any order of removals, members that confirm in time always understand e
 
 function hears(listener: Member, speaker: Member): void {
   if (speaker.ring === undefined || listener.ring === undefined) return;
-  listener.ring.decrypt(speaker.ring.encrypt(Buffer.from("news")));
+  listener.ring.decrypt(speaker.ring.encrypt(Buffer.from("text")));
 }

@@ -128,11 +128,17 @@ test("followed, of two tasks of a node that was away no line is missing, and non
   await store.update((tx) => {
     for (const id of ["t1", "t2", "t3"]) tx.put("task", makeTask({ id, nodeID: "n1" }));
   });
-  const said = (taskID: string, second: number) => ({
+  const reported = (taskID: string, second: number) => ({
     ...line(taskID, `${taskID} at ${second}`),
     timestamp: `2026-01-01T00:00:0${second}.000000000Z`,
   });
-  const all = [said("t1", 1), said("t2", 2), said("t1", 3), said("t2", 4), said("t3", 2)];
+  const all = [
+    reported("t1", 1),
+    reported("t2", 2),
+    reported("t1", 3),
+    reported("t2", 4),
+    reported("t3", 2),
+  ];
   /** A node's answer to a subscription, out of these lines. */
   const answer = async (wanted: LogSubscription | undefined, there: readonly TaskLogMessage[]) => {
     const { id, taskIDs, since = "0" } = wanted ?? assert.fail("not asked");
@@ -153,7 +159,7 @@ test("followed, of two tasks of a node that was away no line is missing, and non
   const first = asked.shift();
   const stream = new Readable({ objectMode: true, read() {} });
   const cut = broker.publish("n1", stream);
-  const lines = [said("t2", 2), said("t1", 1), said("t1", 3)].map(encodeLogLine);
+  const lines = [reported("t2", 2), reported("t1", 1), reported("t1", 3)].map(encodeLogLine);
   stream.push(create(PublishLogsRequestSchema, { subscriptionId: first?.id ?? "", lines }));
   await eventually("three lines", () => seen.length === 3);
   stream.destroy(new Error("cut"));
@@ -209,7 +215,7 @@ test("a line with a false time, or under another task's name, is not taken, and 
     })();
     // A node with a wrong answer is asked again after the next change of its task.
     let slot = 0;
-    await eventually("it is heard again", () => {
+    await eventually("its lines arrive again", () => {
       const task = makeTask({ id: "t1", nodeID: one.nodeID, slot: ++slot });
       void cluster.store.update((tx) => tx.put("task", task));
       return seen.length > 0;

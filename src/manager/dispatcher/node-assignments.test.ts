@@ -22,8 +22,8 @@ test("a node gets its own tasks from `assigned` on, with registry credentials, a
 
   const running = { ...task, status: { ...task.status, state: "running" } } as const;
   await store.update((tx) => tx.put("task", running));
-  const said = assignmentsOfNode(store.view(), "n1", NOBODY);
-  assert.ok(isEmptyDelta(diffKeyed(first, said, isSameAssignment)));
+  const again = assignmentsOfNode(store.view(), "n1", NOBODY);
+  assert.ok(isEmptyDelta(diffKeyed(first, again, isSameAssignment)));
 
   await store.update((tx) => tx.put("task", { ...running, desiredState: "shutdown" }));
   const held = assignmentsOfNode(store.view(), "n1", { ...NOBODY, held: new Set([task.id]) });

@@ -40,7 +40,7 @@ const NO_EVIDENCE = { lost: new Set<never>(), answering: new Set<never>() };
 
 const operation = fc.record({
   kind: fc.constantFrom(
-    ...(["update", "scale", "drain", "activate", "sicken", "publish"] as const),
+    ...(["update", "scale", "drain", "activate", "failHealthCheck", "publish"] as const),
     ...(["late", "late", "prompt", "die", "return"] as const),
   ),
   pick: fc.nat(1_000),
@@ -84,12 +84,12 @@ class Kernels {
   readonly #cluster: SimulatedCluster;
   readonly #applied = new Map<string, MeshTable>();
   #mesh = NO_CLUSTER_MESH;
-  #told = new Map<string, TaskState>();
+  #sent = new Map<string, TaskState>();
 
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster;
     cluster.beforeTurn = () => this.#pass();
-    cluster.requested = ({ id }) => this.#told.get(id);
+    cluster.requested = ({ id }) => this.#sent.get(id);
     cluster.store.subscribe((event) => this.#onEvent(event));
   }
 
@@ -114,7 +114,7 @@ class Kernels {
     const assignments = here.flatMap(({ id }) => [
       ...assignmentsOfNode(snapshot, id, { held, last }),
     ]);
-    this.#told = new Map(assignments.map(([id, { task }]) => [id, task.desiredState]));
+    this.#sent = new Map(assignments.map(([id, { task }]) => [id, task.desiredState]));
   }
 
   #onEvent({ changes }: StoreEvent): void {
@@ -169,9 +169,9 @@ async function apply(
       await cluster.changeNode(node, { availability });
       return;
     }
-    case "sicken": {
+    case "failHealthCheck": {
       const [task] = cluster.running(id);
-      if (task !== undefined) await cluster.sicken(task.id);
+      if (task !== undefined) await cluster.failHealthCheck(task.id);
       return;
     }
     case "late":

@@ -74,7 +74,7 @@ for (const [what, spoil] of [
     "that is unhealthy",
     async (cluster: SimulatedCluster, { id, nodeID }: Task) => {
       cluster.slow.add(nodeID ?? "");
-      await cluster.sicken(id);
+      await cluster.failHealthCheck(id);
     },
   ],
   [

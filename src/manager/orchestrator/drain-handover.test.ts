@@ -250,15 +250,15 @@ test("a task that serves in place of an unhealthy one continues until its own su
   await using cluster = await SimulatedCluster.of(["n1", "n2", "n3"]);
   const updateConfig = { parallelism: 1, order: "start-first" } as const;
   await cluster.createService({ id: "s", ports: [makePort()], spec: { updateConfig } });
-  const [sick] = cluster.running("s");
+  const [unhealthy] = cluster.running("s");
   for (const id of ["n1", "n2", "n3"]) cluster.slow.add(id);
-  await cluster.sicken(sick?.id ?? "");
+  await cluster.failHealthCheck(unhealthy?.id ?? "");
   await cluster.updateService("s", (spec) => ({
     ...spec,
     taskTemplate: { ...spec.taskTemplate, forceUpdate: 1 },
   }));
   const tasks = (await cluster.settle()).tasksOfService("s");
-  const next = tasks.find(({ id }) => id !== sick?.id);
+  const next = tasks.find(({ id }) => id !== unhealthy?.id);
   await cluster.store.update((tx) => {
     const node = tx.get("node", next?.nodeID ?? "");
     assert.ok(next && node);

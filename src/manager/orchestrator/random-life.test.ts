@@ -32,7 +32,7 @@ const operation = fc.record({
     "rollback",
     "break",
     "limit",
-    "sicken",
+    "failHealthCheck",
     "slow",
     "quick",
     "exclude",
@@ -136,8 +136,8 @@ async function apply(cluster: SimulatedCluster, { kind, pick, amount }: Operatio
         ...spec,
         taskTemplate: { ...spec.taskTemplate, placement: { maxReplicas: 1 + (amount % 2) } },
       }));
-    case "sicken":
-      if (task) await cluster.sicken(task.id);
+    case "failHealthCheck":
+      if (task) await cluster.failHealthCheck(task.id);
       return;
     case "slow":
       if (node) cluster.slow.add(node.id);

@@ -14,7 +14,7 @@ const WAIT_MS_MAX = 4_000;
 const operation = fc.record({
   kind: fc.constantFrom(
     ...(["update", "update", "rollback", "scale", "drain", "drain", "pause", "activate"] as const),
-    ...(["exclude", "include", "slow", "quick", "sicken"] as const),
+    ...(["exclude", "include", "slow", "quick", "failHealthCheck"] as const),
     ...(["die", "return", "wait", "restart"] as const),
   ),
   pick: fc.nat(1_000),
@@ -26,7 +26,7 @@ type Operation = typeof operation extends fc.Arbitrary<infer T> ? T : never;
 /** The healthy tasks must stay, although the plan to remove them was made before one failed. */
 const FAILS_WHILE_SCALED: Operation[] = [
   { kind: "scale", pick: 0, turnsMax: 0 },
-  { kind: "sicken", pick: 0, turnsMax: undefined },
+  { kind: "failHealthCheck", pick: 0, turnsMax: undefined },
 ];
 
 for (const [order, missing] of [
@@ -133,13 +133,13 @@ async function apply(cluster: SimulatedCluster, { kind, pick }: Operation, numbe
     case "quick":
       cluster.slow.clear();
       return;
-    case "sicken": {
+    case "failHealthCheck": {
       const running = cluster.running("s");
       const task = running[pick % (running.length || 1)];
       if (task === undefined) return;
       // The task takes time to stop.
       cluster.slow.add(task.nodeID ?? "");
-      await cluster.sicken(task.id);
+      await cluster.failHealthCheck(task.id);
       return;
     }
     case "die":

@@ -112,7 +112,7 @@ test("a replacement waits for its predecessor to stop, but not for ever", async 
   await using cluster = await clusterWith({}, 1);
   cluster.slow.add("n1").add("n2");
   // It does not serve, so it stops at once.
-  await cluster.sicken(cluster.running("s")[0]?.id ?? "");
+  await cluster.failHealthCheck(cluster.running("s")[0]?.id ?? "");
   await cluster.updateService("s", toImage("v2"));
   await cluster.settle();
   const [next] = cluster.store
@@ -281,7 +281,7 @@ test("an unhealthy task within the monitoring time counts, even if it stops slow
   const first = cluster.running("s").find((task) => task.spec.containerSpec.image === "v2");
   assert.ok(first);
   cluster.slow.add(first.nodeID ?? "");
-  await cluster.sicken(first.id);
+  await cluster.failHealthCheck(first.id);
   assert.equal(status(cluster)?.state, "paused");
   await cluster.advance(5_000);
   await cluster.endTask(first.id, "failed");
@@ -724,14 +724,14 @@ test("an update of all tasks at once does not wait on a node that is active agai
 
 test("a serving replacement stays when a rollback would return to an unhealthy task", async () => {
   await using cluster = await clusterWith({ order: "start-first" }, 1);
-  const [sick] = cluster.running("s");
+  const [unhealthy] = cluster.running("s");
   cluster.slow.add("n1").add("n2");
-  await cluster.sicken(sick?.id ?? "");
+  await cluster.failHealthCheck(unhealthy?.id ?? "");
   await cluster.updateService("s", toImage("v2"));
   await cluster.settle();
   const replaced = cluster.store.view().tasksOfService("s");
   // It starts running at the time of the rollback.
-  const next = replaced.find(({ id }) => id !== sick?.id);
+  const next = replaced.find(({ id }) => id !== unhealthy?.id);
   const began = cluster.endTask(next?.id ?? "", "running");
   await cluster.rollBack("s");
   await began;

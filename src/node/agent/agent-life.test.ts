@@ -20,7 +20,7 @@ const TASKS = ["t1", "t2", "t3"] as const;
 /** One thing that befalls a node. */
 type Happening =
   | { readonly kind: "desire"; readonly task: string; readonly state: TaskState }
-  | { readonly kind: "unassign" | "exit" | "sicken"; readonly task: string }
+  | { readonly kind: "unassign" | "exit" | "failHealthCheck"; readonly task: string }
   | { readonly kind: "engine" | "keeper" | "kernel"; readonly works: boolean }
   | { readonly kind: "restart" | "wait" | "mesh" };
 
@@ -32,7 +32,7 @@ const happening: fc.Arbitrary<Happening> = fc.oneof(
     state: fc.constantFrom<TaskState[]>("ready", "running", "running", "shutdown", "remove"),
   }),
   fc.record({
-    kind: fc.constantFrom("unassign" as const, "exit" as const, "sicken" as const),
+    kind: fc.constantFrom("unassign" as const, "exit" as const, "failHealthCheck" as const),
     task,
   }),
   fc.record({
@@ -48,7 +48,7 @@ class Life {
   readonly assigned = new Map<string, Task>();
   readonly gone = new Set<string>();
   readonly states = new Map<string, TaskState>();
-  #told = 0;
+  #checked = 0;
   #revision = 1;
 
   constructor(directory: string) {
@@ -67,7 +67,7 @@ class Life {
       case "exit":
         this.node.runtime.exit(what.task, 1);
         break;
-      case "sicken":
+      case "failHealthCheck":
         this.node.runtime.setHealth(what.task, "unhealthy");
         break;
       case "engine":
@@ -81,7 +81,7 @@ class Life {
         break;
       case "restart":
         await this.node.restart();
-        this.#told = 0;
+        this.#checked = 0;
         this.tell();
         break;
       case "wait":
@@ -102,13 +102,13 @@ class Life {
 
   /** Reported states of a task only advance, also over restarts of the daemon. */
   check(): void {
-    for (const { taskID, status } of this.node.reporter.statuses.slice(this.#told)) {
+    for (const { taskID, status } of this.node.reporter.statuses.slice(this.#checked)) {
       const before = this.states.get(taskID) ?? "assigned";
       assert.ok(isTaskStateAtLeast(status.state, before), `${taskID}: ${before} → ${status.state}`);
       if (isTerminal(before)) assert.equal(status.state, before);
       this.states.set(taskID, status.state);
     }
-    this.#told = this.node.reporter.statuses.length;
+    this.#checked = this.node.reporter.statuses.length;
   }
 
   #desire(id: string, state: TaskState): void {

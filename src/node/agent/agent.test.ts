@@ -70,7 +70,7 @@ describe("a task on its node", () => {
       await node.settle();
     }
     await node.assign(makeTask("t1"));
-    const reports = node.reporter.said.filter((line) => line.startsWith("t1"));
+    const reports = node.reporter.lines.filter((line) => line.startsWith("t1"));
     assert.deepEqual([hasEnded, reports], [true, []]);
   });
 
@@ -102,14 +102,14 @@ describe("a task on its node", () => {
     node.agent.onMesh(makeMesh(1));
     node.runtime.pullFailure = ["no such repository", true];
     await node.assign(makeTask("t1"));
-    assert.equal(node.reporter.said.at(-1), "t1 running");
+    assert.equal(node.reporter.lines.at(-1), "t1 running");
     node.runtime.pullFailure = ["timeout", false];
     await node.assign(makeTask("t1"), makeTask("t2"));
     const shown = "t2 running: the pull failed, so the node's own image is used: timeout";
-    assert.equal(node.reporter.said.at(-1), shown);
+    assert.equal(node.reporter.lines.at(-1), shown);
     node.runtime.exit("t2", 1);
     await node.settle();
-    assert.equal(node.reporter.said.at(-1), "t2 failed: task: non-zero exit (1)");
+    assert.equal(node.reporter.lines.at(-1), "t2 failed: task: non-zero exit (1)");
   });
 
   it("goes through all states, with Docker's messages", async () => {
@@ -209,7 +209,7 @@ describe("a task on its node", () => {
     node.runtime.exit("t1", 0);
     node.runtime.exit("t2", 0);
     await node.settle();
-    assert.ok(node.reporter.said.includes(`t1 failed: ${STOPPED}`));
+    assert.ok(node.reporter.lines.includes(`t1 failed: ${STOPPED}`));
     assert.equal(node.reporter.statesOf("t2").at(-1), "complete");
   });
 
@@ -224,7 +224,7 @@ describe("a task on its node", () => {
     node.runtime.exit("t2", 0);
     node.runtime.setAvailable(true);
     await node.wait();
-    assert.ok(node.reporter.said.includes(`t1 failed: ${STOPPED}`));
+    assert.ok(node.reporter.lines.includes(`t1 failed: ${STOPPED}`));
     assert.equal(node.reporter.statesOf("t2").at(-1), "complete");
   });
 
@@ -235,7 +235,7 @@ describe("a task on its node", () => {
     node.runtime.exit("t1", 3);
     node.runtime.exit("t2", 0);
     await node.settle();
-    assert.ok(node.reporter.said.includes("t1 failed: task: non-zero exit (3)"));
+    assert.ok(node.reporter.lines.includes("t1 failed: task: non-zero exit (3)"));
     assert.equal(node.reporter.statesOf("t2").at(-1), "complete");
     const ended = node.reporter.statuses.find(({ status }) => status.state === "failed");
     assert.equal(ended?.status.containerStatus?.exitCode, 3);
@@ -250,7 +250,7 @@ describe("a task on its node", () => {
     node.agent.onMesh(makeMesh(1));
     const spec = { containerSpec: { image: "nowhere" }, forceUpdate: 0 };
     await node.assign(makeTask("t1", { spec }));
-    assert.match(node.reporter.said.at(-1) ?? "", /^t1 rejected: No such image: nowhere:latest/);
+    assert.match(node.reporter.lines.at(-1) ?? "", /^t1 rejected: No such image: nowhere:latest/);
   });
 
   it("whose start fails has failed with the Engine's message", async () => {
@@ -259,7 +259,7 @@ describe("a task on its node", () => {
     node.programs.set("t1", { startError: "exec: not found" });
     await node.assign(makeTask("t1"));
     assert.equal(
-      node.reporter.said.at(-1),
+      node.reporter.lines.at(-1),
       "t1 failed: starting container failed: exec: not found",
     );
     assert.equal(node.reporter.statuses.at(-1)?.status.containerStatus?.exitCode, 127);
@@ -277,7 +277,7 @@ describe("a task on its node", () => {
     node.runtime.setHealth("t1", "unhealthy");
     await node.settle();
     assert.equal(
-      node.reporter.said.at(-1),
+      node.reporter.lines.at(-1),
       "t1 failed: task: non-zero exit (143): dockerexec: unhealthy container",
     );
   });
@@ -287,7 +287,7 @@ describe("a task on its node", () => {
     node.agent.onMesh(makeMesh(1));
     await node.assign(makeTask("t1"));
     await node.assign(desired(makeTask("t1"), "shutdown"));
-    assert.equal(node.reporter.said.at(-1), "t1 shutdown");
+    assert.equal(node.reporter.lines.at(-1), "t1 shutdown");
     assert.equal(node.phaseOf("t1"), "exited");
   });
 
@@ -401,7 +401,7 @@ describe("a daemon that is started again", () => {
     attachments.stop = stop;
     node.runtime.exit("t1", 9);
     await node.settle();
-    assert.equal(node.reporter.said.at(-1), "t1 running");
+    assert.equal(node.reporter.lines.at(-1), "t1 running");
   });
 
   it("finds out what ended meanwhile", async () => {
@@ -411,7 +411,7 @@ describe("a daemon that is started again", () => {
     await node.agent.stop();
     node.runtime.exit("t1", 9);
     await node.restart();
-    assert.equal(node.reporter.said.at(-1), "t1 failed: task: non-zero exit (9)");
+    assert.equal(node.reporter.lines.at(-1), "t1 failed: task: non-zero exit (9)");
   });
 
   it("removes containers of tasks that were removed meanwhile, but only after a manager's order", async () => {
@@ -477,7 +477,7 @@ describe("an Engine that is started again", () => {
     node.runtime.exit("t1", 137);
     node.runtime.setAvailable(true);
     await node.wait();
-    assert.equal(node.reporter.said.at(-1), "t1 failed: task: non-zero exit (137)");
+    assert.equal(node.reporter.lines.at(-1), "t1 failed: task: non-zero exit (137)");
   });
 
   it("may have rebuilt its firewall, so the kernel is audited", async () => {
@@ -519,7 +519,7 @@ describe("published ports of the mesh", () => {
     await node.settle();
     assert.deepEqual(node.keeper.asked.at(-1), ["tcp/9090"]);
     assert.deepEqual(
-      node.reporter.said.filter((text) => text.startsWith("applied")),
+      node.reporter.lines.filter((text) => text.startsWith("applied")),
       ["applied 1", "applied 2"],
     );
   });
@@ -530,9 +530,9 @@ describe("published ports of the mesh", () => {
     const early: string[] = [];
     const hold = node.keeper.holdPorts.bind(node.keeper);
     node.keeper.holdPorts = async (ports) => {
-      const led = node.datapath.last?.reservedPorts;
+      const forwarded = node.datapath.last?.reservedPorts;
       const keys = ports.map(({ protocol, port }) => `${protocol}/${port}`);
-      early.push(...keys.filter((key) => led?.has(key) !== true));
+      early.push(...keys.filter((key) => forwarded?.has(key) !== true));
       return await hold(ports);
     };
     for (const [revision, ports] of [[7070], [7070, 8080], [9090, 8080], [9090, 9091]].entries()) {
@@ -567,11 +567,11 @@ describe("published ports of the mesh", () => {
     node.keeper.setBusy("tcp/8080", true);
     node.agent.onMesh(makeMesh(1, [8080, 9090]));
     await node.settle();
-    assert.ok(node.reporter.said.includes("problems [8080/tcp address already in use]"));
+    assert.ok(node.reporter.lines.includes("problems [8080/tcp address already in use]"));
     assert.deepEqual([...(node.datapath.last?.reservedPorts ?? [])], ["tcp/9090"]);
     node.keeper.setBusy("tcp/8080", false);
     await node.settle();
-    assert.equal(node.reporter.said.at(-1), "problems []");
+    assert.equal(node.reporter.lines.at(-1), "problems []");
     assert.deepEqual([...(node.datapath.last?.reservedPorts ?? [])].sort(), [
       "tcp/8080",
       "tcp/9090",
@@ -694,11 +694,11 @@ describe("host-mode ports", () => {
     }));
     node.agent.onMesh(leaving);
     await node.assign(makeTask("t1", published(8080)));
-    const led = () => [node.datapath.last?.services[0]?.ports.length, hostPortsNow(node)];
-    assert.deepEqual(led(), [1, []]);
+    const forwarded = () => [node.datapath.last?.services[0]?.ports.length, hostPortsNow(node)];
+    assert.deepEqual(forwarded(), [1, []]);
     node.runtime.setHealth("t1", "healthy");
     await node.settle();
-    assert.deepEqual(led(), [0, [8080]]);
+    assert.deepEqual(forwarded(), [0, [8080]]);
   });
 
   const hostPortsNow = (node: FakeNode) =>
@@ -722,7 +722,7 @@ describe("host-mode ports", () => {
     node.keeper.setBusy("tcp/8080", true);
     node.agent.onMesh(makeMesh(1));
     await node.assign(makeTask("t1", published(8080)));
-    assert.equal(node.reporter.said.at(-1), "t1 failed: port 8080/tcp: address already in use");
+    assert.equal(node.reporter.lines.at(-1), "t1 failed: port 8080/tcp: address already in use");
     assert.equal(node.phaseOf("t1"), "created");
   });
 
@@ -730,7 +730,7 @@ describe("host-mode ports", () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
     await node.assign(makeTask("t1", published(8080)), makeTask("t2", published(8080)));
-    const failed = node.reporter.said.filter((text) => text.includes("failed"));
+    const failed = node.reporter.lines.filter((text) => text.includes("failed"));
     assert.equal(failed.length, 1);
     assert.match(failed[0] ?? "", /^t[12] failed: port 8080\/tcp: address already in use$/);
   });
@@ -840,8 +840,8 @@ describe("the node", () => {
     assert.equal(problem(), undefined, "it may restart");
     await node.wait();
     assert.match(problem() ?? "", /^its container runtime is away: /);
-    const told = node.logged.filter((line) => /"?warn.*runtime does not answer/.test(line));
-    assert.equal(told.length, 1, told.join("\n"));
+    const sent = node.logged.filter((line) => /"?warn.*runtime does not answer/.test(line));
+    assert.equal(sent.length, 1, sent.join("\n"));
     node.runtime.setAvailable(true);
     await node.wait();
     assert.equal(problem(), undefined);

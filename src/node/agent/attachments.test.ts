@@ -54,7 +54,7 @@ beforeEach(() => {
 });
 afterEach(() => attachments.stop());
 
-const desk = (answer: () => Promise<AssignedAttachment>): AttachmentClient => ({
+const client = (answer: () => Promise<AssignedAttachment>): AttachmentClient => ({
   attach: answer,
   detach: (ids) => void released.push(...ids),
   reportContainer: (id, { name, containerID }) =>
@@ -77,13 +77,13 @@ test("a network that each node makes by itself is made for a user's container", 
     ipv6Enabled: false,
   };
   const place = { ...PLACE, networkName: "vlan", addresses: [], localNetwork };
-  attachments.setClient(desk(async () => place));
+  attachments.setClient(client(async () => place));
   assert.deepEqual(await attachments.attach(REQUEST), place);
   assert.deepEqual([...runtime.networks.keys()], ["vlan"]);
 });
 
 test("a place is kept until its container could be there, and given back when none is", async () => {
-  attachments.setClient(desk(async () => PLACE));
+  attachments.setClient(client(async () => PLACE));
   facts.set("mesh", meshWith("a1"));
   assert.deepEqual(await attachments.attach(REQUEST), PLACE);
   assert.deepEqual([...runtime.networks.keys()], ["lan"]);
@@ -95,7 +95,7 @@ test("a place is kept until its container could be there, and given back when no
 
 test("a place that the mesh knows before its answer has come is not given back", async () => {
   const answer = Promise.withResolvers<typeof PLACE>();
-  attachments.setClient(desk(() => answer.promise));
+  attachments.setClient(client(() => answer.promise));
   const asked = attachments.attach(REQUEST);
   facts.set("mesh", meshWith("a1"));
   attachments.markDirty();
@@ -106,7 +106,7 @@ test("a place that the mesh knows before its answer has come is not given back",
 });
 
 test("a container that has the address keeps the place, running or not, until it is removed", async () => {
-  attachments.setClient(desk(async () => PLACE));
+  attachments.setClient(client(async () => PLACE));
   facts.set("mesh", meshWith("a1"));
   await attachments.attach(REQUEST);
   const networks = [{ name: "lan", addresses: ["10.7.0.5"] }];
@@ -125,7 +125,7 @@ test("a container that has the address keeps the place, running or not, until it
 });
 
 test("an attachment whose container was never confirmed is checked as well", async () => {
-  attachments.setClient(desk(async () => PLACE));
+  attachments.setClient(client(async () => PLACE));
   facts.set("mesh", meshWith("a1"));
   await attachments.attach(REQUEST);
   clock.advance(60_000);

@@ -31,9 +31,9 @@ function factsWithKeys(): FactTable {
 
 it("the node is described again when an address was added, and only then", async ({ mock }) => {
   const clock = new FakeClock();
-  const told: NodeDescription[] = [];
+  const reported: NodeDescription[] = [];
   const facts = factsWithKeys();
-  facts.watch(["description"], () => told.push(facts.now.description as NodeDescription));
+  facts.watch(["description"], () => reported.push(facts.now.description as NodeDescription));
   const runtime = new FakeRuntime();
   let interfaces = HOST;
   const describer = new NodeDescriber({
@@ -48,16 +48,16 @@ it("the node is described again when an address was added, and only then", async
   assert.equal(facts.now.description, undefined);
   await describer.refresh();
   clock.advance(10_000);
-  assert.equal(told.length, 1);
+  assert.equal(reported.length, 1);
   interfaces = { ...HOST, eth1: [ipv4("10.1.0.5")] };
   clock.advance(5_000);
-  assert.deepEqual(told.at(-1)?.addresses, ["10.1.0.5", "172.17.0.1", "192.168.99.100"]);
+  assert.deepEqual(reported.at(-1)?.addresses, ["10.1.0.5", "172.17.0.1", "192.168.99.100"]);
   const engine = { engineVersion: "fake", labels: {}, plugins: [{ type: "Log", name: "loki" }] };
   const described = { ...(await runtime.describe()), engine };
   mock.method(runtime, "describe", async () => described);
   clock.advance(300_000);
   await new Promise((resolve) => setImmediate(resolve));
-  assert.deepEqual(told.at(-1)?.engine, engine, "a plugin that was installed meanwhile");
+  assert.deepEqual(reported.at(-1)?.engine, engine, "a plugin that was installed meanwhile");
   await describer.stop();
   assert.deepEqual(clock.pending(), []);
 });

@@ -108,8 +108,8 @@ test("a task whose volume cannot be mounted shows the reason", async (t) => {
   await node.assign(user("t1"));
   await node.wait();
   const reason = "rpc error: code = Internal desc = wrong fs type";
-  const said = `t1 rejected: volume data cannot be mounted: ${reason}`;
-  assert.equal(node.reporter.said.at(-1), said);
+  const reported = `t1 rejected: volume data cannot be mounted: ${reason}`;
+  assert.equal(node.reporter.lines.at(-1), reported);
 });
 
 test("plugins are found that are installed or removed while the node runs", async (t) => {

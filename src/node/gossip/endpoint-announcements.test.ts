@@ -48,7 +48,7 @@ const endpoint: fc.Arbitrary<AnnouncedEndpoint> = fc.record(
   },
   { noNullPrototype: true },
 );
-const news: fc.Arbitrary<EndpointAnnouncement> = fc.record(
+const announcement: fc.Arbitrary<EndpointAnnouncement> = fc.record(
   {
     node: fc.constantFrom("n1", "n2", "n3"),
     epoch: fc.nat(2),
@@ -75,7 +75,7 @@ const sorted = (table: AnnouncementTable) => [...table].sort(([a], [b]) => (a < 
 
 test("order, repetition and grouping of announcements make no difference", () => {
   const shuffled = fc
-    .array(news, { maxLength: 12 })
+    .array(announcement, { maxLength: 12 })
     .chain((all) =>
       fc.tuple(fc.constant(all), fc.shuffledSubarray([...all, ...all], { minLength: 0 })),
     );
@@ -89,7 +89,7 @@ test("order, repetition and grouping of announcements make no difference", () =>
 
 test("announcements survive encoding, and other bytes are a DecodeError", () => {
   fc.assert(
-    fc.property(fc.array(news), (all) => {
+    fc.property(fc.array(announcement), (all) => {
       assert.deepEqual(decodeAnnouncements(Buffer.concat(all.map(encodeAnnouncement))), all);
     }),
   );
@@ -131,8 +131,8 @@ test("SCTP ports do not change what nodes of 0.2.0 read and compare", () => {
     ports: [tcp, { ...tcp, protocol: "sctp" as const }],
     ipv6Ports: ["tcp/80", "sctp/80"],
   };
-  const news = { node: "n1", epoch: 1, version: 1 };
-  const [before, after] = [plain, whole].map((one) => ({ ...news, endpoints: [one] }));
+  const announcement = { node: "n1", epoch: 1, version: 1 };
+  const [before, after] = [plain, whole].map((one) => ({ ...announcement, endpoints: [one] }));
   assert.ok(before && after);
   assert.deepEqual(hashOfAnnouncements([after]), hashOfAnnouncements([before]));
   const [fields, known] = [after, before].map((one) =>

@@ -72,23 +72,23 @@ export const TABLE_HASH_BYTES = 8;
 /** The table with this announcement. Returns the same table if the announcement is not newer. */
 export function mergeAnnouncement(
   table: AnnouncementTable,
-  news: EndpointAnnouncement,
+  announcement: EndpointAnnouncement,
 ): AnnouncementTable {
-  const known = table.get(news.node);
-  if (known === undefined ? table.size >= ANNOUNCING_NODES_MAX : !isNewer(news, known))
+  const known = table.get(announcement.node);
+  if (known === undefined ? table.size >= ANNOUNCING_NODES_MAX : !isNewer(announcement, known))
     return table;
-  return new Map(table).set(news.node, news);
+  return new Map(table).set(announcement.node, announcement);
 }
 
 /**
- * Whether `news` is the later announcement of the same node. If both have the same version, every node chooses the one
+ * Whether `announcement` is the later announcement of the same node. If both have the same version, every node chooses the one
  * with the greater bytes.
  */
-export function isNewer(news: EndpointAnnouncement, than: EndpointAnnouncement): boolean {
-  if (news.epoch !== than.epoch) return news.epoch > than.epoch;
-  if (news.version !== than.version) return news.version > than.version;
-  const order = Buffer.compare(encodeCommon(news), encodeCommon(than));
-  return (order || Buffer.compare(encodeAnnouncement(news), encodeAnnouncement(than))) > 0;
+export function isNewer(announcement: EndpointAnnouncement, than: EndpointAnnouncement): boolean {
+  if (announcement.epoch !== than.epoch) return announcement.epoch > than.epoch;
+  if (announcement.version !== than.version) return announcement.version > than.version;
+  const order = Buffer.compare(encodeCommon(announcement), encodeCommon(than));
+  return (order || Buffer.compare(encodeAnnouncement(announcement), encodeAnnouncement(than))) > 0;
 }
 
 /** The endpoints that are announced, in a fixed order, so that the same facts give the same announcement. */
@@ -113,26 +113,26 @@ export function boundedEndpoints(
  */
 export function hashOfAnnouncements(all: Iterable<EndpointAnnouncement>): Buffer {
   const sum = Buffer.alloc(TABLE_HASH_BYTES);
-  for (const news of all) {
-    const hash = createHash("sha256").update(encodeCommon(news)).digest();
+  for (const announcement of all) {
+    const hash = createHash("sha256").update(encodeCommon(announcement)).digest();
     for (let at = 0; at < sum.length; at++) sum[at] = (sum[at] ?? 0) ^ (hash[at] ?? 0);
   }
   return sum;
 }
 
-export function encodeAnnouncement(news: EndpointAnnouncement): Buffer {
-  const sctp = news.endpoints.flatMap(({ ports, ipv6Ports }, index) => {
+export function encodeAnnouncement(announcement: EndpointAnnouncement): Buffer {
+  const sctp = announcement.endpoints.flatMap(({ ports, ipv6Ports }, index) => {
     const [own, own6] = [ports.filter(isSCTP), ipv6Ports.filter(isSCTPKey)];
     if (own.length + own6.length === 0) return [];
     const published = own.map((port) => [port.publishedPort, port.targetPort]);
     return [[index, published, own6.map((key) => Number(key.slice(SCTP_KEY.length)))]];
   });
-  return packFields({ ...commonFields(news), SCTP: sctp.length === 0 ? undefined : sctp });
+  return packFields({ ...commonFields(announcement), SCTP: sctp.length === 0 ? undefined : sctp });
 }
 
 /** Without SCTP ports. */
-function encodeCommon(news: EndpointAnnouncement): Buffer {
-  return packFields(commonFields(news));
+function encodeCommon(announcement: EndpointAnnouncement): Buffer {
+  return packFields(commonFields(announcement));
 }
 
 function commonFields({ node, epoch, version, endpoints }: EndpointAnnouncement) {

@@ -146,7 +146,7 @@ describe("the agent on a real host", { skip }, () => {
     await until(() => isListening(9090), { what: "the port to be taken" });
     assign(task("t1"), task("t2"), { ...task("t4"), ...published });
     await reached("t4", "failed");
-    assert.ok(reporter.said.includes("t4 failed: port 9090/tcp: address already in use"));
+    assert.ok(reporter.lines.includes("t4 failed: port 9090/tcp: address already in use"));
     await squatter.end("SIGKILL");
     assign(task("t1"), task("t2"), { ...task("t5"), ...published });
     await reached("t5", "running");
@@ -157,7 +157,7 @@ describe("the agent on a real host", { skip }, () => {
   it("reports the end of a container that was killed", async () => {
     await engine("kill", "web.1.t2");
     await reached("t2", "failed");
-    assert.ok(reporter.said.includes("t2 failed: task: non-zero exit (137)"));
+    assert.ok(reporter.lines.includes("t2 failed: task: non-zero exit (137)"));
   });
 
   it("reports that an Engine's restart ended its containers, and runs the next ones on it", async () => {

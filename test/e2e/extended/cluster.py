@@ -156,9 +156,9 @@ def main():
 
     filters = {"type": ["service", "secret", "config", "network"], "scope": "swarm"}
     stream = client.events(since=since, until=int(time.time()) + 1, filters=filters, decode=True)
-    told = {f"{each['Type']} {each['Action']}" for each in stream}
+    events = {f"{each['Type']} {each['Action']}" for each in stream}
     kinds = ("service", "secret", "config", "network")
-    assert told >= {f"{kind} {action}" for kind in kinds for action in ("create", "remove")}, told
+    assert events >= {f"{kind} {action}" for kind in kinds for action in ("create", "remove")}, events
     print("all is well")
 
 

@@ -25,10 +25,10 @@ test("--watch continues after a restart of the daemon", async (t) => {
     stdio: ["ignore", "pipe", "ignore"],
   });
   t.after(() => watching.kill());
-  let said = "";
+  let printed = "";
   for await (const text of watching.stdout.setEncoding("utf8")) {
-    said += text;
-    if (said.includes('"Revision": 3')) break;
+    printed += text;
+    if (printed.includes('"Revision": 3')) break;
   }
-  assert.match(said, /"Revision": 1,[^]*"Revision": 3,/);
+  assert.match(printed, /"Revision": 1,[^]*"Revision": 3,/);
 });

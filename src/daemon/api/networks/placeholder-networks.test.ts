@@ -211,7 +211,7 @@ describe("an event of a placeholder", () => {
   const event = (id: string, name: string, type: string, Action = "connect") =>
     `${JSON.stringify({ Type: "network", Action, Actor: { ID: id, Attributes: { container: "ü", name, type } }, scope: "local" }).replace(/}$/, ',"timeNano":1795483832807821131}')}\n`;
 
-  const told = async (filters: Json, lines: readonly string[], asked = filters) => {
+  const streamed = async (filters: Json, lines: readonly string[], asked = filters) => {
     // Beyond what the cluster has to tell.
     const then = Math.ceil(Date.now() / 1_000) + 60;
     const path = `/events?since=${then}&until=${then}&`;
@@ -235,7 +235,7 @@ describe("an event of a placeholder", () => {
       event("n3w", "ingress", "weft", "create"),
       event("0w0", "own", "bridge"),
     ];
-    const events = await told(filters, lines);
+    const events = await streamed(filters, lines);
     assert.deepEqual(
       events.map(({ Actor }) => Actor),
       [
@@ -245,17 +245,17 @@ describe("an event of a placeholder", () => {
       ],
     );
     await api.backend.store.update((tx) => tx.delete("network", LAN));
-    const [destroyed] = await told(filters, [event("10ca1-lan", "lan", "weft", "destroy")]);
+    const [destroyed] = await streamed(filters, [event("10ca1-lan", "lan", "weft", "destroy")]);
     assert.equal(destroyed?.Actor.ID, LAN);
   });
 
   it("is found by the cluster network's ID, and not by a similar name", async () => {
     const lines = [event("10ca1-lan", "lan", "weft"), event("0w0", "lantern", "bridge")];
-    const events = await told({ network: [LAN] }, lines, { network: [LAN, "lan"] });
+    const events = await streamed({ network: [LAN] }, lines, { network: [LAN, "lan"] });
     assert.deepEqual(
       events.map(({ Actor }) => Actor.ID),
       [LAN],
     );
-    assert.equal((await told({ network: ["lan"] }, lines)).length, 2);
+    assert.equal((await streamed({ network: ["lan"] }, lines)).length, 2);
   });
 });

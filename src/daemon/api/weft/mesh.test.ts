@@ -95,10 +95,10 @@ it("shows which node does not answer a port, and why", async () => {
     tx.put("node", { ...makeNode({ id: "n2" }), portProblems: [problem] }),
   );
   const { Nodes } = meshAnswer(SURVEY, store.view());
-  const told = [{ Protocol: "tcp", PublishedPort: 8081, Reason: reason }];
+  const expected = [{ Protocol: "tcp", PublishedPort: 8081, Reason: reason }];
   assert.deepEqual(
     Nodes.map(({ Unanswered }) => Unanswered),
-    [undefined, told],
+    [undefined, expected],
   );
 });
 

@@ -252,9 +252,12 @@ describe("a packet's trace", () => {
     assert.match(answer.Notes[0] ?? "", /host-n1 has not reserved port 8080\/tcp/);
     assert.match(endOf(answer)[0] ?? "", /has not reserved the port/);
     api.backend.traces = (nodeID, question) => {
-      const said = traceOn(nodeID, question);
-      const found = said.trace ?? assert.fail();
-      return { ...said, trace: { ...found, port: { ...found.port, problem: "in use by nginx" } } };
+      const reported = traceOn(nodeID, question);
+      const found = reported.trace ?? assert.fail();
+      return {
+        ...reported,
+        trace: { ...found, port: { ...found.port, problem: "in use by nginx" } },
+      };
     };
     assert.match(
       endOf(await trace(CLIENT, "host-n1"))[0] ?? "",
@@ -266,10 +269,10 @@ describe("a packet's trace", () => {
     const asked: (number | undefined)[] = [];
     api.backend.traces = (nodeID, question) => {
       asked.push(question.clientPort);
-      const said = traceOn(nodeID, question);
-      const found = said.trace ?? assert.fail();
+      const reported = traceOn(nodeID, question);
+      const found = reported.trace ?? assert.fail();
       const known = [{ state: "ESTABLISHED", to: "10.255.0.9:80" }];
-      return { ...said, trace: { ...found, known } };
+      return { ...reported, trace: { ...found, known } };
     };
     const answer = await trace(`${CLIENT}&clientPort=40712`, "host-n1");
     assert.match(
@@ -312,10 +315,10 @@ describe("a packet's trace", () => {
     const from = { host: "n2", link: "weft0", etherSource: "" };
     const outcome = { kind: "tunnel", at: "n2", to: "n2", packet: { ...packet, from } } as const;
     backend.traces = (nodeID, question) => {
-      const told = traceOn(nodeID, question);
-      if (nodeID !== "n2" || told.trace === undefined) return told;
+      const sent = traceOn(nodeID, question);
+      if (nodeID !== "n2" || sent.trace === undefined) return sent;
       const ways = Array.from({ length: 1_000 }, () => ({ steps: [], outcome }));
-      return { ...told, trace: { ...told.trace, ways } };
+      return { ...sent, trace: { ...sent.trace, ways } };
     };
     const ends = endOf(await trace(CLIENT, "host-n2"));
     assert.equal(ends.at(-1), "circles: there are too many ways to follow");

@@ -28,9 +28,9 @@ test("a stopping task is the last while no other serves and its successor is on 
     ["the next one waits for its place", [TO_STOP, { ...NEXT, state: "pending" }], ["old"]],
     ["the next one has failed", [TO_STOP, { ...NEXT, state: "failed" }], []],
     ["it is renewed", [{ ...TO_STOP, status: { renewed: true } }, NEXT], []],
-    ["it is sick itself", [{ ...TO_STOP, status: { unhealthy: true } }, NEXT], []],
-    ["nobody is led to it", [{ ...TO_STOP, networksAttachments: [] }, NEXT], []],
-    ["it may have been told to stop", [{ ...TO_STOP, id: "told" }, TO_STOP, NEXT], ["old"]],
+    ["it is unhealthy itself", [{ ...TO_STOP, status: { unhealthy: true } }, NEXT], []],
+    ["it has no network", [{ ...TO_STOP, networksAttachments: [] }, NEXT], []],
+    ["it may have been ordered to stop", [{ ...TO_STOP, id: "released" }, TO_STOP, NEXT], ["old"]],
     ["it does not run yet", [{ ...TO_STOP, state: "starting" }, NEXT], []],
   ];
   for (const [what, tasks, expected] of rows) {
@@ -41,11 +41,11 @@ test("a stopping task is the last while no other serves and its successor is on 
       for (const init of tasks)
         tx.put("task", makeTask({ serviceID: "web", nodeID: "n1", ...init }));
     });
-    const facts = { lost: new Set<TaskID>(), released: new Set(["told" as TaskID]) };
+    const facts = { lost: new Set<TaskID>(), released: new Set(["released" as TaskID]) };
     const last = updateLast(new Map(), store.view(), facts, "all");
     assert.deepEqual([...last.keys()].sort(), expected, what);
-    const dirt = { nodeIDs: new Set<string>(), networkIDs: new Set<string>() };
-    const others = { ...dirt, serviceIDs: new Set(["another"]) };
+    const changes = { nodeIDs: new Set<string>(), networkIDs: new Set<string>() };
+    const others = { ...changes, serviceIDs: new Set(["another"]) };
     assert.deepEqual(updateLast(last, store.view(), facts, others), last, what);
   }
 });

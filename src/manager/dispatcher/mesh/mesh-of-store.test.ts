@@ -307,7 +307,7 @@ test("a port that goes over to host mode is the mesh's until the last task that 
   const inHostMode = [makePort({ publishMode: "host", targetPort: 8000 })];
   const specOf = (ports: readonly PortConfig[]) => ({ mode: "vip", ports }) as const;
   const service = makeService({ id: "web", name: "web", endpoint: endpointOf(...inHostMode) });
-  const told = async (update: Partial<typeof service>, ...tasks: TaskInit[]) => {
+  const derived = async (update: Partial<typeof service>, ...tasks: TaskInit[]) => {
     await store.update((tx) => {
       for (const { id } of tx.list("task")) tx.delete("task", id);
       const spec = { ...service.spec, endpointSpec: specOf(inHostMode) };
@@ -325,7 +325,7 @@ test("a port that goes over to host mode is the mesh's until the last task that 
   const leaving = { protocol: "tcp", publishedPort: 8080, targetPort: 8000, leaving: true };
   const updateStatus = { state: "updating", message: "" } as const;
 
-  const both = await told({ updateStatus }, old, next);
+  const both = await derived({ updateStatus }, old, next);
   assert.deepEqual(both.ports, [leaving]);
   assert.deepEqual(
     both.endpoints.map(({ taskID, portTargets }) => [taskID, portTargets]),
@@ -336,14 +336,14 @@ test("a port that goes over to host mode is the mesh's until the last task that 
   );
   const last = { ...old, desiredState: "shutdown" } as const;
   const starting = { ...next, state: "starting" } as const;
-  assert.deepEqual((await told({ updateStatus }, last, starting)).ports, [leaving]);
-  assert.deepEqual((await told({ updateStatus }, last, next)).ports, []);
-  assert.deepEqual((await told({}, starting)).ports, [], "no update: it has only failed");
+  assert.deepEqual((await derived({ updateStatus }, last, starting)).ports, [leaving]);
+  assert.deepEqual((await derived({ updateStatus }, last, next)).ports, []);
+  assert.deepEqual((await derived({}, starting)).ports, [], "no update: it has only failed");
   await store.update((tx) => {
     const node = { id: "n1", index: 1, ingressAddress: "10.255.0.2", state: "down" } as const;
     tx.put("node", makeNode(node));
   });
-  assert.deepEqual((await told({}, old)).ports, [], "it may never be back");
+  assert.deepEqual((await derived({}, old)).ports, [], "it may never be back");
 });
 
 test("clients wait for the successor of a task that was interrupted, from its end until that runs", async () => {
@@ -402,12 +402,12 @@ test("host-mode ports are not the mesh's, those of all protocols are", async () 
 test("host-mode ports are published for live tasks, as their nodes report them; a service is known before its first task", async () => {
   const store = await storeWithMesh();
   const host = makePort({ publishMode: "host", publishedPort: 8081 });
-  const told = () => webOf(meshOf(store))?.published;
+  const derived = () => webOf(meshOf(store))?.published;
   await store.update((tx) => {
     tx.put("service", makeService({ id: "web", name: "web", endpoint: endpointOf(host) }));
   });
   assert.equal(webOf(meshOf(store))?.serviceName, "web");
-  assert.equal(told(), undefined);
+  assert.equal(derived(), undefined);
   const status = { portStatus: { ports: [{ ...host, publishedPort: 32_001 }, makePort()] } };
   await store.update((tx) => {
     tx.put("task", meshTask({ id: "t1", status, networksAttachments: [] }));
@@ -415,13 +415,13 @@ test("host-mode ports are published for live tasks, as their nodes report them; 
     tx.put("task", meshTask({ id: "t3", status, desiredState: "shutdown" }));
   });
   const expected = { protocol: "tcp", publishedPort: 32_001, targetPort: 80, nodeIndex: 1 };
-  assert.deepEqual(told(), [{ taskID: "t1", ...expected }]);
+  assert.deepEqual(derived(), [{ taskID: "t1", ...expected }]);
   await store.update((tx) => {
     const node = tx.get("node", "n1");
     assert.ok(node);
     tx.put("node", { ...node, status: { ...node.status, state: "down" } });
   });
-  assert.equal(told(), undefined);
+  assert.equal(derived(), undefined);
   assert.equal(meshOf(store).nodes.get("n1")?.down, true);
   assert.equal(meshOf(store).nodes.get("n2")?.down, undefined);
 });
@@ -460,14 +460,14 @@ test("evidence alone makes a new revision: a confirmation of the old one is none
   await store.update((tx) => tx.put("task", meshTask({ id: "t1" })));
   const before = meshOf(store);
   const lost = { ...NO_EVIDENCE, lost: new Set(["t1" as TaskID]) };
-  const dirt = {
+  const changed = {
     nodeIDs: new Set<string>(),
     serviceIDs: new Set(["web"]),
     networkIDs: new Set<string>(),
   };
-  const after = updateMesh(before, store.view(), lost, dirt);
+  const after = updateMesh(before, store.view(), lost, changed);
   assert.ok(after.revision > before.revision);
-  assert.equal(updateMesh(after, store.view(), lost, dirt), after);
+  assert.equal(updateMesh(after, store.view(), lost, changed), after);
 });
 
 const states = fc.constantFrom<TaskState>("assigned", "running", "shutdown");
@@ -557,18 +557,18 @@ test("updated by changes alone, the mesh is the same as if derived anew, on mana
       async (runs) => {
         const store = await storeWithMesh();
         await store.update((tx) => tx.put("network", makeOverlay({ id: OVERLAY, name: "lan" })));
-        const dirt = new DirtySet();
+        const changed = new DirtySet();
         store.subscribe((event) => {
           for (const change of event.changes) {
-            dirt.markChange(change);
-            if (change.kind === "node") dirt.markNode(change.object.id, store.view());
+            changed.markChange(change);
+            if (change.kind === "node") changed.markNode(change.object.id, store.view());
           }
         });
         let mesh = meshOf(store);
         for (const run of runs) {
           for (const step of run) await take(store, step);
           const before = mesh;
-          mesh = updateMesh(before, store.view(), NO_EVIDENCE, dirt.take().mesh);
+          mesh = updateMesh(before, store.view(), NO_EVIDENCE, changed.take().mesh);
           assert.deepEqual(contentOf(mesh), contentOf(meshOf(store)));
           const node = received(before, mesh);
           assert.deepEqual(byID(node), byID(listed(mesh)));

@@ -159,7 +159,7 @@ test("a task in a network is ordered to stop when the network's nodes have confi
   const desired = () => one.tasks.find(({ task }) => task.id === "t1")?.task.desiredState;
   assert.equal(desired(), "running");
   two.session.reportApplied(two.mesh?.revision ?? 0);
-  await eventually("told to stop", () => desired() === "shutdown");
+  await eventually("ordered to stop", () => desired() === "shutdown");
 });
 
 test("a change of one service is sent as a change of that service", async () => {
@@ -179,12 +179,12 @@ test("a change of one service is sent as a change of that service", async () => 
       makeService({ id: "s7", name: "s7", task: { networks: [{ target: LAN, aliases: ["x"] }] } }),
     );
   });
-  const dirt = {
+  const changes = {
     nodeIDs: new Set<string>(),
     networkIDs: new Set<string>(),
     serviceIDs: new Set(["s7"]),
   };
-  const after = updateMesh(before, store.view(), none, dirt);
+  const after = updateMesh(before, store.view(), none, changes);
   const sent = (mesh: MeshTable): SentMesh => ({
     mesh,
     overlays: new Map([...mesh.networks].filter(([id]) => id === LAN)),

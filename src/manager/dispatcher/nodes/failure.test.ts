@@ -35,25 +35,25 @@ test("a node behind a cut cable is down after its grace period and ready after t
   await eventually("the node has noticed too", () =>
     agent.logged.some((line) => line.includes("the manager does not answer")),
   );
-  const told: (string | undefined)[] = [];
+  const sent: (string | undefined)[] = [];
   const onMesh = agent.onMesh.bind(agent);
   agent.onMesh = (mesh) => {
     onMesh(mesh);
-    told.push(endpointState(agent));
+    sent.push(endpointState(agent));
   };
   const { store, dispatcher } = cluster;
   const update = store.update.bind(store);
   const { promise: written, resolve: write } = Promise.withResolvers<void>();
   store.update = (change) => written.then(() => update(change));
-  cable.mend();
+  cable.restore();
   await eventually("session", () => dispatcher.sessions === 1);
   // The answer comes after all earlier frames of the session.
   await dispatcher.setGossipKeys([]);
   write();
   const ready = await eventually("ready again", nodeIs("ready"));
   assert.equal(ready.status.message, undefined);
-  await eventually("told", () => told.length > 0);
-  assert.deepEqual([...new Set(told)], ["live"], "or it would reset its own clients");
+  await eventually("the mesh", () => sent.length > 0);
+  assert.deepEqual([...new Set(sent)], ["live"], "or it would reset its own clients");
 });
 
 for (const restarts of [false, true])
@@ -84,7 +84,7 @@ for (const restarts of [false, true])
     }
     isThere = true;
     two.mesh = undefined;
-    second.mend();
+    second.restore();
     await eventually("its first mesh", () => two.mesh !== undefined);
     assert.equal(endpointState(two), "live");
     assert.deepEqual(states(), ["unknown", "ready"]);

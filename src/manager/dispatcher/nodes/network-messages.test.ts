@@ -25,7 +25,7 @@ test("without reports there are no problems", () => {
 });
 
 test("the node whose packets most others do not receive is reported, with their names", () => {
-  const told = messages({
+  const reported = messages({
     id1: [{ kind: "udp", peer: "id3" }],
     id2: [{ kind: "udp", peer: "id3" }],
     id3: [
@@ -33,7 +33,7 @@ test("the node whose packets most others do not receive is reported, with their 
       { kind: "udp", peer: "id2" },
     ],
   });
-  assert.deepEqual(told, {
+  assert.deepEqual(reported, {
     id3: ["7946/udp is closed between it and n1, n2, 7946/tcp is open"],
   });
 });
@@ -50,8 +50,8 @@ test("a node without a tunnel gets a message if its address is not on its host, 
 });
 
 test("with only two nodes the cause is unknown, and both are reported", () => {
-  const told = messages({ id1: [{ kind: "tunnel", peer: "id2" }] });
-  assert.deepEqual(told, {
+  const reported = messages({ id1: [{ kind: "tunnel", peer: "id2" }] });
+  assert.deepEqual(reported, {
     id1: ["4789/udp is closed between it and n2: no tunnel"],
     id2: ["4789/udp is closed between it and n1: no tunnel"],
   });
@@ -91,9 +91,9 @@ test("a path that is closed in one direction is reported once, with the directio
 });
 
 test("wrong checksums are reported for their sender", () => {
-  const told = messages({ id2: [{ kind: "checksum", peer: "id1" }] });
-  assert.deepEqual(Object.keys(told), ["id2"]);
-  assert.match(told["id2"]?.[0] ?? "", /^what it sends to n1 by the tunnel arrives with wrong/);
+  const reported = messages({ id2: [{ kind: "checksum", peer: "id1" }] });
+  assert.deepEqual(Object.keys(reported), ["id2"]);
+  assert.match(reported["id2"]?.[0] ?? "", /^what it sends to n1 by the tunnel arrives with wrong/);
 });
 
 test("each problem has its message", () => {
@@ -157,16 +157,16 @@ test("for a node that is down, only the packets that still arrive are reported",
   const [n1, n2, n3] = NODES;
   assert.ok(n1 && n2 && n3);
   const nodes = [n1, n2, { ...n3, isDown: true }];
-  const heard: readonly PeerProblem[] = [
+  const received: readonly PeerProblem[] = [
     { kind: "key", peer: "id3" },
     { kind: "tunnel", peer: "id3" },
   ];
   const lies: readonly PeerProblem[] = [{ kind: "udp", peer: "id1" }];
   const skews = new Map([["id3", 90_000]]);
-  assert.deepEqual(messages({ id1: heard, id2: heard, id3: lies }, { nodes, skews }), {
+  assert.deepEqual(messages({ id1: received, id2: received, id3: lies }, { nodes, skews }), {
     id3: ["its gossip and that of n1, n2 are sealed with different keys"],
   });
-  assert.deepEqual(messages({ id1: heard }, { nodes }), {
+  assert.deepEqual(messages({ id1: received }, { nodes }), {
     id3: ["its gossip and that of n1 are sealed with different keys"],
   });
   const successor = [n1, n2, { ...n3, isDown: true }, { ...n3, nodeID: "id9" }];
@@ -174,7 +174,7 @@ test("for a node that is down, only the packets that still arrive are reported",
 });
 
 test("a node speaks of itself and its own pairs only, and not of strangers", () => {
-  const told = messages({
+  const reported = messages({
     id1: [
       { kind: "silent", peer: "id2", detail: "a lie" },
       { kind: "udp", peer: "unknown" },
@@ -182,5 +182,5 @@ test("a node speaks of itself and its own pairs only, and not of strangers", () 
     ],
     unknown: [{ kind: "udp", peer: "id1" }],
   });
-  assert.deepEqual(told, {});
+  assert.deepEqual(reported, {});
 });

@@ -12,12 +12,12 @@ import { setNodeReachable } from "./node-writes.ts";
 
 test("a manager's address follows its host, unless another one is configured", async () => {
   const id = "n1" as NodeID;
-  for (const [told, now] of [
+  for (const [stored, now] of [
     ["[2001:db8:1::9]:2400", "[2001:db8:2::9]:2400"],
     ["203.0.113.7:2377", "203.0.113.7:2377"],
   ] as const) {
     const store = createMemoryStore();
-    const managerStatus = { leader: true, reachability: "reachable", addr: told } as const;
+    const managerStatus = { leader: true, reachability: "reachable", addr: stored } as const;
     await store.update((tx) => {
       tx.put("node", makeNode({ id, addr: "2001:db8:1::9", managerStatus }));
     });

@@ -156,7 +156,7 @@ export class SimulatedCluster {
   }
 
   /** The task's health check fails. It gets no connections, and its node stops it. */
-  async sicken(id: string): Promise<Snapshot> {
+  async failHealthCheck(id: string): Promise<Snapshot> {
     await this.store.update((tx) => {
       const task = tx.get("task", id);
       if (task?.status.state !== "running") return;

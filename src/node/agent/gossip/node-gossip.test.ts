@@ -62,7 +62,7 @@ class Nodes implements AsyncDisposable {
   /** With `hidden`, the daemon starts again and finds no manager. */
   start(
     nodeID: string,
-    told: Mesh,
+    assigned: Mesh,
     clock: Clock = pacedClock,
     hidden?: readonly string[],
   ): NodeGossip {
@@ -76,8 +76,8 @@ class Nodes implements AsyncDisposable {
         this.changes.set(nodeID, [...(this.changes.get(nodeID) ?? []), `${other} ${change}`]);
         this.#wake();
       },
-      onReturned: (host, _members, told = host) => {
-        const place = told === host ? host : `${host}, not ${told}`;
+      onReturned: (host, _members, assigned = host) => {
+        const place = assigned === host ? host : `${host}, not ${assigned}`;
         this.returned.set(nodeID, new Set([...(this.returned.get(nodeID) ?? []), place]));
         this.#wake();
       },
@@ -92,7 +92,7 @@ class Nodes implements AsyncDisposable {
     node.restoreHidden(hidden ?? []);
     node.setConnected(hidden === undefined);
     node.setKeys(KEYS);
-    node.setMesh(told);
+    node.setMesh(assigned);
     return node;
   }
   of(nodeID: string): NodeGossip {
@@ -203,7 +203,7 @@ test("no node can hide the endpoints of others", async () => {
 test("a dead node's endpoints are hidden when they are silent, and kept while they answer", async () => {
   await using nodes = new Nodes();
   nodes.managersAway();
-  nodes.of("n3").setOwn(announcedEndpoints({ gone: ["t3"] })); // news has gone round: all know all
+  nodes.of("n3").setOwn(announcedEndpoints({ gone: ["t3"] })); // all nodes have all announcements
   await nodes.hiding(["n1", "n2"], ["t3"]);
   nodes.of("n3").setOwn([]);
   await nodes.hiding(["n1", "n2"], []);
@@ -325,7 +325,7 @@ test("a node whose host has moved is reachable at its new address before a manag
   await nodes.until(() => nodes.returned.get("n3")?.has("192.168.9.9, not 192.168.9.1") === true);
   const addresses = ["192.168.9.1", "192.168.9.2", "192.168.9.8"];
   assert.deepEqual(
-    addresses.map((told) => nodes.of("n3").currentAddress(told)),
+    addresses.map((assigned) => nodes.of("n3").currentAddress(assigned)),
     ["192.168.9.9", "192.168.9.2", "192.168.9.8"],
     "for later requests",
   );

@@ -36,11 +36,11 @@ function awaiting() {
   let changes = 0;
   const services = new AwaitedServices(clock, () => changes++);
   /** Whether it is awaited: in the mesh, and in its network. */
-  const isAwaited = (told: Mesh, words: Readonly<Record<string, "ready" | "gone">> = {}) => {
-    const said = new Map<string, EndpointOverride>(
+  const isAwaited = (assigned: Mesh, words: Readonly<Record<string, "ready" | "gone">> = {}) => {
+    const announced = new Map<string, EndpointOverride>(
       Object.entries(words).map(([taskID, state]) => [taskID, { state }]),
     );
-    const marked = services.mark(correctedMesh(told, said), told, said);
+    const marked = services.mark(correctedMesh(assigned, announced), assigned, announced);
     const found = marked.networks.map(({ services: [service] }) => service?.awaited);
     assert.equal(found[0], found[1]);
     return found[0] === true;
@@ -77,8 +77,8 @@ test("the first task, a replacement after a failure, and tasks that will not com
 
 test("waiting is limited in time", () => {
   const { clock, isAwaited, changes } = awaiting();
-  const told = mesh("draining", "starting");
-  assert.equal(isAwaited(told), true);
+  const assigned = mesh("draining", "starting");
+  assert.equal(isAwaited(assigned), true);
   clock.advance(AWAITED_MS_MAX - 1);
   assert.equal(isAwaited(mesh("starting")), true);
   clock.advance(1);
@@ -86,12 +86,13 @@ test("waiting is limited in time", () => {
   assert.equal(isAwaited(mesh("starting")), false);
   assert.equal(isAwaited(mesh("draining", "starting")), false, "it is the same succession");
   assert.equal(isAwaited(mesh("live")), false);
-  assert.equal(isAwaited(told), true, "the next one");
+  assert.equal(isAwaited(assigned), true, "the next one");
 });
 
 test("a network of which nothing has changed comes out as the very same", () => {
   const { services } = awaiting();
-  const told = mesh("draining", "starting");
-  const marked = () => services.mark(correctedMesh(told, new Map()), told, new Map()).networks[0];
+  const assigned = mesh("draining", "starting");
+  const marked = () =>
+    services.mark(correctedMesh(assigned, new Map()), assigned, new Map()).networks[0];
   assert.equal(marked(), marked());
 });

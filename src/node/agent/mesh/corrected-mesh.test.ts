@@ -75,7 +75,7 @@ test("unchanged networks and services are the same objects", () => {
 });
 
 test("no announcement adds an endpoint, or improves it beyond the managers' state", () => {
-  const told = fc.dictionary(
+  const assigned = fc.dictionary(
     fc.constantFrom("a", "b", "c"),
     fc.constantFrom<EndpointState>("starting", "live", "draining"),
   );
@@ -84,7 +84,7 @@ test("no announcement adds an endpoint, or improves it beyond the managers' stat
     fc.constantFrom(...ANNOUNCED_STATES),
   );
   fc.assert(
-    fc.property(told, words, (given, spoken) => {
+    fc.property(assigned, words, (given, spoken) => {
       const corrected = correctedMesh(mesh(given), announced(spoken));
       for (const { taskID, state } of corrected.networks.flatMap(endpointsOf)) {
         if (state === "live") assert.notEqual(given[taskID], "draining");

@@ -194,11 +194,11 @@ it("forwards a port that changes to host mode to the node's own task once it run
     ports: service.ports.map((port) => ({ ...port, leaving: true as const })),
   }));
   const own = { taskID: "t1", address: "10.0.0.1", protocol: "tcp", targetPort: 80 } as const;
-  const led = (hostPorts: MeshFacts["hostPorts"]) => {
+  const forwarded = (hostPorts: MeshFacts["hostPorts"]) => {
     const view = meshView(facts({ mesh, hostPorts })) ?? assert.fail();
     return [view.services[0]?.ports.length, view.hostPorts.length];
   };
-  assert.deepEqual(led([]), [1, 0]);
-  assert.deepEqual(led([{ ...own, publishedPort: 8080 }]), [0, 1]);
-  assert.deepEqual(led([{ ...own, publishedPort: 9090 }]), [1, 1]);
+  assert.deepEqual(forwarded([]), [1, 0]);
+  assert.deepEqual(forwarded([{ ...own, publishedPort: 8080 }]), [0, 1]);
+  assert.deepEqual(forwarded([{ ...own, publishedPort: 9090 }]), [1, 1]);
 });

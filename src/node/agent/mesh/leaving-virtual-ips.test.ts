@@ -22,62 +22,64 @@ function leaving() {
   const clock = new FakeClock();
   let changes = 0;
   const leads = new LeavingVirtualIPs(clock, () => changes++);
-  const led = (told: OverlayNetwork) =>
-    (leads.networks([told])[0]?.services ?? []).map(({ virtualIPs }) => (virtualIPs ?? []).join());
-  return { clock, leads, led, changes: () => changes };
+  const forwarded = (assigned: OverlayNetwork) =>
+    (leads.networks([assigned])[0]?.services ?? []).map(({ virtualIPs }) =>
+      (virtualIPs ?? []).join(),
+    );
+  return { clock, leads, forwarded, changes: () => changes };
 }
 
 test("a removed virtual IP still leads to its service for a while, whatever else changes", () => {
-  const { clock, led, changes } = leaving();
-  assert.deepEqual(led(network({ web: ["10.0.1.2"], api: ["10.0.1.3"] })), [
+  const { clock, forwarded, changes } = leaving();
+  assert.deepEqual(forwarded(network({ web: ["10.0.1.2"], api: ["10.0.1.3"] })), [
     "10.0.1.2",
     "10.0.1.3",
   ]);
   const without = network({ web: [], api: ["10.0.1.3"] });
-  assert.deepEqual(led(without), ["10.0.1.2", "10.0.1.3"]);
+  assert.deepEqual(forwarded(without), ["10.0.1.2", "10.0.1.3"]);
   clock.advance(6_000);
-  assert.deepEqual(led({ ...without }), ["10.0.1.2", "10.0.1.3"]);
+  assert.deepEqual(forwarded({ ...without }), ["10.0.1.2", "10.0.1.3"]);
   clock.advance(3_999);
   assert.equal(changes(), 0);
   clock.advance(1);
   assert.equal(changes(), 1);
-  assert.deepEqual(led(without), ["", "10.0.1.3"]);
+  assert.deepEqual(forwarded(without), ["", "10.0.1.3"]);
 });
 
 test("it has its whole time, though another of the network leaves already", () => {
-  const { clock, led, changes } = leaving();
-  led(network({ web: ["10.0.1.2"], api: ["10.0.1.3"] }));
-  led(network({ web: [], api: ["10.0.1.3"] }));
+  const { clock, forwarded, changes } = leaving();
+  forwarded(network({ web: ["10.0.1.2"], api: ["10.0.1.3"] }));
+  forwarded(network({ web: [], api: ["10.0.1.3"] }));
   clock.advance(9_000);
-  led(network({ web: [], api: [] }));
+  forwarded(network({ web: [], api: [] }));
   clock.advance(9_999);
   assert.equal(changes(), 0);
-  assert.equal(led(network({ web: [], api: [] }))[1], "10.0.1.3");
+  assert.equal(forwarded(network({ web: [], api: [] }))[1], "10.0.1.3");
   clock.advance(1);
   assert.equal(changes(), 1);
-  assert.deepEqual(led(network({ web: [], api: [] })), ["", ""]);
+  assert.deepEqual(forwarded(network({ web: [], api: [] })), ["", ""]);
   assert.deepEqual(clock.pending(), []);
 });
 
 test("it never leads to another service's tasks, and goes away with its service or when it is assigned again", () => {
-  const { clock, led } = leaving();
-  led(network({ web: ["10.0.1.2"] }));
-  assert.deepEqual(led(network({ web: [], api: ["10.0.1.2"] })), ["", "10.0.1.2"]);
-  assert.deepEqual(led(network({ api: ["10.0.1.2"] })), ["10.0.1.2"]);
+  const { clock, forwarded } = leaving();
+  forwarded(network({ web: ["10.0.1.2"] }));
+  assert.deepEqual(forwarded(network({ web: [], api: ["10.0.1.2"] })), ["", "10.0.1.2"]);
+  assert.deepEqual(forwarded(network({ api: ["10.0.1.2"] })), ["10.0.1.2"]);
   assert.deepEqual(clock.pending(), []);
 });
 
 test("it is removed as soon as a task or container has its address, as in a small subnet", () => {
   const endpoint = makeMeshEndpoint({ address: "10.0.1.2" });
-  const told = network({ web: [], api: ["10.0.1.3"] });
-  const services = told.services.map((one) => ({ ...one, endpoints: [endpoint] }));
+  const assigned = network({ web: [], api: ["10.0.1.3"] });
+  const services = assigned.services.map((one) => ({ ...one, endpoints: [endpoint] }));
   for (const now of [
-    { ...told, services },
-    { ...told, containers: [endpoint] },
+    { ...assigned, services },
+    { ...assigned, containers: [endpoint] },
   ]) {
-    const { led } = leaving();
-    led(network({ web: ["10.0.1.2"], api: ["10.0.1.3"] }));
-    assert.deepEqual(led(now), ["", "10.0.1.3"]);
+    const { forwarded } = leaving();
+    forwarded(network({ web: ["10.0.1.2"], api: ["10.0.1.3"] }));
+    assert.deepEqual(forwarded(now), ["", "10.0.1.3"]);
   }
 });
 
@@ -85,9 +87,9 @@ test("an unchanged network keeps its identity, and removed networks are not kept
   const { clock, leads } = leaving();
   const [before, after] = [network({ web: ["10.0.1.2"] }), network({ web: [] })];
   assert.equal(leads.networks([before])[0], before);
-  const led = leads.networks([after])[0];
-  assert.notEqual(led, after);
-  assert.equal(leads.networks([after])[0], led);
+  const forwarded = leads.networks([after])[0];
+  assert.notEqual(forwarded, after);
+  assert.equal(leads.networks([after])[0], forwarded);
   assert.deepEqual(leads.networks([]), []);
   assert.deepEqual(clock.pending(), []);
 });

@@ -83,12 +83,12 @@ test("sends a set completely once, then its changes, then nothing", async () => 
     await publisher.publish([setOf("a", [groupOf("web", "10.0.1.2"), groupOf("db", "10.0.1.4")])]);
     await publisher.publish([setOf("a", [web, groupOf("db", "10.0.1.4")])]);
     await publisher.publish([setOf("a", [groupOf("db", "10.0.1.4")])]);
-    const told = keeper.names.map(({ base, put, remove }) => [
+    const sent = keeper.names.map(({ base, put, remove }) => [
       base === undefined ? "whole" : "change",
       put.map(({ id }) => id),
       remove,
     ]);
-    assert.deepEqual(told, [
+    assert.deepEqual(sent, [
       ["whole", ["web", "db"], []],
       ["change", ["db"], []],
       ["change", [], ["web"]],

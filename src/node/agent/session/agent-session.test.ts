@@ -200,7 +200,7 @@ test("a session is checked when its manager returns, however long the heartbeat 
   assert.deepEqual(connected, [true]);
   clock.advance(100);
   assert.deepEqual(connected, [true, false], "one that does not is left");
-  cable.mend();
+  cable.restore();
   clock.advance(100);
   await eventually("another session", () => session.isOpen);
   await session.stop();
@@ -228,7 +228,7 @@ test("a node that was frozen for an hour, and whose manager has moved, finds it 
   cable.cut();
   clock.monotonic = () => monotonic() + 3_600_000;
   clock.advance(4_000);
-  assert.ok(session.isOpen, "what was said meanwhile may wait to be read");
+  assert.ok(session.isOpen, "the frames of that time may wait to be read");
   clock.advance(6_000);
   assert.ok(!session.isOpen);
   await session.stop();
@@ -267,14 +267,14 @@ test("a node logs once a minute that its manager is still away", async () => {
     },
   );
   session.start();
-  for (const [afterMs, said] of [
+  for (const [afterMs, reported] of [
     [0, 1],
     [5_000, 1],
     [60_000, 2],
   ] as const) {
     clock.advance(afterMs);
     await eventually("a failure", () => clock.pending().includes("session retry"));
-    assert.equal(lines.length, said, lines.join(""));
+    assert.equal(lines.length, reported, lines.join(""));
   }
   await session.stop();
 });
@@ -302,7 +302,7 @@ test("a node sends heartbeats in time, however often its cluster is changed mean
       const { spec, ...rest } = theCluster(tx);
       tx.put("cluster", { ...rest, spec: { ...spec, labels: { change } } });
     });
-    await eventually("the node to be told", () => clock.planned > before);
+    await eventually("the node's new timer", () => clock.planned > before);
     clock.advance(300);
   }
   await eventually("a heartbeat", () => answered(meters) === 1);

@@ -54,7 +54,7 @@ test("whatever is lost, a manager has the latest state of each task in the end",
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const outbox = new SessionOutbox();
-      const said = new Map<string, string>();
+      const reported = new Map<string, string>();
       const stored = new Map<string, string>();
       const send = (isLost: boolean) => {
         const report = outbox.take();
@@ -65,7 +65,7 @@ test("whatever is lost, a manager has the latest state of each task in the end",
       };
       for (const taken of steps) {
         if ("task" in taken) {
-          said.set(`t${taken.task}`, `${taken.word}`);
+          reported.set(`t${taken.task}`, `${taken.word}`);
           outbox.putStatus(status(`t${taken.task}`, `${taken.word}`));
         } else if (taken.kind === "restart") outbox.restart();
         // A lost report is a lost connection: nothing later comes through before a new session.
@@ -75,7 +75,7 @@ test("whatever is lost, a manager has the latest state of each task in the end",
         } else send(false);
       }
       while (send(false)) assert.ok(true);
-      assert.deepEqual(stored, said);
+      assert.deepEqual(stored, reported);
     }),
   );
 });

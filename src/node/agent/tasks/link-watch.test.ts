@@ -35,7 +35,10 @@ it("a task whose link was deleted fails with a clear message, and its container 
     await look(node);
     assert.equal(node.reporter.statesOf("t1").at(-1), "running");
     await look(node);
-    assert.equal(node.reporter.said.filter((said) => said === `t1 failed: ${CUT_OFF}`).length, 1);
+    assert.equal(
+      node.reporter.lines.filter((reported) => reported === `t1 failed: ${CUT_OFF}`).length,
+      1,
+    );
     assert.equal(node.phaseOf("t1"), "exited");
     assert.equal(node.reporter.statesOf("t2").at(-1), "running");
     assert.equal(node.phaseOf("t2"), "running");

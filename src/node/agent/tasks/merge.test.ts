@@ -32,12 +32,12 @@ it("everything of every stream comes, each in its own order", async () => {
 
 it("a quiet stream does not hold up the others", async () => {
   const quiet = new Quiet();
-  const heard: string[] = [];
+  const received: string[] = [];
   for await (const value of merge([quiet, says("x", "y", "z")])) {
-    heard.push(value);
-    if (heard.length === 4) quiet.end.resolve();
+    received.push(value);
+    if (received.length === 4) quiet.end.resolve();
   }
-  assert.deepEqual([...heard].sort(), ["quiet", "x", "y", "z"]);
+  assert.deepEqual([...received].sort(), ["quiet", "x", "y", "z"]);
 });
 
 it("a stream that fails fails the whole, and a reader may leave", async () => {

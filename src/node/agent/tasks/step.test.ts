@@ -283,7 +283,15 @@ it("what is to stop never leaves a container running, and never starts one", () 
 });
 
 it("a container that runs while it is to stop is stopped, however its life went until then", () => {
-  const happening = fc.constantFrom("exit", "sicken", "heal", "reach", "step", "step", "step");
+  const happening = fc.constantFrom(
+    "exit",
+    "failHealthCheck",
+    "heal",
+    "reach",
+    "step",
+    "step",
+    "step",
+  );
   fc.assert(
     fc.property(fc.array(happening, { maxLength: 40 }), fc.boolean(), (happenings, assigned) => {
       let now = view({ reachable: false });
@@ -306,11 +314,11 @@ it("a container that runs while it is to stop is stopped, however its life went 
 
 function befallen(
   container: ContainerState | undefined,
-  event: "exit" | "sicken" | "heal",
+  event: "exit" | "failHealthCheck" | "heal",
 ): ContainerState | undefined {
   if (container?.phase !== "running") return container;
   if (event === "exit") return { ...container, phase: "exited", exitCode: 3 };
-  return { ...container, health: event === "sicken" ? "unhealthy" : "healthy" };
+  return { ...container, health: event === "failHealthCheck" ? "unhealthy" : "healthy" };
 }
 
 /** The world after a machine has obeyed. */

@@ -151,7 +151,7 @@ test("files of an earlier daemon are removed once managers have sent this node's
   node.runtime.containers.clear();
   rmSync(join(directory, "agent"), { recursive: true });
   await node.restart();
-  assert.deepEqual(filesOf(), ["t1"], "nobody has said yet that it is gone");
+  assert.deepEqual(filesOf(), ["t1"], "no manager has removed it yet");
   await node.assign();
   assert.deepEqual(filesOf(), []);
 });
@@ -182,7 +182,7 @@ test("an owner that is no number is the task's fault", async () => {
   const file = { name: "key", uid: "root", gid: "0", mode: 0o400 };
   await node.assign(reading([{ ...secret("s1", "key"), file }]));
   assert.equal(
-    node.reporter.said.at(-1),
+    node.reporter.lines.at(-1),
     't1 rejected: strconv.Atoi: parsing "root": invalid syntax',
   );
 });

@@ -38,19 +38,19 @@ test("ports that were served over IPv6 once stay so, and the others are named at
   const first = servingIPv6(RUNNING, ["tcp/80"]);
   assert.deepEqual(first.ipv6Ports, ["tcp/80"]);
   assert.equal(servingIPv6(first, []), first);
-  const told = relayed(first, PORTS);
-  assert.match(told.message, /^started; IPv6 clients are relayed, .* 53\/udp$/);
-  assert.equal(relayed(told, PORTS), told, "a daemon that starts again says nothing new");
+  const sent = relayed(first, PORTS);
+  assert.match(sent.message, /^started; IPv6 clients are relayed, .* 53\/udp$/);
+  assert.equal(relayed(sent, PORTS), sent, "a daemon that starts again says nothing new");
   assert.equal(
-    relayed(told, PORTS.slice(0, 1)).message,
+    relayed(sent, PORTS.slice(0, 1)).message,
     "started",
     "the other is published no more",
   );
 });
 
 test("what was reported here counts unless managers know of a later state", () => {
-  const told = makeTask({ state: "starting" }).status;
-  assert.equal(newerStatus(told, RUNNING), RUNNING);
-  assert.equal(newerStatus(RUNNING, told), RUNNING);
-  assert.equal(newerStatus(told, undefined), told);
+  const sent = makeTask({ state: "starting" }).status;
+  assert.equal(newerStatus(sent, RUNNING), RUNNING);
+  assert.equal(newerStatus(RUNNING, sent), RUNNING);
+  assert.equal(newerStatus(sent, undefined), sent);
 });

@@ -128,10 +128,10 @@ describe("a task that publishes a port", () => {
     });
     await pass(0);
     assert.deepEqual(stateNow()?.ipv6Ports, ["tcp/443", "tcp/80"]);
-    const told = node.reporter.statuses.length;
+    const reportCount = node.reporter.statuses.length;
     await node.assign(task);
     await pass(0);
-    const again = node.reporter.statuses.slice(told).map(({ status }) => status.ipv6Ports);
+    const again = node.reporter.statuses.slice(reportCount).map(({ status }) => status.ipv6Ports);
     assert.deepEqual(
       again,
       [["tcp/443", "tcp/80"]],
@@ -144,13 +144,13 @@ describe("a task that publishes a port", () => {
     node.agent.onMesh(makeMesh(2));
     await node.assign(withIPv6(publishing("tcp")));
     await pass(0);
-    for (const [ipv6, told] of [
+    for (const [ipv6, reportCount] of [
       [false, undefined],
       [true, ["tcp/80"]],
     ] as const) {
       node.datapath.turnIPv6(ipv6);
       await pass(0);
-      assert.deepEqual(stateNow()?.ipv6Ports, told);
+      assert.deepEqual(stateNow()?.ipv6Ports, reportCount);
       assert.equal(stateNow()?.state, "running");
     }
   });
@@ -690,7 +690,7 @@ describe("a task in users' networks alone", () => {
 });
 
 describe("a task that turns unhealthy", () => {
-  const sicken = async () => {
+  const failHealthCheck = async () => {
     await node.assign(publishing("tcp"));
     node.runtime.setHealth("t1", "unhealthy");
     await node.settle();
@@ -698,7 +698,7 @@ describe("a task that turns unhealthy", () => {
 
   it("is reported at once, and stopped when managers report that no node forwards to it and its connections have ended", async () => {
     node.sockets = sockets(["tcp/80"], 1);
-    await sicken();
+    await failHealthCheck();
     assert.deepEqual([stateNow()?.state, stateNow()?.unhealthy], ["running", true]);
     await node.assign({ ...publishing("tcp"), desiredState: "shutdown" });
     assert.equal(node.phaseOf("t1"), "running");
@@ -709,14 +709,14 @@ describe("a task that turns unhealthy", () => {
   });
 
   it("is stopped in the end without managers", async () => {
-    await sicken();
+    await failHealthCheck();
     await pass(15_000);
     assert.equal(stateNow()?.state, "failed");
   });
 
   it("is not waited for when its connections hang", async () => {
     node.sockets = sockets(["tcp/80"], 1);
-    await sicken();
+    await failHealthCheck();
     await node.assign({ ...publishing("tcp"), desiredState: "shutdown" });
     await pass(1_000);
     assert.equal(stateNow()?.state, "failed");

@@ -52,12 +52,12 @@ export class FakeKeeper implements KeeperClient {
 
   async *events(signal: AbortSignal): AsyncIterable<KeeperEvent> {
     signal.addEventListener("abort", () => this.#notify(), { once: true });
-    let told = -1;
+    let sent = -1;
     let holds: readonly PortHold[] | undefined;
     while (!signal.aborted) {
       this.#check();
-      if (told !== this.#version) {
-        told = this.#version;
+      if (sent !== this.#version) {
+        sent = this.#version;
         if (!isDeepStrictEqual(holds, this.#holds())) {
           holds = this.#holds();
           yield { kind: "ports", ports: holds };
@@ -212,21 +212,21 @@ export class FakeDatapath implements MeshDatapath {
 
 /** Records what a session receives, as short texts beside the values. */
 export class FakeReporter implements SessionReporter {
-  readonly said: string[] = [];
+  readonly lines: string[] = [];
   readonly statuses: TaskStatusUpdate[] = [];
   description: NodeDescription | undefined;
 
   reportStatus(update: TaskStatusUpdate): void {
     this.statuses.push(update);
     const { state, err } = update.status;
-    this.said.push(`${update.taskID} ${state}${err === undefined ? "" : `: ${err}`}`);
+    this.lines.push(`${update.taskID} ${state}${err === undefined ? "" : `: ${err}`}`);
   }
   reportApplied(revision: number): void {
-    this.said.push(`applied ${revision}`);
+    this.lines.push(`applied ${revision}`);
   }
   reportPortProblems(problems: readonly PortProblem[]): void {
     const texts = problems.map((p) => `${p.publishedPort}/${p.protocol} ${p.reason}`);
-    this.said.push(`problems [${texts.join(", ")}]`);
+    this.lines.push(`problems [${texts.join(", ")}]`);
   }
   reportDescription(description: NodeDescription): void {
     this.description = description;

@@ -24,7 +24,7 @@ function setUp(count = 2) {
   /** Peers that get no datagrams with checksums. */
   const garbled = new Set<string>();
   /** Milliseconds since a peer's last packet arrived, if one did. */
-  const heard = new Map<string, number>();
+  const received = new Map<string, number>();
   let pings = 0;
   const run: RunTool = async (tool, args) => {
     assert.equal(tool, "ping");
@@ -43,7 +43,7 @@ function setUp(count = 2) {
     longest: async (address) =>
       ![lost.has(address), lost.has(`${address} full`), garbled.has(address)].includes(true),
     checksums: async (address) => !garbled.has(address),
-    lastInboundPing: async (address) => heard.get(address),
+    lastInboundPing: async (address) => received.get(address),
     peers: () => peers,
     onChange: () => (changes += 1),
   });
@@ -53,7 +53,16 @@ function setUp(count = 2) {
       for (let turn = 0; turn < 5; turn++) await setImmediate();
     }
   };
-  return { watch, pass, lost, garbled, heard, peers, pings: () => pings, changes: () => changes };
+  return {
+    watch,
+    pass,
+    lost,
+    garbled,
+    received,
+    peers,
+    pings: () => pings,
+    changes: () => changes,
+  };
 }
 
 test("a peer that answers neither small nor full-size packets twice running is without a tunnel", async () => {
@@ -96,9 +105,9 @@ test("a healthy peer gets one packet in 15 seconds, and a dead one none", async 
 });
 
 test("a peer that sends but does not answer has a path in one direction, until it answers", async () => {
-  const { watch, pass, lost, heard } = setUp();
+  const { watch, pass, lost, received } = setUp();
   lost.add("10.255.0.1");
-  heard.set("10.255.0.1", 20_000);
+  received.set("10.255.0.1", 20_000);
   watch.start();
   await pass(10_000);
   assert.deepEqual(
@@ -106,14 +115,14 @@ test("a peer that sends but does not answer has a path in one direction, until i
     [["n1", "tunnel"]],
     "its packets arrived only before the fault",
   );
-  heard.set("10.255.0.1", 1_000);
+  received.set("10.255.0.1", 1_000);
   await pass(10_000);
   assert.deepEqual([...watch.peerProblems()], [["n1", "oneway"]]);
-  heard.clear();
+  received.clear();
   await pass(60_000);
   assert.deepEqual([...watch.peerProblems()], [["n1", "oneway"]]);
   await pass(400_000);
-  assert.deepEqual([...watch.peerProblems()], [["n1", "tunnel"]], "it was heard too long ago");
+  assert.deepEqual([...watch.peerProblems()], [["n1", "tunnel"]], "its last ping is too old");
   lost.clear();
   await pass(60_000);
   assert.deepEqual([...watch.peerProblems()], []);

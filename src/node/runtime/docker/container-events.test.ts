@@ -17,14 +17,14 @@ it("reads changes of Weft's containers, and continues after the last one when th
     response.end(line("exec_start", START_NANOSECONDS + 1n));
   });
   const events = new ContainerEvents(engine.client, new FakeClock());
-  const heard: RuntimeEvent[] = [];
+  const received: RuntimeEvent[] = [];
   for (let times = 0; times < 2; times += 1) {
     await assert.rejects(async () => {
-      for await (const event of events.read(new AbortController().signal)) heard.push(event);
+      for await (const event of events.read(new AbortController().signal)) received.push(event);
     }, UnavailableError);
   }
   assert.deepEqual(
-    heard.slice(0, 2).map(({ kind }) => kind),
+    received.slice(0, 2).map(({ kind }) => kind),
     ["start", "health"],
   );
   assert.equal(engine.asked[0]?.query.get("since"), "1699999999.999999744");
@@ -37,13 +37,13 @@ it("reports the last event once, although the Engine repeats it after a reconnec
     response.end(line("kill", START_NANOSECONDS + 1_000_000_512n));
   });
   const events = new ContainerEvents(engine.client, new FakeClock());
-  const heard: RuntimeEvent[] = [];
+  const received: RuntimeEvent[] = [];
   for (let times = 0; times < 2; times += 1) {
     await assert.rejects(async () => {
-      for await (const event of events.read(new AbortController().signal)) heard.push(event);
+      for await (const event of events.read(new AbortController().signal)) received.push(event);
     }, UnavailableError);
   }
-  assert.deepEqual(heard, [{ taskID: "t1", containerID: "c1", kind: "signal", signal: "15" }]);
+  assert.deepEqual(received, [{ taskID: "t1", containerID: "c1", kind: "signal", signal: "15" }]);
 });
 
 it("reports missed events, and each only once", async () => {

@@ -29,8 +29,8 @@ runtimeContract("fake", {
 
 it("fails each call and each reader while it is away, and reports the missed events afterwards", async () => {
   const fake = new FakeRuntime();
-  const heard = fake.events(new AbortController().signal)[Symbol.asyncIterator]();
-  const next = heard.next();
+  const received = fake.events(new AbortController().signal)[Symbol.asyncIterator]();
+  const next = received.next();
   fake.setAvailable(false);
   await assert.rejects(next, UnavailableError);
   await assert.rejects(fake.list(), UnavailableError);

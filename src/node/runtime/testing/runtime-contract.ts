@@ -139,7 +139,7 @@ export function runtimeContract(name: string, harness: ContractHarness): void {
       await harness.runtime().remove(containerID);
     });
 
-    it("tells a sick container", async () => {
+    it("reports an unhealthy container", async () => {
       const containerID = await started("sick");
       await until(async () => (await state(containerID))?.health === "unhealthy");
       assert.equal((await state(containerID))?.phase, "running");
@@ -147,13 +147,13 @@ export function runtimeContract(name: string, harness: ContractHarness): void {
     });
 
     it("tells of starts, signals, ends and removals, and of those meanwhile to a reader that comes back", async () => {
-      const heard: ContainerEvent[] = [];
+      const received: ContainerEvent[] = [];
       const first = await started("forever");
-      await listen(harness.runtime(), heard, { containerID: first, kind: "start" });
+      await listen(harness.runtime(), received, { containerID: first, kind: "start" });
       await harness.runtime().stop(first, { graceMs: 10_000 });
       await harness.runtime().remove(first);
-      await listen(harness.runtime(), heard, { containerID: first, kind: "remove" });
-      const kinds = heard
+      await listen(harness.runtime(), received, { containerID: first, kind: "remove" });
+      const kinds = received
         .filter(({ containerID }) => containerID === first)
         .map(({ kind }) => kind);
       assert.deepEqual([...new Set(kinds)], ["start", "signal", "die", "remove"]);
@@ -205,21 +205,21 @@ export function runtimeContract(name: string, harness: ContractHarness): void {
 /** Reads events until the wanted one arrives. */
 async function listen(
   runtime: Runtime,
-  heard: ContainerEvent[],
+  received: ContainerEvent[],
   wanted: Omit<ContainerEvent, "taskID">,
 ): Promise<void> {
   const reading = new AbortController();
   const deadline = setTimeout(
-    () => reading.abort(new Error(`no ${wanted.kind} heard`)),
+    () => reading.abort(new Error(`no ${wanted.kind} received`)),
     DEADLINE_MS,
   );
   for await (const event of runtime.events(reading.signal)) {
     if (event.kind === "reload") continue;
-    heard.push(event);
+    received.push(event);
     if (event.containerID === wanted.containerID && event.kind === wanted.kind) reading.abort();
   }
   clearTimeout(deadline);
-  assert.ok(heard.some((e) => e.containerID === wanted.containerID && e.kind === wanted.kind));
+  assert.ok(received.some((e) => e.containerID === wanted.containerID && e.kind === wanted.kind));
 }
 
 async function logLines(

@@ -42,7 +42,7 @@ test("SCTP ports arrive, also in the fields in which a manager of 0.2.0 sends th
   sent.sctpPublished = sent.published.splice(1);
   for (const endpoint of sent.endpoints) {
     endpoint.sctpIpv6Ports = endpoint.ipv6Ports.splice(1);
-    endpoint.sctpLedPorts = endpoint.ledPorts.splice(1);
+    endpoint.sctpPortTargets = endpoint.portTargets.splice(1);
   }
   assert.deepEqual(decodeNetwork(message).services.put, [service]);
 });

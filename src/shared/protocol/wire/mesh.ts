@@ -168,15 +168,22 @@ function encodeEndpoint(endpoint: MeshEndpoint) {
     aliases: [...aliases],
     begun: endpoint.begun === true,
     ipv6Ports: [...(endpoint.ipv6Ports ?? [])],
-    ledPorts: [...(endpoint.portTargets ?? [])],
+    portTargets: [...(endpoint.portTargets ?? [])],
   };
 }
 
 function decodeEndpoint(
   message: Either<IngressEndpointMessage, OverlayEndpointMessage>,
 ): MeshEndpoint {
-  const { taskId: taskID, taskName, aliases, nodeIndex, ipv6Ports = [], ledPorts = [] } = message;
-  const { sctpIpv6Ports = [], sctpLedPorts = [], begun } = message;
+  const {
+    taskId: taskID,
+    taskName,
+    aliases,
+    nodeIndex,
+    ipv6Ports = [],
+    portTargets = [],
+  } = message;
+  const { sctpIpv6Ports = [], sctpPortTargets = [], begun } = message;
   const [address = "", ...addresses6] = message.addresses ?? [message.address ?? ""];
   const flagged = message.starting ? "starting" : message.draining ? "draining" : "live";
   return {
@@ -185,7 +192,7 @@ function decodeEndpoint(
     nodeIndex,
     state: (message.state ?? flagged) as EndpointState,
     ...present({ addresses6, taskName, aliases, ipv6Ports: [...ipv6Ports, ...sctpIpv6Ports] }),
-    ...present({ begun, portTargets: [...ledPorts, ...sctpLedPorts] }),
+    ...present({ begun, portTargets: [...portTargets, ...sctpPortTargets] }),
   };
 }
 
