@@ -39,7 +39,7 @@ demo: setup ## three hosts form a cluster, publish a service, and every host ans
 	@bin/weft demo
 
 test: ## what CI runs: format, lint, types, unit tests, kernel tests, real hosts (root)
-	@scripts/setup.sh test
+	@scripts/setup.sh $(if $(filter slow,$(SUITES)),release,test)
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync lint types
 	@node test/run.ts $(SUITES)
 
@@ -47,7 +47,7 @@ lint types:
 	@node --run $@
 
 release-check: setup ## slow tests of rare things; the packages on Debian 12 and 13 with systemd, and npm's ways (root)
-	@scripts/setup.sh test
+	@scripts/setup.sh release
 	@node test/run.ts slow
 	@node --test --test-concurrency=1 'test/release/*.test.ts'
 

@@ -2,6 +2,7 @@
 # Prepares a developer's machine for Weft's demo and tests. It can run again at any time.
 #   setup.sh          Debian packages, npm packages, build, kernel check
 #   setup.sh test     the same, and the packages that only tests need
+#   setup.sh release  the same, and those of the release check
 #   setup.sh bench    the same, and the benchmark's programs
 #   setup.sh deps     npm packages only (needs no root)
 # A fresh Debian 12 or 13 with git and make is enough. The script installs only what is missing. It neither starts nor
@@ -25,13 +26,14 @@ required="nft:nftables ip:iproute2 iptables:iptables dockerd:docker.io docker:do
   /usr/lib/python3/dist-packages/docker/__init__.py:python3-docker"
 stream="/usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream"
 # The lab's hosts use the firewalls. This machine's own firewall does not change.
-test="ufw:ufw firewall-cmd:firewalld chromium:chromium mmdebstrap:mmdebstrap rpmbuild:rpm $stream"
+test="ufw:ufw firewall-cmd:firewalld mmdebstrap:mmdebstrap $stream"
 # Debian 12's docker command has BuildKit built in.
 grep -qs "^VERSION_CODENAME=bookworm$" /etc/os-release ||
   test="$test /usr/libexec/docker/cli-plugins/docker-buildx:docker-buildx"
 # The committed eBPF programs come from Debian 12's compiler, which Debian 13 does not have.
 ! grep -qs "^VERSION_CODENAME=bookworm$" /etc/os-release ||
   test="$test clang-14:clang-14 llvm-strip-14:llvm-14 /usr/include/bpf/bpf_helpers.h:libbpf-dev"
+release="chromium:chromium rpmbuild:rpm"
 bench="wrk:wrk iperf3:iperf3 dnsperf:dnsperf caddy:caddy h2load:nghttp2-client $stream
   /usr/lib/python3/dist-packages/requests/__init__.py:python3-requests /usr/share/nodejs/ws/package.json:node-ws"
 
@@ -39,9 +41,10 @@ main() {
   case "${1:-}" in
     "") need_root; install_packages "$required $(npm_package)" ;;
     test) need_root; install_packages "$required $test $(npm_package)"; install_docker_cli ;;
+    release) need_root; install_packages "$required $test $release $(npm_package)"; install_docker_cli ;;
     bench) need_root; install_packages "$required $bench $(npm_package)" ;;
     deps) install_modules; install_node; return ;;
-    *) fail "unknown argument $1; it takes none, 'test', 'bench' or 'deps'" ;;
+    *) fail "unknown argument $1; it takes none, 'test', 'release', 'bench' or 'deps'" ;;
   esac
   install_etcd
   install_modules

@@ -69,7 +69,7 @@ run_on() {
 }
 
 # Tests of the kernel's own SCTP come after those with raw sockets, which work differently with its module.
-files="${*:-$(cd "$root" && echo test/netns/*.test.ts test/netns/extended/*.test.ts test/kernel/*.test.ts)}"
+files="${*:-$(cd "$root" && echo test/netns/*.test.ts test/netns/slow/*.test.ts test/netns/extended/*.test.ts test/kernel/*.test.ts)}"
 failed=""
 for release in ${KERNELS:-bullseye bookworm trixie}; do
   package=$(cd "$work" && kernel_of "$release")

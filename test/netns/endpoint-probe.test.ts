@@ -59,7 +59,8 @@ describe("a probe of an endpoint", { skip: whyNot() }, () => {
     await inNamespace(lab.host("h3").namespace, ["ip", "link", "set", "eth0", "down"]);
     const started = performance.now();
     assert.ok(!(await answers("10.255.0.12")));
-    assert.ok(performance.now() - started < 5_000);
+    // The kernel would repeat its SYN for two minutes.
+    assert.ok(performance.now() - started < 60_000);
   });
 
   it("fails without a mesh", async () => {

@@ -2,6 +2,7 @@
  * Runs a datapath in a process of its own, like a daemon. It reads one request per line from stdin, and writes one
  * answer per line. When a test kills it, the kernel's state stays.
  */
+import { flushCompileCache } from "node:module";
 import { createInterface } from "node:readline";
 import { createLogger } from "../../../src/base/logger.ts";
 import { clsactHook } from "../../../src/kernel/bpf/clsact-hook.ts";
@@ -22,6 +23,9 @@ import { openPrograms } from "../../../src/node/datapath/offload/programs.ts";
 import { openUnanswered } from "../../../src/node/datapath/unanswered/unanswered.ts";
 import { QuietAuditor } from "./quiet-auditor.ts";
 import { viewFromJSON } from "./view-json.ts";
+
+// Node.js writes its cache of compiled code at the exit, and tests kill this process.
+flushCompileCache();
 
 const [memoPath = "", nftKind = "library", engine = "iptables", hook = "newest"] =
   process.argv.slice(2);
