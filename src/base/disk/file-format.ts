@@ -39,7 +39,7 @@ export function formatFields({ current, since }: FileFormat) {
  * NewerFormatError, or SyntaxError for a text that is not a JSON object.
  */
 export function readFormatted(path: string, text: string, format: FileFormat): Content {
-  const value: unknown = JSON.parse(text);
+  const value = jsonIn(text);
   if (value === null || typeof value !== "object" || Array.isArray(value))
     throw new SyntaxError(`${path} is not a JSON object`);
   const content = value as Content;
@@ -62,6 +62,15 @@ export function readFormatted(path: string, text: string, format: FileFormat): C
 export function keepCopy(path: string, format: number): void {
   const copy = `${path}.format-${format}`;
   if (existsSync(path) && !existsSync(copy)) copyFileSync(path, copy);
+}
+
+/** Undefined for a text that is not JSON. The parser's own message would quote the file, which may hold keys. */
+function jsonIn(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
 }
 
 function formatOf({ format }: Content): number {

@@ -110,6 +110,8 @@ test("a damaged backup is refused with the cause, and the host stays as it was",
     await writeManifest(directory, manifest);
   };
   await refused(await edited(whole, miscount), /it has 19 of 20 objects of the kind config/);
+  const cutManifest = (directory: string) => fs.truncateSync(join(directory, MANIFEST), 20);
+  await refused(await edited(whole, cutManifest), /store\/backup\.json is not a JSON object/);
   const key = "certificates/swarm-node.key";
   const remove = (directory: string, ...names: readonly string[]) => {
     for (const name of names) fs.rmSync(join(directory, name));
