@@ -34,7 +34,7 @@ const FORBIDDEN: readonly (readonly [from: string, to: string])[] = [
 ];
 
 /** Files whose imports still point against the order of src. */
-const EXEMPT = /^src\/(?:kernel\/|base\/(?:process\/program|release-memory)\.ts)/;
+const EXEMPT = /^src\/(?:kernel\/|base\/process\/program\.ts)/;
 
 const ROOT = join(import.meta.dirname, "..");
 const PROJECTS = [".", "src/commands/ui/page"];

@@ -21,7 +21,7 @@ import { readFirewalld } from "../../node/datapath/firewalls/firewalld.ts";
 import { chainOf, DROPS, FLUSHED } from "../../node/datapath/firewalls/host-firewalls.ts";
 import { HTTPKeeperClient } from "../../node/keeper/client.ts";
 import { hasSCTP } from "../../node/keeper/ports/sctp-port.ts";
-import { KEEPER_SOCKET, type PortHold } from "../../node/keeper/protocol.ts";
+import { KEEPER_SOCKET, type PortResult } from "../../node/keeper/protocol.ts";
 import { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { byReason } from "../../shared/cluster/port-texts.ts";
 import type { EngineFacts, HostFacts } from "./facts.ts";
@@ -202,7 +202,7 @@ async function answerOf(socketPath: string, path: string): Promise<unknown> {
 }
 
 /** Undefined without a keeper. */
-async function readPublishedPorts(): Promise<readonly PortHold[] | undefined> {
+async function readPublishedPorts(): Promise<readonly PortResult[] | undefined> {
   try {
     return (await new HTTPKeeperClient({ socketPath: KEEPER_SOCKET }).status()).ports;
   } catch {
@@ -210,12 +210,12 @@ async function readPublishedPorts(): Promise<readonly PortHold[] | undefined> {
   }
 }
 
-function unserved(published: readonly PortHold[]): readonly string[] {
+function unserved(published: readonly PortResult[]): readonly string[] {
   const ports = published.filter(({ protocol }) => protocol === "sctp").map(nameOf);
   return ports.length === 0 || hasSCTP() ? [] : ports;
 }
 
-function nameOf({ port, protocol }: PortHold): string {
+function nameOf({ port, protocol }: PortResult): string {
   return `${port}/${protocol}`;
 }
 

@@ -342,6 +342,6 @@ export class MemberRole implements Startable {
     await this.#components.datapath.reset();
     // A keeper that died meanwhile would return with the ports of its state file.
     await this.#components.ensureKeeper();
-    await this.#components.keeper.holdPorts([]);
+    await this.#components.keeper.reservePorts([]);
   }
 }

@@ -528,8 +528,8 @@ describe("published ports of the mesh", () => {
     const node = await makeNode().start();
     node.listening = new Set([8080]);
     const early: string[] = [];
-    const hold = node.keeper.holdPorts.bind(node.keeper);
-    node.keeper.holdPorts = async (ports) => {
+    const hold = node.keeper.reservePorts.bind(node.keeper);
+    node.keeper.reservePorts = async (ports) => {
       const forwarded = node.datapath.last?.reservedPorts;
       const keys = ports.map(({ protocol, port }) => `${protocol}/${port}`);
       early.push(...keys.filter((key) => forwarded?.has(key) !== true));

@@ -17,7 +17,7 @@ import type {
 } from "../../shared/cluster/objects.ts";
 import type { Mesh } from "../../shared/mesh/mesh.ts";
 import type { TaskAssignment, TunnelKeys } from "../../shared/protocol/assignment.ts";
-import type { KeeperEndpoint, PortHold } from "../keeper/protocol.ts";
+import type { KeeperEndpoint, PortResult } from "../keeper/protocol.ts";
 import type { RuntimeDescription } from "../runtime/runtime.ts";
 import type { EndpointOverrides } from "./mesh/corrected-mesh.ts";
 
@@ -37,7 +37,7 @@ export interface NodeFacts {
   /** Endpoints that the keeper has made for containers. Undefined until it has answered once. */
   readonly endpoints: readonly KeeperEndpoint[] | undefined;
   /** Ports that the keeper was asked to reserve, by key, and the result. */
-  readonly holds: ReadonlyMap<string, PortHold>;
+  readonly portResults: ReadonlyMap<string, PortResult>;
   /** Host-mode ports of local tasks, by task ID. */
   readonly claims: ReadonlyMap<string, PortClaim>;
   /** Local tasks that stopped serving although their runtime does not say so. */
@@ -130,7 +130,7 @@ export type FactName = keyof NodeFacts;
 export interface Writers {
   Agent: "mesh" | "assigned" | "last" | "announced" | "tunnelKeys" | "tunnelFault";
   Worker: "tasks" | "runtime";
-  KeeperLink: "endpoints" | "holds";
+  KeeperLink: "endpoints" | "portResults";
   NodePorts: "claims";
   SilentTasks: "silent";
   SurvivingTasks: "surviving";
@@ -169,7 +169,7 @@ const NOTHING_KNOWN: NodeFacts = {
   runtime: { state: "unknown" },
   announced: new Map(),
   endpoints: undefined,
-  holds: new Map(),
+  portResults: new Map(),
   claims: new Map(),
   silent: new Set(),
   surviving: undefined,

@@ -12,7 +12,7 @@ test("ports that another program made the keeper release are requested again, re
   const keeper = new FakeKeeper();
   const facts = new FactTable();
   let changed = Promise.withResolvers<void>();
-  facts.watch(["endpoints", "holds"], () => changed.resolve());
+  facts.watch(["endpoints", "portResults"], () => changed.resolve());
   const link = new KeeperLink({
     facts,
     keeper,
@@ -28,13 +28,13 @@ test("ports that another program made the keeper release are requested again, re
     }
   };
   const reserved = (keys: readonly string[]) =>
-    until(() => [...reservedKeys(facts.now.holds)].join() === keys.join());
+    until(() => [...reservedKeys(facts.now.portResults)].join() === keys.join());
   await until(() => facts.now.endpoints !== undefined);
   await link.reservePorts(() => [WEB]);
   await reserved(["tcp/8080"]);
   await link.reservePorts(() => [WEB]);
   assert.deepEqual(keeper.asked, [["tcp/8080"]]);
-  await keeper.holdPorts([]);
+  await keeper.reservePorts([]);
   await reserved([]);
   await link.reservePorts(() => [WEB]);
   assert.deepEqual(keeper.asked, [["tcp/8080"], [], ["tcp/8080"]]);

@@ -9,7 +9,7 @@ import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { Serial } from "../../base/serial.ts";
 import { portKey } from "../../shared/mesh/mesh.ts";
-import type { KeeperClient, KeeperEvent, PortHold, PortRequest } from "../keeper/protocol.ts";
+import type { KeeperClient, KeeperEvent, PortRequest, PortResult } from "../keeper/protocol.ts";
 import { Backoff } from "./backoff.ts";
 import type { FactsOf } from "./facts.ts";
 import type { NameSet } from "./mesh/answered-names.ts";
@@ -24,7 +24,7 @@ export interface KeeperLinkComponents {
   readonly log: Logger;
 }
 
-export type PortHolds = ReadonlyMap<string, PortHold>;
+export type PortResults = ReadonlyMap<string, PortResult>;
 
 export class KeeperLink implements Startable {
   readonly #components: KeeperLinkComponents;
@@ -56,7 +56,7 @@ export class KeeperLink implements Startable {
    * Has the keeper reserve exactly these ports and resolves with the result. `ports` is called when earlier requests are done.
    * The same request again does not reach the keeper.
    */
-  reservePorts(ports: () => readonly PortRequest[]): Promise<PortHolds> {
+  reservePorts(ports: () => readonly PortRequest[]): Promise<PortResults> {
     return this.#portCalls.run(() => this.#reserve(ports()));
   }
 
@@ -65,14 +65,14 @@ export class KeeperLink implements Startable {
     return this.#nameCalls.run(() => this.#names.publish(sets()));
   }
 
-  async #reserve(ports: readonly PortRequest[]): Promise<PortHolds> {
+  async #reserve(ports: readonly PortRequest[]): Promise<PortResults> {
     const { facts, keeper } = this.#components;
     const requested = requestText(ports);
-    if (requested === this.#requested) return facts.now.holds;
-    const holds = await keeper.holdPorts(ports);
+    if (requested === this.#requested) return facts.now.portResults;
+    const portResults = await keeper.reservePorts(ports);
     this.#requested = requested;
-    this.#setHolds(holds);
-    return facts.now.holds;
+    this.#setResults(portResults);
+    return facts.now.portResults;
   }
 
   async #follow(): Promise<void> {
@@ -103,19 +103,21 @@ export class KeeperLink implements Startable {
     }
     // Another daemon has asked for other ports, or the keeper lost them: the next pass repeats its request.
     if (requestText(event.ports) !== this.#requested) this.#requested = undefined;
-    this.#setHolds(event.ports);
+    this.#setResults(event.ports);
   }
 
-  #setHolds(holds: readonly PortHold[]): void {
-    const byKey = new Map(holds.map((hold) => [portKey(hold.protocol, hold.port), hold]));
-    this.#components.facts.set("holds", byKey);
+  #setResults(portResults: readonly PortResult[]): void {
+    const byKey = new Map(
+      portResults.map((result) => [portKey(result.protocol, result.port), result]),
+    );
+    this.#components.facts.set("portResults", byKey);
   }
 }
 
 /** Keys of the ports that the keeper has reserved, without those that another process has. */
 export const reservedKeys = onceForEach(
-  (holds: PortHolds): ReadonlySet<string> =>
-    new Set([...holds].filter(([, { state }]) => state === "held").map(([key]) => key)),
+  (portResults: PortResults): ReadonlySet<string> =>
+    new Set([...portResults].filter(([, { state }]) => state === "held").map(([key]) => key)),
 );
 
 /** Sorted keys. Most lists are the same object as before. */

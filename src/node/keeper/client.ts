@@ -23,8 +23,8 @@ import type {
   KeeperEndpoint,
   KeeperEvent,
   KeeperStatus,
-  PortHold,
   PortRequest,
+  PortResult,
 } from "./protocol.ts";
 import { KEEPER_SOCKET } from "./protocol.ts";
 
@@ -35,7 +35,7 @@ const CALL_TIMEOUT_MS = 10_000;
 const HANDOVER_TIMEOUT_MS = 45_000;
 
 /** Interval between checks whether a stopping keeper has exited. */
-const STOP_LOOK_MS = 10;
+const STOP_POLL_MS = 10;
 
 export interface KeeperClientInit {
   readonly socketPath?: string;
@@ -60,9 +60,9 @@ export class HTTPKeeperClient implements KeeperClient {
     return decodeStatus(await this.#call({ method: "GET", path: "/status" }));
   }
 
-  async holdPorts(ports: readonly PortRequest[]): Promise<readonly PortHold[]> {
+  async reservePorts(ports: readonly PortRequest[]): Promise<readonly PortResult[]> {
     const answer = await this.#call({ method: "PUT", path: "/ports", body: { ports } });
-    return listOf(answer["ports"], "ports").map(decodeHold);
+    return listOf(answer["ports"], "ports").map(decodePortResult);
   }
 
   async changeNames(change: NameSetChange): Promise<void> {
@@ -87,7 +87,7 @@ export class HTTPKeeperClient implements KeeperClient {
     const deadline = performance.now() + CALL_TIMEOUT_MS;
     while (await this.#answers()) {
       if (performance.now() > deadline) throw new SystemError("the keeper does not exit");
-      await pause(STOP_LOOK_MS);
+      await pause(STOP_POLL_MS);
     }
   }
 
@@ -162,7 +162,7 @@ function decodeStatus(object: JSONObject): KeeperStatus {
     pid: Number(object["pid"]),
     networkNamespace: stringField(object, "networkNamespace"),
     dataDir: stringField(object, "dataDir"),
-    ports: listOf(object["ports"], "ports").map(decodeHold),
+    ports: listOf(object["ports"], "ports").map(decodePortResult),
     endpoints: listOf(object["endpoints"], "endpoints").map(decodeEndpoint),
   };
 }
@@ -170,7 +170,7 @@ function decodeStatus(object: JSONObject): KeeperStatus {
 function decodeEvent(object: JSONObject): KeeperEvent {
   switch (object["kind"]) {
     case "ports":
-      return { kind: "ports", ports: listOf(object["ports"], "ports").map(decodeHold) };
+      return { kind: "ports", ports: listOf(object["ports"], "ports").map(decodePortResult) };
     case "endpoints": {
       const endpoints = listOf(object["endpoints"], "endpoints").map(decodeEndpoint);
       return { kind: "endpoints", endpoints };
@@ -180,7 +180,7 @@ function decodeEvent(object: JSONObject): KeeperEvent {
   }
 }
 
-function decodeHold(value: unknown): PortHold {
+function decodePortResult(value: unknown): PortResult {
   const object = objectOf(value, "a port");
   const protocol = PORT_PROTOCOLS.find((one) => one === object["protocol"]) ?? "tcp";
   const port = Number(object["port"]);

@@ -10,7 +10,7 @@ import { silentLogger } from "../../base/logger.ts";
 import { HTTPKeeperClient } from "./client.ts";
 import { ControlServer } from "./control-server.ts";
 import type { NameSetChange } from "./dns/name-sets.ts";
-import type { KeeperStatus, PortHold, PortRequest } from "./protocol.ts";
+import type { KeeperStatus, PortRequest, PortResult } from "./protocol.ts";
 
 const STATUS: KeeperStatus = {
   version: "v1",
@@ -35,14 +35,14 @@ class Rig implements AsyncDisposable {
   readonly commands: (readonly string[])[] = [];
   readonly names: NameSetChange[] = [];
   readonly kept: (readonly string[])[] = [];
-  /** `holdPorts` waits for this promise. */
+  /** `reservePorts` waits for this promise. */
   gate: Promise<void> = Promise.resolve();
   stopped = 0;
   endsOnStop = false;
   readonly control = new ControlServer({
     log: silentLogger,
     status: () => STATUS,
-    holdPorts: async (ports): Promise<readonly PortHold[]> => {
+    reservePorts: async (ports): Promise<readonly PortResult[]> => {
       this.asked.push(ports);
       await this.gate;
       return ports.map((port) => ({ ...port, state: "held" }));
@@ -83,7 +83,7 @@ test("status, ports, handover and stop pass the socket unchanged", async () => {
   await using rig = await Rig.create();
   assert.deepEqual(await rig.client.status(), STATUS);
   const ports = [{ protocol: "udp", port: 53 }] as const;
-  assert.deepEqual(await rig.client.holdPorts(ports), [{ ...ports[0], state: "held" }]);
+  assert.deepEqual(await rig.client.reservePorts(ports), [{ ...ports[0], state: "held" }]);
   assert.deepEqual(rig.asked, [ports]);
   await rig.client.handOver(["/bin/weft"]);
   assert.deepEqual(rig.commands, [["/bin/weft"]]);
@@ -161,7 +161,7 @@ test("names pass the socket unchanged", async () => {
 test("invalid requests are refused with a reason", async () => {
   await using rig = await Rig.create();
   const tooHigh = [{ protocol: "tcp", port: 70_000 }] as const;
-  await assert.rejects(rig.client.holdPorts(tooHigh), InvalidParameterError);
+  await assert.rejects(rig.client.reservePorts(tooHigh), InvalidParameterError);
   await assert.rejects(rig.client.handOver([]), /command is empty/);
   const head = "Host: keeper\r\nConnection: close\r\n";
   assert.match(await rig.raw(`GET /nothing HTTP/1.1\r\n${head}\r\n`), /404.*has no GET \/nothing/s);

@@ -8,7 +8,7 @@ import { type JSONObject, listOf, parseObject, stringField, textsOf } from "./de
 import { decodeNameSetChange, type NameSetChange, nameSetID } from "./dns/name-sets.ts";
 import { errorBody, readBody, sendJSON } from "./http-body.ts";
 import { decodePorts } from "./keeper-state.ts";
-import type { KeeperEvent, KeeperStatus, PortHold, PortRequest } from "./protocol.ts";
+import type { KeeperEvent, KeeperStatus, PortRequest, PortResult } from "./protocol.ts";
 
 /**
  * A reader with more unread bytes than this is disconnected, and gets the whole state when it reconnects. All
@@ -19,7 +19,7 @@ const EVENTS_BYTES_MAX = 16 * 1024 * 1024;
 export interface ControlServerComponents {
   readonly log: Logger;
   readonly status: () => KeeperStatus;
-  readonly holdPorts: (ports: readonly PortRequest[]) => Promise<readonly PortHold[]>;
+  readonly reservePorts: (ports: readonly PortRequest[]) => Promise<readonly PortResult[]>;
   /** Both resolve when containers and load balancers get the new answers. */
   readonly changeNames: (change: NameSetChange) => Promise<void>;
   readonly keepNames: (sets: readonly string[]) => Promise<void>;
@@ -39,7 +39,7 @@ export class ControlServer {
   readonly #handlers: Readonly<Record<string, Handler>> = {
     "GET /status": (_body, response) => sendJSON(response, 200, this.#components.status()),
     "PUT /ports": async (body, response) => {
-      sendJSON(response, 200, { ports: await this.#components.holdPorts(decodePorts(body)) });
+      sendJSON(response, 200, { ports: await this.#components.reservePorts(decodePorts(body)) });
     },
     "PUT /names": async (body, response) => {
       await this.#components.changeNames(decodeNameSetChange(body));

@@ -16,7 +16,7 @@ import { SystemError } from "../../base/errors.ts";
 import { type JSONObject, objectOf } from "./decode-state.ts";
 import { decodePort } from "./keeper-state.ts";
 import type { PortSocket } from "./ports/binder.ts";
-import type { HeldSocket } from "./ports/holder.ts";
+import type { ReservedSocket } from "./ports/port-reserver.ts";
 
 /** Set for a keeper that is started to take over. */
 export const HANDOVER_ENV = "WEFT_KEEPER_HANDOVER";
@@ -48,8 +48,9 @@ export class Successor {
     return successor;
   }
 
-  async pass(held: readonly HeldSocket[]): Promise<void> {
-    for (const { request, socket } of held) await this.#send({ kind: "port", ...request }, socket);
+  async pass(reserved: readonly ReservedSocket[]): Promise<void> {
+    for (const { request, socket } of reserved)
+      await this.#send({ kind: "port", ...request }, socket);
   }
 
   /** Resolves when the new keeper is up and independent. */
@@ -116,7 +117,7 @@ export class Predecessor {
   /**
    * Calls `adopt` with each socket that arrives. Resolves when the old keeper has released everything else.
    */
-  async take(adopt: (held: HeldSocket) => void): Promise<void> {
+  async take(adopt: (reserved: ReservedSocket) => void): Promise<void> {
     const over = new Promise<void>((resolve, reject) => {
       const gone = () =>
         reject(new SystemError("the old keeper exited before the handover was complete"));

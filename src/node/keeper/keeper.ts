@@ -26,9 +26,9 @@ import { LastBytes, readTCPTables } from "./plugin/last-bytes.ts";
 import { Plugin } from "./plugin/plugin.ts";
 import { createPluginServer } from "./plugin/plugin-server.ts";
 import type { PluginRequest } from "./plugin/requests.ts";
-import { PortHolder } from "./ports/holder.ts";
 import { addressesIn, readHostAddresses } from "./ports/host-addresses.ts";
 import { OpenFiles } from "./ports/open-files.ts";
+import { PortReserver } from "./ports/port-reserver.ts";
 import { systemBinder } from "./ports/system-binder.ts";
 import { ProxiedConnections } from "./ports/tcp-port.ts";
 import {
@@ -36,8 +36,8 @@ import {
   type KeeperEndpoint,
   type KeeperStatus,
   PLUGIN_SOCKET,
-  type PortHold,
   type PortRequest,
+  type PortResult,
 } from "./protocol.ts";
 import { StateKeeper } from "./state-keeper.ts";
 import { answers, closeServer, listenUnix } from "./unix-listener.ts";
@@ -71,7 +71,7 @@ export class Keeper implements Startable {
   readonly #states: StateKeeper;
   readonly #files = new OpenFiles();
   readonly #proxied = new ProxiedConnections(this.#files);
-  readonly #ports: PortHolder;
+  readonly #ports: PortReserver;
   readonly #names: NameStore;
   readonly #zones: ZoneServers;
   readonly #containerNames: ContainerNames;
@@ -93,7 +93,7 @@ export class Keeper implements Startable {
       log,
       onChange: (before, after) => this.#onState(before, after),
     });
-    const onChange = (ports: readonly PortHold[]) => {
+    const onChange = (ports: readonly PortResult[]) => {
       this.#control.publish({ kind: "ports", ports });
       // After a handover the state belongs to the new keeper.
       this.#remember(ports).catch((error: unknown) =>
@@ -102,7 +102,7 @@ export class Keeper implements Startable {
     };
     const [files, readAddresses] = [this.#files, readHostAddresses];
     const binder = systemBinder({ clock, files, proxied: this.#proxied });
-    this.#ports = new PortHolder({ clock, log, binder, files, readAddresses, onChange });
+    this.#ports = new PortReserver({ clock, log, binder, files, readAddresses, onChange });
     this.#names = new NameStore({ clock, log }, join(init.dataDir, "keeper", "names"));
     const naming = { names: this.#names, random: systemRandom, log };
     this.#zones = new ZoneServers(naming);
@@ -113,7 +113,7 @@ export class Keeper implements Startable {
     this.#control = new ControlServer({
       log,
       status: () => this.#status(),
-      holdPorts: (ports) => this.#holdPorts(ports),
+      reservePorts: (ports) => this.#reservePorts(ports),
       changeNames: async (change) => {
         this.#names.change(change);
         this.#zones.refresh();
@@ -150,7 +150,7 @@ export class Keeper implements Startable {
   async start(): Promise<void> {
     const { dataDir, pluginSocket, keeperSocket } = this.#init;
     const predecessor = Predecessor.find();
-    await predecessor?.take((held) => this.#ports.adopt(held));
+    await predecessor?.take((reserved) => this.#ports.adopt(reserved));
     await this.#takeLock();
     this.#networkNamespace = await readlink("/proc/self/ns/net");
     await mkdir(join(dataDir, "keeper"), { recursive: true, mode: 0o700 });
@@ -160,9 +160,9 @@ export class Keeper implements Startable {
     // Close the gate before binding the ports. Otherwise the first clients after a boot would be accepted and
     // get no answer.
     if (hasPorts) await this.#closeGate(ports);
-    const held = heldOf(await this.#ports.hold(ports));
+    const reserved = reservedOf(await this.#ports.reserve(ports));
     // Another process has one of the ports. Its clients must reach it, so the gate leaves that port out.
-    const gate = hasPorts && held.length < ports.length ? this.#closeGate(held) : undefined;
+    const gate = hasPorts && reserved.length < ports.length ? this.#closeGate(reserved) : undefined;
     await this.#forgetLostEndpoints();
     await this.#names.load();
     this.#zones.start();
@@ -204,8 +204,8 @@ export class Keeper implements Startable {
       const successor = await Successor.start(command);
       if (!successor.knowsAddresses) await this.#ports.widen();
       await this.#states.handOver(() =>
-        this.#ports.frozen(async (held) => {
-          await successor.pass(held);
+        this.#ports.frozen(async (reserved) => {
+          await successor.pass(reserved);
           await this.#names.flush();
           await closeServer(this.#lock);
           await successor.finish();
@@ -273,20 +273,20 @@ export class Keeper implements Startable {
     });
   }
 
-  async #holdPorts(ports: readonly PortRequest[]): Promise<readonly PortHold[]> {
-    const isFirst = this.#ports.holds().length === 0;
-    const holds = await this.#ports.hold(ports);
-    await this.#remember(holds);
-    if (isFirst || ports.length === 0) await this.#closeGate(heldOf(holds));
-    return holds;
+  async #reservePorts(ports: readonly PortRequest[]): Promise<readonly PortResult[]> {
+    const isFirst = this.#ports.results().length === 0;
+    const results = await this.#ports.reserve(ports);
+    await this.#remember(results);
+    if (isFirst || ports.length === 0) await this.#closeGate(reservedOf(results));
+    return results;
   }
 
   /**
    * Saves the reserved ports before the daemon gets its answer, so that they are reserved again after a crash.
    * Ports of other processes are not saved: at the next boot such a process may start later than the keeper.
    */
-  async #remember(holds: readonly PortHold[]): Promise<void> {
-    const ports = heldOf(holds);
+  async #remember(results: readonly PortResult[]): Promise<void> {
+    const ports = reservedOf(results);
     await this.#states.change(async (state) => ({
       state: isDeepStrictEqual(state.ports, ports) ? state : { ...state, ports },
       value: undefined,
@@ -301,11 +301,12 @@ export class Keeper implements Startable {
     try {
       const tcp = ports.filter(({ protocol }) => protocol === "tcp");
       const host = readHostAddresses(tcp.some(({ boundTo }) => boundTo !== undefined));
-      const held = tcp.map(({ port, boundTo }) => ({
+      const reserved = tcp.map(({ port, boundTo }) => ({
         port,
         addresses: boundTo && addressesIn(boundTo, host),
       }));
-      if (held.length === 0 || !hasMesh(await nftTables())) await nftBatch([closedGate(held)]);
+      if (reserved.length === 0 || !hasMesh(await nftTables()))
+        await nftBatch([closedGate(reserved)]);
     } catch (error) {
       this.#log.warn("clients of published ports may be accepted before the mesh answers", {
         error,
@@ -324,14 +325,14 @@ export class Keeper implements Startable {
       pid: process.pid,
       networkNamespace: this.#networkNamespace,
       dataDir: this.#init.dataDir,
-      ports: this.#ports.holds(),
+      ports: this.#ports.results(),
       endpoints: endpointsOf(this.#states.current),
     };
   }
 }
 
-function heldOf(holds: readonly PortHold[]): readonly PortRequest[] {
-  return holds.flatMap(({ state, ...request }) => (state === "held" ? [request] : []));
+function reservedOf(results: readonly PortResult[]): readonly PortRequest[] {
+  return results.flatMap(({ state, ...request }) => (state === "held" ? [request] : []));
 }
 
 function endpointsOf(state: KeeperState): readonly KeeperEndpoint[] {

@@ -25,7 +25,7 @@ export interface EnsureKeeperOptions {
 
 /** A keeper starts in a quarter of a second. After this time the start has failed. */
 const START_TIMEOUT_MS = 20_000;
-const LOOK_MS = 20;
+const POLL_MS = 20;
 /** How often a keeper that exits at once is started again. A previous one may just have been stopping. */
 const STARTS_MAX = 3;
 const START_AGAIN_MS = 500;
@@ -85,7 +85,7 @@ async function start(options: EnsureKeeperOptions, client: KeeperClient): Promis
         child.kill("SIGKILL");
         throw new SystemError(`the keeper does not start; its log is ${logPath(dataDir)}`);
       }
-      await pause(LOOK_MS);
+      await pause(POLL_MS);
     }
     if (starts === STARTS_MAX) throw new SystemError(whyEnded(child, dataDir));
     await pause(START_AGAIN_MS);

@@ -24,7 +24,7 @@ export interface PortRequest {
  * `held`: the keeper has bound the port. `busy`: another process has it. The keeper takes it some time after it
  * becomes free, and reports that.
  */
-export type PortHold =
+export type PortResult =
   | (PortRequest & { readonly state: "held" })
   | (PortRequest & { readonly state: "busy"; readonly reason: string });
 
@@ -60,19 +60,19 @@ export interface KeeperStatus {
   readonly networkNamespace: string;
   /** The location of its state. A daemon with another data directory must not use it. */
   readonly dataDir: string;
-  readonly ports: readonly PortHold[];
+  readonly ports: readonly PortResult[];
   readonly endpoints: readonly KeeperEndpoint[];
 }
 
 export type KeeperEvent =
-  | { readonly kind: "ports"; readonly ports: readonly PortHold[] }
+  | { readonly kind: "ports"; readonly ports: readonly PortResult[] }
   | { readonly kind: "endpoints"; readonly endpoints: readonly KeeperEndpoint[] };
 
 /** The daemon's interface to the keeper. */
 export interface KeeperClient {
   status(): Promise<KeeperStatus>;
   /** Reserves exactly these ports. Resolves with the result for each, after trying to bind it. */
-  holdPorts(ports: readonly PortRequest[]): Promise<readonly PortHold[]>;
+  reservePorts(ports: readonly PortRequest[]): Promise<readonly PortResult[]>;
   /**
    * Changes a set of names. Rejects with a conflict if the keeper does not have the base revision. Then send the
    * whole set.

@@ -24,7 +24,7 @@ test("the keeper survives its daemon, and the next daemon finds it", { skip }, a
   const { client } = new KeeperHost(host);
   const daemon = await host.spawn([...LAUNCHER, "v1", "/var/lib/weft", "--stay"]);
   const pid = await keeperOf(daemon);
-  await client.holdPorts([{ protocol: "tcp", port: 8080 }]);
+  await client.reservePorts([{ protocol: "tcp", port: 8080 }]);
   await daemon.end("SIGKILL");
   const { ports } = await client.status();
   assert.deepEqual(ports, [{ protocol: "tcp", port: 8080, state: "held" }]);
@@ -64,7 +64,7 @@ test("a keeper of another version takes over without a gap", { skip }, async () 
         { protocol: "udp", port },
       ] as const,
   );
-  await keeper.client.holdPorts(ports);
+  await keeper.client.reservePorts(ports);
   await host.execOk(["nft", "-f", "-"], { stdin: RULES });
 
   const thief = await host.spawn([process.execPath, "-e", THIEF], { name: "thief" });
@@ -112,12 +112,12 @@ test("a successor that cannot start changes nothing", { skip }, async () => {
   const host = lab.host(1);
   const keeper = new KeeperHost(host);
   await keeper.start();
-  const before = await keeper.client.holdPorts([{ protocol: "tcp", port: 8080 }]);
+  const before = await keeper.client.reservePorts([{ protocol: "tcp", port: 8080 }]);
   await assert.rejects(keeper.client.handOver(["/bin/false"]), /did not take over: it ended/);
   await assert.rejects(keeper.client.handOver(["/nowhere"]), /did not take over: .*ENOENT/);
   assert.deepEqual((await keeper.client.status()).ports, before);
   assert.equal((await host.exec(keeper.argv)).code, 1, "its lock still exists");
-  assert.deepEqual(await keeper.client.holdPorts([]), []);
+  assert.deepEqual(await keeper.client.reservePorts([]), []);
 });
 
 const EMPTY_DIRECTORIES = "/run/docker/plugins:\n\n/run/weft:\n";

@@ -35,7 +35,7 @@ describe("the keeper beside an Engine", { skip }, () => {
   afterEach(async () => {
     const containers = (await host.engineOk(["ps", "-aq"])).split(/\s+/).filter(Boolean);
     if (containers.length > 0) await host.engineOk(["rm", "-f", ...containers]);
-    await keeper.client.holdPorts([]);
+    await keeper.client.reservePorts([]);
   });
 
   test("a container on Weft's network has its address from its first instruction to its end", async () => {
@@ -215,7 +215,7 @@ describe("the keeper beside an Engine", { skip }, () => {
       const process = await host.spawn(program);
       const hostname = `http://${address}:8080/hostname`;
       await until(async () => (await tryGet(host, hostname)).status === 200, { what: "httpd" });
-      const holds = await keeper.client.holdPorts(ports);
+      const holds = await keeper.client.reservePorts(ports);
       const [tcp, udp] = ["tcp", "udp"].map((one) =>
         holds.find(({ protocol }) => protocol === one),
       );
@@ -226,7 +226,7 @@ describe("the keeper beside an Engine", { skip }, () => {
     for (const address of ["127.0.0.1", host.ip]) {
       const process = await listen(address);
       await process.end("SIGKILL");
-      await keeper.client.holdPorts([]);
+      await keeper.client.reservePorts([]);
     }
 
     // At boot the keeper starts first, and must leave the port to its previous owner.
@@ -255,7 +255,7 @@ describe("the keeper beside an Engine", { skip }, () => {
     const client = lab.client();
     await host.engineOk(["run", "-d", ...at("10.255.0.5"), "nginx"]);
     const dns = (await host.engineOk(["run", "-d", ...at("10.255.0.6"), "dns-cache"])).trim();
-    await keeper.client.holdPorts([
+    await keeper.client.reservePorts([
       { protocol: "tcp", port: 8080 },
       { protocol: "udp", port: 53 },
       { protocol: "tcp", port: 53 },
@@ -321,7 +321,7 @@ describe("the keeper beside an Engine", { skip }, () => {
     await host.engineOk(["run", "-d", "--name", "web", ...at("10.255.0.5"), "nginx"]);
     const always = ["--name", "always", "--restart", "always", ...at("10.255.0.6")];
     await host.engineOk(["run", "-d", ...always, "nginx"]);
-    await keeper.client.holdPorts([{ protocol: "tcp", port: 8080 }]);
+    await keeper.client.reservePorts([{ protocol: "tcp", port: 8080 }]);
 
     await keeper.end("SIGKILL");
     await httpGet(host, "http://10.255.0.5/");

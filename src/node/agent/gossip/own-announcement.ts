@@ -1,4 +1,4 @@
-/** Announces this node's own endpoints to the gossip, and withdraws in time what holds only for a while. */
+/** Announces this node's own endpoints to the gossip, and withdraws temporary announcements in time. */
 import type { Clock, Timer } from "../../../base/clock.ts";
 import type { FactReader } from "../facts.ts";
 import type { AgentGossip } from "./agent-gossip.ts";

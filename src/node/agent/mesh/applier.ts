@@ -115,7 +115,7 @@ export class MeshApplier {
       onError: (error) => log.warn("the mesh is not applied", { error }),
       retryMs: RETRY_MS,
     });
-    const sources = ["mesh", "announced", "silent", "holds", "claims"] as const;
+    const sources = ["mesh", "announced", "silent", "portResults", "claims"] as const;
     facts.watch([...sources, "tunnelFault"], () => this.markDirty());
     facts.watch(["endpoints"], () => {
       // The Engine creates an endpoint before it joins it, and deletes it after it has left. Neither changes the mesh.
@@ -167,10 +167,10 @@ export class MeshApplier {
     const free = await this.#freePorts();
     if (free.length > 0 && !(await this.#apply(free))) return;
     // Without the keeper, the mesh continues with the ports that are reserved. The pass fails at its end and is repeated.
-    const { holds } = facts.now;
+    const { portResults } = facts.now;
     const [reserved] = await Promise.allSettled([ports.reserve()]);
     // The new reservations have caused another pass, which does the rest.
-    if (free.length > 0 && facts.now.holds !== holds) return;
+    if (free.length > 0 && facts.now.portResults !== portResults) return;
     this.#setProblems();
     const applied = ports.wanted();
     if (!(await this.#apply())) return;
@@ -182,7 +182,7 @@ export class MeshApplier {
   async #freePorts(): Promise<readonly string[]> {
     const { facts, ports, listening } = this.#components;
     const isNew = ({ protocol, port }: PortRequest) =>
-      !facts.now.holds.has(portKey(protocol, port));
+      !facts.now.portResults.has(portKey(protocol, port));
     const wanted = ports.wanted().filter((port) => port.protocol === "tcp" && isNew(port));
     const taken = wanted.length === 0 ? undefined : await listening();
     if (taken === undefined) return [];
@@ -194,11 +194,11 @@ export class MeshApplier {
   /** Resolves with false if this node is not in the mesh. `free`: ports that get rules before they are reserved. */
   async #apply(free: readonly string[] = []): Promise<boolean> {
     const { nodeID, facts, link, ports, datapath, publishDefault, nat } = this.#components;
-    const { mesh, endpoints = [], holds, tunnelFault } = facts.now;
+    const { mesh, endpoints = [], portResults, tunnelFault } = facts.now;
     if (mesh === undefined) return false;
     const overrides = overridesIn(facts.now);
     const corrected = this.#awaited.mark(correctedMesh(mesh, overrides), mesh, overrides);
-    const reserved = reservedKeys(holds);
+    const reserved = reservedKeys(portResults);
     this.#hostPorts = ports.hostPorts();
     const view = meshView({
       nodeID,

@@ -120,14 +120,14 @@ export function portsWithoutAddress(
   interfaces: InterfaceAddresses,
 ): readonly PortProblem[] {
   const placeless: PortProblem[] = [];
-  const look = (port: MeshPort) => {
+  const visit = (port: MeshPort) => {
     const reason = port.boundTo && missingAddressReason(port, interfaces);
     const { protocol, publishedPort } = port;
     if (reason !== undefined) placeless.push({ protocol, publishedPort, reason });
   };
   // A loop, because there may be ten thousand services.
-  for (const { ports } of services) ports.forEach(look);
-  hostPorts.forEach(look);
+  for (const { ports } of services) ports.forEach(visit);
+  hostPorts.forEach(visit);
   return placeless;
 }
 

@@ -12,9 +12,9 @@ import type { PortConfig, PortProblem, Task } from "../../../shared/cluster/obje
 import { type PublishAccess, publishAccess } from "../../../shared/cluster/publish-labels.ts";
 import { keyOfPort, type MeshPort, portKey } from "../../../shared/mesh/mesh.ts";
 import { type HostPort } from "../../datapath/desired/mesh-view.ts";
-import type { PortHold, PortRequest } from "../../keeper/protocol.ts";
+import type { PortRequest, PortResult } from "../../keeper/protocol.ts";
 import { type FactsOf, type PortClaim, readinessOf, statusOf } from "../facts.ts";
-import type { KeeperLink, PortHolds } from "../keeper-link.ts";
+import type { KeeperLink, PortResults } from "../keeper-link.ts";
 import { hostPortsOf, taskAddress } from "../tasks/container-config.ts";
 import { limitOf } from "./answered-at.ts";
 import { meshPortsOf } from "./datapath-view.ts";
@@ -88,13 +88,13 @@ export class NodePorts {
   /** Whether the keeper has a port at all addresses, although it is limited to some. */
   reservesTooWidely(): boolean {
     return limitedOf(this.wanted()).some(({ protocol, port }) => {
-      const hold = this.#hold(protocol, port);
-      return hold?.state === "held" && hold.boundTo === undefined;
+      const result = this.#resultOf(protocol, port);
+      return result?.state === "held" && result.boundTo === undefined;
     });
   }
 
   /** Reserves the wanted ports, and those that the kernel may still forward. */
-  reserve(): Promise<PortHolds> {
+  reserve(): Promise<PortResults> {
     return this.#link.reservePorts(() => {
       const wanted = this.wanted();
       return wanted === this.#applied ? wanted : unique([...wanted, ...this.#applied]);
@@ -111,7 +111,7 @@ export class NodePorts {
       const wanted = this.wanted();
       if (wanted === applied) return wanted;
       const isRequested = ({ protocol, port }: PortRequest) =>
-        this.#hold(protocol, port) !== undefined;
+        this.#resultOf(protocol, port) !== undefined;
       return unique([...wanted.filter(isRequested), ...applied]);
     });
   }
@@ -195,11 +195,13 @@ export class NodePorts {
 
   /** Published ports of the mesh that another process of this host has. */
   problems(): readonly PortProblem[] {
-    return conflictsIn(this.#facts.now.holds).size === 0
+    return conflictsIn(this.#facts.now.portResults).size === 0
       ? []
       : this.#meshPorts.flatMap(({ protocol, publishedPort }) => {
-          const hold = this.#hold(protocol, publishedPort);
-          return hold?.state === "busy" ? [{ protocol, publishedPort, reason: hold.reason }] : [];
+          const result = this.#resultOf(protocol, publishedPort);
+          return result?.state === "busy"
+            ? [{ protocol, publishedPort, reason: result.reason }]
+            : [];
         });
   }
 
@@ -222,8 +224,8 @@ export class NodePorts {
       });
       this.#refuseTaken(taskID, ports);
       this.#setClaim(taskID, { address, ports, labels, granted: false });
-      const holds = await this.reserve();
-      const busy = ports.find((port) => holds.get(keyOf(requestOf(port)))?.state !== "held");
+      const portResults = await this.reserve();
+      const busy = ports.find((port) => portResults.get(keyOf(requestOf(port)))?.state !== "held");
       if (busy === undefined) {
         this.#setClaim(taskID, { address, ports, labels, granted: true });
         return ports;
@@ -269,13 +271,13 @@ export class NodePorts {
   }
 
   #conflictOf({ protocol, publishedPort = 0 }: PortConfig): ConflictError {
-    const hold = this.#hold(protocol, publishedPort);
-    const reason = hold?.state === "busy" ? hold.reason : "address already in use";
+    const result = this.#resultOf(protocol, publishedPort);
+    const reason = result?.state === "busy" ? result.reason : "address already in use";
     return new ConflictError(`port ${publishedPort}/${protocol}: ${reason}`);
   }
 
-  #hold(protocol: string, port: number): PortHold | undefined {
-    return this.#facts.now.holds.get(portKey(protocol, port));
+  #resultOf(protocol: string, port: number): PortResult | undefined {
+    return this.#facts.now.portResults.get(portKey(protocol, port));
   }
 
   #setClaim(taskID: string, claim: PortClaim | undefined): void {
@@ -288,8 +290,8 @@ export class NodePorts {
 
 /** Keys of ports that another process has. */
 const conflictsIn = onceForEach(
-  (holds: PortHolds): ReadonlySet<string> =>
-    new Set([...holds].filter(([, { state }]) => state === "busy").map(([key]) => key)),
+  (portResults: PortResults): ReadonlySet<string> =>
+    new Set([...portResults].filter(([, { state }]) => state === "busy").map(([key]) => key)),
 );
 
 const limitedOf = onceForEach((ports: readonly PortRequest[]) =>

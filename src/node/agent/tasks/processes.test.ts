@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { describe, it } from "node:test";
 import { until } from "../../../lab/until.ts";
-import { hearsSignal, taskProcesses, waitedMsIn, workedMsIn } from "./processes.ts";
+import { handlesSignal, taskProcesses, waitedMsIn, workedMsIn } from "./processes.ts";
 
 /** `caught` and `blocked`: masks as the kernel prints them, bit 0 for signal 1. */
 function status(caught: string, blocked = "0000000000000000", pids = "4242\t1"): string {
@@ -15,7 +15,7 @@ const SIGQUIT = "0000000000000004";
 const NONE = "0000000000000000";
 
 describe("the first process of a container", () => {
-  for (const [what, text, signal, isHeard] of [
+  for (const [what, text, signal, isHandled] of [
     ["a signal that it has a handler for", status(SIGTERM), undefined, true],
     ["not one that it has none for", status(NONE), undefined, false],
     ["one that it takes in turn, as an init does", status(NONE, SIGTERM), "SIGTERM", true],
@@ -27,11 +27,11 @@ describe("the first process of a container", () => {
     ["any, where it is not the first after all", status(NONE, NONE, "4242"), undefined, true],
     ["any, where it cannot be looked at", "", undefined, true],
   ] as const) {
-    it(`hears ${what}`, () => assert.equal(hearsSignal(text, signal), isHeard));
+    it(`handles ${what}`, () => assert.equal(handlesSignal(text, signal), isHandled));
   }
 
   it("is read from the kernel: this one is not the first of a container", async () => {
-    assert.equal(await taskProcesses.hears(process.pid), true);
+    assert.equal(await taskProcesses.handles(process.pid), true);
   });
 });
 

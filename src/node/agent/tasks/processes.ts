@@ -23,7 +23,7 @@ export interface TaskProcessReader {
   /** Time that the process and its children have used or awaited the CPU. Undefined if it cannot be read. */
   workedMs(pid: number): Promise<number | undefined>;
   /** Whether the process reacts to this signal, by default SIGTERM. A process that ignores it has to be killed. */
-  hears(pid: number, signal?: string): Promise<boolean>;
+  handles(pid: number, signal?: string): Promise<boolean>;
   /** Whether the process exists and belongs to this container. Another process may have got its ID. */
   runsIn(pid: number, containerID: string): boolean;
 }
@@ -40,9 +40,9 @@ export const taskProcesses: TaskProcessReader = {
       return undefined;
     }
   },
-  hears: async (pid, signal) => {
+  handles: async (pid, signal) => {
     const status = await readFile(`/proc/${pid}/status`, "latin1").catch(() => "");
-    return hearsSignal(status, signal);
+    return handlesSignal(status, signal);
   },
   runsIn: (pid, containerID) => {
     try {
@@ -100,7 +100,7 @@ export function workedMsIn(stat: string): number {
  * The first process of a PID namespace gets only signals that it handles or blocks (pid_namespaces(7)). `status` has the
  * format of proc(5). Without the needed lines the signal counts as effective.
  */
-export function hearsSignal(status: string, signal = "SIGTERM"): boolean {
+export function handlesSignal(status: string, signal = "SIGTERM"): boolean {
   const number = signalNumber(signal);
   const isFirst = /^NSpid:.*\t1$/m.test(status);
   if (!isFirst || number === undefined || number === constants.signals.SIGKILL) return true;

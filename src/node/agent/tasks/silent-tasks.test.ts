@@ -74,7 +74,7 @@ function checked() {
     processes: {
       sockets,
       counts: async () => undefined,
-      hears: async () => true,
+      handles: async () => true,
       workedMs: async () => 0,
       servers: async () => undefined,
       runsIn: () => true,

@@ -130,7 +130,8 @@ export class TaskStop {
    */
   async #useGrace(pid: number): Promise<void> {
     const { machine, processes } = this.#components;
-    if (machine.status.unhealthy === true || (await processes.hears(pid, this.#stopSignal))) return;
+    if (machine.status.unhealthy === true || (await processes.handles(pid, this.#stopSignal)))
+      return;
     await this.#delay("grace", stopGraceMsOf(machine.task));
     this.#feed({ kind: "grace over" });
   }

@@ -28,16 +28,16 @@ export const BEGINNING_MS_MAX = 60_000;
 const WORK_MS = 2_000;
 const WORKING = 0.05;
 /** The pause between two checks. It is shorter for a starting task, because its service may have no other. */
-const LOOK_MS = 50;
-const LOOK_STARTING_MS = 20;
+const POLL_MS = 50;
+const POLL_STARTING_MS = 20;
 /** Interval between two reads of all sockets while their number is the same. Only their states can have changed. */
 const STATES_MS = 500;
 /**
  * The first such interval while requests are in progress. It is short, because a connection may be idle only for a
- * moment. It grows with the wait, to the share LONGER of the time so far, and ends at STATES_MS.
+ * moment. Later intervals are GROWTH times the time waited so far, and STATES_MS at most.
  */
 const REQUESTS_MS = 100;
-const LONGER = 0.25;
+const GROWTH = 0.25;
 /**
  * A UDP task must have no unread datagrams for this long before it stops. It may still be working on an answer, or a
  * datagram may be on its way. A local DNS lookup takes less time.
@@ -49,7 +49,7 @@ export const ANSWER_MS = 300;
  */
 export const HANDSHAKE_MS = 300;
 /** The pause between updates of the number of connections. */
-const TELL_MS = 1_000;
+const REPORT_MS = 1_000;
 /**
  * The pause after a check is this many times as long as the check, so that checks take a tenth of the time. The maximum
  * is for busy hosts, where a check mostly waits for the processor.
@@ -121,11 +121,11 @@ export class TrafficWatch {
     signal: AbortSignal,
     isServing: (served: ReadonlySet<string>) => Promise<boolean>,
   ): Promise<void> {
-    const look = async () => {
+    const check = async () => {
       const servers = await this.#reader.servers(pid);
       return servers === undefined || (await isServing(servers.served)) ? "over" : "open";
     };
-    await this.#look(pid, timeoutMs, signal, look, LOOK_STARTING_MS);
+    await this.#poll(pid, timeoutMs, signal, check, POLL_STARTING_MS);
   }
 
   /**
@@ -172,10 +172,10 @@ export class TrafficWatch {
     onConnections: (count: number) => void,
     signal: AbortSignal,
   ): Promise<void> {
-    const tell = this.#telling(onConnections);
+    const report = this.#reporting(onConnections);
     const startedAt = this.#clock.monotonic();
     let first: Observation["connections"] | undefined;
-    await this.#look(pid, timeoutMs, signal, async () => {
+    await this.#poll(pid, timeoutMs, signal, async () => {
       const open = connectionsOf(ports, await this.#reader.sockets(pid));
       const connections = await this.#statesOf(pid, open, rule);
       const time = { ageMs: this.#clock.monotonic() - startedAt, timeoutMs };
@@ -183,7 +183,7 @@ export class TrafficWatch {
         ([key, state]) => connections.has(key) && continuesSince(state, connections.get(key), time),
       );
       first = new Map(left);
-      tell(left.length);
+      report(left.length);
       if (left.length === 0) return "over";
       return rule === "none" ? "open" : "requests";
     });
@@ -203,12 +203,12 @@ export class TrafficWatch {
     signal: AbortSignal,
   ): Promise<void> {
     if (rule !== "none") await this.#requests.closeAfterAnswers(pid);
-    const tell = this.#telling(onConnections);
+    const report = this.#reporting(onConnections);
     const startedAt = this.#clock.monotonic();
     let drain = startDrain(timeoutMs);
     let silentSince = startedAt;
     let emptySince: number | undefined;
-    await this.#look(pid, timeoutMs, signal, async () => {
+    await this.#poll(pid, timeoutMs, signal, async () => {
       const sockets = await this.#reader.sockets(pid);
       const open = connectionsOf(ports, sockets);
       if (rule === "answered") await this.#resetAnswered(pid, new Set(open));
@@ -216,7 +216,7 @@ export class TrafficWatch {
       const now = this.#clock.monotonic();
       const { state, delays } = stepDrain(drain, { ageMs: now - startedAt, connections });
       drain = state;
-      tell(delays.size);
+      report(delays.size);
       const udp = [...portsOf("udp", ports), ...servedPorts("udp", sockets)];
       if (udp.some((target) => sockets?.unread.has(target))) silentSince = now;
       const isSilent = udp.length === 0 || now - silentSince >= ANSWER_MS;
@@ -247,24 +247,24 @@ export class TrafficWatch {
   }
 
   /** Reports the first number of connections at once, and changes from time to time. */
-  #telling(onConnections: (count: number) => void): (count: number) => void {
+  #reporting(onConnections: (count: number) => void): (count: number) => void {
     let reported = { count: 0, at: 0 };
     return (count) => {
       const now = this.#clock.monotonic();
-      const isNews =
-        reported.count === 0 || (count !== reported.count && now - reported.at >= TELL_MS);
-      if (count === 0 || !isNews) return;
+      const isDue =
+        reported.count === 0 || (count !== reported.count && now - reported.at >= REPORT_MS);
+      if (count === 0 || !isDue) return;
       onConnections(count);
       reported = { count, at: now };
     };
   }
 
-  async #look(
+  async #poll(
     pid: number,
     timeoutMs: number,
     signal: AbortSignal,
     find: () => Promise<Found>,
-    lookMs = LOOK_MS,
+    pollMs = POLL_MS,
   ): Promise<void> {
     const begunAt = this.#clock.monotonic();
     const deadline = begunAt + timeoutMs;
@@ -277,7 +277,7 @@ export class TrafficWatch {
     while (!signal.aborted) {
       const startedAt = this.#clock.monotonic();
       const counts = await this.#reader.counts(pid);
-      const growingMs = Math.max(REQUESTS_MS, (startedAt - begunAt) * LONGER);
+      const growingMs = Math.max(REQUESTS_MS, (startedAt - begunAt) * GROWTH);
       const statesMs = last.found === "requests" ? Math.min(STATES_MS, growingMs) : STATES_MS;
       const isAsBefore =
         counts !== undefined && counts === last.counts && startedAt - last.at < statesMs;
@@ -287,7 +287,7 @@ export class TrafficWatch {
       }
       const now = this.#clock.monotonic();
       if (now >= deadline) return;
-      const pauseMs = Math.max(lookMs, Math.min(PAUSE_MS_MAX, (now - startedAt) * PAUSE_FACTOR));
+      const pauseMs = Math.max(pollMs, Math.min(PAUSE_MS_MAX, (now - startedAt) * PAUSE_FACTOR));
       await delay(this.#clock, "traffic", Math.min(pauseMs, deadline - now), signal).catch(
         () => {},
       );

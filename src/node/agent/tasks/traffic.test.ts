@@ -480,7 +480,7 @@ describe("a task that has to stop, and is the last that serves", () => {
   });
 
   it("that ignores its stop signal serves for as long as its end would take, and is then killed", async () => {
-    node.hearsSignals = false;
+    node.handlesSignals = false;
     const task = publishing("tcp");
     node.sockets = connectedTo("first");
     await node.assign(task);

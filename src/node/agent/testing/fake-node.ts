@@ -46,7 +46,7 @@ export class FakeNode {
   /** Ports of other processes on the host. Undefined if they cannot be read. */
   listening: ReadonlySet<number> | undefined;
   /** Whether tasks react to their stop signal. */
-  hearsSignals = true;
+  handlesSignals = true;
   /** Processor time that the tasks have taken. */
   workedMs = 0;
   /** Undefined if they cannot be read. */
@@ -103,7 +103,7 @@ export class FakeNode {
             if (this.readMs > 0) await delay(this.clock, "read", this.readMs);
             return this.socketCounts;
           },
-          hears: async () => this.hearsSignals,
+          handles: async () => this.handlesSignals,
           workedMs: async () => this.workedMs,
           runsIn: (_pid, containerID) =>
             this.runtime.containers.get(containerID)?.state.phase === "running",

@@ -19,8 +19,8 @@ import type {
   KeeperEndpoint,
   KeeperEvent,
   KeeperStatus,
-  PortHold,
   PortRequest,
+  PortResult,
 } from "../../keeper/protocol.ts";
 import type { MeshApplied, MeshDatapath } from "../mesh/applier.ts";
 
@@ -39,28 +39,28 @@ export class FakeKeeper implements KeeperClient {
     this.#check();
     const { endpoints } = this;
     const process = { version: "fake", pid: 1, networkNamespace: "net:[1]", dataDir: "/fake" };
-    return { ...process, ports: this.#holds(), endpoints };
+    return { ...process, ports: this.#results(), endpoints };
   }
 
-  async holdPorts(ports: readonly PortRequest[]): Promise<readonly PortHold[]> {
+  async reservePorts(ports: readonly PortRequest[]): Promise<readonly PortResult[]> {
     this.#check();
     this.asked.push(ports.map(({ protocol, port }) => portKey(protocol, port)));
     this.#wanted = ports;
     this.#notify();
-    return this.#holds();
+    return this.#results();
   }
 
   async *events(signal: AbortSignal): AsyncIterable<KeeperEvent> {
     signal.addEventListener("abort", () => this.#notify(), { once: true });
     let sent = -1;
-    let holds: readonly PortHold[] | undefined;
+    let results: readonly PortResult[] | undefined;
     while (!signal.aborted) {
       this.#check();
       if (sent !== this.#version) {
         sent = this.#version;
-        if (!isDeepStrictEqual(holds, this.#holds())) {
-          holds = this.#holds();
-          yield { kind: "ports", ports: holds };
+        if (!isDeepStrictEqual(results, this.#results())) {
+          results = this.#results();
+          yield { kind: "ports", ports: results };
         }
         yield { kind: "endpoints", endpoints: this.endpoints };
       } else {
@@ -134,7 +134,7 @@ export class FakeKeeper implements KeeperClient {
     this.#notify();
   }
 
-  #holds(): readonly PortHold[] {
+  #results(): readonly PortResult[] {
     return this.#wanted.map((port) =>
       this.busy.has(portKey(port.protocol, port.port))
         ? { ...port, state: "busy", reason: "address already in use" }

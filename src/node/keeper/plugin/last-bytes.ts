@@ -12,7 +12,7 @@ import { type Clock, delay } from "../../../base/clock.ts";
 export const LAST_BYTES_MS_MAX = 3_000;
 /** The same if no client has acknowledged anything for this time. */
 export const STALLED_MS = 1_000;
-const LOOK_MS = 50;
+const POLL_MS = 50;
 
 export interface LastBytesComponents {
   readonly clock: Clock;
@@ -45,7 +45,7 @@ export class LastBytes {
       if (bytes < least.bytes) least = { bytes, at: now };
       const isOver = now - least.at >= STALLED_MS || now - startedAt >= LAST_BYTES_MS_MAX;
       if (bytes === 0 || isOver) return;
-      await delay(clock, "keeper.last-bytes", LOOK_MS);
+      await delay(clock, "keeper.last-bytes", POLL_MS);
     }
   }
 }

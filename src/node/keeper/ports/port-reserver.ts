@@ -9,7 +9,7 @@ import type { Logger } from "../../../base/logger.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { Serial } from "../../../base/serial.ts";
 import { shortList } from "../../../base/text/short-list.ts";
-import type { PortHold, PortRequest } from "../protocol.ts";
+import type { PortRequest, PortResult } from "../protocol.ts";
 import { ANY_IPV4, EVERYWHERE, type PortSocket } from "./binder.ts";
 import { addressesIn, type HostAddress } from "./host-addresses.ts";
 import { Reservation, type ReservationComponents } from "./reservation.ts";
@@ -32,15 +32,15 @@ const SHARED_MS = 10_000;
  */
 const SEPARATE_PORTS_MAX = 512;
 
-export interface PortHolderComponents extends ReservationComponents {
+export interface PortReserverComponents extends ReservationComponents {
   readonly clock: Clock;
   readonly log: Logger;
   readonly readAddresses: (withIPv4: boolean) => readonly HostAddress[];
-  readonly onChange: (ports: readonly PortHold[]) => void;
+  readonly onChange: (ports: readonly PortResult[]) => void;
 }
 
 /** A port and the socket that reserves it. */
-export interface HeldSocket {
+export interface ReservedSocket {
   readonly request: PortRequest;
   readonly socket: PortSocket;
 }
@@ -54,8 +54,8 @@ interface Entry {
   readonly freeSince?: number;
 }
 
-export class PortHolder {
-  readonly #components: PortHolderComponents;
+export class PortReserver {
+  readonly #components: PortReserverComponents;
   readonly #serial = new Serial();
   readonly #entries = new Map<string, Entry>();
   #wanted: readonly PortRequest[] = [];
@@ -66,11 +66,11 @@ export class PortHolder {
   #sharedEnd: Timer | undefined;
   #stopped = false;
 
-  constructor(components: PortHolderComponents) {
+  constructor(components: PortReserverComponents) {
     this.#components = components;
   }
 
-  holds(): readonly PortHold[] {
+  results(): readonly PortResult[] {
     return [...this.#entries.values()].map(({ request, bound, reason }) =>
       bound === undefined
         ? { ...request, state: "busy", reason: reason ?? "not tried yet" }
@@ -79,15 +79,15 @@ export class PortHolder {
   }
 
   /** Reserves exactly these ports: releases the others first, then binds new ones. */
-  hold(requests: readonly PortRequest[]): Promise<readonly PortHold[]> {
+  reserve(requests: readonly PortRequest[]): Promise<readonly PortResult[]> {
     return this.#serial.run(() => {
       this.#wanted = requests;
       return this.#pass();
     });
   }
 
-  /** Takes over a socket of a previous keeper. Only before the first `hold`. */
-  adopt({ request, socket }: HeldSocket): void {
+  /** Takes over a socket of a previous keeper. Only before the first `reserve`. */
+  adopt({ request, socket }: ReservedSocket): void {
     const key = keyOf(request);
     const bound = this.#entries.get(key)?.bound ?? new Reservation(this.#components, request);
     bound.adopt(socket);
@@ -96,7 +96,7 @@ export class PortHolder {
   }
 
   /** No port is bound or released while `work` runs with all bound sockets. */
-  frozen<T>(work: (held: readonly HeldSocket[]) => Promise<T>): Promise<T> {
+  frozen<T>(work: (reserved: readonly ReservedSocket[]) => Promise<T>): Promise<T> {
     return this.#serial.run(() =>
       work(
         [...this.#entries.values()].flatMap(({ request, bound }) =>
@@ -109,7 +109,7 @@ export class PortHolder {
   /** Reserves the ports at all addresses, or reports them as busy. Keepers up to 0.2.0 know nothing else. */
   async widen(): Promise<void> {
     this.#isShared = false;
-    await this.hold(this.#wanted.map(({ protocol, port }) => ({ protocol, port })));
+    await this.reserve(this.#wanted.map(({ protocol, port }) => ({ protocol, port })));
   }
 
   /** Releases all ports and stops trying. */
@@ -122,8 +122,8 @@ export class PortHolder {
     });
   }
 
-  async #pass(): Promise<readonly PortHold[]> {
-    const before = this.holds();
+  async #pass(): Promise<readonly PortResult[]> {
+    const before = this.results();
     const wanted = new Map(this.#wanted.map((request) => [keyOf(request), request]));
     for (const [key, entry] of this.#entries) {
       if (wanted.has(key)) continue;
@@ -139,10 +139,10 @@ export class PortHolder {
       if (entry?.bound !== undefined && (isSame || this.#isShared)) continue;
       this.#entries.set(key, await this.#bind(request, isSeparate, entry));
     }
-    const holds = this.holds();
-    if (!isDeepStrictEqual(before, holds)) this.#report(before, holds);
-    this.#planTimers(holds);
-    return holds;
+    const results = this.results();
+    if (!isDeepStrictEqual(before, results)) this.#report(before, results);
+    this.#planTimers(results);
+    return results;
   }
 
   /** A port is reserved at all of its addresses, or at none. */
@@ -203,25 +203,25 @@ export class PortHolder {
     }
   }
 
-  #report(before: readonly PortHold[], holds: readonly PortHold[]): void {
+  #report(before: readonly PortResult[], results: readonly PortResult[]): void {
     const { log, onChange } = this.#components;
-    const known = new Map(before.map((hold) => [keyOf(hold), hold]));
-    const busy = holds
-      .filter((hold) => hold.state === "busy")
-      .filter((hold) => !isDeepStrictEqual(hold, known.get(keyOf(hold))));
-    for (const [reason, ports] of Map.groupBy(busy, (hold) => hold.reason)) {
+    const known = new Map(before.map((result) => [keyOf(result), result]));
+    const busy = results
+      .filter((result) => result.state === "busy")
+      .filter((result) => !isDeepStrictEqual(result, known.get(keyOf(result))));
+    for (const [reason, ports] of Map.groupBy(busy, (result) => result.reason)) {
       log.warn("cannot reserve a port", { port: shortList(ports.map(keyOf)), reason });
     }
-    onChange(holds);
+    onChange(results);
   }
 
   /** A retry reads the host's addresses too. */
-  #planTimers(holds: readonly PortHold[]): void {
+  #planTimers(results: readonly PortResult[]): void {
     const { clock } = this.#components;
     this.#retry?.cancel();
     this.#scan?.cancel();
     if (this.#stopped) return;
-    if (holds.some(({ state }) => state === "busy")) {
+    if (results.some(({ state }) => state === "busy")) {
       this.#retry = clock.timer("keeper.ports.retry", RETRY_MS, () => this.#passSoon());
     } else if ([...this.#entries.values()].some(followsHost)) this.#planScan();
     if (!this.#isShared) return;

@@ -3,10 +3,10 @@ import { Server } from "node:net";
 import { test } from "node:test";
 import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
-import type { PortHold, PortRequest } from "../protocol.ts";
+import type { PortRequest, PortResult } from "../protocol.ts";
 import { ANY_IPV4, type Binder, type BoundSocket, EVERYWHERE } from "./binder.ts";
-import { PortHolder } from "./holder.ts";
 import { OpenFiles } from "./open-files.ts";
+import { PortReserver } from "./port-reserver.ts";
 
 /** A host whose other processes use the ports in `taken` at the address `takenAt`. */
 class FakeHost implements Binder {
@@ -45,8 +45,8 @@ class FakeHost implements Binder {
 }
 
 const tcp = (port: number): PortRequest => ({ protocol: "tcp", port });
-const held = (port: number): PortHold => ({ protocol: "tcp", port, state: "held" });
-const busy = (port: number): PortHold => ({
+const reserved = (port: number): PortResult => ({ protocol: "tcp", port, state: "held" });
+const busy = (port: number): PortResult => ({
   protocol: "tcp",
   port,
   state: "busy",
@@ -56,9 +56,9 @@ const busy = (port: number): PortHold => ({
 function setUp(filesMax = 20_000) {
   const host = new FakeHost();
   const clock = new FakeClock();
-  const changes: (readonly PortHold[])[] = [];
-  const onChange = (ports: readonly PortHold[]) => void changes.push(ports);
-  const holder = new PortHolder({
+  const changes: (readonly PortResult[])[] = [];
+  const onChange = (ports: readonly PortResult[]) => void changes.push(ports);
+  const reserver = new PortReserver({
     clock,
     log: silentLogger,
     binder: host,
@@ -69,102 +69,106 @@ function setUp(filesMax = 20_000) {
   /** Lets time pass, and waits for the work of the timers. */
   const pass = async (ms: number) => {
     clock.advance(ms);
-    await holder.frozen(async () => {});
+    await reserver.frozen(async () => {});
   };
-  return { host, clock, changes, holder, pass };
+  return { host, clock, changes, reserver, pass };
 }
 
 test("binds exactly the requested ports, and does nothing for a repeated request", async () => {
-  const { host, changes, holder, clock } = setUp();
-  assert.deepEqual(await holder.hold([tcp(80), tcp(81)]), [held(80), held(81)]);
-  assert.deepEqual(await holder.hold([tcp(80), tcp(81)]), [held(80), held(81)]);
+  const { host, changes, reserver, clock } = setUp();
+  assert.deepEqual(await reserver.reserve([tcp(80), tcp(81)]), [reserved(80), reserved(81)]);
+  assert.deepEqual(await reserver.reserve([tcp(80), tcp(81)]), [reserved(80), reserved(81)]);
   assert.equal(changes.length, 1);
-  assert.deepEqual(await holder.hold([tcp(81)]), [held(81)]);
+  assert.deepEqual(await reserver.reserve([tcp(81)]), [reserved(81)]);
   assert.deepEqual(host.bound, [81]);
   assert.deepEqual(clock.pending(), []);
-  await holder.stop();
+  await reserver.stop();
   assert.deepEqual(host.bound, []);
 });
 
 test("a port in use is reported, tried every second by one timer, and reported again when it is bound", async () => {
-  const { host, clock, changes, holder } = setUp();
+  const { host, clock, changes, reserver } = setUp();
   host.taken.add(80).add(81);
-  assert.deepEqual(await holder.hold([tcp(80), tcp(81), tcp(82)]), [busy(80), busy(81), held(82)]);
+  assert.deepEqual(await reserver.reserve([tcp(80), tcp(81), tcp(82)]), [
+    busy(80),
+    busy(81),
+    reserved(82),
+  ]);
   assert.deepEqual(clock.pending(), ["keeper.ports.retry"]);
 
   clock.advance(1_000);
-  await holder.hold([tcp(80), tcp(81), tcp(82)]);
+  await reserver.reserve([tcp(80), tcp(81), tcp(82)]);
   assert.equal(changes.length, 1, "no event without a change");
 
   host.taken.delete(80);
   clock.advance(1_000);
-  await holder.hold([tcp(80), tcp(81), tcp(82)]);
+  await reserver.reserve([tcp(80), tcp(81), tcp(82)]);
   assert.equal(changes.length, 1, "a process that had the port may restart and take it back");
   clock.advance(5_000);
-  await holder.hold([tcp(80), tcp(81), tcp(82)]);
-  assert.deepEqual(changes.at(-1), [held(80), busy(81), held(82)]);
+  await reserver.reserve([tcp(80), tcp(81), tcp(82)]);
+  assert.deepEqual(changes.at(-1), [reserved(80), busy(81), reserved(82)]);
   assert.deepEqual(clock.pending(), ["keeper.ports.retry"]);
 
-  await holder.hold([tcp(80)]);
+  await reserver.reserve([tcp(80)]);
   assert.deepEqual(clock.pending(), []);
 });
 
 test("no attempts after stop", async () => {
-  const { host, clock, holder } = setUp();
+  const { host, clock, reserver } = setUp();
   host.taken.add(80);
-  await holder.hold([tcp(80)]);
-  await holder.stop();
+  await reserver.reserve([tcp(80)]);
+  await reserver.stop();
   assert.deepEqual(clock.pending(), []);
-  assert.deepEqual(holder.holds(), []);
+  assert.deepEqual(reserver.results(), []);
 });
 
 for (const protocol of ["tcp", "udp", "sctp"] as const) {
   const atEth0 = { protocol, port: 53, boundTo: ["eth0"] };
 
   test(`a limited ${protocol} port follows its interface and its label, beside another process`, async () => {
-    const { host, holder, pass } = setUp();
+    const { host, reserver, pass } = setUp();
     host.taken.add(53);
-    assert.deepEqual(await holder.hold([atEth0]), [{ ...atEth0, state: "held" }]);
+    assert.deepEqual(await reserver.reserve([atEth0]), [{ ...atEth0, state: "held" }]);
     assert.deepEqual(host.boundAt, ["192.168.99.100", "fd00::1"]);
     host.addresses = [...host.addresses.slice(0, 1), { address: "10.0.0.7", link: "eth0" }];
     await pass(1_000);
     assert.deepEqual(host.boundAt, ["10.0.0.7"]);
-    await holder.hold([{ ...atEth0, boundTo: ["lo"] }]);
+    await reserver.reserve([{ ...atEth0, boundTo: ["lo"] }]);
     assert.deepEqual(host.boundAt, ["127.0.0.1"]);
-    assert.deepEqual(await holder.hold([{ protocol, port: 53 }]), [{ ...busy(53), protocol }]);
+    assert.deepEqual(await reserver.reserve([{ protocol, port: 53 }]), [{ ...busy(53), protocol }]);
     assert.deepEqual(host.boundAt, []);
   });
 }
 
 test("a port whose interface appears later stays with a process that has taken it meanwhile", async () => {
-  const { host, holder, pass } = setUp();
+  const { host, reserver, pass } = setUp();
   const request = { ...tcp(53), boundTo: ["eth1"] };
-  await holder.hold([request]);
+  await reserver.reserve([request]);
   host.takenAt = ANY_IPV4;
   host.taken.add(53);
   host.addresses = [{ address: "10.0.0.7", link: "eth1" }];
   await pass(1_000);
-  assert.deepEqual(holder.holds(), [{ ...busy(53), ...request }]);
+  assert.deepEqual(reserver.results(), [{ ...busy(53), ...request }]);
 });
 
 test("a port of the previous keeper changes its addresses only after that one has closed it", async () => {
-  const { host, holder, pass } = setUp();
+  const { host, reserver, pass } = setUp();
   const request = { ...tcp(53), boundTo: ["lo"] };
-  holder.adopt({ request: tcp(53), socket: new Server() });
-  assert.deepEqual(await holder.hold([request]), [held(53)]);
+  reserver.adopt({ request: tcp(53), socket: new Server() });
+  assert.deepEqual(await reserver.reserve([request]), [reserved(53)]);
   await pass(10_000);
-  assert.deepEqual(holder.holds(), [{ ...request, state: "held" }]);
+  assert.deepEqual(reserver.results(), [{ ...request, state: "held" }]);
   assert.deepEqual(host.boundAt, ["127.0.0.1"]);
-  await holder.widen();
+  await reserver.widen();
   assert.deepEqual(host.boundAt, [EVERYWHERE]);
 });
 
 test("10,000 UDP ports fit into 20,000 files, and further ports leave files for other jobs", async () => {
-  const { host, holder } = setUp(20_000);
+  const { host, reserver } = setUp(20_000);
   const range = (length: number) =>
     Array.from({ length }, (_, at) => ({ protocol: "udp" as const, port: 10_000 + at }));
-  assert.ok((await holder.hold(range(10_000))).every(({ state }) => state === "held"));
-  const last = (await holder.hold(range(20_000))).at(-1);
+  assert.ok((await reserver.reserve(range(10_000))).every(({ state }) => state === "held"));
+  const last = (await reserver.reserve(range(20_000))).at(-1);
   assert.match(last?.state === "busy" ? last.reason : "", /^too many open files: raise/);
   assert.equal(host.sockets.size, 20_000 - 4_096);
 });
