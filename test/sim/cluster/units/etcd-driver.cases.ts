@@ -1,24 +1,22 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { FakeClock } from "../../base/clock.ts";
-import { UnavailableError } from "../../base/errors.ts";
-import { silentLogger } from "../../base/logger.ts";
-import { until } from "../../lab/until.ts";
-import { makeNode, makeVolume } from "../../shared/cluster/testing/factories.ts";
-import { DriverStore } from "../store/driver-store.ts";
-import { SqliteDriver } from "../store/sqlite-driver.ts";
-import type { StoreEvent } from "../store/store.ts";
-import { MissingKeyError } from "../store/store-keys.ts";
-import { storeContract } from "../store/testing/store-contract.ts";
-import { PLAIN_VALUES, type ValueCodec } from "../store/value-codec.ts";
-import { EtcdClient } from "./etcd-client.ts";
-import { EtcdDriver, type EtcdDriverInit } from "./etcd-driver.ts";
-import { bytesOf, textOf } from "./keys.ts";
-import { missingEtcd, withDirectory, withEtcd } from "./testing/with-etcd.ts";
-
-const skip = missingEtcd();
+import { FakeClock } from "../../../../src/base/clock.ts";
+import { UnavailableError } from "../../../../src/base/errors.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
+import { until } from "../../../../src/lab/until.ts";
+import { EtcdClient } from "../../../../src/manager/etcd/etcd-client.ts";
+import { EtcdDriver, type EtcdDriverInit } from "../../../../src/manager/etcd/etcd-driver.ts";
+import { bytesOf, textOf } from "../../../../src/manager/etcd/keys.ts";
+import { withDirectory, withEtcd } from "../../../../src/manager/etcd/testing/with-etcd.ts";
+import { DriverStore } from "../../../../src/manager/store/driver-store.ts";
+import { SqliteDriver } from "../../../../src/manager/store/sqlite-driver.ts";
+import type { StoreEvent } from "../../../../src/manager/store/store.ts";
+import { MissingKeyError } from "../../../../src/manager/store/store-keys.ts";
+import { storeContract } from "../../../../src/manager/store/testing/store-contract.ts";
+import { PLAIN_VALUES, type ValueCodec } from "../../../../src/manager/store/value-codec.ts";
+import { makeNode, makeVolume } from "../../../../src/shared/cluster/testing/factories.ts";
+import { simulated, test } from "../etcd/simulated.ts";
 
 async function open(
   client: EtcdClient,
@@ -30,8 +28,8 @@ async function open(
   return { driver, store: new DriverStore(components, stored, await driver.readSecrets()) };
 }
 
-if (skip === false) {
-  storeContract("etcd", (run) =>
+storeContract("etcd", (run) =>
+  simulated(() =>
     withEtcd(async ({ client }) => {
       const clock = new FakeClock();
       const opened = async () => {
@@ -52,10 +50,10 @@ if (skip === false) {
       });
       await store.close();
     }),
-  );
-}
+  ),
+);
 
-test("objects of later kinds have keys that earlier versions ignore", { skip }, () =>
+test("objects of later kinds have keys that earlier versions ignore", () =>
   withEtcd(async ({ client }) => {
     const { store } = await open(client);
     await store.update((tx) => {
@@ -71,10 +69,9 @@ test("objects of later kinds have keys that earlier versions ignore", { skip }, 
     const { store: again } = await open(client);
     assert.equal(again.view().get("volume", "v1")?.spec.name, "data");
     await again.close();
-  }),
-);
+  }));
 
-test("two stores on one etcd lose no increment", { skip }, () =>
+test("two stores on one etcd lose no increment", () =>
   withEtcd(async ({ client }) => {
     const stores = [(await open(client)).store, (await open(client)).store];
     await stores[0]?.update((tx) => tx.put("node", makeNode({ id: "n1", index: 0 })));
@@ -93,10 +90,9 @@ test("two stores on one etcd lose no increment", { skip }, () =>
     const { store: last } = await open(client);
     assert.equal(last.view().get("node", "n1")?.index, done);
     for (const store of [...stores, last]) await store.close();
-  }),
-);
+  }));
 
-test("a store moves from SQLite to etcd while it is written to, and loses nothing", { skip }, () =>
+test("a store moves from SQLite to etcd while it is written to, and loses nothing", () =>
   withEtcd(async ({ client }) =>
     withDirectory(async (directory) => {
       const sqlite = new SqliteDriver(directory);
@@ -129,10 +125,9 @@ test("a store moves from SQLite to etcd while it is written to, and loses nothin
       assert.equal(driver.leader, "a");
       for (const each of [copy, store]) await each.close();
     }),
-  ),
-);
+  ));
 
-test("a commit that etcd never got is not kept in memory", { skip }, () =>
+test("a commit that etcd never got is not kept in memory", () =>
   withEtcd(async ({ client }) => {
     let isAway = true;
     const losing = new Proxy(client, {
@@ -160,10 +155,9 @@ test("a commit that etcd never got is not kept in memory", { skip }, () =>
     };
     await until(isCollected, { what: "the lost event to be collected" });
     await store.close();
-  }),
-);
+  }));
 
-test("a manager that no longer leads writes nothing", { skip }, () =>
+test("a manager that no longer leads writes nothing", () =>
   withEtcd(async ({ client }) => {
     const [a, b] = [
       await open(client, { nodeID: "a", isFenced: true }),
@@ -184,43 +178,38 @@ test("a manager that no longer leads writes nothing", { skip }, () =>
       what: "the other manager's secret",
     });
     for (const { store } of [a, b]) await store.close();
-  }),
-);
+  }));
 
-test(
-  "a commit whose answer is lost counts once, also when others have written since",
-  { skip },
-  () =>
-    withEtcd(async ({ client }) => {
-      const other = (await open(client)).store;
-      let lost = 0;
-      const losing = new Proxy(client, {
-        get(target, name) {
-          if (name !== "txn") {
-            const value: unknown = Reflect.get(target, name);
-            return typeof value === "function" ? value.bind(target) : value;
-          }
-          return async (...args: Parameters<EtcdClient["txn"]>) => {
-            const answer = await target.txn(...args);
-            if (lost > 0) return answer;
-            lost += 1;
-            await until(() => nodesIn(other).includes("n1"), { what: "the node" });
-            await put(other, "n2");
-            throw new UnavailableError("the answer was lost");
-          };
-        },
-      });
-      const { store } = await open(losing);
-      await put(store, "n1");
-      await put(store, "n3");
-      assert.equal(lost, 1);
-      assert.equal(store.view().revision, 3);
-      assert.deepEqual(nodesIn(store), ["n1", "n2", "n3"]);
-      for (const each of [store, other]) await each.close();
-    }),
-);
+test("a commit whose answer is lost counts once, also when others have written since", () =>
+  withEtcd(async ({ client }) => {
+    const other = (await open(client)).store;
+    let lost = 0;
+    const losing = new Proxy(client, {
+      get(target, name) {
+        if (name !== "txn") {
+          const value: unknown = Reflect.get(target, name);
+          return typeof value === "function" ? value.bind(target) : value;
+        }
+        return async (...args: Parameters<EtcdClient["txn"]>) => {
+          const answer = await target.txn(...args);
+          if (lost > 0) return answer;
+          lost += 1;
+          await until(() => nodesIn(other).includes("n1"), { what: "the node" });
+          await put(other, "n2");
+          throw new UnavailableError("the answer was lost");
+        };
+      },
+    });
+    const { store } = await open(losing);
+    await put(store, "n1");
+    await put(store, "n3");
+    assert.equal(lost, 1);
+    assert.equal(store.view().revision, 3);
+    assert.deepEqual(nodesIn(store), ["n1", "n2", "n3"]);
+    for (const each of [store, other]) await each.close();
+  }));
 
-test("changes whose earlier values are compacted reach the store as they were made", { skip }, () =>
+test("changes whose earlier values are compacted reach the store as they were made", () =>
   withEtcd(async ({ client }) => {
     const { store: writer } = await open(client);
     for (const id of ["changed", "removed"]) await put(writer, id);
@@ -242,10 +231,9 @@ test("changes whose earlier values are compacted reach the store as they were ma
     } finally {
       for (const each of [writer, follower.store]) await each.close();
     }
-  }),
-);
+  }));
 
-test("a store applies no event after one that it could not decrypt", { skip }, () =>
+test("a store applies no event after one that it could not decrypt", () =>
   withEtcd(async ({ client }) => {
     const { store: writer } = await open(client);
     const codec: ValueCodec = {
@@ -269,10 +257,9 @@ test("a store applies no event after one that it could not decrypt", { skip }, (
     } finally {
       for (const each of [writer, follower.store, other.store]) await each.close();
     }
-  }),
-);
+  }));
 
-test("a store that missed more than one message holds is opened again", { skip }, () =>
+test("a store that missed more than one message holds is opened again", () =>
   withEtcd(async ({ client, socketPath }) => {
     const narrow = new EtcdClient(socketPath, 10_000);
     const reasons: string[] = [];
@@ -287,8 +274,7 @@ test("a store that missed more than one message holds is opened again", { skip }
       for (const each of [writer, follower.store]) await each.close();
       narrow.close();
     }
-  }),
-);
+  }));
 
 /** Opens a store whose watch fails until `reconnect` is called. */
 async function openCutOff(client: EtcdClient, init: Partial<EtcdDriverInit> = {}) {

@@ -1,17 +1,16 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
-import { silentLogger } from "../../base/logger.ts";
-import { until } from "../../lab/until.ts";
-import { makeConfig, makeTask } from "../../shared/cluster/testing/factories.ts";
-import { DriverStore } from "../store/driver-store.ts";
-import type { EtcdClient } from "./etcd-client.ts";
-import { EtcdDriver } from "./etcd-driver.ts";
-import { AlarmRequest_AlarmAction, AlarmType } from "./gen/etcd_pb.ts";
-import { Quota } from "./quota.ts";
-import { missingEtcd, withEtcd } from "./testing/with-etcd.ts";
+import { FakeClock } from "../../../../src/base/clock.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
+import { until } from "../../../../src/lab/until.ts";
+import type { EtcdClient } from "../../../../src/manager/etcd/etcd-client.ts";
+import { EtcdDriver } from "../../../../src/manager/etcd/etcd-driver.ts";
+import { AlarmRequest_AlarmAction, AlarmType } from "../../../../src/manager/etcd/gen/etcd_pb.ts";
+import { Quota } from "../../../../src/manager/etcd/quota.ts";
+import { withEtcd } from "../../../../src/manager/etcd/testing/with-etcd.ts";
+import { DriverStore } from "../../../../src/manager/store/driver-store.ts";
+import { makeConfig, makeTask } from "../../../../src/shared/cluster/testing/factories.ts";
+import { test } from "../etcd/simulated.ts";
 
-const skip = missingEtcd();
 const MB = 1024 * 1024;
 
 async function open(client: EtcdClient) {
@@ -28,7 +27,7 @@ async function open(client: EtcdClient) {
   return { quota, store, put, checkUntil, isSmall, [Symbol.asyncDispose]: () => store.close() };
 }
 
-test("a full store refuses new objects until others are removed", { skip }, () =>
+test("a full store refuses new objects until others are removed", () =>
   withEtcd(async ({ client }) => {
     await using opened = await open(client);
     const { quota, store, put, checkUntil, isSmall } = opened;
@@ -44,20 +43,18 @@ test("a full store refuses new objects until others are removed", { skip }, () =
     await checkUntil("a small file", isSmall);
     assert.equal(quota.warning, undefined);
     await put("new");
-  }),
-);
+  }));
 
-test("a store that is full of earlier values is compacted", { skip }, () =>
+test("a store that is full of earlier values is compacted", () =>
   withEtcd(async ({ client }) => {
     await using opened = await open(client);
     for (let count = 0; count < 20; count++) await opened.put("often", MB / 10);
     await until(async () => !(await opened.isSmall()), { what: "a large file" });
     await opened.checkUntil("a small file", opened.isSmall);
     await opened.put("new");
-  }),
-);
+  }));
 
-test("the alarm of another member is explained, and ends by itself", { skip }, () =>
+test("the alarm of another member is explained, and ends by itself", () =>
   withEtcd(async ({ client }) => {
     await using opened = await open(client);
     await opened.put("old");
@@ -70,5 +67,4 @@ test("the alarm of another member is explained, and ends by itself", { skip }, (
     await opened.quota.check();
     await opened.store.update((tx) => tx.delete("config", "old"));
     await opened.put("new");
-  }),
-);
+  }));

@@ -1,25 +1,24 @@
 /** `test/chaos/large-store.test.ts` has 500 MB and real daemons. These tests measure the messages instead. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
-import { SealingKey } from "../../base/data/sealing-key.ts";
-import { silentLogger } from "../../base/logger.ts";
-import { makeConfig, makeNode } from "../../shared/cluster/testing/factories.ts";
-import { BATCH_BYTES } from "../store/batches.ts";
-import { DriverStore } from "../store/driver-store.ts";
-import { MemoryDriver } from "../store/memory-driver.ts";
-import { PLAIN_VALUES, type ValueCodec } from "../store/value-codec.ts";
-import { EtcdClient } from "./etcd-client.ts";
-import { EtcdDriver } from "./etcd-driver.ts";
-import { bytesIn, bytesOf, OBJECT_KEYS, put, textOf } from "./keys.ts";
-import { pagesOf } from "./pages.ts";
-import { missingEtcd, withEtcd } from "./testing/with-etcd.ts";
+import { FakeClock } from "../../../../src/base/clock.ts";
+import { SealingKey } from "../../../../src/base/data/sealing-key.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
+import { EtcdClient } from "../../../../src/manager/etcd/etcd-client.ts";
+import { EtcdDriver } from "../../../../src/manager/etcd/etcd-driver.ts";
+import { bytesIn, bytesOf, OBJECT_KEYS, put, textOf } from "../../../../src/manager/etcd/keys.ts";
+import { pagesOf } from "../../../../src/manager/etcd/pages.ts";
+import { withEtcd } from "../../../../src/manager/etcd/testing/with-etcd.ts";
+import { BATCH_BYTES } from "../../../../src/manager/store/batches.ts";
+import { DriverStore } from "../../../../src/manager/store/driver-store.ts";
+import { MemoryDriver } from "../../../../src/manager/store/memory-driver.ts";
+import { PLAIN_VALUES, type ValueCodec } from "../../../../src/manager/store/value-codec.ts";
+import { makeConfig, makeNode } from "../../../../src/shared/cluster/testing/factories.ts";
+import { test } from "../etcd/simulated.ts";
 
-const skip = missingEtcd();
 const MB = 1024 * 1024;
 const components = { clock: new FakeClock(), log: silentLogger };
 
-test("a store is moved, written, encrypted and read in messages of a few MB", { skip }, () =>
+test("a store is moved, written, encrypted and read in messages of a few MB", () =>
   withEtcd(async (member) => {
     const client = new MeasuringClient(member.socketPath);
     const memory = new MemoryDriver();
@@ -46,10 +45,9 @@ test("a store is moved, written, encrypted and read in messages of a few MB", { 
       await store.close();
       client.close();
     }
-  }),
-);
+  }));
 
-test("a transaction that etcd cannot take is refused alone", { skip }, () =>
+test("a transaction that etcd cannot take is refused alone", () =>
   withEtcd(async ({ client }) => {
     const driver = new EtcdDriver({ client, nodeID: "a", isFenced: false });
     const store = new DriverStore({ ...components, driver }, await driver.load(), new Map());
@@ -60,10 +58,9 @@ test("a transaction that etcd cannot take is refused alone", { skip }, () =>
     await store.close();
     await refused;
     await small;
-  }),
-);
+  }));
 
-test("pages have each key once, also where large values follow small ones", { skip }, () =>
+test("pages have each key once, also where large values follow small ones", () =>
   withEtcd(async (member) => {
     const sizes = {
       "w/o/a/": [3],
@@ -85,8 +82,7 @@ test("pages have each key once, also where large values follow small ones", { sk
       narrow.close();
     }
     assert.deepEqual(read, values);
-  }),
-);
+  }));
 
 const KEY = SealingKey.generate();
 

@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { createServer, type Server, type Socket } from "node:net";
-import { test } from "node:test";
-import { setImmediate } from "node:timers/promises";
-import { silentLogger } from "../../base/logger.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
+import { sendToLeader } from "../../../../src/daemon/manager/leader-request.ts";
+import { LoopbackCluster } from "../../../../src/daemon/testing/loopback-cluster.ts";
 import {
   ManagerServer,
   type ManagerServerComponents,
-} from "../../manager/dispatcher/manager-server.ts";
-import { API_PROTOCOL } from "../../manager/etcd/manager-link.ts";
-import { NotLeaderError } from "../../shared/cluster/not-leader.ts";
-import { LoopbackCluster } from "../testing/loopback-cluster.ts";
-import { sendToLeader } from "./leader-request.ts";
+} from "../../../../src/manager/dispatcher/manager-server.ts";
+import { API_PROTOCOL } from "../../../../src/manager/etcd/manager-link.ts";
+import { NotLeaderError } from "../../../../src/shared/cluster/not-leader.ts";
+import { test } from "../etcd/simulated.ts";
+import { createServer, type Server, type Socket } from "../platform/net.ts";
+import { setTimeout } from "../platform/timers-promises.ts";
 
 const certificates = { material: { key: "", certificate: "", rootCertificate: "" } };
 const request = { method: "POST", path: "/configs/create" };
@@ -44,18 +44,18 @@ test("a request leaves a lost leader as soon as another manager leads", () =>
     ]);
   }));
 
-test("a request waits for a leader that has handed over, only as long as interim answers come", async (t) => {
-  t.mock.timers.enable({ apis: ["setInterval"] });
+test("a request waits for a leader that has handed over, only as long as interim answers come", async () => {
   await using former = await formerLeader();
   for (let round = 0; round < 10; round++) {
     await former.write("HTTP/1.1 102 Processing\r\n\r\n");
-    t.mock.timers.tick(200);
+    await setTimeout(200);
   }
   await former.write(CREATED);
   assert.equal((await former.answer).statusCode, 201);
   await using lost = await formerLeader();
-  t.mock.timers.tick(1_100);
+  const askedAt = performance.now();
   await assert.rejects(lost.answer, /the other manager's answer was lost/);
+  assert.ok(performance.now() - askedAt <= 1_100);
 });
 
 test("a manager's port closes after the answer to a request that it has accepted", async () => {
@@ -97,7 +97,7 @@ async function formerLeader() {
     /** Resolves when the client has read the text. */
     async write(text: string) {
       await new Promise((resolve) => socket.write(text, resolve));
-      for (let turn = 0; turn < 2; turn++) await setImmediate();
+      await setTimeout(1);
     },
     async [Symbol.asyncDispose]() {
       socket.destroy();
@@ -109,7 +109,7 @@ async function formerLeader() {
 /** A server that accepts connections and sends nothing, as a host does that has just failed. */
 async function withSilentServer(run: (server: Server, addr: string) => Promise<void>) {
   const server = createServer((socket) => socket.on("error", () => {}));
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  await new Promise<void>((resolve) => server.listen({ port: 0 }, resolve));
   const address = server.address();
   assert.ok(typeof address === "object" && address !== null);
   try {

@@ -1,19 +1,17 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
-import { NotImplementedError } from "../../base/errors.ts";
-import { silentLogger } from "../../base/logger.ts";
-import { Meters } from "../../base/metrics/meters.ts";
-import { until } from "../../lab/until.ts";
-import { makeNode, makeVolume } from "../../shared/cluster/testing/factories.ts";
-import type { StoredObject } from "../store/driver.ts";
-import { DriverStore } from "../store/driver-store.ts";
-import { CopyCheck } from "./copy-check.ts";
-import type { EtcdClient } from "./etcd-client.ts";
-import { EtcdDriver } from "./etcd-driver.ts";
-import { missingEtcd, withEtcd } from "./testing/with-etcd.ts";
-
-const skip = missingEtcd();
+import { FakeClock } from "../../../../src/base/clock.ts";
+import { NotImplementedError } from "../../../../src/base/errors.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
+import { Meters } from "../../../../src/base/metrics/meters.ts";
+import { until } from "../../../../src/lab/until.ts";
+import { CopyCheck } from "../../../../src/manager/etcd/copy-check.ts";
+import type { EtcdClient } from "../../../../src/manager/etcd/etcd-client.ts";
+import { EtcdDriver } from "../../../../src/manager/etcd/etcd-driver.ts";
+import { withEtcd } from "../../../../src/manager/etcd/testing/with-etcd.ts";
+import type { StoredObject } from "../../../../src/manager/store/driver.ts";
+import { DriverStore } from "../../../../src/manager/store/driver-store.ts";
+import { makeNode, makeVolume } from "../../../../src/shared/cluster/testing/factories.ts";
+import { test } from "../etcd/simulated.ts";
 
 type Damage = (objects: readonly StoredObject[]) => readonly StoredObject[];
 
@@ -26,7 +24,7 @@ const DAMAGES: Readonly<Record<string, Damage>> = {
     ),
 };
 
-test("only the manager with the wrong copy reloads, also if it leads", { skip }, () =>
+test("only the manager with the wrong copy reloads, also if it leads", () =>
   withEtcd(async ({ client }) => {
     for (const [name, damage] of Object.entries(DAMAGES)) {
       for (const wrong of ["leader", "follower"]) {
@@ -36,20 +34,18 @@ test("only the manager with the wrong copy reloads, also if it leads", { skip },
         assert.equal(managers.meters.mismatches.value, 1);
       }
     }
-  }),
-);
+  }));
 
-test("right copies are compared during writes, without a read of etcd", { skip }, () =>
+test("right copies are compared during writes, without a read of etcd", () =>
   withEtcd(async ({ client }) => {
     await using managers = await Managers.open(client);
     managers.beforeAnswer = () => managers.write();
     await managers.checkAll();
     assert.equal(managers.meters.comparisons.value, 2);
     assert.deepEqual([managers.reloaded, managers.reads], [[], 0]);
-  }),
-);
+  }));
 
-test("a manager that does not know the call is left out", { skip }, () =>
+test("a manager that does not know the call is left out", () =>
   withEtcd(async ({ client }) => {
     await using managers = await Managers.open(client);
     managers.beforeAnswer = () => Promise.reject(new NotImplementedError("unknown call"));
@@ -58,10 +54,9 @@ test("a manager that does not know the call is left out", { skip }, () =>
       [managers.reloaded, managers.reads, managers.meters.comparisons.value],
       [[], 0, 0],
     );
-  }),
-);
+  }));
 
-test("the copies are compared every minute", { skip }, () =>
+test("the copies are compared every minute", () =>
   withEtcd(async ({ client }) => {
     await using managers = await Managers.open(client);
     managers.checks.get("follower")?.start();
@@ -70,8 +65,7 @@ test("the copies are compared every minute", { skip }, () =>
       return managers.meters.comparisons.value >= 2;
     };
     await until(isComparedTwice, { what: "two comparisons" });
-  }),
-);
+  }));
 
 /** A leader and a follower on one etcd. */
 class Managers implements AsyncDisposable {
