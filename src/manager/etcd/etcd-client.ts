@@ -42,6 +42,8 @@ import {
 /** A larger answer fails with `isTooLarge`. One transaction has 64 MB at most. */
 const MESSAGE_BYTES_MAX = 128 * 1024 * 1024;
 const DEADLINE_MS = 5_000;
+/** The pause between attempts to connect while etcd does not run. */
+const RECONNECT_MS = 100;
 /** The time limit of calls that go through the whole database. */
 const UPKEEP_MS = 10 * 60_000;
 
@@ -62,6 +64,7 @@ export class EtcdClient {
       credentials: ChannelCredentials.createInsecure(),
       serverName: "localhost",
       receiveBytesMax,
+      reconnectMs: RECONNECT_MS,
     });
   }
 

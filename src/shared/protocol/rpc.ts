@@ -15,6 +15,7 @@ import {
   type ServiceError,
   status,
 } from "@grpc/grpc-js";
+import { defined } from "../../base/data/defined.ts";
 import {
   ConflictError,
   ForbiddenError,
@@ -53,9 +54,11 @@ export interface RpcClientInit {
   readonly serverName: string;
   /** The largest accepted message. MESSAGE_BYTES_MAX when absent. */
   readonly receiveBytesMax?: number;
+  /** The pause between attempts to connect, during which calls fail. Without it the pause grows from 1 s to 2 min. */
+  readonly reconnectMs?: number;
 }
 
-/** One connection to one manager. It never reconnects by itself. */
+/** One connection to one server. */
 export class RpcClient {
   readonly #addr: string;
   readonly #client: Client;
@@ -70,6 +73,10 @@ export class RpcClient {
       "grpc.enable_retries": 0,
       "grpc.service_config_disable_resolution": 1,
       "grpc.enable_http_proxy": 0,
+      ...defined({
+        "grpc.initial_reconnect_backoff_ms": init.reconnectMs,
+        "grpc.max_reconnect_backoff_ms": init.reconnectMs,
+      }),
     };
     this.#addr = init.addr;
     this.#client = new Client(init.addr, init.credentials, options);

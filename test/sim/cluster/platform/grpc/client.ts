@@ -168,7 +168,8 @@ export class Client {
       if (this.#isClosed && this.#calls.size === 0) this.#socket?.destroySoon();
     };
     if (this.#failure !== undefined) call.finish(this.#failure);
-    else if (this.#socket === undefined) this.#connect(BACKOFF.firstMs);
+    else if (this.#socket === undefined)
+      this.#connect(this.#options["grpc.initial_reconnect_backoff_ms"] ?? BACKOFF.firstMs);
     else if (this.#isReady) call.open(this.#socket);
     return call;
   }
@@ -188,7 +189,8 @@ export class Client {
       const details = `No connection established. Last error: ${reason}. Resolution note: `;
       this.#failure = { code: status.UNAVAILABLE, details };
       this.#endCalls(details);
-      const nextMs = Math.min(backoffMs * BACKOFF.factor, BACKOFF.maxMs);
+      const maxMs = this.#options["grpc.max_reconnect_backoff_ms"] ?? BACKOFF.maxMs;
+      const nextMs = Math.min(backoffMs * BACKOFF.factor, maxMs);
       this.#process.timer(backoffMs, () => this.#connect(nextMs));
     });
   }

@@ -23,6 +23,8 @@ const MESSAGE_BYTES_MAX = 4 * 1024 * 1024;
 
 export interface Options {
   readonly "grpc.max_receive_message_length"?: number;
+  readonly "grpc.initial_reconnect_backoff_ms"?: number;
+  readonly "grpc.max_reconnect_backoff_ms"?: number;
   readonly "grpc.ssl_target_name_override"?: string;
 }
 
