@@ -1,9 +1,11 @@
 /** The simulated hosts as users and checks see them: Docker's API on each, and the truth about their containers. */
+
 import { request } from "node:http";
 import { json } from "node:stream/consumers";
 import { messageOf } from "../../../src/base/errors.ts";
 import { API_SOCKET } from "../../../src/base/net/engine-socket.ts";
 import type { Snapshot } from "../../../src/manager/store/store.ts";
+import { WARNING_HEADER } from "../../../src/shared/cluster/manager-warning.ts";
 import type { Node } from "../../../src/shared/cluster/objects.ts";
 import type { Program } from "./edges/programs.ts";
 import { SimNode } from "./node.ts";
@@ -18,6 +20,8 @@ const POLL_MS = 250;
 export interface Answer<T> {
   readonly status: number;
   readonly body: T;
+  /** Whether the manager warns that its answer may be outdated. */
+  readonly isOutdated: boolean;
 }
 
 /** A command that failed, or whose answer was lost. During faults users expect that. */
@@ -123,11 +127,12 @@ function send<T>(method: string, path: string, body: unknown): Promise<Answer<T>
     const headers = { "Content-Type": "application/json" };
     request({ socketPath: API_SOCKET, agent: false, method, path, headers }, (response) => {
       const { statusCode: status = 0 } = response;
+      const isOutdated = response.headers[WARNING_HEADER.toLowerCase()] !== undefined;
       json(response).then(
-        (answer) => resolve({ status, body: answer as T }),
+        (answer) => resolve({ status, isOutdated, body: answer as T }),
         // An answer without a body is no JSON.
         (error: unknown) =>
-          response.complete ? resolve({ status, body: {} as T }) : reject(error),
+          response.complete ? resolve({ status, isOutdated, body: {} as T }) : reject(error),
       );
     })
       .on("error", reject)

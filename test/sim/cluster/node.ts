@@ -15,6 +15,7 @@ import { ENGINE_SOCKET, Engine } from "./edges/engine.ts";
 import { Kernel } from "./edges/kernel.ts";
 import { remote } from "./edges/remote.ts";
 import { plugins, STORAGE_PLUGINS, serveStorage } from "./edges/storage.ts";
+import { installEtcd } from "./etcd/program.ts";
 import * as net from "./platform/net.ts";
 import type { Host } from "./world/host.ts";
 import type { SimProcess } from "./world/process.ts";
@@ -42,6 +43,7 @@ export class SimNode {
 
   constructor(host: Host) {
     this.host = host;
+    installEtcd(host);
     this.engine = new Engine(host, this.keeper);
     this.engine.plugins = STORAGE_PLUGINS;
     this.services = this.#boot();

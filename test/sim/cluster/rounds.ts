@@ -45,7 +45,7 @@ export const ROUNDS: readonly Round[] = [
 /** The time between two operations, and between two faults. Mostly the cluster is still busy with the last one. */
 const PAUSE_MS = { min: 20, max: 15_000 };
 
-async function operate(cluster: Cluster, random: Random, operations: readonly Operation[]) {
+export async function operate(cluster: Cluster, random: Random, operations: readonly Operation[]) {
   for (let left = between(random, 1, 8); left > 0; left--) {
     await cluster.world.sleep(duration(random, PAUSE_MS.min, PAUSE_MS.max));
     const operation = pickByWeight(random, operations);
@@ -54,7 +54,7 @@ async function operate(cluster: Cluster, random: Random, operations: readonly Op
   }
 }
 
-async function injectFaults(cluster: Cluster, random: Random, faults: readonly Fault[]) {
+export async function injectFaults(cluster: Cluster, random: Random, faults: readonly Fault[]) {
   const lasting: Promise<void>[] = [];
   for (let left = between(random, 1, 5); left > 0; left--) {
     await cluster.world.sleep(duration(random, PAUSE_MS.min, PAUSE_MS.max));

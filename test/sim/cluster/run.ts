@@ -1,9 +1,11 @@
 /** One run: a seed chooses a cluster and plays rounds with it, under the eyes of all checks. */
+
 import type { Random } from "../../../src/base/random.ts";
 import { type Check, Violation } from "./checks/check.ts";
 import { CHECKS } from "./checks/index.ts";
 import { Cluster } from "./cluster.ts";
 import { FAULTS } from "./faults/index.ts";
+import { MANAGER_ROUNDS } from "./managers/rounds.ts";
 import { nextChore } from "./operations/chores.ts";
 import { OPERATIONS } from "./operations/index.ts";
 import { createService } from "./operations/services.ts";
@@ -45,7 +47,7 @@ export function runSeed(seed: number, onEntry?: (entry: Entry) => void): Promise
       await attempt(cluster, () => createService(cluster, random));
     await converge();
     for (let number = 1; number <= ROUNDS_PER_RUN; number++) {
-      const round = pickByWeight(random, ROUNDS);
+      const round = pickByWeight(random, [...ROUNDS, ...MANAGER_ROUNDS]);
       cluster.note(`ROUND ${number}: ${round?.name}`);
       await round?.play(cluster, fork(random), repertoire);
       await converge();

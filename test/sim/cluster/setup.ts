@@ -20,7 +20,7 @@ const BOOT_MS = 1_000;
 export function chooseSize(random: Random): Size {
   const roll = random.next();
   const nodes = between(random, 1, roll < 0.85 ? 6 : roll < 0.98 ? 15 : 50);
-  return { nodes, managers: Math.min(nodes, pick(random, [1])) };
+  return { nodes, managers: Math.min(nodes, pick(random, [1, 1, 1, 2, 3, 3, 3, 3, 4, 5])) };
 }
 
 export async function formCluster(cluster: Cluster, random: Random, size: Size): Promise<void> {

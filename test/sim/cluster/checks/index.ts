@@ -1,5 +1,7 @@
 /** The promises that each run checks. */
+
 import type { Cluster } from "../cluster.ts";
+import { MANAGER_CHECKS } from "../managers/checks.ts";
 import type { Check } from "./check.ts";
 import { connections } from "./connections.ts";
 import { convergence } from "./convergence.ts";
@@ -10,5 +12,6 @@ export const CHECKS: readonly ((cluster: Cluster) => Check)[] = [
   uniqueness,
   connections,
   singleWriter,
+  ...MANAGER_CHECKS,
   convergence,
 ];

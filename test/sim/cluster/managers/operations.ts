@@ -1,0 +1,34 @@
+/** Changes of the nodes' roles. */
+import type { Random } from "../../../../src/base/random.ts";
+import { type Cluster, CommandError } from "../cluster.ts";
+import { type Operation, update } from "../operations/operation.ts";
+import { pick } from "../world/chance.ts";
+
+const MANAGERS_MAX = 5;
+
+export const ROLE_OPERATIONS: readonly Operation[] = [
+  { name: "promote or demote a node", weight: 3, run: changeRole },
+];
+
+export async function changeRole(cluster: Cluster, random: Random): Promise<void> {
+  const withRole = (role: string) =>
+    cluster.nodes.filter(
+      (node) => cluster.objectOf(node)?.spec.role === role && node.nodeID !== "",
+    );
+  const [managers, workers] = [withRole("manager"), withRole("worker")];
+  const groups = [
+    managers.length > 1 ? managers : [],
+    managers.length < MANAGERS_MAX ? workers : [],
+  ];
+  const node = pick(
+    random,
+    pick(
+      random,
+      groups.filter(({ length }) => length > 0),
+    ) ?? [],
+  );
+  if (node === undefined) throw new CommandError("no node can get another role");
+  const [command, Role] = managers.includes(node) ? ["demote", "worker"] : ["promote", "manager"];
+  cluster.note(`docker node ${command} ${node.name}`);
+  await update<object>(cluster, random, `/nodes/${node.nodeID}`, (spec) => ({ ...spec, Role }));
+}
