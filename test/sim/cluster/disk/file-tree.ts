@@ -26,7 +26,9 @@ export type Entry = File | Directory;
 /** An error as Node.js throws it. */
 export function systemError(code: string, syscall: string, path: string): Error {
   return Object.assign(new Error(`${code}: simulated disk, ${syscall} '${path}'`), {
-    ...{ code, syscall, path },
+    code,
+    syscall,
+    path,
   });
 }
 

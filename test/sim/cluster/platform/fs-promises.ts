@@ -29,6 +29,8 @@ export const open = later((path: string, flags?: string, mode?: number) => {
   const sync = later(() => fs.fsyncSync(file));
   return {
     writeFile: later((data: string | Uint8Array) => fs.writeFileSync(file, data)),
-    ...{ sync, datasync: sync, close: async () => {} },
+    sync,
+    datasync: sync,
+    close: async () => {},
   };
 });
