@@ -2,16 +2,17 @@
  * Runs the lab's programs, without a shell. They have a small environment of their own, without this process' proxy
  * settings and the test runner's variables.
  */
+
 import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
 import { closeSync, openSync, readFileSync } from "node:fs";
 import { constants } from "node:os";
 import { dirname } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { systemClock, within } from "../base/clock.ts";
-import { messageOf } from "../base/errors.ts";
-import { ProgramKilledError, runProgram } from "../base/process/program.ts";
 import { CommandError, LabError } from "./errors.ts";
 import { PATIENCE } from "./patience.ts";
+import { ProgramFiles } from "./program-files.ts";
 import { until } from "./until.ts";
 
 export interface RunOptions {
@@ -37,18 +38,20 @@ export async function run(argv: readonly string[], options: RunOptions = {}): Pr
   const { stdin, timeoutMs = RUN_TIMEOUT_MS, env } = options;
   const deadlineMs = timeoutMs * PATIENCE;
   const [program = "", ...args] = argv;
-  const input = stdin === undefined ? {} : { input: stdin };
-  try {
-    const init = { ...input, environment: labEnvironment(env), deadlineMs, killing: killTree };
-    const { status, ...output } = await runProgram(program, args, init);
-    return { code: status, ...output };
-  } catch (error) {
-    if (!(error instanceof ProgramKilledError)) {
-      throw new LabError(messageOf(error), { cause: error });
-    }
-    if (error.isLate) throw new CommandError(argv, undefined, error.output.stderr, error.message);
-    return { code: SIGNAL_STATUS_BASE + error.signal, ...error.output };
-  }
+  using files = new ProgramFiles(stdin);
+  const child = spawn(program, args, { stdio: files.descriptors, env: labEnvironment(env) });
+  await spawned(argv, child);
+  let isLate = false;
+  const deadline = setTimeout(() => {
+    isLate = true;
+    if (child.pid !== undefined) killTree(child.pid);
+  }, deadlineMs);
+  if (!hasEnded(child)) await once(child, "exit");
+  clearTimeout(deadline);
+  const output = files.output();
+  if (!isLate) return { code: exitStatus(child.exitCode, child.signalCode), ...output };
+  const why = `${program} took longer than ${deadlineMs} ms and was ended`;
+  throw new CommandError(argv, undefined, output.stderr, why);
 }
 
 /** Runs a program that must succeed. Resolves with its standard output. */
