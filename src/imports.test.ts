@@ -33,9 +33,6 @@ const FORBIDDEN: readonly (readonly [from: string, to: string])[] = [
   ["src/daemon/api", "src/node"],
 ];
 
-/** Files whose imports still point against the order of src. */
-const EXEMPT = /^src\/(?:kernel\/|base\/process\/program\.ts)/;
-
 const ROOT = join(import.meta.dirname, "..");
 const PROJECTS = [".", "src/commands/ui/page"];
 const TEST_CODE = /\.test\.ts$|\/(?:testing|recorded)\//;
@@ -74,7 +71,7 @@ describe("the product's imports", () => {
         return { part, row };
       };
       const isAgainstOrder = (from: string, to: string) => {
-        if (!isIn(from, folder) || !isIn(to, folder) || EXEMPT.test(from)) return false;
+        if (!isIn(from, folder) || !isIn(to, folder)) return false;
         const [importer, imported] = [placeOf(from), placeOf(to)];
         return importer.part !== imported.part && importer.row <= imported.row;
       };

@@ -11,6 +11,7 @@ import { Meters } from "../base/metrics/meters.ts";
 import { API_SOCKET } from "../base/net/engine-socket.ts";
 import { systemRandom } from "../base/random.ts";
 import { VERSION } from "../base/version.ts";
+import { libnftables } from "../kernel/nft/libnftables.ts";
 import { runTool } from "../kernel/system/run.ts";
 import { readSysctl, writeSysctl } from "../kernel/system/sysctl.ts";
 import type { ZoneInit } from "../node/agent/mesh/answered-names.ts";
@@ -99,6 +100,8 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
     "another weft daemon runs in this network namespace; one host runs one daemon",
   );
   locks.defer(() => namespaceLock.release());
+  // Fails before a keeper is started, which needs the library too.
+  libnftables();
   const isEngineStopped = engineUnitCheck({ socketPath, run: runTool });
   const engine = new EngineClient({ socketPath, isEngineStopped });
   const isMember = existsSync(join(dataDir, "node.json"));

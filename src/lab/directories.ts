@@ -5,7 +5,7 @@
 import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, renameSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { markOf, type ProcessMark, readMark } from "../base/process/process-mark.ts";
+import { markOf, type ProcessMark, readMark } from "./process-mark.ts";
 
 /** A short path: a socket's path has 107 bytes at most (unix(7)). */
 export const RUN_ROOT = "/run/weft-lab";

@@ -7,13 +7,13 @@ import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { ConflictError } from "../base/errors.ts";
 import { isOfIPv6 } from "../base/net/ip-address.ts";
-import { markOf } from "../base/process/process-mark.ts";
 import { makeCgroups, removeCgroups } from "./cgroup.ts";
 import { HOLDER_FILE, REPOSITORY } from "./directories.ts";
 import { type Lan, type LanAddress, type LossDirection, ROUTER_IPV4 } from "./lan.ts";
 import { Namespaces } from "./namespaces.ts";
 import type { Place, SpawnOptions } from "./place.ts";
 import { type RunOptions, type RunResult, run, runOk, Service } from "./process.ts";
+import { markOf } from "./process-mark.ts";
 import { traced } from "./trace.ts";
 
 export interface MachineInit {

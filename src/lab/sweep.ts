@@ -5,9 +5,9 @@
 import { readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { messageOf } from "../base/errors.ts";
-import { isAlive, type ProcessMark, readMark } from "../base/process/process-mark.ts";
 import { labsWithCgroups, removeCgroups } from "./cgroup.ts";
 import { ALL_ROOTS, HOLDER_FILE, ownerOf, RUN_ROOT } from "./directories.ts";
+import { isAlive, type ProcessMark, readMark } from "./process-mark.ts";
 import { untilBlocking } from "./until.ts";
 
 /** A directory without an owner belongs to a lab that is starting, or after this time to an ended one. */

@@ -48,7 +48,7 @@ test("ports in use, a killed keeper, a stopped Engine", {
     "the unit allows to create and enter the namespace of encrypted networks",
     async () => {
       const argv = await underUnit(host, "weft.service", [process.execPath, KEY_NAMESPACE_PROGRAM]);
-      assert.match(await host.execOk(argv), /Cannot find device "key1"/);
+      assert.match(await host.execOk(argv), /the link key1 does not exist/);
     },
   );
 

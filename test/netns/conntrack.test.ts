@@ -1,8 +1,10 @@
 /** Deletions of conntrack entries through netlink, checked with the conntrack tool. */
+
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { describe, it } from "node:test";
-import type { Forget } from "../../src/node/datapath/conntrack/forget.ts";
+import { type Forget } from "../../src/kernel/conntrack/conntrack.ts";
+import type { TrackedFlow } from "../../src/kernel/conntrack/tracked-flows.ts";
 import { whyNot } from "./datapath/lab.ts";
 
 const CONNTRACK = new URL("../../src/kernel/conntrack/conntrack-socket.ts", import.meta.url)
@@ -16,7 +18,7 @@ const SOURCE = new URL("../../src/node/datapath/conntrack/flow-source.ts", impor
  */
 const PROGRAM = `
 import { execFileSync } from "node:child_process";
-import { openConntrackSocket } from ${JSON.stringify(CONNTRACK)};
+import { openConntrack } from ${JSON.stringify(CONNTRACK)};
 const run = (tool, ...args) => execFileSync(tool, args, { encoding: "utf8", stdio: "pipe" });
 const add = (protocol, from, port, to, status, more = [], asked = "192.0.2.1") =>
   run("conntrack", "-I", "-p", protocol, "-s", from, "-d", asked, "-q", from,
@@ -44,7 +46,7 @@ add6("udp", "2001:db8:51::a", "2001:db8::1", "UNSET");
 add6("udp", "2001:db8:51::b", "fd12::aff:8", "SEEN_REPLY");
 const left = () => [...run("conntrack", "-L").matchAll(/src=(?:198\\.51\\.100\\.|2001:db8:51::)(\\w)/g)].map((m) => m[1]).sort().join("");
 const [flowsAWalk, lists, listed] = process.argv.slice(1);
-const conntrack = await openConntrackSocket(undefined, Number(flowsAWalk));
+const conntrack = await openConntrack(undefined, Number(flowsAWalk));
 if (listed !== undefined) {
   const clients = (flows) => flows.map(({ client }) => client.address.at(-1)).sort().join("");
   const flows = await Promise.all(JSON.parse(listed).map((addresses) => conntrack.flows(addresses, 9)));
@@ -179,5 +181,43 @@ describe("the flow source", { skip: whyNot() }, () => {
       isLossy: false,
       after: [],
     });
+  });
+});
+
+/** Makes a flow of each protocol, and prints the lists. */
+const LISTING = `
+import { execFileSync } from "node:child_process";
+import { listFlows } from ${JSON.stringify(CONNTRACK)};
+const add = (words) => execFileSync("conntrack", ("-I -t 100 " + words).split(" "), { stdio: "pipe" });
+const ports = "--sport 1000 --dport 8080 --reply-port-src 80 --reply-port-dst 1000";
+add("-p tcp -s 198.51.100.1 -d 192.0.2.1 -q 198.51.100.1 -g 10.255.0.9 -u SEEN_REPLY,ASSURED --state FIN_WAIT " + ports);
+add("-p udp -s 2001:db8::8 -d 2001:db8::1 -q 2001:db8::8 -g fd12::aff:9 -u UNSET " + ports);
+add("-p icmp -s 10.255.0.3 -d 10.255.0.2 --icmp-type 8 --icmp-code 0 --icmp-id 7");
+console.log(JSON.stringify([await listFlows(["tcp", "sctp"]), await listFlows(["udp"]), await listFlows(["icmp"])]));
+`;
+
+describe("the list of flows", { skip: whyNot() }, () => {
+  it("has the addresses, state and timeout of one protocol's flows", () => {
+    const argv = ["-n", process.execPath, "--input-type=module", "-e", LISTING];
+    const lists = JSON.parse(
+      execFileSync("unshare", argv, { encoding: "utf8" }),
+    ) as TrackedFlow[][];
+    assert.deepEqual(
+      lists.map(({ length }) => length),
+      [1, 1, 1],
+    );
+    assert.partialDeepStrictEqual(lists.flat(), [
+      {
+        client: { address: "198.51.100.1", port: 1000 },
+        server: { address: "192.0.2.1", port: 8080 },
+        replyFrom: { address: "10.255.0.9", port: 80 },
+        state: "FIN_WAIT",
+        isAssured: true,
+        isPing: false,
+      },
+      { replyFrom: { address: "fd12::aff:9" }, isAnswered: false, isAssured: false },
+      { client: { address: "10.255.0.3" }, isPing: true },
+    ]);
+    assert.ok(lists.flat().every(({ leftS }) => leftS > 0 && leftS <= 100));
   });
 });

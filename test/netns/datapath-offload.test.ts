@@ -471,7 +471,7 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
     const host = lab.host("h1");
     await host.killDaemon();
     await atLinks(host, "remove");
-    host.startDaemon("library", "iptables", "clsact");
+    host.startDaemon("iptables", "clsact");
     await host.apply(mesh.view(host));
     const filters = async () => await host.run("tc", "filter", "show", "dev", "eth0", "ingress");
     assert.match(await filters(), /weft_client/);
@@ -487,7 +487,7 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
       }
     }
     await host.killDaemon();
-    host.startDaemon("library", "iptables", "clsact");
+    host.startDaemon("iptables", "clsact");
     await host.apply(mesh.view(host));
     assert.equal((await filters()).match(/name weft_client/g)?.length, 1);
   });

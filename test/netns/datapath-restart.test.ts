@@ -47,7 +47,6 @@ describe("a running mesh", { skip: whyNot() }, () => {
     mesh.publish(WEB, ["a1", "b2", "c3"]);
     mesh.publish(OTHER, ["b2"]);
     mesh.publish(ENDED, ["f1"]);
-    lab.host("h3").startDaemon("spawn");
     await mesh.apply();
   });
   after(async () => await lab[Symbol.asyncDispose]());
@@ -63,7 +62,7 @@ describe("a running mesh", { skip: whyNot() }, () => {
     await client.call({ call: "load", protocol: "tcp", address: H1, port: WEB });
     for (let kill = 0; kill < 3; kill++) {
       await host.killDaemon();
-      host.startDaemon(kill === 1 ? "spawn" : "library");
+      host.startDaemon();
       assert.equal((await host.apply(mesh.view(host))).changes, 0);
     }
     const result = await client.call({ call: "endLoad" });
@@ -129,7 +128,7 @@ describe("a running mesh", { skip: whyNot() }, () => {
     await untilConntrack(H1, "SYN_SENT");
     await host.killDaemon();
     await host.run("ip", "link", "del", "wvf1");
-    host.startDaemon("library");
+    host.startDaemon();
     mesh.publish(ENDED, ["b2"]);
     await mesh.apply();
     assert.equal(await answer, `b2 ${CLIENT}`);

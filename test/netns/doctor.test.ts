@@ -1,14 +1,19 @@
 /** `weft doctor` on hosts that differ from this one: in their nftables, their rights, or their config file. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { globSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { messageOf } from "../../src/base/errors.ts";
 import type { Finding } from "../../src/commands/doctor/finding.ts";
+import { NftError } from "../../src/kernel/nft/nft.ts";
+import { nftIn } from "../../src/kernel/nft/open-nft.ts";
 import { REPOSITORY } from "../../src/lab/directories.ts";
 import { run, runOk } from "../../src/lab/process.ts";
+import { tryMesh } from "../../src/node/datapath/trial/trial.ts";
 import { withOldestNftables } from "../support/oldest-tools.ts";
 import { whyNot } from "./datapath/lab.ts";
+import { emptyNamespace } from "./kernel/empty-namespace.ts";
 
 describe("weft doctor", { skip: whyNot() }, () => {
   const work = mkdtempSync(join(tmpdir(), "weft-doctor-"));
@@ -30,12 +35,15 @@ describe("weft doctor", { skip: whyNot() }, () => {
     return all.map(({ level, about, found }) => `${level} ${about}: ${found}`).join("\n");
   }
 
-  /** An nft that gets its transactions through this script of sed. */
-  async function withEditedRules(script: string): Promise<readonly string[]> {
-    const nft = (await runOk(["sh", "-c", "command -v nft"])).trim();
-    const wrapper = `#!/bin/sh\n[ "$1" = -f ] || exec ${nft} "$@"\nsed '${script}' | ${nft} "$@"\n`;
-    writeFileSync(join(work, "nft"), wrapper, { mode: 0o755 });
-    return ["env", `PATH=${work}:${process.env["PATH"]}`];
+  /** The doctor's trial of the mesh, with an nftables that gets each line of its transactions with this replacement. */
+  async function tryEdited(pattern: RegExp, replacement: string) {
+    using host = await emptyNamespace();
+    const nft = nftIn(host.path);
+    const run = (transaction: string) =>
+      nft.run(transaction.replaceAll(pattern, replacement)).catch((error: NftError) => {
+        throw new NftError(transaction, error.stderr);
+      });
+    return await tryMesh(host.path, true, { ...nft, run });
   }
 
   it("accepts nftables 0.9.8", async () => {
@@ -49,23 +57,45 @@ describe("weft doctor", { skip: whyNot() }, () => {
   });
 
   const FAULTS = [
-    ["refuses a map", "s/ classid / unknown /", /refused "add map inet weft /],
-    ["refuses a rule that forwards", "s/ dnat ip addr/ unknown/", /refuses a rule .* dnat ip addr/],
-    ["refuses a rule of containers", "s/ numgen / unknown /", /refused "add rule inet weft_vip /],
-    ["changes an element", "s/80 . 9338:0 :/80 . 9338:1 :/", /lists other rules than it got/],
+    ["refuses a map", / classid /g, " unknown ", /refused "add map inet weft /],
+    [
+      "refuses a rule that forwards",
+      / dnat ip addr/g,
+      " unknown",
+      /refuses a rule .* dnat ip addr/,
+    ],
+    ["refuses a rule of containers", / numgen /g, " unknown ", /refused "add rule inet weft_vip /],
+    ["changes an element", /80 \. 9338:0 :/g, "80 . 9338:1 :", /lists other rules than it got/],
   ] as const;
-  for (const [fault, script, cause] of FAULTS) {
-    it(`fails if nftables ${fault}`, async () => {
-      const found = await findings(await withEditedRules(script));
-      assert.match(/^fail kernel.*/m.exec(found)?.[0] ?? found, cause);
-      assert.doesNotMatch(found, /^ok kernel/m);
+  for (const [fault, pattern, replacement, cause] of FAULTS) {
+    it(`finds that nftables ${fault}`, async () => {
+      const found = await tryEdited(pattern, replacement).then(
+        ({ problems }) => problems[0],
+        messageOf,
+      );
+      assert.match(found ?? "", cause);
     });
   }
 
-  it("warns once on a kernel without timeouts for single connections", async () => {
-    const found = await findings(await withEditedRules("/weft led_tcp/s/l3proto/unknown/"));
-    assert.match(found, /^ok kernel/m);
-    assert.equal(found.match(/^warn rules.*timeouts/gm)?.length, 1, found);
+  it("has one warning on a kernel without timeouts for single connections", async () => {
+    const { problems, minorEffects } = await tryEdited(
+      /(ct timeout inet weft .*)l3proto/g,
+      "$1unknown",
+    );
+    assert.deepEqual(problems, []);
+    assert.equal(minorEffects.filter((effect) => effect.includes("timeouts")).length, 1);
+  });
+
+  it("fails without libnftables, and the daemon does not start", async () => {
+    const [library] = globSync("/usr/lib/*/libnftables.so.1");
+    const hide = `mount --bind /dev/null ${library} && mount -t tmpfs tmpfs /run && exec "$@"`;
+    const without = ["unshare", "--mount", "--net", "sh", "-c", hide, "sh"];
+    const fix = /cannot load libnftables\.so\.1 .* Install the package libnftables1/;
+    assert.match(/^fail kernel.*/m.exec(await findings(without))?.[0] ?? "", fix);
+    const daemon = [join(REPOSITORY, "bin/weft"), "daemon", "--data-dir", join(work, "data")];
+    const { code, stderr } = await run([...without, ...daemon]);
+    assert.match(stderr, fix);
+    assert.equal(code, 1);
   });
 
   it("fails for a config file with which the daemon does not start", async () => {

@@ -119,7 +119,7 @@ describe("flow offload", { skip }, () => {
   async function startDaemons(hook: "none" | "newest"): Promise<void> {
     for (const host of hosts) {
       await host.killDaemon();
-      host.startDaemon("library", "iptables", hook);
+      host.startDaemon("iptables", hook);
     }
     await publish(["a1"], ["b2"]);
     await hosts[0].watch();

@@ -16,11 +16,8 @@ import { FakeClock } from ${sourceOf("base/clock.ts")};
 import { Auditor } from ${sourceOf("node/datapath/audit/auditor.ts")};
 import { silentLogger } from ${sourceOf("base/logger.ts")};
 import { Datapath } from ${sourceOf("node/datapath/datapath.ts")};
-import { conntrackTool } from ${sourceOf("kernel/conntrack/open-conntrack.ts")};
-import { inProcess } from ${sourceOf("kernel/routes/in-process.ts")};
-import { openHostLister } from ${sourceOf("kernel/routes/route-socket.ts")};
+import { openConntrack } from ${sourceOf("kernel/conntrack/conntrack-socket.ts")};
 import { openNft } from ${sourceOf("kernel/nft/open-nft.ts")};
-import { runTool } from ${sourceOf("kernel/system/run.ts")};
 import { makeEndpoint, makeService, makeView } from ${sourceOf("node/datapath/testing/datapath-views.ts")};
 
 const ip = (...args) => execFileSync("ip", args, { stdio: "pipe" });
@@ -35,10 +32,10 @@ const services = Array.from({ length: 300 }, (_, service) => makeService(20_000 
     makeEndpoint({ taskID: service + "." + task, address: "10.255." + (10 + (service >> 4)) + "." + ((service & 15) * 10 + task + 1) })),
 }));
 const view = makeView({ services });
-const nft = await openNft(silentLogger, runTool);
-const run = inProcess(silentLogger, runTool);
+const nft = await openNft();
+const conntrack = await openConntrack();
 const open = () => new Datapath(
-  { log: silentLogger, nft, run, list: openHostLister(silentLogger, runTool), conntrack: conntrackTool(runTool) },
+  { log: silentLogger, nft, conntrack },
   { memoPath: directory + "/memo.json" },
 );
 const start = async () => (await open().apply(view)).changes > 0;

@@ -18,10 +18,10 @@ import { anyView, makeFacts } from ${moduleAt("node/datapath/testing/datapath-vi
 import { TABLE, TABLE_LISTING } from ${moduleAt("shared/mesh/kernel-names.ts")};
 import { decodeTable } from ${moduleAt("kernel/nft/decode.ts")};
 import { readLargeTable } from ${moduleAt("kernel/nft/large-table.ts")};
-import { openLibnftables } from ${moduleAt("kernel/nft/libnftables.ts")};
+import { openNft } from ${moduleAt("kernel/nft/open-nft.ts")};
 import { planTransaction } from ${moduleAt("kernel/nft/nft-plan.ts")};
 import { commit } from ${moduleAt("kernel/nft/transaction.ts")};
-const nft = await openLibnftables();
+const nft = await openNft();
 const plain = ({ chains, sets }) => JSON.stringify([[...chains].sort(), [...sets].map(([name, { kind, elements }]) => [name, kind, [...elements].sort()]).sort()]);
 const filled = new Set(), differences = [], found = [];
 const isFound = () => hasMesh(execFileSync("nft", ["list", TABLE_LISTING], { encoding: "utf8" }));
@@ -38,7 +38,7 @@ for (const view of fc.sample(anyView, { numRuns: ${VIEWS}, seed: 7 })) {
   await nft.run("delete table " + TABLE);
 }
 found.push(isFound());
-await nft.close();
+nft.close();
 console.log(JSON.stringify({ differences, found, filled: [...filled] }));`;
 
 it("a table has the same elements in both readings", { skip: whyNot() }, () => {

@@ -40,6 +40,19 @@ describe("the kernel gets the whole mesh", { skip: whyNot() }, () => {
   });
 });
 
+describe("libnftables", { skip: whyNot() }, () => {
+  const program = [process.execPath, join(import.meta.dirname, "kernel/use-nftables.ts")];
+
+  it("changes several namespaces from a process with more than 1,024 files", async () => {
+    assert.match(await runOk(["unshare", "--net", ...program]), /^1\.\d/);
+  });
+
+  it("does so in version 0.9.8", async () => {
+    const oldest = await withOldestNftables();
+    assert.equal(await runOk([...oldest, "unshare", "--net", ...program]), "0.9.8\n");
+  });
+});
+
 /** `before`: a command that changes the host, and runs the rest. */
 async function assertApplied(before: readonly string[], view: MeshView): Promise<void> {
   const requests = [{ call: "apply", view: viewToJSON(view) }, { call: "audit" }];

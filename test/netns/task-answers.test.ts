@@ -4,8 +4,7 @@ import { after, before, describe, it } from "node:test";
 import { createLogger } from "../../src/base/logger.ts";
 import { commit } from "../../src/kernel/nft/commit.ts";
 import { planTransaction } from "../../src/kernel/nft/nft-plan.ts";
-import { spawnedNft } from "../../src/kernel/nft/open-nft.ts";
-import { runTool } from "../../src/kernel/system/run.ts";
+import { nftIn } from "../../src/kernel/nft/open-nft.ts";
 import { taskRequests } from "../../src/node/agent/tasks/task-requests.ts";
 import { sandboxRules } from "../../src/node/datapath/overlay/sandbox-rules.ts";
 import { leaveUntracked } from "../../src/node/datapath/tasks/task-conntrack.ts";
@@ -120,9 +119,7 @@ describe("a task in an overlay network, with a user namespace", { skip: whyNot()
 });
 
 function nftOf({ namespace }: Place) {
-  return spawnedNft((tool, args, input) =>
-    runTool("ip", ["netns", "exec", namespace, tool, ...args], input),
-  );
+  return nftIn(`/run/netns/${namespace}`);
 }
 
 async function ip({ namespace }: Place, ...lines: readonly string[]): Promise<void> {

@@ -1,7 +1,6 @@
 /** `weft doctor` */
 import { existsSync } from "node:fs";
 import { messageOf } from "../../base/errors.ts";
-import { createLogger } from "../../base/logger.ts";
 import { exitCodeOf, type Finding, fail, ok, renderFindings } from "../doctor/finding.ts";
 import { askDaemon } from "./ask-daemon.ts";
 import type { Command } from "./command.ts";
@@ -43,7 +42,6 @@ export const doctorCommand: Command = {
       engineSocket: options["docker-host"].replace(/^unix:\/\//, ""),
       askDaemon: (path) => askDaemon(socket, path),
       etcd: options.etcd,
-      log: createLogger({ level: "error" }),
     });
     const config = facts.isRoot ? await checkConfig(options.config) : [];
     const findings = [...config, ...findingsOf(facts)];

@@ -183,7 +183,7 @@ const PROBLEMS: readonly (readonly [string, HostFacts, "warn" | "fail", RegExp])
     /refuses a rule .*clients retransmit/,
   ],
   ["a member without a mesh", { ...well, mesh: undefined }, "fail", /has no weft0/],
-  ["a missing tool", { ...fresh, missingTools: ["conntrack"] }, "fail", /not found: conntrack/],
+  ["a missing tool", { ...fresh, missingTools: ["nsenter"] }, "fail", /not found: nsenter/],
   [
     "a closed UDP port",
     { ...well, gossip: { fault: "", peerProblems: [{ kind: "udp", host: "192.168.99.101" }] } },

@@ -71,11 +71,11 @@ function kernel(
 }
 
 const APT = {
-  tools: "apt-get install nftables iproute2 iptables conntrack util-linux",
+  tools: "apt-get install nftables iproute2 iptables util-linux",
   ping: "apt-get install iputils-ping",
 };
 const DNF = {
-  tools: "dnf install nftables iproute iptables-nft conntrack-tools util-linux",
+  tools: "dnf install nftables iproute iptables-nft util-linux",
   ping: "dnf install iputils",
 };
 

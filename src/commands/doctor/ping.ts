@@ -13,7 +13,7 @@ const PEERS_MAX = 64;
 export interface PingOptions {
   /** The packets have exactly this size and must not be fragmented. */
   readonly size?: number;
-  /** The network namespace to ping from, by its name; the host's own by default. */
+  /** The file of the network namespace to ping from; the host's own by default. */
   readonly namespace?: string;
 }
 
@@ -28,7 +28,7 @@ export async function answersPing(
   const args = ["-n", "-q", "-c", "3", "-i", "0.2", "-W", "1", ...large, address];
   const { status } = await (namespace === undefined
     ? run("ping", args)
-    : run("ip", ["netns", "exec", namespace, "ping", ...args]));
+    : run("nsenter", [`--net=${namespace}`, "--", "ping", ...args]));
   return status === 0;
 }
 

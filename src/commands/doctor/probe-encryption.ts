@@ -2,7 +2,7 @@
 
 import { listOf, recordOf, stringOf } from "../../base/data/decode.ts";
 import type { RunTool } from "../../kernel/system/run.ts";
-import { KEY_NAMESPACE } from "../../node/datapath/encryption/key-namespace.ts";
+import { keyNamespacePath } from "../../node/datapath/encryption/key-namespace.ts";
 import type { EncryptionFacts } from "./facts.ts";
 import { answersPing, probeEach } from "./ping.ts";
 import { type AskDaemon, answerOf } from "./probe-daemon.ts";
@@ -23,7 +23,7 @@ export async function probeEncryption(
     peers.flatMap(({ state, address }) => (state === wanted ? [address] : []));
   // A node that answered once may be behind a firewall today.
   const lost = await probeEach(canPing ? inState("encrypted") : [], async (address) =>
-    (await answersPing(run, address, { namespace: KEY_NAMESPACE })) ? [] : [address],
+    (await answersPing(run, address, { namespace: keyNamespacePath() })) ? [] : [address],
   );
   return { problem: stringOf(Problem) ?? "", silent: [...inState("waiting"), ...lost.flat()] };
 }

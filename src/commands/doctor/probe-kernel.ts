@@ -2,7 +2,6 @@
 import { spawn } from "node:child_process";
 import { text } from "node:stream/consumers";
 import { messageOf, SystemError } from "../../base/errors.ts";
-import { type RunTool, runTool } from "../../kernel/system/run.ts";
 import { readSysctl } from "../../kernel/system/sysctl.ts";
 import { disableIPv6 } from "../../node/datapath/host/facts.ts";
 import { loadOffload } from "../../node/datapath/offload/offload.ts";
@@ -11,7 +10,7 @@ import type { KernelFacts } from "./facts.ts";
 
 export async function probeKernel(): Promise<KernelFacts> {
   const hasIPv6 = readSysctl(disableIPv6("all")) === "0";
-  const mesh = await inEmptyNamespace((run) => tryMesh(run, hasIPv6)).then(
+  const mesh = await inEmptyNamespace((namespace) => tryMesh(namespace, hasIPv6)).then(
     ({ problems, minorEffects }) => ({ problems, minorEffects }),
     (error: unknown) => ({ problems: [messageOf(error)], minorEffects: [] }),
   );
@@ -21,7 +20,7 @@ export async function probeKernel(): Promise<KernelFacts> {
 }
 
 /** `cat` holds the namespace until its input ends, also if this process is killed. Its echo shows that the namespace exists. */
-async function inEmptyNamespace<T>(work: (run: RunTool) => Promise<T>): Promise<T> {
+async function inEmptyNamespace<T>(work: (namespace: string) => Promise<T>): Promise<T> {
   const holder = spawn("unshare", ["--net", "cat"]);
   try {
     await new Promise((resolve, reject) => {
@@ -33,8 +32,7 @@ async function inEmptyNamespace<T>(work: (run: RunTool) => Promise<T>): Promise<
       holder.stdout.once("data", resolve);
       holder.stdin.on("error", () => {}).write("\n");
     });
-    const enter = [`--net=/proc/${holder.pid}/ns/net`, "--"];
-    return await work((tool, args, stdin) => runTool("nsenter", [...enter, tool, ...args], stdin));
+    return await work(`/proc/${holder.pid}/ns/net`);
   } finally {
     holder.stdin.end();
   }

@@ -4,8 +4,9 @@ import { isWithin } from "../../base/net/ip-address.ts";
 import { decodeTable } from "../../kernel/nft/decode.ts";
 import type { Nft } from "../../kernel/nft/nft.ts";
 import type { RunTool } from "../../kernel/system/run.ts";
+import { hostNetwork } from "../../node/datapath/apply/host-network.ts";
 import type { LinkState } from "../../node/datapath/apply/read-network.ts";
-import { readNetwork } from "../../node/datapath/apply/read-network.ts";
+import { decodeNetwork } from "../../node/datapath/apply/read-network.ts";
 import { sourceTowards } from "../../node/datapath/host/local-address.ts";
 import { LINK, TABLE, TABLE_LISTING, TABLE_NAME } from "../../shared/mesh/kernel-names.ts";
 import { macOf } from "../../shared/mesh/overlay-links.ts";
@@ -18,7 +19,7 @@ export async function probeMesh(
   run: RunTool,
   canPing: boolean,
 ): Promise<MeshFacts | undefined> {
-  const { state, holders } = await readNetwork(run);
+  const { state, holders } = decodeNetwork(await hostNetwork.list());
   const link = state.links.get(LINK);
   if (link === undefined) return undefined;
   // An encrypted tunnel has the address that peers know, also behind NAT.

@@ -6,7 +6,6 @@ import { release } from "node:os";
 import { join } from "node:path";
 import { recordOf, stringOf } from "../../base/data/decode.ts";
 import { messageOf } from "../../base/errors.ts";
-import type { Logger } from "../../base/logger.ts";
 import { engineSocketOf, isClusterSocket } from "../../base/net/engine-socket.ts";
 import { isNftables } from "../../daemon/host/host-forwarding.ts";
 import { hasDefaultRoute, readHostRoutes } from "../../daemon/host/host-routes.ts";
@@ -36,27 +35,13 @@ export interface ProbeInit {
   readonly askDaemon: AskDaemon;
   /** The etcd program that --etcd names. */
   readonly etcd?: string | undefined;
-  readonly log: Logger;
 }
 
 /** A later answer is ignored. */
 const ANSWER_MS = 5_000;
-export const REQUIRED_TOOLS = [
-  "nft",
-  "ip",
-  "bridge",
-  "conntrack",
-  "iptables-nft",
-  "nsenter",
-  "setpriv",
-];
+export const REQUIRED_TOOLS = ["nft", "ip", "bridge", "iptables-nft", "nsenter", "setpriv"];
 
-export async function probeHost({
-  engineSocket,
-  askDaemon,
-  log,
-  etcd,
-}: ProbeInit): Promise<HostFacts> {
+export async function probeHost({ engineSocket, askDaemon, etcd }: ProbeInit): Promise<HostFacts> {
   const isRoot = process.getuid?.() === 0;
   const canPing = isOnPath("ping");
   const [kernel, engine, member, published, takenPorts] = await Promise.all([
@@ -105,7 +90,7 @@ export async function probeHost({
     etcdProblem: await etcdProblem(etcd),
     isEtcdNamed: etcd !== undefined,
     managers: await Promise.all(managers.map(probeManager)),
-    ...(isReadable ? await readKernel(log, canPing, engine) : NOTHING_READ),
+    ...(isReadable ? await readKernel(canPing, engine) : NOTHING_READ),
   };
 }
 
@@ -121,11 +106,12 @@ async function etcdProblem(program: string | undefined): Promise<string> {
 const NOTHING_READ = { mesh: undefined, firewallLacks: [], firewallProblems: [] };
 
 async function readKernel(
-  log: Logger,
   canPing: boolean,
   engineFacts: EngineFacts | undefined,
 ): Promise<Pick<HostFacts, "mesh" | "firewallLacks" | "firewallProblems">> {
-  const nft = await openNft(log, runTool);
+  // The test of the kernel reports the failure.
+  const nft = await openNft().catch(() => undefined);
+  if (nft === undefined) return NOTHING_READ;
   try {
     const tables = await new FilterTables(nft, runTool).read();
     const firewalld = await readFirewalld(nft);
@@ -145,7 +131,7 @@ async function readKernel(
       ],
     };
   } finally {
-    await nft.close();
+    nft.close();
   }
 }
 

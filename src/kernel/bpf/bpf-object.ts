@@ -1,5 +1,5 @@
 /** Loads compiled eBPF programs into the kernel with libbpf, which belongs to `ip` and `tc`. */
-import { CrashGuard } from "../../base/crash-guard.ts";
+import { promisify } from "node:util";
 import { SystemError } from "../../base/errors.ts";
 import koffi from "../system/koffi.ts";
 import { CallError } from "../system/libc.ts";
@@ -27,19 +27,10 @@ export async function loadObject(bytes: Buffer): Promise<LoadedObject> {
   );
   const descriptorOf = call("int bpf_program__fd(void *program)");
   const findMap = call("int bpf_object__find_map_fd_by_name(void *object, const char *name)");
-  const guard = new CrashGuard(LIBRARY);
-  const object: unknown = guard.run(() => openObject(bytes, bytes.length, null));
+  const object: unknown = openObject(bytes, bytes.length, null);
   if (object === null) throw new SystemError("libbpf cannot read the compiled program");
   // The kernel checks all paths through the program, which takes long.
-  const answer = await guard.runAsync(
-    () =>
-      new Promise<number>((resolve, reject) => {
-        load.async(object, (error: Error | null, result: number) =>
-          error === null ? resolve(result) : reject(error),
-        );
-      }),
-  );
-  done("load a program", answer);
+  done("load a program", await promisify<unknown, number>(load.async)(object));
   return {
     program: (name) => done(`find ${name}`, descriptorOf(findProgram(object, name))),
     map: (name) => done(`find ${name}`, findMap(object, name)),

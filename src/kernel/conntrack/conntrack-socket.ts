@@ -1,6 +1,5 @@
 /**
- * Deletes and lists conntrack entries through netlink, in process. The `conntrack` tool copies the whole table for each
- * query, which took seconds with ten thousand connections on a busy host.
+ * Deletes and lists conntrack entries through netlink.
  *
  * A filtered list or deletion makes the kernel walk its table, which all network namespaces share. That takes 20 ms and
  * more, even for an empty namespace. So the number of flows decides:
@@ -13,16 +12,15 @@
 import { SystemError } from "../../base/errors.ts";
 import { byFamily } from "../../base/net/ip-address.ts";
 import { Serial } from "../../base/serial.ts";
-import { allTo, type Forget } from "../../node/datapath/conntrack/forget.ts";
-import type { MeshProtocol } from "../../shared/mesh/mesh.ts";
 import { answerTo, errnosOf } from "../netlink/answers.ts";
 import { NETLINK_NETFILTER, openNetlinkSocket } from "../netlink/netlink-socket.ts";
 import { sendRawPackets } from "../packets/raw-packet.ts";
 import { abortOf } from "../packets/sctp-packet.ts";
 import { type Libc, libc } from "../system/libc.ts";
-import type { Within } from "../system/netns.ts";
+import { inNetworkNamespace, type Within } from "../system/netns.ts";
+import type { TransportProtocol } from "../system/sockets.ts";
 import { AF_INET6, MSG_DONTWAIT } from "../system/sockets.ts";
-import type { Conntrack } from "./conntrack.ts";
+import { allTo, type Conntrack, type Forget } from "./conntrack.ts";
 import { IPS_DST_NAT } from "./ctnetlink.ts";
 import {
   AF_UNSPEC,
@@ -34,6 +32,7 @@ import {
   isByAddress6,
   isByOwnPort,
   listAllMessage6,
+  listEverythingMessage,
   listLedMessage,
   listMessage,
   matcherOf,
@@ -48,6 +47,7 @@ import {
   openFlowOf,
 } from "./listed-flows.ts";
 import { questionOf } from "./question.ts";
+import { type TrackedFlow, type TrackedProtocol, trackedFlowOf } from "./tracked-flows.ts";
 
 /** The kernel fills a buffer up to this size. */
 const LIST_BYTES = 32_768;
@@ -63,6 +63,8 @@ const WAKE_MAX = 10_000;
 const DELETIONS_MAX = 32;
 const FLOWS_A_WALK = 4_000;
 const ENOENT = 2;
+const NO_CONNTRACK =
+  "the kernel's conntrack does not answer through netlink. Run 'modprobe nf_conntrack_netlink' as root; for a container, on its host";
 
 /** Whether the kernel can delete by a filter (Linux 6.3 and newer). Undefined until the first deletion. */
 let isFiltering: boolean | undefined;
@@ -70,21 +72,32 @@ let isFiltering: boolean | undefined;
 const NOTHING: Forget = { kind: "half-open-to", address: "0.0.0.0" };
 
 /**
- * Throws if the library or the kernel does not support it. `within` selects another network namespace. `flowsAWalk`:
- * how many flows can be copied in the time of one walk over the table.
+ * Throws if the kernel does not support it. `namespace`: the file of another network namespace. `flowsAWalk`: how many
+ * flows can be copied in the time of one walk over the table.
  */
-export async function openConntrackSocket(
-  within: Within = (work) => work(),
-  flowsAWalk = FLOWS_A_WALK,
-): Promise<Conntrack> {
-  const library = libc();
-  const fd = within(() => openNetlinkSocket(library, NETLINK_NETFILTER));
-  const conntrack = new ConntrackSocket(library, fd, within, flowsAWalk);
+export function openConntrack(namespace?: string, flowsAWalk = FLOWS_A_WALK): Promise<Conntrack> {
+  return open(namespace, flowsAWalk);
+}
+
+/** All flows of these protocols in this process' namespace. The kernel copies its whole table for that. */
+export async function listFlows(protocols: readonly TrackedProtocol[]): Promise<TrackedFlow[]> {
+  const conntrack = await open(undefined, FLOWS_A_WALK);
+  try {
+    return await conntrack.list(protocols);
+  } finally {
+    await conntrack.close();
+  }
+}
+
+async function open(namespace: string | undefined, flowsAWalk: number): Promise<ConntrackSocket> {
+  const within: Within = (work) => inNetworkNamespace(namespace, work);
+  const fd = within(() => openNetlinkSocket(libc(), NETLINK_NETFILTER));
+  const conntrack = new ConntrackSocket(libc(), fd, within, flowsAWalk);
   try {
     await conntrack.tryOut();
-  } catch (error) {
+  } catch (cause) {
     await conntrack.close();
-    throw error;
+    throw new SystemError(NO_CONNTRACK, { cause });
   }
   return conntrack;
 }
@@ -145,6 +158,15 @@ class ConntrackSocket implements Conntrack {
     );
   }
 
+  async list(protocols: readonly TrackedProtocol[]): Promise<TrackedFlow[]> {
+    return await this.#requests.run(async () => {
+      const list = listEverythingMessage(this.#nextSequence());
+      const flows: TrackedFlow[] = [];
+      for await (const part of this.#parts(list, trackedFlowOf(protocols))) flows.push(...part);
+      return flows;
+    });
+  }
+
   async close(): Promise<void> {
     await this.#requests.idle();
     this.#libc.close(this.#fd);
@@ -163,7 +185,7 @@ class ConntrackSocket implements Conntrack {
 
   /** `count`: number of flows in the namespace. */
   async #flowsTo(
-    protocol: MeshProtocol,
+    protocol: TransportProtocol,
     addresses: readonly string[],
     max: number,
     count: number,
@@ -304,7 +326,7 @@ type ListOf = (sequence: number) => Buffer;
  * Lists that contain all flows to these addresses: one for each IPv4 address, and one for all IPv6 flows, because the
  * kernel cannot filter those.
  */
-function listsOf(protocol: MeshProtocol, addresses: readonly string[]): readonly ListOf[] {
+function listsOf(protocol: TransportProtocol, addresses: readonly string[]): readonly ListOf[] {
   const { ipv4, ipv6 } = byFamily(addresses);
   const lists = ipv4.map(
     (address): ListOf =>

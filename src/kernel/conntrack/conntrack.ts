@@ -1,10 +1,5 @@
-/** Deletes conntrack entries with the `conntrack` tool, in one run for any number of them. */
-import { SystemError } from "../../base/errors.ts";
-import type { Forget } from "../../node/datapath/conntrack/forget.ts";
-import { deletionsOf, listingsOf } from "../../node/datapath/conntrack/forget.ts";
-import type { RunTool, ToolResult } from "../system/run.ts";
+/** The interface to conntrack, and the kinds of entries that it deletes. */
 import type { Flow } from "./listed-flows.ts";
-import { type IsOwn, ownAddresses } from "./own-addresses.ts";
 
 /** Deletes and lists conntrack entries. */
 export interface Conntrack {
@@ -21,42 +16,24 @@ export interface Conntrack {
   close(): Promise<void>;
 }
 
-/** The tool stops at an entry that has ended since the list. Then the list is read again, up to this many times. */
-const ATTEMPTS_MAX = 5;
-const HAS_ENDED = "such conntrack doesn't exist";
+export type Forget =
+  | { readonly kind: "udp-to"; readonly address: string }
+  | { readonly kind: "half-open-to"; readonly address: string }
+  /** The same for SCTP. */
+  | { readonly kind: "half-open-sctp-to"; readonly address: string }
+  | { readonly kind: "all-to"; readonly address: string }
+  /** Flows to this address without DNAT. */
+  | { readonly kind: "unforwarded-to"; readonly address: string }
+  /** UDP flows to this port without DNAT, or with it, and refused SCTP clients, who often keep their port. */
+  | {
+      readonly kind: "unforwarded-udp" | "forwarded-udp" | "unforwarded-sctp";
+      readonly port: number;
+      readonly family: 4 | 6;
+    };
 
-/** Resolves when the kernel has deleted all matching entries. */
-export async function forgetConnections(
-  run: RunTool,
-  forget: readonly Forget[],
-  isOwn: IsOwn = ownAddresses(),
-): Promise<void> {
-  for (let attempt = 1; ; attempt++) {
-    const { status, stderr } = await forgetListed(run, forget, isOwn);
-    if (status === 0) return;
-    if (attempt === ATTEMPTS_MAX || !stderr.includes(HAS_ENDED)) throw failure(stderr);
-  }
-}
-
-async function forgetListed(
-  run: RunTool,
-  forget: readonly Forget[],
-  isOwn: IsOwn,
-): Promise<ToolResult> {
-  const deletions = await Promise.all(
-    listingsOf(forget).map(async (listing) => {
-      const { status, stdout, stderr } = await run("conntrack", ["-L", ...listing, "-o", "save"]);
-      if (status !== 0) throw failure(stderr);
-      return deletionsOf(forget, listing, stdout, isOwn);
-    }),
-  );
-  const lines = deletions.flat().map((words) => words.join(" "));
-  if (lines.length === 0) return NOTHING_TO_DO;
-  return await run("conntrack", ["-R", "-"], `${lines.join("\n")}\n`);
-}
-
-const NOTHING_TO_DO: ToolResult = { status: 0, stdout: "", stderr: "" };
-
-function failure(stderr: string): SystemError {
-  return new SystemError(`conntrack failed: ${stderr.trim().replaceAll("\n", "; ")}`);
+/**
+ * All entries to these addresses. A client that connects again from the same port would otherwise reach the old target.
+ */
+export function allTo(addresses: readonly string[]): readonly Forget[] {
+  return addresses.map((address) => ({ kind: "all-to", address }));
 }

@@ -2,9 +2,8 @@
  * Messages that delete or list conntrack entries by a filter. The kernel walks its table, and copies only matching
  * entries. Pure.
  */
+
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
-import type { Forget } from "../../node/datapath/conntrack/forget.ts";
-import type { MeshProtocol } from "../../shared/mesh/mesh.ts";
 import {
   attribute,
   hostU32,
@@ -14,7 +13,9 @@ import {
   networkU32,
   u8,
 } from "../netlink/message.ts";
+import type { TransportProtocol } from "../system/sockets.ts";
 import { AF_INET, AF_INET6 } from "../system/sockets.ts";
+import { type Forget } from "./conntrack.ts";
 import {
   CTA_FILTER,
   CTA_FILTER_ORIG_FLAGS,
@@ -126,15 +127,23 @@ export function countMessage(sequence: number): Buffer {
 }
 
 /** Lists entries that this node has forwarded to the IPv4 address. For UDP, unanswered ones too. */
-export function listMessage(protocol: MeshProtocol, address: string, sequence: number): Buffer {
+export function listMessage(
+  protocol: TransportProtocol,
+  address: string,
+  sequence: number,
+): Buffer {
   const attributes = [...repliesFrom(address, protocolOf(protocol)), ...ledStatus(protocol)];
   return message(IPCTNL_MSG_CT_GET, NLM_F_DUMP, sequence, attributes, AF_INET);
 }
 
 /** The same for all IPv6 addresses. */
-export function listAllMessage6(protocol: MeshProtocol, sequence: number): Buffer {
+export function listAllMessage6(protocol: TransportProtocol, sequence: number): Buffer {
   const attributes = [...repliesOf(protocolOf(protocol)), ...ledStatus(protocol)];
   return message(IPCTNL_MSG_CT_GET, NLM_F_DUMP, sequence, attributes, AF_INET6);
+}
+
+export function listEverythingMessage(sequence: number): Buffer {
+  return message(IPCTNL_MSG_CT_GET, NLM_F_DUMP, sequence, [], AF_UNSPEC);
 }
 
 /** Lists all entries with DNAT by this node. */
@@ -184,11 +193,11 @@ const TRAITS: Readonly<Record<Forget["kind"], Traits>> = {
   "forwarded-udp": { protocol: IPPROTO_UDP, status: [IPS_DST_NAT, IPS_DST_NAT], hasDNAT: true },
 };
 
-function protocolOf(protocol: MeshProtocol): readonly Buffer[] {
+function protocolOf(protocol: TransportProtocol): readonly Buffer[] {
   return [u8(CTA_PROTO_NUM, PROTOCOL_NUMBERS[protocol])];
 }
 
-function ledStatus(protocol: MeshProtocol): readonly Buffer[] {
+function ledStatus(protocol: TransportProtocol): readonly Buffer[] {
   const wanted = protocol === "udp" ? IPS_DST_NAT : IPS_DST_NAT | IPS_SEEN_REPLY;
   return status(wanted, wanted);
 }

@@ -2,19 +2,21 @@
  * Constants and messages of ctnetlink, the kernel's interface to conntrack. From linux/netfilter/nfnetlink_conntrack.h
  * and nf_conntrack_common.h. Pure.
  */
+
 import { addressOfBytes } from "../../base/net/ip-address.ts";
-import type { MeshProtocol } from "../../shared/mesh/mesh.ts";
 import { find, messagesIn, request, type Span } from "../netlink/message.ts";
+import type { TransportProtocol } from "../system/sockets.ts";
 
 const NFNL_SUBSYS_CTNETLINK = 1;
 export const IPCTNL_MSG_CT_GET = 1;
 export const IPCTNL_MSG_CT_DELETE = 2;
 export const IPCTNL_MSG_CT_GET_STATS = 5;
 
+export const IPPROTO_ICMP = 1;
 export const IPPROTO_TCP = 6;
 export const IPPROTO_UDP = 17;
 export const IPPROTO_SCTP = 132;
-export const PROTOCOL_NUMBERS: Readonly<Record<MeshProtocol, number>> = {
+export const PROTOCOL_NUMBERS: Readonly<Record<TransportProtocol, number>> = {
   tcp: IPPROTO_TCP,
   udp: IPPROTO_UDP,
   sctp: IPPROTO_SCTP,
@@ -39,6 +41,7 @@ export const CTA_IP_V6_DST = 4;
 export const CTA_PROTO_NUM = 1;
 export const CTA_PROTO_SRC_PORT = 2;
 export const CTA_PROTO_DST_PORT = 3;
+export const CTA_PROTO_ICMP_TYPE = 5;
 export const CTA_COUNTERS_PACKETS = 1;
 export const CTA_COUNTERS_BYTES = 2;
 export const CTA_PROTOINFO_TCP = 1;
@@ -82,7 +85,7 @@ export function message(
 /** One message out of a received buffer. */
 export interface Answer {
   readonly sequence: number;
-  /** Whether it ends a list. An error does too. */
+  /** Whether it ends a list, as the last part or as an error. */
   readonly isLast: boolean;
   readonly attributes: Span;
 }

@@ -1,9 +1,10 @@
 /** Decodes flows from ctnetlink's answers to a list. Pure. */
+
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
-import { closedMsAgo } from "../../node/datapath/conntrack/flow-counts.ts";
-import type { MeshProtocol } from "../../shared/mesh/mesh.ts";
 import { find, type Span, uintOf } from "../netlink/message.ts";
+import type { TransportProtocol } from "../system/sockets.ts";
 import { AF_INET, AF_INET6 } from "../system/sockets.ts";
+import { closedMsAgo } from "./closed-connections.ts";
 import {
   addressIn,
   answersIn,
@@ -118,7 +119,7 @@ export function flowCountIn(answer: Buffer, sequence: number): number | undefine
 }
 
 /** Decodes flows of this protocol, without closed connections that conntrack still remembers. */
-export function openFlowOf(protocol: MeshProtocol): DecodeFlow<Flow> {
+export function openFlowOf(protocol: TransportProtocol): DecodeFlow<Flow> {
   const wanted = PROTOCOL_NUMBERS[protocol];
   return (bytes, flow) => {
     const tuple = find(bytes, flow, CTA_TUPLE_ORIG);

@@ -1,6 +1,8 @@
 /** Opens netlink sockets. */
 
-import { CallError, type Libc, libc } from "../system/libc.ts";
+import { constants } from "node:os";
+import { SystemError } from "../../base/errors.ts";
+import { CallError, type Libc } from "../system/libc.ts";
 import { SOCK_CLOEXEC, SOCK_RAW } from "../system/sockets.ts";
 import { writeU16, writeU32 } from "./message.ts";
 
@@ -10,17 +12,15 @@ export const NETLINK_ROUTE = 0;
 export const NETLINK_SOCK_DIAG = 4;
 export const NETLINK_NETFILTER = 12;
 export const NETLINK_GENERIC = 16;
-
-/** The library, after a test socket has been opened. Throws if that fails. */
-export function netlinkLibrary(protocol: number): Libc {
-  const library = libc();
-  library.close(openNetlinkSocket(library, protocol));
-  return library;
-}
+const NO_NETFILTER =
+  "the kernel has no netlink interface to netfilter. Run 'modprobe nf_tables' as root; for a container, on its host";
 
 /** The socket belongs to the thread's network namespace. */
 export function openNetlinkSocket({ socket }: Libc, protocol: number): number {
   const fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, protocol);
+  if (fd === -constants.errno.EPROTONOSUPPORT && protocol === NETLINK_NETFILTER) {
+    throw new SystemError(NO_NETFILTER);
+  }
   if (fd < 0) throw new CallError("no netlink socket", fd);
   return fd;
 }

@@ -2,9 +2,10 @@
  * Runs a packet through the chains of a ruleset in memory, from the text of the rules. It knows only the statements
  * that Weft writes, and throws for others.
  */
+
 import { assert } from "../../base/assert.ts";
 import { isOfIPv6, isWithin } from "../../base/net/ip-address.ts";
-import type { MeshProtocol } from "../../shared/mesh/mesh.ts";
+import type { TransportProtocol } from "../system/sockets.ts";
 import { choiceOf, FIRST_CHOICE } from "./balance.ts";
 import type { BaseChain, Ruleset, Table } from "./ruleset.ts";
 import { CHUNK_TYPES } from "./sctp-chunks.ts";
@@ -14,7 +15,7 @@ export interface Packet {
   oif: string;
   source: string;
   destination: string;
-  protocol: MeshProtocol;
+  protocol: TransportProtocol;
   port: number;
   nextHop: string;
   etherSource: string;

@@ -2,7 +2,7 @@
 import { isObject, objectOf, objectsOf, stringOf } from "../system/tool-json.ts";
 import { decodeTable } from "./decode.ts";
 import { dumpElements, isDumped } from "./element-dump.ts";
-import type { Nft } from "./nft.ts";
+import type { HostNft, Nft } from "./nft.ts";
 import type { ElementSet, Table } from "./ruleset.ts";
 
 /** A smaller table is read faster with one listing. */
@@ -11,12 +11,11 @@ const FAMILY = "inet";
 
 /** Undefined if the table is small or absent, or cannot be read in this way. `largest`: the name of its largest set. */
 export async function readLargeTable(
-  nft: Nft,
+  nft: HostNft,
   table: string,
   largest: string,
   sizeMin = LARGE,
 ): Promise<Table | undefined> {
-  if (nft.outline === undefined) return undefined;
   const first = await dumpElements(table, largest);
   if (first.size < sizeMin) return undefined;
   const outline = await nft.outline(FAMILY);

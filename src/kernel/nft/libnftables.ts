@@ -1,192 +1,161 @@
 /**
- * libnftables in process, three to six times faster than running `nft`. There is one context with one call at a time,
- * on another thread, so that a large transaction does not block the event loop.
+ * Runs commands with libnftables. Each command has a context of its own, whose socket belongs to the command's network
+ * namespace. Only one context exists at a time, because the library has state for the whole process.
  */
-import { closeSync, openSync } from "node:fs";
-import { assert } from "../../base/assert.ts";
-import { CrashGuard } from "../../base/crash-guard.ts";
-import { SystemError } from "../../base/errors.ts";
+import { close } from "node:fs";
+import { setImmediate } from "node:timers/promises";
+import { promisify } from "node:util";
+import { messageOf, SystemError } from "../../base/errors.ts";
 import { Serial } from "../../base/serial.ts";
-import { TABLE_LISTING } from "../../shared/mesh/kernel-names.ts";
+import { NETLINK_NETFILTER, openNetlinkSocket } from "../netlink/netlink-socket.ts";
 import koffi from "../system/koffi.ts";
-import { rulesetGeneration } from "./generation.ts";
-import type { Nft } from "./nft.ts";
-import { isAbsent, NftError } from "./nft.ts";
+import { libc } from "../system/libc.ts";
+import { inNetworkNamespace } from "../system/netns.ts";
+import { FD_SETSIZE, reserveLowDescriptors, withLowDescriptors } from "./low-descriptors.ts";
+import { NftError } from "./nft.ts";
 
 const LIBRARY = "libnftables.so.1";
+const INSTALL = "Install the package libnftables1 (Debian, Ubuntu) or nftables (Fedora, RHEL)";
 /** From nftables/libnftables.h. */
 export const OUTPUT_JSON = 1 << 4;
-const OUTPUT_TERSE = 1 << 11;
+export const OUTPUT_TERSE = 1 << 11;
+/** The kernel cleans up for about 15 ms after a transaction. Closing a netfilter socket before that blocks. */
+export const CLOSE_AFTER_MS = 100;
 
-export type Context = object;
+export interface Command {
+  readonly text: string;
+  readonly outputFlags?: number;
+  /** Whether `text` names a file with a transaction, which the kernel only checks. */
+  readonly isFileCheck?: boolean;
+  /** The file of a network namespace. Absent for that of this process. */
+  readonly namespace?: string | undefined;
+}
 
-export interface Library {
-  /** Before version 1.0, freeing a context frees memory that the others use. */
-  readonly hasSeparateContexts: boolean;
-  readonly create: (flags: number) => Context | null;
-  readonly free: (context: Context) => void;
-  readonly bufferOutput: (context: Context) => number;
-  readonly bufferError: (context: Context) => number;
-  readonly outputOf: (context: Context) => string;
-  readonly errorOf: (context: Context) => string;
-  readonly setOutputFlags: (context: Context, flags: number) => void;
-  readonly run: (context: Context, text: string) => number;
-  /** Runs on another thread. */
-  readonly runAsync: (context: Context, text: string) => Promise<number>;
+const commands = new Serial();
+
+/** Runs on another thread, so that a large transaction does not block the event loop. Throws NftError for a refusal. */
+export function runCommand(command: Command): Promise<string> {
+  return commands.run(async () => {
+    // A socket that is reopened on another thread would belong to the host.
+    if (command.namespace !== undefined && libnftables().reopensSockets) {
+      // Other work can run between the commands for thousands of containers.
+      await setImmediate();
+      return runCommandNow(command);
+    }
+    using context = inNetworkNamespace(command.namespace, () => new Context(command));
+    return await context.runAside();
+  });
+}
+
+/** The same on this thread. A process must not use it while `runCommand` runs. */
+export function runCommandNow(command: Command): string {
+  return inNetworkNamespace(command.namespace, () => {
+    using context = new Context(command);
+    return context.run();
+  });
+}
+
+/** Belongs to the thread's network namespace. */
+class Context implements Disposable {
+  readonly #pointer: object;
+  readonly #run: Run;
+  readonly #text: string;
+  /** A second descriptor of the context's socket, which delays its closing. */
+  readonly #socket: number;
+
+  constructor({ text, outputFlags = 0, isFileCheck = false }: Command) {
+    const library = libnftables();
+    // The context's socket gets the lowest free descriptor.
+    [this.#pointer, this.#socket] = withLowDescriptors(
+      (socket) => [library.create(0), libc().duplicate(socket, FD_SETSIZE)] as const,
+    );
+    this.#text = text;
+    this.#run = isFileCheck ? library.runFile : library.runText;
+    library.setDryRun(this.#pointer, isFileCheck);
+    library.bufferOutput(this.#pointer);
+    library.bufferError(this.#pointer);
+    library.setOutputFlags(this.#pointer, outputFlags);
+  }
+
+  run(): string {
+    return this.#outputOf(this.#run(this.#pointer, this.#text));
+  }
+
+  async runAside(): Promise<string> {
+    return this.#outputOf(await promisify(this.#run.async)(this.#pointer, this.#text));
+  }
+
+  #outputOf(status: number): string {
+    if (status !== 0) throw new NftError(this.#text, libnftables().errorOf(this.#pointer));
+    return libnftables().outputOf(this.#pointer);
+  }
+
+  [Symbol.dispose](): void {
+    libnftables().free(this.#pointer);
+    reserveLowDescriptors();
+    const socket = this.#socket;
+    if (socket >= 0) setTimeout(() => close(socket, () => {}), CLOSE_AFTER_MS).unref();
+  }
+}
+
+interface Run {
+  (context: object, text: string): number;
+  readonly async: (
+    context: object,
+    text: string,
+    done: (error: unknown, status: number) => void,
+  ) => void;
+}
+
+interface Library {
+  /** Version 0.9.8 opens a new socket if another program changes the rules during a command. */
+  readonly reopensSockets: boolean;
+  readonly create: (flags: number) => object;
+  readonly free: (context: object) => void;
+  readonly bufferOutput: (context: object) => number;
+  readonly bufferError: (context: object) => number;
+  readonly outputOf: (context: object) => string;
+  readonly errorOf: (context: object) => string;
+  readonly setOutputFlags: (context: object, flags: number) => void;
+  readonly setDryRun: (context: object, isDry: boolean) => void;
+  readonly runText: Run;
+  readonly runFile: Run;
 }
 
 let loaded: Library | undefined;
-/** Commands that run on other threads. The library does not document whether contexts share state. */
-let underWay = 0;
 
-/** Loads the library on first use. Throws where it is absent, and where it has crashed Weft repeatedly. */
+/** Loads the library on first use. Throws, with the fix, if the host lacks it or the kernel's interface. */
 export function libnftables(): Library {
   return (loaded ??= load());
 }
 
-/** Whether another thread uses the library. */
-export function isLibnftablesBusy(): boolean {
-  return underWay > 0;
-}
-
-/** The library calls select(2), which aborts the process for a descriptor from this number on. */
-const FD_SETSIZE = 1_024;
-/** Node.js' other threads may take some descriptors before the library gets its own. */
-const DESCRIPTORS_PROBED = 8;
-
-/** Whether a new context's socket would get a descriptor that the library can use. */
-export function hasRoomForContext(): boolean {
-  const probes: number[] = [];
-  try {
-    while (probes.length < DESCRIPTORS_PROBED) probes.push(openSync("/dev/null", "r"));
-    return probes.every((descriptor) => descriptor < FD_SETSIZE);
-  } catch {
-    return false;
-  } finally {
-    for (const descriptor of probes) closeSync(descriptor);
-  }
-}
-
-/** The context belongs to the thread's network namespace. */
-export function newContext(library: Library): Context {
-  const context = library.create(0);
-  if (context === null) throw new SystemError("nft_ctx_new failed");
-  library.bufferOutput(context);
-  library.bufferError(context);
-  return context;
-}
-
-/** Throws without the library. The caller then runs `nft`. */
-export async function openLibnftables(): Promise<Nft> {
-  const library = libnftables();
-  const opened = new Libnftables(library, newContext(library));
-  await opened.probe();
-  return opened;
-}
-
-class Libnftables implements Nft {
-  readonly #library: Library;
-  readonly #context: Context;
-  #version = "libnftables";
-  /** A context is not thread-safe. */
-  readonly #calls = new Serial();
-  #closed = false;
-
-  constructor(library: Library, context: Context) {
-    this.#library = library;
-    this.#context = context;
-  }
-
-  get version(): string {
-    return this.#version;
-  }
-
-  async probe(): Promise<void> {
-    const listing = await this.list(TABLE_LISTING);
-    const found = /"version": ?"([\d.]+)"/.exec(JSON.stringify(listing))?.[1];
-    this.#version = `libnftables ${found ?? "of unknown version"}`;
-  }
-
-  async run(transaction: string): Promise<void> {
-    await this.#command(transaction, 0);
-  }
-
-  async list(what: string): Promise<unknown> {
-    try {
-      return JSON.parse(await this.#command(`list ${what}`, OUTPUT_JSON));
-    } catch (error) {
-      if (error instanceof NftError && isAbsent(error.stderr)) return undefined;
-      throw error;
-    }
-  }
-
-  async outline(family: string): Promise<unknown> {
-    return JSON.parse(
-      await this.#command(`list ruleset ${family}`, OUTPUT_JSON | OUTPUT_TERSE),
-    ) as unknown;
-  }
-
-  generation(): number | undefined {
-    try {
-      return rulesetGeneration();
-    } catch {
-      return undefined; // Each reading is then complete.
-    }
-  }
-
-  async close(): Promise<void> {
-    if (this.#closed) return;
-    this.#closed = true;
-    await this.#calls.idle();
-    this.#library.free(this.#context);
-  }
-
-  async #command(text: string, outputFlags: number): Promise<string> {
-    assert(!this.#closed, "libnftables is used after close");
-    return await this.#calls.run(() => this.#call(text, outputFlags));
-  }
-
-  async #call(text: string, outputFlags: number): Promise<string> {
-    const { runAsync, setOutputFlags, outputOf, errorOf } = this.#library;
-    setOutputFlags(this.#context, outputFlags);
-    underWay += 1;
-    const status = await runAsync(this.#context, text).finally(() => {
-      underWay -= 1;
-    });
-    // Reading empties a buffer. Both must be read, or the next call returns old text.
-    const output = outputOf(this.#context);
-    const stderr = errorOf(this.#context);
-    if (status !== 0) throw new NftError(text, stderr);
-    return output;
-  }
-}
-
 function load(): Library {
-  const guard = new CrashGuard(LIBRARY);
-  const library = koffi.load(LIBRARY);
-  koffi.opaque("nft_ctx");
-  const run = library.func("int nft_run_cmd_from_buffer(nft_ctx *ctx, const char *buf)");
+  const library = openLibrary();
+  reserveLowDescriptors();
+  // The library ends the process if it gets no socket.
+  libc().close(openNetlinkSocket(libc(), NETLINK_NETFILTER));
   return {
     // This function came with version 1.0.
-    hasSeparateContexts: hasSymbol(library, "nft_ctx_add_var"),
-    create: library.func("nft_ctx *nft_ctx_new(uint32_t flags)"),
-    free: library.func("void nft_ctx_free(nft_ctx *ctx)"),
-    bufferOutput: library.func("int nft_ctx_buffer_output(nft_ctx *ctx)"),
-    bufferError: library.func("int nft_ctx_buffer_error(nft_ctx *ctx)"),
-    outputOf: library.func("const char *nft_ctx_get_output_buffer(nft_ctx *ctx)"),
-    errorOf: library.func("const char *nft_ctx_get_error_buffer(nft_ctx *ctx)"),
-    setOutputFlags: library.func("void nft_ctx_output_set_flags(nft_ctx *ctx, unsigned int flags)"),
-    run: (context, text) => guard.run(() => run(context, text)),
-    runAsync: (context, text) =>
-      guard.runAsync(
-        () =>
-          new Promise((resolve, reject) => {
-            run.async(context, text, (error: Error | null, result: number) =>
-              error === null ? resolve(result) : reject(error),
-            );
-          }),
-      ),
+    reopensSockets: !hasSymbol(library, "nft_ctx_add_var"),
+    create: library.func("void *nft_ctx_new(uint32_t flags)"),
+    free: library.func("void nft_ctx_free(void *ctx)"),
+    bufferOutput: library.func("int nft_ctx_buffer_output(void *ctx)"),
+    bufferError: library.func("int nft_ctx_buffer_error(void *ctx)"),
+    outputOf: library.func("const char *nft_ctx_get_output_buffer(void *ctx)"),
+    errorOf: library.func("const char *nft_ctx_get_error_buffer(void *ctx)"),
+    setOutputFlags: library.func("void nft_ctx_output_set_flags(void *ctx, unsigned int flags)"),
+    setDryRun: library.func("void nft_ctx_set_dry_run(void *ctx, bool dry)"),
+    runText: library.func("int nft_run_cmd_from_buffer(void *ctx, const char *text)"),
+    runFile: library.func("int nft_run_cmd_from_filename(void *ctx, const char *path)"),
   };
+}
+
+function openLibrary(): ReturnType<typeof koffi.load> {
+  try {
+    return koffi.load(LIBRARY);
+  } catch (cause) {
+    throw new SystemError(`cannot load ${LIBRARY} (${messageOf(cause)}). ${INSTALL}`, { cause });
+  }
 }
 
 function hasSymbol(library: ReturnType<typeof koffi.load>, name: string): boolean {

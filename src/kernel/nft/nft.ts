@@ -1,19 +1,29 @@
-/** The interface to nftables: transactions and listings. Implemented with libnftables or with the `nft` program. */
+/** The interface to nftables: transactions and listings. */
 import { SystemError } from "../../base/errors.ts";
 import { refusalsOf } from "./refusals.ts";
 
+/** The rules of one network namespace. */
 export interface Nft {
-  /** For logs and reports, as "libnftables 1.0.6" or "nft 1.0.6 (spawned)". */
-  readonly version: string;
   /** Runs one transaction. The kernel accepts all of it or nothing. */
   run(transaction: string): Promise<void>;
   /** The JSON output of a `list` command. Undefined if the object does not exist. */
   list(what: string): Promise<unknown>;
-  /** All tables of a family as `list` prints them, without the elements of their sets. Absent if that is not cheap. */
-  outline?(family: string): Promise<unknown>;
-  /** Changes with each transaction of any program. Undefined if the kernel does not tell it, absent if it is not cheap. */
-  generation?(): number | undefined;
-  close(): Promise<void>;
+}
+
+/** The rules of this process' network namespace. */
+export interface HostNft extends Nft {
+  /** For logs, as "1.0.6". */
+  readonly version: string;
+  /** All tables of a family as `list` prints them, without the elements of their sets. */
+  outline(family: string): Promise<unknown>;
+  /** The kernel's number of the last transaction of any program. */
+  generation(): number;
+  /**
+   * Whether a table of the family inet has its rules, but no packet passes them. The JSON of older versions does not show
+   * that flag reliably.
+   */
+  isDormant(table: string): boolean;
+  close(): void;
 }
 
 /** Longer commands are cut in error messages. They may contain thousands of elements. */

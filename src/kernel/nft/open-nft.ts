@@ -1,59 +1,65 @@
-/** Opens nftables with libnftables, or with the `nft` program if the library cannot be used. */
-import { SystemError } from "../../base/errors.ts";
-import type { Logger } from "../../base/logger.ts";
-import type { RunTool } from "../system/run.ts";
-import { openLibnftables } from "./libnftables.ts";
-import type { Nft } from "./nft.ts";
-import { isAbsent, NftError } from "./nft.ts";
+/** Opens nftables in this process' network namespace or in another one. */
+import { randomUUID } from "node:crypto";
+import { rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { OUTPUT_JSON, OUTPUT_TERSE, runCommand } from "./libnftables.ts";
+import { type HostNft, isAbsent, isTooLong, type Nft, NftError } from "./nft.ts";
+import { NftSocket } from "./nft-socket.ts";
 
-/** The choice is final for this process. */
-export async function openNft(log: Logger, run: RunTool): Promise<Nft> {
-  try {
-    const nft = await openLibnftables();
-    log.info("nftables in process", { version: nft.version });
-    return nft;
-  } catch (error) {
-    const nft = await openSpawned(run);
-    log.warn("libnftables is not used, running the nft program instead", {
-      error,
-      version: nft.version,
-    });
-    return nft;
-  }
-}
-
-/** Runs `nft -f -` for each transaction. */
-export async function openSpawned(run: RunTool): Promise<Nft> {
-  const probe = await run("nft", ["--version"]);
-  if (probe.status !== 0) throw new SystemError(`nft --version failed: ${probe.stderr.trim()}`);
-  const version = /v(\d[\d.]*)/.exec(probe.stdout)?.[1] ?? "of unknown version";
-  return spawnedNft(run, `nft ${version} (spawned)`);
-}
-
-/**
- * Repeats a refused transaction with `nft --check`, which names the refused lines. libnftables does not name lines of a
- * transaction in memory. Nothing is changed.
- */
-export async function explained(run: RunTool, error: unknown): Promise<unknown> {
-  if (!(error instanceof NftError)) return error;
-  const { status, stderr } = await run("nft", ["--check", "-f", "-"], error.transaction);
-  return status === 0 ? error : new NftError(error.transaction, stderr);
-}
-
-/** Does not read the version. */
-export function spawnedNft(run: RunTool, version = "nft (spawned)"): Nft {
+/** Throws, with the fix, if the host lacks the library or the kernel's interface. */
+export async function openNft(): Promise<HostNft> {
+  const nft = nftIn(undefined);
+  // For `list tables`, version 1.0.6 would load the elements of all sets.
+  const listing = JSON.stringify(await nft.list("chains"));
+  const socket = new NftSocket();
   return {
-    version,
-    async run(transaction) {
-      const { status, stderr } = await run("nft", ["-f", "-"], transaction);
-      if (status !== 0) throw new NftError(transaction, stderr);
+    ...nft,
+    version: /"version":"([\d.]+)"/.exec(listing)?.[1] ?? "unknown",
+    async outline(family) {
+      const text = `list ruleset ${family}`;
+      return JSON.parse(await runCommand({ text, outputFlags: OUTPUT_JSON | OUTPUT_TERSE }));
+    },
+    generation: () => socket.generation(),
+    isDormant: (table) => socket.isDormant(table),
+    close: () => socket.close(),
+  };
+}
+
+/** `namespace`: the file of a network namespace. Undefined for that of this process. */
+export function nftIn(namespace: string | undefined): Nft {
+  return {
+    async run(text) {
+      try {
+        await runCommand({ text, namespace });
+      } catch (error) {
+        throw await explained(error, namespace);
+      }
     },
     async list(what) {
-      const { status, stdout, stderr } = await run("nft", ["-j", "list", ...what.split(" ")]);
-      if (status !== 0 && isAbsent(stderr)) return undefined;
-      if (status !== 0) throw new NftError(`list ${what}`, stderr);
-      return JSON.parse(stdout);
+      try {
+        const text = `list ${what}`;
+        return JSON.parse(await runCommand({ text, namespace, outputFlags: OUTPUT_JSON }));
+      } catch (error) {
+        if (error instanceof NftError && isAbsent(error.stderr)) return undefined;
+        throw error;
+      }
     },
-    async close() {},
   };
+}
+
+/** The library names the refused lines only for a file. So the transaction is tried again from one, without any change. */
+async function explained(error: unknown, namespace: string | undefined): Promise<unknown> {
+  if (!(error instanceof NftError) || isTooLong(error)) return error;
+  const { transaction } = error;
+  const file = join(tmpdir(), `weft-${randomUUID()}.nft`);
+  try {
+    await writeFile(file, transaction, { flag: "wx", mode: 0o600 });
+    await runCommand({ text: file, isFileCheck: true, namespace });
+    return error;
+  } catch (again) {
+    return again instanceof NftError ? new NftError(transaction, again.stderr) : error;
+  } finally {
+    await rm(file, { force: true });
+  }
 }

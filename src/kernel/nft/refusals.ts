@@ -7,7 +7,7 @@ export interface Refusal {
   readonly reason: string;
 }
 
-/** As "/dev/stdin:326:84-95: Error: Could not process rule: Operation not supported". */
+/** As "rules.nft:326:84-95: Error: Could not process rule: Operation not supported". */
 const ERROR = /^\S+:(\d+):\d+-\d+: Error: (?:Could not process rule: )?(.+)$/gm;
 
 /** Temporary errors. "Not permitted" is permanent: a user namespace permits fewer kinds of rules. */

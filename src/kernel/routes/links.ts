@@ -1,5 +1,7 @@
 /** Checks which links exist, without a process. Called before every change. */
+
 import { existsSync, readFileSync } from "node:fs";
+import { libc } from "../system/libc.ts";
 
 /** Depends on the reader's network namespace. /sys/class/net belongs to the namespace of its mount. */
 const DEVICES = "/proc/net/dev";
@@ -26,4 +28,10 @@ const SETTINGS = "/proc/sys/net/ipv4/conf";
 /** For a few links among thousands. The list of all links includes their counters. */
 export function isLink(name: string): boolean {
   return existsSync(`${SETTINGS}/${name}`);
+}
+
+/** Indexes of those links that exist, by name. A link that is made again gets a new index. */
+export function linkIndexes(names: Iterable<string>): ReadonlyMap<string, number> {
+  const asked = Array.from(names, (name) => [name, libc().if_nametoindex(name)] as const);
+  return new Map(asked.filter(([, index]) => index > 0));
 }

@@ -9,11 +9,14 @@ import koffi from "./koffi.ts";
 
 /** For a call that failed without an errno. */
 const { EIO } = constants.errno;
+const F_DUPFD_CLOEXEC = 1_030;
 
 /** Calls as in the manual pages. Each length is that of its buffer. */
 export interface Libc {
   readonly socket: (family: number, type: number, protocol: number) => number;
   readonly close: (fd: number) => number;
+  /** F_DUPFD_CLOEXEC: a second descriptor of the file, with this number or a higher one. */
+  readonly duplicate: (fd: number, lowest: number) => number;
   readonly setsockopt: (fd: number, level: number, name: number, value: number) => number;
   readonly getsockopt: (fd: number, level: number, name: number, value: Buffer) => number;
   readonly bind: (fd: number, to: Buffer) => number;
@@ -62,6 +65,7 @@ function load(): Libc {
   const getsockopt = answering(
     found("int getsockopt(int fd, int level, int name, void *value, _Inout_ uint32_t *length)"),
   );
+  const fcntl = answering(found("int fcntl(int fd, int command, int argument)"));
   const accept4 = answering(found("int accept4(int fd, void *address, void *length, int flags)"));
   const bind = answering(found("int bind(int fd, const uint8_t *to, uint32_t length)"));
   const connect = answering(found("int connect(int fd, const uint8_t *to, uint32_t length)"));
@@ -76,6 +80,7 @@ function load(): Libc {
   return {
     socket: answering(found("int socket(int family, int type, int protocol)")),
     close: answering(found("int close(int fd)")),
+    duplicate: (fd, lowest) => fcntl(fd, F_DUPFD_CLOEXEC, lowest),
     setsockopt: (fd, level, name, value) => {
       const bytes = Buffer.from(new Int32Array([value]).buffer);
       return setsockopt(fd, level, name, bytes, bytes.length);

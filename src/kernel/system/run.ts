@@ -19,7 +19,6 @@ const PACKAGE_OF: Readonly<Record<string, string>> = {
   ip: "iproute2",
   bridge: "iproute2",
   nft: "nftables",
-  conntrack: "conntrack",
   "firewall-cmd": "firewalld",
   nsenter: "util-linux",
 };

@@ -3,6 +3,8 @@ import { endianness } from "node:os";
 import { assert } from "../../base/assert.ts";
 import { addressBytes } from "../../base/net/ip-address.ts";
 
+export type TransportProtocol = "tcp" | "udp" | "sctp";
+
 export const AF_INET = 2;
 export const AF_INET6 = 10;
 export const SOCK_STREAM = 1;

@@ -1,13 +1,14 @@
 /** Builds the parts of a datapath. Each handles one side of this host's kernel. */
+
 import type { Clock } from "../../base/clock.ts";
 import { systemClock } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
 import { Meters } from "../../base/metrics/meters.ts";
 import type { Conntrack } from "../../kernel/conntrack/conntrack.ts";
-import type { Nft } from "../../kernel/nft/nft.ts";
-import { type ListHost, listHost } from "../../kernel/routes/host-listing.ts";
-import { linkIndexes } from "../../kernel/routes/link-index.ts";
-import type { RunTool } from "../../kernel/system/run.ts";
+import type { HostNft } from "../../kernel/nft/nft.ts";
+import { linkIndexes } from "../../kernel/routes/links.ts";
+import { runTool } from "../../kernel/system/run.ts";
+import { hostNetwork } from "./apply/host-network.ts";
 import { KernelExecutor } from "./apply/kernel-executor.ts";
 import { KnownState } from "./apply/known-state.ts";
 import { Turns } from "./apply/turns.ts";
@@ -28,10 +29,7 @@ import type { Unanswered } from "./unanswered/unanswered.ts";
 
 export interface DatapathComponents {
   readonly log: Logger;
-  readonly nft: Nft;
-  readonly run: RunTool;
-  /** Runs `ip` and `bridge` through `run` when absent. */
-  readonly list?: ListHost;
+  readonly nft: HostNft;
   readonly conntrack: Conntrack;
   /** Counts the traffic of published ports. Without it there are no counts. */
   readonly flows?: FlowMeter | undefined;
@@ -65,9 +63,7 @@ export interface DatapathParts {
   readonly log: Logger;
   readonly clock: Clock;
   readonly meters: Meters;
-  readonly nft: Nft;
-  readonly run: RunTool;
-  readonly list: ListHost;
+  readonly nft: HostNft;
   readonly flows: FlowMeter | undefined;
   readonly turns: Turns;
   readonly known: KnownState;
@@ -86,16 +82,15 @@ export interface DatapathParts {
 const DEFAULT_MEMO_PATH = "/run/weft/datapath.json";
 
 export function datapathParts(components: DatapathComponents, init: DatapathInit): DatapathParts {
-  const { nft, run, conntrack, flows, unanswered } = components;
+  const { nft, conntrack, flows, unanswered } = components;
   const log = components.log.child("datapath");
   const clock = components.clock ?? systemClock;
   const meters = components.meters ?? new Meters();
-  const list = components.list ?? (() => listHost(run));
   const keepsUnanswered = unanswered !== undefined;
   const turns = new Turns();
   const mark = markLayout(init.markShift);
   const settings = new HostSettings(init.memoPath ?? DEFAULT_MEMO_PATH);
-  const firewalls = new HostFirewalls({ nft, run, relayedFlag: mark.flag });
+  const firewalls = new HostFirewalls({ nft, run: runTool, relayedFlag: mark.flag });
   const host = new Host({
     settings,
     firewalls,
@@ -108,7 +103,7 @@ export function datapathParts(components: DatapathComponents, init: DatapathInit
   const executor = new KernelExecutor({
     log,
     nft,
-    run,
+    network: hostNetwork,
     conntrack,
     flows,
     unanswered,
@@ -116,19 +111,17 @@ export function datapathParts(components: DatapathComponents, init: DatapathInit
     clock,
     meters,
   });
-  const access = sandboxAccess(run, clock);
+  const access = sandboxAccess(clock);
   const sandboxes = new Sandboxes({ access, clock, log, keepsUnanswered });
   const fastPath = new FastPath({
     nft,
     log,
     offload: components.offload,
-    indexesOf: (names) => linkIndexes(run, names),
+    indexesOf: linkIndexes,
   });
   meters.offloadReasons = () => [...(components.offload?.reasons() ?? []), ...fastPath.reasons()];
   const overlays = new OverlayDatapath({
     nft,
-    run,
-    list,
     sandboxes,
     fastPath,
     changing(work) {
@@ -141,8 +134,6 @@ export function datapathParts(components: DatapathComponents, init: DatapathInit
     clock,
     meters,
     nft,
-    run,
-    list,
     flows,
     turns,
     settings,
@@ -153,6 +144,6 @@ export function datapathParts(components: DatapathComponents, init: DatapathInit
     sandboxes,
     known: new KnownState(mark),
     offload: new MeshOffload({ offload: components.offload, host, meters }),
-    encryption: new EncryptedTunnels({ kernel: openKeyKernel({ nft, run }), clock, log }),
+    encryption: new EncryptedTunnels({ kernel: openKeyKernel(nft), clock, log }),
   };
 }

@@ -3,7 +3,6 @@
  * forwards packets without this process. A new daemon changes only what differs.
  */
 
-import { explained } from "../../kernel/nft/open-nft.ts";
 import { OPEN_GATE } from "../../shared/mesh/gate.ts";
 import type { KernelMesh } from "../../shared/mesh/kernel-mesh.ts";
 import { TASK_LINK_PREFIX } from "../../shared/mesh/kernel-names.ts";
@@ -221,12 +220,12 @@ export class Datapath {
 
   /** Repeats until the kernel accepts the rules. Each attempt leaves out those that the last one was refused for. */
   async #applyWhatIsAccepted(view: MeshView): Promise<AppliedReport> {
-    const { known, log, run } = this.#parts;
+    const { known, log } = this.#parts;
     for (;;) {
       try {
         return await this.#applyOnce(view);
       } catch (error) {
-        if (!known.refused.note(await explained(run, error))) throw error;
+        if (!known.refused.note(error)) throw error;
         const { problems, minorEffects } = known.refused;
         const level = problems.length > 0 ? "error" : "warn";
         log[level]("rules are refused and left out", { problems, minorEffects });

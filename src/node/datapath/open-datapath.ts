@@ -1,14 +1,14 @@
 /** Opens the datapath of this host's kernel, with its auditor. */
+
 import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Meters } from "../../base/metrics/meters.ts";
-import { openConntrack, openFlowMeter } from "../../kernel/conntrack/open-conntrack.ts";
+import { openConntrack } from "../../kernel/conntrack/conntrack-socket.ts";
 import { openNft } from "../../kernel/nft/open-nft.ts";
-import { inProcess } from "../../kernel/routes/in-process.ts";
 import { linkNames } from "../../kernel/routes/links.ts";
-import { openHostLister } from "../../kernel/routes/route-socket.ts";
-import { runTool } from "../../kernel/system/run.ts";
 import { Auditor } from "./audit/auditor.ts";
+import { type FlowForwarder, FlowMeter } from "./conntrack/flow-meter.ts";
+import { openFlowSource } from "./conntrack/flow-source.ts";
 import { Datapath } from "./datapath.ts";
 import type { DatapathInit } from "./datapath-parts.ts";
 import { openOffload, removeOffload } from "./offload/offload.ts";
@@ -33,21 +33,21 @@ export interface OpenDatapath {
   close(): Promise<void>;
 }
 
+/** Throws, with the fix, if the host lacks libnftables or an interface of the kernel. */
 export async function openDatapath(
   { log, clock, meters }: OpenDatapathComponents,
   { isOffloading = true, ...init }: OpenDatapathInit = {},
 ): Promise<OpenDatapath> {
-  const nft = await openNft(log, runTool);
-  const list = openHostLister(log, runTool);
-  const conntrack = await openConntrack(log, runTool);
+  const nft = await openNft();
+  log.info("nftables in process", { version: nft.version });
+  const conntrack = await openConntrack();
   const offload = isOffloading ? await openOffload(log) : undefined;
   // Programs of an earlier daemon would stay attached to the links.
   if (offload === undefined) removeOffload(linkNames());
   const unanswered = await openUnanswered(log, nft, offload);
   const flows = await openFlowMeter(log, clock, offload);
-  const run = inProcess(log, runTool);
   const datapath = new Datapath(
-    { log, nft, run, list, conntrack, flows, offload, unanswered, clock, meters },
+    { log, nft, conntrack, flows, offload, unanswered, clock, meters },
     init,
   );
   const auditor = new Auditor({ datapath, clock, log });
@@ -59,8 +59,24 @@ export async function openDatapath(
       await datapath.stop();
       await flows?.stop();
       unanswered?.close();
-      await nft.close();
+      nft.close();
       await conntrack.close();
     },
   };
+}
+
+/** Starts counting. Undefined if the kernel does not report the ends of flows. */
+async function openFlowMeter(
+  log: Logger,
+  clock: Clock,
+  forwarder: FlowForwarder | undefined,
+): Promise<FlowMeter | undefined> {
+  try {
+    const meter = new FlowMeter(openFlowSource(), clock, forwarder);
+    await meter.start();
+    return meter;
+  } catch (error) {
+    log.warn("the traffic of published ports is not counted", { error });
+    return undefined;
+  }
 }

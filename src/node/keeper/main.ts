@@ -1,8 +1,10 @@
 /** Runs the keeper as a process, until a signal or a call of the daemon stops it. */
+
 import { isAbsolute } from "node:path";
 import { systemClock } from "../../base/clock.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
 import { createLogger, type Logger, type LogLevel } from "../../base/logger.ts";
+import { reserveLowDescriptors } from "../../kernel/nft/low-descriptors.ts";
 import { boundedStderr } from "./bounded-log.ts";
 import { Keeper } from "./keeper.ts";
 
@@ -27,6 +29,8 @@ export async function runKeeper(options: RunKeeperOptions): Promise<void> {
   const log = given ?? createLogger({ level: logLevel, room: "keeper", write: boundedStderr() });
   // The keeper must survive the terminal that it was started from.
   process.on("SIGHUP", () => {});
+  // libnftables is loaded later, when thousands of ports may be reserved.
+  reserveLowDescriptors();
   const keeper = new Keeper({ clock: systemClock, log }, init);
   await keeper.start();
   await Promise.race([keeper.stopRequested, ...SIGNALS.map(signalled)]);

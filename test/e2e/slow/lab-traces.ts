@@ -1,10 +1,10 @@
 /** Finds everything that a lab left on this machine. */
 import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
-import { isAlive, markOf, type ProcessMark } from "../../../src/base/process/process-mark.ts";
 import { labsWithCgroups } from "../../../src/lab/cgroup.ts";
 import { ALL_ROOTS } from "../../../src/lab/directories.ts";
 import type { Lab } from "../../../src/lab/lab.ts";
+import { isAlive, markOf, type ProcessMark } from "../../../src/lab/process-mark.ts";
 
 /** A lab's ID and its processes. */
 export interface LabMarks {

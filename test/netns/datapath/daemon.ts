@@ -6,12 +6,9 @@ import { flushCompileCache } from "node:module";
 import { createInterface } from "node:readline";
 import { createLogger } from "../../../src/base/logger.ts";
 import { clsactHook } from "../../../src/kernel/bpf/clsact-hook.ts";
-import { conntrackTool, openConntrack } from "../../../src/kernel/conntrack/open-conntrack.ts";
-import { openNft, openSpawned } from "../../../src/kernel/nft/open-nft.ts";
-import { inProcess } from "../../../src/kernel/routes/in-process.ts";
+import { openConntrack } from "../../../src/kernel/conntrack/conntrack-socket.ts";
+import { openNft } from "../../../src/kernel/nft/open-nft.ts";
 import { linkNames } from "../../../src/kernel/routes/links.ts";
-import { openHostLister } from "../../../src/kernel/routes/route-socket.ts";
-import { runTool } from "../../../src/kernel/system/run.ts";
 import { Datapath } from "../../../src/node/datapath/datapath.ts";
 import {
   loadOffload,
@@ -27,19 +24,14 @@ import { viewFromJSON } from "./view-json.ts";
 // Node.js writes its cache of compiled code at the exit, and tests kill this process.
 flushCompileCache();
 
-const [memoPath = "", nftKind = "library", engine = "iptables", hook = "newest"] =
-  process.argv.slice(2);
+const [memoPath = "", engine = "iptables", hook = "newest"] = process.argv.slice(2);
 const log = createLogger({ level: "warn" });
-const nft = nftKind === "spawn" ? await openSpawned(runTool) : await openNft(log, runTool);
-const conntrack = nftKind === "spawn" ? conntrackTool(runTool) : await openConntrack(log, runTool);
-const links =
-  nftKind === "spawn"
-    ? { run: runTool }
-    : { run: inProcess(log, runTool), list: openHostLister(log, runTool) };
+const nft = await openNft();
+const conntrack = await openConntrack();
 const offload = await offloadAtHook();
 const offloading = offload === undefined ? {} : { offload };
 const unanswered = await openUnanswered(log, nft, offload);
-const components = { log, nft, conntrack, unanswered, ...links, ...offloading };
+const components = { log, nft, conntrack, unanswered, ...offloading };
 const isForwardingLeft = () => engine === "nftables";
 const datapath = new Datapath(components, { memoPath, isForwardingLeft });
 const auditor = new QuietAuditor(datapath, log);
@@ -50,7 +42,7 @@ for await (const line of createInterface({ input: process.stdin })) {
   process.stdout.write(`${JSON.stringify(answer)}\n`);
 }
 await auditor.stop();
-await nft.close();
+nft.close();
 await conntrack.close();
 
 async function offloadAtHook(): Promise<Offload | undefined> {

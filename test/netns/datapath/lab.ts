@@ -156,11 +156,10 @@ export class Host {
 
   /** `engine`: the assumed firewall backend of the host's Engine. `hook`: for flow offload, or none without it. */
   startDaemon(
-    nft: "library" | "spawn" = "library",
     engine: "iptables" | "nftables" = "iptables",
     hook: "newest" | "clsact" | "none" = "newest",
   ): void {
-    this.#daemon = new LineProcess(this.namespace, "daemon.ts", [this.#memo, nft, engine, hook]);
+    this.#daemon = new LineProcess(this.namespace, "daemon.ts", [this.#memo, engine, hook]);
   }
 
   /** The process that holds its datapath. */

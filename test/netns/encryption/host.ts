@@ -2,21 +2,22 @@
  * One host of encryption.test.ts, with the product's own code for tunnels and keys. It reads requests from its input, one
  * JSON text in each line, and answers each with a line.
  */
+
 import { createInterface } from "node:readline";
 import { systemClock } from "../../../src/base/clock.ts";
 import { messageOf } from "../../../src/base/errors.ts";
 import { silentLogger } from "../../../src/base/logger.ts";
 import { answersPing } from "../../../src/commands/doctor/ping.ts";
-import { spawnedNft } from "../../../src/kernel/nft/open-nft.ts";
-import { listHost } from "../../../src/kernel/routes/host-listing.ts";
+import { nftIn } from "../../../src/kernel/nft/open-nft.ts";
 import { type Libc, libc } from "../../../src/kernel/system/libc.ts";
 import { runTool } from "../../../src/kernel/system/run.ts";
 import { MSG_DONTWAIT, SOCK_CLOEXEC, SOCK_RAW } from "../../../src/kernel/system/sockets.ts";
+import { hostNetwork } from "../../../src/node/datapath/apply/host-network.ts";
 import { EncryptedTunnels } from "../../../src/node/datapath/encryption/encrypted-tunnels.ts";
 import { openKeyKernel } from "../../../src/node/datapath/encryption/key-kernel.ts";
-import { KEY_NAMESPACE } from "../../../src/node/datapath/encryption/key-namespace.ts";
+import { keyNamespacePath } from "../../../src/node/datapath/encryption/key-namespace.ts";
 import { desiredLinks } from "../../../src/node/datapath/overlay/desired-links.ts";
-import { executeLinks } from "../../../src/node/datapath/overlay/execute.ts";
+import { overlayChanges } from "../../../src/node/datapath/overlay/overlay-command.ts";
 import { planLinks } from "../../../src/node/datapath/overlay/overlay-plan.ts";
 import { decodeLinks } from "../../../src/node/datapath/overlay/read-links.ts";
 import {
@@ -35,9 +36,8 @@ const VNI = 4_098;
 /** The container's address has this last byte. */
 const byteOf = (host: number) => 10 + host;
 
-const nft = spawnedNft(runTool);
 const tunnels = new EncryptedTunnels({
-  kernel: openKeyKernel({ nft, run: runTool }),
+  kernel: openKeyKernel(nftIn(undefined)),
   clock: systemClock,
   log: silentLogger,
 });
@@ -76,8 +76,8 @@ async function setNetwork(encrypted: boolean): Promise<void> {
     ...(encrypted ? { encrypted } : {}),
   });
   const wanted = desiredLinks(place, [local(network, byteOf(own))]);
-  const plan = planLinks(decodeLinks(await listHost(runTool)), wanted);
-  await executeLinks(runTool, plan.additions);
+  const plan = planLinks(decodeLinks(await hostNetwork.list()), wanted);
+  await hostNetwork.change(plan.additions.flatMap(overlayChanges));
 }
 
 const AF_PACKET = 17;
@@ -141,7 +141,7 @@ async function answer(request: Request): Promise<unknown> {
     case "capture":
       return capture.take(text);
     case "ping":
-      return await answersPing(runTool, peer, { namespace: KEY_NAMESPACE });
+      return await answersPing(runTool, peer, { namespace: keyNamespacePath() });
     case "run":
       return await runTool(argv[0] ?? "", argv.slice(1));
     default:

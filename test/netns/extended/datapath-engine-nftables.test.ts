@@ -113,7 +113,7 @@ describe("beside an Engine that uses nftables", { skip: whyNot() }, () => {
     await mesh.startTasks();
     mesh.publish(LOCAL, ["a1"]);
     mesh.publish(REMOTE, ["b2"]);
-    host.startDaemon("library", "nftables");
+    host.startDaemon("nftables");
     await mesh.apply();
   });
   after(async () => await lab[Symbol.asyncDispose]());

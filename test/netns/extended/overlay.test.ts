@@ -5,12 +5,7 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
-import { systemClock } from "../../../src/base/clock.ts";
-import { NftError } from "../../../src/kernel/nft/nft.ts";
-import { spawnedNft } from "../../../src/kernel/nft/open-nft.ts";
-import { runTool } from "../../../src/kernel/system/run.ts";
 import { until } from "../../../src/lab/until.ts";
-import { sandboxAccess } from "../../../src/node/datapath/overlay/sandbox-access.ts";
 import { bridgeName, macOf, tunnelName } from "../../../src/shared/mesh/overlay-links.ts";
 import { isLinuxSince } from "../../support/kernel-release.ts";
 import type { Ask } from "../datapath/agent.ts";
@@ -486,33 +481,10 @@ describe("overlay networks", { skip: whyNot() }, () => {
     assert.ok(answered > 20, `${answered}`);
   });
 
-  it("a container's rules can be changed in process and with nsenter, without changes on the host", async () => {
-    const path = `/run/netns/${overlays.place("a1").namespace}`;
-    const entrance = sandboxAccess(runTool, systemClock);
-    const table = "inet entered";
-    // Longer than transactions that run in process.
-    const long = `${"# nothing\n".repeat(5_000)}add chain ${table} long\n`;
-    for (const isLarge of [false, true]) {
-      const nft = entrance.nft(path, isLarge);
-      await nft.run(`add table ${table}\nadd chain ${table} short\n`);
-      await nft.run(long);
-      const listing = JSON.stringify(await nft.list(`table ${table}`));
-      assert.match(listing, /"short".*"long"/);
-      assert.equal(await spawnedNft(runTool).list(`table ${table}`), undefined);
-      await assert.rejects(nft.run(`add rule ${table} none accept\n`), NftError);
-      await nft.run(`delete table ${table}\n`);
-      assert.equal(await nft.list(`table ${table}`), undefined);
-      await nft.close();
-    }
-    await assert.rejects(entrance.nft("/run/netns/nobodys", false).run(`add table ${table}\n`));
-  });
-
   it("a second apply and a restarted daemon change nothing", async () => {
     await overlays.apply();
     assert.deepEqual(await overlays.apply(), [0, 0, 0]);
     for (const one of lab.hosts) await one.killDaemon();
-    // From here on this host's daemon uses the nft program.
-    host("h1").startDaemon("spawn");
     assert.match(await ask("b1", VIP), / 10\.0\.1\.12$/, "nobody is needed for packets to pass");
     const before = await host("h1").fingerprint();
     assert.deepEqual(await overlays.apply(), [0, 0, 0]);

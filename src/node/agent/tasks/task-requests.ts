@@ -1,10 +1,9 @@
 /** Prepares a task's network namespace for its clients, and reads the state of its connections. */
+
 import { existsSync, readlinkSync } from "node:fs";
-import { systemClock } from "../../../base/clock.ts";
 import { messageOf } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
-import { runTool } from "../../../kernel/system/run.ts";
-import { runIn, sandboxAccess } from "../../datapath/overlay/sandbox-access.ts";
+import { nftIn } from "../../../kernel/nft/open-nft.ts";
 import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
 import { connectionsOf, resetConnections } from "../../datapath/requests/connections.ts";
 import type { Connection } from "../../datapath/requests/socket-diag.ts";
@@ -39,8 +38,7 @@ export function connectionKey(localPort: number, remote: string): ConnectionKey 
 }
 
 /** Reads and resets the connections through this host's kernel. */
-export function taskRequests(log: Logger, clock = systemClock): TaskRequests {
-  const sandboxes = sandboxAccess(runTool, clock);
+export function taskRequests(log: Logger): TaskRequests {
   let isNoted = false;
   const note = (error: unknown) => {
     // ENOENT: the process has ended.
@@ -71,25 +69,17 @@ export function taskRequests(log: Logger, clock = systemClock): TaskRequests {
       if (addresses.length === 0) return;
       await attach(pid, async (namespace) => {
         if (await mayTranslate(pid)) return;
-        const nft = sandboxes.nft(namespace, false);
-        try {
-          await leaveUntracked(nft, addresses);
-        } finally {
-          await nft.close();
-        }
+        await leaveUntracked(nftIn(namespace), addresses);
       });
     },
     routeAnswers: async (pid, task) => {
       const namespace = namespaceOf(pid);
-      const nft = sandboxes.nft(namespace, false);
       try {
-        await answerThroughMesh({ run: runIn(runTool, namespace), nft }, task);
+        await answerThroughMesh(namespace, task);
       } catch (error) {
         // The process may have ended.
         if (!existsSync(namespace)) return;
         log.warn("a task cannot answer clients in the range of its networks", { error });
-      } finally {
-        await nft.close();
       }
     },
     closeAfterAnswers: (pid) => attach(pid, closeAfterAnswers),

@@ -4,7 +4,8 @@
  * arrive.
  */
 
-import { type RunTool, runTool } from "../../../kernel/system/run.ts";
+import { listFlows } from "../../../kernel/conntrack/conntrack-socket.ts";
+import type { TrackedFlow } from "../../../kernel/conntrack/tracked-flows.ts";
 import { readSysctl } from "../../../kernel/system/sysctl.ts";
 
 const ICMP_TIMEOUT = "net/netfilter/nf_conntrack_icmp_timeout";
@@ -16,18 +17,17 @@ const ICMP_TIMEOUT = "net/netfilter/nf_conntrack_icmp_timeout";
 export type LastInboundPing = (address: string) => Promise<number | undefined>;
 
 /** Computed from the remaining lifetime of conntrack's entries. */
-export function inboundPingByConntrack(run: RunTool = runTool): LastInboundPing {
-  return async (address) => {
-    const { stdout } = await run("conntrack", ["-L", "-p", "icmp", "-s", address]);
-    return lastInboundPingMs(stdout, Number(readSysctl(ICMP_TIMEOUT)));
-  };
-}
+export const inboundPingByConntrack: LastInboundPing = async (address) =>
+  lastInboundPingMs(address, await listFlows(["icmp"]), Number(readSysctl(ICMP_TIMEOUT)));
 
-/** `flows` is the output of `conntrack -L -p icmp`. Pure. */
-export function lastInboundPingMs(flows: string, timeoutS: number): number | undefined {
-  const left = [...flows.matchAll(/^icmp +\d+ (\d+) .*\btype=8\b/gm)].map(([, seconds]) =>
-    Number(seconds),
-  );
+/** Pure. */
+export function lastInboundPingMs(
+  address: string,
+  flows: readonly TrackedFlow[],
+  timeoutS: number,
+): number | undefined {
+  const pings = flows.filter(({ isPing, client }) => isPing && client.address === address);
+  const left = pings.map(({ leftS }) => leftS);
   if (left.length === 0 || !Number.isFinite(timeoutS)) return undefined;
   return Math.max(0, timeoutS - Math.max(...left)) * 1_000;
 }

@@ -6,6 +6,7 @@
 
 import { type Clock, housekeeping, type Timer } from "../../../base/clock.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
+import { listLinks } from "../../../kernel/routes/list-network.ts";
 import { type RunTool, runTool } from "../../../kernel/system/run.ts";
 import type { TunnelProblem } from "../../../shared/mesh/gossip-report.ts";
 import { LINK } from "../../../shared/mesh/kernel-names.ts";
@@ -98,8 +99,7 @@ export class TunnelWatch implements Startable {
 
   /** Tests one peer and resolves with the pause before the next test. */
   async #testNextPeer(): Promise<number> {
-    const { peers, onChange, run = runTool } = this.#components;
-    const { readMTU = () => tunnelMTU(run) } = this.#components;
+    const { peers, onChange, readMTU = tunnelMTU } = this.#components;
     const all = peers();
     const ids = new Set(all.map(({ nodeID }) => nodeID));
     for (const nodeID of this.#seen.keys()) if (!ids.has(nodeID)) this.#seen.delete(nodeID);
@@ -139,8 +139,7 @@ export class TunnelWatch implements Startable {
    * peer's own pings still arrive.
    */
   async #judge(peer: MeshNode, mtu: number, before: Seen | undefined): Promise<Seen> {
-    const { clock, lastInboundPing = inboundPingByConntrack(this.#components.run) } =
-      this.#components;
+    const { clock, lastInboundPing = inboundPingByConntrack } = this.#components;
     const askedAt = clock.monotonic();
     const found = await this.#ask(peer, mtu);
     const isSame = (one: TunnelProblem | undefined) =>
@@ -184,9 +183,6 @@ export class TunnelWatch implements Startable {
   }
 }
 
-async function tunnelMTU(run: RunTool): Promise<number | undefined> {
-  const { status, stdout } = await run("ip", ["-json", "link", "show", "dev", LINK]);
-  if (status !== 0) return undefined;
-  const [link] = JSON.parse(stdout) as readonly { readonly mtu?: unknown }[];
-  return typeof link?.mtu === "number" ? link.mtu : undefined;
+async function tunnelMTU(): Promise<number | undefined> {
+  return (await listLinks()).find(({ name }) => name === LINK)?.mtu;
 }

@@ -40,8 +40,8 @@ export class HostKernel {
    * meanwhile.
    */
   async look(): Promise<HostLook> {
-    const { nft, list, overlays, firewalls } = this.#parts;
-    const kernel = await readKernel(nft, list);
+    const { nft, overlays, firewalls } = this.#parts;
+    const kernel = await readKernel(nft);
     return {
       kernel,
       overlays: await overlays.look(kernel.listing),

@@ -3,12 +3,10 @@ import { it } from "node:test";
 import { FakeClock } from "../../../base/clock.ts";
 import { createLogger } from "../../../base/logger.ts";
 import { Meters } from "../../../base/metrics/meters.ts";
-import type { Conntrack } from "../../../kernel/conntrack/conntrack.ts";
-import { spawnedNft } from "../../../kernel/nft/open-nft.ts";
-import type { RunTool } from "../../../kernel/system/run.ts";
+import { type Conntrack, type Forget } from "../../../kernel/conntrack/conntrack.ts";
+import type { NetworkChange } from "../../../kernel/routes/network-change.ts";
 import { type FlowCount, flowKey } from "../conntrack/flow-counts.ts";
 import { FlowMeter } from "../conntrack/flow-meter.ts";
-import type { Forget } from "../conntrack/forget.ts";
 import { HostSettings } from "../host/settings.ts";
 import type { Plan } from "../plan/kernel-plan.ts";
 import { KernelExecutor } from "./kernel-executor.ts";
@@ -27,7 +25,7 @@ const GONE: Pick<Plan, "forget" | "gone"> = { forget: [DEAD], gone: [DEAD.addres
 const DRAINING: Forget = { kind: "udp-to", address: "10.255.0.8" };
 const ROUTE = { table: "main", destination: "10.255.0.9", device: "wv1" };
 
-/** Records the steps in order. `fails`: the tools' answer to everything. */
+/** Records the steps in order. `fails`: whether the kernel refuses all changes. */
 function executor() {
   const done: string[] = [];
   const host = { fails: false };
@@ -41,10 +39,9 @@ function executor() {
     },
     clock,
   );
-  const run: RunTool = async (tool, _args, stdin = "") => {
-    done.push(`${tool}: ${stdin.trim()}`);
-    const stderr = host.fails ? "RTNETLINK answers: Operation not permitted" : "";
-    return { status: host.fails ? 1 : 0, stdout: "", stderr };
+  const change = async (changes: readonly NetworkChange[]) => {
+    if (changes.length > 0 && host.fails) throw new Error("refused");
+    done.push(...changes.map((one) => JSON.stringify(one)));
   };
   const conntrack: Conntrack = {
     forget: async (forget) => {
@@ -63,8 +60,8 @@ function executor() {
     close: async () => {},
   };
   const made = new KernelExecutor({
-    nft: spawnedNft(run),
-    run,
+    nft: { run: async (transaction) => void done.push(transaction) },
+    network: { change, remove: change },
     conntrack,
     flows,
     unanswered: { askAgain: () => done.push("ask again") },
@@ -87,7 +84,7 @@ it("deletes flows to a removed endpoint before its route, and wakes its clients 
   await kernel.execute({ ...NOTHING, ...GONE, removals, forget: [DRAINING, DEAD] });
   assert.equal(done.length, 3, done.join("\n"));
   assert.equal(done[0], "forget udp-to 10.255.0.8, half-open-to 10.255.0.9");
-  assert.match(done[1] ?? "", /^ip: .*10\.255\.0\.9/);
+  assert.match(done[1] ?? "", /route\.delete.*10\.255\.0\.9/);
   assert.equal(done[2], "release 10.255.0.9");
   assert.equal(kernel.hasPending, false);
 });

@@ -1,19 +1,18 @@
 /** Executes plans on the host's kernel, step by step, in the order that loses no packet. */
+
 import type { Clock } from "../../../base/clock.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { Meters } from "../../../base/metrics/meters.ts";
-import type { Conntrack } from "../../../kernel/conntrack/conntrack.ts";
+import { allTo, type Conntrack, type Forget } from "../../../kernel/conntrack/conntrack.ts";
 import { commit } from "../../../kernel/nft/commit.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
-import { execute, executeRemovals } from "../../../kernel/routes/execute.ts";
-import type { RunTool } from "../../../kernel/system/run.ts";
 import type { FlowMeter } from "../conntrack/flow-meter.ts";
-import { allTo, type Forget } from "../conntrack/forget.ts";
 import { LATE_FLOWS_MAX, lateAnswersTransaction } from "../desired/rules/late-answers.ts";
 import type { HostSettings } from "../host/settings.ts";
 import type { Plan } from "../plan/kernel-plan.ts";
-import { batches, type NetworkCommand } from "../plan/network-command.ts";
+import { changesOf, type NetworkCommand } from "../plan/network-command.ts";
 import type { Unanswered } from "../unanswered/unanswered.ts";
+import type { HostNetwork } from "./host-network.ts";
 
 /** Entries kept of failed plans. With more, clients of the oldest ones find out by timeout. */
 const PENDING_MAX = 10_000;
@@ -21,8 +20,8 @@ const NOTHING = { forget: [], gone: [], isWaitOver: false };
 
 export interface KernelExecutorComponents {
   readonly log: Logger;
-  readonly nft: Nft;
-  readonly run: RunTool;
+  readonly nft: Pick<Nft, "run">;
+  readonly network: Pick<HostNetwork, "change" | "remove">;
   readonly conntrack: Conntrack;
   /** Absent if flows are not counted. */
   readonly flows: FlowMeter | undefined;
@@ -57,7 +56,7 @@ export class KernelExecutor {
 
   /** Resolves when the kernel has the whole plan. */
   async execute(plan: Plan): Promise<void> {
-    const { clock, meters, run, settings } = this.#components;
+    const { clock, meters, network, settings } = this.#components;
     const startedAt = clock.monotonic();
     const forget = eachOnce([...this.#pending.forget, ...plan.forget]);
     const gone = [...new Set([...this.#pending.gone, ...plan.gone])];
@@ -69,11 +68,11 @@ export class KernelExecutor {
     };
     await this.changing(async () => {
       await settings.remember(plan.additions);
-      await execute(run, batches(plan.additions));
+      await network.change(plan.additions.flatMap(changesOf));
       await commit(this.#components.nft, plan.transaction);
       await this.#expectLateAnswers(plan);
       await this.#forget(forget);
-      await executeRemovals(run, batches(plan.removals));
+      await network.remove(plan.removals.flatMap(changesOf));
       // Packets that were judged by the old rules may have started flows until now. From here on they find no route.
       await this.#release(gone);
       if (isWaitOver) this.#askAgain();
@@ -86,7 +85,7 @@ export class KernelExecutor {
   async clear(plan: Plan, links: readonly string[], endpoints: readonly string[]): Promise<void> {
     const deletions = links.map((name): NetworkCommand => ({ kind: "link.delete", name }));
     await commit(this.#components.nft, plan.transaction);
-    await executeRemovals(this.#components.run, batches([...plan.removals, ...deletions]));
+    await this.#components.network.remove([...plan.removals, ...deletions].flatMap(changesOf));
     await this.#forget(allTo(endpoints));
   }
 

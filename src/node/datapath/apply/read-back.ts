@@ -3,9 +3,9 @@
 import { decodeTable } from "../../../kernel/nft/decode.ts";
 import { dumpElements } from "../../../kernel/nft/element-dump.ts";
 import { readLargeTable } from "../../../kernel/nft/large-table.ts";
-import type { Nft } from "../../../kernel/nft/nft.ts";
+import type { HostNft, Nft } from "../../../kernel/nft/nft.ts";
 import type { Ruleset, Table } from "../../../kernel/nft/ruleset.ts";
-import type { HostListing, ListHost } from "../../../kernel/routes/host-listing.ts";
+import type { NetworkListing } from "../../../kernel/routes/network-objects.ts";
 import { readSysctls } from "../../../kernel/system/sysctl.ts";
 import {
   EARLIER_TABLE,
@@ -27,6 +27,7 @@ import {
   SYSCTL_SCTP_CLOSED,
 } from "../host/facts.ts";
 import { isUplinkName } from "../host/ipv6-host.ts";
+import { hostNetwork } from "./host-network.ts";
 import { decodeNetwork, type NetworkReading } from "./read-network.ts";
 
 const LARGEST_SET = "hairpin";
@@ -34,11 +35,11 @@ const LARGEST_SET = "hairpin";
 export interface KernelReading extends Omit<NetworkReading, "state"> {
   readonly state: KernelState;
   /** The listing that the links were decoded from. */
-  readonly listing: HostListing;
+  readonly listing: NetworkListing;
 }
 
-export async function readKernel(nft: Nft, list: ListHost): Promise<KernelReading> {
-  const [listing, ruleset] = await Promise.all([list(), readRuleset(nft)]);
+export async function readKernel(nft: HostNft): Promise<KernelReading> {
+  const [listing, ruleset] = await Promise.all([hostNetwork.list(), readRuleset(nft)]);
   const { state, ...host } = decodeNetwork(listing);
   const sysctls = readSysctls([
     SYSCTL_IP_FORWARD,
@@ -57,7 +58,7 @@ export async function readKernel(nft: Nft, list: ListHost): Promise<KernelReadin
   };
 }
 
-async function readRuleset(nft: Nft): Promise<Ruleset> {
+async function readRuleset(nft: HostNft): Promise<Ruleset> {
   const tables = new Map<string, Table>();
   const main = await readMainTable(nft);
   if (main !== undefined) tables.set(TABLE, main);
@@ -66,7 +67,7 @@ async function readRuleset(nft: Nft): Promise<Ruleset> {
   return tables;
 }
 
-async function readMainTable(nft: Nft): Promise<Table | undefined> {
+async function readMainTable(nft: HostNft): Promise<Table | undefined> {
   // After a failure the listing has the same content, and names the reason.
   const large = await readLargeTable(nft, TABLE_NAME, LARGEST_SET).catch(() => undefined);
   if (large !== undefined) return large;

@@ -1,12 +1,13 @@
-/** Decodes Weft's network state and the host's properties from the listings of `ip` and `bridge`. */
-
-import { LazyMap } from "../../../base/data/lazy-map.ts";
-import { isOfIPv6, withoutPrefixLength } from "../../../base/net/ip-address.ts";
-import { type HostListing, listHost } from "../../../kernel/routes/host-listing.ts";
-import { isUp, kindOf, nameOf, vxlanOf } from "../../../kernel/routes/listing.ts";
-import type { RunTool } from "../../../kernel/system/run.ts";
-import type { JsonObject } from "../../../kernel/system/tool-json.ts";
-import { numberOf, objectsOf, stringOf } from "../../../kernel/system/tool-json.ts";
+/** Finds Weft's network state and the host's properties in a listing. Pure. */
+import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
+import type {
+  AddressedLink,
+  Link,
+  ListedRule,
+  NetworkListing,
+  Route,
+  RoutingRule,
+} from "../../../kernel/routes/network-objects.ts";
 import {
   LINK,
   TASK_GATEWAY,
@@ -14,14 +15,8 @@ import {
   TASK_LINK_PREFIX,
 } from "../../../shared/mesh/kernel-names.ts";
 import { BRIDGE_PREFIX } from "../../../shared/mesh/overlay-links.ts";
-import type {
-  NetworkState,
-  Route,
-  RoutingRule,
-  TaskLink,
-  VxlanLink,
-} from "../desired/network-state.ts";
-import { routeKey, ruleKey } from "../desired/network-state.ts";
+import type { NetworkState, TaskLink, VxlanLink } from "../desired/network-state.ts";
+import { routeKey, ruleKey, tunnelOf } from "../desired/network-state.ts";
 import { isOwnRule } from "../desired/reply-routes.ts";
 import { markRulesOf } from "../host/mark-rules.ts";
 
@@ -54,129 +49,91 @@ export interface AddressHolder {
   readonly mtu: number;
 }
 
-export async function readNetwork(run: RunTool): Promise<NetworkReading> {
-  return decodeNetwork(await listHost(run));
-}
-
-export function decodeNetwork(listing: HostListing): NetworkReading {
-  const { links, routes, rules } = listing;
-  const tunnel = links.find((link) => stringOf(link, "ifname") === LINK);
-  const neighbours = listing.neighbours.filter((one) => stringOf(one, "dev") === LINK);
-  const fdb = listing.fdb.filter((entry) => stringOf(entry, "ifname") === LINK);
-  const state: LinkState = {
-    links: new Map(tunnel === undefined ? [] : [[LINK, decodeLink(tunnel)]]),
-    taskLinks: new Map(links.filter(isTaskLink).map((link) => [nameOf(link), taskLink(link)])),
-    addresses: new Map(givenAddressesOf(tunnel).map((address) => [`${LINK} ${address}`, true])),
-    routes: new LazyMap(() => routesByKey(routes)),
-    rules: new Map(
-      rules
-        .filter(isOwnRule)
-        .map(decodeRule)
-        .map((rule) => [ruleKey(rule), rule]),
-    ),
-    neighbours: new Map(neighbours.map(decodeNeighbour)),
-    fdb: new Map(fdb.filter((entry) => stringOf(entry, "dst") !== undefined).map(decodeEntry)),
-  };
+export function decodeNetwork(listing: NetworkListing): NetworkReading {
+  const { links, rules } = listing;
+  const tasks = links.filter(isTaskLink);
   const others = links.filter((link) => !isTaskLink(link));
   return {
-    state,
-    links: new Set(links.map(nameOf)),
+    state: stateOf(listing),
+    links: new Set(links.map(({ name }) => name)),
     holders: holdersOf(links),
-    addresses: new Map(others.map((link) => [nameOf(link), bareAddressesOf(link)])),
-    outer: new Set(others.filter(isOuter).map(nameOf)),
-    bridges: new Set(others.filter((link) => kindOf(link) === "bridge").map(nameOf)),
+    addresses: new Map(others.map((link) => [link.name, link.addresses.map(withoutPrefixLength)])),
+    outer: new Set(others.filter(isOuter).map(({ name }) => name)),
+    bridges: new Set(others.filter(({ kind }) => kind === "bridge").map(({ name }) => name)),
     innerBridges: innerBridgesOf(others),
     markRules: markRulesOf(rules.filter((rule) => !isOwnRule(rule))),
-    taskMTU: Math.min(...links.filter(isTaskLink).map((link) => numberOf(link, "mtu") ?? Infinity)),
+    taskMTU: Math.min(...tasks.map(({ mtu }) => mtu)),
+  };
+}
+
+function stateOf({ links, routes, rules, neighbours, fdb }: NetworkListing): LinkState {
+  const tunnel = links.find(({ name }) => name === LINK);
+  const isOfTunnel = ({ device }: { readonly device: string }) => device === LINK;
+  return {
+    links: new Map(tunnel === undefined ? [] : [[LINK, vxlanLink(tunnel)]]),
+    taskLinks: new Map(links.filter(isTaskLink).map((link) => [link.name, taskLink(link)])),
+    addresses: new Map(givenAddressesOf(tunnel).map((address) => [`${LINK} ${address}`, true])),
+    routes: routesByKey(routes),
+    rules: new Map(rules.filter(isOwnRule).map((rule) => [ruleKey(rule), routingRule(rule)])),
+    neighbours: new Map(
+      neighbours.filter(isOfTunnel).map(({ address, mac }) => [address, mac ?? ""]),
+    ),
+    fdb: new Map(fdb.filter(isOfTunnel).flatMap(({ mac, to }) => (to ? [[mac, to] as const] : []))),
   };
 }
 
 /** Kinds of ports for a container or a virtual machine on this host. */
-const INNER_KINDS: ReadonlySet<string> = new Set(["veth", "tun"]);
+const INNER_KINDS: ReadonlySet<string | undefined> = new Set(["veth", "tun"]);
 
-function innerBridgesOf(links: readonly JsonObject[]): ReadonlySet<string> {
+function innerBridgesOf(links: readonly Link[]): ReadonlySet<string> {
   const bridges = links.filter(
-    (link) => kindOf(link) === "bridge" && !nameOf(link).startsWith(BRIDGE_PREFIX),
+    ({ kind, name }) => kind === "bridge" && !name.startsWith(BRIDGE_PREFIX),
   );
-  const outerPorts = links.filter((link) => !INNER_KINDS.has(kindOf(link) ?? ""));
-  const connected = new Set(outerPorts.map((link) => stringOf(link, "master")));
-  return new Set(bridges.map(nameOf).filter((name) => !connected.has(name)));
+  const outerPorts = links.filter(({ kind }) => !INNER_KINDS.has(kind));
+  const connected = new Set(outerPorts.map(({ master }) => master));
+  return new Set(bridges.map(({ name }) => name).filter((name) => !connected.has(name)));
 }
 
-function isTaskLink(link: JsonObject): boolean {
-  return nameOf(link).startsWith(TASK_LINK_PREFIX);
+function isTaskLink({ name }: Link): boolean {
+  return name.startsWith(TASK_LINK_PREFIX);
 }
 
-function isOuter(link: JsonObject): boolean {
-  const isEthernet = stringOf(link, "link_type") === "ether";
-  return isEthernet && nameOf(link) !== LINK && givenAddressesOf(link).length > 0;
+function isOuter(link: AddressedLink): boolean {
+  return link.isEthernet && link.name !== LINK && givenAddressesOf(link).length > 0;
 }
 
-function taskLink(link: JsonObject): TaskLink {
-  const addresses = addressesOf(link);
+function taskLink({ up, addresses }: AddressedLink): TaskLink {
   return {
-    up: isUp(link),
+    up,
     gateway: addresses.includes(`${TASK_GATEWAY}/32`),
     gateway6: addresses.includes(`${TASK_GATEWAY6}/64`),
   };
 }
 
-function decodeLink(link: JsonObject): VxlanLink {
-  return { ...vxlanOf(link), mac: stringOf(link, "address") ?? "", up: isUp(link) };
-}
-
-/** Addresses with their prefix length. */
-function addressesOf(link: JsonObject | undefined): string[] {
-  const addresses = objectsOf(link?.["addr_info"] ?? [], "a link's addresses");
-  return addresses.map((one) => `${stringOf(one, "local")}/${numberOf(one, "prefixlen")}`);
-}
-
-function bareAddressesOf(link: JsonObject): string[] {
-  return addressesOf(link).map(withoutPrefixLength);
+function vxlanLink(link: Link): VxlanLink {
+  return { ...tunnelOf(link), mac: link.mac, up: link.up };
 }
 
 /** Without link-local addresses, which the kernel adds to every link. */
-function givenAddressesOf(link: JsonObject | undefined): string[] {
-  return addressesOf(link).filter((address) => !address.startsWith("fe80:"));
+function givenAddressesOf(link: AddressedLink | undefined): readonly string[] {
+  return link?.addresses.filter((address) => !address.startsWith("fe80:")) ?? [];
 }
 
-function holdersOf(links: readonly JsonObject[]): Map<string, AddressHolder> {
+function holdersOf(links: readonly AddressedLink[]): Map<string, AddressHolder> {
   return new Map(
-    links.flatMap((link) =>
-      bareAddressesOf(link).map((address): [string, AddressHolder] => [
-        address,
-        { link: nameOf(link), mtu: numberOf(link, "mtu") ?? 0 },
-      ]),
+    links.flatMap(({ name, mtu, addresses }) =>
+      addresses.map((address) => [withoutPrefixLength(address), { link: name, mtu }] as const),
     ),
   );
 }
 
 /** In a loop, because there is a route for each endpoint. */
-function routesByKey(lists: Iterable<Iterable<Route>>): Map<string, Route> {
+function routesByKey(routes: readonly Route[]): Map<string, Route> {
   const byKey = new Map<string, Route>();
-  for (const routes of lists) for (const route of routes) byKey.set(routeKey(route), route);
+  for (const route of routes) byKey.set(routeKey(route), route);
   return byKey;
 }
 
-function decodeRule(rule: JsonObject): RoutingRule {
-  return {
-    priority: numberOf(rule, "priority") ?? 0,
-    from: prefixOf(stringOf(rule, "src") ?? "", numberOf(rule, "srclen")),
-    mark: Number(stringOf(rule, "fwmark") ?? 0),
-    mask: Number(stringOf(rule, "fwmask") ?? 0xffffffff),
-    table: stringOf(rule, "table") ?? "",
-  };
-}
-
-/** The length is missing for a single address. */
-function prefixOf(address: string, length: number | undefined): string {
-  return `${address}/${length ?? (isOfIPv6(address) ? 128 : 32)}`;
-}
-
-function decodeNeighbour(neighbour: JsonObject): [string, string] {
-  return [stringOf(neighbour, "dst") ?? "", stringOf(neighbour, "lladdr") ?? ""];
-}
-
-function decodeEntry(entry: JsonObject): [string, string] {
-  return [stringOf(entry, "mac") ?? "", stringOf(entry, "dst") ?? ""];
+function routingRule({ priority, from, mark, mask, table }: ListedRule): RoutingRule {
+  return { priority, from, mark, mask, table };
 }

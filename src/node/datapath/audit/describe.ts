@@ -3,8 +3,9 @@
 import { unreachable } from "../../../base/assert.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import type { NftCommand } from "../../../kernel/nft/transaction.ts";
+import type { Route } from "../../../kernel/routes/network-objects.ts";
 import { LINK, TASK_GATEWAY, TASK_GATEWAY6 } from "../../../shared/mesh/kernel-names.ts";
-import type { Route, TaskLink } from "../desired/network-state.ts";
+import type { TaskLink } from "../desired/network-state.ts";
 import type { Plan } from "../plan/kernel-plan.ts";
 import type { NetworkCommand } from "../plan/network-command.ts";
 

@@ -1,6 +1,5 @@
 /** Compares the kernel with the view that was applied, and repairs differences. `auditor.ts` decides when. */
 import { isDeepStrictEqual } from "node:util";
-import { isDormant } from "../../../kernel/nft/dormant.ts";
 import { readSysctls } from "../../../kernel/system/sysctl.ts";
 import { OPEN_GATE } from "../../../shared/mesh/gate.ts";
 import { TABLE, TABLE_NAME } from "../../../shared/mesh/kernel-names.ts";
@@ -76,8 +75,7 @@ export class KernelAudit {
   /** Runs before the reading, because nftables 1.0.6 may list a dormant table as invalid JSON. */
   async #wakeTable(): Promise<Drift[]> {
     const { nft, turns } = this.#parts;
-    // There is no generation if this process cannot ask the kernel itself.
-    if (nft.generation?.() === undefined || !isDormant(TABLE_NAME)) return [];
+    if (!nft.isDormant(TABLE_NAME)) return [];
     await turns.take(() => nft.run(`add table ${TABLE}\n`));
     return this.#note([{ text: `table ${TABLE} was dormant` }]);
   }

@@ -3,6 +3,7 @@
  * connection, so attributes are read in place without copies.
  */
 
+import { closedMsAgo } from "../../../kernel/conntrack/closed-connections.ts";
 import {
   addressIn,
   answersIn,
@@ -25,24 +26,11 @@ import {
   IPPROTO_SCTP,
   IPPROTO_TCP,
   IPPROTO_UDP,
-  IPS_ASSURED,
   IPS_DST_NAT,
   IPS_SEEN_REPLY,
-  TCP_CONNTRACK_TIME_WAIT,
 } from "../../../kernel/conntrack/ctnetlink.ts";
 import { find, type Span, uintOf } from "../../../kernel/netlink/message.ts";
 import type { MeshProtocol } from "../../../shared/mesh/mesh.ts";
-
-/**
- * Conntrack keeps a flow for this long after its last packet, and then reports its end. Default of
- * nf_conntrack_tcp_timeout_time_wait and nf_conntrack_udp_timeout_stream.
- */
-export const KEPT_MS = 120_000;
-/**
- * The same at most for a connection whose reset flow offload has forwarded. Conntrack still lists it as established.
- * `offload/connections.h` has the same value.
- */
-export const RESET_MS = 10_000;
 
 /** Packets and bytes are 0 if the host's conntrack does not count them. */
 export interface FlowCount {
@@ -71,7 +59,7 @@ const PROTOCOLS: Readonly<Record<number, MeshProtocol>> = {
 /** The content of some messages. */
 export interface FlowCounts {
   readonly counts: readonly FlowCount[];
-  /** Whether they end a list. An error does too. */
+  /** Whether the list ends with them, as its last part or as an error. */
   readonly isLast: boolean;
 }
 
@@ -114,25 +102,4 @@ function flowCount(bytes: Buffer, flow: Span): FlowCount | undefined {
     sentPackets: uintOf(bytes, find(bytes, sent, CTA_COUNTERS_PACKETS)),
     sentBytes: uintOf(bytes, find(bytes, sent, CTA_COUNTERS_BYTES)),
   };
-}
-
-/** Of enum tcp_conntrack. */
-const ESTABLISHED = 3;
-
-/** A TCP connection in conntrack: state, bits of enum ip_conntrack_status, and the rest of its timeout. */
-export interface TrackedConnection {
-  readonly state: number;
-  readonly status: number;
-  readonly leftS: number;
-}
-
-/**
- * How long ago a connection was closed or reset. Undefined if it is open. A flow whose end is reported has no timeout
- * left.
- */
-export function closedMsAgo({ state, status, leftS }: TrackedConnection): number | undefined {
-  const leftMs = leftS * 1_000;
-  if (state === TCP_CONNTRACK_TIME_WAIT) return Math.max(0, KEPT_MS - leftMs);
-  const isListedOpen = state === ESTABLISHED && (status & IPS_ASSURED) !== 0;
-  return isListedOpen && leftMs <= RESET_MS ? RESET_MS - leftMs : undefined;
 }

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { KEPT_MS } from "../../../kernel/conntrack/closed-connections.ts";
 import { HISTORY_STEP_MS } from "../../../shared/mesh/traffic-history.ts";
 import type { FlowCount } from "./flow-counts.ts";
-import { KEPT_MS } from "./flow-counts.ts";
 import { FlowHistory } from "./flow-history.ts";
 
 const count = (key: string, change: Partial<FlowCount> = {}): FlowCount => ({

@@ -1,11 +1,12 @@
 /** Traffic of published ports in the last 15 minutes, in steps, for charts. */
 
+import { KEPT_MS } from "../../../kernel/conntrack/closed-connections.ts";
 import {
   HISTORY_STEP_MS,
   HISTORY_STEPS,
   type HistoryStep,
 } from "../../../shared/mesh/traffic-history.ts";
-import { type FlowCount, KEPT_MS } from "./flow-counts.ts";
+import { type FlowCount } from "./flow-counts.ts";
 
 /** Ports of one step. The history leaves out further ones, but the counters have them. */
 const PORTS_MAX = 1_000;

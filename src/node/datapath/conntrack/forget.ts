@@ -3,26 +3,9 @@
  * Established TCP connections stay: a draining task finishes them, and those to a dead task cannot be saved.
  */
 
-import { unreachable } from "../../../base/assert.ts";
-import { isOfIPv6 } from "../../../base/net/ip-address.ts";
-import type { IsOwn } from "../../../kernel/conntrack/own-addresses.ts";
+import type { Forget } from "../../../kernel/conntrack/conntrack.ts";
 import { elementsOf, type KernelState } from "../desired/kernel-state.ts";
 import { sctpServers, udpServers, udpWays } from "../desired/rules/served-ports.ts";
-
-export type Forget =
-  | { readonly kind: "udp-to"; readonly address: string }
-  | { readonly kind: "half-open-to"; readonly address: string }
-  /** The same for SCTP. */
-  | { readonly kind: "half-open-sctp-to"; readonly address: string }
-  | { readonly kind: "all-to"; readonly address: string }
-  /** Flows to this address without DNAT. */
-  | { readonly kind: "unforwarded-to"; readonly address: string }
-  /** UDP flows to this port without DNAT, or with it, and refused SCTP clients, who often keep their port. */
-  | {
-      readonly kind: "unforwarded-udp" | "forwarded-udp" | "unforwarded-sctp";
-      readonly port: number;
-      readonly family: 4 | 6;
-    };
 
 /** Entries to delete after the rules have changed from `actual` to `desired`. */
 export function planForget(actual: KernelState, desired: KernelState): Forget[] {
@@ -100,13 +83,6 @@ function portOf(key: string): string {
   return key.split(" . ", 2).join(" . ");
 }
 
-/**
- * All entries of these endpoints. A client that connects again from the same port would otherwise reach the old target.
- */
-export function allTo(addresses: readonly string[]): readonly Forget[] {
-  return addresses.map((address) => ({ kind: "all-to", address }));
-}
-
 function newlyAnswered(actual: KernelState, desired: KernelState): Forget[] {
   const forget: Forget[] = [];
   for (const [name, family] of SERVICES) {
@@ -133,122 +109,3 @@ const SERVICES = [
   ["services", 4],
   ["services6", 6],
 ] as const;
-
-/** Arguments of `conntrack -L` whose output contains all matching entries. */
-export function listingsOf(forget: readonly Forget[]): readonly (readonly string[])[] {
-  const listings = new Map<string, readonly string[]>();
-  for (const one of forget) {
-    for (const listing of listingsOfOne(one)) listings.set(listing.join(" "), listing);
-  }
-  return [...listings.values()];
-}
-
-const UDP = ["-p", "udp"];
-/** Without SYN_RECV, in which version 0.2.0 leaves open connections. */
-const HALF_OPEN = [["-p", "tcp", "--state", "SYN_SENT"]];
-const HALF_OPEN_SCTP = ["CLOSED", "COOKIE_WAIT", "COOKIE_ECHOED"].map((state) => [
-  ...["-p", "sctp"],
-  ...["--state", state],
-]);
-
-/** Without a family, the tool lists both. */
-function listingsOfOne(forget: Forget): readonly (readonly string[])[] {
-  switch (forget.kind) {
-    case "udp-to":
-      return [[...familyOf(forget.address), ...UDP]];
-    case "unforwarded-udp":
-    case "forwarded-udp":
-      return [UDP];
-    case "half-open-to":
-      return HALF_OPEN.map((listing) => [...familyOf(forget.address), ...listing]);
-    case "half-open-sctp-to":
-      return HALF_OPEN_SCTP.map((listing) => [...familyOf(forget.address), ...listing]);
-    case "unforwarded-sctp":
-      return HALF_OPEN_SCTP;
-    case "all-to":
-    case "unforwarded-to":
-      return [familyOf(forget.address)];
-    default:
-      return unreachable(forget);
-  }
-}
-
-function familyOf(address: string): string[] {
-  return isOfIPv6(address) ? ["-f", "ipv6"] : [];
-}
-
-/**
- * Deletions for the matching listed flows. Each costs the tool a pass over the whole table, so there is one for each
- * task or task port, and one for each flow without DNAT.
- */
-export function deletionsOf(
-  forget: readonly Forget[],
-  listing: readonly string[],
-  saved: string,
-  isOwn: IsOwn,
-): string[][] {
-  const forwarded = { addresses: new Set<string>(), ports: new Set<string>() };
-  const unforwarded = { addresses: new Set<string>(), ports: new Set<string>() };
-  for (const one of forget) {
-    if (!listingsOfOne(one).some((args) => args.join(" ") === listing.join(" "))) continue;
-    const { addresses, ports } = one.kind.startsWith("unforwarded") ? unforwarded : forwarded;
-    if ("port" in one) ports.add(`${one.port}`);
-    else addresses.add(one.address);
-  }
-  const deletions = new Map<string, string[]>();
-  const add = (...words: readonly string[]) => deletions.set(words.join(" "), ["-D", ...words]);
-  for (const words of flowsOf(saved)) {
-    const to = valueOf(words, DESTINATION_NAT);
-    const port = wordAfter(words, "--dport") ?? "";
-    if (to === undefined) {
-      const address = wordAfter(words, "-d") ?? "";
-      const isUnled =
-        (unforwarded.ports.has(port) && isOwn(address)) || unforwarded.addresses.has(address);
-      if (isUnled) add(...tupleOf(words));
-    } else if (forwarded.addresses.has(to)) add(...listing, ...sameTargetArgs(words, to));
-    else if (forwarded.ports.has(port))
-      add(...listing, "--dport", port, ...sameTargetArgs(words, to));
-  }
-  return [...deletions.values()];
-}
-
-/**
- * Arguments that match all flows with the same DNAT as this one. For IPv6, version 1.4.7 of the tool ignores the
- * address of a DNAT. There, the original destination and the reply's source identify the flows.
- */
-function sameTargetArgs(words: readonly string[], to: string): string[] {
-  if (!isOfIPv6(to)) return [DESTINATION_NAT, to];
-  return ["-d", valueOf(words, "-d") ?? "", "-r", to];
-}
-
-/** The option with the DNAT target. */
-const DESTINATION_NAT = "-g";
-/** Options in the saved output that a deletion must not have: command, timeout, status and mark. */
-const NOT_OF_THE_TUPLE = new Set(["-A", "-t", "-u", "-m"]);
-const WITHOUT_VALUE = new Set(["-A"]);
-
-/** The flows in the output of `conntrack -L -o save`, split into words. */
-function flowsOf(saved: string): string[][] {
-  const lines = saved.split("\n").map((line) => line.trim().split(/\s+/));
-  return lines.filter((words) => words[0] === "-A");
-}
-
-/** A DNAT target may contain the port, as "10.255.0.9:80" or "[fd12::aff:9]:80". */
-function valueOf(words: readonly string[], option: string): string | undefined {
-  return wordAfter(words, option)?.replace(/^\[([^\]]*)\].*$|^([^:]*):\d+$/, "$1$2");
-}
-
-function wordAfter(words: readonly string[], option: string): string | undefined {
-  const at = words.indexOf(option);
-  return at === -1 ? undefined : words[at + 1];
-}
-
-function tupleOf(words: readonly string[]): string[] {
-  const kept: string[] = [];
-  for (let index = 0; index < words.length; index++) {
-    const word = words[index] ?? "";
-    if (!NOT_OF_THE_TUPLE.has(word)) kept.push(word);
-    else if (!WITHOUT_VALUE.has(word)) index++;
-  }
-  return kept;
-}

@@ -1,6 +1,7 @@
 /** The links, routes, neighbours and settings that this node should have. The rules are in rules/. */
 
 import { defined } from "../../../base/data/defined.ts";
+import type { Route, RoutingRule } from "../../../kernel/routes/network-objects.ts";
 import { MTU_ETHERNET, MTU_MIN } from "../../../shared/cluster/network-constants.ts";
 import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
 import { LINK, NOWHERE, NOWHERE6, vxlanOverhead } from "../../../shared/mesh/kernel-names.ts";
@@ -18,7 +19,7 @@ import {
   SYSCTL_SCTP_CLOSED,
 } from "../host/facts.ts";
 import { type MeshView } from "./mesh-view.ts";
-import type { NetworkState, Route, RoutingRule, TaskLink, VxlanLink } from "./network-state.ts";
+import type { NetworkState, TaskLink, VxlanLink } from "./network-state.ts";
 import { routeKey, ruleKey } from "./network-state.ts";
 import type { Ways } from "./reachable-endpoints.ts";
 import { endpointsByAddress } from "./reachable-endpoints.ts";

@@ -1,5 +1,7 @@
 /** Links, addresses, routes and other network state as data. Desired and actual state have the same form. */
+
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
+import type { Link, Route, RoutingRule } from "../../../kernel/routes/network-objects.ts";
 
 export interface VxlanLink {
   readonly vni: number;
@@ -20,28 +22,6 @@ export interface TaskLink {
   readonly gateway: boolean;
   /** The same for IPv6. The address may also exist where it is not needed. */
   readonly gateway6: boolean;
-}
-
-export interface Route {
-  /** "main" or a number. */
-  readonly table: string;
-  /** In the format of `ip`: "10.255.0.9" for a /32, "default", and "::/0" for the default route of IPv6. */
-  readonly destination: string;
-  readonly device: string;
-  /** The next hop, with the flag onlink. */
-  readonly via?: string;
-  /** Absent for the device's MTU. */
-  readonly mtu?: number;
-}
-
-/** A routing rule for marked packets from one subnet. */
-export interface RoutingRule {
-  readonly priority: number;
-  /** CIDR. */
-  readonly from: string;
-  readonly mark: number;
-  readonly mask: number;
-  readonly table: string;
 }
 
 /**
@@ -87,4 +67,11 @@ export function ruleKey({ table, from }: RoutingRule): string {
 /** Endpoints have a route in the main table each. Their address is the key, and needs no copy. */
 export function routeKey({ table, destination }: Route): string {
   return table === "main" ? destination : `${table} ${destination}`;
+}
+
+/** The properties that all of Weft's tunnels have. A link of another kind gets the VNI 0, so plans replace it. */
+export function tunnelOf({ vxlan, mtu, crossesNamespaces }: Link): Omit<VxlanLink, "mac" | "up"> {
+  const { vni = 0, port = 0, local = "", learning = true } = vxlan ?? {};
+  // Only the packets of encrypted tunnels pass another network namespace.
+  return { vni, port, local, learning, mtu, ...(crossesNamespaces ? { encrypted: true } : {}) };
 }

@@ -2,11 +2,11 @@
  * Routes a task's reply through the node that forwarded the request. Each other node has a routing table with a default
  * route to it, and a routing rule selects that table by the reply's mark.
  */
+
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
-import { type JsonObject, numberOf, stringOf } from "../../../kernel/system/tool-json.ts";
+import type { ListedRule, Route, RoutingRule } from "../../../kernel/routes/network-objects.ts";
 import { LINK, ROUTE_PROTOCOL } from "../../../shared/mesh/kernel-names.ts";
 import { NODE_INDEX_MAX } from "../../../shared/mesh/mesh.ts";
-import type { Route, RoutingRule } from "./network-state.ts";
 import { type MarkLayout, replyMark } from "./rules/mark.ts";
 
 /**
@@ -37,11 +37,10 @@ export function replyRule(nodeIndex: number, subnet: string, mark: MarkLayout): 
 }
 
 /** Whether a routing rule of the host's listing is Weft's. The rule of version 0.2.0 has the protocol of Weft's routes. */
-export function isOwnRule(rule: JsonObject): boolean {
-  if (stringOf(rule, "protocol") === `${ROUTE_PROTOCOL}`) return true;
-  const nodeIndex = Number(stringOf(rule, "table")) - TABLE_BASE;
-  const isOfNode = nodeIndex > 0 && nodeIndex <= NODE_INDEX_MAX;
-  return isOfNode && numberOf(rule, "priority") === REPLY_RULE_PRIORITY;
+export function isOwnRule({ protocol, table, priority }: ListedRule): boolean {
+  if (protocol === ROUTE_PROTOCOL) return true;
+  const nodeIndex = Number(table) - TABLE_BASE;
+  return nodeIndex > 0 && nodeIndex <= NODE_INDEX_MAX && priority === REPLY_RULE_PRIORITY;
 }
 
 /** Matches the tables in the output of `ip`. */

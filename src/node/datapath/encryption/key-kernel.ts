@@ -1,22 +1,18 @@
 /** WireGuard's devices, routes and rules on this host. */
+
 import { randomBytes, randomInt } from "node:crypto";
 import { writeFileSync } from "node:fs";
-import { SystemError } from "../../../base/errors.ts";
-import { isOfIPv6 } from "../../../base/net/ip-address.ts";
+import { isOfIPv6, withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import { commit } from "../../../kernel/nft/commit.ts";
 import { decodeTable } from "../../../kernel/nft/decode.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
 import type { Ruleset } from "../../../kernel/nft/ruleset.ts";
-import { isUp, listing, nameOf } from "../../../kernel/routes/listing.ts";
+import { changeNetwork } from "../../../kernel/routes/change-network.ts";
+import { listLinks, listNetwork } from "../../../kernel/routes/list-network.ts";
+import type { NetworkChange } from "../../../kernel/routes/network-change.ts";
+import type { AddressedLink, Link } from "../../../kernel/routes/network-objects.ts";
 import { inNetworkNamespace, OWN_NAMESPACE } from "../../../kernel/system/netns.ts";
-import type { RunTool } from "../../../kernel/system/run.ts";
-import {
-  type JsonObject,
-  numberOf,
-  objectsOf,
-  stringOf,
-} from "../../../kernel/system/tool-json.ts";
 import type { PeerChange, WireGuardDevice } from "../../../kernel/wireguard/wireguard-messages.ts";
 import { WireGuardSocket } from "../../../kernel/wireguard/wireguard-socket.ts";
 import { ROUTE_PROTOCOL } from "../../../shared/mesh/kernel-names.ts";
@@ -27,7 +23,6 @@ import {
   encryptionOverhead,
   ensureKeyNamespace,
   hasKeyNamespace,
-  KEY_NAMESPACE,
   keyNamespacePath,
   removeKeyNamespace,
 } from "./key-namespace.ts";
@@ -68,58 +63,41 @@ const PORT_MAX = 65_535;
 const PORTS_TRIED_MAX = 16;
 const PRIVATE_KEY_BYTES = 32;
 const MTU_DEFAULT = 1_500;
-export interface KeyKernelComponents {
-  readonly nft: Nft;
-  readonly run: RunTool;
-}
 
-export function openKeyKernel({ nft, run }: KeyKernelComponents): KeyKernel {
-  // `ip -n` would also create a mount namespace, which the systemd unit forbids.
-  const runInside: RunTool = (tool, args, input) =>
-    run("nsenter", [`--net=${keyNamespacePath()}`, "--", tool, ...args], input);
-  const change = async (lines: readonly string[]) => {
-    if (lines.length === 0) return;
-    const input = `${lines.join("\n")}\n`;
-    const { status, stderr } = await runInside("ip", ["-batch", "-"], input);
-    if (status !== 0) throw new SystemError(`ip refused "${lines[0]}": ${stderr.trim()}`);
-  };
-  const inside = (...args: readonly string[]) => listing(runInside, "ip", ["-json", ...args]);
-
+export function openKeyKernel(nft: Nft): KeyKernel {
   return {
     async keys() {
       const isOurs = hasKeyNamespace();
       using socket = new WireGuardSocket(isOurs ? keyNamespacePath() : OWN_NAMESPACE);
-      const links = isOurs ? await inside("address", "show") : [];
+      const links = isOurs ? await listLinks(keyNamespacePath()) : [];
       return new Map(
         links
           .filter((link) => !isUnfinished(link))
-          .flatMap((link) => generationOf(nameOf(link)) ?? [])
+          .flatMap(({ name }) => generationOf(name) ?? [])
           .map((of) => [of, socket.device(deviceOf(of)).publicKey]),
       );
     },
 
     async read(address) {
-      await ensureKeyNamespace(run);
+      await ensureKeyNamespace();
       using socket = new WireGuardSocket(keyNamespacePath());
-      const found = await inside("address", "show");
-      const links = found.filter((link) => !isUnfinished(link));
-      const mtu = await deviceMTU(run, address);
+      const found = await listNetwork(ROUTE_PROTOCOL, keyNamespacePath());
+      const links = found.links.filter((link) => !isUnfinished(link));
       await change([
-        ...found.filter(isUnfinished).map((link) => `link delete ${nameOf(link)}`),
+        ...found.links.filter(isUnfinished).map(({ name }) => deletionOf(name)),
         ...addressChanges(links, address),
-        ...mtuChanges(links, mtu),
+        ...mtuChanges(links, await deviceMTU(address)),
       ]);
       // A node may send with its old key while this one sends with the new key.
       inNetworkNamespace(keyNamespacePath(), allowBothDevices);
-      const generations = links.flatMap((link) => generationOf(nameOf(link)) ?? []);
-      const family = isOfIPv6(address) ? "inet6" : "inet";
-      const routes = await inside("-f", family, "route", "show", "proto", `${ROUTE_PROTOCOL}`);
+      const generations = links.flatMap(({ name }) => generationOf(name) ?? []);
       return {
         devices: new Map(generations.map((of) => [of, socket.device(deviceOf(of))])),
         routes: new Map(
-          routes.flatMap((route) => {
-            const [to, of] = [stringOf(route, "dst"), generationOf(stringOf(route, "dev") ?? "")];
-            return to === undefined || of === undefined ? [] : [[to, of] as const];
+          found.routes.flatMap(({ destination, device }) => {
+            const of = generationOf(device);
+            const isOfFamily = isOfIPv6(destination) === isOfIPv6(address);
+            return of !== undefined && isOfFamily ? [[destination, of] as const] : [];
           }),
         ),
       };
@@ -127,11 +105,10 @@ export function openKeyKernel({ nft, run }: KeyKernelComponents): KeyKernel {
 
     async addDevice(generation, address) {
       const name = deviceOf(generation);
-      const mtu = await deviceMTU(run, address);
-      // A device sends its packets from the namespace where it was made, which is the host's.
-      const made = ["link", "add", name, "netns", KEY_NAMESPACE, "type", "wireguard"];
-      const { status, stderr } = await run("ip", made);
-      if (status !== 0) throw new SystemError(`cannot create ${name}: ${stderr.trim()}`);
+      const mtu = await deviceMTU(address);
+      await change([
+        { kind: "link.add", name, type: { kind: "wireguard" }, underlay: OWN_NAMESPACE },
+      ]);
       const privateKey = randomBytes(PRIVATE_KEY_BYTES);
       try {
         using socket = new WireGuardSocket(keyNamespacePath());
@@ -139,7 +116,7 @@ export function openKeyKernel({ nft, run }: KeyKernelComponents): KeyKernel {
         for (let tried = 1; ; tried++) {
           await socket.change(name, { listenPort: portLike(generation) });
           try {
-            await change([`link set ${name} mtu ${mtu} up`]);
+            await change([{ kind: "link.set", name, mtu, up: true }]);
             return;
           } catch (error) {
             // Another program may have this port.
@@ -147,7 +124,7 @@ export function openKeyKernel({ nft, run }: KeyKernelComponents): KeyKernel {
           }
         }
       } catch (error) {
-        await change([`link delete ${name}`]);
+        await change([deletionOf(name)]);
         throw error;
       } finally {
         privateKey.fill(0);
@@ -155,7 +132,7 @@ export function openKeyKernel({ nft, run }: KeyKernelComponents): KeyKernel {
     },
 
     async deleteDevice(generation) {
-      await change([`link delete ${deviceOf(generation)}`]);
+      await change([deletionOf(deviceOf(generation))]);
     },
 
     async changePeers(generation, peers) {
@@ -164,13 +141,7 @@ export function openKeyKernel({ nft, run }: KeyKernelComponents): KeyKernel {
     },
 
     async changeRoutes(routes) {
-      await change(
-        routes.map(([address, of]) =>
-          of === undefined
-            ? `route delete ${address}`
-            : `route replace ${address} dev ${deviceOf(of)} proto ${ROUTE_PROTOCOL}`,
-        ),
-      );
+      await change(routes.map(routeChange));
     },
 
     async sharePort(port, devices) {
@@ -184,7 +155,7 @@ export function openKeyKernel({ nft, run }: KeyKernelComponents): KeyKernel {
     },
 
     async reset() {
-      await removeKeyNamespace(run);
+      await removeKeyNamespace();
       const found = await nft.list(`table ${SHARED_PORT_TABLE}`);
       if (found !== undefined) await nft.run(`delete table ${SHARED_PORT_TABLE}`);
     },
@@ -195,31 +166,53 @@ export function openKeyKernel({ nft, run }: KeyKernelComponents): KeyKernel {
  * Whether a daemon was killed while it made this device. The device may have no key or port, because `addDevice` turns it
  * on last.
  */
-function isUnfinished(link: JsonObject): boolean {
-  return generationOf(nameOf(link)) !== undefined && !isUp(link);
+function isUnfinished({ name, up }: Link): boolean {
+  return generationOf(name) !== undefined && !up;
 }
 
 /** The VXLAN tunnels in the namespace use this node's address. The namespace has no other address. */
-function addressChanges(links: readonly JsonObject[], address: string): readonly string[] {
-  const lo = links.find((link) => nameOf(link) === "lo") ?? {};
-  const present = objectsOf(lo["addr_info"] ?? [], "addresses").map((one) =>
-    stringOf(one, "local"),
-  );
-  if (present.includes(address) && isUp(lo)) return [];
-  return ["address flush dev lo", `address add ${address} dev lo`, "link set lo up"];
+function addressChanges(
+  links: readonly AddressedLink[],
+  address: string,
+): readonly NetworkChange[] {
+  const device = "lo";
+  const { addresses = [], up } = links.find(({ name }) => name === device) ?? {};
+  if (up && addresses.map(withoutPrefixLength).includes(address)) return [];
+  return [
+    ...addresses.map((old) => ({ kind: "address.delete", device, address: old }) as const),
+    { kind: "address.replace", device, address },
+    { kind: "link.set", name: device, up: true },
+  ];
 }
 
-function mtuChanges(links: readonly JsonObject[], mtu: number): readonly string[] {
+function mtuChanges(links: readonly Link[], mtu: number): readonly NetworkChange[] {
   return links
-    .filter((link) => generationOf(nameOf(link)) !== undefined && numberOf(link, "mtu") !== mtu)
-    .map((link) => `link set ${nameOf(link)} mtu ${mtu}`);
+    .filter((link) => generationOf(link.name) !== undefined && link.mtu !== mtu)
+    .map(({ name }) => ({ kind: "link.set", name, mtu }));
+}
+
+function routeChange([destination, generation]: RouteChange): NetworkChange {
+  const route = { table: "main", destination };
+  const protocol = ROUTE_PROTOCOL;
+  return generation === undefined
+    ? { kind: "route.delete", route, protocol }
+    : { kind: "route.replace", route: { ...route, device: deviceOf(generation) }, protocol };
+}
+
+function deletionOf(name: string): NetworkChange {
+  return { kind: "link.delete", name };
+}
+
+function change(changes: readonly NetworkChange[]): Promise<void> {
+  return changeNetwork(changes, keyNamespacePath());
 }
 
 /** The MTU of the link with this address, less the overhead. Behind NAT, that of the link which leads to the address. */
-async function deviceMTU(run: RunTool, address: string): Promise<number> {
+async function deviceMTU(address: string): Promise<number> {
   const own = (await sourceTowards(address)) ?? address;
-  const [uplink] = await listing(run, "ip", ["-json", "address", "show", "to", own]);
-  return (numberOf(uplink ?? {}, "mtu") ?? MTU_DEFAULT) - encryptionOverhead(address);
+  const links = await listLinks();
+  const uplink = links.find(({ addresses }) => addresses.map(withoutPrefixLength).includes(own));
+  return (uplink?.mtu ?? MTU_DEFAULT) - encryptionOverhead(address);
 }
 
 /** Strict reverse-path filtering would accept packets only from the device that this node sends to. */

@@ -6,7 +6,7 @@
 import { statfsSync } from "node:fs";
 import { SystemError } from "../../../base/errors.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
-import type { RunTool } from "../../../kernel/system/run.ts";
+import { runTool } from "../../../kernel/system/run.ts";
 
 /** As `ip netns` shows it. */
 export const KEY_NAMESPACE = "weft-encrypted";
@@ -40,27 +40,27 @@ export function keyNamespacePath(): string {
   return `${NAMESPACES}/${KEY_NAMESPACE}`;
 }
 
-/** The arguments of `ip link add` for a tunnel whose packets pass the namespace. Empty for an unencrypted tunnel. */
-export function within(encrypted: true | undefined): string {
-  return encrypted === true ? ` link-netns ${KEY_NAMESPACE}` : "";
+/** The property of a new tunnel whose packets pass the namespace. Empty for an unencrypted tunnel. */
+export function underlayOf(encrypted: true | undefined): { readonly underlay?: string } {
+  return encrypted === true ? { underlay: keyNamespacePath() } : {};
 }
 
 /** Creates the namespace if it is missing. It stays until the next boot, or until Weft's state is reset. */
-export async function ensureKeyNamespace(run: RunTool): Promise<void> {
+export async function ensureKeyNamespace(): Promise<void> {
   if (hasKeyNamespace()) return;
-  const add = () => run("ip", ["netns", "add", KEY_NAMESPACE]);
+  const add = () => runTool("ip", ["netns", "add", KEY_NAMESPACE]);
   const first = await add();
   // Another part of the daemon may have created it at the same moment.
   if (first.status === 0 || hasKeyNamespace()) return;
-  await removeKeyNamespace(run);
+  await removeKeyNamespace();
   const { status, stderr } = await add();
   if (status === 0 || hasKeyNamespace()) return;
   throw new SystemError(`cannot create the network namespace ${KEY_NAMESPACE}: ${stderr.trim()}`);
 }
 
 /** Its devices disappear with it. */
-export async function removeKeyNamespace(run: RunTool): Promise<void> {
-  await run("ip", ["netns", "delete", KEY_NAMESPACE]);
+export async function removeKeyNamespace(): Promise<void> {
+  await runTool("ip", ["netns", "delete", KEY_NAMESPACE]);
 }
 
 /** An `ip netns add` that was killed leaves an ordinary file, which is no namespace. */

@@ -17,10 +17,8 @@ function nftWith(table: string, chain: string, links: readonly string[]): Nft {
     },
   }));
   return {
-    version: "fake",
     run: async () => {},
     list: async (what) => (what === `table inet ${table}` ? { nftables: rules } : undefined),
-    close: async () => {},
   };
 }
 

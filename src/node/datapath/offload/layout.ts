@@ -2,9 +2,10 @@
 
 import { endianness } from "node:os";
 import { addressBytes, addressOfBytes, isOfIPv6 } from "../../../base/net/ip-address.ts";
+import { RESET_MS } from "../../../kernel/conntrack/closed-connections.ts";
 import { type MeshNode, type MeshProtocol, tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
 import { macOf } from "../../../shared/mesh/overlay-links.ts";
-import { type FlowCount, flowKey, RESET_MS } from "../conntrack/flow-counts.ts";
+import { type FlowCount, flowKey } from "../conntrack/flow-counts.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
 
 /** How often conntrack must see a packet of a UDP flow, and of one in its first two seconds. In seconds. */

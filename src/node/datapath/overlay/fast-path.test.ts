@@ -44,13 +44,11 @@ describe("the fast path", () => {
     [lines, transactions, hasTable, loads] = [[], [], false, 0];
     path = new FastPath({
       nft: {
-        version: "none",
         run: async (transaction) => void transactions.push(transaction),
         list: async () => (hasTable ? { nftables: [] } : undefined),
-        close: async () => {},
       },
       // Links keep their index.
-      indexesOf: async (names) => new Map([...names].map((name) => [name, indexOf(name)])),
+      indexesOf: (names) => new Map([...names].map((name) => [name, indexOf(name)])),
       log: createLogger({ write: (line) => void lines.push(line) }),
       load: () => {
         loads += 1;

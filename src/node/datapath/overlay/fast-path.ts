@@ -17,7 +17,7 @@ import type { OverlayState } from "./overlay-state.ts";
 export interface FastPathComponents {
   readonly nft: Nft;
   /** Indexes of those links that exist, by name. */
-  readonly indexesOf: (names: Iterable<string>) => Promise<ReadonlyMap<string, number>>;
+  readonly indexesOf: (names: Iterable<string>) => ReadonlyMap<string, number>;
   readonly log: Logger;
   /** Passes tunnel packets on, so that they skip the VXLAN devices. Without it the devices handle them. */
   readonly offload?: Offload | undefined;
@@ -98,7 +98,7 @@ export class FastPath {
     { bridges, state, tunnelFault = false }: FastScope,
   ): Promise<readonly Drift[]> {
     try {
-      const indexes = await this.#components.indexesOf(state.ports.keys());
+      const indexes = this.#components.indexesOf(state.ports.keys());
       const lost = bridges === undefined ? forwarder.takeLost(indexes) : [];
       this.#end = ownEnd(state, localPorts()) ?? this.#end;
       const needsDevices = tunnelFault || this.#components.offload?.routesByMark === true;

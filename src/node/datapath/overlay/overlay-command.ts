@@ -1,9 +1,9 @@
-/** A change of the overlay networks' links, as data and as a line for `ip -batch` or `bridge -batch`. */
+/** A command for the overlay networks' links, and the changes that the kernel gets for it. */
+
 import { unreachable } from "../../../base/assert.ts";
-import { type Batch, joined } from "../../../kernel/routes/batch.ts";
+import type { NetworkChange } from "../../../kernel/routes/network-change.ts";
 import { VXLAN_TTL } from "../../../shared/mesh/kernel-names.ts";
-import { bridgeCommands } from "../../../shared/mesh/overlay-links.ts";
-import { within } from "../encryption/key-namespace.ts";
+import { underlayOf } from "../encryption/key-namespace.ts";
 import type { BridgePort, TunnelLink } from "./overlay-state.ts";
 import { wordsOf } from "./overlay-state.ts";
 
@@ -36,85 +36,77 @@ interface EntryCommand {
   readonly value: string;
 }
 
-/** Consecutive commands of one tool share one run. */
-export function overlayBatches(commands: readonly OverlayCommand[]): Batch[] {
-  return joined(commands.map(batchOf));
-}
-
-function batchOf(command: OverlayCommand): Batch {
-  if (command.kind === "sysctl.set") {
-    return { tool: "sysctl", path: command.path, value: command.value };
-  }
-  return { tool: toolOf(command), lines: linesOf(command) };
-}
-
-function toolOf({ kind }: OverlayCommand): "ip" | "bridge" {
-  return kind.startsWith("entry.") || kind.startsWith("remote.") ? "bridge" : "ip";
-}
-
-function linesOf(command: Exclude<OverlayCommand, SettingCommand>): readonly string[] {
+export function overlayChanges(command: OverlayCommand): readonly NetworkChange[] {
   switch (command.kind) {
     case "bridge.add":
-      return bridgeCommands(command.name);
+      return [{ kind: "link.add", name: command.name, type: { kind: "bridge" } }, up(command.name)];
     case "bridge.up":
-      return [`link set ${command.name} up`];
+      return [up(command.name)];
     case "tunnel.add":
-      return addTunnel(command.name, command.tunnel);
+      return [addTunnel(command.name, command.tunnel)];
     case "tunnel.set":
       return setTunnel(command.name, command.tunnel);
     case "port.set":
       return setPort(command.name, command.port);
     case "link.delete":
-      return [`link delete ${command.name}`];
+      return [command];
+    case "sysctl.set":
+      // A bridge with a port of a small MTU has no IPv6 settings.
+      return [{ ...command, isOptional: command.path.startsWith("net/ipv6/") }];
     case "entry.replace":
     case "entry.delete":
     case "remote.replace":
     case "remote.delete":
     case "neighbour.replace":
     case "neighbour.delete":
-      return [entryLine(command)];
+      return [entryChange(command)];
     default:
       return unreachable(command);
   }
 }
 
-function entryLine({ kind, key, value }: EntryCommand): string {
+function entryChange({ kind, key, value }: EntryCommand): NetworkChange {
   const [device, what] = wordsOf(key);
   switch (kind) {
     case "entry.replace":
-      return `fdb replace ${what} dev ${value} master static`;
+      return { kind: "fdb.replace", device: value, mac: what };
     case "entry.delete":
-      return `fdb delete ${what} dev ${value} master`;
+      return { kind: "fdb.delete", device: value, mac: what };
     case "remote.replace":
-      return `fdb replace ${what} dev ${device} dst ${value} self permanent`;
+      return { kind: "fdb.replace", device, mac: what, to: value };
     case "remote.delete":
-      return `fdb delete ${what} dev ${device} dst ${value} self`;
+      return { kind: "fdb.delete", device, mac: what, to: value };
     case "neighbour.replace":
-      return `neighbour replace ${what} lladdr ${value} dev ${device} nud permanent`;
+      return { kind, device, address: what, mac: value };
     case "neighbour.delete":
-      return `neighbour delete ${what} dev ${device}`;
+      return { kind, device, address: what };
     default:
       return unreachable(kind);
   }
 }
 
-function addTunnel(name: string, tunnel: TunnelLink): readonly string[] {
-  const { mtu, vni, port, local, encrypted } = tunnel;
-  const words = ["nolearning", "proxy", `ttl ${VXLAN_TTL}`].join(" ");
-  return [
-    `link add ${name} mtu ${mtu}${within(encrypted)} type vxlan id ${vni} dstport ${port} local ${local} ${words}`,
-  ];
+function addTunnel(name: string, tunnel: TunnelLink): NetworkChange {
+  const { mtu, vni, port, local, learning, proxy, encrypted } = tunnel;
+  const type = { kind: "vxlan", vni, port, local, learning, proxy, ttl: VXLAN_TTL } as const;
+  return { kind: "link.add", name, type, mtu, ...underlayOf(encrypted) };
 }
 
 /** VNI, port and proxy mode cannot be changed. The plan makes such a tunnel again. */
-function setTunnel(name: string, { mtu, vni, local }: TunnelLink): readonly string[] {
-  return [`link set ${name} mtu ${mtu}`, `link set ${name} type vxlan id ${vni} local ${local}`];
+function setTunnel(name: string, { mtu, vni, local }: TunnelLink): readonly NetworkChange[] {
+  return [
+    { kind: "link.set", name, mtu },
+    { kind: "vxlan.set", name, vni, local },
+  ];
 }
 
-function setPort(name: string, { bridge, flood }: BridgePort): readonly string[] {
+function setPort(name: string, { bridge, flood }: BridgePort): readonly NetworkChange[] {
   return [
-    `link set ${name} master ${bridge}`,
-    `link set ${name} type bridge_slave learning off flood ${flood ? "on" : "off"}`,
-    `link set ${name} up`,
+    { kind: "link.set", name, master: bridge },
+    { kind: "port.set", name, learning: false, flood },
+    up(name),
   ];
+}
+
+function up(name: string): NetworkChange {
+  return { kind: "link.set", name, up: true };
 }

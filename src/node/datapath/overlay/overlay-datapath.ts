@@ -11,23 +11,22 @@ import type { Nft } from "../../../kernel/nft/nft.ts";
 import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
 import type { Ruleset } from "../../../kernel/nft/ruleset.ts";
 import type { NftTransaction } from "../../../kernel/nft/transaction.ts";
-import type { HostListing, ListHost } from "../../../kernel/routes/host-listing.ts";
 import { isLink, linkNames } from "../../../kernel/routes/links.ts";
-import { nameOf } from "../../../kernel/routes/listing.ts";
-import type { RunTool } from "../../../kernel/system/run.ts";
+import type { NetworkListing } from "../../../kernel/routes/network-objects.ts";
 import { tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
 import { BRIDGE_PREFIX, PORT_PREFIX, TUNNEL_PREFIX } from "../../../shared/mesh/overlay-links.ts";
+import { hostNetwork } from "../apply/host-network.ts";
 import type { Drift } from "../audit/describe.ts";
 import { driftsOf } from "../audit/describe.ts";
 import { type MeshView } from "../desired/mesh-view.ts";
 import { kernelHasIPv6 } from "../host/ipv6-host.ts";
 import { linkDrifts } from "./describe.ts";
 import { desiredLinks, type LocalNetwork, type OverlayHost } from "./desired-links.ts";
-import { executeLinkRemovals, executeLinks } from "./execute.ts";
 import type { FastPath, FastScope } from "./fast-path.ts";
 import { hostRules, OVERLAY_TABLE } from "./host-rules.ts";
 import { LocalNetworks } from "./local-networks.ts";
 import { type Networks, narrow } from "./narrow-networks.ts";
+import { overlayChanges } from "./overlay-command.ts";
 import type { OverlayPlan } from "./overlay-plan.ts";
 import { planLinks } from "./overlay-plan.ts";
 import { EMPTY_OVERLAYS, type OverlayState } from "./overlay-state.ts";
@@ -37,8 +36,6 @@ import type { Sandboxes } from "./sandboxes.ts";
 
 export interface OverlayDatapathComponents {
   readonly nft: Nft;
-  readonly run: RunTool;
-  readonly list: ListHost;
   readonly sandboxes: Sandboxes;
   readonly fastPath: FastPath;
   /** Wraps changes to the host's kernel, so that their events are recognized as Weft's own. */
@@ -63,8 +60,6 @@ const OWN_LINKS = new RegExp(`^(${BRIDGE_PREFIX}|${TUNNEL_PREFIX}|${PORT_PREFIX}
 
 export class OverlayDatapath {
   readonly #nft: Nft;
-  readonly #run: RunTool;
-  readonly #list: ListHost;
   readonly #sandboxes: Sandboxes;
   readonly #fastPath: FastPath;
   readonly #changing: OverlayDatapathComponents["changing"];
@@ -74,12 +69,10 @@ export class OverlayDatapath {
   readonly #local = new LocalNetworks();
   readonly #lists = new SandboxLists();
 
-  constructor({ nft, run, list, sandboxes, fastPath, changing }: OverlayDatapathComponents) {
+  constructor({ nft, sandboxes, fastPath, changing }: OverlayDatapathComponents) {
     this.#fastPath = fastPath;
     this.#changing = changing;
     this.#nft = nft;
-    this.#run = run;
-    this.#list = list;
     this.#sandboxes = sandboxes;
   }
 
@@ -104,8 +97,8 @@ export class OverlayDatapath {
   }
 
   /** Reads the networks' state that `listing` does not contain. Changes nothing in this object. */
-  async look(listing: HostListing): Promise<OverlaysFound> {
-    const isAny = listing.links.some((link) => OWN_LINKS.test(nameOf(link)));
+  async look(listing: NetworkListing): Promise<OverlaysFound> {
+    const isAny = listing.links.some((link) => OWN_LINKS.test(link.name));
     if (!isAny) return NOTHING_FOUND;
     return { links: decodeLinks(listing), rules: await this.#readRules() };
   }
@@ -140,10 +133,7 @@ export class OverlayDatapath {
     for (const name of linkNames()) if (OWN_LINKS.test(name)) names.add(name);
     await this.#fastPath.reset();
     await commit(this.#nft, planTransaction(rules, new Map()));
-    await executeLinkRemovals(
-      this.#run,
-      [...names].map((name) => ({ kind: "link.delete", name })),
-    );
+    await hostNetwork.remove([...names].map((name) => ({ kind: "link.delete", name })));
     this.#actual = undefined;
     this.#lists.forget();
   }
@@ -180,7 +170,7 @@ export class OverlayDatapath {
     this.#actual = undefined;
     if (links.additions.length + rules.length > 0) {
       await this.#changing(async () => {
-        await executeLinks(this.#run, links.additions);
+        await hostNetwork.change(links.additions.flatMap(overlayChanges));
         await commit(this.#nft, rules);
       });
     }
@@ -188,7 +178,7 @@ export class OverlayDatapath {
     const drifts = await this.#fastPath.bring({ ...fast, tunnelFault: tunnelFault === true });
     await this.#sandboxes.apply(this.#lists.update(wanted));
     if (links.removals.length > 0) {
-      await this.#changing(() => executeLinkRemovals(this.#run, links.removals));
+      await this.#changing(() => hostNetwork.remove(links.removals.flatMap(overlayChanges)));
     }
     this.#actual = wanted;
     return drifts;
@@ -204,7 +194,7 @@ export class OverlayDatapath {
   }
 
   async #read(): Promise<[OverlayState, Ruleset]> {
-    return await Promise.all([this.#list().then(decodeLinks), this.#readRules()]);
+    return await Promise.all([hostNetwork.list().then(decodeLinks), this.#readRules()]);
   }
 
   async #readRules(): Promise<Ruleset> {

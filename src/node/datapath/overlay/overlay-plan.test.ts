@@ -16,7 +16,7 @@ import {
 import { desiredLinks, type LocalNetwork, type OverlayHost } from "./desired-links.ts";
 import { hostRules } from "./host-rules.ts";
 import { type Networks, narrow } from "./narrow-networks.ts";
-import { overlayBatches } from "./overlay-command.ts";
+import { overlayChanges } from "./overlay-command.ts";
 import { planLinks } from "./overlay-plan.ts";
 import {
   type BridgePort,
@@ -212,21 +212,23 @@ describe("the links of overlay networks", () => {
     assert.deepEqual([...wanted.remotes], [["wx001001 02:42:0a:00:01:0c", "192.168.99.101"]]);
     assert.deepEqual([...wanted.neighbours.keys()], ["wx001001 10.0.1.12", "wx001001 fd00:1::c"]);
     const { additions } = planLinks(EMPTY_OVERLAYS, wanted);
-    const lines = overlayBatches(additions).flatMap((batch) =>
-      batch.tool === "sysctl" ? [`${batch.path} = ${batch.value}`] : batch.lines,
-    );
-    assert.ok(
-      lines.includes(
-        "link add wx001001 mtu 65535 type vxlan id 4097 dstport 4789 local 192.168.99.100 nolearning proxy ttl 64",
+    const changes = additions.flatMap(overlayChanges);
+    const type = { vni: 4097, port: 4789, local: "192.168.99.100", learning: false, proxy: true };
+    assert.partialDeepStrictEqual(changes, [
+      { kind: "link.add", name: "wx001001", mtu: 65535, type: { ...type, ttl: 64 } },
+    ]);
+    assert.partialDeepStrictEqual(changes, [
+      { path: "net/ipv4/conf/wb001001/forwarding", value: "0" },
+    ]);
+    const entry = { kind: "fdb.replace", device: "wx001001", mac: "02:42:0a:00:01:0c" };
+    assert.deepEqual(
+      new Set(
+        changes.filter(
+          (change) => "mac" in change && change.kind === entry.kind && change.mac === entry.mac,
+        ),
       ),
+      new Set([{ ...entry, to: "192.168.99.101" }, entry]),
     );
-    assert.ok(lines.includes("net/ipv4/conf/wb001001/forwarding = 0"));
-    assert.ok(
-      lines.includes(
-        "fdb replace 02:42:0a:00:01:0c dev wx001001 dst 192.168.99.101 self permanent",
-      ),
-    );
-    assert.ok(lines.includes("fdb replace 02:42:0a:00:01:0c dev wx001001 master static"));
   });
 
   it("get new remote entries with a new tunnel address, because the kernel keeps the old one in them", () => {

@@ -1,7 +1,8 @@
 /** Decides which conntrack entries of a container to delete when the endpoints of its virtual IPs change. Pure. */
+
 import { byFamily } from "../../../base/net/ip-address.ts";
+import { type Forget } from "../../../kernel/conntrack/conntrack.ts";
 import type { Ruleset } from "../../../kernel/nft/ruleset.ts";
-import type { Forget } from "../conntrack/forget.ts";
 import { knownOf } from "./sandbox-rules.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
 

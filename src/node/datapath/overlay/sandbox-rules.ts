@@ -158,7 +158,7 @@ function refused(): string[] {
     `${IS_REFUSAL} ct direction reply ct status dnat jump first_refusal`,
     "meta l4proto tcp accept",
     // Errors of the container's own kernel arrive by lo, and pass.
-    ...UNHEARD.map((message) => `${message} ct status dnat iif != "lo" drop`),
+    ...UNHEARD.map((message) => `${message} ct status dnat iifname != "lo" drop`),
   ];
 }
 

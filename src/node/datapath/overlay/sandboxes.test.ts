@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
+import { type Forget } from "../../../kernel/conntrack/conntrack.ts";
 import type { Flow } from "../../../kernel/conntrack/listed-flows.ts";
-import type { Forget } from "../conntrack/forget.ts";
 import { Sandboxes } from "./sandboxes.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
 
@@ -38,13 +38,11 @@ class Namespaces {
 
   constructor() {
     const nft = (path: string) => ({
-      version: "fake",
       run: async (transaction: string) => {
         if (this.refusals-- > 0) throw new Error("refused");
         this.transactions.push(`${path}: ${transaction}`);
       },
       list: async () => this.listing,
-      close: async () => {},
     });
     const conntrack = async () => ({
       forget: async (forget: readonly Forget[]) => void this.forgotten.push(...forget),

@@ -34,11 +34,6 @@ import type { VirtualIP } from "./virtual-ips.ts";
 
 /** Number of namespaces that are changed at the same time. */
 const AT_ONCE_MAX = 8;
-/**
- * With more endpoints than this, a separate process lists the namespace's rules, because that takes several
- * milliseconds.
- */
-const LARGE = 500;
 /** Number of namespaces that one audit reads, beginning with those that have waited longest. */
 const AUDITED_AT_ONCE_MAX = 4;
 /** A namespace that was read within this time is not read again. */
@@ -235,10 +230,9 @@ export class Sandboxes {
     const prepared = withNewChains(held.rules, rules);
     const steps = [planTransaction(held.rules, prepared), planTransaction(prepared, rules)];
     sandbox.held = undefined;
-    await this.#withNft(sandbox, async (nft) => {
-      for (const step of steps) await commit(nft, step);
-      await this.#forget(sandbox, nft, changedFlows(held, { rules, endpoints }));
-    });
+    const nft = this.#components.access.nft(sandbox.path);
+    for (const step of steps) await commit(nft, step);
+    await this.#forget(sandbox, nft, changedFlows(held, { rules, endpoints }));
     const isServed = awaitedOf(held.rules).some((address) => !awaited.includes(address));
     // After a change that failed halfway, the rules may already be complete.
     if (isServed || awaited.length === 0) this.#askAgain(sandbox, awaited.length > 0);
@@ -276,21 +270,8 @@ export class Sandboxes {
     sandbox.unanswered = undefined;
   }
 
-  async #withNft<T>({ path, wanted }: Sandbox, work: (nft: Nft) => Promise<T>): Promise<T> {
-    const weight = wanted.reduce(
-      (sum, { live, draining }) => sum + live.length + draining.length,
-      0,
-    );
-    const nft = this.#components.access.nft(path, weight > LARGE);
-    try {
-      return await work(nft);
-    } finally {
-      await nft.close();
-    }
-  }
-
   async #read(sandbox: Sandbox): Promise<Held> {
-    const listing = await this.#withNft(sandbox, (nft) => nft.list(`table ${SANDBOX_TABLE}`));
+    const listing = await this.#components.access.nft(sandbox.path).list(`table ${SANDBOX_TABLE}`);
     sandbox.readAt = this.#components.clock.monotonic();
     if (listing === undefined) return NOTHING_HELD;
     const rules = new Map([[SANDBOX_TABLE, decodeTable(listing)]]);

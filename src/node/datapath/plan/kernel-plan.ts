@@ -3,10 +3,10 @@
  * them, and are removed after.
  */
 
+import { type Forget } from "../../../kernel/conntrack/conntrack.ts";
 import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
 import type { NftTransaction } from "../../../kernel/nft/transaction.ts";
 import { LINK } from "../../../shared/mesh/kernel-names.ts";
-import type { Forget } from "../conntrack/forget.ts";
 import { planForget, planGone } from "../conntrack/forget.ts";
 import { elementsOf, type KernelState } from "../desired/kernel-state.ts";
 import { planLateAnswers } from "../desired/rules/late-answers.ts";

@@ -1,8 +1,8 @@
-/** A change of the network state, as data and as a line for `ip -batch` or `bridge -batch`. */
+/** A command of the mesh's plan, and the changes that the kernel gets for it. */
 
 import { unreachable } from "../../../base/assert.ts";
-import { isOfIPv6 } from "../../../base/net/ip-address.ts";
-import { type Batch, joined, type Tool } from "../../../kernel/routes/batch.ts";
+import type { NetworkChange } from "../../../kernel/routes/network-change.ts";
+import type { LinkAddress, Route, RoutingRule } from "../../../kernel/routes/network-objects.ts";
 import {
   LINK,
   ROUTE_PROTOCOL,
@@ -10,9 +10,9 @@ import {
   TASK_GATEWAY6,
   VXLAN_TTL,
 } from "../../../shared/mesh/kernel-names.ts";
-import type { Route, RoutingRule, TaskLink, VxlanLink } from "../desired/network-state.ts";
+import type { TaskLink, VxlanLink } from "../desired/network-state.ts";
 import { REPLY_RULE_PROTOCOL } from "../desired/reply-routes.ts";
-import { within } from "../encryption/key-namespace.ts";
+import { underlayOf } from "../encryption/key-namespace.ts";
 
 export type NetworkCommand =
   | { readonly kind: "link.add"; readonly name: string; readonly link: VxlanLink }
@@ -50,105 +50,65 @@ interface SettingCommand {
   readonly from?: string;
 }
 
-/** Consecutive commands of one tool share one run. */
-export function batches(commands: readonly NetworkCommand[]): Batch[] {
-  return joined(commands.map(batchOf));
-}
-
-function batchOf(command: NetworkCommand): Batch {
-  if (command.kind === "sysctl.set") {
-    return { tool: "sysctl", path: command.path, value: command.value };
-  }
-  return { tool: toolOf(command), lines: linesOf(command) };
-}
-
-function toolOf(command: NetworkCommand): Tool {
-  if (command.kind === "fdb.replace" || command.kind === "fdb.delete") return "bridge";
-  const isRule = command.kind === "rule.add" || command.kind === "rule.delete";
-  return isRule && isOfIPv6(command.rule.from) ? "ip -6" : "ip";
-}
-
-function linesOf(command: Exclude<NetworkCommand, SettingCommand>): string[] {
+export function changesOf(command: NetworkCommand): readonly NetworkChange[] {
   switch (command.kind) {
     case "link.add":
       return [addLink(command.name, command.link)];
     case "link.set":
       return setLink(command.name, command.from, command.link);
     case "link.up":
-      return [`link set ${command.name} up`];
-    case "link.delete":
-      return [`link delete ${command.name}`];
+      return [{ kind: "link.set", name: command.name, up: true }];
     case "task-link.ready":
-      return [
-        `link set ${command.name} up`,
-        `address replace ${TASK_GATEWAY}/32 dev ${command.name} scope link`,
-        ...(command.link.gateway6
-          ? [`address replace ${TASK_GATEWAY6}/64 dev ${command.name} nodad`]
-          : []),
-      ];
+      return readyTaskLink(command.name, command.link);
     case "address.add":
-      return [`address add ${addressOf(command.key)}${isOfIPv6(command.key) ? " nodad" : ""}`];
+      return [{ kind: "address.replace", ...addressOf(command.key) }];
     case "address.delete":
-      return [`address delete ${addressOf(command.key)}`];
+      return [{ kind: "address.delete", ...addressOf(command.key) }];
     case "route.replace":
-      return [`route replace ${routeOf(command.route)}${mtuOf(command.route)}`];
     case "route.delete":
-      return [`route delete ${routeOf(command.route)}`];
+      return [{ kind: command.kind, route: command.route, protocol: ROUTE_PROTOCOL }];
     case "rule.add":
-      return [`rule add ${ruleOf(command.rule)} protocol ${REPLY_RULE_PROTOCOL}`];
-    case "rule.delete":
-      return [`rule delete ${ruleOf(command.rule)}`];
+      return [{ ...command, protocol: REPLY_RULE_PROTOCOL }];
     case "neighbour.replace":
-      return [
-        `neighbour replace ${command.address} lladdr ${command.mac} dev ${LINK} nud permanent`,
-      ];
     case "neighbour.delete":
-      return [`neighbour delete ${command.address} dev ${LINK}`];
     case "fdb.replace":
-      return [`fdb replace ${command.mac} dev ${LINK} dst ${command.to} self permanent`];
     case "fdb.delete":
-      return [`fdb delete ${command.mac} dev ${LINK} dst ${command.to} self`];
+      return [{ ...command, device: LINK }];
+    case "link.delete":
+    case "rule.delete":
+    case "sysctl.set":
+      return [command];
     default:
       return unreachable(command);
   }
 }
 
-function addLink(name: string, link: VxlanLink): string {
-  const learning = link.learning ? "learning" : "nolearning";
-  const tunnel = `type vxlan id ${link.vni} dstport ${link.port} local ${link.local}`;
-  return `link add ${name} address ${link.mac} mtu ${link.mtu}${within(link.encrypted)} ${tunnel} ${learning} ttl ${VXLAN_TTL}`;
+function addLink(name: string, link: VxlanLink): NetworkChange {
+  const { vni, port, local, learning, mac, mtu, encrypted } = link;
+  const type = { kind: "vxlan", vni, port, local, learning, proxy: false, ttl: VXLAN_TTL } as const;
+  return { kind: "link.add", name, type, mac, mtu, ...underlayOf(encrypted) };
 }
 
 /** VNI and port cannot be changed. The plan makes the link again for those. */
-function setLink(name: string, from: VxlanLink, to: VxlanLink): string[] {
-  const lines: string[] = [];
-  if (from.mac !== to.mac) lines.push(`link set ${name} address ${to.mac}`);
-  if (from.mtu !== to.mtu) lines.push(`link set ${name} mtu ${to.mtu}`);
-  if (from.local !== to.local) {
-    lines.push(`link set ${name} type vxlan id ${to.vni} local ${to.local}`);
-  }
-  return lines;
+function setLink(name: string, from: VxlanLink, to: VxlanLink): readonly NetworkChange[] {
+  const { mac, mtu, vni, local } = to;
+  const changes: NetworkChange[] = [];
+  if (from.mac !== mac) changes.push({ kind: "link.set", name, mac });
+  if (from.mtu !== mtu) changes.push({ kind: "link.set", name, mtu });
+  if (from.local !== local) changes.push({ kind: "vxlan.set", name, vni, local });
+  return changes;
 }
 
-function addressOf(key: string): string {
-  const [device, address] = key.split(" ");
-  return `${address} dev ${device}`;
+function readyTaskLink(device: string, { gateway6 }: TaskLink): readonly NetworkChange[] {
+  const changes: NetworkChange[] = [
+    { kind: "link.set", name: device, up: true },
+    { kind: "address.replace", device, address: `${TASK_GATEWAY}/32`, scope: "link" },
+  ];
+  if (gateway6) changes.push({ kind: "address.replace", device, address: `${TASK_GATEWAY6}/64` });
+  return changes;
 }
 
-/**
- * The default for a route without a next hop is scope link. The host would then use the link's own address as source.
- */
-function routeOf(route: Route): string {
-  const { table, destination, device, via } = route;
-  const hop = via === undefined ? `dev ${device} scope global` : `via ${via} dev ${device} onlink`;
-  return `${destination} ${hop} table ${table} proto ${ROUTE_PROTOCOL}`;
-}
-
-/** Older kernels apply the MTU of an IPv6 route to forwarded packets only if it is locked. */
-function mtuOf({ mtu }: Route): string {
-  return mtu === undefined ? "" : ` mtu lock ${mtu}`;
-}
-
-function ruleOf({ priority, from, mark, mask, table }: RoutingRule): string {
-  return `priority ${priority} from ${from} fwmark ${mark}/${mask} lookup ${table}`;
+function addressOf(key: string): LinkAddress {
+  const [device = "", address = ""] = key.split(" ");
+  return { device, address };
 }

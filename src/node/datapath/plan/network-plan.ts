@@ -2,8 +2,10 @@
  * Computes the changes between two network states in two parts: additions for before the rules change, and removals for
  * after it.
  */
+
 import { defined } from "../../../base/data/defined.ts";
-import type { NetworkState, RoutingRule, TaskLink, VxlanLink } from "../desired/network-state.ts";
+import type { RoutingRule } from "../../../kernel/routes/network-objects.ts";
+import type { NetworkState, TaskLink, VxlanLink } from "../desired/network-state.ts";
 import { EMPTY_NETWORK } from "../desired/network-state.ts";
 import { differing, surplus } from "./difference.ts";
 import type { NetworkCommand } from "./network-command.ts";

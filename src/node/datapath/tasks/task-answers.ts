@@ -2,15 +2,15 @@
  * Makes a task answer the clients of published ports through the mesh, also if a client's address lies in one of the task's
  * other networks. The route to such a network is more specific than the default route, and would take the answer.
  */
+
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { addressTypeOf, type Family } from "../../../kernel/nft/family.ts";
-import type { Nft } from "../../../kernel/nft/nft.ts";
+import { nftIn } from "../../../kernel/nft/open-nft.ts";
 import { PRIORITY } from "../../../kernel/nft/ruleset.ts";
-import type { Batch } from "../../../kernel/routes/batch.ts";
-import { execute } from "../../../kernel/routes/execute.ts";
-import { listing } from "../../../kernel/routes/listing.ts";
-import type { RunTool } from "../../../kernel/system/run.ts";
-import { type JsonObject, stringOf } from "../../../kernel/system/tool-json.ts";
+import { changeNetwork } from "../../../kernel/routes/change-network.ts";
+import { listRoutes } from "../../../kernel/routes/list-network.ts";
+import type { NetworkChange } from "../../../kernel/routes/network-change.ts";
+import type { Route } from "../../../kernel/routes/network-objects.ts";
 import { TASK_GATEWAY, TASK_GATEWAY6 } from "../../../shared/mesh/kernel-names.ts";
 
 export interface AnsweringTask {
@@ -20,18 +20,14 @@ export interface AnsweringTask {
   readonly hasUDP: boolean;
 }
 
-/** The tools, in the container's network namespace. */
-export interface ContainerTools {
-  readonly run: RunTool;
-  readonly nft: Nft;
-}
-
 /** Marks UDP answers for the mesh. A mark ends at the container's link. */
 export const ANSWER_MARK = 0x77656674;
 
 const ROUTING_TABLE = "9338";
 /** Just before the main table, so that the rules of a VPN in the container come first. */
 const RULE_PRIORITY = 32_765;
+/** RTPROT_BOOT, which `ip` gives to routes. */
+const PROTOCOL = 3;
 const RULES_TABLE = "weft_answers";
 /** A client is remembered for longer than the host's conntrack keeps its flow. Further clients get no answer. */
 const CLIENT_BOUNDS = "flags dynamic,timeout; timeout 3m; size 65535";
@@ -44,42 +40,43 @@ interface MeshSide {
   readonly networks: readonly string[];
 }
 
-/** Changes nothing in a container that an earlier daemon has prepared. */
+/** `namespace`: the file of the container's network namespace. Changes nothing if an earlier daemon has prepared it. */
 export async function answerThroughMesh(
-  { run, nft }: ContainerTools,
+  namespace: string,
   { addresses, hasUDP }: AnsweringTask,
 ): Promise<void> {
-  const routes = await listing(run, "ip", ["-json", "route", "show", "table", "all"]);
-  if (routes.some((route) => stringOf(route, "table") === ROUTING_TABLE)) return;
+  const routes = await listRoutes(namespace);
+  if (routes.some(({ table }) => table === ROUTING_TABLE)) return;
   const sides = addresses.flatMap((address) => sideOf(address, routes) ?? []);
-  if (hasUDP && sides.length > 0) await nft.run(sides.map(rulesFor).join(""));
-  await execute(run, sides.map(routingFor));
+  if (hasUDP && sides.length > 0) await nftIn(namespace).run(sides.map(rulesFor).join(""));
+  await changeNetwork(sides.flatMap(routingFor), namespace);
 }
 
 /** Undefined if the container lacks the address, or has no other network of its family. */
-function sideOf(address: string, routes: readonly JsonObject[]): MeshSide | undefined {
-  const own = routes.find((route) => stringOf(route, "dst") === address);
-  const link = own && stringOf(own, "dev");
+function sideOf(address: string, routes: readonly Route[]): MeshSide | undefined {
+  const link = routes.find(({ destination }) => destination === address)?.device;
   const networks = routes
-    .filter((route) => route["table"] === undefined && stringOf(route, "dev") !== link)
-    .map((route) => stringOf(route, "dst") ?? "")
-    .filter((to) => to.includes("/") && !to.startsWith("fe80:"))
+    .filter(({ table, device }) => table === "main" && device !== link)
+    .map(({ destination }) => destination)
+    .filter((to) => to.includes("/") && to !== "::/0" && !to.startsWith("fe80:"))
     .filter((network) => isOfIPv6(network) === isOfIPv6(address));
   if (link === undefined || networks.length === 0) return undefined;
   return { address, link, networks: [...new Set(networks)] };
 }
 
 /** The source of an answer is the mesh's address. The task's own connections have another one, and take the main table. */
-function routingFor({ address, link, networks }: MeshSide): Batch {
-  const [tool, gateway] = isOfIPv6(address)
-    ? (["ip -6", TASK_GATEWAY6] as const)
-    : (["ip", TASK_GATEWAY] as const);
-  const table = `table ${ROUTING_TABLE}`;
-  const routes = networks.map((to) => `route replace ${to} via ${gateway} dev ${link} ${table}`);
-  const rules = [`from ${address}`, `fwmark ${ANSWER_MARK}`].map(
-    (selector) => `rule add priority ${RULE_PRIORITY} ${selector} ${table}`,
-  );
-  return { tool, lines: [...routes, ...rules] };
+function routingFor({ address, link, networks }: MeshSide): readonly NetworkChange[] {
+  const [via, any] = isOfIPv6(address) ? [TASK_GATEWAY6, "::/0"] : [TASK_GATEWAY, "0.0.0.0/0"];
+  const [table, priority, protocol] = [ROUTING_TABLE, RULE_PRIORITY, PROTOCOL];
+  const routes = networks.map((destination) => ({ table, destination, device: link, via }));
+  const rules = [
+    { priority, from: address, mark: 0, mask: 0, table },
+    { priority, from: any, mark: ANSWER_MARK, mask: 0xffffffff, table },
+  ];
+  return [
+    ...routes.map((route) => ({ kind: "route.replace", route, protocol }) as const),
+    ...rules.map((rule) => ({ kind: "rule.add", rule, protocol }) as const),
+  ];
 }
 
 /**

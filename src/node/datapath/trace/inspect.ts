@@ -1,10 +1,11 @@
 /** The mesh as one node's kernel has it, from the state that was read back. Pure. */
 
+import { RESET_MS } from "../../../kernel/conntrack/closed-connections.ts";
+import type { TrackedFlow } from "../../../kernel/conntrack/tracked-flows.ts";
 import { PORT_PROTOCOLS } from "../../../shared/cluster/objects/ports.ts";
 import type { KernelMesh, KernelPort, KernelTraffic } from "../../../shared/mesh/kernel-mesh.ts";
 import { TABLE } from "../../../shared/mesh/kernel-names.ts";
 import type { MeshProtocol } from "../../../shared/mesh/mesh.ts";
-import { RESET_MS } from "../conntrack/flow-counts.ts";
 import { type KernelState } from "../desired/kernel-state.ts";
 import { endpointsMap } from "../desired/rules/served-ports.ts";
 import type { PortTraffic } from "./port-traffic.ts";
@@ -17,8 +18,12 @@ export function kernelTraffic({ ports }: PortTraffic): KernelTraffic {
   return { endpoints };
 }
 
-/** `flows` is the output of `conntrack -L` for TCP and SCTP. */
-export function kernelMesh(revision: number, state: KernelState, flows: string): KernelMesh {
+/** `flows`: conntrack's entries of TCP and SCTP. */
+export function kernelMesh(
+  revision: number,
+  state: KernelState,
+  flows: readonly TrackedFlow[],
+): KernelMesh {
   return {
     revision,
     ports: portsOf(state),
@@ -49,20 +54,21 @@ function portsOf({ ruleset }: KernelState): readonly KernelPort[] {
 }
 
 /**
- * States of open and half-closed connections, after the rest of their timeout in seconds. Conntrack also lists closed ones
- * for a while. If flow offload has forwarded a reset, only the timeout shows that. Version 0.2.0 leaves open connections in
- * SYN_RECV.
+ * Whether a connection is open or half-closed. Conntrack also lists closed ones for a while. If flow offload has forwarded
+ * a reset, only the timeout shows that. Version 0.2.0 leaves open connections in SYN_RECV.
  */
-const OPEN = /\b(?:\d+ CLOSE_WAIT|(\d+) (?:SYN_RECV(?= .*ASSURED)|ESTABLISHED|FIN_WAIT)) /;
+function isOpen({ state, isAssured, leftS }: TrackedFlow): boolean {
+  if (state === "CLOSE_WAIT") return true;
+  const isListedOpen =
+    state === "ESTABLISHED" || state === "FIN_WAIT" || (state === "SYN_RECV" && isAssured);
+  return isListedOpen && leftS * 1_000 > RESET_MS;
+}
 
 /** Counts flows by the source of their reply, which is the task for every kind of forwarding. */
-function connectionsOf(flows: string): Record<string, number> {
+function connectionsOf(flows: readonly TrackedFlow[]): Record<string, number> {
   const connections: Record<string, number> = {};
-  for (const line of flows.split("\n")) {
-    const [isOpen, leftS] = OPEN.exec(line) ?? [];
-    if (isOpen === undefined || Number(leftS) * 1_000 <= RESET_MS) continue;
-    const replySource = [...line.matchAll(/ src=(\S+)/g)][1]?.[1];
-    if (replySource !== undefined) connections[replySource] = (connections[replySource] ?? 0) + 1;
+  for (const { replyFrom } of flows.filter(isOpen)) {
+    connections[replyFrom.address] = (connections[replyFrom.address] ?? 0) + 1;
   }
   return connections;
 }

@@ -1,5 +1,7 @@
 /** Answers questions of users about this node's kernel: its rules, a packet's way, and the traffic of ports. */
+
 import { UnavailableError } from "../../../base/errors.ts";
+import { listFlows } from "../../../kernel/conntrack/conntrack-socket.ts";
 import type { KernelMesh } from "../../../shared/mesh/kernel-mesh.ts";
 import type { HostTrace, TraceQuestion } from "../../../shared/mesh/trace-result.ts";
 import type { HistoryStep } from "../../../shared/mesh/traffic-history.ts";
@@ -8,7 +10,7 @@ import { type KernelReading, readKernel } from "../apply/read-back.ts";
 import type { DatapathParts } from "../datapath-parts.ts";
 import { hostTrace } from "./host-trace.ts";
 import { kernelMesh } from "./inspect.ts";
-import { decodeKnownConnections, knownConnectionsArgs } from "./known-connection.ts";
+import { knownConnections } from "./known-connection.ts";
 import { type PortTraffic, portTraffic } from "./port-traffic.ts";
 
 export class KernelQueries {
@@ -23,13 +25,8 @@ export class KernelQueries {
   }
   /** The mesh as the kernel has it. */
   async inspect(): Promise<KernelMesh> {
-    const { run } = this.#parts;
-    const [reading, ...flows] = await Promise.all([
-      this.#read(),
-      ...["tcp", "sctp"].map((protocol) => run("conntrack", ["-L", "-p", protocol])),
-    ]);
-    const listed = flows.map(({ stdout }) => stdout).join("");
-    return kernelMesh(this.#mesh().view?.revision ?? 0, reading.state, listed);
+    const [reading, flows] = await Promise.all([this.#read(), listFlows(["tcp", "sctp"])]);
+    return kernelMesh(this.#mesh().view?.revision ?? 0, reading.state, flows);
   }
 
   /** The kernel's actual and desired handling of a packet. */
@@ -45,10 +42,8 @@ export class KernelQueries {
     const found = { view, actual: state, wanted, addresses: [...holders.keys()], interfaces };
     const offload = this.#parts.meters.offloadReasons().filter(({ packets }) => packets > 0);
     const traced = { ...hostTrace(found, question), offload };
-    const args = knownConnectionsArgs(question);
-    if (args === undefined) return traced;
-    const { stdout } = await this.#parts.run("conntrack", args);
-    return { ...traced, known: decodeKnownConnections(stdout) };
+    if (question.clientPort === undefined) return traced;
+    return { ...traced, known: knownConnections(question, await listFlows([question.protocol])) };
   }
 
   /** Traffic of each published port through this node, by endpoint. Undefined if flows are not counted. */
@@ -66,7 +61,7 @@ export class KernelQueries {
   }
 
   #read(): Promise<KernelReading> {
-    const { turns, nft, list } = this.#parts;
-    return turns.take(() => readKernel(nft, list));
+    const { turns, nft } = this.#parts;
+    return turns.take(() => readKernel(nft));
   }
 }

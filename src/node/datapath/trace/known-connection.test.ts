@@ -1,33 +1,39 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { makeFlow } from "../../../kernel/conntrack/testing/make-flow.ts";
 import type { TraceQuestion } from "../../../shared/mesh/trace-result.ts";
-import { decodeKnownConnections, knownConnectionsArgs } from "./known-connection.ts";
+import { knownConnections } from "./known-connection.ts";
 
 const QUESTION: TraceQuestion = {
   from: { kind: "uplink" },
-  source: "1.1.1.1",
+  source: "192.0.2.1",
   destination: "192.168.99.100",
   protocol: "tcp",
   port: 8080,
+  clientPort: 4000,
 };
 
-test("conntrack is asked for one client port's connections, and for none when it is not known", () => {
-  assert.equal(knownConnectionsArgs(QUESTION), undefined);
-  assert.equal(
-    knownConnectionsArgs({ ...QUESTION, clientPort: 4000 })?.join(" "),
-    "-L -p tcp --orig-src 1.1.1.1 --orig-port-src 4000 --orig-dst 192.168.99.100 --orig-port-dst 8080",
-  );
+test("only the connections of the client's port are known, with the address that answers", () => {
+  const flows = [
+    makeFlow(),
+    makeFlow({ client: { address: "192.0.2.1", port: 4001 } }),
+    makeFlow({ client: { address: "192.0.2.2", port: 4000 } }),
+    makeFlow({ server: { address: "192.168.99.100", port: 8081 } }),
+    makeFlow({ server: { address: "192.168.99.101", port: 8080 } }),
+  ];
+  assert.deepEqual(knownConnections(QUESTION, flows), [
+    { state: "ESTABLISHED", to: "10.255.0.9:80" },
+  ]);
 });
 
-test("what conntrack lists says who answers", () => {
-  const listing = `tcp      6 431999 ESTABLISHED src=1.1.1.1 dst=192.168.99.100 sport=4000 dport=8080 src=10.255.0.9 dst=1.1.1.1 sport=80 dport=4000 [ASSURED] mark=0 use=1
-udp      17 29 src=1.1.1.1 dst=192.168.99.100 sport=4000 dport=53 [UNREPLIED] src=10.255.0.8 dst=1.1.1.1 sport=53 dport=4000 mark=0 zone-orig=1 use=1
-udp      17 29 src=1.1.1.1 dst=192.168.99.100 sport=4000 dport=53 src=10.255.0.8 dst=1.1.1.1 sport=53 dport=4000 mark=0 use=1
-`;
-  assert.deepEqual(decodeKnownConnections(listing), [
-    { state: "ESTABLISHED", to: "10.255.0.9:80" },
-    { state: "unanswered", to: "10.255.0.8:53" },
-    { state: "answered", to: "10.255.0.8:53" },
-  ]);
-  assert.deepEqual(decodeKnownConnections(""), []);
+test("a UDP flow is answered or not, and an IPv6 address may be written in any form", () => {
+  const question = { ...QUESTION, source: "2001:DB8:0::1", protocol: "udp" } as const;
+  const client = { address: "2001:db8::1", port: 4000 };
+  const flows = [false, true].map((isAnswered) =>
+    makeFlow({ client, state: undefined, isAnswered }),
+  );
+  assert.deepEqual(
+    knownConnections(question, flows).map(({ state }) => state),
+    ["unanswered", "answered"],
+  );
 });

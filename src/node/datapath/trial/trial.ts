@@ -1,26 +1,26 @@
 /** Tests whether a host can run the mesh: plans the first changes of a small cluster as the daemon does, and executes them. */
+
 import { SystemError } from "../../../base/errors.ts";
+import { openConntrack } from "../../../kernel/conntrack/conntrack-socket.ts";
 import { commit } from "../../../kernel/nft/commit.ts";
 import { decodeTable } from "../../../kernel/nft/decode.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
-import { spawnedNft } from "../../../kernel/nft/open-nft.ts";
+import { nftIn } from "../../../kernel/nft/open-nft.ts";
 import type { Ruleset, Table } from "../../../kernel/nft/ruleset.ts";
 import { renderTransaction } from "../../../kernel/nft/transaction.ts";
-import type { SettingBatch } from "../../../kernel/routes/batch.ts";
-import { execute } from "../../../kernel/routes/execute.ts";
-import type { RunTool } from "../../../kernel/system/run.ts";
-import { SYSCTL_ROOT } from "../../../kernel/system/sysctl.ts";
+import { changeNetwork } from "../../../kernel/routes/change-network.ts";
+import type { NetworkChange } from "../../../kernel/routes/network-change.ts";
 import { desired } from "../desired/desired.ts";
 import { EMPTY_NETWORK } from "../desired/network-state.ts";
 import { RefusedRules } from "../desired/rules/refused-rules.ts";
 import { desiredLinks } from "../overlay/desired-links.ts";
 import { hostRules } from "../overlay/host-rules.ts";
-import { overlayBatches } from "../overlay/overlay-command.ts";
+import { overlayChanges } from "../overlay/overlay-command.ts";
 import { planLinks } from "../overlay/overlay-plan.ts";
 import { EMPTY_OVERLAYS } from "../overlay/overlay-state.ts";
 import { sandboxRules } from "../overlay/sandbox-rules.ts";
-import { batches } from "../plan/network-command.ts";
+import { changesOf } from "../plan/network-command.ts";
 import { planNetwork } from "../plan/network-plan.ts";
 import {
   TRIAL_FACTS,
@@ -32,22 +32,29 @@ import {
 } from "./trial-mesh.ts";
 
 /** The links that the keeper and the system make on a real host. */
-const GIVEN_LINKS = ["link set lo up", `link add ${TRIAL_LINK} type veth peer name task`];
+const GIVEN_LINKS: readonly NetworkChange[] = [
+  { kind: "link.set", name: "lo", up: true },
+  { kind: "link.add", name: TRIAL_LINK, type: { kind: "veth", peer: { name: "task" } } },
+];
 
 /**
- * `run` must run its tools in an empty network namespace. Returns the rules that the daemon would leave out. Throws what
- * would stop the daemon.
+ * `namespace`: the file of an empty network namespace. Returns the rules that the daemon would leave out. Throws what would
+ * stop the daemon.
  */
-export async function tryMesh(run: RunTool, hasIPv6: boolean): Promise<RefusedRules> {
+export async function tryMesh(
+  namespace: string,
+  hasIPv6: boolean,
+  nft = nftIn(namespace),
+): Promise<RefusedRules> {
+  await (await openConntrack(namespace)).close();
   const { network, ruleset } = desired(TRIAL_VIEW, { ...TRIAL_FACTS, ipv6: hasIPv6 });
   const overlays = desiredLinks(TRIAL_OVERLAY_HOST, TRIAL_NETWORKS);
-  const links = [
-    { tool: "ip", lines: GIVEN_LINKS } as const,
-    ...batches(planNetwork(EMPTY_NETWORK, network).additions),
-    ...overlayBatches(planLinks(EMPTY_OVERLAYS, overlays).additions),
+  const changes = [
+    ...GIVEN_LINKS,
+    ...planNetwork(EMPTY_NETWORK, network).additions.flatMap(changesOf),
+    ...planLinks(EMPTY_OVERLAYS, overlays).additions.flatMap(overlayChanges),
   ];
-  await execute(run, links, (setting) => writeSetting(run, setting));
-  const nft = spawnedNft(run);
+  await changeNetwork(changes, namespace);
   const refused = await applyWhatIsAccepted(nft, ruleset);
   for (const rules of [
     hostRules(TRIAL_OVERLAY_HOST, TRIAL_NETWORKS),
@@ -55,12 +62,6 @@ export async function tryMesh(run: RunTool, hasIPv6: boolean): Promise<RefusedRu
   ])
     await apply(nft, rules);
   return refused;
-}
-
-/** This process would write the setting of its own namespace. */
-async function writeSetting(run: RunTool, { path, value }: SettingBatch): Promise<void> {
-  const { status, stderr } = await run("tee", [`${SYSCTL_ROOT}/${path}`], value);
-  if (status !== 0) throw new SystemError(`cannot change a setting: ${stderr.trim()}`);
 }
 
 async function applyWhatIsAccepted(nft: Nft, ruleset: Ruleset): Promise<RefusedRules> {

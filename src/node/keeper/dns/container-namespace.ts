@@ -3,9 +3,9 @@
  * main thread. The code in between must be synchronous and must not start threads, which would stay in that
  * namespace.
  */
-import { spawnSync } from "node:child_process";
 import { constants } from "node:os";
 import { SystemError } from "../../../base/errors.ts";
+import type { runCommandNow } from "../../../kernel/nft/libnftables.ts";
 import type { CallError, Libc } from "../../../kernel/system/libc.ts";
 import {
   AF_INET,
@@ -17,8 +17,6 @@ import {
   socketAddress,
 } from "../../../kernel/system/sockets.ts";
 
-/** The keeper is blocked while the program runs. */
-const NFT_TIMEOUT_MS = 5_000;
 const SO_REUSEADDR = 2;
 const SO_REUSEPORT = 15;
 const { EADDRINUSE, EINPROGRESS } = constants.errno;
@@ -27,10 +25,7 @@ interface SystemCalls extends Libc {
   readonly CallError: typeof CallError;
   /** Runs `work` in the network namespace of that file. */
   readonly within: <T>(path: string, work: () => T) => T;
-  /**
-   * Runs an nft transaction in the thread's current namespace. Returns the error text, or an empty string.
-   */
-  readonly nft: (transaction: string) => string;
+  readonly runCommandNow: typeof runCommandNow;
 }
 
 /** An IPv4 address and port. */
@@ -53,40 +48,10 @@ async function systemCalls(): Promise<SystemCalls> {
   if (calls !== undefined) return calls;
   const { libc, CallError } = await import("../../../kernel/system/libc.ts");
   const { inNetworkNamespace } = await import("../../../kernel/system/netns.ts");
-  calls = { ...libc(), CallError, within: inNetworkNamespace, nft: await nftCommand() };
+  const { libnftables, runCommandNow } = await import("../../../kernel/nft/libnftables.ts");
+  libnftables();
+  calls = { ...libc(), CallError, within: inNetworkNamespace, runCommandNow };
   return calls;
-}
-
-/** Uses the library if possible, because starting a program delays the container's start. */
-async function nftCommand(): Promise<SystemCalls["nft"]> {
-  const { hasRoomForContext, libnftables, newContext } = await import(
-    "../../../kernel/nft/libnftables.ts"
-  );
-  let library: ReturnType<typeof libnftables>;
-  try {
-    library = libnftables();
-  } catch {
-    return runNftProgram;
-  }
-  return (transaction) => {
-    if (!hasRoomForContext()) return runNftProgram(transaction);
-    const context = newContext(library);
-    try {
-      return library.run(context, transaction) === 0 ? "" : library.errorOf(context).trim();
-    } finally {
-      library.free(context);
-    }
-  };
-}
-
-/** Runs `nft` in the thread's network namespace. Returns its error output. */
-function runNftProgram(transaction: string): string {
-  const { status, stderr, error } = spawnSync("nft", [transaction], {
-    encoding: "utf8",
-    timeout: NFT_TIMEOUT_MS,
-  });
-  if (status === 0) return "";
-  return stderr?.trim() || (error?.message ?? `nft ended with status ${status}`);
 }
 
 export class ContainerNamespace {
@@ -126,8 +91,7 @@ export class ContainerNamespace {
 
   /** The kernel applies the whole transaction or nothing. */
   change(transaction: string): void {
-    const complaint = this.#within(() => this.#calls.nft(transaction));
-    if (complaint !== "") throw new SystemError(`nft in ${this.#path}: ${complaint}`);
+    this.#calls.runCommandNow({ text: transaction, namespace: this.#path });
   }
 
   /** A UDP socket, bound but not connected. */

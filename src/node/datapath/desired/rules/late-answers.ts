@@ -5,11 +5,11 @@
  */
 
 import { byFamily } from "../../../../base/net/ip-address.ts";
+import { type Forget } from "../../../../kernel/conntrack/conntrack.ts";
 import type { Flow } from "../../../../kernel/conntrack/listed-flows.ts";
 import { addressTypeOf, FAMILIES, type Family, suffixOf } from "../../../../kernel/nft/family.ts";
 import { type ElementSet, mapOf, setOf } from "../../../../kernel/nft/ruleset.ts";
 import { TABLE } from "../../../../shared/mesh/kernel-names.ts";
-import type { Forget } from "../../conntrack/forget.ts";
 import { type KernelState } from "../kernel-state.ts";
 import { udpWays } from "./served-ports.ts";
 
