@@ -62,7 +62,7 @@ test("objects of later kinds are where earlier versions do not look", () =>
       tx.put("volume", makeVolume({ id: "v1" }));
     });
     await store.close();
-    // As commit 39ba123 reads it.
+    // As a version without that kind reads it.
     const database = new DatabaseSync(storeFile(directory));
     const rows = database.prepare("SELECT kind, id FROM objects").all();
     database.close();
