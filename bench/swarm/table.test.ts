@@ -14,18 +14,17 @@ const costs = (kind: ClusterCosts["kind"], request: number, atRest: number): Clu
   return { kind, requests, atRest };
 };
 
-test("names each figure above its limit, requests and rest alike", () => {
+test("names each figure above its limit", () => {
   const clusters = [costs("Docker Swarm", 100, 5), costs("Weft", 67, 15)];
   const text = renderSwarm({ kernels: [{ release: "trixie", kernel: "6.12", clusters }] });
   assert.match(text, /^kept connection, task on the entry node +100 +67 +0\.67 +0\.\d\d$/m);
-  assert.match(text, /^all daemons at rest, millions in a second +5 +15 +3\.00 +\d/m);
+  assert.match(text, /^all daemons at rest, millions in a second +5 +15 +3\.00 +–$/m);
   const excesses = text.split("\n").filter((line) => line.includes("is above"));
   assert.deepEqual(
     excesses.map((line) => line.replace(/ is above .*/, "")),
     [
       "Linux 6.12, kept connection, task on the entry node: 0.67",
       "Linux 6.12, kept connection, task on another node: 0.67",
-      "Linux 6.12, all daemons at rest, millions in a second: 3.00",
     ],
   );
 });

@@ -20,10 +20,6 @@ const RATIOS_MAX: Readonly<Record<Release, { readonly kept: number; readonly new
   trixie: { kept: 0.66, new: 0.8 },
 };
 
-/** The same for the daemons at rest. */
-const REST_RATIOS_MAX: Readonly<Record<Release, number>> = { bookworm: 1.15, trixie: 1.15 };
-const REST_TITLE = "all daemons at rest, millions in a second";
-
 export function renderSwarm({ kernels }: SwarmReport): string {
   const columns = [
     { title: "", align: "left" as const },
@@ -42,11 +38,10 @@ export function renderSwarm({ kernels }: SwarmReport): string {
 /** One sentence for each figure above its limit. */
 export function excesses({ kernels }: SwarmReport): readonly string[] {
   return kernels.flatMap((costs) => {
-    const { release, kernel } = costs;
-    const figures = [
-      ...PATHS.map((path) => [TITLES[path], ratioOf(costs, path), limitOf(costs, path)] as const),
-      [REST_TITLE, restRatioOf(costs), REST_RATIOS_MAX[release]] as const,
-    ];
+    const { kernel } = costs;
+    const figures = PATHS.map(
+      (path) => [TITLES[path], ratioOf(costs, path), limitOf(costs, path)] as const,
+    );
     return figures
       .filter(([, found, limit]) => found > limit)
       .map(
@@ -70,19 +65,19 @@ function limitOf({ release }: KernelCosts, path: PathName): number {
   return RATIOS_MAX[release][path.startsWith("new") ? "new" : "kept"];
 }
 
-function restOf(costs: KernelCosts): readonly string[] {
-  const { clusters, release } = costs;
-  return [
-    REST_TITLE,
-    figure(clusterOf(clusters, "Docker Swarm").atRest),
-    figure(clusterOf(clusters, "Weft").atRest),
-    ratio(restRatioOf(costs)),
-    ratio(REST_RATIOS_MAX[release]),
+/** This row has no limit here. The part "control" has one, as a share of a core. */
+function restOf({ clusters }: KernelCosts): readonly string[] {
+  const [swarm, weft] = [
+    clusterOf(clusters, "Docker Swarm").atRest,
+    clusterOf(clusters, "Weft").atRest,
   ];
-}
-
-function restRatioOf({ clusters }: KernelCosts): number {
-  return clusterOf(clusters, "Weft").atRest / clusterOf(clusters, "Docker Swarm").atRest;
+  return [
+    "all daemons at rest, millions in a second",
+    figure(swarm),
+    figure(weft),
+    ratio(weft / swarm),
+    "–",
+  ];
 }
 
 function ratioOf(costs: KernelCosts, path: PathName): number {
