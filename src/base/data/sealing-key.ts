@@ -1,6 +1,6 @@
 /**
- * Encrypts texts that are stored: AES-256-GCM from Node.js. Each process derives an encryption key of its own by HKDF and
- * counts the nonces under it, so that no nonce is used twice, however many texts there are.
+ * Encrypts texts that are stored: AES-256-GCM from Node.js. Each process derives an encryption key of its own by HKDF
+ * and counts the nonces under it. So no nonce is used twice, however many texts there are.
  *
  *     sealed:1:<ID of the key>:<salt of the process>:<nonce>:<ciphertext and tag>
  */

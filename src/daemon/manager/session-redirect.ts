@@ -20,8 +20,8 @@ export function redirectSession(stream: SessionStream, init: RedirectInit): void
 }
 
 /**
- * The leader comes first, and this manager last. The others are in the order of a ring that begins after this manager: a node
- * that is sent on by managers without a leader reaches all of them, and not two in turn.
+ * The leader comes first, and this manager last. The others are in the order of a ring that begins after this manager.
+ * A node that managers without a leader redirect then reaches all of them, and does not alternate between two.
  */
 export function redirectOrder({
   ownNodeID,

@@ -68,8 +68,8 @@ export function retireStep(
 }
 
 /**
- * Whether the turn of the slot's old tasks is over. "with a gap": its replacement starts only when they have stopped, so
- * the slot does not serve for a moment.
+ * Whether the slot's old tasks may stop. "with a gap": its replacement starts only when they have stopped, so the slot
+ * does not serve for a moment.
  */
 function turnOf(
   context: ServiceContext,

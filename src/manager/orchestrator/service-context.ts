@@ -28,7 +28,7 @@ export type StepInParts = (
 export interface ServiceContext {
   readonly service: Service;
   readonly nodes: ReadonlyMap<string, Node>;
-  /** Of all services. */
+  /** Includes the tasks of other services. */
   readonly tasksOfNode: (nodeID: string) => readonly Task[];
   readonly deadlines: Deadlines;
   /** The store's revision in which the plan will be written. */

@@ -1,7 +1,7 @@
 /**
  * This node's cluster volumes. Each is mounted before the first task needs it, and unmounted after the last one has
- * ended. Managers take a volume back only when the node's description does not list it any more, so it is listed, and
- * written to a file, before its plugin gets the first call.
+ * ended. Managers take a volume back only when the node's description does not list it any more. So the node lists it
+ * and writes it to a file before its plugin gets the first call.
  */
 import { mkdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";

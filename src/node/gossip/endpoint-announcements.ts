@@ -1,6 +1,6 @@
 /**
- * What each node announces about its own endpoints: which are ready before the managers know it, which are
- * draining, and which are gone. All others are as the managers assigned them.
+ * Each node's announcement about its own endpoints: which are ready before the managers know it, which are draining,
+ * and which are gone. All others are as the managers assigned them.
  *
  * A node's announcement is complete and has a version. The newest one wins, so order, loss and repetition do not
  * matter. It covers only endpoints that a manager assigned to that node.

@@ -4,7 +4,7 @@ import { promisify } from "node:util";
 import { SystemError } from "../../base/errors.ts";
 import { TABLE_LISTING } from "../../shared/mesh/kernel-names.ts";
 
-/** `ip` answers in milliseconds. One that takes this long is killed, and the call fails. */
+/** `ip` answers in milliseconds. A program that takes this long is killed, and the call fails. */
 const IP_TIMEOUT_MS = 5_000;
 /** The call fails if there is more output. */
 const IP_OUTPUT_BYTES_MAX = 16 * 1024 * 1024;

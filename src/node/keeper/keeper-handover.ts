@@ -1,6 +1,6 @@
 /**
- * Replaces a running keeper without releasing a port: the old one starts the new one, passes its bound sockets
- * to it, and exits when the new one is up.
+ * Replaces a running keeper without releasing a port. The old one starts the new one, passes its bound sockets to it,
+ * and exits when the new one is up.
  *
  *    old            new
  *     ── spawn ────▶      (an IPC channel; HANDOVER_ENV is set)

@@ -51,7 +51,7 @@ export interface KeeperNetwork {
 export interface EndpointRecord extends KeeperEndpoint {
   /** Whether this endpoint is the one of its sandbox that returned the gateway. */
   readonly gateway: boolean;
-  /** What the name of the container's interface begins with; `eth` when absent. */
+  /** The prefix of the name of the container's interface; `eth` when absent. */
   readonly interfacePrefix?: string;
 }
 

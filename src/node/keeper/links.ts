@@ -42,8 +42,8 @@ export async function applyLinkEffect(effect: LinkEffect): Promise<void> {
  * global, so the host itself uses its own address to reach its tasks. It names the task as its next hop; the
  * datapath's README has the reason.
  *
- * Loose reverse-path filtering and route_localnet are set on this link only: a task's packet may answer a client
- * for which the host's main table has another route, or one at 127.0.0.1.
+ * Loose reverse-path filtering and route_localnet are set on this link only. A task's packet may answer a client for
+ * which the host's main table has another route, or one at 127.0.0.1.
  */
 async function createLink(effect: Extract<LinkEffect, { kind: "link.create" }>): Promise<void> {
   const { link, address, addressIPv6 } = effect;

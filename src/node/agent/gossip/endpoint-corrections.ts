@@ -1,6 +1,6 @@
 /**
- * Decides which endpoints this node treats differently from the managers' mesh: those that their nodes have announced as
- * gone, draining or ready, and those of dead and unreachable nodes that do not answer.
+ * Decides which endpoints this node treats differently from the managers' mesh. Some are announced by their nodes as
+ * gone, draining or ready. Others are on dead or unreachable nodes, and do not answer.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { Clock, Timer } from "../../../base/clock.ts";

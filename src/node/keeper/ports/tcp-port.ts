@@ -108,9 +108,8 @@ function serveTCP(server: Server, port: number, proxied: ProxiedConnections): vo
 }
 
 /**
- * Closes the connection normally instead of resetting it. Conntrack remembers a reset connection for ten more
- * seconds, and a new one from the same client port would take the same way, although rules exist by now (seen
- * with Linux 6.18).
+ * Closes the connection normally instead of resetting it. Conntrack remembers a reset connection for ten more seconds.
+ * A new one from the same client port would take the same path, although rules exist by now (seen with Linux 6.18).
  */
 function closeNormally(client: Socket): void {
   client.end(() => client.destroy());
