@@ -146,7 +146,9 @@ export class NodeFrames {
         await this.#onReport(session, kind.value);
         break;
       case "heartbeat":
-        diagnosis.noteClock(session.nodeID, Number(kind.value.clockMs));
+        // Most heartbeats have no time.
+        if (kind.value.clockMs > 0n)
+          diagnosis.noteClock(session.nodeID, Number(kind.value.clockMs));
         session.answerHeartbeat(heartbeats.answer(session.nodeID));
         break;
       case "resync":

@@ -630,7 +630,7 @@ export const PortProblemSchema: GenMessage<PortProblem> = /*@__PURE__*/
  */
 export type Heartbeat = Message<"weft.v1.Heartbeat"> & {
   /**
-   * The node's clock, in milliseconds since 1970.
+   * The node's clock, in milliseconds since 1970. Most heartbeats have 0 instead.
    *
    * @generated from field: uint64 clock_ms = 1;
    */
