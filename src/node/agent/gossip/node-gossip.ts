@@ -249,6 +249,8 @@ export class NodeGossip implements AgentGossip {
     }
     if (change === "suspected") onMembership?.(node, "suspected");
     if (change === "failed" || change === "left") onMembership?.(node, "dead");
+    // The probes of its endpoints have their result already, and the next round may take 400 ms.
+    if (change === "failed") this.#endpoints.decide();
     this.#endpoints.noteMemberChange();
   }
 
