@@ -1,6 +1,6 @@
 # `make demo` and `make test` do their own set-up; everything else is in docs/HACKING.md.
 .DEFAULT_GOAL := help
-.PHONY: lint types help setup service deps build deb rpm tarball demo test hosts release-check check sim lab bench kernel soak chaos migration clean
+.PHONY: lint types help setup service deps build deb rpm tarball demo test hosts release-check check sim sim-gossip lab bench kernel soak chaos migration clean
 
 # The Node.js that the project pins, and its tools; a shell that became root by su lacks the system's.
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH):/usr/sbin:/sbin
@@ -54,8 +54,11 @@ release-check: setup ## slow tests of rare things; the packages on Debian 12 and
 check: deps ## what needs no root: format, lint, types, unit tests
 	@node --run check
 
-sim: deps ## whole clusters on a simulated network, thousands of seeds; SEED=17 replays one
-	@SIM_FACTOR=$${SIM_FACTOR:-10} node --run sim
+sim: deps ## whole clusters under random faults in virtual time, for MINUTES=10; SEED=17 replays one
+	@node test/sim/cluster/main.ts $(if $(SEED),--seed $(SEED)) $(if $(SIZE),--size $(SIZE)) $(if $(MINUTES),--minutes $(MINUTES))
+
+sim-gossip: deps ## the gossip alone on a simulated network, thousands of seeds; SEED=17 replays one
+	@SIM_FACTOR=$${SIM_FACTOR:-10} node test/run.ts test/sim/*.test.ts
 
 lab: setup ## three hosts to play with, until Ctrl-C (root)
 	@node src/lab/main.ts

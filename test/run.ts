@@ -42,7 +42,7 @@ const SUITES: Readonly<Record<string, Suite>> = {
     timeoutMs: 600_000,
     byModule: true,
   },
-  /** Simulations with many seeds. `make sim` runs thousands. */
+  /** Simulations with many seeds. `make sim` and `make sim-gossip` run more. */
   sim: { pattern: "test/sim/**/*.test.ts", pool: "processes", timeoutMs: 3_600_000 },
   netns: { pattern: "test/netns/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
   /** The functions that most users need. */

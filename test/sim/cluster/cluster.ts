@@ -41,6 +41,8 @@ export class Cluster {
   calm: Calm | undefined;
   /** How often each operation, fault and kind of connection has happened. */
   readonly counts = new Map<string, number>();
+  /** Called before any program gets its stop signal from a daemon. */
+  onStop: (program: Program) => void = () => {};
 
   constructor(world: World) {
     this.world = world;
@@ -50,6 +52,7 @@ export class Cluster {
   addNode(): SimNode {
     const node = new SimNode(this.world.addHost(`n${this.nodes.length + 1}`));
     node.host.route = (address) => hostWithTask(this, node, address);
+    node.engine.onStop = (program) => this.onStop(program);
     this.nodes.push(node);
     return node;
   }

@@ -3,6 +3,8 @@
  *
  *     node test/sim/cluster/main.ts --minutes 10 [--from 1000] [--seeds 500] [--failures 1]
  *     node test/sim/cluster/main.ts --seed 17
+ *
+ * With `--size 5/3` each cluster has five nodes, of which three are managers.
  */
 import "./platform/install.ts";
 import { parseArgs } from "node:util";
@@ -10,15 +12,23 @@ import { entryText } from "./world/history.ts";
 
 // The product has to load after the platform.
 const { runSeed } = await import("./run.ts");
-const { failureText } = await import("./report.ts");
+const { failureText, replayText } = await import("./report.ts");
 
 const HOUR_MS = 3_600_000;
 const MINUTE_MS = 60_000;
 
 const text = { type: "string" } as const;
 const { values } = parseArgs({
-  options: { seed: text, minutes: text, from: text, seeds: text, failures: text },
+  options: { seed: text, minutes: text, from: text, seeds: text, failures: text, size: text },
 });
+
+const size = values.size === undefined ? undefined : parseSize(values.size);
+
+function parseSize(given: string) {
+  const [nodes = 0, managers = 0] = /^\d+\/\d+$/.test(given) ? given.split("/").map(Number) : [];
+  if (managers >= 1 && managers <= nodes) return { nodes, managers };
+  throw new Error(`--size needs the numbers of nodes and managers, as 5/3, not "${given}"`);
+}
 
 function option(name: keyof typeof values, otherwise: number): number {
   const value = Number(values[name] ?? otherwise);
@@ -28,7 +38,7 @@ function option(name: keyof typeof values, otherwise: number): number {
 
 async function replay(seed: number): Promise<boolean> {
   const lines: string[] = [];
-  const outcome = await runSeed(seed, (entry) => lines.push(entryText(entry)));
+  const outcome = await runSeed({ seed, size, onEntry: (entry) => lines.push(entryText(entry)) });
   const { error, world } = outcome;
   lines.push(error === undefined ? `seed ${seed} passes` : `\n${failureText(outcome)}`);
   console.log([...lines, `history ${world.history.digest} of ${world.events} events`].join("\n"));
@@ -50,11 +60,11 @@ async function search(): Promise<boolean> {
     return `${total.seeds} seeds from ${from}, ${total.failures} failed: ${hours.toFixed(1)} simulated hours, ${rate.toFixed(1)} in each minute of CPU time`;
   };
   for (let reportedAt = performance.now(); goesOn(); ) {
-    const outcome = await runSeed(from + total.seeds++);
+    const outcome = await runSeed({ seed: from + total.seeds++, size });
     total.simulatedMs += outcome.world.now;
     if (outcome.error !== undefined) {
       total.failures += 1;
-      console.log(`${failureText(outcome)}\n`);
+      console.log(`${failureText(outcome)}\n${replayText(outcome)}\n`);
     }
     if (performance.now() - reportedAt < MINUTE_MS) continue;
     reportedAt = performance.now();

@@ -8,6 +8,12 @@ const STEPS_SHOWN = 15;
 const OTHERS_SHOWN = 15;
 const LINE_LENGTH_MAX = 200;
 
+export function replayText({ seed, size }: Outcome): string {
+  const sized = size === undefined ? "" : ` SIZE=${size.nodes}/${size.managers}`;
+  return `replay it with: make sim SEED=${seed}${sized}`;
+}
+
+/** The cause, and a short history. */
 export function failureText({ seed, world, error }: Outcome): string {
   const { entries } = world.history;
   const steps = entries.filter(({ who }) => who === "operator");
@@ -22,6 +28,5 @@ export function failureText({ seed, world, error }: Outcome): string {
     ...entries
       .filter((entry) => shown.has(entry))
       .map((entry) => entryText(entry).slice(0, LINE_LENGTH_MAX)),
-    `replay it with: make sim SEED=${seed}`,
   ].join("\n");
 }

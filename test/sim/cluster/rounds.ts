@@ -4,8 +4,8 @@ import { servedPorts } from "./checks/convergence.ts";
 import { hostDies, taskDies } from "./checks/limits.ts";
 import { type Cluster, CommandError } from "./cluster.ts";
 import type { Fault } from "./faults/fault.ts";
-import type { Operation } from "./operations/operation.ts";
-import { between, duration, fork, pickByWeight } from "./world/chance.ts";
+import { NotApplicable, type Operation } from "./operations/operation.ts";
+import { between, chance, duration, fork, pickByWeight } from "./world/chance.ts";
 
 /** The operations and faults that a seed uses. */
 export interface Repertoire {
@@ -25,7 +25,9 @@ export const ROUNDS: readonly Round[] = [
     weight: 4,
     async play(cluster, random, { operations }) {
       cluster.calm = { entries: new Set(cluster.nodes), ports: servedPorts(cluster) };
+      using _ = loadHosts(cluster, random);
       await operate(cluster, random, operations);
+      await cluster.world.sleep(duration(random, PAUSE_MS.min, PAUSE_MS.max));
     },
   },
   {
@@ -48,10 +50,42 @@ const PAUSE_MS = { min: 20, max: 15_000 };
 export async function operate(cluster: Cluster, random: Random, operations: readonly Operation[]) {
   for (let left = between(random, 1, 8); left > 0; left--) {
     await cluster.world.sleep(duration(random, PAUSE_MS.min, PAUSE_MS.max));
-    const operation = pickByWeight(random, operations);
-    if (operation && (await attempt(cluster, () => operation.run(cluster, random))))
-      cluster.count(operation.name);
+    await attempt(cluster, () => operateOnce(cluster, random, operations));
   }
+}
+
+async function operateOnce(
+  cluster: Cluster,
+  random: Random,
+  operations: readonly Operation[],
+): Promise<void> {
+  const operation = pickByWeight(random, operations);
+  if (operation === undefined) return;
+  try {
+    await operation.run(cluster, random);
+    cluster.count(operation.name);
+  } catch (error) {
+    if (!(error instanceof NotApplicable)) throw error;
+    await operateOnce(
+      cluster,
+      random,
+      operations.filter((other) => other !== operation),
+    );
+  }
+}
+
+/** Makes some hosts slow, as load does. That is no fault, so all promises still hold. */
+function loadHosts({ nodes }: Cluster, random: Random): Disposable {
+  const busy = nodes.filter(() => chance(random, 0.3));
+  for (const { engine, kernel } of busy) {
+    engine.slowness = between(random, 1, 8);
+    kernel.slowness = between(random, 1, 40);
+  }
+  return {
+    [Symbol.dispose]() {
+      for (const { engine, kernel } of busy) engine.slowness = kernel.slowness = 1;
+    },
+  };
 }
 
 export async function injectFaults(cluster: Cluster, random: Random, faults: readonly Fault[]) {

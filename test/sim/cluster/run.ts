@@ -15,7 +15,9 @@ import { between, chance, fork, pickByWeight } from "./world/chance.ts";
 import type { Entry } from "./world/history.ts";
 import { World } from "./world/world.ts";
 
-const ROUNDS_PER_RUN = 6;
+/** A round of a large cluster costs as much as many runs of small ones. */
+const ROUNDS_PER_RUN = { small: 6, large: 2 };
+const LARGE_NODES = 12;
 const CHECK_MS = 100;
 /**
  * The time for a cluster to converge. An update takes about ten seconds for each task, and a volume waits a minute for a
@@ -25,6 +27,8 @@ const CONVERGED_MS = { base: 120_000, perTask: 10_000 };
 
 export interface Outcome {
   readonly seed: number;
+  /** Undefined if the seed has chosen it. */
+  readonly size: Size | undefined;
   readonly world: World;
   readonly counts: ReadonlyMap<string, number>;
   /** Undefined if the run has passed. */
@@ -38,15 +42,16 @@ export interface Stage {
   readonly converge: () => Promise<void>;
 }
 
-export function runSeed(seed: number, onEntry?: (entry: Entry) => void): Promise<Outcome> {
-  return simulate({ seed, onEntry }, async ({ cluster, random, converge }) => {
+export function runSeed(init: SimulationInit): Promise<Outcome> {
+  return simulate(init, async ({ cluster, random, converge }) => {
     // A seed leaves out some operations and faults, so that the others come more often and meet each other.
     const some = <T>(all: readonly T[]) => all.filter(() => chance(random, 0.7));
     const repertoire = { operations: some(OPERATIONS), faults: some(FAULTS) };
     for (let left = between(random, 1, 4); left > 0; left--)
       await attempt(cluster, () => createService(cluster, random));
     await converge();
-    for (let number = 1; number <= ROUNDS_PER_RUN; number++) {
+    const rounds = cluster.nodes.length > LARGE_NODES ? ROUNDS_PER_RUN.large : ROUNDS_PER_RUN.small;
+    for (let number = 1; number <= rounds; number++) {
       const round = pickByWeight(random, [...ROUNDS, ...MANAGER_ROUNDS]);
       cluster.note(`ROUND ${number}: ${round?.name}`);
       await round?.play(cluster, fork(random), repertoire);
@@ -58,7 +63,7 @@ export function runSeed(seed: number, onEntry?: (entry: Entry) => void): Promise
 export interface SimulationInit {
   readonly seed: number;
   /** The seed chooses it when absent. */
-  readonly size?: Size;
+  readonly size?: Size | undefined;
   readonly onEntry?: ((entry: Entry) => void) | undefined;
 }
 
@@ -74,12 +79,20 @@ export async function simulate(
   const error = await world
     .run(async () => {
       const checks = CHECKS.map((check) => check(cluster));
+      cluster.onStop = (program) => {
+        try {
+          for (const check of checks) check.beforeStop?.(program);
+        } catch (error) {
+          // The daemon would take it for an error of its Engine.
+          world.fail(error);
+        }
+      };
       void keepChecking(cluster, checks);
       await formCluster(cluster, random, size ?? chooseSize(random));
       await script({ cluster, random, converge: () => converge(cluster, random, checks) });
     })
     .catch((failure: unknown) => failure);
-  return { seed, world, counts: cluster.counts, error };
+  return { seed, size, world, counts: cluster.counts, error };
 }
 
 async function keepChecking(cluster: Cluster, checks: readonly Check[]): Promise<never> {

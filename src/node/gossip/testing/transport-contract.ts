@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import type { Duplex } from "node:stream";
-import { test } from "node:test";
+import { test as realTest } from "node:test";
 import { UnavailableError } from "../../../base/errors.ts";
 import type { Address } from "../address.ts";
 import type { Transport, TransportHandlers } from "../transport.ts";
@@ -36,7 +36,11 @@ class Listener implements TransportHandlers {
   }
 }
 
-export function transportContract(name: string, make: () => Transport): void {
+export function transportContract(
+  name: string,
+  make: () => Transport,
+  test: (name: string, run: () => Promise<void>) => void = (...args) => void realTest(...args),
+): void {
   async function pair(use: (a: Transport, b: Transport, received: Listener) => Promise<void>) {
     const [a, b] = [make(), make()];
     const received = new Listener();

@@ -1,9 +1,12 @@
 /** The form of a check. Checks look at the hosts from outside, and change nothing. */
+import type { Program } from "../edges/programs.ts";
 
 export interface Check {
   readonly name: string;
   /** Throws if a promise is broken. It is called ten times in each second, also during faults. */
   always?(): void;
+  /** The same at the moment before a daemon sends a program its stop signal. */
+  beforeStop?(program: Program): void;
   /** What is still wrong with a cluster that should have converged. Undefined if nothing is. */
   settled?(): string | undefined;
 }

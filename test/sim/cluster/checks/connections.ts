@@ -6,11 +6,10 @@ import { randomBelow } from "../../../../src/base/random.ts";
 import type { Calm, Cluster } from "../cluster.ts";
 import type { Program } from "../edges/programs.ts";
 import type { SimNode } from "../node.ts";
-import { connectTo, isClientAddress } from "../packets.ts";
+import { allArrivals, connectTo, isClientAddress } from "../packets.ts";
 import { duration, fork, pick } from "../world/chance.ts";
 import { type Check, Violation } from "./check.ts";
 
-const CLIENTS_PER_CHECK = 2;
 /** A client repeats an unanswered SYN after this time. */
 const SYN_AGAIN_MS = 1_000;
 /** SERVICES.md: new connections wait this long at most for a service's next task. */
@@ -59,10 +58,22 @@ export function connections(cluster: Cluster): Check {
     name: "no lost request",
     always() {
       const { calm } = cluster;
-      for (let clients = 0; calm !== undefined && clients < CLIENTS_PER_CHECK; clients++) {
-        const entry = pick(random, [...calm.entries]);
-        const published = pick(random, [...calm.ports]);
-        if (entry !== undefined && published !== undefined) void client(calm, entry, ...published);
+      if (calm === undefined) return;
+      const entry = pick(random, [...calm.entries]);
+      const published = pick(random, [...calm.ports]);
+      if (entry !== undefined && published !== undefined) void client(calm, entry, ...published);
+    },
+    // Random clients would miss a short gap, so this tries every way to the task.
+    beforeStop(program) {
+      const port = cluster.calm?.ports.get(program.service);
+      if (port === undefined) return;
+      for (const entry of cluster.calm?.entries ?? []) {
+        for (const arrival of allArrivals(cluster, entry, port)) {
+          if (arrival.kind === "program" && arrival.program === program)
+            throw new Violation(
+              `${program.config.name} is stopped while ${entry.name} sends it new clients`,
+            );
+        }
       }
     },
   };

@@ -3,6 +3,7 @@ import type { Random } from "../../../../src/base/random.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Program } from "../edges/programs.ts";
 import { victim } from "../faults/fault.ts";
+import type { SimNode } from "../node.ts";
 import { kindOf } from "../operations/specs.ts";
 import { pick } from "../world/chance.ts";
 import { Violation } from "./check.ts";
@@ -15,9 +16,13 @@ const NODES_MIN = 3;
 
 export async function hostDies(cluster: Cluster, random: Random): Promise<void> {
   if (cluster.nodes.length < NODES_MIN) return;
-  // The gossip's members have yet to probe each other after a change, and timers have a fixed phase.
+  // The failure comes at any moment between two heartbeats and probes.
   await cluster.world.sleep(5_000 * (1 + random.next()));
-  const node = victim(cluster, random);
+  await killHost(cluster, victim(cluster, random));
+}
+
+/** Switches the host off for as long as the limits take, and checks them. */
+export async function killHost(cluster: Cluster, node: SimNode): Promise<void> {
   const { managers, leader, programs } = cluster;
   const lost = [...node.engine.programs.values()];
   const hasLeader = node !== leader && (!managers.includes(node) || managers.length > 2);

@@ -4,9 +4,7 @@
  */
 import type { Cluster } from "../cluster.ts";
 import type { Program } from "../edges/programs.ts";
-import type { SimNode } from "../node.ts";
 import { kindOf } from "../operations/specs.ts";
-import type { Host } from "../world/host.ts";
 import { type Check, Violation } from "./check.ts";
 
 /** A volume moves away from a node that has been down for a minute. */
@@ -14,45 +12,32 @@ const VOLUME_MOVES_MS = 60_000;
 
 export function singleWriter(cluster: Cluster): Check {
   const { world } = cluster;
-  /** The last time at which the leader showed each host as ready. */
-  const readyAt = new Map<Host, number>();
+  /** The last time at which the leader showed each program's node as ready. */
+  const readyAt = new WeakMap<Program, number>();
   /** Programs that may have a successor beside them. */
   const givenUp = new WeakSet<Program>();
 
-  function noteExceptions(): void {
-    for (const node of cluster.nodes) {
-      const { host, engine } = node;
-      if (isReady(node)) readyAt.set(host, world.now);
-      const awayMs = world.now - (readyAt.get(host) ?? 0);
-      for (const program of engine.programs.values()) {
-        const kind = kindOf(program.service);
-        if (kind === "ledger" && awayMs >= VOLUME_MOVES_MS) givenUp.add(program);
-        // A user who drains a lost node, or scales its task away, declares that the task has ended.
-        if (kind === "db" && !cluster.calm && !isKept(program)) givenUp.add(program);
-      }
-    }
-  }
-
-  function isReady(node: SimNode): boolean {
-    return cluster.objectOf(node)?.status.state === "ready";
-  }
-
-  function isKept({ config }: Program): boolean {
+  function isGivenUp(program: Program): boolean {
     const { objects } = cluster;
-    if (objects === undefined) return true;
-    const task = objects.get("task", config.taskID);
-    const node = objects.get("node", task?.nodeID ?? "");
-    return task?.desiredState !== "remove" && node?.spec.availability === "active";
+    const task = objects?.get("task", program.config.taskID);
+    const node = objects?.get("node", program.config.labels["com.docker.swarm.node.id"] ?? "");
+    if (node?.status.state === "ready") readyAt.set(program, world.now);
+    const awayMs = world.now - (readyAt.get(program) ?? program.startedAt);
+    if (kindOf(program.service) === "ledger") return awayMs >= VOLUME_MOVES_MS;
+    // A user who drains a lost node, or scales its task away, declares that the task has ended.
+    const isDismissed = task?.desiredState === "remove" || node?.spec.availability === "drain";
+    return isDismissed && awayMs > 0;
   }
 
   return {
     name: "one writer",
     always() {
-      noteExceptions();
       const writers = new Map<string, Program>();
       for (const program of cluster.programs) {
         const data = dataOf(program);
-        if (data === undefined || givenUp.has(program)) continue;
+        if (data === undefined) continue;
+        if (isGivenUp(program)) givenUp.add(program);
+        if (givenUp.has(program)) continue;
         const other = writers.get(data);
         if (other !== undefined) {
           const both = [other, program].map(({ config, host }) => `${config.name} on ${host.name}`);

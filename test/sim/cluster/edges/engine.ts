@@ -36,6 +36,8 @@ export class Engine extends FakeRuntime {
   readonly programs = new Map<string, Program>();
   /** Operations take this many times as long, as on a busy host. */
   slowness = 1;
+  /** Called before a program gets its stop signal from the daemon. */
+  onStop: (program: Program) => void = () => {};
   readonly #host: Host;
   readonly #keeper: FakeKeeper;
   readonly #random: Random;
@@ -85,6 +87,7 @@ export class Engine extends FakeRuntime {
     if (program === undefined) return;
     const { taskID } = program.config;
     this.#note(program, "gets its stop signal");
+    this.onStop(program);
     this.signal(taskID);
     program.listen(false);
     await this.#take(Math.min(imageOf(program.config).stopMs, graceMs + 1));

@@ -23,13 +23,15 @@ const APPLY_MS = { min: 1, max: 30 };
 export class Kernel implements MeshDatapath {
   /** The last applied view. Undefined after a boot, and outside of a cluster. */
   view: MeshView | undefined;
+  /** Changes take this many times as long, as on a busy host. */
+  slowness = 1;
   #state = EMPTY_STATE;
   /** The view that `#state` has. */
   #planned: MeshView | undefined;
 
   async apply(view: MeshView): Promise<MeshApplied> {
     const { world, random } = currentProcess();
-    await world.sleep(duration(random, APPLY_MS.min, APPLY_MS.max));
+    await world.sleep(duration(random, APPLY_MS.min, APPLY_MS.max) * this.slowness);
     this.view = view;
     return { ipv6: false };
   }

@@ -42,9 +42,10 @@ export class Program {
     this.config = config;
     this.pid = pid;
     this.startedAt = host.world.now;
-    this.#files.mkdir(`/proc/${pid}/net`, { recursive: true });
+    this.#files.mkdir(`/proc/${pid}/net/sctp`, { recursive: true });
     this.#files.writeFile(`/proc/${pid}/cgroup`, `0::/docker/${containerID}\n`);
-    for (const table of ["tcp6", "udp", "udp6", "if_inet6", "sockstat6"]) this.#write(table, "");
+    for (const table of ["tcp6", "udp", "udp6", "if_inet6", "sockstat6", "sctp/eps", "sctp/assocs"])
+      this.#write(table, "");
     this.#writeSockets();
   }
 

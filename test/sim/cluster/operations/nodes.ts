@@ -3,7 +3,7 @@ import type { Random } from "../../../../src/base/random.ts";
 import { type Cluster, CommandError } from "../cluster.ts";
 import type { SimNode } from "../node.ts";
 import { duration, pick } from "../world/chance.ts";
-import { anyManager, type Operation, update } from "./operation.ts";
+import { anyManager, NotApplicable, type Operation, update } from "./operation.ts";
 
 export const LISTEN_ADDR = "0.0.0.0:2377";
 /** A user waits this long for a drain. */
@@ -43,7 +43,8 @@ export const NODE_OPERATIONS: readonly Operation[] = [
     async run(cluster, random) {
       const node = anyOther(cluster, random);
       const { nodeID } = node;
-      if (cluster.objectOf(node)?.spec.role !== "worker") throw new CommandError("it is no worker");
+      if (cluster.objectOf(node)?.spec.role !== "worker")
+        throw new NotApplicable("it is no worker");
       await setAvailability(cluster, random, node, "drain");
       const busy = () => (node.engine.programs.size > 0 ? "the node still has tasks" : undefined);
       const problem = await cluster.until(DRAINED_MS_MAX, busy);
@@ -114,6 +115,6 @@ function anyOther(cluster: Cluster, random: Random): SimNode {
 
 function oneOf(random: Random, nodes: readonly SimNode[]): SimNode {
   const node = pick(random, nodes);
-  if (node === undefined) throw new CommandError("there is no such node");
+  if (node === undefined) throw new NotApplicable("there is no such node");
   return node;
 }

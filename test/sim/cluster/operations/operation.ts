@@ -12,6 +12,9 @@ export interface Operation {
   run(cluster: Cluster, random: Random): Promise<void>;
 }
 
+/** The operation has nothing to act on, such as a rollback without a service. The user chooses another one. */
+export class NotApplicable extends CommandError {}
+
 /** An object as Docker's API shows it. */
 export interface Inspected<Spec> {
   readonly ID: string;

@@ -1,8 +1,8 @@
 /** `docker service create`, `scale`, `update`, `rollback` and `rm`. */
 import type { Random } from "../../../../src/base/random.ts";
-import { type Cluster, CommandError } from "../cluster.ts";
-import { chance, pick } from "../world/chance.ts";
-import { anyManager, type Operation, update } from "./operation.ts";
+import type { Cluster } from "../cluster.ts";
+import { between, chance, pick } from "../world/chance.ts";
+import { anyManager, NotApplicable, type Operation, update } from "./operation.ts";
 import {
   BROKEN_IMAGE,
   GOOD_IMAGES,
@@ -15,7 +15,7 @@ import {
 } from "./specs.ts";
 
 /** Further services would cost time, and bring no new cases. */
-const SERVICES_MAX = 6;
+const SERVICES_MAX = 4;
 
 export const SERVICE_OPERATIONS: readonly Operation[] = [
   { name: "create a service", weight: 3, run: createService },
@@ -70,6 +70,20 @@ export const SERVICE_OPERATIONS: readonly Operation[] = [
     },
   },
   {
+    name: "keep a service off a node",
+    weight: 1,
+    async run(cluster, random) {
+      const name = anyService(cluster, random, ["web", "db", "ledger"]);
+      // The first node takes every task.
+      const Constraints = [`node.hostname!=n${between(random, 2, cluster.nodes.length + 1)}`];
+      cluster.note(`docker service update --constraint ${Constraints.join()} ${name}`);
+      await changeService(cluster, random, name, (spec) => ({
+        ...spec,
+        TaskTemplate: { ...spec.TaskTemplate, Placement: { Constraints } },
+      }));
+    },
+  },
+  {
     name: "publish another port",
     weight: 1,
     async run(cluster, random) {
@@ -94,11 +108,14 @@ export const SERVICE_OPERATIONS: readonly Operation[] = [
 
 export async function createService(cluster: Cluster, random: Random): Promise<void> {
   if ((cluster.objects?.list("service").length ?? 0) >= SERVICES_MAX)
-    throw new CommandError("the cluster has enough services");
+    throw new NotApplicable("the cluster has enough services");
   const kind = chance(random, 0.4) ? "web" : (pick(random, Object.keys(KINDS)) as Kind);
   cluster.count("names");
   const Name = `${kind}${cluster.counts.get("names")}`;
-  const spec = { Name, ...KINDS[kind](random, cluster.nodes.length) };
+  await create(cluster, random, { Name, ...KINDS[kind](random, cluster.nodes.length) });
+}
+
+export async function create(cluster: Cluster, random: Random, spec: ServiceSpec): Promise<void> {
   cluster.note(`docker service create ${JSON.stringify(spec)}`);
   await cluster.ask(anyManager(cluster, random), "POST", "/services/create", spec);
 }
@@ -116,7 +133,7 @@ export async function setImage(cluster: Cluster, random: Random, name: string, I
   }));
 }
 
-async function scale(cluster: Cluster, random: Random, name: string, Replicas: number) {
+export async function scale(cluster: Cluster, random: Random, name: string, Replicas: number) {
   cluster.note(`docker service scale ${name}=${Replicas}`);
   const Mode = { Replicated: { Replicas } };
   await changeService(cluster, random, name, (spec) => ({ ...spec, Mode }));
@@ -138,6 +155,6 @@ function serviceNamed(cluster: Cluster, name: string) {
 function anyService(cluster: Cluster, random: Random, kinds?: readonly Kind[]): string {
   const names = cluster.objects?.list("service").map(({ spec }) => spec.name) ?? [];
   const name = pick(random, names.filter((one) => kinds?.includes(kindOf(one)) ?? true).sort());
-  if (name === undefined) throw new CommandError("there is no such service");
+  if (name === undefined) throw new NotApplicable("there is no such service");
   return name;
 }

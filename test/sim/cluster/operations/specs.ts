@@ -17,6 +17,7 @@ export interface ServiceSpec {
   readonly TaskTemplate: {
     readonly ContainerSpec: { readonly Image: string; readonly Mounts?: readonly object[] };
     readonly Networks?: readonly object[];
+    readonly Placement?: object;
     readonly ForceUpdate?: number;
   };
   readonly Mode: { readonly Replicated?: { readonly Replicas: number }; readonly Global?: object };
@@ -57,6 +58,16 @@ export const KINDS = {
 } satisfies Record<string, (random: Random, nodes: number) => Omit<ServiceSpec, "Name">>;
 
 export type Kind = keyof typeof KINDS;
+
+/** A service with the defaults of `docker service create`, at port 8080. */
+export function webSpec(Replicas: number, Image = "quick:latest"): ServiceSpec {
+  return {
+    Name: "web1",
+    TaskTemplate: { ContainerSpec: { Image } },
+    Mode: { Replicated: { Replicas } },
+    EndpointSpec: { Ports: [{ TargetPort: TARGET_PORT, PublishedPort: 8080 }] },
+  };
+}
 
 export function kindOf(serviceName: string): Kind {
   return serviceName.replace(/\d+$/, "") as Kind;

@@ -14,6 +14,14 @@ interface Method extends MethodDefinition<unknown, unknown> {
 
 export const ServerCredentials = { createInsecure: () => undefined };
 
+function statusOf({
+  code = status.UNKNOWN,
+  message = "Unknown Error",
+  details = message,
+}: Failure) {
+  return { code, details };
+}
+
 /** A call of any kind, as a stream of messages in both directions. */
 class Call extends Duplex {
   /** The message of a client that sends only one. */
@@ -44,13 +52,16 @@ class Call extends Duplex {
 
   handle(): void {
     this.method.handler(this as never, (error, answer) => {
-      if (error !== null) this.fail(error);
-      else if (this.writable) this.end(answer);
+      // A handler that has read all requests with `for await` has destroyed the stream.
+      if (this.cancelled) return;
+      if (error === null) this._write(answer, "", () => {});
+      else this.#status = statusOf(error);
+      this._final(() => {});
     });
   }
 
-  fail({ code = status.UNKNOWN, message = "Unknown Error", details = message }: Failure): void {
-    this.#status = { code, details };
+  fail(failure: Failure): void {
+    this.#status = statusOf(failure);
     this.end();
   }
 

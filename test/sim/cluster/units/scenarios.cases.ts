@@ -1,0 +1,37 @@
+/** Whole clusters in situations that random seeds have found, or would seldom find. */
+import assert from "node:assert/strict";
+import { killHost } from "../checks/limits.ts";
+import type { SimNode } from "../node.ts";
+import { create } from "../operations/services.ts";
+import { webSpec } from "../operations/specs.ts";
+import { scenario } from "../scenario.ts";
+
+const THREE = { nodes: 3, managers: 1 };
+
+scenario(
+  "managers report the clock of a node only while it is wrong",
+  THREE,
+  async ({ cluster }) => {
+    const [, right, wrong] = cluster.nodes as [SimNode, SimNode, SimNode];
+    const problemsOf = (node: SimNode) => cluster.objectOf(node)?.networkProblems ?? [];
+    wrong.host.wallClockOffsetMs = 100_000;
+    await cluster.world.sleep(45_000);
+    assert.deepEqual(problemsOf(right), []);
+    assert.deepEqual(problemsOf(wrong), ["its clock is 100 s ahead of the manager's"]);
+  },
+);
+
+scenario(
+  "the only manager's tasks get no new connection 3 s after its host has died",
+  THREE,
+  async ({ cluster, random, converge }) => {
+    const manager = cluster.leader as SimNode;
+    await create(cluster, random, { ...webSpec(1), Mode: { Global: {} } });
+    // The detection is slowest if the host dies right after a heartbeat.
+    for (let phaseMs = 0; phaseMs < 1_000; phaseMs += 200) {
+      await converge();
+      await cluster.world.sleep(10_000 + phaseMs);
+      await killHost(cluster, manager);
+    }
+  },
+);
