@@ -13,6 +13,9 @@ const WINDOW_BYTES = 256 * 1024;
 /** The pauses after each lost SYN, as `tcp_syn_retries` has them. */
 const SYN_RETRIES_MS = [1_000, 2_000, 4_000, 8_000, 16_000, 32_000, 64_000];
 
+/** As Node.js sets them. */
+const KEEP_ALIVE = { probes: 10, intervalMs: 1_000 };
+
 /** Data, the end of the data, a reset, or a message of the TLS handshake. */
 type Segment = Buffer | "FIN" | "RST" | { readonly handshake: unknown };
 
@@ -216,12 +219,31 @@ export class Socket extends Duplex {
     if (this.#idle !== undefined) this.setTimeout(this.#idle.limitMs);
   }
 
+  /** The probes find a host that is gone, or that has lost the connection in a restart. */
+  setKeepAlive(isOn: boolean, idleMs = 0): this {
+    const { world, host } = this.process;
+    let unanswered = 0;
+    const probe = () => {
+      const peer = this.#peer;
+      if (this.#isClosed || peer === undefined) return;
+      const other = peer.process.host;
+      const isAnswered = world.network.reaches(host, other) && world.network.reaches(other, host);
+      unanswered = isAnswered ? 0 : unanswered + 1;
+      const isReset = isAnswered && peer.#isClosed && !peer.#hasSentFIN;
+      if (!isReset && unanswered <= KEEP_ALIVE.probes)
+        return void world.at(isAnswered ? idleMs : KEEP_ALIVE.intervalMs, probe);
+      const error = systemError("read", isReset ? "ECONNRESET" : "ETIMEDOUT");
+      this.process.post(0, () => this.destroy(error));
+    };
+    if (isOn && idleMs > 0) world.at(idleMs, probe);
+    return this;
+  }
+
   destroySoon(): void {
     this.end(() => this.destroy());
   }
 
   setNoDelay = (): this => this;
-  setKeepAlive = (): this => this;
   ref = (): this => this;
   unref = (): this => this;
 }
