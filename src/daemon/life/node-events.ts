@@ -36,7 +36,9 @@ export class NodeEventHandler implements NodeEvents {
     const { state } = running;
     // A manager connects to its own port. A worker stores the managers' present addresses.
     if (state.role === "manager") {
-      if (!managers.some(({ nodeID }) => nodeID === state.nodeID)) this.#joinAgain();
+      if (!isUnlisted(running)) return;
+      if (running.manager?.isOpen === true) this.onRole(this.#role);
+      else this.#joinAgain();
       return;
     }
     const advertised = managers.map(({ addr }) => addr);
@@ -74,11 +76,11 @@ export class NodeEventHandler implements NodeEvents {
 
   async #followRole(): Promise<void> {
     const { clock, log } = this.#components;
-    const role = this.#role;
     try {
-      await this.#runner.change(() => this.#changeRole(role));
+      // The role may change again while this call waits for its turn.
+      await this.#runner.change(() => this.#changeRole(this.#role));
     } catch (error) {
-      log.error("this node does not have its new role yet", { role, error });
+      log.error("this node does not have its new role yet", { role: this.#role, error });
       this.#roleRetry?.cancel();
       this.#roleRetry = clock.timer("role", ROLE_RETRY_MS, () => {
         this.#roleRetry = undefined;
@@ -96,7 +98,11 @@ export class NodeEventHandler implements NodeEvents {
       await member.renewCertificate(role);
       // A manager that lost its data keeps the store's copies until it is known to stay a worker. They contain secrets.
       if (role === "worker" && existsSync(storeDir)) this.#runner.removeStore();
-      return;
+      if (running.manager?.isOpen !== true || !isUnlisted(running)) return;
+      // It has missed a demotion, which has removed its etcd member. Its data stays until the others have admitted it.
+      this.#components.log.warn("the other managers do not count this one, so it joins them again");
+      const managers = running.remoteManagers.map(({ addr }) => addr);
+      return await becomeManager(this.#runner, { ...running.state, managers }, certificates);
     }
     this.#components.log.info("this node gets another role", { role });
     if (role === "worker") return await becomeWorker(this.#runner, running);
@@ -164,4 +170,9 @@ export class NodeEventHandler implements NodeEvents {
       if (running !== undefined && this.#runner.running === running) await work(running);
     });
   }
+}
+
+/** Whether a leader has sent its list of managers, and this node is not on it. */
+function isUnlisted({ remoteManagers, state }: RunningNode): boolean {
+  return remoteManagers.every(({ nodeID }) => nodeID !== "" && nodeID !== state.nodeID);
 }

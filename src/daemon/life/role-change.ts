@@ -11,7 +11,7 @@ import { addressFieldsOf } from "../host/advertised-address.ts";
 import { advertisedHost } from "../host/own-address.ts";
 import { callAnyManager } from "../manager/manager-calls.ts";
 import type { NodeRunner } from "./node-runner.ts";
-import type { NodeState } from "./node-state.ts";
+import { type NodeState, rememberedManagers } from "./node-state.ts";
 import type { RunningNode } from "./running-node.ts";
 
 /**
@@ -46,11 +46,16 @@ export async function becomeManager(
 
 /** Ends a manager's part. From the moment when the state is written, a restart continues as a worker. */
 export async function becomeWorker(runner: NodeRunner, running: RunningNode): Promise<void> {
-  const { state, certificates, member, remoteManagers } = running;
+  const { state, certificates, member, manager, remoteManagers } = running;
+  // Before its first session, a manager has the others' addresses only in its store.
+  const sent = remoteManagers.filter(({ nodeID }) => nodeID !== "" && nodeID !== state.nodeID);
+  const managers = rememberedManagers(
+    sent.map(({ addr }) => addr),
+    manager?.others ?? [],
+  );
   // The other managers may need this one's vote to remove its member, so this comes before its components stop.
-  await releaseManager(running);
-  const others = remoteManagers.filter(({ nodeID }) => nodeID !== state.nodeID);
-  const next: NodeState = { ...state, role: "worker", managers: others.map(({ addr }) => addr) };
+  await releaseManager(running, { isDemoted: true });
+  const next: NodeState = { ...state, role: "worker", managers };
   // A worker needs no unlock key.
   certificates.protect(undefined);
   runner.file.write(next);
@@ -61,9 +66,12 @@ export async function becomeWorker(runner: NodeRunner, running: RunningNode): Pr
 }
 
 /** Resolves when the other managers' quorum no longer counts this one. */
-export async function releaseManager({ manager, certificates }: RunningNode): Promise<void> {
+export async function releaseManager(
+  { manager, certificates }: RunningNode,
+  { isDemoted = false } = {},
+): Promise<void> {
   if (manager === undefined || manager.others.length === 0) return;
   const { nodeID } = certificates.identity;
   await manager.handOver();
-  await callAnyManager(manager.others, certificates, "release", { nodeID });
+  await callAnyManager(manager.others, certificates, "release", { nodeID, isDemoted });
 }

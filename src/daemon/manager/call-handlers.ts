@@ -1,6 +1,6 @@
 /** Answers the calls of other managers. Only the leader can: a manager that does not lead passes them on. */
 import type { Clock } from "../../base/clock.ts";
-import { UnavailableError } from "../../base/errors.ts";
+import { ConflictError, UnavailableError } from "../../base/errors.ts";
 import type { ReplicatedStore } from "../../manager/etcd/replicated-store.ts";
 import { managersOf } from "../../manager/etcd/store-backend-file.ts";
 import type { Store } from "../../manager/store/store.ts";
@@ -69,11 +69,13 @@ export function callHandlers(init: CallHandlersInit): CallHandlers {
       if (store === undefined) return await callLeader("release", request);
       await store.update((tx) => {
         const node = tx.get("node", request.nodeID);
-        if (node === undefined) return;
+        if (node === undefined || request.isDemoted === true) return;
         tx.put("node", { ...node, spec: { ...node.spec, role: "worker" } });
       });
+      const isPromoted = () => store.view().get("node", request.nodeID)?.spec.role === "manager";
       // Until then its vote may be needed for its own removal.
-      await init.store.replicated?.membership.removed(request.nodeID);
+      await init.store.replicated?.membership.removed(request.nodeID, isPromoted);
+      if (isPromoted()) throw new ConflictError(`node ${request.nodeID} is a manager again`);
       return {};
     },
   };

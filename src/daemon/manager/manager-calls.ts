@@ -64,9 +64,9 @@ export interface ManagerCalls {
     readonly request: Readonly<Record<string, never>>;
     readonly answer: Readonly<Record<string, never>>;
   };
-  /** Removes the node from the managers. */
+  /** Removes the node from the managers. With `isDemoted` it changes no role, and fails if a user has promoted the node again. */
   readonly release: {
-    readonly request: { readonly nodeID: string };
+    readonly request: { readonly nodeID: string; readonly isDemoted?: boolean };
     readonly answer: Readonly<Record<string, never>>;
   };
 }
@@ -180,7 +180,7 @@ export async function answerCall(
 }
 
 async function handle(handlers: CallHandlers, url: string, body: unknown): Promise<unknown> {
-  const { nodeID, addr, revision } = (body ?? {}) as Readonly<Record<string, unknown>>;
+  const { nodeID, addr, revision, isDemoted } = (body ?? {}) as Readonly<Record<string, unknown>>;
   if (url === "/admit" && typeof nodeID === "string" && typeof addr === "string") {
     return await handlers.admit({ nodeID, addr });
   }
@@ -191,6 +191,7 @@ async function handle(handlers: CallHandlers, url: string, body: unknown): Promi
   if (url === "/follows") return await handlers.follows({});
   if (url === "/ready") return await handlers.ready({});
   if (url === "/lead") return await handlers.lead({});
-  if (url === "/release" && typeof nodeID === "string") return await handlers.release({ nodeID });
+  if (url === "/release" && typeof nodeID === "string")
+    return await handlers.release({ nodeID, isDemoted: isDemoted === true });
   throw errorOfStatus(501, "this manager runs a version of Weft that does not know this call");
 }

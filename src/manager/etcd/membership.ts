@@ -3,7 +3,7 @@
  * up.
  */
 import { type Clock, delay } from "../../base/clock.ts";
-import { ConflictError, SystemError, UnavailableError } from "../../base/errors.ts";
+import { ConflictError, NotFoundError, SystemError, UnavailableError } from "../../base/errors.ts";
 import type { EtcdClient } from "./etcd-client.ts";
 import { nodeOfPeerURL, peerURL } from "./etcd-member.ts";
 import type { Member } from "./gen/etcd_pb.ts";
@@ -105,11 +105,11 @@ export class Membership {
     });
   }
 
-  /** Resolves when the node has no member. */
-  async removed(nodeID: string): Promise<void> {
+  /** Resolves when the node has no member, or `isKept` is true. */
+  async removed(nodeID: string, isKept: () => boolean): Promise<void> {
     await this.#insist(async () => {
       const members = await this.list();
-      if (!members.some((member) => member.nodeID === nodeID)) return;
+      if (isKept() || !members.some((member) => member.nodeID === nodeID)) return;
       throw new UnavailableError(`node ${nodeID} is still a member`);
     });
   }
@@ -140,9 +140,12 @@ export class Membership {
   }
 }
 
-/** Whether the same change may succeed later. */
+/**
+ * Whether the same change may succeed later. A member's ID follows from its URL and the present second, and etcd answers
+ * "member not found" if a new member gets the ID of a removed one.
+ */
 function isEarly(error: unknown): boolean {
-  return error instanceof UnavailableError || error instanceof ConflictError;
+  return [UnavailableError, ConflictError, NotFoundError].some((kind) => error instanceof kind);
 }
 
 function memberOf({ id, peerUrls, isLearner }: Member): ManagerMember {

@@ -123,6 +123,9 @@ export function managersAsAsked(cluster: Cluster): Check {
     const { spec, managerStatus } = cluster.objectOf(node) ?? {};
     const manager = node.weft?.manager();
     const members = etcdOn(node.host)?.replica.state.members;
+    const asked = ledgerOf(cluster).roles.get(node.nodeID);
+    if (asked !== undefined && asked !== spec?.role)
+      return `has lost its acknowledged role ${asked}`;
     if (spec?.role !== "manager") {
       const isManager =
         node.weft?.status().controlAvailable === true || managerStatus !== undefined;

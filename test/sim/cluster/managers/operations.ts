@@ -1,8 +1,11 @@
 /** Changes of the nodes' roles. */
 import type { Random } from "../../../../src/base/random.ts";
+import type { NodeRole } from "../../../../src/shared/cluster/objects.ts";
 import { type Cluster, CommandError } from "../cluster.ts";
+import type { SimNode } from "../node.ts";
 import { type Operation, update } from "../operations/operation.ts";
 import { pick } from "../world/chance.ts";
+import { ledgerOf } from "./writers.ts";
 
 const MANAGERS_MAX = 5;
 
@@ -28,7 +31,14 @@ export async function changeRole(cluster: Cluster, random: Random): Promise<void
     ) ?? [],
   );
   if (node === undefined) throw new CommandError("no node can get another role");
-  const [command, Role] = managers.includes(node) ? ["demote", "worker"] : ["promote", "manager"];
-  cluster.note(`docker node ${command} ${node.name}`);
-  await update<object>(cluster, random, `/nodes/${node.nodeID}`, (spec) => ({ ...spec, Role }));
+  await setRole(cluster, random, node, managers.includes(node) ? "worker" : "manager");
+}
+
+export async function setRole(cluster: Cluster, random: Random, node: SimNode, Role: NodeRole) {
+  const { nodeID, name } = node;
+  const { roles } = ledgerOf(cluster);
+  cluster.note(`docker node ${Role === "manager" ? "promote" : "demote"} ${name}`);
+  roles.delete(nodeID);
+  await update<object>(cluster, random, `/nodes/${nodeID}`, (spec) => ({ ...spec, Role }));
+  roles.set(nodeID, Role);
 }

@@ -20,6 +20,8 @@ export interface Acknowledged {
 export class Ledger {
   /** By the config's ID. A config whose removal has no answer is left out. */
   readonly configs = new Map<string, Acknowledged>();
+  /** By the node's ID. A node whose last change has no answer is left out. */
+  readonly roles = new Map<string, string>();
   names = 0;
 }
 

@@ -1,0 +1,97 @@
+import assert from "node:assert/strict";
+import { growCluster } from "../../../../src/manager/etcd/testing/test-manager.ts";
+import { withDirectory } from "../../../../src/manager/etcd/testing/with-etcd.ts";
+import type { Cluster } from "../cluster.ts";
+import { test } from "../etcd/simulated.ts";
+import type { SimNode } from "../node.ts";
+import type { Inspected } from "../operations/operation.ts";
+import { scenario } from "../scenario.ts";
+
+scenario(
+  "a node follows only the last of several quick changes of its role",
+  { nodes: 2, managers: 1 },
+  async ({ cluster, converge }) => {
+    const [first = assert.fail(), second = assert.fail()] = cluster.nodes;
+    for (const role of ["manager", "worker", "manager"])
+      await setRole(cluster, first, second, role);
+    await converge();
+    assert.equal(cluster.managers.length, 2);
+  },
+);
+
+scenario(
+  "a node that is demoted while it waits for its admission ends as a worker",
+  { nodes: 4, managers: 2 },
+  async ({ cluster, converge }) => {
+    const { world } = cluster;
+    const [leader = assert.fail(), , slow = assert.fail(), waiting = assert.fail()] = cluster.nodes;
+    await setRole(cluster, leader, slow, "manager");
+    await world.sleep(10);
+    // The next admission waits until this node has a vote.
+    slow.daemon?.pause();
+    for (const role of ["manager", "worker"]) {
+      await world.sleep(1_500);
+      await setRole(cluster, leader, waiting, role);
+    }
+    slow.daemon?.resume();
+    await world.sleep(5_000);
+    await converge();
+  },
+);
+
+scenario(
+  "a slow manager does not undo the promotion that follows its demotion",
+  { nodes: 3, managers: 3 },
+  async ({ cluster, converge }) => {
+    await converge();
+    const [leader = assert.fail(), , slow = assert.fail()] = cluster.nodes;
+    slow.daemon?.pause();
+    await setRole(cluster, leader, slow, "worker");
+    await cluster.world.sleep(200);
+    slow.daemon?.resume();
+    // It receives the demotion, and its answer comes after the promotion.
+    await cluster.world.sleep(0.1);
+    slow.daemon?.pause();
+    await setRole(cluster, leader, slow, "manager");
+    slow.daemon?.resume();
+    await cluster.world.sleep(2_000);
+    await converge();
+    assert.equal(cluster.managers.length, 3);
+  },
+);
+
+scenario(
+  "a manager that was demoted and promoted while it was cut off joins again",
+  { nodes: 3, managers: 3 },
+  async ({ cluster, converge }) => {
+    await converge();
+    const { world } = cluster;
+    const [leader = assert.fail(), other = assert.fail(), away = assert.fail()] = cluster.nodes;
+    const ends = [leader, other].flatMap(({ host }) => [
+      world.network.cut(host, away.host),
+      world.network.cut(away.host, host),
+    ]);
+    for (const role of ["worker", "manager"]) {
+      await world.sleep(5_000);
+      await setRole(cluster, leader, away, role);
+    }
+    for (const end of ends) end();
+    await converge();
+    assert.equal(cluster.managers.length, 3);
+  },
+);
+
+test("a node that asks twice within a second is admitted, although etcd would give it the same ID", () =>
+  withDirectory(async (directory) => {
+    const [first = assert.fail()] = await growCluster(directory, ["a"]);
+    for (let count = 0; count < 3; count++) {
+      assert.deepEqual(await first.membership.admit("b"), ["a", "b"]);
+    }
+    await first.stop();
+  }));
+
+async function setRole(cluster: Cluster, at: SimNode, { nodeID }: SimNode, Role: string) {
+  const path = `/nodes/${nodeID}`;
+  const { Version, Spec } = await cluster.ask<Inspected<object>>(at, "GET", path);
+  await cluster.ask(at, "POST", `${path}/update?version=${Version.Index}`, { ...Spec, Role });
+}
