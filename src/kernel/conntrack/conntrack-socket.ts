@@ -173,12 +173,12 @@ class ConntrackSocket implements Conntrack {
   }
 
   /**
-   * Ends SCTP associations in the name of their task, while conntrack still translates the addresses. Without an entry,
+   * Ends SCTP associations in the name of their target, while conntrack still translates the addresses. Without an entry,
    * the packet would begin a flow of its own, to which the client's next packets would belong.
    */
   #abort(associations: readonly Flow[]): void {
-    const packets = associations.flatMap(({ task, replyTo, tag }) =>
-      tag === undefined ? [] : [abortOf(task, replyTo, tag)],
+    const packets = associations.flatMap(({ target, replyTo, tag }) =>
+      tag === undefined ? [] : [abortOf(target, replyTo, tag)],
     );
     sendRawPackets(this.#libc, packets, this.#within);
   }
@@ -198,7 +198,8 @@ class ConntrackSocket implements Conntrack {
     for (const listOf of count === 0 ? [] : isFew ? [listLedMessage] : each) {
       for await (const part of this.#parts(listOf(this.#nextSequence()), decode)) {
         // The whole list is read. Otherwise the next answer would belong to it.
-        if (flows.length < max) flows.push(...part.filter(({ task }) => wanted.has(task.address)));
+        if (flows.length < max)
+          flows.push(...part.filter(({ target }) => wanted.has(target.address)));
       }
     }
     return flows.slice(0, max);

@@ -6,12 +6,12 @@ export interface Conntrack {
   /** Resolves when the kernel has deleted all matching entries. */
   forget(forget: readonly Forget[]): Promise<void>;
   /**
-   * For tasks that are gone and have no route: deletes all their entries and wakes clients of TCP connections. A woken
+   * For targets that are gone and have no route: deletes all their entries and wakes clients of TCP connections. A woken
    * client sends a packet, no entry matches, and the answer is a reset. Other clients find out when they send data.
    * Resolves with the number of woken clients.
    */
   release(addresses: readonly string[]): Promise<number>;
-  /** UDP flows that were forwarded to these tasks, up to `max`. */
+  /** UDP flows that were forwarded to these targets, up to `max`. */
   flows(addresses: readonly string[], max: number): Promise<readonly Flow[]>;
   close(): Promise<void>;
 }

@@ -206,7 +206,7 @@ function familyOf(forget: Forget): number {
   return "port" in forget && forget.family === 6 ? AF_INET6 : AF_INET;
 }
 
-/** The reply's source is the task, whatever the original destination was. */
+/** The reply's source is the target, whatever the original destination was. */
 function repliesFrom(address: string, protocol: readonly Buffer[]): readonly Buffer[] {
   const source = Buffer.from(address.split(".").map(Number));
   const flags = BY_SOURCE | (protocol.length > 0 ? BY_PROTOCOL : 0);

@@ -89,7 +89,7 @@ test("a flow is what its client sees and what its task does", () => {
     {
       client: { address: "192.168.99.200", port: 40_000 },
       server: { address: "192.168.99.100", port: 8_080 },
-      task: { address: "10.255.0.9", port: 80 },
+      target: { address: "10.255.0.9", port: 80 },
       replyTo: { address: "192.168.99.200", port: 40_000 },
     },
   ]);
@@ -97,7 +97,7 @@ test("a flow is what its client sees and what its task does", () => {
     {
       client: { address: "2001:db8::c8", port: 40_000 },
       server: { address: "2001:db8::64", port: 5_353 },
-      task: { address: "fd12::aff:9", port: 53 },
+      target: { address: "fd12::aff:9", port: 53 },
       replyTo: { address: "fd12::aff:2", port: 61_000 },
     },
   ]);

@@ -32,12 +32,13 @@ import {
   PROTOCOL_NUMBERS,
 } from "./ctnetlink.ts";
 
-/** The addresses of a flow as the client and as the task see it. */
+/** The addresses of a flow as the client and as the target see it. */
 export interface Flow {
   readonly client: Endpoint;
   readonly server: Endpoint;
-  readonly task: Endpoint;
-  /** Destination of the task's answers: the client, or the address that masks it. */
+  /** The source of replies, which is the target of DNAT. */
+  readonly target: Endpoint;
+  /** Destination of the target's answers: the client, or the address that masks it. */
   readonly replyTo: Endpoint;
   /** The client's verification tag. Only for SCTP. */
   readonly tag?: number;
@@ -85,7 +86,7 @@ export interface ListedFlow {
   readonly status: number;
   /** The kernel's ID of the flow. After the flow's end, a flow with the same request may get it too. */
   readonly id: Buffer;
-  /** The reply's tuple in the kernel's format. It identifies client and task. */
+  /** The reply's tuple in the kernel's format. It identifies client and target. */
   readonly reply: Buffer;
 }
 
@@ -127,7 +128,7 @@ export function openFlowOf(protocol: TransportProtocol): DecodeFlow<Flow> {
     if (uintOf(bytes, protocol) !== wanted) return [];
     const info = find(bytes, flow, CTA_PROTOINFO);
     const tcp = find(bytes, info, CTA_PROTOINFO_TCP);
-    if (isClosedByTask(bytes, tcp)) return [];
+    if (isClosedByTarget(bytes, tcp)) return [];
     const state = find(bytes, tcp, CTA_PROTOINFO_TCP_STATE);
     if (state !== undefined) {
       const found = {
@@ -156,7 +157,7 @@ export function openFlowOf(protocol: TransportProtocol): DecodeFlow<Flow> {
       {
         client: request.from,
         server: request.to,
-        task: reply.from,
+        target: reply.from,
         replyTo: reply.to,
         ...(sctp === undefined ? {} : { tag }),
       },
@@ -164,8 +165,8 @@ export function openFlowOf(protocol: TransportProtocol): DecodeFlow<Flow> {
   };
 }
 
-/** Whether the task has sent the first FIN, and the client has acknowledged all data and that FIN. */
-function isClosedByTask(bytes: Buffer, tcp: Span | undefined): boolean {
+/** Whether the target has sent the first FIN, and the client has acknowledged all data and that FIN. */
+function isClosedByTarget(bytes: Buffer, tcp: Span | undefined): boolean {
   const flags = find(bytes, tcp, CTA_PROTOINFO_TCP_FLAGS_REPLY);
   if (flags === undefined) return false;
   return (bytes.readUInt8(flags.at) & (CLOSE_INIT | DATA_UNACKNOWLEDGED)) === CLOSE_INIT;

@@ -1,4 +1,4 @@
-/** Recognizes this host's own addresses. The mesh answers its ports only there. */
+/** Recognizes this host's own addresses. */
 import { networkInterfaces } from "node:os";
 
 export type IsOwn = (address: string) => boolean;

@@ -12,7 +12,7 @@ import type {
   Route,
   Vxlan,
 } from "./network-objects.ts";
-import * as rt from "./rtnetlink-constants.ts";
+import * as rt from "./rtnetlink.ts";
 
 /** Names by the kernel's index. */
 export type LinkNames = ReadonlyMap<number, string>;

@@ -23,7 +23,7 @@ import type {
   RouteMatch,
 } from "./network-change.ts";
 import type { RoutingRule } from "./network-objects.ts";
-import * as rt from "./rtnetlink-constants.ts";
+import * as rt from "./rtnetlink.ts";
 
 /** The kernel's index of a link. Throws if the link does not exist. */
 export type IndexOf = (link: string) => number;

@@ -14,7 +14,7 @@ import {
   protocolOfRoute,
 } from "./decode-objects.ts";
 import type { AddressedLink, NetworkListing, Route } from "./network-objects.ts";
-import { AF_BRIDGE, AF_UNSPEC, type ObjectName } from "./rtnetlink-constants.ts";
+import { AF_BRIDGE, AF_UNSPEC, type ObjectName } from "./rtnetlink.ts";
 import { type Entry, RtnetlinkSocket } from "./rtnetlink-socket.ts";
 
 /** If a list changes while it is read, it is read up to this many times. The last reading may lack entries. */

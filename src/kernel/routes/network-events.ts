@@ -27,7 +27,7 @@ import type {
   Neighbour,
   Route,
 } from "./network-objects.ts";
-import { AF_BRIDGE, OBJECTS, RTM_DEL } from "./rtnetlink-constants.ts";
+import { AF_BRIDGE, OBJECTS, RTM_DEL } from "./rtnetlink.ts";
 import { isOwnPort, RtnetlinkSocket } from "./rtnetlink-socket.ts";
 
 export type NetworkEvent = Subject & {

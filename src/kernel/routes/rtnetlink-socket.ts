@@ -22,13 +22,7 @@ import { CallError, libc } from "../system/libc.ts";
 import { inNetworkNamespace } from "../system/netns.ts";
 import { MSG_DONTWAIT } from "../system/sockets.ts";
 import { familyOf } from "./decode-objects.ts";
-import {
-  AF_UNSPEC,
-  IFLA_EXT_MASK,
-  OBJECTS,
-  type ObjectName,
-  RTM_GET,
-} from "./rtnetlink-constants.ts";
+import { AF_UNSPEC, IFLA_EXT_MASK, OBJECTS, type ObjectName, RTM_GET } from "./rtnetlink.ts";
 
 /** The kernel fills a buffer up to this size. */
 const PART_BYTES = 32_768;

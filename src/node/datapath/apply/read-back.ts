@@ -1,8 +1,6 @@
 /** Reads Weft's part of the kernel's state, in the form that plans compare. */
 
 import { decodeTable } from "../../../kernel/nft/decode.ts";
-import { dumpElements } from "../../../kernel/nft/element-dump.ts";
-import { readLargeTable } from "../../../kernel/nft/large-table.ts";
 import type { HostNft, Nft } from "../../../kernel/nft/nft.ts";
 import type { Ruleset, Table } from "../../../kernel/nft/ruleset.ts";
 import type { NetworkListing } from "../../../kernel/routes/network-objects.ts";
@@ -27,7 +25,9 @@ import {
   SYSCTL_SCTP_CLOSED,
 } from "../host/facts.ts";
 import { isUplinkName } from "../host/ipv6-host.ts";
+import { dumpElements } from "./element-dump.ts";
 import { hostNetwork } from "./host-network.ts";
+import { readLargeTable } from "./large-table.ts";
 import { decodeNetwork, type NetworkReading } from "./read-network.ts";
 
 const LARGEST_SET = "hairpin";

@@ -3,7 +3,9 @@
  * a WireGuard message is 1 to 4, that of a VXLAN packet has the bit 0x08 (RFC 7348 §5). The kernel's VXLAN has the port.
  * So WireGuard listens on another one, and its messages are rewritten after the host's firewall has accepted them.
  */
-import { baseChain, chain, PRIORITY, type Ruleset } from "../../../kernel/nft/ruleset.ts";
+
+import { baseChain, chain, type Ruleset } from "../../../kernel/nft/ruleset.ts";
+import { PRIORITY } from "../desired/rules/priorities.ts";
 
 export const SHARED_PORT_TABLE = "inet weft_encrypted";
 

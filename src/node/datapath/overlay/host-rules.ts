@@ -2,10 +2,12 @@
  * The host's rules for overlay networks, in a table of their own. Their number does not depend on the networks. Frames
  * of overlay networks skip the host's conntrack, because different networks may use the same addresses.
  */
+
 import { byFamily } from "../../../base/net/ip-address.ts";
 import type { Chain, ElementSet, Ruleset } from "../../../kernel/nft/ruleset.ts";
-import { baseChain, chain, PRIORITY, setOf } from "../../../kernel/nft/ruleset.ts";
+import { baseChain, chain, setOf } from "../../../kernel/nft/ruleset.ts";
 import { BRIDGE_PREFIX } from "../../../shared/mesh/overlay-links.ts";
+import { PRIORITY } from "../desired/rules/priorities.ts";
 import type { LocalNetwork, OverlayHost } from "./desired-links.ts";
 
 export const OVERLAY_TABLE = "inet weft_overlay";

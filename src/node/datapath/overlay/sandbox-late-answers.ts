@@ -57,8 +57,8 @@ function mapNameOf(family: Family): string {
 /** A transaction with the elements of these flows. Empty for none. */
 export function sandboxLateAnswers(table: string, flows: readonly Flow[]): string {
   const elements = { ip: new Map<string, string>(), ip6: new Map<string, string>() };
-  for (const { client, server, task } of flows.slice(0, SANDBOX_LATE_FLOWS_MAX)) {
-    const key = `${task.address} . ${task.port} . ${client.address} . ${client.port}`;
+  for (const { client, server, target } of flows.slice(0, SANDBOX_LATE_FLOWS_MAX)) {
+    const key = `${target.address} . ${target.port} . ${client.address} . ${client.port}`;
     elements[isOfIPv6(server.address) ? "ip6" : "ip"].set(key, server.address);
   }
   return FAMILIES.flatMap((family) => {

@@ -2,7 +2,12 @@
  * The rules in a container's own network namespace. The container's kernel forwards connections to a virtual IP to a
  * live endpoint, for any protocol and without changing ports. The host has no rules for it.
  */
+
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
+import { addressTypeOf, FAMILIES, type Family, suffixOf } from "../../../kernel/nft/family.ts";
+import type { Chain, ElementSet, Ruleset, Table } from "../../../kernel/nft/ruleset.ts";
+import { baseChain, chain, mapOf, setOf } from "../../../kernel/nft/ruleset.ts";
+import { beginsWith } from "../../../kernel/nft/sctp-chunks.ts";
 import {
   type Balance,
   choiceOf,
@@ -14,11 +19,8 @@ import {
   recentRefusals,
   toChosen,
   UNHEARD,
-} from "../../../kernel/nft/balance.ts";
-import { addressTypeOf, FAMILIES, type Family, suffixOf } from "../../../kernel/nft/family.ts";
-import type { Chain, ElementSet, Ruleset, Table } from "../../../kernel/nft/ruleset.ts";
-import { baseChain, chain, mapOf, PRIORITY, setOf } from "../../../kernel/nft/ruleset.ts";
-import { beginsWith } from "../../../kernel/nft/sctp-chunks.ts";
+} from "../desired/rules/balance.ts";
+import { PRIORITY } from "../desired/rules/priorities.ts";
 import { ANSWER_MARK } from "../tasks/task-answers.ts";
 import { LOG_UNANSWERED } from "../unanswered/packet-log.ts";
 import { FROM_VIRTUAL_IP, INTO_OWN_ZONE, LATE_ANSWERS } from "./sandbox-late-answers.ts";

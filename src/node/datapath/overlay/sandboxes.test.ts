@@ -47,7 +47,7 @@ class Namespaces {
     const conntrack = async () => ({
       forget: async (forget: readonly Forget[]) => void this.forgotten.push(...forget),
       flows: async (addresses: readonly string[]) =>
-        this.flows.filter(({ task }) => addresses.includes(task.address)),
+        this.flows.filter(({ target }) => addresses.includes(target.address)),
       release: async (addresses: readonly string[]) => this.released.push(...addresses),
       close: async () => {},
     });
@@ -177,7 +177,7 @@ describe("containers' virtual IPs", () => {
         client,
         replyTo: client,
         server: { address: virtualIPAddress, port: 53 },
-        task: { address, port: 53 },
+        target: { address, port: 53 },
       });
       const list = (...[live, draining = []]: Parameters<typeof virtualIP>) =>
         virtualIP(live, draining).map((each) => ({ ...each, address: virtualIPAddress }));

@@ -6,12 +6,12 @@
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { addressTypeOf, type Family } from "../../../kernel/nft/family.ts";
 import { nftIn } from "../../../kernel/nft/open-nft.ts";
-import { PRIORITY } from "../../../kernel/nft/ruleset.ts";
 import { changeNetwork } from "../../../kernel/routes/change-network.ts";
 import { listRoutes } from "../../../kernel/routes/list-network.ts";
 import type { NetworkChange } from "../../../kernel/routes/network-change.ts";
 import type { Route } from "../../../kernel/routes/network-objects.ts";
 import { TASK_GATEWAY, TASK_GATEWAY6 } from "../../../shared/mesh/kernel-names.ts";
+import { PRIORITY } from "../desired/rules/priorities.ts";
 
 export interface AnsweringTask {
   /** Its addresses in the mesh, at most one of each family. */

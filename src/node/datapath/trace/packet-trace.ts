@@ -3,8 +3,6 @@
 import { assert } from "../../../base/assert.ts";
 import { withPort } from "../../../base/net/host-port.ts";
 import { isOfIPv6, isWithin } from "../../../base/net/ip-address.ts";
-import type { Hook, Packet, Surroundings, Verdict } from "../../../kernel/nft/interpret.ts";
-import { runHook } from "../../../kernel/nft/interpret.ts";
 import type { Route } from "../../../kernel/routes/network-objects.ts";
 import { LINK, TABLE, TASK_LINK_PREFIX } from "../../../shared/mesh/kernel-names.ts";
 import { type MeshNode, tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
@@ -12,6 +10,8 @@ import { macOf } from "../../../shared/mesh/overlay-links.ts";
 import { HOPS_MAX, type Outcome, type Probe } from "../../../shared/mesh/trace-result.ts";
 import { type KernelState } from "../desired/kernel-state.ts";
 import { hex } from "../desired/rules/mark.ts";
+import type { Hook, Packet, Surroundings, Verdict } from "./interpret.ts";
+import { runHook } from "./interpret.ts";
 
 export interface TracedHost {
   readonly node: MeshNode;

@@ -4,7 +4,6 @@
  */
 
 import { byFamily, isOfIPv6 } from "../../../../base/net/ip-address.ts";
-import { keptLong, recentRefusals } from "../../../../kernel/nft/balance.ts";
 import { addressTypeOf, FAMILIES, type Family, suffixOf } from "../../../../kernel/nft/family.ts";
 import { type ElementSet, setOf } from "../../../../kernel/nft/ruleset.ts";
 import { ipv6Of } from "../../../../shared/mesh/ipv6.ts";
@@ -16,6 +15,7 @@ import {
 } from "../../../../shared/mesh/mesh.ts";
 import type { MeshView, Topology } from "../mesh-view.ts";
 import { endpointsByAddress } from "../reachable-endpoints.ts";
+import { keptLong, recentRefusals } from "./balance.ts";
 import { LATE_ANSWER_SETS } from "./late-answers.ts";
 import { zoneMap } from "./raw-chains.ts";
 

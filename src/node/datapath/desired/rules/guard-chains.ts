@@ -1,6 +1,7 @@
 /** Chains that decide which packets may enter and leave the mesh, forwarded ones and those of local processes. */
+
 import { isLinkName } from "../../../../base/net/link-name.ts";
-import { baseChain, chain, PRIORITY } from "../../../../kernel/nft/ruleset.ts";
+import { baseChain, chain } from "../../../../kernel/nft/ruleset.ts";
 import { LINK, NOWHERE6, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
 import { BRIDGE_PREFIX } from "../../../../shared/mesh/overlay-links.ts";
 import type { Topology } from "../mesh-view.ts";
@@ -14,6 +15,7 @@ import {
   toTasks,
 } from "./chain-parts.ts";
 import { TO_LATE_ANSWER } from "./late-answers.ts";
+import { PRIORITY } from "./priorities.ts";
 
 export function guardChains(view: Topology, init: RulesetInit): readonly NamedChain[] {
   return [

@@ -1,6 +1,6 @@
 /** Chains for packets that reach this host itself: they refuse clients of reserved ports without a live endpoint. */
 
-import { baseChain, chain, PRIORITY } from "../../../../kernel/nft/ruleset.ts";
+import { baseChain, chain } from "../../../../kernel/nft/ruleset.ts";
 import { LOG_UNANSWERED } from "../../unanswered/packet-log.ts";
 import type { Topology } from "../mesh-view.ts";
 import {
@@ -12,6 +12,7 @@ import {
   outside,
   type RulesetInit,
 } from "./chain-parts.ts";
+import { PRIORITY } from "./priorities.ts";
 
 export function inputChains(view: Topology, init: RulesetInit): readonly NamedChain[] {
   return [

@@ -7,7 +7,7 @@ const CLIENT = { address: "192.168.99.200", port: 40_000 };
 const flow = (init: Partial<Flow> = {}): Flow => ({
   client: CLIENT,
   server: { address: "192.168.99.100", port: 5353 },
-  task: { address: "10.255.0.9", port: 53 },
+  target: { address: "10.255.0.9", port: 53 },
   replyTo: CLIENT,
   ...init,
 });
@@ -27,7 +27,7 @@ describe("late answers of forgotten UDP flows", () => {
     const six = {
       client,
       server: { address: "2001:db8::64", port: 5353 },
-      task: { address: "fd12::aff:9", port: 53 },
+      target: { address: "fd12::aff:9", port: 53 },
       replyTo: client,
     };
     const lines = lateAnswersTransaction([six, flow()]).trim().split("\n");

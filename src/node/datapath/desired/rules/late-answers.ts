@@ -82,9 +82,9 @@ export function lateAnswersTransaction(flows: readonly Flow[]): string {
   const named = new Map<string, Flow>();
   for (const flow of flows.filter(isDirect)) {
     if (named.size === LATE_FLOWS_MAX) break;
-    named.set(`${flow.task.address} . ${flow.task.port} . ${whereTo(flow)}`, flow);
+    named.set(`${flow.target.address} . ${flow.target.port} . ${whereTo(flow)}`, flow);
   }
-  const { ipv4, ipv6 } = byFamily([...named], ([, { task }]) => task.address);
+  const { ipv4, ipv6 } = byFamily([...named], ([, { target }]) => target.address);
   return add(ipv4, "ip") + add(ipv6, "ip6");
 }
 
@@ -98,7 +98,7 @@ function add(flows: readonly (readonly [answer: string, flow: Flow])[], family: 
   const ports = flows.map(([answer, { server }]) => `${answer} : ${server.port}`);
   const addresses = flows.map(
     ([, flow]) =>
-      `${flow.task.address} . ${flow.server.port} . ${whereTo(flow)} : ${flow.server.address}`,
+      `${flow.target.address} . ${flow.server.port} . ${whereTo(flow)} : ${flow.server.address}`,
   );
   const element = (set: string, list: readonly string[]) =>
     `add element ${TABLE} ${set}${suffixOf(family)} { ${[...new Set(list)].join(", ")} }\n`;

@@ -2,13 +2,14 @@
 
 import type { Family } from "../../../../kernel/nft/family.ts";
 import type { Chain } from "../../../../kernel/nft/ruleset.ts";
-import { baseChain, chain, PRIORITY } from "../../../../kernel/nft/ruleset.ts";
+import { baseChain, chain } from "../../../../kernel/nft/ruleset.ts";
 import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
 import { NODE_INDEX_BITS } from "../../../../shared/mesh/mesh.ts";
 import type { Topology } from "../mesh-view.ts";
 import { besidePublished, type NamedChain, type RulesetInit } from "./chain-parts.ts";
 import type { MarkLayout } from "./mark.ts";
 import { hex } from "./mark.ts";
+import { PRIORITY } from "./priorities.ts";
 
 export function markChains(view: Topology, init: RulesetInit): readonly NamedChain[] {
   const { mark } = init;

@@ -1,12 +1,12 @@
 /** Chains that translate addresses: published ports to endpoints, and a few clients to their entry node. */
 
-import { FORGET_CHOICE, keepLong } from "../../../../kernel/nft/balance.ts";
 import { FAMILIES, suffixOf } from "../../../../kernel/nft/family.ts";
-import { baseChain, chain, PRIORITY } from "../../../../kernel/nft/ruleset.ts";
+import { baseChain, chain } from "../../../../kernel/nft/ruleset.ts";
 import { beginsWith } from "../../../../kernel/nft/sctp-chunks.ts";
 import { ipv6Of } from "../../../../shared/mesh/ipv6.ts";
 import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
 import type { Topology } from "../mesh-view.ts";
+import { FORGET_CHOICE, keepLong } from "./balance.ts";
 import {
   intoEither,
   leavesMesh,
@@ -15,6 +15,7 @@ import {
   NO_LOOPBACK,
   outside,
 } from "./chain-parts.ts";
+import { PRIORITY } from "./priorities.ts";
 
 export function natChains(view: Topology): readonly NamedChain[] {
   return [

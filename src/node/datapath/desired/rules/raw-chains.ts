@@ -1,18 +1,13 @@
 /** Chains that run before conntrack. */
 
-import { UNHEARD } from "../../../../kernel/nft/balance.ts";
-import {
-  baseChain,
-  chain,
-  type ElementSet,
-  mapOf,
-  PRIORITY,
-} from "../../../../kernel/nft/ruleset.ts";
+import { baseChain, chain, type ElementSet, mapOf } from "../../../../kernel/nft/ruleset.ts";
 import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
 import { macOf } from "../../../../shared/mesh/overlay-links.ts";
 import type { Topology } from "../mesh-view.ts";
+import { UNHEARD } from "./balance.ts";
 import { type NamedChain, ofTunnel } from "./chain-parts.ts";
 import { LATE_ANSWER, PASS_BY } from "./late-answers.ts";
+import { PRIORITY } from "./priorities.ts";
 import { TASK_REFUSAL } from "./task-refusals.ts";
 
 export function rawChains(view: Topology): readonly NamedChain[] {

@@ -1,13 +1,5 @@
 /** Sets, maps and chains that forward published ports to endpoints. */
 
-import {
-  type Balance,
-  choiceOf,
-  endpointsType,
-  keepLong,
-  oneOf,
-  toChosen,
-} from "../../../../kernel/nft/balance.ts";
 import { addressTypeOf, FAMILIES, type Family, suffixOf } from "../../../../kernel/nft/family.ts";
 import {
   type Chain,
@@ -24,6 +16,7 @@ import type { MeshPort, MeshProtocol, MeshService } from "../../../../shared/mes
 import type { MeshView } from "../mesh-view.ts";
 import type { Ways } from "../reachable-endpoints.ts";
 import { type AnsweredPort, answeredPorts } from "../reachable-endpoints.ts";
+import { type Balance, choiceOf, endpointsType, keepLong, oneOf, toChosen } from "./balance.ts";
 
 /**
  * Each answered port has a verdict, each of its endpoints has a map element, and each number of endpoints has a chain.

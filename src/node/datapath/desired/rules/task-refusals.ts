@@ -1,10 +1,10 @@
 /** Chains that drop a task's first refusal of a connection, since the task may be about to end. */
 
-import { IS_REFUSAL } from "../../../../kernel/nft/balance.ts";
 import { type Family, suffixOf } from "../../../../kernel/nft/family.ts";
 import { chain } from "../../../../kernel/nft/ruleset.ts";
 import { beginsWithout } from "../../../../kernel/nft/sctp-chunks.ts";
 import { TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
+import { IS_REFUSAL } from "./balance.ts";
 import type { NamedChain } from "./chain-parts.ts";
 
 /** Matches refusals by a task. Managers connect to port 1 to provoke a refusal, which must pass. */

@@ -1,7 +1,7 @@
 /** Values that the daemon shares with the eBPF programs. The compiler gets them as macros, so each stands once. */
 
 import { RESET_MS } from "../../../../kernel/conntrack/closed-connections.ts";
-import { TCP_TIMEOUTS_S } from "../../../../kernel/nft/balance.ts";
+import { TCP_TIMEOUTS_S } from "../../desired/rules/balance.ts";
 
 export const DEFINITIONS: readonly string[] = [
   `-DESTABLISHED_MS=${TCP_TIMEOUTS_S.established * 1_000}`,

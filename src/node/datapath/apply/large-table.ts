@@ -1,9 +1,10 @@
 /** Reads Weft's main table when it has many elements: its outline from nftables, and the elements from the kernel. */
-import { isObject, objectOf, objectsOf, stringOf } from "../system/tool-json.ts";
-import { decodeTable } from "./decode.ts";
+
+import { decodeTable } from "../../../kernel/nft/decode.ts";
+import type { HostNft, Nft } from "../../../kernel/nft/nft.ts";
+import type { ElementSet, Table } from "../../../kernel/nft/ruleset.ts";
+import { isObject, objectOf, objectsOf, stringOf } from "../../../kernel/system/tool-json.ts";
 import { dumpElements, isDumped } from "./element-dump.ts";
-import type { HostNft, Nft } from "./nft.ts";
-import type { ElementSet, Table } from "./ruleset.ts";
 
 /** A smaller table is read faster with one listing. */
 const LARGE = 2_000;

@@ -3,12 +3,12 @@
  * that Weft writes, and throws for others.
  */
 
-import { assert } from "../../base/assert.ts";
-import { isOfIPv6, isWithin } from "../../base/net/ip-address.ts";
-import type { TransportProtocol } from "../system/sockets.ts";
-import { choiceOf, FIRST_CHOICE } from "./balance.ts";
-import type { BaseChain, Ruleset, Table } from "./ruleset.ts";
-import { CHUNK_TYPES } from "./sctp-chunks.ts";
+import { assert } from "../../../base/assert.ts";
+import { isOfIPv6, isWithin } from "../../../base/net/ip-address.ts";
+import type { BaseChain, Ruleset, Table } from "../../../kernel/nft/ruleset.ts";
+import { CHUNK_TYPES } from "../../../kernel/nft/sctp-chunks.ts";
+import type { TransportProtocol } from "../../../kernel/system/sockets.ts";
+import { choiceOf, FIRST_CHOICE } from "../desired/rules/balance.ts";
 
 export interface Packet {
   iif: string;

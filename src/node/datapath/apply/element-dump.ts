@@ -2,10 +2,10 @@
  * Decodes the elements of Weft's large sets as the kernel lists them (linux/netfilter/nf_tables.h). libnftables needs
  * twenty times the work and memory for them. They stay in the kernel's form, and become text on use.
  */
-import { addressOfBytes } from "../../base/net/ip-address.ts";
-import { aligned, find, messagesIn, readU32, type Span } from "../netlink/message.ts";
-import { choiceOf, FIRST_CHOICE } from "./balance.ts";
-import { dumpSet } from "./set-dump.ts";
+import { addressOfBytes } from "../../../base/net/ip-address.ts";
+import { aligned, find, messagesIn, readU32, type Span } from "../../../kernel/netlink/message.ts";
+import { dumpSet } from "../../../kernel/nft/set-dump.ts";
+import { choiceOf, FIRST_CHOICE } from "../desired/rules/balance.ts";
 
 const NFTA_SET_ELEM_LIST_ELEMENTS = 3;
 const NFTA_LIST_ELEM = 1;

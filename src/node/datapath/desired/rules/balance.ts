@@ -6,8 +6,8 @@
  * priority of the connection's first packet. Weft's bits of the mark cannot carry it, because nftables cannot combine
  * it with the bits of other programs.
  */
-import { type Family, suffixOf } from "./family.ts";
-import { type ElementSet, setOf } from "./ruleset.ts";
+import { type Family, suffixOf } from "../../../../kernel/nft/family.ts";
+import { type ElementSet, setOf } from "../../../../kernel/nft/ruleset.ts";
 
 export interface Balance {
   readonly family: Family;
