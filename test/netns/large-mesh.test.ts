@@ -51,8 +51,7 @@ changes.rule = await start();
 const datapath = open();
 changes.repaired = (await datapath.apply(view)).changes > 0;
 const clock = new FakeClock();
-const silent = ["sleep", "infinity"];
-const auditor = new Auditor({ datapath, clock, log: silentLogger }, { monitor: silent, networkMonitor: silent });
+const auditor = new Auditor({ datapath, clock, log: silentLogger }, { monitor: ["sleep", "infinity"], watchNetwork: () => ({ close() {} }) });
 const audit = datapath.audit.bind(datapath);
 const nextAudit = async (afterMs) => {
   const { promise, resolve } = Promise.withResolvers();

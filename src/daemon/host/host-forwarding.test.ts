@@ -34,7 +34,12 @@ async function hostWith(driver?: string) {
   });
   const datapath = {
     audit: async () => [],
-    uplink: { link: "eth0", address: "192.168.99.100", published: new Set<string>(), subnets: [] },
+    uplink: {
+      link: "eth0",
+      address: "192.168.99.100",
+      published: new Set<string>(),
+      isAnyLink: false,
+    },
   };
   const stopping = new AbortController();
   return {

@@ -56,6 +56,12 @@ export function decodeLink(bytes: Buffer, body: Span, names: LinkNames): Link {
   };
 }
 
+/** For a link's message of the family AF_BRIDGE. Undefined for the bridge itself. */
+export function decodePortFlags(bytes: Buffer, body: Span): PortFlags | undefined {
+  const flags = find(bytes, attributesOf("link", body), rt.IFLA_PROTINFO);
+  return flags && portIn(bytes, flags);
+}
+
 /** Whether the event reports that the link was turned off. The event of a new link marks all flags as changed. */
 export function wentDown(bytes: Buffer, body: Span): boolean {
   const [flags, changed] = [readU32(bytes, body.at + 8), readU32(bytes, body.at + 12)];

@@ -10,6 +10,7 @@ import {
   decodeEntry,
   decodeLink,
   decodeNeighbour,
+  decodePortFlags,
   decodeRoute,
   decodeRule,
   deviceOfSettings,
@@ -25,6 +26,7 @@ import type {
   LinkAddress,
   ListedRule,
   Neighbour,
+  PortFlags,
   Route,
 } from "./network-objects.ts";
 import { AF_BRIDGE, OBJECTS, RTM_DEL } from "./rtnetlink.ts";
@@ -39,6 +41,8 @@ export type NetworkEvent = Subject & {
 /** A device's name is empty in events that come before that of the new link. */
 type Subject =
   | { readonly kind: "link"; readonly link: Link; readonly wentDown: boolean }
+  /** A bridge reports its ports a second time. Some changes of their flags have no other event. */
+  | { readonly kind: "port"; readonly device: string; readonly flags: PortFlags }
   | ({ readonly kind: "address" } & LinkAddress)
   | { readonly kind: "route"; readonly route: Route; readonly protocol: number }
   | { readonly kind: "rule"; readonly rule: ListedRule }
@@ -129,8 +133,10 @@ function subjectOf(bytes: Buffer, { type, body }: Message, names: LinkNames): Su
   const isOfBridge = familyOf(bytes, body) === AF_BRIDGE;
   switch (type & ~RTM_DEL) {
     case OBJECTS.link.type:
-      // A bridge reports its ports a second time. It reports a port that leaves as deleted.
-      if (isOfBridge) return undefined;
+      if (isOfBridge) {
+        const flags = decodePortFlags(bytes, body);
+        return flags && { kind: "port", device: indexAndName(bytes, body)[1], flags };
+      }
       return {
         kind: "link",
         link: decodeLink(bytes, body, names),

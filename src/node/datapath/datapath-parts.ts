@@ -11,6 +11,7 @@ import { runTool } from "../../kernel/system/run.ts";
 import { hostNetwork } from "./apply/host-network.ts";
 import { KernelExecutor } from "./apply/kernel-executor.ts";
 import { KnownState } from "./apply/known-state.ts";
+import { OwnTransactions } from "./apply/own-transactions.ts";
 import { Turns } from "./apply/turns.ts";
 import type { FlowMeter } from "./conntrack/flow-meter.ts";
 import { markLayout } from "./desired/rules/mark.ts";
@@ -64,6 +65,7 @@ export interface DatapathParts {
   readonly clock: Clock;
   readonly meters: Meters;
   readonly nft: HostNft;
+  readonly transactions: OwnTransactions;
   readonly flows: FlowMeter | undefined;
   readonly turns: Turns;
   readonly known: KnownState;
@@ -82,7 +84,9 @@ export interface DatapathParts {
 const DEFAULT_MEMO_PATH = "/run/weft/datapath.json";
 
 export function datapathParts(components: DatapathComponents, init: DatapathInit): DatapathParts {
-  const { nft, conntrack, flows, unanswered } = components;
+  const { conntrack, flows, unanswered } = components;
+  const transactions = new OwnTransactions(components.nft);
+  const { nft } = transactions;
   const log = components.log.child("datapath");
   const clock = components.clock ?? systemClock;
   const meters = components.meters ?? new Meters();
@@ -124,16 +128,14 @@ export function datapathParts(components: DatapathComponents, init: DatapathInit
     nft,
     sandboxes,
     fastPath,
-    changing(work) {
-      turns.noteChange();
-      return executor.changing(work);
-    },
+    noteChange: () => turns.noteChange(),
   });
   return {
     log,
     clock,
     meters,
     nft,
+    transactions,
     flows,
     turns,
     settings,

@@ -11,9 +11,10 @@ import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts
 import type { HistoryStep } from "../../shared/mesh/traffic-history.ts";
 import { HostKernel } from "./apply/host-kernel.ts";
 import { KnownLinks } from "./apply/known-links.ts";
+import type { Uplink } from "./audit/contradictions.ts";
 import type { Drift } from "./audit/describe.ts";
 import { KernelAudit } from "./audit/kernel-audit.ts";
-import type { Uplink } from "./audit/kernel-events.ts";
+import type { KernelEvent } from "./audit/kernel-events.ts";
 import {
   type DatapathComponents,
   type DatapathInit,
@@ -132,9 +133,12 @@ export class Datapath {
     return this.#audit.haveSettingsDrifted();
   }
 
-  /** Time of the last change to the kernel on the monotonic clock. Infinity during a change. */
-  get changedAt(): number {
-    return this.#parts.executor.changedAt;
+  /** Whether any of the kernel's events contradicts the applied state. Waits for a running change. */
+  async isContradictedBy(events: readonly KernelEvent[]): Promise<boolean> {
+    return await this.#parts.turns.take(async () => {
+      const { uplink } = this;
+      return uplink !== undefined && this.#audit.isContradictedBy(events, uplink);
+    });
   }
 
   /** The host's link that the tunnel uses. Undefined before the first view. */
@@ -144,9 +148,7 @@ export class Datapath {
     const address = tunnelAddressOf(this.#view.self);
     const link = host.linkWith(known.appliedFacts?.localAddress ?? address);
     const isAnyLink = link === undefined && this.#view.nat !== undefined;
-    const { subnet, subnet6 } = this.#view;
-    const subnets = subnet6 === undefined ? [subnet] : [subnet, subnet6];
-    return { address, link, isAnyLink, published: this.#published, subnets };
+    return { address, link, isAnyLink, published: this.#published };
   }
 
   /**
@@ -194,9 +196,7 @@ export class Datapath {
     return await this.#queries.trafficHistory();
   }
 
-  /**
-   * `ip monitor` lines about an interface are ignored until a view names it. So the state is read back for a new name.
-   */
+  /** Events about an interface are ignored until a view names it. So the state is read back for a new name. */
   #watchPublished(view: MeshView): void {
     const { known } = this.#parts;
     const named = known.interfacesOf(view);
@@ -248,7 +248,7 @@ export class Datapath {
     return {
       revision,
       changes,
-      uplinkMTU: reportedMTU(view, facts.uplinkMTU, host.taskMTU),
+      uplinkMTU: reportedMTU(view, facts.uplinkMTU, host.taskMTU(facts)),
       ipv6: facts.ipv6 && view.subnet6 !== undefined,
       problems: host.problems(view, facts),
       interfaces: facts.interfaces,

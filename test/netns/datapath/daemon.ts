@@ -69,7 +69,9 @@ async function call(request: { call: string; view?: unknown }): Promise<unknown>
       auditor.start();
       return {};
     case "rest":
-      await auditor.rest();
+      return { audits: await auditor.rest() };
+    case "stop-clock":
+      auditor.stopClock();
       return {};
     case "audit":
       return await datapath.audit();

@@ -217,9 +217,17 @@ export class Host {
     await this.#tell({ call: "watch" });
   }
 
-  /** Resolves when no audit is due any more. */
-  async rest(): Promise<void> {
-    await this.#tell({ call: "rest" });
+  /** Resolves when no audit is due any more, with the number of the auditor's audits so far. */
+  async rest(): Promise<number> {
+    return ((await this.#tell({ call: "rest" })) as { audits: number }).audits;
+  }
+
+  /** The number of audits that `work` causes. However long it takes, it counts as one moment. */
+  async auditsOf(work: () => Promise<unknown>): Promise<number> {
+    const before = await this.rest();
+    await this.#tell({ call: "stop-clock" });
+    await work();
+    return (await this.rest()) - before;
   }
 
   async reset(): Promise<void> {

@@ -7,55 +7,63 @@ import { type Clock, systemClock } from "../../../src/base/clock.ts";
 import type { Logger } from "../../../src/base/logger.ts";
 import { type Audited, Auditor } from "../../../src/node/datapath/audit/auditor.ts";
 
-/** The auditor's timers that lead to an audit. */
-const DUE = ["datapath settled", "datapath drift", "monitor listens", "monitor"];
-/** The auditor is at rest if nothing was due for this long. Longer than events count as Weft's own. */
+/** The auditor's timers that may lead to an audit. */
+const DUE = ["datapath events", "datapath drift", "monitor listens", "monitor"];
+/** The auditor is at rest if nothing was due for this long. */
 const REST_MS = 200;
-const LOOK_MS = 20;
+const POLL_MS = 20;
 
 /** What an auditor is doing. */
 interface Activity {
   /** A function for each pending timer of `DUE`, which fires it early. */
   readonly due: Set<() => void>;
   running: number;
+  audits: number;
+  /** The time of the auditor's clock while it stands still. */
+  stoppedAt?: number | undefined;
 }
 
 export class QuietAuditor extends Auditor {
   readonly #activity: Activity;
 
   constructor(datapath: Audited, log: Logger) {
-    const activity: Activity = { due: new Set(), running: 0 };
+    const activity: Activity = { due: new Set(), running: 0, audits: 0 };
     super({ datapath: watched(datapath, activity), clock: watchedClock(activity), log });
     this.#activity = activity;
   }
 
-  /** Resolves when no audit runs or is due. */
-  async rest(): Promise<void> {
+  /** Until the next `rest`, delayed events do not become due. So a slow test acts like a fast keeper. */
+  stopClock(): void {
+    this.#activity.stoppedAt = systemClock.monotonic();
+  }
+
+  /** Resolves when no audit runs or is due, with the number of audits so far. */
+  async rest(): Promise<number> {
     const activity = this.#activity;
+    activity.stoppedAt = undefined;
     let since = performance.now();
     while (performance.now() - since < REST_MS) {
-      const isBusy = activity.due.size > 0 || activity.running > 0;
-      if (isBusy) since = performance.now();
-      for (const fire of activity.due) fire();
-      await sleep(LOOK_MS);
+      if (activity.due.size > 0 || activity.running > 0) since = performance.now();
+      for (const fire of [...activity.due]) fire();
+      await sleep(POLL_MS);
     }
+    return activity.audits;
   }
 }
 
 function watched(datapath: Audited, activity: Activity): Audited {
+  const counted = <T>(work: Promise<T>) => {
+    activity.running += 1;
+    return work.finally(() => (activity.running -= 1));
+  };
   return {
-    async audit() {
-      activity.running += 1;
-      return await datapath.audit().finally(() => (activity.running -= 1));
+    audit() {
+      activity.audits += 1;
+      return counted(datapath.audit());
     },
+    isContradictedBy: (events) => counted(datapath.isContradictedBy(events)),
     haveSettingsDrifted: () => datapath.haveSettingsDrifted(),
     noteLinkEvent: () => datapath.noteLinkEvent(),
-    get uplink() {
-      return datapath.uplink;
-    },
-    get changedAt() {
-      return datapath.changedAt;
-    },
   };
 }
 
@@ -63,6 +71,7 @@ function watchedClock(activity: Activity): Clock {
   const { due } = activity;
   return {
     ...systemClock,
+    monotonic: () => activity.stoppedAt ?? systemClock.monotonic(),
     timer(name, delayMs, callback, precision) {
       if (name === "datapath audit") return { cancel() {} };
       const cancel = () => {

@@ -3,7 +3,18 @@ import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
 import { until } from "../../../src/lab/until.ts";
-import { CLIENT, type Host, inNamespace, Lab, type Place, whyNot } from "../datapath/lab.ts";
+import { makeEndpoint, makeService } from "../../../src/node/datapath/testing/datapath-views.ts";
+import { ipv6Of } from "../../../src/shared/mesh/ipv6.ts";
+import {
+  CLIENT,
+  type Host,
+  inNamespace,
+  Lab,
+  type Place,
+  SUBNET,
+  SUBNET6,
+  whyNot,
+} from "../datapath/lab.ts";
 import { Mesh } from "../datapath/mesh.ts";
 
 const H1 = "192.168.99.100";
@@ -108,6 +119,40 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
   });
   after(async () => await lab[Symbol.asyncDispose]());
 
+  it("is not audited for a task's start and end, but for another program's change among them", async () => {
+    const base = mesh.view(host);
+    const local = {
+      address: "10.255.0.20",
+      address6: ipv6Of(SUBNET6, SUBNET, "10.255.0.20"),
+      link: "wvnew",
+    };
+    const endpoints = [
+      makeEndpoint({ address: local.address, nodeIndex: 1, ipv6Ports: ["tcp/80"] }),
+      makeEndpoint({ address: "10.255.0.21" }),
+    ];
+    const view = {
+      ...base,
+      services: [...base.services, makeService(9090, { endpoints })],
+      localLinks: [...base.localLinks, local],
+      reservedPorts: new Set([...base.reservedPorts, "tcp/9090"]),
+    };
+    const start = async () => {
+      await lab.task(host, "new", local.address, local.link);
+      await host.apply(view);
+    };
+    const end = async () => {
+      await host.run("ip", "link", "delete", local.link);
+      await host.apply(base);
+    };
+    assert.deepEqual([await host.auditsOf(start), await host.auditsOf(end)], [0, 0]);
+    for (const damage of [`ip route del ${B2}`, "nft flush chain inet weft nat_output"]) {
+      await host.rest();
+      const remoteOnly = { ...view, localLinks: base.localLinks };
+      await Promise.all([host.apply(remoteOnly), host.run(...damage.split(" ")), host.apply(base)]);
+      await untilSound();
+    }
+  });
+
   for (const [what, ...commands] of DAMAGES) {
     it(`repairs the loss of ${what}`, async () => {
       const engine = await inNamespace(host.namespace, ["iptables-save"]);
@@ -193,17 +238,13 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
     }
   });
 
-  it("restarts killed monitors", async () => {
-    const areTwo = async () => monitorsOf(host.daemonPid).length === 2;
-    await until(areTwo, { what: "two monitors" });
-    const first = monitorsOf(host.daemonPid);
-    for (const pid of first) process.kill(pid, "SIGKILL");
-    const isWatched = async () => {
-      const now = monitorsOf(host.daemonPid);
-      return now.length === 2 && !now.some((pid) => first.includes(pid));
-    };
-    await until(isWatched, { what: "two new monitors" });
-    await host.run("ip", "route", "del", B2);
+  it("restarts a killed monitor", async () => {
+    const [first = assert.fail("no monitor")] = monitorsOf(host.daemonPid);
+    process.kill(first, "SIGKILL");
+    await until(async () => monitorsOf(host.daemonPid).some((pid) => pid !== first), {
+      what: "a new monitor",
+    });
+    await host.run("nft", "flush", "chain", "inet", "weft", "nat_output");
     await untilSound();
   });
 
@@ -238,7 +279,7 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
     const isSound = async () => (await stateOf(host)) === sound;
     try {
       const what = "the state as it was";
-      await until(isSound, { what, timeoutMs: 2 * HEALED_MS, intervalMs: LOOK_MS });
+      await until(isSound, { what, timeoutMs: 2 * HEALED_MS, intervalMs: POLL_MS });
     } catch (cause) {
       throw new Error(`still not as it was: ${await differences()}`, { cause });
     }
@@ -358,4 +399,4 @@ function cpuSecondsOf(daemon: number): number {
 /** USER_HZ, which is the same on all Linux systems with Node.js. */
 const TICKS_PER_SECOND = 100;
 /** Each check starts half a dozen processes. */
-const LOOK_MS = 100;
+const POLL_MS = 100;

@@ -522,11 +522,24 @@ describe("overlay networks", { skip: whyNot() }, () => {
     });
   }
 
-  it("an event leads to the repair of damage that looks like a container's start", async () => {
+  it("a container's start and end cause no audit, and damage that looks like them does", async () => {
     const [one, port] = [host("h1"), linkOf({ name: "a1" })];
     const shown = () => one.run("bridge", "-details", "link", "show", "dev", port);
     const sound = await shown();
     await one.watch();
+    const vni = 4_200;
+    overlays.addNetwork(vni, "10.0.9.0/24");
+    const start = async () => {
+      await overlays.start({ name: "n1", host: "h1", vni, addresses: ["10.0.9.1"] });
+      await overlays.start({ name: "n2", host: "h2", vni, addresses: ["10.0.9.2"] });
+      await overlays.apply();
+    };
+    const end = (name: string) => async () => {
+      await overlays.end(name);
+      if (name === "n1") overlays.networks.delete(vni);
+      await overlays.apply();
+    };
+    for (const step of [start, end("n2"), end("n1")]) assert.equal(await one.auditsOf(step), 0);
     for (const damage of [
       `bridge link set dev ${port} learning on`,
       `ip link set ${port} master ${bridgeName(TWO)}`,

@@ -34,18 +34,11 @@ export interface KernelExecutorComponents {
 
 export class KernelExecutor {
   readonly #components: KernelExecutorComponents;
-  #executing = 0;
-  #changedAt = 0;
   /** Connection work of a plan that failed halfway. The next plan does not contain it. */
   #pending: Pick<Plan, "forget" | "gone" | "isWaitOver"> = NOTHING;
 
   constructor(components: KernelExecutorComponents) {
     this.#components = components;
-  }
-
-  /** Time of the last change on the monotonic clock. Infinity during a change. */
-  get changedAt(): number {
-    return this.#executing > 0 ? Number.POSITIVE_INFINITY : this.#changedAt;
   }
 
   /** Whether work of a failed plan remains. */
@@ -66,17 +59,15 @@ export class KernelExecutor {
       gone: gone.slice(-PENDING_MAX),
       isWaitOver,
     };
-    await this.changing(async () => {
-      await settings.remember(plan.additions);
-      await network.change(plan.additions.flatMap(changesOf));
-      await commit(this.#components.nft, plan.transaction);
-      await this.#expectLateAnswers(plan);
-      await this.#forget(forget);
-      await network.remove(plan.removals.flatMap(changesOf));
-      // Packets that were judged by the old rules may have started flows until now. From here on they find no route.
-      await this.#release(gone);
-      if (isWaitOver) this.#askAgain();
-    });
+    await settings.remember(plan.additions);
+    await network.change(plan.additions.flatMap(changesOf));
+    await commit(this.#components.nft, plan.transaction);
+    await this.#expectLateAnswers(plan);
+    await this.#forget(forget);
+    await network.remove(plan.removals.flatMap(changesOf));
+    // Packets that were judged by the old rules may have started flows until now. From here on they find no route.
+    await this.#release(gone);
+    if (isWaitOver) this.#askAgain();
     this.#pending = NOTHING;
     meters.apply.observe(clock.monotonic() - startedAt);
   }
@@ -87,17 +78,6 @@ export class KernelExecutor {
     await commit(this.#components.nft, plan.transaction);
     await this.#components.network.remove([...plan.removals, ...deletions].flatMap(changesOf));
     await this.#forget(allTo(endpoints));
-  }
-
-  /** Marks the time of `work`. Kernel events during it are probably caused by Weft itself. */
-  async changing<T>(work: () => Promise<T>): Promise<T> {
-    this.#executing += 1;
-    try {
-      return await work();
-    } finally {
-      this.#executing -= 1;
-      this.#changedAt = this.#components.clock.monotonic();
-    }
   }
 
   /** A failure is not fatal: the old connection only takes longer to end. */

@@ -2,7 +2,7 @@
 import type { Clock } from "../../../base/clock.ts";
 import { linkNames } from "../../../kernel/routes/links.ts";
 
-/** The links are listed again after this without an event, because the monitor may be away. */
+/** The links are listed again after this without an event, because no auditor may be listening. */
 const LISTED_MS_MAX = 30_000;
 
 export class KnownLinks {

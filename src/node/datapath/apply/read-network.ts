@@ -40,8 +40,8 @@ export interface NetworkReading {
   readonly innerBridges: ReadonlySet<string>;
   /** Priorities of the host's routing rules that depend on a packet's mark. */
   readonly markRules: readonly number[];
-  /** The smallest MTU of the tasks' links. Infinity without tasks. */
-  readonly taskMTU: number;
+  /** The MTU of each task's link. */
+  readonly taskMTUs: ReadonlyMap<string, number>;
 }
 
 export interface AddressHolder {
@@ -62,7 +62,7 @@ export function decodeNetwork(listing: NetworkListing): NetworkReading {
     bridges: new Set(others.filter(({ kind }) => kind === "bridge").map(({ name }) => name)),
     innerBridges: innerBridgesOf(others),
     markRules: markRulesOf(rules.filter((rule) => !isOwnRule(rule))),
-    taskMTU: Math.min(...tasks.map(({ mtu }) => mtu)),
+    taskMTUs: new Map(tasks.map(({ name, mtu }) => [name, mtu])),
   };
 }
 
@@ -110,7 +110,7 @@ function taskLink({ up, addresses }: AddressedLink): TaskLink {
   };
 }
 
-function vxlanLink(link: Link): VxlanLink {
+export function vxlanLink(link: Link): VxlanLink {
   return { ...tunnelOf(link), mac: link.mac, up: link.up };
 }
 
@@ -134,6 +134,6 @@ function routesByKey(routes: readonly Route[]): Map<string, Route> {
   return byKey;
 }
 
-function routingRule({ priority, from, mark, mask, table }: ListedRule): RoutingRule {
+export function routingRule({ priority, from, mark, mask, table }: ListedRule): RoutingRule {
   return { priority, from, mark, mask, table };
 }

@@ -2,266 +2,203 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
+import type { NetworkEvent, NetworkListener } from "../../../kernel/routes/network-events.ts";
 import { Auditor } from "./auditor.ts";
 import type { Drift } from "./describe.ts";
+import { type KernelEvent, SETTLE_MS } from "./kernel-events.ts";
 
 /** A monitor that prints these lines and then waits to be killed. */
 const printing = (...lines: string[]) => [
-  process.execPath,
-  "-e",
-  `console.log(${JSON.stringify(lines.join("\n"))}); setInterval(() => {}, 1e6)`,
+  "sh",
+  "-c",
+  'printf "%s\\n" "$@"; exec sleep infinity',
+  "sh",
+  ...lines,
 ];
-const SILENT = printing();
-const ROUTE_IS_GONE = "Deleted 10.255.0.9 via 10.255.0.3 dev weft0 proto 147 onlink";
+
+const routeIsGone = (device: string): NetworkEvent => ({
+  kind: "route",
+  route: { table: "main", destination: "10.255.0.9", device },
+  protocol: 147,
+  isDeleted: true,
+  isOwn: false,
+});
 
 interface AuditorInput {
   readonly monitor?: readonly string[];
-  readonly networkMonitor?: readonly string[];
   /** Duration of an audit. */
   readonly tookMs?: number;
 }
 
-function auditor({ monitor = SILENT, networkMonitor = SILENT, tookMs = 0 }: AuditorInput) {
+function started({ monitor = printing(), tookMs = 0 }: AuditorInput = {}) {
   const clock = new FakeClock();
+  const startedAt = clock.monotonic();
   const audits: number[] = [];
-  const waiting: (() => void)[] = [];
-  let news = 0;
-  let changedAt = 0;
+  const compared: KernelEvent[] = [];
   const datapath = {
-    uplink: undefined,
-    /** Read once for each event. */
-    get changedAt() {
-      news += 1;
-      return changedAt;
-    },
-    set changedAt(at: number) {
-      changedAt = at;
-    },
-    announcementsSent: () => news,
+    isContradicted: true,
     drifted: false,
     linkEvents: 0,
-    noteLinkEvent: () => void (datapath.linkEvents += 1),
     repairs: [] as readonly Drift[],
+    duringAudit: async () => {},
+    noteLinkEvent: () => void (datapath.linkEvents += 1),
     haveSettingsDrifted: () => datapath.drifted,
-    audit: async () => {
-      audits.push(clock.monotonic());
+    async isContradictedBy(events: readonly KernelEvent[]) {
+      compared.push(...events);
+      return datapath.isContradicted;
+    },
+    async audit() {
+      audits.push(clock.monotonic() - startedAt);
+      await datapath.duringAudit();
       clock.advance(tookMs);
-      for (const go of waiting.splice(0)) go();
       return datapath.repairs;
     },
   };
-  const components = { datapath, clock, log: silentLogger };
-  const made = new Auditor(components, { monitor, networkMonitor });
-  const audited = () => new Promise<void>((resolve) => waiting.push(resolve));
-  return { made, clock, audited, audits, datapath };
+  let listener: NetworkListener | undefined;
+  const watchNetwork = (given: NetworkListener) => {
+    listener = given;
+    return { close() {} };
+  };
+  const auditor = new Auditor({ datapath, clock, log: silentLogger }, { monitor, watchNetwork });
+  auditor.start();
+  const network = listener ?? assert.fail("the auditor does not listen");
+  /** Moves the clock in steps, and lets the auditor finish its work after each. */
+  const pass = async (ms: number, stepMs = ms) => {
+    for (let passed = 0; passed < ms; passed += stepMs) {
+      clock.advance(stepMs);
+      await turns();
+    }
+  };
+  return {
+    clock,
+    audits,
+    compared,
+    datapath,
+    network,
+    pass,
+    [Symbol.asyncDispose]: () => auditor.stop(),
+  };
 }
 
-/** Waits for other processes and for later turns of this one. */
+/** Enough turns of the event loop for a comparison and the audit after it. */
+async function turns(): Promise<void> {
+  for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setImmediate(resolve));
+}
+
+/** Waits for the monitor's process. */
 async function until(isSo: () => boolean): Promise<void> {
-  while (!isSo()) await new Promise((resolve) => setImmediate(resolve));
+  while (!isSo()) await new Promise((resolve) => setTimeout(resolve, 1));
 }
 
 describe("the auditor", () => {
   it("audits at once when one of Weft's tables is deleted", async () => {
-    const lines = ["delete table inet other", "delete table inet weft"];
-    const { made, audited } = auditor({ monitor: printing(...lines) });
-    const done = audited();
-    made.start();
-    await done;
-    await made.stop();
+    await using rig = started({ monitor: printing("delete table inet weft") });
+    rig.datapath.isContradicted = false;
+    await until(() => rig.audits.length > 0);
+    assert.deepEqual(rig.audits, [0]);
   });
 
-  it("audits at once when a route is deleted", async () => {
-    const { made, audited } = auditor({ networkMonitor: printing(ROUTE_IS_GONE) });
-    const done = audited();
-    made.start();
-    await done;
-    await made.stop();
+  it("compares each transaction that changes Weft's rules, by its generation", async () => {
+    const monitor = printing(
+      "add element inet other blocked { 10.0.0.1 }",
+      "# new generation 8 by process 20 (nft)",
+      "delete chain inet weft nat_output",
+      "# new generation 9 by process 21 (nft)",
+    );
+    await using rig = started({ monitor });
+    await until(() => rig.audits.length > 0);
+    assert.deepEqual(rig.compared, [{ kind: "rules", generation: 9 }]);
   });
 
-  it("reports events about links, and gaps in which there may have been one", async () => {
-    const lines = [
-      "Deleted 7: wv0123456789ab@if6: <BROADCAST> mtu 1450 ",
-      "10.0.0.2 dev eth0 STALE",
-    ];
-    const { made, clock, datapath } = auditor({ networkMonitor: printing(...lines) });
-    made.start();
-    await until(() => datapath.linkEvents > 0);
-    assert.equal(datapath.linkEvents, 1);
-    clock.advance(1_000);
-    assert.ok(datapath.linkEvents > 1, "the monitor has just begun to listen");
-    await made.stop();
-  });
-
-  it("audits once after a series of Weft's own changes", async () => {
-    const { made, clock, audited, audits, datapath } = auditor({
-      networkMonitor: printing(...Array.from({ length: 500 }, () => ROUTE_IS_GONE)),
-    });
-    datapath.changedAt = clock.monotonic();
-    made.start();
-    await until(() => datapath.announcementsSent() === 500);
-    assert.ok(clock.pending().includes("datapath settled"));
-    assert.deepEqual(audits, []);
-    const done = audited();
-    clock.advance(1_500);
-    await done;
-    await made.stop();
-    assert.equal(audits.length, 1);
-  });
-
-  it("waits longer after Weft's own changes if audits take long", async () => {
-    const more = `setInterval(() => console.log(${JSON.stringify(ROUTE_IS_GONE)}), 1)`;
-    const { made, clock, audited, audits, datapath } = auditor({
-      networkMonitor: [process.execPath, "-e", more],
-      tookMs: 500,
-    });
-    datapath.changedAt = Number.POSITIVE_INFINITY;
-    made.start();
-    for (let round = 0; round < 3; round++) {
-      await until(() => clock.pending().includes("datapath settled"));
-      const done = audited();
-      clock.advance(3_000);
-      await done;
+  it("audits at once after an event that contradicts the applied state, and only then", async () => {
+    await using rig = started();
+    for (const isContradicted of [false, true]) {
+      rig.datapath.isContradicted = isContradicted;
+      rig.network.onEvent(routeIsGone("weft0"));
+      await turns();
+      assert.deepEqual(rig.audits, isContradicted ? [0] : []);
     }
-    await until(() => clock.pending().includes("datapath settled"));
-    const sent = datapath.announcementsSent();
-    clock.advance(14_000);
-    await until(() => datapath.announcementsSent() > sent + 10);
-    assert.equal(audits.length, 3);
-    const last = audited();
-    clock.advance(1_000);
-    await last;
-    await made.stop();
   });
 
-  it("repeats repairs that do not last less often", async () => {
-    const more = `setInterval(() => console.log(${JSON.stringify(ROUTE_IS_GONE)}), 1)`;
-    const { made, clock, audits, datapath } = auditor({
-      networkMonitor: [process.execPath, "-e", more],
+  it("waits before it compares an event about the keeper's links", async () => {
+    await using rig = started();
+    rig.network.onEvent(routeIsGone("wv01"));
+    await rig.pass(SETTLE_MS - 1);
+    assert.deepEqual(rig.compared, []);
+    await rig.pass(1);
+    assert.deepEqual(rig.audits, [SETTLE_MS]);
+  });
+
+  it("reports events about links, and audits after lost events", async () => {
+    await using rig = started();
+    rig.datapath.isContradicted = false;
+    rig.datapath.linkEvents = 0;
+    rig.network.onEvent(routeIsGone("weft0"));
+    rig.network.onEvent({
+      kind: "address",
+      device: "eth7",
+      address: "10.0.0.1/8",
+      isDeleted: false,
+      isOwn: false,
     });
-    datapath.repairs = [{ text: "x was missing" }];
-    datapath.changedAt = Number.POSITIVE_INFINITY;
-    made.start();
-    for (let passed = 0; passed < 60_000; passed += 500) {
-      const before = datapath.announcementsSent();
-      await until(() => datapath.announcementsSent() > before);
-      clock.advance(500);
+    rig.network.onGap();
+    await turns();
+    assert.equal(rig.datapath.linkEvents, 2);
+    assert.deepEqual(rig.audits, [0]);
+  });
+
+  it("pauses after an audit, also for events that come during it", async () => {
+    await using rig = started({ tookMs: 40 });
+    rig.datapath.duringAudit = async () => rig.network.onGap();
+    rig.network.onGap();
+    await turns();
+    await rig.pass(800, 100);
+    assert.deepEqual(rig.audits, [0, 440, 880]);
+  });
+
+  it("polls settings without events, and repeats repairs that do not last less often", async () => {
+    await using rig = started();
+    await rig.pass(2_000, 200);
+    assert.equal(rig.audits.length, 1, "only the audit after the monitor's start");
+    rig.datapath.drifted = true;
+    rig.datapath.repairs = [{ text: "x was 0 instead of 1" }];
+    await rig.pass(1_000, 200);
+    assert.ok(rig.audits.length > 1);
+    // Otherwise there would be one for each poll.
+    await rig.pass(60_000, 200);
+    assert.ok(rig.audits.length <= 11, rig.audits.join());
+  });
+
+  it("audits regularly, and less often if audits take long", async () => {
+    for (const [tookMs, intervalMs] of [
+      [0, 30_000],
+      [2_000, 200_000],
+    ] as const) {
+      await using rig = started({ tookMs });
+      await rig.pass(600_000, 1_000);
+      const [before = 0, last = 0] = rig.audits.slice(-2);
+      assert.ok(
+        last - before >= intervalMs && last - before <= intervalMs + 5_000,
+        rig.audits.join(),
+      );
     }
-    await made.stop();
-    // Without the slowdown there would be one every 5 s. Only the regular interval of 30 s remains.
-    assert(audits.length >= 5 && audits.length <= 8, `${audits.length} audits`);
-  });
-
-  it("audits during a rollout without pauses", async () => {
-    const more = `setInterval(() => console.log(${JSON.stringify(ROUTE_IS_GONE)}), 1)`;
-    const { made, clock, audited, audits, datapath } = auditor({
-      networkMonitor: [process.execPath, "-e", more],
-    });
-    datapath.changedAt = Number.POSITIVE_INFINITY;
-    made.start();
-    await until(() => clock.pending().includes("datapath settled"));
-    for (let passed = 0; passed < 4_000; passed += 1_000) {
-      const before = datapath.announcementsSent();
-      clock.advance(1_000);
-      await until(() => datapath.announcementsSent() > before);
-    }
-    assert.deepEqual(audits, []);
-    const done = audited();
-    clock.advance(1_000);
-    await done;
-    await made.stop();
-  });
-
-  it("does not wait when the table is gone, even during Weft's own changes", async () => {
-    const { made, clock, audited, datapath } = auditor({
-      monitor: printing("delete table inet weft"),
-    });
-    datapath.changedAt = clock.monotonic();
-    const done = audited();
-    made.start();
-    await done;
-    await made.stop();
-  });
-
-  it("pauses after an audit, however many events come", async () => {
-    const more = `setInterval(() => console.log(${JSON.stringify(ROUTE_IS_GONE)}), 1)`;
-    const { made, clock, audited, audits } = auditor({
-      networkMonitor: [process.execPath, "-e", more],
-      tookMs: 40,
-    });
-    made.start();
-    for (let count = 1; count <= 3; count++) {
-      if (count > 1) {
-        await until(() => clock.pending().includes("datapath drift"));
-        clock.advance(399);
-        assert.equal(audits.length, count - 1);
-        const done = audited();
-        clock.advance(1);
-        await done;
-      } else {
-        await until(() => audits.length === count);
-      }
-    }
-    await made.stop();
-  });
-
-  it("polls settings without events", async () => {
-    const { made, clock, audited, audits, datapath } = auditor({});
-    made.start();
-    clock.advance(800);
-    await until(() => clock.pending().includes("datapath settings"));
-    assert.deepEqual(audits, []);
-    datapath.drifted = true;
-    const done = audited();
-    clock.advance(800);
-    await done;
-    await made.stop();
-  });
-
-  it("audits regularly without events", async () => {
-    const { made, clock, audited } = auditor({});
-    made.start();
-    for (let round = 0; round < 2; round++) {
-      const done = audited();
-      clock.advance(30_000);
-      await done;
-      await until(() => clock.pending().includes("datapath settings"));
-    }
-    await made.stop();
-    assert.deepEqual(clock.pending(), []);
-  });
-
-  it("audits less often if audits take long", async () => {
-    const { made, clock, audits } = auditor({ tookMs: 2_000 });
-    made.start();
-    for (let passed = 0; audits.length < 6; passed += 1_000) {
-      assert.ok(passed < 1_000_000);
-      clock.advance(1_000);
-      await new Promise((resolve) => setImmediate(resolve));
-    }
-    await made.stop();
-    const [before = 0, last = 0] = audits.slice(-2);
-    assert.ok(last - before >= 200_000 && last - before < 210_000, audits.join());
   });
 
   it("restarts a monitor with a growing delay, and audits for missed events", async () => {
-    const { made, clock, audited } = auditor({ monitor: [process.execPath, "-e", ""] });
-    made.start();
-    for (const delayMs of [250, 500, 1000]) {
-      await until(() => clock.pending().includes("monitor"));
-      const done = audited();
-      clock.advance(delayMs);
-      await done;
+    await using rig = started({ monitor: ["/nonexistent/nft"] });
+    for (const delayMs of [250, 500, 1_000]) {
+      await until(() => rig.clock.pending().includes("monitor"));
+      await turns();
+      const before = rig.audits.length;
+      await rig.pass(delayMs);
+      assert.ok(rig.audits.length > before);
     }
-    await made.stop();
   });
 
-  it("works without a monitor that cannot be started", async () => {
-    const { made, clock, audited } = auditor({ monitor: ["/nonexistent/nft"] });
-    made.start();
-    const done = audited();
-    clock.advance(30_000);
-    await done;
-    await made.stop();
+  it("leaves no timer when it stops", async () => {
+    const rig = started();
+    rig.network.onEvent(routeIsGone("wv01"));
+    await rig[Symbol.asyncDispose]();
+    assert.deepEqual(rig.clock.pending(), []);
   });
 });

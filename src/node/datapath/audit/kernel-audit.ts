@@ -1,17 +1,20 @@
 /** Compares the kernel with the view that was applied, and repairs differences. `auditor.ts` decides when. */
 import { isDeepStrictEqual } from "node:util";
-import { readSysctls } from "../../../kernel/system/sysctl.ts";
+import { readSysctl, readSysctls } from "../../../kernel/system/sysctl.ts";
 import { OPEN_GATE } from "../../../shared/mesh/gate.ts";
 import { TABLE, TABLE_NAME } from "../../../shared/mesh/kernel-names.ts";
 import { type HostKernel, type HostLook, type KeptMesh } from "../apply/host-kernel.ts";
 import type { KernelReading } from "../apply/read-back.ts";
 import type { DatapathParts } from "../datapath-parts.ts";
 import type { KernelState } from "../desired/kernel-state.ts";
+import { EMPTY_NETWORK } from "../desired/network-state.ts";
 import { PolledSettings } from "../host/polled-settings.ts";
 import { type Plan, plan } from "../plan/kernel-plan.ts";
 import type { ViewOnHost } from "../plan/narrow-views.ts";
+import { contradicts, type Uplink } from "./contradictions.ts";
 import { type Drift, driftsOf } from "./describe.ts";
 import { DriftLog } from "./drift-log.ts";
+import { deviceOf, type KernelEvent } from "./kernel-events.ts";
 
 /** Differences between the kernel and the view. */
 interface Comparison {
@@ -50,6 +53,23 @@ export class KernelAudit {
     const { known, firewalls } = this.#parts;
     if (known.network === undefined || this.#mesh().view === undefined) return false;
     return firewalls.mayHaveDrifted() || this.#settings.poll(known.network.sysctls);
+  }
+
+  /** Needs a turn. After a failed change nothing counts as applied. */
+  isContradictedBy(events: readonly KernelEvent[], uplink: Uplink): boolean {
+    const { known, overlays, transactions } = this.#parts;
+    const { view } = this.#mesh();
+    if (view === undefined) return false;
+    const applied = {
+      view,
+      network: known.network ?? EMPTY_NETWORK,
+      overlays: overlays.appliedAt(new Set(events.map(deviceOf))),
+      uplink,
+      readSetting: readSysctl,
+    };
+    return events.some((event) =>
+      event.kind === "rules" ? !transactions.has(event.generation) : contradicts(event, applied),
+    );
   }
 
   /** Returns the repaired differences. */

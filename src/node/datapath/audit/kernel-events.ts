@@ -1,38 +1,131 @@
-/**
- * Decides which lines of `nft monitor` and `ip monitor` concern Weft, and how urgent an audit is. Pure. A line too many
- * costs one audit. A missed line delays the repair until the next regular audit.
- */
-import { addressBytes, isWithin } from "../../../base/net/ip-address.ts";
-import {
-  LINK,
-  NOWHERE,
-  ROUTE_PROTOCOL,
-  TABLE,
-  TASK_GATEWAY6,
-  TASK_LINK_PREFIX,
-} from "../../../shared/mesh/kernel-names.ts";
-import { BRIDGE_PREFIX, PORT_PREFIX, TUNNEL_PREFIX } from "../../../shared/mesh/overlay-links.ts";
-import { REPLY_TABLES } from "../desired/reply-routes.ts";
+/** Collects the kernel's events until they are due for a comparison with the applied state. Pure. */
+import { unreachable } from "../../../base/assert.ts";
+import type { NetworkEvent } from "../../../kernel/routes/network-events.ts";
+import { LINK, TABLE, TASK_LINK_PREFIX } from "../../../shared/mesh/kernel-names.ts";
+import { BRIDGE_PREFIX, isOverlayLink, PORT_PREFIX } from "../../../shared/mesh/overlay-links.ts";
 import { OVERLAY_TABLE } from "../overlay/host-rules.ts";
 
-/**
- * `lost`: a whole table is gone, and packets are misrouted. `changed`: a single object differs. `usual`: the line
- * probably belongs to the start of a container, but damage can look the same.
- */
-export type Urgency = "lost" | "changed" | "usual";
-
-/** The host's link that the tunnel uses. */
-export interface Uplink {
-  /** The link with the tunnel's address. Undefined if none has it. */
-  readonly link: string | undefined;
-  readonly address: string;
-  /** Whether the node is behind NAT and waits for an address, which may appear on any link. */
-  readonly isAnyLink?: boolean;
-  /** Interfaces to which services limit their ports. */
-  readonly published: ReadonlySet<string>;
-  /** The subnets of the mesh, which Weft routes. */
-  readonly subnets: readonly string[];
+/** A transaction of nftables that has changed Weft's rules. Its generation is undefined until its last line has come. */
+export interface RulesEvent {
+  readonly kind: "rules";
+  readonly generation: number | undefined;
 }
+
+export type KernelEvent = NetworkEvent | RulesEvent;
+
+/**
+ * A new link is set up in several steps, and the keeper changes its links before the view has the change. Events about
+ * these steps wait for this long.
+ */
+export const SETTLE_MS = 500;
+
+export class PendingEvents {
+  /** Only the last event about each object. */
+  readonly #events = new Map<string, { readonly event: KernelEvent; readonly dueAt: number }>();
+
+  get size(): number {
+    return this.#events.size;
+  }
+
+  /** Infinity without events. */
+  get firstDueAt(): number {
+    let first = Infinity;
+    for (const { dueAt } of this.#events.values()) first = Math.min(first, dueAt);
+    return first;
+  }
+
+  /** Returns the time at which the event is due. Infinity if it needs no comparison. */
+  add(event: NetworkEvent, now: number): number {
+    if (event.isOwn || isOfTraffic(event)) return Infinity;
+    // A link's event has the flags of its port too.
+    if (event.kind === "link") this.#events.delete(`port ${event.link.name}`);
+    return this.#set(keyOf(event), event, mayBeUnfinished(event) ? now + SETTLE_MS : now);
+  }
+
+  /** A line of a transaction concerns Weft. If the transaction's last line never comes, it counts as another program's. */
+  addRuleChange(now: number): number {
+    return this.#set("rules", { kind: "rules", generation: undefined }, now + SETTLE_MS);
+  }
+
+  /** The transaction of the last lines has ended. */
+  addGeneration(generation: number, now: number): number {
+    if (!this.#events.delete("rules")) return Infinity;
+    return this.#set(`rules ${generation}`, { kind: "rules", generation }, now);
+  }
+
+  /** Removes the events that are due, and returns them. */
+  takeDue(now: number): KernelEvent[] {
+    const due = [...this.#events].filter(([, { dueAt }]) => dueAt <= now);
+    for (const [key] of due) this.#events.delete(key);
+    return due.map(([, { event }]) => event);
+  }
+
+  clear(): void {
+    this.#events.clear();
+  }
+
+  #set(key: string, event: KernelEvent, dueAt: number): number {
+    this.#events.set(key, { event, dueAt });
+    return dueAt;
+  }
+}
+
+/** The link that an event is about. Empty if there is none. */
+export function deviceOf(event: KernelEvent): string {
+  if (event.kind === "link") return event.link.name;
+  if (event.kind === "route") return event.route.device;
+  return "device" in event ? event.device : "";
+}
+
+/** Neighbours and forwarding entries of other links follow the traffic, and change all the time. */
+function isOfTraffic(event: NetworkEvent): boolean {
+  if (event.kind !== "neighbour" && event.kind !== "fdb") return false;
+  return event.device !== LINK && !isOverlayLink(event.device);
+}
+
+const KEEPER_LINKS = [TASK_LINK_PREFIX, BRIDGE_PREFIX, PORT_PREFIX];
+
+function mayBeUnfinished(event: NetworkEvent): boolean {
+  const device = deviceOf(event);
+  if (KEEPER_LINKS.some((prefix) => device.startsWith(prefix))) return true;
+  return event.kind === "port" || (event.kind === "link" && !event.isDeleted && !event.wentDown);
+}
+
+/**
+ * A later event with the same key replaces an earlier one. That does not hold for a link that went down or lost an
+ * address, because the kernel deletes its routes without an event.
+ */
+function keyOf(event: NetworkEvent): string {
+  switch (event.kind) {
+    case "link":
+      return `link ${event.link.name} ${event.wentDown || event.isDeleted}`;
+    case "address":
+      return `address ${event.device} ${event.address} ${event.isDeleted}`;
+    case "route":
+      return `route ${event.route.table} ${event.route.destination} ${event.protocol}`;
+    case "rule":
+      return `rule ${JSON.stringify(event.rule)}`;
+    case "neighbour":
+      return `neighbour ${event.device} ${event.address}`;
+    case "fdb":
+      return `fdb ${event.master ?? event.device} ${event.mac}`;
+    case "port":
+    case "setting":
+      return `${event.kind} ${event.device}`;
+    default:
+      return unreachable(event);
+  }
+}
+
+/**
+ * - `lost`: a whole table of Weft's is gone, and packets are misrouted.
+ * - `changed`: a transaction has changed Weft's rules, or rules that have to accept its packets.
+ * - `generation`: the last line of a transaction.
+ * - `gap`: the kernel's buffer was full, and events are lost.
+ */
+export type RulesLine =
+  | { readonly kind: "lost" | "changed" | "gap" }
+  | { readonly kind: "generation"; readonly generation: number };
 
 const TABLES = [TABLE, OVERLAY_TABLE];
 const TABLE_IS_GONE: ReadonlySet<string> = new Set(TABLES.map((table) => `delete table ${table}`));
@@ -40,102 +133,13 @@ const OWN_TABLES = new RegExp(` (${TABLES.join("|")})( |$)`);
 /** Chains and tables of other programs that contain Weft's rules, or have to accept its packets. */
 const OTHERS =
   / ip6? filter (DOCKER-[\w-]+|WEFT-FORWARD|FORWARD|INPUT)\b|^(add|delete) table inet firewalld\b/;
-/** The kernel's event buffer was full, and events are lost. */
-const EVENTS_LOST = "# ERROR";
 
-/** Undefined for lines that do not concern Weft. */
-export function urgencyOfRules(line: string): Urgency | undefined {
+/** Reads a line of `nft monitor`. Undefined if it does not concern Weft. */
+export function parseRulesLine(line: string): RulesLine | undefined {
   const text = line.trim();
-  if (TABLE_IS_GONE.has(text)) return "lost";
-  if (text.startsWith(EVENTS_LOST)) return "changed";
-  if (text.startsWith("#")) return undefined;
-  const isOurs = [OWN_TABLES, OTHERS].some((news) => news.test(text));
-  return isOurs ? "changed" : undefined;
-}
-
-const OVERLAY_LINKS = `(?:${BRIDGE_PREFIX}|${TUNNEL_PREFIX}|${PORT_PREFIX})[0-9a-f]{6,}`;
-const OWN_LINKS = new RegExp(`\\b(${LINK}|${TASK_LINK_PREFIX}[0-9a-z]+|${OVERLAY_LINKS})\\b`);
-const OWN_NUMBERS = new RegExp(`\\b(proto|protocol) ${ROUTE_PROTOCOL}\\b`);
-/**
- * Lines about a task's link in its normal life: creation, going up, the gateway's address, and the task as its own next
- * hop. So the start of a container causes no audit of its own.
- */
-const TASK_LINK = `${TASK_LINK_PREFIX}[0-9a-z]+`;
-const USUAL_OF_TASK_LINKS: readonly RegExp[] = [
-  new RegExp(`^\\d+: ${TASK_LINK}@\\S+: <(\\S+,)?UP[,>]`),
-  new RegExp(`^\\d+: ${TASK_LINK}@\\S+: .* qdisc noop `),
-  new RegExp(`^\\d+: ${TASK_LINK} +inet6? `),
-  new RegExp(`^(\\S+) via \\1 dev ${TASK_LINK} proto ${ROUTE_PROTOCOL}\\b`),
-  new RegExp(`^[0-9a-f]\\S*:\\S+ dev ${TASK_LINK} proto ${ROUTE_PROTOCOL}\\b`),
-  new RegExp(`^inet6? ${TASK_LINK} (forwarding |.*rp_filter loose)`),
-];
-/** The same for bridges of overlay networks and their ports. */
-const PORT = `${PORT_PREFIX}[0-9a-f]{12}`;
-const BRIDGE = `${BRIDGE_PREFIX}[0-9a-f]{6}`;
-const USUAL_OF_OVERLAYS: readonly RegExp[] = [
-  new RegExp(`^\\d+: ${PORT}@\\S+: <(\\S+,)?UP[,>].* master ${BRIDGE} `),
-  new RegExp(`^\\d+: (${PORT}@\\S+|${BRIDGE}): .* qdisc noop `),
-  new RegExp(`^\\d+: ${BRIDGE}: <(\\S+,)?UP[,>]`),
-  new RegExp(`^dev ${PORT} lladdr `),
-  // MAC addresses of the ports themselves. Those of containers begin with 02:42, like Docker's.
-  new RegExp(`^(Deleted )?dev (${PORT}|${BRIDGE}) lladdr (?!02:42:)`),
-  new RegExp(`^inet (${PORT}|${BRIDGE}) forwarding off `),
-];
-
-/** Weft sets no neighbours on these links. */
-const NEIGHBOUR_OF_TASK = new RegExp(
-  `^(Deleted )?\\S+ dev ${TASK_LINK} (lladdr|router|proxy|[A-Z]+)\\b`,
-);
-/** The kernel removes the routes of a link that goes down, and reports only the link. */
-const OF_NOWHERE = new RegExp(`^\\d+: ${NOWHERE}: `);
-
-const USUAL = [...USUAL_OF_TASK_LINKS, ...USUAL_OF_OVERLAYS];
-
-/** Entries that the kernel adds for each link and address. The gateway's address is Weft's only link-local one. */
-const BY_THE_KERNEL = new RegExp(
-  `\\bproto kernel\\b|\\bff0[0-9a-f]::|\\binet6 fe80::(?!${TASK_GATEWAY6.slice("fe80::".length)}/)`,
-);
-/** Flow offload pauses while the host has such a routing rule. */
-const RULE_BY_MARK = /\bfwmark /;
-/** Settings for all links: forwarding and reverse-path filtering. */
-const FOR_ALL_LINKS = /^inet6? all (forwarding|.*rp_filter)/;
-
-/** Undefined for lines that do not concern Weft. */
-export function urgencyOfNetwork(line: string, uplink: Uplink | undefined): Urgency | undefined {
-  if (FOR_ALL_LINKS.test(line) || REPLY_TABLES.test(line) || OF_NOWHERE.test(line))
-    return "changed";
-  if (BY_THE_KERNEL.test(line) || NEIGHBOUR_OF_TASK.test(line)) return undefined;
-  if (RULE_BY_MARK.test(line)) return "changed";
-  if (USUAL.some((usual) => usual.test(line))) return "usual";
-  if (OWN_LINKS.test(line) || OWN_NUMBERS.test(line)) return "changed";
-  if (uplink === undefined) return undefined;
-  return isOfUplink(line, uplink) || isRouteIntoMesh(line, uplink) ? "changed" : undefined;
-}
-
-/** Whether the line is about a link or its addresses. */
-export function isOfLink(line: string): boolean {
-  return /^(?:Deleted )?\d+: /.test(line);
-}
-
-/**
- * Whether a line without urgency is about a neighbour that follows traffic, or a multicast address. Such lines come all
- * the time. The kernel reports the deletion of Weft's own neighbours in the same words.
- */
-function isOfTraffic(line: string): boolean {
-  return /^(Deleted )?ff0|\b(REACHABLE|STALE|DELAY|PROBE|INCOMPLETE|FAILED)\s*$/.test(line);
-}
-
-/** A route that replaces one of Weft's is reported without that one's deletion. */
-function isRouteIntoMesh(line: string, { subnets }: Uplink): boolean {
-  const destination = /^(?:[a-z]+ )?([0-9a-f.:]+)(?:\/\d+)? /.exec(line)?.[1] ?? "";
-  if (addressBytes(destination) === undefined || isOfTraffic(line)) return false;
-  return subnets.some((subnet) => isWithin(destination, subnet));
-}
-
-/** Matches "2: eth0: <FLAGS> mtu 1500 …" and "2: eth0 inet 192.168.99.100/24 …", but not neighbours. */
-function isOfUplink(line: string, uplink: Uplink): boolean {
-  const link = /^(?:Deleted )?\d+: ([^:@\s]+)/.exec(line)?.[1];
-  if (link === undefined) return false;
-  if (uplink.isAnyLink === true || uplink.published.has(link)) return true;
-  return link === uplink.link || / inet6? (\S+)\//.exec(line)?.[1] === uplink.address;
+  if (TABLE_IS_GONE.has(text)) return { kind: "lost" };
+  if (text.startsWith("# ERROR")) return { kind: "gap" };
+  const generation = /^# new generation (\d+)/.exec(text)?.[1];
+  if (generation !== undefined) return { kind: "generation", generation: Number(generation) };
+  return OWN_TABLES.test(text) || OTHERS.test(text) ? { kind: "changed" } : undefined;
 }

@@ -10,7 +10,7 @@ import { killChild } from "../../../base/process/kill-child.ts";
 const RETRY_MS = 250;
 const RETRY_MS_MAX = 30_000;
 /** After this long without an end, the delay starts from its minimum again. */
-const WELL_MS = 10_000;
+const STABLE_MS = 10_000;
 /**
  * The tool does not report when it starts listening. After this time it does, and earlier changes need one more audit.
  */
@@ -69,14 +69,14 @@ export class Monitor implements Startable {
     this.#child = child;
     child.once("error", (error) => this.#again({ error }));
     child.once("exit", (code, signal) => {
-      if (clock.monotonic() - startedAt >= WELL_MS) this.#retryMs = RETRY_MS;
+      if (clock.monotonic() - startedAt >= STABLE_MS) this.#retryMs = RETRY_MS;
       this.#again({ code, signal });
     });
     const { stdout, stderr } = child;
     // Absent if no file can be opened. The error event follows.
     if (!stdout || !stderr) return;
     createInterface({ input: stdout }).on("line", this.#components.onLine);
-    // Both tools report a full event buffer on stderr and continue.
+    // The tool reports a full event buffer on stderr and continues.
     createInterface({ input: stderr }).on("line", () => onGap());
   }
 

@@ -39,12 +39,13 @@ export function replyRule(nodeIndex: number, subnet: string, mark: MarkLayout): 
 /** Whether a routing rule of the host's listing is Weft's. The rule of version 0.2.0 has the protocol of Weft's routes. */
 export function isOwnRule({ protocol, table, priority }: ListedRule): boolean {
   if (protocol === ROUTE_PROTOCOL) return true;
-  const nodeIndex = Number(table) - TABLE_BASE;
-  return nodeIndex > 0 && nodeIndex <= NODE_INDEX_MAX && priority === REPLY_RULE_PRIORITY;
+  return isReplyTable(table) && priority === REPLY_RULE_PRIORITY;
 }
 
-/** Matches the tables in the output of `ip`. */
-export const REPLY_TABLES = /\b(?:lookup|table) 933[89]\d{4}\b/;
+export function isReplyTable(table: string): boolean {
+  const nodeIndex = Number(table) - TABLE_BASE;
+  return nodeIndex > 0 && nodeIndex <= NODE_INDEX_MAX;
+}
 
 function tableOf(nodeIndex: number): string {
   return `${TABLE_BASE + nodeIndex}`;

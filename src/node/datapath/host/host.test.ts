@@ -22,7 +22,7 @@ it("logs a problem of the host once, and its end", () => {
       bridges: new Set(),
       innerBridges: new Set(),
       markRules: [],
-      taskMTU: Infinity,
+      taskMTUs: new Map(),
     });
     host.reportHostProblems(view, makeFacts(view));
   }

@@ -47,7 +47,7 @@ export interface HostComponents {
 /** The part of the state that concerns the host's other links. */
 type HostReading = Pick<
   NetworkReading,
-  "holders" | "addresses" | "outer" | "bridges" | "innerBridges" | "markRules" | "taskMTU"
+  "holders" | "addresses" | "outer" | "bridges" | "innerBridges" | "markRules" | "taskMTUs"
 >;
 
 export class Host {
@@ -59,7 +59,7 @@ export class Host {
     bridges: new Set(),
     innerBridges: new Set(),
     markRules: [],
-    taskMTU: Infinity,
+    taskMTUs: new Map(),
   };
   #hostProblems: readonly string[] = [];
 
@@ -86,9 +86,11 @@ export class Host {
     return this.#read.markRules;
   }
 
-  /** The smallest MTU of the tasks' links at the last read. */
-  get taskMTU(): number {
-    return this.#read.taskMTU;
+  /** The smallest MTU of those tasks' links that were read back and still exist. A newer link has the tunnel's MTU. */
+  taskMTU({ links }: HostFacts): number {
+    return Math.min(
+      ...[...this.#read.taskMTUs].flatMap(([link, mtu]) => (links.has(link) ? mtu : [])),
+    );
   }
 
   /** The addresses of those interfaces that exist. */

@@ -3,7 +3,7 @@ import { PolledFiles } from "../../../kernel/system/polled-files.ts";
 import { SYSCTL_ROOT } from "../../../kernel/system/sysctl.ts";
 import { TASK_LINK_PREFIX } from "../../../shared/mesh/kernel-names.ts";
 
-/** `ip monitor` reports changes of these settings. */
+/** The kernel reports changes of these settings. */
 const REPORTED = /\/(rp_filter|ip_forward|forwarding)$/;
 const OF_TASK_LINK = `/conf/${TASK_LINK_PREFIX}`;
 /** Settings of tasks' links in one poll. With more tasks they take turns, so that a poll's cost does not grow. */

@@ -14,7 +14,13 @@ import type { NftTransaction } from "../../../kernel/nft/transaction.ts";
 import { isLink, linkNames } from "../../../kernel/routes/links.ts";
 import type { NetworkListing } from "../../../kernel/routes/network-objects.ts";
 import { tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
-import { BRIDGE_PREFIX, PORT_PREFIX, TUNNEL_PREFIX } from "../../../shared/mesh/overlay-links.ts";
+import {
+  BRIDGE_PREFIX,
+  bridgeName,
+  PORT_PREFIX,
+  TUNNEL_PREFIX,
+  tunnelName,
+} from "../../../shared/mesh/overlay-links.ts";
 import { hostNetwork } from "../apply/host-network.ts";
 import type { Drift } from "../audit/describe.ts";
 import { driftsOf } from "../audit/describe.ts";
@@ -38,8 +44,8 @@ export interface OverlayDatapathComponents {
   readonly nft: Nft;
   readonly sandboxes: Sandboxes;
   readonly fastPath: FastPath;
-  /** Wraps changes to the host's kernel, so that their events are recognized as Weft's own. */
-  readonly changing: (work: () => Promise<void>) => Promise<void>;
+  /** Is called before each change to the host's kernel. */
+  readonly noteChange: () => void;
 }
 
 /** Result of reading the state once. */
@@ -62,16 +68,16 @@ export class OverlayDatapath {
   readonly #nft: Nft;
   readonly #sandboxes: Sandboxes;
   readonly #fastPath: FastPath;
-  readonly #changing: OverlayDatapathComponents["changing"];
+  readonly #noteChange: () => void;
   /** Undefined when the state must be read back. */
   #actual: Networks | undefined;
   #place: OverlayHost | undefined;
   readonly #local = new LocalNetworks();
   readonly #lists = new SandboxLists();
 
-  constructor({ nft, sandboxes, fastPath, changing }: OverlayDatapathComponents) {
+  constructor({ nft, sandboxes, fastPath, noteChange }: OverlayDatapathComponents) {
     this.#fastPath = fastPath;
-    this.#changing = changing;
+    this.#noteChange = noteChange;
     this.#nft = nft;
     this.#sandboxes = sandboxes;
   }
@@ -119,6 +125,16 @@ export class OverlayDatapath {
       ...drifts,
       ...(await this.#sandboxes.audit()),
     ];
+  }
+
+  /** The applied state of the networks that have one of these links. */
+  appliedAt(names: ReadonlySet<string>): OverlayState {
+    if (this.#actual === undefined) return EMPTY_OVERLAYS;
+    const isNamed = ({ vni, links }: LocalNetwork) =>
+      [bridgeName(vni), tunnelName(vni), ...links.map(({ link }) => link)].some((name) =>
+        names.has(name),
+      );
+    return desiredLinks(this.#actual.place, this.#actual.local.filter(isNamed));
   }
 
   /** Removes everything from the host. Rules in containers end with them. */
@@ -169,16 +185,16 @@ export class OverlayDatapath {
     // The kernel's state is unknown until all commands are done.
     this.#actual = undefined;
     if (links.additions.length + rules.length > 0) {
-      await this.#changing(async () => {
-        await hostNetwork.change(links.additions.flatMap(overlayChanges));
-        await commit(this.#nft, rules);
-      });
+      this.#noteChange();
+      await hostNetwork.change(links.additions.flatMap(overlayChanges));
+      await commit(this.#nft, rules);
     }
     // All new links exist and no old ones are removed yet. So the fast path and the bridge lead to the same ports.
     const drifts = await this.#fastPath.bring({ ...fast, tunnelFault: tunnelFault === true });
     await this.#sandboxes.apply(this.#lists.update(wanted));
     if (links.removals.length > 0) {
-      await this.#changing(() => hostNetwork.remove(links.removals.flatMap(overlayChanges)));
+      this.#noteChange();
+      await hostNetwork.remove(links.removals.flatMap(overlayChanges));
     }
     this.#actual = wanted;
     return drifts;

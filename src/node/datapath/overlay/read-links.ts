@@ -53,12 +53,12 @@ function isNetworkLink(name: string | undefined, prefix: string): boolean {
   return name?.startsWith(prefix) === true && vniOfLink(name) !== undefined;
 }
 
-function tunnelLink(link: Link): TunnelLink {
+export function tunnelLink(link: Link): TunnelLink {
   return { ...tunnelOf(link), proxy: link.vxlan?.proxy === true };
 }
 
 /** Empty if the link is no port. */
-function portOf({ name, master, port, up }: Link): readonly [string, BridgePort][] {
+export function portOf({ name, master, port, up }: Link): readonly [string, BridgePort][] {
   if (master === undefined) return [];
   const { learning = true, flood = true } = port ?? {};
   return [[name, { bridge: master, learning, flood, up }]];
