@@ -19,6 +19,7 @@ import { benchPaths } from "./paths/paths.ts";
 import { createProgress } from "./progress.ts";
 import { chartCaption, type Report, renderReport } from "./report.ts";
 import { benchScale } from "./scale/scale.ts";
+import { benchDeploys } from "./starts/deploys.ts";
 import { benchStarts } from "./starts/starts.ts";
 import { benchSwarm } from "./swarm/swarm.ts";
 import { benchUpdates } from "./updates/updates.ts";
@@ -58,6 +59,7 @@ async function measure(options: Options): Promise<Report> {
   const networks = has("networks") ? await benchNetworks(options, progress) : undefined;
   const control = has("control") ? await benchControl(options, progress) : undefined;
   const starts = has("starts") ? await benchStarts(options, progress) : undefined;
+  const deploys = has("deploys") ? await benchDeploys(options, progress) : undefined;
   const updates = has("updates") ? await benchUpdates(options, progress) : undefined;
   const drains = has("drains") ? await benchDrains(options, progress) : undefined;
   const failures = has("failures") ? await benchFailures(options, progress) : undefined;
@@ -78,6 +80,7 @@ async function measure(options: Options): Promise<Report> {
     ...(networks === undefined ? {} : { networks }),
     ...(control === undefined ? {} : { control }),
     ...(starts === undefined ? {} : { starts }),
+    ...(deploys === undefined ? {} : { deploys }),
     ...(updates === undefined ? {} : { updates }),
     ...(drains === undefined ? {} : { drains }),
     ...(failures === undefined ? {} : { failures }),

@@ -9,6 +9,7 @@ export const PARTS = [
   "networks",
   "control",
   "starts",
+  "deploys",
   "updates",
   "drains",
   "failures",
@@ -40,6 +41,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
   networks  thousands of overlay networks in one kernel
   control   joining, deploying and stopping, compared with Docker Swarm
   starts    CPU time for a task's start on two Docker Engines, compared with Docker Swarm
+  deploys   100 services at once on two Docker Engines, compared with Docker Swarm
   updates   replacing a service's tasks, compared with Docker Swarm
   drains    requests that an update loses, by protocol and server, compared with a stop signal at once
   failures  hosts that crash or lose their network, compared with Docker Swarm

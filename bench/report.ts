@@ -23,8 +23,9 @@ import { summarizePaths } from "./paths/summary.ts";
 import { renderPaths } from "./paths/table.ts";
 import type { ScaleReport } from "./scale/scale.ts";
 import { renderScale } from "./scale/table.ts";
+import type { DeploysReport } from "./starts/deploys.ts";
 import type { StartsReport } from "./starts/starts.ts";
-import { renderStarts } from "./starts/table.ts";
+import { renderDeploys, renderStarts } from "./starts/table.ts";
 import type { SwarmReport } from "./swarm/swarm.ts";
 import { renderSwarm } from "./swarm/table.ts";
 import { renderUpdates } from "./updates/table.ts";
@@ -41,6 +42,7 @@ export interface Report {
   readonly networks?: NetworksReport;
   readonly control?: ControlReport;
   readonly starts?: StartsReport;
+  readonly deploys?: DeploysReport;
   readonly updates?: UpdatesReport;
   readonly drains?: DrainsReport;
   readonly failures?: FailuresReport;
@@ -65,6 +67,7 @@ export function renderParts(report: Report, isShort = false): ReadonlyMap<Part, 
     networks: report.networks && renderNetworks(report.networks),
     control: report.control && renderControl(report.control),
     starts: report.starts && renderStarts(report.starts),
+    deploys: report.deploys && renderDeploys(report.deploys),
     updates: report.updates && renderUpdates(report.updates),
     drains: report.drains && renderDrains(report.drains, isShort),
     failures: report.failures && renderFailures(report.failures),

@@ -6,8 +6,8 @@ import { type ControlResult, type ControlSizes, measureControl } from "./measure
 
 const KINDS: readonly ClusterKind[] = ["Weft", "Docker Swarm"];
 /** An idle Engine collects garbage every two minutes. */
-const SIZES: ControlSizes = { creates: 9, services: 100, tasks: 1_000, restMs: 120_000 };
-const SIZES_QUICK: ControlSizes = { creates: 1, services: 10, tasks: 1_000, restMs: 5_000 };
+const SIZES: ControlSizes = { creates: 9, tasks: 1_000, restMs: 120_000 };
+const SIZES_QUICK: ControlSizes = { creates: 1, tasks: 1_000, restMs: 5_000 };
 
 export interface ControlReport {
   readonly clusters: readonly ControlResult[];

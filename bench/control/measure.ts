@@ -20,11 +20,6 @@ export interface ControlResult {
   readonly footprint: Footprint;
   readonly killed: Harm | undefined;
   readonly scaled: { readonly lastConnectionMs: number; readonly harm: Harm } | undefined;
-  readonly many: {
-    readonly services: number;
-    readonly acceptedMs: number;
-    readonly runningMs: number;
-  };
   readonly scheduled: { readonly tasks: number; readonly ms: number };
   /** Measurements that were not possible, with the reason. */
   readonly notes: readonly string[];
@@ -32,7 +27,6 @@ export interface ControlResult {
 
 export interface ControlSizes {
   readonly creates: number;
-  readonly services: number;
   readonly tasks: number;
   /** How long the CPU time at rest is measured. */
   readonly restMs: number;
@@ -80,8 +74,6 @@ export async function measureControl(
   await cluster.docker(cluster.manager, ["service", "scale", "--detach", `${SERVICE}=${REPLICAS}`]);
   await cluster.untilRunning(REPLICAS, SERVICE);
   await remove(cluster);
-  step(`${sizes.services} services at once`);
-  const many = await createMany(cluster, sizes.services);
   step(`${sizes.tasks} tasks scheduled`);
   const scheduled = await scheduleMany(cluster, sizes.tasks);
   return {
@@ -92,7 +84,6 @@ export async function measureControl(
     footprint,
     killed,
     scaled,
-    many,
     scheduled,
     notes: hasMesh ? [] : [await cluster.whyUnanswered()],
   };
@@ -180,34 +171,6 @@ async function runningContainers(cluster: Cluster): Promise<Set<string>> {
 
 async function untilAsking(cluster: Cluster, probing: Probing): Promise<void> {
   await cluster.until(async () => probing.samples().length > 100, "the client to be under way");
-}
-
-/** Creates services with a published port and one task each, in parallel. */
-async function createMany(cluster: Cluster, services: number): Promise<ControlResult["many"]> {
-  const names = Array.from({ length: services }, (_, index) => `many-${index}`);
-  const Image = await cluster.imageID("busybox");
-  const start = performance.now();
-  await Promise.all(
-    names.map((name, index) =>
-      cluster.call("POST", "/services/create", {
-        Name: name,
-        TaskTemplate: {
-          // The task must listen on its published port. Otherwise Weft would wait for that.
-          ContainerSpec: { Image, Args: ["httpd", "-f"], StopSignal: "SIGKILL" },
-        },
-        Mode: { Replicated: { Replicas: 1 } },
-        EndpointSpec: {
-          Ports: [{ Protocol: "tcp", PublishedPort: 20_000 + index, TargetPort: 80 }],
-        },
-      }),
-    ),
-  );
-  const acceptedMs = performance.now() - start;
-  await cluster.untilRunning(services);
-  const runningMs = performance.now() - start;
-  await Promise.all(names.map((name) => cluster.call("DELETE", `/services/${name}`)));
-  await cluster.until(async () => (await cluster.tasks()).length === 0, "no task to be left");
-  return { services, acceptedMs, runningMs };
 }
 
 /**

@@ -47,12 +47,6 @@ const ROWS: readonly Row[] = [
       scaled && `${scaled.harm.failed}, ${scaled.harm.delayed} of ${scaled.harm.requests}`,
   },
   {
-    title: "services created at once",
-    bound: "",
-    cell: ({ many }) => `${many.services} in ${ms(many.acceptedMs)}`,
-  },
-  { title: "  all of their tasks running", bound: "", cell: ({ many }) => ms(many.runningMs) },
-  {
     title: "tasks scheduled",
     bound: "",
     cell: ({ scheduled }) => `${scheduled.tasks} in ${ms(scheduled.ms)}`,

@@ -1,4 +1,4 @@
-/** CPU time of one lab host and of Weft's programs on it, counted by control groups. Ended children are included. */
+/** CPU time of lab hosts and of Weft's programs on them, counted by control groups. Ended children are included. */
 import { mkdirSync, readdirSync, readlinkSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { CGROUP_PREFIX } from "../../src/lab/directories.ts";
@@ -16,11 +16,20 @@ export interface CPUTime {
 const ENGINE_PROGRAMS = new Set(["dockerd", "containerd"]);
 
 /**
- * Moves the host's programs into the control group that its containers run in, and returns a function that reads
- * the CPU time so far. No container may run yet, because its shim would count as a program of Weft.
+ * Moves the hosts' programs into the control groups that their containers run in, and returns a function that reads
+ * the CPU time from now on. No container may run yet, because its shim would count as a program of Weft.
  */
-export function meterHost(lab: Lab, host: Host): () => CPUTime {
-  const { mountPoint, usageOf } = accounting();
+export function meterHosts(lab: Lab, hosts: readonly Host[]): () => CPUTime {
+  const { usageOf } = accounting();
+  const groups = hosts.map((host) => groupHost(lab, host));
+  const sumMs = (part: "whole" | "own") =>
+    groups.reduce((sum, group) => sum + usageOf(group[part]) * 1_000, 0);
+  const before = { wholeMs: sumMs("whole"), ownMs: sumMs("own") };
+  return () => ({ wholeMs: sumMs("whole") - before.wholeMs, ownMs: sumMs("own") - before.ownMs });
+}
+
+function groupHost(lab: Lab, host: Host): { readonly whole: string; readonly own: string } {
+  const { mountPoint } = accounting();
   const whole = join(mountPoint, `${CGROUP_PREFIX}${lab.id}`, host.name);
   const [engine, own] = [join(whole, "engine"), join(whole, "weft")];
   mkdirSync(engine);
@@ -28,7 +37,7 @@ export function meterHost(lab: Lab, host: Host): () => CPUTime {
   for (const { pid, program } of processesOf(host)) {
     writeFileSync(join(ENGINE_PROGRAMS.has(program) ? engine : own, "cgroup.procs"), pid);
   }
-  return () => ({ wholeMs: usageOf(whole) * 1_000, ownMs: usageOf(own) * 1_000 });
+  return { whole, own };
 }
 
 function processesOf(host: Host): readonly { readonly pid: string; readonly program: string }[] {

@@ -7,10 +7,9 @@ import { Lab } from "../../src/lab/lab.ts";
 import type { Release } from "../../src/lab/releases.ts";
 import { Cluster } from "../control/cluster.ts";
 import type { Progress } from "../progress.ts";
-import { type CPUTime, meterHost } from "./host-cpu.ts";
+import { engineVersionOf, RELEASES } from "./engines.ts";
+import { type CPUTime, meterHosts } from "./host-cpu.ts";
 
-/** The releases of Debian with the newest and the oldest Docker Engine. */
-const RELEASES: readonly Release[] = ["forky", "bookworm"];
 export const TASK_KINDS = ["port", "overlay"] as const;
 export type TaskKind = (typeof TASK_KINDS)[number];
 
@@ -82,15 +81,14 @@ async function startsOn(
     return { swarm: swarmMean(starts), weft: weftMean(starts) };
   };
   const costs = { port: await costOf("port"), overlay: await costOf("overlay") };
-  const version = await lab.host(1).engineOk(["version", "--format", "{{.Server.Version}}"]);
-  return { version: /^[\d.]*/.exec(version)?.[0] ?? "", costs };
+  return { version: await engineVersionOf(lab.host(1)), costs };
 }
 
 async function sideOf(lab: Lab, cluster: Cluster): Promise<Side> {
   await cluster.form();
   await cluster.call("POST", "/networks/create", { Name: NETWORK, Driver: "overlay" });
   const image = await cluster.imageID("nginx");
-  return { cluster, image, readCPUTime: meterHost(lab, cluster.manager) };
+  return { cluster, image, readCPUTime: meterHosts(lab, cluster.hosts) };
 }
 
 /** Returns a function that divides the CPU time from now on by a number of tasks. */
