@@ -5,7 +5,8 @@
 import { LabError } from "../../src/lab/errors.ts";
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
-import { bridgeCommands, bridgeName, portCommands } from "../../src/shared/mesh/overlay-links.ts";
+import { bridgeName } from "../../src/shared/mesh/overlay-links.ts";
+import { bridgeCommands, portCommands } from "../../src/shared/mesh/testing/link-commands.ts";
 import type { Progress } from "../progress.ts";
 import { type Summary, summarize } from "../stats.ts";
 import { type LocalContainer, localContainer } from "./view.ts";

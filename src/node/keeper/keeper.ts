@@ -13,12 +13,10 @@ import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { isBoundByPeer } from "../../base/net/abstract-name.ts";
 import { systemRandom } from "../../base/random.ts";
-import { closedGate, hasMesh, OPEN_GATE } from "../../shared/mesh/gate.ts";
 import { ControlServer } from "./control-server.ts";
 import { ContainerNames } from "./dns/container-names.ts";
 import { NameStore } from "./dns/name-store.ts";
 import { ZoneServers } from "./dns/zone-servers.ts";
-import { nftBatch, nftTables } from "./ip.ts";
 import { Predecessor, Successor } from "./keeper-handover.ts";
 import type { KeeperState } from "./keeper-state.ts";
 import { cleanLinks } from "./links.ts";
@@ -26,7 +24,8 @@ import { LastBytes, readTCPTables } from "./plugin/last-bytes.ts";
 import { Plugin } from "./plugin/plugin.ts";
 import { createPluginServer } from "./plugin/plugin-server.ts";
 import type { PluginRequest } from "./plugin/requests.ts";
-import { addressesIn, readHostAddresses } from "./ports/host-addresses.ts";
+import { closeGate, openGate } from "./port-gate.ts";
+import { readHostAddresses } from "./ports/host-addresses.ts";
 import { OpenFiles } from "./ports/open-files.ts";
 import { PortReserver } from "./ports/port-reserver.ts";
 import { systemBinder } from "./ports/system-binder.ts";
@@ -159,17 +158,15 @@ export class Keeper implements Startable {
     const hasPorts = predecessor === undefined && ports.length > 0;
     // Close the gate before binding the ports. Otherwise the first clients after a boot would be accepted and
     // get no answer.
-    if (hasPorts) await this.#closeGate(ports);
+    if (hasPorts) closeGate(ports, this.#log);
     const reserved = reservedOf(await this.#ports.reserve(ports));
     // Another process has one of the ports. Its clients must reach it, so the gate leaves that port out.
-    const gate = hasPorts && reserved.length < ports.length ? this.#closeGate(reserved) : undefined;
+    if (hasPorts && reserved.length < ports.length) closeGate(reserved, this.#log);
     await this.#forgetLostEndpoints();
     await this.#names.load();
     this.#zones.start();
     await this.#zones.idle();
     await this.#containerNames.follow(this.#states.current);
-    // A daemon opens the gate, so it must be complete before the daemon can connect.
-    await gate;
     const place = { what: "the keeper", replace: predecessor !== undefined };
     await listenUnix(this.#plugin, { ...place, path: pluginSocket, directoryMode: 0o700 });
     await listenUnix(this.#control.server, { ...place, path: keeperSocket, directoryMode: 0o700 });
@@ -182,7 +179,7 @@ export class Keeper implements Startable {
     this.#proxied.reset();
     await this.#ports.stop();
     // The ports may belong to other processes from now on.
-    await nftBatch([OPEN_GATE]).catch(() => {});
+    openGate();
     await this.#zones.stop();
     await this.#containerNames.stop({ handedOver: false });
     await this.#names.flush();
@@ -277,7 +274,7 @@ export class Keeper implements Startable {
     const isFirst = this.#ports.results().length === 0;
     const results = await this.#ports.reserve(ports);
     await this.#remember(results);
-    if (isFirst || ports.length === 0) await this.#closeGate(reservedOf(results));
+    if (isFirst || ports.length === 0) closeGate(reservedOf(results), this.#log);
     return results;
   }
 
@@ -291,27 +288,6 @@ export class Keeper implements Startable {
       state: isDeepStrictEqual(state.ports, ports) ? state : { ...state, ports },
       value: undefined,
     }));
-  }
-
-  /**
-   * Blocks connections to these ports until the mesh can forward them. Without nftables there is no mesh to wait
-   * for.
-   */
-  async #closeGate(ports: readonly PortRequest[]): Promise<void> {
-    try {
-      const tcp = ports.filter(({ protocol }) => protocol === "tcp");
-      const host = readHostAddresses(tcp.some(({ boundTo }) => boundTo !== undefined));
-      const reserved = tcp.map(({ port, boundTo }) => ({
-        port,
-        addresses: boundTo && addressesIn(boundTo, host),
-      }));
-      if (reserved.length === 0 || !hasMesh(await nftTables()))
-        await nftBatch([closedGate(reserved)]);
-    } catch (error) {
-      this.#log.warn("clients of published ports may be accepted before the mesh answers", {
-        error,
-      });
-    }
   }
 
   #onState(before: KeeperState, after: KeeperState): void {

@@ -37,11 +37,6 @@ export function macOf(address: string): string {
   return ["02", "42", ...bytes].join(":");
 }
 
-/** For `ip`: the bridge has no address, and forwards multicast without a querier. */
-export function bridgeCommands(name: string): readonly string[] {
-  return [`link add ${name} type bridge mcast_snooping 0`, `link set ${name} up`];
-}
-
 /** A path below /proc/sys with its value. A link without IPv6 has no settings for IPv6, and needs none. */
 export type LinkSetting = readonly [path: string, value: string];
 
@@ -57,21 +52,6 @@ export function bridgeSettings(name: string): readonly LinkSetting[] {
 /** Keeps a port of a bridge from getting a link-local IPv6 address. */
 export function noLinkLocal(port: string): LinkSetting {
   return [`net/ipv6/conf/${port}/addr_gen_mode`, "1"];
-}
-
-/** For `ip`: makes the link a port of the bridge. */
-export function portCommands(port: string, bridge: string): readonly string[] {
-  return [
-    // A port does not learn addresses, so no container can take another one's frames with a forged address.
-    `link set ${port} master ${bridge}`,
-    `link set ${port} type bridge_slave learning off`,
-    `link set ${port} up`,
-  ];
-}
-
-/** For `bridge`: frames to this address leave by this port. */
-export function portEntryCommand(port: string, mac: string): string {
-  return `fdb replace ${mac} dev ${port} master static`;
 }
 
 function hexOf(vni: number): string {

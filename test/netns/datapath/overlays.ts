@@ -2,13 +2,12 @@
 
 import type { MeshView } from "../../../src/node/datapath/desired/mesh-view.ts";
 import type { MeshEndpoint, MeshService, OverlayNetwork } from "../../../src/shared/mesh/mesh.ts";
+import { bridgeName, macOf } from "../../../src/shared/mesh/overlay-links.ts";
 import {
   bridgeCommands,
-  bridgeName,
-  macOf,
   portCommands,
   portEntryCommand,
-} from "../../../src/shared/mesh/overlay-links.ts";
+} from "../../../src/shared/mesh/testing/link-commands.ts";
 import { type Host, type HostName, inNamespace, type Lab, type Place } from "./lab.ts";
 import { Mesh } from "./mesh.ts";
 

@@ -136,7 +136,7 @@ describe("a container asks its resolver", { skip: whyNot() }, () => {
   });
 
   it("a keeper with thousands of open files still writes a container's rules", async () => {
-    const namespace = await ContainerNamespace.at(pathOf(A));
+    const namespace = new ContainerNamespace(pathOf(A));
     const files = Array.from({ length: 2_000 }, () => openSync("/dev/null", "r"));
     try {
       namespace.change("add table ip crowded");
@@ -217,7 +217,7 @@ describe("a container asks its resolver", { skip: whyNot() }, () => {
   });
 
   it("after a restart with another port, the Engine's resolver is reached there", async () => {
-    const space = await ContainerNamespace.at(pathOf(A));
+    const space = new ContainerNamespace(pathOf(A));
     const isAnswered = async () => (await short(A, "example.com"))[0] === "9.9.9.9";
     for (const port of [5301, 5302]) {
       const engine = engineIn(A, port);
@@ -272,7 +272,7 @@ function engineIn(namespace: string, port: number): ChildProcess {
 
 /** A socket created in the namespace, like that of a program there. */
 async function clientIn(namespace: string): Promise<Socket> {
-  const sockets = await ContainerNamespace.at(pathOf(namespace));
+  const sockets = new ContainerNamespace(pathOf(namespace));
   const socket = createSocket("udp4");
   const listening = once(socket, "listening");
   socket.bind({ fd: sockets.datagrams("127.0.0.1") });

@@ -64,9 +64,7 @@ export class ContainerNames {
         resolver.restore();
         await resolver.close();
       }
-      // Loads the libraries before the container's process exists. If this fails, so does each container below,
-      // which is logged.
-      if (this.#pending.size > 0) await ContainerNamespace.prepare().catch(() => {});
+      if (this.#pending.size > 0) ContainerNamespace.prepare();
       for (const sandbox of this.#pending.keys()) await this.#answerOrWait(sandbox);
     });
   }

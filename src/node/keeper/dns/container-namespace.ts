@@ -5,8 +5,9 @@
  */
 import { constants } from "node:os";
 import { SystemError } from "../../../base/errors.ts";
-import type { runCommandNow } from "../../../kernel/nft/libnftables.ts";
-import type { CallError, Libc } from "../../../kernel/system/libc.ts";
+import { libnftables, runCommandNow } from "../../../kernel/nft/libnftables.ts";
+import { CallError, libc } from "../../../kernel/system/libc.ts";
+import { inNetworkNamespace } from "../../../kernel/system/netns.ts";
 import {
   AF_INET,
   SOCK_CLOEXEC,
@@ -21,13 +22,6 @@ const SO_REUSEADDR = 2;
 const SO_REUSEPORT = 15;
 const { EADDRINUSE, EINPROGRESS } = constants.errno;
 
-interface SystemCalls extends Libc {
-  readonly CallError: typeof CallError;
-  /** Runs `work` in the network namespace of that file. */
-  readonly within: <T>(path: string, work: () => T) => T;
-  readonly runCommandNow: typeof runCommandNow;
-}
-
 /** An IPv4 address and port. */
 export interface SocketAddress {
   readonly address: string;
@@ -41,38 +35,21 @@ export interface ServingSockets {
   readonly streams: number;
 }
 
-let calls: SystemCalls | undefined;
-
-/** Loaded on first use, so a keeper without overlay networks does not need the memory. */
-async function systemCalls(): Promise<SystemCalls> {
-  if (calls !== undefined) return calls;
-  const { libc, CallError } = await import("../../../kernel/system/libc.ts");
-  const { inNetworkNamespace } = await import("../../../kernel/system/netns.ts");
-  const { libnftables, runCommandNow } = await import("../../../kernel/nft/libnftables.ts");
-  libnftables();
-  calls = { ...libc(), CallError, within: inNetworkNamespace, runCommandNow };
-  return calls;
-}
-
 export class ContainerNamespace {
   readonly #path: string;
-  readonly #calls: SystemCalls;
-
-  private constructor(path: string, system: SystemCalls) {
-    this.#path = path;
-    this.#calls = system;
-  }
-
-  /**
-   * Loads the libraries ahead of time, so no container's start waits for that. Rejects if they cannot be loaded.
-   */
-  static async prepare(): Promise<void> {
-    await systemCalls();
-  }
 
   /** `path`: a file that names the namespace, such as the Engine's sandbox key. */
-  static async at(path: string): Promise<ContainerNamespace> {
-    return new ContainerNamespace(path, await systemCalls());
+  constructor(path: string) {
+    this.#path = path;
+  }
+
+  /** Loads libnftables before a container's process exists, which would not wait for that. */
+  static prepare(): void {
+    try {
+      libnftables();
+    } catch {
+      // Each container then fails, which is logged.
+    }
   }
 
   /**
@@ -91,7 +68,7 @@ export class ContainerNamespace {
 
   /** The kernel applies the whole transaction or nothing. */
   change(transaction: string): void {
-    this.#calls.runCommandNow({ text: transaction, namespace: this.#path });
+    runCommandNow({ text: transaction, namespace: this.#path });
   }
 
   /** A UDP socket, bound but not connected. */
@@ -103,7 +80,7 @@ export class ContainerNamespace {
   stream(from: string, to: SocketAddress): number {
     return this.#within(() => {
       const fd = this.#bound(SOCK_STREAM, { address: from, port: 0 });
-      const answer = this.#calls.connect(fd, socketAddress(to.address, to.port));
+      const answer = libc().connect(fd, socketAddress(to.address, to.port));
       if (answer === 0 || answer === -EINPROGRESS) return fd;
       throw this.#failed("connect", answer, fd);
     });
@@ -114,7 +91,7 @@ export class ContainerNamespace {
     if (datagrams === undefined) return undefined;
     const streams = this.#boundOrTaken(SOCK_STREAM, address);
     if (streams !== undefined) return { datagrams, streams };
-    this.#calls.close(datagrams);
+    libc().close(datagrams);
     return undefined;
   }
 
@@ -122,13 +99,13 @@ export class ContainerNamespace {
     try {
       return this.#bound(type, address);
     } catch (error) {
-      if (error instanceof this.#calls.CallError && error.errno === EADDRINUSE) return undefined;
+      if (error instanceof CallError && error.errno === EADDRINUSE) return undefined;
       throw error;
     }
   }
 
   #bound(type: number, { address, port }: SocketAddress): number {
-    const { socket, setsockopt, bind } = this.#calls;
+    const { socket, setsockopt, bind } = libc();
     const fd = socket(AF_INET, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) throw this.#failed("socket", fd);
     const options = port === 0 ? [] : [SO_REUSEADDR, SO_REUSEPORT];
@@ -142,11 +119,11 @@ export class ContainerNamespace {
   }
 
   #failed(call: string, answer: number, fd?: number): CallError {
-    if (fd !== undefined) this.#calls.close(fd);
-    return new this.#calls.CallError(`${call} in ${this.#path}`, answer);
+    if (fd !== undefined) libc().close(fd);
+    return new CallError(`${call} in ${this.#path}`, answer);
   }
 
   #within<T>(work: () => T): T {
-    return this.#calls.within(this.#path, work);
+    return inNetworkNamespace(this.#path, work);
   }
 }

@@ -61,7 +61,7 @@ export class SandboxResolver {
     path: string,
     { clock, random, log, scope }: SandboxResolverComponents,
   ): Promise<SandboxResolver> {
-    const namespace = await ContainerNamespace.at(path);
+    const namespace = new ContainerNamespace(path);
     const serving = namespace.serving(RESOLVER_ADDRESS, portsOf(path));
     const upstream = new EngineUpstream({
       sockets: {

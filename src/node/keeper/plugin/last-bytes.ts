@@ -7,6 +7,7 @@
 import { closeSync, openSync, readFile } from "node:fs";
 import { promisify } from "node:util";
 import { type Clock, delay } from "../../../base/clock.ts";
+import { inNetworkNamespace } from "../../../kernel/system/netns.ts";
 
 /** After this time the links are removed, and the clients are reset. The task's successor may be waiting. */
 export const LAST_BYTES_MS_MAX = 3_000;
@@ -65,7 +66,6 @@ function undeliveredIn(tables: string): number {
 
 /** A table stays that of the namespace in which it was opened. A host without IPv6 has only the first. */
 export async function readTCPTables(sandboxKey: string): Promise<string> {
-  const { inNetworkNamespace } = await import("../../../kernel/system/netns.ts");
   const read = async (table: string) => {
     const fd = inNetworkNamespace(sandboxKey, () =>
       openSync(`/proc/thread-self/net/${table}`, "r"),
