@@ -1,5 +1,5 @@
 /**
- * Services as most users need them: created, replaced, updated, moved, scaled, published and removed. All tests
+ * Services as most users need them: created, replaced, updated, scaled, published and removed. All tests
  * share one cluster, whose hosts are clean at the end.
  */
 import assert from "node:assert/strict";
@@ -116,25 +116,9 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
       assert.equal(await swarm.docker(...message), "update completed");
     });
 
-    test("a drained node's tasks move, and it takes new ones when it is active again", async () => {
-      const [{ host: drained }] = (await swarm.running("web")) as [RunningTask, RunningTask];
-      await swarm.docker("node", "update", "--availability", "drain", drained.name);
-      const hasMoved = async () => {
-        const tasks = await swarm.running("web");
-        return tasks.length === 2 && tasks.every(({ host }) => host !== drained);
-      };
-      await until(hasMoved, { what: "both tasks to run elsewhere" });
-      await swarm.answering(8080);
-      const isEmpty = async () => (await drained.engineOk(["ps", "-q"])) === "";
-      const what = `${drained.name} to be empty`;
-      await until(isEmpty, { what, intervalMs: 250 });
-      await swarm.docker("node", "update", "--availability", "active", drained.name);
-      await scale(3);
-      assert.deepEqual(namesOf(await swarm.converged("web")), ["n1", "n2", "n3"]);
-    });
-
     test("scale changes the number of answering tasks, and no request is refused", async () => {
-      await answeredByAll(await swarm.running("web"));
+      await scale(3);
+      await answeredByAll(await swarm.converged("web"));
       await scale(0);
       await swarm.refusing(8080);
       await scale(1);

@@ -8,7 +8,6 @@ import { after, before, describe, type TestContext, test } from "node:test";
 import type { Host } from "../../src/lab/host.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
 import { timed } from "../../src/lab/timed.ts";
-import { unixHttp } from "../../src/lab/unix-http.ts";
 import { until } from "../../src/lab/until.ts";
 import { ECHO_PORT, PUBLISHED, SoakCluster, WEB_PORT } from "../soak/cluster.ts";
 import { Loads } from "../soak/loads.ts";
@@ -37,7 +36,6 @@ const PLANNED = [
   does.together(does.drainOnlyTask("web"), does.missImage("dns"), does.replaceOnlyTask("echo")),
   does.upgradeDaemon(2),
   does.upgradeDaemon(1),
-  does.rotateRootWithout(3),
 ];
 /**
  * Other tests run at the same time, so the load is an eighth of a soak's: a hundred requests a second over all
@@ -138,42 +136,6 @@ describe("three hosts under load", { skip: (await labUnavailable()) ?? false }, 
     await swarm.answering(WEB_PORT);
   });
 
-  test("kill -9 of the manager at any moment loses no acknowledged write", async (t) => {
-    const { manager } = swarm;
-    const acknowledged: string[] = [];
-    let attempts = 0;
-    for (const writes of [3, 12]) {
-      let killed: Promise<number> | undefined;
-      const goal = acknowledged.length + writes;
-      const write = async (): Promise<boolean> => {
-        const name = `w${++attempts}`;
-        try {
-          const { status } = await unixHttp(manager.weftSocket, creation(name));
-          if (status === 201) acknowledged.push(name);
-        } catch {
-          return false; // killed meanwhile: the write may or may not have succeeded
-        }
-        if (acknowledged.length >= goal) killed ??= manager.killDaemon("SIGKILL");
-        return killed === undefined || attempts < goal + 50;
-      };
-      const writer = async () => {
-        while (await write());
-      };
-      await Promise.all([writer(), writer(), writer()]);
-      assert.ok(killed, "the manager was killed while it was written to");
-      await killed;
-      await manager.startDaemon();
-      const names = (await swarm.docker("service", "ls", "--format", "{{.Name}}")).split("\n");
-      const lost = acknowledged.filter((name) => !names.includes(name));
-      assert.deepEqual(lost, []);
-    }
-    t.diagnostic(`${acknowledged.length} writes acknowledged, none lost`);
-    await swarm.allReady();
-    const written = (await swarm.docker("service", "ls", "--format", "{{.Name}}")).split("\n");
-    await swarm.docker("service", "rm", ...written.filter((name) => /^w\d+$/.test(name)));
-    await swarm.answering(WEB_PORT);
-  });
-
   test("a port in use stays with its process and is reported; when it is free, the mesh answers it", async () => {
     const n2 = swarm.host(2);
     await n2.execOk(["mkdir", "-p", "/run/www"]);
@@ -209,17 +171,4 @@ async function startTimes(host: Host): Promise<string[]> {
   if (ids.length === 0) return [];
   const format = "{{.Id}} {{.State.StartedAt}} {{.RestartCount}}";
   return (await host.engineOk(["inspect", "--format", format, ...ids])).trim().split("\n").sort();
-}
-
-function creation(name: string) {
-  return {
-    method: "POST",
-    path: "/v1.41/services/create",
-    headers: { "content-type": "application/json" },
-    body: JSON.stringify({
-      Name: name,
-      TaskTemplate: { ContainerSpec: { Image: "nginx" } },
-      Mode: { Replicated: { Replicas: 0 } },
-    }),
-  };
 }

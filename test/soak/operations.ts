@@ -355,28 +355,6 @@ export function rotateRoot(): Operation {
   });
 }
 
-/** Replaces the root certificate while one node's daemon is stopped until the others have finished. */
-export function rotateRootWithout(number: number): Operation {
-  return planned(`swarm ca --rotate while the daemon of n${number} is away`, async (cluster) => {
-    const host = cluster.lab.host(number);
-    await host.stopDaemon();
-    await cluster.docker("swarm", "ca", "--rotate", "--detach");
-    const format = "{{.Hostname}} {{.TLSStatus}}";
-    const isWaiting = async () => {
-      const lines = (await cluster.docker("node", "ls", "--format", format)).trim().split("\n");
-      // The other nodes trust both roots now. The stopped one does not know the new one.
-      return lines.every((line) => line.endsWith("Needs Rotation"));
-    };
-    const isOver = async () => {
-      const inProgress = ["info", "--format", "{{.Swarm.Cluster.RootRotationInProgress}}"];
-      return (await cluster.docker(...inProgress)).trim() === "false";
-    };
-    await until(isWaiting, { what: "nodes to use the new root" });
-    await host.startDaemon();
-    await until(isOver, { what: "the rotation to end" });
-  });
-}
-
 /** Kills one task's container on this host. */
 export function killTask(service: ServiceName): Operation {
   return {

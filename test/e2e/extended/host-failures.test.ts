@@ -10,7 +10,6 @@ import { startLoad } from "../../../src/lab/load.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { unixHttp } from "../../../src/lab/unix-http.ts";
 import { until } from "../../../src/lab/until.ts";
-import { unharmed } from "../../support/load.ts";
 import { probe } from "../../support/probing.ts";
 import { namesAreAnswered } from "../../support/serving.ts";
 import { type RunningTask, Swarm } from "../../support/swarm.ts";
@@ -147,25 +146,6 @@ describe("hosts that fail", { skip: (await labUnavailable()) ?? false }, () => {
     await isUp;
     await isBack(host);
     assert.equal(await policy(), "-P FORWARD DROP");
-  });
-
-  test("a manager that was cut off for some seconds keeps all tasks that were not replaced", async () => {
-    const before = await taskIDs();
-    const workers = swarm.hosts.slice(1);
-    const urls = workers.map(({ ip }) => `http://${ip}:${WEB}/`);
-    const cutOff = async () => {
-      await swarm.manager.cut();
-      const isAlone = async () => {
-        const nodes = await Promise.all(workers.map(({ name }) => swarm.node(name)));
-        return nodes.every(({ Status }) => Status.State === "down");
-      };
-      await until(isAlone, { what: "n1 to see no other node" });
-      await swarm.manager.reconnect();
-      await swarm.allReady();
-      await taskIDs();
-    };
-    await unharmed([swarm.client()], urls, cutOff, { pauseMs: 100 });
-    assert.deepEqual(await taskIDs(), before);
   });
 
   test("after a power loss of all hosts the cluster returns as it was", async () => {

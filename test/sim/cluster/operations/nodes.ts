@@ -59,15 +59,17 @@ export const NODE_OPERATIONS: readonly Operation[] = [
   {
     name: "rotate the root certificate",
     weight: 0.3,
-    async run(cluster, random) {
-      cluster.note("docker swarm ca --rotate");
-      await update<{ CAConfig: { ForceRotate?: number } }>(cluster, random, "/swarm", (spec) => ({
-        ...spec,
-        CAConfig: { ...spec.CAConfig, ForceRotate: (spec.CAConfig.ForceRotate ?? 0) + 1 },
-      }));
-    },
+    run: rotateRoot,
   },
 ];
+
+export async function rotateRoot(cluster: Cluster, random: Random): Promise<void> {
+  cluster.note("docker swarm ca --rotate");
+  await update<{ CAConfig: { ForceRotate?: number } }>(cluster, random, "/swarm", (spec) => ({
+    ...spec,
+    CAConfig: { ...spec.CAConfig, ForceRotate: (spec.CAConfig.ForceRotate ?? 0) + 1 },
+  }));
+}
 
 export async function join(
   cluster: Cluster,
@@ -91,7 +93,7 @@ export async function removeNode(cluster: Cluster, random: Random, nodeID: strin
   await cluster.ask(anyManager(cluster, random), "DELETE", `/nodes/${nodeID}?force=true`);
 }
 
-async function setAvailability(cluster: Cluster, random: Random, node: SimNode, to: string) {
+export async function setAvailability(cluster: Cluster, random: Random, node: SimNode, to: string) {
   const { nodeID } = node;
   if (nodeID === "") throw new CommandError(`${node.name} is in no cluster`);
   cluster.note(`docker node update --availability ${to} ${node.name}`);
