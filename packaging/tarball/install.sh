@@ -15,7 +15,7 @@ check_host() {
   [ ! -e $lib/bin/weft ] || [ "$(cat $lib/format 2>/dev/null)" = tarball ] ||
     fail "Weft is installed as a package. Upgrade that package, or remove it first"
   missing=""
-  for tool in systemctl nft ip bridge iptables-nft nsenter setpriv find; do
+  for tool in systemctl nft ip iptables-nft nsenter setpriv find; do
     command -v $tool >/dev/null || missing="$missing $tool"
   done
   [ -z "$missing" ] || fail "install these programs first:$missing"

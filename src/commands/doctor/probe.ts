@@ -39,7 +39,7 @@ export interface ProbeInit {
 
 /** A later answer is ignored. */
 const ANSWER_MS = 5_000;
-export const REQUIRED_TOOLS = ["nft", "ip", "bridge", "iptables-nft", "nsenter", "setpriv"];
+export const REQUIRED_TOOLS = ["nft", "ip", "iptables-nft", "nsenter", "setpriv"];
 
 export async function probeHost({ engineSocket, askDaemon, etcd }: ProbeInit): Promise<HostFacts> {
   const isRoot = process.getuid?.() === 0;

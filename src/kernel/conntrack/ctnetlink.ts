@@ -50,8 +50,6 @@ export const CTA_PROTOINFO_TCP_FLAGS_REPLY = 5;
 export const CTA_PROTOINFO_SCTP = 3;
 export const CTA_PROTOINFO_SCTP_STATE = 1;
 export const CTA_PROTOINFO_SCTP_VTAG_REPLY = 3;
-/** The state of a TCP connection that one end has closed. */
-export const TCP_CONNTRACK_FIN_WAIT = 4;
 /** The state of a closed TCP connection. */
 export const TCP_CONNTRACK_TIME_WAIT = 7;
 export const CTA_STATS_GLOBAL_ENTRIES = 1;

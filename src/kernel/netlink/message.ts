@@ -183,11 +183,6 @@ export function aligned(at: number): number {
   return Math.ceil(at / ALIGNMENT) * ALIGNMENT;
 }
 
-/** The lower half of a number with 64 bits in host byte order. */
-export function lowU32(from: Buffer, at: number): number {
-  return readU32(from, LITTLE_ENDIAN ? at : at + 4);
-}
-
 export function writeU16(into: Buffer, value: number, at: number): void {
   if (LITTLE_ENDIAN) into.writeUInt16LE(value, at);
   else into.writeUInt16BE(value, at);

@@ -1,11 +1,13 @@
 /** Opens nftables in this process' network namespace or in another one. */
-import { randomUUID } from "node:crypto";
-import { rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { closeSync, writeFileSync } from "node:fs";
+import { libc } from "../system/libc.ts";
 import { OUTPUT_JSON, OUTPUT_TERSE, runCommand } from "./libnftables.ts";
 import { type HostNft, isAbsent, isTooLong, type Nft, NftError } from "./nft.ts";
 import { NftSocket } from "./nft-socket.ts";
+
+const MFD_CLOEXEC = 1;
+/** Some hosts require this flag (`vm.memfd_noexec`). Linux before 6.3 does not know it. */
+const MFD_NOEXEC_SEAL = 8;
 
 /** Throws, with the fix, if the host lacks the library or the kernel's interface. */
 export async function openNft(): Promise<HostNft> {
@@ -52,14 +54,21 @@ export function nftIn(namespace: string | undefined): Nft {
 async function explained(error: unknown, namespace: string | undefined): Promise<unknown> {
   if (!(error instanceof NftError) || isTooLong(error)) return error;
   const { transaction } = error;
-  const file = join(tmpdir(), `weft-${randomUUID()}.nft`);
+  const fd = openMemoryFile();
+  if (fd < 0) return error;
   try {
-    await writeFile(file, transaction, { flag: "wx", mode: 0o600 });
-    await runCommand({ text: file, isFileCheck: true, namespace });
+    writeFileSync(fd, transaction);
+    await runCommand({ text: `/proc/self/fd/${fd}`, isFileCheck: true, namespace });
     return error;
   } catch (again) {
     return again instanceof NftError ? new NftError(transaction, again.stderr) : error;
   } finally {
-    await rm(file, { force: true });
+    closeSync(fd);
   }
+}
+
+/** Works with a full disk too. Negative after an error. */
+function openMemoryFile(): number {
+  const sealed = libc().memfd_create("weft", MFD_CLOEXEC | MFD_NOEXEC_SEAL);
+  return sealed < 0 ? libc().memfd_create("weft", MFD_CLOEXEC) : sealed;
 }

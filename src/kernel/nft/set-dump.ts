@@ -3,7 +3,9 @@
  * its answer, the kernel walks the set from the start. So the time grows with the square of the set's size.
  */
 
-import { attribute, messagesIn, NLM_F_DUMP, request } from "../netlink/message.ts";
+import { constants } from "node:os";
+import { dumpAside } from "../netlink/dump.ts";
+import { attribute, NLM_F_DUMP, request } from "../netlink/message.ts";
 import { NETLINK_NETFILTER, openNetlinkSocket } from "../netlink/netlink-socket.ts";
 import { CallError, libc } from "../system/libc.ts";
 
@@ -12,11 +14,10 @@ const NFT_MSG_GETSETELEM = 13;
 const NFTA_SET_ELEM_LIST_TABLE = 1;
 const NFTA_SET_ELEM_LIST_SET = 2;
 const NFPROTO_INET = 1;
-const LIST_BYTES = 65_536;
 /** Other programs may change rules during a list. */
 const ATTEMPTS_MAX = 5;
 
-/** The parts of the kernel's answer. The system calls run on other threads. */
+/** The parts of the kernel's answer. A missing set has no elements. The system calls run on other threads. */
 export async function dumpSet(table: string, set: string): Promise<readonly Buffer[]> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const parts = await dumpOnce(table, set);
@@ -29,19 +30,15 @@ export async function dumpSet(table: string, set: string): Promise<readonly Buff
 async function dumpOnce(table: string, set: string): Promise<readonly Buffer[] | undefined> {
   const fd = openNetlinkSocket(libc(), NETLINK_NETFILTER);
   try {
-    const sent = await libc().sendAside(fd, questionFor(table, set), 0);
-    if (sent < 0) throw new CallError(`cannot ask for set ${set}`, sent);
+    const message = questionFor(table, set);
+    const asked = { message, what: `the set ${set}`, emptyErrnos: [constants.errno.ENOENT] };
     const parts: Buffer[] = [];
-    const bytes = Buffer.allocUnsafeSlow(LIST_BYTES);
-    for (;;) {
-      const length = await libc().recvAside(fd, bytes, 0);
-      if (length < 0) throw new CallError(`cannot list set ${set}`, length);
-      const part = Buffer.from(bytes.subarray(0, length));
-      const messages = [...messagesIn(part)];
-      if (messages.some(({ isInterrupted }) => isInterrupted)) return undefined;
-      parts.push(part);
-      if (messages.some(({ isLast }) => isLast)) return parts;
+    for await (const { bytes, isInterrupted } of dumpAside(fd, asked)) {
+      if (isInterrupted) return undefined;
+      // A copy, because a part may fill little of its buffer.
+      parts.push(Buffer.from(bytes));
     }
+    return parts;
   } finally {
     libc().close(fd);
   }

@@ -1,13 +1,14 @@
 /** A socket for rtnetlink's requests. The kernel has answered a request when `send` returns. */
+
 import { randomInt } from "node:crypto";
 import { constants } from "node:os";
 import { SystemError } from "../../base/errors.ts";
 import { answerTo } from "../netlink/answers.ts";
+import { dump } from "../netlink/dump.ts";
 import {
   type Acknowledgement,
   acknowledgementOf,
   hostU32,
-  messagesIn,
   NLM_F_DUMP,
   request,
   type Span,
@@ -18,14 +19,11 @@ import {
   openNetlinkSocket,
   SOL_NETLINK,
 } from "../netlink/netlink-socket.ts";
-import { CallError, libc } from "../system/libc.ts";
+import { libc } from "../system/libc.ts";
 import { inNetworkNamespace } from "../system/netns.ts";
-import { MSG_DONTWAIT } from "../system/sockets.ts";
 import { familyOf } from "./decode-objects.ts";
 import { AF_UNSPEC, IFLA_EXT_MASK, OBJECTS, type ObjectName, RTM_GET } from "./rtnetlink.ts";
 
-/** The kernel fills a buffer up to this size. */
-const PART_BYTES = 32_768;
 /** Errors come without a copy of the request, and with the kernel's reason. */
 const NETLINK_CAP_ACK = 10;
 const NETLINK_EXT_ACK = 11;
@@ -72,27 +70,12 @@ export class RtnetlinkSocket implements Disposable {
 
   /** Must be read to its end. */
   *list(object: ObjectName, family = AF_UNSPEC): Generator<ListPart> {
-    const asked = libc().send(this.#fd, listRequest(object, family), 0);
-    if (asked < 0) throw new CallError(`cannot ask for the ${object} list`, asked);
-    for (let isLast = false; !isLast; ) {
-      const buffer = Buffer.allocUnsafe(PART_BYTES);
-      const length = libc().recv(this.#fd, buffer, MSG_DONTWAIT);
-      if (length < 0) throw new CallError(`cannot read the ${object} list`, length);
-      const bytes = buffer.subarray(0, length);
-      const errno = acknowledgementOf(bytes, 0)?.errno ?? 0;
-      if (errno !== 0 && !UNSUPPORTED.includes(errno)) {
-        throw new CallError(`the kernel refuses the ${object} list`, -errno);
-      }
-      const messages = [...messagesIn(bytes)];
-      isLast = messages.some((message) => message.isLast);
+    const message = listRequest(object, family);
+    const asked = { message, what: `the kernel's ${object} table`, emptyErrnos: UNSUPPORTED };
+    for (const { bytes, bodies, isInterrupted } of dump(this.#fd, asked)) {
       // For a family that it lacks, the kernel may list the others.
       const isAsked = (body: Span) => family === AF_UNSPEC || familyOf(bytes, body) === family;
-      yield {
-        entries: messages
-          .filter((message) => !message.isLast && isAsked(message.body))
-          .map(({ body }) => [bytes, body]),
-        isInterrupted: messages.some((message) => message.isInterrupted),
-      };
+      yield { entries: bodies.filter(isAsked).map((body) => [bytes, body]), isInterrupted };
     }
   }
 

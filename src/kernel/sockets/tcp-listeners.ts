@@ -2,11 +2,12 @@
  * Lists the listening TCP sockets of a network namespace through the kernel's socket diagnosis (linux/inet_diag.h).
  * /proc/net/tcp has them too, but reading it walks the connections of the whole host, which takes milliseconds.
  */
-import { messagesIn, NLM_F_DUMP, readU32, request, writeU32 } from "../netlink/message.ts";
+import { dump } from "../netlink/dump.ts";
+import { NLM_F_DUMP, request, writeU32 } from "../netlink/message.ts";
 import { NETLINK_SOCK_DIAG, openNetlinkSocket } from "../netlink/netlink-socket.ts";
-import { CallError, libc } from "../system/libc.ts";
+import { libc } from "../system/libc.ts";
 import { inNetworkNamespace } from "../system/netns.ts";
-import { AF_INET, AF_INET6, MSG_DONTWAIT } from "../system/sockets.ts";
+import { AF_INET, AF_INET6 } from "../system/sockets.ts";
 
 const SOCK_DIAG_BY_FAMILY = 20;
 const IPPROTO_TCP = 6;
@@ -17,8 +18,6 @@ const STATES_AT = 4;
 /** Offsets in struct inet_diag_msg. */
 const PORT_AT = 4;
 const ADDRESS_AT = 8;
-/** The kernel fills a buffer up to this size. */
-const PART_BYTES = 32_768;
 
 export interface TCPListener {
   /** 4 or 16 bytes. */
@@ -37,23 +36,13 @@ export function tcpListeners(namespace?: string): readonly TCPListener[] {
 }
 
 function* listenersOf(fd: number, family: number): Generator<TCPListener> {
-  const sent = libc().send(fd, listRequest(family), 0);
-  if (sent < 0) throw new CallError("cannot ask for listening sockets", sent);
-  for (;;) {
-    const part = Buffer.allocUnsafe(PART_BYTES);
-    const length = libc().recv(fd, part, MSG_DONTWAIT);
-    if (length < 0) throw new CallError("cannot read the listening sockets", length);
-    for (const { isLast, body } of messagesIn(part.subarray(0, length))) {
-      if (isLast) {
-        // The end of a list and a refusal both begin with 0 or a negative errno.
-        const result = readU32(part, body.at) | 0;
-        if (result < 0) throw new CallError("the kernel does not list sockets", result);
-        return;
-      }
+  const asked = { message: listRequest(family), what: "listening sockets" };
+  for (const { bytes, bodies } of dump(fd, asked)) {
+    for (const body of bodies) {
       const from = body.at + ADDRESS_AT;
       yield {
-        address: part.subarray(from, from + (family === AF_INET ? 4 : 16)),
-        port: part.readUInt16BE(body.at + PORT_AT),
+        address: bytes.subarray(from, from + (family === AF_INET ? 4 : 16)),
+        port: bytes.readUInt16BE(body.at + PORT_AT),
       };
     }
   }

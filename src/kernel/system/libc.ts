@@ -27,6 +27,7 @@ export interface Libc {
   readonly sendto: (fd: number, bytes: Buffer, flags: number, to: Buffer) => number;
   readonly recv: (fd: number, into: Buffer, flags: number) => number;
   readonly setns: (fd: number, kind: number) => number;
+  readonly memfd_create: (name: string, flags: number) => number;
   readonly clock_getres: (clock: number, into: Buffer) => number;
   /** The index of the link with that name, in the network namespace of this process. */
   readonly if_nametoindex: (name: string) => number;
@@ -93,6 +94,7 @@ function load(): Libc {
     sendto: (fd, bytes, flags, to) => sendto(fd, bytes, bytes.length, flags, to, to.length),
     recv: (fd, into, flags) => recvNow(fd, into, into.length, flags),
     setns: answering(found("int setns(int fd, int kind)")),
+    memfd_create: answering(found("int memfd_create(const char *name, unsigned int flags)")),
     clock_getres: answering(found("int clock_getres(int clock, void *into)")),
     // The call returns 0 for a missing link.
     if_nametoindex: found("unsigned int if_nametoindex(const char *name)"),

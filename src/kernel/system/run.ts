@@ -17,7 +17,6 @@ const TOOL_DEADLINE_MS = 30_000;
 /** Debian packages of the tools, for error messages. */
 const PACKAGE_OF: Readonly<Record<string, string>> = {
   ip: "iproute2",
-  bridge: "iproute2",
   nft: "nftables",
   "firewall-cmd": "firewalld",
   nsenter: "util-linux",

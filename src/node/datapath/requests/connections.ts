@@ -1,21 +1,19 @@
 /** Lists the TCP connections of a task with their records, and resets single ones. */
 
 import { answerTo, errnosOf } from "../../../kernel/netlink/answers.ts";
-import { errnoOf, NLM_F_ACK, NLM_F_DUMP } from "../../../kernel/netlink/message.ts";
+import { dumpAside } from "../../../kernel/netlink/dump.ts";
+import { errnoOf, messagesIn, NLM_F_ACK, NLM_F_DUMP } from "../../../kernel/netlink/message.ts";
 import { NETLINK_SOCK_DIAG, openNetlinkSocket } from "../../../kernel/netlink/netlink-socket.ts";
-import { CallError, libc } from "../../../kernel/system/libc.ts";
+import { libc } from "../../../kernel/system/libc.ts";
 import { inNetworkNamespace } from "../../../kernel/system/netns.ts";
 import { AF_INET, AF_INET6 } from "../../../kernel/system/sockets.ts";
 import {
   type Connection,
-  connectionsIn,
+  connectionIn,
   listMessage,
   resetMessage,
   stateMessage,
 } from "./socket-diag.ts";
-
-/** The kernel fills a buffer up to this size. */
-const LIST_BYTES = 32_768;
 
 /** The established TCP connections of a network namespace. Throws if the kernel does not list them. */
 export async function connectionsOf(namespace: string): Promise<readonly Connection[]> {
@@ -30,18 +28,12 @@ export async function connectionsOf(namespace: string): Promise<readonly Connect
  * Lists the connections on another thread: the kernel goes through those of the whole host, which takes milliseconds.
  */
 async function listed(fd: number, family: number): Promise<readonly Connection[]> {
-  const { sendAside, recvAside } = libc();
+  const asked = { message: listMessage(family, family, NLM_F_DUMP), what: "connections" };
   const found: Connection[] = [];
-  const sent = await sendAside(fd, listMessage(family, family, NLM_F_DUMP), 0);
-  if (sent < 0) throw new CallError("cannot ask for connections", sent);
-  for (;;) {
-    const bytes = Buffer.alloc(LIST_BYTES);
-    const length = await recvAside(fd, bytes, 0);
-    if (length < 0) throw new CallError("cannot list connections", length);
-    const { connections, isLast } = connectionsIn(bytes.subarray(0, length));
-    found.push(...connections);
-    if (isLast) return found;
+  for await (const { bytes, bodies } of dumpAside(fd, asked)) {
+    found.push(...bodies.map((body) => connectionIn(bytes, body)));
   }
+  return found;
 }
 
 /**
@@ -69,7 +61,8 @@ function receivedBy(fd: number, connection: Connection, sequence: number): numbe
   libc().send(fd, stateMessage(connection, sequence), 0);
   const { received } = answerTo(libc(), fd, (answer): Partial<Connection> | undefined => {
     if (errnoOf(answer, sequence) !== undefined) return {};
-    return connectionsIn(answer).connections[0];
+    const [message] = messagesIn(answer);
+    return message === undefined || message.isLast ? undefined : connectionIn(answer, message.body);
   });
   return received;
 }

@@ -7,7 +7,6 @@ import {
   aligned,
   attribute,
   find,
-  messagesIn,
   readU32,
   readU64,
   request,
@@ -90,20 +89,8 @@ function identified(family: number, identity: Buffer): Buffer {
   return body;
 }
 
-/** The connections in a part of the answer, and whether it is the last part. */
-export function connectionsIn(bytes: Buffer): {
-  readonly connections: readonly Connection[];
-  readonly isLast: boolean;
-} {
-  const connections: Connection[] = [];
-  for (const { type, isLast, body } of messagesIn(bytes)) {
-    if (isLast) return { connections, isLast };
-    if (type === SOCK_DIAG_BY_FAMILY) connections.push(connectionIn(bytes, body));
-  }
-  return { connections, isLast: false };
-}
-
-function connectionIn(bytes: Buffer, { at, end }: Span): Connection {
+/** Decodes the body of an answer. */
+export function connectionIn(bytes: Buffer, { at, end }: Span): Connection {
   const attributes = { at: at + ANSWER_BYTES, end };
   const info = find(bytes, attributes, INET_DIAG_INFO);
   const family = bytes.readUInt8(at);
