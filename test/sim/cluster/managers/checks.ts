@@ -1,5 +1,6 @@
 /** The promises of the managers' store. */
 import { crc32 } from "node:zlib";
+import { isSealed } from "../../../../src/base/data/sealing-key.ts";
 import { HEAD_KEY, LEADER_KEY, textOf } from "../../../../src/manager/etcd/keys.ts";
 import { KINDS, type Snapshot } from "../../../../src/manager/store/store.ts";
 import { type Check, Violation } from "../checks/check.ts";
@@ -10,7 +11,7 @@ import type { SharedLog } from "../etcd/shared-log.ts";
 import type { SimNode } from "../node.ts";
 import { ledgerOf, newestRevision } from "./writers.ts";
 
-export const MANAGER_CHECKS = [keptWrites, equalCopies, oneWriter, managersAsAsked];
+export const MANAGER_CHECKS = [keptWrites, equalCopies, oneWriter, sealedValues, managersAsAsked];
 
 /** Returns the managers' copies of the store that it has not returned before. */
 function newCopies(cluster: Cluster): () => { name: string; objects: Snapshot }[] {
@@ -99,6 +100,24 @@ function oneWriter({ world }: Cluster): Check {
             throw new Violation(`revision ${revision} is written twice`);
           read.revision = revision;
         }
+      }
+    },
+  };
+}
+
+function sealedValues({ world }: Cluster): Check {
+  const unread = new Map<SharedLog, number>();
+  return {
+    name: "etcd has no object or secret in plain text",
+    always() {
+      for (const log of logsOf(world)) {
+        for (let index = unread.get(log) ?? 0; index < log.committed.length; index++) {
+          for (const [key, value] of writeAt(log, index).puts) {
+            if (/^w\/[ops]\//.test(key) && !isSealed(value))
+              throw new Violation(`etcd has ${key} in plain text`);
+          }
+        }
+        unread.set(log, log.committed.length);
       }
     },
   };
