@@ -21,6 +21,8 @@ const SILENT_MS = 500;
  * connection. After this many polls without data there, it counts as lost. A pause of this daemon adds no polls.
  */
 const SILENT_POLLS = ELECTION_MS / POLL_MS;
+/** The same for a leader that was still there when the next one led. After a handover it is more likely busy than lost. */
+const HANDED_OVER_POLLS = 10_000 / POLL_MS;
 
 export interface KnownLeader {
   readonly leader: { readonly nodeID: string; readonly addr: string } | undefined;
@@ -47,12 +49,15 @@ export async function sendToLeader(
   // Also ends a connection that opens later.
   lost.promise.catch(() => connecting.then((open) => open.destroy())).catch(() => {});
   let socket: TLSSocket | undefined;
-  let [bytesRead, silentPolls] = [0, 0];
+  let [bytesRead, silentPolls, pollsMax] = [0, 0, SILENT_POLLS];
   const watching = setInterval(() => {
     silentPolls = socket?.bytesRead === bytesRead ? silentPolls + 1 : 0;
     bytesRead = socket?.bytesRead ?? 0;
-    if (store.leader?.nodeID === leader.nodeID || !isSilent()) return;
-    if (socket === undefined || silentPolls >= SILENT_POLLS) lost.reject(new NotLeaderError());
+    const present = store.leader;
+    if (present?.nodeID === leader.nodeID) return;
+    if (!isSilent()) {
+      if (present !== undefined) pollsMax = HANDED_OVER_POLLS;
+    } else if (socket === undefined || silentPolls >= pollsMax) lost.reject(new NotLeaderError());
   }, POLL_MS);
   try {
     socket = await Promise.race([connecting, lost.promise]);

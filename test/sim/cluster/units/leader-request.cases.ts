@@ -44,7 +44,7 @@ test("a request leaves a lost leader as soon as another manager leads", () =>
     ]);
   }));
 
-test("a request waits for a leader that has handed over, only as long as interim answers come", async () => {
+test("a request waits for a former leader only as long as interim answers come", async () => {
   await using former = await formerLeader();
   for (let round = 0; round < 10; round++) {
     await former.write("HTTP/1.1 102 Processing\r\n\r\n");

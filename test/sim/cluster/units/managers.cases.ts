@@ -81,6 +81,26 @@ scenario(
   },
 );
 
+scenario(
+  "a write gets its answer from a leader that stalls after its handover",
+  { nodes: 3, managers: 3 },
+  async ({ cluster, converge }) => {
+    await converge();
+    const { world, nodes } = cluster;
+    const [leader = assert.fail(), ...others] = nodes;
+    const handingOver = leader.daemon?.call(() => leader.weft?.handOver());
+    // The other managers still know the former leader, and their writes reach it while it does not run.
+    const writes = others.map((node) =>
+      cluster.ask(node, "POST", "/configs/create", { Name: node.name, Data: "eA==" }),
+    );
+    while (cluster.leader === leader) await world.sleep(0.1);
+    leader.daemon?.pause();
+    world.at(3_000, () => leader.daemon?.resume());
+    await Promise.all([handingOver, ...writes]);
+    assert.equal(cluster.objects?.list("config").length, 2);
+  },
+);
+
 test("a node that asks twice within a second is admitted, although etcd would give it the same ID", () =>
   withDirectory(async (directory) => {
     const [first = assert.fail()] = await growCluster(directory, ["a"]);
