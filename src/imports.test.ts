@@ -13,6 +13,11 @@ import { before, describe, it } from "node:test";
  */
 const ORDERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
   src: [["base"], ["kernel", "shared"], ["manager", "node"], ["daemon", "lab"], ["commands"]],
+  "src/kernel": [
+    ["system"],
+    ["netlink", "packets"],
+    ["bpf", "conntrack", "nft", "routes", "sockets", "wireguard"],
+  ],
   "src/shared": [["cluster"], ["mesh"], ["protocol"], ["certificates", "plugins"]],
   "src/manager": [
     ["store"],
@@ -20,18 +25,35 @@ const ORDERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ["orchestrator", "dispatcher"],
   ],
   "src/node": [["datapath", "gossip", "keeper", "runtime"], ["agent"]],
+  "src/node/datapath": [
+    ["desired"],
+    ["plan"],
+    ["conntrack", "firewalls", "tasks"],
+    ["host"],
+    ["encryption", "offload"],
+    ["requests", "unanswered"],
+    ["overlay"],
+    ["apply", "trial"],
+    ["audit", "trace"],
+    ["*"],
+  ],
   "src/daemon": [["api"], ["*"]],
   "src/commands": [["doctor", "ui"], ["import"], ["cli"]],
 };
 
 /** Folders that files outside may import only through one file. */
-const ENTRIES: Readonly<Record<string, string>> = {};
+const ENTRIES: Readonly<Record<string, string>> = { "src/node/datapath": "index.ts" };
 
 /** Imports that the orders would allow. */
 const FORBIDDEN: readonly (readonly [from: string, to: string])[] = [
   // The daemon gives the API everything of its node through `NodeBackend`.
   ["src/daemon/api", "src/node"],
 ];
+
+/** These folders import only those files of src/kernel that call nothing: its types, and the text of rules. */
+const PURE = ["src/node/datapath/desired", "src/node/datapath/plan"];
+const KERNEL_DATA =
+  /\/(?:network-(?:objects|change)|conntrack|listed-flows|nft|nft-plan|family|refusals|ruleset|sctp-chunks|transaction)\.ts$/;
 
 const ROOT = join(import.meta.dirname, "..");
 const PROJECTS = [".", "src/commands/ui/page"];
@@ -95,6 +117,14 @@ describe("the product's imports", () => {
       );
     });
   }
+
+  it("give the pure parts of the datapath no access to the host", () => {
+    const isPure = (file: string) => PURE.some((folder) => isIn(file, folder));
+    assert.deepEqual(
+      broken((from, to) => isPure(from) && isIn(to, "src/kernel") && !KERNEL_DATA.test(to)),
+      [],
+    );
+  });
 
   it("include no test code", () => {
     assert.deepEqual(

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { before, describe, it } from "node:test";
 import { listNetwork } from "../../src/kernel/routes/list-network.ts";
 import type { NetworkListing } from "../../src/kernel/routes/network-objects.ts";
-import { decodeNetwork } from "../../src/node/datapath/apply/read-network.ts";
+import { decodeNetwork } from "../../src/node/datapath/host/read-network.ts";
 import { decodeLinks } from "../../src/node/datapath/overlay/read-links.ts";
 import { whyNot } from "./datapath/lab.ts";
 import { type EmptyNamespace, emptyNamespace } from "./kernel/empty-namespace.ts";

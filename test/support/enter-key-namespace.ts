@@ -5,7 +5,7 @@ import { openKeyKernel } from "../../src/node/datapath/encryption/key-kernel.ts"
 import {
   ensureKeyNamespace,
   removeKeyNamespace,
-} from "../../src/node/datapath/encryption/key-namespace.ts";
+} from "../../src/node/datapath/host/key-namespace.ts";
 
 await ensureKeyNamespace();
 const kernel = openKeyKernel(nftIn(undefined));

@@ -2,7 +2,7 @@
 
 import { listOf, recordOf, stringOf } from "../../base/data/decode.ts";
 import type { RunTool } from "../../kernel/system/run.ts";
-import { keyNamespacePath } from "../../node/datapath/encryption/key-namespace.ts";
+import { keyNamespacePath } from "../../node/datapath/index.ts";
 import type { EncryptionFacts } from "./facts.ts";
 import { answersPing, probeEach } from "./ping.ts";
 import { type AskDaemon, answerOf } from "./probe-daemon.ts";

@@ -3,9 +3,7 @@ import { spawn } from "node:child_process";
 import { text } from "node:stream/consumers";
 import { messageOf, SystemError } from "../../base/errors.ts";
 import { readSysctl } from "../../kernel/system/sysctl.ts";
-import { disableIPv6 } from "../../node/datapath/host/facts.ts";
-import { loadOffload } from "../../node/datapath/offload/offload.ts";
-import { tryMesh } from "../../node/datapath/trial/trial.ts";
+import { disableIPv6, loadOffload, tryMesh } from "../../node/datapath/index.ts";
 import type { KernelFacts } from "./facts.ts";
 
 export async function probeKernel(): Promise<KernelFacts> {

@@ -4,10 +4,12 @@ import { isWithin } from "../../base/net/ip-address.ts";
 import { decodeTable } from "../../kernel/nft/decode.ts";
 import type { Nft } from "../../kernel/nft/nft.ts";
 import type { RunTool } from "../../kernel/system/run.ts";
-import { hostNetwork } from "../../node/datapath/apply/host-network.ts";
-import type { LinkState } from "../../node/datapath/apply/read-network.ts";
-import { decodeNetwork } from "../../node/datapath/apply/read-network.ts";
-import { sourceTowards } from "../../node/datapath/host/local-address.ts";
+import {
+  decodeNetwork,
+  hostNetwork,
+  type LinkState,
+  sourceTowards,
+} from "../../node/datapath/index.ts";
 import { LINK, TABLE, TABLE_LISTING, TABLE_NAME } from "../../shared/mesh/kernel-names.ts";
 import { macOf } from "../../shared/mesh/overlay-links.ts";
 import type { MeshFacts, PeerFacts } from "./facts.ts";

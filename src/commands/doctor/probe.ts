@@ -13,11 +13,16 @@ import { openNft } from "../../kernel/nft/open-nft.ts";
 import { runTool } from "../../kernel/system/run.ts";
 import { readSysctl } from "../../kernel/system/sysctl.ts";
 import { checkEtcd } from "../../manager/etcd/etcd-version.ts";
-import { dropsWithoutEngine, forwardLacks } from "../../node/datapath/firewalls/accept-rules.ts";
-import { lacksEngineRules } from "../../node/datapath/firewalls/engine-firewall.ts";
-import { FilterTables } from "../../node/datapath/firewalls/filter-table.ts";
-import { readFirewalld } from "../../node/datapath/firewalls/firewalld.ts";
-import { chainOf, DROPS, FLUSHED } from "../../node/datapath/firewalls/host-firewalls.ts";
+import {
+  chainOf,
+  DROPS,
+  dropsWithoutEngine,
+  FilterTables,
+  FLUSHED,
+  forwardLacks,
+  lacksEngineRules,
+  readFirewalld,
+} from "../../node/datapath/index.ts";
 import { HTTPKeeperClient } from "../../node/keeper/client.ts";
 import { hasSCTP } from "../../node/keeper/ports/sctp-port.ts";
 import { KEEPER_SOCKET, type PortResult } from "../../node/keeper/protocol.ts";

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { defined } from "../../base/data/defined.ts";
 import { withPort } from "../../base/net/host-port.ts";
-import type { NodeNAT } from "../../node/datapath/desired/mesh-view.ts";
+import type { NodeNAT } from "../../node/datapath/index.ts";
 import type { NodeState } from "../life/node-state.ts";
 import {
   DEFAULT_MANAGER_PORT,

@@ -8,8 +8,7 @@ import { delay } from "../../base/clock.ts";
 import { recordOf, stringOf } from "../../base/data/decode.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { RunTool } from "../../kernel/system/run.ts";
-import type { Datapath } from "../../node/datapath/datapath.ts";
-import { closeForEngine, reopenForEngine } from "../../node/datapath/firewalls/engine-firewall.ts";
+import { closeForEngine, type Datapath, reopenForEngine } from "../../node/datapath/index.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { RUNTIME_AWAY_MS } from "../../node/runtime/runtime.ts";
 

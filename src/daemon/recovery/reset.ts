@@ -7,7 +7,7 @@ import { messageOf, UnavailableError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { engineSocketOf } from "../../base/net/engine-socket.ts";
 import { removeTaskFiles, SECRETS_DIRECTORY } from "../../node/agent/tasks/task-files.ts";
-import { openDatapath } from "../../node/datapath/open-datapath.ts";
+import { openDatapath } from "../../node/datapath/index.ts";
 import { HTTPKeeperClient } from "../../node/keeper/client.ts";
 import { keeperVersion } from "../../node/keeper/keeper-version.ts";
 import { ensureKeeper } from "../../node/keeper/launch.ts";

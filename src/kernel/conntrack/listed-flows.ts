@@ -2,6 +2,7 @@
 
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
 import { find, type Span, uintOf } from "../netlink/message.ts";
+import type { Endpoint } from "../packets/raw-packet.ts";
 import type { TransportProtocol } from "../system/sockets.ts";
 import { AF_INET, AF_INET6 } from "../system/sockets.ts";
 import { closedMsAgo } from "./closed-connections.ts";
@@ -42,11 +43,6 @@ export interface Flow {
   readonly replyTo: Endpoint;
   /** The client's verification tag. Only for SCTP. */
   readonly tag?: number;
-}
-
-export interface Endpoint {
-  readonly address: string;
-  readonly port: number;
 }
 
 /** The part of a list in one answer. */

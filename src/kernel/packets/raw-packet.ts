@@ -21,6 +21,11 @@ const VERSION_AND_LENGTH = 0x45;
 const DONT_FRAGMENT = 0x4000;
 const TTL = 64;
 
+export interface Endpoint {
+  readonly address: string;
+  readonly port: number;
+}
+
 export interface RawPacket {
   readonly family: typeof AF_INET | typeof AF_INET6;
   /** The packet from its IP header on. For IPv4 the kernel writes length, identification and header checksum. */

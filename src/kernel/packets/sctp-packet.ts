@@ -1,6 +1,5 @@
 /** SCTP packets (RFC 9260). Pure. */
-import type { Endpoint } from "../conntrack/listed-flows.ts";
-import { type RawPacket, rawPacketOf } from "./raw-packet.ts";
+import { type Endpoint, type RawPacket, rawPacketOf } from "./raw-packet.ts";
 
 export const SCTP_CHECKSUM_AT = 8;
 export const SCTP_HEADER_BYTES = 12;

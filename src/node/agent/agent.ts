@@ -34,7 +34,7 @@ import type {
   TaskLogMessage,
   TunnelKeys,
 } from "../../shared/protocol/assignment.ts";
-import type { NodeNAT } from "../datapath/desired/mesh-view.ts";
+import type { NodeNAT } from "../datapath/index.ts";
 import type { KeeperClient } from "../keeper/protocol.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { NodeAttachments } from "./attachments.ts";

@@ -11,7 +11,7 @@ import {
   type MeshNetwork,
   tunnelAddressOf,
 } from "../../shared/mesh/mesh.ts";
-import { encryptionOverhead } from "../datapath/encryption/key-namespace.ts";
+import { encryptionOverhead } from "../datapath/index.ts";
 import type { Runtime, RuntimeNetwork } from "../runtime/runtime.ts";
 import type { FactReader, NodeFacts } from "./facts.ts";
 

@@ -10,8 +10,7 @@ import type { Logger } from "../../base/logger.ts";
 import { MissingWireGuardError } from "../../kernel/wireguard/wireguard-socket.ts";
 import type { NodeEncryption } from "../../shared/cluster/objects.ts";
 import type { EncryptedPeer, EncryptionReport } from "../../shared/mesh/tunnel-peers.ts";
-import type { AppliedKeys, OwnKeys } from "../datapath/encryption/encrypted-tunnels.ts";
-import type { EncryptionView } from "../datapath/encryption/wanted-keys.ts";
+import type { AppliedKeys, EncryptionView, OwnKeys } from "../datapath/index.ts";
 import type { FactsOf } from "./facts.ts";
 
 /** The encrypted tunnels of this host. */

@@ -5,7 +5,7 @@ import type { MetricFamily } from "../../base/metrics/metrics.ts";
 import type { KernelMesh, KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
 import { ingressOf } from "../../shared/mesh/mesh.ts";
 import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts";
-import { kernelTraffic } from "../datapath/trace/inspect.ts";
+import { kernelTraffic } from "../datapath/index.ts";
 import type { FactReader } from "./facts.ts";
 import type { MeshDatapath } from "./mesh/applier.ts";
 import { correctedMesh, overridesIn } from "./mesh/corrected-mesh.ts";

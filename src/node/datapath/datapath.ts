@@ -9,24 +9,24 @@ import { TASK_LINK_PREFIX } from "../../shared/mesh/kernel-names.ts";
 import { tunnelAddressOf } from "../../shared/mesh/mesh.ts";
 import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts";
 import type { HistoryStep } from "../../shared/mesh/traffic-history.ts";
-import { HostKernel } from "./apply/host-kernel.ts";
-import { KnownLinks } from "./apply/known-links.ts";
-import type { Uplink } from "./audit/contradictions.ts";
-import type { Drift } from "./audit/describe.ts";
-import { KernelAudit } from "./audit/kernel-audit.ts";
-import type { KernelEvent } from "./audit/kernel-events.ts";
 import {
   type DatapathComponents,
   type DatapathInit,
   type DatapathParts,
   datapathParts,
-} from "./datapath-parts.ts";
+} from "./apply/datapath-parts.ts";
+import { HostKernel } from "./apply/host-kernel.ts";
+import { KnownLinks } from "./apply/known-links.ts";
+import type { Uplink } from "./audit/contradictions.ts";
+import { KernelAudit } from "./audit/kernel-audit.ts";
+import type { KernelEvent } from "./audit/kernel-events.ts";
 import { reportedMTU } from "./desired/desired-network.ts";
 import { EMPTY_STATE } from "./desired/kernel-state.ts";
 import { type MeshView, overlayLinkKey } from "./desired/mesh-view.ts";
 import type { InterfaceAddresses } from "./desired/publish-interfaces.ts";
 import type { EncryptedTunnels } from "./encryption/encrypted-tunnels.ts";
 import { removeOffload } from "./offload/offload.ts";
+import type { Drift } from "./plan/drifts.ts";
 import { plan, sizeOf } from "./plan/kernel-plan.ts";
 import { KernelQueries } from "./trace/kernel-queries.ts";
 import type { PortTraffic } from "./trace/port-traffic.ts";

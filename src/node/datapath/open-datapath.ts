@@ -6,11 +6,11 @@ import type { Meters } from "../../base/metrics/meters.ts";
 import { openConntrack } from "../../kernel/conntrack/conntrack-socket.ts";
 import { openNft } from "../../kernel/nft/open-nft.ts";
 import { linkNames } from "../../kernel/routes/links.ts";
+import type { DatapathInit } from "./apply/datapath-parts.ts";
 import { Auditor } from "./audit/auditor.ts";
 import { type FlowForwarder, FlowMeter } from "./conntrack/flow-meter.ts";
 import { openFlowSource } from "./conntrack/flow-source.ts";
 import { Datapath } from "./datapath.ts";
-import type { DatapathInit } from "./datapath-parts.ts";
 import { openOffload, removeOffload } from "./offload/offload.ts";
 import { openUnanswered } from "./unanswered/unanswered.ts";
 

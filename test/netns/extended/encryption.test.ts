@@ -9,8 +9,8 @@ import { createInterface } from "node:readline";
 import { after, before, describe, it } from "node:test";
 import { runTool, type ToolResult } from "../../../src/kernel/system/run.ts";
 import { until } from "../../../src/lab/until.ts";
+import { KEY_NAMESPACE } from "../../../src/node/datapath/desired/encrypted-underlay.ts";
 import type { AppliedKeys } from "../../../src/node/datapath/encryption/encrypted-tunnels.ts";
-import { KEY_NAMESPACE } from "../../../src/node/datapath/encryption/key-namespace.ts";
 import { hasWireGuard } from "../../support/wireguard.ts";
 
 const NAMES = [1, 2].map((index) => `encrypted${process.pid}-h${index}`);

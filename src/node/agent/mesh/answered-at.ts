@@ -3,7 +3,7 @@
 import { isWithin } from "../../../base/net/ip-address.ts";
 import { EVERY_ADDRESS } from "../../../shared/cluster/publish-labels.ts";
 import type { MeshNode } from "../../../shared/mesh/mesh.ts";
-import { addressesAt } from "../../datapath/desired/publish-interfaces.ts";
+import { addressesAt } from "../../datapath/index.ts";
 
 /** Undefined for all addresses. */
 export function limitOf(limits: readonly string[]): readonly string[] | undefined {

@@ -14,9 +14,13 @@ import type { KernelMesh } from "../../../shared/mesh/kernel-mesh.ts";
 import { type Mesh, portKey } from "../../../shared/mesh/mesh.ts";
 import type { HostTrace, TraceQuestion } from "../../../shared/mesh/trace-result.ts";
 import type { HistoryStep } from "../../../shared/mesh/traffic-history.ts";
-import { type HostPort, type MeshView, type NodeNAT } from "../../datapath/desired/mesh-view.ts";
-import type { InterfaceAddresses } from "../../datapath/desired/publish-interfaces.ts";
-import type { PortTraffic } from "../../datapath/trace/port-traffic.ts";
+import type {
+  HostPort,
+  InterfaceAddresses,
+  MeshView,
+  NodeNAT,
+  PortTraffic,
+} from "../../datapath/index.ts";
 import type { KeeperEndpoint, PortRequest } from "../../keeper/protocol.ts";
 import type { FactsOf } from "../facts.ts";
 import { type KeeperLink, reservedKeys } from "../keeper-link.ts";

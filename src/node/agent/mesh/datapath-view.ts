@@ -14,17 +14,15 @@ import {
   overlaysOf,
   tunnelAddressOf,
 } from "../../../shared/mesh/mesh.ts";
-import type {
-  HostPort,
-  LocalLink,
-  MeshView,
-  NodeNAT,
-  OverlayLink,
-} from "../../datapath/desired/mesh-view.ts";
 import {
+  type HostPort,
   type InterfaceAddresses,
+  type LocalLink,
+  type MeshView,
   missingAddressReason,
-} from "../../datapath/desired/publish-interfaces.ts";
+  type NodeNAT,
+  type OverlayLink,
+} from "../../datapath/index.ts";
 import type { KeeperEndpoint } from "../../keeper/protocol.ts";
 import { limitOf } from "./answered-at.ts";
 import { endpointsOnNode, onNode } from "./on-node.ts";

@@ -12,8 +12,7 @@ import {
 } from "../../../base/metrics/metrics.ts";
 import type { Task, TaskStatus } from "../../../shared/cluster/objects.ts";
 import { type MeshService, portKey } from "../../../shared/mesh/mesh.ts";
-import type { FlowTotals } from "../../datapath/conntrack/flow-ledger.ts";
-import type { EndpointTraffic, PortTraffic } from "../../datapath/trace/port-traffic.ts";
+import type { EndpointTraffic, FlowTotals, PortTraffic } from "../../datapath/index.ts";
 import type { KeeperEndpoint } from "../../keeper/protocol.ts";
 import { taskAddress } from "../tasks/container-config.ts";
 import type { TaskProcessReader } from "../tasks/processes.ts";

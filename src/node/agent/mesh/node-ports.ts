@@ -11,7 +11,7 @@ import { DYNAMIC_PORT_FIRST, DYNAMIC_PORT_LAST } from "../../../shared/cluster/d
 import type { PortConfig, PortProblem, Task } from "../../../shared/cluster/objects.ts";
 import { type PublishAccess, publishAccess } from "../../../shared/cluster/publish-labels.ts";
 import { keyOfPort, type MeshPort, portKey } from "../../../shared/mesh/mesh.ts";
-import { type HostPort } from "../../datapath/desired/mesh-view.ts";
+import type { HostPort } from "../../datapath/index.ts";
 import type { PortRequest, PortResult } from "../../keeper/protocol.ts";
 import { type FactsOf, type PortClaim, readinessOf, statusOf } from "../facts.ts";
 import type { KeeperLink, PortResults } from "../keeper-link.ts";

@@ -1,5 +1,5 @@
 /** Reads from a connection's counters whether it has a request or a transfer in progress. Pure. */
-import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
+import type { ConnectionState } from "../../datapath/index.ts";
 
 /** A connection without data for this time is idle. */
 export const IDLE_MS = 2_000;

@@ -4,7 +4,7 @@ import type { Logger } from "../../../base/logger.ts";
 import type { Mount, Task } from "../../../shared/cluster/objects.ts";
 import type { TemplateNode } from "../../../shared/cluster/template.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
-import { hostHasIPv6 } from "../../datapath/host/ipv6-host.ts";
+import { hostHasIPv6 } from "../../datapath/index.ts";
 import type { ContainerConfig, Runtime } from "../../runtime/runtime.ts";
 import { runtimeNetworkOf } from "../engine-networks.ts";
 import type { FactReader } from "../facts.ts";

@@ -6,7 +6,7 @@
  * rounds: a round ends when the requests from its start are answered. After a short round, such connections delay the
  * signal no longer.
  */
-import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
+import type { ConnectionState } from "../../datapath/index.ts";
 import { answersOf, hasRequest, IDLE_MS, isIdle, isTransfer } from "./connection-use.ts";
 import type { ConnectionKey } from "./task-requests.ts";
 

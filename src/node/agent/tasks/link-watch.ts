@@ -9,7 +9,7 @@ import type { Startable } from "../../../base/lifecycle.ts";
 import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { attachedNetwork, type Mesh } from "../../../shared/mesh/mesh.ts";
-import { overlayLinkKey } from "../../datapath/desired/mesh-view.ts";
+import { overlayLinkKey } from "../../datapath/index.ts";
 import type { FactsOf } from "../facts.ts";
 import type { MeshDatapath } from "../mesh/applier.ts";
 

@@ -4,12 +4,18 @@ import { existsSync, readlinkSync } from "node:fs";
 import { messageOf } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { nftIn } from "../../../kernel/nft/open-nft.ts";
-import type { ConnectionState } from "../../datapath/requests/connection-state.ts";
-import { connectionsOf, resetConnections } from "../../datapath/requests/connections.ts";
-import type { Connection } from "../../datapath/requests/socket-diag.ts";
-import { closeAfterAnswers, followRequests } from "../../datapath/requests/task-programs.ts";
-import { type AnsweringTask, answerThroughMesh } from "../../datapath/tasks/task-answers.ts";
-import { leaveUntracked, mayTranslate } from "../../datapath/tasks/task-conntrack.ts";
+import {
+  type AnsweringTask,
+  answerThroughMesh,
+  type Connection,
+  type ConnectionState,
+  closeAfterAnswers,
+  connectionsOf,
+  followRequests,
+  leaveUntracked,
+  mayTranslate,
+  resetConnections,
+} from "../../datapath/index.ts";
 
 /** The task's port, then the client's address and port as in /proc/net/tcp: "80 0100007F:C350". */
 export type ConnectionKey = string;

@@ -1,16 +1,15 @@
 /** Reads the mesh's part of this host's kernel, and changes it by plans. All calls but `look` need a turn. */
 import { linksThere } from "../../../kernel/routes/links.ts";
-
-import type { Drift } from "../audit/describe.ts";
-import type { DatapathParts } from "../datapath-parts.ts";
+import type { HostFacts } from "../desired/host-facts.ts";
 import type { KernelState } from "../desired/kernel-state.ts";
 import { isSameTopology, type MeshView } from "../desired/mesh-view.ts";
 import { EMPTY_NETWORK, type NetworkState } from "../desired/network-state.ts";
 import type { FirewallsFound } from "../firewalls/host-firewalls.ts";
-import type { HostFacts } from "../host/facts.ts";
 import type { OverlaysFound } from "../overlay/overlay-datapath.ts";
+import type { Drift } from "../plan/drifts.ts";
 import { isEmpty, type Plan, startsEncrypting } from "../plan/kernel-plan.ts";
 import type { ViewOnHost } from "../plan/narrow-views.ts";
+import type { DatapathParts } from "./datapath-parts.ts";
 import { type KernelReading, readKernel } from "./read-back.ts";
 
 /** The mesh that the datapath keeps in the kernel. */

@@ -7,12 +7,12 @@ import { allTo, type Conntrack, type Forget } from "../../../kernel/conntrack/co
 import { commit } from "../../../kernel/nft/commit.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import type { FlowMeter } from "../conntrack/flow-meter.ts";
-import { LATE_FLOWS_MAX, lateAnswersTransaction } from "../desired/rules/late-answers.ts";
+import type { HostNetwork } from "../host/host-network.ts";
 import type { HostSettings } from "../host/settings.ts";
 import type { Plan } from "../plan/kernel-plan.ts";
+import { LATE_FLOWS_MAX, lateAnswersTransaction } from "../plan/late-flows.ts";
 import { changesOf, type NetworkCommand } from "../plan/network-command.ts";
 import type { Unanswered } from "../unanswered/unanswered.ts";
-import type { HostNetwork } from "./host-network.ts";
 
 /** Entries kept of failed plans. With more, clients of the oldest ones find out by timeout. */
 const PENDING_MAX = 10_000;

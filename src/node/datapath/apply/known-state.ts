@@ -3,13 +3,13 @@
  * or for an audit, and a change costs time for changed services only.
  */
 import { desired, desiredEndpoints, desiredWithoutFixedRules } from "../desired/desired.ts";
+import type { HostFacts } from "../desired/host-facts.ts";
 import { EMPTY_STATE, type KernelState } from "../desired/kernel-state.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
 import type { NetworkState } from "../desired/network-state.ts";
 import { interfacesNamed } from "../desired/publish-interfaces.ts";
 import type { MarkLayout } from "../desired/rules/mark.ts";
 import { RefusedRules } from "../desired/rules/refused-rules.ts";
-import type { HostFacts } from "../host/facts.ts";
 import { narrow, type ViewOnHost } from "../plan/narrow-views.ts";
 import { ServiceIndex } from "../plan/service-index.ts";
 import type { KernelReading } from "./read-back.ts";

@@ -13,8 +13,6 @@ import {
   TABLE_NAME,
   TASK_LINK_PREFIX,
 } from "../../../shared/mesh/kernel-names.ts";
-import { type KernelState } from "../desired/kernel-state.ts";
-import type { NetworkState } from "../desired/network-state.ts";
 import {
   acceptRA,
   disableIPv6,
@@ -23,12 +21,14 @@ import {
   SYSCTL_IP6_FORWARD,
   SYSCTL_LIBERAL,
   SYSCTL_SCTP_CLOSED,
-} from "../host/facts.ts";
+} from "../desired/host-facts.ts";
+import { type KernelState } from "../desired/kernel-state.ts";
+import type { NetworkState } from "../desired/network-state.ts";
+import { hostNetwork } from "../host/host-network.ts";
 import { isUplinkName } from "../host/ipv6-host.ts";
+import { decodeNetwork, type NetworkReading } from "../host/read-network.ts";
 import { dumpElements } from "./element-dump.ts";
-import { hostNetwork } from "./host-network.ts";
 import { readLargeTable } from "./large-table.ts";
-import { decodeNetwork, type NetworkReading } from "./read-network.ts";
 
 const LARGEST_SET = "hairpin";
 

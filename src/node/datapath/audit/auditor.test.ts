@@ -3,8 +3,8 @@ import { describe, it } from "node:test";
 import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
 import type { NetworkEvent, NetworkListener } from "../../../kernel/routes/network-events.ts";
+import type { Drift } from "../plan/drifts.ts";
 import { Auditor } from "./auditor.ts";
-import type { Drift } from "./describe.ts";
 import { type KernelEvent, SETTLE_MS } from "./kernel-events.ts";
 
 /** A monitor that prints these lines and then waits to be killed. */

@@ -7,7 +7,7 @@ import { messageOf } from "../../../base/errors.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { type NetworkEvent, watchNetwork } from "../../../kernel/routes/network-events.ts";
-import type { Drift } from "./describe.ts";
+import type { Drift } from "../plan/drifts.ts";
 import { type KernelEvent, PendingEvents, parseRulesLine } from "./kernel-events.ts";
 import { Monitor } from "./monitor.ts";
 import { ScheduledLoop } from "./scheduled-loop.ts";

@@ -14,11 +14,11 @@ import {
   TASK_GATEWAY6,
   TASK_LINK_PREFIX,
 } from "../../../shared/mesh/kernel-names.ts";
-import { routingRule, vxlanLink } from "../apply/read-network.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
 import { type NetworkState, ruleKey } from "../desired/network-state.ts";
 import { isOwnRule, isReplyTable } from "../desired/reply-routes.ts";
 import { markRulesOf } from "../host/mark-rules.ts";
+import { routingRule, vxlanLink } from "../host/read-network.ts";
 import type { OverlayState } from "../overlay/overlay-state.ts";
 import { portOf, tunnelLink } from "../overlay/read-links.ts";
 

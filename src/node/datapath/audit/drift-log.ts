@@ -1,7 +1,7 @@
 /** Logs each repair once. A repeated one is logged again every hour, with its count. */
 import type { Clock } from "../../../base/clock.ts";
 import type { Logger } from "../../../base/logger.ts";
-import type { Drift } from "./describe.ts";
+import type { Drift } from "../plan/drifts.ts";
 
 /** After this long without it, a repair is logged as a new one. */
 const FORGET_MS = 60_000;

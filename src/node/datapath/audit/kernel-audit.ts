@@ -3,16 +3,16 @@ import { isDeepStrictEqual } from "node:util";
 import { readSysctl, readSysctls } from "../../../kernel/system/sysctl.ts";
 import { OPEN_GATE } from "../../../shared/mesh/gate.ts";
 import { TABLE, TABLE_NAME } from "../../../shared/mesh/kernel-names.ts";
+import type { DatapathParts } from "../apply/datapath-parts.ts";
 import { type HostKernel, type HostLook, type KeptMesh } from "../apply/host-kernel.ts";
 import type { KernelReading } from "../apply/read-back.ts";
-import type { DatapathParts } from "../datapath-parts.ts";
 import type { KernelState } from "../desired/kernel-state.ts";
 import { EMPTY_NETWORK } from "../desired/network-state.ts";
 import { PolledSettings } from "../host/polled-settings.ts";
+import { type Drift, driftsOf } from "../plan/drifts.ts";
 import { type Plan, plan } from "../plan/kernel-plan.ts";
 import type { ViewOnHost } from "../plan/narrow-views.ts";
 import { contradicts, type Uplink } from "./contradictions.ts";
-import { type Drift, driftsOf } from "./describe.ts";
 import { DriftLog } from "./drift-log.ts";
 import { deviceOf, type KernelEvent } from "./kernel-events.ts";
 

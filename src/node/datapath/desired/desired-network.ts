@@ -7,8 +7,8 @@ import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
 import { LINK, NOWHERE, NOWHERE6, vxlanOverhead } from "../../../shared/mesh/kernel-names.ts";
 import { tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
 import { macOf } from "../../../shared/mesh/overlay-links.ts";
-import { encryptionOverhead, tunnelSource } from "../encryption/key-namespace.ts";
-import type { HostFacts } from "../host/facts.ts";
+import { encryptionOverhead, tunnelSource } from "./encrypted-underlay.ts";
+import type { HostFacts } from "./host-facts.ts";
 import {
   acceptRA,
   disableIPv6,
@@ -17,7 +17,7 @@ import {
   SYSCTL_IP6_FORWARD,
   SYSCTL_LIBERAL,
   SYSCTL_SCTP_CLOSED,
-} from "../host/facts.ts";
+} from "./host-facts.ts";
 import { type MeshView } from "./mesh-view.ts";
 import type { NetworkState, TaskLink, VxlanLink } from "./network-state.ts";
 import { routeKey, ruleKey } from "./network-state.ts";

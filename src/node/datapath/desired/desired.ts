@@ -5,8 +5,8 @@
 
 import type { Table } from "../../../kernel/nft/ruleset.ts";
 import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
-import type { HostFacts } from "../host/facts.ts";
 import { desiredNetwork, meshMTU } from "./desired-network.ts";
+import type { HostFacts } from "./host-facts.ts";
 import type { EndpointState, KernelState } from "./kernel-state.ts";
 import type { MeshView } from "./mesh-view.ts";
 import { atAddresses } from "./publish-interfaces.ts";

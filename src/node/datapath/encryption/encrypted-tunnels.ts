@@ -10,7 +10,7 @@ import type {
   WireGuardPeer,
 } from "../../../kernel/wireguard/wireguard-messages.ts";
 import type { EncryptedPeer } from "../../../shared/mesh/tunnel-peers.ts";
-import type { Drift } from "../audit/describe.ts";
+import type { Drift } from "../plan/drifts.ts";
 import type { KeyKernel, RouteChange } from "./key-kernel.ts";
 import { type EncryptionView, type KeyState, wantedKeys } from "./wanted-keys.ts";
 

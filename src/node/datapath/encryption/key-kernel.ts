@@ -16,16 +16,11 @@ import { inNetworkNamespace, OWN_NAMESPACE } from "../../../kernel/system/netns.
 import type { PeerChange, WireGuardDevice } from "../../../kernel/wireguard/wireguard-messages.ts";
 import { WireGuardSocket } from "../../../kernel/wireguard/wireguard-socket.ts";
 import { ROUTE_PROTOCOL } from "../../../shared/mesh/kernel-names.ts";
-import type { Drift } from "../audit/describe.ts";
-import { driftsOf } from "../audit/describe.ts";
+import { encryptionOverhead, keyNamespacePath } from "../desired/encrypted-underlay.ts";
+import { ensureKeyNamespace, hasKeyNamespace, removeKeyNamespace } from "../host/key-namespace.ts";
 import { sourceTowards } from "../host/local-address.ts";
-import {
-  encryptionOverhead,
-  ensureKeyNamespace,
-  hasKeyNamespace,
-  keyNamespacePath,
-  removeKeyNamespace,
-} from "./key-namespace.ts";
+import type { Drift } from "../plan/drifts.ts";
+import { driftsOf } from "../plan/drifts.ts";
 import { SHARED_PORT_TABLE, sharedPortRules } from "./shared-port.ts";
 import type { KeyState } from "./wanted-keys.ts";
 

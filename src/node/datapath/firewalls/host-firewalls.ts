@@ -2,7 +2,7 @@
 
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import type { RunTool } from "../../../kernel/system/run.ts";
-import type { Drift } from "../audit/describe.ts";
+import type { Drift } from "../plan/drifts.ts";
 import {
   dropsInput6,
   dropsWithoutEngine,

@@ -8,20 +8,20 @@ import { readSysctl } from "../../../kernel/system/sysctl.ts";
 import { IPV6_MTU_MIN } from "../../../shared/mesh/ipv6.ts";
 import { LINK, vxlanOverhead } from "../../../shared/mesh/kernel-names.ts";
 import { tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
-import type { NetworkReading } from "../apply/read-network.ts";
 import { meshMTU } from "../desired/desired-network.ts";
-import { type MeshView } from "../desired/mesh-view.ts";
-import type { NetworkState } from "../desired/network-state.ts";
-import type { HostFirewalls } from "../firewalls/host-firewalls.ts";
-import type { HostFacts } from "./facts.ts";
+import type { HostFacts } from "../desired/host-facts.ts";
 import {
   SYSCTL_COUNT_FLOWS,
   SYSCTL_FILTER_ALL,
   SYSCTL_IP_FORWARD,
   SYSCTL_LIBERAL,
   SYSCTL_SCTP_CLOSED,
-} from "./facts.ts";
+} from "../desired/host-facts.ts";
+import { type MeshView } from "../desired/mesh-view.ts";
+import type { NetworkState } from "../desired/network-state.ts";
+import type { HostFirewalls } from "../firewalls/host-firewalls.ts";
 import { addressBehindNAT } from "./local-address.ts";
+import type { NetworkReading } from "./read-network.ts";
 import type { HostSettings } from "./settings.ts";
 
 const FORWARDING_WAITS =

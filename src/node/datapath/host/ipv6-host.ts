@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { readdir } from "node:fs/promises";
 import { readSysctl } from "../../../kernel/system/sysctl.ts";
 import { LINK, TASK_LINK_PREFIX } from "../../../shared/mesh/kernel-names.ts";
-import { acceptRA, SYSCTL_IP6_FORWARD } from "./facts.ts";
+import { acceptRA, SYSCTL_IP6_FORWARD } from "../desired/host-facts.ts";
 
 export interface IPv6Host {
   /** False if the user has turned IPv6 off. */

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { it } from "node:test";
 import { readSysctl } from "../../../kernel/system/sysctl.ts";
-import { SYSCTL_IP_FORWARD as path } from "./facts.ts";
+import { SYSCTL_IP_FORWARD as path } from "../desired/host-facts.ts";
 import { HostSettings } from "./settings.ts";
 import { SettingsMemo } from "./settings-memo.ts";
 

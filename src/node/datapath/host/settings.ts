@@ -4,7 +4,6 @@
  */
 
 import { readSysctl, writeSysctl } from "../../../kernel/system/sysctl.ts";
-import type { NetworkCommand } from "../plan/network-command.ts";
 import {
   type HostFacts,
   linkOfAcceptRA,
@@ -13,7 +12,8 @@ import {
   SYSCTL_IP6_FORWARD,
   SYSCTL_LIBERAL,
   SYSCTL_SCTP_CLOSED,
-} from "./facts.ts";
+} from "../desired/host-facts.ts";
+import type { NetworkCommand } from "../plan/network-command.ts";
 import { type IPv6Host, readIPv6Host } from "./ipv6-host.ts";
 import { SettingsMemo } from "./settings-memo.ts";
 

@@ -2,12 +2,12 @@
 import type { Meters } from "../../../base/metrics/meters.ts";
 import { linkNames } from "../../../kernel/routes/links.ts";
 import { isOverlayLink } from "../../../shared/mesh/overlay-links.ts";
-import type { Drift } from "../audit/describe.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
 import type { Host } from "../host/host.ts";
+import type { Drift } from "../plan/drifts.ts";
 import type { ViewOnHost } from "../plan/narrow-views.ts";
+import { NO_PLACES, offloadPlaces } from "./attach-points.ts";
 import { type Offload, removeOffload } from "./offload.ts";
-import { NO_PLACES, offloadPlaces } from "./places.ts";
 
 export interface MeshOffloadComponents {
   readonly offload: Offload | undefined;

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { beforeEach, describe, test } from "node:test";
 import { silentLogger } from "../../../base/logger.ts";
 import { makeView } from "../testing/datapath-views.ts";
+import { NO_PLACES, type OffloadPlaces } from "./attach-points.ts";
 import { Offload } from "./offload.ts";
-import { NO_PLACES, type OffloadPlaces } from "./places.ts";
 import type { Program } from "./programs.ts";
 import { FakePrograms } from "./testing/fake-programs.ts";
 

@@ -11,9 +11,10 @@ import { type Direction, u32 } from "../../../kernel/bpf/program-hook.ts";
 import { libc } from "../../../kernel/system/libc.ts";
 import { readSysctl } from "../../../kernel/system/sysctl.ts";
 import { LINK } from "../../../shared/mesh/kernel-names.ts";
-import type { Drift } from "../audit/describe.ts";
 import type { FlowCount } from "../conntrack/flow-counts.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
+import type { Drift } from "../plan/drifts.ts";
+import type { OffloadPlaces } from "./attach-points.ts";
 import { AttachedPrograms, removeFrom } from "./attached-programs.ts";
 import { OBJECT } from "./gen/forward.ts";
 import {
@@ -28,7 +29,6 @@ import {
   TRAFFIC_KEY_BYTES,
   trafficValueBytes,
 } from "./layout.ts";
-import type { OffloadPlaces } from "./places.ts";
 import { type Programs, programs } from "./programs.ts";
 import { readReasons } from "./reasons.ts";
 import { WrittenMap } from "./written-map.ts";

@@ -1,6 +1,6 @@
 /** Describes a difference of an overlay network in plain words, from the command that repairs it. */
 import { unreachable } from "../../../base/assert.ts";
-import type { Drift } from "../audit/describe.ts";
+import type { Drift } from "../plan/drifts.ts";
 import type { OverlayCommand } from "./overlay-command.ts";
 import type { OverlayPlan } from "./overlay-plan.ts";
 import { wordsOf } from "./overlay-state.ts";

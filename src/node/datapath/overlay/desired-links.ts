@@ -16,9 +16,9 @@ import {
   noLinkLocal,
   tunnelName,
 } from "../../../shared/mesh/overlay-links.ts";
+import { tunnelSource } from "../desired/encrypted-underlay.ts";
+import { disableIPv6 } from "../desired/host-facts.ts";
 import type { OverlayLink } from "../desired/mesh-view.ts";
-import { tunnelSource } from "../encryption/key-namespace.ts";
-import { disableIPv6 } from "../host/facts.ts";
 import type { BridgePort, OverlayState, TunnelLink } from "./overlay-state.ts";
 
 /** Properties that all networks of a node share. */

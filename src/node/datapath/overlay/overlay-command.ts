@@ -3,7 +3,7 @@
 import { unreachable } from "../../../base/assert.ts";
 import type { NetworkChange } from "../../../kernel/routes/network-change.ts";
 import { VXLAN_TTL } from "../../../shared/mesh/kernel-names.ts";
-import { underlayOf } from "../encryption/key-namespace.ts";
+import { underlayOf } from "../desired/encrypted-underlay.ts";
 import type { BridgePort, TunnelLink } from "./overlay-state.ts";
 import { wordsOf } from "./overlay-state.ts";
 

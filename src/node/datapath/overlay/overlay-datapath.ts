@@ -21,11 +21,11 @@ import {
   TUNNEL_PREFIX,
   tunnelName,
 } from "../../../shared/mesh/overlay-links.ts";
-import { hostNetwork } from "../apply/host-network.ts";
-import type { Drift } from "../audit/describe.ts";
-import { driftsOf } from "../audit/describe.ts";
 import { type MeshView } from "../desired/mesh-view.ts";
+import { hostNetwork } from "../host/host-network.ts";
 import { kernelHasIPv6 } from "../host/ipv6-host.ts";
+import type { Drift } from "../plan/drifts.ts";
+import { driftsOf } from "../plan/drifts.ts";
 import { linkDrifts } from "./describe.ts";
 import { desiredLinks, type LocalNetwork, type OverlayHost } from "./desired-links.ts";
 import type { FastPath, FastScope } from "./fast-path.ts";

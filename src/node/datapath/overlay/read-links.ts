@@ -11,8 +11,8 @@ import {
   TUNNEL_PREFIX,
   vniOfLink,
 } from "../../../shared/mesh/overlay-links.ts";
+import { disableIPv6 } from "../desired/host-facts.ts";
 import { tunnelOf } from "../desired/network-state.ts";
-import { disableIPv6 } from "../host/facts.ts";
 import { tunnelSettings } from "./desired-links.ts";
 import type { BridgePort, OverlayState, TunnelLink } from "./overlay-state.ts";
 

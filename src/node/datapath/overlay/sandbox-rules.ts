@@ -20,9 +20,9 @@ import {
   toChosen,
   UNHEARD,
 } from "../desired/rules/balance.ts";
+import { LOG_UNANSWERED } from "../desired/rules/chain-parts.ts";
 import { PRIORITY } from "../desired/rules/priorities.ts";
 import { ANSWER_MARK } from "../tasks/task-answers.ts";
-import { LOG_UNANSWERED } from "../unanswered/packet-log.ts";
 import { FROM_VIRTUAL_IP, INTO_OWN_ZONE, LATE_ANSWERS } from "./sandbox-late-answers.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
 

@@ -12,8 +12,8 @@ import { decodeTable } from "../../../kernel/nft/decode.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
 import type { NftTransaction } from "../../../kernel/nft/transaction.ts";
-import type { Drift } from "../audit/describe.ts";
-import { driftsOf } from "../audit/describe.ts";
+import type { Drift } from "../plan/drifts.ts";
+import { driftsOf } from "../plan/drifts.ts";
 import type { SandboxAccess } from "./sandbox-access.ts";
 import {
   type ChangedFlows,

@@ -7,9 +7,9 @@ import { type Forget } from "../../../kernel/conntrack/conntrack.ts";
 import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
 import type { NftTransaction } from "../../../kernel/nft/transaction.ts";
 import { LINK } from "../../../shared/mesh/kernel-names.ts";
-import { planForget, planGone } from "../conntrack/forget.ts";
 import { elementsOf, type KernelState } from "../desired/kernel-state.ts";
-import { planLateAnswers } from "../desired/rules/late-answers.ts";
+import { planForget, planGone } from "./forget.ts";
+import { planLateAnswers } from "./late-flows.ts";
 import type { NetworkCommand } from "./network-command.ts";
 import { planNetwork } from "./network-plan.ts";
 

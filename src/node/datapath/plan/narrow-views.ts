@@ -6,10 +6,10 @@
 import { isDeepStrictEqual } from "node:util";
 import { isSameData } from "../../../base/data/same-data.ts";
 import { keyOfPort, type MeshService } from "../../../shared/mesh/mesh.ts";
+import type { HostFacts } from "../desired/host-facts.ts";
 import { isSameTopology, type MeshView } from "../desired/mesh-view.ts";
 import { answeredPorts, Ways } from "../desired/reachable-endpoints.ts";
 import { mayHaveOptionalChains, optionalChainsOf } from "../desired/rules/served-ports.ts";
-import type { HostFacts } from "../host/facts.ts";
 import { type ServiceChange, ServiceIndex } from "./service-index.ts";
 
 /** A view with the host's facts at that time. */

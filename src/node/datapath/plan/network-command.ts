@@ -10,9 +10,9 @@ import {
   TASK_GATEWAY6,
   VXLAN_TTL,
 } from "../../../shared/mesh/kernel-names.ts";
+import { underlayOf } from "../desired/encrypted-underlay.ts";
 import type { TaskLink, VxlanLink } from "../desired/network-state.ts";
 import { REPLY_RULE_PROTOCOL } from "../desired/reply-routes.ts";
-import { underlayOf } from "../encryption/key-namespace.ts";
 
 export type NetworkCommand =
   | { readonly kind: "link.add"; readonly name: string; readonly link: VxlanLink }

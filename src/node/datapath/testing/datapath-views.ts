@@ -9,8 +9,8 @@ import {
   type MeshService,
   portKey,
 } from "../../../shared/mesh/mesh.ts";
+import type { HostFacts } from "../desired/host-facts.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
-import type { HostFacts } from "../host/facts.ts";
 
 export const SUBNET6 = "fd5a:9c3e:71b2::/64";
 

@@ -2,8 +2,8 @@
 
 import { TASK_LINK_PREFIX } from "../../../shared/mesh/kernel-names.ts";
 import type { MeshNode, OverlayNetwork } from "../../../shared/mesh/mesh.ts";
+import type { HostFacts } from "../desired/host-facts.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
-import type { HostFacts } from "../host/facts.ts";
 import type { LocalNetwork, OverlayHost } from "../overlay/desired-links.ts";
 import type { VirtualIP } from "../overlay/virtual-ips.ts";
 

@@ -2,6 +2,7 @@
  * Reads packets that a rule has logged (`log group N`). The kernel passes each group to one process
  * (linux/netfilter/nfnetlink_log.h).
  */
+
 import { SystemError } from "../../../base/errors.ts";
 import { errnosOf } from "../../../kernel/netlink/answers.ts";
 import {
@@ -19,19 +20,10 @@ import {
   openNetlinkSocket,
   SOL_NETLINK,
 } from "../../../kernel/netlink/netlink-socket.ts";
-import { beginsWithout } from "../../../kernel/nft/sctp-chunks.ts";
 import { type Libc, libc } from "../../../kernel/system/libc.ts";
 import type { Within } from "../../../kernel/system/netns.ts";
 import { MSG_DONTWAIT, SOL_SOCKET } from "../../../kernel/system/sockets.ts";
-
-/** The group of all log rules of Weft. Each network namespace has its own groups. */
-const GROUP = 9338;
-/** Rules that log packets of waiting clients. They exclude packets of old connections. */
-export const LOG_UNANSWERED: readonly string[] = [
-  "tcp flags & (fin | syn | rst | ack) != syn drop",
-  `${beginsWithout("init")} drop`,
-  `log group ${GROUP}`,
-];
+import { LOG_GROUP } from "../desired/rules/chain-parts.ts";
 
 const NFNL_SUBSYS_ULOG = 4;
 const NFULNL_MSG_PACKET = 0;
@@ -123,7 +115,7 @@ export class PacketLog {
 
   #configure(steps: readonly (readonly Buffer[])[]): void {
     const header = Buffer.alloc(HEADER_BYTES);
-    header.writeUInt16BE(GROUP, 2);
+    header.writeUInt16BE(LOG_GROUP, 2);
     for (const [sequence, attributes] of steps.entries()) {
       const type = (NFNL_SUBSYS_ULOG << 8) | NFULNL_MSG_CONFIG;
       const message = request(type, NLM_F_ACK, sequence, [header, ...attributes]);

@@ -9,10 +9,11 @@ import type { Nft } from "../../../kernel/nft/nft.ts";
 import { sendRawPackets } from "../../../kernel/packets/raw-packet.ts";
 import { type Libc, libc } from "../../../kernel/system/libc.ts";
 import { inNetworkNamespace, type Within } from "../../../kernel/system/netns.ts";
+import { LOG_UNANSWERED } from "../desired/rules/chain-parts.ts";
 import type { Offload } from "../offload/offload.ts";
 import { askedAgain } from "./ask-again.ts";
 import { LinkHook } from "./link-hook.ts";
-import { LOG_UNANSWERED, PacketLog } from "./packet-log.ts";
+import { PacketLog } from "./packet-log.ts";
 
 /** Adds and removes log rules. The transaction fails if the kernel does not support them. */
 const PROBE = [

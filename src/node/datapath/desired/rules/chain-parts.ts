@@ -2,6 +2,7 @@
 
 import type { Family } from "../../../../kernel/nft/family.ts";
 import type { Chain } from "../../../../kernel/nft/ruleset.ts";
+import { beginsWithout } from "../../../../kernel/nft/sctp-chunks.ts";
 import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
 import type { Topology } from "../mesh-view.ts";
 import type { MarkLayout } from "./mark.ts";
@@ -83,3 +84,12 @@ export function leavesMesh(): string {
 export function intoEither(statement: string): string[] {
   return [LINK, TASK_LINKS].map((name) => `oifname "${name}" ${statement}`);
 }
+
+/** The group of all log rules of Weft. Each network namespace has its own groups. */
+export const LOG_GROUP = 9338;
+/** Rules that log packets of waiting clients. They exclude packets of old connections. */
+export const LOG_UNANSWERED: readonly string[] = [
+  "tcp flags & (fin | syn | rst | ack) != syn drop",
+  `${beginsWithout("init")} drop`,
+  `log group ${LOG_GROUP}`,
+];

@@ -1,11 +1,11 @@
 /** Chains for packets that reach this host itself: they refuse clients of reserved ports without a live endpoint. */
 
 import { baseChain, chain } from "../../../../kernel/nft/ruleset.ts";
-import { LOG_UNANSWERED } from "../../unanswered/packet-log.ts";
 import type { Topology } from "../mesh-view.ts";
 import {
   besidePublished,
   KNOWN,
+  LOG_UNANSWERED,
   limited,
   type NamedChain,
   NO_LOOPBACK,

@@ -4,7 +4,7 @@ import { listNetwork } from "../../../kernel/routes/list-network.ts";
 import type { NetworkChange } from "../../../kernel/routes/network-change.ts";
 import type { NetworkListing } from "../../../kernel/routes/network-objects.ts";
 import { ROUTE_PROTOCOL } from "../../../shared/mesh/kernel-names.ts";
-import { ensureKeyNamespace } from "../encryption/key-namespace.ts";
+import { ensureKeyNamespace } from "./key-namespace.ts";
 
 export interface HostNetwork {
   /** Of the routes, it lists only Weft's. */

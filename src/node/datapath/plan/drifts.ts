@@ -6,8 +6,8 @@ import type { NftCommand } from "../../../kernel/nft/transaction.ts";
 import type { Route } from "../../../kernel/routes/network-objects.ts";
 import { LINK, TASK_GATEWAY, TASK_GATEWAY6 } from "../../../shared/mesh/kernel-names.ts";
 import type { TaskLink } from "../desired/network-state.ts";
-import type { Plan } from "../plan/kernel-plan.ts";
-import type { NetworkCommand } from "../plan/network-command.ts";
+import type { Plan } from "./kernel-plan.ts";
+import type { NetworkCommand } from "./network-command.ts";
 
 /** A difference between the kernel's actual and desired state. */
 export interface Drift {

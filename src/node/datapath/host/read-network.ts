@@ -18,7 +18,7 @@ import { BRIDGE_PREFIX } from "../../../shared/mesh/overlay-links.ts";
 import type { NetworkState, TaskLink, VxlanLink } from "../desired/network-state.ts";
 import { routeKey, ruleKey, tunnelOf } from "../desired/network-state.ts";
 import { isOwnRule } from "../desired/reply-routes.ts";
-import { markRulesOf } from "../host/mark-rules.ts";
+import { markRulesOf } from "./mark-rules.ts";
 
 /** The network state without the settings, which are files. */
 export type LinkState = Omit<NetworkState, "sysctls">;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { makeFacts, makeService, makeView } from "../testing/datapath-views.ts";
-import { NO_PLACES, offloadPlaces } from "./places.ts";
+import { NO_PLACES, offloadPlaces } from "./attach-points.ts";
 
 const HOST = { outer: ["eth0", "docker0"], bridges: new Set(["docker0"]), markRules: [] };
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { Flow } from "../../../../kernel/conntrack/listed-flows.ts";
-import { LATE_FLOWS_MAX, lateAnswersTransaction } from "./late-answers.ts";
+import type { Flow } from "../../../kernel/conntrack/listed-flows.ts";
+import { LATE_FLOWS_MAX, lateAnswersTransaction } from "./late-flows.ts";
 
 const CLIENT = { address: "192.168.99.200", port: 40_000 };
 const flow = (init: Partial<Flow> = {}): Flow => ({

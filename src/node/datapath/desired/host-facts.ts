@@ -1,4 +1,4 @@
-import type { InterfaceAddresses } from "../desired/publish-interfaces.ts";
+import type { InterfaceAddresses } from "./publish-interfaces.ts";
 
 /** Properties of the host that the desired state depends on beside the view. */
 export interface HostFacts {

@@ -1,0 +1,43 @@
+/**
+ * What other modules may import of the datapath. It loads all of it, so the keeper and short commands take what they need
+ * from src/kernel and src/shared.
+ */
+export type { FlowTotals } from "./conntrack/flow-ledger.ts";
+export type { Datapath } from "./datapath.ts";
+export { encryptionOverhead, keyNamespacePath } from "./desired/encrypted-underlay.ts";
+export { disableIPv6, SYSCTL_IP_FORWARD } from "./desired/host-facts.ts";
+export {
+  type HostPort,
+  type LocalLink,
+  type MeshView,
+  type NodeNAT,
+  type OverlayLink,
+  overlayLinkKey,
+} from "./desired/mesh-view.ts";
+export {
+  addressesAt,
+  type InterfaceAddresses,
+  missingAddressReason,
+} from "./desired/publish-interfaces.ts";
+export type { AppliedKeys, OwnKeys } from "./encryption/encrypted-tunnels.ts";
+export type { EncryptionView } from "./encryption/wanted-keys.ts";
+export { dropsWithoutEngine, forwardLacks } from "./firewalls/accept-rules.ts";
+export { closeForEngine, lacksEngineRules, reopenForEngine } from "./firewalls/engine-firewall.ts";
+export { FilterTables } from "./firewalls/filter-table.ts";
+export { readFirewalld } from "./firewalls/firewalld.ts";
+export { chainOf, DROPS, FLUSHED } from "./firewalls/host-firewalls.ts";
+export { hostNetwork } from "./host/host-network.ts";
+export { hostHasIPv6 } from "./host/ipv6-host.ts";
+export { sourceTowards } from "./host/local-address.ts";
+export { decodeNetwork, type LinkState } from "./host/read-network.ts";
+export { loadOffload } from "./offload/offload.ts";
+export { openDatapath } from "./open-datapath.ts";
+export type { ConnectionState } from "./requests/connection-state.ts";
+export { connectionsOf, resetConnections } from "./requests/connections.ts";
+export type { Connection } from "./requests/socket-diag.ts";
+export { closeAfterAnswers, followRequests } from "./requests/task-programs.ts";
+export { type AnsweringTask, answerThroughMesh } from "./tasks/task-answers.ts";
+export { leaveUntracked, mayTranslate } from "./tasks/task-conntrack.ts";
+export { kernelTraffic } from "./trace/inspect.ts";
+export type { EndpointTraffic, PortTraffic } from "./trace/port-traffic.ts";
+export { tryMesh } from "./trial/trial.ts";
