@@ -169,7 +169,9 @@ export class MemberRole implements Startable {
           onManagers: (managers, foundAt) => {
             const advertised = managers.map(({ addr }) => addr);
             this.#managers = rememberedManagers(advertised, [foundAt, ...this.#managers]);
-            this.#gossip.setManagers(managers.map(({ nodeID }) => nodeID));
+            // Only the leader decides about dead nodes, and it has this node's session.
+            const leader = managers.find(({ addr }) => addr === foundAt);
+            this.#gossip.setManagers((leader ? [leader] : managers).map(({ nodeID }) => nodeID));
             this.#init.onManagers(managers, foundAt);
           },
           onNetworks: (networks) => {

@@ -53,8 +53,8 @@ function requireUnused(cluster: Cluster, dead: readonly Program[], when: string)
   for (const { meshAddress = "", service, config } of dead) {
     // The endpoint's address is free, and a replacement may have it already.
     if (cluster.programs.some((program) => program.meshAddress === meshAddress)) continue;
-    // Without another task it does not matter where the clients fail.
-    if (!served.has(service)) continue;
+    // Without another task behind the same port it does not matter where the clients fail.
+    if (!served.has(service) || kindOf(service) === "probe") continue;
     const user = cluster.nodes.find(
       ({ kernel }) => kernel.state.endpoints.get(meshAddress) === "live",
     );

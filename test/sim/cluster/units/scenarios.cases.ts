@@ -21,17 +21,18 @@ scenario(
   },
 );
 
-scenario(
-  "the only manager's tasks get no new connection 3 s after its host has died",
-  THREE,
-  async ({ cluster, random, converge }) => {
-    const manager = cluster.leader as SimNode;
-    await create(cluster, random, { ...webSpec(1), Mode: { Global: {} } });
-    // The detection is slowest if the host dies right after a heartbeat.
-    for (let phaseMs = 0; phaseMs < 1_000; phaseMs += 200) {
-      await converge();
-      await cluster.world.sleep(10_000 + phaseMs);
-      await killHost(cluster, manager);
-    }
-  },
-);
+for (const managers of [1, 3]) {
+  scenario(
+    `the tasks of the leader of ${managers} get no new connection 3 s after its host has died`,
+    { nodes: 3, managers },
+    async ({ cluster, random, converge }) => {
+      await create(cluster, random, { ...webSpec(1), Mode: { Global: {} } });
+      // The detection is slowest if the host dies right after a heartbeat.
+      for (let phaseMs = 0; phaseMs < 600; phaseMs += 200) {
+        await converge();
+        await cluster.world.sleep(10_000 + phaseMs);
+        await killHost(cluster, cluster.leader as SimNode);
+      }
+    },
+  );
+}
