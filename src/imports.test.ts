@@ -18,7 +18,7 @@ const ORDERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ["netlink", "packets"],
     ["bpf", "conntrack", "nft", "routes", "sockets", "wireguard"],
   ],
-  "src/shared": [["cluster"], ["mesh"], ["protocol"], ["certificates", "plugins"]],
+  "src/shared": [["cluster", "docker"], ["mesh"], ["protocol"], ["certificates", "plugins"]],
   "src/manager": [
     ["store"],
     ["allocator", "scheduler", "volumes", "ca", "etcd"],

@@ -1,10 +1,12 @@
-/** Reads the Engine's JSON, which is `unknown` until here: what is missing or of another type is absent, never a fault. */
+/** Reads single values of JSON. A value that is missing or of another type is absent. Docker's objects are in shared/docker. */
 export type Json = Readonly<Record<string, unknown>>;
 
+export function isRecord(value: unknown): value is Json {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
 export function recordOf(value: unknown): Json {
-  return typeof value === "object" && value !== null && !Array.isArray(value)
-    ? (value as Json)
-    : {};
+  return isRecord(value) ? value : {};
 }
 
 export function listOf(value: unknown): readonly unknown[] {

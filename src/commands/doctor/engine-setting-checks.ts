@@ -1,6 +1,6 @@
 /** Judges the settings of the Docker Engine, from its `GET /info`. Pure. */
-import { recordOf, stringOf, stringsOf } from "../../base/data/decode.ts";
 import { settingsOf } from "../../node/runtime/docker/engine-settings.ts";
+import { decodeInfo } from "../../shared/docker/engine-objects.ts";
 import { type Finding, fail, warn } from "./finding.ts";
 
 /** gVisor and Kata Containers. Their containers have a network stack of their own, which lacks Weft's rules. */
@@ -10,11 +10,11 @@ const RUNC_BEFORE_1_1 = /^v?(0\.\d|1\.0\.)/;
 
 /** Nothing for settings that work. */
 export function settingFindings(answer: unknown): Finding[] {
-  const info = recordOf(answer);
+  const info = decodeInfo(answer);
   const { isRootless, remapsUsers } = settingsOf(info);
-  const runtime = stringOf(info["DefaultRuntime"]) ?? "";
-  const runc = stringOf(recordOf(info["RuncCommit"])["ID"]) ?? "";
-  const authorization = stringsOf(recordOf(info["Plugins"])["Authorization"]);
+  const runtime = info.DefaultRuntime;
+  const runc = info.RuncCommit.ID;
+  const authorization = info.Plugins.Authorization;
   const findings = [
     isRootless &&
       fail(
@@ -22,7 +22,7 @@ export function settingFindings(answer: unknown): Finding[] {
         "the Engine is rootless, so its containers cannot join the host's networks",
         "use an Engine that runs as root. With userns-remap its containers are unprivileged too",
       ),
-    info["OperatingSystem"] === "Docker Desktop" &&
+    info.OperatingSystem === "Docker Desktop" &&
       fail(
         "Engine",
         "the Engine is Docker Desktop's, so its containers run in a virtual machine",

@@ -2,28 +2,39 @@
  * Asks the local Weft daemon about its node. The daemon answers these calls itself, so they work while the
  * Docker Engine is stopped. Docker's version handshake (`/_ping`) needs the Engine and is left out.
  */
-import { listOf, recordOf, stringOf } from "../../base/data/decode.ts";
+
+import { decoder, flag, list, object, optionalText, text } from "../../shared/docker/fields.ts";
+import { decodeNodes } from "../../shared/docker/swarm-objects.ts";
 import type { GossipFacts, MemberFacts, NodeFacts } from "./facts.ts";
 
 /** Resolves with the JSON answer to a GET request; rejects when the daemon does not answer or refuses. */
 export type AskDaemon = (path: string) => Promise<unknown>;
 
+const decodeMember = decoder(
+  object({
+    LocalNodeState: text,
+    ControlAvailable: flag,
+    Error: text,
+    NodeAddr: text,
+    ManagerWarnings: list(object({ Problem: text, Fix: text })),
+    RemoteManagers: list(object({ Addr: optionalText })),
+  }),
+);
+const decodeGossip = decoder(
+  object({ Fault: text, Ailments: list(object({ Kind: text, Addr: text })) }),
+);
+
 export async function readMember(ask: AskDaemon): Promise<MemberFacts | undefined> {
   const answer = await answerOf(ask, "/weft/node");
   if (answer === undefined) return undefined;
-  const swarm = recordOf(answer);
+  const swarm = decodeMember(answer);
   return {
-    state: stringOf(swarm["LocalNodeState"]) ?? "inactive",
-    isManager: swarm["ControlAvailable"] === true,
-    error: stringOf(swarm["Error"]) ?? "",
-    warnings: listOf(swarm["ManagerWarnings"]).map((each) => {
-      const { Problem, Fix } = recordOf(each);
-      return { problem: stringOf(Problem) ?? "", fix: stringOf(Fix) ?? "" };
-    }),
-    address: stringOf(swarm["NodeAddr"]) ?? "",
-    managers: listOf(swarm["RemoteManagers"]).flatMap(
-      (manager) => stringOf(recordOf(manager)["Addr"]) ?? [],
-    ),
+    state: swarm.LocalNodeState || "inactive",
+    isManager: swarm.ControlAvailable,
+    error: swarm.Error,
+    warnings: swarm.ManagerWarnings.map(({ Problem, Fix }) => ({ problem: Problem, fix: Fix })),
+    address: swarm.NodeAddr,
+    managers: swarm.RemoteManagers.flatMap(({ Addr }) => Addr ?? []),
   };
 }
 
@@ -31,28 +42,21 @@ export async function readMember(ask: AskDaemon): Promise<MemberFacts | undefine
 export async function readGossip(ask: AskDaemon): Promise<GossipFacts | undefined> {
   const answer = await answerOf(ask, "/weft/gossip");
   if (answer === undefined) return undefined;
-  const { Fault, Ailments } = recordOf(answer);
+  const { Fault, Ailments } = decodeGossip(answer);
   return {
-    fault: stringOf(Fault) ?? "",
-    peerProblems: listOf(Ailments).map((each) => {
-      const { Kind, Addr } = recordOf(each);
-      return { kind: stringOf(Kind) ?? "", host: stringOf(Addr) ?? "" };
-    }),
+    fault: Fault,
+    peerProblems: Ailments.map(({ Kind, Addr }) => ({ kind: Kind, host: Addr })),
   };
 }
 
 /** Empty when this node is not a manager. */
 export async function readNodes(ask: AskDaemon): Promise<readonly NodeFacts[]> {
-  return listOf(await answerOf(ask, "/nodes")).map((node) => {
-    const { Description, Status, Spec } = recordOf(node);
-    const { State, Message } = recordOf(Status);
-    return {
-      hostname: stringOf(recordOf(Description)["Hostname"]) ?? "",
-      state: stringOf(State) ?? "",
-      message: stringOf(Message) ?? "",
-      isManager: stringOf(recordOf(Spec)["Role"]) === "manager",
-    };
-  });
+  return decodeNodes(await answerOf(ask, "/nodes")).map(({ Description, Status, Spec }) => ({
+    hostname: Description.Hostname,
+    state: Status.State,
+    message: Status.Message,
+    isManager: Spec.Role === "manager",
+  }));
 }
 
 /** Undefined when the daemon does not answer, or has no such call. */

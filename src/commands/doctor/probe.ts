@@ -4,7 +4,6 @@ import { accessSync, constants } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { release } from "node:os";
 import { join } from "node:path";
-import { recordOf, stringOf } from "../../base/data/decode.ts";
 import { messageOf } from "../../base/errors.ts";
 import { engineSocketOf, isClusterSocket } from "../../base/net/engine-socket.ts";
 import { isNftables } from "../../daemon/host/host-forwarding.ts";
@@ -28,6 +27,7 @@ import { hasSCTP } from "../../node/keeper/ports/sctp-port.ts";
 import { KEEPER_SOCKET, type PortResult } from "../../node/keeper/protocol.ts";
 import { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { byReason } from "../../shared/cluster/port-texts.ts";
+import { decodeInfo, type EngineInfo } from "../../shared/docker/engine-objects.ts";
 import type { EngineFacts, HostFacts } from "./facts.ts";
 import { type AskDaemon, readGossip, readMember, readNodes } from "./probe-daemon.ts";
 import { probeEncryption } from "./probe-encryption.ts";
@@ -161,23 +161,19 @@ function readConnections(): HostFacts["connections"] {
 async function readEngine(socketPath: string): Promise<EngineFacts | undefined> {
   const answer = await answerOf(engineSocketOf(socketPath), "/info");
   if (answer === undefined) return undefined;
-  const info = recordOf(answer);
-  const swarm = stringOf(recordOf(info["Swarm"])["LocalNodeState"]) ?? "";
+  const info = decodeInfo(answer);
   return {
-    version: stringOf(info["ServerVersion"]) ?? "of unknown version",
-    swarm: swarm === "" ? "inactive" : swarm,
-    isSwarmEmpty: await isSwarmEmpty(engineSocketOf(socketPath), recordOf(info["Swarm"])),
+    version: info.ServerVersion ?? "of unknown version",
+    swarm: info.Swarm.LocalNodeState || "inactive",
+    isSwarmEmpty: await isSwarmEmpty(engineSocketOf(socketPath), info),
     usesNftables: isNftables(info),
-    info,
+    info: info.raw,
   };
 }
 
 /** Whether the Engine's own swarm has only this node, and nothing that leaving would delete. */
-async function isSwarmEmpty(
-  socketPath: string,
-  swarm: Readonly<Record<string, unknown>>,
-): Promise<boolean> {
-  if (swarm["ControlAvailable"] !== true || swarm["Nodes"] !== 1) return false;
+async function isSwarmEmpty(socketPath: string, { Swarm }: EngineInfo): Promise<boolean> {
+  if (!Swarm.ControlAvailable || Swarm.Nodes !== 1) return false;
   const paths = ["/services", "/secrets", "/configs"];
   const lists = await Promise.all(paths.map((path) => answerOf(socketPath, path)));
   return lists.every((list) => Array.isArray(list) && list.length === 0);

@@ -5,12 +5,12 @@
  */
 import type { Clock } from "../../base/clock.ts";
 import { delay } from "../../base/clock.ts";
-import { recordOf, stringOf } from "../../base/data/decode.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { RunTool } from "../../kernel/system/run.ts";
 import { closeForEngine, type Datapath, reopenForEngine } from "../../node/datapath/index.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { RUNTIME_AWAY_MS } from "../../node/runtime/runtime.ts";
+import { decodeInfo, type EngineInfo } from "../../shared/docker/engine-objects.ts";
 
 /** The interval and the timeout of requests to an Engine that does not answer. */
 const ENGINE_POLL_MS = 500;
@@ -107,11 +107,10 @@ export class HostForwarding {
  */
 async function usesNftables(engine: Pick<EngineClient, "call">): Promise<boolean> {
   const init = { timeoutMs: ENGINE_INFO_TIMEOUT_MS };
-  return isNftables(recordOf(await engine.call("GET", "/info", init).catch(() => undefined)));
+  return isNftables(decodeInfo(await engine.call("GET", "/info", init).catch(() => undefined)));
 }
 
 /** Whether an answer to `GET /info` names nftables as the backend: "nftables" or "nftables+firewalld". */
-export function isNftables(info: Readonly<Record<string, unknown>>): boolean {
-  const driver = stringOf(recordOf(info["FirewallBackend"])["Driver"]);
-  return driver?.startsWith("nftables") === true;
+export function isNftables(info: EngineInfo): boolean {
+  return info.FirewallBackend.Driver.startsWith("nftables");
 }

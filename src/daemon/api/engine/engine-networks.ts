@@ -1,6 +1,10 @@
 /** The local Engine's networks, including the placeholders for the cluster's networks. */
-import { type Json, listOf, recordOf } from "../../../base/data/decode.ts";
 import { NETWORK_LABEL } from "../../../shared/cluster/engine-labels.ts";
+import {
+  type DockerNetwork,
+  decodeNetwork,
+  decodeNetworks,
+} from "../../../shared/docker/engine-objects.ts";
 import type { ApiCall } from "../request/call.ts";
 import { jsonOf } from "./engine.ts";
 
@@ -11,7 +15,7 @@ export interface EngineNetwork {
   /** The Engine has no network with this name, ID or prefix of an ID. */
   readonly isMissing: boolean;
   /** The Engine's description; empty without one. */
-  readonly described: Json;
+  readonly described: DockerNetwork;
 }
 
 export async function engineNetwork(
@@ -20,17 +24,20 @@ export async function engineNetwork(
 ): Promise<EngineNetwork> {
   const path = `/networks/${encodeURIComponent(reference)}`;
   const answer = await context.engine.get(path, signal);
-  const described = answer.status === 200 ? recordOf(jsonOf(answer)) : {};
+  const described = decodeNetwork(answer.status === 200 ? jsonOf(answer) : {});
   return { isMissing: answer.status === 404, described };
 }
 
 /** All networks of the Engine; empty when it does not answer with 200. */
-export async function engineNetworks({ context, signal }: ApiCall): Promise<readonly Json[]> {
+export async function engineNetworks({
+  context,
+  signal,
+}: ApiCall): Promise<readonly DockerNetwork[]> {
   const answer = await context.engine.get("/networks", signal);
-  return answer.status === 200 ? listOf(jsonOf(answer)).map(recordOf) : [];
+  return answer.status === 200 ? decodeNetworks(jsonOf(answer)) : [];
 }
 
 /** Whether a network of the Engine represents one of the cluster. Those with local drivers have only a label. */
-export function isPlaceholder({ Driver, Labels }: Json): boolean {
-  return Driver === WEFT_DRIVER || Object.hasOwn(recordOf(Labels), NETWORK_LABEL);
+export function isPlaceholder({ Driver, Labels }: DockerNetwork): boolean {
+  return Driver === WEFT_DRIVER || NETWORK_LABEL in Labels;
 }

@@ -1,5 +1,6 @@
 /** The ports that images expose. An image with a known ID never changes, so the Engine is asked once. */
-import { recordOf } from "../../../base/data/decode.ts";
+
+import { decodeImage } from "../../../shared/docker/engine-objects.ts";
 import { type Engine, jsonOf } from "./engine.ts";
 
 /** The maximum of remembered images. The Engine is asked again about others. */
@@ -19,14 +20,9 @@ export class ImagePorts {
     if (known !== undefined) return known;
     const answer = await this.#engine.get(`/images/${imageID}/json`, signal);
     if (answer.status !== 200) return [];
-    const ports = exposedPorts(recordOf(jsonOf(answer))["Config"]);
+    const ports = Object.keys(decodeImage(jsonOf(answer)).Config.ExposedPorts);
     this.#known.delete([...this.#known.keys()].at(-IMAGES_MAX) ?? "");
     this.#known.set(imageID, ports);
     return ports;
   }
-}
-
-/** The ports that the configuration of an image or a container exposes. */
-export function exposedPorts(config: unknown): readonly string[] {
-  return Object.keys(recordOf(recordOf(config)["ExposedPorts"]));
 }

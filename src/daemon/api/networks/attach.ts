@@ -6,7 +6,7 @@
 
 import { isIPv4 } from "node:net";
 import { delay } from "../../../base/clock.ts";
-import { type Json, recordOf, stringOf, stringsOf } from "../../../base/data/decode.ts";
+import { type Json, recordOf } from "../../../base/data/decode.ts";
 import {
   ConflictError,
   ForbiddenError,
@@ -17,6 +17,15 @@ import {
 } from "../../../base/errors.ts";
 import { canonicalAddress, isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { systemRandom } from "../../../base/random.ts";
+import {
+  type CreateRequest,
+  type DockerContainer,
+  type DockerEndpoint,
+  decodeConnectRequest,
+  decodeContainer,
+  decodeCreateRequest,
+  decodeEndpoint,
+} from "../../../shared/docker/engine-objects.ts";
 import type { AssignedAttachment, AttachmentRequest } from "../../../shared/protocol/assignment.ts";
 import { jsonOf } from "../engine/engine.ts";
 import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
@@ -33,7 +42,7 @@ const NAMES_TRIED_MAX = 8;
 /** Replaces each of the cluster's networks in the request by its placeholder, with an address. */
 export async function postContainer(call: ApiCall): Promise<Answer> {
   const body = await bodyOf(call);
-  const given = recordOf(jsonOf({ body }));
+  const given = decodeCreateRequest(jsonOf({ body }));
   const networks = await clusterNetworksOf(call, given);
   if (networks.length === 0) return await passOn(call, { body });
   const url = new URL(call.url, "http://weft");
@@ -43,7 +52,7 @@ export async function postContainer(call: ApiCall): Promise<Answer> {
   try {
     for (const network of networks) {
       const endpoint = endpointOf(given, network);
-      const names = [name.replace(/^\//, ""), textOf(given["Hostname"])] as const;
+      const names = [name.replace(/^\//, ""), given.Hostname] as const;
       const attachment = await attach(call, network, names, endpoint);
       if (attachment !== undefined) attachments.set(network, attachment);
     }
@@ -57,28 +66,24 @@ export async function postContainer(call: ApiCall): Promise<Answer> {
 
 export async function connectNetwork(call: ApiCall): Promise<Answer> {
   const body = await bodyOf(call);
-  const given = recordOf(jsonOf({ body }));
+  const given = decodeConnectRequest(jsonOf({ body }));
   const network = param(call, "id");
   if (!(await isClusters(call, network))) {
     if (await isNobodys(call, network)) throw unknownNetwork(network);
     return await passOn(call, { body });
   }
-  const container = await inspectContainer(call, textOf(given["Container"]));
-  const connected = recordOf(recordOf(container["NetworkSettings"])["Networks"]);
+  const container = await inspectContainer(call, given.Container);
   const local = await localNetwork(call, network);
-  if (local !== undefined && Object.hasOwn(connected, local)) {
-    throw new ForbiddenError(
-      `${textOf(given["Container"])} is already attached to network ${local}`,
-    );
+  if (local !== undefined && Object.hasOwn(container.NetworkSettings.Networks, local)) {
+    throw new ForbiddenError(`${given.Container} is already attached to network ${local}`);
   }
-  const name = textOf(container["Name"]).replace(/^\//, "");
-  const names = [name, textOf(recordOf(container["Config"])["Hostname"])] as const;
-  const attachment = await attach(call, network, names, recordOf(given["EndpointConfig"]));
+  const names = [container.Name.replace(/^\//, ""), container.Config.Hostname] as const;
+  const attachment = await attach(call, network, names, given.EndpointConfig);
   if (attachment === undefined) throw unknownNetwork(network);
   try {
     const path = `/networks/${encodeURIComponent(attachment.networkName)}/connect`;
-    const EndpointConfig = endpointConfig(recordOf(given["EndpointConfig"]), attachment);
-    return await forwarded(call, "POST", path, { ...given, EndpointConfig });
+    const EndpointConfig = endpointConfig(given.EndpointConfig, attachment);
+    return await forwarded(call, "POST", path, { ...given.raw, EndpointConfig });
   } finally {
     call.context.backend.settle(attachment.attachmentID);
   }
@@ -115,16 +120,16 @@ async function attach(
   call: ApiCall,
   network: string,
   [containerName, hostname]: readonly [name: string, hostname: string],
-  endpoint: Json,
+  endpoint: DockerEndpoint,
 ): Promise<AssignedAttachment | undefined> {
-  const address = textOf(recordOf(endpoint["IPAMConfig"])["IPv4Address"]);
+  const address = endpoint.IPAMConfig.IPv4Address ?? "";
   if (address !== "" && !isIPv4(address)) {
     throw new InvalidParameterError(`invalid IPv4 address: ${address}`);
   }
   const request = {
     network,
     containerName,
-    aliases: [...stringsOf(endpoint["Aliases"]), ...(hostname === "" ? [] : [hostname])],
+    aliases: [...endpoint.Aliases, ...(hostname === "" ? [] : [hostname])],
     ...(address === "" ? {} : { address }),
   };
   try {
@@ -153,10 +158,10 @@ async function insist(call: ApiCall, request: AttachmentRequest): Promise<Assign
 }
 
 /** The references in the request to networks that are not the Engine's own. */
-async function clusterNetworksOf(call: ApiCall, given: Json): Promise<readonly string[]> {
-  const mode = textOf(recordOf(given["HostConfig"])["NetworkMode"]);
-  const endpoints = Object.keys(recordOf(recordOf(given["NetworkingConfig"])["EndpointsConfig"]));
-  const wanted = new Set([mode, ...endpoints].filter((name) => !OWN_MODES.test(name)));
+async function clusterNetworksOf(call: ApiCall, given: CreateRequest): Promise<readonly string[]> {
+  const endpoints = Object.keys(given.NetworkingConfig.EndpointsConfig);
+  const named = [given.HostConfig.NetworkMode, ...endpoints];
+  const wanted = new Set(named.filter((name) => !OWN_MODES.test(name)));
   const found: string[] = [];
   for (const name of wanted) if (await isClusters(call, name)) found.push(name);
   return found;
@@ -189,10 +194,11 @@ function isKnown(call: ApiCall, name: string): boolean {
   );
 }
 
-function withAttachments(given: Json, attachments: ReadonlyMap<string, AssignedAttachment>): Json {
-  const hostConfig = recordOf(given["HostConfig"]);
-  const networking = recordOf(given["NetworkingConfig"]);
-  const mode = textOf(hostConfig["NetworkMode"]);
+function withAttachments(
+  given: CreateRequest,
+  attachments: ReadonlyMap<string, AssignedAttachment>,
+): Json {
+  const [mode, networking] = [given.HostConfig.NetworkMode, given.NetworkingConfig.raw];
   const endpoints = Object.entries(recordOf(networking["EndpointsConfig"])).filter(
     ([name]) => !attachments.has(name),
   );
@@ -201,42 +207,45 @@ function withAttachments(given: Json, attachments: ReadonlyMap<string, AssignedA
   }
   const NetworkMode = attachments.get(mode)?.networkName ?? mode;
   return {
-    ...given,
-    HostConfig: { ...hostConfig, NetworkMode },
+    ...given.raw,
+    HostConfig: { ...given.HostConfig.raw, NetworkMode },
     NetworkingConfig: { ...networking, EndpointsConfig: Object.fromEntries(endpoints) },
   };
 }
 
-function endpointOf(given: Json, network: string): Json {
-  return recordOf(recordOf(recordOf(given["NetworkingConfig"])["EndpointsConfig"])[network]);
+function endpointOf(given: CreateRequest, network: string): DockerEndpoint {
+  return given.NetworkingConfig.EndpointsConfig[network] ?? decodeEndpoint({});
 }
 
-function endpointConfig(endpoint: Json, { addresses, localNetwork }: AssignedAttachment): Json {
+function endpointConfig(
+  endpoint: DockerEndpoint,
+  { addresses, localNetwork }: AssignedAttachment,
+): Json {
   // The Engine assigns the address, and answers the names on this host.
-  if (localNetwork !== undefined) return { ...endpoint, NetworkID: "" };
+  if (localNetwork !== undefined) return { ...endpoint.raw, NetworkID: "" };
   const ipv6 = addresses.find(isOfIPv6);
-  const wanted = textOf(recordOf(endpoint["IPAMConfig"])["IPv6Address"]);
+  const wanted = endpoint.IPAMConfig.IPv6Address;
   if (wanted !== "" && ipv6 !== undefined && canonicalAddress(wanted) !== ipv6) {
     throw new InvalidParameterError(
       `the container cannot have the address ${wanted}: in overlay networks both addresses have the same offset in their subnets, as ${addresses[0]} and ${ipv6}. Set the matching IPv4 address with --ip`,
     );
   }
   return {
-    ...endpoint,
+    ...endpoint.raw,
     ...hiddenAliases(endpoint),
     NetworkID: "",
     IPAMConfig: {
-      ...recordOf(endpoint["IPAMConfig"]),
+      ...endpoint.IPAMConfig.raw,
       IPv4Address: addresses[0],
       ...(ipv6 === undefined ? {} : { IPv6Address: ipv6 }),
     },
   };
 }
 
-async function inspectContainer(call: ApiCall, reference: string): Promise<Json> {
+async function inspectContainer(call: ApiCall, reference: string): Promise<DockerContainer> {
   const path = `/containers/${encodeURIComponent(reference)}/json`;
   const answer = await call.context.engine.get(path, call.signal);
-  if (answer.status === 200) return recordOf(jsonOf(answer));
+  if (answer.status === 200) return decodeContainer(jsonOf(answer));
   throw new NotFoundError(`No such container: ${reference}`);
 }
 
@@ -260,8 +269,4 @@ async function forwarded(
   const answer = await call.context.engine.ask(method, path, call.signal, body);
   const { status } = answer;
   return answer.body.length === 0 ? { status } : { status, body: jsonOf(answer) };
-}
-
-function textOf(value: unknown): string {
-  return stringOf(value) ?? "";
 }

@@ -1,36 +1,40 @@
 /** Containers as the Engine lists and describes them, with the IDs of the cluster's networks and the ports of tasks. */
 
-import { type Json, recordOf, stringOf } from "../../../base/data/decode.ts";
+import { isRecord, type Json, recordOf } from "../../../base/data/decode.ts";
 import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
-import type { PortConfig } from "../../../shared/cluster/objects.ts";
+import { decodeContainer, decodeContainerRows } from "../../../shared/docker/engine-objects.ts";
 import { jsonOf } from "../engine/engine.ts";
-import { exposedPorts } from "../engine/image-ports.ts";
 import { type Answer, type ApiCall, passOn } from "../request/call.ts";
 import { Filters, readFilters } from "../request/filters.ts";
 import { localValues, PlaceholderNetworks } from "./placeholder-networks.ts";
-import { describedWithPorts, listedWithPorts, taskOf } from "./task-ports.ts";
+import { describedWithPorts, listedWithPorts } from "./task-ports.ts";
 
 export async function listContainers(call: ApiCall): Promise<Answer> {
+  const { backend, images } = call.context;
   const tasks = tasksWanted(call.query);
   const path = withLocalNetworks(call);
   const url = tasks === true ? withTaskLabel(path) : path;
   const ingress = ingressOf(call);
   return await rewritten(call, url, async (all, placeholders) => {
     if (!Array.isArray(all)) return all;
-    const wanted = tasks === false ? all.filter((each) => taskOf(each) === undefined) : all;
+    const rows = decodeContainerRows(all);
+    const wanted = tasks === false ? rows.filter(({ Labels }) => !(TASK_LABEL in Labels)) : rows;
     const shown = await Promise.all(
-      wanted.map(async (each) => {
-        const { State, ImageID } = recordOf(each);
-        const isExposed = State === "running" && isTaskIn(ingress, each);
-        const exposed = isExposed
-          ? await call.context.images.of(stringOf(ImageID) ?? "", call.signal)
-          : [];
-        const ports = { published: hostPortsOf(call, each), exposed };
-        const listed = listedWithPorts(placeholders.container(each), ports);
-        return hidesIngress(call, each) ? without(ingress, listed) : listed;
+      wanted.map(async (row) => {
+        const taskID = row.Labels[TASK_LABEL];
+        const listed = placeholders.container(row);
+        if (taskID === undefined) return listed;
+        const isExposed = row.State === "running" && ingress in row.NetworkSettings.Networks;
+        const exposed = isExposed ? await images.of(row.ImageID, call.signal) : [];
+        const task = listedWithPorts(listed, row, {
+          published: backend.hostPorts(taskID),
+          exposed,
+        });
+        return backend.hidesIngress(taskID) ? without(ingress, task) : task;
       }),
     );
-    const isSame = shown.length === all.length && shown.every((each, at) => each === all[at]);
+    const isSame =
+      shown.length === rows.length && shown.every((each, at) => each === rows[at]?.raw);
     return isSame ? all : shown;
   });
 }
@@ -56,25 +60,19 @@ function withTaskLabel(path: string): string {
 }
 
 export async function inspectContainer(call: ApiCall): Promise<Answer> {
+  const { backend } = call.context;
   const ingress = ingressOf(call);
-  return await rewritten(call, call.url, async (container, placeholders) => {
-    const { State, Config } = recordOf(container);
-    const isExposed = recordOf(State)["Running"] === true && isTaskIn(ingress, container);
-    const exposed = isExposed ? exposedPorts(Config) : [];
-    const ports = { published: hostPortsOf(call, container), exposed };
-    const described = describedWithPorts(placeholders.container(container), ports);
-    return hidesIngress(call, container) ? without(ingress, described) : described;
+  return await rewritten(call, call.url, async (value, placeholders) => {
+    if (!isRecord(value)) return value;
+    const container = decodeContainer(value);
+    const taskID = container.Config.Labels[TASK_LABEL];
+    const described = placeholders.container(container);
+    if (taskID === undefined) return described;
+    const isExposed = container.State.Running && ingress in container.NetworkSettings.Networks;
+    const exposed = isExposed ? Object.keys(container.Config.ExposedPorts) : [];
+    const task = describedWithPorts(described, { published: backend.hostPorts(taskID), exposed });
+    return backend.hidesIngress(taskID) ? without(ingress, task) : task;
   });
-}
-
-function hostPortsOf({ context }: ApiCall, container: unknown): readonly PortConfig[] {
-  const taskID = taskOf(container);
-  return taskID === undefined ? [] : context.backend.hostPorts(taskID);
-}
-
-function hidesIngress({ context }: ApiCall, container: unknown): boolean {
-  const taskID = taskOf(container);
-  return taskID !== undefined && context.backend.hidesIngress(taskID);
 }
 
 /** The name of the ingress network. The Engine does not list the exposed ports of its containers. */
@@ -82,21 +80,12 @@ function ingressOf({ context }: ApiCall): string {
   return context.backend.networks().find(({ spec }) => spec.ingress)?.spec.name ?? "";
 }
 
-function isTaskIn(network: string, container: unknown): boolean {
-  return taskOf(container) !== undefined && Object.hasOwn(networksOf(container), network);
-}
-
 /** Leaves out this network, unless the container has no other. */
-function without(network: string, container: unknown): unknown {
-  const { [network]: _, ...Networks } = networksOf(container);
+function without(network: string, container: Json): Json {
+  const settings = recordOf(container["NetworkSettings"]);
+  const { [network]: _, ...Networks } = recordOf(settings["Networks"]);
   if (Object.keys(Networks).length === 0) return container;
-  const described = recordOf(container);
-  const settings = recordOf(described["NetworkSettings"]);
-  return { ...described, NetworkSettings: { ...settings, Networks } };
-}
-
-function networksOf(container: unknown): Json {
-  return recordOf(recordOf(recordOf(container)["NetworkSettings"])["Networks"]);
+  return { ...container, NetworkSettings: { ...settings, Networks } };
 }
 
 /** The Engine renames the container. The cluster's DNS then answers its new name. */

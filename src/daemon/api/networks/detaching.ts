@@ -1,7 +1,7 @@
 /** Waits for users' own containers to leave the cluster's networks. Nodes report that with a delay. */
 import { delay } from "../../../base/clock.ts";
-import { listOf, recordOf, stringsOf } from "../../../base/data/decode.ts";
 import type { Attachment, Network } from "../../../shared/cluster/objects.ts";
+import { decodeContainerRows } from "../../../shared/docker/engine-objects.ts";
 import { jsonOf } from "../engine/engine.ts";
 import type { ApiCall } from "../request/call.ts";
 
@@ -22,8 +22,10 @@ export async function untilRemovalsReported(call: ApiCall): Promise<void> {
   if (own.length === 0) return;
   const answer = await engine.get("/containers/json?all=1", call.signal);
   if (answer.status !== 200) return;
-  const containers = listOf(jsonOf(answer)).map(recordOf);
-  const existing = new Set(containers.flatMap(({ Id, Names }) => [Id, ...stringsOf(Names)]));
+  const containers = decodeContainerRows(jsonOf(answer));
+  const existing = new Set<string | undefined>(
+    containers.flatMap(({ Id, Names }) => [Id, ...Names]),
+  );
   const removed = own.filter(
     ({ containerID, containerName }) =>
       !existing.has(containerID) && !existing.has(`/${containerName}`),

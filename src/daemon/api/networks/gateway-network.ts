@@ -2,7 +2,8 @@
  * The Engine's `docker_gwbridge`, through which containers of overlay networks reach other networks. In a Swarm it is always
  * in use, so a prune keeps it. Here it can be unused, and its user may have given it a subnet and options.
  */
-import type { Json } from "../../../base/data/decode.ts";
+
+import type { DockerNetwork } from "../../../shared/docker/engine-objects.ts";
 import type { ApiCall } from "../request/call.ts";
 
 const GATEWAY = "docker_gwbridge";
@@ -14,11 +15,11 @@ const GATEWAY = "docker_gwbridge";
 export async function withoutGateway(
   { context, signal }: ApiCall,
   pruned: readonly string[],
-  before: readonly Json[],
+  before: readonly DockerNetwork[],
 ): Promise<readonly string[]> {
   const gateway = before.find(({ Name }) => Name === GATEWAY);
   if (gateway === undefined || !pruned.includes(GATEWAY)) return pruned;
-  const { Name, Driver, EnableIPv6, IPAM, Internal, Options, Labels } = gateway;
+  const { Name, Driver, EnableIPv6, IPAM, Internal, Options, Labels } = gateway.raw;
   const body = { Name, Driver, EnableIPv6, IPAM, Internal, Options, Labels, CheckDuplicate: true };
   const { status } = await context.engine.ask("POST", "/networks/create", signal, body);
   return status === 201 ? pruned.filter((name) => name !== GATEWAY) : pruned;

@@ -3,7 +3,7 @@
  * the Engine has a placeholder with the driver `weft`. Users see the cluster's network instead.
  */
 
-import { type Json, recordOf, stringsOf } from "../../../base/data/decode.ts";
+import { type Json, recordOf } from "../../../base/data/decode.ts";
 import {
   ForbiddenError,
   InvalidParameterError,
@@ -17,6 +17,11 @@ import { isLocal } from "../../../shared/cluster/network-properties.ts";
 import { NotLeaderError } from "../../../shared/cluster/not-leader.ts";
 import type { Network } from "../../../shared/cluster/objects.ts";
 import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
+import {
+  type DockerNetwork,
+  decodeNetwork,
+  decodePruned,
+} from "../../../shared/docker/engine-objects.ts";
 import { jsonOf } from "../engine/engine.ts";
 import {
   engineNetwork,
@@ -56,7 +61,7 @@ export async function listNetworks(call: ApiCall): Promise<Answer> {
     .filter((each) => isListed(each, filters, isDangling));
   // Hides the placeholder of a removed network. A node that knows no networks of the cluster yet shows its
   // placeholders.
-  const isHidden = (network: Json) =>
+  const isHidden = (network: DockerNetwork) =>
     isPlaceholder(network) && (snapshot !== undefined || known.length > 0);
   const own = local.map(listedNetwork).filter((network) => !isHidden(network));
   return {
@@ -89,7 +94,7 @@ async function checkNotBehind(call: ApiCall): Promise<void> {
 /** Describes a network with the containers of this host, and with `verbose` with its services. */
 async function describe(call: ApiCall, network: Network): Promise<unknown> {
   const { described } = await engineNetwork(call, network.spec.name);
-  const containers = isPlaceholder(described) ? described["Containers"] : undefined;
+  const containers = isPlaceholder(described) ? described.raw["Containers"] : undefined;
   const { backend } = call.context;
   const snapshot = backend.manager()?.store.view();
   const isVerbose = boolParam(call.query, "verbose");
@@ -98,7 +103,7 @@ async function describe(call: ApiCall, network: Network): Promise<unknown> {
     ...encodeNetwork(network, call.url, containers),
     // Only the Engine knows the subnets of a local driver, which differ from node to node.
     ...(isLocal(network) && isPlaceholder(described)
-      ? { IPAM: described["IPAM"], Options: described["Options"] }
+      ? { IPAM: described.raw["IPAM"], Options: described.raw["Options"] }
       : {}),
     // Like Docker, only a node that takes part in an overlay network lists the nodes.
     ...(!isLocal(network) && (isHere || isVerbose)
@@ -146,10 +151,10 @@ export async function pruneNetworks(call: ApiCall): Promise<Answer> {
     : await engine.ask("POST", withoutStream(call.url), call.signal);
   const local = jsonOf(answer);
   if (answer.status !== 200) return { status: answer.status, body: local };
-  const pruned = recordOf(local);
+  const pruned = decodePruned(local);
   const filters = parseFilters(call.query, ["label", "label!", "until"]);
   const now = call.context.clock.now();
-  const names = stringsOf(pruned["NetworksDeleted"]).filter((name) => !placeholders.includes(name));
+  const names = pruned.NetworksDeleted.filter((name) => !placeholders.includes(name));
   const isMember = backend.status().state !== "inactive";
   const deleted = isMember ? await withoutGateway(call, names, before) : names;
   if (!isFromManager(call)) await untilRemovalsReported(call);
@@ -164,10 +169,10 @@ export async function pruneNetworks(call: ApiCall): Promise<Answer> {
     })
     .catch(async (error: unknown) => {
       if (!(error instanceof NotLeaderError) || isFromManager(call)) throw error;
-      return stringsOf(recordOf(await askLeader(call))["NetworksDeleted"]);
+      return decodePruned(await askLeader(call)).NetworksDeleted;
     });
   const all = [...deleted, ...((await cluster) ?? [])];
-  return { status: 200, body: { ...pruned, NetworksDeleted: all.length === 0 ? null : all } };
+  return { status: 200, body: { ...pruned.raw, NetworksDeleted: all.length === 0 ? null : all } };
 }
 
 /** Since API 1.56 a client may ask for progress. It accepts a single report too. */
@@ -263,7 +268,7 @@ const INGRESS_IS_GLOBAL = "Ingress network can only be global scope network";
 /** Refuses a name that the local Engine uses, because the placeholder needs it. */
 async function checkLocalNames(call: ApiCall, name: string): Promise<void> {
   const { described } = await engineNetwork(call, name);
-  if (described["Name"] === name && !isPlaceholder(described)) throw nameTaken(name);
+  if (described.Name === name && !isPlaceholder(described)) throw nameTaken(name);
 }
 
 /**
@@ -309,13 +314,13 @@ function danglingIn(snapshot: Snapshot | undefined): (network: Network) => boole
 /**
  * Describes a placeholder as the cluster's network, for a node that has not received the network from a manager yet.
  */
-function disguise(network: Json): Json {
-  if (!isPlaceholder(network)) return network;
-  if (network["Driver"] !== WEFT_DRIVER) return { ...network, Scope: "swarm" };
-  return { ...network, Driver: "overlay", Scope: "swarm", Ingress: network["Name"] === "ingress" };
+function disguise(network: DockerNetwork): Json {
+  if (!isPlaceholder(network)) return network.raw;
+  if (network.Driver !== WEFT_DRIVER) return { ...network.raw, Scope: "swarm" };
+  return { ...network.raw, Driver: "overlay", Scope: "swarm", Ingress: network.Name === "ingress" };
 }
 
-function listedNetwork(value: unknown): Json {
-  if (typeof value === "object" && value !== null) return recordOf(value);
+function listedNetwork(value: unknown): DockerNetwork {
+  if (typeof value === "object" && value !== null) return decodeNetwork(value);
   throw new SystemError("the Engine's list of networks has no networks in it");
 }

@@ -3,9 +3,15 @@
  * and prefix lengths. Answers of the Engine get those of the cluster's network.
  */
 
-import { type Json, recordOf, stringOf } from "../../../base/data/decode.ts";
+import { type Json, recordOf } from "../../../base/data/decode.ts";
 import { NETWORK_ID_LABEL, NETWORK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import type { Network } from "../../../shared/cluster/objects.ts";
+import type {
+  ContainerRow,
+  DockerContainer,
+  DockerEndpoint,
+  DockerNetwork,
+} from "../../../shared/docker/engine-objects.ts";
 import { engineNetworks } from "../engine/engine-networks.ts";
 import type { ApiCall } from "../request/call.ts";
 import type { Filters } from "../request/filters.ts";
@@ -23,15 +29,14 @@ export class PlaceholderNetworks {
   readonly #own: ReadonlySet<string>;
 
   /** `local`: the Engine's list of its networks. */
-  constructor(networks: readonly Network[], local: readonly unknown[]) {
+  constructor(networks: readonly Network[], local: readonly DockerNetwork[]) {
     this.#networks = networks;
-    const listed = local.map(recordOf);
-    const isOurs = ({ Labels }: Json) => Object.hasOwn(recordOf(Labels), NETWORK_LABEL);
-    this.#own = new Set(listed.filter((each) => !isOurs(each)).map(({ Id }) => textOf(Id)));
-    const ids = listed.filter(isOurs).flatMap(({ Id, Name, Labels }) => {
+    const isOurs = ({ Labels }: DockerNetwork) => NETWORK_LABEL in Labels;
+    this.#own = new Set(local.filter((each) => !isOurs(each)).map(({ Id }) => Id));
+    const ids = local.filter(isOurs).flatMap(({ Id, Name, Labels }) => {
       // The placeholder of the ingress network has no label with an ID. It is found by its name.
-      const id = textOf(recordOf(Labels)[NETWORK_ID_LABEL]) || named(networks, textOf(Name))?.id;
-      return id === undefined ? [] : [[textOf(Id), id] as const];
+      const id = Labels[NETWORK_ID_LABEL] || named(networks, Name)?.id;
+      return id === undefined ? [] : [[Id, id] as const];
     });
     this.#ids = new Map(ids);
   }
@@ -64,20 +69,18 @@ export class PlaceholderNetworks {
     return this.#networks.length === 0 && this.#ids.size === 0;
   }
 
-  /** Replaces the placeholders' IDs and prefix lengths in a container. Returns the same object when it has none. */
-  container(container: unknown): unknown {
-    const settings = recordOf(recordOf(container)["NetworkSettings"]);
-    const networks = Object.entries(recordOf(settings["Networks"]));
-    const shown = networks.map(([name, endpoint]) => [name, this.#endpoint(name, endpoint)]);
-    if (shown.every(([, endpoint], index) => endpoint === networks[index]?.[1])) return container;
-    const Networks = Object.fromEntries(shown) as Json;
-    return { ...recordOf(container), NetworkSettings: { ...settings, Networks } };
+  /** Replaces the placeholders' IDs and prefix lengths in a container. Returns its `raw` when it has none. */
+  container({ raw, NetworkSettings }: DockerContainer | ContainerRow): Json {
+    const shown = Object.entries(NetworkSettings.Networks).flatMap(([name, endpoint]) => {
+      const id = this.idOf(endpoint.NetworkID, name);
+      return id === undefined ? [] : [[name, this.#endpoint(id, endpoint)] as const];
+    });
+    if (shown.length === 0) return raw;
+    const Networks = { ...recordOf(NetworkSettings.raw["Networks"]), ...Object.fromEntries(shown) };
+    return { ...raw, NetworkSettings: { ...NetworkSettings.raw, Networks } };
   }
 
-  #endpoint(name: string, endpoint: unknown): unknown {
-    const given = recordOf(endpoint);
-    const id = this.idOf(textOf(given["NetworkID"]), name);
-    if (id === undefined) return endpoint;
+  #endpoint(id: string, given: DockerEndpoint): Json {
     const network = this.#networks.find((each) => each.id === id);
     return {
       ...withAliases(given),
@@ -105,16 +108,17 @@ export function localValues(networks: readonly Network[], filters: Filters): rea
 }
 
 /** On the host, the prefix length is 32. Users expect that of the subnet. */
-function prefixLength(given: Json, address: string, key: string, subnet: string | undefined): Json {
-  const isGiven = textOf(given[address]) !== "" && typeof given[key] === "number";
+function prefixLength(
+  given: DockerEndpoint,
+  address: keyof DockerEndpoint,
+  key: keyof DockerEndpoint,
+  subnet: string | undefined,
+): Json {
+  const isGiven = Boolean(given[address]) && given[key] !== undefined;
   return isGiven && subnet !== undefined ? { [key]: Number(subnet.split("/")[1]) } : {};
 }
 
 function subnetOf(network: Network | undefined, isIPv6: boolean): string | undefined {
   const subnets = network?.ipam.config.map(({ subnet }) => subnet) ?? [];
   return subnets.find((subnet) => subnet.includes(":") === isIPv6);
-}
-
-function textOf(value: unknown): string {
-  return stringOf(value) ?? "";
 }

@@ -136,7 +136,7 @@ async function checkNetworksSpan(call: ApiCall, { taskTemplate }: ServiceSpec): 
     const isKnown = known.some(({ id, spec }) => id === target || spec.name === target);
     if (isKnown || isPredefined(target)) continue;
     const { described } = await engineNetwork(call, target);
-    if (described["Name"] !== target || isPlaceholder(described)) continue;
+    if (described.Name !== target || isPlaceholder(described)) continue;
     throw new ForbiddenError(
       `The network ${target} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,
     );

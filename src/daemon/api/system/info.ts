@@ -1,10 +1,10 @@
 /** `/info`: the Engine's answer, with this cluster's Swarm section. */
 import { hostname } from "node:os";
-import { listOf, recordOf } from "../../../base/data/decode.ts";
 import { messageOf, UnavailableError } from "../../../base/errors.ts";
 import { findCluster } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { warningText } from "../../../shared/cluster/manager-warning.ts";
+import { decodeInfo } from "../../../shared/docker/engine-objects.ts";
 import { jsonOf } from "../engine/engine.ts";
 import type { LocalNodeStatus } from "../request/backend.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
@@ -36,7 +36,7 @@ export async function getInfo(call: ApiCall): Promise<Answer> {
   await backend.settled?.();
   const swarm = encodeSwarm(backend.status(), backend.manager()?.store.view());
   // As in Docker, the section's warnings follow the Engine's. The CLI prints only that list.
-  const warnings = [...listOf(recordOf(answer.body)["Warnings"]), ...(swarm.Warnings ?? [])];
+  const warnings = [...decodeInfo(answer.body).Warnings, ...(swarm.Warnings ?? [])];
   const merged = warnings.length === 0 ? {} : { Warnings: warnings };
   return { status: 200, body: { ...answer.body, Swarm: swarm, ...merged } };
 }

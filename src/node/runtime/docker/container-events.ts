@@ -5,10 +5,10 @@
  * forgotten.
  */
 import type { Clock } from "../../../base/clock.ts";
-import { type Json, numberOf, recordOf, stringOf } from "../../../base/data/decode.ts";
 import { defined } from "../../../base/data/defined.ts";
 import { UnavailableError } from "../../../base/errors.ts";
 import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
+import { type DockerEvent, decodeEvent } from "../../../shared/docker/engine-objects.ts";
 import type { ContainerEvent, RuntimeEvent } from "../runtime.ts";
 import type { CallInit, EngineClient } from "./engine-client.ts";
 import { jsonLines } from "./json-lines.ts";
@@ -90,11 +90,12 @@ export class ContainerEvents {
       query: { ...query, filters: FILTERS, since },
       ...defined({ signal }),
     });
-    for await (const line of jsonLines(answer)) {
-      if (line["Type"] === "plugin") this.#pluginChanges += 1;
-      const at = BigInt(numberOf(line["timeNano"]) ?? 0);
+    for await (const json of jsonLines(answer)) {
+      const line = decodeEvent(json);
+      if (line.Type === "plugin") this.#pluginChanges += 1;
+      const at = BigInt(line.timeNano ?? 0);
       const event = eventOf(line);
-      const name = `${at} ${event?.kind} ${stringOf(recordOf(line["Actor"])["ID"])}`;
+      const name = `${at} ${event?.kind} ${line.Actor.ID}`;
       if (name === this.#newest) continue;
       if (at > this.#since) [this.#since, this.#newest] = [at, name];
       if (event !== undefined) yield event;
@@ -107,15 +108,11 @@ function secondsText(nanoseconds: bigint): string {
   return `${nanoseconds / 1_000_000_000n}.${fraction}`;
 }
 
-function eventOf(line: Json): RuntimeEvent | undefined {
-  if (line["Type"] === "daemon") return { kind: "reload" };
-  const actor = recordOf(line["Actor"]);
-  const attributes = recordOf(actor["Attributes"]);
-  const taskID = stringOf(attributes[TASK_LABEL]);
-  const containerID = stringOf(actor["ID"]);
-  const kind = kindOf(stringOf(line["Action"]) ?? "");
+function eventOf({ Type, Action, Actor }: DockerEvent): RuntimeEvent | undefined {
+  if (Type === "daemon") return { kind: "reload" };
+  const { [TASK_LABEL]: taskID, signal } = Actor.Attributes;
+  const [containerID, kind] = [Actor.ID, kindOf(Action)];
   if (taskID === undefined || containerID === undefined || kind === undefined) return undefined;
-  const signal = stringOf(attributes["signal"]);
   return { taskID, containerID, kind, ...(signal === undefined ? {} : { signal }) };
 }
 

@@ -5,10 +5,14 @@
 import type { IncomingMessage, RequestOptions } from "node:http";
 import { join, relative } from "node:path";
 import { type Clock, delay } from "../../../base/clock.ts";
-import { listOf, recordOf, stringOf } from "../../../base/data/decode.ts";
 import { readUserFile, textOfFile } from "../../../base/disk/user-files.ts";
 import { ConflictError, messageOf, NotFoundError, SystemError } from "../../../base/errors.ts";
 import { request as httpRequest } from "../../../base/net/node-http.ts";
+import {
+  decodeInfo,
+  decodePlugin,
+  decodePluginAnswer,
+} from "../../../shared/docker/engine-objects.ts";
 import {
   type ManagedPlugin,
   type Plugin,
@@ -55,16 +59,16 @@ export class DockerPlugins implements Plugins {
     const legacy = await legacyPlugin(name, this.#directories);
     if (legacy === undefined) throw pluginNotFound(name);
     const plugin = this.#pluginAt(legacy);
-    const { Implements: provided } = recordOf(await plugin.call("Plugin.Activate", undefined));
-    if (listOf(provided).includes(capability)) return plugin;
+    const { Implements } = decodePluginAnswer(await plugin.call("Plugin.Activate", undefined));
+    if (Implements.includes(capability)) return plugin;
     throw new SystemError("legacy plugin: plugin does not implement the requested driver");
   }
 
   async locate(name: string, capability: string): Promise<ManagedPlugin> {
     const managed = await this.#managed(name, capability);
     if (managed === undefined) throw pluginNotFound(name);
-    const rootDir = stringOf(recordOf(await this.#engine.call("GET", "/info"))["DockerRootDir"]);
-    const directory = join(rootDir ?? "/var/lib/docker", "plugins", managed.id);
+    const { DockerRootDir } = decodeInfo(await this.#engine.call("GET", "/info"));
+    const directory = join(DockerRootDir ?? "/var/lib/docker", "plugins", managed.id);
     return {
       socketPath: managed.socketPath,
       hostPath: (path) => hostPathOf(path, directory, managed.propagatedMount),
@@ -75,19 +79,13 @@ export class DockerPlugins implements Plugins {
     const path = name.split("/").map(encodeURIComponent).join("/");
     const found = await this.#engine.call("GET", `/plugins/${path}/json`).catch(onlyNotFound);
     if (found === undefined) return undefined;
-    const { Id, Enabled: isEnabled, Config } = recordOf(found);
-    const [id, config] = [stringOf(Id) ?? "", recordOf(Config)];
-    if (isEnabled !== true) throw new ConflictError(`plugin ${name} found but disabled`);
-    const { Types: types, Socket: socket } = recordOf(config["Interface"]);
-    const isProvided = listOf(types).some((type) =>
-      String(type).startsWith(`docker.${capability}/`),
-    );
-    if (!isProvided) {
+    const { Id: id, Enabled, Config } = decodePlugin(found);
+    if (!Enabled) throw new ConflictError(`plugin ${name} found but disabled`);
+    if (!Config.Interface.Types.some((type) => type.startsWith(`docker.${capability}/`))) {
       throw new SystemError(`plugin does not provide ${JSON.stringify(capability)} capability`);
     }
-    const { sockets } = this.#directories;
-    const socketPath = join(sockets, id, stringOf(socket) ?? "");
-    return { id, socketPath, propagatedMount: stringOf(config["PropagatedMount"]) ?? "" };
+    const socketPath = join(this.#directories.sockets, id, Config.Interface.Socket);
+    return { id, socketPath, propagatedMount: Config.PropagatedMount };
   }
 
   #pluginAt(address: PluginAddress): Plugin {
@@ -101,7 +99,7 @@ export class DockerPlugins implements Plugins {
       if (answer !== undefined) return answer;
       throw new SystemError("the plugin's answer is not JSON");
     }
-    const reason = stringOf(recordOf(answer)["Err"]) || `the plugin answered with status ${status}`;
+    const reason = decodePluginAnswer(answer).Err || `the plugin answered with status ${status}`;
     throw new SystemError(reason);
   }
 

@@ -1,6 +1,5 @@
 /** The local Docker Engine as the runtime of tasks. It touches only containers and networks with Weft's labels. */
 import type { Clock } from "../../../base/clock.ts";
-import { listOf, recordOf, stringOf } from "../../../base/data/decode.ts";
 import {
   ConflictError,
   messageOf,
@@ -16,6 +15,13 @@ import {
 import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import type { GenericResource, LocalNetwork } from "../../../shared/cluster/objects.ts";
 import type { ContainerNames } from "../../../shared/cluster/task-names.ts";
+import {
+  type ContainerRow,
+  decodeContainer,
+  decodeContainerRows,
+  decodeCreated,
+  decodeInfo,
+} from "../../../shared/docker/engine-objects.ts";
 import type {
   ContainerConfig,
   ContainerNetwork,
@@ -151,19 +157,13 @@ export class DockerRuntime implements Runtime {
   }
 
   async addressesIn(network: string): Promise<ReadonlyMap<string, ContainerNames>> {
-    const containers = await this.#client.call("GET", "/containers/json", {
-      query: { all: true, filters: JSON.stringify({ network: [network] }) },
-    });
-    const addresses = listOf(containers).flatMap((container): [string, ContainerNames][] => {
-      const networks = recordOf(recordOf(recordOf(container)["NetworkSettings"])["Networks"]);
-      const endpoint = recordOf(networks[network]);
-      const given = stringOf(recordOf(endpoint["IPAMConfig"])["IPv4Address"]);
-      const address = given ?? stringOf(endpoint["IPAddress"]);
+    const rows = await this.#rows({ network: [network] });
+    const addresses = rows.flatMap(({ Id, Names, NetworkSettings }): [string, ContainerNames][] => {
+      const endpoint = NetworkSettings.Networks[network];
+      const address = endpoint?.IPAMConfig.IPv4Address ?? endpoint?.IPAddress;
       // The container's own name has one slash. Names with more come from linked containers.
-      const names = listOf(recordOf(container)["Names"]).map((name) => stringOf(name) ?? "");
-      const name = names.find((each) => each.lastIndexOf("/") === 0)?.slice(1) ?? "";
-      const containerID = stringOf(recordOf(container)["Id"]) ?? "";
-      return address === undefined ? [] : [[address, { name, containerID }]];
+      const name = Names.find((each) => each.lastIndexOf("/") === 0)?.slice(1) ?? "";
+      return address === undefined ? [] : [[address, { name, containerID: Id }]];
     });
     return new Map(addresses);
   }
@@ -233,9 +233,8 @@ export class DockerRuntime implements Runtime {
       inspecting.abort(),
     );
     const states = rows.map(async (row) => {
-      const id = stringOf(recordOf(row)["Id"]) ?? "";
       try {
-        return containerStateOf(await this.#inspect(id, { signal: inspecting.signal }));
+        return containerStateOf(await this.#inspect(row.Id, { signal: inspecting.signal }));
       } catch {
         return containerStateOfRow(row);
       }
@@ -262,13 +261,12 @@ export class DockerRuntime implements Runtime {
     options: LogOptions,
     signal: AbortSignal,
   ): AsyncIterable<LogFrame> {
-    const inspected = recordOf(await this.#inspect(containerID));
+    const { Config } = decodeContainer(await this.#inspect(containerID));
     const chunks = await this.#client.stream("GET", `/containers/${containerID}/logs`, {
       query: { ...options, tail: options.tail ?? "all" },
       signal,
     });
-    const isTerminal = recordOf(inspected["Config"])["Tty"] === true;
-    yield* isTerminal ? terminalLines(chunks) : demultiplex(chunks);
+    yield* Config.Tty ? terminalLines(chunks) : demultiplex(chunks);
   }
 
   /** Closes the connections to the Engine. */
@@ -301,7 +299,7 @@ export class DockerRuntime implements Runtime {
   #settings(): Promise<EngineSettings> {
     const { reading } = this.#events;
     if (reading !== undefined && reading === this.#known?.reading) return this.#known.settings;
-    const settings = this.#client.call("GET", "/info").then(settingsOf);
+    const settings = this.#client.call("GET", "/info").then(decodeInfo).then(settingsOf);
     this.#known = reading === undefined ? undefined : { reading, settings };
     settings.catch(() => (this.#known = undefined));
     return settings;
@@ -310,21 +308,19 @@ export class DockerRuntime implements Runtime {
   /** A daemon that crashed may have left a container without some of its networks. Its hosts file is empty. */
   async #refuseIncomplete(containerID: string): Promise<void> {
     if (this.#hosts === undefined) return;
-    const mounts = listOf(recordOf(await this.#inspect(containerID))["Mounts"]).map(recordOf);
-    const own = mounts.find(({ Destination }) => isHostsPath(stringOf(Destination)));
-    if (own === undefined || !(await this.#hosts.isEmpty(stringOf(own["Source"]) ?? ""))) return;
+    const { Mounts } = decodeContainer(await this.#inspect(containerID));
+    const own = Mounts.find(({ Destination }) => isHostsPath(Destination));
+    if (own === undefined || !(await this.#hosts.isEmpty(own.Source))) return;
     throw new SystemError(`container ${containerID} was left incomplete`);
   }
 
   /** The tasks' containers. Removes the hosts files of tasks that have none. */
-  async #rowsAndSweep(): Promise<readonly unknown[]> {
+  async #rowsAndSweep(): Promise<readonly ContainerRow[]> {
     // Read first: a file may be newer than the Engine's answer, and so may its container.
     const files = (await this.#hosts?.tasks()) ?? [];
     const unused = new Set(files.filter((taskID) => !this.#creating.has(taskID)));
     const rows = await this.#rows({ label: [TASK_LABEL] });
-    for (const row of rows) {
-      unused.delete(stringOf(recordOf(recordOf(row)["Labels"])[TASK_LABEL]) ?? "");
-    }
+    for (const { Labels } of rows) unused.delete(Labels[TASK_LABEL] ?? "");
     for (const taskID of unused) {
       if (!this.#creating.has(taskID)) this.#hosts?.remove(taskID);
     }
@@ -334,10 +330,9 @@ export class DockerRuntime implements Runtime {
   /** Connects the container to networks that it lacks, which an adopted one may. */
   async #connect(containerID: string, networks: readonly ContainerNetwork[]): Promise<void> {
     if (networks.length === 0) return;
-    const settings = recordOf(recordOf(await this.#inspect(containerID))["NetworkSettings"]);
-    const connected = recordOf(settings["Networks"]);
+    const { NetworkSettings } = decodeContainer(await this.#inspect(containerID));
     for (const network of networks) {
-      if (Object.hasOwn(connected, network.name)) continue;
+      if (Object.hasOwn(NetworkSettings.Networks, network.name)) continue;
       await this.#client.call("POST", `/networks/${encodeURIComponent(network.name)}/connect`, {
         body: { Container: containerID, EndpointConfig: endpointConfigOf(network) },
       });
@@ -388,16 +383,16 @@ export class DockerRuntime implements Runtime {
     }
   }
 
-  async #rows(filters: { readonly label: readonly string[] }): Promise<readonly unknown[]> {
+  async #rows(filters: Record<string, readonly string[]>): Promise<readonly ContainerRow[]> {
     const containers = await this.#client.call("GET", "/containers/json", {
       query: { all: true, filters: JSON.stringify(filters) },
     });
-    return listOf(containers);
+    return decodeContainerRows(containers);
   }
 }
 
 function containerIDOf(answer: unknown): string {
-  const containerID = stringOf(recordOf(answer)["Id"]);
+  const containerID = decodeCreated(answer).Id;
   if (containerID === undefined) throw new SystemError("the Docker Engine named no container");
   return containerID;
 }

@@ -15,6 +15,7 @@ import { messageOf, SystemError, UnavailableError, type WeftError } from "../../
 import { engineSocketOf, type IsEngineStopped } from "../../../base/net/engine-socket.ts";
 import { errorOfStatus } from "../../../base/net/http-status.ts";
 import { Agent, request as httpRequest } from "../../../base/net/node-http.ts";
+import { decodeInfo, decodeRefusal } from "../../../shared/docker/engine-objects.ts";
 
 /** The newest API version that this code supports. Older Engines get their own version. */
 const NEWEST_API_VERSION = "1.51";
@@ -124,8 +125,7 @@ export class EngineClient {
   async swarmState(): Promise<string> {
     const header = stringOf((await this.#ping({}))["swarm"]);
     if (header !== undefined) return header;
-    const { Swarm } = recordOf(await this.call("GET", "/info"));
-    return stringOf(recordOf(Swarm)["LocalNodeState"]) || "inactive";
+    return decodeInfo(await this.call("GET", "/info")).Swarm.LocalNodeState || "inactive";
   }
 
   async #ping(init: Pick<CallInit, "signal" | "timeoutMs">): Promise<IncomingHttpHeaders> {
@@ -294,7 +294,7 @@ function errorOf(status: number, body: string): WeftError {
 
 function refusalText(body: string): string | undefined {
   try {
-    return stringOf(recordOf(JSON.parse(body))["message"]);
+    return decodeRefusal(JSON.parse(body)).message;
   } catch {
     return body.trim() === "" ? undefined : body.trim();
   }

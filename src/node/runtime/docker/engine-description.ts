@@ -1,9 +1,14 @@
 /** Converts the Engine's `GET /info` to the node's description. */
 
-import { listOf, numberOf, recordOf, stringOf, stringsOf } from "../../../base/data/decode.ts";
 import { defined } from "../../../base/data/defined.ts";
 import { mergedResources } from "../../../shared/cluster/generic-resources.ts";
 import type { GenericResource, NodeDescription } from "../../../shared/cluster/objects.ts";
+import {
+  type DockerPlugin,
+  decodeInfo,
+  decodePlugins,
+  type EngineInfo,
+} from "../../../shared/docker/engine-objects.ts";
 import type { RuntimeDescription } from "../runtime.ts";
 import { settingsOf } from "./engine-settings.ts";
 
@@ -19,37 +24,30 @@ export function descriptionOf(
   managed: unknown = [],
   configured: readonly GenericResource[] = [],
 ): RuntimeDescription {
-  const info = recordOf(answer);
-  const cpus = numberOf(info["NCPU"]);
-  const ofEngine = listOf(info["GenericResources"]).flatMap(genericResourceOf);
+  const info = decodeInfo(answer);
+  const ofEngine = info.GenericResources.flatMap(genericResourceOf);
   const genericResources = mergedResources(ofEngine, configured);
   return {
-    hostname: stringOf(info["Name"]) ?? "",
-    platform: {
-      architecture: stringOf(info["Architecture"]) ?? "",
-      os: stringOf(info["OSType"]) ?? "",
-    },
+    hostname: info.Name,
+    platform: { architecture: info.Architecture, os: info.OSType },
     resources: defined({
-      nanoCPUs: cpus === undefined ? undefined : cpus * NANO_CPUS_PER_CPU,
-      memoryBytes: numberOf(info["MemTotal"]),
+      nanoCPUs: info.NCPU === undefined ? undefined : info.NCPU * NANO_CPUS_PER_CPU,
+      memoryBytes: info.MemTotal,
       genericResources: genericResources.length === 0 ? undefined : genericResources,
     }),
     engine: {
-      engineVersion: stringOf(info["ServerVersion"]) ?? "",
-      labels: Object.fromEntries(stringsOf(info["Labels"]).map(labelOf)),
-      plugins: [...pluginsOf(info["Plugins"]), ...listOf(managed).flatMap(managedPluginOf)],
+      engineVersion: info.ServerVersion ?? "",
+      labels: Object.fromEntries(info.Labels.map(labelOf)),
+      plugins: [...pluginsOf(info), ...decodePlugins(managed).flatMap(managedPluginOf)],
     },
     ...(settingsOf(info).keepsContainers && { keepsContainers: true }),
   };
 }
 
 /** `node-generic-resources` of the Engine's daemon.json. */
-function genericResourceOf(value: unknown): readonly GenericResource[] {
-  const resource = recordOf(value);
-  const discrete = recordOf(resource["DiscreteResourceSpec"]);
-  const named = recordOf(resource["NamedResourceSpec"]);
-  const kind = stringOf(discrete["Kind"]) ?? stringOf(named["Kind"]);
-  const [amount, name] = [numberOf(discrete["Value"]), stringOf(named["Value"])];
+function genericResourceOf(resource: EngineInfo["GenericResources"][number]): GenericResource[] {
+  const { DiscreteResourceSpec: discrete, NamedResourceSpec: named } = resource;
+  const [kind, amount, name] = [discrete.Kind ?? named.Kind, discrete.Value, named.Value];
   if (kind === undefined) return [];
   if (amount !== undefined) return [{ discreteResourceSpec: { kind, value: amount } }];
   return name === undefined ? [] : [{ namedResourceSpec: { kind, value: name } }];
@@ -68,19 +66,16 @@ const TYPE_BY_CAPABILITY = new Map([
   ["logdriver", "Log"],
 ]);
 
-function managedPluginOf(value: unknown): NodeDescription["engine"]["plugins"] {
-  const plugin = recordOf(value);
-  const name = stringOf(plugin["Name"]);
-  if (plugin["Enabled"] !== true || name === undefined) return [];
-  const types = stringsOf(recordOf(recordOf(plugin["Config"])["Interface"])["Types"]);
-  return types.flatMap((text) => {
+function managedPluginOf(plugin: DockerPlugin): NodeDescription["engine"]["plugins"] {
+  const name = plugin.Name;
+  if (!plugin.Enabled || name === undefined) return [];
+  return plugin.Config.Interface.Types.flatMap((text) => {
     const capability = /^docker\.(\w+)\//.exec(text)?.[1];
     if (capability === undefined) return [];
     return [{ type: TYPE_BY_CAPABILITY.get(capability) ?? capability, name }];
   });
 }
 
-function pluginsOf(value: unknown): NodeDescription["engine"]["plugins"] {
-  const plugins = recordOf(value);
-  return PLUGIN_TYPES.flatMap((type) => stringsOf(plugins[type]).map((name) => ({ type, name })));
+function pluginsOf({ Plugins }: EngineInfo): NodeDescription["engine"]["plugins"] {
+  return PLUGIN_TYPES.flatMap((type) => Plugins[type].map((name) => ({ type, name })));
 }

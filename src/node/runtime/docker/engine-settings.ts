@@ -1,7 +1,7 @@
 /** The settings of the Engine that change how Weft runs tasks, from its `GET /info`. Pure. */
 
-import { recordOf, stringOf, stringsOf } from "../../../base/data/decode.ts";
 import { SystemError } from "../../../base/errors.ts";
+import type { EngineInfo } from "../../../shared/docker/engine-objects.ts";
 import type { FileOwner } from "../runtime.ts";
 
 export interface EngineSettings {
@@ -16,16 +16,15 @@ export interface EngineSettings {
   readonly dataRoot: string;
 }
 
-export function settingsOf(answer: unknown): EngineSettings {
-  const info = recordOf(answer);
+export function settingsOf(info: EngineInfo): EngineSettings {
   // As "name=seccomp,profile=default".
-  const security = stringsOf(info["SecurityOptions"]).flatMap((option) => option.split(","));
+  const security = info.SecurityOptions.flatMap((option) => option.split(","));
   return {
     remapsUsers: security.includes("name=userns"),
     usesSELinux: security.includes("name=selinux"),
-    keepsContainers: info["LiveRestoreEnabled"] === true,
+    keepsContainers: info.LiveRestoreEnabled,
     isRootless: security.includes("name=rootless"),
-    dataRoot: stringOf(info["DockerRootDir"]) ?? "",
+    dataRoot: info.DockerRootDir ?? "",
   };
 }
 

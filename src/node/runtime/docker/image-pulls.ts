@@ -3,8 +3,13 @@
  * have moved. The local image is used only if the pull fails.
  */
 import type { Clock } from "../../../base/clock.ts";
-import { type Json, listOf, recordOf, stringOf } from "../../../base/data/decode.ts";
 import { messageOf, NotFoundError, SystemError, UnavailableError } from "../../../base/errors.ts";
+import {
+  type DockerImage,
+  decodeImage,
+  decodePullProgress,
+  type PullProgress,
+} from "../../../shared/docker/engine-objects.ts";
 import type { EnsureImageInit } from "../runtime.ts";
 import { type EngineClient, EngineConnectionError } from "./engine-client.ts";
 import {
@@ -84,9 +89,8 @@ export class ImagePulls {
     };
     let timer = this.#clock.timer("image-pull", FIRST_ANSWER_MS, onSilence);
     const layers = new Map<string, string>();
-    const onLine = (line: Json) => {
+    const onLine = ({ id, status }: PullProgress) => {
       timer.cancel();
-      const [id, status = ""] = [stringOf(line["id"]), stringOf(line["status"])];
       if (id !== undefined && !status.startsWith("Pulling from ")) layers.set(id, status);
       if (!isRegistrysTurn([...layers.values()])) return;
       timer = this.#clock.timer("image-pull", STALL_MS, () =>
@@ -107,9 +111,11 @@ export class ImagePulls {
   }
 
   /** The Engine gets the name as the user wrote it, since it may also be an image's ID. Undefined if it lacks the image. */
-  async #inspect(image: string): Promise<Json | undefined> {
+  async #inspect(image: string): Promise<DockerImage | undefined> {
     try {
-      return recordOf(await this.#client.call("GET", `/images/${encodeURIComponent(image)}/json`));
+      return decodeImage(
+        await this.#client.call("GET", `/images/${encodeURIComponent(image)}/json`),
+      );
     } catch (error) {
       if (error instanceof NotFoundError) return undefined;
       throw error;
@@ -119,7 +125,7 @@ export class ImagePulls {
   async #pull(
     reference: ImageReference,
     init: EnsureImageInit,
-    onLine?: (line: Json) => void,
+    onLine?: (line: PullProgress) => void,
   ): Promise<void> {
     const answer = await this.#client.stream("POST", "/images/create", {
       query: { fromImage: reference.name, tag: pullTagOf(reference) },
@@ -127,9 +133,10 @@ export class ImagePulls {
       signal: init.signal,
     });
     try {
-      for await (const line of jsonLines(answer)) {
+      for await (const json of jsonLines(answer)) {
+        const line = decodePullProgress(json);
         // `error` is deprecated.
-        const error = stringOf(recordOf(line["errorDetail"])["message"]) ?? stringOf(line["error"]);
+        const error = line.errorDetail.message ?? line.error;
         if (error !== undefined) throw new SystemError(error);
         this.#answered.add(reference);
         this.#silentSince.delete(registryOf(reference));
@@ -153,9 +160,9 @@ function isRegistrysTurn(layers: readonly string[]): boolean {
 }
 
 /** Whether the local image was built or loaded on this host, under a name without a registry. */
-function isUnpublished({ name }: ImageReference, local: Json): boolean {
+function isUnpublished({ name }: ImageReference, local: DockerImage): boolean {
   const namesRegistry = name.startsWith(`${registryOf({ name })}/`);
-  return !namesRegistry && listOf(local["RepoDigests"]).length === 0;
+  return !namesRegistry && local.RepoDigests.length === 0;
 }
 
 function silenceOf(registry: string): string {
@@ -163,16 +170,9 @@ function silenceOf(registry: string): string {
 }
 
 /** One line of progress as Docker's CLI prints it. */
-function progressText(line: Json): string {
-  const layer = stringOf(line["id"]);
-  const status = stringOf(line["status"]) ?? "";
-  const { current, total } = recordOf(line["progressDetail"]) as {
-    current?: unknown;
-    total?: unknown;
-  };
+function progressText({ id: layer, status, progressDetail }: PullProgress): string {
+  const { current, total = 0 } = progressDetail;
   const share =
-    typeof current === "number" && typeof total === "number" && total > 0
-      ? ` ${Math.floor((current / total) * 100)}%`
-      : "";
+    current !== undefined && total > 0 ? ` ${Math.floor((current / total) * 100)}%` : "";
   return `${layer === undefined ? "" : `${layer}: `}${status}${share}`;
 }

@@ -1,12 +1,11 @@
 /** Streams with one JSON object per line, such as the Engine's events and pull progress. */
 import { StringDecoder } from "node:string_decoder";
-import { type Json, recordOf } from "../../../base/data/decode.ts";
 import { SystemError } from "../../../base/errors.ts";
 
 /** A longer line ends the stream with an error. */
 const MAX_LINE_CHARACTERS = 4 * 1024 * 1024;
 
-export async function* jsonLines(chunks: AsyncIterable<Uint8Array>): AsyncIterable<Json> {
+export async function* jsonLines(chunks: AsyncIterable<Uint8Array>): AsyncIterable<unknown> {
   const decoder = new StringDecoder("utf8");
   let rest = "";
   for await (const chunk of chunks) {
@@ -21,9 +20,9 @@ export async function* jsonLines(chunks: AsyncIterable<Uint8Array>): AsyncIterab
   if (rest.trim() !== "") yield parseLine(rest);
 }
 
-function parseLine(line: string): Json {
+function parseLine(line: string): unknown {
   try {
-    return recordOf(JSON.parse(line));
+    return JSON.parse(line);
   } catch (cause) {
     throw new SystemError("a line of the Docker Engine's answer is not JSON", { cause });
   }

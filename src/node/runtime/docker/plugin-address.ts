@@ -4,9 +4,9 @@
  */
 import { readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
-import { recordOf, stringOf } from "../../../base/data/decode.ts";
 import { textOfFile } from "../../../base/disk/user-files.ts";
 import { SystemError } from "../../../base/errors.ts";
+import { decoder, object, optionalText, text } from "../../../shared/docker/fields.ts";
 
 export interface PluginDirectories {
   readonly sockets: string;
@@ -44,12 +44,12 @@ export async function legacyPlugin(
   }
   for (const directory of specs) {
     for (const path of pathsOf(directory, name, ".spec")) {
-      const text = await textOf(path);
-      if (text !== undefined) return { url: checkedUrl(text.trim(), path) };
+      const content = await textOf(path);
+      if (content !== undefined) return { url: checkedUrl(content.trim(), path) };
     }
     for (const path of pathsOf(directory, name, ".json")) {
-      const text = await textOf(path);
-      if (text !== undefined) return addressIn(text, path);
+      const content = await textOf(path);
+      if (content !== undefined) return addressIn(content, path);
     }
   }
   return undefined;
@@ -70,22 +70,22 @@ async function textOf(path: string): Promise<string | undefined> {
   }
 }
 
-function addressIn(text: string, path: string): PluginAddress {
-  const file = recordOf(parsed(text, path));
-  const tls = recordOf(file["TLSConfig"]);
-  return {
-    url: checkedUrl(stringOf(file["Addr"]) ?? "", path),
-    tls: {
-      caFile: stringOf(tls["CAFile"]),
-      certFile: stringOf(tls["CertFile"]),
-      keyFile: stringOf(tls["KeyFile"]),
-    },
-  };
+const decodeFile = decoder(
+  object({
+    Addr: text,
+    TLSConfig: object({ CAFile: optionalText, CertFile: optionalText, KeyFile: optionalText }),
+  }),
+);
+
+function addressIn(content: string, path: string): PluginAddress {
+  const { Addr, TLSConfig } = decodeFile(parsed(content, path));
+  const { CAFile: caFile, CertFile: certFile, KeyFile: keyFile } = TLSConfig;
+  return { url: checkedUrl(Addr, path), tls: { caFile, certFile, keyFile } };
 }
 
-function parsed(text: string, path: string): unknown {
+function parsed(content: string, path: string): unknown {
   try {
-    return JSON.parse(text);
+    return JSON.parse(content);
   } catch (cause) {
     throw new SystemError(`${path} is not JSON`, { cause });
   }

@@ -4,7 +4,7 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import { type Json, listOf, recordOf, stringOf } from "../../../base/data/decode.ts";
+import { type Json, listOf } from "../../../base/data/decode.ts";
 import {
   ConflictError,
   ForbiddenError,
@@ -17,6 +17,11 @@ import { Serial } from "../../../base/serial.ts";
 import { NETWORK_ID_LABEL, NETWORK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import { MTU_OPTION } from "../../../shared/cluster/network-constants.ts";
 import type { LocalNetwork } from "../../../shared/cluster/objects.ts";
+import {
+  type DockerNetwork,
+  decodeNetwork,
+  decodeNetworks,
+} from "../../../shared/docker/engine-objects.ts";
 import {
   KIND_OPTION,
   KIND_OVERLAY,
@@ -85,12 +90,11 @@ export class EngineNetworks {
    * The settings of the node's configuration network (`--config-only`). They are copied, because the Engine takes no
    * labels for a network that refers to them.
    */
-  async #settingsOf({ configFrom }: LocalNetwork): Promise<Json> {
-    if (configFrom === undefined) return {};
+  async #settingsOf({ configFrom }: LocalNetwork): Promise<DockerNetwork> {
+    if (configFrom === undefined) return decodeNetwork({});
     const path = `/networks/${encodeURIComponent(configFrom)}`;
-    const answer = await this.#client.call("GET", path, { harmless: [404] });
-    const found = recordOf(answer);
-    if (found["ConfigOnly"] === true && found["Name"] === configFrom) return found;
+    const found = decodeNetwork(await this.#client.call("GET", path, { harmless: [404] }));
+    if (found.ConfigOnly && found.Name === configFrom) return found;
     throw new InvalidParameterError(
       `configuration network ${JSON.stringify(configFrom)} does not exist`,
     );
@@ -147,10 +151,11 @@ export class EngineNetworks {
   /** Names of all networks that Weft made. */
   async list(): Promise<readonly string[]> {
     const filters = JSON.stringify({ label: [NETWORK_LABEL] });
-    const networks = listOf(
-      await this.#client.call("GET", `/networks?filters=${encodeURIComponent(filters)}`),
+    const networks = await this.#client.call(
+      "GET",
+      `/networks?filters=${encodeURIComponent(filters)}`,
     );
-    return networks.map((network) => stringOf(recordOf(network)["Name"]) ?? "");
+    return decodeNetworks(networks).map(({ Name }) => Name);
   }
 
   /**
@@ -191,11 +196,10 @@ export class EngineNetworks {
 
   async #find(name: string): Promise<EngineNetwork | undefined> {
     try {
-      const answer = recordOf(
-        await this.#client.call("GET", `/networks/${encodeURIComponent(name)}`),
-      );
+      const path = `/networks/${encodeURIComponent(name)}`;
+      const answer = decodeNetwork(await this.#client.call("GET", path));
       // The Engine also accepts the beginning of an ID as a name.
-      return answer["Name"] === name ? networkOf(answer) : undefined;
+      return answer.Name === name ? networkOf(answer) : undefined;
     } catch (error) {
       if (error instanceof NotFoundError) return undefined;
       throw error;
@@ -216,21 +220,17 @@ function stillUsed(cause: unknown): UnavailableError {
   return new UnavailableError("containers of the network before are still ending", { cause });
 }
 
-function networkOf(answer: unknown): EngineNetwork {
-  const network = recordOf(answer);
-  const ipam = recordOf(network["IPAM"]);
+function networkOf(network: DockerNetwork): EngineNetwork {
   return {
-    id: stringOf(network["Id"]) ?? "",
-    driver: stringOf(network["Driver"]) ?? "",
-    ours: recordOf(network["Labels"])[NETWORK_LABEL] !== undefined,
-    ipamDriver: stringOf(ipam["Driver"]) ?? "",
-    subnets: listOf(ipam["Config"]).map((config) => stringOf(recordOf(config)["Subnet"]) ?? ""),
-    internal: network["Internal"] === true,
-    networkID: stringOf(recordOf(network["Labels"])[NETWORK_ID_LABEL]),
-    options: recordOf(network["Options"]),
-    containers: Object.values(recordOf(network["Containers"])).flatMap(
-      (container) => stringOf(recordOf(container)["Name"]) ?? [],
-    ),
+    id: network.Id,
+    driver: network.Driver,
+    ours: NETWORK_LABEL in network.Labels,
+    ipamDriver: network.IPAM.Driver,
+    subnets: network.IPAM.Config.map(({ Subnet = "" }) => Subnet),
+    internal: network.Internal,
+    networkID: network.Labels[NETWORK_ID_LABEL],
+    options: network.Options,
+    containers: Object.values(network.Containers).flatMap(({ Name }) => Name ?? []),
   };
 }
 
@@ -265,23 +265,18 @@ function networkBody(network: RuntimeNetwork) {
 }
 
 /** `settings`: the configuration network as the Engine describes it. */
-function localBody(network: LocalNetwork, settings: Json) {
+function localBody(network: LocalNetwork, settings: DockerNetwork) {
   const { id, name, driver, driverOptions, internal, ipv6Enabled, labels } = network;
-  const { Driver, Options = {}, Config = [] } = recordOf(settings["IPAM"]);
+  const { Driver, Options = {}, Config = [] } = settings.IPAM.raw;
   return {
     Name: name,
     CheckDuplicate: true,
     Driver: driver,
     Internal: internal,
-    EnableIPv6: ipv6Enabled || settings["EnableIPv6"] === true,
+    EnableIPv6: ipv6Enabled || settings.EnableIPv6,
     ...(Driver === undefined ? {} : { IPAM: { Driver, Options, Config } }),
-    Options: { ...recordOf(settings["Options"]), ...driverOptions },
-    Labels: {
-      ...recordOf(settings["Labels"]),
-      ...labels,
-      [NETWORK_LABEL]: name,
-      [NETWORK_ID_LABEL]: id,
-    },
+    Options: { ...settings.Options, ...driverOptions },
+    Labels: { ...settings.Labels, ...labels, [NETWORK_LABEL]: name, [NETWORK_ID_LABEL]: id },
   };
 }
 
