@@ -17,10 +17,6 @@ export function stringOf(value: unknown): string | undefined {
   return typeof value === "string" ? value : undefined;
 }
 
-export function numberOf(value: unknown): number | undefined {
-  return typeof value === "number" && Number.isFinite(value) ? value : undefined;
-}
-
 export function stringsOf(value: unknown): readonly string[] {
   return listOf(value).filter((entry): entry is string => typeof entry === "string");
 }

@@ -1,18 +1,11 @@
 /** Finds the services that cannot run in the other cluster yet, before any of them is stopped. Pure. */
 
-import { type Json, recordOf } from "../../base/data/decode.ts";
 import { meetsExpressions } from "../../shared/cluster/constraints.ts";
 import type { Node } from "../../shared/cluster/objects.ts";
-import { constraintsOf, hostsOf, localVolumes } from "./copied-service.ts";
+import type { SwarmNode, SwarmService } from "../../shared/docker/swarm-objects.ts";
+import { hostsOf, localVolumes } from "./copied-service.ts";
 import { groupsOf } from "./copy-plan.ts";
-import {
-  hostnameOf,
-  nameOf,
-  presentHostnames,
-  runsIn,
-  type SwarmSnapshot,
-  specOf,
-} from "./swarm-snapshot.ts";
+import { presentHostnames, runsIn, type SwarmSnapshot } from "./swarm-snapshot.ts";
 import { resumed } from "./switch-service.ts";
 
 export interface Clusters {
@@ -25,17 +18,17 @@ export interface Clusters {
  * the clusters do not share networks.
  */
 export function blockedStarts(
-  chosen: readonly Json[],
+  chosen: readonly SwarmService[],
   clusters: Clusters,
   isBack: boolean,
 ): ReadonlyMap<string, string> {
-  const names = chosen.map(nameOf);
+  const names = chosen.map(({ Spec }) => Spec.Name);
   const blocked = new Map<string, string>();
   for (const here of chosen) {
-    const there = clusters.old.services.find((service) => nameOf(service) === nameOf(here));
+    const there = clusters.old.services.find(({ Spec }) => Spec.Name === here.Spec.Name);
     if (there === undefined) continue;
     const reason = isBack ? blockedThere(here, there, clusters) : blockedHere(there, clusters);
-    if (reason !== undefined) blocked.set(nameOf(here), reason);
+    if (reason !== undefined) blocked.set(here.Spec.Name, reason);
   }
   const waiting = [...blocked.keys()];
   for (const group of groupsOf(clusters.old)) {
@@ -49,47 +42,50 @@ export function blockedStarts(
 }
 
 /** A service waits until the host of its volume has joined Weft. */
-function blockedHere(there: Json, { old, weft }: Clusters): string | undefined {
+function blockedHere(there: SwarmService, { old, weft }: Clusters): string | undefined {
   const moved = presentHostnames(weft.nodes);
   const missing = hostsOf(there, old).filter((hostname) => !moved.has(hostname));
   return waitingFor(missing, there);
 }
 
 /** A service returns after the host of its volume, and only if the old Swarm has a node for it. */
-function blockedThere(here: Json, there: Json, { old, weft }: Clusters): string | undefined {
-  const ready = old.nodes.filter((node) => recordOf(node["Status"])["State"] === "ready");
+function blockedThere(
+  here: SwarmService,
+  there: SwarmService,
+  { old, weft }: Clusters,
+): string | undefined {
+  const ready = old.nodes.filter((node) => node.Status.State === "ready");
   const moved = presentHostnames(weft.nodes).difference(presentHostnames(ready));
   // The old Swarm shows a host as ready for some seconds after it has left.
   const inUse = runsIn(weft, here) ? presentHostnames(weft.nodes) : moved;
   const hosts = new Set([...hostsOf(here, weft), ...hostsOf(there, old)]);
   const waiting = waitingFor([...hosts.intersection(inUse)], there);
   if (waiting !== undefined) return `${waiting}. Move the host back to the old Swarm first`;
-  const constraints = constraintsOf(resumed(specOf(there)));
-  const suits = (node: Json) =>
-    specOf(node)["Availability"] === "active" && meetsExpressions(constraints, nodeOf(node));
+  const constraints = resumed(there.Spec).TaskTemplate.Placement.Constraints;
+  const suits = (node: SwarmNode) =>
+    node.Spec.Availability === "active" && meetsExpressions(constraints, nodeOf(node));
   if (!runsIn(weft, here) || ready.some(suits)) return undefined;
   const wanted = constraints.length === 0 ? "" : ` with ${constraints.join(", ")}`;
   return `stays here: the old Swarm has no ready and active node${wanted}`;
 }
 
-function waitingFor(hostnames: readonly string[], service: Json): string | undefined {
+function waitingFor(hostnames: readonly string[], service: SwarmService): string | undefined {
   const volumes = localVolumes(service);
   if (volumes.length === 0 || hostnames.length === 0) return undefined;
   return `waits for ${hostnames.join(", ")}: volume ${volumes.join(", ")} is there`;
 }
 
 /** The fields of a node that constraints refer to. */
-function nodeOf(node: Json): Node {
-  const { Platform, Engine } = recordOf(node["Description"]);
-  const { OS = "", Architecture = "" } = recordOf(Platform);
+function nodeOf({ ID, Spec, Status, Description }: SwarmNode): Node {
+  const { Hostname, Platform, Engine } = Description;
   return {
-    id: node["ID"],
-    spec: { role: specOf(node)["Role"], labels: recordOf(specOf(node)["Labels"]) },
-    status: { addr: recordOf(node["Status"])["Addr"] ?? "" },
+    id: ID,
+    spec: { role: Spec.Role, labels: Spec.Labels },
+    status: { addr: Status.Addr },
     description: {
-      hostname: hostnameOf(node),
-      platform: { os: OS, architecture: Architecture },
-      engine: { labels: recordOf(recordOf(Engine)["Labels"]) },
+      hostname: Hostname,
+      platform: { os: Platform.OS, architecture: Platform.Architecture },
+      engine: { labels: Engine.Labels },
     },
   } as Node;
 }

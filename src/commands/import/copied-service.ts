@@ -3,9 +3,10 @@
  * the old Swarm. Pure.
  */
 
-import { type Json, listOf, recordOf, stringOf, stringsOf } from "../../base/data/decode.ts";
+import type { Json } from "../../base/data/decode.ts";
 import { HOLD_LABEL } from "../../shared/cluster/service-labels.ts";
-import { hostnameOf, hostsByName, type SwarmSnapshot, specOf } from "./swarm-snapshot.ts";
+import type { SwarmService, SwarmServiceSpec } from "../../shared/docker/swarm-objects.ts";
+import { hostnameOf, hostsByName, type SwarmSnapshot } from "./swarm-snapshot.ts";
 
 export interface CopiedService {
   readonly spec: Json;
@@ -13,32 +14,33 @@ export interface CopiedService {
   readonly notes: readonly string[];
 }
 
-export function copiedService(service: Json, swarm: SwarmSnapshot, isHeld: boolean): CopiedService {
-  const old = specOf(service);
-  const task = recordOf(old["TaskTemplate"]);
-  const constraints = constraintsOf(old);
+export function copiedService(
+  service: SwarmService,
+  swarm: SwarmSnapshot,
+  isHeld: boolean,
+): CopiedService {
+  const old = service.Spec;
+  const task = old.TaskTemplate;
+  const constraints = task.Placement.Constraints;
   const home = homeOf(service, swarm);
   const named = [
     ...constraints.map((text) => withHostname(text, swarm)),
     ...(home === undefined ? [] : [`node.hostname==${home}`]),
   ];
   const ports = withAssignedPorts(service);
-  const endpoint = recordOf(old["EndpointSpec"]);
-  const labels = { ...recordOf(old["Labels"]), ...(isHeld ? { [HOLD_LABEL]: "true" } : {}) };
-  const { Networks: _, ...rest } = old;
+  const labels = { ...old.Labels, ...(isHeld ? { [HOLD_LABEL]: "true" } : {}) };
+  const { Networks: _, ...rest } = old.raw;
   const spec = {
     ...rest,
     Labels: labels,
     TaskTemplate: {
-      ...task,
-      ...(named.length === 0
-        ? {}
-        : { Placement: { ...recordOf(task["Placement"]), Constraints: named } }),
+      ...task.raw,
+      ...(named.length === 0 ? {} : { Placement: { ...task.Placement.raw, Constraints: named } }),
       Networks: networksOf(old, swarm),
     },
     ...(ports.length === 0
       ? {}
-      : { EndpointSpec: { ...endpoint, Ports: ports.map(({ port }) => port) } }),
+      : { EndpointSpec: { ...old.EndpointSpec.raw, Ports: ports.map(({ port }) => port) } }),
   };
   const notes = [
     ...(isHeld ? ["held"] : []),
@@ -56,25 +58,25 @@ export function copiedService(service: Json, swarm: SwarmSnapshot, isHeld: boole
  * The host of the service's data, if nothing else keeps the service there. In a new cluster, or after a drain, it would often
  * start on another host, with an empty volume.
  */
-export function homeOf(service: Json, swarm: SwarmSnapshot): string | undefined {
-  const constraints = constraintsOf(specOf(service));
+export function homeOf(service: SwarmService, swarm: SwarmSnapshot): string | undefined {
+  const constraints = service.Spec.TaskTemplate.Placement.Constraints;
   const [host, ...others] = hostsOf(service, swarm);
   const hasData = localVolumes(service).length > 0;
-  const isReplicated = recordOf(specOf(service)["Mode"])["Replicated"] !== undefined;
+  const isReplicated = service.Spec.Mode.Replicated !== undefined;
   if (!hasData || !isReplicated || others.length > 0) return undefined;
   return constraints.some((text) => isOfOneNode(text, swarm)) ? undefined : host;
 }
 
-export function constraintsOf(spec: Json): readonly string[] {
-  return stringsOf(recordOf(recordOf(spec["TaskTemplate"])["Placement"])["Constraints"]);
-}
-
 /** The definition with another constraint. Running tasks that meet it are not restarted. */
-export function constrained(spec: Json, constraint: string): Json {
-  const task = recordOf(spec["TaskTemplate"]);
-  const Constraints = [...constraintsOf(spec), constraint];
-  const Placement = { ...recordOf(task["Placement"]), Constraints };
-  return { ...spec, TaskTemplate: { ...task, Placement } };
+export function constrained(
+  { raw, TaskTemplate: task }: SwarmServiceSpec,
+  constraint: string,
+): Json {
+  const Placement = {
+    ...task.Placement.raw,
+    Constraints: [...task.Placement.Constraints, constraint],
+  };
+  return { ...raw, TaskTemplate: { ...task.raw, Placement } };
 }
 
 function isOfOneNode(constraint: string, swarm: SwarmSnapshot): boolean {
@@ -83,17 +85,14 @@ function isOfOneNode(constraint: string, swarm: SwarmSnapshot): boolean {
   const label = key.startsWith("labels.") ? key.slice("labels.".length) : undefined;
   if (label === undefined) return false;
   const nodes = [...hostsByName(swarm).values()];
-  return nodes.filter((node) => recordOf(specOf(node)["Labels"])[label] === value).length === 1;
+  return nodes.filter(({ Spec }) => Spec.Labels[label] === value).length === 1;
 }
 
 /** The service's networks by name, because they have other IDs in Weft. */
-function networksOf(old: Json, swarm: SwarmSnapshot): readonly Json[] {
-  const names = new Map(swarm.networks.map((network) => [network["Id"], network["Name"]]));
-  const given = listOf(recordOf(old["TaskTemplate"])["Networks"] ?? old["Networks"] ?? []);
-  return given.map((each) => {
-    const network = recordOf(each);
-    return { ...network, Target: names.get(network["Target"]) ?? network["Target"] };
-  });
+function networksOf(old: SwarmServiceSpec, swarm: SwarmSnapshot): readonly Json[] {
+  const names = new Map(swarm.networks.map(({ Id, Name }) => [Id, Name]));
+  const given = old.TaskTemplate.Networks ?? old.Networks;
+  return given.map(({ raw, Target }) => ({ ...raw, Target: names.get(Target) ?? Target }));
 }
 
 function withHostname(constraint: string, { nodes }: SwarmSnapshot): string {
@@ -109,37 +108,35 @@ function withHostname(constraint: string, { nodes }: SwarmSnapshot): string {
  * ones.
  */
 function withAssignedPorts(
-  service: Json,
+  service: SwarmService,
 ): readonly { readonly port: Json; readonly kept?: number }[] {
-  const assigned = listOf(recordOf(service["Endpoint"])["Ports"] ?? []).map(recordOf);
-  const given = listOf(recordOf(specOf(service)["EndpointSpec"])["Ports"] ?? []).map(recordOf);
-  return given.map((port) => {
-    if (Number(port["PublishedPort"] ?? 0) !== 0 || port["PublishMode"] === "host") return { port };
-    const isSame = (other: Json) =>
-      other["TargetPort"] === port["TargetPort"] && other["Protocol"] === port["Protocol"];
-    const kept = Number(assigned.find(isSame)?.["PublishedPort"] ?? 0);
+  return service.Spec.EndpointSpec.Ports.map(({ raw: port, ...given }) => {
+    if ((given.PublishedPort ?? 0) !== 0 || given.PublishMode === "host") return { port };
+    const assigned = service.Endpoint.Ports.find(
+      ({ TargetPort, Protocol }) => TargetPort === given.TargetPort && Protocol === given.Protocol,
+    );
+    const kept = assigned?.PublishedPort ?? 0;
     return kept === 0 ? { port } : { port: { ...port, PublishedPort: kept }, kept };
   });
 }
 
 /** The service's volumes that exist on only one host. Volumes without a name do not count: each task gets a new one. */
-export function localVolumes(service: Json): readonly string[] {
-  const names = mountsOf(service).flatMap((mount) => {
-    const driver = stringOf(recordOf(recordOf(mount["VolumeOptions"])["DriverConfig"])["Name"]);
-    const isLocal = mount["Type"] === "volume" && (driver === undefined || driver === "local");
-    return isLocal ? (stringOf(mount["Source"]) ?? []) : [];
+export function localVolumes(service: SwarmService): readonly string[] {
+  const names = service.Spec.TaskTemplate.ContainerSpec.Mounts.flatMap((mount) => {
+    const driver = mount.VolumeOptions.DriverConfig.Name ?? "local";
+    return mount.Type === "volume" && driver === "local" ? (mount.Source ?? []) : [];
   });
   return [...new Set(names)];
 }
 
 /** The hosts that run the service in the old Swarm. If none does, as after a drain, the last one that did. */
 export function hostsOf(
-  service: Json,
+  service: SwarmService,
   { nodes, tasks }: Pick<SwarmSnapshot, "nodes" | "tasks">,
 ): readonly string[] {
   const placed = tasks
-    .filter(({ ServiceID, NodeID }) => ServiceID === service["ID"] && (NodeID ?? "") !== "")
-    .toSorted((a, b) => String(a["CreatedAt"]).localeCompare(String(b["CreatedAt"])));
+    .filter(({ ServiceID, NodeID }) => ServiceID === service.ID && NodeID !== "")
+    .toSorted((a, b) => a.CreatedAt.localeCompare(b.CreatedAt));
   const running = placed.filter(({ DesiredState }) => DesiredState === "running");
   const ids = new Set(
     (running.length > 0 ? running : placed.slice(-1)).map(({ NodeID }) => NodeID),
@@ -147,18 +144,15 @@ export function hostsOf(
   return nodes.filter(({ ID }) => ids.has(ID)).map(hostnameOf);
 }
 
-function volumeNotes(service: Json, swarm: SwarmSnapshot): readonly string[] {
+function volumeNotes(service: SwarmService, swarm: SwarmSnapshot): readonly string[] {
   const volumes = localVolumes(service);
   const hosts = hostsOf(service, swarm);
   const place = hosts.length === 0 ? "its host" : hosts.join(", ");
-  const shared = mountsOf(service).filter(({ Type }) => Type === "cluster");
+  const shared = service.Spec.TaskTemplate.ContainerSpec.Mounts.filter(
+    ({ Type }) => Type === "cluster",
+  );
   return [
     ...(volumes.length === 0 ? [] : [`volume ${volumes.join(", ")} stays on ${place}`]),
-    ...shared.map(({ Source }) => `waits until you create the cluster volume ${String(Source)}`),
+    ...shared.map(({ Source }) => `waits until you create the cluster volume ${Source}`),
   ];
-}
-
-function mountsOf(service: Json): readonly Json[] {
-  const container = recordOf(recordOf(specOf(service)["TaskTemplate"])["ContainerSpec"]);
-  return listOf(container["Mounts"] ?? []).map(recordOf);
 }

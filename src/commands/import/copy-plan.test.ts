@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { decodeNetwork } from "../../shared/docker/engine-objects.ts";
+import { decodeSecrets, decodeService } from "../../shared/docker/swarm-objects.ts";
 import { copiedService, hostsOf } from "./copied-service.ts";
 import { copyPlan, groupsOf, hostOrder, registriesOf } from "./copy-plan.ts";
 import { withIDs } from "./copy-swarm.ts";
 import { managerAddress } from "./host-step.ts";
-import type { SwarmSnapshot } from "./swarm-snapshot.ts";
+import { decodeSnapshot, encodeSnapshot, type SwarmSnapshot } from "./swarm-snapshot.ts";
 import { sshArguments } from "./swarm-source.ts";
 import { endsFirst } from "./switch-service.ts";
 
@@ -42,7 +44,7 @@ const network = (Id: string, Name: string, more = {}) => ({
   ...more,
 });
 
-const SWARM: SwarmSnapshot = {
+const GIVEN = {
   clusterID: "c".repeat(25),
   nodes: [node("m", "manager"), node("a"), node("b")],
   networks: [network("net1", "shared"), network("in", "ingress", { Ingress: true })],
@@ -58,10 +60,17 @@ const SWARM: SwarmSnapshot = {
   ],
   tasks: [{ ServiceID: "id-db", NodeID: "b" }],
 };
+const SWARM = decodeSnapshot(GIVEN);
+const swarmWith = (changes: object) => decodeSnapshot({ ...GIVEN, ...changes });
 const NOTHING = { network: new Map(), config: new Map(), secret: new Map(), service: new Map() };
 
+test("a saved Swarm has Docker's objects as they came", () => {
+  assert.deepEqual(encodeSnapshot(SWARM), GIVEN);
+});
+
 test("the plan names what is made, what is there, and what cannot be", () => {
-  const existing = { ...NOTHING, config: new Map([["site", { Spec: { Data: "b3RoZXI=" } }]]) };
+  const configs = decodeSecrets([{ Spec: { Name: "site", Data: "b3RoZXI=" } }]);
+  const existing = { ...NOTHING, config: new Map(configs.map((one) => [one.Spec.Name, one])) };
   const plan = copyPlan(SWARM, existing, { only: [], isHeld: true });
   const shown = plan.map(({ kind, name, action }) => `${kind} ${name} ${action}`);
   assert.deepEqual(shown.slice(0, 6), [
@@ -83,7 +92,7 @@ test("a network of the hosts keeps its configuration network, and not the settin
     Options: { parent: "eth0" },
     ConfigFrom,
   });
-  const [first] = copyPlan({ ...SWARM, networks: [vlan] }, NOTHING, { only: [], isHeld: true });
+  const [first] = copyPlan(swarmWith({ networks: [vlan] }), NOTHING, { only: [], isHeld: true });
   const { Driver, Options, IPAM, ...body } = first?.body ?? {};
   assert.deepEqual([Driver, Options, IPAM], ["macvlan", undefined, undefined]);
   assert.deepEqual([first?.action, body["ConfigFrom"]], ["make", ConfigFrom]);
@@ -98,7 +107,7 @@ test("services in the hosts' own network stay there, and do not wait for each ot
       Spec: { ...Spec, TaskTemplate: { ...Spec.TaskTemplate, Networks: [{ Target: "h1" }] } },
     };
   };
-  const swarm = { ...SWARM, networks: [host], services: [agent("logs"), agent("metrics")] };
+  const swarm = swarmWith({ networks: [host], services: [agent("logs"), agent("metrics")] });
   const [first, ...others] = copyPlan(swarm, NOTHING, { only: ["logs"], isHeld: true });
   const task = first?.body["TaskTemplate"] as { readonly Networks: unknown };
   assert.deepEqual([first?.name, task.Networks, others], ["logs", [{ Target: "host" }], []]);
@@ -122,7 +131,7 @@ test("a service keeps its definition, but for what ends with the old Swarm", () 
   };
   const template = old.Spec.TaskTemplate as Record<string, unknown>;
   template["Placement"] = { Constraints: ["node.id == b", "node.role==worker"] };
-  const { spec, notes } = copiedService(old, SWARM, true);
+  const { spec, notes } = copiedService(decodeService(old), SWARM, true);
   assert.deepEqual(spec, {
     ...old.Spec,
     Labels: { "weft.hold": "true" },
@@ -145,21 +154,21 @@ test("a service keeps its definition, but for what ends with the old Swarm", () 
 
 test("a service with a cluster volume waits for it", () => {
   const Mounts = [{ Type: "cluster", Source: "disk", Target: "/data" }];
-  const { notes } = copiedService(service("db", { Mounts }), SWARM, false);
+  const { notes } = copiedService(decodeService(service("db", { Mounts })), SWARM, false);
   assert.deepEqual(notes, ["waits until you create the cluster volume disk"]);
 });
 
 test("a volume is named once, and one without a name keeps a service nowhere", () => {
   const mount = (Target: string, Source?: string) => ({ Type: "volume", Target, Source });
   const notes = (...Mounts: readonly object[]) =>
-    copiedService(service("db", { Mounts }), SWARM, false).notes;
+    copiedService(decodeService(service("db", { Mounts })), SWARM, false).notes;
   assert.match(notes(mount("/a", "data"), mount("/b", "data"))[0] ?? "", /^volume data stays/);
   assert.deepEqual(notes(mount("/cache")), []);
 });
 
 test("references to secrets follow them", () => {
   const [web] = SWARM.services;
-  const body = withIDs(web?.["Spec"] as never, new Map([["s1", "new"]]));
+  const body = withIDs(web?.Spec.raw ?? {}, new Map([["s1", "new"]]));
   assert.match(JSON.stringify(body), /"SecretID":"new","SecretName":"pass"/);
 });
 
@@ -175,7 +184,7 @@ test("a host that has left is not moved, and one that joined again is moved once
   const down = { Status: { State: "down" } };
   const nodes = [node("m", "manager"), node("a"), { ...node("a"), ID: "older", ...down }];
   const left = { ...node("gone"), ...down };
-  const names = hostOrder({ ...SWARM, nodes: [...nodes, left] }).map(({ hostname }) => hostname);
+  const names = hostOrder(swarmWith({ nodes: [...nodes, left] })).map(({ hostname }) => hostname);
   assert.deepEqual(names, ["host-a", "host-m"]);
 });
 
@@ -191,19 +200,19 @@ test("a volume stays on the host that had it last, also while that host is drain
     task("a", "2026-01-01", "shutdown"),
     task("", "2026-01-03", "running"),
   ];
-  const db = service("db", VOLUME);
-  assert.deepEqual(hostsOf(db, { ...SWARM, tasks }), ["host-b"]);
+  const db = decodeService(service("db", VOLUME));
+  assert.deepEqual(hostsOf(db, swarmWith({ tasks })), ["host-b"]);
   const back = [...tasks, task("a", "2026-01-04", "running")];
-  assert.deepEqual(hostsOf(db, { ...SWARM, tasks: back }), ["host-a"]);
+  assert.deepEqual(hostsOf(db, swarmWith({ tasks: back })), ["host-a"]);
 });
 
 test("a service is kept on the host of its volume, unless a constraint does that already", () => {
-  const constraintsOf = (Constraints: readonly string[], tasks = SWARM.tasks) => {
+  const constraintsOf = (Constraints: readonly string[], tasks = GIVEN.tasks) => {
     const db = service("db", VOLUME);
     const TaskTemplate = { ...db.Spec.TaskTemplate, Placement: { Constraints } };
     const copied = copiedService(
-      { ...db, Spec: { ...db.Spec, TaskTemplate } },
-      { ...SWARM, tasks },
+      decodeService({ ...db, Spec: { ...db.Spec, TaskTemplate } }),
+      swarmWith({ tasks }),
       true,
     );
     return (copied.spec["TaskTemplate"] as { Placement?: { Constraints: readonly string[] } })
@@ -219,18 +228,18 @@ test("a service is kept on the host of its volume, unless a constraint does that
 });
 
 test("an only task runs twice for a moment if it has clients and writes no files", () => {
-  assert.equal(endsFirst(service("db", VOLUME)), true);
-  assert.equal(endsFirst(service("web")), false);
+  assert.equal(endsFirst(decodeService(service("db", VOLUME))), true);
+  assert.equal(endsFirst(decodeService(service("web"))), false);
   const one = { Mode: { Replicated: { Replicas: 1 } } };
   const published = { ...one, EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 80 }] } };
   const shared = { Type: "bind", Source: "/mnt/nfs", Target: "/data" };
-  assert.equal(endsFirst(service("worker", {}, one)), true);
-  assert.equal(endsFirst(service("api", {}, published)), false);
-  assert.equal(endsFirst(service("files", { Mounts: [shared] }, published)), true);
+  assert.equal(endsFirst(decodeService(service("worker", {}, one))), true);
+  assert.equal(endsFirst(decodeService(service("api", {}, published))), false);
+  assert.equal(endsFirst(decodeService(service("files", { Mounts: [shared] }, published))), true);
   const readOnly = { Mounts: [{ ...shared, ReadOnly: true }] };
-  assert.equal(endsFirst(service("pages", readOnly, published)), false);
+  assert.equal(endsFirst(decodeService(service("pages", readOnly, published))), false);
   const startFirst = { ...one, UpdateConfig: { Order: "start-first" } };
-  assert.equal(endsFirst(service("worker", {}, startFirst)), false);
+  assert.equal(endsFirst(decodeService(service("worker", {}, startFirst))), false);
 });
 
 test("a repeated copy names what has changed in the old Swarm since", () => {
@@ -238,16 +247,14 @@ test("a repeated copy names what has changed in the old Swarm since", () => {
     copyPlan(SWARM, NOTHING, { only: [name], isHeld: true }).at(-1)?.body;
   const here = {
     ...NOTHING,
-    network: new Map([
-      ["shared", { Id: "new", Name: "shared", IPAM: { Config: [{ Subnet: "10.50.0.0/24" }] } }],
-    ]),
-    service: new Map([["web", { Spec: body("web") ?? {} }]]),
+    network: new Map([["shared", decodeNetwork(network("new", "shared"))]]),
+    service: new Map([["web", decodeService({ Spec: body("web") })]]),
   };
   const notes = (swarm: SwarmSnapshot) =>
     copyPlan(swarm, here, { only: ["web"], isHeld: false }).at(-1)?.notes;
   assert.deepEqual(notes(SWARM), ["is there"]);
   const changed = service("web", { Image: "nginx:2" }, { Mode: { Replicated: { Replicas: 5 } } });
-  assert.deepEqual(notes({ ...SWARM, services: [changed] }), [
+  assert.deepEqual(notes(swarmWith({ services: [changed] })), [
     "is there with another Mode.Replicated.Replicas, TaskTemplate.ContainerSpec.Image, TaskTemplate.ContainerSpec.Secrets",
   ]);
 });
@@ -261,7 +268,7 @@ test("registries that may need a login are named", () => {
     "ghcr.io/a/b@sha256:0",
   ];
   const services = images.map((Image, at) => service(`s${at}`, { Image }));
-  assert.deepEqual(registriesOf({ ...SWARM, services }), ["ghcr.io", "registry.local:5000"]);
+  assert.deepEqual(registriesOf(swarmWith({ services })), ["ghcr.io", "registry.local:5000"]);
 });
 
 test("a manager's address gets the default port", () => {

@@ -1,12 +1,18 @@
 /** The plan of `weft import copy`: which objects are created in Weft, and which are not. Pure. */
 
-import { type Json, listOf, recordOf, stringOf } from "../../base/data/decode.ts";
+import { type Json, stringOf } from "../../base/data/decode.ts";
 import { messageOf } from "../../base/errors.ts";
 import { validateNetwork } from "../../daemon/api/networks/network-writes.ts";
 import { validateServiceSpec } from "../../daemon/api/services/spec.ts";
 import { networkCreateRequest } from "../../daemon/api/wire/network-create.ts";
 import { decodeValue } from "../../daemon/api/wire/schema.ts";
 import { serviceSpec } from "../../daemon/api/wire/service.ts";
+import type { DockerNetwork } from "../../shared/docker/engine-objects.ts";
+import {
+  decodeServiceSpec,
+  type SwarmSecret,
+  type SwarmService,
+} from "../../shared/docker/swarm-objects.ts";
 import { copiedService, hostsOf, localVolumes } from "./copied-service.ts";
 import { comparable, definitionChanges } from "./definition-changes.ts";
 import {
@@ -14,9 +20,7 @@ import {
   hostsByName,
   isDown,
   isInEveryCluster,
-  nameOf,
   type SwarmSnapshot,
-  specOf,
 } from "./swarm-snapshot.ts";
 
 export type CopyKind = "network" | "config" | "secret" | "service";
@@ -37,7 +41,12 @@ export interface CopyRow {
 }
 
 /** The objects that Weft already has, by name. */
-export type Existing = Readonly<Record<CopyKind, ReadonlyMap<string, Json>>>;
+export interface Existing {
+  readonly network: ReadonlyMap<string, DockerNetwork>;
+  readonly config: ReadonlyMap<string, SwarmSecret>;
+  readonly secret: ReadonlyMap<string, SwarmSecret>;
+  readonly service: ReadonlyMap<string, SwarmService>;
+}
 
 export interface CopyOptions {
   /** Services by name; all when empty. The copy includes their networks, configs and secrets. */
@@ -53,11 +62,11 @@ export function copyPlan(
   const services = swarm.services.filter(
     (service) => only.length === 0 || only.some((name) => isNamed(service, name)),
   );
-  const used = only.length === 0 ? undefined : JSON.stringify(services);
-  const isUsed = (id: unknown) => used === undefined || used.includes(`"${String(id)}"`);
+  const used = only.length === 0 ? undefined : JSON.stringify(services.map(({ raw }) => raw));
+  const isUsed = (id: string) => used === undefined || used.includes(`"${id}"`);
   return [
     ...swarm.networks
-      .filter((network) => !isInEveryCluster(network) && isUsed(network["Id"]))
+      .filter((network) => !isInEveryCluster(network) && isUsed(network.Id))
       .map((network) => networkRow(network, existing)),
     ...swarm.configs.filter(({ ID }) => isUsed(ID)).map((config) => configRow(config, existing)),
     ...swarm.secrets.filter(({ ID }) => isUsed(ID)).map((secret) => secretRow(secret, existing)),
@@ -66,38 +75,32 @@ export function copyPlan(
 }
 
 /** Whether the name is that of the service or of its stack. */
-export function isNamed(service: Json, name: string): boolean {
-  const stack = recordOf(specOf(service)["Labels"])["com.docker.stack.namespace"];
-  return nameOf(service) === name || stack === name;
+export function isNamed({ Spec }: SwarmService, name: string): boolean {
+  return Spec.Name === name || Spec.Labels["com.docker.stack.namespace"] === name;
 }
 
-function networkRow(network: Json, existing: Existing): CopyRow {
-  const name = nameOf(network);
-  const options = Object.entries(recordOf(network["Options"]));
-  const settings = {
-    IPAM: network["IPAM"],
-    // Weft assigns its own numbers to tunnels.
-    Options: Object.fromEntries(options.filter(([key]) => !key.includes("vxlanid_list"))),
-  };
-  const { ConfigFrom } = network;
-  const hasConfig = (stringOf(recordOf(ConfigFrom)["Network"]) ?? "") !== "";
+function networkRow(network: DockerNetwork, existing: Existing): CopyRow {
+  const { Name, Driver, Internal, Attachable, EnableIPv6, Labels, IPAM, ConfigFrom } = network.raw;
+  // Weft assigns its own numbers to tunnels.
+  const options = Object.entries(network.Options).filter(([key]) => !key.includes("vxlanid_list"));
+  const settings = { IPAM, Options: Object.fromEntries(options) };
   const body = {
-    Name: name,
-    Driver: network["Driver"],
+    Name,
+    Driver,
     Scope: "swarm",
     CheckDuplicate: true,
-    Internal: network["Internal"],
-    Attachable: network["Attachable"],
-    EnableIPv6: network["EnableIPv6"],
-    Labels: network["Labels"],
+    Internal,
+    Attachable,
+    EnableIPv6,
+    Labels,
     // Docker shows the settings of the node's configuration network as the network's own.
-    ...(hasConfig ? { ConfigFrom } : settings),
+    ...(network.ConfigFrom.Network === "" ? settings : { ConfigFrom }),
   };
   const subnets = subnetsOf(network);
-  const made = row("network", network["Id"], body, existing, subnets, () =>
+  const made = row("network", network.Id, body, existing, subnets, () =>
     validateNetwork(decodeValue(networkCreateRequest, body)),
   );
-  const here = existing.network.get(name);
+  const here = existing.network.get(network.Name);
   const taken = here === undefined ? [] : subnetsOf(here);
   const isSame = subnets.every((subnet) => taken.includes(subnet));
   return isSame || here === undefined
@@ -105,57 +108,51 @@ function networkRow(network: Json, existing: Existing): CopyRow {
     : { ...made, notes: [`is there with another subnet, ${taken.join(", ")}`] };
 }
 
-function subnetsOf(network: Json): readonly string[] {
-  return listOf(recordOf(network["IPAM"])["Config"]).flatMap(
-    (config) => stringOf(recordOf(config)["Subnet"]) ?? [],
-  );
+function subnetsOf(network: DockerNetwork): readonly string[] {
+  return network.IPAM.Config.flatMap(({ Subnet }) => Subnet ?? []);
 }
 
-function configRow(config: Json, existing: Existing): CopyRow {
-  const spec = specOf(config);
-  const bytes = Buffer.from(stringOf(spec["Data"]) ?? "", "base64").length;
-  const made = row("config", config["ID"], spec, existing, [`${bytes} bytes`]);
-  const here = existing.config.get(nameOf(config));
-  if (here === undefined || specOf(here)["Data"] === spec["Data"]) return made;
+function configRow({ ID, Spec }: SwarmSecret, existing: Existing): CopyRow {
+  const bytes = Buffer.from(Spec.Data, "base64").length;
+  const made = row("config", ID, Spec.raw, existing, [`${bytes} bytes`]);
+  const here = existing.config.get(Spec.Name);
+  if (here === undefined || here.Spec.Data === Spec.Data) return made;
   return { ...made, notes: ["is there with other data"] };
 }
 
-function secretRow(secret: Json, existing: Existing): CopyRow {
-  const spec = specOf(secret);
-  const driver = stringOf(recordOf(spec["Driver"])["Name"]);
-  const notes = driver === undefined ? [] : [`from driver ${driver}`];
-  return row("secret", secret["ID"], spec, existing, notes);
+function secretRow({ ID, Spec }: SwarmSecret, existing: Existing): CopyRow {
+  const notes = Spec.Driver?.Name === undefined ? [] : [`from driver ${Spec.Driver.Name}`];
+  return row("secret", ID, Spec.raw, existing, notes);
 }
 
 function serviceRow(
-  service: Json,
+  service: SwarmService,
   swarm: SwarmSnapshot,
   existing: Existing,
   isHeld: boolean,
 ): CopyRow {
   const { spec, notes } = copiedService(service, swarm, isHeld);
-  const made = row("service", service["ID"], spec, existing, notes, () =>
+  const made = row("service", service.ID, spec, existing, notes, () =>
     validateServiceSpec(decodeValue(serviceSpec, spec)),
   );
   const here = existing.service.get(made.name);
   if (here === undefined) return made;
-  const networks = new Map(
-    [...existing.network.values()].map((each) => [each["Id"] ?? each["ID"], nameOf(each)]),
-  );
-  const changes = definitionChanges(comparable(spec, networks), comparable(specOf(here), networks));
+  const networks = new Map([...existing.network.values()].map(({ Id, Name }) => [Id, Name]));
+  const copied = comparable(decodeServiceSpec(spec), networks);
+  const changes = definitionChanges(copied, comparable(here.Spec, networks));
   return changes === undefined ? made : { ...made, notes: [`is there with another ${changes}`] };
 }
 
 function row(
   kind: CopyKind,
-  oldID: unknown,
+  oldID: string,
   body: Json,
   existing: Existing,
   notes: readonly string[],
   validate: () => void = () => {},
 ): CopyRow {
   const name = stringOf(body["Name"]) ?? "";
-  const common = { kind, name, oldID: String(oldID), body };
+  const common = { kind, name, oldID, body };
   if (existing[kind].has(name)) return { ...common, action: "keep", notes: ["is there"] };
   try {
     validate();
@@ -171,18 +168,15 @@ function row(
  */
 export function groupsOf(swarm: SwarmSnapshot): readonly (readonly string[])[] {
   const everywhere = new Set(swarm.networks.filter(isInEveryCluster).map(({ Id }) => Id));
-  let groups: { readonly names: readonly string[]; readonly networks: ReadonlySet<unknown> }[] = [];
-  for (const service of swarm.services) {
-    const task = recordOf(specOf(service)["TaskTemplate"]);
-    const given = listOf(task["Networks"] ?? specOf(service)["Networks"] ?? []);
-    const networks = new Set(
-      given.map((each) => recordOf(each)["Target"]).filter((id) => !everywhere.has(id)),
-    );
+  let groups: { readonly names: readonly string[]; readonly networks: ReadonlySet<string> }[] = [];
+  for (const { Spec } of swarm.services) {
+    const given = Spec.TaskTemplate.Networks ?? Spec.Networks;
+    const networks = new Set(given.map(({ Target }) => Target)).difference(everywhere);
     const joined = groups.filter((group) => !group.networks.isDisjointFrom(networks));
     groups = [
       ...groups.filter((group) => !joined.includes(group)),
       {
-        names: [...joined.flatMap(({ names }) => names), nameOf(service)],
+        names: [...joined.flatMap(({ names }) => names), Spec.Name],
         networks: joined.reduce((all, group) => all.union(group.networks), networks),
       },
     ];
@@ -192,10 +186,7 @@ export function groupsOf(swarm: SwarmSnapshot): readonly (readonly string[])[] {
 
 /** The registries of the services' images, without Docker Hub, which needs a login only for private images. */
 export function registriesOf(swarm: SwarmSnapshot): readonly string[] {
-  const images = swarm.services.map((service) => {
-    const task = recordOf(specOf(service)["TaskTemplate"]);
-    return stringOf(recordOf(task["ContainerSpec"])["Image"]) ?? "";
-  });
+  const images = swarm.services.map(({ Spec }) => Spec.TaskTemplate.ContainerSpec.Image);
   // As in Docker: the first part is a registry if it could be a host.
   const hosts = images.flatMap((image) => {
     const [first = "", ...rest] = image.split("/");
@@ -220,7 +211,7 @@ export function hostOrder(swarm: SwarmSnapshot): readonly HostStep[] {
     .filter((node) => !isDown(node))
     .map((node): HostStep => {
       const hostname = hostnameOf(node);
-      const isManager = specOf(node)["Role"] === "manager";
+      const isManager = node.Spec.Role === "manager";
       return { hostname, volumes: [...new Set(volumesOf(hostname))], isManager };
     })
     .sort(

@@ -1,11 +1,12 @@
 /** `weft import copy`: copies the old Swarm's networks, configs, secrets and services, or saves them in a file. */
 
-import { type Json, listOf, recordOf } from "../../base/data/decode.ts";
+import { type Json, recordOf } from "../../base/data/decode.ts";
 import { jsonInParts } from "../../base/data/large-json.ts";
 import { writeUserFile } from "../../base/disk/user-files.ts";
 import { ConflictError, InvalidParameterError } from "../../base/errors.ts";
 import { expectedNodeLabel } from "../../manager/store/queries/expected-nodes.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import { decodeSwarm, type SwarmSecret } from "../../shared/docker/swarm-objects.ts";
 import { COPIED_LABEL } from "./copied-mark.ts";
 import { type CopyRow, copyPlan, groupsOf, hostOrder, registriesOf } from "./copy-plan.ts";
 import { copySwarm, readExisting } from "./copy-swarm.ts";
@@ -13,11 +14,12 @@ import { keepAtHome } from "./keep-at-home.ts";
 import { readSecrets } from "./secret-reader.ts";
 import { type StepContext, weftClient } from "./step-context.ts";
 import {
+  encodeSnapshot,
   hostnameOf,
   hostsByName,
+  readNodes,
   readSwarm,
   type SwarmSnapshot,
-  specOf,
 } from "./swarm-snapshot.ts";
 import { openSource, SAVED_FORMAT, type SwarmSource } from "./swarm-source.ts";
 
@@ -90,7 +92,7 @@ async function makeCluster(
 ): Promise<void> {
   if (await isMember(weft)) {
     // The cluster was created by an earlier copy that was interrupted.
-    if (recordOf(await weft.call("GET", "/swarm"))["ID"] === swarm.clusterID) return;
+    if (decodeSwarm(await weft.call("GET", "/swarm")).ID === swarm.clusterID) return;
     throw new ConflictError("this host is in a cluster already: leave --advertise-addr out");
   }
   const body = { ListenAddr: "0.0.0.0:2377", AdvertiseAddr: address, ClusterID: swarm.clusterID };
@@ -108,25 +110,25 @@ async function* dataOf(
   context: ReadingContext,
 ): AsyncIterable<readonly [CopyRow, string]> {
   const rowOf = new Map(rows.map((row) => [row.oldID, row]));
-  const secrets = swarm.secrets.filter(({ ID }) => rowOf.has(String(ID)));
+  const secrets = swarm.secrets.filter(({ ID }) => rowOf.has(ID));
   if (secrets.length === 0) return;
   if ("client" in source) {
     context.print(`reading secrets with a task on the old manager: ${secrets.length}`);
   }
   for await (const [secret, data] of withData(secrets, source, context)) {
-    const row = rowOf.get(String(secret["ID"]));
+    const row = rowOf.get(secret.ID);
     if (row !== undefined) yield [row, data];
   }
 }
 
 /** The secrets with their data in base64, which only a task of the old Swarm or a saved file has. */
 async function* withData(
-  secrets: readonly Json[],
+  secrets: readonly SwarmSecret[],
   source: SwarmSource,
   { clock, signal, image }: ReadingContext,
-): AsyncIterable<readonly [Json, string]> {
+): AsyncIterable<readonly [SwarmSecret, string]> {
   if (!("client" in source)) {
-    for (const secret of secrets) yield [secret, String(specOf(secret)["Data"])];
+    for (const secret of secrets) yield [secret, secret.Spec.Data];
     return;
   }
   const init = { client: source.client, clock, signal, image };
@@ -143,13 +145,13 @@ async function save(
 ): Promise<number> {
   if (!("client" in source)) throw new InvalidParameterError("a saved Swarm is saved already");
   const secrets: Json[] = [];
-  const hasData = (secret: Json) => specOf(secret)["Driver"] === undefined;
   const text = async function* () {
-    for await (const [secret, Data] of withData(swarm.secrets.filter(hasData), source, context)) {
-      secrets.push({ ...secret, Spec: { ...specOf(secret), Data } });
+    const stored = swarm.secrets.filter(({ Spec }) => Spec.Driver === undefined);
+    for await (const [{ raw, Spec }, Data] of withData(stored, source, context)) {
+      secrets.push({ ...raw, Spec: { ...Spec.raw, Data } });
     }
-    const ofDrivers = swarm.secrets.filter((secret) => !hasData(secret));
-    const saved = { ...swarm, secrets: [...secrets, ...ofDrivers] };
+    const ofDrivers = swarm.secrets.flatMap(({ raw, Spec }) => (Spec.Driver ? [raw] : []));
+    const saved = { ...encodeSnapshot(swarm), secrets: [...secrets, ...ofDrivers] };
     yield* jsonInParts({ weftImport: SAVED_FORMAT, ...saved });
   };
   await writeUserFile(file, text, { isNew: true });
@@ -159,11 +161,11 @@ async function save(
 
 /** Stores the labels and availability of hosts that have not joined yet. Each host gets them when it joins. */
 async function expectNodes(weft: EngineClient, swarm: SwarmSnapshot): Promise<void> {
-  const here = listOf(await weft.call("GET", "/nodes")).map((node) => hostnameOf(recordOf(node)));
+  const here = (await readNodes(weft)).map(hostnameOf);
   const expected = [...hostsByName(swarm).values()]
     .filter((node) => !here.includes(hostnameOf(node)))
     .map((node) => {
-      const labels = recordOf(specOf(node)["Labels"]) as Readonly<Record<string, string>>;
+      const labels = node.Spec.Labels as Readonly<Record<string, string>>;
       // A host is drained before it moves, so its old availability does not count.
       return expectedNodeLabel(hostnameOf(node), { labels, availability: "active" });
     });
@@ -172,18 +174,17 @@ async function expectNodes(weft: EngineClient, swarm: SwarmSnapshot): Promise<vo
 
 /** Copies the labels of the new cluster's first node, which joined before they were stored. */
 async function labelFirstNode(weft: EngineClient, swarm: SwarmSnapshot): Promise<void> {
-  const nodes = listOf(await weft.call("GET", "/nodes")).map(recordOf);
+  const nodes = await readNodes(weft);
   const [first] = nodes;
   if (first === undefined || nodes.length > 1) return;
   const old = hostsByName(swarm).get(hostnameOf(first));
-  const labels = { ...recordOf(specOf(old ?? {})["Labels"]), ...recordOf(specOf(first)["Labels"]) };
-  const version = Number(recordOf(first["Version"])["Index"]);
-  const body = { ...specOf(first), Labels: labels };
-  await weft.call("POST", `/nodes/${String(first["ID"])}/update`, { query: { version }, body });
+  const body = { ...first.Spec.raw, Labels: { ...old?.Spec.Labels, ...first.Spec.Labels } };
+  const query = { version: first.Version.Index };
+  await weft.call("POST", `/nodes/${first.ID}/update`, { query, body });
 }
 
 async function markCopied(old: EngineClient, swarm: SwarmSnapshot): Promise<void> {
-  const ids = [...swarm.services, ...swarm.secrets, ...swarm.configs].map(({ ID }) => String(ID));
+  const ids = [...swarm.services, ...swarm.secrets, ...swarm.configs].map(({ ID }) => ID);
   await labelSwarm(old, { [COPIED_LABEL]: ids.join(" ") });
 }
 
@@ -191,11 +192,9 @@ async function labelSwarm(
   client: EngineClient,
   labels: Readonly<Record<string, string>>,
 ): Promise<void> {
-  const cluster = recordOf(await client.call("GET", "/swarm"));
-  const spec = specOf(cluster);
-  const version = Number(recordOf(cluster["Version"])["Index"]);
-  const body = { ...spec, Labels: { ...recordOf(spec["Labels"]), ...labels } };
-  await client.call("POST", "/swarm/update", { query: { version }, body });
+  const { Spec, Version } = decodeSwarm(await client.call("GET", "/swarm"));
+  const body = { ...Spec.raw, Labels: { ...Spec.Labels, ...labels } };
+  await client.call("POST", "/swarm/update", { query: { version: Version.Index }, body });
 }
 
 function printPlan(

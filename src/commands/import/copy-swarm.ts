@@ -1,10 +1,18 @@
 /** Carries out a copy plan. It leaves all objects that Weft has already, so an interrupted copy can be repeated. */
 
-import { type Json, listOf, recordOf } from "../../base/data/decode.ts";
+import type { Json } from "../../base/data/decode.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
-import type { CopyKind, CopyRow, Existing } from "./copy-plan.ts";
-import { nameOf, readList } from "./swarm-snapshot.ts";
+import { decodeCreated, decodeNetworks } from "../../shared/docker/engine-objects.ts";
+import {
+  decodeSecrets,
+  decodeServiceSpec,
+  decodeServices,
+  type SwarmSecret,
+  type SwarmService,
+} from "../../shared/docker/swarm-objects.ts";
+import type { CopyRow, Existing } from "./copy-plan.ts";
+import { readList } from "./swarm-snapshot.ts";
 
 const PATHS = {
   network: "/networks",
@@ -14,18 +22,17 @@ const PATHS = {
 };
 
 export async function readExisting(weft: EngineClient): Promise<Existing> {
-  const byName = async (kind: CopyKind) => {
-    const filters = kind === "network" ? { scope: ["swarm"] } : undefined;
-    const all = await readList(weft, PATHS[kind], filters);
-    return new Map(all.map((one) => [nameOf(one), one]));
-  };
-  const [network, config, secret, service] = await Promise.all([
-    byName("network"),
-    byName("config"),
-    byName("secret"),
-    byName("service"),
+  const [networks, config, secret, service] = await Promise.all([
+    readList(weft, PATHS.network, { scope: ["swarm"] }).then(decodeNetworks),
+    readList(weft, PATHS.config).then(decodeSecrets).then(byName),
+    readList(weft, PATHS.secret).then(decodeSecrets).then(byName),
+    readList(weft, PATHS.service).then(decodeServices).then(byName),
   ]);
-  return { network, config, secret, service };
+  return { network: new Map(networks.map((one) => [one.Name, one])), config, secret, service };
+}
+
+function byName<One extends SwarmSecret | SwarmService>(all: readonly One[]): Map<string, One> {
+  return new Map(all.map((one) => [one.Spec.Name, one]));
 }
 
 export interface CopySwarmInit {
@@ -46,8 +53,8 @@ export async function copySwarm(
   const refused: CopyRow[] = [];
   const make = async (row: CopyRow, body: Json) => {
     try {
-      const made = await weft.call("POST", `${PATHS[row.kind]}/create`, { body });
-      ids.set(row.oldID, recordOf(made)["ID"] ?? recordOf(made)["Id"]);
+      const made = decodeCreated(await weft.call("POST", `${PATHS[row.kind]}/create`, { body }));
+      ids.set(row.oldID, made.ID ?? made.Id);
       onRow(row);
     } catch (error) {
       refuse({ ...row, action: "refuse", notes: [messageOf(error)] });
@@ -59,7 +66,7 @@ export async function copySwarm(
   };
   for (const row of plan.filter(({ kind }) => kind !== "service")) {
     const here = existing[row.kind].get(row.name);
-    if (here !== undefined) ids.set(row.oldID, here["ID"] ?? here["Id"]);
+    if (here !== undefined) ids.set(row.oldID, "ID" in here ? here.ID : here.Id);
     if (row.action === "keep") onRow(row);
     else if (row.action === "refuse") refuse(row);
     else if (!isRead(row)) await make(row, row.body);
@@ -82,22 +89,13 @@ function isRead({ kind, body }: CopyRow): boolean {
 
 /** Replaces the old IDs of secrets and configs in a service by the new ones. */
 export function withIDs(spec: Json, ids: ReadonlyMap<string, unknown>): Json {
-  const task = recordOf(spec["TaskTemplate"]);
-  const container = recordOf(task["ContainerSpec"]);
-  const renewed = (list: unknown, key: string) =>
-    listOf(list ?? []).map((each) => {
-      const reference = recordOf(each);
-      return { ...reference, [key]: ids.get(String(reference[key])) ?? reference[key] };
-    });
-  return {
-    ...spec,
-    TaskTemplate: {
-      ...task,
-      ContainerSpec: {
-        ...container,
-        Secrets: renewed(container["Secrets"], "SecretID"),
-        Configs: renewed(container["Configs"], "ConfigID"),
-      },
-    },
+  const task = decodeServiceSpec(spec).TaskTemplate;
+  const container = task.ContainerSpec;
+  const renewed = (id: string) => ids.get(id) ?? id;
+  const ContainerSpec = {
+    ...container.raw,
+    Secrets: container.Secrets.map((each) => ({ ...each.raw, SecretID: renewed(each.SecretID) })),
+    Configs: container.Configs.map((each) => ({ ...each.raw, ConfigID: renewed(each.ConfigID) })),
   };
+  return { ...spec, TaskTemplate: { ...task.raw, ContainerSpec } };
 }

@@ -1,5 +1,6 @@
 /** Compares a copied definition with the one in Weft, so that a repeated copy names what has changed since. Pure. */
-import { type Json, listOf, recordOf } from "../../base/data/decode.ts";
+import { isRecord, type Json } from "../../base/data/decode.ts";
+import type { SwarmServiceSpec } from "../../shared/docker/swarm-objects.ts";
 
 /** Parts that a message names. It counts the others. */
 const NAMED_MAX = 3;
@@ -18,14 +19,14 @@ function differing(a: unknown, b: unknown, path: string): readonly string[] {
   if (Array.isArray(a) && Array.isArray(b) && a.length === b.length) {
     return a.some((each, at) => differing(each, b[at], path).length > 0) ? [path] : [];
   }
-  if (isObject(a) && isObject(b)) {
+  if (isRecord(a) && isRecord(b)) {
     const keys = new Set([...Object.keys(a), ...Object.keys(b)]);
     return [...keys].flatMap((key) =>
       differing(a[key], b[key], path === "" ? key : `${path}.${key}`),
     );
   }
   // An absent object may be one whose fields are all empty.
-  if (isObject(a ?? {}) && isObject(b ?? {})) return differing(a ?? {}, b ?? {}, path);
+  if (isRecord(a ?? {}) && isRecord(b ?? {})) return differing(a ?? {}, b ?? {}, path);
   return a === b ? [] : [path];
 }
 
@@ -37,39 +38,28 @@ function isEmpty(value: unknown): boolean {
   return typeof value === "object" && Object.values(value).every(isEmpty);
 }
 
-function isObject(value: unknown): value is Json {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
-
 /**
  * A service's definition with names in place of IDs, which differ between clusters, and without what only one of the
  * clusters needs.
  */
-export function comparable(spec: Json, networks: ReadonlyMap<unknown, unknown>): Json {
-  const { Labels, TaskTemplate, ...rest } = spec;
-  const task = recordOf(TaskTemplate);
-  const container = recordOf(task["ContainerSpec"]);
-  const withoutID = (list: unknown, key: string) =>
-    listOf(list).map((each) => {
-      const { [key]: _, ...reference } = recordOf(each);
-      return reference;
-    });
+export function comparable(spec: SwarmServiceSpec, networks: ReadonlyMap<string, string>): Json {
+  const { raw: task, ContainerSpec: container, Networks } = spec.TaskTemplate;
   return {
-    ...rest,
+    ...spec.raw,
     Labels: Object.fromEntries(
-      Object.entries(recordOf(Labels)).filter(([label]) => !label.startsWith("weft.")),
+      Object.entries(spec.Labels).filter(([label]) => !label.startsWith("weft.")),
     ),
     TaskTemplate: {
       ...task,
       ContainerSpec: {
-        ...container,
-        Secrets: withoutID(container["Secrets"], "SecretID"),
-        Configs: withoutID(container["Configs"], "ConfigID"),
+        ...container.raw,
+        Secrets: container.Secrets.map(({ raw }) => ({ ...raw, SecretID: "" })),
+        Configs: container.Configs.map(({ raw }) => ({ ...raw, ConfigID: "" })),
       },
-      Networks: listOf(task["Networks"]).map((each) => {
-        const { Target, ...attachment } = recordOf(each);
-        return { ...attachment, Target: networks.get(Target) ?? Target };
-      }),
+      Networks: Networks?.map(({ raw, Target }) => ({
+        ...raw,
+        Target: networks.get(Target) ?? Target,
+      })),
     },
   };
 }

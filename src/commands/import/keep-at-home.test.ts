@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { keepAtHome } from "./keep-at-home.ts";
+import { decodeSnapshot } from "./swarm-snapshot.ts";
 
 const service = (ID: string, Mounts: readonly object[]) => ({
   ID,
@@ -30,10 +31,10 @@ test("an old service stays on the host of its volume when the host is drained", 
     { ID: "one", Description: { Hostname: "n1" } },
     { ID: "two", Description: { Hostname: "n2" } },
   ];
-  const swarm = { clusterID: "", networks: [], configs: [], secrets: [], nodes, tasks };
+  const swarm = decodeSnapshot({ nodes, tasks, services: SERVICES });
   const copied = ["db", "web"].map((oldID) => ({ kind: "service" as const, oldID }));
   const old = { call } as unknown as EngineClient;
-  await keepAtHome(copied, { swarm: { ...swarm, services: SERVICES }, old });
+  await keepAtHome(copied, { swarm, old });
   const [db] = SERVICES;
   const Placement = { Constraints: ["node.role==worker", "node.hostname==n2"] };
   const TaskTemplate = { ...db?.Spec.TaskTemplate, Placement };

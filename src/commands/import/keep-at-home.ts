@@ -6,7 +6,7 @@ import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { constrained, homeOf } from "./copied-service.ts";
 import type { CopyRow } from "./copy-plan.ts";
 import { editService } from "./edit-service.ts";
-import { nameOf, type SwarmSnapshot } from "./swarm-snapshot.ts";
+import { type SwarmSnapshot } from "./swarm-snapshot.ts";
 
 export interface OldSwarm {
   readonly swarm: SwarmSnapshot;
@@ -20,8 +20,10 @@ export async function keepAtHome(
 ): Promise<void> {
   const copied = new Set(plan.flatMap(({ kind, oldID }) => (kind === "service" ? [oldID] : [])));
   for (const service of swarm.services) {
-    const home = copied.has(String(service["ID"])) ? homeOf(service, swarm) : undefined;
+    const home = copied.has(service.ID) ? homeOf(service, swarm) : undefined;
     if (home === undefined) continue;
-    await editService(old, nameOf(service), (spec) => constrained(spec, `node.hostname==${home}`));
+    await editService(old, service.Spec.Name, (spec) =>
+      constrained(spec, `node.hostname==${home}`),
+    );
   }
 }

@@ -2,13 +2,20 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { type Clock, delay } from "../../base/clock.ts";
-import { type Json, listOf, recordOf, stringOf } from "../../base/data/decode.ts";
+import { type Json, recordOf } from "../../base/data/decode.ts";
 import { toolFailure } from "../../base/disk/files.ts";
 import { ConflictError, messageOf, SystemError, UnavailableError } from "../../base/errors.ts";
 import { runProgram } from "../../base/process/program.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import { decodeContainerRows, decodeNetworks } from "../../shared/docker/engine-objects.ts";
+import {
+  decodeNode,
+  decodeSecrets,
+  decodeServices,
+  decodeSwarm,
+} from "../../shared/docker/swarm-objects.ts";
 import { COPIED_LABEL } from "./copied-mark.ts";
-import { nameOf, readList, specOf } from "./swarm-snapshot.ts";
+import { readInfo, readList, readNodes } from "./swarm-snapshot.ts";
 
 const POLL_MS = 1_000;
 const BACKUP_MS_MAX = 10 * 60_000;
@@ -36,8 +43,8 @@ export interface MoveHostInit {
 
 export async function moveHost(init: MoveHostInit): Promise<void> {
   const { engine, weft, manager, token, onProgress, backupFile } = init;
-  const before = recordOf(recordOf(await engine.call("GET", "/info"))["Swarm"]);
-  if (before["LocalNodeState"] !== "active") {
+  const before = (await readInfo(engine)).Swarm;
+  if (before.LocalNodeState !== "active") {
     throw new ConflictError(
       "this host's Engine is in no Swarm: use 'docker swarm join' at Weft's socket",
     );
@@ -46,8 +53,8 @@ export async function moveHost(init: MoveHostInit): Promise<void> {
   const member = recordOf(await weft.call("GET", "/weft/node").catch(noDaemon));
   if (member["LocalNodeState"] !== "inactive")
     throw new ConflictError("this host is in a cluster of Weft's already");
-  const self = String(before["NodeID"]);
-  const isManager = before["ControlAvailable"] === true;
+  const self = before.NodeID;
+  const isManager = before.ControlAvailable;
   const isLast = isManager && (await isLastManager(self, engine));
   if (isLast) await mayEndSwarm(init);
   await noContainerInNetworks(engine);
@@ -103,24 +110,24 @@ function noDaemon(error: unknown): never {
  */
 async function noContainerInNetworks(engine: EngineClient): Promise<void> {
   const scope = JSON.stringify({ scope: ["swarm"] });
-  const listed = listOf(await engine.call("GET", "/networks", { query: { filters: scope } }));
-  const overlays = new Set(listed.map((network) => recordOf(network)["Id"]));
-  const containers = listOf(await engine.call("GET", "/containers/json")).map(recordOf);
+  const listed = await engine.call("GET", "/networks", { query: { filters: scope } });
+  const overlays = new Set(decodeNetworks(listed).map(({ Id }) => Id));
+  const containers = decodeContainerRows(await engine.call("GET", "/containers/json"));
   const attached = containers.filter(({ Labels, NetworkSettings }) => {
-    const networks = Object.values(recordOf(recordOf(NetworkSettings)["Networks"]));
-    const isTask = recordOf(Labels)["com.docker.swarm.task.id"] !== undefined;
-    return !isTask && networks.some((each) => overlays.has(recordOf(each)["NetworkID"]));
+    const networks = Object.values(NetworkSettings.Networks);
+    const isTask = "com.docker.swarm.task.id" in Labels;
+    return !isTask && networks.some(({ NetworkID }) => overlays.has(NetworkID));
   });
   if (attached.length === 0) return;
-  const names = attached.map(({ Names }) => String(listOf(Names)[0]).replace("/", ""));
+  const names = attached.map(({ Names }) => Names[0]?.replace("/", ""));
   throw new ConflictError(
     `containers of your own are in the old Swarm's networks: ${names.join(", ")}. Remove them, and start them again after the move`,
   );
 }
 
 async function isLastManager(self: string, engine: EngineClient): Promise<boolean> {
-  const nodes = listOf(await engine.call("GET", "/nodes")).map(recordOf);
-  return nodes.every((node) => specOf(node)["Role"] !== "manager" || node["ID"] === self);
+  const nodes = await readNodes(engine);
+  return nodes.every(({ ID, Spec }) => Spec.Role !== "manager" || ID === self);
 }
 
 /** Throws unless the old Swarm may end with this host. */
@@ -144,12 +151,10 @@ async function mayEndSwarm({ engine, isLast }: MoveHostInit): Promise<void> {
 
 /** Resolves with the node's earlier definition. */
 async function changeSelf(engine: EngineClient, self: string, change: Json): Promise<Json> {
-  const node = recordOf(await engine.call("GET", `/nodes/${self}`));
-  const version = Number(recordOf(node["Version"])["Index"]);
-  const earlier = specOf(node);
-  const body = { ...earlier, ...change };
-  await engine.call("POST", `/nodes/${self}/update`, { query: { version }, body });
-  return earlier;
+  const { Spec, Version } = decodeNode(await engine.call("GET", `/nodes/${self}`));
+  const body = { ...Spec.raw, ...change };
+  await engine.call("POST", `/nodes/${self}/update`, { query: { version: Version.Index }, body });
+  return Spec.raw;
 }
 
 /** Demotes this host in the old Swarm, and waits until it is no manager. The other managers continue. */
@@ -160,8 +165,7 @@ async function demoted(
   await changeSelf(engine, self, { Role: "worker" });
   const until = clock.monotonic() + DEMOTION_MS_MAX;
   for (;;) {
-    const swarm = recordOf(recordOf(await engine.call("GET", "/info"))["Swarm"]);
-    if (swarm["ControlAvailable"] !== true) break;
+    if (!(await readInfo(engine)).Swarm.ControlAvailable) break;
     if (clock.monotonic() > until) {
       throw new ConflictError(
         "this host is still a manager of its Swarm: see 'docker node ls'. It has not left",
@@ -176,40 +180,38 @@ async function demoted(
  * The old Swarm's objects that are not in Weft. A complete copy leaves a label with the copied IDs in the old Swarm.
  */
 async function notCopied(engine: EngineClient): Promise<readonly string[]> {
-  const labels = recordOf(specOf(recordOf(await engine.call("GET", "/swarm")))["Labels"]);
-  const copied = (stringOf(labels[COPIED_LABEL]) ?? "").split(" ");
-  const all = await Promise.all(
-    ["services", "secrets", "configs"].map(async (kind) =>
-      (await readList(engine, `/${kind}`)).map((one) => [kind, one] as const),
-    ),
-  );
-  return all
-    .flat()
-    .filter(([, object]) => !copied.includes(String(object["ID"])))
-    .map(([kind, object]) => `${kind.slice(0, -1)} ${nameOf(object)}`);
+  const { Spec } = decodeSwarm(await engine.call("GET", "/swarm"));
+  const copied = (Spec.Labels[COPIED_LABEL] ?? "").split(" ");
+  const missing = async (kind: string) => {
+    const all = await readList(engine, `/${kind}s`);
+    return (kind === "service" ? decodeServices(all) : decodeSecrets(all))
+      .filter(({ ID }) => !copied.includes(ID))
+      .map((one) => `${kind} ${one.Spec.Name}`);
+  };
+  return (await Promise.all(["service", "secret", "config"].map(missing))).flat();
 }
 
 async function drained(
   isDraining: boolean,
   { engine, clock, signal, onProgress }: MoveHostInit,
 ): Promise<void> {
-  const { Name } = recordOf(await engine.call("GET", "/info"));
+  const { Name } = await readInfo(engine);
   const hint = isDraining
     ? ""
-    : `. On a manager of the old Swarm: docker node update --availability drain ${String(Name)}`;
+    : `. On a manager of the old Swarm: docker node update --availability drain ${Name}`;
   const until = clock.monotonic() + DRAIN_MS_MAX;
-  const filters = JSON.stringify({ label: ["com.docker.swarm.task.id"] });
+  const query = { filters: JSON.stringify({ label: ["com.docker.swarm.task.id"] }) };
   let shown = -1;
   for (;;) {
     signal.throwIfAborted();
-    const tasks = listOf(await engine.call("GET", "/containers/json", { query: { filters } }));
+    const tasks = decodeContainerRows(await engine.call("GET", "/containers/json", { query }));
     if (tasks.length === 0) return onProgress("no task of the old Swarm runs here");
     if (tasks.length !== shown) {
       onProgress(`${tasks.length} tasks of the old Swarm run here${hint}`);
     }
     shown = tasks.length;
     if (clock.monotonic() > until) {
-      const names = tasks.map((task: unknown) => String(listOf(recordOf(task)["Names"])[0]));
+      const names = tasks.map(({ Names }) => Names[0]);
       throw new ConflictError(
         `still running after 30 min: ${names.join(", ")}. Nothing was changed`,
       );
@@ -220,8 +222,7 @@ async function drained(
 
 /** Archives the old Swarm's state. Only root can read the archive, because it has the Swarm's secrets and their key. */
 async function keepState(engine: EngineClient, backupFile: string): Promise<void> {
-  const info: Json = recordOf(await engine.call("GET", "/info"));
-  const root = stringOf(info["DockerRootDir"]) ?? "/var/lib/docker";
+  const root = (await readInfo(engine)).DockerRootDir ?? "/var/lib/docker";
   if (!existsSync(join(root, "swarm"))) return;
   const previous = process.umask(0o077);
   try {

@@ -3,11 +3,13 @@
  * them to the API's own stream. They reach no file and no log.
  */
 import { type Clock, delay } from "../../base/clock.ts";
-import { type Json, listOf, recordOf, stringOf } from "../../base/data/decode.ts";
+import { recordOf } from "../../base/data/decode.ts";
 import { SystemError, UnavailableError } from "../../base/errors.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { demultiplex } from "../../node/runtime/docker/log-frames.ts";
-import { nameOf, READER } from "./swarm-snapshot.ts";
+import { decodeCreated } from "../../shared/docker/engine-objects.ts";
+import { decodeTasks, type SwarmSecret } from "../../shared/docker/swarm-objects.ts";
+import { READER, readInfo } from "./swarm-snapshot.ts";
 
 /** The number of secrets that one task mounts. The node keeps them in memory. */
 const SECRETS_MAX = 50;
@@ -24,9 +26,9 @@ export interface SecretReaderInit {
 
 /** Yields each secret with its data. The reading service is removed in any case. */
 export async function* readSecrets(
-  secrets: readonly Json[],
+  secrets: readonly SwarmSecret[],
   init: SecretReaderInit,
-): AsyncIterable<readonly [secret: Json, data: Buffer]> {
+): AsyncIterable<readonly [secret: SwarmSecret, data: Buffer]> {
   await removeReader(init.client);
   for (let at = 0; at < secrets.length; at += SECRETS_MAX) {
     const some = secrets.slice(at, at + SECRETS_MAX);
@@ -44,14 +46,17 @@ async function removeReader(client: EngineClient): Promise<void> {
   await client.call("DELETE", `/services/${READER}`, { harmless: [404] });
 }
 
-async function startReader(secrets: readonly Json[], init: SecretReaderInit): Promise<string> {
+async function startReader(
+  secrets: readonly SwarmSecret[],
+  init: SecretReaderInit,
+): Promise<string> {
   const { client, clock, image, signal } = init;
-  const info = recordOf(recordOf(await client.call("GET", "/info"))["Swarm"]);
+  const { Swarm } = await readInfo(client);
   const mounted = secrets.map((secret) => ({
-    SecretID: secret["ID"],
-    SecretName: nameOf(secret),
+    SecretID: secret.ID,
+    SecretName: secret.Spec.Name,
     // The file is named by the ID, because a secret's name may not be valid as a file name.
-    File: { Name: secret["ID"], UID: "0", GID: "0", Mode: 0o400 },
+    File: { Name: secret.ID, UID: "0", GID: "0", Mode: 0o400 },
   }));
   const container = { Image: image, Command: ["sleep", "600"], User: "0", Secrets: mounted };
   const body = {
@@ -59,7 +64,7 @@ async function startReader(secrets: readonly Json[], init: SecretReaderInit): Pr
     Mode: { Replicated: { Replicas: 1 } },
     TaskTemplate: {
       ContainerSpec: container,
-      Placement: { Constraints: [`node.id==${String(info["NodeID"])}`] },
+      Placement: { Constraints: [`node.id==${Swarm.NodeID}`] },
       RestartPolicy: { Condition: "none" },
       LogDriver: { Name: "none" },
     },
@@ -69,11 +74,10 @@ async function startReader(secrets: readonly Json[], init: SecretReaderInit): Pr
   const query = { filters: JSON.stringify({ service: [READER] }) };
   for (;;) {
     signal.throwIfAborted();
-    const [task] = listOf(await client.call("GET", "/tasks", { query }));
-    const status = recordOf(recordOf(task)["Status"]);
-    const id = stringOf(recordOf(status["ContainerStatus"])["ContainerID"]);
-    if (status["State"] === "running" && id !== undefined) return id;
-    const problem = stringOf(status["Err"]);
+    const status = decodeTasks(await client.call("GET", "/tasks", { query }))[0]?.Status;
+    const id = status?.ContainerStatus.ContainerID;
+    if (status?.State === "running" && id !== undefined) return id;
+    const problem = status?.Err;
     if (problem !== undefined || clock.monotonic() > until) {
       throw new UnavailableError(
         `secrets cannot be read on the old manager: ${problem ?? "the reading task does not start"}. ` +
@@ -84,13 +88,17 @@ async function startReader(secrets: readonly Json[], init: SecretReaderInit): Pr
   }
 }
 
-async function readOne(client: EngineClient, container: string, secret: Json): Promise<Buffer> {
+async function readOne(
+  client: EngineClient,
+  container: string,
+  secret: SwarmSecret,
+): Promise<Buffer> {
   const command = { AttachStdout: true, AttachStderr: true, User: "0" };
-  const Cmd = ["cat", `/run/secrets/${String(secret["ID"])}`];
+  const Cmd = ["cat", `/run/secrets/${secret.ID}`];
   const made = await client.call("POST", `/containers/${container}/exec`, {
     body: { ...command, Cmd },
   });
-  const id = String(recordOf(made)["Id"]);
+  const id = decodeCreated(made).Id;
   const body = { Detach: false, Tty: false };
   const chunks: Buffer[] = [];
   for await (const frame of demultiplex(
@@ -100,6 +108,6 @@ async function readOne(client: EngineClient, container: string, secret: Json): P
   }
   const { ExitCode } = recordOf(await client.call("GET", `/exec/${id}/json`));
   if (ExitCode !== 0)
-    throw new SystemError(`secret ${nameOf(secret)} cannot be read: is cat in the image?`);
+    throw new SystemError(`secret ${secret.Spec.Name} cannot be read: is cat in the image?`);
   return Buffer.concat(chunks);
 }

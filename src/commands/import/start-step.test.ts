@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Clock } from "../../base/clock.ts";
-import { type Json, recordOf } from "../../base/data/decode.ts";
+import type { Json } from "../../base/data/decode.ts";
 import { pacedClock } from "../../base/testing/paced-clock.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import { decodeServiceSpec } from "../../shared/docker/swarm-objects.ts";
 import { type StartRequest, startServices } from "./start-step.ts";
 
 const VOLUME = { Mounts: [{ Type: "volume", Source: "data", Target: "/data" }] };
@@ -30,12 +31,11 @@ class Cluster {
   }
 
   get isWanted(): boolean {
-    const { Replicas } = recordOf(recordOf(this.spec["Mode"])["Replicated"]);
-    return Replicas === 1 && this.#hold === undefined;
+    return decodeServiceSpec(this.spec).Mode.Replicated?.Replicas === 1 && this.#hold === undefined;
   }
 
   get #hold(): unknown {
-    return recordOf(this.spec["Labels"])["weft.hold"];
+    return decodeServiceSpec(this.spec).Labels["weft.hold"];
   }
 
   get client(): EngineClient {

@@ -1,6 +1,5 @@
 /** `weft import start`: starts services here and ends them in the old Swarm, or the reverse. */
 
-import { type Json, listOf, recordOf } from "../../base/data/decode.ts";
 import {
   ConflictError,
   InvalidParameterError,
@@ -9,11 +8,18 @@ import {
 } from "../../base/errors.ts";
 import { expectedHostnames } from "../../manager/store/queries/expected-nodes.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import { decodeInfo } from "../../shared/docker/engine-objects.ts";
+import {
+  decodeServices,
+  decodeSwarm,
+  decodeTasks,
+  type SwarmService,
+} from "../../shared/docker/swarm-objects.ts";
 import { blockedStarts } from "./blocked-starts.ts";
 import { groupsOf, isNamed } from "./copy-plan.ts";
 import { readExisting } from "./copy-swarm.ts";
 import { type StepContext, weftClient } from "./step-context.ts";
-import { nameOf, readNodes, readSwarm, type SwarmSnapshot, specOf } from "./swarm-snapshot.ts";
+import { readNodes, readSwarm, type SwarmSnapshot } from "./swarm-snapshot.ts";
 import { openSource } from "./swarm-source.ts";
 import {
   isHeld,
@@ -76,7 +82,7 @@ export async function startServices(request: StartRequest, context: StepContext)
   }
   const swarm = await readSwarm(old);
   const chosen = await choose(weft, names);
-  const tasks = listOf(await weft.call("GET", "/tasks")).map(recordOf);
+  const tasks = decodeTasks(await weft.call("GET", "/tasks"));
   const clusters = { old: swarm, weft: { nodes: await readNodes(weft), tasks } };
   const blocked = blockedStarts(chosen, clusters, back);
   const start = async (name: string) => {
@@ -97,14 +103,13 @@ async function runningSwarm(request: StartRequest): Promise<EngineClient | undef
     if (ended) return undefined;
     throw new UnavailableError(`${messageOf(error)}: ${NAME_THE_SWARM}`, { cause: error });
   });
-  const { LocalNodeState, NodeID, ControlAvailable } = recordOf(recordOf(info)["Swarm"]);
+  const { LocalNodeState, NodeID, ControlAvailable } = decodeInfo(info).Swarm;
   // After 'weft docker-socket cluster', the same address reaches Weft.
   const hasLeft = LocalNodeState === "inactive" || nodes.some(({ ID }) => ID === NodeID);
-  if (ControlAvailable === true && !hasLeft) return source;
+  if (ControlAvailable && !hasLeft) return source;
   if (ended) return undefined;
   if (!hasLeft) throw new InvalidParameterError(NAME_THE_SWARM);
-  const labels = recordOf(specOf(recordOf(await weft.call("GET", "/swarm")))["Labels"]);
-  const left = expectedHostnames(labels);
+  const left = expectedHostnames(decodeSwarm(await weft.call("GET", "/swarm")).Spec.Labels);
   if (left.length === 0) return undefined;
   throw new ConflictError(
     `the host of --from has left the old Swarm, which may continue on ${left.join(", ")}: ${NAME_THE_SWARM}`,
@@ -123,12 +128,15 @@ async function hasWeftCluster({ weft, ended }: StartRequest): Promise<boolean> {
   }
 }
 
-async function choose(client: EngineClient, names: readonly string[]): Promise<readonly Json[]> {
-  const services = listOf(await client.call("GET", "/services")).map(recordOf);
+async function choose(
+  client: EngineClient,
+  names: readonly string[],
+): Promise<readonly SwarmService[]> {
+  const services = decodeServices(await client.call("GET", "/services"));
   // The name of a stack does not start its jobs. They have already run, or run at their own time.
   const chosen = services.filter(
     (service) =>
-      names.includes(nameOf(service)) ||
+      names.includes(service.Spec.Name) ||
       (!isJob(service) && names.some((name) => isNamed(service, name))),
   );
   if (chosen.length > 0) return chosen;
@@ -137,12 +145,12 @@ async function choose(client: EngineClient, names: readonly string[]): Promise<r
 
 /** Starts all at once, since one may wait for another one's name. After an interruption, each finishes its undoing. */
 async function startEach(
-  services: readonly Json[],
+  services: readonly SwarmService[],
   start: (name: string) => Promise<string>,
   print: (line: string) => void,
 ): Promise<number> {
   let status = 0;
-  const starting = services.map(nameOf).map(async (name) => {
+  const starting = services.map(async ({ Spec: { Name: name } }) => {
     try {
       print(`${name}: ${await start(name)}`);
     } catch (error) {
@@ -161,7 +169,8 @@ async function printSeparated(
   print: (line: string) => void,
 ): Promise<void> {
   const { service: here } = await readExisting(weft);
-  const isHere = (name: string) => here.has(name) && !isHeld(here.get(name) ?? {});
+  const running = [...here.values()].filter((service) => !isHeld(service));
+  const isHere = (name: string) => running.some(({ Spec }) => Spec.Name === name);
   for (const group of groupsOf(swarm)) {
     const [started, left] = [group.filter(isHere), group.filter((name) => !isHere(name))];
     if (started.length === 0 || left.length === 0) continue;

@@ -5,10 +5,11 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { recordOf } from "../../base/data/decode.ts";
 import { readUserJson } from "../../base/disk/user-files.ts";
 import { InvalidParameterError, messageOf } from "../../base/errors.ts";
 import { EngineClient } from "../../node/runtime/docker/engine-client.ts";
-import type { SwarmSnapshot } from "./swarm-snapshot.ts";
+import { decodeSnapshot, type SwarmSnapshot } from "./swarm-snapshot.ts";
 
 export type SwarmSource = AsyncDisposable &
   ({ readonly client: EngineClient } | { readonly saved: SwarmSnapshot });
@@ -73,10 +74,8 @@ export function sshArguments(text: string): readonly string[] {
 
 function readSaved(path: string): SwarmSnapshot {
   try {
-    const { weftImport, ...swarm } = readUserJson(path) as SwarmSnapshot & {
-      readonly weftImport?: number;
-    };
-    if (weftImport === SAVED_FORMAT) return swarm;
+    const saved = recordOf(readUserJson(path));
+    if (saved["weftImport"] === SAVED_FORMAT) return decodeSnapshot(saved);
   } catch (error) {
     throw new InvalidParameterError(
       `${messageOf(error)}. A source is as ssh://root@n1, unix:///var/run/docker.sock or a file of --save`,

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { type Clock } from "../../base/clock.ts";
 import { pacedClock } from "../../base/testing/paced-clock.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import { decodeSnapshot } from "./swarm-snapshot.ts";
 import { startHere } from "./switch-service.ts";
 
 /** A cluster with one service. `onList` is called whenever its tasks are listed. */
@@ -24,7 +25,6 @@ function start(
   onProgress: (text: string) => void = () => {},
 ): Promise<string> {
   const old = { ID: "s", Spec: { ...Spec, Name: "web" } };
-  const nothing = { clusterID: "", nodes: [], networks: [], configs: [], secrets: [], tasks: [] };
   const waiting = new AbortController();
   let looks = 0;
   const onList = () => {
@@ -34,7 +34,7 @@ function start(
   return startHere("web", {
     weft: clusterWith(Spec, tasks, onList),
     old: clusterWith(Spec, []),
-    swarm: { ...nothing, services: [old] },
+    swarm: decodeSnapshot({ services: [old] }),
     clock: { ...pacedClock, timer },
     signal: waiting.signal,
     onProgress,
@@ -116,12 +116,11 @@ function switching(spec: object, prepared: string) {
   const old = recording(before.Spec, log, ({ Mode }) =>
     Mode.Replicated.Replicas === 0 ? undefined : "running",
   );
-  const nothing = { clusterID: "", nodes: [], networks: [], configs: [], secrets: [], tasks: [] };
   const waiting = new AbortController();
   const started = startHere("web", {
     weft,
     old,
-    swarm: { ...nothing, services: [before] },
+    swarm: decodeSnapshot({ services: [before] }),
     clock: pacedClock,
     signal: waiting.signal,
     onProgress: () => waiting.abort(),

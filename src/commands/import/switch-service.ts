@@ -1,24 +1,27 @@
 /** Starts a held service in Weft and ends the old one, or the reverse. */
 
 import { delay } from "../../base/clock.ts";
-import { type Json, recordOf } from "../../base/data/decode.ts";
+import type { Json } from "../../base/data/decode.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import { decodeValue } from "../../daemon/api/wire/schema.ts";
 import { serviceSpec } from "../../daemon/api/wire/service.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { keepsData } from "../../shared/cluster/failover.ts";
 import { HOLD_LABEL, type Hold } from "../../shared/cluster/service-labels.ts";
+import {
+  decodeServiceSpec,
+  type SwarmService,
+  type SwarmServiceSpec,
+} from "../../shared/docker/swarm-objects.ts";
 import { localVolumes } from "./copied-service.ts";
 import { editService, inspectService } from "./edit-service.ts";
 import {
   hostnameOf,
   isDown,
-  nameOf,
   presentHostnames,
   readNodes,
   runsIn,
   type SwarmSnapshot,
-  specOf,
 } from "./swarm-snapshot.ts";
 import { countTasks, ended, prepared, running, type WaitInit } from "./task-waits.ts";
 
@@ -81,7 +84,7 @@ async function goneNodes(weft: EngineClient, swarm: SwarmSnapshot): Promise<read
 export async function startHere(name: string, init: SwitchInit): Promise<string> {
   const { weft, old, swarm } = init;
   const { here, there } = sidesOf(name, init);
-  const before = swarm.services.find((service) => nameOf(service) === name);
+  const before = swarm.services.find((service) => service.Spec.Name === name);
   if (before !== undefined && isJob(before)) {
     const { left } = await countTasks(old, name, await goneNodes(weft, swarm));
     if (left > 0) {
@@ -99,10 +102,10 @@ export async function startHere(name: string, init: SwitchInit): Promise<string>
 export async function startThere(name: string, init: SwitchInit): Promise<string> {
   const { weft, swarm } = init;
   const { here, there } = sidesOf(name, init);
-  const service = swarm.services.find((each) => nameOf(each) === name);
+  const service = swarm.services.find((each) => each.Spec.Name === name);
   if (service === undefined) throw new UnavailableError(`the old Swarm has no service ${name}`);
   const canReturn = !isHeld(await inspectService(weft, name));
-  const isFirst = endsFirst({ Spec: resumed(specOf(service)) });
+  const isFirst = endsFirst({ ...service, Spec: resumed(service.Spec) });
   const move = { from: here, to: there, canReturn, endsFirst: isFirst };
   return `${await moveTasks(name, move, init)} run in the old Swarm; it is held here`;
 }
@@ -179,9 +182,8 @@ async function startOnlyIn(kept: Side, other: Side, wait: WaitInit): Promise<str
   return `it is started in ${kept.cluster}${twice}`;
 }
 
-export function isJob(service: Json): boolean {
-  const { Mode } = specOf(service);
-  return ["ReplicatedJob", "GlobalJob"].some((mode) => recordOf(Mode)[mode] !== undefined);
+export function isJob({ Spec }: SwarmService): boolean {
+  return Spec.Mode.ReplicatedJob !== undefined || Spec.Mode.GlobalJob !== undefined;
 }
 
 /**
@@ -189,11 +191,11 @@ export function isJob(service: Json): boolean {
  * same conditions as on a drained node (docs/decisions/0007). Host-mode ports allow it too, because the two clusters have
  * different hosts.
  */
-export function endsFirst(service: Json): boolean {
+export function endsFirst(service: SwarmService): boolean {
   if (localVolumes(service).length > 0) return true;
   const { taskTemplate, mode, updateConfig, endpointSpec } = decodeValue(
     serviceSpec,
-    specOf(service),
+    service.Spec.raw,
   );
   if (mode.replicated?.replicas !== 1 || updateConfig?.order === "start-first") return false;
   return (endpointSpec?.ports ?? []).length === 0 || keepsData(taskTemplate);
@@ -216,46 +218,39 @@ async function prepare(name: string, init: SwitchInit): Promise<void> {
 }
 
 /** Whether the service has not been started in Weft. */
-export function isHeld(service: Json): boolean {
-  const labels = recordOf(specOf(service)["Labels"]);
-  return (labels[HOLD_LABEL] ?? "false") !== "false";
+export function isHeld({ Spec }: SwarmService): boolean {
+  return (Spec.Labels[HOLD_LABEL] ?? "false") !== "false";
 }
 
 function hold(weft: EngineClient, name: string, value: Hold): Promise<void> {
   return editService(weft, name, (spec) => {
-    const labels = without(recordOf(spec["Labels"]), HOLD_LABEL);
-    return { ...spec, Labels: value === "false" ? labels : { ...labels, [HOLD_LABEL]: value } };
+    const { [HOLD_LABEL]: _, ...labels } = spec.Labels;
+    return { ...spec.raw, Labels: value === "false" ? labels : { ...labels, [HOLD_LABEL]: value } };
   });
 }
 
 /** Ends the old service's tasks. Its definition is kept, so that the service can be started there again. */
 async function end(old: EngineClient, name: string): Promise<void> {
   await editService(old, name, (spec) => {
-    const labels = recordOf(spec["Labels"]);
-    if (labels[MODE_LABEL] !== undefined) return spec;
-    const { Mode, TaskTemplate } = spec;
-    const Labels = { ...labels, [MODE_LABEL]: JSON.stringify({ Mode, TaskTemplate }) };
-    if (recordOf(Mode)["Replicated"] !== undefined) {
-      return { ...spec, Labels, Mode: { Replicated: { Replicas: 0 } } };
+    if (MODE_LABEL in spec.Labels) return spec.raw;
+    const { Mode, TaskTemplate } = spec.raw;
+    const Labels = { ...spec.Labels, [MODE_LABEL]: JSON.stringify({ Mode, TaskTemplate }) };
+    if (spec.Mode.Replicated !== undefined) {
+      return { ...spec.raw, Labels, Mode: { Replicated: { Replicas: 0 } } };
     }
     // A global service has one task on each node that meets its constraints. No node meets this one.
     const Placement = { Constraints: ["node.id==moved-to-weft"] };
-    return { ...spec, Labels, TaskTemplate: { ...recordOf(TaskTemplate), Placement } };
+    return { ...spec.raw, Labels, TaskTemplate: { ...spec.TaskTemplate.raw, Placement } };
   });
 }
 
 function resume(old: EngineClient, name: string): Promise<void> {
-  return editService(old, name, resumed);
+  return editService(old, name, (spec) => resumed(spec).raw);
 }
 
 /** The old service's definition from before it was ended. */
-export function resumed(spec: Json): Json {
-  const labels = recordOf(spec["Labels"]);
-  const mode = labels[MODE_LABEL];
-  if (typeof mode !== "string") return spec;
-  return { ...spec, ...(JSON.parse(mode) as Json), Labels: without(labels, MODE_LABEL) };
-}
-
-function without(labels: Json, key: string): Json {
-  return Object.fromEntries(Object.entries(labels).filter(([name]) => name !== key));
+export function resumed(spec: SwarmServiceSpec): SwarmServiceSpec {
+  const { [MODE_LABEL]: mode, ...Labels } = spec.Labels;
+  if (mode === undefined) return spec;
+  return decodeServiceSpec({ ...spec.raw, ...(JSON.parse(mode) as Json), Labels });
 }

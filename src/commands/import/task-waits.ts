@@ -1,10 +1,9 @@
 /** Waits until a service's tasks run or have ended, in either cluster, and shows the progress. */
 import { type Clock, delay } from "../../base/clock.ts";
-import { type Json, listOf, numberOf, recordOf, stringOf } from "../../base/data/decode.ts";
 import { UnavailableError } from "../../base/errors.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import { decodeTasks, type SwarmTask } from "../../shared/docker/swarm-objects.ts";
 import { inspectService } from "./edit-service.ts";
-import { specOf } from "./swarm-snapshot.ts";
 
 const POLL_MS = 200;
 const RUNNING_MS_MAX = 10 * 60_000;
@@ -120,43 +119,34 @@ export async function countTasks(
 ): Promise<TaskCounts> {
   const service = await inspectService(client, name);
   const query = { filters: JSON.stringify({ service: [name] }) };
-  const tasks = listOf(await client.call("GET", "/tasks", { query })).map(recordOf);
-  const stateOf = (task: Json) => String(recordOf(task["Status"])["State"]);
-  const wanted = tasks.filter(({ DesiredState }) =>
-    ["ready", "running"].includes(String(DesiredState)),
-  );
-  const { Mode, TaskTemplate } = specOf(service);
-  const replicas = numberOf(recordOf(recordOf(Mode)["Replicated"])["Replicas"]);
-  const { Condition = "any" } = recordOf(recordOf(TaskTemplate)["RestartPolicy"]);
-  const placeOf = ({ Slot, NodeID }: Json) => Slot ?? NodeID;
+  const tasks = decodeTasks(await client.call("GET", "/tasks", { query }));
+  const wanted = tasks.filter(({ DesiredState }) => ["ready", "running"].includes(DesiredState));
+  const replicas = service.Spec.Mode.Replicated?.Replicas;
+  const { Condition = "any" } = service.Spec.TaskTemplate.RestartPolicy;
+  const placeOf = ({ Slot, NodeID }: SwarmTask) => Slot ?? NodeID;
   const places = new Set(wanted.map(placeOf));
-  const isDone = (task: Json) =>
-    Condition !== "any" && stateOf(task) === "complete" && !places.has(placeOf(task));
+  const isDone = (task: SwarmTask) =>
+    Condition !== "any" && task.Status.State === "complete" && !places.has(placeOf(task));
   const done = new Set(tasks.filter(isDone).map(placeOf)).size;
-  const missing = new Set(wanted.filter((task) => stateOf(task) !== "running").map(placeOf));
+  const missing = new Set(wanted.filter((task) => task.Status.State !== "running").map(placeOf));
   // The newest task of a place may only just have replaced the one that failed.
   const [problem] = tasks
     .filter((task) => missing.has(placeOf(task)))
-    .toSorted((a, b) => String(b["CreatedAt"]).localeCompare(String(a["CreatedAt"])))
-    .flatMap((task) => stringOf(recordOf(task["Status"])["Err"]) || []);
+    .toSorted((a, b) => b.CreatedAt.localeCompare(a.CreatedAt))
+    .flatMap((task) => task.Status.Err || []);
   const countOf = (...states: readonly string[]) =>
-    wanted.filter((task) => states.includes(stateOf(task))).length + done;
+    wanted.filter((task) => states.includes(task.Status.State)).length + done;
   return {
     runs: countOf("running"),
     prepared: countOf("ready", "starting", "running"),
     wanted: replicas ?? (wanted.length + done || undefined),
     left: tasks.filter(
-      (task) =>
-        task["NodeID"] !== undefined &&
-        task["NodeID"] !== "" &&
-        !gone.includes(task["NodeID"]) &&
-        !OVER.includes(stateOf(task)),
+      ({ NodeID, Status }) =>
+        NodeID !== "" && !gone.includes(NodeID) && !OVER.includes(Status.State),
     ).length,
     problem,
     isUnplaced: wanted.some(
-      (task) =>
-        stateOf(task) === "pending" &&
-        String(recordOf(task["Status"])["Err"]).startsWith("no suitable node"),
+      ({ Status }) => Status.State === "pending" && Status.Err?.startsWith("no suitable node"),
     ),
   };
 }
