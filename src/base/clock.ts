@@ -6,21 +6,13 @@ export interface Timer {
   cancel(): void;
 }
 
-/**
- * `quarter` and `second`: at the nearest quarter of a second, or whole second, of the monotonic clock. Such timers fire
- * together, so an idle process wakes up less often.
- */
-export type Precision = "exact" | keyof typeof GRID_MS;
-
-const GRID_MS = { quarter: 250, second: 1_000 } as const;
-
 export interface Clock {
   /** Milliseconds since the Unix epoch, for texts and stored times. It can jump. */
   now(): number;
   /** Milliseconds that never go back, for measurements and deadlines. */
   monotonic(): number;
   /** Calls `callback` once after `delayMs`. The timer does not keep the process alive by itself. */
-  timer(name: string, delayMs: number, callback: () => void, precision?: Precision): Timer;
+  timer(name: string, delayMs: number, callback: () => void): Timer;
 }
 
 /** The longest delay of a Node.js timer. With a longer one the timer fires at once. */
@@ -29,8 +21,7 @@ export const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonic: () => performance.now(),
-  timer(_name, delayMs, callback, precision = "exact") {
-    if (precision !== "exact") return sharedTimer(delayMs, callback, GRID_MS[precision]);
+  timer(_name, delayMs, callback) {
     let handle: NodeJS.Timeout;
     const wait = (leftMs: number) => {
       const stepMs = Math.min(leftMs, TIMEOUT_MS_MAX);
@@ -39,62 +30,9 @@ export const systemClock: Clock = {
     };
     // Node.js warns about a negative delay.
     wait(Math.max(0, delayMs));
-    // Node.js wakes up for a cancelled timer, unless the timer keeps the process alive.
-    return { cancel: () => clearTimeout(handle.ref()) };
+    return { cancel: () => clearTimeout(handle) };
   },
 };
-
-interface Waiting {
-  readonly callback: () => void;
-}
-
-/** Callbacks by the time of the monotonic clock at which they are due. */
-const waiting = new Map<number, Set<Waiting>>();
-
-function sharedTimer(delayMs: number, callback: () => void, gridMs: number): Timer {
-  const now = performance.now();
-  const slot = Math.max(Math.round((now + delayMs) / gridMs), Math.floor(now / gridMs) + 1);
-  const dueAt = slot * gridMs;
-  let together = waiting.get(dueAt);
-  if (together === undefined) {
-    together = new Set();
-    waiting.set(dueAt, together);
-    systemClock.timer("shared", dueAt - now, () => fire(dueAt));
-  }
-  const own = { callback };
-  together.add(own);
-  return { cancel: () => void together.delete(own) };
-}
-
-function fire(dueAt: number): void {
-  const together = waiting.get(dueAt) ?? [];
-  waiting.delete(dueAt);
-  for (const one of together) one.callback();
-}
-
-/** Sets a timer for periodic work that may come half a second early or late. */
-export function housekeeping(
-  clock: Clock,
-  name: string,
-  delayMs: number,
-  callback: () => void,
-): Timer {
-  return clock.timer(name, delayMs, callback, "second");
-}
-
-/**
- * Sets a timer for a deadline that events mostly postpone. It may fire up to a second earlier, together with housekeeping, so
- * the callback has to look at the deadline again. The last second is waited for exactly.
- */
-export function beforeDeadline(
-  clock: Clock,
-  name: string,
-  leftMs: number,
-  callback: () => void,
-): Timer {
-  if (leftMs <= GRID_MS.second) return clock.timer(name, leftMs, callback);
-  return housekeeping(clock, name, leftMs - GRID_MS.second / 2, callback);
-}
 
 /** Resolves after `delayMs`, or rejects with the signal's reason if it is aborted first. */
 export function delay(clock: Clock, name: string, delayMs: number, signal?: AbortSignal) {

@@ -3,7 +3,7 @@
  * the clock was wrong may become invalid when the clock is corrected. No event reports that, so the manager checks every
  * few seconds.
  */
-import { type Clock, housekeeping, type Timer } from "../../base/clock.ts";
+import { type Clock, type Timer } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -41,7 +41,7 @@ export class CertificateCheck implements Startable {
   }
 
   start(): void {
-    this.#timer = housekeeping(this.#init.clock, "manager's certificate", PERIOD_MS, () => {
+    this.#timer = this.#init.clock.timer("manager's certificate", PERIOD_MS, () => {
       this.#check = this.now().finally(() => {
         this.#check = undefined;
         if (!this.#stopped.signal.aborted) this.start();

@@ -3,7 +3,7 @@
  * until both match the cluster's settings. Each step is stored before the next one, so that the next leader can
  * continue after a crash.
  */
-import { type Clock, housekeeping, type Timer, within } from "../../base/clock.ts";
+import { type Clock, type Timer, within } from "../../base/clock.ts";
 import { SealingKey } from "../../base/data/sealing-key.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import type { Startable } from "../../base/lifecycle.ts";
@@ -169,7 +169,7 @@ export class ClusterLock implements Startable {
       .catch((error: unknown) => log.debug("keys are not shared", { error: messageOf(error) }))
       .finally(() => {
         if (this.#stopped) return;
-        this.#timer = housekeeping(clock, "lock", PERIOD_MS, () => this.#tick());
+        this.#timer = clock.timer("lock", PERIOD_MS, () => this.#tick());
       });
   }
 }

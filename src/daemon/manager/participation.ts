@@ -2,7 +2,7 @@
  * Asks the other managers whether they take part in the cluster. Only the leader asks. Data from a manager does not
  * prove it: etcd keeps its connections alive while its disk hangs, or while its manager cannot open the store.
  */
-import { type Clock, delay, housekeeping, type Timer, within } from "../../base/clock.ts";
+import { type Clock, delay, type Timer, within } from "../../base/clock.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { ManagerStore } from "./manager-store.ts";
 import type { OtherManagers } from "./other-managers.ts";
@@ -51,7 +51,7 @@ export class Participation implements Startable {
 
   start(): void {
     const { others, clock } = this.#init;
-    this.#timer = housekeeping(clock, "participation", TICK_MS, () => {
+    this.#timer = clock.timer("participation", TICK_MS, () => {
       const { nodeIDs, lost } = others;
       for (const nodeID of nodeIDs) {
         const isDue = (this.#dueAt.get(nodeID) ?? 0) <= clock.monotonic();

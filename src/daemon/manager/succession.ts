@@ -3,7 +3,7 @@
  * old managers that return together have a quorum. Without this check, they would continue the old cluster beside the
  * new one.
  */
-import { type Clock, housekeeping, type Timer, within } from "../../base/clock.ts";
+import { type Clock, type Timer, within } from "../../base/clock.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { findCluster } from "../../manager/store/queries/finders.ts";
@@ -62,7 +62,7 @@ export class Succession implements Startable {
   start(): void {
     // A check from before the last stop may still run, and would set a timer of its own.
     this.#timer?.cancel();
-    this.#timer = housekeeping(this.#init.clock, "succession", PERIOD_MS, () => {
+    this.#timer = this.#init.clock.timer("succession", PERIOD_MS, () => {
       void this.#check().finally(() => {
         if (this.#timer !== undefined) this.start();
       });

@@ -2,7 +2,7 @@
  * Finds out whether this manager's copy of the store is wrong. It compares digests with the other managers, which is
  * cheap. After a difference it reads all objects from etcd, which decides. The leader is treated like any other manager.
  */
-import { type Clock, housekeeping, type Timer } from "../../base/clock.ts";
+import { type Clock, type Timer } from "../../base/clock.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import { inTurns } from "../../base/in-parts.ts";
 import type { Startable } from "../../base/lifecycle.ts";
@@ -44,7 +44,7 @@ export class CopyCheck implements Startable {
   start(): void {
     const { clock, log } = this.#init;
     if (this.#isStopped) return;
-    this.#timer = housekeeping(clock, "digests", PERIOD_MS, () => {
+    this.#timer = clock.timer("digests", PERIOD_MS, () => {
       void this.check()
         .catch((error: unknown) => log.debug("etcd was not compared", { error: messageOf(error) }))
         .finally(() => this.start());

@@ -3,7 +3,7 @@
  * and the quorum may need the manager that has moved. A manager's certificate proves that an address is the right one.
  */
 import type { Duplex } from "node:stream";
-import { type Clock, housekeeping, type Timer } from "../../base/clock.ts";
+import { type Clock, type Timer } from "../../base/clock.ts";
 import { UnavailableError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { elsewhere } from "../../base/net/host-port.ts";
@@ -81,7 +81,7 @@ export class MovedManagers {
   #wait(): void {
     this.#timer?.cancel();
     if (this.#isStopped || this.#found.size === 0) return;
-    this.#timer = housekeeping(this.#init.clock, "moved managers", STORED_AGAIN_MS, () => {
+    this.#timer = this.#init.clock.timer("moved managers", STORED_AGAIN_MS, () => {
       for (const nodeID of this.#found.keys()) void this.#tryStored(nodeID);
       this.#wait();
     });

@@ -4,7 +4,7 @@
  *
  * The member of a Weft 0.2.0 still raises the alarm, and so does data that it left.
  */
-import { type Clock, housekeeping, type Timer } from "../../base/clock.ts";
+import { type Clock, type Timer } from "../../base/clock.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -85,7 +85,7 @@ export class Quota implements Startable {
   start(): void {
     const { clock, log } = this.#init;
     if (this.#stopped.signal.aborted) return;
-    this.#timer = housekeeping(clock, "quota", PERIOD_MS, () => {
+    this.#timer = clock.timer("quota", PERIOD_MS, () => {
       void this.check()
         .catch((error: unknown) =>
           log.debug("etcd's size is not checked", { error: messageOf(error) }),

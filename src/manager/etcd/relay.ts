@@ -8,7 +8,7 @@ import { rmSync } from "node:fs";
 import { createServer, connect as dial, type Server } from "node:net";
 import { join } from "node:path";
 import type { Duplex } from "node:stream";
-import { type Clock, housekeeping, type Timer } from "../../base/clock.ts";
+import { type Clock, type Timer } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { peerSocket } from "./etcd-member.ts";
@@ -136,7 +136,7 @@ export class Relay {
   }
 
   #checkLater(): Timer {
-    return housekeeping(this.#init.clock, "silent connections", CHECK_MS, () => {
+    return this.#init.clock.timer("silent connections", CHECK_MS, () => {
       for (const connection of this.#connections) {
         connection.silentChecks += 1;
         if (connection.silentChecks > SILENT_CHECKS_MAX) connection.end();

@@ -3,7 +3,7 @@
  * address: an attachment. It is given back when no container has the address any more, started or not.
  */
 
-import { type Clock, housekeeping, type Timer } from "../../base/clock.ts";
+import { type Clock, type Timer } from "../../base/clock.ts";
 import { UnavailableError } from "../../base/errors.ts";
 import type { NetworkID } from "../../base/ids.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
@@ -194,6 +194,6 @@ export class NodeAttachments {
   #armTimer(): void {
     if (this.#stopped) return;
     const { clock } = this.#components;
-    this.#timer = housekeeping(clock, "attachments", CHECK_MS, () => this.markDirty());
+    this.#timer = clock.timer("attachments", CHECK_MS, () => this.markDirty());
   }
 }

@@ -1,7 +1,7 @@
 /** This node's description: the runtime's own and the host's addresses. Both are read again at intervals. */
 
 import { networkInterfaces } from "node:os";
-import { type Clock, housekeeping, type Timer } from "../../base/clock.ts";
+import { type Clock, type Timer } from "../../base/clock.ts";
 import { defined } from "../../base/data/defined.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -103,7 +103,7 @@ export class NodeDescriber implements Startable {
     if (this.#stopped) return;
     const { clock, log, runtime } = this.#components;
     this.#pluginsTimer?.cancel();
-    this.#pluginsTimer = housekeeping(clock, "engine plugins", PLUGINS_POLL_MS, () => {
+    this.#pluginsTimer = clock.timer("engine plugins", PLUGINS_POLL_MS, () => {
       runtime
         .hasOtherPlugins()
         .then((isOther) => (isOther ? this.refresh() : this.#armPluginsTimer()))
@@ -149,7 +149,7 @@ export class NodeDescriber implements Startable {
       this.#unread = 0;
       this.#check();
     }
-    this.#timer = housekeeping(clock, "node-addresses", ADDRESS_POLL_MS, () => this.#poll());
+    this.#timer = clock.timer("node-addresses", ADDRESS_POLL_MS, () => this.#poll());
   }
 
   #check(): void {

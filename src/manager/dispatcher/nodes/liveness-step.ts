@@ -135,7 +135,7 @@ export function nextDeadline(state: Liveness, timing: HeartbeatTiming): number {
   return Math.min(silentAt(state, timing), state.doubtAt, state.probeAt);
 }
 
-export function isUnsuspected({ phase, requestedAt }: Liveness): boolean {
+function isUnsuspected({ phase, requestedAt }: Liveness): boolean {
   return phase === "alive" && requestedAt === NEVER;
 }
 

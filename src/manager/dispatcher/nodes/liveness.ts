@@ -1,6 +1,6 @@
 /** Runs `liveness-step.ts` for each node: feeds it events, keeps its timer, and carries out its effects. */
 import { unreachable } from "../../../base/assert.ts";
-import { beforeDeadline, type Timer } from "../../../base/clock.ts";
+import { type Timer } from "../../../base/clock.ts";
 import type { EndpointEvidence } from "../mesh/endpoint-state.ts";
 import type { HeartbeatTiming } from "./heartbeat.ts";
 import {
@@ -11,7 +11,6 @@ import {
   hasDoubtfulProbes,
   isDownTogether,
   isLate,
-  isUnsuspected,
   type Liveness,
   type LivenessEffect,
   type LivenessEvent,
@@ -196,11 +195,8 @@ export class NodeLiveness {
     node.timer?.cancel();
     const leftMs = Math.max(0, nextDeadline(node.state, this.#timingOf(node)) - this.#now());
     if (!Number.isFinite(leftMs)) return;
-    const name = `node ${node.nodeID} liveness`;
     const onDue = () => this.#feed(node, { kind: "tick" });
-    node.timer = isUnsuspected(node.state)
-      ? beforeDeadline(clock, name, leftMs, onDue)
-      : clock.timer(name, leftMs, onDue);
+    node.timer = clock.timer(`node ${node.nodeID} liveness`, leftMs, onDue);
   }
 
   #apply(node: Watched, effect: LivenessEffect): void {

@@ -20,18 +20,9 @@ function setUp() {
   return { clock, lostIn };
 }
 
-test("a process that runs loses no time, and a stall is measured too short by a second at most", () => {
+test("a process that runs loses no time, and a stall is measured too short by a tick at most", () => {
   const { clock, lostIn } = setUp();
   assert.equal(lostIn(0), 0);
-  clock.advance(60_130);
-  const lostMs = lostIn(3_000);
-  assert.ok(lostMs >= 2_000 && lostMs <= 3_000, String(lostMs));
-});
-
-test("after one stall, stalls are measured too short by a quarter of a second at most", () => {
-  const { clock, lostIn } = setUp();
-  clock.advance(60_000);
-  lostIn(1_000);
   for (let each = 0; each < 20; each++) {
     clock.advance(90);
     const lostMs = lostIn(600);

@@ -2,7 +2,7 @@
  * Checks that a session's manager is still there. The manager sets the time of each heartbeat, and answers it. Without
  * an answer within the manager's grace period, the session is over.
  */
-import { type Clock, housekeeping, type Timer } from "../../../base/clock.ts";
+import { type Clock, type Timer } from "../../../base/clock.ts";
 import type { Meters } from "../../../base/metrics/meters.ts";
 import type { HeartbeatAnswer } from "../../../shared/protocol/gen/weft_pb.ts";
 
@@ -16,9 +16,6 @@ const ANSWER_MS_MAX = 5_000;
  * to a new leader at once.
  */
 const OTHER_MS_MIN = 1_000;
-/** A heartbeat may be this late to share a wake-up with housekeeping, if the pause before it is long enough. */
-const SHARED_LATE_MS = 250;
-const SHARED_PAUSE_MS_MIN = 750;
 /** Allowance for late timers. */
 const LATE_MS_MAX = 100;
 const NO_ANSWER = "the manager does not answer";
@@ -73,7 +70,8 @@ export class SessionPulse {
     }
     this.#dueAt = Math.min(this.#dueAt, now + nextMs);
     this.#next?.cancel();
-    this.#next = this.#arm(Math.max(0, this.#dueAt - now));
+    const pauseMs = Math.max(0, this.#dueAt - now);
+    this.#next = clock.timer("heartbeat", pauseMs, () => this.#sendHeartbeat());
   }
 
   /**
@@ -84,13 +82,6 @@ export class SessionPulse {
     const leftMs = this.#silentBy - this.#components.clock.monotonic();
     if (leftMs > ANSWER_MS_MAX) this.#expectWithin(ANSWER_MS_MAX, NO_ANSWER);
     this.#sendHeartbeat();
-  }
-
-  #arm(pauseMs: number): Timer {
-    const { clock } = this.#components;
-    const sendHeartbeat = () => this.#sendHeartbeat();
-    if (pauseMs < SHARED_PAUSE_MS_MIN) return clock.timer("heartbeat", pauseMs, sendHeartbeat);
-    return housekeeping(clock, "heartbeat", pauseMs - SHARED_LATE_MS, sendHeartbeat);
   }
 
   #sendHeartbeat(): void {

@@ -4,7 +4,7 @@
  * it is missing twice in a row.
  */
 
-import { type Clock, housekeeping, type Timer } from "../../../base/clock.ts";
+import { type Clock, type Timer } from "../../../base/clock.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
 import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
@@ -34,7 +34,7 @@ export class LinkWatch implements Startable {
   }
 
   start(): void {
-    this.#timer = housekeeping(this.#components.clock, "link-watch", CHECK_MS, () => {
+    this.#timer = this.#components.clock.timer("link-watch", CHECK_MS, () => {
       this.#check = this.#checkOnce()
         // Links that cannot be listed are listed at the next check.
         .catch(() => {})

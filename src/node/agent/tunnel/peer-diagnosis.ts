@@ -1,6 +1,6 @@
 /** Reports problems between this node and its peers to the managers, as the gossip and the tunnel's watch find them. */
 
-import { type Clock, housekeeping, type Timer } from "../../../base/clock.ts";
+import { type Clock, type Timer } from "../../../base/clock.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
 import type { ObservedProblem, TunnelProblem } from "../../../shared/mesh/gossip-report.ts";
 import { tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
@@ -78,7 +78,7 @@ export class PeerDiagnosis implements Startable {
   }
 
   #arm(): void {
-    this.#timer = housekeeping(this.#components.clock, "peer-diagnosis", CHECK_INTERVAL_MS, () => {
+    this.#timer = this.#components.clock.timer("peer-diagnosis", CHECK_INTERVAL_MS, () => {
       this.#check();
       this.#arm();
     });

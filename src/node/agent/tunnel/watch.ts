@@ -4,7 +4,7 @@
  * a row.
  */
 
-import { type Clock, housekeeping, type Timer } from "../../../base/clock.ts";
+import { type Clock, type Timer } from "../../../base/clock.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
 import { listLinks } from "../../../kernel/routes/list-network.ts";
 import { type RunTool, runTool } from "../../../kernel/system/run.ts";
@@ -87,7 +87,7 @@ export class TunnelWatch implements Startable {
   }
 
   #arm(delayMs: number): void {
-    this.#timer = housekeeping(this.#components.clock, "tunnel-watch", delayMs, () => {
+    this.#timer = this.#components.clock.timer("tunnel-watch", delayMs, () => {
       this.#testing = this.#testNextPeer()
         // Without ping there is no result. `weft doctor` reports the missing program.
         .catch(() => PEER_INTERVAL_MS)

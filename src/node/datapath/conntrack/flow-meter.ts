@@ -2,7 +2,7 @@
  * Counts the traffic of published ports and endpoints from conntrack's counters. Packets are not delayed: the kernel
  * updates two numbers per flow, and reports each flow once at its end.
  */
-import { type Clock, housekeeping, type Timer } from "../../../base/clock.ts";
+import { type Clock, type Timer } from "../../../base/clock.ts";
 import { Serial } from "../../../base/serial.ts";
 import type { HistoryStep } from "../../../shared/mesh/traffic-history.ts";
 import type { FlowCount } from "./flow-counts.ts";
@@ -95,8 +95,7 @@ export class FlowMeter {
     try {
       return this.#ledger.totals(await this.#list());
     } finally {
-      if (!this.#stopped)
-        this.#timer = housekeeping(this.#clock, "flows", READ_MS, () => this.#look());
+      if (!this.#stopped) this.#timer = this.#clock.timer("flows", READ_MS, () => this.#look());
     }
   }
 
@@ -105,7 +104,7 @@ export class FlowMeter {
     if (this.#stopped) return;
     this.#timer = isMore
       ? this.#clock.timer("flows", READ_ON_MS, () => this.#look())
-      : housekeeping(this.#clock, "flows", READ_MS, () => this.#look());
+      : this.#clock.timer("flows", READ_MS, () => this.#look());
   }
 
   #readAll(): void {

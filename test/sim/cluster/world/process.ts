@@ -28,9 +28,6 @@ export function enter(process: SimProcess | undefined): void {
   running = process;
 }
 
-/** As in base/clock.ts. */
-const GRID_MS = { quarter: 250, second: 1_000 } as const;
-
 interface Work {
   run: (() => void) | undefined;
   readonly isTimer: boolean;
@@ -53,12 +50,7 @@ export class SimProcess {
   readonly clock: Clock = {
     now: () => this.host.timeOfDay,
     monotonic: () => this.world.now - this.#startedAt,
-    timer: (_name, delayMs, callback, precision = "exact") => {
-      if (precision === "exact") return this.timer(delayMs, callback);
-      const [now, gridMs] = [this.clock.monotonic(), GRID_MS[precision]];
-      const slot = Math.max(Math.round((now + delayMs) / gridMs), Math.floor(now / gridMs) + 1);
-      return this.timer(slot * gridMs - now, callback);
-    },
+    timer: (_name, delayMs, callback) => this.timer(delayMs, callback),
   };
 
   constructor(host: Host, program: string) {
