@@ -22,7 +22,6 @@ import {
   type ManagerFrame,
   ManagerFrameSchema,
 } from "../../shared/protocol/gen/weft_pb.ts";
-import { repeated } from "../../shared/protocol/message-codec.ts";
 import { toGrpcError } from "../../shared/protocol/rpc.ts";
 import { encodeNetwork, encodeSubscription } from "../../shared/protocol/wire/objects.ts";
 import { encodeTunnelKeys } from "../../shared/protocol/wire/tunnel-keys.ts";
@@ -80,8 +79,6 @@ export class NodeSession {
   readonly #cutConnection: () => void;
   readonly #onWritable: () => void;
   readonly #onOversized: NodeSessionInit["onOversized"];
-  /** The last answer to a heartbeat. The next one is mostly the same. */
-  #answer: ManagerFrame | undefined;
   #sent: SentMesh | undefined;
   /** The revision of the last mesh with a change for this node. */
   #assignedRevision = 0;
@@ -132,16 +129,7 @@ export class NodeSession {
   }
 
   answerHeartbeat(value: HeartbeatAnswer): void {
-    const last = this.#answer?.kind.case === "heartbeat" ? this.#answer.kind.value : undefined;
-    if (
-      this.#answer === undefined ||
-      last?.nextMs !== value.nextMs ||
-      last?.graceMs !== value.graceMs
-    ) {
-      const frame = create(ManagerFrameSchema, { kind: { case: "heartbeat", value } });
-      this.#answer = repeated(ManagerFrameSchema, frame);
-    }
-    this.#write(this.#answer);
+    this.#send({ case: "heartbeat", value });
   }
 
   acknowledge(sequence: number): void {

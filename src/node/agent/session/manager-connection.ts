@@ -16,20 +16,11 @@ import {
   type HelloSchema,
   type ManagerFrame,
 } from "../../../shared/protocol/gen/weft_pb.ts";
-import { repeated } from "../../../shared/protocol/message-codec.ts";
 import { RpcClient } from "../../../shared/protocol/rpc.ts";
 import { LogPublisher } from "./log-publisher.ts";
 import { SessionPulse } from "./pulse.ts";
 
 type FrameKind = NonNullable<MessageInitShape<typeof AgentFrameSchema>["kind"]>;
-
-/** The first two heartbeats of each round have this node's time. The manager needs two to report a wrong clock. */
-const CLOCK_ROUND = 30;
-const CLOCKS_IN_ROUND = 2;
-const BARE_HEARTBEAT = repeated(
-  AgentFrameSchema,
-  create(AgentFrameSchema, { kind: { case: "heartbeat", value: {} } }),
-);
 
 export interface ManagerConnectionComponents {
   readonly certificates: NodeCertificates;
@@ -70,7 +61,6 @@ export class ManagerConnection {
   readonly #client: RpcClient;
   readonly #stream: ClientDuplexStream<AgentFrame, ManagerFrame>;
   #isClosed = false;
-  #heartbeats = 0;
 
   constructor(components: ManagerConnectionComponents, init: ManagerConnectionInit) {
     const { certificates, handler, clock, meters, log } = components;
@@ -91,7 +81,7 @@ export class ManagerConnection {
       meters,
       onSilent: onEnd,
       sendHeartbeat: () => {
-        this.#sendHeartbeat(clock);
+        this.send({ case: "heartbeat", value: { clockMs: BigInt(Math.round(clock.now())) } });
         onHeartbeat();
       },
     });
@@ -105,13 +95,6 @@ export class ManagerConnection {
   /** Sends nothing after `close`. */
   send(kind: FrameKind): void {
     if (!this.#isClosed) this.#stream.write(create(AgentFrameSchema, { kind }));
-  }
-
-  #sendHeartbeat(clock: Clock): void {
-    const hasClock = this.#heartbeats++ % CLOCK_ROUND < CLOCKS_IN_ROUND;
-    if (hasClock)
-      this.send({ case: "heartbeat", value: { clockMs: BigInt(Math.round(clock.now())) } });
-    else if (!this.#isClosed) this.#stream.write(BARE_HEARTBEAT);
   }
 
   close(): void {
