@@ -184,7 +184,6 @@ export class MemberRole implements Startable {
           },
           reconnectSpreadMs: () => this.#gossip.memberCount * RETURN_MS,
           undecryptableHosts: () => this.#gossip.undecryptableHosts(),
-          onContact: (host) => this.noteContact(host),
           onConnected: (isConnected) => {
             this.#gossip.setConnected(isConnected);
             if (!isConnected) return;
@@ -267,11 +266,6 @@ export class MemberRole implements Startable {
   /** The reason why managers refuse this node's certificate, and the fix. Empty if they accept it. */
   get certificateProblem(): string {
     return this.#session?.certificateProblem ?? "";
-  }
-
-  /** The node with this ID or host has just sent a frame over a session, so the gossip need not ping it at once. */
-  noteContact(peer: string): void {
-    this.#gossip.noteContact(peer);
   }
 
   /** IDs of the tasks that another node has announced as gone. */

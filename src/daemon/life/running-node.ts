@@ -134,7 +134,6 @@ export class RunningNode {
       ...defined({ electionMs, onApiConnection }),
       failedMembers: () => running?.failedMembers() ?? [],
       goneTasks: (nodeID) => running?.member.goneTasks(nodeID) ?? [],
-      onContact: (nodeID) => running?.member.noteContact(nodeID),
       onStale: () => events.onStale(),
     });
     let running: RunningNode | undefined;

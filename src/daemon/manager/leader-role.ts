@@ -39,8 +39,6 @@ export interface LeaderComponents {
   readonly plugins?: Plugins | undefined;
   /** IDs of the tasks that a node has announced as gone in the gossip. */
   readonly goneTasks?: ((nodeID: string) => readonly string[]) | undefined;
-  /** A node has sent a frame. */
-  readonly onContact?: ((nodeID: string) => void) | undefined;
 }
 
 /** A new one is created each time this manager becomes the leader. */
@@ -57,14 +55,14 @@ export class LeaderRole implements Startable {
   #members: ManagerMembers | undefined;
 
   constructor(components: LeaderComponents) {
-    const { store, clock, log, nodeID, plugins, others, onContact, goneTasks } = components;
+    const { store, clock, log, nodeID, plugins, others, goneTasks } = components;
     this.#components = components;
     this.dispatcher = new Dispatcher({
       store,
       clock,
       log,
       nodeID,
-      ...defined({ plugins, onContact, goneTasks }),
+      ...defined({ plugins, goneTasks }),
       onGone: () => this.gossipKeys.shutOut(),
     });
     this.gossipKeys = new GossipKeys({

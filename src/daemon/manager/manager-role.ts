@@ -65,8 +65,6 @@ export interface ManagerInit extends ManagerStoreInit {
   readonly failedMembers?: () => readonly string[];
   /** IDs of the tasks that a node has announced as gone in the gossip. */
   readonly goneTasks?: (nodeID: string) => readonly string[];
-  /** A node has sent a frame to this manager. */
-  readonly onContact?: (nodeID: string) => void;
 }
 
 /** Parts that need a readable store. */
@@ -318,7 +316,6 @@ export class ManagerRole implements Startable {
       replicated: () => this.#store.replicated,
       usesEtcd: () => this.#store.usesEtcd,
       onAlone: () => void this.#shrink(),
-      onContact: this.#init.onContact,
       goneTasks: this.#init.goneTasks,
     });
     try {

@@ -70,8 +70,6 @@ export interface LoopbackInit {
   readonly answers?: (address: string) => boolean;
   /** The manager's Docker plugins. None when absent. */
   readonly plugins?: Plugins;
-  /** A node has sent the manager a frame. */
-  readonly onContact?: (nodeID: string) => void;
 }
 
 export class LoopbackCluster {
@@ -160,7 +158,7 @@ export class LoopbackCluster {
       clock,
       log,
       probe: { answers: async (address) => this.#init.answers?.(address) ?? false },
-      ...defined({ plugins: this.#init.plugins, onContact: this.#init.onContact }),
+      ...defined({ plugins: this.#init.plugins }),
     });
     const nodeCA = new NodeCA({ store, clock, log });
     const server = new ManagerServer(

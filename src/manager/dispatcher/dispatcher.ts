@@ -59,8 +59,6 @@ export interface DispatcherComponents {
   readonly onGone?: () => void;
   /** IDs of the tasks that a node has announced as gone in the gossip. */
   readonly goneTasks?: (nodeID: string) => readonly string[];
-  /** A node has sent a frame. */
-  readonly onContact?: (nodeID: string) => void;
 }
 
 export class Dispatcher implements Startable {
@@ -149,7 +147,6 @@ export class Dispatcher implements Startable {
       logs: this.#logs,
       keys: this.#keys,
       onGone: components.onGone ?? (() => {}),
-      onContact: components.onContact ?? (() => {}),
     });
   }
 

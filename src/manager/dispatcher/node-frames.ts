@@ -77,8 +77,6 @@ export interface NodeFramesComponents {
   readonly keys: KeySpread;
   /** A node has left the cluster, or was removed. */
   readonly onGone: () => void;
-  /** A node has sent a frame. */
-  readonly onContact: (nodeID: string) => void;
 }
 
 export class NodeFrames {
@@ -117,7 +115,7 @@ export class NodeFrames {
   }
 
   async #onFrame(session: NodeSession, accepted: AcceptedStream, frame: AgentFrame): Promise<void> {
-    const { liveness, onContact, sessions, updates, verdicts } = this.#components;
+    const { liveness, sessions, updates, verdicts } = this.#components;
     const { kind } = frame;
     if (kind.case === "hello") {
       await this.#onHello(session, accepted, kind.value);
@@ -127,7 +125,6 @@ export class NodeFrames {
     if (sessions.get(session.nodeID) !== session) return;
     session.noteFrame();
     const isBack = liveness.onFrame(session.nodeID);
-    onContact(session.nodeID);
     if (session.isBehind) updates.markSession(session.nodeID);
     // Both run at once, because the next frame may have arrived and must not overtake this one.
     await Promise.all([

@@ -18,7 +18,6 @@ import { encodeMessage, type Message, type PushPull } from "./messages.ts";
 import { DecodeError } from "./msgpack.ts";
 import { decodePacket, encodePacket } from "./packet.ts";
 import { PeerProblems } from "./peer-problems.ts";
-import { hasFewMembers } from "./probe-schedule.ts";
 import { encodeStream, StreamDecoder, type StreamMessage } from "./stream.ts";
 import { step } from "./swim.ts";
 import {
@@ -201,13 +200,6 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
   /** Sets the digest that is sent with each answer to a ping. */
   setDigest(digest: Buffer): void {
     this.#step({ kind: "digest", digest });
-  }
-
-  /** The member with this name or host has just sent something over another connection. */
-  noteContact(peer: string): void {
-    // Contacts matter only in a small cluster, and managers of large ones have many sessions.
-    if (this.#state === undefined || !hasFewMembers(this.#state)) return;
-    this.#step({ kind: "contact", peer });
   }
 
   /** Starts a full exchange with this member. */

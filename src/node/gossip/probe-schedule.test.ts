@@ -1,4 +1,4 @@
-/** Small clusters, in which members take turns to ping, and heartbeats of sessions with `n1` replace pings. */
+/** Small clusters, in which members take turns to ping. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Random, seededRandom } from "../../base/random.ts";
@@ -9,7 +9,6 @@ import { TIMINGS } from "./timings.ts";
 
 const RUNS = 20;
 const LATENCY_MS = 1;
-const HEARTBEAT_MS = 1_000;
 const SETTLED_MS = 5_000;
 const COUNTED_S = 20;
 const NOTICED_MS_MAX = 2_850;
@@ -32,17 +31,8 @@ function introductions(nodes: readonly string[]): Arrival[] {
   });
 }
 
-function heartbeats(worker: string, until: number, random: Random): Arrival[] {
-  const arrivals: Arrival[] = [];
-  for (let at = random.next() * HEARTBEAT_MS; at < until; at += HEARTBEAT_MS) {
-    arrivals.push({ at, to: "n1", event: { kind: "contact", peer: worker } });
-    arrivals.push({ at: at + LATENCY_MS, to: worker, event: { kind: "contact", peer: "n1" } });
-  }
-  return arrivals;
-}
-
 /** A member crashes. Returns the cluster's pings in a second before that, and the time until all others declare it dead. */
-function crash(size: number, hasSessions: boolean, random: Random) {
+function crash(size: number, random: Random) {
   const nodes = Array.from({ length: size }, (_, index) => `n${index + 1}`);
   const victim = random.next() < 0.5 ? "n1" : "n2";
   const countedUntil = SETTLED_MS + COUNTED_S * 1_000;
@@ -54,10 +44,6 @@ function crash(size: number, hasSessions: boolean, random: Random) {
     ]),
   );
   const arrivals = introductions(nodes);
-  for (const worker of hasSessions ? nodes.slice(1) : []) {
-    const ends = victim === "n1" || victim === worker ? crashAt : crashAt + 5_000;
-    arrivals.push(...heartbeats(worker, ends, random));
-  }
   let pings = 0;
   for (let now = 0; now < crashAt + 10_000; ) {
     const ticks = [...states].map(
@@ -86,17 +72,14 @@ function crash(size: number, hasSessions: boolean, random: Random) {
 }
 
 for (const size of [2, 3, 5]) {
-  for (const hasSessions of [false, true]) {
-    const sessions = hasSessions ? size - 1 : 0;
-    // One ping for each two members. With a session, each of the two sends one in ten seconds.
-    const expected = (size * (size - 1)) / 2 - sessions * 0.8;
-    test(`${size} members with ${sessions} sessions notice a crash in time, with ${expected.toFixed(1)} pings a second`, () => {
-      const random = seededRandom(size);
-      for (let run = 0; run < RUNS; run++) {
-        const { pingsPerS, noticedMs } = crash(size, hasSessions, random);
-        assert.ok(noticedMs > 0 && noticedMs <= NOTICED_MS_MAX, `noticed after ${noticedMs} ms`);
-        assert.ok(Math.abs(pingsPerS - expected) <= expected * 0.1, `${pingsPerS} pings a second`);
-      }
-    });
-  }
+  // One ping for each two members.
+  const expected = (size * (size - 1)) / 2;
+  test(`${size} members notice a crash in time, with ${expected} pings a second`, () => {
+    const random = seededRandom(size);
+    for (let run = 0; run < RUNS; run++) {
+      const { pingsPerS, noticedMs } = crash(size, random);
+      assert.ok(noticedMs > 0 && noticedMs <= NOTICED_MS_MAX, `noticed after ${noticedMs} ms`);
+      assert.ok(Math.abs(pingsPerS - expected) <= expected * 0.1, `${pingsPerS} pings a second`);
+    }
+  });
 }

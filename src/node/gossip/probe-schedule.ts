@@ -1,7 +1,7 @@
 /**
  * Decides which member is probed next, and when. In a large cluster, each member probes one other per interval, in the order
  * of its ring. In a small one, that would probe the same few members all the time. There a member is probed only after a
- * silence, and its own pings and the heartbeats of a session end a silence too.
+ * silence, and its own pings end a silence too.
  */
 import { type Address, sameAddress } from "./address.ts";
 import type { Draft } from "./draft.ts";
@@ -9,15 +9,13 @@ import { isLive, type Member, type SwimState, type Turn } from "./swim-state.ts"
 
 /** With up to this many other members, probes after silences are never more than those of a ring. */
 const FEW_MAX = 4;
-/** The other member's ping or heartbeat is expected after one silence. It may be late by this share. */
+/** The other member's ping is expected after one silence. It may be late by this share. */
 const LATE = 0.05;
 /** A ping does not prove that its answer arrives. So it replaces only every second probe, and two members take turns. */
 const PINGED_SILENCES_MAX = 2 + LATE;
-/** A session proves both directions, but not that UDP passes. */
-const SESSION_SILENCES_MAX = 10;
 
 /** Whether members are probed after silences. */
-export function hasFewMembers({ ring }: SwimState): boolean {
+function hasFewMembers({ ring }: SwimState): boolean {
   return ring.length <= FEW_MAX;
 }
 
@@ -37,18 +35,20 @@ export function noteAnswer(draft: Draft, node: string): void {
   putTurn(draft, node, { dueAt, answeredAt: draft.now });
 }
 
+/** A ping from a member without a suspicion postpones its probe. */
 export function notePing(draft: Draft, from: Address): void {
-  const member = fewFind(draft.state, ({ address }) => sameAddress(address, from));
-  if (member !== undefined) postpone(draft, member.node, 1, PINGED_SILENCES_MAX);
-}
-
-/** The member with this name or host has sent something over a session. */
-export function noteContact(draft: Draft, peer: string): void {
-  const member = fewFind(
-    draft.state,
-    ({ node, address }) => node === peer || address.host === peer,
-  );
-  if (member !== undefined) postpone(draft, member.node, 1 + LATE, SESSION_SILENCES_MAX);
+  if (!hasFewMembers(draft.state)) return;
+  const { members, turns, timings } = draft.state;
+  for (const [node, { dueAt, answeredAt }] of turns) {
+    const member = members.get(node);
+    if (member?.state !== "alive" || !sameAddress(member.address, from)) continue;
+    if (answeredAt === undefined) continue;
+    const postponedTo = Math.min(
+      draft.now + timings.silenceMs,
+      answeredAt + timings.silenceMs * PINGED_SILENCES_MAX,
+    );
+    if (postponedTo > dueAt) putTurn(draft, node, { dueAt: postponedTo, answeredAt });
+  }
 }
 
 function takeNextOfRing(draft: Draft): Member | undefined {
@@ -86,30 +86,7 @@ function firstDue({ state, now }: Draft): { member: Member | undefined; dueAt: n
   return { member: first, dueAt };
 }
 
-/** The next probe comes after so many `silences`, but at most `silencesMax` after the member's last answer. */
-function postpone(draft: Draft, node: string, silences: number, silencesMax: number): void {
-  const { turns, timings } = draft.state;
-  const turn = turns.get(node);
-  if (turn?.answeredAt === undefined) return;
-  const { answeredAt } = turn;
-  const dueAt = Math.min(
-    draft.now + timings.silenceMs * silences,
-    answeredAt + timings.silenceMs * silencesMax,
-  );
-  if (dueAt > turn.dueAt) putTurn(draft, node, { dueAt, answeredAt });
-}
-
 function putTurn(draft: Draft, node: string, turn: Turn): void {
   draft.state.turns = new Map(draft.state.turns).set(node, turn);
   draft.state.probeAt = firstDue(draft).dueAt;
-}
-
-/** Searches the members without a suspicion, in a small cluster. */
-function fewFind(state: SwimState, matches: (member: Member) => boolean): Member | undefined {
-  if (!hasFewMembers(state)) return undefined;
-  for (const node of state.ring) {
-    const member = state.members.get(node);
-    if (member?.state === "alive" && matches(member)) return member;
-  }
-  return undefined;
 }

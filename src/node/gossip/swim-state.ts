@@ -95,8 +95,6 @@ export type SwimEvent =
   /** A member has a new address, according to a reliable source. */
   | { readonly kind: "moved"; readonly node: string; readonly address: Address }
   | { readonly kind: "digest"; readonly digest: Buffer }
-  /** The member with this name or host has just sent something over another connection. */
-  | { readonly kind: "contact"; readonly peer: string }
   /** Start an exchange with this member. */
   | { readonly kind: "exchange"; readonly node: string }
   | { readonly kind: "leave" }
@@ -191,8 +189,7 @@ export function initialState(init: SwimInit, now: number, random: Random): SwimS
 }
 
 /**
- * When the next tick is due. Exchanges, attempts to reconnect and the removal of old members wait for the next probe or
- * heartbeat. So an idle process wakes up less often.
+ * When the next tick is due. Exchanges, attempts to reconnect and the removal of old members wait for the next probe.
  */
 export function nextDeadline(state: SwimState, now: number): number {
   if (state.phase === "left") return Number.POSITIVE_INFINITY;
@@ -201,8 +198,6 @@ export function nextDeadline(state: SwimState, now: number): number {
   if (probe === undefined) at = Math.min(at, state.probeAt);
   else at = Math.min(at, probe.nacksExpected === undefined ? probe.timeoutAt : probe.deadlineAt);
   if (!isEmpty(queue)) at = Math.min(at, state.gossipedAt + timings.gossipIntervalMs);
-  // An idle member asks this after each packet.
-  if (state.suspicions.size + state.indirectProbes.size === 0) return at;
   for (const suspicion of state.suspicions.values()) {
     at = Math.min(at, now + remainingSuspicionTime(suspicion, now));
     if (!suspicion.suspectNotified) at = Math.min(at, notifiesSuspectAt(suspicion));

@@ -130,25 +130,6 @@ function pingsWithin(member: Member, ms: number): number {
   return member.sent("ping").length - before;
 }
 
-const MANY = ["n2", "n3", "n4", "n5", "n6"];
-
-test("a few members exchange their state once a minute while that works, and else every 15 seconds", () => {
-  const exchangesOf = (member: Member, isAnswered: boolean) => {
-    let exchanges = 0;
-    for (let second = 0; second < 600; second++) {
-      member.effects = [];
-      pingsWithin(member, 1_000);
-      if (!member.effects.some(({ kind }) => kind === "pushPull")) continue;
-      exchanges += 1;
-      if (isAnswered) member.step({ kind: "pushPull", from: addressOf("n2"), members: [] });
-    }
-    return exchanges;
-  };
-  assert.equal(exchangesOf(new Member("n2", "n3"), true), 10);
-  assert.ok(exchangesOf(new Member("n2", "n3"), false) >= 38);
-  assert.ok(exchangesOf(new Member(...MANY), true) >= 38);
-});
-
 test("pings of a member that does not get the answers replace only every second probe", () => {
   const member = new Member("n2");
   let pings = 0;
@@ -157,51 +138,6 @@ test("pings of a member that does not get the answers replace only every second 
     pings += pingsWithin(member, timings.silenceMs / 2);
   }
   assert.equal(pings, 20);
-});
-
-/** The pings within 40 heartbeats of `peer`. */
-function pingsBesideSession(member: Member, peer: string): number {
-  let pings = 0;
-  for (let contact = 0; contact < 40; contact++) {
-    member.step({ kind: "contact", peer });
-    pings += pingsWithin(member, timings.silenceMs);
-  }
-  return pings;
-}
-
-test("a session replaces nine of ten probes, by the member's name or host", () => {
-  assert.equal(pingsBesideSession(new Member("n2"), "n2"), 4);
-  assert.equal(pingsBesideSession(new Member("n2"), addressOf("n2").host), 4);
-});
-
-test("a session replaces no probes of other members, and none in a large cluster", () => {
-  assert.ok(pingsBesideSession(new Member("n2"), "n3") >= 37);
-  assert.ok(pingsBesideSession(new Member("n2", "n3"), "n2") >= 37 + 4);
-  assert.ok(pingsBesideSession(new Member(...MANY), "n2") >= 159);
-});
-
-test("a session replaces no probes of a member that answers only over TCP", () => {
-  const member = new Member("n2");
-  for (let step = 0; step < 400; step++) {
-    if (step % 20 === 0) member.step({ kind: "contact", peer: "n2" });
-    member.pass(timings.silenceMs / 20);
-    const { probe } = member.state;
-    if (probe?.nacksExpected === undefined) continue;
-    member.step({ kind: "streamAck", sequence: probe.sequence });
-  }
-  assert.equal(member.sent("ping").length, 20);
-  assert.equal(member.state.awareness, 0);
-});
-
-test("a dead member is tried again as often beside a session, which leaves few probes", () => {
-  const member = new Member("n2", "n3");
-  member.hear("n2", { kind: "dead", node: "n3", incarnation: 1, from: "n2" });
-  pingsBesideSession(member, "n2");
-  const attempts = member.effects.filter(
-    (effect) => effect.kind === "pushPull" && effect.to.host === addressOf("n3").host,
-  );
-  // Each of the two living members tries in every second interval.
-  assert.ok(attempts.length >= 7, `${attempts.length} attempts in 20 intervals`);
 });
 
 test("an idle member wakes up for probes only", () => {

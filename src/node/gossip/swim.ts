@@ -25,7 +25,6 @@ import {
   receivePing,
   receivePingReq,
 } from "./probe.ts";
-import { hasFewMembers, noteContact } from "./probe-schedule.ts";
 import { notifiesSuspectAt, remainingSuspicionTime } from "./suspicion.ts";
 import {
   isLive,
@@ -39,11 +38,6 @@ import {
 
 /** Each doubling of the cluster above this size adds one interval between exchanges. */
 const PUSH_PULL_SCALE_MEMBERS = 32;
-/**
- * The members of a small cluster exchange their state this many times less often. Updates reach each of them many times, and
- * the digests in their pings' answers show what they lack.
- */
-export const FEW_INTERVALS = 4;
 /** Further seeds are dropped. */
 const SEEDS_MAX = 64;
 /** A join contacts this many seeds. One answer brings all other members. */
@@ -76,7 +70,7 @@ function handle(draft: Draft, event: SwimEvent): void {
       return;
     case "pushPull":
       receiveState(draft, event.members, event.from);
-      if (event.stream === undefined) return postponePushPull(draft);
+      if (event.stream === undefined) return;
       draft.effects.push({ kind: "reply", stream: event.stream, message: push(draft, false) });
       return;
     case "streamPing":
@@ -108,9 +102,6 @@ function handle(draft: Draft, event: SwimEvent): void {
     case "digest":
       draft.state.digest = event.digest;
       return;
-    case "contact":
-      noteContact(draft, event.peer);
-      return upkeep(draft);
     case "exchange": {
       const known = draft.state.members.get(event.node);
       return known !== undefined && isLive(known)
@@ -161,11 +152,6 @@ function tick(draft: Draft): void {
   suspicionTick(draft);
   probeTick(draft);
   indirectProbeTick(draft);
-  upkeep(draft);
-}
-
-/** Periodic work without a timer of its own. */
-function upkeep(draft: Draft): void {
   pushPullTick(draft);
   reconnectTick(draft);
   sweepTick(draft);
@@ -245,13 +231,6 @@ function pushPullTick(draft: Draft): void {
   if (draft.now < pushPullAt) return;
   draft.state.pushPullAt = draft.now + pushPullEveryMs(timings.pushPullIntervalMs, members.size);
   for (const { address } of draft.pickLive(1)) exchange(draft, address, false);
-}
-
-/** A member has answered an exchange. After one without an answer, the next comes at the usual time. */
-function postponePushPull({ state, now }: Draft): void {
-  const isAlive = (node: string) => state.members.get(node)?.state === "alive";
-  if (!hasFewMembers(state) || !state.ring.every(isAlive)) return;
-  state.pushPullAt = now + state.timings.pushPullIntervalMs * FEW_INTERVALS;
 }
 
 /** The interval between full exchanges in a cluster of this size. */

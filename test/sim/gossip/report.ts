@@ -7,8 +7,7 @@
  * Exchanges over TCP are too rare to measure in ten seconds, so their bytes are calculated.
  */
 import { encodeMemberView, OUR_VERSIONS } from "../../../src/node/gossip/messages.ts";
-import { hasFewMembers } from "../../../src/node/gossip/probe-schedule.ts";
-import { FEW_INTERVALS, pushPullEveryMs } from "../../../src/node/gossip/swim.ts";
+import { pushPullEveryMs } from "../../../src/node/gossip/swim.ts";
 import { TIMINGS } from "../../../src/node/gossip/timings.ts";
 import { SimulatedGossip } from "./simulated-gossip.ts";
 
@@ -56,9 +55,7 @@ function row(nodes: number, seed: number): void {
   cluster.run(REST_MS);
   const perNodeSecond = (REST_MS / 1_000) * nodes;
   const bytes = cluster.bytes / perNodeSecond;
-  const intervals = hasFewMembers(cluster.node("n1").state) ? FEW_INTERVALS : 1;
-  const exchangedEveryS =
-    (intervals * pushPullEveryMs(TIMINGS.lan.pushPullIntervalMs, nodes)) / 1_000;
+  const exchangedEveryS = pushPullEveryMs(TIMINGS.lan.pushPullIntervalMs, nodes) / 1_000;
   const exchanged = (2 * nodes * MEMBER_BYTES) / exchangedEveryS;
   const packets = cluster.packets / perNodeSecond;
   const crashedAt = cluster.now;

@@ -173,11 +173,6 @@ export class NodeGossip implements AgentGossip {
     return this.#member.node?.member(node?.nodeID ?? "")?.address.host ?? assigned;
   }
 
-  /** The node with this ID or host has just sent a frame over a session. */
-  noteContact(peer: string): void {
-    this.#member.node?.noteContact(peer);
-  }
-
   /** Hosts whose packets no key decrypts. */
   undecryptableHosts(): readonly string[] {
     const peerProblems = this.#member.node?.peerProblems() ?? [];

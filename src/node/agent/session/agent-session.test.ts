@@ -111,32 +111,6 @@ test("a manager whose host has moved is found at the address that gossip reports
   await session.stop();
 });
 
-test("a heartbeat shows both sides that the other one is there", async () => {
-  const contacts: string[] = [];
-  const onContact = (peer: string) => void contacts.push(peer);
-  await using cluster = await LoopbackCluster.start({ onContact });
-  const certificates = await cluster.join("n1");
-  const handler = new LoopbackAgent(certificates, { managers: [cluster.addr] }, true);
-  const clock = new FakeClock();
-  const session = new AgentSession(
-    { certificates, handler, clock, random: systemRandom, log: silentLogger },
-    {
-      managers: [cluster.addr],
-      description: describeHost("n1"),
-      onManagers: () => {},
-      advertiseAddr: () => "",
-      onContact,
-    },
-  );
-  session.start();
-  await eventually("a session", () => session.isOpen && clock.pending().includes("heartbeat"));
-  contacts.length = 0;
-  clock.advance(1_000);
-  await eventually("both", () => contacts.length === 2);
-  assert.deepEqual(contacts, [certificates.identity.nodeID, "127.0.0.1"]);
-  await session.stop();
-});
-
 test("heartbeats seldom read the host's addresses", async () => {
   await using cluster = await LoopbackCluster.start();
   const certificates = await cluster.join("n1");

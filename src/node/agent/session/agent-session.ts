@@ -100,8 +100,6 @@ export interface AgentSessionInit extends ManagerUpdatesInit {
    * The time over which the nodes spread their connections when all of them lose their manager at once. 0 when absent.
    */
   readonly reconnectSpreadMs?: () => number;
-  /** The manager at this host has answered a heartbeat. */
-  readonly onContact?: (host: string) => void;
   /** Whether there is a session. */
   readonly onConnected?: (isConnected: boolean) => void;
 }
@@ -377,7 +375,6 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
           break;
         case "heartbeat":
           connection.pulse.onAnswer(kind.value);
-          this.#init.onContact?.(hostOf(connection.addr));
           break;
         case "managers":
           this.#setManagers(kind.value, connection.addr);
