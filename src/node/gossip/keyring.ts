@@ -2,13 +2,7 @@
  * The gossip keys. The first key encrypts, and all of them decrypt. So a key can be replaced without losing
  * messages: every node first adds the new key, then encrypts with it, then removes the old one.
  */
-import {
-  createCipheriv,
-  createDecipheriv,
-  createSecretKey,
-  type KeyObject,
-  randomFillSync,
-} from "node:crypto";
+import { createCipheriv, createDecipheriv, randomBytes } from "node:crypto";
 import { InvalidParameterError } from "../../base/errors.ts";
 import { GOSSIP_KEYS_MAX } from "../../shared/mesh/gossip-limits.ts";
 import { DecodeError } from "./msgpack.ts";
@@ -53,18 +47,12 @@ export class Keyring {
 
   /** Format, nonce, cipher text, tag. */
   encrypt(plain: Uint8Array, associated: Uint8Array = NO_DATA): Buffer {
-    const encrypted = Buffer.allocUnsafe(plain.length + ENCRYPTION_BYTES);
-    encrypted[0] = FORM_UNPADDED;
-    const nonce = encrypted.subarray(1, 1 + NONCE_BYTES);
-    writeNonce(nonce);
+    const nonce = randomBytes(NONCE_BYTES);
     const [key] = this.#keys;
-    const cipher = createCipheriv(cipherOf(key), preparedOf(key), nonce);
-    if (associated.length > 0) cipher.setAAD(associated);
-    // In this mode all of the cipher text comes at once.
-    encrypted.set(cipher.update(plain), 1 + NONCE_BYTES);
-    cipher.final();
-    encrypted.set(cipher.getAuthTag(), encrypted.length - TAG_BYTES);
-    return encrypted;
+    const cipher = createCipheriv(cipherOf(key), key, nonce);
+    cipher.setAAD(associated);
+    const body = [cipher.update(plain), cipher.final()];
+    return Buffer.concat([Buffer.of(FORM_UNPADDED), nonce, ...body, cipher.getAuthTag()]);
   }
 
   /** Throws DecryptionError when no key decrypts it. */
@@ -79,20 +67,6 @@ export class Keyring {
     }
     throw new DecryptionError("no installed gossip key decrypts it");
   }
-}
-
-/** Random bytes for many nonces. Asking for the few bytes of one takes as long. */
-const nonces = Buffer.allocUnsafeSlow(NONCE_BYTES * 256);
-let noncesUsed = nonces.length;
-
-/** Each nonce is used once. */
-function writeNonce(into: Buffer): void {
-  if (noncesUsed === nonces.length) {
-    randomFillSync(nonces);
-    noncesUsed = 0;
-  }
-  noncesUsed += NONCE_BYTES;
-  nonces.copy(into, 0, noncesUsed - NONCE_BYTES, noncesUsed);
 }
 
 type Ring = readonly [Buffer, ...Buffer[]];
@@ -114,10 +88,10 @@ function keyOf(bytes: Uint8Array): Buffer {
 function decryptWith(key: Buffer, encrypted: Buffer, associated: Uint8Array): Buffer | undefined {
   const nonce = encrypted.subarray(1, 1 + NONCE_BYTES);
   const end = encrypted.length - TAG_BYTES;
-  const cipher = createDecipheriv(cipherOf(key), preparedOf(key), nonce, {
+  const cipher = createDecipheriv(cipherOf(key), key, nonce, {
     authTagLength: TAG_BYTES,
   });
-  if (associated.length > 0) cipher.setAAD(associated);
+  cipher.setAAD(associated);
   cipher.setAuthTag(encrypted.subarray(end));
   const plain = cipher.update(encrypted.subarray(1 + NONCE_BYTES, end));
   try {
@@ -126,15 +100,6 @@ function decryptWith(key: Buffer, encrypted: Buffer, associated: Uint8Array): Bu
   } catch {
     return undefined; // the tag belongs to another key
   }
-}
-
-/** Creating a key object takes longer than encrypting a packet with it. */
-const prepared = new WeakMap<Buffer, KeyObject>();
-
-function preparedOf(key: Buffer): KeyObject {
-  const known = prepared.get(key) ?? createSecretKey(key);
-  prepared.set(key, known);
-  return known;
 }
 
 function cipherOf(key: Buffer): (typeof CIPHERS)[keyof typeof CIPHERS] {

@@ -6,7 +6,7 @@ import { isUtf8 } from "node:buffer";
 import { unreachable } from "../../base/assert.ts";
 import { addressBytes, addressOfBytes } from "../../base/net/ip-address.ts";
 import type { Address } from "./address.ts";
-import { bufferOf, DecodeError, type Packed, PackedReader, packFields } from "./msgpack.ts";
+import { DecodeError, type Packed, PackedReader, packFields } from "./msgpack.ts";
 
 /** The first byte of a message. */
 export const MESSAGE_TYPE = {
@@ -199,8 +199,6 @@ export function decodeMemberView(reader: PackedReader): MemberView {
   return { ...description(fields, fields.text("Name")), state };
 }
 
-const NO_BYTES = new Uint8Array();
-
 /** The decoded fields of one map, read by name and type. */
 export class Fields {
   readonly #map: ReadonlyMap<string, Packed>;
@@ -224,19 +222,15 @@ export class Fields {
   }
 
   bytes(name: string, lengthMax: number): Buffer {
-    // A copy, because a view would keep the whole packet in memory.
-    return Buffer.from(this.#view(name, lengthMax));
-  }
-
-  #view(name: string, lengthMax: number): Uint8Array {
-    const value = this.#map.get(name) ?? NO_BYTES;
+    const value = this.#map.get(name) ?? new Uint8Array();
     if (!(value instanceof Uint8Array)) throw new DecodeError(`${name} is not a byte string`);
     if (value.length > lengthMax) throw new DecodeError(`${name} has more than ${lengthMax} bytes`);
-    return value;
+    // A copy, because a view would keep the whole packet in memory.
+    return Buffer.from(value);
   }
 
   text(name: string, absent?: string): string {
-    const bytes = this.#view(name, NAME_BYTES_MAX);
+    const bytes = this.bytes(name, NAME_BYTES_MAX);
     if (bytes.length > 0) return textOfBytes(bytes, name);
     if (absent === undefined) throw new DecodeError(`${name} is missing`);
     return absent;
@@ -280,11 +274,11 @@ export class Fields {
  */
 export function textOfBytes(bytes: Uint8Array, what: string): string {
   if (!isUtf8(bytes)) throw new DecodeError(`${what} is not valid UTF-8`);
-  return bufferOf(bytes).toString("utf8");
+  return Buffer.from(bytes).toString("utf8");
 }
 
 function typed(kind: keyof typeof MESSAGE_TYPE, fields: Parameters<typeof packFields>[0]): Buffer {
-  return packFields(fields, MESSAGE_TYPE[kind]);
+  return Buffer.concat([Buffer.of(MESSAGE_TYPE[kind]), packFields(fields)]);
 }
 
 function accusation(fields: Fields): Accusation {

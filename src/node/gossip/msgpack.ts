@@ -29,7 +29,7 @@ export class PackedReader {
   offset: number;
 
   constructor(bytes: Uint8Array, offset = 0) {
-    this.#bytes = bufferOf(bytes);
+    this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     this.offset = offset;
   }
 
@@ -46,12 +46,7 @@ export class PackedReader {
 
   /** An unsigned big-endian integer of 1 to 6 bytes. */
   uint(length: number): number {
-    if (length > this.left) throw new ShortInput(`${length - this.left} bytes are missing`);
-    let value = 0;
-    for (let count = 0; count < length; count++) {
-      value = value * 256 + (this.#bytes[this.offset++] ?? 0);
-    }
-    return value;
+    return this.take(length).readUIntBE(0, length);
   }
 
   value(depth = 0): Packed {
@@ -126,7 +121,7 @@ export class PackedReader {
     for (let index = 0; index < length; index++) {
       const key = this.value(depth + 1);
       if (!(key instanceof Uint8Array)) throw new DecodeError("a map's key is not a string");
-      map.set(bufferOf(key).toString("utf8"), this.value(depth + 1));
+      map.set(Buffer.from(key).toString("utf8"), this.value(depth + 1));
     }
     return map;
   }
@@ -137,130 +132,80 @@ export class PackedReader {
   }
 }
 
-/** The same bytes. */
-export function bufferOf(bytes: Uint8Array): Buffer {
-  return Buffer.isBuffer(bytes)
-    ? bytes
-    : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-}
-
 /** Encodes a value as memberlist does: the shortest integers, one type of raws, keys in the given order. */
 export function pack(value: Packed | string): Buffer {
-  const writer = new PackedWriter();
-  writer.value(value);
-  return writer.bytes();
+  const parts: Uint8Array[] = [];
+  packInto(parts, value);
+  return Buffer.concat(parts);
 }
 
-/** Encodes a map of these fields, sorted by name as memberlist does. `type`: a byte before them. */
-export function packFields(
-  fields: Readonly<Record<string, Packed | string | undefined>>,
-  type?: number,
-): Buffer {
-  const writer = new PackedWriter();
-  if (type !== undefined) writer.byte(type);
-  const names = Object.keys(fields)
-    .filter((name) => fields[name] !== undefined)
-    .sort();
-  writer.head(names.length, 0x80, 15, 0xde);
-  for (const name of names) {
-    writer.value(name);
-    writer.value(fields[name] ?? null);
+/** Encodes a map of these fields, sorted by name as memberlist does. */
+export function packFields(fields: Readonly<Record<string, Packed | string | undefined>>): Buffer {
+  const present = Object.entries(fields)
+    .filter((entry): entry is [string, Packed | string] => entry[1] !== undefined)
+    .sort(([a], [b]) => (a < b ? -1 : 1));
+  const parts: Uint8Array[] = [header(present.length, 0x80, 15, 0xde)];
+  for (const [name, value] of present) {
+    packInto(parts, name);
+    packInto(parts, value);
   }
-  return writer.bytes();
+  return Buffer.concat(parts);
 }
 
-/** Enough for most messages. */
-const WRITER_BYTES = 256;
-const NUMBER_BYTES_MAX = 9;
-
-/** Writes consecutive values. Idle nodes encode several messages a second, so it makes no objects for the parts. */
-class PackedWriter {
-  #bytes = Buffer.allocUnsafe(WRITER_BYTES);
-  #length = 0;
-
-  /** Everything so far. */
-  bytes(): Buffer {
-    return this.#bytes.subarray(0, this.#length);
-  }
-
-  byte(byte: number): void {
-    this.#reserve(1);
-    this.#bytes[this.#length++] = byte;
-  }
-
-  value(value: Packed | string): void {
-    if (value === null) this.byte(0xc0);
-    else if (typeof value === "boolean") this.byte(value ? 0xc3 : 0xc2);
-    else if (typeof value === "number") this.#number(value);
-    else if (typeof value === "bigint") this.#big(value);
-    else if (typeof value === "string") this.#text(value);
-    else if (value instanceof Uint8Array) {
-      this.head(value.length, 0xa0, 31, 0xda);
-      this.#reserve(value.length);
-      this.#bytes.set(value, this.#length);
-      this.#length += value.length;
-    } else if (value instanceof Map) {
-      this.head(value.size, 0x80, 15, 0xde);
-      for (const [key, each] of value as ReadonlyMap<string, Packed>) {
-        this.value(key);
-        this.value(each);
-      }
-    } else {
-      const list = value as readonly Packed[];
-      this.head(list.length, 0x90, 15, 0xdc);
-      for (const each of list) this.value(each);
+function packInto(parts: Uint8Array[], value: Packed | string): void {
+  if (value === null) parts.push(Buffer.of(0xc0));
+  else if (typeof value === "boolean") parts.push(Buffer.of(value ? 0xc3 : 0xc2));
+  else if (typeof value === "number") parts.push(packNumber(value));
+  else if (typeof value === "bigint") parts.push(packBig(value));
+  else if (typeof value === "string") packInto(parts, Buffer.from(value, "utf8"));
+  else if (value instanceof Uint8Array) parts.push(header(value.length, 0xa0, 31, 0xda), value);
+  else if (value instanceof Map) {
+    parts.push(header(value.size, 0x80, 15, 0xde));
+    for (const [key, each] of value as ReadonlyMap<string, Packed>) {
+      packInto(parts, key);
+      packInto(parts, each);
     }
+  } else {
+    const list = value as readonly Packed[];
+    parts.push(header(list.length, 0x90, 15, 0xdc));
+    for (const each of list) packInto(parts, each);
   }
+}
 
-  /** Writes a length: in one byte if it fits, else with 16 bits after `wide`, or 32 bits after the next type byte. */
-  head(length: number, fixed: number, fixedMax: number, wide: number): void {
-    if (length <= fixedMax) this.byte(fixed | length);
-    else if (length <= 0xffff) this.#uint(wide, length, 2);
-    else this.#uint(wide + 1, length, 4);
+function packNumber(value: number): Buffer {
+  if (!Number.isInteger(value)) {
+    const bytes = Buffer.alloc(9, 0xcb);
+    bytes.writeDoubleBE(value, 1);
+    return bytes;
   }
+  if (value >= 0 && value < 0x80) return Buffer.of(value);
+  if (value < 0 && value >= -0x20) return Buffer.of(value + 0x100);
+  if (value < 0 || value > 0xffff_ffff) return packBig(BigInt(value));
+  const length = value <= 0xff ? 1 : value <= 0xffff ? 2 : 4;
+  const bytes = Buffer.alloc(1 + length);
+  bytes[0] = length === 1 ? 0xcc : length === 2 ? 0xcd : 0xce;
+  bytes.writeUIntBE(value, 1, length);
+  return bytes;
+}
 
-  #text(text: string): void {
-    const length = Buffer.byteLength(text, "utf8");
-    this.head(length, 0xa0, 31, 0xda);
-    this.#reserve(length);
-    this.#length += this.#bytes.write(text, this.#length, "utf8");
-  }
+function packBig(value: bigint): Buffer {
+  const bytes = Buffer.alloc(9, value < 0n ? 0xd3 : 0xcf);
+  if (value < 0n) bytes.writeBigInt64BE(value, 1);
+  else bytes.writeBigUInt64BE(value, 1);
+  return bytes;
+}
 
-  #number(value: number): void {
-    if (!Number.isInteger(value)) {
-      this.byte(0xcb);
-      this.#reserve(NUMBER_BYTES_MAX);
-      this.#length = this.#bytes.writeDoubleBE(value, this.#length);
-    } else if (value >= 0 && value < 0x80) this.byte(value);
-    else if (value < 0 && value >= -0x20) this.byte(value + 0x100);
-    else if (value < 0 || value > 0xffff_ffff) this.#big(BigInt(value));
-    else if (value <= 0xff) this.#uint(0xcc, value, 1);
-    else if (value <= 0xffff) this.#uint(0xcd, value, 2);
-    else this.#uint(0xce, value, 4);
-  }
-
-  #uint(type: number, value: number, length: number): void {
-    this.byte(type);
-    this.#reserve(length);
-    this.#length = this.#bytes.writeUIntBE(value, this.#length, length);
-  }
-
-  #big(value: bigint): void {
-    this.byte(value < 0n ? 0xd3 : 0xcf);
-    this.#reserve(NUMBER_BYTES_MAX);
-    this.#length =
-      value < 0n
-        ? this.#bytes.writeBigInt64BE(value, this.#length)
-        : this.#bytes.writeBigUInt64BE(value, this.#length);
-  }
-
-  #reserve(length: number): void {
-    const needed = this.#length + length;
-    if (needed <= this.#bytes.length) return;
-    const larger = Buffer.allocUnsafe(Math.max(needed, this.#bytes.length * 2));
-    this.#bytes.copy(larger, 0, 0, this.#length);
-    this.#bytes = larger;
-  }
+/**
+ * Encodes a length: in the first byte if it fits, else with 16 bits after `wide`, or 32 bits after the next type
+ * byte.
+ */
+function header(length: number, fixed: number, fixedMax: number, wide: number): Buffer {
+  if (length <= fixedMax) return Buffer.of(fixed | length);
+  const bytes = Buffer.alloc(length <= 0xffff ? 3 : 5);
+  if (length <= 0xffff) bytes.writeUInt16BE(length, 1);
+  else bytes.writeUInt32BE(length, 1);
+  bytes[0] = length <= 0xffff ? wide : wide + 1;
+  return bytes;
 }
 
 /** Returns a number where it is exact, because bigints do not compare equal to numbers. */

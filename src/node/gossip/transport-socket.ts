@@ -1,15 +1,6 @@
 /** The real network: a UDP socket and a TCP listener on the same address and port, 7946 by default. */
-import { createSocket, type SocketOptions, type Socket as UdpSocket } from "node:dgram";
-import { lookup } from "node:dns";
-import {
-  createConnection,
-  createServer,
-  isIP,
-  isIPv4,
-  isIPv6,
-  type Server,
-  type Socket,
-} from "node:net";
+import { createSocket, type Socket as UdpSocket } from "node:dgram";
+import { createConnection, createServer, isIPv6, type Server, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import { addressBytes, addressOfBytes } from "../../base/net/ip-address.ts";
@@ -72,10 +63,7 @@ export class SocketTransport implements Transport {
   send(to: Address, bytes: Buffer): void {
     // A packet that cannot be sent counts as lost, and probes notice that. Node.js throws for port 0, which any
     // member may report.
-    if (to.port === 0) return;
-    // Without a callback, errors are dropped, except for a name that has no address.
-    if (isIP(to.host) === 0) this.#udp?.send(bytes, to.port, to.host, () => {});
-    else this.#udp?.send(bytes, to.port, to.host);
+    if (to.port !== 0) this.#udp?.send(bytes, to.port, to.host, () => {});
   }
 
   dial(to: Address, signal: AbortSignal): Promise<Duplex> {
@@ -112,7 +100,6 @@ export class SocketTransport implements Transport {
     const udp = createSocket({
       type: isIPv6(host) ? "udp6" : "udp4",
       recvBufferSize: RECEIVE_BUFFER_BYTES,
-      lookup: lookupName,
     });
     this.#udp = udp;
     await new Promise<void>((resolve, reject) => {
@@ -148,16 +135,8 @@ export class SocketTransport implements Transport {
   }
 }
 
-/** Node.js looks up addresses too, which costs as much as sending a packet. */
-const lookupName: SocketOptions["lookup"] = (host, options, done) => {
-  const family = isIP(host);
-  if (family === 0) lookup(host, options, done);
-  else done(null, host, family);
-};
-
 /** One spelling for each address: IPv6 shortened, IPv4-mapped ones as IPv4. */
 function canonical(host: string, port: number): Address {
-  if (isIPv4(host)) return { host, port };
   const bytes = addressBytes(host);
   return { host: (bytes && addressOfBytes(bytes)) ?? host, port };
 }
