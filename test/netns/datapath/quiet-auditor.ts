@@ -72,7 +72,7 @@ function watchedClock(activity: Activity): Clock {
   return {
     ...systemClock,
     monotonic: () => activity.stoppedAt ?? systemClock.monotonic(),
-    timer(name, delayMs, callback, precision) {
+    timer(name, delayMs, callback) {
       if (name === "datapath audit") return { cancel() {} };
       const cancel = () => {
         due.delete(fire);
@@ -82,7 +82,7 @@ function watchedClock(activity: Activity): Clock {
         cancel();
         callback();
       };
-      const timer = systemClock.timer(name, delayMs, fire, precision);
+      const timer = systemClock.timer(name, delayMs, fire);
       if (DUE.includes(name)) due.add(fire);
       return { cancel };
     },

@@ -2,7 +2,7 @@
  * Starts audits: at once when an event of the kernel contradicts the applied state, and regularly for changes without
  * an event. Speed matters, because after `nft flush ruleset` the kernel resets established connections that send data.
  */
-import { type Clock, housekeeping, type Timer } from "../../../base/clock.ts";
+import { type Clock, type Timer } from "../../../base/clock.ts";
 import { messageOf } from "../../../base/errors.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
@@ -195,7 +195,7 @@ export class Auditor implements Startable {
   #planInterval(): void {
     const tookMs = this.#tookMs.length < AUDITS_COMPARED ? 0 : Math.min(...this.#tookMs);
     const intervalMs = Math.min(Math.max(INTERVAL_MS, tookMs * INTERVAL_FACTOR), INTERVAL_MS_MAX);
-    this.#interval = housekeeping(this.#components.clock, "datapath audit", intervalMs, () => {
+    this.#interval = this.#components.clock.timer("datapath audit", intervalMs, () => {
       this.#audits.runAt(0);
       this.#planInterval();
     });
@@ -203,7 +203,7 @@ export class Auditor implements Startable {
 
   #planSettings(): void {
     const { clock } = this.#components;
-    this.#settings = housekeeping(clock, "datapath settings", SETTINGS_INTERVAL_MS, () => {
+    this.#settings = clock.timer("datapath settings", SETTINGS_INTERVAL_MS, () => {
       if (this.#haveSettingsDrifted()) this.#request("polled");
       this.#planSettings();
     });
