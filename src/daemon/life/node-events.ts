@@ -3,7 +3,7 @@
 import { existsSync, rmSync } from "node:fs";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { defined } from "../../base/data/defined.ts";
-import { messageOf } from "../../base/errors.ts";
+import { messageOf, UnavailableError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { hostOf } from "../../base/net/host-port.ts";
 import { etcdDirectory } from "../../manager/etcd/store-backend-file.ts";
@@ -98,11 +98,8 @@ export class NodeEventHandler implements NodeEvents {
       await member.renewCertificate(role);
       // A manager that lost its data keeps the store's copies until it is known to stay a worker. They contain secrets.
       if (role === "worker" && existsSync(storeDir)) this.#runner.removeStore();
-      if (running.manager?.isOpen !== true || !isUnlisted(running)) return;
-      // It has missed a demotion, which has removed its etcd member. Its data stays until the others have admitted it.
-      this.#components.log.warn("the other managers do not count this one, so it joins them again");
-      const managers = running.remoteManagers.map(({ addr }) => addr);
-      return await becomeManager(this.#runner, { ...running.state, managers }, certificates);
+      if (running.manager?.isOpen === true && isUnlisted(running)) await this.#askAgain(running);
+      return;
     }
     this.#components.log.info("this node gets another role", { role });
     if (role === "worker") return await becomeWorker(this.#runner, running);
@@ -115,6 +112,23 @@ export class NodeEventHandler implements NodeEvents {
       this.#runner.file.write(running.state);
       throw error;
     }
+  }
+
+  /**
+   * This manager has missed a demotion and the promotion after it, so it has no etcd member. Its data stays until a
+   * quorum of the others has admitted it.
+   */
+  async #askAgain({ manager, state, remoteManagers, certificates }: RunningNode): Promise<void> {
+    if (manager?.replicated === undefined) return;
+    // The list may be that of a deposed leader. A removed member loses its leader before the next attempt.
+    if (manager.replicated.leader !== undefined) {
+      throw new UnavailableError(
+        "the leader does not list this manager, whose etcd still follows one",
+      );
+    }
+    this.#components.log.warn("the other managers do not count this one, so it joins them again");
+    const managers = remoteManagers.map(({ addr }) => addr);
+    await becomeManager(this.#runner, { ...state, managers }, certificates);
   }
 
   onRemoved(reason: string): void {
@@ -174,5 +188,6 @@ export class NodeEventHandler implements NodeEvents {
 
 /** Whether a leader has sent its list of managers, and this node is not on it. */
 function isUnlisted({ remoteManagers, state }: RunningNode): boolean {
-  return remoteManagers.every(({ nodeID }) => nodeID !== "" && nodeID !== state.nodeID);
+  const listed = remoteManagers.map(({ nodeID }) => nodeID).filter((nodeID) => nodeID !== "");
+  return listed.length > 0 && !listed.includes(state.nodeID);
 }

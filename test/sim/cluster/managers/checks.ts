@@ -11,7 +11,14 @@ import type { SharedLog } from "../etcd/shared-log.ts";
 import type { SimNode } from "../node.ts";
 import { ledgerOf, newestRevision } from "./writers.ts";
 
-export const MANAGER_CHECKS = [keptWrites, equalCopies, oneWriter, sealedValues, managersAsAsked];
+export const MANAGER_CHECKS = [
+  keptWrites,
+  equalCopies,
+  oneWriter,
+  sealedValues,
+  keptVotes,
+  managersAsAsked,
+];
 
 /** Returns the managers' copies of the store that it has not returned before. */
 function newCopies(cluster: Cluster): () => { name: string; objects: Snapshot }[] {
@@ -119,6 +126,31 @@ function sealedValues({ world }: Cluster): Check {
         }
         unread.set(log, log.committed.length);
       }
+    },
+  };
+}
+
+/** A manager that joins again deletes its data, which is right only if the others have removed its member. */
+function keptVotes({ world, nodes }: Cluster): Check {
+  let [lookedAt, voters] = [0, new Set<string>()];
+  return {
+    name: "a manager with a vote does not join again",
+    always() {
+      const { entries } = world.history;
+      for (const { who, text } of entries.slice(
+        entries.findLastIndex(({ at }) => at < lookedAt) + 1,
+      )) {
+        if (voters.has(who) && text.includes("so it joins them again"))
+          throw new Violation(`${who} gives up its vote`);
+      }
+      const hasVote = ({ host, nodeID }: SimNode) =>
+        etcdOn(host)?.log.newest.state.members.some(
+          ({ name, isLearner }) => name === nodeID && !isLearner,
+        );
+      [lookedAt, voters] = [
+        world.now,
+        new Set(nodes.filter(hasVote).map(({ daemon }) => daemon?.name ?? "")),
+      ];
     },
   };
 }

@@ -1,11 +1,16 @@
 import assert from "node:assert/strict";
+import { mock } from "node:test";
+import { NodeEventHandler } from "../../../../src/daemon/life/node-events.ts";
+import type { KnownManager } from "../../../../src/daemon/life/running-node.ts";
 import { growCluster } from "../../../../src/manager/etcd/testing/test-manager.ts";
 import { withDirectory } from "../../../../src/manager/etcd/testing/with-etcd.ts";
 import type { Cluster } from "../cluster.ts";
+import { etcdOn } from "../etcd/program.ts";
 import { test } from "../etcd/simulated.ts";
 import type { SimNode } from "../node.ts";
 import type { Inspected } from "../operations/operation.ts";
 import { scenario } from "../scenario.ts";
+import { currentProcess } from "../world/process.ts";
 
 scenario(
   "a node follows only the last of several quick changes of its role",
@@ -98,6 +103,35 @@ scenario(
     world.at(3_000, () => leader.daemon?.resume());
     await Promise.all([handingOver, ...writes]);
     assert.equal(cluster.objects?.list("config").length, 2);
+  },
+);
+
+scenario(
+  "a manager keeps its vote if an outdated list of managers lacks it",
+  { nodes: 3, managers: 3 },
+  async ({ cluster, converge }) => {
+    await converge();
+    const [, , node = assert.fail()] = cluster.nodes;
+    const members = etcdOn(node.host)?.replica.state.members;
+    const onManagers = Reflect.get(NodeEventHandler.prototype, "onManagers");
+    // Each list lacks the node from its next session on, as those of a leader that was deposed before the promotion.
+    const outdated = mock.method(
+      NodeEventHandler.prototype,
+      "onManagers",
+      function (this: NodeEventHandler, ...[managers, foundAt]: Parameters<typeof onManagers>) {
+        const isKept = ({ nodeID }: KnownManager) =>
+          currentProcess() !== node.daemon || nodeID !== node.nodeID;
+        onManagers.call(this, managers.filter(isKept), foundAt);
+      },
+    );
+    try {
+      await cluster.leader?.daemon?.call(() => cluster.leader?.weft?.handOver());
+      await cluster.world.sleep(8_000);
+    } finally {
+      outdated.mock.restore();
+    }
+    assert.ok(outdated.mock.callCount() > 0);
+    assert.deepEqual(etcdOn(node.host)?.replica.state.members, members);
   },
 );
 
