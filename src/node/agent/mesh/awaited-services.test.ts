@@ -31,7 +31,7 @@ function interrupted(...states: States): Mesh {
   };
 }
 
-function awaiting() {
+function awaiting({ isNewDaemon = false } = {}) {
   const clock = new FakeClock();
   let changes = 0;
   const services = new AwaitedServices(clock, () => changes++);
@@ -45,6 +45,7 @@ function awaiting() {
     assert.equal(found[0], found[1]);
     return found[0] === true;
   };
+  if (!isNewDaemon) isAwaited(mesh());
   return { clock, services, isAwaited, changes: () => changes };
 }
 
@@ -73,6 +74,14 @@ test("the first task, a replacement after a failure, and tasks that will not com
   assert.equal(isAwaited(mesh("live", "starting"), { t0: "gone" }), false);
   assert.equal(isAwaited(mesh("draining")), false);
   assert.deepEqual(clock.pending(), []);
+});
+
+test("clients keep waiting when the daemon restarts between the last task and the next one", () => {
+  const { isAwaited } = awaiting({ isNewDaemon: true });
+  assert.equal(isAwaited(mesh("starting")), true);
+  assert.equal(isAwaited(mesh("starting")), true);
+  assert.equal(isAwaited(mesh("live")), false);
+  assert.equal(isAwaited(mesh("starting")), false, "a replacement after a failure");
 });
 
 test("waiting is limited in time", () => {

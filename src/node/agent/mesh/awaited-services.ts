@@ -26,6 +26,8 @@ export class AwaitedServices {
   readonly #onOverdue: () => void;
   #successions: ReadonlyMap<string, Succession> = new Map();
   #awaited: ReadonlySet<string> = new Set();
+  /** A new daemon does not know whether a starting task has had a predecessor. Clients may be waiting for it already. */
+  #isFirstMesh = true;
 
   /** `onOverdue`: a service is not awaited any more, so `mark` gives another result. */
   constructor(clock: Clock, onOverdue: () => void) {
@@ -41,10 +43,11 @@ export class AwaitedServices {
       const states = service.endpoints.map((endpoint) => stateOf(endpoint, overrides));
       if (states.includes("live") || !(interrupted || states.includes("starting"))) continue;
       const known = this.#successions.get(serviceID) ?? now.get(serviceID);
-      if (known !== undefined || interrupted || states.includes("draining")) {
+      const hasPredecessor = interrupted || states.includes("draining") || this.#isFirstMesh;
+      if (known !== undefined || hasPredecessor)
         now.set(serviceID, known ?? this.#begin(serviceID));
-      }
     }
+    this.#isFirstMesh = false;
     for (const [id, { timer }] of this.#successions) if (!now.has(id)) timer.cancel();
     this.#successions = now;
     const awaited = [...now].filter(([, { isOverdue }]) => !isOverdue).map(([id]) => id);
