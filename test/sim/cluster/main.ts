@@ -4,7 +4,7 @@
  *     node test/sim/cluster/main.ts --minutes 10 [--from 1000] [--seeds 500] [--failures 1]
  *     node test/sim/cluster/main.ts --seed 17
  *
- * With `--size 5/3` each cluster has five nodes, of which three are managers.
+ * With `--size 5/3` each cluster has five nodes, of which three are managers. With `--keep-roles` they stay so.
  */
 import "./platform/install.ts";
 import { parseArgs } from "node:util";
@@ -19,10 +19,19 @@ const MINUTE_MS = 60_000;
 
 const text = { type: "string" } as const;
 const { values } = parseArgs({
-  options: { seed: text, minutes: text, from: text, seeds: text, failures: text, size: text },
+  options: {
+    seed: text,
+    minutes: text,
+    from: text,
+    seeds: text,
+    failures: text,
+    size: text,
+    "keep-roles": { type: "boolean" },
+  },
 });
 
 const size = values.size === undefined ? undefined : parseSize(values.size);
+const keepsRoles = values["keep-roles"];
 
 function parseSize(given: string) {
   const [nodes = 0, managers = 0] = /^\d+\/\d+$/.test(given) ? given.split("/").map(Number) : [];
@@ -38,7 +47,12 @@ function option(name: keyof typeof values, otherwise: number): number {
 
 async function replay(seed: number): Promise<boolean> {
   const lines: string[] = [];
-  const outcome = await runSeed({ seed, size, onEntry: (entry) => lines.push(entryText(entry)) });
+  const outcome = await runSeed({
+    seed,
+    size,
+    keepsRoles,
+    onEntry: (entry) => lines.push(entryText(entry)),
+  });
   const { error, world } = outcome;
   lines.push(error === undefined ? `seed ${seed} passes` : `\n${failureText(outcome)}`);
   console.log([...lines, `history ${world.history.digest} of ${world.events} events`].join("\n"));
@@ -60,7 +74,7 @@ async function search(): Promise<boolean> {
     return `${total.seeds} seeds from ${from}, ${total.failures} failed: ${hours.toFixed(1)} simulated hours, ${rate.toFixed(1)} in each minute of CPU time`;
   };
   for (let reportedAt = performance.now(); goesOn(); ) {
-    const outcome = await runSeed({ seed: from + total.seeds++, size });
+    const outcome = await runSeed({ seed: from + total.seeds++, size, keepsRoles });
     total.simulatedMs += outcome.world.now;
     if (outcome.error !== undefined) {
       total.failures += 1;

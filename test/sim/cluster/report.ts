@@ -8,9 +8,9 @@ const STEPS_SHOWN = 15;
 const OTHERS_SHOWN = 15;
 const LINE_LENGTH_MAX = 200;
 
-export function replayText({ seed, size }: Outcome): string {
+export function replayText({ seed, size, keepsRoles }: Outcome): string {
   const sized = size === undefined ? "" : ` SIZE=${size.nodes}/${size.managers}`;
-  return `replay it with: make sim SEED=${seed}${sized}`;
+  return `replay it with: make sim SEED=${seed}${sized}${keepsRoles ? " KEEP_ROLES=1" : ""}`;
 }
 
 /** The cause, and a short history. */

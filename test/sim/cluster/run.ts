@@ -5,9 +5,11 @@ import { type Check, Violation } from "./checks/check.ts";
 import { CHECKS } from "./checks/index.ts";
 import { Cluster } from "./cluster.ts";
 import { FAULTS } from "./faults/index.ts";
+import { ROLE_OPERATIONS } from "./managers/operations.ts";
 import { MANAGER_ROUNDS } from "./managers/rounds.ts";
 import { nextChore } from "./operations/chores.ts";
 import { OPERATIONS } from "./operations/index.ts";
+import type { Operation } from "./operations/operation.ts";
 import { createService } from "./operations/services.ts";
 import { attempt, ROUNDS } from "./rounds.ts";
 import { chooseSize, formCluster, type Size } from "./setup.ts";
@@ -25,10 +27,7 @@ const CHECK_MS = 100;
  */
 const CONVERGED_MS = { base: 120_000, perTask: 10_000 };
 
-export interface Outcome {
-  readonly seed: number;
-  /** Undefined if the seed has chosen it. */
-  readonly size: Size | undefined;
+export interface Outcome extends SimulationInit {
   readonly world: World;
   readonly counts: ReadonlyMap<string, number>;
   /** Undefined if the run has passed. */
@@ -46,13 +45,16 @@ export function runSeed(init: SimulationInit): Promise<Outcome> {
   return simulate(init, async ({ cluster, random, converge }) => {
     // A seed leaves out some operations and faults, so that the others come more often and meet each other.
     const some = <T>(all: readonly T[]) => all.filter(() => chance(random, 0.7));
-    const repertoire = { operations: some(OPERATIONS), faults: some(FAULTS) };
+    const isAllowed = (operation: Operation) =>
+      !init.keepsRoles || !ROLE_OPERATIONS.includes(operation);
+    const kinds = init.keepsRoles ? ROUNDS : [...ROUNDS, ...MANAGER_ROUNDS];
+    const repertoire = { operations: some(OPERATIONS).filter(isAllowed), faults: some(FAULTS) };
     for (let left = between(random, 1, 4); left > 0; left--)
       await attempt(cluster, () => createService(cluster, random));
     await converge();
     const rounds = cluster.nodes.length > LARGE_NODES ? ROUNDS_PER_RUN.large : ROUNDS_PER_RUN.small;
     for (let number = 1; number <= rounds; number++) {
-      const round = pickByWeight(random, [...ROUNDS, ...MANAGER_ROUNDS]);
+      const round = pickByWeight(random, kinds);
       cluster.note(`ROUND ${number}: ${round?.name}`);
       await round?.play(cluster, fork(random), repertoire);
       await converge();
@@ -64,14 +66,17 @@ export interface SimulationInit {
   readonly seed: number;
   /** The seed chooses it when absent. */
   readonly size?: Size | undefined;
+  /** Leaves out changes of roles and the managers' own rounds. Runs then spend their time on services. */
+  readonly keepsRoles?: boolean | undefined;
   readonly onEntry?: ((entry: Entry) => void) | undefined;
 }
 
 /** Forms a cluster and runs `script` as its operator, with all checks. */
 export async function simulate(
-  { seed, size, onEntry }: SimulationInit,
+  init: SimulationInit,
   script: (stage: Stage) => Promise<void>,
 ): Promise<Outcome> {
+  const { seed, size, onEntry } = init;
   const world = new World(seed);
   const cluster = new Cluster(world);
   const random = fork(world.random);
@@ -92,7 +97,7 @@ export async function simulate(
       await script({ cluster, random, converge: () => converge(cluster, random, checks) });
     })
     .catch((failure: unknown) => failure);
-  return { seed, size, world, counts: cluster.counts, error };
+  return { ...init, world, counts: cluster.counts, error };
 }
 
 async function keepChecking(cluster: Cluster, checks: readonly Check[]): Promise<never> {

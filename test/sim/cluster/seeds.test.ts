@@ -12,7 +12,7 @@ const { failureText, replayText } = await import("./report.ts");
 /** The sizes are fixed, so that this file costs about the same when a change gives the seeds another meaning. */
 const RUNS = [
   { seed: 1, size: { nodes: 1, managers: 1 } },
-  { seed: 2, size: { nodes: 3, managers: 1 } },
+  { seed: 2, size: { nodes: 3, managers: 1 }, keepsRoles: true },
 ];
 
 async function pass(run: (typeof RUNS)[number]) {

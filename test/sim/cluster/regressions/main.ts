@@ -4,7 +4,8 @@
  *
  *     node test/sim/cluster/regressions/main.ts [--seeds 100] [NAME…]
  *
- * A patch begins with a line that describes the fault, a line "Fixed by: COMMIT", and optionally "Size: NODES/MANAGERS".
+ * A patch begins with a line that describes the fault, a line "Fixed by: COMMIT", and optionally the lines
+ * "Size: NODES/MANAGERS" and "Roles: kept".
  */
 import { execFileSync, spawnSync } from "node:child_process";
 import { cpSync, globSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
@@ -33,8 +34,10 @@ function simulate(root: string, args: readonly string[]) {
 }
 
 function resultOf(patch: string): string {
-  const size = /^Size: (\S+)/m.exec(readFileSync(patch, "utf8"))?.[1];
-  const sized = size === undefined ? [] : ["--size", size];
+  const text = readFileSync(patch, "utf8");
+  const size = /^Size: (\S+)/m.exec(text)?.[1];
+  const options = size === undefined ? [] : ["--size", size];
+  if (/^Roles: kept/m.test(text)) options.push("--keep-roles");
   using cleanup = new DisposableStack();
   const copy = mkdtempSync(join(tmpdir(), "weft-regression-"));
   cleanup.defer(() => rmSync(copy, { recursive: true }));
@@ -42,9 +45,9 @@ function resultOf(patch: string): string {
   symlinkSync(join(ROOT, "node_modules"), join(copy, "node_modules"));
   execFileSync("git", ["apply", patch], { cwd: copy });
   const limits = ["--seeds", values.seeds, "--failures", "1", "--minutes", "Infinity"];
-  const failure = simulate(copy, ["--from", "1", ...limits, ...sized]);
+  const failure = simulate(copy, ["--from", "1", ...limits, ...options]);
   if (failure === undefined) return `not found in ${values.seeds} seeds`;
-  if (simulate(ROOT, ["--seed", failure.seed, ...sized]) !== undefined)
+  if (simulate(ROOT, ["--seed", failure.seed, ...options]) !== undefined)
     throw new Error(`seed ${failure.seed} also fails without the patch`);
   return `found by seed ${failure.seed}: ${failure.cause}`;
 }
