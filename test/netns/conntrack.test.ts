@@ -151,8 +151,8 @@ const COUNTING = `
 import { execFileSync } from "node:child_process";
 import { openFlowSource } from ${JSON.stringify(SOURCE)};
 const run = (...args) => execFileSync("conntrack", args, { encoding: "utf8", stdio: "pipe" });
-const add = (protocol, from, to, asked, port, led, more = []) =>
-  run("-I", "-p", protocol, "-s", from, "-d", to, "-q", from, ...led, "--sport", "1000", "--dport", String(asked),
+const add = (protocol, from, to, asked, port, forwarded, more = []) =>
+  run("-I", "-p", protocol, "-s", from, "-d", to, "-q", from, ...forwarded, "--sport", "1000", "--dport", String(asked),
     "--reply-port-src", String(port), "--reply-port-dst", "1000", "-t", "100", "-u", "SEEN_REPLY", ...more);
 const source = openFlowSource();
 const tcp = ["--state", "ESTABLISHED"];

@@ -198,15 +198,21 @@ describe("a running mesh", { skip: whyNot() }, () => {
       await host.ask({ ...tcp, address: "127.0.0.1" }),
       await client.ask({ ...tcp, address: H2 }),
     ];
-    const [led, local] = [`b2 ${CLIENT}`, "b2 10.255.0.2"];
+    const [forwarded, local] = [`b2 ${CLIENT}`, "b2 10.255.0.2"];
     const refused = "ECONNREFUSED";
     const rows = [
-      [{ allowedSources: ["192.168.99.192/26", "10.1.2.3"] }, [led, led, local, led]],
+      [
+        { allowedSources: ["192.168.99.192/26", "10.1.2.3"] },
+        [forwarded, forwarded, local, forwarded],
+      ],
       [{ allowedSources: ["192.168.0.0/24"] }, [refused, refused, local, refused]],
-      [{ boundTo: [H1] }, [led, led, refused, refused]],
-      [{ boundTo: ["192.168.99.100/30"], allowedSources: [CLIENT] }, [led, led, refused, led]],
+      [{ boundTo: [H1] }, [forwarded, forwarded, refused, refused]],
+      [
+        { boundTo: ["192.168.99.100/30"], allowedSources: [CLIENT] },
+        [forwarded, forwarded, refused, forwarded],
+      ],
       [{ boundTo: ["127.0.0.0/8"] }, [refused, refused, local, refused]],
-      [{}, [led, led, local, led]],
+      [{}, [forwarded, forwarded, local, forwarded]],
     ] as const;
     for (const [limits, answers] of rows) {
       mesh.publish(LIMITED, ["b2"]);

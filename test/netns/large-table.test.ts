@@ -56,7 +56,14 @@ it("a table has the same elements in both readings", { skip: whyNot() }, () => {
     [true, false],
     "the keeper finds the mesh's table exactly while it exists",
   );
-  for (const name of ["held", "hairpin6", "services", "tcp_choices", "udp_choices6", "allowed"]) {
+  for (const name of [
+    "reserved",
+    "hairpin6",
+    "services",
+    "tcp_choices",
+    "udp_choices6",
+    "allowed",
+  ]) {
     assert.ok(filled.includes(name), `no view had an element in ${name}`);
   }
 });

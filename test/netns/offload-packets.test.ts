@@ -5,7 +5,10 @@ import { before, describe, it } from "node:test";
 import { silentLogger } from "../../src/base/logger.ts";
 import type { ReasonCount } from "../../src/base/metrics/meters.ts";
 import koffi from "../../src/kernel/system/koffi.ts";
-import { NO_PLACES, type OffloadPlaces } from "../../src/node/datapath/offload/attach-points.ts";
+import {
+  type AttachPoints,
+  NO_ATTACH_POINTS,
+} from "../../src/node/datapath/offload/attach-points.ts";
 import { loadOffload, Offload } from "../../src/node/datapath/offload/offload.ts";
 import { FrameForwarder } from "../../src/node/datapath/overlay/frame-forwarder.ts";
 import { makeView } from "../../src/node/datapath/testing/datapath-views.ts";
@@ -32,8 +35,8 @@ const NETWORK = [
   `neighbour add ${CLIENT} lladdr ${NEIGHBOUR_MAC} dev eth0`,
   `neighbour add ${TASK} lladdr ${NEIGHBOUR_MAC} dev wv9`,
 ];
-const PLACES: OffloadPlaces = {
-  ...NO_PLACES,
+const PLACES: AttachPoints = {
+  ...NO_ATTACH_POINTS,
   ingress: new Map([
     ["eth0", "weft_client"],
     ["wv9", "weft_task"],
@@ -103,7 +106,7 @@ describe("a single packet", { skip }, () => {
     // This loads the module whose functions the programs call.
     conntrack("-L");
     offload = new Offload({ ...(await loadOffload()), log: silentLogger });
-    offload.bring(makeView(), PLACES);
+    offload.apply(makeView(), PLACES);
     // The first answer registers the published port.
     const first = connection();
     assert.equal(first.send("client", ACK).reason, "other_port");
@@ -162,9 +165,9 @@ describe("a single packet", { skip }, () => {
     ["mark_rule", { markRules: [2_000] }],
   ] as const) {
     it(`reaches the rules while the host gives the reason ${reason}`, () => {
-      offload.bring(makeView(), { ...PLACES, ...places });
+      offload.apply(makeView(), { ...PLACES, ...places });
       const reasons = reasonsOf();
-      offload.bring(makeView(), PLACES);
+      offload.apply(makeView(), PLACES);
       assert.deepEqual([...reasons, ...reasonsOf()], [reason, reason, "forwarded", "forwarded"]);
     });
   }

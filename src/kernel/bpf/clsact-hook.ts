@@ -1,5 +1,5 @@
 /**
- * The same hooks on kernels before Linux 6.6: a filter in the queueing discipline `clsact`. Weft has one place there and
+ * The same hooks on kernels before Linux 6.6: a filter in the queueing discipline `clsact`. Weft has one slot there and
  * leaves other programs' filters alone. An empty `clsact` stays behind, because others may use it too.
  */
 import { constants } from "node:os";
@@ -13,13 +13,13 @@ const { EEXIST, EINVAL, ENODEV, ENOENT } = constants.errno;
 const ABSENT: readonly number[] = [-EINVAL, -ENODEV, -ENOENT];
 /** From libbpf's `enum bpf_tc_attach_point`. */
 const POINTS: Readonly<Record<Direction, number>> = { ingress: 1, egress: 2 };
-/** Replaces an earlier program, so no packet meets an empty place. */
+/** Replaces an earlier program, so no packet meets an empty slot. */
 const BPF_TC_F_REPLACE = 1;
 /** Sizes of struct bpf_tc_hook and bpf_tc_opts. Both begin with their size. */
 const HOOK_BYTES = 24;
 const OPTIONS_BYTES = 32;
 const ID_AT = 16;
-/** Weft's place among the link's filters. */
+/** Weft's slot among the link's filters. */
 const HANDLE = 1;
 const PRIORITY = 0x5746;
 

@@ -1,9 +1,9 @@
-/** The place at a link where the kernel runs eBPF programs. */
+/** The hook at a link where the kernel runs eBPF programs. */
 
 /** Of the packets, as the host sees them. */
 export type Direction = "ingress" | "egress";
 
-/** A program in the place "first" runs before Weft's other program at the link. */
+/** A program in the position "first" runs before Weft's other program at the link. */
 export type Order = "first" | "usual";
 
 export interface ProgramHook {

@@ -33,8 +33,8 @@ import {
   isByOwnPort,
   listAllMessage6,
   listEverythingMessage,
-  listLedMessage,
   listMessage,
+  listTranslatedMessage,
   matcherOf,
 } from "./ctnetlink-messages.ts";
 import {
@@ -195,7 +195,7 @@ class ConntrackSocket implements Conntrack {
     const decode = openFlowOf(protocol);
     const each = listsOf(protocol, addresses);
     const isFew = each.length > 1 && count <= this.#flowsAWalk * each.length;
-    for (const listOf of count === 0 ? [] : isFew ? [listLedMessage] : each) {
+    for (const listOf of count === 0 ? [] : isFew ? [listTranslatedMessage] : each) {
       for await (const part of this.#parts(listOf(this.#nextSequence()), decode)) {
         // The whole list is read. Otherwise the next answer would belong to it.
         if (flows.length < max)

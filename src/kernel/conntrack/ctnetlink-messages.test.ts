@@ -10,14 +10,14 @@ import { listedFlow } from "./listed-flows.ts";
 const FAMILY_BYTES = 4;
 
 test("a flow is deleted by whose answers it has: a client's next one from the same port may have its id", () => {
-  const ends = (from: number, to: number) =>
+  const addresses = (from: number, to: number) =>
     nested(CTA_TUPLE_IP, [
       attribute(1, Buffer.from([10, 255, 0, from])),
       attribute(2, Buffer.from([192, 168, 99, to])),
     ]);
   const flow = Buffer.concat([
-    nested(CTA_TUPLE_ORIG, [ends(200, 101)]),
-    nested(CTA_TUPLE_REPLY, [ends(31, 200)]),
+    nested(CTA_TUPLE_ORIG, [addresses(200, 101)]),
+    nested(CTA_TUPLE_REPLY, [addresses(31, 200)]),
     attribute(CTA_ID, Buffer.from([1, 2, 3, 4])),
   ]);
   const [listed] = listedFlow(flow, { at: 0, end: flow.length });
@@ -29,5 +29,5 @@ test("a flow is deleted by whose answers it has: a client's next one from the sa
   const attributes = { at: only.body.at + FAMILY_BYTES, end: only.body.end };
   assert.equal(find(message, attributes, CTA_TUPLE_ORIG), undefined);
   const reply = find(message, attributes, CTA_TUPLE_REPLY);
-  assert.deepEqual(message.subarray(reply?.at, reply?.end), ends(31, 200));
+  assert.deepEqual(message.subarray(reply?.at, reply?.end), addresses(31, 200));
 });

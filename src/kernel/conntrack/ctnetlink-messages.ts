@@ -132,13 +132,13 @@ export function listMessage(
   address: string,
   sequence: number,
 ): Buffer {
-  const attributes = [...repliesFrom(address, protocolOf(protocol)), ...ledStatus(protocol)];
+  const attributes = [...repliesFrom(address, protocolOf(protocol)), ...translatedStatus(protocol)];
   return message(IPCTNL_MSG_CT_GET, NLM_F_DUMP, sequence, attributes, AF_INET);
 }
 
 /** The same for all IPv6 addresses. */
 export function listAllMessage6(protocol: TransportProtocol, sequence: number): Buffer {
-  const attributes = [...repliesOf(protocolOf(protocol)), ...ledStatus(protocol)];
+  const attributes = [...repliesOf(protocolOf(protocol)), ...translatedStatus(protocol)];
   return message(IPCTNL_MSG_CT_GET, NLM_F_DUMP, sequence, attributes, AF_INET6);
 }
 
@@ -147,7 +147,7 @@ export function listEverythingMessage(sequence: number): Buffer {
 }
 
 /** Lists all entries with DNAT by this node. */
-export function listLedMessage(sequence: number): Buffer {
+export function listTranslatedMessage(sequence: number): Buffer {
   const dnat = status(IPS_DST_NAT, IPS_DST_NAT);
   return message(IPCTNL_MSG_CT_GET, NLM_F_DUMP, sequence, dnat, AF_UNSPEC);
 }
@@ -197,7 +197,7 @@ function protocolOf(protocol: TransportProtocol): readonly Buffer[] {
   return [u8(CTA_PROTO_NUM, PROTOCOL_NUMBERS[protocol])];
 }
 
-function ledStatus(protocol: TransportProtocol): readonly Buffer[] {
+function translatedStatus(protocol: TransportProtocol): readonly Buffer[] {
   const wanted = protocol === "udp" ? IPS_DST_NAT : IPS_DST_NAT | IPS_SEEN_REPLY;
   return status(wanted, wanted);
 }

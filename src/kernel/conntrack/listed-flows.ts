@@ -146,8 +146,8 @@ export function openFlowOf(protocol: TransportProtocol): DecodeFlow<Flow> {
     ) {
       return [];
     }
-    const request = endsOf(bytes, tuple);
-    const reply = endsOf(bytes, find(bytes, flow, CTA_TUPLE_REPLY));
+    const request = endpointsOf(bytes, tuple);
+    const reply = endpointsOf(bytes, find(bytes, flow, CTA_TUPLE_REPLY));
     if (request === undefined || reply === undefined) return [];
     return [
       {
@@ -178,7 +178,7 @@ const OPEN_STATES = new Set([3, 4, 5, 6]);
 /** Of enum sctp_conntrack. */
 const SCTP_CONNTRACK_ESTABLISHED = 4;
 
-function endsOf(
+function endpointsOf(
   bytes: Buffer,
   tuple: Span | undefined,
 ): { readonly from: Endpoint; readonly to: Endpoint } | undefined {

@@ -19,7 +19,7 @@ export function questionOf({ client, server }: Pick<Flow, "client" | "server">):
   segment.writeUInt8(DATA_OFFSET, 12);
   segment.writeUInt8(SYN_ACK, 13);
   const protocol = IPPROTO_TCP;
-  const ends = { from: bytesOf(server.address), to: bytesOf(client.address), protocol };
-  segment.writeUInt16BE(transportChecksum(ends, segment), 16);
+  const addresses = { from: bytesOf(server.address), to: bytesOf(client.address), protocol };
+  segment.writeUInt16BE(transportChecksum(addresses, segment), 16);
   return rawPacketOf({ from: server.address, to: client.address, protocol }, segment);
 }

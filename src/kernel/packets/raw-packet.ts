@@ -60,10 +60,10 @@ export function rawPacketOf(
   { from, to, protocol }: { from: string; to: string; protocol: number },
   segment: Buffer,
 ): RawPacket {
-  const ends = Buffer.concat([bytesOf(from), bytesOf(to)]);
-  const isIPv4 = ends.length === 2 * IPV4_BYTES;
+  const addresses = Buffer.concat([bytesOf(from), bytesOf(to)]);
+  const isIPv4 = addresses.length === 2 * IPV4_BYTES;
   const header = isIPv4 ? ipHeader(protocol, segment) : ip6Header(protocol, segment);
-  ends.copy(header, header.length - ends.length);
+  addresses.copy(header, header.length - addresses.length);
   return {
     family: isIPv4 ? AF_INET : AF_INET6,
     packet: Buffer.concat([header, segment]),

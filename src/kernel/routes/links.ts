@@ -15,11 +15,11 @@ export function linkNames(): ReadonlySet<string> {
 }
 
 /** With more names than this, reading the list of all links is faster than single checks. */
-const LOOKS_MAX = 200;
+const SINGLE_CHECKS_MAX = 200;
 
 /** Contains those of the named links that exist, and perhaps others. */
 export function linksThere(names: readonly string[]): ReadonlySet<string> {
-  return names.length > LOOKS_MAX ? linkNames() : new Set(names.filter(isLink));
+  return names.length > SINGLE_CHECKS_MAX ? linkNames() : new Set(names.filter(isLink));
 }
 
 /** Every link has IPv4 settings here. Depends on the reader's network namespace too. */

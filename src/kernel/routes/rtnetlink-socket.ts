@@ -79,7 +79,7 @@ export class RtnetlinkSocket implements Disposable {
     }
   }
 
-  /** Each request has its place in the array as sequence number. The kernel continues after a refused one. */
+  /** Each request has its index in the array as sequence number. The kernel continues after a refused one. */
   async send(requests: readonly Buffer[]): Promise<readonly Acknowledgement[]> {
     if (requests.length === 0) return [];
     const bytes = Buffer.concat(requests);

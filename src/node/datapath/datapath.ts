@@ -90,7 +90,7 @@ export class Datapath {
       this.#watchPublished(view);
       if (known.network === undefined) await this.#kernel.readBack();
       if (!firewalls.isRepaired) await this.#kernel.repairFirewalls();
-      const report = await this.#applyInTwo(view);
+      const report = await this.#applyWithRetry(view);
       if (!this.#isOpen) await nft.run(OPEN_GATE);
       this.#isOpen = true;
       return report;
@@ -205,7 +205,7 @@ export class Datapath {
   }
 
   /** Repeats a failed apply after reading back. Usually another program changed Weft's state, or a link disappeared. */
-  async #applyInTwo(view: MeshView): Promise<AppliedReport> {
+  async #applyWithRetry(view: MeshView): Promise<AppliedReport> {
     const { log, meters } = this.#parts;
     try {
       return await this.#applyOnce(view);
@@ -218,7 +218,7 @@ export class Datapath {
     }
   }
 
-  /** Repeats until the kernel accepts the rules. Each attempt leaves out those that the last one was refused for. */
+  /** Repeats until the kernel accepts the transaction. Each attempt leaves out the rules that the kernel has refused so far. */
   async #applyWhatIsAccepted(view: MeshView): Promise<AppliedReport> {
     const { known, log } = this.#parts;
     for (;;) {

@@ -23,8 +23,8 @@ import { decodeLinks } from "../../../src/node/datapath/overlay/read-links.ts";
 import {
   local,
   makeEndpoint,
+  makeHost,
   makeNetwork,
-  makePlace,
   makeService,
 } from "../../../src/node/datapath/testing/overlay-views.ts";
 import { macOf } from "../../../src/shared/mesh/overlay-links.ts";
@@ -65,7 +65,7 @@ async function startContainer(mtu: number): Promise<void> {
 
 /** Brings the links to this network, as the datapath does. */
 async function setNetwork(encrypted: boolean): Promise<void> {
-  const place = makePlace({
+  const place = makeHost({
     selfIndex: own,
     tunnelAddress: address,
     peers: new Map([[3 - own, peer]]),

@@ -422,9 +422,9 @@ describe("overlay networks", { skip: whyNot() }, () => {
       });
       const listing = ["conntrack", "-L", "-f", family.toLowerCase(), "-p", "udp"];
       const ofPort = [...listing, "--orig-port-dst", `${port}`];
-      const led = async () =>
+      const forwarded = async () =>
         /=(10\.0\.1\.15|fd00:1::15) /.test(await inNamespace(client.namespace, ofPort));
-      await until(led, { what: "the datagram to be led" });
+      await until(forwarded, { what: "the datagram to be forwarded" });
       overlays.serve(ONE, [MOVING_VIP, MOVING_VIP6], "e2:draining", "f3");
       await overlays.apply();
       await client.call({ call: "sayAgain", name: held });

@@ -1,4 +1,4 @@
-/** Reads the mesh's part of this host's kernel, and changes it by plans. All calls but `look` need a turn. */
+/** Reads the mesh's part of this host's kernel, and changes it by plans. All calls but `read` need a turn. */
 import { linksThere } from "../../../kernel/routes/links.ts";
 import type { HostFacts } from "../desired/host-facts.ts";
 import type { KernelState } from "../desired/kernel-state.ts";
@@ -21,7 +21,7 @@ export interface KeptMesh {
 }
 
 /** Result of reading the host once. */
-export interface HostLook {
+export interface HostReadings {
   readonly kernel: KernelReading;
   readonly overlays: OverlaysFound;
   readonly firewalls: FirewallsFound;
@@ -38,18 +38,18 @@ export class HostKernel {
    * Reads everything that audits compare, and changes nothing in this process. The result is obsolete if a change happens
    * meanwhile.
    */
-  async look(): Promise<HostLook> {
+  async read(): Promise<HostReadings> {
     const { nft, overlays, firewalls } = this.#parts;
     const kernel = await readKernel(nft);
     return {
       kernel,
-      overlays: await overlays.look(kernel.listing),
-      firewalls: await firewalls.look(),
+      overlays: await overlays.readBack(kernel.listing),
+      firewalls: await firewalls.read(),
     };
   }
 
   /** The next plan starts from this state. */
-  use({ kernel, firewalls }: HostLook): KernelReading {
+  use({ kernel, firewalls }: HostReadings): KernelReading {
     const reading = this.#parts.known.noteReading(kernel);
     this.#parts.host.update(reading);
     this.#parts.firewalls.update(firewalls);
@@ -57,7 +57,7 @@ export class HostKernel {
   }
 
   async readBack(): Promise<KernelReading> {
-    return this.use(await this.look());
+    return this.use(await this.read());
   }
 
   /** The host's properties for the desired state. `links`: names of the links that exist. */

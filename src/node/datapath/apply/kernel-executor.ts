@@ -65,7 +65,7 @@ export class KernelExecutor {
     await this.#expectLateAnswers(plan);
     await this.#forget(forget);
     await network.remove(plan.removals.flatMap(changesOf));
-    // Packets that were judged by the old rules may have started flows until now. From here on they find no route.
+    // Packets that passed the old rules may have started flows until now. From here on they find no route.
     await this.#release(gone);
     if (isWaitOver) this.#askAgain();
     this.#pending = NOTHING;

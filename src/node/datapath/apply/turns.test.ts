@@ -28,15 +28,15 @@ describe("turns", () => {
     const looking = Promise.withResolvers<void>();
     const mayEnd = Promise.withResolvers<void>();
     let looks = 0;
-    const judged = turns.judge(
+    const used = turns.readThen(
       async () => {
-        const seen = value;
+        const readings = value;
         looks++;
         looking.resolve();
         if (looks === 1) await mayEnd.promise;
-        return seen;
+        return readings;
       },
-      async (seen) => seen,
+      async (readings) => readings,
     );
     await looking.promise;
     await turns.take(async () => {
@@ -44,19 +44,19 @@ describe("turns", () => {
       value = "new";
     });
     mayEnd.resolve();
-    assert.equal(await judged, "new");
+    assert.equal(await used, "new");
     assert.equal(looks, 2);
   });
 
   it("keep a read valid if they change nothing", async () => {
     const turns = new Turns();
     let looks = 0;
-    const judged = turns.judge(
+    const used = turns.readThen(
       async () => ++looks,
-      async (seen) => seen,
+      async (readings) => readings,
     );
     await turns.take(async () => {});
-    assert.equal(await judged, 1);
+    assert.equal(await used, 1);
   });
 
   it("let a read finish during constant changes", async () => {
@@ -68,21 +68,21 @@ describe("turns", () => {
         turns.noteChange();
         changes++;
       });
-    const judged = await turns.judge(
+    const used = await turns.readThen(
       async () => {
         looks++;
         void change();
         return changes;
       },
-      async (seen) => ({ seen, now: changes }),
+      async (readings) => ({ readings, now: changes }),
     );
     assert.equal(looks, 3);
-    assert.equal(judged.seen, judged.now);
+    assert.equal(used.readings, used.now);
   });
 
   it("continue after a failed judgement, which fails for its caller", async () => {
     const turns = new Turns();
-    const failing = turns.judge(
+    const failing = turns.readThen(
       async () => 1,
       async () => Promise.reject(new Error("no")),
     );
@@ -109,13 +109,13 @@ describe("turns", () => {
             ),
           );
         }
-        const look = async () => {
-          const seen = value;
+        const read = async () => {
+          const readings = value;
           await pause();
-          return seen;
+          return readings;
         };
         for (let audit = 0; audit < 2; audit++) {
-          all.push(turns.judge(look, async (seen) => assert.equal(seen, value)));
+          all.push(turns.readThen(read, async (readings) => assert.equal(readings, value)));
         }
         await s.waitFor(Promise.all(all));
       }),

@@ -23,20 +23,20 @@ export class Turns {
     this.#changes += 1;
   }
 
-  /** Passes the result of `look` to `judgement` within a turn. Nothing has changed since `look` began. */
-  async judge<Seen, T>(
-    look: () => Promise<Seen>,
-    judgement: (seen: Seen) => Promise<T>,
+  /** Passes the result of `read` to `use` within a turn. Nothing has changed since `read` began. */
+  async readThen<Readings, T>(
+    read: () => Promise<Readings>,
+    use: (readings: Readings) => Promise<T>,
   ): Promise<T> {
     for (let overtaken = 0; overtaken < OVERTAKEN_MAX; overtaken++) {
       // Within a turn, because no change is halfway then.
       const before = await this.take(async () => this.#changes);
-      const seen = await look();
-      const judged = await this.take(async () =>
-        this.#changes === before ? { value: await judgement(seen) } : undefined,
+      const readings = await read();
+      const used = await this.take(async () =>
+        this.#changes === before ? { value: await use(readings) } : undefined,
       );
-      if (judged !== undefined) return judged.value;
+      if (used !== undefined) return used.value;
     }
-    return await this.take(async () => await judgement(await look()));
+    return await this.take(async () => await use(await read()));
   }
 }

@@ -4,7 +4,7 @@ import { readSysctl, readSysctls } from "../../../kernel/system/sysctl.ts";
 import { OPEN_GATE } from "../../../shared/mesh/gate.ts";
 import { TABLE, TABLE_NAME } from "../../../shared/mesh/kernel-names.ts";
 import type { DatapathParts } from "../apply/datapath-parts.ts";
-import { type HostKernel, type HostLook, type KeptMesh } from "../apply/host-kernel.ts";
+import { type HostKernel, type HostReadings, type KeptMesh } from "../apply/host-kernel.ts";
 import type { KernelReading } from "../apply/read-back.ts";
 import type { KernelState } from "../desired/kernel-state.ts";
 import { EMPTY_NETWORK } from "../desired/network-state.ts";
@@ -77,15 +77,15 @@ export class KernelAudit {
     const { log, turns } = this.#parts;
     if (this.#mesh().view === undefined) return [];
     const woken = await this.#wakeTable();
-    const repaired = await turns.judge(
-      () => this.#kernel.look(),
-      async (seen) => {
+    const repaired = await turns.readThen(
+      () => this.#kernel.read(),
+      async (readings) => {
         try {
-          return await this.#auditOnce(seen);
+          return await this.#auditOnce(readings);
         } catch (error) {
           // The other program may have been in the middle of its changes. Read once more.
           log.debug("the repair failed, reading the state back", { error });
-          return await this.#auditOnce(await this.#kernel.look());
+          return await this.#auditOnce(await this.#kernel.read());
         }
       },
     );
@@ -100,11 +100,11 @@ export class KernelAudit {
     return this.#note([{ text: `table ${TABLE} was dormant` }]);
   }
 
-  async #auditOnce(seen: HostLook): Promise<Drift[]> {
+  async #auditOnce(readings: HostReadings): Promise<Drift[]> {
     const { encryption, host, nft, offload, overlays } = this.#parts;
     const { view } = this.#mesh();
     if (view === undefined) return [];
-    const reading = this.#kernel.use(seen);
+    const reading = this.#kernel.use(readings);
     const on = {
       view,
       facts: await this.#kernel.facts(view, reading.state.network, reading.links),
@@ -117,7 +117,7 @@ export class KernelAudit {
     if (drifts.length > 0) await nft.run(OPEN_GATE);
     drifts.push(...offload.repair(on));
     if (isOtherHost) this.#onHostChange();
-    drifts.push(...(await overlays.audit(view, on.facts.localAddress, seen.overlays)));
+    drifts.push(...(await overlays.audit(view, on.facts.localAddress, readings.overlays)));
     drifts.push(...(await encryption.audit()));
     const noted = this.#note(drifts);
     host.reportHostProblems(view, on.facts);

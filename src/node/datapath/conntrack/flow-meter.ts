@@ -50,7 +50,7 @@ export class FlowMeter {
   /** Excludes earlier traffic. */
   async start(): Promise<void> {
     this.#ledger.begin(await this.#list());
-    this.#look();
+    this.#poll();
   }
 
   async stop(): Promise<void> {
@@ -95,16 +95,16 @@ export class FlowMeter {
     try {
       return this.#ledger.totals(await this.#list());
     } finally {
-      if (!this.#stopped) this.#timer = this.#clock.timer("flows", READ_MS, () => this.#look());
+      if (!this.#stopped) this.#timer = this.#clock.timer("flows", READ_MS, () => this.#poll());
     }
   }
 
-  #look(): void {
+  #poll(): void {
     const isMore = this.#read();
     if (this.#stopped) return;
     this.#timer = isMore
-      ? this.#clock.timer("flows", READ_ON_MS, () => this.#look())
-      : this.#clock.timer("flows", READ_MS, () => this.#look());
+      ? this.#clock.timer("flows", READ_ON_MS, () => this.#poll())
+      : this.#clock.timer("flows", READ_MS, () => this.#poll());
   }
 
   #readAll(): void {

@@ -1,7 +1,7 @@
 /** Reads open flows and the ends of flows from conntrack. */
 import { constants } from "node:os";
 import { SystemError } from "../../../base/errors.ts";
-import { listLedMessage } from "../../../kernel/conntrack/ctnetlink-messages.ts";
+import { listTranslatedMessage } from "../../../kernel/conntrack/ctnetlink-messages.ts";
 import {
   AF_NETLINK,
   NETLINK_NETFILTER,
@@ -32,7 +32,7 @@ const NETLINK_ADD_MEMBERSHIP = 1;
 const NFNLGRP_CONNTRACK_DESTROY = 3;
 const SO_RCVBUFFORCE = 33;
 const { ENOBUFS } = constants.errno;
-/** Room for about 6,000 unread ends. The kernel drops further ones and reports that. */
+/** Room for about 6,000 unread events. The kernel drops further ones and reports that. */
 const ENDED_BYTES = 8 * 1_024 * 1_024;
 /** A message has about 300 bytes. */
 const EVENT_BYTES = 4_096;
@@ -100,7 +100,7 @@ class FlowSocket implements FlowSource {
     const listed: FlowCount[] = [];
     this.#sequence += 1;
     // Outside the event loop, because it waits for the lock of a running table walk.
-    const sent = await this.#libc.sendAside(this.#lists, listLedMessage(this.#sequence), 0);
+    const sent = await this.#libc.sendAside(this.#lists, listTranslatedMessage(this.#sequence), 0);
     if (sent < 0) throw new SystemError("conntrack lists no flows");
     const part = Buffer.alloc(LIST_BYTES);
     for (;;) {

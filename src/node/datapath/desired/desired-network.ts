@@ -21,14 +21,14 @@ import {
 import { type MeshView } from "./mesh-view.ts";
 import type { NetworkState, TaskLink, VxlanLink } from "./network-state.ts";
 import { routeKey, ruleKey } from "./network-state.ts";
-import type { Ways } from "./reachable-endpoints.ts";
+import type { NextHops } from "./reachable-endpoints.ts";
 import { endpointsByAddress } from "./reachable-endpoints.ts";
 import { replyRoute, replyRule } from "./reply-routes.ts";
 import type { MarkLayout } from "./rules/mark.ts";
 
 export function desiredNetwork(
   view: MeshView,
-  ways: Ways,
+  hops: NextHops,
   facts: HostFacts,
   mark: MarkLayout,
 ): NetworkState {
@@ -42,7 +42,7 @@ export function desiredNetwork(
     links: new Map([[LINK, tunnel(view, facts)]]),
     taskLinks: new Map(linksOf(view, facts).map((link) => [link, gateways(link)])),
     addresses: new Map(ownAddresses(view).map((address) => [`${LINK} ${address}`, true])),
-    routes: routes(view, ways, narrowerPeers(view, facts)),
+    routes: routes(view, hops, narrowerPeers(view, facts)),
     rules: new Map(replyRules(view, mark).map((rule) => [ruleKey(rule), rule])),
     neighbours: new Map(neighbours(view)),
     fdb: new Map(view.peers.map((peer) => [macOf(peer.overlayAddress), tunnelAddressOf(peer)])),
@@ -120,27 +120,27 @@ function neighbours({ peers, subnet, subnet6 }: MeshView): [string, string][] {
  * connects to itself. Redirects count against the ICMP rate limit of an address, and the next "port unreachable" would
  * be dropped.
  */
-function routes(view: MeshView, ways: Ways, mtus: PeerMTUs): Map<string, Route> {
+function routes(view: MeshView, hops: NextHops, mtus: PeerMTUs): Map<string, Route> {
   const main = { table: "main", device: LINK };
   const made: Route[] = view.peers.map((peer) => ({ ...main, destination: peer.overlayAddress }));
   for (const endpoint of endpointsByAddress(view).values()) {
-    const way = ways.of(endpoint);
-    if (way?.kind !== "remote") continue;
-    const via = way.via.overlayAddress;
+    const hop = hops.of(endpoint);
+    if (hop?.kind !== "remote") continue;
+    const via = hop.via.overlayAddress;
     const route = { table: "main", destination: endpoint.address, device: LINK, via };
-    made.push(withMTU(route, mtus.get(way.via.index)));
+    made.push(withMTU(route, mtus.get(hop.via.index)));
   }
   for (const { address } of view.localLinks) {
-    const way = ways.local(address);
-    if (way?.kind !== "local") continue;
-    made.push({ table: "main", destination: address, device: way.link, via: address });
+    const hop = hops.local(address);
+    if (hop?.kind !== "local") continue;
+    made.push({ table: "main", destination: address, device: hop.link, via: address });
   }
   // Packets for a removed task must reach the rules. Without a matching route the kernel drops them first, on hosts
   // that have no default route.
   made.push({ table: "main", destination: view.subnet, device: NOWHERE });
   for (const peer of view.peers) made.push(replyRoute(peer.index, peer.overlayAddress));
   const all =
-    view.subnet6 === undefined ? made : [...made, ...routes6(view, view.subnet6, ways, mtus)];
+    view.subnet6 === undefined ? made : [...made, ...routes6(view, view.subnet6, hops, mtus)];
   const byKey = new Map<string, Route>();
   for (const route of all) byKey.set(routeKey(route), route);
   return byKey;
@@ -150,7 +150,7 @@ function routes(view: MeshView, ways: Ways, mtus: PeerMTUs): Map<string, Route> 
  * Like the IPv4 routes, but tasks are on-link: the kernel refuses an address as its own next hop if the address was on
  * another node before. Tasks that do not serve IPv6 have no route.
  */
-function routes6(view: MeshView, subnet6: string, ways: Ways, mtus: PeerMTUs): Route[] {
+function routes6(view: MeshView, subnet6: string, hops: NextHops, mtus: PeerMTUs): Route[] {
   const main = { table: "main", device: LINK };
   const of = (address: string) => ipv6Of(subnet6, view.subnet, address);
   const made: Route[] = view.peers.map((peer) => ({
@@ -158,15 +158,15 @@ function routes6(view: MeshView, subnet6: string, ways: Ways, mtus: PeerMTUs): R
     destination: of(peer.overlayAddress),
   }));
   for (const endpoint of endpointsByAddress(view).values()) {
-    const way = ways.of(endpoint);
-    if (way?.kind !== "remote" || endpoint.ipv6Ports === undefined) continue;
-    const route = { ...main, destination: of(endpoint.address), via: of(way.via.overlayAddress) };
-    made.push(withMTU(route, mtus.get(way.via.index)));
+    const hop = hops.of(endpoint);
+    if (hop?.kind !== "remote" || endpoint.ipv6Ports === undefined) continue;
+    const route = { ...main, destination: of(endpoint.address), via: of(hop.via.overlayAddress) };
+    made.push(withMTU(route, mtus.get(hop.via.index)));
   }
   for (const { address, address6 } of view.localLinks) {
-    const way = ways.local(address);
-    if (way?.kind !== "local" || address6 === undefined) continue;
-    made.push({ table: "main", destination: address6, device: way.link });
+    const hop = hops.local(address);
+    if (hop?.kind !== "local" || address6 === undefined) continue;
+    made.push({ table: "main", destination: address6, device: hop.link });
   }
   made.push({ ...main, destination: subnet6, via: NOWHERE6 });
   for (const peer of view.peers) made.push(replyRoute(peer.index, of(peer.overlayAddress)));

@@ -10,7 +10,7 @@ import type { HostFacts } from "./host-facts.ts";
 import type { EndpointState, KernelState } from "./kernel-state.ts";
 import type { MeshView } from "./mesh-view.ts";
 import { atAddresses } from "./publish-interfaces.ts";
-import { endpointsByAddress, Ways } from "./reachable-endpoints.ts";
+import { endpointsByAddress, NextHops } from "./reachable-endpoints.ts";
 import { fixedRules, mainTable, serviceRules } from "./rules/desired-ruleset.ts";
 import type { MarkLayout } from "./rules/mark.ts";
 import { markLayout } from "./rules/mark.ts";
@@ -48,7 +48,7 @@ export function desiredWithoutFixedRules(
 /** The `endpoints` of the desired state, without the rest. */
 export function desiredEndpoints(meshView: MeshView, facts: HostFacts): KernelState["endpoints"] {
   const view = onHost(meshView, facts);
-  return endpointStates(view, new Ways(view, facts.links));
+  return endpointStates(view, new NextHops(view, facts.links));
 }
 
 function stateOf(
@@ -57,18 +57,18 @@ function stateOf(
   mark: MarkLayout,
   otherRules: readonly Table[],
 ): KernelState {
-  const ways = new Ways(view, facts.links);
+  const hops = new NextHops(view, facts.links);
   return {
-    ruleset: mainTable(...otherRules, serviceRules(view, ways)),
-    network: desiredNetwork(view, ways, facts, mark),
-    endpoints: endpointStates(view, ways),
+    ruleset: mainTable(...otherRules, serviceRules(view, hops)),
+    network: desiredNetwork(view, hops, facts, mark),
+    endpoints: endpointStates(view, hops),
   };
 }
 
-function endpointStates(view: MeshView, ways: Ways): KernelState["endpoints"] {
+function endpointStates(view: MeshView, hops: NextHops): KernelState["endpoints"] {
   const endpoints = new Map<string, EndpointState>();
   for (const [address, endpoint] of endpointsByAddress(view)) {
-    if (ways.of(endpoint) === undefined) continue;
+    if (hops.of(endpoint) === undefined) continue;
     const state = endpoint.silent === true ? "silent" : endpoint.state;
     endpoints.set(address, state);
     if (view.subnet6 === undefined || endpoint.ipv6Ports === undefined) continue;

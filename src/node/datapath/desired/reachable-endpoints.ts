@@ -1,4 +1,4 @@
-/** Decides which endpoints of a view this node can reach, and by which way. Rules and routes both use it. */
+/** Decides which endpoints of a view this node can reach, and by which next hop. Rules and routes both use it. */
 
 import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
 import {
@@ -11,8 +11,8 @@ import {
 } from "../../../shared/mesh/mesh.ts";
 import type { HostPort, MeshView } from "./mesh-view.ts";
 
-/** The way from this node to an endpoint. */
-export type Way =
+/** The next hop from this node to an endpoint: its link, or its node. */
+export type NextHop =
   | { readonly kind: "local"; readonly link: string }
   | { readonly kind: "remote"; readonly via: MeshNode };
 
@@ -24,11 +24,11 @@ export interface AnsweredPort {
   readonly targets6: readonly string[];
 }
 
-/** The ways of one view, computed once. */
-export class Ways {
+/** Finds the next hop of each endpoint in a view. */
+export class NextHops {
   readonly #self: number;
   readonly #links: ReadonlyMap<string, string>;
-  readonly #peers: ReadonlyMap<number, Way>;
+  readonly #peers: ReadonlyMap<number, NextHop>;
 
   /** `links`: names of existing links. A task without its link is not reachable. */
   constructor(view: MeshView, links: ReadonlySet<string>) {
@@ -39,12 +39,12 @@ export class Ways {
   }
 
   /** Undefined if the endpoint's node is no peer, or if its link does not exist. */
-  of(endpoint: MeshEndpoint): Way | undefined {
+  of(endpoint: MeshEndpoint): NextHop | undefined {
     if (endpoint.nodeIndex === this.#self) return this.local(endpoint.address);
     return this.#peers.get(endpoint.nodeIndex);
   }
 
-  local(address: string): Way | undefined {
+  local(address: string): NextHop | undefined {
     const link = this.#links.get(address);
     return link === undefined ? undefined : { kind: "local", link };
   }
@@ -54,18 +54,18 @@ export class Ways {
  * Answered ports in the view's order. Ports that the keeper has not reserved are left out, because a process may use
  * them.
  */
-export function* answeredPorts(view: MeshView, ways: Ways): Generator<AnsweredPort> {
+export function* answeredPorts(view: MeshView, hops: NextHops): Generator<AnsweredPort> {
   for (const port of view.hostPorts) {
-    const isThere = port.awaited !== true && ways.local(port.address) !== undefined;
-    if (!isHeld(view, port) || !isThere) continue;
+    const isThere = port.awaited !== true && hops.local(port.address) !== undefined;
+    if (!isReserved(view, port) || !isThere) continue;
     const targets = [`${port.address} . ${port.targetPort}`];
     yield { port, targets, targets6: port.ipv6 === true ? targets6(view, [port]) : [] };
   }
   for (const service of view.services) {
-    const live = liveEndpoints(service, ways);
+    const live = liveEndpoints(service, hops);
     if (live.length === 0) continue;
     for (const port of service.ports) {
-      if (!isHeld(view, port)) continue;
+      if (!isReserved(view, port)) continue;
       // In a loop, because there may be a hundred thousand endpoints.
       const targets: string[] = [];
       const serving6: { readonly address: string; readonly targetPort: number }[] = [];
@@ -94,8 +94,8 @@ function targets6(
 }
 
 /** Endpoints for new connections. */
-function liveEndpoints(service: MeshService, ways: Ways): MeshEndpoint[] {
-  return service.endpoints.filter((one) => one.state === "live" && ways.of(one));
+function liveEndpoints(service: MeshService, hops: NextHops): MeshEndpoint[] {
+  return service.endpoints.filter((one) => one.state === "live" && hops.of(one));
 }
 
 /** A view's endpoints are needed several times for one ruleset, and there may be a hundred thousand. */
@@ -127,6 +127,6 @@ function hostEndpoint(view: MeshView, port: HostPort): MeshEndpoint {
   };
 }
 
-function isHeld(view: MeshView, port: MeshPort): boolean {
+function isReserved(view: MeshView, port: MeshPort): boolean {
   return view.reservedPorts.has(portKey(port.protocol, port.publishedPort));
 }

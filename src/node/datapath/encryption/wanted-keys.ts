@@ -63,7 +63,7 @@ export function wantedKeys(
   const others = onePerAddress(view);
   const handshakeOf = ({ keys }: KeyedNode, of: number) =>
     devices.get(of)?.peers.get(keys.get(of) ?? "")?.handshakeAt ?? 0;
-  const wayTo = (node: KeyedNode): number | undefined => {
+  const generationFor = (node: KeyedNode): number | undefined => {
     const common = [generation, generation - 1].filter(
       (of) => devices.has(of) && node.keys.has(of),
     );
@@ -73,13 +73,13 @@ export function wantedKeys(
     const isIdle = nowS - handshakeOf(node, present) > SESSION_S;
     return handshakeOf(node, newest) > 0 || (isLate && isIdle) ? newest : present;
   };
-  const ways = new Map<string, number>();
+  const newRoutes = new Map<string, number>();
   let sendsWith = generation;
   for (const node of others) {
-    const way = wayTo(node);
-    if (way === undefined) continue;
-    ways.set(node.address, way);
-    if (!node.isDown) sendsWith = Math.min(sendsWith, way);
+    const chosen = generationFor(node);
+    if (chosen === undefined) continue;
+    newRoutes.set(node.address, chosen);
+    if (!node.isDown) sendsWith = Math.min(sendsWith, chosen);
   }
   const isReceiving = (of: number) =>
     others.some((node) => !node.isDown && node.keys.has(of) && node.sendsWith <= of);
@@ -100,7 +100,7 @@ export function wantedKeys(
   const isProbing = [...peers.values()].some((of) =>
     [...of.values()].some(({ keepalive }) => keepalive > 0),
   );
-  return { devices: peers, routes: ways, sendsWith, isWaiting: kept.length > 1 || isProbing };
+  return { devices: peers, routes: newRoutes, sendsWith, isWaiting: kept.length > 1 || isProbing };
 }
 
 /** A host that joined again has its old node's address. The old node is down. */

@@ -1,5 +1,5 @@
 /**
- * Weft's rules in iptables, and their places. Pure.
+ * Weft's rules in iptables, and their positions. Pure.
  *
  * The Docker Engine and ufw set policies to DROP, and an accept in another table does not override that. So Weft
  * accepts its packets in their table, behind the user's rules. Whatever closes a port of `docker run` closes Weft's too.

@@ -24,7 +24,7 @@ function hostWith(listing: string) {
 it("a missing rule is damage only if it was added before", async () => {
   const { firewalls } = hostWith("-P INPUT DROP\n");
   const repairs = async () => {
-    firewalls.update(await firewalls.look());
+    firewalls.update(await firewalls.read());
     return (await firewalls.repair()).map(({ text }) => text);
   };
   assert.deepEqual(await repairs(), []);
@@ -33,12 +33,12 @@ it("a missing rule is damage only if it was added before", async () => {
 
 it("iptables runs again when its rules have changed, but not for their counters", async () => {
   const { firewalls, table, listings } = hostWith("");
-  await firewalls.look();
+  await firewalls.read();
   table.packets += 1;
-  await firewalls.look();
+  await firewalls.read();
   assert.equal(listings(), 1);
   table.handle += 1;
-  await firewalls.look();
+  await firewalls.read();
   assert.equal(listings(), 2);
 });
 

@@ -74,7 +74,7 @@ export class HostFirewalls {
   }
 
   /** Does not change this object. The result is obsolete if a change happens meanwhile. */
-  async look(): Promise<FirewallsFound> {
+  async read(): Promise<FirewallsFound> {
     // Read first, so that a change during the rest is noticed later.
     const outlines = this.#legacy.outlines();
     const [tables, firewalld] = await Promise.all([this.#reader.read(), readFirewalld(this.#nft)]);

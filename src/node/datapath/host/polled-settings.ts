@@ -23,7 +23,7 @@ export class PolledSettings {
   readonly #root: string;
   readonly #files = new PolledFiles();
   #settings: Settings | undefined;
-  /** The place of the next turn in `ofTasks`. */
+  /** The index of the next setting to read in `ofTasks`. */
   #turn = 0;
 
   constructor(root = SYSCTL_ROOT) {

@@ -3,7 +3,7 @@ import { LINK } from "../../../shared/mesh/kernel-names.ts";
 import type { ViewOnHost } from "../plan/narrow-views.ts";
 
 /** The program of each link, by the link's name. */
-export interface OffloadPlaces {
+export interface AttachPoints {
   /** For packets that arrive by the link. It depends on where they come from. */
   readonly ingress: ReadonlyMap<string, "weft_client" | "weft_task" | "weft_tunnel">;
   /** For packets that leave by it. */
@@ -22,7 +22,7 @@ export interface OffloadHost {
   readonly markRules: readonly number[];
 }
 
-export const NO_PLACES: OffloadPlaces = {
+export const NO_ATTACH_POINTS: AttachPoints = {
   ingress: new Map(),
   egress: new Map(),
   bridges: new Set(),
@@ -30,14 +30,14 @@ export const NO_PLACES: OffloadPlaces = {
 };
 
 /** A host without services and overlay networks has no programs. */
-export function offloadPlaces(
+export function attachPoints(
   { view: { services, hostPorts, localLinks, overlayLinks }, facts }: ViewOnHost,
   { outer, bridges, markRules }: OffloadHost,
-): OffloadPlaces {
+): AttachPoints {
   const isIdle = services.length + hostPorts.length + localLinks.length === 0;
-  if ((isIdle && overlayLinks.length === 0) || !facts.isOffloading) return NO_PLACES;
+  if ((isIdle && overlayLinks.length === 0) || !facts.isOffloading) return NO_ATTACH_POINTS;
   const atOuter = Array.from(outer, (link) => [link, "weft_client"] as const);
-  if (isIdle) return { ...NO_PLACES, ingress: new Map(atOuter), bridges, markRules };
+  if (isIdle) return { ...NO_ATTACH_POINTS, ingress: new Map(atOuter), bridges, markRules };
   return {
     ingress: new Map([
       ...atOuter,

@@ -8,7 +8,7 @@ import type { Program, Programs } from "./programs.ts";
 export const OURS = /^weft_/;
 
 /** The name of each link's program in `forward.c`, by the link's name. */
-type Places = ReadonlyMap<string, string>;
+type ProgramsByLink = ReadonlyMap<string, string>;
 
 export class AttachedPrograms {
   readonly #programs: Programs;
@@ -27,9 +27,9 @@ export class AttachedPrograms {
   }
 
   /** Attaches the programs to these links, and removes other versions' and those of other links. */
-  bring(places: Places): void {
+  apply(points: ProgramsByLink): void {
     const links = new Map<number, Program>();
-    for (const [link, name] of places) {
+    for (const [link, name] of points) {
       const index = libc().if_nametoindex(link);
       // A link may disappear at any time.
       if (index === 0) continue;
@@ -42,19 +42,19 @@ export class AttachedPrograms {
     this.#links = links;
   }
 
-  /** Reads what the links have. Returns those that lost their program, which `bring` attaches again. */
-  findLost(places: Places): readonly string[] {
+  /** Reads what the links have. Returns those that lost their program, which `apply` attaches again. */
+  findLost(points: ProgramsByLink): readonly string[] {
     const lost = new Set<string>();
     for (const [index, { id }] of this.#links) {
       if (this.#programs.at(index).some((there) => there.id === id)) continue;
       this.#links.delete(index);
-      for (const link of places.keys()) if (libc().if_nametoindex(link) === index) lost.add(link);
+      for (const link of points.keys()) if (libc().if_nametoindex(link) === index) lost.add(link);
     }
     return [...lost];
   }
 
-  remove(places: Places): void {
-    removeFrom(this.#programs, places.keys());
+  remove(points: ProgramsByLink): void {
+    removeFrom(this.#programs, points.keys());
     this.#links.clear();
   }
 

@@ -88,7 +88,7 @@ export function hostsOf({
   );
 }
 
-/** The value of an empty place in `hosts`. */
+/** The value of an empty slot in `hosts`. */
 export const NO_HOST = Buffer.alloc(8);
 
 /** An address and its mask. An IPv4 address has the first word. */

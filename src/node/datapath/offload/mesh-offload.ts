@@ -6,7 +6,7 @@ import type { MeshView } from "../desired/mesh-view.ts";
 import type { Host } from "../host/host.ts";
 import type { Drift } from "../plan/drifts.ts";
 import type { ViewOnHost } from "../plan/narrow-views.ts";
-import { NO_PLACES, offloadPlaces } from "./attach-points.ts";
+import { attachPoints, NO_ATTACH_POINTS } from "./attach-points.ts";
 import { type Offload, removeOffload } from "./offload.ts";
 
 export interface MeshOffloadComponents {
@@ -27,20 +27,20 @@ export class MeshOffload {
   }
 
   attach(on: ViewOnHost): void {
-    this.#offload?.bring(fromInside(on), offloadPlaces(on, this.#host));
+    this.#offload?.apply(fromInside(on), attachPoints(on, this.#host));
     this.#countLinks();
   }
 
   /** Attaches missing programs and returns what was missing. */
   repair(on: ViewOnHost): readonly Drift[] {
-    const repairs = this.#offload?.repair(fromInside(on), offloadPlaces(on, this.#host)) ?? [];
+    const repairs = this.#offload?.repair(fromInside(on), attachPoints(on, this.#host)) ?? [];
     this.#countLinks();
     return repairs;
   }
 
   /** Removes all programs, those of an earlier daemon too. */
   detach(view: MeshView): void {
-    this.#offload?.bring(view, NO_PLACES);
+    this.#offload?.apply(view, NO_ATTACH_POINTS);
     // Overlay networks have programs of their own.
     removeOffload([...linkNames()].filter((name) => !isOverlayLink(name)));
   }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { beforeEach, describe, test } from "node:test";
 import { silentLogger } from "../../../base/logger.ts";
 import { makeView } from "../testing/datapath-views.ts";
-import { NO_PLACES, type OffloadPlaces } from "./attach-points.ts";
+import { type AttachPoints, NO_ATTACH_POINTS } from "./attach-points.ts";
 import { Offload } from "./offload.ts";
 import type { Program } from "./programs.ts";
 import { FakePrograms } from "./testing/fake-programs.ts";
@@ -10,7 +10,7 @@ import { FakePrograms } from "./testing/fake-programs.ts";
 /** The index of `lo`, which every host has. */
 const LO = 1;
 
-const AT_LO: OffloadPlaces = { ...NO_PLACES, ingress: new Map([["lo", "weft_client"]]) };
+const AT_LO: AttachPoints = { ...NO_ATTACH_POINTS, ingress: new Map([["lo", "weft_client"]]) };
 const OTHERS: Program = { id: 50, name: "somebodys" };
 const EARLIER: Program = { id: 51, name: "weft_client" };
 /** The programs and maps of forward.c. */
@@ -34,14 +34,14 @@ describe("flow offload", () => {
   });
 
   test("take the place of an earlier daemon's, and leave others' alone", () => {
-    offload.bring(view, AT_LO);
+    offload.apply(view, AT_LO);
     assert.deepEqual(atLo(), [OTHERS.id, 0]);
-    offload.bring(view, NO_PLACES);
+    offload.apply(view, NO_ATTACH_POINTS);
     assert.deepEqual(atLo(), [OTHERS.id]);
   });
 
   test("are put back where somebody has taken them away", () => {
-    offload.bring(view, AT_LO);
+    offload.apply(view, AT_LO);
     assert.deepEqual(offload.repair(view, AT_LO), []);
     kernel.links.set(LO, []);
     assert.deepEqual(offload.repair(view, AT_LO), [
@@ -52,9 +52,9 @@ describe("flow offload", () => {
 
   test("are left out for good once the kernel has refused one", () => {
     kernel.refuses = true;
-    offload.bring(view, AT_LO);
+    offload.apply(view, AT_LO);
     kernel.refuses = false;
-    offload.bring(view, AT_LO);
+    offload.apply(view, AT_LO);
     assert.deepEqual(atLo(), [OTHERS.id]);
   });
 });

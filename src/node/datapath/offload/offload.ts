@@ -14,7 +14,7 @@ import { LINK } from "../../../shared/mesh/kernel-names.ts";
 import type { FlowCount } from "../conntrack/flow-counts.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
 import type { Drift } from "../plan/drifts.ts";
-import type { OffloadPlaces } from "./attach-points.ts";
+import type { AttachPoints } from "./attach-points.ts";
 import { AttachedPrograms, removeFrom } from "./attached-programs.ts";
 import { OBJECT } from "./gen/forward.ts";
 import {
@@ -122,39 +122,39 @@ export class Offload {
   }
 
   /** Attaches the programs to these links, and removes other versions' and those of other links. */
-  bring(view: MeshView, places: OffloadPlaces): void {
-    this.#trying(places, () => this.#bring(view, places));
+  apply(view: MeshView, points: AttachPoints): void {
+    this.#trying(points, () => this.#apply(view, points));
   }
 
   /** The same after reading what the links have. Returns what was missing. */
-  repair(view: MeshView, places: OffloadPlaces): readonly Drift[] {
+  repair(view: MeshView, points: AttachPoints): readonly Drift[] {
     const lost = new Set<string>();
-    this.#trying(places, () => {
+    this.#trying(points, () => {
       for (const direction of DIRECTIONS) {
-        for (const link of this.#attached[direction].findLost(places[direction])) lost.add(link);
+        for (const link of this.#attached[direction].findLost(points[direction])) lost.add(link);
       }
-      this.#bring(view, places);
+      this.#apply(view, points);
     });
     return [...lost].map((link) => ({ text: `link ${link} had lost its program of flow offload` }));
   }
 
   /** On a failure, all programs are removed. Some might have outdated values. */
-  #trying(places: OffloadPlaces, work: () => void): void {
+  #trying(points: AttachPoints, work: () => void): void {
     if (this.#isOff) return;
     try {
       work();
     } catch (error) {
       this.#isOff = true;
       this.#log.warn("flow offload is turned off", { error });
-      for (const direction of DIRECTIONS) this.#attached[direction].remove(places[direction]);
+      for (const direction of DIRECTIONS) this.#attached[direction].remove(points[direction]);
     }
   }
 
-  #bring(view: MeshView, places: OffloadPlaces): void {
-    this.#noteMarkRules(places.markRules);
+  #apply(view: MeshView, points: AttachPoints): void {
+    this.#noteMarkRules(points.markRules);
     this.#tell(view, libc().if_nametoindex(LINK));
-    for (const direction of DIRECTIONS) this.#attached[direction].bring(places[direction]);
-    this.#tellLinks(places);
+    for (const direction of DIRECTIONS) this.#attached[direction].apply(points[direction]);
+    this.#writeLinks(points);
   }
 
   #noteMarkRules(priorities: readonly number[]): void {
@@ -209,7 +209,7 @@ export class Offload {
     this.#maps.hosts.replace(hostsOf(view));
   }
 
-  #tellLinks({ ingress, bridges }: OffloadPlaces): void {
+  #writeLinks({ ingress, bridges }: AttachPoints): void {
     const links = [...ingress]
       .filter(([link]) => !bridges.has(link))
       .map(([link, program]) => linkOf(libc().if_nametoindex(link), program));

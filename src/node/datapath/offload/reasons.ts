@@ -1,4 +1,4 @@
-/** The ways in which a packet leaves the programs of flow offload, and their counts. */
+/** The reasons for which a packet leaves the programs of flow offload, and their counts. */
 import type { ReasonCount } from "../../../base/metrics/meters.ts";
 import { readU32, readU64 } from "../../../kernel/netlink/message.ts";
 import { REASONS } from "../../../shared/mesh/offload-reasons.ts";

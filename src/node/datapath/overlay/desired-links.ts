@@ -49,7 +49,7 @@ export interface LocalNetwork {
 }
 
 /** An address in the kernel's spelling. IPv6 addresses have several. */
-export function spelled(address: string): string {
+export function canonical(address: string): string {
   return isOfIPv6(address) ? canonicalIPv6(address) : address;
 }
 
@@ -59,13 +59,13 @@ export function tunnelSettings(name: string): readonly LinkSetting[] {
 }
 
 /** The links that this node should have. */
-export function desiredLinks(place: OverlayHost, networks: readonly LocalNetwork[]): OverlayState {
-  const made = new Draft(place);
+export function desiredLinks(host: OverlayHost, networks: readonly LocalNetwork[]): OverlayState {
+  const made = new Draft(host);
   for (const network of networks) made.add(network);
   return made.state;
 }
 
-interface RemoteWay {
+interface RemotePath {
   readonly bridge: string;
   readonly tunnel: string;
   /** The other node's underlay address. */
@@ -73,7 +73,7 @@ interface RemoteWay {
 }
 
 class Draft {
-  readonly #place: OverlayHost;
+  readonly #host: OverlayHost;
   readonly state = {
     bridges: new Map<string, boolean>(),
     tunnels: new Map<string, TunnelLink>(),
@@ -84,15 +84,15 @@ class Draft {
     sysctls: new Map<string, string>(),
   };
 
-  constructor(place: OverlayHost) {
-    this.#place = place;
+  constructor(host: OverlayHost) {
+    this.#host = host;
   }
 
   add({ vni, network, links }: LocalNetwork): void {
     const bridge = bridgeName(vni);
     const { bridges, ports, entries, sysctls } = this.state;
     bridges.set(bridge, true);
-    const { ipv6 } = this.#place;
+    const { ipv6 } = this.#host;
     for (const [path, value] of bridgeSettings(bridge)) {
       if (ipv6 || !path.startsWith("net/ipv6/")) sysctls.set(path, value);
     }
@@ -104,7 +104,7 @@ class Draft {
   }
 
   #addTunnel(bridge: string, network: OverlayNetwork): void {
-    const { tunnelAddress, localAddress, dataPathPort, selfIndex, peers, ipv6 } = this.#place;
+    const { tunnelAddress, localAddress, dataPathPort, selfIndex, peers, ipv6 } = this.#host;
     const tunnel = tunnelName(network.vni);
     this.state.tunnels.set(tunnel, {
       vni: network.vni,
@@ -131,11 +131,11 @@ class Draft {
     }
   }
 
-  #addRemote({ bridge, tunnel, peer }: RemoteWay, addresses: readonly string[]): void {
+  #addRemote({ bridge, tunnel, peer }: RemotePath, addresses: readonly string[]): void {
     const { entries, remotes, neighbours } = this.state;
     const mac = macOf(addresses[0] ?? "");
     entries.set(`${bridge} ${mac}`, tunnel);
     remotes.set(`${tunnel} ${mac}`, peer);
-    for (const address of addresses) neighbours.set(`${tunnel} ${spelled(address)}`, mac);
+    for (const address of addresses) neighbours.set(`${tunnel} ${canonical(address)}`, mac);
   }
 }

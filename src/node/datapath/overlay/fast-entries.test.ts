@@ -6,15 +6,15 @@ import {
   anyNetworks,
   local,
   makeEndpoint,
+  makeHost,
   makeNetwork,
-  makePlace,
   makeService,
 } from "../testing/overlay-views.ts";
 import { desiredLinks } from "./desired-links.ts";
 import { fastNetworks } from "./fast-entries.ts";
 import type { OverlayState } from "./overlay-state.ts";
 
-const anyLinks = anyNetworks.map(({ place, local: networks }) => desiredLinks(place, networks));
+const anyLinks = anyNetworks.map(({ host, local: networks }) => desiredLinks(host, networks));
 
 function indexesOf(state: OverlayState): ReadonlyMap<string, number> {
   return new Map([...state.ports.keys()].map((name, at) => [name, 10 + at]));
@@ -33,7 +33,7 @@ describe("the entries of the fast path", () => {
     if (endianness() !== "LE") context.skip("the bytes below are of little-endian machines");
     const endpoints = [makeEndpoint(11, 1), makeEndpoint(13, 2)];
     const network = makeNetwork(4097, { services: [makeService(["10.0.1.2"], endpoints)] });
-    const links = desiredLinks(makePlace(), [local(network, 11)]);
+    const links = desiredLinks(makeHost(), [local(network, 11)]);
     const indexes = new Map([
       ["wx001001", 20],
       ["wo409711", 21],

@@ -6,8 +6,8 @@ import { FakePrograms } from "../offload/testing/fake-programs.ts";
 import {
   local,
   makeEndpoint,
+  makeHost,
   makeNetwork,
-  makePlace,
   makeService,
 } from "../testing/overlay-views.ts";
 import { desiredLinks } from "./desired-links.ts";
@@ -25,7 +25,7 @@ function linksOf(...vnis: readonly number[]) {
   const endpoints = [makeEndpoint(11, 1), makeEndpoint(12, 2)];
   const services = [makeService(["10.0.1.2"], endpoints)];
   const networks = vnis.map((vni) => local(makeNetwork(vni, { services }), 11));
-  return desiredLinks(makePlace(), networks);
+  return desiredLinks(makeHost(), networks);
 }
 
 describe("the fast path", () => {
@@ -58,23 +58,23 @@ describe("the fast path", () => {
   });
 
   it("is not loaded on a host without overlay networks", async () => {
-    await path.bring({ state: EMPTY_OVERLAYS });
+    await path.apply({ state: EMPTY_OVERLAYS });
     assert.equal(loads, 0);
   });
 
   it("is logged once as missing, and not tried again", async () => {
     kernel.load = () => Promise.reject(new SystemError("no such library"));
-    for (let time = 0; time < 3; time++) await path.bring({ state: linksOf(4097) });
+    for (let time = 0; time < 3; time++) await path.apply({ state: linksOf(4097) });
     assert.deepEqual([loads, lines.length], [1, 1]);
-    assert.match(lines[0] ?? "", /slower way.*no such library/);
+    assert.match(lines[0] ?? "", /slower path.*no such library/);
   });
 
   it("changes one network and leaves the others alone", async () => {
-    await path.bring({ state: linksOf(4097, 4098) });
+    await path.apply({ state: linksOf(4097, 4098) });
     assert.deepEqual(["ports", "exits", "links"].map(sizeOf), [4, 4, 4]);
-    await path.bring({ ...FIRST, state: EMPTY_OVERLAYS });
+    await path.apply({ ...FIRST, state: EMPTY_OVERLAYS });
     assert.deepEqual(["ports", "exits", "links"].map(sizeOf), [2, 2, 2]);
-    await path.bring({ state: EMPTY_OVERLAYS });
+    await path.apply({ state: EMPTY_OVERLAYS });
     assert.deepEqual(["ports", "exits", "links"].map(sizeOf), [0, 0, 0]);
   });
 
@@ -82,7 +82,7 @@ describe("the fast path", () => {
     const link = indexOf("wx001001");
     kernel.links.set(link, [OTHERS, EARLIER]);
     hasTable = true;
-    await path.bring({ state: linksOf(4097) });
+    await path.apply({ state: linksOf(4097) });
     assert.ok(kernel.at(link).includes(OTHERS));
     assert.deepEqual([kernel.at(link).length, own(link)], [2, 1]);
     assert.deepEqual(transactions, ["delete table netdev weft_overlay\n"]);
@@ -90,45 +90,45 @@ describe("the fast path", () => {
 
   it("forgets the links of a network with it", async () => {
     const link = indexOf("wx001001");
-    await path.bring({ state: linksOf(4097) });
-    await path.bring({ ...FIRST, state: EMPTY_OVERLAYS });
+    await path.apply({ state: linksOf(4097) });
+    await path.apply({ ...FIRST, state: EMPTY_OVERLAYS });
     kernel.links.clear();
-    await path.bring({ ...FIRST, state: linksOf(4097) });
+    await path.apply({ ...FIRST, state: linksOf(4097) });
     assert.equal(own(link), 1);
   });
 
   it("returns to a link that lost its program, at the next audit", async () => {
     const link = indexOf("wx001001");
-    await path.bring({ state: linksOf(4097) });
+    await path.apply({ state: linksOf(4097) });
     kernel.links.set(link, []);
-    assert.deepEqual(await path.bring({ state: linksOf(4097) }), [
+    assert.deepEqual(await path.apply({ state: linksOf(4097) }), [
       { text: "link wx001001 had lost its program of the fast path" },
     ]);
     assert.equal(own(link), 1);
-    assert.deepEqual(await path.bring({ state: linksOf(4097) }), []);
+    assert.deepEqual(await path.apply({ state: linksOf(4097) }), []);
   });
 
   it("leaves tunnel packets to the devices while a peer gets none", async () => {
     const tunnelEnd = () => [...(kernel.maps.get("own_end")?.values() ?? [])].join();
-    await path.bring({ state: linksOf(4097) });
+    await path.apply({ state: linksOf(4097) });
     const end = tunnelEnd();
     assert.notEqual(Number(`0x${end}`), 0);
-    await path.bring({ bridges: new Set(), state: EMPTY_OVERLAYS, tunnelFault: true });
+    await path.apply({ bridges: new Set(), state: EMPTY_OVERLAYS, tunnelFault: true });
     assert.equal(Number(`0x${tunnelEnd()}`), 0);
-    await path.bring({ bridges: new Set(), state: EMPTY_OVERLAYS });
+    await path.apply({ bridges: new Set(), state: EMPTY_OVERLAYS });
     assert.equal(tunnelEnd(), end);
   });
 
   it("is removed after a failure, which is logged once, and returns with an audit", async () => {
     const link = indexOf("wx001001");
-    await path.bring({ state: linksOf(4097) });
+    await path.apply({ state: linksOf(4097) });
     kernel.refuses = true;
-    for (let time = 0; time < 2; time++) await path.bring({ state: linksOf(4097, 4098) });
+    for (let time = 0; time < 2; time++) await path.apply({ state: linksOf(4097, 4098) });
     assert.deepEqual([own(link), lines.length], [0, 1]);
     kernel.refuses = false;
-    await path.bring({ ...FIRST, state: linksOf(4097) });
+    await path.apply({ ...FIRST, state: linksOf(4097) });
     assert.equal(own(link), 0, "a change of one network is not enough");
-    await path.bring({ state: linksOf(4097, 4098) });
+    await path.apply({ state: linksOf(4097, 4098) });
     assert.equal(own(link), 1);
   });
 });

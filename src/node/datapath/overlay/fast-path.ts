@@ -27,7 +27,7 @@ export interface FastPathComponents {
 
 /** The desired links. */
 export interface FastScope {
-  /** The networks to change. When absent, all of them, after a look at the programs of their links. */
+  /** The networks to change. When absent, all of them, and the programs of their links are checked first. */
   readonly bridges?: ReadonlySet<string>;
   readonly state: OverlayState;
   /** Whether the VXLAN devices have to handle all tunnel packets. */
@@ -59,7 +59,7 @@ export class FastPath {
    * Applies the fast paths of these networks, and returns the repaired damage. After a failure, the bridge carries all
    * frames until the next audit.
    */
-  async bring(scope: FastScope): Promise<readonly Drift[]> {
+  async apply(scope: FastScope): Promise<readonly Drift[]> {
     if (this.#isMissing) return [];
     if (this.#forwarder !== undefined) return await this.#tryToBring(this.#forwarder, scope);
     const isForLater = this.#failure !== undefined && scope.bridges !== undefined;
@@ -88,7 +88,7 @@ export class FastPath {
       return forwarder;
     } catch (error) {
       this.#isMissing = true;
-      log.warn("frames of overlay networks take the slower way over the bridges", { error });
+      log.warn("frames of overlay networks take the slower path over the bridges", { error });
       return undefined;
     }
   }
@@ -103,7 +103,7 @@ export class FastPath {
       this.#end = ownEnd(state, localPorts()) ?? this.#end;
       const needsDevices = tunnelFault || this.#components.offload?.routesByMark === true;
       forwarder.setOwnEnd(needsDevices ? NO_END : this.#end);
-      forwarder.bring(fastNetworks(state, indexes), bridges);
+      forwarder.apply(fastNetworks(state, indexes), bridges);
       this.#failure = undefined;
       return lost.map((link) => ({ text: `link ${link} had lost its program of the fast path` }));
     } catch (error) {
@@ -118,7 +118,7 @@ export class FastPath {
     forwarder.detach();
     const failure = messageOf(error);
     if (failure !== this.#failure) {
-      this.#components.log.warn("frames of overlay networks take the slower way for now", {
+      this.#components.log.warn("frames of overlay networks take the slower path for now", {
         error,
       });
     }

@@ -56,7 +56,7 @@ export class FrameForwarder {
   }
 
   /** Applies the entries of these networks, or of all. */
-  bring(networks: FastNetworks, bridges: ReadonlySet<string> | undefined): void {
+  apply(networks: FastNetworks, bridges: ReadonlySet<string> | undefined): void {
     for (const bridge of bridges ?? new Set([...this.#known.keys(), ...networks.keys()])) {
       const [before, after] = [this.#known.get(bridge), networks.get(bridge)];
       for (const map of MAPS) this.#replace(map, before, after);

@@ -16,9 +16,9 @@ export const OVERLAY_TABLE = "inet weft_overlay";
 const BRIDGES = `"${BRIDGE_PREFIX}*"`;
 
 /** No rules without networks. */
-export function hostRules(place: OverlayHost, networks: readonly LocalNetwork[]): Ruleset {
+export function hostRules(host: OverlayHost, networks: readonly LocalNetwork[]): Ruleset {
   if (networks.length === 0) return new Map();
-  const members = byFamily([...new Set(place.peers.values())]);
+  const members = byFamily([...new Set(host.peers.values())]);
   const sets: [string, ElementSet][] = [
     [
       "vnis",
@@ -30,7 +30,7 @@ export function hostRules(place: OverlayHost, networks: readonly LocalNetwork[])
     ["members", setOf("type ipv4_addr", members.ipv4)],
     ["members6", setOf("type ipv6_addr", members.ipv6)],
   ];
-  const { dataPathPort } = place;
+  const { dataPathPort } = host;
   const ofTunnel = `udp dport ${dataPathPort} @th,96,24 @vnis`;
   const prerouting = [`${ofTunnel} jump from_tunnel`, `iifname ${BRIDGES} notrack`];
   const chains: [string, Chain][] = [

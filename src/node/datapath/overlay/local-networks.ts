@@ -32,7 +32,7 @@ export class LocalNetworks {
       const present = { vni, network, links: linksOf.get(vni) ?? NO_LINKS };
       const was = before.get(vni);
       const isSame = areKnown && was !== undefined && isAsKnown(was, present);
-      known.set(vni, isSame ? was : looked(was, present, isThere));
+      known.set(vni, isSame ? was : withExistingLinks(was, present, isThere));
     };
     for (const network of networks) add(network.vni, network);
     // A network that is removed while its tasks drain keeps its last data, so that they still reach each other.
@@ -50,7 +50,7 @@ function isAsKnown({ links, made }: Known, present: LocalNetwork): boolean {
   return wasWhole && made.network === present.network && sameLinks(links, present.links);
 }
 
-function looked(
+function withExistingLinks(
   before: Known | undefined,
   present: LocalNetwork,
   isThere: (link: string) => boolean,

@@ -6,7 +6,7 @@ import type { LocalNetwork, OverlayHost } from "./desired-links.ts";
 
 /** The networks of one node. */
 export interface Networks {
-  readonly place: OverlayHost;
+  readonly host: OverlayHost;
   /** In the order of their VNIs. */
   readonly local: readonly LocalNetwork[];
 }
@@ -20,7 +20,7 @@ export interface NarrowedNetworks {
 
 /** Returns all networks if the node's own properties have changed. */
 export function narrow(before: Networks, after: Networks): NarrowedNetworks {
-  if (before.place !== after.place) return { before, after, unchanged: [] };
+  if (before.host !== after.host) return { before, after, unchanged: [] };
   const [left, come, unchanged]: [LocalNetwork[], LocalNetwork[], LocalNetwork[]] = [[], [], []];
   for (let i = 0, j = 0; i < before.local.length || j < after.local.length; ) {
     const [was, is] = [before.local[i], after.local[j]];
@@ -34,6 +34,6 @@ export function narrow(before: Networks, after: Networks): NarrowedNetworks {
       j += 1;
     }
   }
-  const { place } = after;
-  return { before: { place, local: left }, after: { place, local: come }, unchanged };
+  const { host } = after;
+  return { before: { host, local: left }, after: { host, local: come }, unchanged };
 }

@@ -71,7 +71,7 @@ export class OverlayDatapath {
   readonly #noteChange: () => void;
   /** Undefined when the state must be read back. */
   #actual: Networks | undefined;
-  #place: OverlayHost | undefined;
+  #host: OverlayHost | undefined;
   readonly #local = new LocalNetworks();
   readonly #lists = new SandboxLists();
 
@@ -103,7 +103,7 @@ export class OverlayDatapath {
   }
 
   /** Reads the networks' state that `listing` does not contain. Changes nothing in this object. */
-  async look(listing: NetworkListing): Promise<OverlaysFound> {
+  async readBack(listing: NetworkListing): Promise<OverlaysFound> {
     const isAny = listing.links.some((link) => OWN_LINKS.test(link.name));
     if (!isAny) return NOTHING_FOUND;
     return { links: decodeLinks(listing), rules: await this.#readRules() };
@@ -134,7 +134,7 @@ export class OverlayDatapath {
       [bridgeName(vni), tunnelName(vni), ...links.map(({ link }) => link)].some((name) =>
         names.has(name),
       );
-    return desiredLinks(this.#actual.place, this.#actual.local.filter(isNamed));
+    return desiredLinks(this.#actual.host, this.#actual.local.filter(isNamed));
   }
 
   /** Removes everything from the host. Rules in containers end with them. */
@@ -165,13 +165,13 @@ export class OverlayDatapath {
       return differenceFrom({ links, rules }, wanted);
     }
     const { before, after, unchanged } = narrow(this.#actual, wanted);
-    const links = desiredLinks(after.place, after.local);
-    const left = desiredLinks(before.place, before.local);
+    const links = desiredLinks(after.host, after.local);
+    const left = desiredLinks(before.host, before.local);
     return {
       links: planLinks(withoutLeft(left, links), links),
       rules: planTransaction(
-        hostRules(before.place, [...unchanged, ...before.local]),
-        hostRules(after.place, [...unchanged, ...after.local]),
+        hostRules(before.host, [...unchanged, ...before.local]),
+        hostRules(after.host, [...unchanged, ...after.local]),
       ),
       fast: { bridges: new Set([...left.bridges.keys(), ...links.bridges.keys()]), state: links },
     };
@@ -190,7 +190,7 @@ export class OverlayDatapath {
       await commit(this.#nft, rules);
     }
     // All new links exist and no old ones are removed yet. So the fast path and the bridge lead to the same ports.
-    const drifts = await this.#fastPath.bring({ ...fast, tunnelFault: tunnelFault === true });
+    const drifts = await this.#fastPath.apply({ ...fast, tunnelFault: tunnelFault === true });
     await this.#sandboxes.apply(this.#lists.update(wanted));
     if (links.removals.length > 0) {
       this.#noteChange();
@@ -220,10 +220,10 @@ export class OverlayDatapath {
 
   /** Returns the same objects for unchanged networks, and for an unchanged host. */
   #networksOf(view: MeshView, localAddress: string | undefined): Networks {
-    const place = placeOf(view, localAddress);
-    const isSame = isDeepStrictEqual(this.#place, place);
-    this.#place = isSame && this.#place !== undefined ? this.#place : place;
-    return { place: this.#place, local: this.#localNetworks(view) };
+    const host = hostOf(view, localAddress);
+    const isSame = isDeepStrictEqual(this.#host, host);
+    this.#host = isSame && this.#host !== undefined ? this.#host : host;
+    return { host: this.#host, local: this.#localNetworks(view) };
   }
 
   #localNetworks(view: MeshView): readonly LocalNetwork[] {
@@ -234,15 +234,15 @@ export class OverlayDatapath {
 }
 
 function differenceFrom({ links, rules }: OverlaysFound, wanted: Networks): Difference {
-  const state = desiredLinks(wanted.place, wanted.local);
+  const state = desiredLinks(wanted.host, wanted.local);
   return {
     links: planLinks(links, state),
-    rules: planTransaction(rules, hostRules(wanted.place, wanted.local)),
+    rules: planTransaction(rules, hostRules(wanted.host, wanted.local)),
     fast: { state },
   };
 }
 
-function placeOf(view: MeshView, localAddress: string | undefined): OverlayHost {
+function hostOf(view: MeshView, localAddress: string | undefined): OverlayHost {
   return {
     selfIndex: view.self.index,
     tunnelAddress: tunnelAddressOf(view.self),

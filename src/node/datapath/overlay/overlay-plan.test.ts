@@ -8,8 +8,8 @@ import {
   anyNetworks,
   local,
   makeEndpoint,
+  makeHost,
   makeNetwork,
-  makePlace,
   makeService,
   runLinkPlan,
 } from "../testing/overlay-views.ts";
@@ -26,8 +26,8 @@ import {
   wordsOf,
 } from "./overlay-state.ts";
 
-const linksOf = ({ place, local }: { place: OverlayHost; local: readonly LocalNetwork[] }) =>
-  desiredLinks(place, local);
+const linksOf = ({ host, local }: { host: OverlayHost; local: readonly LocalNetwork[] }) =>
+  desiredLinks(host, local);
 
 /** The kernel's state after the containers' links have changed from `before` to `after`. */
 function withContainersOf(before: OverlayState, after: OverlayState): OverlayState {
@@ -145,8 +145,8 @@ describe("the links of overlay networks", () => {
   it("have rules on the host that are repaired in the same way", () => {
     const luck = fc.infiniteStream(fc.constantFrom<Damage>("lost", "changed", "kept", "kept"));
     fc.assert(
-      fc.property(anyNetworks, luck, ({ place, local: networks }, chances) => {
-        const wanted = hostRules(place, networks);
+      fc.property(anyNetworks, luck, ({ host, local: networks }, chances) => {
+        const wanted = hostRules(host, networks);
         const found = damagedRuleset(wanted, () => chances.next().value);
         const repairs = runTransaction(found, planTransaction(found, wanted));
         assert.deepEqual(planTransaction(repairs, wanted), []);
@@ -173,7 +173,7 @@ describe("the links of overlay networks", () => {
   it("have the same plan if only changed networks are planned", () => {
     fc.assert(
       fc.property(anyNetworks, anyNetworks, fc.boolean(), (one, other, isSamePlace) => {
-        const after = { place: isSamePlace ? one.place : other.place, local: [...other.local] };
+        const after = { host: isSamePlace ? one.host : other.host, local: [...other.local] };
         // Some networks are unchanged.
         const [shared] = one.local;
         if (shared !== undefined && !after.local.some(({ vni }) => vni === shared.vni)) {
@@ -187,9 +187,9 @@ describe("the links of overlay networks", () => {
           commands.map((command) => JSON.stringify(command)).sort();
         assert.deepEqual(texts(part.additions), texts(whole.additions));
         assert.deepEqual(texts(part.removals), texts(whole.removals));
-        const rulesOf = ({ place, local: networks }: Networks) => hostRules(place, networks);
-        const withWitness = ({ place, local: networks }: Networks) =>
-          hostRules(place, [...narrowed.unchanged, ...networks]);
+        const rulesOf = ({ host, local: networks }: Networks) => hostRules(host, networks);
+        const withWitness = ({ host, local: networks }: Networks) =>
+          hostRules(host, [...narrowed.unchanged, ...networks]);
         assert.deepEqual(
           planTransaction(withWitness(narrowed.before), withWitness(narrowed.after)),
           planTransaction(rulesOf(one), rulesOf(after)),
@@ -201,7 +201,7 @@ describe("the links of overlay networks", () => {
   it("have an entry for each endpoint, and none for all addresses", () => {
     const endpoints = [makeEndpoint(11, 1), makeEndpoint(12, 2), makeEndpoint(13, 9)];
     const network = makeNetwork(4097, { services: [makeService(["10.0.1.2"], endpoints)] });
-    const wanted = desiredLinks(makePlace(), [local(network, 11)]);
+    const wanted = desiredLinks(makeHost(), [local(network, 11)]);
     assert.deepEqual(
       [...wanted.entries],
       [
@@ -234,9 +234,9 @@ describe("the links of overlay networks", () => {
   it("get new remote entries with a new tunnel address, because the kernel keeps the old one in them", () => {
     const services = [makeService(["10.0.1.2"], [makeEndpoint(12, 2)])];
     const networks = [local(makeNetwork(4097, { services }), 11)];
-    const moved = makePlace({ tunnelAddress: "192.168.99.150" });
+    const moved = makeHost({ tunnelAddress: "192.168.99.150" });
     const { additions, removals } = planLinks(
-      desiredLinks(makePlace(), networks),
+      desiredLinks(makeHost(), networks),
       desiredLinks(moved, networks),
     );
     const kinds = ["tunnel.set", "remote.delete", "remote.replace"];
@@ -247,17 +247,17 @@ describe("the links of overlay networks", () => {
   });
 
   it("keep a bridge with a container that the view does not have yet", () => {
-    const found = desiredLinks(makePlace(), [local(makeNetwork(4097), 11)]);
+    const found = desiredLinks(makeHost(), [local(makeNetwork(4097), 11)]);
     const { removals } = planLinks(found, EMPTY_OVERLAYS);
     assert.deepEqual(removals, [{ kind: "link.delete", name: "wx001001" }]);
-    const linkPlan = planLinks(found, desiredLinks(makePlace(), [local(makeNetwork(4097))]));
+    const linkPlan = planLinks(found, desiredLinks(makeHost(), [local(makeNetwork(4097))]));
     assert.deepEqual([...linkPlan.additions, ...linkPlan.removals], []);
   });
 
   it("have no IPv6 on a kernel without it", () => {
     const services = [makeService(["10.0.1.2"], [makeEndpoint(12, 2)])];
     const network = makeNetwork(4097, { services });
-    const wanted = desiredLinks({ ...makePlace(), ipv6: false }, [local(network)]);
+    const wanted = desiredLinks({ ...makeHost(), ipv6: false }, [local(network)]);
     assert.deepEqual([...wanted.neighbours.keys()], ["wx001001 10.0.1.12"]);
     assert.ok(![...wanted.sysctls.keys()].some((path) => path.startsWith("net/ipv6/")));
   });

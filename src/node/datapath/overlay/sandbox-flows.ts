@@ -7,14 +7,18 @@ import { knownOf } from "./sandbox-rules.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
 
 /** The known state of a container's kernel. */
-export interface Held {
+export interface ActualRules {
   /** Undefined after reading back. */
   readonly virtualIPs: readonly VirtualIP[] | undefined;
   readonly rules: Ruleset;
   readonly endpoints: ReadonlyMap<string, "live" | "draining">;
 }
 
-export const NOTHING_HELD: Held = { virtualIPs: undefined, rules: new Map(), endpoints: new Map() };
+export const NO_RULES: ActualRules = {
+  virtualIPs: undefined,
+  rules: new Map(),
+  endpoints: new Map(),
+};
 
 /** All endpoints of the virtual IPs. */
 export function endpointsOf(
@@ -37,7 +41,10 @@ export interface ChangedFlows {
   readonly gone: readonly string[];
 }
 
-export function changedFlows(before: Held, after: Omit<Held, "virtualIPs">): ChangedFlows {
+export function changedFlows(
+  before: ActualRules,
+  after: Omit<ActualRules, "virtualIPs">,
+): ChangedFlows {
   const addresses = [...before.endpoints.keys()];
   const away = addresses.filter((address) => !after.endpoints.has(address));
   const kept = endpointsOfKept(before, after.rules);
@@ -64,7 +71,7 @@ export function changedFlows(before: Held, after: Omit<Held, "virtualIPs">): Cha
  * or while a removed service drains, so their connections continue.
  */
 function endpointsOfKept(
-  { rules, virtualIPs, endpoints }: Held,
+  { rules, virtualIPs, endpoints }: ActualRules,
   now: Ruleset,
 ): ReadonlySet<string> {
   const known = new Set(knownOf(now));

@@ -4,16 +4,16 @@ import * as fc from "fast-check";
 import {
   local,
   makeEndpoint,
+  makeHost,
   makeNetwork,
-  makePlace,
   makeService,
   sandboxOf,
 } from "../testing/overlay-views.ts";
 import type { LocalNetwork } from "./desired-links.ts";
 import { SandboxLists } from "./sandbox-lists.ts";
 
-const PLACE = makePlace();
-const OTHER_PLACE = makePlace({ peers: new Map() });
+const PLACE = makeHost();
+const OTHER_PLACE = makeHost({ peers: new Map() });
 
 function network(
   vni: number,
@@ -37,30 +37,30 @@ describe("virtual IPs of containers", () => {
     const lists = new SandboxLists();
     const one = network(4_097, [21], 11, 12, 13);
     const two = network(4_098, [22, 23], 12, 13);
-    const before = lists.update({ place: PLACE, local: [one, two] });
+    const before = lists.update({ host: PLACE, local: [one, two] });
     assert.deepEqual(livesOf(before, 11), ["10.0.1.1: 1"]);
     assert.deepEqual(livesOf(before, 12), ["10.0.1.1: 1", "10.0.1.2: 2"]);
     assert.equal(before.get(sandboxOf(12)), before.get(sandboxOf(13)));
     const were = new Map(before);
-    assert.deepEqual(lists.update({ place: PLACE, local: [one, two] }), were);
+    assert.deepEqual(lists.update({ host: PLACE, local: [one, two] }), were);
 
     const other = network(4_098, [22], 12, 13);
-    const after = new Map(lists.update({ place: PLACE, local: [one, other] }));
+    const after = new Map(lists.update({ host: PLACE, local: [one, other] }));
     assert.equal(after.get(sandboxOf(11)), were.get(sandboxOf(11)));
     assert.deepEqual(livesOf(after, 13), ["10.0.1.1: 1", "10.0.1.2: 1"]);
 
     // Equal data in new objects.
-    const again = lists.update({ place: PLACE, local: [one, network(4_098, [22], 12, 13)] });
+    const again = lists.update({ host: PLACE, local: [one, network(4_098, [22], 12, 13)] });
     assert.equal(again.get(sandboxOf(12)), after.get(sandboxOf(12)));
   });
 
   it("exclude removed nodes, and networks that the container has left", () => {
     const lists = new SandboxLists();
     const one = network(4_097, [21], 11);
-    lists.update({ place: PLACE, local: [one] });
-    const alone = lists.update({ place: makePlace({ peers: new Map() }), local: [one] });
+    lists.update({ host: PLACE, local: [one] });
+    const alone = lists.update({ host: makeHost({ peers: new Map() }), local: [one] });
     assert.deepEqual(livesOf(alone, 11), ["10.0.1.1: 0"]);
-    assert.deepEqual([...lists.update({ place: PLACE, local: [] })], []);
+    assert.deepEqual([...lists.update({ host: PLACE, local: [] })], []);
   });
 
   it("are the same after any changes as in a first computation", () => {
@@ -86,9 +86,9 @@ describe("virtual IPs of containers", () => {
             known.set(key, made);
             return made;
           });
-          const place = isOtherPlace ? OTHER_PLACE : PLACE;
-          const seen = lists.update({ place, local: networks });
-          assert.deepEqual(seen, new SandboxLists().update({ place, local: networks }));
+          const host = isOtherPlace ? OTHER_PLACE : PLACE;
+          const seen = lists.update({ host, local: networks });
+          assert.deepEqual(seen, new SandboxLists().update({ host, local: networks }));
           // Containers on the same networks share one list.
           const byNetworks = new Map<string, unknown>();
           for (const [sandbox, list] of seen) {

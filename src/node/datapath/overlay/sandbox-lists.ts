@@ -11,7 +11,7 @@ type List = readonly VirtualIP[];
 
 interface OfNetwork {
   readonly network: LocalNetwork;
-  readonly place: OverlayHost;
+  readonly host: OverlayHost;
   readonly list: List;
 }
 
@@ -35,13 +35,13 @@ export class SandboxLists {
    * the same objects.
    */
   update(networks: Networks): ReadonlyMap<string, List> {
-    const { place } = networks;
-    const { before, after } = narrow(this.#networks ?? { place, local: [] }, networks);
+    const { host } = networks;
+    const { before, after } = narrow(this.#networks ?? { host, local: [] }, networks);
     this.#networks = networks;
     const joined = new Map<string, Joined>();
     for (const [sandbox, list] of this.#touched(before.local, after.local)) {
       if (list.length === 0) this.#drop(sandbox);
-      else this.#set(sandbox, list, this.#join(place, sandbox, list, joined));
+      else this.#set(sandbox, list, this.#join(host, sandbox, list, joined));
     }
     const kept = new Set(after.local.map(({ vni }) => vni));
     for (const { vni } of before.local) if (!kept.has(vni)) this.#ofNetwork.delete(vni);
@@ -85,13 +85,13 @@ export class SandboxLists {
 
   /** `joined`: lists of earlier containers, by the VNIs of their networks. */
   #join(
-    place: OverlayHost,
+    host: OverlayHost,
     sandbox: string,
     networks: readonly LocalNetwork[],
     joined: Map<string, Joined>,
   ): Joined {
     const key = networks.map(({ vni }) => vni).join(" ");
-    const of = networks.map((network) => this.#listOf(place, network));
+    const of = networks.map((network) => this.#listOf(host, network));
     for (const known of [joined.get(key), this.#joined.get(sandbox)]) {
       const isSame = known?.of.length === of.length && known.of.every((one, at) => one === of[at]);
       if (!isSame) continue;
@@ -103,12 +103,12 @@ export class SandboxLists {
     return made;
   }
 
-  #listOf(place: OverlayHost, network: LocalNetwork): List {
+  #listOf(host: OverlayHost, network: LocalNetwork): List {
     const known = this.#ofNetwork.get(network.vni);
-    if (known?.network === network && known.place === place) return known.list;
-    const found = virtualIPsOf(place, network);
+    if (known?.network === network && known.host === host) return known.list;
+    const found = virtualIPsOf(host, network);
     const list = known !== undefined && isDeepStrictEqual(known.list, found) ? known.list : found;
-    this.#ofNetwork.set(network.vni, { network, place, list });
+    this.#ofNetwork.set(network.vni, { network, host, list });
     return list;
   }
 }

@@ -8,8 +8,8 @@ import { type Damage, damagedRuleset, mapsTakenForSets } from "../testing/nft-ar
 import {
   local,
   makeEndpoint,
+  makeHost,
   makeNetwork,
-  makePlace,
   makeService,
 } from "../testing/overlay-views.ts";
 import { knownOf, reachedOf, SANDBOX_TABLE, sandboxRules, withNewChains } from "./sandbox-rules.ts";
@@ -34,7 +34,7 @@ const NETWORK = makeNetwork(4097, {
 
 describe("virtual IPs", () => {
   it("have the live, reachable endpoints of their address family", () => {
-    assert.deepEqual(virtualIPsOf(makePlace(), local(NETWORK, 11)), [
+    assert.deepEqual(virtualIPsOf(makeHost(), local(NETWORK, 11)), [
       { address: "10.0.1.2", live: ["10.0.1.11", "10.0.1.12"], draining: ["10.0.1.13"] },
       { address: "fd00:1::2", live: ["fd00:1::b", "fd00:1::c"], draining: ["fd00:1::d"] },
       { address: "10.0.1.3", live: [], draining: [] },
@@ -42,7 +42,7 @@ describe("virtual IPs", () => {
   });
 
   it("need one chain for each number of endpoints, for any number of services", () => {
-    const rules = sandboxRules(virtualIPsOf(makePlace(), local(NETWORK, 11)), new Map());
+    const rules = sandboxRules(virtualIPsOf(makeHost(), local(NETWORK, 11)), new Map());
     const table = rules.get(SANDBOX_TABLE);
     assert.deepEqual(
       [...(table?.sets.get("virtual_ips")?.elements ?? [])],

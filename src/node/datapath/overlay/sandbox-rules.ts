@@ -13,12 +13,12 @@ import {
   choiceOf,
   endpointsType,
   IS_REFUSAL,
-  keepLong,
-  keptLong,
   oneOf,
+  PORT_UNREACHABLE,
   recentRefusals,
+  setTimeouts,
+  timeoutObject,
   toChosen,
-  UNHEARD,
 } from "../desired/rules/balance.ts";
 import { LOG_UNANSWERED } from "../desired/rules/chain-parts.ts";
 import { PRIORITY } from "../desired/rules/priorities.ts";
@@ -44,7 +44,10 @@ export function sandboxRules(
     const ofFamily = virtualIPs.filter(({ address }) => isOfIPv6(address) === (family === "ip6"));
     sets.push(...setsOf(family, ofFamily));
     const [balance, forwarder] = [balanceOf(family), `${family}_to_chosen`];
-    chains.push([forwarder, chain([`meta l4proto tcp ${keepLong(family)}`, ...toChosen(balance)])]);
+    chains.push([
+      forwarder,
+      chain([`meta l4proto tcp ${setTimeouts(family)}`, ...toChosen(balance)]),
+    ]);
     for (const count of countsOf(family, ofFamily, found))
       chains.push([chainOf(family, count), chain([oneOf(balance, count, forwarder)])]);
   }
@@ -160,7 +163,7 @@ function refused(): string[] {
     `${IS_REFUSAL} ct direction reply ct status dnat jump first_refusal`,
     "meta l4proto tcp accept",
     // Errors of the container's own kernel arrive by lo, and pass.
-    ...UNHEARD.map((message) => `${message} ct status dnat iifname != "lo" drop`),
+    ...PORT_UNREACHABLE.map((message) => `${message} ct status dnat iifname != "lo" drop`),
   ];
 }
 
@@ -202,7 +205,7 @@ function setsOf(
     [`awaited${suffix}`, setOf(type, awaited)],
     [`reached${suffix}`, setOf(type, reached)],
     [`refusals${suffix}`, recentRefusals(`${type} . inet_service`, REFUSALS_MAX)],
-    keptLong(family),
+    timeoutObject(family),
   ];
 }
 

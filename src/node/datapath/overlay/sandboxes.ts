@@ -16,11 +16,11 @@ import type { Drift } from "../plan/drifts.ts";
 import { driftsOf } from "../plan/drifts.ts";
 import type { SandboxAccess } from "./sandbox-access.ts";
 import {
+  type ActualRules,
   type ChangedFlows,
   changedFlows,
   endpointsOf,
-  type Held,
-  NOTHING_HELD,
+  NO_RULES,
 } from "./sandbox-flows.ts";
 import { SANDBOX_LATE_FLOWS_MAX, sandboxLateAnswers } from "./sandbox-late-answers.ts";
 import {
@@ -52,7 +52,7 @@ interface Sandbox {
   readonly path: string;
   wanted: readonly VirtualIP[];
   /** Undefined when the state must be read back. */
-  held: Held | undefined;
+  actual: ActualRules | undefined;
   /** Whether the namespace was missing at first. Then it has nothing of Weft's yet. */
   isNew: boolean;
   readAt: number;
@@ -98,8 +98,8 @@ export class Sandboxes {
     for (const [path, virtualIPs] of wanted) {
       const sandbox = this.#sandboxes.get(path) ?? this.#add(path, virtualIPs);
       sandbox.wanted = virtualIPs;
-      if (sandbox.held?.virtualIPs === virtualIPs || sandbox.wait !== undefined) continue;
-      changes.push(this.#bring(sandbox));
+      if (sandbox.actual?.virtualIPs === virtualIPs || sandbox.wait !== undefined) continue;
+      changes.push(this.#apply(sandbox));
     }
     await Promise.all(changes);
   }
@@ -123,13 +123,13 @@ export class Sandboxes {
   }
 
   #add(path: string, wanted: readonly VirtualIP[]): Sandbox {
-    const held = undefined;
+    const actual = undefined;
     const readAt = this.#components.clock.monotonic();
     const turn = Promise.resolve();
     const sandbox: Sandbox = {
       path,
       wanted,
-      held,
+      actual,
       isNew: false,
       readAt,
       turn,
@@ -141,7 +141,7 @@ export class Sandboxes {
       sandbox.isNew = true;
       sandbox.wait = this.#components.access.whenThere(path, () => {
         sandbox.wait = undefined;
-        void this.#bring(sandbox);
+        void this.#apply(sandbox);
       });
     }
     return sandbox;
@@ -159,14 +159,14 @@ export class Sandboxes {
   }
 
   /** Changes of one namespace run one after another. Each applies the state that is desired at its start. */
-  #bring(sandbox: Sandbox): Promise<void> {
+  #apply(sandbox: Sandbox): Promise<void> {
     return this.#inTurn(sandbox, async () => {
       const { wanted } = sandbox;
-      if (sandbox.held?.virtualIPs === wanted) return;
+      if (sandbox.actual?.virtualIPs === wanted) return;
       try {
         await this.#change(sandbox, wanted);
       } catch (error) {
-        sandbox.held = undefined;
+        sandbox.actual = undefined;
         if (!this.#isLive(sandbox)) return;
         // Another program, or one in the container, may have changed the rules. Read back and try once more.
         this.#components.log.debug("a container's rules are read back", { error });
@@ -178,9 +178,9 @@ export class Sandboxes {
   async #audit(sandbox: Sandbox): Promise<readonly Drift[]> {
     let drifts: readonly Drift[] = [];
     await this.#inTurn(sandbox, async () => {
-      const endpoints = sandbox.held?.endpoints;
+      const endpoints = sandbox.actual?.endpoints;
       const found = await this.#read(sandbox);
-      sandbox.held = { ...found, endpoints: endpoints ?? found.endpoints };
+      sandbox.actual = { ...found, endpoints: endpoints ?? found.endpoints };
       drifts = await this.#change(sandbox, sandbox.wanted);
     });
     return drifts;
@@ -194,7 +194,7 @@ export class Sandboxes {
         if (this.#isLive(sandbox)) await work();
         this.#setProblem(sandbox, undefined);
       } catch (error) {
-        sandbox.held = undefined;
+        sandbox.actual = undefined;
         if (!this.#isLive(sandbox)) return;
         const reason = messageOf(error);
         this.#components.log.error("a container does not get its virtual IPs", {
@@ -221,22 +221,22 @@ export class Sandboxes {
   }
 
   async #change(sandbox: Sandbox, wanted: readonly VirtualIP[]): Promise<readonly Drift[]> {
-    const held = sandbox.held ?? (sandbox.isNew ? NOTHING_HELD : await this.#read(sandbox));
+    const actual = sandbox.actual ?? (sandbox.isNew ? NO_RULES : await this.#read(sandbox));
     const { keepsUnanswered } = this.#components;
-    const rules = sandboxRules(wanted, held.rules, keepsUnanswered);
+    const rules = sandboxRules(wanted, actual.rules, keepsUnanswered);
     const awaited = awaitedOf(rules);
     if (awaited.length > 0) this.#keepUnanswered(sandbox);
     const endpoints = endpointsOf(wanted);
-    const prepared = withNewChains(held.rules, rules);
-    const steps = [planTransaction(held.rules, prepared), planTransaction(prepared, rules)];
-    sandbox.held = undefined;
+    const prepared = withNewChains(actual.rules, rules);
+    const steps = [planTransaction(actual.rules, prepared), planTransaction(prepared, rules)];
+    sandbox.actual = undefined;
     const nft = this.#components.access.nft(sandbox.path);
     for (const step of steps) await commit(nft, step);
-    await this.#forget(sandbox, nft, changedFlows(held, { rules, endpoints }));
-    const isServed = awaitedOf(held.rules).some((address) => !awaited.includes(address));
+    await this.#forget(sandbox, nft, changedFlows(actual, { rules, endpoints }));
+    const isServed = awaitedOf(actual.rules).some((address) => !awaited.includes(address));
     // After a change that failed halfway, the rules may already be complete.
     if (isServed || awaited.length === 0) this.#askAgain(sandbox, awaited.length > 0);
-    sandbox.held = { virtualIPs: wanted, rules, endpoints };
+    sandbox.actual = { virtualIPs: wanted, rules, endpoints };
     sandbox.isNew = false;
     return driftsIn(sandbox.path, steps.flat());
   }
@@ -270,10 +270,10 @@ export class Sandboxes {
     sandbox.unanswered = undefined;
   }
 
-  async #read(sandbox: Sandbox): Promise<Held> {
+  async #read(sandbox: Sandbox): Promise<ActualRules> {
     const listing = await this.#components.access.nft(sandbox.path).list(`table ${SANDBOX_TABLE}`);
     sandbox.readAt = this.#components.clock.monotonic();
-    if (listing === undefined) return NOTHING_HELD;
+    if (listing === undefined) return NO_RULES;
     const rules = new Map([[SANDBOX_TABLE, decodeTable(listing)]]);
     const endpoints = new Map(reachedOf(rules).map((address) => [address, "live" as const]));
     return { virtualIPs: undefined, rules, endpoints };

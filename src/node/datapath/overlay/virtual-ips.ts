@@ -6,7 +6,7 @@
 import { defined } from "../../../base/data/defined.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { addressesOf, type MeshEndpoint } from "../../../shared/mesh/mesh.ts";
-import { type LocalNetwork, type OverlayHost, spelled } from "./desired-links.ts";
+import { canonical, type LocalNetwork, type OverlayHost } from "./desired-links.ts";
 
 /** One virtual IP with its endpoints' addresses of the same family. */
 export interface VirtualIP {
@@ -21,18 +21,18 @@ export interface VirtualIP {
 
 /** Empty before the managers have sent the network. */
 export function virtualIPsOf(
-  place: OverlayHost,
+  host: OverlayHost,
   { network, links }: LocalNetwork,
 ): readonly VirtualIP[] {
   const here = new Set(links.map(({ address }) => address));
   const isReached = (endpoint: MeshEndpoint) =>
-    endpoint.nodeIndex === place.selfIndex
+    endpoint.nodeIndex === host.selfIndex
       ? here.has(endpoint.address)
-      : place.peers.has(endpoint.nodeIndex);
+      : host.peers.has(endpoint.nodeIndex);
   return (network?.services ?? []).flatMap(({ virtualIPs = [], endpoints, awaited }) => {
     const reached = endpoints.filter(isReached);
     return virtualIPs.map((address) => ({
-      address: spelled(address),
+      address: canonical(address),
       live: targetsOf(reached, "live", address),
       draining: targetsOf(reached, "draining", address),
       ...defined({ awaited }),
@@ -49,5 +49,5 @@ function targetsOf(
   return endpoints
     .filter((endpoint) => endpoint.state === state)
     .flatMap((endpoint) => addressesOf(endpoint).find(isOfFamily) ?? [])
-    .map(spelled);
+    .map(canonical);
 }

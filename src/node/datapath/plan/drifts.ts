@@ -62,10 +62,10 @@ function describeNetwork(command: NetworkCommand): string {
       return `address ${command.key} was unexpected`;
     case "route.replace":
       return command.from === undefined
-        ? `route ${wayOf(command.route)} was missing`
-        : `route ${wayOf(command.from)} instead of ${wayOf(command.route)}`;
+        ? `route ${textOf(command.route)} was missing`
+        : `route ${textOf(command.from)} instead of ${textOf(command.route)}`;
     case "route.delete":
-      return `route ${wayOf(command.route)} was unexpected`;
+      return `route ${textOf(command.route)} was unexpected`;
     case "rule.add":
       return `routing rule for table ${command.rule.table} was missing or different`;
     case "rule.delete":
@@ -91,7 +91,7 @@ function problem(from: TaskLink | undefined): string {
   return `lacked the address ${from.gateway ? TASK_GATEWAY6 : TASK_GATEWAY}`;
 }
 
-function wayOf(route: Route): string {
+function textOf(route: Route): string {
   const via = route.via === undefined ? "" : ` via ${route.via}`;
   return `${route.destination}${via} dev ${route.device}`;
 }

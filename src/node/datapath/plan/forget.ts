@@ -5,7 +5,7 @@
 
 import type { Forget } from "../../../kernel/conntrack/conntrack.ts";
 import { elementsOf, type KernelState } from "../desired/kernel-state.ts";
-import { sctpServers, udpServers, udpWays } from "../desired/rules/served-ports.ts";
+import { sctpServers, udpServers, udpTargets } from "../desired/rules/served-ports.ts";
 
 /** Entries to delete after the rules have changed from `actual` to `desired`. */
 export function planForget(actual: KernelState, desired: KernelState): Forget[] {
@@ -48,11 +48,11 @@ function flowsOfDrainingEndpoints(actual: KernelState, desired: KernelState): Fo
  */
 function flowsOfChangedPorts(actual: KernelState, desired: KernelState): Forget[] {
   // IPv6 clients have the same targets, or some of them.
-  const now = udpWays(desired.ruleset, ["ip"]);
+  const now = udpTargets(desired.ruleset, ["ip"]);
   const narrowed = new Set(narrowedPorts(actual, desired));
   const ports = new Set(narrowed);
-  for (const [way, { port, address }] of udpWays(actual.ruleset, ["ip"])) {
-    if (!now.has(way) && desired.endpoints.get(address) === "live") ports.add(port);
+  for (const [key, { port, address }] of udpTargets(actual.ruleset, ["ip"])) {
+    if (!now.has(key) && desired.endpoints.get(address) === "live") ports.add(port);
   }
   return [
     ...[...ports].flatMap((port) =>

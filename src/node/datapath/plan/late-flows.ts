@@ -5,7 +5,7 @@ import type { Flow } from "../../../kernel/conntrack/listed-flows.ts";
 import { type Family, suffixOf } from "../../../kernel/nft/family.ts";
 import { TABLE } from "../../../shared/mesh/kernel-names.ts";
 import type { KernelState } from "../desired/kernel-state.ts";
-import { udpWays } from "../desired/rules/served-ports.ts";
+import { udpTargets } from "../desired/rules/served-ports.ts";
 
 /** Flows in one change. Late answers of further flows are lost. */
 export const LATE_FLOWS_MAX = 10_000;
@@ -19,7 +19,7 @@ export function planLateAnswers(
   if (forget.length === 0) return [];
   const addresses = new Set(forget.flatMap((one) => (one.kind === "udp-to" ? one.address : [])));
   const ports = new Set(forget.flatMap((one) => (one.kind === "forwarded-udp" ? one.port : [])));
-  const late = [...udpWays(actual.ruleset).values()].filter(
+  const late = [...udpTargets(actual.ruleset).values()].filter(
     ({ port, address }) =>
       desired.endpoints.has(address) && (addresses.has(address) || ports.has(port)),
   );

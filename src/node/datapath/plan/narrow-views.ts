@@ -8,7 +8,7 @@ import { isSameData } from "../../../base/data/same-data.ts";
 import { keyOfPort, type MeshService } from "../../../shared/mesh/mesh.ts";
 import type { HostFacts } from "../desired/host-facts.ts";
 import { isSameTopology, type MeshView } from "../desired/mesh-view.ts";
-import { answeredPorts, Ways } from "../desired/reachable-endpoints.ts";
+import { answeredPorts, NextHops } from "../desired/reachable-endpoints.ts";
 import { mayHaveOptionalChains, optionalChainsOf } from "../desired/rules/served-ports.ts";
 import { type ServiceChange, ServiceIndex } from "./service-index.ts";
 
@@ -121,10 +121,10 @@ function* representatives(
   const wanted = difference(chainsOf(before, kept), chainsOf(after, kept));
   if (wanted.size === 0) return;
   const { view, facts } = after;
-  const ways = new Ways(view, facts.links);
+  const hops = new NextHops(view, facts.links);
   for (const service of view.services) {
     if (kept.has(service.serviceID) || !mayHaveOptionalChains(service)) continue;
-    const ports = answeredPorts({ ...view, hostPorts: [], services: [service] }, ways);
+    const ports = answeredPorts({ ...view, hostPorts: [], services: [service] }, hops);
     const found = [...ports].flatMap(optionalChainsOf).filter((name) => wanted.delete(name));
     if (found.length > 0) yield service.serviceID;
     if (wanted.size === 0) return;
@@ -135,7 +135,7 @@ function* representatives(
 function chainsOf({ view, facts }: ViewOnHost, kept: ReadonlySet<string>): Set<string> {
   const ports = answeredPorts(
     { ...view, services: those(view, kept) },
-    new Ways(view, facts.links),
+    new NextHops(view, facts.links),
   );
   return new Set([...ports].flatMap(optionalChainsOf));
 }

@@ -10,7 +10,7 @@ import type { OverlayState } from "../overlay/overlay-state.ts";
 import { wordsOf } from "../overlay/overlay-state.ts";
 
 /** Node 1 of three. */
-export function makePlace(overrides: Partial<OverlayHost> = {}): OverlayHost {
+export function makeHost(overrides: Partial<OverlayHost> = {}): OverlayHost {
   return {
     selfIndex: 1,
     tunnelAddress: "192.168.99.100",
@@ -100,12 +100,12 @@ const anyNetwork = fc
   });
 
 /** Random networks, members and endpoints. */
-export const anyNetworks: fc.Arbitrary<{ place: OverlayHost; local: readonly LocalNetwork[] }> =
+export const anyNetworks: fc.Arbitrary<{ host: OverlayHost; local: readonly LocalNetwork[] }> =
   fc.record({
-    place: fc
+    host: fc
       .record({ peers: fc.subarray([2, 3, 4]), dataPathPort: fc.constantFrom(4789, 7789) })
       .map(({ peers, dataPathPort }) =>
-        makePlace({
+        makeHost({
           dataPathPort,
           peers: new Map(peers.map((index) => [index, `192.168.99.${99 + index}`])),
         }),

@@ -1,6 +1,6 @@
 /**
  * Traces the first packet of a new connection through one node's kernel, in its actual and its desired state. The
- * result has each possible way with the facts that explain it. Pure.
+ * result has each possible path with the facts that explain it. Pure.
  */
 
 import { defined } from "../../../base/data/defined.ts";
@@ -35,8 +35,8 @@ export interface HostFactsForTrace {
 export function hostTrace(facts: HostFactsForTrace, question: TraceQuestion): HostTrace {
   const { view, actual, wanted } = facts;
   const ruleset = withTexts(actual.ruleset, wanted.ruleset);
-  const { ways, endpoints } = waysOf({ ...actual, ruleset }, facts, question);
-  const expected = waysOf(wanted, facts, question);
+  const { ways, endpoints } = pathsOf({ ...actual, ruleset }, facts, question);
+  const expected = pathsOf(wanted, facts, question);
   const isSame = JSON.stringify(ways) === JSON.stringify(expected.ways);
   return {
     revision: view.revision,
@@ -48,7 +48,7 @@ export function hostTrace(facts: HostFactsForTrace, question: TraceQuestion): Ho
   };
 }
 
-function waysOf(
+function pathsOf(
   state: KernelState,
   { view, addresses }: HostFactsForTrace,
   question: TraceQuestion,
@@ -96,7 +96,7 @@ function tracedPort(
 ): TracedPort {
   const has = (set: string) => table?.sets.get(set)?.elements.has(`${protocol} . ${port}`) === true;
   const facts = {
-    held: has("held"),
+    held: has("reserved"),
     answered: has(isOfIPv6(destination) ? "answered" : "services"),
   };
   for (const { serviceID, serviceName, ports, endpoints, awaited } of view.services) {

@@ -197,7 +197,10 @@ const STATEMENTS: readonly Statement[] = [
     /^ct original zone & (\d+) == (\d+)/,
     ({ packet }, [mask, value]) => matches((packet.zone & Number(mask)) === Number(value)),
   ],
-  [/^ct direction (original|reply)\b/, ({ packet }, [way]) => matches(packet.direction === way)],
+  [
+    /^ct direction (original|reply)\b/,
+    ({ packet }, [direction]) => matches(packet.direction === direction),
+  ],
   // Late answers are not simulated.
   [/^ip saddr \. udp sport \. ip daddr \. udp dport @/, () => "next"],
   [/^ct state untracked\b/, () => "next"],

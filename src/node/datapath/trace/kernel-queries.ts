@@ -1,4 +1,4 @@
-/** Answers questions of users about this node's kernel: its rules, a packet's way, and the traffic of ports. */
+/** Answers questions of users about this node's kernel: its rules, a packet's path, and the traffic of ports. */
 
 import { UnavailableError } from "../../../base/errors.ts";
 import { listFlows } from "../../../kernel/conntrack/conntrack-socket.ts";

@@ -188,8 +188,8 @@ describe("the way of a packet", () => {
     const hosts = mesh([makeService(ON_2, { ports, endpoints: [makeEndpoint(TASK_2)] })]);
     const through = (from: Probe["from"], source: string) =>
       trace(hosts, probe(from, source, H1, ON_2)).outcome;
-    const led = task("n2", TASK_2.address, CLIENT, "n1");
-    assert.deepEqual(through(outside("n1"), CLIENT), led);
+    const forwarded = task("n2", TASK_2.address, CLIENT, "n1");
+    assert.deepEqual(through(outside("n1"), CLIENT), forwarded);
     assert.deepEqual(through(outside("n1"), "10.9.0.2"), { kind: "refused", at: "n1" });
     // Access limits do not apply to local processes.
     assert.equal(through({ process: "n1" }, H1).kind, "task");

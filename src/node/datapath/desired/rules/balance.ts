@@ -67,19 +67,19 @@ export function endpointsType(key: string, target: string): string {
 export const TCP_TIMEOUTS_S = { established: 432_000, closeWait: 3_600, close: 1 } as const;
 
 /** The object with these timeouts. Hosts and containers keep an existing object unchanged, so other values need another name. */
-export function keptLong(family: Family): [name: string, timeout: ElementSet] {
+export function timeoutObject(family: Family): [name: string, timeout: ElementSet] {
   const { established, closeWait, close } = TCP_TIMEOUTS_S;
   const type = `protocol tcp; l3proto ${family}; policy = { established : ${established}, close_wait : ${closeWait}, close : ${close} }`;
-  return [nameOfKeptLong(family), { kind: "ct timeout", type, elements: new Map() }];
+  return [timeoutName(family), { kind: "ct timeout", type, elements: new Map() }];
 }
 
 /** The statement that applies these timeouts. */
-export function keepLong(family: Family): string {
-  return `ct timeout set "${nameOfKeptLong(family)}"`;
+export function setTimeouts(family: Family): string {
+  return `ct timeout set "${timeoutName(family)}"`;
 }
 
 /** Open connections refer to the object that earlier versions made, and would lose their timeouts with it. So the name stays. */
-function nameOfKeptLong(family: Family): string {
+function timeoutName(family: Family): string {
   return `led_tcp${suffixOf(family)}`;
 }
 
@@ -98,7 +98,7 @@ export function recentRefusals(type: string, size: number): ElementSet {
  * "Port unreachable" from a task that has stopped reading datagrams. Without it, clients repeat their request instead
  * of giving up, and reach another task by then.
  */
-export const UNHEARD: readonly string[] = [
+export const PORT_UNREACHABLE: readonly string[] = [
   "icmp type destination-unreachable icmp code port-unreachable",
   "icmpv6 type destination-unreachable icmpv6 code port-unreachable",
 ];

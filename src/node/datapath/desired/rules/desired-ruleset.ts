@@ -6,7 +6,7 @@
 import type { Ruleset, Table } from "../../../../kernel/nft/ruleset.ts";
 import { TABLE } from "../../../../shared/mesh/kernel-names.ts";
 import type { MeshView, Topology } from "../mesh-view.ts";
-import type { Ways } from "../reachable-endpoints.ts";
+import type { NextHops } from "../reachable-endpoints.ts";
 import type { RulesetInit } from "./chain-parts.ts";
 import { fixedSets, serviceSets } from "./desired-sets.ts";
 import { guardChains } from "./guard-chains.ts";
@@ -34,8 +34,8 @@ export function fixedRules(view: Topology, init: RulesetInit): Table {
 }
 
 /** The sets that follow services, and the chains that only some services need. */
-export function serviceRules(view: MeshView, ways: Ways): Table {
-  const { sets, chains } = servedPorts(view, ways);
+export function serviceRules(view: MeshView, hops: NextHops): Table {
+  const { sets, chains } = servedPorts(view, hops);
   return { sets: new Map([...serviceSets(view), ...sets]), chains };
 }
 

@@ -15,7 +15,7 @@ import {
 } from "../../../../shared/mesh/mesh.ts";
 import type { MeshView, Topology } from "../mesh-view.ts";
 import { endpointsByAddress } from "../reachable-endpoints.ts";
-import { keptLong, recentRefusals } from "./balance.ts";
+import { recentRefusals, timeoutObject } from "./balance.ts";
 import { LATE_ANSWER_SETS } from "./late-answers.ts";
 import { zoneMap } from "./raw-chains.ts";
 
@@ -24,7 +24,7 @@ const REFUSALS_MAX = 65_535;
 /** The sets that follow services and their endpoints, by name. */
 export function serviceSets(view: MeshView): [string, ElementSet][] {
   return [
-    ["held", setOf("type inet_proto . inet_service", reservedKeys(view))],
+    ["reserved", setOf("type inet_proto . inet_service", reservedKeys(view))],
     ["awaited", setOf("type inet_proto . inet_service", awaitedKeys(view))],
     ...accessSets(view),
     ...bothFamilies("hairpin", ["ipv4_addr", "ipv4_addr"], hairpins(view)),
@@ -38,7 +38,7 @@ export function fixedSets(view: Topology): [string, ElementSet][] {
     ...bothFamilies("peers", ["ipv4_addr"], view.peers.map(tunnelAddressOf)),
     zoneMap(view),
     ...bothFamilies("own_hosts", ["ipv4_addr", "ipv4_addr"], ownHosts(view)),
-    ...FAMILIES.map(keptLong),
+    ...FAMILIES.map(timeoutObject),
     ...FAMILIES.map((family): [string, ElementSet] => [
       `refusals${suffixOf(family)}`,
       refusals(family),

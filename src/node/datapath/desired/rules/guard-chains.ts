@@ -27,7 +27,7 @@ export function guardChains(view: Topology, init: RulesetInit): readonly NamedCh
     ["opening", chain(opening(view, init))],
     ["guard_output", baseChain("filter", "output", PRIORITY.filter, guardOutput(view))],
     ["no_detour", chain(intoEither("drop"))],
-    ["led_out", chain(ledOut(view))],
+    ["dnat_output", chain(dnatOutput(view))],
   ];
 }
 
@@ -137,7 +137,7 @@ function opening({ subnet, subnet6 }: Topology, { mtu }: RulesetInit): string[] 
 function guardOutput(view: Topology): string[] {
   return [
     "meta l4proto udp ct state untracked accept",
-    "ct status dnat jump led_out",
+    "ct status dnat jump dnat_output",
     ...toTasks(view).map((to) => `${to} ${leavesMesh()} oif != "lo" jump gone`),
     // Conntrack confirms packets to the host itself before they arrive, and the client's next SYN would not be
     // forwarded either.
@@ -154,7 +154,7 @@ const CLAMP_SIZE = "tcp option maxseg size set rt mtu";
  * Packets of local processes to published ports. At this hook they still have lo as their link, so its MTU is wrong.
  * The set of endpoints shows whether the task exists.
  */
-function ledOut({ subnet, subnet6 }: Topology): string[] {
+function dnatOutput({ subnet, subnet6 }: Topology): string[] {
   const families = [
     ["ip", subnet, "hairpin"],
     ["ip6", subnet6, "hairpin6"],

@@ -28,8 +28,8 @@ function markPrerouting(view: Topology, init: RulesetInit): string[] {
   const { subnet, subnet6 } = view;
   return [
     `ct direction reply ct original zone != 0 iifname "${TASK_LINKS}" jump mark_reply`,
-    ...(init.filtersPaths ? [hasWayBack("ip", subnet)] : []),
-    ...(init.filtersPaths6 && subnet6 !== undefined ? [hasWayBack("ip6", subnet6)] : []),
+    ...(init.filtersPaths ? [markForReversePath("ip", subnet)] : []),
+    ...(init.filtersPaths6 && subnet6 !== undefined ? [markForReversePath("ip6", subnet6)] : []),
   ];
 }
 
@@ -37,7 +37,7 @@ function markPrerouting(view: Topology, init: RulesetInit): string[] {
  * The host may have no route to a client whose packets arrive by the tunnel. With the mark of its reply, the
  * reverse-path filter finds the route through the tunnel. The packet's own route does not change.
  */
-function hasWayBack(family: Family, subnet: string): string {
+function markForReversePath(family: Family, subnet: string): string {
   const isOfFamily = `meta nfproto ${family === "ip" ? "ipv4" : "ipv6"}`;
   const isClients = `iifname "${LINK}" ct direction original ${family} saddr != ${subnet}`;
   return `${isOfFamily} ${isClients} jump mark_reply`;
@@ -47,7 +47,7 @@ function hasWayBack(family: Family, subnet: string): string {
 function markInput(view: Topology, { mark, dropsInput6 }: RulesetInit): [string, Chain][] {
   if (!dropsInput6) return [];
   const port = "meta l4proto . th dport";
-  const relayed = `meta nfproto ipv6 ct state new ${port} @held ${port} @answered`;
+  const relayed = `meta nfproto ipv6 ct state new ${port} @reserved ${port} @answered`;
   const rules = [
     ...besidePublished(view),
     `${relayed} meta mark set meta mark | ${hex(mark.flag)}`,

@@ -6,7 +6,7 @@ import { beginsWith } from "../../../../kernel/nft/sctp-chunks.ts";
 import { ipv6Of } from "../../../../shared/mesh/ipv6.ts";
 import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
 import type { Topology } from "../mesh-view.ts";
-import { FORGET_CHOICE, keepLong } from "./balance.ts";
+import { FORGET_CHOICE, setTimeouts } from "./balance.ts";
 import {
   intoEither,
   leavesMesh,
@@ -77,12 +77,12 @@ const TO_SERVICE = [
 function fromEntry({ subnet, self }: Topology): string[] {
   return [
     "fib saddr type local drop",
-    `meta nfproto ipv4 meta l4proto tcp ${keepLong("ip")}`,
-    `meta nfproto ipv6 meta l4proto tcp ${keepLong("ip6")}`,
+    `meta nfproto ipv4 meta l4proto tcp ${setTimeouts("ip")}`,
+    `meta nfproto ipv6 meta l4proto tcp ${setTimeouts("ip6")}`,
     // Conntrack reports only related flows, which these are not. The entry node counts them, and a report costs more than
     // the rest of a flow's end.
     "ct event set related",
-    // Packets for a task. No published port is meant.
+    // Packets for a task need no lookup of published ports.
     `ip daddr ${subnet} ip daddr != ${self.overlayAddress} accept`,
   ];
 }

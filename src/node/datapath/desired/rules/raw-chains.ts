@@ -4,7 +4,7 @@ import { baseChain, chain, type ElementSet, mapOf } from "../../../../kernel/nft
 import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
 import { macOf } from "../../../../shared/mesh/overlay-links.ts";
 import type { Topology } from "../mesh-view.ts";
-import { UNHEARD } from "./balance.ts";
+import { PORT_UNREACHABLE } from "./balance.ts";
 import { type NamedChain, ofTunnel } from "./chain-parts.ts";
 import { LATE_ANSWER, PASS_BY } from "./late-answers.ts";
 import { PRIORITY } from "./priorities.ts";
@@ -58,7 +58,7 @@ function notTCP(view: Topology): string[] {
   return [
     `${ofTunnel(view)} jump from_member`,
     ...PASS_BY.map((rule) => `iifname "w*" ${rule}`),
-    ...UNHEARD.map((message) => `${message} iifname "${TASK_LINKS}" drop`),
+    ...PORT_UNREACHABLE.map((message) => `${message} iifname "${TASK_LINKS}" drop`),
   ];
 }
 

@@ -92,22 +92,22 @@ export class RefusedRules {
     };
   }
 
-  #chainWithout(place: string, { rules, ...rest }: Chain): Chain {
-    return { ...rest, rules: rules.flatMap((one) => this.#accepted(place, one.text) ?? []) };
+  #chainWithout(chain: string, { rules, ...rest }: Chain): Chain {
+    return { ...rest, rules: rules.flatMap((one) => this.#accepted(chain, one.text) ?? []) };
   }
 
   /** The rule in its fullest accepted form. Undefined if all forms are refused. */
-  #accepted(place: string, text: string): Rule | undefined {
-    if (!this.#isRefused(place, text)) return rule(text);
+  #accepted(chain: string, text: string): Rule | undefined {
+    if (!this.#isRefused(chain, text)) return rule(text);
     const part = DISPENSABLE.find((one) => one.test(text));
     const rest = part && text.replace(part, "").trim();
-    return rest === undefined || rest === "" ? undefined : this.#accepted(place, rest);
+    return rest === undefined || rest === "" ? undefined : this.#accepted(chain, rest);
   }
 
-  #isRefused(place: string, text: string): boolean {
-    if (this.#rules.has(`${place} ${text}`)) return true;
+  #isRefused(chain: string, text: string): boolean {
+    if (this.#rules.has(`${chain} ${text}`)) return true;
     const timeout = /ct timeout set "(\w+)"/.exec(text)?.[1];
-    const table = place.slice(0, place.lastIndexOf(" "));
+    const table = chain.slice(0, chain.lastIndexOf(" "));
     return timeout !== undefined && this.#timeouts.has(`${table} ${timeout}`);
   }
 }

@@ -14,16 +14,16 @@ import { PORT_PROTOCOLS } from "../../../../shared/cluster/objects/ports.ts";
 import { TABLE } from "../../../../shared/mesh/kernel-names.ts";
 import type { MeshPort, MeshProtocol, MeshService } from "../../../../shared/mesh/mesh.ts";
 import type { MeshView } from "../mesh-view.ts";
-import type { Ways } from "../reachable-endpoints.ts";
+import type { NextHops } from "../reachable-endpoints.ts";
 import { type AnsweredPort, answeredPorts } from "../reachable-endpoints.ts";
-import { type Balance, choiceOf, endpointsType, keepLong, oneOf, toChosen } from "./balance.ts";
+import { type Balance, choiceOf, endpointsType, oneOf, setTimeouts, toChosen } from "./balance.ts";
 
 /**
  * Each answered port has a verdict, each of its endpoints has a map element, and each number of endpoints has a chain.
  * So a changed service costs a few elements, and the number of rules does not grow with services. An anonymous map for
  * each service would be simpler, but the n-th one costs the kernel time n: 14 s for 10,000 services instead of 0.5 s.
  */
-export function servedPorts(view: MeshView, ways: Ways): Table {
+export function servedPorts(view: MeshView, hops: NextHops): Table {
   const chains = new Map<string, Chain>();
   const answered: string[] = [];
   let hasSCTP = false;
@@ -32,7 +32,7 @@ export function servedPorts(view: MeshView, ways: Ways): Table {
     ip: new PortTargets("ip", index, chains),
     ip6: new PortTargets("ip6", index, chains),
   };
-  for (const { port, targets, targets6 } of answeredPorts(view, ways)) {
+  for (const { port, targets, targets6 } of answeredPorts(view, hops)) {
     answered.push(`${port.protocol} . ${port.publishedPort}`);
     if (port.protocol === "sctp") hasSCTP = true;
     targetsOf.ip.add(port, targets);
@@ -67,20 +67,20 @@ export function mayHaveOptionalChains({ ports, endpoints }: MeshService): boolea
 
 /** Target addresses of UDP ports in a ruleset, IPv4 and IPv6. */
 export function udpServers(rules: Ruleset): ReadonlySet<string> {
-  return new Set(Array.from(udpWays(rules).values(), ({ address }) => address));
+  return new Set(Array.from(udpTargets(rules).values(), ({ address }) => address));
 }
 
 /** The same for SCTP. */
 export function sctpServers(rules: Ruleset): ReadonlySet<string> {
-  return new Set(Array.from(waysOf("sctp", rules, FAMILIES).values(), ({ address }) => address));
+  return new Set(Array.from(targetsIn("sctp", rules, FAMILIES).values(), ({ address }) => address));
 }
 
 /** Targets of UDP ports in a ruleset, by port and address. */
-export function udpWays(rules: Ruleset, families: readonly Family[] = FAMILIES): Targets {
-  return waysOf("udp", rules, families);
+export function udpTargets(rules: Ruleset, families: readonly Family[] = FAMILIES): Targets {
+  return targetsIn("udp", rules, families);
 }
 
-function waysOf(protocol: MeshProtocol, rules: Ruleset, families: readonly Family[]): Targets {
+function targetsIn(protocol: MeshProtocol, rules: Ruleset, families: readonly Family[]): Targets {
   const sets = families.map((family) => rules.get(TABLE)?.sets.get(endpointsMap(protocol, family)));
   return new Map(
     sets.flatMap((set) =>
@@ -117,9 +117,9 @@ class PortTargets {
   add({ protocol, publishedPort }: MeshPort, targets: readonly string[]): void {
     const name = chainOf(protocol, targets.length, this.#family);
     this.#verdicts.push([`${protocol} . ${publishedPort}`, `goto ${name}`]);
-    const turned = (this.#nodeIndex - 1) % targets.length;
-    targets.toSorted().forEach((target, place) => {
-      const number = (place + turned) % targets.length;
+    const offset = (this.#nodeIndex - 1) % targets.length;
+    targets.toSorted().forEach((target, position) => {
+      const number = (position + offset) % targets.length;
       this.#endpoints[protocol].set(`${publishedPort} . ${choiceOf(number)}`, target);
     });
     if (targets.length > KEPT_CHAINS && !this.#chains.has(name))
@@ -166,7 +166,7 @@ function forwarderOf(protocol: MeshProtocol, family: Family): string {
 }
 
 function forwarder(protocol: MeshProtocol, family: Family): Chain {
-  const timeouts = protocol === "tcp" ? [keepLong(family)] : [];
+  const timeouts = protocol === "tcp" ? [setTimeouts(family)] : [];
   return chain([...timeouts, ...toChosen(balanceOf(protocol, family))]);
 }
 

@@ -13,9 +13,9 @@ export const TASK_REFUSAL = `${IS_REFUSAL} tcp sport != 1 iifname "${TASK_LINKS}
 export function refusalChains(): readonly NamedChain[] {
   return [
     ["first_refusal", chain(firstRefusal())],
-    ["first_refusal6", chain(keptBack("ip6"))],
+    ["first_refusal6", chain(dropFirstRefusal("ip6"))],
     ["sctp_of_task", chain(sctpOfTask())],
-    ["sctp_of_task6", chain(keptBack("ip6", "sctp"))],
+    ["sctp_of_task6", chain(dropFirstRefusal("ip6", "sctp"))],
   ];
 }
 
@@ -25,7 +25,7 @@ export function refusalChains(): readonly NamedChain[] {
  * passes. Refusals of a draining task never pass, because new connections no longer go there.
  */
 function firstRefusal(): string[] {
-  return ["meta nfproto ipv6 goto first_refusal6", ...keptBack("ip")];
+  return ["meta nfproto ipv6 goto first_refusal6", ...dropFirstRefusal("ip")];
 }
 
 /**
@@ -36,11 +36,11 @@ function sctpOfTask(): string[] {
   return [
     `${beginsWithout("abort")} return`,
     "meta nfproto ipv6 goto sctp_of_task6",
-    ...keptBack("ip", "sctp"),
+    ...dropFirstRefusal("ip", "sctp"),
   ];
 }
 
-function keptBack(family: Family, protocol: "tcp" | "sctp" = "tcp"): string[] {
+function dropFirstRefusal(family: Family, protocol: "tcp" | "sctp" = "tcp"): string[] {
   const suffix = suffixOf(family);
   const flow = `${family} saddr . ${protocol} sport . ${family} daddr . ${protocol} dport`;
   return [

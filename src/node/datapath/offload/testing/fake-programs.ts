@@ -11,7 +11,7 @@ export class FakePrograms implements Programs {
   refuses = false;
   readonly #names: readonly string[];
 
-  /** `names`: of the programs and maps of one object. Their place in the list is their file descriptor. */
+  /** `names`: of the programs and maps of one object. Their index in the list is their file descriptor. */
   constructor(names: readonly string[]) {
     this.#names = names;
   }
