@@ -4,7 +4,7 @@
  * Forwards packets of established connections of the mesh directly at the link by which they arrive. One lookup in
  * conntrack replaces the host's hooks, rules and routes. All other packets pass on to the host, including each connection's
  * handshake and its end. The state of connections is conntrack's: after the deletion of an entry, the rules decide
- * again. README.md has the reasons. `npm run generate:offload` compiles this into gen/.
+ * again. ../REFERENCE.md has the reasons. `npm run generate:offload` compiles this into gen/.
  */
 #include "packets.h"
 #include "reasons.h"

@@ -1,5 +1,5 @@
 /**
- * The nftables rules of this node. Each file of chains covers one part of a packet's path, which ../../README.md describes. The
+ * The nftables rules of this node. Each file of chains covers one part of a packet's path, which ../../REFERENCE.md describes. The
  * sets are in desired-sets.ts, and the targets of published ports in served-ports.ts.
  */
 
