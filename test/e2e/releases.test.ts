@@ -7,6 +7,7 @@ import { after, before, describe, test } from "node:test";
 import { Lab } from "../../src/lab/lab.ts";
 import { releaseUnavailable } from "../../src/lab/releases.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
+import { until } from "../../src/lab/until.ts";
 import { unharmed } from "../support/load.ts";
 import { type Probe, probe } from "../support/probing.ts";
 import { type RunningTask, Swarm, weft } from "../support/swarm.ts";
@@ -52,8 +53,13 @@ describe("a cluster of Debian 12 and Debian 13", { skip }, () => {
     ]);
     await swarm.answering(WEB_PORT);
     for (const { name, ip: address } of swarm.hosts) {
-      const web = await answered({ kind: "http", address, port: WEB_PORT });
-      assert.equal(new Set(web.map(({ task }) => task)).size, 2, `tasks through ${name}`);
+      const request = { kind: "http", address, port: WEB_PORT } as const;
+      const reachesBoth = async () => {
+        const results = await probe(swarm.client(), Array(PROBES_EACH).fill(request));
+        return new Set(results.flatMap(({ error, task }) => (error ? [] : [task]))).size === 2;
+      };
+      await until(reachesBoth, { what: `both tasks to answer through ${name}` });
+      const web = await answered(request);
       assert.deepEqual(new Set(web.map(({ client }) => client)), new Set([swarm.client().ip]));
       await answered({ kind: "dns", address, port: DNS_PORT });
     }

@@ -206,10 +206,10 @@ describe("a published port", { skip: whyNot() }, () => {
   it("is the only port of a plain container that a task on its host reaches", async () => {
     const container = place("container on h1");
     for (const port of [80, 81]) await container.call({ call: "serve", name: "plain", port });
-    const ask = { protocol: "tcp", deadlineMs: 1_000 } as const;
+    const ask = { protocol: "tcp" } as const;
     const [published, unpublished] = await Promise.all([
       place("a1").ask({ ...ask, address: H1, port: CONTAINER_PORT }),
-      place("a1").ask({ ...ask, address: "172.17.0.2", port: 81 }),
+      place("a1").ask({ ...ask, address: "172.17.0.2", port: 81, deadlineMs: 1_000 }),
     ]);
     assert.match(published, /^plain /);
     assert.equal(unpublished, "no answer");

@@ -104,7 +104,7 @@ describe("beside other firewalls", { skip: (await labUnavailable()) ?? false }, 
     const direct = ["firewall-cmd", "--direct"];
     const place = ["ipv4", "mangle", "PREROUTING", "0"];
     await host.execOk([...direct, "--add-rule", ...place, ...rule]);
-    assert.deepEqual(await errors(outsider, SILENT_MS), [undefined, "ETIMEDOUT", undefined]);
+    assert.deepEqual(await errors(outsider, host), [undefined, "ETIMEDOUT", undefined]);
     await host.execOk([...direct, "--remove-rule", ...place, ...rule]);
     // The table is empty, and iptables leaves it.
     await host.execOk(["nft", "delete", "table", "ip", "mangle"]);
@@ -188,14 +188,13 @@ describe("beside other firewalls", { skip: (await labUnavailable()) ?? false }, 
   }
 
   /** The errors of all hosts that do not answer. */
-  async function errors(
-    from: Machine,
-    timeoutMs?: number,
-  ): Promise<readonly (string | undefined)[]> {
-    const limit = timeoutMs === undefined ? {} : { timeoutMs };
+  async function errors(from: Machine, silent?: Host): Promise<readonly (string | undefined)[]> {
     const results = await probe(
       from,
-      swarm.hosts.map(({ ip }) => ({ ...ask(ip), ...limit })),
+      swarm.hosts.map((host) => ({
+        ...ask(host.ip),
+        ...(host === silent ? { timeoutMs: SILENT_MS } : {}),
+      })),
     );
     return results.map(({ error }) => error);
   }

@@ -20,8 +20,8 @@ const ASK_AT_ONCE = "until wget -q -O - http://web/ 2>&1; do sleep 0.1; done; ex
 const LONG = ["--stop-grace-period", "3m"];
 /** Enough requests to reach both tasks. They miss one less than once in a million runs. */
 const ASKED = 21;
-/** Docker Swarm needs 14 s. */
-const NOTICED_MS = 10_000;
+/** For a busy machine. The simulation checks the limit of 3 s. */
+const NOTICED_MS = 30_000;
 /** Half the time for which a busy task counts as starting. */
 const NAMED_MS = 30_000;
 

@@ -77,7 +77,8 @@ const ENDED_MS_MAX = 20_000;
 const ECHO = 0x21;
 const held: (() => void)[] = [];
 let arrived = Promise.withResolvers<void>();
-const twice = new Map<string, ReturnType<typeof createSocket>>();
+/** Sends the second datagram, by the name of the flow. */
+const twice = new Map<string, () => void>();
 const kept = new Map<string, Socket>();
 const associations = new Map<string, Association>();
 const halfClosed: Socket[] = [];
@@ -360,10 +361,14 @@ async function answerHeld(datagrams: number): Promise<unknown> {
 /** The answers in the order of their arrival. A connected socket receives only from its destination. */
 function askTwice(ask: Ask & { name: string }): Promise<string[]> {
   const socket = createSocket(ask.address.includes(":") ? "udp6" : "udp4");
-  twice.set(ask.name, socket);
   const answers: string[] = [];
   return new Promise((resolve, reject) => {
-    const deadline = setTimeout(() => finish(), ask.deadlineMs ?? DEFAULT_DEADLINE_MS);
+    let deadline: NodeJS.Timeout | undefined;
+    // The time counts from the second datagram, because the test works between the two.
+    twice.set(ask.name, () => {
+      deadline = setTimeout(finish, ask.deadlineMs ?? DEFAULT_DEADLINE_MS);
+      socket.send("?\n");
+    });
     function finish(): void {
       clearTimeout(deadline);
       socket.close();
@@ -380,7 +385,7 @@ function askTwice(ask: Ask & { name: string }): Promise<string[]> {
 }
 
 function sayAgain(name: string): unknown {
-  twice.get(name)?.send("?\n");
+  twice.get(name)?.();
   return {};
 }
 

@@ -129,7 +129,7 @@ describe("beside an Engine that uses nftables", { skip: whyNot() }, () => {
   });
 
   it("containers reach the world, on a bridge of any name", async () => {
-    const ask = { protocol: "tcp", port: 80, deadlineMs: 2_000 } as const;
+    const ask = { protocol: "tcp", port: 80 } as const;
     assert.equal(await container.ask({ ...ask, address: CLIENT }), `client ${SHOP.container}`);
     const answer = await container.ask({ ...ask, address: lan6(CLIENT) });
     assert.equal(answer, `client ${SHOP.container6}`);
