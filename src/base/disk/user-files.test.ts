@@ -15,7 +15,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { readUserFile, readUserJson, readUserText, writeUserFile } from "./user-files.ts";
+import { readUserFile, readUserJson, writeUserFile } from "./user-files.ts";
 
 let directory: string;
 before(() => {
@@ -55,7 +55,7 @@ for (const [encoding, bytes] of Object.entries(ENCODED)) {
 
 test("a file in Latin-1 is refused with the line", () => {
   writeFileSync(inDirectory("text"), 'port: 80\nname: "Müller"\n', "latin1");
-  assert.throws(() => readUserText(inDirectory("text")), {
+  assert.throws(() => readUserJson(inDirectory("text")), {
     message: `cannot read ${inDirectory("text")}: line 2 has a character that is not UTF-8, save the file as UTF-8`,
   });
 });

@@ -40,11 +40,7 @@ export function refuseUnreadable(path: string): void {
   }
 }
 
-/** The file's text. Also refuses an encoding that cannot be recognized, such as Latin-1. */
-export function readUserText(path: string): string {
-  return textIn(readUserFile(path), path);
-}
-
+/** Refuses an encoding that cannot be recognized, such as Latin-1. */
 function textIn(bytes: Buffer, path: string): string {
   if (encodingOf(bytes) !== "utf-8" || isUtf8(bytes)) return textOfFile(bytes);
   const lines = bytes.toString("latin1").split("\n");

@@ -54,7 +54,7 @@ const sockets = () => () => new SocketTransport({ host: "127.0.0.1", port: 0 });
 for (const [name, transports] of Object.entries({ memory, sockets })) {
   for (const sealed of [false, true]) {
     const ring = () => (sealed ? { keyring: new Keyring(key("a")) } : {});
-    test(`three over ${name}, ${sealed ? "encrypted" : "unencrypted"}: join, update, crash, return, leave`, async () => {
+    test(`three over ${name}, ${sealed ? "encrypted" : "unencrypted"}: join, broadcast, crash, return, leave`, async () => {
       await using cluster = new Cluster(transports());
       const received: string[] = [];
       const application = {
@@ -72,11 +72,6 @@ for (const [name, transports] of Object.entries({ memory, sockets })) {
       assert.equal(n3.member("n2")?.meta.toString(), "role=worker");
 
       n2.broadcast("greeting", Buffer.from("hello"));
-      n2.describe(Buffer.from("role=manager"));
-      const signal = AbortSignal.timeout(20_000);
-      while (n3.member("n2")?.meta.toString() !== "role=manager") {
-        await once(n3, "change", { signal });
-      }
       assert.ok(n1.members().length === 3);
 
       await n3.stop();

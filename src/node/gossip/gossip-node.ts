@@ -216,11 +216,6 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
     });
   }
 
-  /** Changes this member's own description and broadcasts it. */
-  describe(meta: Buffer): void {
-    this.#step({ kind: "describe", meta });
-  }
-
   /** Sends data to all members. Replaces data with the same key that is still waiting. */
   broadcast(key: string, payload: Buffer): void {
     this.#step({ kind: "broadcast", key, payload });

@@ -94,11 +94,6 @@ export function leave(draft: Draft): void {
   draft.broadcast(node, { kind: "dead", node, incarnation, from: node });
 }
 
-/** Broadcasts this member's new description. */
-export function describe(draft: Draft, meta: Buffer): void {
-  raiseIncarnation(draft, draft.self.incarnation, meta);
-}
-
 function addMember(draft: Draft, received: Description): void {
   if (draft.state.members.size >= MEMBERS_MAX) {
     draft.effects.push({ kind: "refused", node: received.node });
@@ -144,14 +139,11 @@ function answer(draft: Draft, accused: number, from: Address | undefined): void 
 function refute(draft: Draft, accused: number, to: Address | undefined): void {
   if (draft.state.phase !== "member") return;
   draft.addAwareness(1);
-  raiseIncarnation(draft, Math.max(accused, draft.self.incarnation), draft.self.meta);
-  if (to !== undefined) draft.send(to, { kind: "alive", ...describedBy(draft.self) });
-}
-
-function raiseIncarnation(draft: Draft, above: number, meta: Buffer): void {
-  const self = { ...draft.self, incarnation: Math.min(above + 1, INCARNATION_MAX), meta };
-  draft.put(self);
-  draft.broadcast(self.node, { kind: "alive", ...describedBy(self) });
+  const incarnation = Math.min(Math.max(accused, draft.self.incarnation) + 1, INCARNATION_MAX);
+  draft.put({ ...draft.self, incarnation });
+  const alive = { kind: "alive", ...describedBy(draft.self) } as const;
+  draft.broadcast(alive.node, alive);
+  if (to !== undefined) draft.send(to, alive);
 }
 
 function newSuspicion(draft: Draft, from: string): Suspicion {

@@ -98,7 +98,6 @@ export type SwimEvent =
   /** Start an exchange with this member. */
   | { readonly kind: "exchange"; readonly node: string }
   | { readonly kind: "leave" }
-  | { readonly kind: "describe"; readonly meta: Buffer }
   | { readonly kind: "broadcast"; readonly key: string; readonly payload: Buffer };
 
 export type MemberChange =

@@ -7,14 +7,7 @@ import { type Random, randomBelow } from "../../base/random.ts";
 import { type Address, addressText } from "./address.ts";
 import { EMPTY_QUEUE, hasBroadcast, isEmpty } from "./broadcast-queue.ts";
 import { Draft } from "./draft.ts";
-import {
-  describe,
-  leave,
-  receiveAlive,
-  receiveDead,
-  receiveState,
-  receiveSuspect,
-} from "./membership.ts";
+import { leave, receiveAlive, receiveDead, receiveState, receiveSuspect } from "./membership.ts";
 import type { Message } from "./messages.ts";
 import {
   indirectProbeTick,
@@ -113,8 +106,6 @@ function handle(draft: Draft, event: SwimEvent): void {
       draft.state.phase = "leaving";
       draft.state.leaveBy = draft.now + draft.state.timings.leaveTimeoutMs;
       return leave(draft);
-    case "describe":
-      return draft.state.phase === "member" ? describe(draft, event.meta) : undefined;
     case "broadcast":
       return draft.broadcast(`user ${event.key}`, { kind: "user", payload: event.payload });
     default:

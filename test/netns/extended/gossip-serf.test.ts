@@ -156,12 +156,9 @@ function rotate(): void {
     await serf.keys("-use", second);
     ours.node.keyring?.replace(second, []);
     await serf.keys("-remove", first);
-    // This change arrives only if the new key works in both directions.
-    ours.node.describe(tags({ role: "rotated" }));
-    await until(async () => (await serf.members()).get("ours")?.tags["role"] === "rotated", {
-      what: "an update under the new key",
-      timeoutMs: WAIT_MS,
-    });
+    // The leave arrives only if the new key works.
+    await ours.node.leave();
+    await serf.sees("ours", "left");
     assert.deepEqual(failed, []);
     assert.equal(ours.node.counters.unsealed, 0);
   });
