@@ -1,3 +1,5 @@
+import { setImmediate } from "node:timers/promises";
+
 /** A computation that pauses now and then, so that its caller can do other work. */
 export type InParts<T> = Generator<void, T, void>;
 
@@ -17,7 +19,7 @@ export async function inTurns<T>(
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
-    await new Promise<void>((resolve) => setImmediate(resolve));
+    await setImmediate();
     if (isStopped()) return undefined;
   }
 }

@@ -1,3 +1,4 @@
+import { setImmediate } from "node:timers/promises";
 import { type Clock, systemClock, type Timer } from "./clock.ts";
 import { messageOf } from "./errors.ts";
 
@@ -73,7 +74,7 @@ export class Reconciler {
     while (this.#dirty && !this.#stopped) {
       // Waits for another turn of the event loop. The marks of several events then share a pass, and sockets are served
       // between two passes.
-      await new Promise<void>((resolve) => setImmediate(resolve));
+      await setImmediate();
       if (this.#stopped) break;
       this.#dirty = false;
       try {

@@ -4,6 +4,7 @@
  * its own tasks.
  */
 
+import { setImmediate } from "node:timers/promises";
 import { type Clock, delay, type Timer } from "../../base/clock.ts";
 import { isTemporary } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -145,7 +146,7 @@ export class ReportWriter {
 
   async #run(): Promise<void> {
     // On the next turn of the event loop, so that reports of several sockets share a transaction.
-    await new Promise<void>((resolve) => setImmediate(resolve));
+    await setImmediate();
     for (let batch = this.#take(); batch.length > 0; batch = this.#take()) {
       await this.#write(batch);
     }

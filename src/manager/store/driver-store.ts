@@ -2,6 +2,7 @@
  * The store over any driver. Reads come from a replica in memory. Writes wait in a queue, and those that wait together
  * share one commit, with one transaction each.
  */
+import { setImmediate } from "node:timers/promises";
 import { AssertionFault } from "../../base/assert.ts";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
@@ -195,7 +196,7 @@ export class DriverStore implements Store {
     while (this.#queue.length > 0 || this.#behind || this.#jobs.length > 0) {
       // Waits for another turn of the event loop. The writes of one turn then share a commit, and sockets are served
       // between two commits.
-      await new Promise<void>((resolve) => setImmediate(resolve));
+      await setImmediate();
       await this.#jobs.shift()?.();
       const group = this.#queue.splice(0, GROUP_SIZE_MAX);
       try {

@@ -2,6 +2,7 @@
  * The API's sockets. The unix socket belongs to root and the group `docker`. TCP requires TLS with client
  * certificates, because access to the API is root access to the host.
  */
+import { once } from "node:events";
 import { chmodSync, chownSync, lstatSync, mkdirSync, readFileSync, unlinkSync } from "node:fs";
 import type { Server } from "node:http";
 import { connect, type ListenOptions } from "node:net";
@@ -80,14 +81,11 @@ function groupID(name: string): number | undefined {
   return line !== undefined && Number.isInteger(gid) ? gid : undefined;
 }
 
-function listen(server: Server, options: ListenOptions | { readonly fd: number }): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once("error", reject);
-    server.listen(options, () => {
-      server.off("error", reject);
-      resolve();
-    });
-  });
+async function listen(
+  server: Server,
+  options: ListenOptions | { readonly fd: number },
+): Promise<void> {
+  await once(server.listen(options), "listening");
 }
 
 async function removeStaleSocket(path: string): Promise<void> {

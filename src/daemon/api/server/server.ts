@@ -13,7 +13,7 @@ import type {
 } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { AssertionFault } from "../../../base/assert.ts";
+import { AssertionFault, failHard } from "../../../base/assert.ts";
 import { type Clock, systemClock, within } from "../../../base/clock.ts";
 import {
   ForbiddenError,
@@ -265,7 +265,8 @@ export class ApiServer implements Startable {
       });
       if (answer !== undefined) sendJson(response, answer.status, answer.body);
     } catch (error) {
-      if (error instanceof AssertionFault) return void setImmediate(() => rethrow(error));
+      // A broken invariant is thrown outside all promises, so that it ends the process.
+      if (error instanceof AssertionFault) return void setImmediate(() => failHard(error));
       if (gone.signal.aborted) return;
       this.#logFailure(route, error);
       if (response.headersSent) response.destroy();
@@ -293,11 +294,6 @@ export class ApiServer implements Startable {
     const { version } = unversioned(url);
     if (version !== undefined && engine !== undefined) checkClientVersion(version, engine);
   }
-}
-
-/** Throws outside all promises, so that a broken invariant ends the process. */
-function rethrow(fault: AssertionFault): never {
-  throw fault;
 }
 
 /** Separates the version from a path: `/v1.41/services` becomes `/services` and 1.41. */

@@ -1,5 +1,5 @@
 /** The trusted certificates and the issuer of a cluster or node, in Docker's JSON. */
-import { type Issuer, issuerOf } from "../../../shared/certificates/tls-info.ts";
+import { issuerOf } from "../../../shared/certificates/tls-info.ts";
 import type { TLSInfo } from "../../../shared/cluster/objects.ts";
 
 export interface TlsInfo {
@@ -8,16 +8,10 @@ export interface TlsInfo {
   readonly CertIssuerPublicKey?: string;
 }
 
-const cached = { certificate: "", issuer: undefined as Issuer | undefined };
-
 /** The cluster's trust root and issuer, both in PEM. They differ only during a rotation. */
 export function encodeTlsInfo(rootCertificate: string, issuingRoot = rootCertificate): TlsInfo {
   if (rootCertificate === "") return {};
-  if (cached.issuer === undefined || cached.certificate !== issuingRoot) {
-    cached.issuer = issuerOf(issuingRoot);
-    cached.certificate = issuingRoot;
-  }
-  return encodeNodeTlsInfo({ trustRoot: rootCertificate, ...cached.issuer });
+  return encodeNodeTlsInfo({ trustRoot: rootCertificate, ...issuerOf(issuingRoot) });
 }
 
 /** The node's own TLS information. Empty until the node has reported it. */

@@ -5,6 +5,7 @@
 
 import { create, toBinary } from "@bufbuild/protobuf";
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
+import { onceForEach } from "../../../base/data/memo.ts";
 import { diffKeyed, isEmptyDelta } from "../../../shared/mesh/keyed-delta.ts";
 import {
   diffNetwork,
@@ -87,15 +88,8 @@ function lastFrame({ revision }: MeshTable): MeshFrames {
 
 /** Entries go with their values: the newest one, and the few that slow nodes still have. */
 function memoised<T extends object>(make: (before: T, after: T) => MeshFrames) {
-  const memo = new WeakMap<T, WeakMap<T, MeshFrames>>();
-  return (before: T, after: T): MeshFrames => {
-    const known = memo.get(after)?.get(before);
-    if (known !== undefined) return known;
-    const frames = make(before, after);
-    const ofAfter = memo.get(after) ?? new WeakMap<T, MeshFrames>();
-    memo.set(after, ofAfter.set(before, frames));
-    return frames;
-  };
+  const framesTo = onceForEach((after: T) => onceForEach((before: T) => make(before, after)));
+  return (before: T, after: T): MeshFrames => framesTo(after)(before);
 }
 
 /** The parts that all nodes get: the nodes and the ingress network. `followed`: more frames of the same set come after these. */

@@ -56,7 +56,7 @@ export class LinkWatch implements Startable {
     const lost = new Set(missing.filter((link) => this.#missing.has(link)));
     this.#missing = new Set(missing);
     const known = facts.now.lostLinks;
-    const isSame = lost.size === known.size && [...lost].every((link) => known.has(link));
+    const isSame = lost.symmetricDifference(known).size === 0;
     if (!isSame) facts.set("lostLinks", lost);
   }
 }

@@ -138,7 +138,7 @@ export class SilentTasks {
   #set(silent: ReadonlySet<string>): void {
     const { facts } = this.#components;
     const known = facts.now.silent;
-    const isSame = silent.size === known.size && [...silent].every((id) => known.has(id));
+    const isSame = silent.symmetricDifference(known).size === 0;
     if (!isSame) facts.set("silent", silent);
   }
 }

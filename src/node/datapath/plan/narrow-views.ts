@@ -4,7 +4,7 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import { isSameData } from "../../../base/data/same-data.ts";
+import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { keyOfPort, type MeshService } from "../../../shared/mesh/mesh.ts";
 import type { HostFacts } from "../desired/host-facts.ts";
 import { isSameTopology, type MeshView } from "../desired/mesh-view.ts";
@@ -170,7 +170,7 @@ function only(
 /** Compares everything that the kernel gets of a service. */
 function isSameService(a: MeshService, b: MeshService): boolean {
   return (
-    a.awaited === b.awaited && isSameData(a.ports, b.ports) && isSameData(a.endpoints, b.endpoints)
+    a.awaited === b.awaited && sameValue(a.ports, b.ports) && sameValue(a.endpoints, b.endpoints)
   );
 }
 
