@@ -4,7 +4,7 @@ import { systemClock } from "../../src/base/clock.ts";
 import type { SecretID } from "../../src/base/ids.ts";
 import { silentLogger } from "../../src/base/logger.ts";
 import { startControlLoops } from "../../src/manager/orchestrator/control-loops.ts";
-import { createMemoryStore } from "../../src/manager/store/open-store.ts";
+import { createMemoryStore } from "../../src/manager/store/testing/memory-store.ts";
 import type { PortConfig } from "../../src/shared/cluster/objects.ts";
 import {
   makeCluster,

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { FakeClock } from "./clock.ts";
 import { messageOf } from "./errors.ts";
 import { Reconciler, stopAll } from "./lifecycle.ts";
+import { FakeClock } from "./testing/fake-clock.ts";
 
 it("stops all of them after a failure, and rejects with the first failure", async () => {
   const stopped: string[] = [];

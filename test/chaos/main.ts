@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
-import { seededRandom } from "../../src/base/random.ts";
+import { seededRandom } from "../../src/base/testing/seeded-random.ts";
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { lastLines } from "../../src/lab/process.ts";

@@ -4,7 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { type Random, randomBelow, seededRandom } from "../../src/base/random.ts";
+import { type Random, randomBelow } from "../../src/base/random.ts";
+import { seededRandom } from "../../src/base/testing/seeded-random.ts";
 import { until } from "../../src/lab/until.ts";
 import { portKey } from "../../src/shared/mesh/mesh.ts";
 import { isLinuxSince } from "../support/kernel-release.ts";

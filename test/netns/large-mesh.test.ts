@@ -12,7 +12,7 @@ const PROGRAM = `
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { FakeClock } from ${sourceOf("base/clock.ts")};
+import { FakeClock } from ${sourceOf("base/testing/fake-clock.ts")};
 import { Auditor } from ${sourceOf("node/datapath/audit/auditor.ts")};
 import { silentLogger } from ${sourceOf("base/logger.ts")};
 import { Datapath } from ${sourceOf("node/datapath/datapath.ts")};

@@ -62,7 +62,7 @@ class Cluster {
       seed,
       nodes,
       loss,
-      timings: TIMINGS.lan,
+      timings: TIMINGS,
       acquainted: true,
       delayMs: [0.1, 20],
       application: (actions) => {

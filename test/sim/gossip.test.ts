@@ -5,7 +5,7 @@ import { TIMINGS } from "../../src/node/gossip/timings.ts";
 import { forSeeds, sizes } from "./gossip/seeds.ts";
 import { SimulatedGossip, type SimulationInit } from "./gossip/simulated-gossip.ts";
 
-const lan = TIMINGS.lan;
+const lan = TIMINGS;
 const settled = (init: Omit<SimulationInit, "timings" | "acquainted">) => {
   const cluster = new SimulatedGossip({ ...init, timings: lan, acquainted: true });
   cluster.run(1_000 + cluster.random.next() * 1_000);

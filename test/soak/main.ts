@@ -5,7 +5,7 @@
  */
 import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { seededRandom } from "../../src/base/random.ts";
+import { seededRandom } from "../../src/base/testing/seeded-random.ts";
 import { SERVICES, SoakCluster } from "./cluster.ts";
 import { drawnOperations } from "./operations.ts";
 import { describeResult, describeTotals, type OperationResult, totalsOf } from "./report.ts";

@@ -3,7 +3,8 @@
  * faster than real time. On a busy machine it slows down with the process, so no deadline passes while the process waits
  * for a processor.
  */
-import { type Clock, FakeClock } from "../clock.ts";
+import type { Clock } from "../clock.ts";
+import { FakeClock } from "./fake-clock.ts";
 
 const STEP_MS = 5;
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import type { OverviewAnswer } from "../../daemon/api/weft/overview-answer.ts";
 import { ClusterFeed, carriedSince } from "./cluster-feed.ts";
 import type { FeedMessage } from "./ui-state.ts";

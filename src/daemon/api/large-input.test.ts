@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { NetworkID } from "../../base/ids.ts";
 import { processorTime } from "../../base/testing/processor-time.ts";
-import { createMemoryStore } from "../../manager/store/open-store.ts";
+import { createMemoryStore } from "../../manager/store/testing/memory-store.ts";
 import { publishAccess } from "../../shared/cluster/publish-labels.ts";
 import {
   makeNetwork,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createLogger } from "../../base/logger.ts";
-import { createMemoryStore } from "../../manager/store/open-store.ts";
+import { createMemoryStore } from "../../manager/store/testing/memory-store.ts";
 import { makeNode, makePort, makeService } from "../../shared/cluster/testing/factories.ts";
 import { portProblems } from "./services/port-problems.ts";
 import { statusMessage } from "./wire/node.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { RUNTIME_AWAY_MS } from "../../node/runtime/runtime.ts";
 import { FakeEngine } from "../../node/runtime/testing/fake-engine.ts";
 import { HostForwarding } from "./host-forwarding.ts";

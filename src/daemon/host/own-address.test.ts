@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import type { NetworkInterfaceInfo } from "node:os";
 import { test } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
 import { hostOf, withPort } from "../../base/net/host-port.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import type { NodeState } from "../life/node-state.ts";
 import { OwnAddress } from "./own-address.ts";
 

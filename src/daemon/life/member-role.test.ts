@@ -3,16 +3,17 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { FakeClock, type Timer } from "../../base/clock.ts";
+import type { Timer } from "../../base/clock.ts";
 import { type ClusterID, type NodeID, newID } from "../../base/ids.ts";
 import { silentLogger } from "../../base/logger.ts";
 import { systemRandom } from "../../base/random.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import {
   createClusterCA,
   createManagerCertificates,
   nodeValidityMs,
 } from "../../manager/ca/cluster-ca.ts";
-import { createMemoryStore } from "../../manager/store/open-store.ts";
+import { createMemoryStore } from "../../manager/store/testing/memory-store.ts";
 import { FakeDatapath, FakeKeeper } from "../../node/agent/testing/fakes.ts";
 import type { Datapath } from "../../node/datapath/datapath.ts";
 import { FakeRuntime } from "../../node/runtime/testing/fake-runtime.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { FakeClock } from "../../base/clock.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { LeaderContact } from "./leader-contact.ts";
 
 /** The manager "c" of three, which follows "a". */

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { FakeClock } from "../../base/clock.ts";
 import { NotImplementedError, UnavailableError } from "../../base/errors.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import type { ReplicatedStore } from "../../manager/etcd/replicated-store.ts";
-import { createMemoryStore } from "../../manager/store/open-store.ts";
+import { createMemoryStore } from "../../manager/store/testing/memory-store.ts";
 import { makeNode } from "../../shared/cluster/testing/factories.ts";
 import { ManagerMembers } from "./manager-members.ts";
 

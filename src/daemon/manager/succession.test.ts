@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
 import { silentLogger } from "../../base/logger.ts";
-import { createMemoryStore } from "../../manager/store/open-store.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
+import { createMemoryStore } from "../../manager/store/testing/memory-store.ts";
 import { makeCluster, makeNode } from "../../shared/cluster/testing/factories.ts";
 import { keepOnlyManager } from "./manager-changes.ts";
 import type { OtherManagers } from "./other-managers.ts";

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { FakeClock } from "../../base/clock.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { isNamespace, whenNamespace } from "./namespace-file.ts";
 
 const OPTIONS = { skip: process.getuid?.() !== 0 && "needs root", timeout: 120_000 };

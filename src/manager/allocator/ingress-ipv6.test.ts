@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { makeNetwork, makeNode } from "../../shared/cluster/testing/factories.ts";
-import { createMemoryStore } from "../store/open-store.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { ingressWithIPv6 } from "./ingress-ipv6.ts";
 
 const noRoutes = () => [];

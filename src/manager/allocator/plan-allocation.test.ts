@@ -14,8 +14,8 @@ import {
   makeTask,
 } from "../../shared/cluster/testing/factories.ts";
 import { hostPortsOf } from "../scheduler/node-info.ts";
-import { createMemoryStore } from "../store/open-store.ts";
 import type { Snapshot, Store } from "../store/store.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { type AllocationCursors, type AllocationPlan, planAllocation } from "./plan-allocation.ts";
 import { portKey, Usage } from "./usage.ts";
 

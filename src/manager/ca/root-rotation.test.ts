@@ -5,8 +5,9 @@ import { mkdirSync, mkdtempSync, readFileSync, rmdirSync, rmSync } from "node:fs
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { type Clock, FakeClock } from "../../base/clock.ts";
+import type { Clock } from "../../base/clock.ts";
 import { systemRandom } from "../../base/random.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { pacedClock } from "../../base/testing/paced-clock.ts";
 import {
   endpointState,

@@ -7,7 +7,7 @@ import { makeTask, makeTaskSpec } from "../../shared/cluster/testing/factories.t
 import { AssignmentsSchema } from "../../shared/protocol/gen/weft_pb.ts";
 import { AssignmentsInbox, type ReceivedTasks } from "../../shared/protocol/inbox.ts";
 import { MESSAGE_BYTES_MAX } from "../../shared/protocol/rpc.ts";
-import { createMemoryStore } from "../store/open-store.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { assignmentFrames, type SentAssignments } from "./assignment-frames.ts";
 import { assignmentsOfNode, payloadsOfNode } from "./node-assignments.ts";
 

@@ -2,10 +2,11 @@ import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import { test } from "node:test";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
-import { delay, FakeClock } from "../../base/clock.ts";
+import { delay } from "../../base/clock.ts";
 import { UnavailableError } from "../../base/errors.ts";
 import type { NodeID, ServiceID, TaskID } from "../../base/ids.ts";
 import { createLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { pacedClock } from "../../base/testing/paced-clock.ts";
 import { VERSION } from "../../base/version.ts";
 import { CuttableProxy } from "../../daemon/testing/cuttable-proxy.ts";
@@ -30,8 +31,8 @@ import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts
 import { AgentFrameSchema } from "../../shared/protocol/gen/weft_pb.ts";
 import { encodeDescription } from "../../shared/protocol/wire/objects.ts";
 import { createRootCA } from "../ca/root-ca.ts";
-import { createMemoryStore } from "../store/open-store.ts";
 import type { Store, Transaction } from "../store/store.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import type { AcceptedStream } from "./node-frames.ts";
 

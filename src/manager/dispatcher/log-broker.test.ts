@@ -3,13 +3,13 @@ import { once } from "node:events";
 import { Readable } from "node:stream";
 import { test } from "node:test";
 import { create } from "@bufbuild/protobuf";
-import { FakeClock } from "../../base/clock.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { eventually, LoopbackCluster } from "../../daemon/testing/loopback-cluster.ts";
 import { makeTask } from "../../shared/cluster/testing/factories.ts";
 import type { LogSubscription, TaskLogMessage } from "../../shared/protocol/assignment.ts";
 import { PublishLogsRequestSchema } from "../../shared/protocol/gen/weft_pb.ts";
 import { encodeLogLine } from "../../shared/protocol/wire/objects.ts";
-import { createMemoryStore } from "../store/open-store.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { LogBroker } from "./log-broker.ts";
 import type { NodeSession } from "./node-session.ts";
 

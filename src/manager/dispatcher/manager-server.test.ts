@@ -32,7 +32,7 @@ import { encodeDescription } from "../../shared/protocol/wire/objects.ts";
 import { createClusterCA } from "../ca/cluster-ca.ts";
 import { NodeCA } from "../ca/node-ca.ts";
 import { type RootCA, verifyRequest } from "../ca/root-ca.ts";
-import { createMemoryStore } from "../store/open-store.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { ManagerServer, type ManagerServerInit } from "./manager-server.ts";
 
 const HOUR_MS = 3_600_000;

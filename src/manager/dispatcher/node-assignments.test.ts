@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { makeService, makeTask } from "../../shared/cluster/testing/factories.ts";
 import { diffKeyed, isEmptyDelta } from "../../shared/mesh/keyed-delta.ts";
-import { createMemoryStore } from "../store/open-store.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { assignmentsOfNode, isSameAssignment, type LeavingTasks } from "./node-assignments.ts";
 
 const NOBODY: LeavingTasks = { held: new Set(), last: new Map() };

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { FakeClock } from "../../base/clock.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { makeCluster, makeNode, makeService } from "../../shared/cluster/testing/factories.ts";
-import { createMemoryStore } from "../store/open-store.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
 import type { NodeSession } from "./node-session.ts";
 import { NodeUpdates, type NodeUpdatesComponents } from "./node-updates.ts";
 

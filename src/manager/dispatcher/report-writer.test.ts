@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
 import { UnavailableError } from "../../base/errors.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { eventually } from "../../daemon/testing/loopback-cluster.ts";
 import type { PortProblem, TaskState } from "../../shared/cluster/objects.ts";
 import { makeNode, makePort, makeTask } from "../../shared/cluster/testing/factories.ts";
 import type { TaskStatusUpdate } from "../../shared/protocol/assignment.ts";
-import { createMemoryStore } from "../store/open-store.ts";
 import type { Store } from "../store/store.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { ReportWriter } from "./report-writer.ts";
 
 const NODES = ["loud", "quiet", "third"];

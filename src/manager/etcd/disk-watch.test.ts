@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { FakeClock } from "../../base/clock.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { DiskWatch } from "./disk-watch.ts";
 
 test("a manager with little disk space hands over once a minute, and recovers", async () => {

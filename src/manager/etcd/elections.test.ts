@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
 import { Count } from "../../base/metrics/metrics.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { Elections, parseElectionTimeout } from "./elections.ts";
 
 test("the election timeout is a duration from 1s to 10s", () => {

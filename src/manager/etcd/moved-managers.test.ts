@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { FakeClock } from "../../base/clock.ts";
 import { UnavailableError } from "../../base/errors.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { MovedManagers } from "./moved-managers.ts";
 
 const [OLD, NEW] = ["192.0.2.1:2400", "192.0.2.9:2400"];

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
 import { UnavailableError } from "../../base/errors.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
 import { isWanted, LEFT_MESSAGE } from "../../shared/cluster/task-lifecycle.ts";
 import {
@@ -13,8 +13,8 @@ import {
   withoutRuntime,
 } from "../../shared/cluster/testing/factories.ts";
 import { mustStop } from "../../shared/protocol/assignment.ts";
-import { createMemoryStore } from "../store/open-store.ts";
 import type { Store } from "../store/store.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { Orchestrator } from "./orchestrator.ts";
 import { SimulatedCluster } from "./testing/simulated-cluster.ts";
 

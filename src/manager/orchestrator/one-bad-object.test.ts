@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { FakeClock } from "../../base/clock.ts";
 import { createLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import type { Service, Task } from "../../shared/cluster/objects.ts";
 import {
   makeNetwork,
@@ -10,8 +10,8 @@ import {
   makeService,
   makeTask,
 } from "../../shared/cluster/testing/factories.ts";
-import { createMemoryStore } from "../store/open-store.ts";
 import type { Store } from "../store/store.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { startControlLoops } from "./control-loops.ts";
 
 /** An object as another version or a damaged store could have left it. */

@@ -14,8 +14,8 @@ import {
   type NodeInit,
   type TaskInit,
 } from "../../shared/cluster/testing/factories.ts";
-import { createMemoryStore } from "../store/open-store.ts";
 import type { Snapshot } from "../store/store.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { inOrder, isPending, planSchedule } from "./plan-schedule.ts";
 import { FAILURE_WINDOW_MS, FAILURES_MAX, RecentFailures } from "./recent-failures.ts";
 

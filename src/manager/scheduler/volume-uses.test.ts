@@ -7,7 +7,7 @@ import {
   makeVolume,
   type VolumeInit,
 } from "../../shared/cluster/testing/factories.ts";
-import { createMemoryStore } from "../store/open-store.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { inOrder, isPending, planSchedule } from "./plan-schedule.ts";
 import { RecentFailures } from "./recent-failures.ts";
 

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { makeNode } from "../../shared/cluster/testing/factories.ts";
 import type { StoreDriver } from "./driver.ts";
 import { DriverStore } from "./driver-store.ts";
-import { MemoryDriver } from "./memory-driver.ts";
+import { MemoryDriver } from "./testing/memory-driver.ts";
 import { storeContract } from "./testing/store-contract.ts";
 
 const clock = new FakeClock();

@@ -1,12 +1,10 @@
 /** Opens the cluster's store. */
 import { join } from "node:path";
-import { type Clock, systemClock } from "../../base/clock.ts";
-import { type Logger, silentLogger } from "../../base/logger.ts";
+import { type Clock } from "../../base/clock.ts";
+import { type Logger } from "../../base/logger.ts";
 import type { Meters } from "../../base/metrics/meters.ts";
 import { DriverStore } from "./driver-store.ts";
-import { MemoryDriver } from "./memory-driver.ts";
 import { SqliteDriver } from "./sqlite-driver.ts";
-import type { Store } from "./store.ts";
 import { StoreKeys } from "./store-keys.ts";
 
 export interface OpenStoreInit {
@@ -34,11 +32,4 @@ export async function openStore(init: OpenStoreInit): Promise<DriverStore> {
   const driver = new SqliteDriver(directory, { codec: keys });
   const components = { driver, clock, log: log.child("store"), meters, keys };
   return new DriverStore(components, await driver.load(), await driver.readSecrets());
-}
-
-/** A store in memory, for tests and simulations. */
-export function createMemoryStore(init: { readonly clock?: Clock } = {}): Store {
-  const driver = new MemoryDriver();
-  const components = { driver, clock: init.clock ?? systemClock, log: silentLogger };
-  return new DriverStore(components, driver.state, new Map());
 }

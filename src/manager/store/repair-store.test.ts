@@ -4,9 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { type TestContext, test } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
 import type { SecretID } from "../../base/ids.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { eventually } from "../../daemon/testing/loopback-cluster.ts";
 import {
   makeCluster,

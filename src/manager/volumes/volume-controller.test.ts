@@ -18,7 +18,7 @@ import {
 import { NodePlugin } from "../../shared/plugins/csi-plugin.ts";
 import { NO_PLUGINS, type Plugins } from "../../shared/plugins/plugins.ts";
 import { FakeCSIPlugin } from "../../shared/plugins/testing/fake-csi-plugin.ts";
-import { createMemoryStore } from "../store/open-store.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { VolumeController } from "./volume-controller.ts";
 
 const ID = "v1" as VolumeID;

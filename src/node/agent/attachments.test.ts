@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
 import type { NetworkID } from "../../base/ids.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import type { Mesh } from "../../shared/mesh/mesh.ts";
 import { makeOverlay, withOverlays } from "../../shared/mesh/testing/mesh-parts.ts";
 import type { AssignedAttachment, AttachmentClient } from "../../shared/protocol/assignment.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { FactTable } from "./facts.ts";
 import { KeeperLink, reservedKeys } from "./keeper-link.ts";
 import { FakeKeeper } from "./testing/fakes.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import type { NodeDescription } from "../../shared/cluster/objects.ts";
 import { FakeRuntime } from "../runtime/testing/fake-runtime.ts";
 import { FactTable } from "./facts.ts";

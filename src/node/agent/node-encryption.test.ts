@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
 import { silentLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { MissingWireGuardError } from "../../kernel/wireguard/wireguard-socket.ts";
 import type { KeyedNode } from "../../shared/mesh/tunnel-peers.ts";
 import type { TunnelKeys } from "../../shared/protocol/assignment.ts";

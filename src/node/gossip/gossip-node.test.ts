@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { getEventListeners, once } from "node:events";
 import { test } from "node:test";
-import { FakeClock } from "../../base/clock.ts";
 import { createLogger, silentLogger } from "../../base/logger.ts";
-import { seededRandom } from "../../base/random.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { pacedClock } from "../../base/testing/paced-clock.ts";
+import { seededRandom } from "../../base/testing/seeded-random.ts";
 import { GossipNode, type GossipNodeInit } from "./gossip-node.ts";
 import { Keyring } from "./keyring.ts";
+import { LOCAL_TIMINGS } from "./testing/local-timings.ts";
 import { MemoryNetwork } from "./testing/memory-network.ts";
-import { TIMINGS } from "./timings.ts";
 import type { Transport } from "./transport.ts";
 import { SocketTransport } from "./transport-socket.ts";
 
@@ -28,7 +28,7 @@ class Cluster {
       random: seededRandom(this.nodes.length),
       log: createLogger({ write: (line) => void this.lines.push(line) }),
     };
-    const member = new GossipNode(components, { node, timings: TIMINGS.local, ...init });
+    const member = new GossipNode(components, { node, timings: LOCAL_TIMINGS, ...init });
     await member.start();
     this.nodes.push(member);
     return member;

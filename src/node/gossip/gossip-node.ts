@@ -157,7 +157,7 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
       onStream: (from, stream) => this.#onStream(from, stream),
       onError: (error) => this.#logProblem("the gossip socket failed", "", error),
     });
-    const { node, meta = Buffer.alloc(0), timings = TIMINGS.lan, formerly = [] } = this.#init;
+    const { node, meta = Buffer.alloc(0), timings = TIMINGS, formerly = [] } = this.#init;
     const init = { node, meta, timings, formerly, address: this.address };
     this.#state = initialState(init, this.#clock.monotonic(), this.#random);
     this.#setTimer();

@@ -1,7 +1,8 @@
 /** Small clusters, in which members take turns to ping. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Random, seededRandom } from "../../base/random.ts";
+import type { Random } from "../../base/random.ts";
+import { seededRandom } from "../../base/testing/seeded-random.ts";
 import { OUR_VERSIONS } from "./messages.ts";
 import { step } from "./swim.ts";
 import { initialState, nextDeadline, type SwimEvent, type SwimState } from "./swim-state.ts";
@@ -40,7 +41,7 @@ function crash(size: number, random: Random) {
   const states = new Map<string, SwimState>(
     nodes.map((node) => [
       node,
-      initialState({ node, address: addressOf(node), timings: TIMINGS.lan }, 0, random),
+      initialState({ node, address: addressOf(node), timings: TIMINGS }, 0, random),
     ]),
   );
   const arrivals = introductions(nodes);

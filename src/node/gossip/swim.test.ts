@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { seededRandom } from "../../base/random.ts";
+import { seededRandom } from "../../base/testing/seeded-random.ts";
 import type { Address } from "./address.ts";
 import { EMPTY_QUEUE } from "./broadcast-queue.ts";
 import { MEMBERS_MAX } from "./membership.ts";
@@ -17,7 +17,7 @@ import {
 } from "./swim-state.ts";
 import { TIMINGS } from "./timings.ts";
 
-const timings = TIMINGS.lan;
+const timings = TIMINGS;
 const addressOf = (node: string): Address => ({ host: `10.0.0.${node.slice(1)}`, port: 7946 });
 const describe = (node: string, incarnation = 1, meta = "") => ({
   node,

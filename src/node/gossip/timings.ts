@@ -42,45 +42,23 @@ export interface Timings {
   readonly stallMs: number;
 }
 
-export const TIMINGS = {
-  /** A crashed node is dead within 3 s. A node that sleeps for a second is not. */
-  lan: {
-    probeIntervalMs: 250,
-    silenceMs: 1_000,
-    probeTimeoutMs: 100,
-    indirectChecks: 3,
-    awarenessMax: 4,
-    suspicionTimeoutMsMin: SUSPICION_MS_MIN,
-    suspicionTimeoutMsMax: 3_000,
-    confirmations: 1,
-    gossipIntervalMs: 100,
-    gossipFanout: 3,
-    retransmitFactor: 6,
-    pushPullIntervalMs: 15_000,
-    gossipToDeadMs: 30_000,
-    reconnectIntervalMs: 2_000,
-    forgetMs: 3_600_000,
-    leaveTimeoutMs: 2_000,
-    stallMs: 150,
-  },
-  /** For tests with all members on one machine: faster, without tolerance for sleep. */
-  local: {
-    probeIntervalMs: 100,
-    silenceMs: 200,
-    probeTimeoutMs: 50,
-    indirectChecks: 3,
-    awarenessMax: 4,
-    suspicionTimeoutMsMin: 400,
-    suspicionTimeoutMsMax: 800,
-    confirmations: 1,
-    gossipIntervalMs: 50,
-    gossipFanout: 3,
-    retransmitFactor: 6,
-    pushPullIntervalMs: 2_000,
-    gossipToDeadMs: 5_000,
-    reconnectIntervalMs: 500,
-    forgetMs: 60_000,
-    leaveTimeoutMs: 1_000,
-    stallMs: 150,
-  },
-} as const satisfies Readonly<Record<string, Timings>>;
+/** A crashed node is dead within 3 s. A node that sleeps for a second is not. */
+export const TIMINGS: Timings = {
+  probeIntervalMs: 250,
+  silenceMs: 1_000,
+  probeTimeoutMs: 100,
+  indirectChecks: 3,
+  awarenessMax: 4,
+  suspicionTimeoutMsMin: SUSPICION_MS_MIN,
+  suspicionTimeoutMsMax: 3_000,
+  confirmations: 1,
+  gossipIntervalMs: 100,
+  gossipFanout: 3,
+  retransmitFactor: 6,
+  pushPullIntervalMs: 15_000,
+  gossipToDeadMs: 30_000,
+  reconnectIntervalMs: 2_000,
+  forgetMs: 3_600_000,
+  leaveTimeoutMs: 2_000,
+  stallMs: 150,
+};

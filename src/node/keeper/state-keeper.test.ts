@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { FakeClock } from "../../base/clock.ts";
 import { writeFailure } from "../../base/disk/files.ts";
 import { createLogger, silentLogger } from "../../base/logger.ts";
+import { FakeClock } from "../../base/testing/fake-clock.ts";
 import type { KeeperState } from "./keeper-state.ts";
 import { StateKeeper } from "./state-keeper.ts";
 

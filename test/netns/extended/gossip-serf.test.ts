@@ -212,7 +212,7 @@ class Ours implements AsyncDisposable {
       {
         node: name,
         meta: tags({ role: "typescript" }),
-        timings: TIMINGS.lan,
+        timings: TIMINGS,
         ...(key !== undefined && { keyring: new Keyring(key) }),
       },
     );

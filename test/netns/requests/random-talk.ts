@@ -1,6 +1,7 @@
 /** Random HTTP/1 pipelines in random segments, with the counts and the bytes that must result. */
 import assert from "node:assert/strict";
-import { type Random, randomBelow, seededRandom } from "../../../src/base/random.ts";
+import { type Random, randomBelow } from "../../../src/base/random.ts";
+import { seededRandom } from "../../../src/base/testing/seeded-random.ts";
 import { CLOSE, GET, LAST_CHUNK, OK } from "./messages.ts";
 import { type ObservedTask, summaryOf, type Talk } from "./observed-task.ts";
 

@@ -48,14 +48,14 @@ function row(nodes: number, seed: number): void {
   const cluster = new SimulatedGossip({
     seed,
     nodes,
-    timings: TIMINGS.lan,
+    timings: TIMINGS,
     loss: 0.01,
     acquainted: true,
   });
   cluster.run(REST_MS);
   const perNodeSecond = (REST_MS / 1_000) * nodes;
   const bytes = cluster.bytes / perNodeSecond;
-  const exchangedEveryS = pushPullEveryMs(TIMINGS.lan.pushPullIntervalMs, nodes) / 1_000;
+  const exchangedEveryS = pushPullEveryMs(TIMINGS.pushPullIntervalMs, nodes) / 1_000;
   const exchanged = (2 * nodes * MEMBER_BYTES) / exchangedEveryS;
   const packets = cluster.packets / perNodeSecond;
   const crashedAt = cluster.now;

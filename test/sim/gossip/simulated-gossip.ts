@@ -4,7 +4,8 @@
  * Invariants are checked after every step.
  */
 import assert from "node:assert/strict";
-import { type Random, seededRandom } from "../../../src/base/random.ts";
+import type { Random } from "../../../src/base/random.ts";
+import { seededRandom } from "../../../src/base/testing/seeded-random.ts";
 import { type Address, addressText } from "../../../src/node/gossip/address.ts";
 import { encodeMessage, type Message } from "../../../src/node/gossip/messages.ts";
 import { MESSAGES_BYTES_MAX } from "../../../src/node/gossip/packet.ts";

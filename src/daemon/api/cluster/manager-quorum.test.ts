@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createMemoryStore } from "../../../manager/store/open-store.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
+import { createMemoryStore } from "../../../manager/store/testing/memory-store.ts";
 import { makeNode } from "../../../shared/cluster/testing/factories.ts";
 import { checkDemotion, leaveWarning } from "./manager-quorum.ts";
 

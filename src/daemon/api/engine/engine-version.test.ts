@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
-import { FakeClock } from "../../../base/clock.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { EngineVersionCache } from "./engine-version.ts";
 
 const LATER_MS = 60_000;

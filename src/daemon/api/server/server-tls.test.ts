@@ -18,9 +18,9 @@ import {
   X509Certificate,
   X509CertificateGenerator,
 } from "@peculiar/x509";
-import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
 import { withPort } from "../../../base/net/host-port.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { freeAddress } from "../../../base/testing/free-address.ts";
 import { FakeBackend } from "../testing/fake-manager.ts";
 import { ApiServer } from "./server.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
-import { createMemoryStore } from "../../../manager/store/open-store.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
+import { createMemoryStore } from "../../../manager/store/testing/memory-store.ts";
 import { makeService } from "../../../shared/cluster/testing/factories.ts";
 import type { ManagerBackend } from "../request/backend.ts";
 import { ClusterEvents } from "./cluster-events.ts";

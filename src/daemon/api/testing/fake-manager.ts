@@ -1,9 +1,9 @@
 /** A manager for tests of the API: a store in memory, a cluster of one node, and tasks with two log lines. */
 
 import { ConflictError, ForbiddenError } from "../../../base/errors.ts";
-import { createMemoryStore } from "../../../manager/store/open-store.ts";
 import { findNetwork } from "../../../manager/store/queries/finders.ts";
 import type { Store } from "../../../manager/store/store.ts";
+import { createMemoryStore } from "../../../manager/store/testing/memory-store.ts";
 import type { Network, PortConfig } from "../../../shared/cluster/objects.ts";
 import { makeCluster, makeNetwork, makeNode } from "../../../shared/cluster/testing/factories.ts";
 import type { GossipReport } from "../../../shared/mesh/gossip-report.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { createMemoryStore } from "../../../manager/store/open-store.ts";
+import { createMemoryStore } from "../../../manager/store/testing/memory-store.ts";
 import { makeNode, makeTask } from "../../../shared/cluster/testing/factories.ts";
 import type { KernelMesh } from "../../../shared/mesh/kernel-mesh.ts";
 import type { MeshService } from "../../../shared/mesh/mesh.ts";

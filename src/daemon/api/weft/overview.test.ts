@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { createMemoryStore } from "../../../manager/store/open-store.ts";
+import { createMemoryStore } from "../../../manager/store/testing/memory-store.ts";
 import {
   makeNode,
   makePort,

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { makeCluster, makeNode, makeOverlay } from "../../../shared/cluster/testing/factories.ts";
-import { createMemoryStore } from "../../store/open-store.ts";
 import { findCluster } from "../../store/queries/finders.ts";
+import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { KeyRotation } from "./key-rotation.ts";
 
 const HOUR_MS = 3_600_000;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
 import type { NodeID } from "../../../base/ids.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import {
   describeHost,
   eventually,
@@ -10,7 +10,7 @@ import {
 import type { NodeEncryption, NodeState } from "../../../shared/cluster/objects.ts";
 import { makeCluster, makeNode, makeOverlay } from "../../../shared/cluster/testing/factories.ts";
 import type { TunnelKeys } from "../../../shared/protocol/assignment.ts";
-import { createMemoryStore } from "../../store/open-store.ts";
+import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { updateTunnelKeys } from "./keyed-nodes.ts";
 
 const keyOf = (text: string) => Buffer.alloc(32, text).toString("base64");

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { NetworkID, TaskID } from "../../../base/ids.ts";
 import { makeNode, makeTask, type TaskInit } from "../../../shared/cluster/testing/factories.ts";
-import { createMemoryStore } from "../../store/open-store.ts";
+import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { updateLast } from "./last-tasks.ts";
 
 const NETWORK = { id: "ingress" as NetworkID, name: "ingress" };

@@ -29,8 +29,8 @@ import {
   type Mesh as MeshMessage,
 } from "../../../shared/protocol/gen/weft_pb.ts";
 import { MeshInbox } from "../../../shared/protocol/inbox.ts";
-import { createMemoryStore } from "../../store/open-store.ts";
 import type { Store } from "../../store/store.ts";
+import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { DirtySet } from "../dirty-set.ts";
 import type { EndpointFacts } from "./endpoint-state.ts";
 import { meshFrames, NOTHING_SENT } from "./frames.ts";

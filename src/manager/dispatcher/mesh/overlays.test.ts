@@ -32,7 +32,7 @@ import {
 } from "../../../shared/protocol/gen/weft_pb.ts";
 import { MeshInbox } from "../../../shared/protocol/inbox.ts";
 import { Allocator } from "../../allocator/allocator.ts";
-import { createMemoryStore } from "../../store/open-store.ts";
+import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { meshFrames, NOTHING_SENT, type SentMesh } from "./frames.ts";
 import { NO_CLUSTER_MESH, updateMesh } from "./mesh-of-store.ts";
 

@@ -10,7 +10,7 @@ import {
   makeOverlay,
   makeTask,
 } from "../../../shared/cluster/testing/factories.ts";
-import { createMemoryStore } from "../../store/open-store.ts";
+import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { runningEndpoints } from "./queries.ts";
 
 const INGRESS = makeNetwork({ id: "ingress-id" });

@@ -1,8 +1,8 @@
 /** A node that goes silent, and one that comes back, over real connections: a host behind a cable that is pulled. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
 import { UnavailableError } from "../../../base/errors.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { CuttableProxy } from "../../../daemon/testing/cuttable-proxy.ts";
 import {
   describeHost,

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
 import type { TaskID } from "../../../base/ids.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { makeClusterSpec } from "../../../shared/cluster/testing/factories.ts";
-import { createMemoryStore } from "../../store/open-store.ts";
+import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { Heartbeats, heartbeatTiming, nextHeartbeatMs } from "./heartbeat.ts";
 import { NodeLiveness, type NodeLivenessComponents } from "./liveness.ts";
 

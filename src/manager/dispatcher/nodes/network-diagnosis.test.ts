@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { FakeClock } from "../../../base/clock.ts";
 import { createLogger } from "../../../base/logger.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { makeNode } from "../../../shared/cluster/testing/factories.ts";
-import { createMemoryStore } from "../../store/open-store.ts";
+import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { NetworkDiagnosis } from "./network-diagnosis.ts";
 
 async function setUp() {

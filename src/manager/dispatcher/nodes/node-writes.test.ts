@@ -6,8 +6,8 @@ import {
   makeClusterSpec,
   makeNode,
 } from "../../../shared/cluster/testing/factories.ts";
-import { createMemoryStore } from "../../store/open-store.ts";
 import { expectedNodeLabel } from "../../store/queries/expected-nodes.ts";
+import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { setNodeReachable } from "./node-writes.ts";
 
 test("a manager's address follows its host, unless another one is configured", async () => {

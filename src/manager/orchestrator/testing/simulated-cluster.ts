@@ -3,9 +3,9 @@
  * transaction is checked for the invariants.
  */
 import assert from "node:assert/strict";
-import { FakeClock } from "../../../base/clock.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
 import { silentLogger } from "../../../base/logger.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import {
   isTaskStateAtLeast,
   isTerminal,
@@ -24,8 +24,8 @@ import {
 } from "../../../shared/cluster/testing/factories.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
 import { hostPortsOf } from "../../scheduler/node-info.ts";
-import { createMemoryStore } from "../../store/open-store.ts";
 import type { Change, Snapshot, Store } from "../../store/store.ts";
+import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { startControlLoops } from "../control-loops.ts";
 import { isOutOfReach } from "../slots.ts";
 

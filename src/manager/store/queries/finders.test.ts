@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { taskName } from "../../../shared/cluster/task-names.ts";
 import { makeNode, makeService, makeTask } from "../../../shared/cluster/testing/factories.ts";
-import { createMemoryStore } from "../open-store.ts";
+import { createMemoryStore } from "../testing/memory-store.ts";
 import { findNode, findService, findTask } from "./finders.ts";
 
 const store = createMemoryStore();

@@ -8,8 +8,8 @@ import {
   makeNetwork,
   makeOverlay,
 } from "../../../shared/cluster/testing/factories.ts";
-import { createMemoryStore } from "../open-store.ts";
 import type { Store } from "../store.ts";
+import { createMemoryStore } from "../testing/memory-store.ts";
 import { claimVNI, freeVNI, type SubnetsRequest, subnetsOf } from "./network-numbers.ts";
 
 async function storeWith(

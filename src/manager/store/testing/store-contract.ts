@@ -1,7 +1,7 @@
 /** The tests that every driver has to pass. The program never imports this. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { makeNode, makeService, makeTask } from "../../../shared/cluster/testing/factories.ts";
 import type { Store, StoreEvent } from "../store.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { DeadEndpoints } from "./dead-endpoints.ts";
 
 test("endpoints that answer are asked rarely after a while, and often again once one is silent", async (t) => {

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Clock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
-import { seededRandom } from "../../../base/random.ts";
 import { pacedClock } from "../../../base/testing/paced-clock.ts";
+import { seededRandom } from "../../../base/testing/seeded-random.ts";
 import { eventually } from "../../../daemon/testing/loopback-cluster.ts";
 import type { Mesh } from "../../../shared/mesh/mesh.ts";
 import {
@@ -15,6 +15,7 @@ import {
 } from "../../../shared/mesh/testing/mesh-parts.ts";
 import type { AnnouncedEndpoint } from "../../gossip/endpoint-announcements.ts";
 import { announcedEndpoints } from "../../gossip/testing/announced-endpoints.ts";
+import { LOCAL_TIMINGS } from "../../gossip/testing/local-timings.ts";
 import { MemoryNetwork } from "../../gossip/testing/memory-network.ts";
 import { TIMINGS, type Timings } from "../../gossip/timings.ts";
 import { NodeGossip } from "./node-gossip.ts";
@@ -55,7 +56,7 @@ class Nodes implements AsyncDisposable {
 
   readonly #timings: Timings;
 
-  constructor(clock: Clock = pacedClock, timings: Timings = TIMINGS.local) {
+  constructor(clock: Clock = pacedClock, timings: Timings = LOCAL_TIMINGS) {
     this.#timings = timings;
     for (const nodeID of ["n1", "n2", "n3"]) this.start(nodeID, mesh(), clock);
   }
@@ -316,7 +317,7 @@ test("a node that was disconnected reports which others are reachable again, and
 
 test("a node whose host has moved is reachable at its new address before a manager reports it", async () => {
   // The members of a quiet cluster seldom ping each other, and exchange their states once a minute.
-  await using nodes = new Nodes(pacedClock, { ...TIMINGS.lan, pushPullIntervalMs: 3_600_000 });
+  await using nodes = new Nodes(pacedClock, { ...TIMINGS, pushPullIntervalMs: 3_600_000 });
   await nodes.until(() => ["n2", "n3"].every((id) => nodes.returned.get(id)?.has("192.168.9.1")));
   const [n1, ...others] = mesh().nodes;
   assert.ok(n1);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isDeepStrictEqual } from "node:util";
-import { seededRandom } from "../../../base/random.ts";
+import { seededRandom } from "../../../base/testing/seeded-random.ts";
 import type {
   Mesh,
   MeshEndpoint,

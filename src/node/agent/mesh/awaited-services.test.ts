@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import type { Mesh, MeshEndpoint, MeshService } from "../../../shared/mesh/mesh.ts";
 import {
   makeIngress,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import type { MeshService, OverlayNetwork } from "../../../shared/mesh/mesh.ts";
 import { makeMeshEndpoint, makeOverlay } from "../../../shared/mesh/testing/mesh-parts.ts";
 import { LeavingVirtualIPs } from "./leaving-virtual-ips.ts";

@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import fc from "fast-check";
-import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import {
   decodeNameSetChange,
   type NameGroup,

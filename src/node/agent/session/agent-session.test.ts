@@ -3,11 +3,12 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { test } from "node:test";
-import { FakeClock, type Timer } from "../../../base/clock.ts";
+import type { Timer } from "../../../base/clock.ts";
 import { createLogger, silentLogger } from "../../../base/logger.ts";
 import { Meters } from "../../../base/metrics/meters.ts";
 import { elsewhere } from "../../../base/net/host-port.ts";
 import { systemRandom } from "../../../base/random.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { CuttableProxy } from "../../../daemon/testing/cuttable-proxy.ts";
 import {
   describeHost,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { ManagerAddresses } from "./manager-addresses.ts";
 
 test("a moved manager tries the leader that another one has named before its own port", () => {

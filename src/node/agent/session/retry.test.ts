@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
-import { seededRandom } from "../../../base/random.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
+import { seededRandom } from "../../../base/testing/seeded-random.ts";
 import { SessionRetry } from "./retry.ts";
 
 const SLOWEST = { ...seededRandom(1), next: () => 1 };

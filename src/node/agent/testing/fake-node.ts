@@ -1,8 +1,9 @@
 import { join } from "node:path";
-import { delay, FakeClock } from "../../../base/clock.ts";
+import { delay } from "../../../base/clock.ts";
 import { createLogger } from "../../../base/logger.ts";
 import { Meters } from "../../../base/metrics/meters.ts";
-import { seededRandom } from "../../../base/random.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
+import { seededRandom } from "../../../base/testing/seeded-random.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { NO_PLUGINS, type Plugins } from "../../../shared/plugins/plugins.ts";
 import type { VolumeAssignment } from "../../../shared/protocol/assignment.ts";

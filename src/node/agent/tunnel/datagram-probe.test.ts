@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { pacedClock } from "../../../base/testing/paced-clock.ts";
 import { checksumsArrive, longestArrives } from "./datagram-probe.ts";
 

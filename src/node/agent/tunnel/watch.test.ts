@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { FakeClock } from "../../../base/clock.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import type { RunTool } from "../../../kernel/system/run.ts";
 import type { MeshNode } from "../../../shared/mesh/mesh.ts";
 import { TunnelWatch } from "./watch.ts";

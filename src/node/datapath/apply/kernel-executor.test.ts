@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
 import { createLogger } from "../../../base/logger.ts";
 import { Meters } from "../../../base/metrics/meters.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { type Conntrack, type Forget } from "../../../kernel/conntrack/conntrack.ts";
 import type { NetworkChange } from "../../../kernel/routes/network-change.ts";
 import { type FlowCount, flowKey } from "../conntrack/flow-counts.ts";

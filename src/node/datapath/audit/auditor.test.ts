@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import type { NetworkEvent, NetworkListener } from "../../../kernel/routes/network-events.ts";
 import type { Drift } from "../plan/drifts.ts";
 import { Auditor } from "./auditor.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { Monitor } from "./monitor.ts";
 
 it("a monitor is started again if the kernel cannot start a process", async () => {

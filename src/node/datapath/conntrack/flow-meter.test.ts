@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import * as fc from "fast-check";
-import { FakeClock } from "../../../base/clock.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import type { FlowCount } from "./flow-counts.ts";
 import { FlowLedger } from "./flow-ledger.ts";
 import { FlowMeter } from "./flow-meter.ts";

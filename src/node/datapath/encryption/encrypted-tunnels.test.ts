@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as fc from "fast-check";
-import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import type { KeyedNode } from "../../../shared/mesh/tunnel-peers.ts";
 import { EncryptedTunnels, type OwnKeys } from "./encrypted-tunnels.ts";
 import { FakeKeyNetwork } from "./testing/fake-key-kernel.ts";

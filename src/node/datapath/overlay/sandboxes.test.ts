@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { type Forget } from "../../../kernel/conntrack/conntrack.ts";
 import type { Flow } from "../../../kernel/conntrack/listed-flows.ts";
 import { Sandboxes } from "./sandboxes.ts";

@@ -3,8 +3,8 @@ import { createSocket, type Socket } from "node:dgram";
 import { once } from "node:events";
 import { Socket as StreamSocket } from "node:net";
 import { test } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
-import { seededRandom } from "../../../base/random.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
+import { seededRandom } from "../../../base/testing/seeded-random.ts";
 import { EngineUpstream, PENDING_MAX } from "./engine-upstream.ts";
 
 /** A resolver like the Engine's that answers on demand. */

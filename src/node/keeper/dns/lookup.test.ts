@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { seededRandom } from "../../../base/random.ts";
+import { seededRandom } from "../../../base/testing/seeded-random.ts";
 import { addressOfReverse, type Lookup, lookUp, type SearchScope } from "./lookup.ts";
 import { NameIndex } from "./name-index.ts";
 import type { NameGroup } from "./name-sets.ts";

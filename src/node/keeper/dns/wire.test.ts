@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Answer, decode, encode, type Packet, type Question } from "dns-packet";
 import fc from "fast-check";
-import { seededRandom } from "../../../base/random.ts";
+import { seededRandom } from "../../../base/testing/seeded-random.ts";
 import { NameIndex } from "./name-index.ts";
 import { Responder } from "./responder.ts";
 import { QUERY_BYTES_MAX } from "./wire.ts";

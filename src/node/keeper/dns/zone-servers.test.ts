@@ -7,11 +7,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { decode, encode, type Packet, streamDecode, streamEncode } from "dns-packet";
-import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
 import { withPort } from "../../../base/net/host-port.ts";
-import { seededRandom } from "../../../base/random.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { freeAddress } from "../../../base/testing/free-address.ts";
+import { seededRandom } from "../../../base/testing/seeded-random.ts";
 import { NameStore } from "./name-store.ts";
 import { ZoneServers } from "./zone-servers.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as settled } from "node:timers/promises";
-import { FakeClock } from "../../../base/clock.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { LAST_BYTES_MS_MAX, LastBytes, STALLED_MS } from "./last-bytes.ts";
 
 const HEADING = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt\n";

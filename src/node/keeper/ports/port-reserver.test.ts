@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { Server } from "node:net";
 import { test } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
 import { silentLogger } from "../../../base/logger.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import type { PortRequest, PortResult } from "../protocol.ts";
 import { ANY_IPV4, type Binder, type BoundSocket, EVERYWHERE } from "./binder.ts";
 import { OpenFiles } from "./open-files.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createSocket, type RemoteInfo, type Socket } from "node:dgram";
 import { once } from "node:events";
 import { test } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import type { BoundSocket } from "./binder.ts";
 import { OpenFiles } from "./open-files.ts";
 import { adoptUDP, UDP_IDLE_MS } from "./udp-port.ts";

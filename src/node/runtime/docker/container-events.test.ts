@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
 import { UnavailableError } from "../../../base/errors.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import type { RuntimeEvent } from "../runtime.ts";
 import { FakeEngine } from "../testing/fake-engine.ts";
 import { ContainerEvents } from "./container-events.ts";

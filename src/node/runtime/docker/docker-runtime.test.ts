@@ -5,8 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { it, type TestContext } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
 import { ConflictError, SystemError, UnavailableError } from "../../../base/errors.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { FakeEngine } from "../testing/fake-engine.ts";
 import { DockerRuntime } from "./docker-runtime.ts";
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { it, type TestContext } from "node:test";
-import { FakeClock } from "../../../base/clock.ts";
 import { NotFoundError, UnavailableError } from "../../../base/errors.ts";
+import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { FakeEngine } from "../testing/fake-engine.ts";
 import { ImagePulls } from "./image-pulls.ts";
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { FakeClock } from "../../../../src/base/clock.ts";
 import { NotImplementedError } from "../../../../src/base/errors.ts";
 import { silentLogger } from "../../../../src/base/logger.ts";
 import { Meters } from "../../../../src/base/metrics/meters.ts";
+import { FakeClock } from "../../../../src/base/testing/fake-clock.ts";
 import { until } from "../../../../src/lab/until.ts";
 import { CopyCheck } from "../../../../src/manager/etcd/copy-check.ts";
 import type { EtcdClient } from "../../../../src/manager/etcd/etcd-client.ts";

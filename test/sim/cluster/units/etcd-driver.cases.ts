@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { FakeClock } from "../../../../src/base/clock.ts";
 import { UnavailableError } from "../../../../src/base/errors.ts";
 import { silentLogger } from "../../../../src/base/logger.ts";
+import { FakeClock } from "../../../../src/base/testing/fake-clock.ts";
 import { until } from "../../../../src/lab/until.ts";
 import { EtcdClient } from "../../../../src/manager/etcd/etcd-client.ts";
 import { EtcdDriver, type EtcdDriverInit } from "../../../../src/manager/etcd/etcd-driver.ts";

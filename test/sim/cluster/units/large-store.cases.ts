@@ -1,8 +1,8 @@
 /** `test/chaos/large-store.test.ts` has 500 MB and real daemons. These tests measure the messages instead. */
 import assert from "node:assert/strict";
-import { FakeClock } from "../../../../src/base/clock.ts";
 import { SealingKey } from "../../../../src/base/data/sealing-key.ts";
 import { silentLogger } from "../../../../src/base/logger.ts";
+import { FakeClock } from "../../../../src/base/testing/fake-clock.ts";
 import { EtcdClient } from "../../../../src/manager/etcd/etcd-client.ts";
 import { EtcdDriver } from "../../../../src/manager/etcd/etcd-driver.ts";
 import { bytesIn, bytesOf, OBJECT_KEYS, put, textOf } from "../../../../src/manager/etcd/keys.ts";
@@ -10,7 +10,7 @@ import { pagesOf } from "../../../../src/manager/etcd/pages.ts";
 import { withEtcd } from "../../../../src/manager/etcd/testing/with-etcd.ts";
 import { BATCH_BYTES } from "../../../../src/manager/store/batches.ts";
 import { DriverStore } from "../../../../src/manager/store/driver-store.ts";
-import { MemoryDriver } from "../../../../src/manager/store/memory-driver.ts";
+import { MemoryDriver } from "../../../../src/manager/store/testing/memory-driver.ts";
 import { PLAIN_VALUES, type ValueCodec } from "../../../../src/manager/store/value-codec.ts";
 import { makeConfig, makeNode } from "../../../../src/shared/cluster/testing/factories.ts";
 import { test } from "../etcd/simulated.ts";

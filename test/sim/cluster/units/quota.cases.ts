@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { FakeClock } from "../../../../src/base/clock.ts";
 import { silentLogger } from "../../../../src/base/logger.ts";
+import { FakeClock } from "../../../../src/base/testing/fake-clock.ts";
 import { until } from "../../../../src/lab/until.ts";
 import type { EtcdClient } from "../../../../src/manager/etcd/etcd-client.ts";
 import { EtcdDriver } from "../../../../src/manager/etcd/etcd-driver.ts";

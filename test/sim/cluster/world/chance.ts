@@ -1,5 +1,6 @@
 /** Choices from a seed. */
-import { type Random, randomBelow, seededRandom } from "../../../../src/base/random.ts";
+import { type Random, randomBelow } from "../../../../src/base/random.ts";
+import { seededRandom } from "../../../../src/base/testing/seeded-random.ts";
 
 /** A generator of its own. Its later use does not change the numbers of `random`. */
 export function fork(random: Random): Random {

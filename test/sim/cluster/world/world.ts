@@ -3,7 +3,8 @@
  * follow from it, then the next event. Time jumps from event to event, so an idle hour costs only its heartbeats.
  */
 import type { Timer } from "../../../../src/base/clock.ts";
-import { type Random, seededRandom } from "../../../../src/base/random.ts";
+import type { Random } from "../../../../src/base/random.ts";
+import { seededRandom } from "../../../../src/base/testing/seeded-random.ts";
 import { EventHeap } from "../../gossip/event-heap.ts";
 import { fork } from "./chance.ts";
 import { History } from "./history.ts";

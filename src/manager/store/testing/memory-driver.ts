@@ -3,14 +3,14 @@
  * replicated one. Only the first of two simultaneous commits succeeds.
  */
 
-import { assert } from "../../base/assert.ts";
+import { assert } from "../../../base/assert.ts";
 import {
   RevisionConflict,
   type StoreDriver,
   type StoredObject,
   type StoredState,
-} from "./driver.ts";
-import type { Kind, ObjectsByKind, Revision, StoreEvent } from "./store.ts";
+} from "../driver.ts";
+import type { Kind, ObjectsByKind, Revision, StoreEvent } from "../store.ts";
 
 /** Transactions that a store may be behind. */
 const LOG_MAX = 1_000;
