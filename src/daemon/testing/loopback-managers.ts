@@ -88,7 +88,7 @@ export class LoopbackManagers implements AsyncDisposable {
   leader(): Promise<LoopbackManager> {
     const leads = ({ role }: LoopbackManager) => {
       if (role.backend?.mayWrite !== true) return false;
-      role.backend.requireLeadership?.();
+      role.backend.requireLeadership();
       return true;
     };
     return until(() => this.all.find(leads), { what: "a leader" });

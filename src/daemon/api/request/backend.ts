@@ -96,9 +96,9 @@ export interface ManagerBackend {
   /** On a manager that does not lead, `update` rejects with NotLeaderError. */
   readonly store: Store;
   /** False on a manager that does not lead. */
-  readonly mayWrite?: boolean;
+  readonly mayWrite: boolean;
   /** Throws NotLeaderError on a manager that does not lead: it has no sessions with nodes. */
-  requireLeadership?(): void;
+  requireLeadership(): void;
   rotateJoinToken(role: NodeRole): Promise<void>;
   /**
    * Resolves when the managers' keys are as the cluster's settings say. `rotatesKey` replaces the unlock key of a cluster
@@ -151,15 +151,15 @@ export interface NodeBackend {
   readonly electionMs?: number | undefined;
   status(): LocalNodeStatus;
   /** Sends the whole cluster as a compressed archive. */
-  backup?(request: BackupRequest): Promise<void>;
+  backup(request: BackupRequest): Promise<void>;
   /** Resolves when this manager's store is as new as the cluster, or most managers are away. */
-  refresh?(needs: Prerequisite): Promise<void>;
+  refresh(needs: Prerequisite): Promise<void>;
   /** Resolves when this node is not changing its role or restarting its components, or that takes too long. */
-  settled?(): Promise<void>;
+  settled(): Promise<void>;
   /** Resolves when this manager's store has this revision. */
-  caughtUp?(revision: number): Promise<void>;
+  caughtUp(revision: number): Promise<void>;
   /** Sends a request to the leader. Rejects with NotLeaderError where the leader cannot have got it. */
-  askLeader?(request: LeaderRequest): Promise<IncomingMessage>;
+  askLeader(request: LeaderRequest): Promise<IncomingMessage>;
   /** Creates a cluster with this node as its manager. Resolves with the node's ID. */
   init(request: InitRequest): Promise<string>;
   join(request: JoinRequest): Promise<void>;

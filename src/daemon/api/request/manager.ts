@@ -13,7 +13,7 @@ export function requireManager(context: ApiContext): ManagerBackend {
 /** For what only the leader knows. On another manager the request goes to the leader. */
 export function requireLeader(context: ApiContext): ManagerBackend {
   const manager = requireManager(context);
-  manager.requireLeadership?.();
+  manager.requireLeadership();
   return manager;
 }
 

@@ -38,11 +38,11 @@ class Follower extends FakeBackend {
     return { ...manager, store, mayWrite: false, requireLeadership };
   }
 
-  async refresh(): Promise<void> {
+  override async refresh(): Promise<void> {
     this.refreshes += 1;
   }
 
-  askLeader({ method, path, headers, body }: LeaderRequest): Promise<IncomingMessage> {
+  override askLeader({ method, path, headers, body }: LeaderRequest): Promise<IncomingMessage> {
     const socketPath = this.leaderHost?.slice("unix://".length);
     if (socketPath === undefined) {
       this.onNoLeader();

@@ -39,16 +39,16 @@ export async function answerByLeader(
   const isForwarded = isFromManager(call);
   const mayWait = !isForwarded && needs !== "nothing";
   if (isForwarded) reportProgress(call);
-  if (mayWait) await backend.settled?.();
+  if (mayWait) await backend.settled();
   try {
     // This daemon is stopping, or has just started.
     if (isForwarded && backend.manager() === undefined) throw new NotLeaderError();
     // A change goes to the leader in any case. While the leader changes, etcd may take 0.5 s for the newest state.
     if (isChange === true && backend.manager()?.mayWrite === false) throw new NotLeaderError();
     if (mayWait) {
-      await backend.refresh?.(needs);
+      await backend.refresh(needs);
       // The newest state may have this manager's demotion.
-      await backend.settled?.();
+      await backend.settled();
       warnIfOutdated(call);
     }
     const answer = await handle(call);
@@ -120,7 +120,6 @@ async function sendToLeader({
   const until = clock.monotonic() + 2 * (backend.electionMs ?? ELECTION_MS) + TAKE_OVER_MS_MAX;
   for (let retryMs = RETRY_MS; ; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
     try {
-      if (backend.askLeader === undefined) throw new NotLeaderError();
       const method = request.method ?? "GET";
       const answer = await backend.askLeader({ method, path: url, headers, body, signal });
       if (answer.headers[NOT_LEADER_HEADER] !== undefined) {
@@ -128,7 +127,7 @@ async function sendToLeader({
         throw new NotLeaderError();
       }
       // The client's next read must include its own change.
-      await backend.caughtUp?.(Number(answer.headers[REVISION_HEADER] ?? 0));
+      await backend.caughtUp(Number(answer.headers[REVISION_HEADER] ?? 0));
       return answer;
     } catch (error) {
       if (!(error instanceof NotLeaderError)) throw error;

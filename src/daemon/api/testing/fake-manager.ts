@@ -1,9 +1,11 @@
 /** A manager for tests of the API: a store in memory, a cluster of one node, and tasks with two log lines. */
 
-import { ConflictError, ForbiddenError } from "../../../base/errors.ts";
+import type { IncomingMessage } from "node:http";
+import { ConflictError, ForbiddenError, NotImplementedError } from "../../../base/errors.ts";
 import { findNetwork } from "../../../manager/store/queries/finders.ts";
 import type { Store } from "../../../manager/store/store.ts";
 import { createMemoryStore } from "../../../manager/store/testing/memory-store.ts";
+import { NotLeaderError } from "../../../shared/cluster/not-leader.ts";
 import type { Network, PortConfig } from "../../../shared/cluster/objects.ts";
 import { makeCluster, makeNetwork, makeNode } from "../../../shared/cluster/testing/factories.ts";
 import type { GossipReport } from "../../../shared/mesh/gossip-report.ts";
@@ -18,6 +20,7 @@ import type {
   TaskLogMessage,
 } from "../../../shared/protocol/assignment.ts";
 import type {
+  LeaderRequest,
   LocalNodeStatus,
   ManagerBackend,
   NetworkPeer,
@@ -115,6 +118,8 @@ export class FakeBackend implements NodeBackend {
     if (this.part !== "manager") return undefined;
     return {
       store: this.store,
+      mayWrite: true,
+      requireLeadership: () => {},
       changeRoot: async (asked, write) => {
         const { forceRotate } = asked;
         if (forceRotate > 0 || asked.signingCACert !== "") {
@@ -137,6 +142,20 @@ export class FakeBackend implements NodeBackend {
       }),
       traceOn: async (nodeID, packet) => this.traces(nodeID, packet),
     };
+  }
+
+  async settled(): Promise<void> {}
+
+  async refresh(): Promise<void> {}
+
+  async caughtUp(): Promise<void> {}
+
+  askLeader(_request: LeaderRequest): Promise<IncomingMessage> {
+    return Promise.reject(new NotLeaderError());
+  }
+
+  backup(): Promise<void> {
+    return Promise.reject(new NotImplementedError("this node makes no backups"));
   }
 
   networks(): readonly Network[] {

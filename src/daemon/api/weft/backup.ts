@@ -1,6 +1,5 @@
 /** `/weft/backup`: the whole cluster as one file, for `weft restore`. Weft's own path. */
 import { pipeline } from "node:stream/promises";
-import { NotImplementedError } from "../../../base/errors.ts";
 import { type ApiCall, boolParam } from "../request/call.ts";
 import { requireManager } from "../request/manager.ts";
 
@@ -8,7 +7,6 @@ export async function getBackup({ context, query, response }: ApiCall): Promise<
   const { backend } = context;
   // A manager whose store is not open has its files.
   if (!backend.status().controlAvailable) requireManager(context);
-  if (backend.backup === undefined) throw new NotImplementedError("this node makes no backups");
   await backend.backup({
     allowsOutdated: boolParam(query, "allowOutdated"),
     send: async (archive, isCurrent) => {
