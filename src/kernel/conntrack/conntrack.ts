@@ -24,7 +24,7 @@ export type Forget =
   | { readonly kind: "all-to"; readonly address: string }
   /** Flows to this address without DNAT. */
   | { readonly kind: "unforwarded-to"; readonly address: string }
-  /** UDP flows to this port without DNAT, or with it, and refused SCTP clients, who often keep their port. */
+  /** UDP flows to this port without DNAT, or with it, and refused SCTP clients, which often keep their port. */
   | {
       readonly kind: "unforwarded-udp" | "forwarded-udp" | "unforwarded-sctp";
       readonly port: number;

@@ -7,7 +7,7 @@ import { ROUTE_PROTOCOL } from "../../../shared/mesh/kernel-names.ts";
 import { ensureKeyNamespace } from "./key-namespace.ts";
 
 export interface HostNetwork {
-  /** Of the routes, it lists only Weft's. */
+  /** The listing has no routes of other programs. */
   list(): Promise<NetworkListing>;
   /** Throws at the first change that the kernel refuses. */
   change(changes: readonly NetworkChange[]): Promise<void>;
