@@ -73,11 +73,12 @@ async function startsOn(
     const startBoth = async (index: number) => {
       progress.step(`${kind}: task ${index} of ${starts}`);
       await Promise.all([swarm, weft].map((side) => startTask(side, kind, index)));
-      await pause(SETTLE_MS);
     };
     await startBoth(0); // The first task also creates the host's networks, and is not counted.
+    await pause(SETTLE_MS);
     const [swarmMean, weftMean] = [meanFromNow(swarm), meanFromNow(weft)];
     for (let index = 1; index <= starts; index++) await startBoth(index);
+    await pause(SETTLE_MS);
     return { swarm: swarmMean(starts), weft: weftMean(starts) };
   };
   const costs = { port: await costOf("port"), overlay: await costOf("overlay") };
