@@ -35,7 +35,12 @@ function groupHost(lab: Lab, host: Host): { readonly whole: string; readonly own
   mkdirSync(engine);
   mkdirSync(own);
   for (const { pid, program } of processesOf(host)) {
-    writeFileSync(join(ENGINE_PROGRAMS.has(program) ? engine : own, "cgroup.procs"), pid);
+    try {
+      writeFileSync(join(ENGINE_PROGRAMS.has(program) ? engine : own, "cgroup.procs"), pid);
+    } catch (error) {
+      // The process may have ended.
+      if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
+    }
   }
   return { whole, own };
 }
