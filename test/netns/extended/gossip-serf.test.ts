@@ -156,9 +156,9 @@ function rotate(): void {
     await serf.keys("-use", second);
     ours.node.keyring?.replace(second, []);
     await serf.keys("-remove", first);
-    // The leave arrives only if the new key works.
-    await ours.node.leave();
-    await serf.sees("ours", "left");
+    // This announcement arrives only if the new key works.
+    ours.announceSerfLeave();
+    await serf.sees("ours", "leaving");
     assert.deepEqual(failed, []);
     assert.equal(ours.node.counters.unsealed, 0);
   });
