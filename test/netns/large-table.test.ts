@@ -57,7 +57,7 @@ it("a table has the same elements in both readings", { skip: whyNot() }, () => {
     "the keeper finds the mesh's table exactly while it exists",
   );
   for (const name of [
-    "reserved",
+    "reserved_ports",
     "hairpin6",
     "services",
     "tcp_choices",

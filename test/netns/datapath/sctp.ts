@@ -30,7 +30,7 @@ const STATE_COOKIE = 7;
 const WHOLE = 3;
 const DATA_FIELDS_BYTES = 12;
 const SERVER_TAG = 0x5e57e5;
-const LOOK_MS = 2;
+const POLL_MS = 2;
 /** The kernel's answers to an unknown protocol: protocol unreachable, and an unknown next header. */
 const REFUSALS: ReadonlySet<number> = new Set([-92, -71, -111]);
 
@@ -150,7 +150,7 @@ export function serveSCTP({ name, port }: { readonly name: string; readonly port
         if (chunk === DATA) socket.send(way, [tag, DATA, data(`${name} ${client}\n`)]);
       }
     };
-    setInterval(look, LOOK_MS);
+    setInterval(look, POLL_MS);
   }
 }
 
@@ -213,7 +213,7 @@ export class Association {
     const deadline = performance.now() + deadlineMs;
     while (performance.now() < deadline) {
       const packet = this.#socket.take();
-      if (packet === undefined) await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+      if (packet === undefined) await new Promise((resolve) => setTimeout(resolve, POLL_MS));
       else if (packet.port === this.#way.from && packet.tag === this.#tag) {
         const result = read(packet);
         if (result !== undefined) return result;

@@ -39,7 +39,7 @@ const DAMAGES: readonly (readonly [what: string, ...commands: string[]])[] = [
   ["its table", "nft delete table inet weft"],
   ["a chain", "nft flush chain inet weft nat_output", "nft delete chain inet weft nat_output"],
   ["a chain's rules", "nft flush chain inet weft nat_prerouting"],
-  ["a set's elements", "nft flush set inet weft reserved"],
+  ["a set's elements", "nft flush set inet weft reserved_ports"],
   ["one element", `nft delete element inet weft peers { ${H2} }`],
   ["its order: a rule too many", "nft insert rule inet weft nat_prerouting drop"],
   ["its order: an element too many", `nft add element inet weft peers { ${CLIENT} }`],

@@ -50,7 +50,7 @@ interface Layout {
 const PORTS: Layout = { key: [protocol, port] };
 /** The sets that may be large, and most others, by name. */
 const LAYOUTS: Readonly<Record<string, Layout>> = {
-  reserved: PORTS,
+  reserved_ports: PORTS,
   awaited: PORTS,
   restricted: PORTS,
   bound: PORTS,

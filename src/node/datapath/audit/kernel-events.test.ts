@@ -6,7 +6,7 @@ import { PendingEvents, parseRulesLine, type RulesLine, SETTLE_MS } from "./kern
 const RULES: readonly (readonly [string, RulesLine["kind"] | undefined])[] = [
   ["delete table inet weft", "lost"],
   ["delete table inet weft2", undefined],
-  ["delete element inet weft reserved { tcp . 80 }", "changed"],
+  ["delete element inet weft reserved_ports { tcp . 80 }", "changed"],
   ["add element inet weft peers { 192.168.99.200 }", "changed"],
   ["delete chain inet weft nat_prerouting", "changed"],
   ["insert rule ip filter DOCKER-USER counter packets 0 bytes 0 return", "changed"],

@@ -96,7 +96,7 @@ function tracedPort(
 ): TracedPort {
   const has = (set: string) => table?.sets.get(set)?.elements.has(`${protocol} . ${port}`) === true;
   const facts = {
-    held: has("reserved"),
+    held: has("reserved_ports"),
     answered: has(isOfIPv6(destination) ? "answered" : "services"),
   };
   for (const { serviceID, serviceName, ports, endpoints, awaited } of view.services) {

@@ -224,7 +224,7 @@ function stopped(host: TracedHost, verdict: Verdict, hook: Hook): Outcome {
 }
 
 function isReserved({ state }: TracedHost, port: string): boolean {
-  return state.ruleset.get(TABLE)?.sets.get("reserved")?.elements.has(port) === true;
+  return state.ruleset.get(TABLE)?.sets.get("reserved_ports")?.elements.has(port) === true;
 }
 
 function isLocal({ node, state }: TracedHost, address: string): boolean {

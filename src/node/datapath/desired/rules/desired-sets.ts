@@ -24,7 +24,7 @@ const REFUSALS_MAX = 65_535;
 /** The sets that follow services and their endpoints, by name. */
 export function serviceSets(view: MeshView): [string, ElementSet][] {
   return [
-    ["reserved", setOf("type inet_proto . inet_service", reservedKeys(view))],
+    ["reserved_ports", setOf("type inet_proto . inet_service", reservedKeys(view))],
     ["awaited", setOf("type inet_proto . inet_service", awaitedKeys(view))],
     ...accessSets(view),
     ...bothFamilies("hairpin", ["ipv4_addr", "ipv4_addr"], hairpins(view)),

@@ -47,8 +47,8 @@ function refuseInput(view: Topology): string[] {
     // The host's own SCTP refuses clients, because the keeper does not listen.
     "meta l4proto sctp accept",
     ...FORBIDDEN_IPV6,
-    "meta nfproto ipv4 ct state new meta l4proto . th dport @reserved jump refuse",
-    "meta nfproto ipv6 ct state new meta l4proto . th dport @reserved meta l4proto . th dport != @answered jump refuse",
+    "meta nfproto ipv4 ct state new meta l4proto . th dport @reserved_ports jump refuse",
+    "meta nfproto ipv6 ct state new meta l4proto . th dport @reserved_ports meta l4proto . th dport != @answered jump refuse",
   ];
 }
 

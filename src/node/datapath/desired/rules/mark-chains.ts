@@ -47,7 +47,7 @@ function markForReversePath(family: Family, subnet: string): string {
 function markInput(view: Topology, { mark, dropsInput6 }: RulesetInit): [string, Chain][] {
   if (!dropsInput6) return [];
   const port = "meta l4proto . th dport";
-  const relayed = `meta nfproto ipv6 ct state new ${port} @reserved ${port} @answered`;
+  const relayed = `meta nfproto ipv6 ct state new ${port} @reserved_ports ${port} @answered`;
   const rules = [
     ...besidePublished(view),
     `${relayed} meta mark set meta mark | ${hex(mark.flag)}`,
