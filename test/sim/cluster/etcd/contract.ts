@@ -166,12 +166,12 @@ async function quorum(managers: readonly TestManager[]): Promise<void> {
   };
   const heir = await idOf(b);
   // A busy machine may cause elections of its own.
-  const isMoved = async () => {
+  const movedStatus = async () => {
     await Promise.allSettled([a, c].map(({ member }) => member.client.moveLeader(heir)));
-    return (await statusOf(c)).leader === heir;
+    const status = await statusOf(c);
+    return status.leader === heir && status;
   };
-  await until(isMoved, { what: "the handover" });
-  const { raftTerm } = await statusOf(c);
+  const { raftTerm } = await until(movedStatus, { what: "the handover" });
   await b.stop();
   await until(() => write(a, "1", 1_000), { what: "a write after the election" });
   assert.equal(await until(() => read(c, false), { what: "a read" }), "1");
