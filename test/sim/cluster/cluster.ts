@@ -62,7 +62,7 @@ export class Cluster {
     return this.nodes.filter(({ weft }) => weft?.manager() !== undefined);
   }
 
-  /** Of the managers that consider themselves the leader, the one with the newest state. */
+  /** The leading manager. During a partition two may lead, and this is the one with the newer state. */
   get leader(): SimNode | undefined {
     const revision = ({ weft }: SimNode) => weft?.manager()?.store.view().revision ?? 0;
     const leaders = this.nodes.filter(({ weft }) => weft?.manager()?.mayWrite === true);

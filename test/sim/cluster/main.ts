@@ -80,7 +80,7 @@ async function search(): Promise<boolean> {
       total.failures += 1;
       console.log(`${failureText(outcome)}\n${replayText(outcome)}\n`);
     }
-    if (performance.now() - reportedAt < MINUTE_MS) continue;
+    if (performance.now() - reportedAt < MINUTE_MS || !goesOn()) continue;
     reportedAt = performance.now();
     console.log(summary());
   }

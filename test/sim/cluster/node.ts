@@ -72,17 +72,19 @@ export class SimNode {
     });
   }
 
-  /** SIGTERM. Resolves when the daemon has ended. */
-  async stopDaemon({ isHostStopping = false } = {}): Promise<void> {
+  /** SIGTERM. Resolves when the daemon has ended, with the problem if it did not end in order. */
+  async stopDaemon({ isHostStopping = false } = {}): Promise<string | undefined> {
     const { daemon } = this;
     const stop = this.#stop ?? (async () => {});
-    await daemon
-      ?.call(async () => {
-        if (await within(daemon.clock, STOP_MS_MAX, stop(isHostStopping))) return;
-        daemon.note("the daemon does not come to its end, and is ended");
-      })
-      .catch((error: unknown) => daemon.note(`the stop fails: ${messageOf(error)}`));
+    const problem = await daemon
+      ?.call(() => within(daemon.clock, STOP_MS_MAX, stop(isHostStopping)))
+      .then(
+        (isInTime) => (isInTime ? undefined : `it takes more than ${STOP_MS_MAX} ms`),
+        messageOf,
+      );
+    if (problem !== undefined) daemon?.note(`the stop fails: ${problem}`);
     daemon?.kill();
+    return problem;
   }
 
   powerOff(): void {

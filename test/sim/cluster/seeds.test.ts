@@ -6,8 +6,10 @@ import { test } from "node:test";
 import { promisify } from "node:util";
 
 // The product has to load after the platform.
-const { runSeed } = await import("./run.ts");
+const { runSeed, simulate } = await import("./run.ts");
 const { failureText, replayText } = await import("./report.ts");
+const { create } = await import("./operations/services.ts");
+const { webSpec } = await import("./operations/specs.ts");
 
 /** The sizes are fixed, so that this file costs about the same when a change gives the seeds another meaning. */
 const RUNS = [
@@ -36,4 +38,19 @@ test("two runs of a seed have the same history, also in separate processes", asy
     stdout.split("\n").at(-2),
     `history ${world.history.digest} of ${world.events} events`,
   );
+});
+
+test("a broken promise ends the run, with its seed and the last steps", async () => {
+  const run = { seed: 7, size: { nodes: 1, managers: 1 } };
+  const outcome = await simulate(run, async ({ cluster, random, converge }) => {
+    await create(cluster, random, webSpec(1));
+    await converge();
+    cluster.calm = { entries: new Set(cluster.nodes), ports: new Map([["web1", 8080]]) };
+    for (const program of cluster.programs) program.listen(false);
+    await cluster.world.sleep(1_000);
+  });
+  const [cause = "", ...history] = failureText(outcome).split("\n");
+  assert.match(cause, /^seed 7 fails at .* a client of web1 at n1:8080 is refused/);
+  assert.ok(history.some((line) => line.includes("docker service create")));
+  assert.equal(replayText(outcome), "replay it with: make sim SEED=7 SIZE=1/1");
 });

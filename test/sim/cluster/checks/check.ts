@@ -7,7 +7,7 @@ export interface Check {
   always?(): void;
   /** The same at the moment before a daemon sends a program its stop signal. */
   beforeStop?(program: Program): void;
-  /** What is still wrong with a cluster that should have converged. Undefined if nothing is. */
+  /** The remaining problem of a cluster that should have converged. Undefined if it has none. */
   settled?(): string | undefined;
 }
 

@@ -1,5 +1,6 @@
 /** Operations on nodes: drain, restart of the daemon, leave and join, and the rotation of the root certificate. */
 import type { Random } from "../../../../src/base/random.ts";
+import { Violation } from "../checks/check.ts";
 import { type Cluster, CommandError } from "../cluster.ts";
 import type { SimNode } from "../node.ts";
 import { duration, pick } from "../world/chance.ts";
@@ -32,7 +33,9 @@ export const NODE_OPERATIONS: readonly Operation[] = [
       const node = oneOf(random, chooseFrom(cluster, random));
       if (node.weft === undefined) throw new CommandError(`${node.name} has no daemon`);
       cluster.note(`systemctl restart weft on ${node.name}`);
-      await node.stopDaemon();
+      const problem = await node.stopDaemon();
+      if (problem !== undefined && cluster.calm !== undefined)
+        throw new Violation(`the daemon of ${node.name} does not stop in order: ${problem}`);
       await cluster.world.sleep(duration(random, 200, 2_000));
       node.startDaemon();
     },

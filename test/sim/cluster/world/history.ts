@@ -1,4 +1,4 @@
-/** What has happened in a run: operations, faults, containers, and the log lines of all daemons. */
+/** The record of a run: operations, faults, containers, and the log lines of all daemons. */
 import { createHash } from "node:crypto";
 
 export interface Entry {
