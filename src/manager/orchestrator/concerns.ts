@@ -9,7 +9,7 @@ import {
 import { sameValue } from "../../shared/cluster/same-value.ts";
 import { isOutOfService } from "../../shared/cluster/task-lifecycle.ts";
 import type { Change, Snapshot } from "../store/store.ts";
-import { isPrepared, isRefused } from "./drain-handover.ts";
+import { isConnecting, isPrepared, isRefused } from "./drain-handover.ts";
 
 /** The services to plan again after a change. */
 export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonly string[] {
@@ -21,6 +21,10 @@ export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonl
         ? []
         : [change.object.serviceID];
     case "node": {
+      // From here on a refused task counts as hopeless, whichever service it belongs to.
+      const before = change.action === "update" ? change.old : change.object;
+      if (isConnecting(before) && !snapshot.list("node").some(isConnecting))
+        return snapshot.list("service").map(({ id }) => id);
       if (change.action === "update" && isSameToTasks(change.object, change.old)) return [];
       const here = snapshot.tasksOfNode(change.object.id).map(({ serviceID }) => serviceID);
       const global = snapshot.list("service").filter(({ spec }) => isOnEveryNode(spec.mode));

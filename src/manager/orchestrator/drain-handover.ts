@@ -141,8 +141,11 @@ function lacksAddress({ status }: Task): boolean {
  * not count.
  */
 export function isHopeless({ nodes }: Pick<ServiceContext, "nodes">, task: Task): boolean {
-  const isConnecting = (node: Node) => node.status.state === "unknown" && !isUnattended(node);
   return isRefused(task) && ![...nodes.values()].some(isConnecting);
+}
+
+export function isConnecting(node: Node): boolean {
+  return node.status.state === "unknown" && !isUnattended(node);
 }
 
 /**

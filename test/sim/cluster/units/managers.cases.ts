@@ -8,7 +8,8 @@ import type { Cluster } from "../cluster.ts";
 import { etcdOn } from "../etcd/program.ts";
 import { test } from "../etcd/simulated.ts";
 import type { SimNode } from "../node.ts";
-import type { Inspected } from "../operations/operation.ts";
+import { type Inspected, update } from "../operations/operation.ts";
+import { VOLUMES } from "../operations/specs.ts";
 import { scenario } from "../scenario.ts";
 import { currentProcess } from "../world/process.ts";
 
@@ -149,3 +150,34 @@ async function setRole(cluster: Cluster, at: SimNode, { nodeID }: SimNode, Role:
   const { Version, Spec } = await cluster.ask<Inspected<object>>(at, "GET", path);
   await cluster.ask(at, "POST", `${path}/update?version=${Version.Index}`, { ...Spec, Role });
 }
+
+scenario(
+  "an update that began before all nodes had connected stops the task that has its volume",
+  { nodes: 2, managers: 1 },
+  async ({ cluster, random, converge }) => {
+    const [manager = assert.fail(), worker = assert.fail()] = cluster.nodes;
+    await update<object>(cluster, random, `/nodes/${worker.nodeID}`, (spec) => ({
+      ...spec,
+      Availability: "drain",
+    }));
+    const Mounts = [{ Type: "cluster", Source: VOLUMES[0], Target: "/data" }];
+    const specWith = (Image: string) => ({
+      Name: "ledger1",
+      TaskTemplate: { ContainerSpec: { Image, Mounts } },
+    });
+    await cluster.ask(manager, "POST", "/services/create", specWith("quick:latest"));
+    await converge();
+    worker.daemon?.pause();
+    await manager.stopDaemon();
+    manager.startDaemon();
+    await cluster.world.sleep(500);
+    await update<object>(cluster, random, "/services/ledger1", () => specWith("checked:latest"));
+    await cluster.world.sleep(500);
+    worker.daemon?.resume();
+    await converge();
+    assert.deepEqual(
+      cluster.programs.map(({ config }) => config.image),
+      ["checked:latest"],
+    );
+  },
+);
