@@ -44,7 +44,7 @@ async function main(plan: NetworksWork): Promise<void> {
     cpuMsPerChange: (cpu.user + cpu.system) / 1_000 / (2 * plan.changes),
   };
   process.stdout.write(JSON.stringify(times));
-  await components.nft.close();
+  components.nft.close();
 }
 
 if (import.meta.main) await main(JSON.parse(process.argv[2] ?? "{}") as NetworksWork);

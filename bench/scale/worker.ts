@@ -48,7 +48,7 @@ async function start(plan: ScalePlan): Promise<void> {
     const components = await openHostKernel();
     const { changes } = await new Datapath(components, INIT).apply(view);
     if (changes > 0) throw new Error(`a successor found ${changes} things to change`);
-    await components.nft.close();
+    components.nft.close();
   });
   const { user, system } = process.cpuUsage(before);
   const adoptCPUMs = (user + system) / 1_000;
@@ -88,7 +88,7 @@ async function main(plan: ScalePlan): Promise<void> {
     kernelBytes: kernelAfter - kernelBefore,
   };
   process.stdout.write(JSON.stringify(times));
-  await components.nft.close();
+  components.nft.close();
 }
 
 /** The kernel's own memory: slabs, vmalloc and per-CPU memory. Other programs change it too. */
