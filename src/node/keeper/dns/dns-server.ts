@@ -2,7 +2,6 @@
 
 import type { Socket as DatagramSocket } from "node:dgram";
 import type { Server, Socket } from "node:net";
-import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { messagesOf, withLength } from "./framing.ts";
 import type { Responder } from "./responder.ts";
 
@@ -10,16 +9,6 @@ import type { Responder } from "./responder.ts";
 const STREAM_CLIENTS_MAX = 64;
 /** An idle TCP client is disconnected after this time. */
 const STREAM_IDLE_MS = 10_000;
-
-/**
- * A lookup function for sockets that only answer senders, whose addresses need no resolution. Node's own lookup
- * would take a turn of the event loop for each datagram.
- */
-export const answeringLookup = (
-  address: string,
-  _options: unknown,
-  callback: (error: null, address: string, family: number) => void,
-): void => callback(null, address, isOfIPv6(address) ? 6 : 4);
 
 export interface DnsServerComponents {
   readonly responder: Responder;

@@ -9,8 +9,9 @@ import { createServer, Socket } from "node:net";
 import type { Clock } from "../../../base/clock.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { Random } from "../../../base/random.ts";
+import { noLookup } from "../no-lookup.ts";
 import { ContainerNamespace } from "./container-namespace.ts";
-import { answeringLookup, DnsServer } from "./dns-server.ts";
+import { DnsServer } from "./dns-server.ts";
 import { EngineUpstream, PENDING_MAX } from "./engine-upstream.ts";
 import type { SearchScope } from "./lookup.ts";
 import {
@@ -115,7 +116,7 @@ export function* portsOf(path: string): Generator<number> {
 }
 
 async function adoptDatagrams(fd: number): Promise<DatagramSocket> {
-  const socket = createSocket({ type: "udp4", lookup: answeringLookup });
+  const socket = createSocket({ type: "udp4", lookup: noLookup });
   // For a file descriptor the event comes at once.
   const listening = once(socket, "listening");
   socket.bind({ fd });

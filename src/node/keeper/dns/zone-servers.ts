@@ -11,7 +11,8 @@ import { Reconciler, type Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import type { Random } from "../../../base/random.ts";
-import { answeringLookup, DnsServer } from "./dns-server.ts";
+import { noLookup } from "../no-lookup.ts";
+import { DnsServer } from "./dns-server.ts";
 import type { NameIndex } from "./name-index.ts";
 import { type Listener, parseListener } from "./name-sets.ts";
 import type { NameStore } from "./name-store.ts";
@@ -115,7 +116,7 @@ export class ZoneServers implements Startable {
 
 async function bindDatagrams({ address, port }: Listener) {
   const type = isOfIPv6(address) ? "udp6" : "udp4";
-  const socket = createSocket({ type, reusePort: true, lookup: answeringLookup });
+  const socket = createSocket({ type, reusePort: true, lookup: noLookup });
   // With this lookup function the event comes at once.
   const listening = once(socket, "listening");
   socket.bind({ address, port });

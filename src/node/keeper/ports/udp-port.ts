@@ -6,6 +6,7 @@
 import { createSocket, type RemoteInfo, type Socket } from "node:dgram";
 import type { Clock, Timer } from "../../../base/clock.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
+import { noLookup } from "../no-lookup.ts";
 import { type BoundSocket, isIPv4Client, PROXY_TARGET } from "./binder.ts";
 import type { OpenFiles } from "./open-files.ts";
 
@@ -36,7 +37,7 @@ export function bindUDP(
   address: string,
   components: UDPPortComponents,
 ): Promise<BoundSocket> {
-  const socket = createSocket(isOfIPv6(address) ? "udp6" : "udp4");
+  const socket = createSocket({ type: isOfIPv6(address) ? "udp6" : "udp4", lookup: noLookup });
   return new Promise((resolve, reject) => {
     socket.once("error", (error) => {
       socket.close();
