@@ -476,7 +476,25 @@ describe("a running mesh", { skip: whyNot() }, () => {
   });
 
   it("leaves nothing behind after a reset, and does not change other programs' state", async () => {
+    const h1 = lab.host("h1");
+    await h1.run("ip", "link", "add", "lan", "type", "bridge");
+    await h1.run(
+      "ip",
+      "link",
+      "add",
+      "work0",
+      "master",
+      "lan",
+      "type",
+      "veth",
+      "peer",
+      "name",
+      "w0",
+    );
+    await h1.run("ip", "link", "add", "wvpn0", "type", "veth", "peer", "name", "w1");
     for (const host of lab.hosts) await host.reset();
+    // Each command fails if the link is gone.
+    for (const link of ["work0", "wvpn0", "lan"]) await h1.run("ip", "link", "delete", link);
     for (const host of lab.hosts) {
       const left = await host.fingerprint();
       assert.doesNotMatch(left, /weft|wv|9338|proto 147|10\.255\.0/);

@@ -31,6 +31,9 @@ import { plan, sizeOf } from "./plan/kernel-plan.ts";
 import { KernelQueries } from "./trace/kernel-queries.ts";
 import type { PortTraffic } from "./trace/port-traffic.ts";
 
+/** The link of another program may have the same prefix, and a reset must not delete it. */
+const OWN_TASK_LINK = new RegExp(`^${TASK_LINK_PREFIX}[0-9a-f]+$`);
+
 export interface AppliedReport {
   readonly revision: number;
   /** Number of executed commands. 0 if the kernel had the state already. */
@@ -103,7 +106,7 @@ export class Datapath {
     await turns.take(async () => {
       turns.noteChange();
       const { state, links } = await this.#kernel.readBack();
-      const taskLinks = [...links].filter((name) => name.startsWith(TASK_LINK_PREFIX));
+      const taskLinks = [...links].filter((name) => OWN_TASK_LINK.test(name));
       removeOffload(links);
       await executor.clear(plan(state, EMPTY_STATE), taskLinks, [...state.endpoints.keys()]);
       await overlays.reset();

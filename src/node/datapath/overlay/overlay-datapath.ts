@@ -62,7 +62,7 @@ interface Difference {
   readonly fast: FastScope;
 }
 
-const OWN_LINKS = new RegExp(`^(${BRIDGE_PREFIX}|${TUNNEL_PREFIX}|${PORT_PREFIX})[0-9a-f]{6}`);
+const OWN_LINKS = new RegExp(`^(${BRIDGE_PREFIX}|${TUNNEL_PREFIX}|${PORT_PREFIX})[0-9a-f]{6,}$`);
 
 export class OverlayDatapath {
   readonly #nft: Nft;
@@ -140,16 +140,11 @@ export class OverlayDatapath {
   /** Removes everything from the host. Rules in containers end with them. */
   async reset(): Promise<void> {
     await this.#sandboxes.stop();
-    const [state, rules] = await this.#read();
-    const names = new Set([
-      ...state.ports.keys(),
-      ...state.tunnels.keys(),
-      ...state.bridges.keys(),
-    ]);
-    for (const name of linkNames()) if (OWN_LINKS.test(name)) names.add(name);
+    const rules = await this.#readRules();
+    const names = [...linkNames()].filter((name) => OWN_LINKS.test(name));
     await this.#fastPath.reset();
     await commit(this.#nft, planTransaction(rules, new Map()));
-    await hostNetwork.remove([...names].map((name) => ({ kind: "link.delete", name })));
+    await hostNetwork.remove(names.map((name) => ({ kind: "link.delete", name })));
     this.#actual = undefined;
     this.#lists.forget();
   }
