@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { ipv6Of } from "../../src/shared/mesh/ipv6.ts";
+import { kernelContract, TASKS } from "../sim/cluster/edges/kernel-contract.ts";
 import {
   CLIENT,
   CONTAINER_PORT,
@@ -23,13 +24,6 @@ const ON_H2 = 8081;
 const BY_NOBODY = 8082;
 const BY_ALL = 8083;
 const IN_HOST_MODE = 8090;
-
-const TASKS = [
-  { name: "a1", host: "h1", address: "10.255.0.10" },
-  { name: "x1", host: "h1", address: "10.255.0.20" },
-  { name: "b2", host: "h2", address: "10.255.0.11" },
-  { name: "c3", host: "h3", address: "10.255.0.12" },
-] as const;
 
 const H1 = "192.168.99.100";
 const H2 = "192.168.99.101";
@@ -238,5 +232,25 @@ describe("a published port", { skip: whyNot() }, () => {
       assert.equal(answers[0], answers[3]);
       assert.equal(new Set(answers).size, 3, answers.join(", "));
     }
+  });
+
+  // This test replaces the lab's services, so it comes last.
+  it("passes the contract of the simulated kernel", async () => {
+    await mesh.tunnelOver("IPv4");
+    await kernelContract({
+      apply: (host, view) => lab.host(host).apply(view),
+      async connect(host, port, deadlineMs) {
+        const ask = { protocol: "tcp", address: lab.host(host).address, port, deadlineMs } as const;
+        const fates: string[] = [];
+        // 45 connections miss one of three tasks once in 28 million times.
+        while (fates.length < 45) {
+          const answer = await place("client").ask(ask);
+          if (answer === "ECONNREFUSED") return [...fates, "refused"];
+          if (answer === "no answer") return [...fates, "waits"];
+          fates.push(answer.replace(CLIENT, "client"));
+        }
+        return fates;
+      },
+    });
   });
 });

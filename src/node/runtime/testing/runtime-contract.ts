@@ -1,9 +1,9 @@
 /**
- * The behaviour of every runtime, as one suite. It runs on the fake beside the code, and on a Docker Engine in test/e2e.
- * Each runtime has its own way to run the programs.
+ * The behaviour of every runtime, as one suite. It runs on the fake beside the code, on the simulation's Engine, and on a
+ * Docker Engine in test/e2e. Each runtime has its own way to run the programs.
  */
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
+import { describe, it as nodeIt } from "node:test";
 import { NotFoundError } from "../../../base/errors.ts";
 import type { ContainerConfig, ContainerEvent, ContainerState, Runtime } from "../runtime.ts";
 
@@ -27,6 +27,8 @@ export interface ContractHarness {
   runtime(): Runtime;
   /** The part of a container's config that runs the program. */
   program(program: ContractProgram): Partial<ContainerConfig>;
+  /** Declares a test, for a runtime that needs surroundings of its own. `it` of node:test when absent. */
+  readonly it?: (name: string, run: () => Promise<void>) => void;
 }
 
 /** Longer waits count as failures, also on a real Engine. */
@@ -34,6 +36,7 @@ const DEADLINE_MS = 90_000;
 const ALL_LOGS = { stdout: true, stderr: true, follow: false, timestamps: true };
 
 export function runtimeContract(name: string, harness: ContractHarness): void {
+  const { it = nodeIt } = harness;
   let made = 0;
   const make = (program: ContractProgram): ContainerConfig => {
     made += 1;

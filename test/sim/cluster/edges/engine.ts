@@ -1,11 +1,11 @@
 /**
- * A host's Docker Engine: the fake runtime that passes the runtime's contract, with operations that take time. Its
- * containers get links from the keeper, and run programs.
+ * A host's Docker Engine: the fake runtime, with operations that take time. Its containers get links from the keeper, and
+ * run programs. It passes the runtime's contract in units/engine.cases.ts.
  */
 import { createServer } from "node:http";
 import type { Random } from "../../../../src/base/random.ts";
 import type { FakeKeeper } from "../../../../src/node/agent/testing/fakes.ts";
-import type { ContainerConfig, RuntimeNetwork } from "../../../../src/node/runtime/runtime.ts";
+import type { RuntimeNetwork } from "../../../../src/node/runtime/runtime.ts";
 import {
   type FakeOperation,
   FakeRuntime,
@@ -28,7 +28,7 @@ const OPERATION_MS: Readonly<Record<FakeOperation, number>> = {
   stop: 20,
   remove: 100,
 };
-/** The time from the first listening socket to a passed health check. */
+/** The time from the first listening socket to the result of a health check. */
 const HEALTHY_MS = 500;
 
 export class Engine extends FakeRuntime {
@@ -40,18 +40,24 @@ export class Engine extends FakeRuntime {
   onStop: (program: Program) => void = () => {};
   readonly #host: Host;
   readonly #keeper: FakeKeeper;
+  readonly #images: typeof IMAGES;
   readonly #random: Random;
   readonly #vnis = new Map<string, number | undefined>();
   #lastPid = 1_000;
 
-  constructor(host: Host, keeper: FakeKeeper) {
+  constructor(host: Host, keeper: FakeKeeper, images = IMAGES) {
     super({
-      images: Object.keys(IMAGES),
-      program: (config) => (imageOf(config).hasHealthCheck ? { health: "starting" } : {}),
+      images: Object.keys(images),
+      program: ({ image }) => {
+        // The program's end and its health come later, in `#run`.
+        const { exitCode: _exitCode, health, ...atStart } = images[image] as Image;
+        return { ...atStart, health: health === undefined ? "none" : "starting" };
+      },
       before: (operation) => this.#take(OPERATION_MS[operation] * this.slowness),
     });
     this.#host = host;
     this.#keeper = keeper;
+    this.#images = images;
     this.#random = fork(host.world.random);
   }
 
@@ -90,8 +96,10 @@ export class Engine extends FakeRuntime {
     this.onStop(program);
     this.signal(taskID);
     program.listen(false);
-    await this.#take(Math.min(imageOf(program.config).stopMs, graceMs + 1));
-    if (!program.hasEnded) this.exit(taskID, 0);
+    const { stopMs, codeOnSignal = 0 } = this.#imageOf(program);
+    const neededMs = duration(this.#random, stopMs / 10, stopMs);
+    await this.#host.world.sleep(Math.min(neededMs, graceMs));
+    if (!program.hasEnded) this.exit(taskID, neededMs > graceMs ? 137 : codeOnSignal);
   }
 
   override async remove(containerID: string): Promise<void> {
@@ -123,15 +131,15 @@ export class Engine extends FakeRuntime {
   }
 
   async #run(program: Program): Promise<void> {
-    const { startMs, isBroken, hasHealthCheck } = imageOf(program.config);
+    const { startMs, exitCode, health } = this.#imageOf(program);
     const { taskID } = program.config;
     await this.#take(startMs);
     if (program.hasEnded) return;
-    if (isBroken) return this.exit(taskID, 1);
+    if (exitCode !== undefined) return this.exit(taskID, exitCode);
     program.listen(true);
-    if (!hasHealthCheck) return;
+    if (health === undefined) return;
     await this.#take(HEALTHY_MS);
-    if (program.isListening) this.setHealth(taskID, "healthy");
+    if (program.isListening) this.setHealth(taskID, health);
   }
 
   /** Gives the keeper the links of the running containers, as the Engine's calls to its plugin do. */
@@ -155,8 +163,8 @@ export class Engine extends FakeRuntime {
   #note({ config }: Program, what: string): void {
     currentProcess().note(`${config.name} (${config.image}) ${what}`);
   }
-}
 
-function imageOf({ image }: ContainerConfig): Image {
-  return IMAGES[image] as Image;
+  #imageOf({ config }: Program): Image {
+    return this.#images[config.image] as Image;
+  }
 }

@@ -1,26 +1,28 @@
 /** The programs in containers, as the agent sees them in /proc and as clients reach them. */
 import type { ContainerConfig } from "../../../../src/node/runtime/runtime.ts";
+import type { FakeProgram } from "../../../../src/node/runtime/testing/fake-runtime.ts";
 import type { Host } from "../world/host.ts";
 
 /** Every program listens on this port. */
 export const TARGET_PORT = 80;
 
-export interface Image {
+export interface Image extends Pick<FakeProgram, "codeOnSignal" | "output" | "startError"> {
   /** The longest time from the start until the program listens. */
   readonly startMs: number;
   /** The longest time from the stop signal to its end. */
   readonly stopMs: number;
-  readonly hasHealthCheck?: true;
-  /** The program exits with an error instead of listening. */
-  readonly isBroken?: true;
+  /** The result of its health check, if it has one. */
+  readonly health?: "healthy" | "unhealthy";
+  /** The program exits with this code instead of listening. */
+  readonly exitCode?: number;
 }
 
 /** The images of the registry. */
 export const IMAGES: Readonly<Record<string, Image>> = {
   "quick:latest": { startMs: 50, stopMs: 20 },
   "slow:latest": { startMs: 3_000, stopMs: 3_000 },
-  "checked:latest": { startMs: 2_000, stopMs: 500, hasHealthCheck: true },
-  "broken:latest": { startMs: 100, stopMs: 20, isBroken: true },
+  "checked:latest": { startMs: 2_000, stopMs: 500, health: "healthy" },
+  "broken:latest": { startMs: 100, stopMs: 20, exitCode: 1 },
 };
 
 const LISTEN = "0A";
