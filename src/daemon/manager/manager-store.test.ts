@@ -12,7 +12,7 @@ import { missingEtcd, withDirectory } from "../../manager/etcd/testing/with-etcd
 import { makeCluster } from "../../shared/cluster/testing/factories.ts";
 import { createCluster } from "../life/new-cluster.ts";
 
-const MOVER = fileURLToPath(new URL("testing/store-mover.ts", import.meta.url));
+const MOVER = fileURLToPath(new URL("../testing/store-mover.ts", import.meta.url));
 
 test(
   "kill -9 at each step of a move between SQLite and etcd loses no acknowledged write",
