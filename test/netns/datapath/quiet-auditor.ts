@@ -21,25 +21,30 @@ interface Activity {
   audits: number;
   /** The time of the auditor's clock while it stands still. */
   stoppedAt?: number | undefined;
+  /** How long that clock has stood still before. */
+  behindMs: number;
 }
 
 export class QuietAuditor extends Auditor {
   readonly #activity: Activity;
 
   constructor(datapath: Audited, log: Logger) {
-    const activity: Activity = { due: new Set(), running: 0, audits: 0 };
+    const activity: Activity = { due: new Set(), running: 0, audits: 0, behindMs: 0 };
     super({ datapath: watched(datapath, activity), clock: watchedClock(activity), log });
     this.#activity = activity;
   }
 
   /** Until the next `rest`, delayed events do not become due. So a slow test acts like a fast keeper. */
   stopClock(): void {
-    this.#activity.stoppedAt = systemClock.monotonic();
+    this.#activity.stoppedAt = systemClock.monotonic() - this.#activity.behindMs;
   }
 
   /** Resolves when no audit runs or is due, with the number of audits so far. */
   async rest(): Promise<number> {
     const activity = this.#activity;
+    // A jump of the clock would end the wait for the last line of a transaction.
+    if (activity.stoppedAt !== undefined)
+      activity.behindMs = systemClock.monotonic() - activity.stoppedAt;
     activity.stoppedAt = undefined;
     let since = performance.now();
     while (performance.now() - since < REST_MS) {
@@ -71,7 +76,7 @@ function watchedClock(activity: Activity): Clock {
   const { due } = activity;
   return {
     ...systemClock,
-    monotonic: () => activity.stoppedAt ?? systemClock.monotonic(),
+    monotonic: () => activity.stoppedAt ?? systemClock.monotonic() - activity.behindMs,
     timer(name, delayMs, callback) {
       if (name === "datapath audit") return { cancel() {} };
       const cancel = () => {

@@ -144,13 +144,17 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
       await host.run("ip", "link", "delete", local.link);
       await host.apply(base);
     };
-    assert.deepEqual([await host.auditsOf(start), await host.auditsOf(end)], [0, 0]);
     for (const damage of [`ip route del ${B2}`, "nft flush chain inet weft nat_output"]) {
       await host.rest();
       const remoteOnly = { ...view, localLinks: base.localLinks };
       await Promise.all([host.apply(remoteOnly), host.run(...damage.split(" ")), host.apply(base)]);
       await untilSound();
     }
+    // A new host has causes of its own: `nft monitor` starts, and the uplink's addresses become usable.
+    const isSettled = async () =>
+      (await host.run("ip", "address", "show", "dev", "eth0", "tentative")) === "";
+    await until(isSettled, { what: "the end of duplicate address detection" });
+    assert.deepEqual([await host.auditsOf(start), await host.auditsOf(end)], [0, 0]);
   });
 
   for (const [what, ...commands] of DAMAGES) {
