@@ -30,7 +30,8 @@ describe("a program", () => {
   it("has this process' environment, and ignores no signal", async () => {
     process.env["WEFT_TEST_WORD"] = "word";
     const { stdout } = await shell("echo $WEFT_TEST_WORD; grep SigIgn /proc/self/status");
-    assert.match(stdout, /^word\nSigIgn:\s0+$/m);
+    // Signals from 32 on belong to the C library, and stay as the caller of the tests has left them.
+    assert.match(stdout, /^word\nSigIgn:\s[0-9a-f]{8}[08]0{7}$/m);
   });
 
   it("runs beside many others, each with its own result", async () => {
