@@ -79,8 +79,10 @@ function watchedClock(activity: Activity): Clock {
     monotonic: () => activity.stoppedAt ?? systemClock.monotonic() - activity.behindMs,
     timer(name, delayMs, callback) {
       if (name === "datapath audit") return { cancel() {} };
+      // A new monitor needs real time until it listens.
+      const hurry = () => (name === "monitor listens" ? undefined : fire());
       const cancel = () => {
-        due.delete(fire);
+        due.delete(hurry);
         timer.cancel();
       };
       const fire = () => {
@@ -88,7 +90,7 @@ function watchedClock(activity: Activity): Clock {
         callback();
       };
       const timer = systemClock.timer(name, delayMs, fire);
-      if (DUE.includes(name)) due.add(fire);
+      if (DUE.includes(name)) due.add(hurry);
       return { cancel };
     },
   };

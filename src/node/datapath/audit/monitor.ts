@@ -15,6 +15,11 @@ const STABLE_MS = 10_000;
  * The tool does not report when it starts listening. After this time it does, and earlier changes need one more audit.
  */
 const LISTENS_MS = 1_000;
+/**
+ * When a rule is deleted, the tool forgets the sets that the rule has used. It then prints this for each change of their
+ * elements, Weft's own included. A new process knows the sets again.
+ */
+const FORGOTTEN_SET = /^W: .*(unknown set|Set not found)/;
 /** The kernel kills the tool when the daemon ends. */
 const TIED = ["setpriv", "--pdeathsig", "KILL"];
 
@@ -77,7 +82,17 @@ export class Monitor implements Startable {
     if (!stdout || !stderr) return;
     createInterface({ input: stdout }).on("line", this.#components.onLine);
     // The tool reports a full event buffer on stderr and continues.
-    createInterface({ input: stderr }).on("line", () => onGap());
+    createInterface({ input: stderr }).on("line", (line) => {
+      onGap();
+      if (FORGOTTEN_SET.test(line)) this.#replace(child);
+    });
+  }
+
+  #replace(child: ChildProcess): void {
+    const hasEnded = child.exitCode !== null || child.signalCode !== null;
+    if (child !== this.#child || this.#stopped || hasEnded) return;
+    child.removeAllListeners("exit").kill("SIGKILL");
+    this.start();
   }
 
   #again(why: Readonly<Record<string, unknown>>): void {
