@@ -32,6 +32,8 @@ export interface Calm {
   readonly entries: Set<SimNode>;
   /** Published ports, by the name of their service. */
   readonly ports: Map<string, number>;
+  /** A service that keeps a serving task throughout, so that none of its clients may wait. */
+  readonly uninterrupted?: string;
 }
 
 export class Cluster {
@@ -43,6 +45,8 @@ export class Cluster {
   readonly counts = new Map<string, number>();
   /** Called before any program gets its stop signal from a daemon. */
   onStop: (program: Program) => void = () => {};
+  /** Called when a user sends a request that changes something. */
+  onChange: (() => void) | undefined;
 
   constructor(world: World) {
     this.world = world;
@@ -104,6 +108,7 @@ export class Cluster {
 
   /** Sends a request to the API's socket on that host. Rejects with CommandError if no answer comes. */
   async api<T>(node: SimNode, method: string, path: string, body?: unknown): Promise<Answer<T>> {
+    if (method !== "GET") this.onChange?.();
     const docker = node.host.spawn("docker", () => {});
     const late = this.world.at(ANSWER_MS_MAX, () => docker.kill());
     try {

@@ -16,6 +16,8 @@ export interface Repertoire {
 export interface Round {
   readonly name: string;
   readonly weight: number;
+  /** Commands that the round needs first. The cluster converges after them. */
+  prepare?(cluster: Cluster, random: Random): Promise<void>;
   play(cluster: Cluster, random: Random, repertoire: Repertoire): Promise<void>;
 }
 
@@ -54,7 +56,7 @@ export async function operate(cluster: Cluster, random: Random, operations: read
   }
 }
 
-async function operateOnce(
+export async function operateOnce(
   cluster: Cluster,
   random: Random,
   operations: readonly Operation[],

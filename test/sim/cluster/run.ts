@@ -11,6 +11,7 @@ import { nextChore } from "./operations/chores.ts";
 import { OPERATIONS } from "./operations/index.ts";
 import type { Operation } from "./operations/operation.ts";
 import { createService } from "./operations/services.ts";
+import { OVERLAP_ROUNDS } from "./overlaps.ts";
 import { attempt, ROUNDS } from "./rounds.ts";
 import { chooseSize, formCluster, type Size } from "./setup.ts";
 import { between, chance, fork, pickByWeight } from "./world/chance.ts";
@@ -47,7 +48,7 @@ export function runSeed(init: SimulationInit): Promise<Outcome> {
     const some = <T>(all: readonly T[]) => all.filter(() => chance(random, 0.7));
     const isAllowed = (operation: Operation) =>
       !init.keepsRoles || !ROLE_OPERATIONS.includes(operation);
-    const kinds = init.keepsRoles ? ROUNDS : [...ROUNDS, ...MANAGER_ROUNDS];
+    const kinds = [...ROUNDS, ...OVERLAP_ROUNDS, ...(init.keepsRoles ? [] : MANAGER_ROUNDS)];
     const repertoire = { operations: some(OPERATIONS).filter(isAllowed), faults: some(FAULTS) };
     for (let left = between(random, 1, 4); left > 0; left--)
       await attempt(cluster, () => createService(cluster, random));
@@ -56,6 +57,10 @@ export function runSeed(init: SimulationInit): Promise<Outcome> {
     for (let number = 1; number <= rounds; number++) {
       const round = pickByWeight(random, kinds);
       cluster.note(`ROUND ${number}: ${round?.name}`);
+      if (round?.prepare !== undefined) {
+        await round.prepare(cluster, fork(random));
+        await converge();
+      }
       await round?.play(cluster, fork(random), repertoire);
       await converge();
     }

@@ -37,6 +37,7 @@ export function connections(cluster: Cluster): Check {
         return problem === undefined ? undefined : fail(problem);
       }
       if (arrival.kind !== "held") return fail(`is ${arrival.kind}: ${arrival.why}`);
+      if (calm.uninterrupted === service) return fail("waits, although a task was serving");
       await world.sleep(SYN_AGAIN_MS);
     }
     fail(`has no answer after ${WAIT_MS_MAX} ms`);
@@ -45,6 +46,7 @@ export function connections(cluster: Cluster): Check {
   async function request(program: Program, service: string, seenAs: string) {
     const task = `${program.config.name} on ${program.host.name}`;
     if (program.service !== service) return `reaches ${task}`;
+    if (program.isHanging) return `reaches the unhealthy ${task}`;
     if (!program.isListening) return `is refused by ${task}`;
     if (!isClientAddress(seenAs)) return `appears as ${seenAs} to ${task}`;
     const close = program.accept(world.network.ephemeralPort());

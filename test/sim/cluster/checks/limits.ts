@@ -4,12 +4,13 @@ import type { Cluster } from "../cluster.ts";
 import type { Program } from "../edges/programs.ts";
 import { victim } from "../faults/fault.ts";
 import type { SimNode } from "../node.ts";
-import { kindOf } from "../operations/specs.ts";
+import { type Kind, kindOf } from "../operations/specs.ts";
 import { pick } from "../world/chance.ts";
 import { Violation } from "./check.ts";
 
 const DEAD_NODE_MS = 3_000;
 const REPLACED_MS = 5_000;
+const REPLACED_WITH_MOUNT_MS = 35_000;
 const STOPPED_ENDPOINT_MS = 200;
 /** Two nodes cannot tell which of them has failed. */
 const NODES_MIN = 3;
@@ -33,7 +34,13 @@ export async function killHost(cluster: Cluster, node: SimNode): Promise<void> {
   cluster.count("dead hosts");
   await cluster.world.sleep(REPLACED_MS - DEAD_NODE_MS);
   // The first node is the only one that always takes tasks.
-  if (hasLeader && node !== cluster.nodes[0]) requireReplaced(cluster, programs);
+  if (hasLeader && node !== cluster.nodes[0]) {
+    requireReplaced(cluster, programs, "web", REPLACED_MS);
+    if (lost.some(({ service }) => kindOf(service) === "files")) {
+      await cluster.world.sleep(REPLACED_WITH_MOUNT_MS - REPLACED_MS);
+      requireReplaced(cluster, programs, "files", REPLACED_WITH_MOUNT_MS);
+    }
+  }
   node.powerOn();
 }
 
@@ -62,12 +69,17 @@ function requireUnused(cluster: Cluster, dead: readonly Program[], when: string)
   }
 }
 
-function requireReplaced(cluster: Cluster, before: readonly Program[]): void {
+function requireReplaced(
+  cluster: Cluster,
+  before: readonly Program[],
+  kind: Kind,
+  afterMs: number,
+) {
   const count = (programs: readonly Program[], name: string) =>
     programs.filter(({ service }) => service === name).length;
   for (const name of new Set(before.map(({ service }) => service))) {
     const missing = count(before, name) - count(cluster.programs, name);
-    if (kindOf(name) === "web" && missing > 0)
-      throw new Violation(`${name} lacks ${missing} tasks ${REPLACED_MS} ms after a host has died`);
+    if (kindOf(name) === kind && missing > 0)
+      throw new Violation(`${name} lacks ${missing} tasks ${afterMs} ms after a host has died`);
   }
 }

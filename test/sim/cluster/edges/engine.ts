@@ -97,7 +97,9 @@ export class Engine extends FakeRuntime {
     this.signal(taskID);
     program.listen(false);
     const { stopMs, codeOnSignal = 0 } = this.#imageOf(program);
-    const neededMs = duration(this.#random, stopMs / 10, stopMs);
+    const neededMs = program.isHanging
+      ? Number.POSITIVE_INFINITY
+      : duration(this.#random, stopMs / 10, stopMs);
     await this.#host.world.sleep(Math.min(neededMs, graceMs));
     if (!program.hasEnded) this.exit(taskID, neededMs > graceMs ? 137 : codeOnSignal);
   }

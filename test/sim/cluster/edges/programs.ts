@@ -34,6 +34,8 @@ export class Program {
   readonly config: ContainerConfig;
   readonly pid: number;
   readonly startedAt: number;
+  /** A program that hangs answers no request and ignores its stop signal. */
+  isHanging = false;
   /** The clients' ports of open connections. */
   readonly #clients = new Set<number>();
   #isListening = false;

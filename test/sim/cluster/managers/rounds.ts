@@ -90,7 +90,7 @@ async function requireSettled(cluster: Cluster, event: string): Promise<void> {
 }
 
 /** In half of the calls, the daemons and their etcd get a CPU only now and then. */
-async function whileBusy(cluster: Cluster, random: Random, work: () => Promise<void>) {
+export async function whileBusy(cluster: Cluster, random: Random, work: () => Promise<void>) {
   const { world } = cluster;
   const done = new AbortController();
   const processes = cluster.nodes.flatMap((node) => [

@@ -1,4 +1,4 @@
-/** Operations on nodes: drain, restart of the daemon, leave and join, and the rotation of the root certificate. */
+/** Operations on nodes and on the cluster: drain, restart of the daemon, leave and join, and the rotation of the root. */
 import type { Random } from "../../../../src/base/random.ts";
 import { Violation } from "../checks/check.ts";
 import { type Cluster, CommandError } from "../cluster.ts";
@@ -29,6 +29,7 @@ export const NODE_OPERATIONS: readonly Operation[] = [
   {
     name: "restart a daemon",
     weight: 4,
+    keepsServing: true,
     async run(cluster, random) {
       const node = oneOf(random, chooseFrom(cluster, random));
       if (node.weft === undefined) throw new CommandError(`${node.name} has no daemon`);
@@ -59,11 +60,10 @@ export const NODE_OPERATIONS: readonly Operation[] = [
       await join(cluster, random, node, "Worker");
     },
   },
-  {
-    name: "rotate the root certificate",
-    weight: 0.3,
-    run: rotateRoot,
-  },
+];
+
+export const CLUSTER_OPERATIONS: readonly Operation[] = [
+  { name: "rotate the root certificate", weight: 0.3, keepsServing: true, run: rotateRoot },
 ];
 
 export async function rotateRoot(cluster: Cluster, random: Random): Promise<void> {

@@ -8,6 +8,8 @@ export interface Operation {
   readonly name: string;
   /** Its frequency beside the others. */
   readonly weight: number;
+  /** It leaves each service a serving task, if it has one. */
+  readonly keepsServing?: true;
   /** Rejects with CommandError if a command fails. It need not wait until the cluster has done the work. */
   run(cluster: Cluster, random: Random): Promise<void>;
 }

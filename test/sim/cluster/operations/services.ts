@@ -18,10 +18,11 @@ import {
 const SERVICES_MAX = 4;
 
 export const SERVICE_OPERATIONS: readonly Operation[] = [
-  { name: "create a service", weight: 3, run: createService },
+  { name: "create a service", weight: 3, keepsServing: true, run: createService },
   {
     name: "scale a service",
     weight: 4,
+    keepsServing: true,
     async run(cluster, random) {
       const name = anyService(cluster, random, ["web"]);
       await scale(cluster, random, name, replicas(random, cluster.nodes.length));
@@ -152,7 +153,7 @@ function serviceNamed(cluster: Cluster, name: string) {
   return cluster.objects?.list("service").find(({ spec }) => spec.name === name);
 }
 
-function anyService(cluster: Cluster, random: Random, kinds?: readonly Kind[]): string {
+export function anyService(cluster: Cluster, random: Random, kinds?: readonly Kind[]): string {
   const names = cluster.objects?.list("service").map(({ spec }) => spec.name) ?? [];
   const name = pick(random, names.filter((one) => kinds?.includes(kindOf(one)) ?? true).sort());
   if (name === undefined) throw new NotApplicable("there is no such service");

@@ -45,6 +45,9 @@ export const KINDS = {
     Mode: { Global: {} },
     EndpointSpec: { Ports: [{ TargetPort: TARGET_PORT, PublishMode: "host" }] },
   }),
+  /** One task with a writable mount, which moves after the default wait. */
+  files: (random: Random) =>
+    stateful(random, { Type: "volume", Source: "files", Target: "/files" }),
   /** One task with data on its node, which must never run twice. */
   db: (random: Random) => ({
     ...stateful(random, { Type: "volume", Source: "db", Target: "/data" }),

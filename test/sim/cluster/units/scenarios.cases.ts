@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import { killHost } from "../checks/limits.ts";
 import type { SimNode } from "../node.ts";
+import { setAvailability } from "../operations/nodes.ts";
 import { create } from "../operations/services.ts";
-import { webSpec } from "../operations/specs.ts";
+import { KINDS, webSpec } from "../operations/specs.ts";
 import { scenario } from "../scenario.ts";
 
 const THREE = { nodes: 3, managers: 1 };
@@ -18,6 +19,19 @@ scenario(
     await cluster.world.sleep(45_000);
     assert.deepEqual(problemsOf(right), []);
     assert.deepEqual(problemsOf(wrong), ["its clock is 100 s ahead of the manager's"]);
+  },
+);
+
+scenario(
+  "a task with a writable mount runs elsewhere 35 s after its host has died",
+  THREE,
+  async ({ cluster, random, converge }) => {
+    const [first, ...others] = cluster.nodes as [SimNode, ...SimNode[]];
+    await setAvailability(cluster, random, first, "drain");
+    await create(cluster, random, { Name: "files1", ...KINDS.files(random) });
+    await converge();
+    await cluster.world.sleep(10_000);
+    await killHost(cluster, others.find(({ engine }) => engine.programs.size > 0) as SimNode);
   },
 );
 
