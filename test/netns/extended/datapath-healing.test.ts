@@ -242,6 +242,8 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
   });
 
   it("restarts a killed monitor", async () => {
+    // The last damage may have ended the monitor. At rest, its successor runs.
+    await host.rest();
     const [first = assert.fail("no monitor")] = monitorsOf(host.daemonPid);
     process.kill(first, "SIGKILL");
     await until(async () => monitorsOf(host.daemonPid).some((pid) => pid !== first), {
