@@ -447,20 +447,22 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
   it("passes the rules on a host with IPsec policies, which only the host's hooks apply", async () => {
     const host = lab.host("h1");
     const policy = ["src", "203.0.113.1", "dst", "203.0.113.2", "dir", "out"] as const;
-    const kept = { name: "ipsec", protocol: "tcp", address: H1, port: LOCAL } as const;
-    await client.call({ call: "open", ...kept });
-    await client.call({ call: "say", name: kept.name });
-    const count = `meta l4proto tcp th dport ${TARGET_PORT} counter`;
-    const chain = `type filter hook forward priority -5; ${count};`;
+    const [name, from] = ["ipsec", CLIENT_PORT + 40];
+    await client.call({ call: "open", name, protocol: "tcp", address: H1, port: LOCAL, from });
+    // Connections of earlier tests may still send packets.
+    const chain = `type filter hook forward priority -5; tcp sport ${from} counter;`;
     await host.run("nft", `table inet mine { chain forward { ${chain} }; }`);
-    const seen = async () => {
-      await client.call({ call: "say", name: kept.name });
-      return /packets (\d+)/.exec(await host.run("nft", "list", "table", "inet", "mine"))?.[1];
+    const counted = async () =>
+      /packets (\d+)/.exec(await host.run("nft", "list", "table", "inet", "mine"))?.[1];
+    const skipsRules = async () => {
+      const before = await counted();
+      await client.call({ call: "say", name });
+      return (await counted()) === before;
     };
     try {
-      assert.equal(await seen(), "0");
+      await until(skipsRules, { what: "a request that skips the rules" });
       await host.run("ip", "xfrm", "policy", "add", ...policy);
-      assert.notEqual(await seen(), "0");
+      assert.equal(await skipsRules(), false);
       await host.run("ip", "xfrm", "policy", "delete", ...policy);
     } finally {
       await dropNothing(host);

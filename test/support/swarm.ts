@@ -177,6 +177,24 @@ export class Swarm implements AsyncDisposable {
     return (await explained(look, what, timeoutMs)).tasks;
   }
 
+  /**
+   * Waits until a service has converged and every node's kernel forwards to its tasks. The API shows a task as running
+   * a moment before that. It makes no connection, so it suits tests that count them.
+   */
+  async forwarding(name: string): Promise<RunningTask[]> {
+    const tasks = await this.converged(name);
+    const look = async () => {
+      const { Nodes, Services } = (await this.api("/weft/mesh")) as MeshAnswer;
+      const ports = Services.find(({ Name }) => Name === name)?.Ports ?? [];
+      const live = ports
+        .flatMap(({ Endpoints }) => Endpoints)
+        .filter(({ Kernels }) => Nodes.every(({ ID }) => Kernels[ID]?.State === "live"));
+      return tasks.every(({ id }) => live.some(({ TaskID }) => TaskID === id));
+    };
+    await until(look, { what: `every node to forward to ${name}`, timeoutMs: CONVERGED_MS });
+    return tasks;
+  }
+
   /** The running tasks of a service that should run. */
   async running(name: string): Promise<RunningTask[]> {
     const found: RunningTask[] = [];

@@ -207,7 +207,7 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
 
     test("new labels apply to the running task, and its drain timeout ends the wait", async () => {
       await swarm.docker("service", "scale", "--detach", "late=1");
-      const [before] = await swarm.converged("late");
+      const [before] = await swarm.forwarding("late");
       const talk = `sleep 1000 | busybox nc ${swarm.manager.ip} ${LATE}`;
       const client = await swarm.client().spawn(["sh", "-c", talk]);
       await connected();
@@ -274,7 +274,8 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
 
   async function create(name: string, port: string, script: string, options: readonly string[]) {
     const run = ["busybox", "sh", "-c", script];
-    return await swarm.create(name, "--publish", port, ...options, ...run);
+    await swarm.create(name, "--publish", port, ...options, ...run);
+    await swarm.forwarding(name);
   }
 
   /** Waits until `docker service ps` shows this error for a task of the service. */
