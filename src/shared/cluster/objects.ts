@@ -15,4 +15,5 @@ export * from "./objects/payload.ts";
 export * from "./objects/ports.ts";
 export * from "./objects/service.ts";
 export * from "./objects/task.ts";
+export * from "./objects/task-findings.ts";
 export * from "./objects/volume.ts";

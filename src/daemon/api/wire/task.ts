@@ -46,6 +46,7 @@ type ShownStatus = Omit<
   | "unchecked"
   | "ipv6Ports"
   | "ipv6PortsSCTP"
+  | "findings"
 >;
 
 const taskStatus: Codec<ShownStatus> = struct<ShownStatus>("swarm.TaskStatus", {

@@ -5,6 +5,7 @@ import type { LocalNetwork } from "./network.ts";
 import type { GenericResource } from "./node.ts";
 import type { PortConfig } from "./ports.ts";
 import type { Endpoint, TaskSpec } from "./service.ts";
+import type { TaskFindings } from "./task-findings.ts";
 import type { VolumeAttachment } from "./volume.ts";
 
 /** In order. A task's state never goes back (SwarmKit: design/task_model.md). `remove` is only a desired state. */
@@ -74,6 +75,7 @@ export interface TaskStatus {
   readonly ipv6Ports?: readonly string[];
   /** Only managers of 0.2.0 store SCTP ports apart from the others. */
   readonly ipv6PortsSCTP?: readonly string[];
+  readonly findings?: TaskFindings;
 }
 
 /** All target ports that answer over IPv6. */

@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weft.proto.
  */
 export const file_weft: GenFile = /*@__PURE__*/
-  fileDesc("Cgp3ZWZ0LnByb3RvEgd3ZWZ0LnYxIh0KG0dldFJvb3RDQUNlcnRpZmljYXRlUmVxdWVzdCIzChxHZXRSb290Q0FDZXJ0aWZpY2F0ZVJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJIt4BChtJc3N1ZU5vZGVDZXJ0aWZpY2F0ZVJlcXVlc3QSCwoDY3NyGAEgASgJEg0KBXRva2VuGAIgASgJEhQKDGF2YWlsYWJpbGl0eRgDIAEoCRIWCg5hZHZlcnRpc2VfYWRkchgEIAEoCRITCgtob3N0X3JvdXRlcxgFIAMoCRIWCg5kYXRhX3BhdGhfYWRkchgGIAEoCRIUCgxtYW5hZ2VyX3BvcnQYFCABKA0SGwoTZXhwaXJlZF9jZXJ0aWZpY2F0ZRgVIAEoCRIVCg1yZW5ld2FsX3Rva2VuGBYgASgJIkQKHElzc3VlTm9kZUNlcnRpZmljYXRlUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRITCgtjZXJ0aWZpY2F0ZRgCIAEoCSLHAwoKQWdlbnRGcmFtZRIfCgVoZWxsbxgBIAEoCzIOLndlZnQudjEuSGVsbG9IABIhCgZyZXBvcnQYAiABKAsyDy53ZWZ0LnYxLlJlcG9ydEgAEicKCWhlYXJ0YmVhdBgDIAEoCzISLndlZnQudjEuSGVhcnRiZWF0SAASIQoGcmVzeW5jGAQgASgLMg8ud2VmdC52MS5SZXN5bmNIABIfCgVsZWF2ZRgFIAEoCzIOLndlZnQudjEuTGVhdmVIABIqCgtrZXJuZWxfbWVzaBgGIAEoCzITLndlZnQudjEuS2VybmVsTWVzaEgAEiwKDHRyYWNlX2Fuc3dlchgIIAEoCzIULndlZnQudjEuVHJhY2VBbnN3ZXJIABI9ChVnb3NzaXBfa2V5c19pbnN0YWxsZWQYFCABKAsyHC53ZWZ0LnYxLkdvc3NpcEtleXNJbnN0YWxsZWRIABIhCgZhdHRhY2gYHiABKAsyDy53ZWZ0LnYxLkF0dGFjaEgAEiEKBmRldGFjaBgfIAEoCzIPLndlZnQudjEuRGV0YWNoSAASIQoGaG9sZGVyGCAgASgLMg8ud2VmdC52MS5Ib2xkZXJIAEIGCgRraW5kIi4KC1RyYWNlQW5zd2VyEhAKCHF1ZXN0aW9uGAEgASgNEg0KBXRyYWNlGAIgASgMIiwKCktlcm5lbE1lc2gSEAoIcXVlc3Rpb24YASABKA0SDAoEbWVzaBgCIAEoDCJdCgVIZWxsbxITCgtkZXNjcmlwdGlvbhgBIAEoDBIWCg5hZHZlcnRpc2VfYWRkchgCIAEoCRIWCg5kYXRhX3BhdGhfYWRkchgDIAEoCRIPCgd2ZXJzaW9uGAQgASgJIoECCgZSZXBvcnQSEAoIc2VxdWVuY2UYASABKA0SKwoIc3RhdHVzZXMYAiADKAsyGS53ZWZ0LnYxLlRhc2tTdGF0dXNSZXBvcnQSHQoQYXBwbGllZF9yZXZpc2lvbhgDIAEoBEgAiAEBEiwKDXBvcnRfcHJvYmxlbXMYBCABKAsyFS53ZWZ0LnYxLlBvcnRQcm9ibGVtcxIYCgtkZXNjcmlwdGlvbhgFIAEoDEgBiAEBEiwKDXBlZXJfcHJvYmxlbXMYFCABKAsyFS53ZWZ0LnYxLlBlZXJQcm9ibGVtc0ITChFfYXBwbGllZF9yZXZpc2lvbkIOCgxfZGVzY3JpcHRpb24ipQIKEFRhc2tTdGF0dXNSZXBvcnQSDwoHdGFza19pZBgBIAEoCRIRCgl0aW1lc3RhbXAYAiABKAkSDQoFc3RhdGUYAyABKAkSDwoHbWVzc2FnZRgEIAEoCRIQCgNlcnIYBSABKAlIAIgBARIrCgljb250YWluZXIYBiABKAsyGC53ZWZ0LnYxLkNvbnRhaW5lclN0YXR1cxImCgVwb3J0cxgHIAEoCzIXLndlZnQudjEuUHVibGlzaGVkUG9ydHMSEQoJdW5oZWFsdGh5GAggASgIEhIKCmlwdjZfcG9ydHMYCSADKAkSDwoHcmVuZXdlZBgKIAEoCBITCgtpbnRlcnJ1cHRlZBgLIAEoCBIRCgl1bmNoZWNrZWQYDCABKAhCBgoEX2VyciJ9Cg9Db250YWluZXJTdGF0dXMSGQoMY29udGFpbmVyX2lkGAEgASgJSACIAQESEAoDcGlkGAIgASgFSAGIAQESFgoJZXhpdF9jb2RlGAMgASgFSAKIAQFCDwoNX2NvbnRhaW5lcl9pZEIGCgRfcGlkQgwKCl9leGl0X2NvZGUiNwoOUHVibGlzaGVkUG9ydHMSJQoFcG9ydHMYASADKAsyFi53ZWZ0LnYxLlB1Ymxpc2hlZFBvcnQimAEKDVB1Ymxpc2hlZFBvcnQSEQoEbmFtZRgBIAEoCUgAiAEBEhAKCHByb3RvY29sGAIgASgJEhMKC3RhcmdldF9wb3J0GAMgASgNEhsKDnB1Ymxpc2hlZF9wb3J0GAQgASgNSAGIAQESFAoMcHVibGlzaF9tb2RlGAUgASgJQgcKBV9uYW1lQhEKD19wdWJsaXNoZWRfcG9ydCI2CgxQZWVyUHJvYmxlbXMSJgoIcHJvYmxlbXMYASADKAsyFC53ZWZ0LnYxLlBlZXJQcm9ibGVtIjkKC1BlZXJQcm9ibGVtEgwKBGtpbmQYASABKAkSDAoEcGVlchgCIAEoCRIOCgZkZXRhaWwYAyABKAkiNgoMUG9ydFByb2JsZW1zEiYKCHByb2JsZW1zGAEgAygLMhQud2VmdC52MS5Qb3J0UHJvYmxlbSJHCgtQb3J0UHJvYmxlbRIQCghwcm90b2NvbBgBIAEoCRIWCg5wdWJsaXNoZWRfcG9ydBgCIAEoDRIOCgZyZWFzb24YAyABKAkiHQoJSGVhcnRiZWF0EhAKCGNsb2NrX21zGAEgASgEIggKBlJlc3luYyIHCgVMZWF2ZSL/BQoMTWFuYWdlckZyYW1lEiMKB3dlbGNvbWUYASABKAsyEC53ZWZ0LnYxLldlbGNvbWVIABIrCgthc3NpZ25tZW50cxgCIAEoCzIULndlZnQudjEuQXNzaWdubWVudHNIABIdCgRtZXNoGAMgASgLMg0ud2VmdC52MS5NZXNoSAASGwoDYWNrGAQgASgLMgwud2VmdC52MS5BY2tIABItCgloZWFydGJlYXQYBSABKAsyGC53ZWZ0LnYxLkhlYXJ0YmVhdEFuc3dlckgAEiUKCG1hbmFnZXJzGAYgASgLMhEud2VmdC52MS5NYW5hZ2Vyc0gAEjAKDnN1YnNjcmliZV9sb2dzGAcgASgLMhYud2VmdC52MS5TdWJzY3JpYmVMb2dzSAASNAoQdW5zdWJzY3JpYmVfbG9ncxgIIAEoCzIYLndlZnQudjEuVW5zdWJzY3JpYmVMb2dzSAASHQoEcm9sZRgJIAEoCzINLndlZnQudjEuUm9sZUgAEiMKB3JlbW92ZWQYCiABKAsyEC53ZWZ0LnYxLlJlbW92ZWRIABIxCg9hc2tfa2VybmVsX21lc2gYDCABKAsyFi53ZWZ0LnYxLkFza0tlcm5lbE1lc2hIABIjCgdvdmVybGF5GA0gASgLMhAud2VmdC52MS5PdmVybGF5SAASJgoJYXNrX3RyYWNlGA4gASgLMhEud2VmdC52MS5Bc2tUcmFjZUgAEioKC2dvc3NpcF9rZXlzGBQgASgLMhMud2VmdC52MS5Hb3NzaXBLZXlzSAASJQoIYXR0YWNoZWQYHiABKAsyES53ZWZ0LnYxLkF0dGFjaGVkSAASHwoFdHJ1c3QYKCABKAsyDi53ZWZ0LnYxLlRydXN0SAASJQoIbmV0d29ya3MYKSABKAsyES53ZWZ0LnYxLk5ldHdvcmtzSAASKgoLdHVubmVsX2tleXMYMiABKAsyEy53ZWZ0LnYxLlR1bm5lbEtleXNIABIQCghzZXF1ZW5jZRgLIAEoDUIGCgRraW5kIhwKCE5ldHdvcmtzEhAKCG5ldHdvcmtzGAEgAygMIocBCgpUdW5uZWxLZXlzEhAKCGNvbXBsZXRlGAEgASgIEhIKCmdlbmVyYXRpb24YAiABKA0SFgoOZGF0YV9wYXRoX3BvcnQYAyABKA0SJQoJcHV0X25vZGVzGAQgAygLMhIud2VmdC52MS5LZXllZE5vZGUSFAoMcmVtb3ZlX25vZGVzGAUgAygJIngKCUtleWVkTm9kZRIPCgdub2RlX2lkGAEgASgJEhYKDnR1bm5lbF9hZGRyZXNzGAIgASgJEiAKBGtleXMYAyADKAsyEi53ZWZ0LnYxLlB1YmxpY0tleRISCgpzZW5kc193aXRoGAQgASgNEgwKBGRvd24YBSABKAgiLAoJUHVibGljS2V5EhIKCmdlbmVyYXRpb24YASABKA0SCwoDa2V5GAIgASgMIj8KBVRydXN0Eg0KBXJvb3RzGAEgASgJEg4KBmlzc3VlchgCIAEoCRIXCg9yZW5ld193aXRoaW5fbXMYAyABKA0ijgEKB1dlbGNvbWUSEgoKc2Vzc2lvbl9pZBgBIAEoCRIMCgRyb2xlGAIgASgJEiMKCG1hbmFnZXJzGAMgASgLMhEud2VmdC52MS5NYW5hZ2VycxIrCgloZWFydGJlYXQYBCABKAsyGC53ZWZ0LnYxLkhlYXJ0YmVhdEFuc3dlchIPCgd2ZXJzaW9uGAUgASgJIi4KCE1hbmFnZXJzEiIKCG1hbmFnZXJzGAEgAygLMhAud2VmdC52MS5NYW5hZ2VyIigKB01hbmFnZXISDwoHbm9kZV9pZBgBIAEoCRIMCgRhZGRyGAIgASgJIt0BCgtBc3NpZ25tZW50cxIQCghjb21wbGV0ZRgBIAEoCBIMCgRtb3JlGAIgASgIEiAKA3B1dBgDIAMoCzITLndlZnQudjEuQXNzaWdubWVudBIOCgZyZW1vdmUYBCADKAkSJQoLcHV0X3NlY3JldHMYBSADKAsyEC53ZWZ0LnYxLlBheWxvYWQSFgoOcmVtb3ZlX3NlY3JldHMYBiADKAkSJQoLcHV0X2NvbmZpZ3MYByADKAsyEC53ZWZ0LnYxLlBheWxvYWQSFgoOcmVtb3ZlX2NvbmZpZ3MYCCADKAkiOAoHUGF5bG9hZBIKCgJpZBgBIAEoCRIMCgRkYXRhGAIgASgMEhMKC2lzX3RlbXBsYXRlGAMgASgIImcKCkFzc2lnbm1lbnQSDAoEdGFzaxgBIAEoDBIaCg1yZWdpc3RyeV9hdXRoGAIgASgJSACIAQESDAoEbGFzdBgDIAEoCBIPCgd2b2x1bWVzGBQgAygMQhAKDl9yZWdpc3RyeV9hdXRoIvkBCgRNZXNoEhAKCGNvbXBsZXRlGAEgASgIEgwKBG1vcmUYAiABKAgSEAoIcmV2aXNpb24YAyABKAQSJQoHbmV0d29yaxgEIAEoCzIULndlZnQudjEuTWVzaE5ldHdvcmsSFwoPbmV0d29ya19yZW1vdmVkGAUgASgIEiQKCXB1dF9ub2RlcxgGIAMoCzIRLndlZnQudjEuTWVzaE5vZGUSFAoMcmVtb3ZlX25vZGVzGAcgAygJEioKDHB1dF9zZXJ2aWNlcxgIIAMoCzIULndlZnQudjEuTWVzaFNlcnZpY2USFwoPcmVtb3ZlX3NlcnZpY2VzGAkgAygJIpIBCgtNZXNoTmV0d29yaxIMCgRuYW1lGAEgASgJEg4KBnN1Ym5ldBgCIAEoCRILCgN2bmkYAyABKA0SFgoOZGF0YV9wYXRoX3BvcnQYBCABKA0SDwoHc3VibmV0NhgFIAEoCRIQCgNtdHUYBiABKA1IAIgBARIVCg1lbmNyeXB0ZWRfdm5pGBQgASgNQgYKBF9tdHUigwIKCE1lc2hOb2RlEg8KB25vZGVfaWQYASABKAkSDQoFaW5kZXgYAiABKA0SGAoQdW5kZXJsYXlfYWRkcmVzcxgDIAEoCRIXCg9vdmVybGF5X2FkZHJlc3MYBCABKAkSEQoJYWRkcmVzc2VzGAUgAygJEgwKBGRvd24YCiABKAgSFgoOdHVubmVsX2FkZHJlc3MYCyABKAkSFwoPcHVibGlzaF9kZWZhdWx0GAwgAygJEioKCmludGVyZmFjZXMYDSADKAsyFi53ZWZ0LnYxLk1lc2hJbnRlcmZhY2USFwoKdXBsaW5rX210dRgOIAEoDUgAiAEBQg0KC191cGxpbmtfbXR1IjAKDU1lc2hJbnRlcmZhY2USDAoEbmFtZRgBIAEoCRIRCglhZGRyZXNzZXMYAiADKAki8wIKC01lc2hTZXJ2aWNlEhIKCnNlcnZpY2VfaWQYASABKAkSFAoMc2VydmljZV9uYW1lGAIgASgJEiAKBXBvcnRzGAMgAygLMhEud2VmdC52MS5NZXNoUG9ydBIoCgllbmRwb2ludHMYBCADKAsyFS53ZWZ0LnYxLk1lc2hFbmRwb2ludBIpCglwdWJsaXNoZWQYCiADKAsyFi53ZWZ0LnYxLlB1Ymxpc2hlZFRhc2sSKAoNbGVhdmluZ19wb3J0cxgLIAMoCzIRLndlZnQudjEuTWVzaFBvcnQSEwoLaW50ZXJydXB0ZWQYDCABKAgSJQoKc2N0cF9wb3J0cxgUIAMoCzIRLndlZnQudjEuTWVzaFBvcnQSLQoSc2N0cF9sZWF2aW5nX3BvcnRzGBUgAygLMhEud2VmdC52MS5NZXNoUG9ydBIuCg5zY3RwX3B1Ymxpc2hlZBgWIAMoCzIWLndlZnQudjEuUHVibGlzaGVkVGFzayKFAQoNUHVibGlzaGVkVGFzaxIPCgd0YXNrX2lkGAEgASgJEhAKCHByb3RvY29sGAIgASgJEhYKDnB1Ymxpc2hlZF9wb3J0GAMgASgNEhMKC3RhcmdldF9wb3J0GAQgASgNEhIKCm5vZGVfaW5kZXgYBSABKA0SEAoIYm91bmRfdG8YBiADKAkidAoITWVzaFBvcnQSEAoIcHJvdG9jb2wYASABKAkSFgoOcHVibGlzaGVkX3BvcnQYAiABKA0SEwoLdGFyZ2V0X3BvcnQYAyABKA0SFwoPYWxsb3dlZF9zb3VyY2VzGAQgAygJEhAKCGJvdW5kX3RvGAUgAygJIsYBCgxNZXNoRW5kcG9pbnQSDwoHdGFza19pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEhIKCm5vZGVfaW5kZXgYAyABKA0SEAoIZHJhaW5pbmcYBCABKAgSEgoKaXB2Nl9wb3J0cxgFIAMoCRIQCghzdGFydGluZxgGIAEoCBIUCgxwb3J0X3RhcmdldHMYByADKAkSFwoPc2N0cF9pcHY2X3BvcnRzGBQgAygJEhkKEXNjdHBfcG9ydF90YXJnZXRzGBUgAygJIv8BCgdPdmVybGF5EhIKCm5ldHdvcmtfaWQYASABKAkSEAoIY29tcGxldGUYAiABKAgSDwoHcmVtb3ZlZBgDIAEoCBIoCgduZXR3b3JrGAQgASgLMhcud2VmdC52MS5PdmVybGF5TmV0d29yaxItCgxwdXRfc2VydmljZXMYBSADKAsyFy53ZWZ0LnYxLk92ZXJsYXlTZXJ2aWNlEhcKD3JlbW92ZV9zZXJ2aWNlcxgGIAMoCRIwCg5wdXRfY29udGFpbmVycxgHIAMoCzIYLndlZnQudjEuT3ZlcmxheUVuZHBvaW50EhkKEXJlbW92ZV9jb250YWluZXJzGAggAygJIn8KDk92ZXJsYXlOZXR3b3JrEgwKBG5hbWUYASABKAkSCwoDdm5pGAIgASgNEg8KB3N1Ym5ldHMYAyADKAkSEAoDbXR1GAQgASgNSACIAQESEAoIaW50ZXJuYWwYBSABKAgSFQoNZW5jcnlwdGVkX3ZuaRgUIAEoDUIGCgRfbXR1IqIBCg5PdmVybGF5U2VydmljZRISCgpzZXJ2aWNlX2lkGAEgASgJEhQKDHNlcnZpY2VfbmFtZRgCIAEoCRIPCgdhbGlhc2VzGAMgAygJEhMKC3ZpcnR1YWxfaXBzGAQgAygJEisKCWVuZHBvaW50cxgFIAMoCzIYLndlZnQudjEuT3ZlcmxheUVuZHBvaW50EhMKC2ludGVycnVwdGVkGAYgASgIIosBCg9PdmVybGF5RW5kcG9pbnQSDwoHdGFza19pZBgBIAEoCRIRCgl0YXNrX25hbWUYAiABKAkSDwoHYWxpYXNlcxgDIAMoCRIRCglhZGRyZXNzZXMYBCADKAkSEgoKbm9kZV9pbmRleBgFIAEoDRINCgVzdGF0ZRgGIAEoCRINCgViZWd1bhgHIAEoCCJlCgZBdHRhY2gSEAoIcXVlc3Rpb24YASABKA0SDwoHbmV0d29yaxgCIAEoCRIWCg5jb250YWluZXJfbmFtZRgDIAEoCRIPCgdhbGlhc2VzGAQgAygJEg8KB2FkZHJlc3MYBSABKAkiIAoGRGV0YWNoEhYKDmF0dGFjaG1lbnRfaWRzGAEgAygJIk0KBkhvbGRlchIVCg1hdHRhY2htZW50X2lkGAEgASgJEhYKDmNvbnRhaW5lcl9uYW1lGAIgASgJEhQKDGNvbnRhaW5lcl9pZBgDIAEoCSKvAQoIQXR0YWNoZWQSEAoIcXVlc3Rpb24YASABKA0SFQoNYXR0YWNobWVudF9pZBgCIAEoCRISCgpuZXR3b3JrX2lkGAMgASgJEhQKDG5ldHdvcmtfbmFtZRgEIAEoCRIRCglhZGRyZXNzZXMYBSADKAkSEAoDZXJyGAYgASgJSACIAQESDAoEY29kZRgHIAEoCRIVCg1sb2NhbF9uZXR3b3JrGBQgASgMQgYKBF9lcnIiTQoNQXNrS2VybmVsTWVzaBIQCghxdWVzdGlvbhgBIAEoDRIUCgx0cmFmZmljX29ubHkYAiABKAgSFAoMd2l0aF9oaXN0b3J5GAMgASgIIiwKCEFza1RyYWNlEhAKCHF1ZXN0aW9uGAEgASgNEg4KBnBhY2tldBgCIAEoDCIXCgNBY2sSEAoIc2VxdWVuY2UYASABKA0iNAoPSGVhcnRiZWF0QW5zd2VyEg8KB25leHRfbXMYASABKA0SEAoIZ3JhY2VfbXMYAiABKA0iFAoEUm9sZRIMCgRyb2xlGAEgASgJIhkKB1JlbW92ZWQSDgoGcmVhc29uGAEgASgJIi4KCkdvc3NpcEtleXMSDAoEa2V5cxgBIAMoDBISCgpnZW5lcmF0aW9uGAIgASgNIikKE0dvc3NpcEtleXNJbnN0YWxsZWQSEgoKZ2VuZXJhdGlvbhgBIAEoDSLCAQoNU3Vic2NyaWJlTG9ncxIXCg9zdWJzY3JpcHRpb25faWQYASABKAkSEAoIdGFza19pZHMYAiADKAkSDgoGc3Rkb3V0GAMgASgIEg4KBnN0ZGVychgEIAEoCBIOCgZmb2xsb3cYBSABKAgSEQoEdGFpbBgGIAEoBUgAiAEBEhIKBXNpbmNlGAcgASgJSAGIAQESEgoFdW50aWwYCCABKAlIAogBAUIHCgVfdGFpbEIICgZfc2luY2VCCAoGX3VudGlsIioKD1Vuc3Vic2NyaWJlTG9ncxIXCg9zdWJzY3JpcHRpb25faWQYASABKAkiTgoSUHVibGlzaExvZ3NSZXF1ZXN0EhcKD3N1YnNjcmlwdGlvbl9pZBgBIAEoCRIfCgVsaW5lcxgCIAMoCzIQLndlZnQudjEuTG9nTGluZSJcCgdMb2dMaW5lEg8KB3Rhc2tfaWQYASABKAkSDgoGc3RkZXJyGAIgASgIEhEKCXRpbWVzdGFtcBgDIAEoCRIMCgRkYXRhGAQgASgMEg8KB2RldGFpbHMYBSABKAkiFQoTUHVibGlzaExvZ3NSZXNwb25zZTLSAQoGTm9kZUNBEmMKFEdldFJvb3RDQUNlcnRpZmljYXRlEiQud2VmdC52MS5HZXRSb290Q0FDZXJ0aWZpY2F0ZVJlcXVlc3QaJS53ZWZ0LnYxLkdldFJvb3RDQUNlcnRpZmljYXRlUmVzcG9uc2USYwoUSXNzdWVOb2RlQ2VydGlmaWNhdGUSJC53ZWZ0LnYxLklzc3VlTm9kZUNlcnRpZmljYXRlUmVxdWVzdBolLndlZnQudjEuSXNzdWVOb2RlQ2VydGlmaWNhdGVSZXNwb25zZTKTAQoKRGlzcGF0Y2hlchI5CgdTZXNzaW9uEhMud2VmdC52MS5BZ2VudEZyYW1lGhUud2VmdC52MS5NYW5hZ2VyRnJhbWUoATABEkoKC1B1Ymxpc2hMb2dzEhsud2VmdC52MS5QdWJsaXNoTG9nc1JlcXVlc3QaHC53ZWZ0LnYxLlB1Ymxpc2hMb2dzUmVzcG9uc2UoAWIGcHJvdG8z");
+  fileDesc("Cgp3ZWZ0LnByb3RvEgd3ZWZ0LnYxIh0KG0dldFJvb3RDQUNlcnRpZmljYXRlUmVxdWVzdCIzChxHZXRSb290Q0FDZXJ0aWZpY2F0ZVJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJIt4BChtJc3N1ZU5vZGVDZXJ0aWZpY2F0ZVJlcXVlc3QSCwoDY3NyGAEgASgJEg0KBXRva2VuGAIgASgJEhQKDGF2YWlsYWJpbGl0eRgDIAEoCRIWCg5hZHZlcnRpc2VfYWRkchgEIAEoCRITCgtob3N0X3JvdXRlcxgFIAMoCRIWCg5kYXRhX3BhdGhfYWRkchgGIAEoCRIUCgxtYW5hZ2VyX3BvcnQYFCABKA0SGwoTZXhwaXJlZF9jZXJ0aWZpY2F0ZRgVIAEoCRIVCg1yZW5ld2FsX3Rva2VuGBYgASgJIkQKHElzc3VlTm9kZUNlcnRpZmljYXRlUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRITCgtjZXJ0aWZpY2F0ZRgCIAEoCSLHAwoKQWdlbnRGcmFtZRIfCgVoZWxsbxgBIAEoCzIOLndlZnQudjEuSGVsbG9IABIhCgZyZXBvcnQYAiABKAsyDy53ZWZ0LnYxLlJlcG9ydEgAEicKCWhlYXJ0YmVhdBgDIAEoCzISLndlZnQudjEuSGVhcnRiZWF0SAASIQoGcmVzeW5jGAQgASgLMg8ud2VmdC52MS5SZXN5bmNIABIfCgVsZWF2ZRgFIAEoCzIOLndlZnQudjEuTGVhdmVIABIqCgtrZXJuZWxfbWVzaBgGIAEoCzITLndlZnQudjEuS2VybmVsTWVzaEgAEiwKDHRyYWNlX2Fuc3dlchgIIAEoCzIULndlZnQudjEuVHJhY2VBbnN3ZXJIABI9ChVnb3NzaXBfa2V5c19pbnN0YWxsZWQYFCABKAsyHC53ZWZ0LnYxLkdvc3NpcEtleXNJbnN0YWxsZWRIABIhCgZhdHRhY2gYHiABKAsyDy53ZWZ0LnYxLkF0dGFjaEgAEiEKBmRldGFjaBgfIAEoCzIPLndlZnQudjEuRGV0YWNoSAASIQoGaG9sZGVyGCAgASgLMg8ud2VmdC52MS5Ib2xkZXJIAEIGCgRraW5kIi4KC1RyYWNlQW5zd2VyEhAKCHF1ZXN0aW9uGAEgASgNEg0KBXRyYWNlGAIgASgMIiwKCktlcm5lbE1lc2gSEAoIcXVlc3Rpb24YASABKA0SDAoEbWVzaBgCIAEoDCJdCgVIZWxsbxITCgtkZXNjcmlwdGlvbhgBIAEoDBIWCg5hZHZlcnRpc2VfYWRkchgCIAEoCRIWCg5kYXRhX3BhdGhfYWRkchgDIAEoCRIPCgd2ZXJzaW9uGAQgASgJIoECCgZSZXBvcnQSEAoIc2VxdWVuY2UYASABKA0SKwoIc3RhdHVzZXMYAiADKAsyGS53ZWZ0LnYxLlRhc2tTdGF0dXNSZXBvcnQSHQoQYXBwbGllZF9yZXZpc2lvbhgDIAEoBEgAiAEBEiwKDXBvcnRfcHJvYmxlbXMYBCABKAsyFS53ZWZ0LnYxLlBvcnRQcm9ibGVtcxIYCgtkZXNjcmlwdGlvbhgFIAEoDEgBiAEBEiwKDXBlZXJfcHJvYmxlbXMYFCABKAsyFS53ZWZ0LnYxLlBlZXJQcm9ibGVtc0ITChFfYXBwbGllZF9yZXZpc2lvbkIOCgxfZGVzY3JpcHRpb24izgIKEFRhc2tTdGF0dXNSZXBvcnQSDwoHdGFza19pZBgBIAEoCRIRCgl0aW1lc3RhbXAYAiABKAkSDQoFc3RhdGUYAyABKAkSDwoHbWVzc2FnZRgEIAEoCRIQCgNlcnIYBSABKAlIAIgBARIrCgljb250YWluZXIYBiABKAsyGC53ZWZ0LnYxLkNvbnRhaW5lclN0YXR1cxImCgVwb3J0cxgHIAEoCzIXLndlZnQudjEuUHVibGlzaGVkUG9ydHMSEQoJdW5oZWFsdGh5GAggASgIEhIKCmlwdjZfcG9ydHMYCSADKAkSDwoHcmVuZXdlZBgKIAEoCBITCgtpbnRlcnJ1cHRlZBgLIAEoCBIRCgl1bmNoZWNrZWQYDCABKAgSJwoIZmluZGluZ3MYMiABKAsyFS53ZWZ0LnYxLlRhc2tGaW5kaW5nc0IGCgRfZXJyIpwBCgxUYXNrRmluZGluZ3MSJQoJbGlzdGVuaW5nGAEgASgLMhIud2VmdC52MS5MaXN0ZW5pbmcSFQoNb3V0X29mX21lbW9yeRgCIAEoCBIqCgxmYWlsZWRfY2hlY2sYAyABKAsyFC53ZWZ0LnYxLkZhaWxlZENoZWNrEhEKCWxvZ19saW5lcxgEIAMoCRIPCgdtaXNzaW5nGAUgASgJIp0BCglMaXN0ZW5pbmcSIgoGc2VydmVkGAEgAygLMhIud2VmdC52MS5Qb3J0UmFuZ2USJAoIdW5zZXJ2ZWQYAiADKAsyEi53ZWZ0LnYxLlBvcnRSYW5nZRIiCgdpbnN0ZWFkGAMgAygLMhEud2VmdC52MS5MaXN0ZW5lchIVCghhZnRlcl9tcxgEIAEoDUgAiAEBQgsKCV9hZnRlcl9tcyI6CglQb3J0UmFuZ2USEAoIcHJvdG9jb2wYASABKAkSDQoFZmlyc3QYAiABKA0SDAoEbGFzdBgDIAEoDSJMCghMaXN0ZW5lchIQCghwcm90b2NvbBgBIAEoCRIMCgRwb3J0GAIgASgNEhQKB29ubHlfYXQYAyABKAlIAIgBAUIKCghfb25seV9hdCIwCgtGYWlsZWRDaGVjaxIRCglleGl0X2NvZGUYASABKAUSDgoGb3V0cHV0GAIgASgJIn0KD0NvbnRhaW5lclN0YXR1cxIZCgxjb250YWluZXJfaWQYASABKAlIAIgBARIQCgNwaWQYAiABKAVIAYgBARIWCglleGl0X2NvZGUYAyABKAVIAogBAUIPCg1fY29udGFpbmVyX2lkQgYKBF9waWRCDAoKX2V4aXRfY29kZSI3Cg5QdWJsaXNoZWRQb3J0cxIlCgVwb3J0cxgBIAMoCzIWLndlZnQudjEuUHVibGlzaGVkUG9ydCKYAQoNUHVibGlzaGVkUG9ydBIRCgRuYW1lGAEgASgJSACIAQESEAoIcHJvdG9jb2wYAiABKAkSEwoLdGFyZ2V0X3BvcnQYAyABKA0SGwoOcHVibGlzaGVkX3BvcnQYBCABKA1IAYgBARIUCgxwdWJsaXNoX21vZGUYBSABKAlCBwoFX25hbWVCEQoPX3B1Ymxpc2hlZF9wb3J0IjYKDFBlZXJQcm9ibGVtcxImCghwcm9ibGVtcxgBIAMoCzIULndlZnQudjEuUGVlclByb2JsZW0iOQoLUGVlclByb2JsZW0SDAoEa2luZBgBIAEoCRIMCgRwZWVyGAIgASgJEg4KBmRldGFpbBgDIAEoCSI2CgxQb3J0UHJvYmxlbXMSJgoIcHJvYmxlbXMYASADKAsyFC53ZWZ0LnYxLlBvcnRQcm9ibGVtIkcKC1BvcnRQcm9ibGVtEhAKCHByb3RvY29sGAEgASgJEhYKDnB1Ymxpc2hlZF9wb3J0GAIgASgNEg4KBnJlYXNvbhgDIAEoCSIdCglIZWFydGJlYXQSEAoIY2xvY2tfbXMYASABKAQiCAoGUmVzeW5jIgcKBUxlYXZlIv8FCgxNYW5hZ2VyRnJhbWUSIwoHd2VsY29tZRgBIAEoCzIQLndlZnQudjEuV2VsY29tZUgAEisKC2Fzc2lnbm1lbnRzGAIgASgLMhQud2VmdC52MS5Bc3NpZ25tZW50c0gAEh0KBG1lc2gYAyABKAsyDS53ZWZ0LnYxLk1lc2hIABIbCgNhY2sYBCABKAsyDC53ZWZ0LnYxLkFja0gAEi0KCWhlYXJ0YmVhdBgFIAEoCzIYLndlZnQudjEuSGVhcnRiZWF0QW5zd2VySAASJQoIbWFuYWdlcnMYBiABKAsyES53ZWZ0LnYxLk1hbmFnZXJzSAASMAoOc3Vic2NyaWJlX2xvZ3MYByABKAsyFi53ZWZ0LnYxLlN1YnNjcmliZUxvZ3NIABI0ChB1bnN1YnNjcmliZV9sb2dzGAggASgLMhgud2VmdC52MS5VbnN1YnNjcmliZUxvZ3NIABIdCgRyb2xlGAkgASgLMg0ud2VmdC52MS5Sb2xlSAASIwoHcmVtb3ZlZBgKIAEoCzIQLndlZnQudjEuUmVtb3ZlZEgAEjEKD2Fza19rZXJuZWxfbWVzaBgMIAEoCzIWLndlZnQudjEuQXNrS2VybmVsTWVzaEgAEiMKB292ZXJsYXkYDSABKAsyEC53ZWZ0LnYxLk92ZXJsYXlIABImCglhc2tfdHJhY2UYDiABKAsyES53ZWZ0LnYxLkFza1RyYWNlSAASKgoLZ29zc2lwX2tleXMYFCABKAsyEy53ZWZ0LnYxLkdvc3NpcEtleXNIABIlCghhdHRhY2hlZBgeIAEoCzIRLndlZnQudjEuQXR0YWNoZWRIABIfCgV0cnVzdBgoIAEoCzIOLndlZnQudjEuVHJ1c3RIABIlCghuZXR3b3JrcxgpIAEoCzIRLndlZnQudjEuTmV0d29ya3NIABIqCgt0dW5uZWxfa2V5cxgyIAEoCzITLndlZnQudjEuVHVubmVsS2V5c0gAEhAKCHNlcXVlbmNlGAsgASgNQgYKBGtpbmQiHAoITmV0d29ya3MSEAoIbmV0d29ya3MYASADKAwihwEKClR1bm5lbEtleXMSEAoIY29tcGxldGUYASABKAgSEgoKZ2VuZXJhdGlvbhgCIAEoDRIWCg5kYXRhX3BhdGhfcG9ydBgDIAEoDRIlCglwdXRfbm9kZXMYBCADKAsyEi53ZWZ0LnYxLktleWVkTm9kZRIUCgxyZW1vdmVfbm9kZXMYBSADKAkieAoJS2V5ZWROb2RlEg8KB25vZGVfaWQYASABKAkSFgoOdHVubmVsX2FkZHJlc3MYAiABKAkSIAoEa2V5cxgDIAMoCzISLndlZnQudjEuUHVibGljS2V5EhIKCnNlbmRzX3dpdGgYBCABKA0SDAoEZG93bhgFIAEoCCIsCglQdWJsaWNLZXkSEgoKZ2VuZXJhdGlvbhgBIAEoDRILCgNrZXkYAiABKAwiPwoFVHJ1c3QSDQoFcm9vdHMYASABKAkSDgoGaXNzdWVyGAIgASgJEhcKD3JlbmV3X3dpdGhpbl9tcxgDIAEoDSKOAQoHV2VsY29tZRISCgpzZXNzaW9uX2lkGAEgASgJEgwKBHJvbGUYAiABKAkSIwoIbWFuYWdlcnMYAyABKAsyES53ZWZ0LnYxLk1hbmFnZXJzEisKCWhlYXJ0YmVhdBgEIAEoCzIYLndlZnQudjEuSGVhcnRiZWF0QW5zd2VyEg8KB3ZlcnNpb24YBSABKAkiLgoITWFuYWdlcnMSIgoIbWFuYWdlcnMYASADKAsyEC53ZWZ0LnYxLk1hbmFnZXIiKAoHTWFuYWdlchIPCgdub2RlX2lkGAEgASgJEgwKBGFkZHIYAiABKAki3QEKC0Fzc2lnbm1lbnRzEhAKCGNvbXBsZXRlGAEgASgIEgwKBG1vcmUYAiABKAgSIAoDcHV0GAMgAygLMhMud2VmdC52MS5Bc3NpZ25tZW50Eg4KBnJlbW92ZRgEIAMoCRIlCgtwdXRfc2VjcmV0cxgFIAMoCzIQLndlZnQudjEuUGF5bG9hZBIWCg5yZW1vdmVfc2VjcmV0cxgGIAMoCRIlCgtwdXRfY29uZmlncxgHIAMoCzIQLndlZnQudjEuUGF5bG9hZBIWCg5yZW1vdmVfY29uZmlncxgIIAMoCSI4CgdQYXlsb2FkEgoKAmlkGAEgASgJEgwKBGRhdGEYAiABKAwSEwoLaXNfdGVtcGxhdGUYAyABKAgiZwoKQXNzaWdubWVudBIMCgR0YXNrGAEgASgMEhoKDXJlZ2lzdHJ5X2F1dGgYAiABKAlIAIgBARIMCgRsYXN0GAMgASgIEg8KB3ZvbHVtZXMYFCADKAxCEAoOX3JlZ2lzdHJ5X2F1dGgi+QEKBE1lc2gSEAoIY29tcGxldGUYASABKAgSDAoEbW9yZRgCIAEoCBIQCghyZXZpc2lvbhgDIAEoBBIlCgduZXR3b3JrGAQgASgLMhQud2VmdC52MS5NZXNoTmV0d29yaxIXCg9uZXR3b3JrX3JlbW92ZWQYBSABKAgSJAoJcHV0X25vZGVzGAYgAygLMhEud2VmdC52MS5NZXNoTm9kZRIUCgxyZW1vdmVfbm9kZXMYByADKAkSKgoMcHV0X3NlcnZpY2VzGAggAygLMhQud2VmdC52MS5NZXNoU2VydmljZRIXCg9yZW1vdmVfc2VydmljZXMYCSADKAkikgEKC01lc2hOZXR3b3JrEgwKBG5hbWUYASABKAkSDgoGc3VibmV0GAIgASgJEgsKA3ZuaRgDIAEoDRIWCg5kYXRhX3BhdGhfcG9ydBgEIAEoDRIPCgdzdWJuZXQ2GAUgASgJEhAKA210dRgGIAEoDUgAiAEBEhUKDWVuY3J5cHRlZF92bmkYFCABKA1CBgoEX210dSKDAgoITWVzaE5vZGUSDwoHbm9kZV9pZBgBIAEoCRINCgVpbmRleBgCIAEoDRIYChB1bmRlcmxheV9hZGRyZXNzGAMgASgJEhcKD292ZXJsYXlfYWRkcmVzcxgEIAEoCRIRCglhZGRyZXNzZXMYBSADKAkSDAoEZG93bhgKIAEoCBIWCg50dW5uZWxfYWRkcmVzcxgLIAEoCRIXCg9wdWJsaXNoX2RlZmF1bHQYDCADKAkSKgoKaW50ZXJmYWNlcxgNIAMoCzIWLndlZnQudjEuTWVzaEludGVyZmFjZRIXCgp1cGxpbmtfbXR1GA4gASgNSACIAQFCDQoLX3VwbGlua19tdHUiMAoNTWVzaEludGVyZmFjZRIMCgRuYW1lGAEgASgJEhEKCWFkZHJlc3NlcxgCIAMoCSLzAgoLTWVzaFNlcnZpY2USEgoKc2VydmljZV9pZBgBIAEoCRIUCgxzZXJ2aWNlX25hbWUYAiABKAkSIAoFcG9ydHMYAyADKAsyES53ZWZ0LnYxLk1lc2hQb3J0EigKCWVuZHBvaW50cxgEIAMoCzIVLndlZnQudjEuTWVzaEVuZHBvaW50EikKCXB1Ymxpc2hlZBgKIAMoCzIWLndlZnQudjEuUHVibGlzaGVkVGFzaxIoCg1sZWF2aW5nX3BvcnRzGAsgAygLMhEud2VmdC52MS5NZXNoUG9ydBITCgtpbnRlcnJ1cHRlZBgMIAEoCBIlCgpzY3RwX3BvcnRzGBQgAygLMhEud2VmdC52MS5NZXNoUG9ydBItChJzY3RwX2xlYXZpbmdfcG9ydHMYFSADKAsyES53ZWZ0LnYxLk1lc2hQb3J0Ei4KDnNjdHBfcHVibGlzaGVkGBYgAygLMhYud2VmdC52MS5QdWJsaXNoZWRUYXNrIoUBCg1QdWJsaXNoZWRUYXNrEg8KB3Rhc2tfaWQYASABKAkSEAoIcHJvdG9jb2wYAiABKAkSFgoOcHVibGlzaGVkX3BvcnQYAyABKA0SEwoLdGFyZ2V0X3BvcnQYBCABKA0SEgoKbm9kZV9pbmRleBgFIAEoDRIQCghib3VuZF90bxgGIAMoCSJ0CghNZXNoUG9ydBIQCghwcm90b2NvbBgBIAEoCRIWCg5wdWJsaXNoZWRfcG9ydBgCIAEoDRITCgt0YXJnZXRfcG9ydBgDIAEoDRIXCg9hbGxvd2VkX3NvdXJjZXMYBCADKAkSEAoIYm91bmRfdG8YBSADKAkixgEKDE1lc2hFbmRwb2ludBIPCgd0YXNrX2lkGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSEgoKbm9kZV9pbmRleBgDIAEoDRIQCghkcmFpbmluZxgEIAEoCBISCgppcHY2X3BvcnRzGAUgAygJEhAKCHN0YXJ0aW5nGAYgASgIEhQKDHBvcnRfdGFyZ2V0cxgHIAMoCRIXCg9zY3RwX2lwdjZfcG9ydHMYFCADKAkSGQoRc2N0cF9wb3J0X3RhcmdldHMYFSADKAki/wEKB092ZXJsYXkSEgoKbmV0d29ya19pZBgBIAEoCRIQCghjb21wbGV0ZRgCIAEoCBIPCgdyZW1vdmVkGAMgASgIEigKB25ldHdvcmsYBCABKAsyFy53ZWZ0LnYxLk92ZXJsYXlOZXR3b3JrEi0KDHB1dF9zZXJ2aWNlcxgFIAMoCzIXLndlZnQudjEuT3ZlcmxheVNlcnZpY2USFwoPcmVtb3ZlX3NlcnZpY2VzGAYgAygJEjAKDnB1dF9jb250YWluZXJzGAcgAygLMhgud2VmdC52MS5PdmVybGF5RW5kcG9pbnQSGQoRcmVtb3ZlX2NvbnRhaW5lcnMYCCADKAkifwoOT3ZlcmxheU5ldHdvcmsSDAoEbmFtZRgBIAEoCRILCgN2bmkYAiABKA0SDwoHc3VibmV0cxgDIAMoCRIQCgNtdHUYBCABKA1IAIgBARIQCghpbnRlcm5hbBgFIAEoCBIVCg1lbmNyeXB0ZWRfdm5pGBQgASgNQgYKBF9tdHUiogEKDk92ZXJsYXlTZXJ2aWNlEhIKCnNlcnZpY2VfaWQYASABKAkSFAoMc2VydmljZV9uYW1lGAIgASgJEg8KB2FsaWFzZXMYAyADKAkSEwoLdmlydHVhbF9pcHMYBCADKAkSKwoJZW5kcG9pbnRzGAUgAygLMhgud2VmdC52MS5PdmVybGF5RW5kcG9pbnQSEwoLaW50ZXJydXB0ZWQYBiABKAgiiwEKD092ZXJsYXlFbmRwb2ludBIPCgd0YXNrX2lkGAEgASgJEhEKCXRhc2tfbmFtZRgCIAEoCRIPCgdhbGlhc2VzGAMgAygJEhEKCWFkZHJlc3NlcxgEIAMoCRISCgpub2RlX2luZGV4GAUgASgNEg0KBXN0YXRlGAYgASgJEg0KBWJlZ3VuGAcgASgIImUKBkF0dGFjaBIQCghxdWVzdGlvbhgBIAEoDRIPCgduZXR3b3JrGAIgASgJEhYKDmNvbnRhaW5lcl9uYW1lGAMgASgJEg8KB2FsaWFzZXMYBCADKAkSDwoHYWRkcmVzcxgFIAEoCSIgCgZEZXRhY2gSFgoOYXR0YWNobWVudF9pZHMYASADKAkiTQoGSG9sZGVyEhUKDWF0dGFjaG1lbnRfaWQYASABKAkSFgoOY29udGFpbmVyX25hbWUYAiABKAkSFAoMY29udGFpbmVyX2lkGAMgASgJIq8BCghBdHRhY2hlZBIQCghxdWVzdGlvbhgBIAEoDRIVCg1hdHRhY2htZW50X2lkGAIgASgJEhIKCm5ldHdvcmtfaWQYAyABKAkSFAoMbmV0d29ya19uYW1lGAQgASgJEhEKCWFkZHJlc3NlcxgFIAMoCRIQCgNlcnIYBiABKAlIAIgBARIMCgRjb2RlGAcgASgJEhUKDWxvY2FsX25ldHdvcmsYFCABKAxCBgoEX2VyciJNCg1Bc2tLZXJuZWxNZXNoEhAKCHF1ZXN0aW9uGAEgASgNEhQKDHRyYWZmaWNfb25seRgCIAEoCBIUCgx3aXRoX2hpc3RvcnkYAyABKAgiLAoIQXNrVHJhY2USEAoIcXVlc3Rpb24YASABKA0SDgoGcGFja2V0GAIgASgMIhcKA0FjaxIQCghzZXF1ZW5jZRgBIAEoDSI0Cg9IZWFydGJlYXRBbnN3ZXISDwoHbmV4dF9tcxgBIAEoDRIQCghncmFjZV9tcxgCIAEoDSIUCgRSb2xlEgwKBHJvbGUYASABKAkiGQoHUmVtb3ZlZBIOCgZyZWFzb24YASABKAkiLgoKR29zc2lwS2V5cxIMCgRrZXlzGAEgAygMEhIKCmdlbmVyYXRpb24YAiABKA0iKQoTR29zc2lwS2V5c0luc3RhbGxlZBISCgpnZW5lcmF0aW9uGAEgASgNIsIBCg1TdWJzY3JpYmVMb2dzEhcKD3N1YnNjcmlwdGlvbl9pZBgBIAEoCRIQCgh0YXNrX2lkcxgCIAMoCRIOCgZzdGRvdXQYAyABKAgSDgoGc3RkZXJyGAQgASgIEg4KBmZvbGxvdxgFIAEoCBIRCgR0YWlsGAYgASgFSACIAQESEgoFc2luY2UYByABKAlIAYgBARISCgV1bnRpbBgIIAEoCUgCiAEBQgcKBV90YWlsQggKBl9zaW5jZUIICgZfdW50aWwiKgoPVW5zdWJzY3JpYmVMb2dzEhcKD3N1YnNjcmlwdGlvbl9pZBgBIAEoCSJOChJQdWJsaXNoTG9nc1JlcXVlc3QSFwoPc3Vic2NyaXB0aW9uX2lkGAEgASgJEh8KBWxpbmVzGAIgAygLMhAud2VmdC52MS5Mb2dMaW5lIlwKB0xvZ0xpbmUSDwoHdGFza19pZBgBIAEoCRIOCgZzdGRlcnIYAiABKAgSEQoJdGltZXN0YW1wGAMgASgJEgwKBGRhdGEYBCABKAwSDwoHZGV0YWlscxgFIAEoCSIVChNQdWJsaXNoTG9nc1Jlc3BvbnNlMtIBCgZOb2RlQ0ESYwoUR2V0Um9vdENBQ2VydGlmaWNhdGUSJC53ZWZ0LnYxLkdldFJvb3RDQUNlcnRpZmljYXRlUmVxdWVzdBolLndlZnQudjEuR2V0Um9vdENBQ2VydGlmaWNhdGVSZXNwb25zZRJjChRJc3N1ZU5vZGVDZXJ0aWZpY2F0ZRIkLndlZnQudjEuSXNzdWVOb2RlQ2VydGlmaWNhdGVSZXF1ZXN0GiUud2VmdC52MS5Jc3N1ZU5vZGVDZXJ0aWZpY2F0ZVJlc3BvbnNlMpMBCgpEaXNwYXRjaGVyEjkKB1Nlc3Npb24SEy53ZWZ0LnYxLkFnZW50RnJhbWUaFS53ZWZ0LnYxLk1hbmFnZXJGcmFtZSgBMAESSgoLUHVibGlzaExvZ3MSGy53ZWZ0LnYxLlB1Ymxpc2hMb2dzUmVxdWVzdBocLndlZnQudjEuUHVibGlzaExvZ3NSZXNwb25zZSgBYgZwcm90bzM");
 
 /**
  * @generated from message weft.v1.GetRootCACertificateRequest
@@ -443,6 +443,11 @@ export type TaskStatusReport = Message<"weft.v1.TaskStatusReport"> & {
    * @generated from field: bool unchecked = 12;
    */
   unchecked: boolean;
+
+  /**
+   * @generated from field: weft.v1.TaskFindings findings = 50;
+   */
+  findings?: TaskFindings | undefined;
 };
 
 /**
@@ -451,6 +456,155 @@ export type TaskStatusReport = Message<"weft.v1.TaskStatusReport"> & {
  */
 export const TaskStatusReportSchema: GenMessage<TaskStatusReport> = /*@__PURE__*/
   messageDesc(file_weft, 9);
+
+/**
+ * See task-findings.ts.
+ *
+ * @generated from message weft.v1.TaskFindings
+ */
+export type TaskFindings = Message<"weft.v1.TaskFindings"> & {
+  /**
+   * @generated from field: weft.v1.Listening listening = 1;
+   */
+  listening?: Listening | undefined;
+
+  /**
+   * @generated from field: bool out_of_memory = 2;
+   */
+  outOfMemory: boolean;
+
+  /**
+   * @generated from field: weft.v1.FailedCheck failed_check = 3;
+   */
+  failedCheck?: FailedCheck | undefined;
+
+  /**
+   * @generated from field: repeated string log_lines = 4;
+   */
+  logLines: string[];
+
+  /**
+   * One of MISSING_KINDS, or empty.
+   *
+   * @generated from field: string missing = 5;
+   */
+  missing: string;
+};
+
+/**
+ * Describes the message weft.v1.TaskFindings.
+ * Use `create(TaskFindingsSchema)` to create a new message.
+ */
+export const TaskFindingsSchema: GenMessage<TaskFindings> = /*@__PURE__*/
+  messageDesc(file_weft, 10);
+
+/**
+ * @generated from message weft.v1.Listening
+ */
+export type Listening = Message<"weft.v1.Listening"> & {
+  /**
+   * @generated from field: repeated weft.v1.PortRange served = 1;
+   */
+  served: PortRange[];
+
+  /**
+   * @generated from field: repeated weft.v1.PortRange unserved = 2;
+   */
+  unserved: PortRange[];
+
+  /**
+   * @generated from field: repeated weft.v1.Listener instead = 3;
+   */
+  instead: Listener[];
+
+  /**
+   * @generated from field: optional uint32 after_ms = 4;
+   */
+  afterMs?: number | undefined;
+};
+
+/**
+ * Describes the message weft.v1.Listening.
+ * Use `create(ListeningSchema)` to create a new message.
+ */
+export const ListeningSchema: GenMessage<Listening> = /*@__PURE__*/
+  messageDesc(file_weft, 11);
+
+/**
+ * @generated from message weft.v1.PortRange
+ */
+export type PortRange = Message<"weft.v1.PortRange"> & {
+  /**
+   * @generated from field: string protocol = 1;
+   */
+  protocol: string;
+
+  /**
+   * @generated from field: uint32 first = 2;
+   */
+  first: number;
+
+  /**
+   * @generated from field: uint32 last = 3;
+   */
+  last: number;
+};
+
+/**
+ * Describes the message weft.v1.PortRange.
+ * Use `create(PortRangeSchema)` to create a new message.
+ */
+export const PortRangeSchema: GenMessage<PortRange> = /*@__PURE__*/
+  messageDesc(file_weft, 12);
+
+/**
+ * @generated from message weft.v1.Listener
+ */
+export type Listener = Message<"weft.v1.Listener"> & {
+  /**
+   * @generated from field: string protocol = 1;
+   */
+  protocol: string;
+
+  /**
+   * @generated from field: uint32 port = 2;
+   */
+  port: number;
+
+  /**
+   * @generated from field: optional string only_at = 3;
+   */
+  onlyAt?: string | undefined;
+};
+
+/**
+ * Describes the message weft.v1.Listener.
+ * Use `create(ListenerSchema)` to create a new message.
+ */
+export const ListenerSchema: GenMessage<Listener> = /*@__PURE__*/
+  messageDesc(file_weft, 13);
+
+/**
+ * @generated from message weft.v1.FailedCheck
+ */
+export type FailedCheck = Message<"weft.v1.FailedCheck"> & {
+  /**
+   * @generated from field: int32 exit_code = 1;
+   */
+  exitCode: number;
+
+  /**
+   * @generated from field: string output = 2;
+   */
+  output: string;
+};
+
+/**
+ * Describes the message weft.v1.FailedCheck.
+ * Use `create(FailedCheckSchema)` to create a new message.
+ */
+export const FailedCheckSchema: GenMessage<FailedCheck> = /*@__PURE__*/
+  messageDesc(file_weft, 14);
 
 /**
  * @generated from message weft.v1.ContainerStatus
@@ -477,7 +631,7 @@ export type ContainerStatus = Message<"weft.v1.ContainerStatus"> & {
  * Use `create(ContainerStatusSchema)` to create a new message.
  */
 export const ContainerStatusSchema: GenMessage<ContainerStatus> = /*@__PURE__*/
-  messageDesc(file_weft, 10);
+  messageDesc(file_weft, 15);
 
 /**
  * @generated from message weft.v1.PublishedPorts
@@ -494,7 +648,7 @@ export type PublishedPorts = Message<"weft.v1.PublishedPorts"> & {
  * Use `create(PublishedPortsSchema)` to create a new message.
  */
 export const PublishedPortsSchema: GenMessage<PublishedPorts> = /*@__PURE__*/
-  messageDesc(file_weft, 11);
+  messageDesc(file_weft, 16);
 
 /**
  * @generated from message weft.v1.PublishedPort
@@ -531,7 +685,7 @@ export type PublishedPort = Message<"weft.v1.PublishedPort"> & {
  * Use `create(PublishedPortSchema)` to create a new message.
  */
 export const PublishedPortSchema: GenMessage<PublishedPort> = /*@__PURE__*/
-  messageDesc(file_weft, 12);
+  messageDesc(file_weft, 17);
 
 /**
  * All problems between the node and its peers. Replaces the last report.
@@ -550,7 +704,7 @@ export type PeerProblems = Message<"weft.v1.PeerProblems"> & {
  * Use `create(PeerProblemsSchema)` to create a new message.
  */
 export const PeerProblemsSchema: GenMessage<PeerProblems> = /*@__PURE__*/
-  messageDesc(file_weft, 13);
+  messageDesc(file_weft, 18);
 
 /**
  * @generated from message weft.v1.PeerProblem
@@ -579,7 +733,7 @@ export type PeerProblem = Message<"weft.v1.PeerProblem"> & {
  * Use `create(PeerProblemSchema)` to create a new message.
  */
 export const PeerProblemSchema: GenMessage<PeerProblem> = /*@__PURE__*/
-  messageDesc(file_weft, 14);
+  messageDesc(file_weft, 19);
 
 /**
  * @generated from message weft.v1.PortProblems
@@ -596,7 +750,7 @@ export type PortProblems = Message<"weft.v1.PortProblems"> & {
  * Use `create(PortProblemsSchema)` to create a new message.
  */
 export const PortProblemsSchema: GenMessage<PortProblems> = /*@__PURE__*/
-  messageDesc(file_weft, 15);
+  messageDesc(file_weft, 20);
 
 /**
  * @generated from message weft.v1.PortProblem
@@ -623,7 +777,7 @@ export type PortProblem = Message<"weft.v1.PortProblem"> & {
  * Use `create(PortProblemSchema)` to create a new message.
  */
 export const PortProblemSchema: GenMessage<PortProblem> = /*@__PURE__*/
-  messageDesc(file_weft, 16);
+  messageDesc(file_weft, 21);
 
 /**
  * @generated from message weft.v1.Heartbeat
@@ -642,7 +796,7 @@ export type Heartbeat = Message<"weft.v1.Heartbeat"> & {
  * Use `create(HeartbeatSchema)` to create a new message.
  */
 export const HeartbeatSchema: GenMessage<Heartbeat> = /*@__PURE__*/
-  messageDesc(file_weft, 17);
+  messageDesc(file_weft, 22);
 
 /**
  * @generated from message weft.v1.Resync
@@ -655,7 +809,7 @@ export type Resync = Message<"weft.v1.Resync"> & {
  * Use `create(ResyncSchema)` to create a new message.
  */
 export const ResyncSchema: GenMessage<Resync> = /*@__PURE__*/
-  messageDesc(file_weft, 18);
+  messageDesc(file_weft, 23);
 
 /**
  * @generated from message weft.v1.Leave
@@ -668,7 +822,7 @@ export type Leave = Message<"weft.v1.Leave"> & {
  * Use `create(LeaveSchema)` to create a new message.
  */
 export const LeaveSchema: GenMessage<Leave> = /*@__PURE__*/
-  messageDesc(file_weft, 19);
+  messageDesc(file_weft, 24);
 
 /**
  * @generated from message weft.v1.ManagerFrame
@@ -805,7 +959,7 @@ export type ManagerFrame = Message<"weft.v1.ManagerFrame"> & {
  * Use `create(ManagerFrameSchema)` to create a new message.
  */
 export const ManagerFrameSchema: GenMessage<ManagerFrame> = /*@__PURE__*/
-  messageDesc(file_weft, 20);
+  messageDesc(file_weft, 25);
 
 /**
  * The cluster's networks that this node shows its users: those that it takes part in, and the ingress network.
@@ -827,7 +981,7 @@ export type Networks = Message<"weft.v1.Networks"> & {
  * Use `create(NetworksSchema)` to create a new message.
  */
 export const NetworksSchema: GenMessage<Networks> = /*@__PURE__*/
-  messageDesc(file_weft, 21);
+  messageDesc(file_weft, 26);
 
 /**
  * The keys with which nodes encrypt the traffic between them. Sent at the start of a session and at each change, from the
@@ -871,7 +1025,7 @@ export type TunnelKeys = Message<"weft.v1.TunnelKeys"> & {
  * Use `create(TunnelKeysSchema)` to create a new message.
  */
 export const TunnelKeysSchema: GenMessage<TunnelKeys> = /*@__PURE__*/
-  messageDesc(file_weft, 22);
+  messageDesc(file_weft, 27);
 
 /**
  * The node's own entry is among them.
@@ -914,7 +1068,7 @@ export type KeyedNode = Message<"weft.v1.KeyedNode"> & {
  * Use `create(KeyedNodeSchema)` to create a new message.
  */
 export const KeyedNodeSchema: GenMessage<KeyedNode> = /*@__PURE__*/
-  messageDesc(file_weft, 23);
+  messageDesc(file_weft, 28);
 
 /**
  * @generated from message weft.v1.PublicKey
@@ -936,7 +1090,7 @@ export type PublicKey = Message<"weft.v1.PublicKey"> & {
  * Use `create(PublicKeySchema)` to create a new message.
  */
 export const PublicKeySchema: GenMessage<PublicKey> = /*@__PURE__*/
-  messageDesc(file_weft, 24);
+  messageDesc(file_weft, 29);
 
 /**
  * Sent at the start of a session and in a rotation of the root certificate.
@@ -971,7 +1125,7 @@ export type Trust = Message<"weft.v1.Trust"> & {
  * Use `create(TrustSchema)` to create a new message.
  */
 export const TrustSchema: GenMessage<Trust> = /*@__PURE__*/
-  messageDesc(file_weft, 25);
+  messageDesc(file_weft, 30);
 
 /**
  * @generated from message weft.v1.Welcome
@@ -1010,7 +1164,7 @@ export type Welcome = Message<"weft.v1.Welcome"> & {
  * Use `create(WelcomeSchema)` to create a new message.
  */
 export const WelcomeSchema: GenMessage<Welcome> = /*@__PURE__*/
-  messageDesc(file_weft, 26);
+  messageDesc(file_weft, 31);
 
 /**
  * @generated from message weft.v1.Managers
@@ -1027,7 +1181,7 @@ export type Managers = Message<"weft.v1.Managers"> & {
  * Use `create(ManagersSchema)` to create a new message.
  */
 export const ManagersSchema: GenMessage<Managers> = /*@__PURE__*/
-  messageDesc(file_weft, 27);
+  messageDesc(file_weft, 32);
 
 /**
  * @generated from message weft.v1.Manager
@@ -1049,7 +1203,7 @@ export type Manager = Message<"weft.v1.Manager"> & {
  * Use `create(ManagerSchema)` to create a new message.
  */
 export const ManagerSchema: GenMessage<Manager> = /*@__PURE__*/
-  messageDesc(file_weft, 28);
+  messageDesc(file_weft, 33);
 
 /**
  * @generated from message weft.v1.Assignments
@@ -1107,7 +1261,7 @@ export type Assignments = Message<"weft.v1.Assignments"> & {
  * Use `create(AssignmentsSchema)` to create a new message.
  */
 export const AssignmentsSchema: GenMessage<Assignments> = /*@__PURE__*/
-  messageDesc(file_weft, 29);
+  messageDesc(file_weft, 34);
 
 /**
  * @generated from message weft.v1.Payload
@@ -1136,7 +1290,7 @@ export type Payload = Message<"weft.v1.Payload"> & {
  * Use `create(PayloadSchema)` to create a new message.
  */
 export const PayloadSchema: GenMessage<Payload> = /*@__PURE__*/
-  messageDesc(file_weft, 30);
+  messageDesc(file_weft, 35);
 
 /**
  * @generated from message weft.v1.Assignment
@@ -1174,7 +1328,7 @@ export type Assignment = Message<"weft.v1.Assignment"> & {
  * Use `create(AssignmentSchema)` to create a new message.
  */
 export const AssignmentSchema: GenMessage<Assignment> = /*@__PURE__*/
-  messageDesc(file_weft, 31);
+  messageDesc(file_weft, 36);
 
 /**
  * @generated from message weft.v1.Mesh
@@ -1233,7 +1387,7 @@ export type Mesh = Message<"weft.v1.Mesh"> & {
  * Use `create(MeshSchema)` to create a new message.
  */
 export const MeshSchema: GenMessage<Mesh> = /*@__PURE__*/
-  messageDesc(file_weft, 32);
+  messageDesc(file_weft, 37);
 
 /**
  * @generated from message weft.v1.MeshNetwork
@@ -1284,7 +1438,7 @@ export type MeshNetwork = Message<"weft.v1.MeshNetwork"> & {
  * Use `create(MeshNetworkSchema)` to create a new message.
  */
 export const MeshNetworkSchema: GenMessage<MeshNetwork> = /*@__PURE__*/
-  messageDesc(file_weft, 33);
+  messageDesc(file_weft, 38);
 
 /**
  * @generated from message weft.v1.MeshNode
@@ -1354,7 +1508,7 @@ export type MeshNode = Message<"weft.v1.MeshNode"> & {
  * Use `create(MeshNodeSchema)` to create a new message.
  */
 export const MeshNodeSchema: GenMessage<MeshNode> = /*@__PURE__*/
-  messageDesc(file_weft, 34);
+  messageDesc(file_weft, 39);
 
 /**
  * @generated from message weft.v1.MeshInterface
@@ -1376,7 +1530,7 @@ export type MeshInterface = Message<"weft.v1.MeshInterface"> & {
  * Use `create(MeshInterfaceSchema)` to create a new message.
  */
 export const MeshInterfaceSchema: GenMessage<MeshInterface> = /*@__PURE__*/
-  messageDesc(file_weft, 35);
+  messageDesc(file_weft, 40);
 
 /**
  * @generated from message weft.v1.MeshService
@@ -1446,7 +1600,7 @@ export type MeshService = Message<"weft.v1.MeshService"> & {
  * Use `create(MeshServiceSchema)` to create a new message.
  */
 export const MeshServiceSchema: GenMessage<MeshService> = /*@__PURE__*/
-  messageDesc(file_weft, 36);
+  messageDesc(file_weft, 41);
 
 /**
  * @generated from message weft.v1.PublishedTask
@@ -1490,7 +1644,7 @@ export type PublishedTask = Message<"weft.v1.PublishedTask"> & {
  * Use `create(PublishedTaskSchema)` to create a new message.
  */
 export const PublishedTaskSchema: GenMessage<PublishedTask> = /*@__PURE__*/
-  messageDesc(file_weft, 37);
+  messageDesc(file_weft, 42);
 
 /**
  * @generated from message weft.v1.MeshPort
@@ -1529,7 +1683,7 @@ export type MeshPort = Message<"weft.v1.MeshPort"> & {
  * Use `create(MeshPortSchema)` to create a new message.
  */
 export const MeshPortSchema: GenMessage<MeshPort> = /*@__PURE__*/
-  messageDesc(file_weft, 38);
+  messageDesc(file_weft, 43);
 
 /**
  * @generated from message weft.v1.MeshEndpoint
@@ -1596,7 +1750,7 @@ export type MeshEndpoint = Message<"weft.v1.MeshEndpoint"> & {
  * Use `create(MeshEndpointSchema)` to create a new message.
  */
 export const MeshEndpointSchema: GenMessage<MeshEndpoint> = /*@__PURE__*/
-  messageDesc(file_weft, 39);
+  messageDesc(file_weft, 44);
 
 /**
  * The changes of one overlay network. The node applies them with the next final frame of the mesh.
@@ -1656,7 +1810,7 @@ export type Overlay = Message<"weft.v1.Overlay"> & {
  * Use `create(OverlaySchema)` to create a new message.
  */
 export const OverlaySchema: GenMessage<Overlay> = /*@__PURE__*/
-  messageDesc(file_weft, 40);
+  messageDesc(file_weft, 45);
 
 /**
  * @generated from message weft.v1.OverlayNetwork
@@ -1700,7 +1854,7 @@ export type OverlayNetwork = Message<"weft.v1.OverlayNetwork"> & {
  * Use `create(OverlayNetworkSchema)` to create a new message.
  */
 export const OverlayNetworkSchema: GenMessage<OverlayNetwork> = /*@__PURE__*/
-  messageDesc(file_weft, 41);
+  messageDesc(file_weft, 46);
 
 /**
  * @generated from message weft.v1.OverlayService
@@ -1744,7 +1898,7 @@ export type OverlayService = Message<"weft.v1.OverlayService"> & {
  * Use `create(OverlayServiceSchema)` to create a new message.
  */
 export const OverlayServiceSchema: GenMessage<OverlayService> = /*@__PURE__*/
-  messageDesc(file_weft, 42);
+  messageDesc(file_weft, 47);
 
 /**
  * @generated from message weft.v1.OverlayEndpoint
@@ -1795,7 +1949,7 @@ export type OverlayEndpoint = Message<"weft.v1.OverlayEndpoint"> & {
  * Use `create(OverlayEndpointSchema)` to create a new message.
  */
 export const OverlayEndpointSchema: GenMessage<OverlayEndpoint> = /*@__PURE__*/
-  messageDesc(file_weft, 43);
+  messageDesc(file_weft, 48);
 
 /**
  * Requests an attachment to a network for a user's own container on this node.
@@ -1838,7 +1992,7 @@ export type Attach = Message<"weft.v1.Attach"> & {
  * Use `create(AttachSchema)` to create a new message.
  */
 export const AttachSchema: GenMessage<Attach> = /*@__PURE__*/
-  messageDesc(file_weft, 44);
+  messageDesc(file_weft, 49);
 
 /**
  * Releases an attachment of this node. Its container is gone or has left the network.
@@ -1857,7 +2011,7 @@ export type Detach = Message<"weft.v1.Detach"> & {
  * Use `create(DetachSchema)` to create a new message.
  */
 export const DetachSchema: GenMessage<Detach> = /*@__PURE__*/
-  messageDesc(file_weft, 45);
+  messageDesc(file_weft, 50);
 
 /**
  * The present name of the container that has an attachment of this node.
@@ -1886,7 +2040,7 @@ export type Holder = Message<"weft.v1.Holder"> & {
  * Use `create(HolderSchema)` to create a new message.
  */
 export const HolderSchema: GenMessage<Holder> = /*@__PURE__*/
-  messageDesc(file_weft, 46);
+  messageDesc(file_weft, 51);
 
 /**
  * Sent after the mesh that has the network.
@@ -1946,7 +2100,7 @@ export type Attached = Message<"weft.v1.Attached"> & {
  * Use `create(AttachedSchema)` to create a new message.
  */
 export const AttachedSchema: GenMessage<Attached> = /*@__PURE__*/
-  messageDesc(file_weft, 47);
+  messageDesc(file_weft, 52);
 
 /**
  * @generated from message weft.v1.AskKernelMesh
@@ -1977,7 +2131,7 @@ export type AskKernelMesh = Message<"weft.v1.AskKernelMesh"> & {
  * Use `create(AskKernelMeshSchema)` to create a new message.
  */
 export const AskKernelMeshSchema: GenMessage<AskKernelMesh> = /*@__PURE__*/
-  messageDesc(file_weft, 48);
+  messageDesc(file_weft, 53);
 
 /**
  * @generated from message weft.v1.AskTrace
@@ -2001,7 +2155,7 @@ export type AskTrace = Message<"weft.v1.AskTrace"> & {
  * Use `create(AskTraceSchema)` to create a new message.
  */
 export const AskTraceSchema: GenMessage<AskTrace> = /*@__PURE__*/
-  messageDesc(file_weft, 49);
+  messageDesc(file_weft, 54);
 
 /**
  * @generated from message weft.v1.Ack
@@ -2018,7 +2172,7 @@ export type Ack = Message<"weft.v1.Ack"> & {
  * Use `create(AckSchema)` to create a new message.
  */
 export const AckSchema: GenMessage<Ack> = /*@__PURE__*/
-  messageDesc(file_weft, 50);
+  messageDesc(file_weft, 55);
 
 /**
  * @generated from message weft.v1.HeartbeatAnswer
@@ -2044,7 +2198,7 @@ export type HeartbeatAnswer = Message<"weft.v1.HeartbeatAnswer"> & {
  * Use `create(HeartbeatAnswerSchema)` to create a new message.
  */
 export const HeartbeatAnswerSchema: GenMessage<HeartbeatAnswer> = /*@__PURE__*/
-  messageDesc(file_weft, 51);
+  messageDesc(file_weft, 56);
 
 /**
  * @generated from message weft.v1.Role
@@ -2061,7 +2215,7 @@ export type Role = Message<"weft.v1.Role"> & {
  * Use `create(RoleSchema)` to create a new message.
  */
 export const RoleSchema: GenMessage<Role> = /*@__PURE__*/
-  messageDesc(file_weft, 52);
+  messageDesc(file_weft, 57);
 
 /**
  * @generated from message weft.v1.Removed
@@ -2078,7 +2232,7 @@ export type Removed = Message<"weft.v1.Removed"> & {
  * Use `create(RemovedSchema)` to create a new message.
  */
 export const RemovedSchema: GenMessage<Removed> = /*@__PURE__*/
-  messageDesc(file_weft, 53);
+  messageDesc(file_weft, 58);
 
 /**
  * The gossip's keys. The first one encrypts, and all decrypt. Sent at the start of a session and at each change.
@@ -2104,7 +2258,7 @@ export type GossipKeys = Message<"weft.v1.GossipKeys"> & {
  * Use `create(GossipKeysSchema)` to create a new message.
  */
 export const GossipKeysSchema: GenMessage<GossipKeys> = /*@__PURE__*/
-  messageDesc(file_weft, 54);
+  messageDesc(file_weft, 59);
 
 /**
  * The node's gossip encrypts and decrypts with the keys of this generation.
@@ -2123,7 +2277,7 @@ export type GossipKeysInstalled = Message<"weft.v1.GossipKeysInstalled"> & {
  * Use `create(GossipKeysInstalledSchema)` to create a new message.
  */
 export const GossipKeysInstalledSchema: GenMessage<GossipKeysInstalled> = /*@__PURE__*/
-  messageDesc(file_weft, 55);
+  messageDesc(file_weft, 60);
 
 /**
  * @generated from message weft.v1.SubscribeLogs
@@ -2175,7 +2329,7 @@ export type SubscribeLogs = Message<"weft.v1.SubscribeLogs"> & {
  * Use `create(SubscribeLogsSchema)` to create a new message.
  */
 export const SubscribeLogsSchema: GenMessage<SubscribeLogs> = /*@__PURE__*/
-  messageDesc(file_weft, 56);
+  messageDesc(file_weft, 61);
 
 /**
  * @generated from message weft.v1.UnsubscribeLogs
@@ -2192,7 +2346,7 @@ export type UnsubscribeLogs = Message<"weft.v1.UnsubscribeLogs"> & {
  * Use `create(UnsubscribeLogsSchema)` to create a new message.
  */
 export const UnsubscribeLogsSchema: GenMessage<UnsubscribeLogs> = /*@__PURE__*/
-  messageDesc(file_weft, 57);
+  messageDesc(file_weft, 62);
 
 /**
  * @generated from message weft.v1.PublishLogsRequest
@@ -2216,7 +2370,7 @@ export type PublishLogsRequest = Message<"weft.v1.PublishLogsRequest"> & {
  * Use `create(PublishLogsRequestSchema)` to create a new message.
  */
 export const PublishLogsRequestSchema: GenMessage<PublishLogsRequest> = /*@__PURE__*/
-  messageDesc(file_weft, 58);
+  messageDesc(file_weft, 63);
 
 /**
  * @generated from message weft.v1.LogLine
@@ -2253,7 +2407,7 @@ export type LogLine = Message<"weft.v1.LogLine"> & {
  * Use `create(LogLineSchema)` to create a new message.
  */
 export const LogLineSchema: GenMessage<LogLine> = /*@__PURE__*/
-  messageDesc(file_weft, 59);
+  messageDesc(file_weft, 64);
 
 /**
  * @generated from message weft.v1.PublishLogsResponse
@@ -2266,7 +2420,7 @@ export type PublishLogsResponse = Message<"weft.v1.PublishLogsResponse"> & {
  * Use `create(PublishLogsResponseSchema)` to create a new message.
  */
 export const PublishLogsResponseSchema: GenMessage<PublishLogsResponse> = /*@__PURE__*/
-  messageDesc(file_weft, 60);
+  messageDesc(file_weft, 65);
 
 /**
  * The only service that a caller without a certificate may use.

@@ -6,7 +6,7 @@ import { isIP } from "node:net";
 import { create } from "@bufbuild/protobuf";
 import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
 import { PORT_MAX } from "../../../base/net/host-port.ts";
-import { plainText } from "../../../base/text/plain-text.ts";
+import { plainLine } from "../../../base/text/plain-text.ts";
 import {
   isTaskStateAtLeast,
   PORT_PROTOCOLS,
@@ -33,6 +33,7 @@ import {
   type TaskStatusReport,
   TaskStatusReportSchema,
 } from "../gen/weft_pb.ts";
+import { decodeFindings, encodeFindings } from "./findings.ts";
 
 /** Longer texts are cut. They are for a line of `service ps`, and the store keeps them. */
 const TEXT_LENGTH_MAX = 4_096;
@@ -71,6 +72,7 @@ export function encodeStatus(update: TaskStatusUpdate): TaskStatusReport {
     ...(status.interrupted === true ? { interrupted: true } : {}),
     ...(status.unchecked === true ? { unchecked: true } : {}),
     ipv6Ports: [...(status.ipv6Ports ?? [])],
+    ...(status.findings === undefined ? {} : { findings: encodeFindings(status.findings) }),
   });
 }
 
@@ -79,8 +81,8 @@ export function decodeStatus(message: TaskStatusReport): TaskStatusUpdate {
   const status: TaskStatus = {
     timestamp: decodeTime(message.timestamp),
     state: decodeReportedState(message.state),
-    message: decodeText(message.message, TEXT_LENGTH_MAX),
-    ...(message.err === undefined ? {} : { err: decodeText(message.err, TEXT_LENGTH_MAX) }),
+    message: plainLine(message.message, TEXT_LENGTH_MAX),
+    ...(message.err === undefined ? {} : { err: plainLine(message.err, TEXT_LENGTH_MAX) }),
     ...(container === undefined
       ? {}
       : {
@@ -98,6 +100,7 @@ export function decodeStatus(message: TaskStatusReport): TaskStatusUpdate {
     ...(message.interrupted ? { interrupted: true } : {}),
     ...(message.unchecked ? { unchecked: true } : {}),
     ...ipv6Ports(message.ipv6Ports),
+    ...(message.findings === undefined ? {} : { findings: decodeFindings(message.findings) }),
   };
   return { taskID: message.taskId, status };
 }
@@ -127,7 +130,7 @@ export function decodePortProblems(message: PortProblemsMessage): readonly PortP
   return message.problems.slice(0, PORT_PROBLEMS_MAX).map((problem) => ({
     protocol: decodeProtocol(problem.protocol),
     publishedPort: decodePortNumber(problem.publishedPort),
-    reason: decodeText(problem.reason, TEXT_LENGTH_MAX),
+    reason: plainLine(problem.reason, TEXT_LENGTH_MAX),
   }));
 }
 
@@ -144,7 +147,7 @@ export function decodePeerProblems(message: PeerProblemsMessage): readonly PeerP
     if (known === undefined || peer.length > WORD_LENGTH_MAX) return [];
     // The detail is the address of a second host with the node's certificate.
     if (known === "name" && isIP(detail) === 0) return [];
-    const text = decodeText(detail, DETAIL_LENGTH_MAX);
+    const text = plainLine(detail, DETAIL_LENGTH_MAX);
     return [{ kind: known, peer, ...(text === "" ? {} : { detail: text }) }];
   });
 }
@@ -176,11 +179,6 @@ export function decodeTime(text: string): string {
 /** An invalid text for the manager's log. */
 function quoted(text: string): string {
   return `"${text.slice(0, WORD_LENGTH_MAX)}"`;
-}
-
-/** Cuts a text to the bound. The copy releases the rest of the message from memory. */
-function decodeText(text: string, lengthMax: number): string {
-  return plainText(Buffer.from(text.slice(0, lengthMax)).toString());
 }
 
 /** At most one entry for each port. */

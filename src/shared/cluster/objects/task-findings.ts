@@ -1,0 +1,65 @@
+/** What a node finds out about one of its tasks. Each finding is optional, and nodes of 0.2.0 report none. */
+import type { PortProtocol } from "./ports.ts";
+
+/** The store keeps findings, so longer lists and texts are cut. */
+export const FINDING_LIMITS = {
+  ranges: 16,
+  listeners: 8,
+  logLines: 5,
+  lineLength: 200,
+  outputLength: 300,
+} as const;
+
+/** Both ends are included. They are equal for a single port. */
+export interface PortRange {
+  readonly protocol: PortProtocol;
+  readonly first: number;
+  readonly last: number;
+}
+
+/** A socket on which a task's program waits for clients. */
+export interface Listener {
+  readonly protocol: PortProtocol;
+  readonly port: number;
+  /**
+   * Set if clients of published ports cannot reach the socket: its address, such as "127.0.0.1", "::1" or the task's
+   * address in another network.
+   */
+  readonly onlyAt?: string;
+}
+
+/** The task's sockets, compared with the target ports of its published ports. */
+export interface Listening {
+  /** Target ports on which the task listens. */
+  readonly served: readonly PortRange[];
+  /** Target ports on which it does not listen. Empty if all is well. */
+  readonly unserved: readonly PortRange[];
+  /** Its other sockets, if a port is unserved. Those with the number of an unserved port come first. */
+  readonly instead: readonly Listener[];
+  /** The time from the container's start until it listened on all of `served`. Absent if the node did not see that. */
+  readonly afterMs?: number;
+}
+
+export interface FailedCheck {
+  /** -1 if the check timed out or could not start. */
+  readonly exitCode: number;
+  /** One line, which may be empty. */
+  readonly output: string;
+}
+
+export const MISSING_KINDS = ["image", "mount", "command", "device"] as const;
+export type MissingKind = (typeof MISSING_KINDS)[number];
+
+/** Texts have no control characters, and the values of the task's secrets are masked in them. */
+export interface TaskFindings {
+  /** Set on a running task with published ports, and kept when it ends. */
+  readonly listening?: Listening;
+  /** The kernel killed a process of the task for lack of memory. If that was a child, the task may still run. */
+  readonly outOfMemory?: true;
+  /** The last health check of a task that is unhealthy, or that is starting and has not passed a check yet. */
+  readonly failedCheck?: FailedCheck;
+  /** The last lines that a failed task wrote, oldest first. */
+  readonly logLines?: readonly string[];
+  /** What the node lacks to start the task. The status's `err` has the Engine's text. */
+  readonly missing?: MissingKind;
+}

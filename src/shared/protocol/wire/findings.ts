@@ -1,0 +1,82 @@
+/** A node's findings about a task on the wire. Decoding drops an invalid finding, so that the task's state still arrives. */
+import { isIP } from "node:net";
+import { create } from "@bufbuild/protobuf";
+import { defined } from "../../../base/data/defined.ts";
+import { PORT_MAX } from "../../../base/net/host-port.ts";
+import { plainLine } from "../../../base/text/plain-text.ts";
+import {
+  FINDING_LIMITS,
+  type Listener,
+  type Listening,
+  MISSING_KINDS,
+  PORT_PROTOCOLS,
+  type PortRange,
+  type TaskFindings,
+} from "../../cluster/objects.ts";
+import {
+  type Listener as ListenerMessage,
+  type Listening as ListeningMessage,
+  type PortRange as PortRangeMessage,
+  type TaskFindings as TaskFindingsMessage,
+  TaskFindingsSchema,
+} from "../gen/weft_pb.ts";
+
+export function encodeFindings(findings: TaskFindings): TaskFindingsMessage {
+  const { listening, logLines = [], ...others } = findings;
+  return create(TaskFindingsSchema, {
+    ...others,
+    logLines: [...logLines],
+    ...defined({
+      listening: listening && {
+        ...listening,
+        served: [...listening.served],
+        unserved: [...listening.unserved],
+        instead: [...listening.instead],
+      },
+    }),
+  });
+}
+
+export function decodeFindings(message: TaskFindingsMessage): TaskFindings {
+  const { listening, outOfMemory, failedCheck, logLines, missing } = message;
+  const lines = logLines
+    .slice(-FINDING_LIMITS.logLines)
+    .map((line) => plainLine(line, FINDING_LIMITS.lineLength));
+  return defined({
+    listening: listening && decodeListening(listening),
+    outOfMemory: outOfMemory || undefined,
+    failedCheck: failedCheck && {
+      exitCode: failedCheck.exitCode,
+      output: plainLine(failedCheck.output, FINDING_LIMITS.outputLength),
+    },
+    logLines: lines.length === 0 ? undefined : lines,
+    missing: MISSING_KINDS.find((known) => known === missing),
+  });
+}
+
+function decodeListening({ served, unserved, instead, afterMs }: ListeningMessage): Listening {
+  return {
+    served: served.slice(0, FINDING_LIMITS.ranges).flatMap(decodeRange),
+    unserved: unserved.slice(0, FINDING_LIMITS.ranges).flatMap(decodeRange),
+    instead: instead.slice(0, FINDING_LIMITS.listeners).flatMap(decodeListener),
+    ...defined({ afterMs }),
+  };
+}
+
+function decodeRange({ protocol: name, first, last }: PortRangeMessage): readonly PortRange[] {
+  const protocol = PORT_PROTOCOLS.find((known) => known === name);
+  const isRange = isPort(first) && isPort(last) && first <= last;
+  return protocol !== undefined && isRange ? [{ protocol, first, last }] : [];
+}
+
+function decodeListener({ protocol: name, port, onlyAt }: ListenerMessage): readonly Listener[] {
+  const protocol = PORT_PROTOCOLS.find((known) => known === name);
+  // `isIP` accepts a zone of any length.
+  const isAddress = onlyAt === undefined || (isIP(onlyAt) !== 0 && !onlyAt.includes("%"));
+  const isValid = protocol !== undefined && isPort(port) && isAddress;
+  return isValid ? [{ protocol, port, ...defined({ onlyAt }) }] : [];
+}
+
+function isPort(port: number): boolean {
+  return port >= 1 && port <= PORT_MAX;
+}
