@@ -23,6 +23,7 @@ const ORDERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ["store"],
     ["allocator", "scheduler", "volumes", "ca", "etcd"],
     ["orchestrator", "dispatcher"],
+    ["causes"],
   ],
   "src/node": [["datapath", "gossip", "keeper", "runtime"], ["agent"]],
   "src/node/datapath": [

@@ -20,6 +20,7 @@ import { drainTimeoutMsOf, stopGraceMsOf } from "../../shared/cluster/stop-times
 import { hasLeft, isSucceededAtOnce, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { handoverOf, lastToLeave } from "./drain-handover.ts";
 import { atHomeOf, isWaiting } from "./failover.ts";
+import { countsAfter, keptCounts } from "./restart-counts.ts";
 import {
   isStopFirst,
   newTask,
@@ -266,6 +267,7 @@ function restarted(context: ServiceContext, task: Task, { slotOrNode }: Slot): T
     orchestration: {
       origin: "restart",
       notBefore,
+      ...countsAfter(context, task),
       ...(restarts === undefined ? {} : { restarts }),
       ...(isAwaited ? { isAwaited } : {}),
     },
@@ -307,6 +309,7 @@ function moved(
     desiredState,
     orchestration: {
       origin: "move",
+      ...keptCounts(context, task),
       ...(isDelayed
         ? { notBefore: new Date(context.deadlines.nowMs + delayMs).toISOString() }
         : {}),

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { describeNodes } from "./nodes-table.ts";
 
-const NODE = { Availability: "active", Addr: "", Message: "" };
+const NODE = { Availability: "active", Addr: "", Message: "", Causes: [] };
 const LEADER = { ...NODE, ID: "a", Hostname: "n1", Role: "manager", Leader: true, State: "ready" };
 const WORKER = { ...NODE, ID: "b", Hostname: "n2", Role: "worker", Leader: false, State: "down" };
 

@@ -1,4 +1,5 @@
 /** The answer of `/weft/overview`. */
+import type { CauseAnswer, Condition } from "./cause-answer.ts";
 
 export interface OverviewAnswer {
   /** Milliseconds since the epoch. */
@@ -36,6 +37,8 @@ export interface OverviewNode {
   readonly Version?: string;
   /** The node's problems as text. Empty without problems. */
   readonly Message: string;
+  /** The same problems, each with its fix. */
+  readonly Causes: readonly CauseAnswer[];
 }
 
 export interface OverviewService {
@@ -45,6 +48,16 @@ export interface OverviewService {
   readonly Mode: "replicated" | "global" | "job";
   readonly Running: number;
   readonly Desired: number;
+  readonly Stack?: string;
+  readonly Condition: Condition;
+  /** The state in one line, as "2 of 3 tasks run". */
+  readonly Summary: string;
+  /** The worst first. */
+  readonly Causes: readonly CauseAnswer[];
+  /** Restarts of its tasks since their last update. */
+  readonly Restarts: number;
+  /** A job's tasks in its present iteration. Failed ones are not tried again. */
+  readonly Job?: { readonly Completed: number; readonly Failed: number; readonly Total: number };
   readonly Ports: readonly OverviewPort[];
   readonly Update?: {
     readonly State: string;
@@ -71,6 +84,10 @@ export interface OverviewTask {
   readonly Since: string;
   /** The error, or what it is doing: "draining, 3 connections". */
   readonly Message: string;
+  /** Restarts of its slot before this task. */
+  readonly Restarts: number;
+  /** Its node is away, so `State` is only the last known one. */
+  readonly Lost?: true;
 }
 
 export interface OverviewHistoryStep {

@@ -1,8 +1,11 @@
 /**
- * `/weft/overview`: nodes, services, tasks and traffic of the whole cluster in one answer, for `weft ui`. It holds neither
- * environments nor labels, so that every member may read it.
+ * `/weft/overview`: nodes, services, tasks and traffic of the whole cluster in one answer, for `weft ui`. It holds no
+ * environments, labels or logs, so that every member may read it.
  */
 import { defined } from "../../../base/data/defined.ts";
+import { type Diagnosis, diagnoser } from "../../../manager/causes/diagnosis.ts";
+import { nodeCauses } from "../../../manager/causes/node-causes.ts";
+import { restartsOfTask } from "../../../manager/orchestrator/restart-counts.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import {
   isJob,
@@ -12,12 +15,14 @@ import {
   type Task,
 } from "../../../shared/cluster/objects.ts";
 import { publishedPorts } from "../../../shared/cluster/predefined-networks.ts";
+import { isDownWith } from "../../../shared/cluster/task-lifecycle.ts";
 import type { KernelMesh } from "../../../shared/mesh/kernel-mesh.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
 import { requireLeaderForMember } from "../request/manager.ts";
 import { statusOfService } from "../services/service-view.ts";
 import type { ClusterEvent } from "../system/cluster-events.ts";
 import { statusMessage } from "../wire/node.ts";
+import { encodeCause } from "./cause-answer.ts";
 import type {
   OverviewAnswer,
   OverviewHistoryStep,
@@ -27,8 +32,10 @@ import type {
   OverviewTask,
 } from "./overview-answer.ts";
 
-/** Tasks that ended longer ago, and earlier events, are left out. */
+/** Tasks that ended longer ago, and earlier events, are left out. A task stays while a cause names it. */
 const MS_SHOWN = 15 * 60_000;
+
+const STACK_LABEL = "com.docker.stack.namespace";
 
 export async function getOverview(call: ApiCall): Promise<Answer> {
   const manager = requireLeaderForMember(call.context);
@@ -46,13 +53,21 @@ export function overviewOf(
   kernels: ReadonlyMap<string, KernelMesh>,
   now: number,
 ): Omit<OverviewAnswer, "Marks"> {
-  const isShown = ({ status }: Task) =>
-    !isTerminal(status.state) || now - Date.parse(status.timestamp) <= MS_SHOWN;
+  const diagnose = diagnoser(snapshot, now);
+  const services = snapshot
+    .list("service")
+    .map((service) => serviceOf(service, snapshot, diagnose(service)));
+  const named = new Set(services.flatMap(({ Causes }) => Causes.flatMap(({ TaskIDs }) => TaskIDs)));
+  const isShown = ({ id, status }: Task) =>
+    !isTerminal(status.state) || now - Date.parse(status.timestamp) <= MS_SHOWN || named.has(id);
   return {
     At: now,
     Nodes: snapshot.list("node").map(nodeOf),
-    Services: snapshot.list("service").map((service) => serviceOf(service, snapshot)),
-    Tasks: snapshot.list("task").filter(isShown).map(taskOf),
+    Services: services,
+    Tasks: snapshot
+      .list("task")
+      .filter(isShown)
+      .map((task) => taskOf(task, snapshot)),
     Traffic: Object.fromEntries(
       Array.from(kernels, ([nodeID, { traffic }]) => [
         nodeID,
@@ -73,10 +88,12 @@ function nodeOf(node: Node): OverviewNode {
     Addr: node.status.addr,
     ...defined({ Version: node.description?.version }),
     Message: statusMessage(node),
+    Causes: nodeCauses(node).map(encodeCause),
   };
 }
 
-function serviceOf(service: Service, snapshot: Snapshot): OverviewService {
+function serviceOf(service: Service, snapshot: Snapshot, diagnosis: Diagnosis): OverviewService {
+  const { job } = diagnosis;
   const { spec, updateStatus, endpoint } = service;
   const { RunningTasks, DesiredTasks } = statusOfService(service, snapshot);
   const isGlobal = spec.mode.global !== undefined;
@@ -88,6 +105,12 @@ function serviceOf(service: Service, snapshot: Snapshot): OverviewService {
     Mode: isJob(spec) ? "job" : isGlobal ? "global" : "replicated",
     Running: RunningTasks,
     Desired: DesiredTasks,
+    ...defined({ Stack: spec.labels[STACK_LABEL] }),
+    Condition: diagnosis.condition,
+    Summary: diagnosis.summary,
+    Causes: diagnosis.causes.map(encodeCause),
+    Restarts: diagnosis.restarts,
+    ...(job && { Job: { Completed: job.completed, Failed: job.failed, Total: job.total } }),
     Ports: ports.map(({ protocol, publishedPort, targetPort, publishMode }) => ({
       Protocol: protocol,
       PublishedPort: publishedPort ?? 0,
@@ -106,8 +129,9 @@ function serviceOf(service: Service, snapshot: Snapshot): OverviewService {
   };
 }
 
-function taskOf(task: Task): OverviewTask {
+function taskOf(task: Task, snapshot: Snapshot): OverviewTask {
   const { state, timestamp, message, err } = task.status;
+  const isLost = !isTerminal(state) && isDownWith(task, snapshot.get("node", task.nodeID ?? ""));
   return {
     ID: task.id,
     ServiceID: task.serviceID,
@@ -117,6 +141,8 @@ function taskOf(task: Task): OverviewTask {
     DesiredState: task.desiredState,
     Since: timestamp,
     Message: err ?? message,
+    Restarts: restartsOfTask(task),
+    ...(isLost ? { Lost: true } : {}),
   };
 }
 

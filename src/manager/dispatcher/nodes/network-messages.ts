@@ -47,6 +47,11 @@ const PAIR_TEXTS: Readonly<Record<PairKind, (others: string, port: number) => st
 /** Problems that also a node that is down can cause: packets that cannot be decrypted, or a second host with its name. */
 const HEARD_OF_DOWN: ReadonlySet<PeerProblemKind> = new Set(["key", "name"]);
 
+/** Whether a stored message says that no packet passes between two nodes' tunnels, in one direction or in both. */
+export function isClosedTunnel(message: string): boolean {
+  return message.endsWith(": no tunnel") || message.includes("/udp is closed from ");
+}
+
 /** By node. Nodes without a problem are missing. */
 export function networkMessages(input: NetworkFacts): ReadonlyMap<string, readonly string[]> {
   const byID = new Map(input.nodes.map((node) => [node.nodeID, node]));

@@ -113,6 +113,10 @@ export interface Orchestration {
   readonly notBefore?: string;
   /** When the slot was restarted with this spec. Kept only if the restart policy limits the attempts. */
   readonly restarts?: readonly string[];
+  /** How often the slot was restarted with this spec. */
+  readonly restartCount?: number;
+  /** The series of failures directly before this task, and how long the last failed task lived. */
+  readonly failures?: { readonly inRow: number; readonly lastLifeMs: number };
   /** When this replacement was first seen running. */
   readonly runningAt?: string;
 }

@@ -1,0 +1,59 @@
+/** A cause: one thing that is wrong with a service or a node, and what to do about it. */
+
+export type CauseKind =
+  | "unplannable"
+  | "no-suitable-node"
+  | "no-address"
+  | "volume"
+  | "cannot-start"
+  | "out-of-memory"
+  | "unhealthy"
+  | "crash"
+  | "no-listener"
+  | "port-conflict"
+  | "closed-port"
+  | "closed-tunnel"
+  | "node-down"
+  | "node-network"
+  | "node-kernel"
+  | "update-paused"
+  | "rolled-back";
+
+/** `failing`: clients or the service's work suffer. `warning`: they may, or they did a moment ago. */
+export type Severity = "failing" | "warning";
+
+/**
+ * A service's state in one word: the severity of its worst cause, if it has one. A `complete` service is a finished
+ * job, and a `stopped` one has 0 replicas.
+ */
+export type Condition =
+  | Severity
+  | "starting"
+  | "updating"
+  | "healthy"
+  | "complete"
+  | "stopped"
+  | "held";
+
+/** The texts contain no times, so they stay the same while the cause does. */
+export interface Cause {
+  readonly kind: CauseKind;
+  readonly severity: Severity;
+  /** What is wrong, written like an error: in lower case, and without a full stop. */
+  readonly problem: string;
+  /** What to do, in whole sentences. */
+  readonly fix: string;
+  readonly taskIDs: readonly string[];
+  readonly nodeIDs: readonly string[];
+  /** The published ports concerned, as "tcp/8080". */
+  readonly ports: readonly string[];
+  /** The last lines of a task's log or of its health check. Only users of a manager's API may see them. */
+  readonly output?: { readonly of: string; readonly lines: readonly string[] };
+}
+
+type Concerned = "taskIDs" | "nodeIDs" | "ports";
+
+/** A cause that concerns no task, node or port unless it names them. */
+export function cause(init: Omit<Cause, Concerned> & Partial<Pick<Cause, Concerned>>): Cause {
+  return { taskIDs: [], nodeIDs: [], ports: [], ...init };
+}

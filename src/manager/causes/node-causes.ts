@@ -1,0 +1,42 @@
+/** What is wrong with a node. */
+import type { Node } from "../../shared/cluster/objects.ts";
+import { byReason } from "../../shared/cluster/port-texts.ts";
+import { hasLeft, lacksRuntime } from "../../shared/cluster/task-lifecycle.ts";
+import { isClosedTunnel } from "../dispatcher/nodes/network-messages.ts";
+import { type Cause, cause } from "./cause.ts";
+
+export function nodeName({ id, spec, description }: Node): string {
+  return spec.name ?? description?.hostname ?? id;
+}
+
+/** The problems do not name the node, because they are shown with it. */
+export function nodeCauses(node: Node): readonly Cause[] {
+  const { status, description, portProblems = [], networkProblems = [] } = node;
+  const doctor = `Run 'weft doctor' on ${nodeName(node)}`;
+  const about = (kind: Cause["kind"], severity: Cause["severity"], problem: string, fix: string) =>
+    cause({ kind, severity, problem, fix, nodeIDs: [node.id] });
+  const severity = status.state === "down" && !hasLeft(node) ? "failing" : "warning";
+  const absence = status.message || `the node is ${status.state}`;
+  return [
+    ...(status.state === "ready" ? [] : [about("node-down", severity, absence, returnFix(node))]),
+    ...(description?.kernelProblems ?? []).map((problem) =>
+      about("node-kernel", "failing", problem, `${doctor}. It names what the kernel lacks.`),
+    ),
+    ...byReason(portProblems).map(({ ports, reason }) =>
+      about("port-conflict", "failing", `${ports}: ${reason}`, `${doctor}.`),
+    ),
+    ...networkProblems.map((problem) =>
+      isClosedTunnel(problem)
+        ? about("closed-tunnel", "failing", problem, `${doctor}. It says how to open the port.`)
+        : about("node-network", "warning", problem, `${doctor}.`),
+    ),
+  ];
+}
+
+/** What to do about a node that is not ready. */
+export function returnFix(node: Node): string {
+  const name = nodeName(node);
+  if (hasLeft(node)) return `Remove it with 'docker node rm ${name}'.`;
+  if (lacksRuntime(node)) return `Start the Docker Engine on ${name}.`;
+  return `Start ${name}, or run 'weft doctor' there. If it is gone for good, run 'docker node rm --force ${name}'.`;
+}

@@ -1,0 +1,75 @@
+/** How far a service is, apart from what is wrong with it. */
+import { isJob, isUnderWay, type Task } from "../../shared/cluster/objects.ts";
+import { HOLD_LABEL } from "../../shared/cluster/service-labels.ts";
+import { isSettled } from "../orchestrator/restart.ts";
+import { hasFailed } from "../orchestrator/restart-counts.ts";
+import type { Slot } from "../orchestrator/slots.ts";
+import type { Condition, Severity } from "./cause.ts";
+import { counted, type Subject } from "./subject.ts";
+
+/** Slots of a job's present iteration. Failed ones are not tried again. */
+export interface JobResult {
+  readonly completed: number;
+  readonly failed: number;
+  readonly total: number;
+}
+
+export interface Progress {
+  readonly condition: Exclude<Condition, Severity>;
+  /** One line, as "2 of 3 tasks run". */
+  readonly summary: string;
+  readonly job?: JobResult;
+}
+
+export function progressOf(subject: Subject): Progress {
+  const { spec } = subject.service;
+  const hold = spec.labels[HOLD_LABEL];
+  if (hold === "true" || hold === "prepared") {
+    return { condition: "held", summary: `the label ${HOLD_LABEL}=${hold} lets no task start` };
+  }
+  if (spec.mode.replicated?.replicas === 0) {
+    return { condition: "stopped", summary: "it is scaled to 0 replicas" };
+  }
+  return isJob(spec) ? jobProgress(subject) : serviceProgress(subject);
+}
+
+function jobProgress({ service, slots, running }: Subject): Progress {
+  const completed = slots.filter(isComplete).length;
+  const failed = slots.filter((slot) => !isComplete(slot) && isSettled(slot, service)).length;
+  const total = service.spec.mode.replicatedJob?.totalCompletions ?? slots.length;
+  const isDone = completed + failed >= total;
+  return {
+    condition: isDone ? "complete" : running.length > 0 ? "healthy" : "starting",
+    summary: `${completed} of ${counted(total, "task")} completed`,
+    job: { completed, failed, total },
+  };
+}
+
+function serviceProgress({ service, slots, running }: Subject): Progress {
+  const present = slots.filter((slot) => slot.wanted.length > 0 || isSettled(slot, service));
+  const total = service.spec.mode.replicated?.replicas ?? present.length;
+  // During an update a slot may have two running tasks.
+  const up = new Set(running.map(({ slot, nodeID }) => slot ?? nodeID)).size;
+  const done = present.filter((slot) => slot.wanted.length === 0 && isComplete(slot)).length;
+  const resting = present.filter(isResting).length;
+  const summary = [
+    `${up} of ${counted(total, "task")} running`,
+    ...(done > 0 ? [`${done} completed`] : []),
+    ...(resting > 0 ? [`${resting} waiting for the restart delay`] : []),
+  ].join(", ");
+  if (isUnderWay(service.updateStatus)) return { condition: "updating", summary };
+  if (total === 0 || up + done + resting < total) return { condition: "starting", summary };
+  return { condition: done === total ? "complete" : "healthy", summary };
+}
+
+function isComplete({ tasks }: Slot): boolean {
+  const last = tasks.at(-1) as Task;
+  return last.status.state === "complete" && !hasFailed(last);
+}
+
+/** Whether the slot waits between two runs of a periodic program. */
+function isResting({ tasks }: Slot): boolean {
+  const { desiredState, orchestration: notes } = tasks.at(-1) as Task;
+  const isAfterSuccess = notes?.origin === "restart" && notes.failures === undefined;
+  return desiredState === "ready" && isAfterSuccess && notes.isAwaited !== true;
+}
