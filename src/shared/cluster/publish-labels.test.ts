@@ -51,16 +51,23 @@ describe("labels for access to a port", () => {
     assert.deepEqual(parseNetworksAndInterfaces("--x", "lo"), ["lo"]);
   });
 
+  it("take Docker's wildcard addresses for all addresses of the host", () => {
+    const boundTo = (value: string) => publishAccess({ "weft.publish.address": value }, 80).boundTo;
+    assert.deepEqual(boundTo("0.0.0.0"), ["0.0.0.0/0"]);
+    assert.deepEqual(boundTo("::, 10.0.0.1"), ["10.0.0.1", "::/0"]);
+  });
+
   for (const [key, value, expected] of [
     ["weft.publish.alow", "10.0.0.0/8", /unknown label weft\.publish\.alow/],
     ["weft.publish.allow.0", "10.0.0.0/8", /unknown label/],
     ["weft.publish.allow.08080", "10.0.0.0/8", /unknown label/],
     ["weft.publish.allow.70000", "10.0.0.0/8", /unknown label/],
-    ["weft.publish.allow", "", /"" is neither/],
+    ["weft.publish.allow", "", /is empty: remove it/],
     ["weft.publish.allow.80", "eth0", /"eth0" is neither an address nor a network/],
     ["weft.publish.address.80", "192.168.99", /"192\.168\.99" is neither .*, nor an interface/],
-    ["weft.publish.address.80", "eth0,", /"" is neither .*, nor an interface/],
-    ["weft.publish.address.80", "eth 0", /neither/],
+    ["weft.publish.address.80", "eth0,", /empty entry: remove the extra comma/],
+    ["weft.publish.address.80", "eth0 eth1", /separate the entries .* with commas/],
+    ["weft.publish.allow", "10.0.0.1;10.0.0.2", /with commas/],
     ["weft.publish.address.80", "eth0:1", /neither/],
     ["weft.publish.address.80", "an-interface-of-17", /neither/],
     ["weft.publish.allow", "fd00::/129", /neither/],

@@ -75,6 +75,26 @@ export function publishLabelWarnings(
   });
 }
 
+/** The wildcard addresses of `docker run -p`, and the networks that they stand for. */
+const WILDCARDS: ReadonlyMap<string, string> = new Map([
+  ["0.0.0.0", EVERY_ADDRESS],
+  ["::", "::/0"],
+]);
+
+/** Wildcard addresses among the allowed clients. They match no client, and opening the port would be a guess. */
+export function allowListMistakes(labels: Labels): readonly string[] {
+  return Object.entries(labels).flatMap(([key, value]) => {
+    if (KEY.exec(key)?.[1] !== "allow") return [];
+    const words = new Set(value.split(",").map((word) => word.trim()));
+    return [...WILDCARDS]
+      .filter(([address]) => words.has(address))
+      .map(
+        ([address]) =>
+          `label ${key}: ${address} matches no client. Write 0.0.0.0/0 for all IPv4 clients and ::/0 for all IPv6 clients, or 127.0.0.1 for only the hosts' own processes`,
+      );
+  });
+}
+
 /** The parsed values of a service's labels, by key. One label may be valid for thousands of ports. */
 const parsedLabels = onceForEach((_labels: Labels) => new Map<string, readonly string[]>());
 
@@ -100,7 +120,13 @@ export function publishAccess(labels: Labels, publishedPort: number): PublishAcc
 }
 
 function parserOf(what: string | undefined) {
-  return what === "address" ? parseNetworksAndInterfaces : parseNetworks;
+  return what === "address" ? parseHostAddresses : parseNetworks;
+}
+
+/** Parses a user's list of host addresses. As in Docker, 0.0.0.0 is every address, and :: every IPv6 address. */
+export function parseHostAddresses(what: string, value: string): readonly string[] {
+  const words = wordsOf(what, value).map((word) => WILDCARDS.get(word) ?? word);
+  return parseNetworksAndInterfaces(what, words.join());
 }
 
 /** As `parseNetworks`, with interface names at the end. */
@@ -145,6 +171,13 @@ function wordsOf(what: string, value: string): readonly string[] {
   const words = value.split(",").map((word) => word.trim());
   if (words.length > NETWORKS_MAX) {
     throw new InvalidParameterError(`${what} has more than ${NETWORKS_MAX} networks`);
+  }
+  if (value.trim() === "") throw new InvalidParameterError(`${what} is empty: remove it`);
+  if (words.includes("")) {
+    throw new InvalidParameterError(`${what} has an empty entry: remove the extra comma`);
+  }
+  if (words.some((word) => /[\s;]/.test(word))) {
+    throw new InvalidParameterError(`${what}: separate the entries of "${value}" with commas`);
   }
   return words;
 }

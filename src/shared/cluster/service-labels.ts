@@ -84,7 +84,7 @@ export const SERVICE_LABELS: readonly ServiceLabel[] = [
     name: "weft.publish.address[.PORT]",
     value: "NETWORK|INTERFACE,…",
     example: "eth1,10.0.0.0/8",
-    help: "host addresses at which the published ports are answered; 0.0.0.0/0 is every address",
+    help: "host addresses at which the published ports are answered; 0.0.0.0 is every address",
     default: "`--publish-default-address` of each node, else every address",
   },
   {
@@ -108,44 +108,46 @@ export function validateServiceLabels(labels: Labels): void {
   validatePublishLabels(labels);
   for (const [key, value] of Object.entries(labels)) {
     if (!key.startsWith(PREFIX) || isPublishLabel(key)) continue;
-    if (key === HOLD_LABEL) {
-      if (HOLDS.some((hold) => hold === value)) continue;
-      throw new InvalidParameterError(`${key}: "${value}" is none of ${HOLDS.join(", ")}`);
-    }
-    if (key === DOCKER_SOCKET_LABEL) {
-      if (value === "cluster" || value === "engine") continue;
-      throw new InvalidParameterError(`${key}: "${value}" is neither cluster nor engine`);
-    }
-    if (key === DRAIN_IDLE_LABEL) {
-      if (IDLE_RULES.some((rule) => rule === value)) continue;
-      throw new InvalidParameterError(`${key}: "${value}" is none of ${IDLE_RULES.join(", ")}`);
-    }
-    if (key === FAILOVER_LABEL) {
-      if (value === "never" || parseDuration(value) !== undefined) continue;
-      throw new InvalidParameterError(
-        `label ${key}: "${value}" is not a duration: expected for example 30s or 5m, 0 to replace tasks at once, or never`,
-      );
-    }
-    if (key !== DRAIN_TIMEOUT_LABEL) {
-      throw new InvalidParameterError(
-        `unknown label ${key}: the labels that begin with ${PREFIX} are ${SERVICE_LABELS.map(({ name }) => name).join(", ")}`,
-      );
-    }
-    if (parseDuration(value) === undefined) {
-      throw new InvalidParameterError(
-        `label ${key}: "${value}" is not a duration: expected for example 30s, 2m or 1m30s, or 0 to end connections at once`,
-      );
-    }
+    const problem = valueProblem(key, value);
+    if (problem === undefined) continue;
+    // Other spellings are not accepted, because nodes with an earlier version would ignore them.
+    const meant = otherSpellings(value).find((other) => valueProblem(key, other) === undefined);
+    const fix = meant === undefined ? "" : `. Did you mean '${meant}'?`;
+    throw new InvalidParameterError(`label ${key}: "${value}" ${problem}${fix}`);
   }
 }
 
-/** Weft's labels that only the containers of a service have, where Weft does not read them. */
-export function misplacedLabels(labels: Labels, containerLabels: Labels = {}): readonly string[] {
-  return Object.keys(containerLabels).filter(
-    (key) =>
-      labels[key] === undefined &&
-      (isPublishLabel(key) || SERVICE_LABELS.some(({ name }) => name === key)),
-  );
+/** Undefined for a valid value. Throws an error for an unknown key. */
+function valueProblem(key: string, value: string): string | undefined {
+  const noneOf = (choices: readonly string[]) =>
+    choices.includes(value) ? undefined : `is none of ${choices.join(", ")}`;
+  const noDuration = (examples: string) =>
+    parseDuration(value) === undefined
+      ? `is not a duration: expected for example ${examples}`
+      : undefined;
+  switch (key) {
+    case HOLD_LABEL:
+      return noneOf(HOLDS);
+    case DOCKER_SOCKET_LABEL:
+      return noneOf(["cluster", "engine"]);
+    case DRAIN_IDLE_LABEL:
+      return noneOf(IDLE_RULES);
+    case DRAIN_TIMEOUT_LABEL:
+      return noDuration("30s, 2m or 1m30s, or 0 to end connections at once");
+    case FAILOVER_LABEL:
+      if (value === "never") return undefined;
+      return noDuration("30s or 5m, 0 to replace tasks at once, or never");
+    default:
+      throw new InvalidParameterError(
+        `unknown label ${key}: the labels that begin with ${PREFIX} are ${SERVICE_LABELS.map(({ name }) => name).join(", ")}`,
+      );
+  }
+}
+
+/** The value in lower case without spaces and quotes, and a number as seconds. */
+function otherSpellings(value: string): readonly string[] {
+  const plain = value.toLowerCase().replaceAll(/[\s"']/g, "");
+  return /^\d+$/.test(plain) ? [plain, `${plain}s`] : [plain];
 }
 
 function hasWeftLabels(labels: Labels): boolean {

@@ -218,7 +218,7 @@ describe("a port with restricted access", { skip: (await labUnavailable()) ?? fa
     );
     assert.match(
       await swarm.refused(...create, "weft.publish.alow=10.0.0.0/8", "nginx"),
-      /unknown label weft\.publish\.alow/,
+      /alow has no effect: write weft\.publish\.allow/,
     );
   });
 

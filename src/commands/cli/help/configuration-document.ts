@@ -52,7 +52,10 @@ ${table(
 
 Set them with \`--label\` at \`docker service create\`, with \`--label-add\` at \`docker service update\`, or under \`deploy.labels\` in a stack file.
 They apply to running tasks too, without replacing them. Only \`weft.docker.socket\` needs new tasks. Unknown labels that begin with \`weft.\` are refused.
-In stack files, \`labels\` beside \`deploy\` belong to the containers, and Weft ignores its own there. A new service with a \`weft.publish\` label only there is refused.
+In stack files, \`labels\` beside \`deploy\` belong to the containers, and \`true\` needs quotes: \`weft.hold: "true"\`.
+
+These labels have no effect on containers, networks and nodes, or in another spelling such as \`weft_publish_allow\`. Weft refuses them there and names the fix.
+A service that already has such a label can be updated, with a warning. Other labels, such as \`weft-team\`, are yours.
 
 ${table(
   ["Label", "Value", "Example", "Default", "Meaning"],

@@ -1,7 +1,9 @@
 /** `/nodes`: the cluster's members. */
+
 import { NotImplementedError, SystemError } from "../../../base/errors.ts";
 import { findNode } from "../../../manager/store/queries/finders.ts";
 import type { Transaction } from "../../../manager/store/store.ts";
+import { misplacedLabels, refuseNewMistakes } from "../../../shared/cluster/label-mistakes.ts";
 import type { Node, NodeSpec } from "../../../shared/cluster/objects.ts";
 import {
   type Answer,
@@ -57,6 +59,10 @@ function updateNode(tx: Transaction, reference: string, version: number, spec: N
   const node = findNode(tx, reference);
   checkSequence(node, version);
   checkDefinitionSize(`node ${node.id}`, spec);
+  refuseNewMistakes(
+    misplacedLabels("nodes", spec.labels),
+    misplacedLabels("nodes", node.spec.labels),
+  );
   if (node.spec.role !== spec.role) checkRoleChange(tx, node, spec);
   tx.putWritten("node", { ...node, spec });
 }

@@ -20,6 +20,7 @@ import {
   subnetsOf,
 } from "../../../manager/store/queries/network-numbers.ts";
 import type { Transaction } from "../../../manager/store/store.ts";
+import { misplacedLabels, refuseNewMistakes } from "../../../shared/cluster/label-mistakes.ts";
 import {
   INGRESS_VNI,
   MTU_MAX,
@@ -45,6 +46,7 @@ export function validateNetwork(request: NetworkCreateRequest): void {
   if (name === "") throw invalid("meta: name must be provided");
   checkName(name);
   checkDefinitionSize(`network ${name}`, request);
+  refuseNewMistakes(misplacedLabels("networks", request.labels));
   if (request.ingress && request.attachable) {
     throw invalid("ingress network cannot be attachable");
   }

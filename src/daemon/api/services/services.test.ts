@@ -364,7 +364,7 @@ describe("services", () => {
 
   for (const [key, value, words] of [
     ["weft.drain.timeout", "soon", /label weft\.drain\.timeout: "soon" is not a duration: .* 30s/],
-    ["weft.drain.timout", "30s", /unknown label weft\.drain\.timout/],
+    ["weft.drain.timout", "30s", /timout has no effect: write weft\.drain\.timeout/],
     ["weft.publish.allow", "eth0", /"eth0" is neither an address nor a network/],
   ] as const) {
     it(`is neither made nor changed with the label ${key}=${value}`, async () => {
@@ -399,33 +399,6 @@ describe("services", () => {
     // The managers choose it.
     const EndpointSpec = { Ports: [{ TargetPort: 80 }] };
     assert.deepEqual(await update({ ...of(30_000), EndpointSpec }), { Warnings: null });
-  });
-
-  it("cannot be created if only its containers have a label that restricts a port", async () => {
-    const withLabels = (Labels: Readonly<Record<string, string>>) => ({
-      ...spec,
-      TaskTemplate: { ContainerSpec: { Image: "nginx", Labels } },
-      EndpointSpec: {},
-    });
-    const wordsOf = (label: string) =>
-      `label ${label} has no effect on containers: set it on the service, with --label or under deploy.labels in a stack file`;
-    const Labels = { "weft.publish.allow": "10.0.0.0/8", "weft.other": "1" };
-    const [wrong, words] = [withLabels(Labels), wordsOf("weft.publish.allow")];
-    const also = { ...wrong, Name: "also", Labels: { "weft.publish.allow": "10.0.0.0/8" } };
-    assert.equal((await post("/services/create", also))["Warnings"], undefined);
-    const held = { ...withLabels({ "weft.hold": "true" }), Name: "held" };
-    const warned = (await post("/services/create", held)) as { Warnings: unknown };
-    assert.deepEqual(warned.Warnings, [wordsOf("weft.hold")]);
-    const [status, message] = await refusal("/services/create", {
-      method: "POST",
-      body: JSON.stringify(wrong),
-    });
-    assert.deepEqual([status, message], [400, words]);
-    await post("/services/create", spec);
-    const services = api.backend.store.view().list("service");
-    const version = services.find((one) => one.spec.name === "web")?.version.index;
-    const updated = await post(`/services/web/update?version=${version}`, wrong);
-    assert.deepEqual(updated, { Warnings: [words] });
   });
 
   it("cannot publish a port that the allocator chose for another service", async () => {

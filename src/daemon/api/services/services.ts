@@ -4,10 +4,10 @@ import { ForbiddenError, InvalidParameterError, SystemError } from "../../../bas
 import { systemRandom } from "../../../base/random.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
+import { refuseNewMistakes, serviceLabelMistakes } from "../../../shared/cluster/label-mistakes.ts";
 import type { Node, Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
-import { isPublishLabel, publishLabelWarnings } from "../../../shared/cluster/publish-labels.ts";
-import { misplacedLabels } from "../../../shared/cluster/service-labels.ts";
+import { publishLabelWarnings } from "../../../shared/cluster/publish-labels.ts";
 import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
 import {
   type Answer,
@@ -67,7 +67,7 @@ export function inspectService(call: ApiCall): Answer {
 export async function postService(call: ApiCall): Promise<Answer> {
   const given = withTaskNetworks(await readRequest(call, serviceSpec));
   checkMountTypes(call, given);
-  refuseMisplacedLabels(given);
+  refuseNewMistakes(serviceLabelMistakes(given));
   if (lacksMemoryLimit(given)) throw new InvalidParameterError(NO_MEMORY_LIMIT);
   const { store } = requireManager(call.context);
   const nodes = store.view().list("node");
@@ -89,9 +89,10 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
   const { store } = requireManager(call.context);
   const rollback = rollbackParam(call.query);
   const registryAuthFrom = registryAuthFromParam(call.query);
+  const reference = param(call, "id");
+  refuseAddedMistakes(store.view(), reference, spec);
   validateServiceSpec(spec);
   await checkNetworksSpan(call, spec);
-  const reference = param(call, "id");
   const now = nowOf(call);
   const update = { reference, version, now, registryAuthFrom, ...registryAuthOf(call) };
   await store.update((tx) => {
@@ -101,13 +102,12 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
   return { status: 200, body: { Warnings: warningsOf(spec, store.view().list("node")) ?? null } };
 }
 
-/**
- * Refuses labels that should restrict a port. It would be open to everybody, and `docker stack deploy` prints no warning
- * about a new service. Services from before this check can be updated.
- */
-function refuseMisplacedLabels({ labels, taskTemplate }: ServiceSpec): void {
-  const label = misplacedLabels(labels, taskTemplate.containerSpec.labels).find(isPublishLabel);
-  if (label !== undefined) throw new InvalidParameterError(misplaced(label));
+/** Refuses wrong labels that the update adds. A client that rolls back by itself sends the previous spec. */
+function refuseAddedMistakes(snapshot: Snapshot, reference: string, spec: ServiceSpec): void {
+  const mistakes = serviceLabelMistakes(spec);
+  if (mistakes.length === 0) return;
+  const { spec: stored, previousSpec = stored } = findService(snapshot, reference);
+  refuseNewMistakes(mistakes, [stored, previousSpec].flatMap(serviceLabelMistakes));
 }
 
 /** Docker's text. A stored service with this mistake can still be updated. */
@@ -116,10 +116,6 @@ const NO_MEMORY_LIMIT = "memory swap provided, but no memory-limit was set";
 /** The Engine limits swap only together with memory. */
 function lacksMemoryLimit({ taskTemplate: { resources } }: ServiceSpec): boolean {
   return (resources?.swapBytes ?? -1) !== -1 && resources?.limits?.memoryBytes === undefined;
-}
-
-function misplaced(label: string): string {
-  return `label ${label} has no effect on containers: set it on the service, with --label or under deploy.labels in a stack file`;
 }
 
 /** Refuses cluster volumes in API versions that do not have them, with Docker's text. */
@@ -146,10 +142,9 @@ async function checkNetworksSpan(call: ApiCall, { taskTemplate }: ServiceSpec): 
 /** Warnings for the CLI to print. Undefined without any. */
 function warningsOf(spec: ServiceSpec, nodes: readonly Node[]): readonly string[] | undefined {
   const labelWarnings = publishLabelWarnings(spec.labels, spec.endpointSpec?.ports ?? []);
-  const ineffective = misplacedLabels(spec.labels, spec.taskTemplate.containerSpec.labels);
   const warnings = [
     ...labelWarnings,
-    ...ineffective.map(misplaced),
+    ...serviceLabelMistakes(spec),
     ...hostNetworkWarnings(spec),
     ...oldEngineWarnings(spec, nodes),
     ...(lacksMemoryLimit(spec) ? [NO_MEMORY_LIMIT] : []),

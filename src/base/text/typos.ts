@@ -1,0 +1,32 @@
+/** Finds the word that a user meant to type. */
+import editDistance from "damerau-levenshtein";
+
+/** The letters and digits of a word in lower case. Users vary the case and the separators. */
+export function lettersOf(word: string): string {
+  return word.toLowerCase().replaceAll(/[^\p{L}\p{N}]/gu, "");
+}
+
+/** Whether at most this many typos lead from one word to the other. Two exchanged letters count as one. */
+export function isWithinTypos(typos: number, a: string, b: string): boolean {
+  return Math.abs(a.length - b.length) <= typos && editDistance(a, b).steps <= typos;
+}
+
+/** The choice with the fewest typos, or else the only one that begins or ends with the word. */
+export function closest(word: string, choices: readonly string[]): string | undefined {
+  const typed = lettersOf(word);
+  // Two typos turn a short word into any other.
+  for (const typos of typed.length < 6 ? [0, 1] : [0, 1, 2]) {
+    const near = choices.find((choice) => isWithinTypos(typos, typed, lettersOf(choice)));
+    if (near !== undefined) return near;
+  }
+  const [only, ...more] = choices.filter(
+    (choice) => lettersOf(choice).startsWith(typed) || lettersOf(choice).endsWith(typed),
+  );
+  return typed.length >= 3 && more.length === 0 ? only : undefined;
+}
+
+/** The end of a message about a wrong word, as ". Did you mean 'doctor'?". Empty if no choice is close. */
+export function suggestion(word: string, choices: readonly string[]): string {
+  const meant = closest(word, choices);
+  return meant === undefined ? "" : `. Did you mean '${meant}'?`;
+}
