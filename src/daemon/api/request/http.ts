@@ -34,14 +34,15 @@ async function readOnce(request: IncomingMessage, response: ServerResponse): Pro
     // The stream has no encoding set, so its chunks are buffers.
     const bytes = chunk as Buffer;
     size += bytes.length;
-    if (size > MAX_BODY_BYTES) {
-      throw new InvalidParameterError(
-        `the request's body is larger than ${MAX_BODY_BYTES / (1024 * 1024)} MiB`,
-      );
-    }
+    if (size > MAX_BODY_BYTES) break;
     chunks.push(bytes);
   }
-  return Buffer.concat(chunks);
+  if (size <= MAX_BODY_BYTES) return Buffer.concat(chunks);
+  // Discards the rest. Some clients, such as Python's, read the answer only when they have sent everything.
+  request.resume();
+  throw new InvalidParameterError(
+    `the request's body is larger than ${MAX_BODY_BYTES / (1024 * 1024)} MiB`,
+  );
 }
 
 /** Answers with JSON, or without a body when `body` is undefined. */
