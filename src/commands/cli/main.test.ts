@@ -66,6 +66,10 @@ test("a wrong path is reported with the cause and the fix, without a stack trace
 
 const MISTAKES: readonly (readonly [words: readonly string[], message: string])[] = [
   [["help", "nosuch"], "weft: 'nosuch' is not a weft command\nSee 'weft help'\n"],
+  [
+    ["gossip", "rotate"],
+    "weft gossip: unknown argument 'rotate'. Did you mean 'weft gossip rotate-key'?\nSee 'weft gossip --help'\n",
+  ],
   [["version", "x"], "weft version: unexpected argument 'x'\nSee 'weft version --help'\n"],
   [
     ["daemon", "--host", "foo"],

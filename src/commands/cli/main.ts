@@ -2,8 +2,12 @@
 import { AssertionFault } from "../../base/assert.ts";
 import { explainedFailure, fileFailure } from "../../base/disk/files.ts";
 import { messageOf } from "../../base/errors.ts";
+import { closest } from "../../base/text/typos.ts";
+import type { Command } from "./command.ts";
 import { COMMANDS, loadCommands } from "./commands.ts";
 import { commandHelp, overviewHelp } from "./help/help.ts";
+import { unknownCommand } from "./help/unknown-command.ts";
+import { splitWords } from "./options/options.ts";
 import { UsageError } from "./usage-error.ts";
 
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
@@ -32,7 +36,8 @@ async function main(argv: readonly string[]): Promise<number> {
 async function runCommand(name: string, words: readonly string[]): Promise<number> {
   const load = Object.hasOwn(COMMANDS, name) ? COMMANDS[name] : undefined;
   if (load === undefined) {
-    process.stderr.write(`weft: '${name}' is not a weft command\nSee 'weft help'\n`);
+    const message = unknownCommand(name, words, Object.keys(COMMANDS));
+    process.stderr.write(`weft: ${message}\nSee 'weft help'\n`);
     return 2;
   }
   const command = await load();
@@ -41,6 +46,7 @@ async function runCommand(name: string, words: readonly string[]): Promise<numbe
     return 0;
   }
   try {
+    refuseMistypedOperand(name, command, words);
     return await command.run(words, loadCommands);
   } catch (error) {
     if (error instanceof AssertionFault) throw error;
@@ -48,4 +54,14 @@ async function runCommand(name: string, words: readonly string[]): Promise<numbe
     process.stderr.write(`weft ${name}: ${messageOf(explainedFailure(error))}${hint}\n`);
     return error instanceof UsageError ? 2 : 1;
   }
+}
+
+/** Each command refuses other wrong operands itself. */
+function refuseMistypedOperand(name: string, command: Command, words: readonly string[]): void {
+  const { options = {}, operandChoices: choices } = command;
+  if (choices === undefined) return;
+  const [word = ""] = splitWords(options, words).operands;
+  const meant = closest(word, choices) ?? word;
+  if (meant === word) return;
+  throw new UsageError(`unknown argument '${word}'. Did you mean 'weft ${name} ${meant}'?`);
 }

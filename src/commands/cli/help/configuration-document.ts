@@ -28,7 +28,7 @@ This page is generated from the code by \`npm run docs\`.
 ${table(["Flag", "Variable", "Default", "Meaning"], Object.entries(DAEMON_OPTIONS).map(optionRow))}
 
 The config file is one JSON object. Its keys are the flags without the dashes. The daemon refuses unknown keys.
-A flag that may be given more than once is a list in the file, and a value with commas in the variable.
+A flag that may be given more than once is a list or one string in the file, and a value with commas in the variable.
 
     {
       "metrics-addr": "127.0.0.1:9480",

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { UsageError } from "../usage-error.ts";
-import { type OptionTable, readOptions } from "./options.ts";
+import { type OptionTable, readOptions, splitWords } from "./options.ts";
 
 const table = {
   config: { kind: "string", env: "T_CONFIG", help: "config file", value: "FILE" },
@@ -63,10 +63,34 @@ test("an unknown option and a value of the wrong type are refused by name", () =
   refused(["--nope"], "{}", /Unknown option '--nope'/);
   refused(["stray"], "{}", /stray/);
   refused([], `{"nope":1}`, /unknown key "nope"/);
-  refused([], `{"Data_Dir":"/x"}`, /unknown key "Data_Dir" .*: write "data-dir"$/);
+  refused([], `{"Data_Dir":"/x"}`, /unknown key "Data_Dir" .*\. Did you mean 'data-dir'\?$/);
   refused([], `{"force":"yes"}`, /"force".*true or false/);
-  refused([], `{"host":"unix:///x"}`, /"host".*list of strings/);
+  refused([], `{"hosts":[]}`, /unknown key "hosts" .* Did you mean 'host'/);
+  refused([], `{"constructor":1}`, /unknown key "constructor"/);
+  refused([], `{"host":1}`, /"host".*list of strings/);
   refused([], `[`, /not JSON/);
-  refused([], "", /config file: cannot read .*: the file is empty/);
+  refused([], "", /config file: cannot read .*: the file is empty, .* \{\} for the defaults/);
   refused(["--config", "/nonexistent/x"], "{}", /config file: cannot read \/nonexistent\/x: /);
 });
+
+test("the config file may have one value without a list", () => {
+  withConfig(`{"host":"unix:///x"}`, (configFile) => {
+    assert.deepEqual(readOptions(table, { words: [], env: {}, configFile }).host, ["unix:///x"]);
+  });
+});
+
+for (const [typed, meant] of [
+  ["--datadir", "--data-dir"],
+  ["--hots", "--host"],
+  ["-host", "--host"],
+  ["-H", "--host"],
+  ["--json", "--format json"],
+  ["--hepl", "--help"],
+] as const) {
+  test(`the flag ${typed} is refused with the suggestion ${meant}`, () => {
+    const flags = { ...table, format: { kind: "string", help: "", value: "table|json" } } as const;
+    const message = `Unknown option '${typed}'. Did you mean '${meant}'?`;
+    assert.throws(() => splitWords(flags, ["web", typed, "x"]), { message });
+    assert.throws(() => readOptions(flags, { words: [`${typed}=x`], env: {} }), { message });
+  });
+}

@@ -2,10 +2,11 @@
  * Reads a command's options. A flag overrides its environment variable, which overrides the config file, which overrides
  * the default. Each command has one table of options; other flags and keys are refused.
  */
-import { accessSync, constants } from "node:fs";
+import { accessSync, constants, statSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { readUserJson } from "../../../base/disk/user-files.ts";
 import { messageOf } from "../../../base/errors.ts";
+import { closest, lettersOf, suggestion } from "../../../base/text/typos.ts";
 import { UsageError } from "../usage-error.ts";
 
 export interface OptionSpec {
@@ -84,22 +85,39 @@ export function splitWords(
   table: OptionTable,
   words: readonly string[],
 ): { readonly operands: readonly string[]; readonly flags: readonly string[] } {
-  const options = parseArgsOptions(table);
-  const args = [...words];
-  const { tokens } = parseArgs({
-    args,
-    options,
-    strict: false,
-    allowPositionals: true,
-    tokens: true,
-  });
   const operands = new Set(
-    tokens.filter(({ kind }) => kind === "positional").map(({ index }) => index),
+    tokensOf(table, words)
+      .filter(({ kind }) => kind === "positional")
+      .map(({ index }) => index),
   );
   return {
     operands: words.filter((_, index) => operands.has(index)),
     flags: words.filter((_, index) => !operands.has(index)),
   };
+}
+
+/** Throws a UsageError for an unknown flag. Its value would otherwise count as an operand. */
+function tokensOf(table: OptionTable, words: readonly string[]) {
+  const options = parseArgsOptions(table);
+  const { tokens } = parseArgs({ args: [...words], options, strict: false, tokens: true });
+  for (const token of tokens) {
+    if (token.kind !== "option" || Object.hasOwn(table, token.name)) continue;
+    const [typed = ""] = (words[token.index] ?? "").split("=");
+    const meant = meantFlag(table, typed);
+    const hint = meant === undefined ? "" : `. Did you mean '--${meant}'?`;
+    throw new UsageError(`Unknown option '${typed}'${hint}`);
+  }
+  return tokens;
+}
+
+/** For a typo, for a first letter as in -H, and for a value without its flag as in --json. */
+function meantFlag(table: OptionTable, typed: string): string | undefined {
+  const letters = lettersOf(typed);
+  const names = Object.keys(table);
+  const [owner] = Object.entries(table).find(([, spec]) => choicesOf(spec).includes(letters)) ?? [];
+  if (owner !== undefined) return `${owner} ${letters}`;
+  if (letters.length === 1) return names.find((name) => name.startsWith(letters));
+  return closest(typed, [...names, "help"]);
 }
 
 function parseArgsOptions(table: OptionTable) {
@@ -115,6 +133,7 @@ function parseArgsOptions(table: OptionTable) {
 }
 
 function parseFlags(table: OptionTable, words: readonly string[]): Values {
+  tokensOf(table, words);
   const options = parseArgsOptions(table);
   try {
     const parsed = parseArgs({ args: [...words], options, strict: true, allowPositionals: false });
@@ -143,7 +162,8 @@ function readConfigFile(table: OptionTable, flags: Values, sources: OptionSource
   try {
     decoded = readUserJson(path);
   } catch (error) {
-    throw new UsageError(`config file: ${messageOf(error)}`, { cause: error });
+    const hint = isEmpty(path) ? ", with {} for the defaults" : "";
+    throw new UsageError(`config file: ${messageOf(error)}${hint}`, { cause: error });
   }
   return decodeConfig(table, decoded, path);
 }
@@ -158,15 +178,20 @@ function isReadable(path: string): boolean {
   }
 }
 
+/** An empty file is refused, because a full disk may have cut off settings that restrict ports. */
+function isEmpty(path: string): boolean {
+  return isReadable(path) && statSync(path).isFile() && statSync(path).size === 0;
+}
+
 function decodeConfig(table: OptionTable, decoded: unknown, path: string): Values {
   if (decoded === null || typeof decoded !== "object" || Array.isArray(decoded))
     throw new UsageError(`the config file ${path} must hold one JSON object`);
+  const keys = Object.keys(table).filter((key) => key !== "config");
   const values: Values = {};
   for (const [key, value] of Object.entries(decoded)) {
-    const spec = key === "config" ? undefined : table[key];
+    const spec = keys.includes(key) ? table[key] : undefined;
     if (spec === undefined) {
-      const known = key.toLowerCase().replaceAll("_", "-");
-      const hint = known !== key && Object.hasOwn(table, known) ? `: write "${known}"` : "";
+      const hint = suggestion(key, keys);
       throw new UsageError(`unknown key "${key}" in the config file ${path}${hint}`);
     }
     values[key] = fromJSON(spec, value, `key "${key}" in the config file ${path}`);
@@ -183,8 +208,9 @@ function fromJSON(spec: OptionSpec, value: unknown, where: string) {
       if (typeof value === "string") return value;
       throw new UsageError(`${where} must be a string`);
     case "strings":
+      if (typeof value === "string") return [value];
       if (Array.isArray(value) && value.every((item) => typeof item === "string")) return value;
-      throw new UsageError(`${where} must be a list of strings`);
+      throw new UsageError(`${where} must be a string or a list of strings`);
   }
 }
 

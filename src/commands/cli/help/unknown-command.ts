@@ -1,0 +1,41 @@
+/** The message for a word that is no command of `weft`. Pure. */
+import { API_SOCKET } from "../../../base/net/engine-socket.ts";
+import { closest, suggestion } from "../../../base/text/typos.ts";
+
+/** Docker's commands that users try with `weft`, by the words that precede them in Docker's CLI. */
+const DOCKER_COMMANDS: Readonly<Record<string, readonly string[]>> = {
+  "": [
+    ..."service stack node swarm network secret config volume container image system".split(" "),
+    ..."ps logs exec inspect info events run cp top".split(" "),
+  ],
+  "swarm ": ["init", "join", "join-token", "leave", "unlock"],
+  "service ": ["create", "ls", "scale", "update", "rollback", "rm"],
+  "stack ": ["deploy"],
+};
+
+/** `words`: those after the unknown one. */
+export function unknownCommand(
+  name: string,
+  words: readonly string[],
+  commands: readonly string[],
+): string {
+  const problem = `'${name}' is not a weft command`;
+  const own = [...commands, "help"];
+  // Short commands are one typo away from unrelated words: `top` from `stop`.
+  const ofDocker = Object.values(DOCKER_COMMANDS)
+    .flat()
+    .filter((command) => command === name || command.length > 4);
+  const meant = name.toLowerCase() === "-v" ? "version" : closest(name, [...own, ...ofDocker]);
+  if (name.startsWith("-") && !own.includes(meant ?? "")) {
+    return `${problem}. Options follow the command, as in 'weft mesh --format json'`;
+  }
+  const [group] =
+    Object.entries(DOCKER_COMMANDS).find(([, all]) => all.includes(meant ?? "")) ?? [];
+  if (meant === undefined || group === undefined) return problem + suggestion(meant ?? name, own);
+  const line = ["docker -H", `unix://${API_SOCKET}`, `${group}${meant}`, ...words.map(quoted)];
+  return `${problem}. Docker's CLI does that:\n  ${line.join(" ")}`;
+}
+
+function quoted(word: string): string {
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}
