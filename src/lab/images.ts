@@ -111,7 +111,8 @@ const RECIPES: Readonly<Record<ImageName, Recipe>> = {
     directories: ["/run", "/tmp", "/var/lib/haproxy"],
     applets: false,
     config: {
-      Cmd: ["haproxy", "-db", "-f", "/etc/haproxy/haproxy.cfg"],
+      // The path is that of the official image, because the manual's commands run with this one.
+      Cmd: ["haproxy", "-db", "-f", "/usr/local/etc/haproxy/haproxy.cfg"],
       Env: [PATH],
       StopSignal: "SIGUSR1",
     },

@@ -102,14 +102,16 @@ function families(compared: readonly Compared[]): readonly (readonly [string, nu
 
 function differenceOf({ command, engine, weft }: Compared, why: string): string {
   const [ours, theirs] = [linesOf(weft), linesOf(engine)];
-  const only = (lines: readonly string[], others: readonly string[]) =>
-    lines.filter((line) => !others.includes(line)).map((line) => `  ${line}`);
+  const only = (lines: readonly string[], others: readonly string[]) => {
+    const own = lines.filter((line) => !others.includes(line));
+    return own.length === 0 ? ["(no such line)"] : own;
+  };
   return [
     `- ${code(command)}: ${why}`,
     "",
     "  ```text",
-    ...only(theirs, ours).map((line) => `  Docker:${line.slice(1)}`),
-    ...only(ours, theirs).map((line) => `  Weft:  ${line.slice(1)}`),
+    ...only(theirs, ours).map((line) => `  Docker: ${line}`),
+    ...only(ours, theirs).map((line) => `  Weft:   ${line}`),
     "  ```",
   ].join("\n");
 }
