@@ -3,7 +3,7 @@
  * /proc/net/tcp has them too, but reading it walks the connections of the whole host, which takes milliseconds.
  */
 import { dump } from "../netlink/dump.ts";
-import { NLM_F_DUMP, request, writeU32 } from "../netlink/message.ts";
+import { find, NLM_F_DUMP, request, uintOf, writeU32 } from "../netlink/message.ts";
 import { NETLINK_SOCK_DIAG, openNetlinkSocket } from "../netlink/netlink-socket.ts";
 import { libc } from "../system/libc.ts";
 import { inNetworkNamespace } from "../system/netns.ts";
@@ -15,14 +15,18 @@ const TCP_LISTEN = 10;
 /** The size of struct inet_diag_req_v2, and an offset in it. */
 const REQUEST_BYTES = 56;
 const STATES_AT = 4;
-/** Offsets in struct inet_diag_msg. */
+/** The size of struct inet_diag_msg, and offsets in it. */
+const ANSWER_BYTES = 72;
 const PORT_AT = 4;
 const ADDRESS_AT = 8;
+const INET_DIAG_SKV6ONLY = 11;
 
 export interface TCPListener {
   /** 4 or 16 bytes. */
   readonly address: Buffer;
   readonly port: number;
+  /** The socket has the option IPV6_V6ONLY. */
+  readonly isIPv6Only: boolean;
 }
 
 /** `namespace` is its file, and absent for that of this process. Throws if the kernel lacks `CONFIG_INET_DIAG`. */
@@ -40,9 +44,11 @@ function* listenersOf(fd: number, family: number): Generator<TCPListener> {
   for (const { bytes, bodies } of dump(fd, asked)) {
     for (const body of bodies) {
       const from = body.at + ADDRESS_AT;
+      const attributes = { at: body.at + ANSWER_BYTES, end: body.end };
       yield {
         address: bytes.subarray(from, from + (family === AF_INET ? 4 : 16)),
         port: bytes.readUInt16BE(body.at + PORT_AT),
+        isIPv6Only: uintOf(bytes, find(bytes, attributes, INET_DIAG_SKV6ONLY)) === 1,
       };
     }
   }

@@ -40,6 +40,7 @@ const published = (publishedPort?: number): Partial<Task> => {
 
 const NOTHING_SEEN: TaskSockets = {
   served: new Set(),
+  listeners: [],
   served6: new Set(),
   addresses6: new Set(),
   connections: new Map(),

@@ -5,6 +5,7 @@
 
 import type {
   DNSConfig,
+  FailedCheck,
   HealthConfig,
   Labels,
   LocalNetwork,
@@ -112,6 +113,8 @@ export interface ContainerState {
   readonly health: ContainerHealth;
   /** The container has a health check, which may not have begun. */
   readonly isChecked?: true;
+  /** The last health check if it has failed, with its whole output. */
+  readonly failedCheck?: FailedCheck;
   readonly pid?: number;
   /** The file of a running container's network namespace. */
   readonly sandboxKey?: string;
@@ -128,8 +131,8 @@ export interface ContainerState {
 export interface ContainerEvent {
   readonly taskID: string;
   readonly containerID: string;
-  /** `signal`: the container got a signal and may end. */
-  readonly kind: "start" | "signal" | "die" | "health" | "remove";
+  /** `signal`: the container got a signal and may end. `oom`: the kernel has killed a process of it for lack of memory. */
+  readonly kind: "start" | "signal" | "oom" | "die" | "health" | "remove";
   /** As "15". */
   readonly signal?: string;
 }

@@ -78,7 +78,10 @@ export const decodeContainer = decoder(
       ExitCode: optionalNumber,
       Error: text,
       OOMKilled: flag,
-      Health: object({ Status: text }),
+      Health: object({
+        Status: text,
+        Log: list(object({ ExitCode: optionalNumber, Output: text })),
+      }),
     }),
     Config: object({
       Hostname: text,

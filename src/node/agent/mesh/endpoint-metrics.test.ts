@@ -26,6 +26,7 @@ function metered(id: string, address: string, connections: number): MeteredTask 
   });
   const sockets = {
     served: new Set<string>(),
+    listeners: [],
     served6: new Set<string>(),
     addresses6: new Set<string>(),
     connections: new Map([[80, new Set([...Array(connections).keys()].map(String))]]),

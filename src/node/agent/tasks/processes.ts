@@ -26,6 +26,8 @@ export interface TaskProcessReader {
   handles(pid: number, signal?: string): Promise<boolean>;
   /** Whether the process exists and belongs to this container. Another process may have got its ID. */
   runsIn(pid: number, containerID: string): boolean;
+  /** How many processes of this host the kernel has killed for lack of memory. Undefined if that cannot be read. */
+  memoryKills(): number | undefined;
 }
 
 /** From /proc. */
@@ -52,6 +54,14 @@ export const taskProcesses: TaskProcessReader = {
       const { code } = error as NodeJS.ErrnoException;
       // Other errors, such as a lack of file descriptors, are no reason to replace a task.
       return code !== "ENOENT" && code !== "ESRCH";
+    }
+  },
+  memoryKills: () => {
+    try {
+      const count = /^oom_kill (\d+)$/m.exec(readFileSync("/proc/vmstat", "latin1"))?.[1];
+      return count === undefined ? undefined : Number(count);
+    } catch {
+      return undefined;
     }
   },
 };

@@ -5,6 +5,8 @@ export const SCTP_TABLES = ["sctp/eps", "sctp/assocs"] as const;
 
 export interface SCTPSockets {
   readonly served: readonly SCTPServer[];
+  /** One entry for each address of each server, loopback included. */
+  readonly bound: readonly { readonly port: number; readonly address: string }[];
   /** Remote addresses and ports of associations from outside, by the task's port. */
   readonly associations: ReadonlyMap<number, ReadonlySet<string>>;
 }
@@ -29,6 +31,10 @@ export function decodeSCTP(endpoints: string, associations: string): SCTPSockets
     const isIPv6 = addresses.some((address) => address.includes(":"));
     return addresses.length === 0 ? [] : [{ port, isIPv6 }];
   });
+  const bound = rowsOf(endpoints).flatMap((words) => {
+    const port = Number(words[ENDPOINT_PORT]);
+    return words.slice(ENDPOINT_ADDRESSES).map((address) => ({ port, address }));
+  });
   const open = new Map<number, Set<string>>();
   for (const words of rowsOf(associations)) {
     const remote = words[words.indexOf(ARROW) + 1] ?? "";
@@ -37,7 +43,7 @@ export function decodeSCTP(endpoints: string, associations: string): SCTPSockets
     const remotes = open.get(port) ?? new Set();
     open.set(port, remotes.add(`${remote}/${words[REMOTE_PORT]}`));
   }
-  return { served, associations: open };
+  return { served, bound, associations: open };
 }
 
 /** The primary address has an asterisk. */

@@ -60,6 +60,7 @@ function checked() {
     await Promise.resolve(); // the clock's own step is over
     clock.advance(look.tookMs);
     const none = {
+      listeners: [],
       served6: new Set<string>(),
       addresses6: new Set<string>(),
       unread: new Set<number>(),
@@ -78,6 +79,7 @@ function checked() {
       workedMs: async () => 0,
       servers: async () => undefined,
       runsIn: () => true,
+      memoryKills: () => 0,
     },
   });
   return { clock, facts, silent, served, look };

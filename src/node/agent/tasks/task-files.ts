@@ -3,7 +3,7 @@
  * comes from managers and is stored nowhere else. The files outlive the daemon and are removed with the task.
  */
 import { execFile } from "node:child_process";
-import { mkdir, open, readdir, rename, rm, stat, statfs } from "node:fs/promises";
+import { mkdir, open, readdir, readFile, rename, rm, stat, statfs } from "node:fs/promises";
 import { join, posix } from "node:path";
 import { promisify } from "node:util";
 import { InvalidParameterError, SystemError, UnavailableError } from "../../../base/errors.ts";
@@ -83,6 +83,14 @@ export class TaskFiles {
       readOnly: true,
       isOwnFile: true,
     }));
+  }
+
+  /** The task's secrets as it reads them. Undefined if they are gone. A later `release` waits for this. */
+  async secretsOf(task: Task): Promise<readonly string[] | undefined> {
+    const secrets = filesOf(task).filter(({ kind }) => kind === "secret");
+    if (secrets.length === 0) return [];
+    const read = ({ entry }: TaskFile) => readFile(join(this.#directory, task.id, entry), "utf8");
+    return await this.#removals.run(() => Promise.all(secrets.map(read))).catch(() => undefined);
   }
 
   /** Removes the files of a task that has ended. Never rejects: a failed removal is logged, and repeated by the next sweep. */

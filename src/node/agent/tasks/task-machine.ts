@@ -28,12 +28,21 @@ import {
   ContainerPreparation,
   type ContainerPreparationComponents,
 } from "./container-preparation.ts";
+import { ListenerWatch } from "./findings/listener-watch.ts";
+import { MemoryKills } from "./findings/memory-kills.ts";
+import { OutputWatch } from "./findings/output-watch.ts";
 import { IPv6Discovery } from "./ipv6-discovery.ts";
 import { linksOf } from "./link-watch.ts";
 import { ListeningWait } from "./listening-wait.ts";
 import { isStopSignal, type TaskProcessReader } from "./processes.ts";
 import { nextStep, START_FAILED, type TaskStep } from "./step.ts";
-import { newerStatus, reported, withLocalImage } from "./task-status.ts";
+import {
+  type FindingsChange,
+  newerStatus,
+  reported,
+  withFindings,
+  withLocalImage,
+} from "./task-status.ts";
 import { TaskStop } from "./task-stop.ts";
 import type { TrafficWatch } from "./traffic-watch.ts";
 
@@ -92,6 +101,9 @@ export class TaskMachine {
   readonly #preparation: ContainerPreparation;
   readonly #listening: ListeningWait;
   readonly #ipv6: IPv6Discovery;
+  readonly #listeners: ListenerWatch;
+  readonly #output: OutputWatch;
+  readonly #memory: MemoryKills;
   readonly #stopping: TaskStop;
   /** Aborted when the machine stops. */
   readonly #end = new AbortController();
@@ -123,10 +135,14 @@ export class TaskMachine {
       machine: this,
       signal: this.#end.signal,
       setStatus: (next: TaskStatus) => this.#setStatus(next),
+      setFindings: (change: FindingsChange) => this.#setFindings(change),
       onOver: () => this.markDirty(),
     };
     this.#listening = new ListeningWait(waits);
     this.#ipv6 = new IPv6Discovery(waits);
+    this.#listeners = new ListenerWatch({ ...waits, onFound: () => this.reconsider() });
+    this.#output = new OutputWatch(waits);
+    this.#memory = new MemoryKills(waits);
     this.#stopping = new TaskStop({
       ...waits,
       drainingSince: drainingSince[id],
@@ -195,12 +211,16 @@ export class TaskMachine {
     const hasNewTerms =
       task.desiredState !== before.desiredState ||
       !this.#assigned ||
-      assignment.isLast !== this.#assignment.isLast;
+      assignment.isLast !== this.#assignment.isLast ||
+      !sameValue(task.orchestration?.awaitedPorts, before.orchestration?.awaitedPorts);
     const hasNewPorts = !sameValue(task.endpoint?.ports, before.endpoint?.ports);
     this.#assignment = { ...assignment, task };
     this.#assigned = true;
     if (mustStop(task.desiredState)) this.#preparing.abort();
-    if (hasNewPorts) this.#ipv6.repeat();
+    if (hasNewPorts) {
+      this.#ipv6.repeat();
+      this.#listeners.repeat();
+    }
     if (task !== before) this.#components.onChange();
     if (hasNewTerms || hasNewPorts) this.markDirty();
   }
@@ -220,6 +240,11 @@ export class TaskMachine {
     this.#components.onChange();
   }
 
+  /** The kernel has killed a process of the task for lack of memory. */
+  noteOutOfMemory(): void {
+    if (this.#status.findings?.outOfMemory !== true) this.#setFindings({ outOfMemory: true });
+  }
+
   /** Reports that the task is about to end with its host. */
   interrupt(): void {
     if (this.#status.state === "running") this.#setStatus({ ...this.#status, interrupted: true });
@@ -237,6 +262,7 @@ export class TaskMachine {
   /** The container in the runtime's list. It is inspected only if it has changed. */
   observe(container: ContainerState | undefined): void {
     this.#containerID ??= container?.containerID;
+    if (container?.phase === "running") this.#memory.noteAlive();
     const hasChanged =
       container?.phase !== this.#seen?.phase || container?.health !== this.#seen?.health;
     if (hasChanged) this.markDirty();
@@ -302,10 +328,12 @@ export class TaskMachine {
         cutOff: this.#hasLostLink(),
         reachable: this.#isReachable(),
         unhealthy: this.#status.unhealthy === true,
-        serving: this.#listening.check(container),
+        serving: this.#listeners.check(container, this.#listening.check(container)),
         ...this.#stopping.check(container),
       });
       this.#ipv6.check(container);
+      this.#output.check(container);
+      if (container?.oomKilled === true) this.noteOutOfMemory();
       if (step.kind === "wait") return;
       if (step.kind === "done") {
         this.#releaseResources();
@@ -381,6 +409,8 @@ export class TaskMachine {
       this.#components.onChange();
     }
     if (this.#isToStop()) return;
+    this.#memory.noteAlive();
+    this.#listeners.noteStart();
     try {
       await this.#runtime.start(containerID);
     } catch (error) {
@@ -471,6 +501,12 @@ export class TaskMachine {
     this.#components.onChange();
   }
 
+  /** Keeps the status's time, which users see as the age of the task's state. */
+  #setFindings(change: FindingsChange): void {
+    this.#status = withFindings(this.#status, change);
+    this.#components.onChange();
+  }
+
   #report(
     step: Extract<TaskStep, { kind: "report" }>,
     container: ContainerState | undefined,
@@ -479,8 +515,15 @@ export class TaskMachine {
     const containerID = container?.containerID ?? this.#containerID;
     const seen = containerID === undefined ? undefined : { ...container, containerID };
     if (err !== undefined) this.#log.warn("task ended", { task: this.task.id, state, err });
+    if (state === "failed") this.#output.noteFailure(container);
     if (isTerminal(state)) this.#releaseResources();
-    this.#setStatus(reported(this.#status, step, seen));
+    const wasSignalled = this.#signalledAt !== undefined || this.#failedCheck;
+    const isKilled = state === "failed" && this.#memory.explains(container, wasSignalled);
+    const found = {
+      ...(state === "running" && this.#listeners.findings),
+      ...(isKilled && ({ outOfMemory: true } as const)),
+    };
+    this.#setStatus(withFindings(reported(this.#status, step, seen), found));
   }
 }
 

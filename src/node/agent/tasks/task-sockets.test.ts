@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { networkInterfaces } from "node:os";
 import { after, before, describe, it } from "node:test";
+import { isDeepStrictEqual } from "node:util";
 import { tcpListeners } from "../../../kernel/sockets/tcp-listeners.ts";
 import {
   decodeSockets,
@@ -47,6 +48,17 @@ describe("a task's sockets", () => {
     assert.deepEqual([...sockets.served6], ["tcp/80", "udp/53"]);
     assert.deepEqual([...sockets.served].sort(), ["tcp/80", "tcp/81", "tcp/82", "udp/53"]);
     assert.ok(sockets.addresses6.has("fd5a9c3e71b200000000000000000009"));
+  });
+
+  it("include the servers of UDP and SCTP at loopback addresses", () => {
+    const { listeners } = decodeSockets({
+      udp6: HEAD + line("0000000000000000FFFF00000100007F:0035", ANY, "07"),
+      "sctp/eps": `HEAD\nf f 2 10 29 80 0 218 ${"0000:".repeat(7)}0001 10.0.0.9 \n`,
+    });
+    assert.deepEqual(
+      listeners.map(({ protocol, port, address }) => `${address} ${port}/${protocol}`),
+      ["127.0.0.1 53/udp", "::1 80/sctp", "10.0.0.9 80/sctp"],
+    );
   });
 
   const serving: readonly [string, Partial<SocketTables>, string[]][] = [
@@ -139,6 +151,31 @@ describe("this process's own sockets", () => {
       assert.deepEqual(
         [hostsIn(found?.served), hostsIn(found?.served6)],
         [["0.0.0.0", ...ipv6], ipv6],
+      );
+    }
+  });
+
+  it("have their addresses, and show a server that takes no IPv4 clients", async (context) => {
+    const hasIPv6 = Object.values(networkInterfaces())
+      .flat()
+      .some((one) => one?.address === "::1");
+    const ipv6 = [
+      { address: "::", isIPv6Only: false },
+      { address: "::", isIPv6Only: true },
+    ];
+    for (const wanted of [{ address: "127.0.0.2", isIPv6Only: false }, ...(hasIPv6 ? ipv6 : [])]) {
+      const one = createServer().listen({
+        port: 0,
+        host: wanted.address,
+        ipv6Only: wanted.isIPv6Only,
+      });
+      context.after(() => void one.close());
+      await once(one, "listening");
+      const expected = { protocol: "tcp", port: (one.address() as AddressInfo).port, ...wanted };
+      const { listeners = [] } = (await serversOf(process.pid)) ?? {};
+      assert.ok(
+        listeners.some((found) => isDeepStrictEqual(found, expected)),
+        wanted.address,
       );
     }
   });

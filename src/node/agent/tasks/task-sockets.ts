@@ -7,10 +7,24 @@
  */
 import { existsSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
+import { addressOfBytes, canonicalAddress } from "../../../base/net/ip-address.ts";
 import { type TCPListener, tcpListeners } from "../../../kernel/sockets/tcp-listeners.ts";
+import type { PortProtocol } from "../../../shared/cluster/objects.ts";
 import { decodeSCTP, SCTP_TABLES } from "./sctp-sockets.ts";
 
+/** A listening socket, or an unconnected one of UDP. */
+export interface BoundSocket {
+  readonly protocol: PortProtocol;
+  readonly port: number;
+  /** As "0.0.0.0", "::" or "127.0.0.1". */
+  readonly address: string;
+  /** The socket takes no IPv4 clients. Only the socket diagnosis of TCP shows that. */
+  readonly isIPv6Only?: boolean;
+}
+
 export interface TaskSockets {
+  /** Those at loopback addresses included. */
+  readonly listeners: readonly BoundSocket[];
   /** Ports that other hosts can reach, as "tcp/80". */
   readonly served: ReadonlySet<string>;
   /** The ports among them that IPv6 clients reach. */
@@ -31,7 +45,7 @@ type Table = (typeof TABLES)[number] | typeof ADDRESS_TABLE | (typeof SCTP_TABLE
 export type SocketTables = Readonly<Partial<Record<Table, string>>>;
 
 /** The part of a task's sockets that a start needs. */
-export type TaskServers = Pick<TaskSockets, "served" | "served6" | "addresses6">;
+export type TaskServers = Pick<TaskSockets, "listeners" | "served" | "served6" | "addresses6">;
 
 /** Undefined if the sockets cannot be read, since the process has ended or is invisible here. */
 export async function socketsOf(pid: number): Promise<TaskSockets | undefined> {
@@ -105,12 +119,15 @@ export function decodeSockets(
 ): TaskSockets {
   const served = new Set<string>();
   const served6 = new Set<string>();
-  const serve = (port: string, address: string) => {
-    if (isLoopback(address)) return;
-    served.add(port);
-    if (address.length > IPV4_DIGITS && !isMapped(address)) served6.add(port);
+  const bound: BoundSocket[] = [];
+  const serve = (protocol: PortProtocol, port: number, digits: string, isIPv6Only = false) => {
+    bound.push({ protocol, port, address: addressOf(digits), isIPv6Only });
+    if (isLoopback(digits)) return;
+    served.add(`${protocol}/${port}`);
+    if (digits.length > IPV4_DIGITS && !isMapped(digits)) served6.add(`${protocol}/${port}`);
   };
-  for (const { address, port } of listeners) serve(`tcp/${port}`, digitsOf(address));
+  for (const { address, port, isIPv6Only } of listeners)
+    serve("tcp", port, digitsOf(address), isIPv6Only);
   const connections = new Map<number, Set<string>>();
   const unread = new Set<number>();
   for (const table of TABLES) {
@@ -120,7 +137,7 @@ export function decodeSockets(
       if (socket === undefined) continue;
       const { state, localPort } = socket;
       const isServer = protocol === "tcp" ? state === LISTEN : state === UNCONNECTED;
-      if (isServer) serve(`${protocol}/${localPort}`, socket.localAddress);
+      if (isServer) serve(protocol, localPort, socket.localAddress);
       if (protocol === "udp" && socket.unreadBytes > 0) unread.add(localPort);
       if (protocol === "tcp" && isConnection(socket) && !isLoopback(socket.remoteAddress)) {
         const ends = connections.get(localPort) ?? new Set();
@@ -133,10 +150,14 @@ export function decodeSockets(
     served.add(`sctp/${port}`);
     if (isIPv6) served6.add(`sctp/${port}`);
   }
+  for (const { port, address } of sctp.bound) {
+    bound.push({ protocol: "sctp", port, address: canonicalAddress(address) ?? address });
+  }
   const addresses6 = new Set(
     (tables[ADDRESS_TABLE] ?? "").split("\n").map((line) => line.split(" ")[0] ?? ""),
   );
-  return { served, served6, addresses6, connections, associations: sctp.associations, unread };
+  const { associations } = sctp;
+  return { listeners: bound, served, served6, addresses6, connections, associations, unread };
 }
 
 interface SocketLine {
@@ -203,6 +224,10 @@ function isConnection({ state, inode, repeats }: SocketLine): boolean {
 /** An address as the tables have it: words in the machine's byte order. */
 function digitsOf(address: Buffer): string {
   return Buffer.from(address).swap32().toString("hex").toUpperCase();
+}
+
+function addressOf(digits: string): string {
+  return addressOfBytes(Buffer.from(digits, "hex").swap32()) ?? digits;
 }
 
 /** An IPv4 address mapped into IPv6, ::ffff:0:0/96, as words in the machine's byte order. */

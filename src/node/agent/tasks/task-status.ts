@@ -2,10 +2,17 @@
 
 import { defined } from "../../../base/data/defined.ts";
 import { shortList } from "../../../base/text/short-list.ts";
-import type { PortConfig, Task, TaskState, TaskStatus } from "../../../shared/cluster/objects.ts";
+import type {
+  PortConfig,
+  Task,
+  TaskFindings,
+  TaskState,
+  TaskStatus,
+} from "../../../shared/cluster/objects.ts";
 import { isTaskStateAtLeast, isTerminal } from "../../../shared/cluster/objects.ts";
 import { hostPortsOf } from "./container-config.ts";
-import type { TaskStep } from "./step.ts";
+import { missingKindOf } from "./findings/missing-kind.ts";
+import { type TaskStep, UNHEALTHY } from "./step.ts";
 
 /** Precedes the list of ports in the status message. */
 const IPV4_ALONE = "; IPv6 clients are relayed, as nothing listens on IPv6 at";
@@ -41,13 +48,33 @@ export function reported(
     unchecked: _start,
     ...kept
   } = status;
-  return {
+  const next = {
     ...kept,
     state,
     message,
     ...defined({ err, unhealthy, interrupted, unchecked }),
     ...(container === undefined ? {} : { containerStatus: containerStatusOf(container) }),
   };
+  return withFindings(next, {
+    missing: step.err === undefined ? undefined : missingKindOf(step.err),
+    failedCheck: isAboutCheck(next) ? status.findings?.failedCheck : undefined,
+  });
+}
+
+/** An undefined value removes its finding. */
+export type FindingsChange = {
+  readonly [Kind in keyof TaskFindings]?: TaskFindings[Kind] | undefined;
+};
+
+export function withFindings(status: TaskStatus, change: FindingsChange): TaskStatus {
+  const { findings: known, ...rest } = status;
+  const findings = defined({ ...known, ...change });
+  return Object.keys(findings).length === 0 ? rest : { ...rest, findings };
+}
+
+/** Whether a failed health check can explain the status. */
+export function isAboutCheck({ state, unhealthy, err }: TaskStatus): boolean {
+  return state === "starting" || unhealthy === true || err?.endsWith(UNHEALTHY) === true;
 }
 
 /** The status of a task whose image may be out of date. `err` has the reason until the task has another error. */

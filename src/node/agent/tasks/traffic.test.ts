@@ -60,6 +60,7 @@ const withIPv6 = (task: Task): Task => {
 const clients = (count: number) => new Set([...Array(count).keys()].map(String));
 const sockets = (served: readonly string[], connections = 0, unread = false): TaskSockets => ({
   served: new Set(served),
+  listeners: [],
   served6: new Set(served),
   addresses6: new Set(),
   connections: new Map([[80, clients(connections)]]),
@@ -133,8 +134,8 @@ describe("a task that publishes a port", () => {
     await pass(0);
     const again = node.reporter.statuses.slice(reportCount).map(({ status }) => status.ipv6Ports);
     assert.deepEqual(
-      again,
-      [["tcp/443", "tcp/80"]],
+      again.at(-1),
+      ["tcp/443", "tcp/80"],
       "managers forget ports that are not published",
     );
   });

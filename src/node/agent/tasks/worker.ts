@@ -199,6 +199,7 @@ export class Worker implements Startable {
     const { taskID, kind, signal } = event;
     const machine = this.#machines.get(taskID);
     if (kind === "signal") machine?.noteSignal(signal);
+    else if (kind === "oom") machine?.noteOutOfMemory();
     else machine?.markDirty();
   }
 

@@ -50,6 +50,8 @@ export class FakeNode {
   handlesSignals = true;
   /** Processor time that the tasks have taken. */
   workedMs = 0;
+  /** Processes of the host that the kernel has killed for lack of memory. */
+  memoryKills = 0;
   /** Undefined if they cannot be read. */
   socketCounts: string | undefined;
   socketReads = 0;
@@ -106,6 +108,7 @@ export class FakeNode {
           },
           handles: async () => this.handlesSignals,
           workedMs: async () => this.workedMs,
+          memoryKills: () => this.memoryKills,
           runsIn: (_pid, containerID) =>
             this.runtime.containers.get(containerID)?.state.phase === "running",
         },

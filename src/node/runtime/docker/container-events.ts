@@ -19,6 +19,7 @@ const FILTERS = JSON.stringify({
   event: [
     "start",
     "kill",
+    "oom",
     "die",
     "health_status",
     "destroy",
@@ -117,7 +118,7 @@ function eventOf({ Type, Action, Actor }: DockerEvent): RuntimeEvent | undefined
 }
 
 function kindOf(action: string): ContainerEvent["kind"] | undefined {
-  if (action === "start" || action === "die") return action;
+  if (action === "start" || action === "oom" || action === "die") return action;
   if (action === "kill") return "signal";
   if (action === "destroy") return "remove";
   return action.startsWith("health_status") ? "health" : undefined;

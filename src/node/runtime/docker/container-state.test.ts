@@ -26,6 +26,16 @@ const ROWS = [
     { Status: "running", Pid: 7, Health: { Status: "starting" } },
     { ...base, phase: "running", pid: 7, health: "starting" },
   ],
+  [
+    "failing its health check",
+    { Status: "running", Health: { Log: [{ ExitCode: 0 }, { ExitCode: -1, Output: "late" }] } },
+    { ...base, phase: "running", failedCheck: { exitCode: -1, output: "late" } },
+  ],
+  [
+    "passing its health check again",
+    { Status: "running", Health: { Log: [{ ExitCode: 1 }, { ExitCode: 0, Output: "ok" }] } },
+    { ...base, phase: "running" },
+  ],
   ["paused, which is alive", { Status: "paused", Pid: 7 }, { ...base, phase: "running", pid: 7 }],
   [
     "ended, which the Engine calls unhealthy whatever it was",

@@ -24,6 +24,7 @@ export function containerStateOf(inspected: unknown): ContainerState | undefined
   const failure = isOfTask(State.Error) ? State.Error : undefined;
   // A container that could not start has an exit code too, such as 127 for a missing program.
   const hasEnded = phase === "exited" || (phase === "created" && failure !== undefined);
+  const { ExitCode: checkCode, Output: output = "" } = State.Health.Log.at(-1) ?? {};
   return {
     containerID,
     taskID,
@@ -31,6 +32,7 @@ export function containerStateOf(inspected: unknown): ContainerState | undefined
     health: phase === "running" ? healthOf(State.Health.Status) : "none",
     ...defined({
       isChecked: isCheck(Config.Healthcheck.Test) || undefined,
+      failedCheck: checkCode ? { exitCode: checkCode, output } : undefined,
       pid: phase === "running" ? State.Pid : undefined,
       sandboxKey: (phase === "running" && NetworkSettings.SandboxKey) || undefined,
       stopSignal: Config.StopSignal || undefined,

@@ -8,7 +8,7 @@ import {
   SystemError,
   UnavailableError,
 } from "../../../base/errors.ts";
-import type { LocalNetwork } from "../../../shared/cluster/objects.ts";
+import type { FailedCheck, LocalNetwork } from "../../../shared/cluster/objects.ts";
 import type { ContainerNames } from "../../../shared/cluster/task-names.ts";
 import type {
   ContainerConfig,
@@ -299,6 +299,18 @@ export class FakeRuntime implements Runtime {
     if (container === undefined) return;
     container.state = { ...container.state, health };
     this.#emit(container, "health");
+  }
+
+  /** A single failed check causes no event. */
+  failCheck(taskID: string, failedCheck: FailedCheck): void {
+    const container = this.containerOf(taskID);
+    if (container !== undefined) container.state = { ...container.state, failedCheck };
+  }
+
+  /** Reports that the kernel has killed a process of the task. Engine 20.10 sets no flag while the container runs. */
+  reportOutOfMemory(taskID: string): void {
+    const container = this.containerOf(taskID);
+    if (container !== undefined) this.#emit(container, "oom");
   }
 
   /** False makes every call and event stream fail, as during a restart of the Engine. */

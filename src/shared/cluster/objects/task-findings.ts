@@ -52,7 +52,7 @@ export type MissingKind = (typeof MISSING_KINDS)[number];
 
 /** Texts have no control characters, and the values of the task's secrets are masked in them. */
 export interface TaskFindings {
-  /** Set on a running task with published ports, and kept when it ends. */
+  /** Set on a running task with published ports, and on a starting one that lacks a port for which an update waits. */
   readonly listening?: Listening;
   /** The kernel killed a process of the task for lack of memory. If that was a child, the task may still run. */
   readonly outOfMemory?: true;

@@ -5,7 +5,7 @@ import type { LocalNetwork } from "./network.ts";
 import type { GenericResource } from "./node.ts";
 import type { PortConfig } from "./ports.ts";
 import type { Endpoint, TaskSpec } from "./service.ts";
-import type { TaskFindings } from "./task-findings.ts";
+import type { PortRange, TaskFindings } from "./task-findings.ts";
 import type { VolumeAttachment } from "./volume.ts";
 
 /** In order. A task's state never goes back (SwarmKit: design/task_model.md). `remove` is only a desired state. */
@@ -119,6 +119,21 @@ export interface Orchestration {
   readonly failures?: { readonly inRow: number; readonly lastLifeMs: number };
   /** When this replacement was first seen running. */
   readonly runningAt?: string;
+  /** Set on an update's new task until it listens on these ports. Its node keeps it `starting` meanwhile. */
+  readonly awaitedPorts?: AwaitedPorts;
+}
+
+export interface AwaitedPorts {
+  /** Target ports on which the service's old tasks listened. */
+  readonly ports: readonly PortRange[];
+  /** The longest time that an old task needed for that. */
+  readonly afterMs: number;
+  /** When the task was first seen without one of the ports. */
+  readonly lackingSince?: string;
+  /** No other task of the service serves, so this one may run without the ports. */
+  readonly mayRun?: true;
+  /** The wait is over. The task counts as a failure of the update. */
+  readonly isOverdue?: true;
 }
 
 export interface Task extends ObjectMeta {

@@ -1,0 +1,299 @@
+/** What an agent finds out about its tasks, and when it reports that. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, it } from "node:test";
+import { SystemError } from "../../../../base/errors.ts";
+import type { Task } from "../../../../shared/cluster/objects.ts";
+import { FakeNode } from "../../testing/fake-node.ts";
+import { makeMesh, makeTask } from "../../testing/fakes.ts";
+import { decodeSockets } from "../task-sockets.ts";
+import { SERVING_MS_MAX } from "../traffic-watch.ts";
+import { CHANGES_MAX, CONFIRM_MS, STEADY_MS } from "./listener-watch.ts";
+import { FIRST_LOOK_MS } from "./output-watch.ts";
+
+let directory: string;
+let node: FakeNode;
+beforeEach(async () => {
+  directory = mkdtempSync(join(tmpdir(), "weft-findings-"));
+  node = await new FakeNode(directory).start();
+  node.agent.onMesh(makeMesh(1));
+});
+afterEach(async () => {
+  await node.agent.stop();
+  rmSync(directory, { recursive: true });
+});
+
+const statusNow = () => node.reporter.statuses.at(-1)?.status;
+const findingsNow = () => statusNow()?.findings;
+const tcp = (port: number) => ({ protocol: "tcp", first: port, last: port }) as const;
+
+/** Unlike `node.settle`, this does not wait until the agent has written its files. */
+async function pass(...steps: readonly number[]): Promise<void> {
+  for (const ms of steps) {
+    node.clock.advance(ms);
+    for (let turn = 0; turn < 5; turn += 1) await new Promise(setImmediate);
+  }
+}
+
+function listenOn(...ports: readonly number[]): void {
+  const address = Buffer.alloc(4);
+  node.sockets = decodeSockets(
+    {},
+    ports.map((port) => ({ address, port, isIPv6Only: false })),
+  );
+}
+
+function publishing(...targets: readonly number[]): Task {
+  const ports = targets.map((targetPort) => {
+    return {
+      protocol: "tcp",
+      targetPort,
+      publishedPort: targetPort,
+      publishMode: "ingress",
+    } as const;
+  });
+  return makeTask("t1", { endpoint: { spec: { mode: "vip", ports }, ports, virtualIPs: [] } });
+}
+
+describe("a task's target ports", () => {
+  it("cost no report of their own while it listens on them", async () => {
+    listenOn(80);
+    await node.assign(publishing(80));
+    await pass(STEADY_MS, STEADY_MS, CONFIRM_MS);
+    const states = ["accepted", "preparing", "ready", "starting", "running"];
+    assert.deepEqual(node.reporter.statesOf("t1"), states);
+    const listening = { served: [tcp(80)], unserved: [], instead: [], afterMs: 0 };
+    assert.deepEqual(findingsNow(), { listening });
+  });
+
+  it("are unserved until a slow program listens, and the state keeps its time", async () => {
+    listenOn(9);
+    await node.assign(publishing(80));
+    await pass(SERVING_MS_MAX);
+    const before = statusNow();
+    const instead = [{ protocol: "tcp", port: 9 }];
+    assert.deepEqual(findingsNow()?.listening, { served: [], unserved: [tcp(80)], instead });
+    listenOn(9, 80);
+    await pass(35_000);
+    const listening = { served: [tcp(80)], unserved: [], instead: [], afterMs: 40_000 };
+    assert.deepEqual(statusNow(), { ...before, findings: { listening } });
+  });
+
+  it("are checked when its health check has passed", async () => {
+    listenOn(9);
+    node.programs.set("t1", { health: "starting" });
+    await node.assign(publishing(80));
+    node.runtime.setHealth("t1", "healthy");
+    await node.settle();
+    assert.equal(statusNow()?.state, "running");
+    assert.deepEqual(findingsNow()?.listening?.unserved, [tcp(80)]);
+  });
+
+  it("become unserved when it stops listening for more than a moment", async () => {
+    listenOn(80);
+    await node.assign(publishing(80));
+    listenOn();
+    await pass(STEADY_MS);
+    listenOn(80);
+    await pass(CONFIRM_MS);
+    assert.deepEqual(findingsNow()?.listening?.unserved, []);
+    listenOn();
+    await pass(STEADY_MS, CONFIRM_MS);
+    assert.deepEqual(findingsNow()?.listening?.unserved, [tcp(80)]);
+  });
+
+  it("cost few reports if it opens and closes one all the time", async () => {
+    listenOn(80);
+    await node.assign(publishing(80));
+    const before = node.reporter.statuses.length;
+    for (let times = 0; times < CHANGES_MAX + 4; times += 1) {
+      listenOn(...(times % 2 === 0 ? [] : [80]));
+      await pass(STEADY_MS, CONFIRM_MS);
+    }
+    assert.equal(node.reporter.statuses.length - before, CHANGES_MAX);
+  });
+
+  it("follow the service's published ports", async () => {
+    listenOn(80);
+    await node.assign(publishing(80));
+    await node.assign(publishing(81));
+    assert.deepEqual(findingsNow()?.listening?.unserved, [tcp(81)]);
+    await node.assign(publishing());
+    assert.equal(findingsNow(), undefined);
+  });
+
+  it("are checked again by the next daemon, which keeps the time of the start", async () => {
+    listenOn(80, 81);
+    await node.assign(publishing(80, 81));
+    listenOn(80);
+    await node.restart();
+    const listening = { served: [tcp(80)], unserved: [tcp(81)], instead: [], afterMs: 0 };
+    assert.deepEqual(findingsNow(), { listening });
+  });
+
+  it("are not checked once it is gone", async () => {
+    listenOn(80);
+    await node.assign(publishing(80));
+    await node.assign();
+    const reads = node.socketReads;
+    await pass(STEADY_MS, STEADY_MS);
+    assert.equal(node.socketReads, reads);
+  });
+});
+
+describe("a task that lacks a port for which an update waits", () => {
+  const awaitedPorts = { ports: [tcp(80)], afterMs: 0 };
+  const task = { ...publishing(80, 81), orchestration: { awaitedPorts } };
+  beforeEach(async () => {
+    listenOn(81);
+    await node.assign(task);
+    await pass(SERVING_MS_MAX, 60_000);
+    assert.equal(statusNow()?.state, "starting");
+    assert.deepEqual(findingsNow()?.listening?.unserved, [tcp(80)]);
+  });
+
+  it("runs when it listens on that port", async () => {
+    listenOn(80, 81);
+    await pass(STEADY_MS);
+    assert.equal(statusNow()?.state, "running");
+    assert.deepEqual(findingsNow()?.listening?.unserved, []);
+  });
+
+  it("runs when it listens on that port in place of another", async () => {
+    listenOn(80);
+    await pass(STEADY_MS, CONFIRM_MS);
+    assert.equal(statusNow()?.state, "running");
+  });
+
+  it("runs when the manager allows it", async () => {
+    await node.assign({
+      ...task,
+      orchestration: { awaitedPorts: { ...awaitedPorts, mayRun: true } },
+    });
+    assert.equal(statusNow()?.state, "running");
+  });
+
+  it("runs when the port is not published any more", async () => {
+    await node.assign({ ...task, ...publishing(81) });
+    assert.equal(statusNow()?.state, "running");
+  });
+
+  it("stays starting across a restart of the daemon", async () => {
+    await node.restart();
+    await pass(SERVING_MS_MAX, 60_000);
+    assert.equal(statusNow()?.state, "starting");
+  });
+});
+
+describe("a kill for lack of memory", () => {
+  const { spec } = makeTask("t1");
+  const limited = makeTask("t1", {
+    spec: { ...spec, resources: { limits: { memoryBytes: 9e6 } } },
+  });
+
+  it("of a child is reported while the task runs, and stays when it fails", async () => {
+    await node.assign(limited);
+    node.runtime.reportOutOfMemory("t1");
+    await node.settle();
+    assert.deepEqual([statusNow()?.state, findingsNow()], ["running", { outOfMemory: true }]);
+    node.runtime.exit("t1", 1);
+    await node.settle();
+    assert.deepEqual([statusNow()?.state, findingsNow()], ["failed", { outOfMemory: true }]);
+  });
+
+  const ends = [
+    ["is found without the Engine's event", { kills: 1, code: 137, signal: false }, true],
+    ["is no other SIGKILL", { kills: 0, code: 137, signal: false }, undefined],
+    ["is not `docker kill`", { kills: 1, code: 137, signal: true }, undefined],
+    ["elsewhere does not explain an exit", { kills: 1, code: 1, signal: false }, undefined],
+  ] as const;
+  for (const [name, { kills, code, signal }, outOfMemory] of ends) {
+    it(name, async () => {
+      node.memoryKills = 7;
+      await node.assign(limited);
+      node.memoryKills += kills;
+      if (signal) node.runtime.signal("t1", "9");
+      node.runtime.exit("t1", code);
+      await node.settle();
+      assert.deepEqual([statusNow()?.state, findingsNow()?.outOfMemory], ["failed", outOfMemory]);
+    });
+  }
+});
+
+describe("a task's output", () => {
+  const file = {
+    name: "pw",
+    uid: String(process.getuid?.()),
+    gid: String(process.getgid?.()),
+    mode: 0o400,
+  };
+  const secrets = [{ secretID: "s1", secretName: "pw", file }];
+  const spec = { containerSpec: { image: "nginx", secrets }, forceUpdate: 0 };
+  const withSecret = makeTask("t1", { spec } as unknown as Partial<Task>);
+
+  /** Secrets are read from files. */
+  async function until(isDone: () => unknown): Promise<void> {
+    for (let times = 0; times < 1_000 && !isDone(); times += 1) await node.settle();
+  }
+
+  it("is reported after its failure, without its secrets", async () => {
+    node.secrets.set("s1", Buffer.from("hunter2\n"));
+    const output = [{ stream: "stderr", text: "login with hunter2 failed\n" }] as const;
+    node.programs.set("t1", { exitCode: 1, output });
+    await node.assign(withSecret);
+    await until(findingsNow);
+    assert.deepEqual(findingsNow(), { logLines: ["login with *** failed"] });
+    assert.equal(statusNow()?.err, "task: non-zero exit (1)");
+  });
+
+  it("is not reported if its secrets are gone, as after a reboot", async () => {
+    node.secrets.set("s1", Buffer.from("hunter2"));
+    node.programs.set("t1", { output: [{ stream: "stdout", text: "hunter2\n" }] });
+    await node.assign(withSecret);
+    rmSync(join(directory, "secrets", "t1"), { recursive: true });
+    node.runtime.exit("t1", 255);
+    await node.wait();
+    assert.deepEqual([statusNow()?.state, findingsNow()], ["failed", undefined]);
+  });
+
+  for (const [name, next] of [
+    ["hangs", () => new Promise<never>(() => {})],
+    ["cannot be read", () => Promise.reject(new SystemError("does not support reading"))],
+  ] as const) {
+    it(`does not delay its failure if the logging driver ${name}`, async () => {
+      node.runtime.logs = () => ({ [Symbol.asyncIterator]: () => ({ next }) });
+      node.programs.set("t1", { exitCode: 1 });
+      await node.assign(makeTask("t1"));
+      assert.deepEqual([statusNow()?.state, findingsNow()], ["failed", undefined]);
+    });
+  }
+
+  it("of the check that made it unhealthy stays when it has failed", async () => {
+    node.secrets.set("s1", Buffer.from("hunter2"));
+    node.programs.set("t1", { health: "starting" });
+    await node.assign(withSecret);
+    node.runtime.failCheck("t1", { exitCode: 1, output: "hunter2\nis wrong\n" });
+    node.runtime.setHealth("t1", "unhealthy");
+    await until(() => statusNow()?.state === "failed" && findingsNow());
+    assert.deepEqual(findingsNow(), { failedCheck: { exitCode: 1, output: "*** is wrong" } });
+  });
+
+  it("of a check that keeps failing during its start is reported until one passes", async () => {
+    const failedCheck = { exitCode: 7, output: "refused" };
+    node.programs.set("t1", { health: "starting" });
+    await node.assign(makeTask("t1"));
+    node.runtime.failCheck("t1", failedCheck);
+    await pass(FIRST_LOOK_MS);
+    assert.deepEqual([statusNow()?.state, findingsNow()], ["starting", { failedCheck }]);
+    node.runtime.setHealth("t1", "healthy");
+    await node.settle();
+    assert.deepEqual([statusNow()?.state, findingsNow()], ["running", undefined]);
+  });
+});
+
+it("a task without its image is rejected with the kind of what is missing", async () => {
+  await node.assign(makeTask("t1", { spec: { containerSpec: { image: "gone" }, forceUpdate: 0 } }));
+  assert.deepEqual([statusNow()?.state, findingsNow()], ["rejected", { missing: "image" }]);
+});

@@ -1,0 +1,186 @@
+/**
+ * Finds the target ports on which a task listens, from the moment at which it could count as running until it must stop.
+ * The first finding becomes part of the report that the task runs, so a healthy task costs no further report.
+ */
+import { failHard } from "../../../../base/assert.ts";
+import { type Clock, delay } from "../../../../base/clock.ts";
+import { defined } from "../../../../base/data/defined.ts";
+import {
+  isTerminal,
+  type Listening,
+  type Task,
+  type TaskFindings,
+  type TaskStatus,
+} from "../../../../shared/cluster/objects.ts";
+import { commonRanges, portCount } from "../../../../shared/cluster/port-ranges.ts";
+import { sameValue } from "../../../../shared/cluster/same-value.ts";
+import { mustStop } from "../../../../shared/protocol/assignment.ts";
+import type { ContainerState } from "../../../runtime/runtime.ts";
+import type { TaskProcessReader } from "../processes.ts";
+import type { FindingsChange } from "../task-status.ts";
+import { comparePorts } from "./port-comparison.ts";
+
+/** The pause between two checks of a task that listens on all of its target ports. It is also the longest of others. */
+export const STEADY_MS = 30_000;
+/** While a port is unserved, the pause is this share of the time since the last change, and PAUSE_MS_MIN at least. */
+const GROWTH = 0.05;
+const PAUSE_MS_MIN = 250;
+/** A port counts as closed if it still is after this. Some programs close their socket for a moment, as in a reload. */
+export const CONFIRM_MS = 2_000;
+/** A task whose finding has changed this often opens ports on demand. It is checked seldom, since each change is stored. */
+export const CHANGES_MAX = 20;
+const RESTLESS_MS = 600_000;
+/** A port that opens later than this says nothing about the time that the program needs to start. */
+const START_MS_MAX = 900_000;
+
+export interface ListenerWatchComponents {
+  readonly machine: {
+    readonly task: Task;
+    readonly status: TaskStatus;
+    readonly assigned: boolean;
+  };
+  readonly processes: Pick<TaskProcessReader, "servers">;
+  readonly clock: Clock;
+  /** Ends the watch. */
+  readonly signal: AbortSignal;
+  readonly setFindings: (change: FindingsChange) => void;
+  /** The result of `check` may have changed. */
+  readonly onFound: () => void;
+}
+
+export class ListenerWatch {
+  readonly #components: ListenerWatchComponents;
+  /** Aborts the checks of the present ports. Undefined until they begin. */
+  #watching: AbortController | undefined;
+  #hasLooked = false;
+  #listening: Listening | undefined;
+  /** By the monotonic clock. Unknown if an earlier daemon has started the container. */
+  #startedAt: number | undefined;
+
+  constructor(components: ListenerWatchComponents) {
+    this.#components = components;
+  }
+
+  /** For the report that the task runs. */
+  get findings(): TaskFindings {
+    return defined({ listening: this.#listening });
+  }
+
+  noteStart(): void {
+    this.#startedAt = this.#components.clock.monotonic();
+  }
+
+  /**
+   * Begins the watch if it is due. Returns whether the task may count as running. `isReady`: the usual wait for its ports
+   * is over.
+   */
+  check(container: ContainerState | undefined, isReady: boolean): boolean {
+    const { task, status } = this.#components.machine;
+    const pid = container?.pid;
+    if (pid === undefined || (task.endpoint?.ports ?? []).length === 0) return isReady;
+    const isHealthy = container?.health === "none" || container?.health === "healthy";
+    const isDue = status.state === "running" || (status.state === "starting" && isHealthy);
+    if (isReady && isDue && this.#watching === undefined) {
+      this.#watching = new AbortController();
+      const signal = AbortSignal.any([this.#components.signal, this.#watching.signal]);
+      void this.#watch(pid, signal).catch(failHard);
+    }
+    const mayRun = task.orchestration?.awaitedPorts?.mayRun === true || !this.#lacksAwaitedPort();
+    return isReady && this.#hasLooked && mayRun;
+  }
+
+  /** The service publishes other ports. */
+  repeat(): void {
+    const { machine, setFindings } = this.#components;
+    this.#watching?.abort();
+    this.#watching = undefined;
+    this.#hasLooked = false;
+    this.#listening = undefined;
+    // The task may have listened on a new port since its start.
+    if (machine.status.state === "running") this.#startedAt = undefined;
+    const hasNone = (machine.task.endpoint?.ports ?? []).length === 0;
+    if (hasNone && machine.status.findings?.listening) setFindings({ listening: undefined });
+  }
+
+  /** Whether an update waits for a port on which the task does not listen. */
+  #lacksAwaitedPort(): boolean {
+    const awaited = this.#components.machine.task.orchestration?.awaitedPorts?.ports ?? [];
+    return commonRanges(awaited, this.#listening?.unserved ?? []).length > 0;
+  }
+
+  async #watch(pid: number, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#components;
+    const first = await this.#look(pid);
+    if (this.#isOver(signal)) return;
+    this.#hasLooked = true;
+    this.#accept(first);
+    let changedAt = clock.monotonic();
+    for (let changes = 0; ; ) {
+      await this.#pause(this.#pauseMs(changes, changedAt), signal);
+      if (this.#isOver(signal)) return;
+      const change = await this.#findChange(pid, signal);
+      if (this.#isOver(signal)) return;
+      if (change === undefined) continue;
+      this.#accept(change);
+      changes += 1;
+      changedAt = clock.monotonic();
+    }
+  }
+
+  #pauseMs(changes: number, changedAt: number): number {
+    const now = this.#components.clock.monotonic();
+    if (changes >= CHANGES_MAX && !this.#lacksAwaitedPort()) return RESTLESS_MS;
+    // The checks of all healthy tasks fall together, so that they wake an idle daemon only once.
+    if (!this.#listening?.unserved.length) return STEADY_MS - (now % STEADY_MS);
+    return Math.min(STEADY_MS, Math.max(PAUSE_MS_MIN, (now - changedAt) * GROWTH));
+  }
+
+  async #findChange(pid: number, signal: AbortSignal): Promise<Listening | undefined> {
+    const { afterMs: _afterMs, ...known } = this.#listening ?? {};
+    const found = await this.#look(pid);
+    if (found === undefined || sameValue(found, known)) return undefined;
+    if (servesMore(found, this.#listening)) return found;
+    await this.#pause(CONFIRM_MS, signal);
+    return sameValue(found, await this.#look(pid)) ? found : undefined;
+  }
+
+  /** Undefined if the sockets cannot be read. */
+  async #look(pid: number): Promise<Listening | undefined> {
+    const { machine, processes } = this.#components;
+    const servers = await processes.servers(pid);
+    return servers && comparePorts(machine.task, servers.listeners);
+  }
+
+  #accept(found: Listening | undefined): void {
+    const { machine, setFindings, onFound } = this.#components;
+    if (found !== undefined) {
+      this.#listening = { ...found, ...defined({ afterMs: this.#afterMs(found) }) };
+      // Also an unchanged finding: the last daemon may have reported another one than it has written to its file.
+      if (machine.status.state === "running" || this.#lacksAwaitedPort())
+        setFindings(this.findings);
+    }
+    if (machine.status.state === "starting") onFound();
+  }
+
+  #afterMs(found: Listening): number | undefined {
+    const { machine, clock } = this.#components;
+    const before = this.#listening ?? machine.status.findings?.listening;
+    const ageMs = clock.monotonic() - (this.#startedAt ?? Number.NEGATIVE_INFINITY);
+    return servesMore(found, before) && ageMs <= START_MS_MAX ? Math.round(ageMs) : before?.afterMs;
+  }
+
+  #pause(delayMs: number, signal: AbortSignal): Promise<void> {
+    return delay(this.#components.clock, "listeners", delayMs, signal).catch(() => {});
+  }
+
+  /** A program that stops closes its sockets, which is no fault. */
+  #isOver(signal: AbortSignal): boolean {
+    const { task, status, assigned } = this.#components.machine;
+    const isEnding = mustStop(task.desiredState) || status.unhealthy || status.interrupted;
+    return signal.aborted || !assigned || isEnding === true || isTerminal(status.state);
+  }
+}
+
+function servesMore(found: Listening, before: Listening | undefined): boolean {
+  return portCount(found.served) > portCount(before?.served ?? []);
+}

@@ -1,0 +1,40 @@
+/**
+ * Recognizes a task that the kernel has killed at its memory limit, when the runtime does not report that.
+ *
+ * The Engine's event and flag come from containerd, which watches the container's cgroup. On cgroup v2 the event may follow
+ * the exit, or be lost when the cgroup is removed first (containerd/containerd#8893). The host's count of such kills covers
+ * that case.
+ */
+import type { Task } from "../../../../shared/cluster/objects.ts";
+import type { ContainerState } from "../../../runtime/runtime.ts";
+import type { TaskProcessReader } from "../processes.ts";
+
+/** 128 + SIGKILL. */
+const KILLED = 137;
+
+export interface MemoryKillsComponents {
+  readonly machine: { readonly task: Task };
+  readonly processes: Pick<TaskProcessReader, "memoryKills">;
+}
+
+export class MemoryKills {
+  readonly #components: MemoryKillsComponents;
+  /** The host's count when the task was last known to be alive. */
+  #count: number | undefined;
+
+  constructor(components: MemoryKillsComponents) {
+    this.#components = components;
+  }
+
+  /** The task runs or is about to start, so earlier kills have not ended it. */
+  noteAlive(): void {
+    const { machine, processes } = this.#components;
+    if (machine.task.spec.resources?.limits?.memoryBytes) this.#count = processes.memoryKills();
+  }
+
+  /** Whether such a kill explains the container's end. `wasSignalled`: the runtime has sent it a signal. */
+  explains(container: ContainerState | undefined, wasSignalled: boolean): boolean {
+    if (container?.exitCode !== KILLED || wasSignalled || this.#count === undefined) return false;
+    return (this.#components.processes.memoryKills() ?? 0) > this.#count;
+  }
+}

@@ -1,0 +1,117 @@
+/**
+ * Finds the output of a task's failing health check, and the last log lines of a failed task. Both are reported after the
+ * state that they explain, so they delay nothing.
+ */
+import { failHard } from "../../../../base/assert.ts";
+import { type Clock, delay } from "../../../../base/clock.ts";
+import type { Logger } from "../../../../base/logger.ts";
+import type { FailedCheck, Task, TaskStatus } from "../../../../shared/cluster/objects.ts";
+import { sameValue } from "../../../../shared/cluster/same-value.ts";
+import type { ContainerState, Runtime } from "../../../runtime/runtime.ts";
+import type { TaskFiles } from "../task-files.ts";
+import { type FindingsChange, isAboutCheck } from "../task-status.ts";
+import { lastLines, oneLine } from "./program-output.ts";
+
+/**
+ * The runtime has no event for a check that fails during the start. The first look comes after this time, because early
+ * failures are normal. Each later pause is twice as long, because the output may differ each time.
+ */
+export const FIRST_LOOK_MS = 10_000;
+/** Empty lines are left out, so more lines are read than are kept. */
+const LOG = { stdout: true, stderr: true, follow: false, timestamps: false, tail: 20 };
+/** The rest of a longer line is ignored. */
+const LINE_BYTES_MAX = 1_024;
+/** A log that takes longer is not reported. */
+const LOG_MS_MAX = 5_000;
+
+export interface OutputWatchComponents {
+  readonly machine: {
+    readonly task: Task;
+    readonly status: TaskStatus;
+    readonly assigned: boolean;
+  };
+  readonly runtime: Pick<Runtime, "inspect" | "logs">;
+  readonly files: Pick<TaskFiles, "secretsOf">;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Ends the watch. */
+  readonly signal: AbortSignal;
+  readonly setFindings: (change: FindingsChange) => void;
+}
+
+export class OutputWatch {
+  readonly #components: OutputWatchComponents;
+  #followsStart = false;
+  #wasUnhealthy = false;
+
+  constructor(components: OutputWatchComponents) {
+    this.#components = components;
+  }
+
+  check(container: ContainerState | undefined): void {
+    if (container?.health === "starting" && !this.#followsStart) {
+      this.#followsStart = true;
+      void this.#followStart(container.containerID).catch(failHard);
+    }
+    // Only once: later checks may fail because the program stops.
+    if (container?.health === "unhealthy" && !this.#wasUnhealthy) {
+      this.#wasUnhealthy = true;
+      void this.#reportCheck(container.failedCheck).catch(failHard);
+    }
+  }
+
+  /** Call it before the task's secrets are removed. */
+  noteFailure(container: ContainerState | undefined): void {
+    if (container === undefined || container.phase === "created") return;
+    void this.#reportLog(container.containerID).catch(failHard);
+  }
+
+  async #followStart(containerID: string): Promise<void> {
+    const { machine, runtime, clock, signal } = this.#components;
+    for (let pauseMs = FIRST_LOOK_MS; ; pauseMs *= 2) {
+      await delay(clock, "failed-check", pauseMs, signal).catch(() => {});
+      if (signal.aborted || !machine.assigned || machine.status.state !== "starting") return;
+      const container = await runtime.inspect(containerID).catch(() => undefined);
+      if (container?.health === "starting") await this.#reportCheck(container.failedCheck);
+    }
+  }
+
+  async #reportCheck(check: FailedCheck | undefined): Promise<void> {
+    const { machine, files, signal, setFindings } = this.#components;
+    if (check === undefined) return;
+    const secrets = await files.secretsOf(machine.task);
+    if (secrets === undefined || signal.aborted || !isAboutCheck(machine.status)) return;
+    const failedCheck = { exitCode: check.exitCode, output: oneLine(check.output, secrets) };
+    if (!sameValue(failedCheck, machine.status.findings?.failedCheck)) setFindings({ failedCheck });
+  }
+
+  async #reportLog(containerID: string): Promise<void> {
+    const { machine, files, signal, setFindings } = this.#components;
+    const secrets = await files.secretsOf(machine.task);
+    if (secrets === undefined) return;
+    const logLines = lastLines(await this.#readLog(containerID), secrets);
+    if (logLines.length > 0 && !signal.aborted) setFindings({ logLines });
+  }
+
+  /** Empty if the logging driver cannot be read. */
+  async #readLog(containerID: string): Promise<string> {
+    const { machine, runtime, clock, log } = this.#components;
+    const late = new AbortController();
+    const timer = clock.timer("last-log-lines", LOG_MS_MAX, () => late.abort());
+    const signal = AbortSignal.any([this.#components.signal, late.signal]);
+    const lines: string[] = [];
+    try {
+      for await (const { data } of runtime.logs(containerID, LOG, signal)) {
+        lines.push(Buffer.from(data.subarray(0, LINE_BYTES_MAX)).toString().trimEnd());
+        // A logging plugin may ignore `tail`.
+        if (lines.length > LOG.tail) lines.shift();
+      }
+      return signal.aborted ? "" : lines.join("\n");
+    } catch (error) {
+      log.debug("cannot read the log of a failed task", { task: machine.task.id, error });
+      return "";
+    } finally {
+      timer.cancel();
+    }
+  }
+}
