@@ -60,9 +60,11 @@ function isOnEveryNode({ global, globalJob }: ServiceMode): boolean {
 export function hasMoved(task: Task, old: Task): boolean {
   if (task.desiredState !== old.desiredState) return true;
   if (isRefused(task) !== isRefused(old) || isPrepared(task) !== isPrepared(old)) return true;
-  const { state, unhealthy, fullNetworks } = task.status;
+  const { state, unhealthy, fullNetworks, findings } = task.status;
   if (!sameValue(fullNetworks, old.status.fullNetworks)) return true;
   if (unhealthy !== old.status.unhealthy) return true;
+  const isAwaited = task.orchestration?.awaitedPorts !== undefined;
+  if (isAwaited && !sameValue(findings?.listening, old.status.findings?.listening)) return true;
   return state !== old.status.state && isTaskStateAtLeast(state, "running");
 }
 

@@ -18,6 +18,7 @@ import {
 import { DEFAULT_RESTART_DELAY_MS } from "../../shared/cluster/service-defaults.ts";
 import { drainTimeoutMsOf, stopGraceMsOf } from "../../shared/cluster/stop-times.ts";
 import { hasLeft, isSucceededAtOnce, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { keptPorts } from "./awaited-ports.ts";
 import { handoverOf, lastToLeave } from "./drain-handover.ts";
 import { atHomeOf, isWaiting } from "./failover.ts";
 import { countsAfter, keptCounts } from "./restart-counts.ts";
@@ -268,6 +269,7 @@ function restarted(context: ServiceContext, task: Task, { slotOrNode }: Slot): T
       origin: "restart",
       notBefore,
       ...countsAfter(context, task),
+      ...keptPorts(task),
       ...(restarts === undefined ? {} : { restarts }),
       ...(isAwaited ? { isAwaited } : {}),
     },
@@ -310,6 +312,7 @@ function moved(
     orchestration: {
       origin: "move",
       ...keptCounts(context, task),
+      ...keptPorts(task),
       ...(isDelayed
         ? { notBefore: new Date(context.deadlines.nowMs + delayMs).toISOString() }
         : {}),

@@ -3,6 +3,7 @@
  */
 import { meetsExpressions } from "../../shared/cluster/constraints.ts";
 import { isTaskStateAtLeast, type Task } from "../../shared/cluster/objects.ts";
+import { isOverdue } from "./awaited-ports.ts";
 import { isHopeless, isPrepared } from "./drain-handover.ts";
 import { isWaiting } from "./failover.ts";
 import { isDelayOver } from "./restart.ts";
@@ -122,7 +123,8 @@ function holdAddressesFor(tasks: readonly Task[], { status }: Task): boolean {
  */
 function isBetween(context: ServiceContext, { tasks, wanted }: Slot): boolean {
   if (wanted.some((task) => isServing(task, context.nodes))) return false;
-  if (tasks.some((task) => task.status.state === "failed" && !isDirty(context, task))) return false;
+  const hasFailed = (task: Task) => task.status.state === "failed" || isOverdue(task);
+  if (tasks.some((task) => hasFailed(task) && !isDirty(context, task))) return false;
   const isStarting = (task: Task) =>
     isComing(task) &&
     isTaskStateAtLeast(task.status.state, "ready") &&

@@ -5,6 +5,7 @@
 import { isTaskStateAtLeast, type Task } from "../../shared/cluster/objects.ts";
 import { isTaskDirty } from "../../shared/cluster/task-dirty.ts";
 import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isLacking, isOverdue } from "./awaited-ports.ts";
 import { isHopeless } from "./drain-handover.ts";
 import type { ServiceContext } from "./service-context.ts";
 import { isOutOfReach } from "./slots.ts";
@@ -39,9 +40,10 @@ export function isComing(task: Task): boolean {
   return isWanted(task) && !isTaskStateAtLeast(task.status.state, "running");
 }
 
-/** Whether an update waits for the task to run. A global service's task on an absent node has no other place. */
+/** Whether an update waits for the task to run and listen. A global service's task on an absent node has no other place. */
 export function isDue({ nodes }: ServiceContext, task: Task): boolean {
-  return isComing(task) && !(task.slot === undefined && isOutOfReach(task, nodes));
+  const isAwaited = (isComing(task) || (isWanted(task) && isLacking(task))) && !isOverdue(task);
+  return isAwaited && !(task.slot === undefined && isOutOfReach(task, nodes));
 }
 
 export function isDirty({ service, nodes }: ServiceContext, task: Task): boolean {

@@ -4,6 +4,7 @@
  * after a restart of the daemon.
  */
 
+import { defined } from "../../base/data/defined.ts";
 import type { InParts } from "../../base/in-parts.ts";
 import { millisecondsOf } from "../../base/text/duration.ts";
 import {
@@ -17,6 +18,7 @@ import {
 } from "../../shared/cluster/objects.ts";
 import { DEFAULT_MONITOR_MS } from "../../shared/cluster/service-defaults.ts";
 import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isOverdue, lackText, noteAwaitedPorts, portsToAwait } from "./awaited-ports.ts";
 import { atHomeOf, isWaiting, mayReclaim } from "./failover.ts";
 import { isSettled, shouldRestart } from "./restart.ts";
 import { configOf, NEW_TASKS_MAX, newTask, type ServiceContext } from "./service-context.ts";
@@ -53,6 +55,8 @@ interface Progress {
   readonly dirty: readonly Slot[];
   /** Replacements made by this update. */
   readonly made: readonly Task[];
+  /** New tasks that do not listen where the old ones did. */
+  readonly overdue: readonly Task[];
 }
 
 /** The next step of the service's update. `mayUpdate` excludes slots that must not change now. */
@@ -61,7 +65,7 @@ export function* updateStep(
   tasks: readonly Task[],
   mayUpdate: (slot: Slot) => boolean,
 ): InParts<UpdatePlan> {
-  const noted = yield* noteRunning(context, tasks);
+  const noted = yield* noteRunning(context, yield* noteAwaitedPorts(context, tasks));
   const unchanged = { tasks: noted, service: context.service };
   if (isPaused(context.service.updateStatus)) return unchanged;
   const service = yield* started(context, noted, mayUpdate);
@@ -124,36 +128,48 @@ function* progressOf(
     config: configOf(context.service),
     dirty: yield* dirtySlots(context, tasks, mayUpdate),
     made: yield* filtered(tasks, (task) => isReplacement(context.service, task)),
+    overdue: yield* filtered(tasks, (task) => hasMissedPorts(context.service, task)),
   };
 }
 
 /** Counts failures. Above the ratio the update is paused or rolled back. */
-function judge(context: ServiceContext, { config, dirty, made }: Progress): Service {
+function judge(context: ServiceContext, { config, dirty, made, overdue }: Progress): Service {
   const { service } = context;
   const status = service.updateStatus;
   if (config.failureAction === "continue" || status === undefined || !isUnderWay(status)) {
     return service;
   }
   const known = status.failedTasks ?? [];
-  const failed = made.filter((task) => hasFailedEarly(task, config)).map(({ id }) => id);
-  const fresh = failed.filter((id) => !known.includes(id));
+  const failed = new Set([...made.filter((task) => hasFailedEarly(task, config)), ...overdue]);
+  const fresh = [...failed].filter(({ id }) => !known.includes(id));
   const latest = fresh.at(-1);
   if (latest === undefined) return service;
-  const failedTasks = [...known, ...fresh];
+  const failedTasks = [...known, ...fresh.map(({ id }) => id)];
   const total = new Set(made.map(({ slot, nodeID }) => slot ?? nodeID)).size + dirty.length;
   const counted = { ...service, updateStatus: { ...status, failedTasks } };
   if (failedTasks.length / total <= (config.maxFailureRatio ?? 0)) return counted;
-  const cause = `due to failure or early termination of task ${latest}`;
+  const cause = isOverdue(latest) ? lackText(latest) : undefined;
+  const dueTo = withCause(`due to failure or early termination of task ${latest.id}`, cause);
   const isRollback = status.state === "rollback_started";
-  if (config.failureAction !== "rollback") return paused(counted, `update paused ${cause}`);
-  if (isRollback) return paused(counted, `rollback paused ${cause}`);
-  return rolledBack(context, counted, cause);
+  if (config.failureAction !== "rollback") return paused(counted, `update paused ${dueTo}`);
+  if (isRollback) return paused(counted, `rollback paused ${dueTo}`);
+  return rolledBack(context, counted, dueTo, cause);
 }
 
-function rolledBack({ nextVersion }: ServiceContext, service: Service, cause: string): Service {
+/** Docker's text comes first. */
+function withCause(text: string, cause: string | undefined): string {
+  return cause === undefined ? text : `${text}: ${cause}`;
+}
+
+function rolledBack(
+  { nextVersion }: ServiceContext,
+  service: Service,
+  dueTo: string,
+  cause: string | undefined,
+): Service {
   // The credentials are for the new image's registry.
   const { previousSpec, previousRegistryAuth, registryAuth: _, updateStatus, ...rest } = service;
-  if (previousSpec === undefined) return paused(service, `update paused ${cause}`);
+  if (previousSpec === undefined) return paused(service, `update paused ${dueTo}`);
   const startedAt = updateStatus?.startedAt;
   return {
     ...rest,
@@ -162,8 +178,8 @@ function rolledBack({ nextVersion }: ServiceContext, service: Service, cause: st
     specVersion: { index: nextVersion },
     updateStatus: {
       state: "rollback_started",
-      message: `update rolled back ${cause}`,
-      ...(startedAt === undefined ? {} : { startedAt }),
+      message: `update rolled back ${dueTo}`,
+      ...defined({ startedAt, cause }),
     },
   };
 }
@@ -212,13 +228,13 @@ function advance(context: ServiceContext, tasks: readonly Task[], progress: Prog
 
 function completed(service: Service, status: UpdateStatus, now: string): Service {
   const isRollback = status.state === "rollback_started";
-  const { failedTasks: _failedTasks, ...shown } = status;
+  const { failedTasks: _failedTasks, cause, ...shown } = status;
   return {
     ...service,
     updateStatus: {
       ...shown,
       state: isRollback ? "rollback_completed" : "completed",
-      message: isRollback ? "rollback completed" : "update completed",
+      message: isRollback ? withCause("rollback completed", cause) : "update completed",
       completedAt: now,
     },
   };
@@ -240,6 +256,7 @@ function replaceSlots(
       )
       .filter((task) => !mayReclaim(context, task)),
   );
+  const awaited = slots.length === 0 ? {} : portsToAwait(context, tasks);
   const added = slots.map(({ slotOrNode, wanted }) => {
     const isUnschedulable = replacesUnschedulable(context, tasks, wanted);
     // An update must not separate a task from the data for which it has just waited.
@@ -251,7 +268,11 @@ function replaceSlots(
     const replacement = newTask(context, slotOrNode, {
       // With stop-first it starts after its predecessor has stopped.
       desiredState: startFirst ? "running" : "ready",
-      orchestration: { origin: "update", ...(isUnschedulable ? { isExcused: true } : {}) },
+      orchestration: {
+        origin: "update",
+        ...awaited,
+        ...(isUnschedulable ? { isExcused: true } : {}),
+      },
     });
     return atHomeOf(returned, replacement);
   });
@@ -324,6 +345,12 @@ function isReplacement(service: Service, task: Task): boolean {
   return (
     task.orchestration?.origin === "update" && task.specVersion.index === service.specVersion.index
   );
+}
+
+/** The successor of a replacement counts if that has lost its node. After a failure the slot has counted already. */
+function hasMissedPorts({ specVersion }: Service, task: Task): boolean {
+  const isOwn = task.specVersion.index === specVersion.index;
+  return isOverdue(task) && isOwn && task.orchestration?.origin !== "restart";
 }
 
 /** The time at which the task started running, or ended without running. Undefined before that. */

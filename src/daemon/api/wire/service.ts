@@ -408,8 +408,8 @@ export const serviceSpec: Codec<ServiceSpec> = struct<ServiceSpec>("swarm.Servic
   endpointSpec: optional("EndpointSpec", endpointSpec),
 });
 
-/** Without the updater's internal count. */
-type ShownUpdateStatus = Omit<UpdateStatus, "failedTasks">;
+/** Without the updater's own fields. */
+type ShownUpdateStatus = Omit<UpdateStatus, "failedTasks" | "cause">;
 
 export const updateStatus: Codec<ShownUpdateStatus> = struct<ShownUpdateStatus>(
   "swarm.UpdateStatus",

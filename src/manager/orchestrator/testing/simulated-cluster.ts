@@ -9,11 +9,14 @@ import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import {
   isTaskStateAtLeast,
   isTerminal,
+  type Listening,
   type Node,
   type Service,
   type Task,
   type TaskState,
 } from "../../../shared/cluster/objects.ts";
+import { commonRanges } from "../../../shared/cluster/port-ranges.ts";
+import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
 import {
   makeCluster,
@@ -39,6 +42,8 @@ export class SimulatedCluster {
   readonly store: Store = createMemoryStore({ clock: this.clock });
   /** The final state of tasks with this image. By default they run. */
   readonly fates = new Map<string, TaskState>();
+  /** The sockets of tasks with this image. Other tasks report none, as on nodes of 0.2.0. */
+  readonly listening = new Map<string, Listening>();
   /** Images that are in no registry. */
   readonly missing = new Set<string>();
   /** Images that are still being pulled. */
@@ -237,8 +242,13 @@ export class SimulatedCluster {
       for (const task of tx.list("task")) {
         const state = this.#next(task);
         if (state === undefined) continue;
-        const renewal = state === task.status.state ? { renewed: true as const } : {};
-        tx.put("task", { ...task, status: { ...task.status, ...renewal, state, message: state } });
+        const renewal = state === task.status.state &&
+          this.isLast(task) && { renewed: true as const };
+        const listening = this.listening.get(task.spec.containerSpec.image);
+        const found = listening &&
+          isTaskStateAtLeast(state, "starting") && { findings: { listening } };
+        const status = { ...task.status, ...renewal, ...found, state, message: state };
+        tx.put("task", { ...task, status });
       }
     });
   }
@@ -257,10 +267,13 @@ export class SimulatedCluster {
     if (state === "assigned") return "preparing";
     if (state === "preparing" && this.pulled.has(image)) return undefined;
     if (state === "preparing") return this.missing.has(image) ? "rejected" : "ready";
-    if (state === "ready" && desired === "running") {
-      return this.fates.get(image) ?? "running";
-    }
-    return undefined;
+    if (state === "ready" && desired !== "running") return undefined;
+    const listening = this.listening.get(image);
+    const { ports = [], mayRun } = task.orchestration?.awaitedPorts ?? {};
+    const isKept = mayRun !== true && commonRanges(ports, listening?.unserved ?? []).length > 0;
+    if (state !== "running" && !isKept) return this.fates.get(image) ?? "running";
+    if (state === "ready") return "starting";
+    return sameValue(listening, task.status.findings?.listening) ? undefined : state;
   }
 }
 

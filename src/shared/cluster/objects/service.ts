@@ -123,6 +123,8 @@ export interface UpdateStatus {
   readonly message: string;
   /** Failed replacements in this update. Not shown to users. */
   readonly failedTasks?: readonly TaskID[];
+  /** Why the update is rolled back, if Docker's text does not say that. It follows the message at the end as well. */
+  readonly cause?: string;
 }
 
 /** Whether an update or a rollback is replacing tasks. */
