@@ -269,6 +269,7 @@ export class SimulatedCluster {
     if (state === "preparing") return this.missing.has(image) ? "rejected" : "ready";
     if (state === "ready" && desired !== "running") return undefined;
     const listening = this.listening.get(image);
+    if (state !== "ready" && listening === undefined) return undefined;
     const { ports = [], mayRun } = task.orchestration?.awaitedPorts ?? {};
     const isKept = mayRun !== true && commonRanges(ports, listening?.unserved ?? []).length > 0;
     if (state !== "running" && !isKept) return this.fates.get(image) ?? "running";
