@@ -163,6 +163,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
       etcd: options.etcd,
       electionMs: options.electionMs,
       onApiConnection: (connection, from) => api.adopt(connection, from),
+      serveTask: (connection, containerID) => api.serveTask(connection, containerID),
     },
   );
   const api = new ApiServer({

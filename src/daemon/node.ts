@@ -4,6 +4,7 @@
  */
 
 import type { IncomingMessage } from "node:http";
+import type { Duplex } from "node:stream";
 import { UnavailableError } from "../base/errors.ts";
 import type { Startable } from "../base/lifecycle.ts";
 import { gauge, metricsPage } from "../base/metrics/metrics.ts";
@@ -163,6 +164,11 @@ export class WeftNode implements NodeBackend, Startable {
     const { addr } = manager;
     const socket = await connectToManager({ addr }, VIEW_PROTOCOL, running.certificates);
     return await sendRequest(socket, request);
+  }
+
+  reachTask(taskID: string): Duplex {
+    if (this.#running === undefined) throw new UnavailableError(NO_MEMBER);
+    return this.#running.member.reachTask(taskID);
   }
 
   /** The metrics page. */

@@ -3,7 +3,9 @@
  */
 
 import { hostname } from "node:os";
+import type { Duplex } from "node:stream";
 import { type Clock, within } from "../../base/clock.ts";
+import { UnavailableError } from "../../base/errors.ts";
 import { type Startable, stopAll } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Meters } from "../../base/metrics/meters.ts";
@@ -16,7 +18,11 @@ import { gossipFamilies } from "../../node/agent/gossip/gossip-metrics.ts";
 import { GOSSIP_KEYS_FILE, GossipKeysFile } from "../../node/agent/gossip/keys-file.ts";
 import { NodeGossip } from "../../node/agent/gossip/node-gossip.ts";
 import type { ZoneInit } from "../../node/agent/mesh/answered-names.ts";
-import { AgentSession, type AgentSessionInit } from "../../node/agent/session/agent-session.ts";
+import {
+  AgentSession,
+  type AgentSessionInit,
+  NO_LEADER_SESSION,
+} from "../../node/agent/session/agent-session.ts";
 import { SECRETS_DIRECTORY } from "../../node/agent/tasks/task-files.ts";
 import { PeerDiagnosis } from "../../node/agent/tunnel/peer-diagnosis.ts";
 import type { Datapath, NodeNAT } from "../../node/datapath/index.ts";
@@ -28,6 +34,7 @@ import type { Network, NodeRole, PortConfig } from "../../shared/cluster/objects
 import type { GossipReport } from "../../shared/mesh/gossip-report.ts";
 import type { EncryptionReport } from "../../shared/mesh/tunnel-peers.ts";
 import type { Plugins } from "../../shared/plugins/plugins.ts";
+import type { TaskAccess } from "../../shared/protocol/assignment.ts";
 import type { NetworkPeer } from "../api/request/backend.ts";
 import { rememberedManagers } from "./node-state.ts";
 
@@ -77,6 +84,8 @@ export interface MemberInit {
   readonly onRole: (role: NodeRole) => void;
   /** A change in this node's view of another member. */
   readonly onMembership: (nodeID: string, change: "suspected" | "dead") => void;
+  /** Answers managers' requests for a task's container. Absent in tests. */
+  readonly serveTask?: TaskAccess["serve"] | undefined;
   /** Whether the node's private key cannot be read. The node then has no session, and everything else continues. */
   readonly isLocked?: boolean;
 }
@@ -151,10 +160,16 @@ export class MemberRole implements Startable {
     this.#renewer.start();
     void this.#agent.description().then((description) => {
       if (this.#stopped) return;
+      const { serveTask } = this.#init;
       this.#session = new AgentSession(
         {
           certificates: this.#init.certificates,
           handler: this.#agent,
+          access: serveTask && {
+            containerOf: (taskID) => this.#agent.containerOf(taskID),
+            serve: serveTask,
+            usage: () => this.#agent.usage(),
+          },
           clock: this.#components.clock,
           random: this.#components.random,
           log: this.#components.log.child("session"),
@@ -222,6 +237,12 @@ export class MemberRole implements Startable {
 
   get hasSession(): boolean {
     return this.#session?.isOpen === true;
+  }
+
+  /** Opens a connection to the container of a task on any node. */
+  reachTask(taskID: string): Duplex {
+    if (this.#session === undefined) throw new UnavailableError(NO_LEADER_SESSION);
+    return this.#session.reachTask(taskID);
   }
 
   /** Gets a certificate for this role. */

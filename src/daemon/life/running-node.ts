@@ -7,6 +7,7 @@ import type { StoreKeys } from "../../manager/store/store-keys.ts";
 import type { ZoneInit } from "../../node/agent/mesh/answered-names.ts";
 import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import type { NodeRole } from "../../shared/cluster/objects.ts";
+import type { TaskAccess } from "../../shared/protocol/assignment.ts";
 import { addressProblem, hostOf, listenHostOf, natOf } from "../host/advertised-address.ts";
 import { OwnAddress } from "../host/own-address.ts";
 import type { ManagerComponents, ManagerRole } from "../manager/manager-role.ts";
@@ -28,6 +29,8 @@ export interface NodeInit {
   readonly electionMs?: number | undefined;
   /** Called with a connection on which another node forwards its clients' requests. */
   readonly onApiConnection?: (connection: TLSSocket, from: "manager" | "member") => void;
+  /** Answers managers' requests for a task's container. */
+  readonly serveTask?: TaskAccess["serve"];
 }
 
 /** The store for a manager's start: its own, or that of the managers that it joins. Neither if it only starts again. */
@@ -111,6 +114,7 @@ export class RunningNode {
       onRemoved: (reason) => events.onRemoved(reason),
       onMembership: (nodeID, change) => manager?.onMembership(nodeID, change),
       onRole: (role) => events.onRole(role),
+      serveTask: init.serveTask,
       isLocked: this.isLocked,
     });
   }

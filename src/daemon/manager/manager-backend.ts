@@ -44,6 +44,7 @@ export function managerBackend(init: ManagerBackendInit): ManagerBackend {
     checkSecretDriver: async (name) => void (await plugins.find(name, SECRET_PROVIDER)),
     hostRoutes: readHostRoutes,
     surveyMesh: async (what) => await leading().dispatcher.surveyMesh(what),
+    surveyUsage: async () => await leading().dispatcher.surveyUsage(),
     traceOn: async (nodeID, packet) => await leading().dispatcher.traceOn(nodeID, packet),
     rotateGossipKey: async () => await leading().gossipKeys.rotate(),
     rotateTunnelKeys: async () => await leading().tunnelKeys.rotate(),

@@ -71,6 +71,7 @@ export class ManagerPort implements Startable {
         dispatcher: {
           accept: (accepted) => this.#accept(accepted),
           publishLogs: (...call) => this.#leading().dispatcher.publishLogs(...call),
+          relay: (...call) => this.#leading().dispatcher.relay(...call),
         },
         nodeCA: {
           rootCertificate: () => this.#nodeCA().rootCertificate(),

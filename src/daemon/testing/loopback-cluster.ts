@@ -44,6 +44,7 @@ import {
   NO_PAYLOADS,
   type Payloads,
   type SessionHandler,
+  type TaskAccess,
   type TaskAssignment,
   type TaskLogMessage,
 } from "../../shared/protocol/assignment.ts";
@@ -203,8 +204,14 @@ export class LoopbackCluster {
     certificates: NodeCertificates,
     init: Partial<AgentSessionInit>,
     applies = true,
+    access?: TaskAccess,
   ): LoopbackAgent {
-    const agent = new LoopbackAgent(certificates, { managers: [this.addr], ...init }, applies);
+    const agent = new LoopbackAgent(
+      certificates,
+      { managers: [this.addr], ...init },
+      applies,
+      access,
+    );
     this.#agents.push(agent);
     agent.session.start();
     return agent;
@@ -244,12 +251,13 @@ export class LoopbackAgent implements SessionHandler {
     certificates: NodeCertificates,
     init: Partial<AgentSessionInit> & { readonly managers: readonly string[] },
     applies: boolean,
+    access?: TaskAccess,
   ) {
     this.certificates = certificates;
     this.applies = applies;
     const log = createLogger({ level: "debug", write: (line) => void this.logged.push(line) });
     this.session = new AgentSession(
-      { certificates, handler: this, clock: pacedClock, random: systemRandom, log },
+      { certificates, handler: this, access, clock: pacedClock, random: systemRandom, log },
       {
         description: describeHost(certificates.identity.nodeID.slice(0, 6)),
         advertiseAddr: () => "",

@@ -22,6 +22,7 @@ import type {
   LogSubscription,
   MeshSurvey,
   NodeTrace,
+  NodeUsage,
   TaskLogMessage,
 } from "../../shared/protocol/assignment.ts";
 import type { PublishLogsRequest } from "../../shared/protocol/gen/weft_pb.ts";
@@ -43,8 +44,10 @@ import type { Verdict } from "./nodes/liveness-step.ts";
 import { NetworkDiagnosis } from "./nodes/network-diagnosis.ts";
 import { markAllUnknown } from "./nodes/node-writes.ts";
 import { Verdicts } from "./nodes/verdicts.ts";
+import { RelayBroker, type RelayedCall } from "./relay-broker.ts";
 import { ReportWriter } from "./report-writer.ts";
 import { DriverSecrets } from "./secrets/driver-secrets.ts";
+import { UsageSurvey } from "./usage-survey.ts";
 
 export interface DispatcherComponents {
   readonly store: Store;
@@ -75,6 +78,8 @@ export class Dispatcher implements Startable {
   readonly #updates: NodeUpdates;
   readonly #reports: ReportWriter;
   readonly #logs: LogBroker;
+  readonly #relays: RelayBroker;
+  readonly #usage: UsageSurvey;
   readonly #survey: KernelSurvey;
   readonly #diagnosis: NetworkDiagnosis;
   readonly #keys = new KeySpread();
@@ -95,6 +100,8 @@ export class Dispatcher implements Startable {
     this.#verdicts = new Verdicts(store, log);
     this.#attachments = new Attachments(store);
     this.#logs = new LogBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });
+    this.#relays = new RelayBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });
+    this.#usage = new UsageSurvey(clock);
     this.#liveness = new NodeLiveness({
       clock,
       probe,
@@ -145,6 +152,8 @@ export class Dispatcher implements Startable {
       diagnosis: this.#diagnosis,
       survey: this.#survey,
       logs: this.#logs,
+      relays: this.#relays,
+      usage: this.#usage,
       keys: this.#keys,
       onGone: components.onGone ?? (() => {}),
     });
@@ -179,6 +188,7 @@ export class Dispatcher implements Startable {
   async stop(): Promise<void> {
     this.#unsubscribe?.();
     this.#liveness.stop();
+    this.#relays.stop();
     for (const session of this.#sessions.values()) session.end();
     this.#sessions.clear();
     await this.#updates.stop();
@@ -217,6 +227,16 @@ export class Dispatcher implements Startable {
   /** Log lines of the tasks, from all nodes that run them. Ends after the last line, or with the signal. */
   logs(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage> {
     return this.#logs.logs(subscription, signal);
+  }
+
+  /** Takes one end of a connection between a manager's API and a task's node. */
+  relay(end: "reach" | "serve", identity: NodeIdentity, call: RelayedCall): void {
+    this.#relays[end](identity, call);
+  }
+
+  /** The CPU and memory of tasks, by node. Nodes without a session are missing. */
+  surveyUsage(): Promise<ReadonlyMap<string, NodeUsage>> {
+    return this.#usage.ask(this.#sessions.values());
   }
 
   /** The number of open sessions. */

@@ -38,7 +38,9 @@ import type { NodeLiveness } from "./nodes/liveness.ts";
 import type { NetworkDiagnosis } from "./nodes/network-diagnosis.ts";
 import { versionOfNode } from "./nodes/node-version.ts";
 import type { Verdicts } from "./nodes/verdicts.ts";
+import type { RelayBroker } from "./relay-broker.ts";
 import type { ReportWriter } from "./report-writer.ts";
+import type { UsageSurvey } from "./usage-survey.ts";
 
 /**
  * Weft's agent has four reports under way at most. A node with more loses its session, because the store cannot keep up.
@@ -74,6 +76,8 @@ export interface NodeFramesComponents {
   readonly diagnosis: NetworkDiagnosis;
   readonly survey: KernelSurvey;
   readonly logs: LogBroker;
+  readonly relays: RelayBroker;
+  readonly usage: UsageSurvey;
   readonly keys: KeySpread;
   /** A node has left the cluster, or was removed. */
   readonly onGone: () => void;
@@ -158,6 +162,9 @@ export class NodeFrames {
       case "traceAnswer":
         survey.onTrace(session.nodeID, kind.value);
         break;
+      case "usage":
+        this.#components.usage.onAnswer(session.nodeID, kind.value);
+        break;
       case "gossipKeysInstalled":
         keys.onInstalled(session, kind.value.generation);
         break;
@@ -194,6 +201,7 @@ export class NodeFrames {
     if (known === undefined) return;
     const version = versionOfNode(hello.version);
     session.version = version;
+    session.servesTasks = hello.servesTasks;
     const description = { ...decodeDescription(hello.description), version };
     const addresses = nodeAddressesOf(hello, accepted.remoteAddress);
     liveness.connected(session.nodeID);
@@ -365,6 +373,7 @@ export class NodeFrames {
     diagnosis.closed(session.nodeID);
     attachments.forgetQuestions(session.nodeID);
     logs.sessionClosed(session.nodeID);
+    this.#components.relays.sessionClosed(session.nodeID);
     // Nothing waits for this node's confirmation any more.
     updates.markDirty();
   }

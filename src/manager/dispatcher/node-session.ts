@@ -63,6 +63,8 @@ export class NodeSession {
   readonly remoteAddress: string;
   /** The node's version of Weft, from its hello. */
   version = "";
+  /** The node answers `askRelay` and `askUsage`. */
+  servesTasks = false;
   /** The endpoint revision that the node's kernel has confirmed in this session. */
   applied = 0;
   /** Overlay networks that the node takes part in. The dispatcher sets them. */
@@ -182,6 +184,18 @@ export class NodeSession {
   askTrace(question: number, packet: TraceQuestion): void {
     const value = { question, packet: Buffer.from(JSON.stringify(packet)) };
     this.#send({ case: "askTrace", value });
+  }
+
+  askRelay(relayId: string, taskId: string): void {
+    this.#send({ case: "askRelay", value: { relayId, taskId } });
+  }
+
+  endRelay(relayId: string): void {
+    this.#send({ case: "endRelay", value: { relayId } });
+  }
+
+  askUsage(question: number): void {
+    this.#send({ case: "askUsage", value: { question } });
   }
 
   answerAttach(value: AttachedInit): void {

@@ -32,6 +32,7 @@ import type {
   SessionReporter,
   TaskAssignment,
   TaskLogMessage,
+  TaskUsage,
   TunnelKeys,
 } from "../../shared/protocol/assignment.ts";
 import type { NodeNAT } from "../datapath/index.ts";
@@ -61,6 +62,7 @@ import { SurvivingTasks } from "./tasks/surviving-tasks.ts";
 import { removeTaskFiles, TaskFiles } from "./tasks/task-files.ts";
 import { TaskLogs } from "./tasks/task-logs.ts";
 import { type TaskRequests, taskRequests } from "./tasks/task-requests.ts";
+import { measureUsage } from "./tasks/task-usage.ts";
 import { TrafficWatch } from "./tasks/traffic-watch.ts";
 import { Worker } from "./tasks/worker.ts";
 
@@ -293,6 +295,20 @@ export class Agent implements Startable, SessionHandler {
   /** The present host-mode ports of a local task. */
   hostPorts(taskID: string): readonly PortConfig[] {
     return this.#ports.of(taskID);
+  }
+
+  /** The container of a task that is assigned to this node. */
+  containerOf(taskID: string): string | undefined {
+    const isAssigned = this.#facts.now.tasks.get(taskID)?.isAssigned === true;
+    return isAssigned ? this.#worker.machineOf(taskID)?.containerID : undefined;
+  }
+
+  usage(): Promise<readonly TaskUsage[]> {
+    const tasks = [...this.#facts.now.tasks.values()];
+    return measureUsage(
+      tasks.filter(({ status }) => status.state === "running"),
+      this.#clock,
+    );
   }
 
   /** Whether users see a local task without the ingress network. */

@@ -5,9 +5,14 @@ import type { Task } from "./objects.ts";
 
 /** The task's full name, which is unique in the cluster. Its container has the same name. */
 export function taskName(task: Task): string {
+  return `${shortTaskName(task)}.${task.id}`;
+}
+
+/** The name in `docker service ps`, which the task shares with its predecessors. */
+export function shortTaskName(task: Task): string {
   // A job's first slot is 0, which Docker treats as absent.
   const place = task.slot ? String(task.slot) : (task.nodeID ?? "0");
-  return `${task.serviceAnnotations.name}.${place}.${task.id}`;
+  return `${task.serviceAnnotations.name}.${place}`;
 }
 
 /** The names of a container in its Engine. */

@@ -3,6 +3,7 @@
  * the agent acts on them.
  */
 
+import type { Duplex } from "node:stream";
 import type {
   Labels,
   LocalNetwork,
@@ -130,6 +131,25 @@ export interface TaskLogMessage {
   readonly details?: string;
   /** One line with its newline, or raw output of a TTY. */
   readonly data: Uint8Array;
+}
+
+export interface TaskUsage {
+  readonly taskID: string;
+  /** 1,000,000,000 is one core. */
+  readonly nanoCPUs: number;
+  readonly memoryBytes: number;
+}
+
+/** The usage of a node's running tasks, or the reason why a node with a session has sent none. */
+export type NodeUsage = readonly TaskUsage[] | "silent" | "unsupported";
+
+/** A node's tasks, as managers may reach them. */
+export interface TaskAccess {
+  /** Undefined unless the task is assigned to this node and has a container. */
+  containerOf(taskID: string): string | undefined;
+  /** Answers the HTTP requests on a connection that may reach only this container. */
+  serve(connection: Duplex, containerID: string): void;
+  usage(): Promise<readonly TaskUsage[]>;
 }
 
 /** The data that nodes need to encrypt the traffic between them. */

@@ -108,6 +108,12 @@ export function checkClientVersion(requested: string, engine: EngineVersion): vo
   }
 }
 
+/** The client's version, or else the nearest one that the Engine supports. */
+export function nearestVersion(requested: string, engine: EngineVersion): string {
+  if (compareVersions(requested, engine.apiVersion) > 0) return engine.apiVersion;
+  return compareVersions(requested, engine.minAPIVersion) < 0 ? engine.minAPIVersion : requested;
+}
+
 /** Compares dotted numbers: 1.9 < 1.24. */
 function compareVersions(a: string, b: string): number {
   const left = a.split(".").map(Number);

@@ -14,7 +14,8 @@ import { type Duplex, type Readable, Transform } from "node:stream";
 import { messageOf, UnavailableError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { engineSocketOf, type IsEngineStopped } from "../../../base/net/engine-socket.ts";
-import { Agent, request as httpRequest } from "../../../base/net/node-http.ts";
+import { statusOf } from "../../../base/net/http-status.ts";
+import { Agent, request as httpRequest, STATUS_CODES } from "../../../base/net/node-http.ts";
 import { expectsContinue, MAX_HEADER_BYTES, sendError } from "../request/http.ts";
 import { type HostAddress, parseHost } from "../server/address.ts";
 import { parseJson } from "../wire/go-json.ts";
@@ -82,46 +83,19 @@ export class Engine {
     path: string,
     options: ForwardOptions = {},
   ): Promise<void> {
-    // The client may have disconnected already. Nothing would end the Engine's request then.
-    if (response.destroyed) return Promise.resolve();
-    return new Promise((resolve) => {
-      const upstream = this.#request(request.method ?? "GET", path, headersFor(request));
-      response.once("close", () => {
-        upstream.destroy();
-        resolve();
-      });
-      upstream.on("error", (error) => {
-        // After an answer, a broken connection of the request's body does not matter.
-        if (!response.headersSent) sendError(response, this.#away(error));
-      });
-      upstream.on("response", (answer) => {
-        // The client may have got an error already, after the time limit.
-        if (response.headersSent) upstream.destroy();
-        else passAnswer(answer, response, options);
-      });
-      if (options.body !== undefined) upstream.end(options.body);
-      else if (expectsContinue(request)) awaitContinue(request, response, upstream);
-      else request.pipe(upstream);
-    });
+    const open = (method: string, headers: readonly string[]) =>
+      this.#request(method, path, headers);
+    return forwardTo({ open, away: (error) => this.#away(error) }, request, response, options);
   }
 
   /** Joins an upgraded connection with a new connection to the Engine. */
-  splice(request: IncomingMessage, client: Duplex, head: Buffer): void {
+  splice(request: IncomingMessage, client: Duplex, head: Buffer, url = request.url ?? "/"): void {
     const engine = this.#connect();
     this.#track(client, engine);
-    engine.once("connect", () => {
-      engine.write(upgradeHead(request));
-      const body = bodyAsSent(request);
-      body.pipe(engine, { end: false });
-      body.once("end", () => {
-        if (head.length > 0) engine.write(head);
-        client.pipe(engine);
-      });
-      engine.pipe(client);
-    });
+    engine.once("connect", () => pipeUpgraded(request, client, head, engine, url));
     engine.on("error", (error) => {
       if (engine.bytesRead === 0 && engine.bytesWritten === 0)
-        client.end(awayHead(this.#away(error)));
+        client.end(errorHead(this.#away(error)));
       else client.destroy();
     });
     client.on("error", (error) => {
@@ -219,6 +193,61 @@ export class Engine {
   }
 }
 
+/** The server that gets a forwarded request. */
+interface Upstream {
+  readonly open: (method: string, headers: readonly string[]) => ClientRequest;
+  /** The client's error for a failed connection. */
+  readonly away: (error: unknown) => Error;
+}
+
+/** Resolves when the answer is complete or the client has disconnected. */
+export function forwardTo(
+  { open, away }: Upstream,
+  request: IncomingMessage,
+  response: ServerResponse,
+  options: ForwardOptions = {},
+): Promise<void> {
+  // The client may have disconnected already. Nothing would end the Engine's request then.
+  if (response.destroyed) return Promise.resolve();
+  return new Promise((resolve) => {
+    const upstream = open(request.method ?? "GET", headersFor(request));
+    response.once("close", () => {
+      upstream.destroy();
+      resolve();
+    });
+    upstream.on("error", (error) => {
+      // After an answer, a broken connection of the request's body does not matter.
+      if (!response.headersSent) sendError(response, away(error));
+    });
+    upstream.on("response", (answer) => {
+      // The client may have got an error already, after the time limit.
+      if (response.headersSent) upstream.destroy();
+      else passAnswer(answer, response, options);
+    });
+    if (options.body !== undefined) upstream.end(options.body);
+    else if (expectsContinue(request)) awaitContinue(request, response, upstream);
+    else request.pipe(upstream);
+  });
+}
+
+/** Sends a request to upgrade, and then passes the bytes of both directions on. */
+export function pipeUpgraded(
+  request: IncomingMessage,
+  client: Duplex,
+  head: Buffer,
+  upstream: Duplex,
+  url: string,
+): void {
+  upstream.write(upgradeHead(request, url));
+  const body = bodyAsSent(request);
+  body.pipe(upstream, { end: false });
+  body.once("end", () => {
+    if (head.length > 0) upstream.write(head);
+    client.pipe(upstream);
+  });
+  upstream.pipe(client);
+}
+
 /** The client's headers, without those that apply to its connection only. */
 function headersFor(request: IncomingMessage): string[] {
   const headers = withoutHopByHop(request.rawHeaders);
@@ -276,8 +305,8 @@ function passAnswer(
  * Writes the client's request line and headers, and adds `close` to `Connection`. Otherwise a refused connection
  * would stay open, and its next requests would not pass Weft.
  */
-function upgradeHead(request: IncomingMessage): string {
-  const lines = [`${request.method} ${request.url} HTTP/1.1`];
+function upgradeHead(request: IncomingMessage, url: string): string {
+  const lines = [`${request.method} ${url} HTTP/1.1`];
   for (let at = 0; at + 1 < request.rawHeaders.length; at += 2) {
     const name = request.rawHeaders[at] ?? "";
     const value = request.rawHeaders[at + 1] ?? "";
@@ -297,15 +326,17 @@ function bodyAsSent(request: IncomingMessage): Readable {
   return request.pipe(chunks);
 }
 
-function awayHead(error: UnavailableError): string {
-  const body = `${JSON.stringify({ message: error.message })}\n`;
+/** The HTTP answer that refuses an upgrade. */
+export function errorHead(error: unknown): string {
+  const status = statusOf(error);
+  const body = `${JSON.stringify({ message: messageOf(error) })}\n`;
   return (
-    "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\nConnection: close\r\n" +
+    `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nContent-Type: application/json\r\nConnection: close\r\n` +
     `Content-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`
   );
 }
 
-async function readAll(answer: IncomingMessage): Promise<Buffer> {
+export async function readAll(answer: IncomingMessage): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let size = 0;
   for await (const chunk of answer as AsyncIterable<Buffer>) {

@@ -1,6 +1,7 @@
 /** The node behind the API. `manager()` is undefined on a worker, and the manager paths then answer Docker's refusal. */
 
 import type { IncomingMessage } from "node:http";
+import type { Duplex } from "node:stream";
 import type { RootChange, RotationPlan } from "../../../manager/ca/root-rotation.ts";
 import type { Store } from "../../../manager/store/store.ts";
 import type { ManagerWarning } from "../../../shared/cluster/manager-warning.ts";
@@ -21,6 +22,7 @@ import type {
   LogSubscription,
   MeshSurvey,
   NodeTrace,
+  NodeUsage,
   TaskLogMessage,
 } from "../../../shared/protocol/assignment.ts";
 
@@ -117,6 +119,8 @@ export interface ManagerBackend {
   hostRoutes(): readonly string[];
   /** Reads the mesh from each node's kernel, and adds the managers' state. */
   surveyMesh(what?: KernelQuestion): Promise<MeshSurvey>;
+  /** Asks the nodes for the CPU and memory of their tasks. Nodes without a session are missing. */
+  surveyUsage(): Promise<ReadonlyMap<string, NodeUsage>>;
   /** Asks a node what its kernel does with a packet. */
   traceOn(nodeID: string, packet: TraceQuestion): Promise<NodeTrace>;
   /** Creates a key for the gossip. Rejects with ConflictError while the previous one is still being distributed. */
@@ -160,6 +164,8 @@ export interface NodeBackend {
   caughtUp(revision: number): Promise<void>;
   /** Sends a request to the leader. Rejects with NotLeaderError where the leader cannot have got it. */
   askLeader(request: LeaderRequest): Promise<IncomingMessage>;
+  /** Opens a connection to the container of a task on any node, for one HTTP request. Only a manager may. */
+  reachTask(taskID: string): Duplex;
   /** Creates a cluster with this node as its manager. Resolves with the node's ID. */
   init(request: InitRequest): Promise<string>;
   join(request: JoinRequest): Promise<void>;

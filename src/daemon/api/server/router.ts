@@ -49,6 +49,13 @@ export class Router<Route extends RoutePattern> {
   }
 }
 
+/** Separates the version from a path: `/v1.41/services` becomes `/services` and 1.41. */
+export function unversioned(url: string): { readonly path: string; readonly version?: string } {
+  const match = /^\/v([0-9.]+)(\/.*)$/.exec(url);
+  if (match?.[1] === undefined || match[2] === undefined) return { path: url };
+  return { path: match[2], version: match[1] };
+}
+
 function keyOf(method: string, segments: readonly string[]): string {
   return `${method} ${segments.length}`;
 }

@@ -40,6 +40,7 @@ const outsider: NodeBackend = {
   settled: async () => {},
   refresh: async () => {},
   caughtUp: async () => {},
+  reachTask: () => assert.fail("a node outside a cluster relays nothing"),
   askLeader: () => assert.fail("nobody asked the leader"),
   backup: () => assert.fail("nobody asked for a backup"),
   localNetwork: () => undefined,

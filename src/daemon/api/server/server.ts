@@ -1,6 +1,6 @@
 /**
  * The API server. The table in routes.ts lists the paths that Weft answers or merges. All other requests, including
- * upgraded connections, are forwarded to the local Engine.
+ * upgraded connections, are forwarded to the local Engine, unless a manager relays them to a task (relay/).
  */
 
 import { once } from "node:events";
@@ -29,6 +29,8 @@ import { acceptTogether } from "../../../kernel/system/accept-together.ts";
 import { Engine } from "../engine/engine.ts";
 import { checkClientVersion, EngineVersionCache } from "../engine/engine-version.ts";
 import { ImagePorts } from "../engine/image-ports.ts";
+import { TaskRelay } from "../relay/task-relay.ts";
+import { TaskServer } from "../relay/task-server.ts";
 import type { NodeBackend } from "../request/backend.ts";
 import type { ApiContext, ApiRoute } from "../request/call.ts";
 import { MAX_HEADER_BYTES, sendError, sendJson } from "../request/http.ts";
@@ -40,7 +42,7 @@ import { ChangesInProgress } from "./changes-in-progress.ts";
 import { answerByLeader, isFromManager, refuseForwarded } from "./leader.ts";
 import { listenTcp, listenUnix } from "./listeners.ts";
 import { withDiskAsCause } from "./outdated.ts";
-import { type RouteMatch, Router } from "./router.ts";
+import { type RouteMatch, Router, unversioned } from "./router.ts";
 
 /** The time after which an idle connection is closed. Docker's Engine never closes one. */
 const KEEP_ALIVE_TIMEOUT_MS = 10 * 60_000;
@@ -83,6 +85,8 @@ export class ApiServer implements Startable {
   readonly #engine: Engine;
   readonly #engineVersion: EngineVersionCache;
   readonly #context: ApiContext;
+  readonly #relay: TaskRelay;
+  readonly #tasks: TaskServer;
   readonly #router = new Router(API_ROUTES);
   readonly #servers: Server[] = [];
   #connections = 0;
@@ -107,6 +111,8 @@ export class ApiServer implements Startable {
       log: this.#log,
       ...(init.metrics === undefined ? {} : { metrics: init.metrics }),
     };
+    this.#relay = new TaskRelay(this.#context);
+    this.#tasks = new TaskServer(this.#context, this.#engineVersion);
   }
 
   async start(): Promise<void> {
@@ -134,6 +140,11 @@ export class ApiServer implements Startable {
     server.emit("connection", connection);
   }
 
+  /** Answers a manager's requests for the container of one of this node's tasks. */
+  serveTask(connection: Duplex, containerID: string): void {
+    this.#tasks.serve(connection, containerID);
+  }
+
   #adopt(connection: Duplex): void {
     this.#adopted.add(connection);
     connection.once("close", () => this.#adopted.delete(connection));
@@ -154,6 +165,8 @@ export class ApiServer implements Startable {
     await within(systemClock, CHANGED_MS_MAX, this.#changes.answered());
     for (const connection of this.#adopted) connection.destroy();
     this.#context.events.stop();
+    this.#tasks.stop();
+    this.#relay.stop();
     this.#engine.close();
     for (const server of servers) server.closeAllConnections();
     await Promise.all(closing);
@@ -211,9 +224,9 @@ export class ApiServer implements Startable {
         this.#connections -= 1;
       });
     });
-    server.on("upgrade", (request: IncomingMessage, socket: Duplex, head: Buffer) =>
-      this.#engine.splice(request, socket, head),
-    );
+    server.on("upgrade", (request: IncomingMessage, socket: Duplex, head: Buffer) => {
+      if (!this.#relay.splice(request, socket, head)) this.#engine.splice(request, socket, head);
+    });
     return server;
   }
 
@@ -234,6 +247,7 @@ export class ApiServer implements Startable {
       );
       return;
     }
+    if (await this.#relay.answer(request, response)) return;
     const { path } = unversioned(url);
     const match = this.#router.match(request.method ?? "", path);
     if (match !== undefined) await this.#answer(match, url, request, response);
@@ -296,15 +310,8 @@ export class ApiServer implements Startable {
   }
 }
 
-/** Separates the version from a path: `/v1.41/services` becomes `/services` and 1.41. */
-function unversioned(url: string): { readonly path: string; readonly version?: string } {
-  const match = /^\/v([0-9.]+)(\/.*)$/.exec(url);
-  if (match?.[1] === undefined || match[2] === undefined) return { path: url };
-  return { path: match[2], version: match[1] };
-}
-
 /** The paths that every member may read on a manager. They contain no environments or secrets. */
-const MEMBERS_PATHS = ["/weft/overview", "/weft/mesh", "/weft/trace"];
+const MEMBERS_PATHS = ["/weft/overview", "/weft/mesh", "/weft/trace", "/weft/stats"];
 
 function isForMembers({ method, url = "" }: IncomingMessage): boolean {
   return method === "GET" && MEMBERS_PATHS.includes(url.split("?", 1)[0] ?? "");

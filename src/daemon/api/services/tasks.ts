@@ -50,7 +50,11 @@ export function listTasks(call: ApiCall): Answer {
 export function inspectTask(call: ApiCall): Answer {
   const snapshot = requireManager(call.context).store.view();
   const task = findTask(snapshot, param(call, "id"));
-  return { status: 200, body: encoderOf(snapshot)(task) };
+  return { status: 200, body: describeTask(snapshot, task) };
+}
+
+export function describeTask(snapshot: Snapshot, task: Task): unknown {
+  return encoderOf(snapshot)(task);
 }
 
 /** Selects tasks with the smallest suitable index. */

@@ -1,6 +1,7 @@
 /** A manager for tests of the API: a store in memory, a cluster of one node, and tasks with two log lines. */
 
 import type { IncomingMessage } from "node:http";
+import type { Duplex } from "node:stream";
 import { ConflictError, ForbiddenError, NotImplementedError } from "../../../base/errors.ts";
 import { findNetwork } from "../../../manager/store/queries/finders.ts";
 import type { Store } from "../../../manager/store/store.ts";
@@ -136,6 +137,7 @@ export class FakeBackend implements NodeBackend {
       rotateJoinToken: (role) => this.#record(`rotate ${role}`),
       logs: (subscription) => this.#logs(subscription),
       hostRoutes: () => [],
+      surveyUsage: async () => new Map(),
       surveyMesh: async () => ({
         mesh: { revision: 0, nodes: [], services: [], networks: [] },
         kernels: new Map(),
@@ -149,6 +151,10 @@ export class FakeBackend implements NodeBackend {
   async refresh(): Promise<void> {}
 
   async caughtUp(): Promise<void> {}
+
+  reachTask(_taskID: string): Duplex {
+    throw new NotLeaderError();
+  }
 
   askLeader(_request: LeaderRequest): Promise<IncomingMessage> {
     return Promise.reject(new NotLeaderError());

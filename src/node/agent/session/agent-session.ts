@@ -2,6 +2,7 @@
  * The node's end of its session with a manager. It connects and reconnects, and keeps the node's reports until a manager has
  * acknowledged them. ManagerUpdates passes on what the manager sends.
  */
+import type { Duplex } from "node:stream";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { Clock } from "../../../base/clock.ts";
 import {
@@ -26,6 +27,7 @@ import type {
   PeerProblem,
   SessionHandler,
   SessionReporter,
+  TaskAccess,
   TaskStatusUpdate,
 } from "../../../shared/protocol/assignment.ts";
 import { FIRST_VERSION_MANAGER } from "../../../shared/protocol/first-version.ts";
@@ -68,9 +70,13 @@ const ADDRESS_FAILURES_MIN = 4;
 /** A leaving node waits this long for its manager's answer. */
 const LEAVE_MS_MAX = 2_000;
 
+export const NO_LEADER_SESSION = "this node has no session with a leading manager";
+
 export interface AgentSessionComponents {
   readonly certificates: NodeCertificates;
   readonly handler: SessionHandler;
+  /** Without it, managers cannot reach this node's tasks. */
+  readonly access?: TaskAccess | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
@@ -280,6 +286,12 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
     this.#send({ case: "holder", value });
   }
 
+  /** Opens a connection to the container of a task on any node. Only a manager may. */
+  reachTask(taskID: string): Duplex {
+    if (this.#connection?.isWelcomed === true) return this.#connection.relays.reach(taskID);
+    throw new UnavailableError(NO_LEADER_SESSION);
+  }
+
   #described(): NodeDescription {
     return { ...this.#description, tlsInfo: this.#components.certificates.tlsInfo };
   }
@@ -296,7 +308,13 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
     const description = encodeDescription(this.#described());
     const connection = new ManagerConnection(this.#components, {
       addr,
-      hello: { description, advertiseAddr: advertiseAddr(), dataPathAddr, version: VERSION },
+      hello: {
+        description,
+        advertiseAddr: advertiseAddr(),
+        dataPathAddr,
+        version: VERSION,
+        servesTasks: this.#components.access !== undefined,
+      },
       failures: this.#addresses.hasOthers ? this.#retry.failures : undefined,
       onFrame: (frame) => this.#onFrame(connection, frame),
       onError: (error) => this.#onError(connection, error),
@@ -391,6 +409,12 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
         case "unsubscribeLogs":
           connection.logs.unsubscribe(kind.value.subscriptionId);
           break;
+        case "askRelay":
+          connection.relays.serve(kind.value);
+          break;
+        case "endRelay":
+          connection.relays.end(kind.value.relayId);
+          break;
         case "assignments":
         case "mesh":
         case "overlay":
@@ -401,6 +425,7 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
         case "role":
         case "askKernelMesh":
         case "askTrace":
+        case "askUsage":
           this.#updates.receive(connection, kind, sequence);
           break;
         case undefined:

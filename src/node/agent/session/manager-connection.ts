@@ -8,7 +8,7 @@ import type { Meters } from "../../../base/metrics/meters.ts";
 import { memberCredentials } from "../../../shared/certificates/client.ts";
 import { MANAGER_SERVER_NAME } from "../../../shared/certificates/identity.ts";
 import type { NodeCertificates } from "../../../shared/certificates/node-certificates.ts";
-import type { SessionHandler } from "../../../shared/protocol/assignment.ts";
+import type { SessionHandler, TaskAccess } from "../../../shared/protocol/assignment.ts";
 import {
   type AgentFrame,
   AgentFrameSchema,
@@ -19,12 +19,14 @@ import {
 import { RpcClient } from "../../../shared/protocol/rpc.ts";
 import { LogPublisher } from "./log-publisher.ts";
 import { SessionPulse } from "./pulse.ts";
+import { TaskRelays } from "./task-relays.ts";
 
 type FrameKind = NonNullable<MessageInitShape<typeof AgentFrameSchema>["kind"]>;
 
 export interface ManagerConnectionComponents {
   readonly certificates: NodeCertificates;
   readonly handler: SessionHandler;
+  readonly access?: TaskAccess | undefined;
   readonly clock: Clock;
   readonly log: Logger;
   readonly meters?: Meters | undefined;
@@ -49,6 +51,7 @@ export class ManagerConnection {
   /** The address that the node gave this manager. */
   readonly advertised: string;
   readonly logs: LogPublisher;
+  readonly relays: TaskRelays;
   readonly pulse: SessionPulse;
   readonly startedAt: number;
   isWelcomed = false;
@@ -63,7 +66,7 @@ export class ManagerConnection {
   #isClosed = false;
 
   constructor(components: ManagerConnectionComponents, init: ManagerConnectionInit) {
-    const { certificates, handler, clock, meters, log } = components;
+    const { certificates, handler, access, clock, meters, log } = components;
     const { addr, hello, failures, onFrame, onError, onEnd, onHeartbeat } = init;
     this.addr = addr;
     this.advertised = hello.advertiseAddr ?? "";
@@ -76,6 +79,7 @@ export class ManagerConnection {
     this.#client = client;
     this.#stream = client.duplex(Dispatcher.method.session);
     this.logs = new LogPublisher({ client, handler, log });
+    this.relays = new TaskRelays(client, access);
     this.pulse = new SessionPulse({
       clock,
       meters,
@@ -102,6 +106,7 @@ export class ManagerConnection {
     this.settled?.cancel();
     this.pulse.stop();
     this.logs.stop();
+    this.relays.stop();
     // Cancelling raises an error that has no reader.
     this.#stream.removeAllListeners();
     this.#stream.on("error", () => {});

@@ -6,12 +6,14 @@ import type { NodeTrust } from "../../../shared/certificates/certificate-renewer
 import type { Network } from "../../../shared/cluster/objects.ts";
 import type {
   SessionHandler,
+  TaskAccess,
   TaskStatusUpdate,
   TunnelKeys,
 } from "../../../shared/protocol/assignment.ts";
 import type {
   AskKernelMesh,
   AskTrace,
+  AskUsage,
   ManagerFrame,
 } from "../../../shared/protocol/gen/weft_pb.ts";
 import {
@@ -32,7 +34,7 @@ type ManagerUpdate = Extract<
   {
     readonly case:
       | ("assignments" | "mesh" | "overlay" | "tunnelKeys" | "gossipKeys" | "networks")
-      | ("trust" | "role" | "askKernelMesh" | "askTrace");
+      | ("trust" | "role" | "askKernelMesh" | "askTrace" | "askUsage");
   }
 >;
 
@@ -47,6 +49,7 @@ export interface ManagerUpdatesInit {
 
 export interface ManagerUpdatesComponents {
   readonly handler: SessionHandler;
+  readonly access?: TaskAccess | undefined;
   readonly clock: Clock;
   readonly log: Logger;
   readonly reportStatus: (update: TaskStatusUpdate) => void;
@@ -95,6 +98,9 @@ export class ManagerUpdates {
         break;
       case "askTrace":
         void this.#onTrace(connection, kind.value);
+        break;
+      case "askUsage":
+        void this.#onUsage(connection, kind.value);
         break;
       case "role":
         handler.onRole(decodeRole(kind.value.role));
@@ -153,6 +159,16 @@ export class ManagerUpdates {
     } catch (error) {
       log.warn("a packet cannot be traced", { error });
     }
+  }
+
+  async #onUsage(connection: ManagerConnection, { question }: AskUsage): Promise<void> {
+    const usage = (await this.#components.access?.usage()) ?? [];
+    const tasks = usage.map(({ taskID, nanoCPUs, memoryBytes }) => ({
+      taskId: taskID,
+      nanoCpus: BigInt(nanoCPUs),
+      memoryBytes: BigInt(memoryBytes),
+    }));
+    connection.send({ case: "usage", value: { question, tasks } });
   }
 
   /** Rejects tasks that this version of Weft cannot read. The others are not affected. */

@@ -1,0 +1,37 @@
+/** Finds the objects of this host that have the name of a task or service. They come first. */
+import { recordOf } from "../../../base/data/decode.ts";
+import type { Snapshot } from "../../../manager/store/store.ts";
+import { type Engine, jsonOf } from "../engine/engine.ts";
+
+/** A shorter name matches the beginning of an ID by chance: `db` does so for one container in 256. */
+const SHORT_ID_LENGTH = 12;
+
+export async function isLocalContainer(engine: Engine, name: string): Promise<boolean> {
+  const container = await described(engine, `/containers/${encodeURIComponent(name)}/json`);
+  if (container === undefined) return false;
+  return container["Name"] === `/${name}` || name.length >= SHORT_ID_LENGTH;
+}
+
+/** The kind of object that `docker inspect` shows for this name before it looks for a service. */
+export async function namesakeOf(
+  engine: Engine,
+  snapshot: Snapshot,
+  name: string,
+): Promise<"an image" | "a network" | "a volume" | undefined> {
+  const escaped = encodeURIComponent(name);
+  const [image, network, volume] = await Promise.all([
+    described(engine, `/images/${escaped}:latest/json`),
+    described(engine, `/networks/${escaped}`),
+    described(engine, `/volumes/${escaped}`),
+  ]);
+  const isInCluster = (kind: "network" | "volume") =>
+    snapshot.list(kind).some(({ spec }) => spec.name === name);
+  if (image !== undefined) return "an image";
+  if (network?.["Name"] === name || isInCluster("network")) return "a network";
+  return volume !== undefined || isInCluster("volume") ? "a volume" : undefined;
+}
+
+async function described(engine: Engine, path: string) {
+  const answer = await engine.get(path);
+  return answer.status === 200 ? recordOf(jsonOf(answer)) : undefined;
+}

@@ -1,0 +1,211 @@
+/**
+ * Lets a manager's clients name a task on any node in place of a container. Requests for other names reach the local
+ * Engine unchanged. Decision 24 has the reasons.
+ */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Duplex } from "node:stream";
+import { recordOf } from "../../../base/data/decode.ts";
+import { messageOf, NotFoundError, UnavailableError } from "../../../base/errors.ts";
+import type { Snapshot } from "../../../manager/store/store.ts";
+import type { Service, Task } from "../../../shared/cluster/objects.ts";
+import { taskName } from "../../../shared/cluster/task-names.ts";
+import { errorHead, jsonOf } from "../engine/engine.ts";
+import type { ApiContext } from "../request/call.ts";
+import { readBody, sendError, sendJson } from "../request/http.ts";
+import { encodeService, withDefaults } from "../services/service-view.ts";
+import { describeTask } from "../services/tasks.ts";
+import { clientOf, programOf } from "./exec-record.ts";
+import { isLocalContainer, namesakeOf } from "./local-names.ts";
+import { type Operation, operationOf, urlOf } from "./operations.ts";
+import { askOver, forwardOver, spliceOver, type TaskAnswer } from "./task-client.ts";
+import { lookUp, type Named, readyTasks } from "./task-lookup.ts";
+
+/** Broken execs that are remembered. Beyond this the oldest is forgotten. */
+const BROKEN_MAX = 10_000;
+/** After this time without the container's description, `docker inspect` shows the service or the task alone. */
+const INSPECT_MS_MAX = 5_000;
+
+interface Exchange {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  readonly operation: Operation;
+  readonly snapshot: Snapshot;
+}
+
+export class TaskRelay {
+  readonly #context: ApiContext;
+  /** The task that each service's name stands for while it is ready, so that all calls of a command reach it. */
+  readonly #chosen = new Map<string, string>();
+  /** The errors of execs whose connection broke, by ID. The Engine would report them as running, with exit code 0. */
+  readonly #broken = new Map<string, Error>();
+  /** The clients of running execs. */
+  readonly #upgraded = new Set<Duplex>();
+
+  constructor(context: ApiContext) {
+    this.#context = context;
+  }
+
+  /** Resolves with false if the request is not for a task. Never rejects. */
+  async answer(request: IncomingMessage, response: ServerResponse): Promise<boolean> {
+    const operation = operationOf(request);
+    const snapshot = operation && this.#context.backend.manager()?.store.view();
+    if (operation === undefined || snapshot === undefined) return false;
+    const exchange = { request, response, operation, snapshot };
+    try {
+      return await (operation.isOfExec ? this.#forExec(exchange) : this.#forContainer(exchange));
+    } catch (error) {
+      sendError(response, error);
+      return true;
+    }
+  }
+
+  /** The same for an upgraded connection. */
+  splice(request: IncomingMessage, client: Duplex, head: Buffer): boolean {
+    const operation = operationOf(request);
+    if (operation?.path !== "/exec/:id/start" || !this.#context.backend.manager()) return false;
+    const exec = relayedExec(operation);
+    if (exec === undefined) return false;
+    this.#upgraded.add(client);
+    client.on("error", () => {}).once("close", () => this.#upgraded.delete(client));
+    try {
+      spliceOver(this.#reachExec(operation, exec.taskID), { request, client, head }, exec.url);
+    } catch (error) {
+      client.end(errorHead(error)).resume();
+    }
+    return true;
+  }
+
+  stop(): void {
+    for (const client of this.#upgraded) client.destroy();
+  }
+
+  async #forExec({ request, response, operation }: Exchange): Promise<boolean> {
+    const exec = relayedExec(operation);
+    if (exec === undefined) return false;
+    const broken = this.#broken.get(operation.id);
+    if (broken !== undefined) {
+      throw new UnavailableError(
+        `${broken.message}. The command may still run, and its input or output may be incomplete`,
+      );
+    }
+    await forwardOver(this.#reachExec(operation, exec.taskID), request, response, exec.url);
+    return true;
+  }
+
+  #reachExec({ path, id }: Operation, taskID: string): Duplex {
+    const connection = this.#context.backend.reachTask(taskID);
+    if (path !== "/exec/:id/start") return connection;
+    return connection.once("error", (error) => {
+      const [oldest = ""] = this.#broken.keys();
+      if (this.#broken.size >= BROKEN_MAX) this.#broken.delete(oldest);
+      this.#broken.set(id, error);
+    });
+  }
+
+  async #forContainer(exchange: Exchange): Promise<boolean> {
+    const { request, response, operation, snapshot } = exchange;
+    const { backend, engine } = this.#context;
+    const named = lookUp(snapshot, operation.id);
+    // Without its Engine this host cannot tell, and the client gets the usual error.
+    if (named === undefined || (await isLocalContainer(engine, operation.id).catch(() => true))) {
+      return false;
+    }
+    if (operation.path === "/containers/:id/json" && named.kind !== "container") {
+      await this.#inspectObject(exchange, named);
+      return true;
+    }
+    const task = this.#taskOf(snapshot, named);
+    if (operation.path === "/containers/:id/exec") await this.#createExec(exchange, task);
+    else await forwardOver(backend.reachTask(task.id), request, response, urlOf(operation));
+    return true;
+  }
+
+  #taskOf(snapshot: Snapshot, named: Named): Task {
+    return named.kind === "service" ? this.#choose(snapshot, named.service) : named.task;
+  }
+
+  #choose(snapshot: Snapshot, service: Service): Task {
+    const ready = readyTasks(snapshot, service);
+    const task = ready.find(({ id }) => id === this.#chosen.get(service.id)) ?? ready[0];
+    if (task === undefined) {
+      const { name } = service.spec;
+      throw new NotFoundError(
+        `service ${name} has no ready task: name one of those in "docker service ps ${name}"`,
+      );
+    }
+    for (const id of this.#chosen.keys()) if (!snapshot.get("service", id)) this.#chosen.delete(id);
+    this.#chosen.set(service.id, task.id);
+    return task;
+  }
+
+  /** The exec's ID gets the task's ID in front, so that each manager finds its node. */
+  async #createExec({ request, response, operation, snapshot }: Exchange, task: Task) {
+    const client = clientOf(request.socket);
+    const body = await readBody(request, response);
+    const answer = await askOver(this.#context.backend.reachTask(task.id), urlOf(operation), body);
+    if (answer.status !== 201) return send(response, answer);
+    this.#context.log.info("exec in a task", {
+      client,
+      service: task.serviceAnnotations.name,
+      task: taskName(task),
+      node: snapshot.get("node", task.nodeID ?? "")?.description?.hostname,
+      program: programOf(body),
+    });
+    sendJson(response, 201, { Id: `${task.id}.${String(recordOf(jsonOf(answer))["Id"])}` });
+  }
+
+  /**
+   * `docker exec web` and `docker inspect web` both begin with this request, and the second prints its answer. So the
+   * answer has the fields of the container and those of the service or task. After a 404, `docker inspect` goes on to
+   * the other kinds of objects.
+   */
+  async #inspectObject({ response, operation, snapshot }: Exchange, named: Named): Promise<void> {
+    const { backend, engine, clock } = this.#context;
+    const { id } = operation;
+    try {
+      const namesake = named.kind === "service" && (await namesakeOf(engine, snapshot, id));
+      if (namesake) {
+        throw new NotFoundError(
+          `it is the name of a service and of ${namesake}: name one of the tasks in "docker service ps ${id}"`,
+        );
+      }
+      const connection = backend.reachTask(this.#taskOf(snapshot, named).id);
+      const late = clock.timer("task inspect", INSPECT_MS_MAX, () =>
+        connection.destroy(new UnavailableError("the task's node does not answer")),
+      );
+      const asked = askOver(connection, urlOf(operation), undefined);
+      const answer = await asked.finally(() => late.cancel());
+      if (answer.status !== 200) throw new Error(String(recordOf(jsonOf(answer))["message"]));
+      send(response, { status: 200, body: withFields(answer.body, fieldsOf(snapshot, named)) });
+    } catch (error) {
+      throw new NotFoundError(`No such container: ${id} (${messageOf(error)})`, { cause: error });
+    }
+  }
+}
+
+/** Undefined for an exec of the local Engine, whose ID has no dot. */
+function relayedExec(operation: Operation) {
+  const [taskID = "", id] = operation.id.split(".");
+  return id === undefined ? undefined : { taskID, url: urlOf({ ...operation, id }) };
+}
+
+/** A template of the CLI fails for a field that the JSON lacks, so the usual optional ones get their zero values. */
+function fieldsOf(snapshot: Snapshot, named: Named): object {
+  if (named.kind === "service") {
+    const service = recordOf(encodeService(withDefaults(named.service), snapshot));
+    return { PreviousSpec: null, UpdateStatus: null, ...service };
+  }
+  const task = recordOf(describeTask(snapshot, named.task));
+  return { Slot: 0, ...task, Status: { Err: "", ...recordOf(task["Status"]) } };
+}
+
+/** Joins the texts, because JavaScript would round 64-bit numbers. Go reads `Id` and `ID` as one field, and keeps the last. */
+function withFields(container: Buffer, fields: object): Buffer {
+  const open = container.subarray(0, container.lastIndexOf("}"));
+  return Buffer.concat([open, Buffer.from(`,${JSON.stringify(fields).slice(1)}\n`)]);
+}
+
+function send(response: ServerResponse, { status, body }: TaskAnswer): void {
+  const headers = { "Content-Type": "application/json", "Content-Length": body.length };
+  response.writeHead(status, headers).end(body);
+}
