@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { until } from "../../src/lab/until.ts";
-import type { Ask } from "./datapath/agent.ts";
+import { askOnce } from "./datapath/ask-once.ts";
 import { answerWithBytes, askForBytes, FRAGMENTS } from "./datapath/datagrams.ts";
 import { CLIENT, inNamespace, Lab, lan6, type Place, resetsSent, whyNot } from "./datapath/lab.ts";
 import { Mesh } from "./datapath/mesh.ts";
@@ -28,34 +28,6 @@ const WORLD = 8099;
 const AWAITED = 8100;
 const UNHEARD = 8101;
 const ONCE = 8102;
-/** Drops each client port's SYNs after the first one. */
-const asksOnce = (port: number) => `table inet once {
-  set asked { typeof meta l4proto . th sport; }
-  chain output {
-    type filter hook output priority -400;
-    meta l4proto tcp tcp dport ${port} tcp flags & (syn | ack) == syn meta l4proto . th sport @asked drop
-    meta l4proto { tcp, udp } th dport ${port} add @asked { meta l4proto . th sport }
-  }
-}`;
-const LIST_ASKED = ["nft", "list", "set", "inet", "once", "asked"];
-
-/** Resolves when the request is sent. It is not repeated before the disposal. The answer follows later. */
-async function askOnce(
-  place: Place,
-  { port = ONCE, ...ask }: Omit<Ask, "port"> & { port?: number },
-) {
-  const { namespace } = place;
-  await inNamespace(namespace, ["nft", asksOnce(port)]);
-  const answer = place.ask({ ...ask, port });
-  const isOut = async () => /elements/.test(await inNamespace(namespace, LIST_ASKED));
-  await until(isOut, { what: "the question" });
-  return {
-    answer,
-    async [Symbol.asyncDispose]() {
-      await inNamespace(namespace, ["nft", "delete", "table", "inet", "once"]);
-    },
-  };
-}
 const BIG = 5300;
 /** The answer of a server whose kernel returned EMSGSIZE. */
 const TOO_LONG = "!90";
@@ -228,7 +200,12 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
       await mesh.apply();
       const host = lab.host("h1");
       const place = { "a client": client, "a container": container, "the host": host.place }[asker];
-      await using asked = await askOnce(place, { protocol, address, deadlineMs: 60_000 });
+      await using asked = await askOnce(place, {
+        protocol,
+        address,
+        port: ONCE,
+        deadlineMs: 60_000,
+      });
       mesh.publish(ONCE, ["b2"]);
       await mesh.apply();
       assert.match(await asked.answer, /^b2 /);
@@ -242,7 +219,7 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
     await mesh.apply();
     await host.run("iptables", "-I", ...rule);
     try {
-      const ask = { protocol: "udp", address: H1 } as const;
+      const ask = { protocol: "udp", address: H1, port: ONCE } as const;
       await using refused = await askOnce(client, { ...ask, deadlineMs: 3_000 });
       await using admitted = await askOnce(container, { ...ask, deadlineMs: 60_000 });
       mesh.publish(ONCE, ["b2"]);

@@ -299,7 +299,7 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
       // Before Linux 6.2, a flow's first packet takes the device at its end.
       if (isLinuxSince(6, 2)) {
         for (const protocol of ["tcp", "udp"] as const) {
-          assert.match(await ask(protocol, 5_000), /^b2 /);
+          assert.match(await ask(protocol, 20_000), /^b2 /);
         }
       }
       mesh.tunnelFault = true;

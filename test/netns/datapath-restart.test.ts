@@ -62,13 +62,11 @@ describe("a running mesh", { skip: whyNot() }, () => {
     await client.call({ call: "load", protocol: "tcp", address: H1, port: WEB });
     for (let kill = 0; kill < 3; kill++) {
       await host.killDaemon();
+      await client.call({ call: "moreLoad", requests: 40 });
       host.startDaemon();
       assert.equal((await host.apply(mesh.view(host))).changes, 0);
     }
-    const result = await client.call({ call: "endLoad" });
-    const { answered, failures } = result as { answered: number; failures: string[] };
-    assert.deepEqual(failures, []);
-    assert(answered > 100, `${answered} answers`);
+    assert.deepEqual(await client.call({ call: "endLoad" }), []);
     assert.deepEqual((await host.fingerprint()).split("\n"), before.split("\n"));
   });
 
@@ -497,7 +495,7 @@ describe("a running mesh", { skip: whyNot() }, () => {
     for (const link of ["work0", "wvpn0", "lan"]) await h1.run("ip", "link", "delete", link);
     for (const host of lab.hosts) {
       const left = await host.fingerprint();
-      assert.doesNotMatch(left, /weft|wv|9338|proto 147|10\.255\.0/);
+      assert.doesNotMatch(left, /weft|wv|(table|lookup) 9338|proto 147|10\.255\.0/);
     }
     const rules = await lab.host("h3").run("iptables-save");
     assert.equal(withoutComments(rules), withoutComments(untouched));

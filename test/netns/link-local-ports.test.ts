@@ -14,6 +14,7 @@ import { execFileSync } from "node:child_process";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { systemClock } from ${sourceOf("base/clock.ts")};
+import { until } from ${sourceOf("lab/until.ts")};
 import { readHostAddresses } from ${sourceOf("node/keeper/ports/host-addresses.ts")};
 import { OpenFiles } from ${sourceOf("node/keeper/ports/open-files.ts")};
 import { bindUDP } from ${sourceOf("node/keeper/ports/udp-port.ts")};
@@ -23,7 +24,10 @@ const ip = (...words) => execFileSync("ip", words);
 ip("link", "add", link, "type", "veth", "peer", "name", "peer");
 for (const name of ["lo", "peer", link]) ip("link", "set", name, "up");
 ip("address", "add", "fe80::9/64", "dev", link, "nodad");
-const { address } = readHostAddresses(false).find((one) => one.address.startsWith("fe80::9%"));
+// The kernel sets the link's state and adds the address' route after these commands have ended.
+await until(() => ip("-6", "route", "show", "table", "local").includes("local fe80::9 "), { what: "the route" });
+const find = () => readHostAddresses(false).find((one) => one.address.startsWith("fe80::9%"));
+const { address } = await until(find, { what: "the address" });
 await bindUDP(5353, address, { clock: systemClock, files: new OpenFiles() });
 
 const task = createSocket("udp4").bind(5353, "127.0.0.1");

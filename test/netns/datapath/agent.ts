@@ -67,10 +67,14 @@ export type AgentCall =
   /** Sends datagrams without waiting for answers. */
   | ({ readonly call: "send"; readonly times: number } & Ask)
   | ({ readonly call: "load" } & Ask)
+  /** Resolves when the load has made this many more requests. */
+  | { readonly call: "moreLoad"; readonly requests: number }
   | { readonly call: "endLoad" };
 
 /** For questions that are answered. A test that expects silence gives a shorter time. */
 const DEFAULT_DEADLINE_MS = 20_000;
+/** Timeout for an answer on an open connection. TCP repeats a request ever more slowly during a test's damage. */
+const KEPT_MS_MAX = 60_000;
 /** Timeout for a connection that should end by itself. */
 const ENDED_MS_MAX = 20_000;
 /** First byte of a payload that is returned whole. */
@@ -85,7 +89,7 @@ const halfClosed: Socket[] = [];
 const echoing = new WeakSet<Socket>();
 const serving = new Set<Socket>();
 let served = 0;
-let load: { stop: boolean; done: Promise<{ answered: number; failures: string[] }> } | undefined;
+let load: ReturnType<typeof startLoad> | undefined;
 
 for await (const line of createInterface({ input: process.stdin })) {
   const { id, ...request } = JSON.parse(line) as AgentCall & { id: number };
@@ -103,7 +107,11 @@ function reply(answer: unknown): void {
 async function perform(request: AgentCall): Promise<unknown> {
   switch (request.call) {
     case "ask":
-      if (request.protocol === "sctp") return (await import("./sctp.ts")).askSCTP(request);
+      if (request.protocol === "sctp")
+        return (await import("./sctp.ts")).askSCTP(
+          request,
+          request.deadlineMs ?? DEFAULT_DEADLINE_MS,
+        );
       return request.protocol === "tcp" ? await askTCP(request) : await askUDP(request);
     case "serve":
       return await Promise.all([serveTCP(request), serveUDP(request)]);
@@ -122,6 +130,7 @@ async function perform(request: AgentCall): Promise<unknown> {
     case "serveLate":
       return await serveLate(request.port);
     case "answerLate":
+      while (halfClosed.length === 0) await arrived.promise;
       for (const socket of halfClosed.splice(0)) socket.end("late\n");
       return {};
     case "resetServed":
@@ -166,12 +175,13 @@ async function perform(request: AgentCall): Promise<unknown> {
     case "send":
       return await send(request);
     case "load":
-      load = startLoad(request);
+      load = startLoad(request, await open(request));
       return {};
+    case "moreLoad":
+      return await load?.more(request.requests);
     case "endLoad":
       if (load === undefined) throw new Error("no load");
-      load.stop = true;
-      return await load.done;
+      return await load.stop();
   }
 }
 
@@ -188,6 +198,7 @@ function open(ask: Ask): Promise<Socket> {
 }
 
 async function exchange(socket: Socket): Promise<string> {
+  if (socket.destroyed) throw new Error("the connection has ended");
   const answer = once(socket, "data");
   socket.write("?\n");
   const [data] = (await answer) as [Buffer];
@@ -208,8 +219,9 @@ async function askTCP(ask: Ask): Promise<string> {
 async function say(name: string): Promise<string> {
   const socket = kept.get(name);
   if (socket === undefined) throw new Error(`no connection ${name}`);
-  if (socket.destroyed) throw new Error(`connection ${name} has ended`);
-  return await exchange(socket);
+  socket.setTimeout(KEPT_MS_MAX);
+  // An idle connection has no timeout. Its FIN would arrive in the middle of a later test.
+  return await exchange(socket).finally(() => socket.setTimeout(0));
 }
 
 function ended(name: string): Promise<string> {
@@ -293,7 +305,10 @@ function serveTCP({ name, port }: { name: string; port: number }): Promise<void>
 function serveLate(port: number): Promise<void> {
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     socket.on("error", () => {});
-    socket.on("end", () => void halfClosed.push(socket));
+    socket.on("end", () => {
+      halfClosed.push(socket);
+      noteArrival();
+    });
     socket.resume();
   });
   return new Promise((resolve, reject) => {
@@ -343,13 +358,17 @@ function serveHeldOf(
   const socket = createSocket({ type, ipv6Only: type === "udp6" });
   socket.on("message", (_, from) => {
     held.push(() => socket.send(`${name} late\n`, from.port, from.address));
-    arrived.resolve();
-    arrived = Promise.withResolvers<void>();
+    noteArrival();
   });
   return new Promise((resolve, reject) => {
     socket.once("error", reject);
     socket.bind(port, resolve);
   });
+}
+
+function noteArrival(): void {
+  arrived.resolve();
+  arrived = Promise.withResolvers<void>();
 }
 
 async function answerHeld(datagrams: number): Promise<unknown> {
@@ -410,24 +429,33 @@ function hold(key: string): Promise<void> {
 }
 
 /** New connections in sequence, and requests on an open one in between. */
-function startLoad(ask: Ask) {
-  const state = { stop: false, done: Promise.resolve({ answered: 0, failures: [] as string[] }) };
-  state.done = run();
-  return state;
+function startLoad(ask: Ask, keptOpen: Socket) {
+  const failures: string[] = [];
+  let isStopped = false;
+  let requested = Promise.withResolvers<void>();
+  const done = run();
+  return {
+    async more(requests: number): Promise<void> {
+      for (let made = 0; made < requests; made++) await requested.promise;
+    },
+    /** Resolves with the errors of the failed requests. */
+    async stop(): Promise<readonly string[]> {
+      isStopped = true;
+      await done;
+      return failures;
+    },
+  };
 
-  async function run() {
-    const failures: string[] = [];
-    let answered = 0;
-    const keptOpen = await open(ask);
-    while (!state.stop) {
+  async function run(): Promise<void> {
+    while (!isStopped) {
       for (const attempt of [() => askTCP(ask), () => exchange(keptOpen)]) {
-        await attempt().then(
-          () => answered++,
-          (error: NodeJS.ErrnoException) => failures.push(error.code ?? error.message),
+        await attempt().catch((error: NodeJS.ErrnoException) =>
+          failures.push(error.code ?? error.message),
         );
+        requested.resolve();
+        requested = Promise.withResolvers<void>();
       }
     }
     keptOpen.destroy();
-    return { answered, failures };
   }
 }

@@ -30,6 +30,10 @@ const GATEWAY6 = "fe80::1";
 const PREFIX = "dpt";
 const LEFT_BEHIND = new RegExp(`^${PREFIX}(\\d+)-\\w+`, "gm");
 const NAMES = ["h1", "h2", "h3"] as const;
+/** Tests choose their clients' own ports from the reserved range. The kernel gives these to no other socket. */
+const NEW_NAMESPACE = `
+echo 40000-45999 > /proc/sys/net/ipv4/ip_local_reserved_ports
+exec ip link set lo up`;
 
 /** Each address on the LAN has an IPv6 counterpart with the same last number. */
 export function lan6(address: string): string {
@@ -392,7 +396,7 @@ export class Lab implements AsyncDisposable {
     if (isRemapped) await addInUserNamespace(namespace);
     else await ip([`netns add ${namespace}`]);
     this.#namespaces.push(namespace);
-    await ip(["link set lo up"], namespace);
+    await inNamespace(namespace, ["sh", "-ec", NEW_NAMESPACE]);
     return namespace;
   }
 
@@ -497,15 +501,6 @@ async function tcpCount({ namespace }: Place, name: string): Promise<number> {
     words.split(" "),
   );
   return Number(values[names.indexOf(name)]);
-}
-
-/** Whether any server accepts a connection to this port within two seconds. */
-export async function isOpenTo(client: Place, address: string, port: number): Promise<boolean> {
-  const connecting = `exec 3<>/dev/tcp/${address}/${port}`;
-  return await inNamespace(client.namespace, ["timeout", "2", "bash", "-c", connecting]).then(
-    () => true,
-    () => false,
-  );
 }
 
 /** The LAN's link to the machine with this address. */

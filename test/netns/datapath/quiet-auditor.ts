@@ -9,8 +9,8 @@ import { type Audited, Auditor } from "../../../src/node/datapath/audit/auditor.
 
 /** The auditor's timers that may lead to an audit. */
 const DUE = ["datapath events", "datapath drift", "monitor listens", "monitor"];
-/** The auditor is at rest if nothing was due for this long. */
-const REST_MS = 200;
+/** The auditor is at rest if nothing was due at this many polls in a row. A process that waits for a core makes none. */
+const REST_POLLS = 10;
 const POLL_MS = 20;
 
 /** What an auditor is doing. */
@@ -46,11 +46,12 @@ export class QuietAuditor extends Auditor {
     if (activity.stoppedAt !== undefined)
       activity.behindMs = systemClock.monotonic() - activity.stoppedAt;
     activity.stoppedAt = undefined;
-    let since = performance.now();
-    while (performance.now() - since < REST_MS) {
-      if (activity.due.size > 0 || activity.running > 0) since = performance.now();
+    for (let quiet = 0; quiet < REST_POLLS; ) {
       for (const fire of [...activity.due]) fire();
+      const audits = activity.audits;
       await sleep(POLL_MS);
+      const isBusy = activity.due.size > 0 || activity.running > 0 || activity.audits > audits;
+      quiet = isBusy ? 0 : quiet + 1;
     }
     return activity.audits;
   }

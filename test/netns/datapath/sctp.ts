@@ -162,7 +162,7 @@ export function heartbeat({ address, port, from = 0 }: Ask): void {
 }
 
 /** Opens an association, reads one answer, and aborts it. */
-export async function askSCTP({ address, port, from, deadlineMs = 2_000 }: Ask): Promise<string> {
+export async function askSCTP({ address, port, from }: Ask, deadlineMs: number): Promise<string> {
   const association = new Association(address, port, from);
   try {
     return await association.open(deadlineMs);

@@ -29,9 +29,6 @@ const REMOTE = 8081;
 
 /** A limit for a busy machine. The host has no regular audits, so each repair is caused by its damage. */
 const HEALED_MS = 25_000;
-/** Timeout for open connections, longer than any repair on a busy machine. */
-const SILENT_MS_MAX = 60_000;
-
 const SCTP_CLOSED = "net.netfilter.nf_conntrack_sctp_timeout_closed";
 
 const DAMAGES: readonly (readonly [what: string, ...commands: string[]])[] = [
@@ -113,7 +110,7 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
     await host.watch();
     sound = await stateOf(host);
     for (const port of [WEB, REMOTE]) {
-      const to = { protocol: "tcp", address: H1, port, deadlineMs: SILENT_MS_MAX } as const;
+      const to = { protocol: "tcp", address: H1, port } as const;
       seenFirst.push(await client.call({ call: "open", name: `outlasting-${port}`, ...to }));
     }
   });
@@ -231,7 +228,7 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
 
   it("keeps idle connections during damage", async () => {
     for (const port of [WEB, REMOTE]) {
-      const ask = { protocol: "tcp", address: H1, port, deadlineMs: SILENT_MS_MAX } as const;
+      const ask = { protocol: "tcp", address: H1, port } as const;
       const before = await client.call({ call: "open", name: `kept-${port}`, ...ask });
       for (const damage of ["nft delete table inet weft", "ip link del weft0"]) {
         await host.run(...damage.split(" "));
@@ -275,7 +272,8 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
         () => "", // it is not there: not repairs yet
       );
     }
-    const share = (cpuSecondsOf(host.daemonPid) - cpuBefore) / (FIGHT_MS / 1000);
+    const seconds = (performance.now() - startedAt) / 1000;
+    const share = (cpuSecondsOf(host.daemonPid) - cpuBefore) / seconds;
     assert(share < 0.3, `${Math.round(share * 100)} % of a core`);
     await untilSound();
   });

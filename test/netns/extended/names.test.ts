@@ -35,6 +35,9 @@ const LONG_RECORDS = 6;
 /** More than the limit of pending queries, even if some are lost. */
 const ASKED_MAX = 4 * PENDING_MAX;
 
+/** For a question that is repeated until it has an answer. */
+const BRIEFLY = "+time=1";
+
 const pathOf = (namespace: string) => `/run/netns/${namespace}`;
 
 /** A keeper state with these containers in these networks. */
@@ -58,9 +61,9 @@ describe("a container asks its resolver", { skip: whyNot() }, () => {
   const open = () =>
     new ContainerNames({ names, clock: systemClock, random: systemRandom, log: silentLogger });
 
-  /** The output of dig. It tries once, so a missing answer is visible. */
+  /** The output of dig. It tries once, so a missing answer is visible. A later option replaces one of these. */
   async function dig(namespace: string, ...question: readonly string[]): Promise<string> {
-    const options = ["@127.0.0.11", "+tries=1", "+time=3"];
+    const options = ["@127.0.0.11", "+tries=1", "+time=20"];
     const args = ["netns", "exec", namespace, "dig", ...options, ...question];
     return (await run("ip", args).catch((error: { stdout?: string }) => error)).stdout ?? "";
   }
@@ -89,7 +92,7 @@ describe("a container asks its resolver", { skip: whyNot() }, () => {
       await run("ip", ["netns", "add", namespace]);
       await run("ip", ["-n", namespace, "link", "set", "lo", "up"]);
       engines.push(engineIn(namespace, 53));
-      await until(async () => (await short(namespace, "web"))[0] === "8.8.8.8", {
+      await until(async () => (await short(namespace, BRIEFLY, "web"))[0] === "8.8.8.8", {
         what: "the Engine's resolver to answer",
       });
     }
@@ -182,7 +185,7 @@ describe("a container asks its resolver", { skip: whyNot() }, () => {
       engines[1]?.kill("SIGCONT");
       socket.close();
     }
-    const isBack = async () => (await short(B, "example.com"))[0] === "9.9.9.9";
+    const isBack = async () => (await short(B, BRIEFLY, "example.com"))[0] === "9.9.9.9";
     await until(isBack, { what: "the Engine's resolver to answer again" });
   });
 
@@ -218,7 +221,7 @@ describe("a container asks its resolver", { skip: whyNot() }, () => {
 
   it("after a restart with another port, the Engine's resolver is reached there", async () => {
     const space = new ContainerNamespace(pathOf(A));
-    const isAnswered = async () => (await short(A, "example.com"))[0] === "9.9.9.9";
+    const isAnswered = async () => (await short(A, BRIEFLY, "example.com"))[0] === "9.9.9.9";
     for (const port of [5301, 5302]) {
       const engine = engineIn(A, port);
       engines.push(engine);

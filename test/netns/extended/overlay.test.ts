@@ -2,6 +2,7 @@
  * Overlay networks on three hosts as namespaces: reachability, isolation and virtual IPs. With br_netfilter, if it is
  * loaded, and the FORWARD policy DROP for IPv4 and IPv6.
  */
+
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
@@ -9,6 +10,7 @@ import { until } from "../../../src/lab/until.ts";
 import { bridgeName, macOf, tunnelName } from "../../../src/shared/mesh/overlay-links.ts";
 import { isLinuxSince } from "../../support/kernel-release.ts";
 import type { Ask } from "../datapath/agent.ts";
+import { askOnce } from "../datapath/ask-once.ts";
 import {
   CLIENT,
   connectionsBegun,
@@ -362,7 +364,6 @@ describe("overlay networks", { skip: whyNot() }, () => {
       protocol: "tcp",
       address: MOVING_VIP,
       port: 80,
-      deadlineMs: 60_000,
     } as const;
     assert.match(String(await client.call(kept)), /^e2 /);
     assert.equal(await ask("b1", MOVING_VIP, udp), "e2 10.0.1.12");
@@ -395,10 +396,7 @@ describe("overlay networks", { skip: whyNot() }, () => {
         address: virtualIP,
         port: 80,
       } as const;
-      assert.match(
-        String(await client.call({ call: "open", ...idle, deadlineMs: 60_000 })),
-        /^e2 /,
-      );
+      assert.match(String(await client.call({ call: "open", ...idle })), /^e2 /);
       overlays.serve(ONE, [MOVING_VIP, MOVING_VIP6], "f3");
       const ended = client.call({ call: "ended", name: idle.name });
       await overlays.apply();
@@ -418,7 +416,6 @@ describe("overlay networks", { skip: whyNot() }, () => {
         protocol: "udp",
         address: virtualIP,
         port,
-        deadlineMs: 10_000,
       });
       const listing = ["conntrack", "-L", "-f", family.toLowerCase(), "-p", "udp"];
       const ofPort = [...listing, "--orig-port-dst", `${port}`];
@@ -439,11 +436,18 @@ describe("overlay networks", { skip: whyNot() }, () => {
     await overlays.apply();
     const server = overlays.place("e2");
     const before = await resetsSent(server);
-    const asked = ask("b1", MOVING_VIP, { port: 99, deadlineMs: 20_000 });
+    const question = {
+      protocol: "tcp",
+      address: MOVING_VIP,
+      port: 99,
+      deadlineMs: 60_000,
+    } as const;
+    const asked = await askOnce(overlays.place("b1"), question);
     const refused = async () => (await resetsSent(server)) > before;
     await until(refused, { what: "the first refusal" });
     await server.call({ call: "serve", name: "e2", port: 99 });
-    assert.equal(await asked, "e2 10.0.1.12");
+    await asked[Symbol.asyncDispose]();
+    assert.equal(await asked.answer, "e2 10.0.1.12");
     assert.equal(await ask("b1", MOVING_VIP, { port: 98, deadlineMs: 20_000 }), "ECONNREFUSED");
   });
 
@@ -471,14 +475,10 @@ describe("overlay networks", { skip: whyNot() }, () => {
       for (const tasks of [["a1", "c2"], ["a1", "c2", "d3"], ["a1", "d3"], ["a1"]]) {
         overlays.serve(ONE, [MOVING_VIP], ...tasks);
         await overlays.apply();
+        await client.call({ call: "moreLoad", requests: 2 });
       }
     }
-    const { answered, failures } = (await client.call({ call: "endLoad" })) as {
-      answered: number;
-      failures: string[];
-    };
-    assert.deepEqual(failures, []);
-    assert.ok(answered > 20, `${answered}`);
+    assert.deepEqual(await client.call({ call: "endLoad" }), []);
   });
 
   it("a second apply and a restarted daemon change nothing", async () => {

@@ -5,16 +5,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { until } from "../../../src/lab/until.ts";
-import {
-  CLIENT,
-  type Host,
-  inNamespace,
-  isOpenTo,
-  Lab,
-  lan6,
-  type Place,
-  whyNot,
-} from "../datapath/lab.ts";
+import { CLIENT, type Host, inNamespace, Lab, lan6, type Place, whyNot } from "../datapath/lab.ts";
 import { Mesh } from "../datapath/mesh.ts";
 
 const TASKS = [{ name: "a1", host: "h1", address: "10.255.0.10" }] as const;
@@ -44,6 +35,7 @@ describe("a client with only a link-local address", { skip: whyNot() }, () => {
   after(async () => await lab[Symbol.asyncDispose]());
 
   it("reaches the keeper's listener, even if tasks serve IPv6", async () => {
-    assert.equal(await isOpenTo(client, lan6(host.address), PORT), true);
+    const ask = { protocol: "tcp", address: lan6(host.address), port: PORT } as const;
+    assert.equal(await client.ask(ask), "the keeper");
   });
 });
