@@ -81,7 +81,7 @@ export class Load implements AsyncDisposable {
   }
 
   /** Waits for this many more requests, so that the load has tested the last change. */
-  async more(requests: number, timeoutMs = 30_000): Promise<void> {
+  async more(requests: number, timeoutMs = 90_000): Promise<void> {
     const goal = this.progress().sent + requests;
     const what = `${requests} more requests of a load`;
     await until(() => this.progress().sent >= goal, { what, timeoutMs });

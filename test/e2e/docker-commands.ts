@@ -76,7 +76,8 @@ export function dockerCommands(host: () => Host): void {
     test("events, logs -f and attach follow a container to its end", async () => {
       const follow = (...args: string[]) => eachCLI((cli) => host().spawn(weft(cli, ...args)));
       const filter = ["--filter", "container=talker", "--format", "{{.Action}}"];
-      const events = await follow("events", "--since", "0s", ...filter);
+      // These clients may connect after the container's first events.
+      const events = await follow("events", "--since", "1h", ...filter);
       const script = "while [ ! -e /tmp/end ]; do sleep 0.05; done; echo last";
       await ok("run", "-d", "--name", "talker", "busybox", "sh", "-c", `echo first; ${script}`);
       const logs = await follow("logs", "-f", "talker");

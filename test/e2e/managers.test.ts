@@ -63,7 +63,8 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
     await allReachable(n3);
     for (const host of lab.hosts) await hasAll(host, [writer]);
     await n3.dockerOk(["service", "update", "-d", "--replicas", "3", "web"]);
-    assert.match(await n2.dockerOk(["service", "ls"]), /web .*\/3/);
+    const isScaled = async () => /web .*\/3/.test(await n2.dockerOk(["service", "ls"]));
+    await until(isScaled, { what: "another manager to list the change" });
   });
 
   test("a manager that was locked while the unlock key changed needs the earlier one", async () => {
@@ -157,10 +158,11 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
   });
 
   async function leaderOf(host: Host): Promise<Host> {
-    const found = Object.entries(await managerStatuses(host)).find(
-      ([, status]) => status === "Leader",
-    );
-    return lab.hosts.find(({ name }) => name === found?.[0]) ?? assert.fail("there is no leader");
+    const find = async () => {
+      const statuses = await managerStatuses(host);
+      return lab.hosts.find(({ name }) => statuses[name] === "Leader");
+    };
+    return await until(find, { what: "a leader" });
   }
 });
 

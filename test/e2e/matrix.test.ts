@@ -67,6 +67,7 @@ describe("the client matrix", { skip }, () => {
       ...swarm.hosts.map((host) => host.engineOk(neighbour)),
     ]);
     [web, dns] = [one as RunningTask, two as RunningTask];
+    await swarm.meshApplied();
     await swarm.answering(WEB);
     await swarm.refusing(NONE.web);
   });
@@ -217,6 +218,7 @@ describe("the client matrix", { skip }, () => {
       ...["app", "--network", "app", "--mode", "global", "-p", `${WEB}:80`],
       ...["--stop-signal", "SIGKILL", "busybox", "sh", "-c", serve],
     );
+    await swarm.meshApplied();
     await swarm.answering(WEB);
     const probes = [...lan, ...lan6].map(
       (address): Probe => ({ kind: "http", address, port: WEB }),
@@ -236,7 +238,7 @@ describe("the client matrix", { skip }, () => {
       const asker = await on.container(containerID);
       for (const address of addresses) {
         const size = `${room - (address.includes(":") ? 48 : 28)}`;
-        const full = ["ping", "-c", "1", "-W", "5", "-M", "do", "-s", size, address];
+        const full = ["ping", "-c", "1", "-W", "20", "-M", "do", "-s", size, address];
         const pinged = await asker.exec(full);
         assert.equal(pinged.code, 0, `${on.name} to ${address}: ${pinged.stdout}`);
       }

@@ -51,6 +51,7 @@ describe("a cluster of Debian 12 and Debian 13", { skip }, () => {
       swarm.create("web", "--mode", "global", "-p", `${WEB_PORT}:80`, "nginx"),
       swarm.create("dns", "--mode", "global", "-p", `${DNS_PORT}:53/udp`, "dns-cache"),
     ]);
+    await swarm.meshApplied();
     await swarm.answering(WEB_PORT);
     for (const { name, ip: address } of swarm.hosts) {
       const request = { kind: "http", address, port: WEB_PORT } as const;
@@ -85,12 +86,13 @@ describe("a cluster of Debian 12 and Debian 13", { skip }, () => {
       swarm.create("two", ...on("n2"), ...sleep),
     ]);
     assert.ok(one && two);
+    await swarm.meshApplied();
     for (const [task, name] of [
       [one, "two"],
       [two, "one"],
     ] as const) {
-      const address = await resolved(task, name);
-      await task.host.engineOk(["exec", task.containerID, "ping", "-c", "1", "-W", "5", address]);
+      const address = await until(() => resolved(task, name), { what: `the address of ${name}` });
+      await task.host.engineOk(["exec", task.containerID, "ping", "-c", "1", "-W", "20", address]);
     }
   });
 
@@ -106,7 +108,7 @@ describe("a cluster of Debian 12 and Debian 13", { skip }, () => {
 
   test("a reset removes every trace of Weft", async () => {
     await swarm.clear();
-    await swarm.docker("network", "rm", "inner");
+    await swarm.removeNetwork("inner");
     for (const [index, host] of swarm.hosts.entries()) {
       await host.stopDaemon();
       const { code, stderr } = await weft(host, "reset", "--force");

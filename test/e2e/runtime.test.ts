@@ -1,10 +1,12 @@
 /** The runtime's contract on a real Docker Engine, and behaviour that only a real Engine has. */
+
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { systemClock } from "../../src/base/clock.ts";
 import { UnavailableError } from "../../src/base/errors.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
+import { until } from "../../src/lab/until.ts";
 import { DockerRuntime } from "../../src/node/runtime/docker/docker-runtime.ts";
 import type { ContainerConfig } from "../../src/node/runtime/runtime.ts";
 import {
@@ -13,6 +15,7 @@ import {
 } from "../../src/node/runtime/testing/runtime-contract.ts";
 
 const SECOND = 1_000_000_000;
+const SIGTERM_BIT = 1n << 14n;
 const SCRIPTS: Record<Exclude<ContractProgram, "missing">, string> = {
   forever: "trap 'exit 7' TERM; while :; do sleep 0.1; done",
   stubborn: "trap '' TERM; while :; do sleep 1; done",
@@ -37,7 +40,17 @@ describe("the Docker Engine as runtime", { skip }, () => {
     await lab?.[Symbol.asyncDispose]();
   });
 
-  runtimeContract("docker", { image: "busybox", runtime: () => runtime, program });
+  runtimeContract("docker", { image: "busybox", runtime: () => runtime, program, handlesSignal });
+
+  /** A container's first process gets no signal before it has a handler. */
+  async function handlesSignal(containerID: string): Promise<void> {
+    const pid = (await runtime.inspect(containerID))?.pid;
+    const isCaught = async () => {
+      const status = await lab.host(1).execOk(["cat", `/proc/${pid}/status`]);
+      return (BigInt(`0x${/^SigCgt:\s(\w+)/m.exec(status)?.[1]}`) & SIGTERM_BIT) !== 0n;
+    };
+    await until(isCaught, { what: "a handler for SIGTERM" });
+  }
 
   it("creates a container with every field of a config, as the Engine's inspect shows", async () => {
     const containerID = await runtime.create({

@@ -17,7 +17,7 @@ import {
   difference,
   everythingOf,
   type Traces,
-  tracesOf,
+  tracesReturnTo,
 } from "../support/traces.ts";
 import { hasWireGuard } from "../support/wireguard.ts";
 
@@ -177,7 +177,7 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
       const listed = [53, 5301, 5303, 5309].map((published) => `*:${published}->53/tcp`);
       listed.push(...[53, 5305, 5307, 5309].map((published) => `*:${published}->53/udp`));
       listed.push("*:5311-5313->52-54/udp");
-      assert.equal(await listedPorts("dns"), listed.join(", "));
+      await portsAreListed("dns", listed.join(", "));
       await answered("dns-tcp", 53, 5301, 5303, 5309);
       await answered("dns", 53, 5305, 5307, 5309, 5312);
       await refused("dns-tcp", 5305, 5307);
@@ -189,10 +189,7 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
       const update = (...args: string[]) =>
         swarm.docker("service", "update", "--detach", ...args, "web");
       await update("--publish-add", "8083-8085:80", "--publish-add", "8086-8088:79-81");
-      assert.equal(
-        await listedPorts("web"),
-        "*:8080->80/tcp, *:8083-8085->80/tcp, *:8086-8088->79-81/tcp",
-      );
+      await portsAreListed("web", "*:8080->80/tcp, *:8083-8085->80/tcp, *:8086-8088->79-81/tcp");
       // The task listens only on port 80. Each port of a range leads to its own target port.
       await answered("http", 8080, 8083, 8084, 8085, 8087);
       await refused("http", 8086, 8088);
@@ -204,7 +201,7 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
       await update("--publish-add", "target=80");
       const assigned = await swarm.assignedPort("web");
       assert.ok(assigned >= 30_000 && assigned <= 32_767, `${assigned}`);
-      assert.equal(await listedPorts("web"), `*:${assigned}->80/tcp`);
+      await portsAreListed("web", `*:${assigned}->80/tcp`);
       await swarm.answering(assigned);
       await update("--publish-rm", "80", "--publish-add", "8080:80");
       await swarm.refusing(assigned);
@@ -258,19 +255,19 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
     test("service rm leaves nothing of a service on any host", async () => {
       await swarm.remove("dns", "all", "random");
       // Nodes announce the address of Docker's bridge while it has containers, such as those in host mode.
-      for (const [index, host] of swarm.hosts.entries()) {
-        const isAlone = async () => {
-          assertSameTraces(host, alone[index] ?? {}, await tracesOf(host));
-          return true;
-        };
-        const what = `nothing of the services to be left on ${host.name}`;
-        await until(isAlone, { what, intervalMs: 250 });
-      }
+      for (const [index, host] of swarm.hosts.entries())
+        await tracesReturnTo(host, alone[index] ?? {});
     });
 
-    /** The PORTS column of `service ls`. */
-    const listedPorts = (service: string) =>
-      swarm.docker("service", "ls", "--filter", `name=${service}`, "--format", "{{.Ports}}");
+    /** Waits for the PORTS column of `service ls`, which the allocator writes after an update. */
+    async function portsAreListed(service: string, ports: string): Promise<void> {
+      const list = ["service", "ls", "--filter", `name=${service}`, "--format", "{{.Ports}}"];
+      const isListed = async () => {
+        assert.equal(await swarm.docker(...list), ports);
+        return true;
+      };
+      await until(isListed, { what: `the ports of ${service}` });
+    }
 
     /**
      * Sends a request to each of these ports on every node. Returns the error, or undefined if all answered.
@@ -347,7 +344,7 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
         await until(isNamed, { what: `safe to be refused: ${reason}` });
       }
       await swarm.docker("service", "rm", "safe");
-      await until(() => swarm.docker("network", "rm", "private"), { what: "the network to go" });
+      await swarm.removeNetwork("private");
     });
 
     test("a global service has a task on each matching node, and its logs come from all of them", async () => {
@@ -359,10 +356,12 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
 
       const raw = ["service", "logs", "--raw", "talk"];
       const hellos = tasks.map(({ containerID }) => `hello from ${containerID.slice(0, 12)}`);
-      const lines = async () => (await swarm.manager.dockerOk(raw)).trim().split("\n").sort();
-      await until(async () => (await lines()).join() === hellos.toSorted().join(), {
-        what: "a line from every task",
-      });
+      const isComplete = async () => {
+        const { stdout, stderr } = await swarm.manager.docker(raw);
+        assert.deepEqual(stdout.trim().split("\n").sort(), hellos.toSorted());
+        return stderr === "to stderr\n".repeat(3);
+      };
+      await until(isComplete, { what: "both lines from every task" });
       const { stderr, stdout } = await swarm.manager.docker(["service", "logs", "talk"]);
       for (const host of ["n1", "n2", "n3"]) {
         assert.match(stdout, new RegExp(`^talk\\.0\\.[0-9a-z]+@${host} +\\| hello from `, "m"));

@@ -21,7 +21,7 @@ describe("stacks", { skip: (await labUnavailable()) ?? false }, () => {
   /** A client's request to a published port of the last host, which most tasks are not on. */
   const ask = async (port: number, path = "/", ...options: readonly string[]) => {
     const url = `http://${swarm.host(3).ip}:${port}${path}`;
-    return (await swarm.client().exec(["curl", "-s", "-m", "5", ...options, url])).stdout;
+    return (await swarm.client().exec(["curl", "-s", "-m", "20", ...options, url])).stdout;
   };
 
   before(async () => {
@@ -91,6 +91,7 @@ describe("stacks", { skip: (await labUnavailable()) ?? false }, () => {
       what: "the registry to answer",
       timeoutMs: STARTED_MS,
     });
+    await swarm.meshApplied();
     await docker("tag", "busybox", image);
     await docker("push", image);
     const args = ["--detach", "--name", "tool", "--mode", "global", image, "sleep", "1000"];

@@ -3,11 +3,11 @@
  * on kept connections, TCP streams and UDP requests through all hosts, during operations on the cluster. `make
  * soak` does the same for longer. Then daemons and an Engine are killed without that load, and a port is in use.
  */
+
 import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
 import type { Host } from "../../src/lab/host.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
-import { timed } from "../../src/lab/timed.ts";
 import { until } from "../../src/lab/until.ts";
 import { ECHO_PORT, PUBLISHED, SoakCluster, WEB_PORT } from "../soak/cluster.ts";
 import { Loads } from "../soak/loads.ts";
@@ -15,8 +15,9 @@ import * as does from "../soak/operations.ts";
 import { describeResult, totalsOf } from "../soak/report.ts";
 import { runOne } from "../soak/run.ts";
 import { unharmed } from "../support/load.ts";
+import { withoutPluginWaits } from "../support/plugin-waits.ts";
 import { type RunningTask, Swarm } from "../support/swarm.ts";
-import { assertSameTraces, tracesOf } from "../support/traces.ts";
+import { tracesReturnTo } from "../support/traces.ts";
 
 /** Fewer than in a soak, because most of an operation's time is the Engines' start of containers. */
 const REPLICAS = 2;
@@ -46,10 +47,6 @@ const PACE = 8;
 const PATIENCE_MS = 60_000;
 const NOTHING: does.Operation = { name: "nothing", planned: true, run: async () => {} };
 const FAILURE = does.together(does.killTask("web"), does.killTask("dns"));
-
-/** An Engine whose plugin does not answer waits 15 s for each call, and most of a minute at its start. */
-const CALL_MS_MAX = 12_000;
-const START_MS_MAX = 30_000;
 
 describe("three hosts under load", { skip: (await labUnavailable()) ?? false }, () => {
   let cluster: SoakCluster;
@@ -102,8 +99,7 @@ describe("three hosts under load", { skip: (await labUnavailable()) ?? false }, 
         harmless(context, { name: "kill -9 of two daemons", planned: true, run }),
       );
       assert.deepEqual(await Promise.all(dying.map(startTimes)), containers);
-      for (const [index, host] of dying.entries())
-        assertSameTraces(host, before[index] ?? {}, await tracesOf(host));
+      for (const [index, host] of dying.entries()) await tracesReturnTo(host, before[index] ?? {});
     });
 
     test(`${FAILURE.name}: soon all requests are answered again`, async (context) => {
@@ -114,20 +110,18 @@ describe("three hosts under load", { skip: (await labUnavailable()) ?? false }, 
     });
   });
 
-  test("without its daemon an Engine removes tasks like other containers and restarts; the tasks run again when the daemon returns", async (t) => {
+  test("without its daemon an Engine removes tasks like other containers and restarts; the tasks run again when the daemon returns", async () => {
     const web = await swarm.running("web");
     // This task runs when the Engine stops. The other one is removed by hand.
     const { host } = web.find((task) => task.host !== swarm.manager) as RunningTask;
     const where = ["--constraint", `node.hostname==${host.name}`];
     const [task] = (await swarm.create("bound", ...where, "nginx")) as [RunningTask];
     await host.killDaemon("SIGKILL");
-    for (const command of ["stop", "inspect", "rm"]) {
-      const took = await timed(() => host.engineOk([command, task.containerID]));
-      assert.ok(took < CALL_MS_MAX, `docker ${command} took ${took} ms`);
-    }
-    const took = Math.round(await timed(() => host.restartEngine()));
-    t.diagnostic(`Engine restarted in ${took} ms`);
-    assert.ok(took < START_MS_MAX, `the Engine's restart took ${took} ms`);
+    await withoutPluginWaits(host, async () => {
+      for (const command of ["stop", "inspect", "rm"])
+        await host.engineOk([command, task.containerID]);
+      await host.restartEngine();
+    });
     await host.startDaemon();
     const isReplaced = async () => (await swarm.running("bound")).some(({ id }) => id !== task.id);
     await until(isReplaced, { what: "another task instead of the removed one" });

@@ -54,7 +54,7 @@ const WATCH = ["--update-monitor", "200ms", "--rollback-monitor", "200ms"];
  */
 const DRAINS: Readonly<Record<ServiceName, string>> = {
   web: "1s",
-  echo: "2s",
+  echo: "10s",
   dns: "2s",
   talk: "6s",
   inner: "1s",

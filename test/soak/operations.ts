@@ -82,9 +82,7 @@ export function failUpdate(service: ServiceName, order: Order): Operation {
     const fails = ["--entrypoint", "/nowhere", "--update-failure-action", "rollback"];
     const watched = ["--update-monitor", "1s", "--rollback-monitor", "1s"];
     await cluster.update(service, ...fails, ...watched, ...orderFlags(order));
-    await cluster.settled();
-    const state = await cluster.updateState(service);
-    if (state !== "rollback_completed") throw new Error(`${service} is ${state}, not rolled back`);
+    await rolledBack(cluster, service);
   });
 }
 
@@ -272,9 +270,8 @@ export function missImage(service: PublishedName): Operation {
           "rollback",
           ...STOP_FIRST,
         );
+        await rolledBack(cluster, service);
         await cluster.settled();
-        const state = await cluster.updateState(service);
-        if (state !== "rollback_completed") throw new Error(`${service} is ${state}`);
       });
     },
   );
@@ -488,6 +485,12 @@ function planned(name: string, act: (cluster: SoakCluster) => Promise<unknown>):
       await cluster.settled();
     },
   };
+}
+
+/** A service also looks settled in the moment before its update begins. */
+async function rolledBack(cluster: SoakCluster, service: ServiceName): Promise<void> {
+  const isOver = async () => (await cluster.updateState(service)) === "rollback_completed";
+  await until(isOver, { what: `${service} to be rolled back` });
 }
 
 function orderFlags(order: Order): readonly string[] {

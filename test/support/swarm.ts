@@ -2,6 +2,7 @@
  * A cluster under test: a lab whose hosts run Weft, with the queries that all suites need. Changes go through
  * Docker's CLI, as a user would type them.
  */
+
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -13,6 +14,7 @@ import { Lab } from "../../src/lab/lab.ts";
 import type { Machine } from "../../src/lab/machine.ts";
 import type { Release } from "../../src/lab/releases.ts";
 import { until } from "../../src/lab/until.ts";
+import { TASK_LABEL } from "../../src/shared/cluster/engine-labels.ts";
 import { get } from "./get.ts";
 import { probe } from "./probing.ts";
 import { difference, type Traces, tracesOf } from "./traces.ts";
@@ -178,20 +180,23 @@ export class Swarm implements AsyncDisposable {
   }
 
   /**
-   * Waits until a service has converged and every node's kernel forwards to its tasks. The API shows a task as running
-   * a moment before that. It makes no connection, so it suits tests that count them.
+   * Waits until every node's kernel has the changes so far. The API shows a task as running a moment before that. It
+   * makes no connection, so it suits tests that count them.
    */
+  async meshApplied(): Promise<void> {
+    let wanted: number | undefined;
+    const look = async () => {
+      const { Revision, Nodes } = (await this.api("/weft/mesh")) as MeshAnswer;
+      const revision = (wanted ??= Revision);
+      return Nodes.every((node) => node.Answered && node.Revision >= revision);
+    };
+    await until(look, { what: "every node to have the mesh", timeoutMs: CONVERGED_MS });
+  }
+
+  /** Waits until a service has converged and every node's kernel forwards to its tasks. */
   async forwarding(name: string): Promise<RunningTask[]> {
     const tasks = await this.converged(name);
-    const look = async () => {
-      const { Nodes, Services } = (await this.api("/weft/mesh")) as MeshAnswer;
-      const ports = Services.find(({ Name }) => Name === name)?.Ports ?? [];
-      const live = ports
-        .flatMap(({ Endpoints }) => Endpoints)
-        .filter(({ Kernels }) => Nodes.every(({ ID }) => Kernels[ID]?.State === "live"));
-      return tasks.every(({ id }) => live.some(({ TaskID }) => TaskID === id));
-    };
-    await until(look, { what: `every node to forward to ${name}`, timeoutMs: CONVERGED_MS });
+    await this.meshApplied();
     return tasks;
   }
 
@@ -280,6 +285,11 @@ export class Swarm implements AsyncDisposable {
     });
   }
 
+  /** Runs `network rm` until it succeeds. A removed service's tasks use their networks until their nodes report. */
+  async removeNetwork(name: string): Promise<void> {
+    await until(() => this.docker("network", "rm", name), { what: `network ${name} to be unused` });
+  }
+
   /**
    * The state of each host when nothing is in progress: no task is being removed, and every kernel has the
    * latest mesh. A service's containers disappear before its rules and routes.
@@ -307,16 +317,8 @@ export class Swarm implements AsyncDisposable {
   }
 
   async containersOf(services: readonly string[]): Promise<string[]> {
-    const label = "com.docker.swarm.service.name";
-    const filters = encodeURIComponent(JSON.stringify({ label: [label] }));
-    const lists = await Promise.all(
-      this.hosts
-        .filter(({ engineRunning }) => engineRunning)
-        .map((host) => get(host.engineSocket, `/containers/json?all=1&filters=${filters}`)),
-    );
-    return (lists.flat() as { Labels: Record<string, string> }[])
-      .map(({ Labels }) => Labels[label] ?? "")
-      .filter((name) => services.includes(name));
+    const names = await this.#containerLabels("com.docker.swarm.service.name");
+    return names.filter((name) => services.includes(name));
   }
 
   /** With WEFT_E2E_LOGS=DIR, keeps the logs of the daemons and Engines there. */
@@ -326,15 +328,29 @@ export class Swarm implements AsyncDisposable {
     await this.lab[Symbol.asyncDispose]();
   }
 
-  /** Waits until no task is being removed and every kernel has the latest mesh. */
+  /** Waits until no task or container is being removed and every kernel has the latest mesh. */
   async #atRest(): Promise<void> {
     const look = async () => {
-      const { Revision, Nodes } = (await this.api("/weft/mesh")) as MeshAnswer;
       const tasks = (await this.api("/tasks")) as TaskJson[];
-      const isCurrent = Nodes.every((node) => node.Answered && node.Revision === Revision);
-      return isCurrent && tasks.every(({ DesiredState }) => DesiredState !== "remove");
+      const kept = tasks.flatMap(({ ID, DesiredState }) => (DesiredState === "remove" ? [] : [ID]));
+      const containers = await this.#containerLabels(TASK_LABEL);
+      return kept.length === tasks.length && containers.every((id) => kept.includes(id));
     };
-    await until(look, { what: "every node to have the mesh", timeoutMs: CONVERGED_MS });
+    await until(look, { what: "removed tasks to be gone", timeoutMs: CONVERGED_MS });
+    await this.meshApplied();
+  }
+
+  /** The values of a label on all hosts' containers. */
+  async #containerLabels(label: string): Promise<string[]> {
+    const filters = encodeURIComponent(JSON.stringify({ label: [label] }));
+    const lists = await Promise.all(
+      this.hosts
+        .filter(({ engineRunning }) => engineRunning)
+        .map((host) => get(host.engineSocket, `/containers/json?all=1&filters=${filters}`)),
+    );
+    return (lists.flat() as { Labels: Record<string, string> }[]).map(
+      ({ Labels }) => Labels[label] ?? "",
+    );
   }
 
   async #counts(name: string): Promise<{ running: number; desired: number }> {

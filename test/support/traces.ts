@@ -2,8 +2,10 @@
  * The state of a host as its administrator sees it: links, routes, rules, sockets, containers. Comparing two
  * states shows what was left behind.
  */
+
 import assert from "node:assert/strict";
 import type { Host } from "../../src/lab/host.ts";
+import { until } from "../../src/lab/until.ts";
 import { get } from "./get.ts";
 
 export type Traces = Readonly<Record<string, readonly string[]>>;
@@ -91,6 +93,15 @@ export function assertSameTraces(host: Host, before: Traces, after: Traces): voi
   assert.deepEqual(difference(before, after), {}, `traces on ${host.name}`);
 }
 
+/** Waits until a host with a running daemon has this state again. */
+export async function tracesReturnTo(host: Host, before: Traces): Promise<void> {
+  const isSame = async () => {
+    assertSameTraces(host, before, await tracesOf(host));
+    return true;
+  };
+  await until(isSame, { what: `${host.name} to be as before`, intervalMs: 250 });
+}
+
 /** Lines only in `after` begin with +, and lines only in `before` with -. */
 export function difference(before: Traces, after: Traces): Record<string, string[]> {
   const found: Record<string, string[]> = {};
@@ -111,6 +122,10 @@ export function difference(before: Traces, after: Traces): Record<string, string
 function normalised(text: string): string[] {
   return (
     text
+      // These elements go by themselves.
+      .replaceAll(/elements = \{[^}]*\}/g, (elements) =>
+        elements.includes(" expires ") ? "" : elements,
+      )
       .split("\n")
       .map((line) => line.replace(/^(docker0|br-\S+) .*(UP|DOWN|UNKNOWN) .*/, "$1"))
       .map((line) => line.replace(/counter packets \d+ bytes \d+/g, "counter"))

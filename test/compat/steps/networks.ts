@@ -18,7 +18,7 @@ export const NETWORKS: readonly Step[] = [
   step(`${CREATE} _bad`),
   step("network create --ingress bad"),
   step("network create -d nope --scope swarm bad"),
-  step("network inspect lan", SHAPE),
+  step("network inspect lan", { ...SHAPE, until: /"Subnet"/ }),
   step([
     "network",
     "inspect",

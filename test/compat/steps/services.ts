@@ -62,7 +62,8 @@ export const SERVICES: readonly Step[] = [
     "--format",
     "{{len .Spec.TaskTemplate.ContainerSpec.Env}} {{json .PreviousSpec.TaskTemplate.ContainerSpec.Env}}",
   ]),
-  step("service ps web"),
+  // The task that scaling has removed is listed until it has stopped.
+  step("service ps web", { until: /^(?![^]*web\.2)/ }),
   step("service rollback --detach web"),
   step(
     ["service", "inspect", "web", "--format", "{{.UpdateStatus.State}} {{.UpdateStatus.Message}}"],

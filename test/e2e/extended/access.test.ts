@@ -52,6 +52,7 @@ describe("a port with restricted access", { skip: (await labUnavailable()) ?? fa
       ...["--label", `weft.publish.allow.${DIRECT}=${swarm.client().ip}`, "nginx"],
     );
     await making;
+    await swarm.meshApplied();
     await swarm.answering(OPEN);
     await swarm.answering(PLAIN);
   });
@@ -236,8 +237,10 @@ describe("a port with restricted access", { skip: (await labUnavailable()) ?? fa
     await becomes("127.0.0.1", "ECONNREFUSED", bound);
     await becomes(chosen, client.ip);
     await becomes(swarm.host(1).ip, client.ip);
-    const { stdout } = await weft(swarm.manager, "mesh");
-    assert.match(stdout, /^n2 answers only at its addresses in 192\.168\.99\.150,/m);
+    // A restarted daemon applies its last mesh before it has a session.
+    const shown = /^n2 answers only at its addresses in 192\.168\.99\.150,/m;
+    const isShown = async () => shown.test((await weft(swarm.manager, "mesh")).stdout);
+    await until(isShown, { what: "weft mesh to show the node's addresses" });
     const dig = ["dig", "+short", "-p", "9353", "@127.0.0.1", "plain.weft", "A"];
     const named = async () =>
       (await swarm.manager.exec(dig)).stdout.split("\n").toSorted().join(" ");

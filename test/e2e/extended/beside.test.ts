@@ -77,7 +77,7 @@ describe("beside other firewalls", { skip: (await labUnavailable()) ?? false }, 
       acceptedLinks(await legacy.execOk(["iptables-legacy", "-S", "WEFT-FORWARD"])) === 5;
     await legacy.restartEngine();
     await swarm.converged("web");
-    assert.ok(await isRestored());
+    await until(isRestored, { what: "the mesh's rules after the restart", timeoutMs: 25_000 });
     // Three times, and each time faster than the regular audit.
     for (let flush = 0; flush < 3; flush += 1) {
       await legacy.execOk(["iptables-legacy", "-F", "WEFT-FORWARD"]);

@@ -135,8 +135,8 @@ def main():
     assert box.attrs["NetworkSettings"]["Networks"]["py"]["NetworkID"] in ("", network.id)
     code, output = box.exec_run(["sh", "-c", "echo $((6 * 7)); exit 5"])
     assert (code, output) == (5, b"42\n")
-    seen = box.exec_run(["nslookup", "tasks.py", "127.0.0.11"]).output
-    assert b"10.66.0." in seen, seen
+    lookup = ["nslookup", "tasks.py", "127.0.0.11"]
+    until(lambda: b"10.66.0." in box.exec_run(lookup).output, "the task's address")
     socket = box.attach_socket(params={"stdin": 1, "stream": 1, "stdout": 1})
     socket._sock.sendall(b"there\n")
     assert socket._sock.recv(100).endswith(b"there\n")
@@ -154,11 +154,15 @@ def main():
     config.remove()
     until(lambda: removed(network), "the network to go")
 
-    filters = {"type": ["service", "secret", "config", "network"], "scope": "swarm"}
-    stream = client.events(since=since, until=int(time.time()) + 1, filters=filters, decode=True)
-    events = {f"{each['Type']} {each['Action']}" for each in stream}
-    kinds = ("service", "secret", "config", "network")
-    assert events >= {f"{kind} {action}" for kind in kinds for action in ("create", "remove")}, events
+    kinds = ["service", "secret", "config", "network"]
+    wanted = {f"{kind} {action}" for kind in kinds for action in ("create", "remove")}
+
+    def events():
+        filters = {"type": kinds, "scope": "swarm"}
+        stream = client.events(since=since, until=int(time.time()) + 1, filters=filters, decode=True)
+        return {f"{each['Type']} {each['Action']}" for each in stream}
+
+    until(lambda: events() >= wanted, f"the events {sorted(wanted)}")
     print("all is well")
 
 

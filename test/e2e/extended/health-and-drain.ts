@@ -19,8 +19,8 @@ const KEPT = 8082;
 const IDLE = 8083;
 /** Far longer than a stop without clients, also on a busy machine. */
 const KEPT_GRACE_MS = 90_000;
-/** The default time limit of a stop. */
-const GRACE_MS = 20_000;
+/** The time limit of a stop that the tests end themselves. They give up waiting long before. */
+const GRACE_MS = 300_000;
 /** The shorter limit set by an update, long enough to be observed. */
 const DRAIN_MS = 4_000;
 /** A server whose health is the existence of a file. */
@@ -31,8 +31,10 @@ const SERVE =
  * handler.
  */
 const SERVE_ON = "mkdir /www; hostname > /www/index.html; exec httpd -f -p 80 -h /www";
-/** Maximum wait of a client for the next task. Killing a task takes far longer. */
-const GAP_MS_MAX = 8_000;
+/** Docker's grace period. A task that ignores its stop signal serves during it, and is then killed at once. */
+const DEFAULT_GRACE_S = 10;
+/** The load makes five times as many requests in that time, unless the machine is busy. */
+const ANSWERS_IN_GRACE_MIN = 80;
 /** A server that answers a half-closed connection once a file exists. */
 const SERVE_LATE =
   'trap "exit 0" TERM; echo "cat >/dev/null; until test -e /now; do sleep 0.1; done; echo late" >/answer; nc -ll -p 7 -e sh /answer & wait';
@@ -104,9 +106,21 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
   });
 
   test("a service's only task that ignores its stop signal serves until it is killed and replaced", async () => {
-    await create("deaf", `${IGNORES_SIGNAL}:80`, SERVE_ON, []);
+    const [old = assert.fail()] = await create("deaf", `${IGNORES_SIGNAL}:80`, SERVE_ON, []);
+    const filters = ["--filter", `container=${old.containerID}`, "--filter", "event=kill"];
+    const signals = await old.host.spawn([
+      "docker",
+      "events",
+      "--since",
+      "1h",
+      ...filters,
+      "--format",
+      "{{.Time}} signal {{.Actor.Attributes.signal}}",
+    ]);
     const urls = swarm.hosts.map(({ ip }) => `http://${ip}:${IGNORES_SIGNAL}/`);
     await using load = await startLoad(swarm.client(), { urls, pauseMs: 100, timeoutMs: 60_000 });
+    const answersOfOld = () => load.progress().answers[old.containerID.slice(0, 12)] ?? 0;
+    const before = answersOfOld();
     await swarm.docker("service", "update", "--detach", "--force", "deaf");
     const isDone = async () => {
       const { UpdateStatus } = (await swarm.api("/services/deaf")) as ServiceJson;
@@ -114,15 +128,21 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
     };
     await until(isDone, { what: "the update" });
     await load.more(50);
-    const { failed, errors, slowestMs } = load.progress();
+    const { failed, errors } = load.progress();
     assert.equal(failed, 0, JSON.stringify(errors));
-    assert.ok(slowestMs < GAP_MS_MAX, `${slowestMs} ms`);
+    const answers = answersOfOld() - before;
+    assert.ok(answers >= ANSWERS_IN_GRACE_MIN, `${answers} answers of the old task`);
+    const findKill = () => /^(\d+) signal 9$/m.exec(signals.output())?.[1];
+    const killedS = Number(await until(findKill, { what: "the Engine's event of the kill" }));
+    await signals.end();
+    assert.ok(killedS - Number.parseInt(signals.output(), 10) < DEFAULT_GRACE_S, signals.output());
   });
 
   test("a stopping task does not wait for connections that clients keep", async () => {
     const grace = ["--stop-grace-period", `${KEPT_GRACE_MS / 1_000}s`];
     const options = ["--publish", `${KEPT}:80`, "--replicas", "2", ...grace];
     await swarm.create("kept", ...options, "nginx");
+    await swarm.meshApplied();
     const urls = swarm.hosts.map(({ ip }) => `http://${ip}:${KEPT}/`);
     const clients = { urls, keepAlive: true, connections: 8, pauseMs: 200, timeoutMs: 60_000 };
     await using load = await startLoad(swarm.client(), clients);
@@ -202,7 +222,7 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
       await until(isShown, { what: "weft mesh to show it" });
       await host.engineOk(["exec", containerID, "touch", "/now"]);
       assert.equal((await asking).stdout, "late\n");
-      await isStopped("to be stopped once its connection is done", 15_000);
+      await isStopped("to be stopped once its connection is done");
     });
 
     test("new labels apply to the running task, and its drain timeout ends the wait", async () => {
@@ -218,7 +238,7 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
       const askedAt = performance.now();
       await swarm.docker("service", "scale", "--detach", "late=0");
       await errorOf("late", "draining, 1 connection");
-      await isStopped("to be stopped though it is connected", GRACE_MS);
+      await isStopped("to be stopped though it is connected");
       assert.ok(performance.now() - askedAt >= DRAIN_MS);
       await client.end("SIGKILL");
     });
@@ -275,7 +295,7 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
   async function create(name: string, port: string, script: string, options: readonly string[]) {
     const run = ["busybox", "sh", "-c", script];
     await swarm.create(name, "--publish", port, ...options, ...run);
-    await swarm.forwarding(name);
+    return await swarm.forwarding(name);
   }
 
   /** Waits until `docker service ps` shows this error for a task of the service. */
@@ -285,10 +305,10 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
     await until(isShown, { what: `a task of ${service} with the error: ${error}` });
   }
 
-  async function isStopped(what: string, timeoutMs: number): Promise<void> {
+  async function isStopped(what: string): Promise<void> {
     const areStopped = async () =>
       (await swarm.tasks("late")).every(({ Status }) => Status.State === "shutdown");
-    await until(areStopped, { what: `the task ${what}`, timeoutMs });
+    await until(areStopped, { what: `the task ${what}` });
   }
 
   /** The port of the client that is connected to the late service through this host. */

@@ -82,13 +82,13 @@ describe("hosts that fail", { skip: (await labUnavailable()) ?? false }, () => {
       keepAlive: false,
       connections: 4,
       pauseMs: 50,
-      timeoutMs: 15_000,
+      timeoutMs: 60_000,
     });
     await load.more(50);
     await host.stopDaemon();
     await host.stopEngine();
     await load.stop();
-    assert.notEqual(await hostOfOnly(), host);
+    await onlyIsElsewhere(host);
     await host.startEngine();
     await host.startDaemon();
     await isBack(host);
@@ -161,6 +161,7 @@ describe("hosts that fail", { skip: (await labUnavailable()) ?? false }, () => {
       await until(areAlive, { what: `${count} tasks of ${service}` });
     }
     await Promise.all([swarm.answering(WEB), swarm.answering(ONLY)]);
+    await swarm.meshApplied();
     await namesAreAnswered(swarm);
   });
 

@@ -1,13 +1,16 @@
 /** How daemons start the keeper, find it, and replace it without a gap. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Host } from "../../../src/lab/host.ts";
+import { untilAnswered } from "../../../src/lab/http-get.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { startLoad } from "../../../src/lab/load.ts";
 import type { RunResult, Service } from "../../../src/lab/process.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { OPEN_GATE } from "../../../src/shared/mesh/gate.ts";
+import { withoutPluginWaits } from "../../support/plugin-waits.ts";
 import { KeeperHost } from "./keeper-host.ts";
 
 const skip = (await labUnavailable()) ?? false;
@@ -57,6 +60,7 @@ test("a keeper of another version takes over without a gap", { skip }, async () 
   await keeper.createNetwork("ingress", "--subnet", "10.255.0.0/16");
   const run = ["run", "-d", "--network", "ingress"];
   await host.engineOk([...run, "--name", "web", "--ip", "10.255.0.5", "nginx"]);
+  await untilAnswered(host, "http://10.255.0.5/");
   const ports = [8080, 8081, 8082].flatMap(
     (port) =>
       [
@@ -68,6 +72,7 @@ test("a keeper of another version takes over without a gap", { skip }, async () 
   await host.execOk(["nft", "-f", "-"], { stdin: RULES });
 
   const thief = await host.spawn([process.execPath, "-e", THIEF], { name: "thief" });
+  await until(() => thief.output() !== "", { what: "the first attempt to bind a port" });
   const load = (port: number, keepAlive: boolean) =>
     startLoad(host, { urls: [`http://[::1]:${port}/`], keepAlive, pauseMs: 10 });
   await using kept = await load(8080, true);
@@ -94,16 +99,15 @@ test("a keeper of another version takes over without a gap", { skip }, async () 
     await each.more(50);
     assert.partialDeepStrictEqual(await each.stop(), { failed: 0 });
   }
-  assert.equal(thief.output(), "");
+  assert.equal(thief.output(), "trying\n");
   await thief.end("SIGKILL");
   await until(async () => !(await isAlive(host, old)), { what: "the old keeper's end" });
 
-  const start = performance.now();
   const once = ["run", "--rm", "--network", "ingress", "--ip", "10.255.0.6"];
-  await host.engineOk([...once, "busybox", "true"]);
-  await host.engineOk(["rm", "-f", "web"]);
-  // Each call to a plugin that does not answer takes 15 s.
-  assert.ok(performance.now() - start < 12_000);
+  await withoutPluginWaits(host, async () => {
+    await host.engineOk([...once, "busybox", "true"]);
+    await host.engineOk(["rm", "-f", "web"]);
+  });
   assert.deepEqual(await keeper.links(), []);
 });
 
@@ -132,6 +136,7 @@ const attempt = (port, host) => {
   server.listen(port, host, () => { console.log("stolen", port, host); server.close(again); });
 };
 for (const port of [8080, 8082]) for (const host of ["::", "127.0.0.1", "0.0.0.0"]) attempt(port, host);
+console.log("trying");
 `;
 
 /** Rules like those of the mesh. With them the keeper's gate is open. */

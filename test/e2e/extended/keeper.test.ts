@@ -1,16 +1,17 @@
 /** The keeper with a real Docker Engine on a lab host. */
+
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, test } from "node:test";
 import { dnsQuery } from "../../../src/lab/dns-query.ts";
 import type { Host } from "../../../src/lab/host.ts";
-import { httpGet, tryGet } from "../../../src/lab/http-get.ts";
+import { httpGet, tryGet, untilAnswered } from "../../../src/lab/http-get.ts";
 import { parseAnswer } from "../../../src/lab/images.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
-import { timed } from "../../../src/lab/timed.ts";
 import { until } from "../../../src/lab/until.ts";
 import { STALLED_MS } from "../../../src/node/keeper/plugin/last-bytes.ts";
 import { OPEN_GATE } from "../../../src/shared/mesh/gate.ts";
+import { withoutPluginWaits } from "../../support/plugin-waits.ts";
 import { KeeperHost } from "./keeper-host.ts";
 
 const skip = (await labUnavailable()) ?? false;
@@ -47,6 +48,7 @@ describe("the keeper beside an Engine", { skip }, () => {
     const id = (
       await host.engineOk(["run", "-d", "--name", "web", ...at("10.255.0.5"), "nginx"])
     ).trim();
+    await untilAnswered(host, "http://10.255.0.5/");
     const answer = parseAnswer((await httpGet(host, "http://10.255.0.5/")).body);
     assert.equal(answer.task, id.slice(0, 12));
     assert.equal(answer.client, host.ip, "the host reaches its tasks from an address of its own");
@@ -101,8 +103,8 @@ describe("the keeper beside an Engine", { skip }, () => {
     await host.engineOk(["stop", "last"]);
     const tookMs = performance.now() - startedAt;
     await host.execOk(["iptables", "-D", ...rule]);
+    await until(() => client.output().includes("last bytes"), { what: "the last bytes" });
     await client.end();
-    assert.match(client.output(), /last bytes/);
     assert.ok(tookMs >= STALLED_MS, `the link was gone after ${tookMs} ms`);
     assert.deepEqual(await keeper.links(), []);
   });
@@ -255,6 +257,9 @@ describe("the keeper beside an Engine", { skip }, () => {
     const client = lab.client();
     await host.engineOk(["run", "-d", ...at("10.255.0.5"), "nginx"]);
     const dns = (await host.engineOk(["run", "-d", ...at("10.255.0.6"), "dns-cache"])).trim();
+    await untilAnswered(host, "http://10.255.0.5/");
+    const isListening = async () => (await host.engine(["logs", dns])).stderr.includes("started");
+    await until(isListening, { what: "the DNS server's start" });
     await keeper.client.reservePorts([
       { protocol: "tcp", port: 8080 },
       { protocol: "udp", port: 53 },
@@ -321,6 +326,7 @@ describe("the keeper beside an Engine", { skip }, () => {
     await host.engineOk(["run", "-d", "--name", "web", ...at("10.255.0.5"), "nginx"]);
     const always = ["--name", "always", "--restart", "always", ...at("10.255.0.6")];
     await host.engineOk(["run", "-d", ...always, "nginx"]);
+    await untilAnswered(host, "http://10.255.0.5/");
     await keeper.client.reservePorts([{ protocol: "tcp", port: 8080 }]);
 
     await keeper.end("SIGKILL");
@@ -330,15 +336,11 @@ describe("the keeper beside an Engine", { skip }, () => {
     assert.deepEqual(status.ports, [{ protocol: "tcp", port: 8080, state: "held" }]);
     assert.equal(status.endpoints.length, 2);
     await httpGet(host, "http://10.255.0.5/");
-    // Each call to a plugin that does not answer takes 15 s.
-    assert.ok((await timed(() => host.engineOk(["stop", "-t", "0", "web"]))) < 12_000);
+    await withoutPluginWaits(host, () => host.engineOk(["stop", "-t", "0", "web"]));
     assert.equal((await keeper.links()).length, 1);
 
-    // With a dead plugin socket this takes most of a minute.
-    assert.ok((await timed(() => host.restartEngine())) < 30_000);
-    await until(async () => (await tryGet(host, "http://10.255.0.6/")).status === 200, {
-      what: "the container that always restarts",
-    });
+    await withoutPluginWaits(host, () => host.restartEngine());
+    await untilAnswered(host, "http://10.255.0.6/");
     assert.equal((await keeper.links()).length, 1);
     assert.deepEqual(
       (await keeper.client.status()).endpoints.map(({ address }) => address),

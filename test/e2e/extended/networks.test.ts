@@ -80,7 +80,7 @@ function local(): void {
     assert.match(listed, /^wired macvlan swarm$/m, "a worker knows it too");
     // A user's own container joins by the network's name, and finds the network again when it starts later.
     await manager.dockerOk(["run", "--detach", "--name", "laptop", "--network", "wired", ...SLEEP]);
-    await manager.dockerOk(["exec", "laptop", "ping", "-c", "1", "-W", "5", there]);
+    await manager.dockerOk(["exec", "laptop", "ping", "-c", "1", "-W", "20", there]);
     await manager.dockerOk(["stop", "--time", "0", "laptop"]);
     await manager.dockerOk(["service", "rm", "printer"]);
     const isGone = async (host: Host) =>

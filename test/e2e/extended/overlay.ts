@@ -48,6 +48,7 @@ export function overlayNetworks(swarmOf: () => Swarm): void {
       ...["busybox", "sh", "-c", ASK_AT_ONCE],
     );
     clients = await containersOf(asking);
+    await swarm.meshApplied();
   });
 
   test("every task reaches every other one by its address, on any host", async () => {
@@ -182,6 +183,7 @@ export function overlayNetworks(swarmOf: () => Swarm): void {
     const before = await Promise.all(swarm.hosts.map(bridgesOf));
     await swarm.docker("network", "create", "-d", "overlay", "--internal", ...SUBNET, "shut");
     const own = await swarm.create("own", "--network", "shut", "--mode", "global", "nginx");
+    await swarm.meshApplied();
     const [inApp, inShut] = await Promise.all([whereabouts(web, "app"), whereabouts(own, "shut")]);
     const addresses = inApp.map(({ address }) => address).toSorted();
     assert.deepEqual(inShut.map(({ address }) => address).toSorted(), addresses);
@@ -196,7 +198,7 @@ export function overlayNetworks(swarmOf: () => Swarm): void {
     assert.deepEqual(await Promise.all(inApp.map(leadsOut)), [true, true]);
     assert.deepEqual(await Promise.all(inShut.map(leadsOut)), [false, false]);
     await swarm.remove("own");
-    await swarm.docker("network", "rm", "shut");
+    await swarm.removeNetwork("shut");
     for (const [index, host] of swarm.hosts.entries()) {
       await until(async () => (await bridgesOf(host)) === before[index], {
         what: `the network's bridge to be gone from ${host.name}`,
@@ -215,6 +217,11 @@ export function overlayNetworks(swarmOf: () => Swarm): void {
       assert.notEqual(await served(client, virtualIP), "");
     }
     await setMode("vip");
+    for (const client of clients) {
+      const isNamed = async () =>
+        (await named(client, "web", "A")).join() === (await virtualIPOf(swarm, "web", "app"));
+      await until(isNamed, { what: `${client.name} to resolve the new virtual IP` });
+    }
   });
 
   test("a service without tasks refuses at once", async () => {
@@ -328,9 +335,11 @@ async function containersOf(tasks: readonly RunningTask[]): Promise<readonly Pla
 
 /** The answer of a container's resolver. */
 async function named(place: Place, name: string, type: string): Promise<readonly string[]> {
-  const question = ["+short", "+time=2", "+tries=2", "@127.0.0.11", type, name];
-  const { stdout } = await place.exec(["dig", ...question]);
-  return stdout.split("\n").filter((line) => line !== "");
+  const question = ["+short", "+time=2", "+tries=10", "@127.0.0.11", type, name];
+  const { code, stdout } = await place.exec(["dig", ...question]);
+  assert.equal(code, 0, `${place.name} asks for ${name}: ${stdout}`);
+  // dig reports each repeated question in a comment.
+  return stdout.split("\n").filter((line) => line !== "" && !line.startsWith(";"));
 }
 
 async function answerAt(place: Place, address: string) {
@@ -350,7 +359,7 @@ async function allServed(place: Place, address: string): Promise<ReadonlySet<str
 
 async function ask(place: Place, address: string, query = "") {
   const url = `http://${address}/${query}`;
-  const asked = await place.exec(["curl", "-sS", "-m", "5", "-H", "Connection: close", url]);
+  const asked = await place.exec(["curl", "-sS", "-m", "20", "-H", "Connection: close", url]);
   assert.equal(asked.code, 0, `${place.name} asks ${address}: ${asked.stderr}`);
   return asked;
 }

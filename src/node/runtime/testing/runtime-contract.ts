@@ -27,6 +27,8 @@ export interface ContractHarness {
   runtime(): Runtime;
   /** The part of a container's config that runs the program. */
   program(program: ContractProgram): Partial<ContainerConfig>;
+  /** Resolves when a program that handles its stop signal has begun to. At once when absent. */
+  readonly handlesSignal?: (containerID: string) => Promise<unknown>;
   /** Declares a test, for a runtime that needs surroundings of its own. `it` of node:test when absent. */
   readonly it?: (name: string, run: () => Promise<void>) => void;
 }
@@ -89,7 +91,8 @@ export function runtimeContract(name: string, harness: ContractHarness): void {
       assert.equal(running?.health, "none");
       assert.ok((running?.pid ?? 0) > 0);
       await harness.runtime().start(containerID);
-      await harness.runtime().stop(containerID, { graceMs: 10_000 });
+      await harness.handlesSignal?.(containerID);
+      await harness.runtime().stop(containerID, { graceMs: DEADLINE_MS });
       const exited = await state(containerID);
       assert.equal(exited?.phase, "exited");
       assert.equal(exited?.exitCode, 7);
@@ -190,6 +193,7 @@ export function runtimeContract(name: string, harness: ContractHarness): void {
         .runtime()
         .logs(containerID, { ...ALL_LOGS, follow: true }, unread.signal);
       for await (const _ of stream) unread.abort();
+      await harness.handlesSignal?.(containerID);
       await harness.runtime().stop(containerID, { graceMs: 1_000 });
       assert.equal((await reading).length, 2);
       await harness.runtime().remove(containerID);
