@@ -46,18 +46,20 @@ export const uiCommand: Command = {
         `--listen ${listen} is open to other hosts: add --tlscacert, --tlscert and --tlskey`,
       );
     }
-    const [{ ClusterFeed }, { UIServer }, { readPageAssets }] = await Promise.all([
+    const [{ ClusterFeed }, { UIServer }, { readPageAssets }, { sessionEnd }] = await Promise.all([
       import("../ui/cluster-feed.ts"),
       import("../ui/ui-server.ts"),
       import("../ui/page-assets.ts"),
+      import("../ui/session-end.ts"),
     ]);
     const ask = (path: string) => askDaemon(host, path);
     await ask("/weft/overview");
     const feed = new ClusterFeed({ clock: systemClock, ask });
     const server = new UIServer({ feed, ask, describeTrace, assets: readPageAssets() }, tls);
     process.stdout.write(`${await server.start(address.host, address.port)}\n`);
-    await new Promise((resolve) => {
+    await new Promise((resolve, reject) => {
       for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, resolve);
+      sessionEnd(systemClock).then(resolve, reject);
     });
     await server.stop();
     return 0;

@@ -26,6 +26,8 @@ export interface Libc {
   readonly send: (fd: number, bytes: Buffer, flags: number) => number;
   readonly sendto: (fd: number, bytes: Buffer, flags: number, to: Buffer) => number;
   readonly recv: (fd: number, into: Buffer, flags: number) => number;
+  /** `entries` is an array of `struct pollfd`. The call does not wait. */
+  readonly poll: (entries: Buffer, count: number) => number;
   readonly setns: (fd: number, kind: number) => number;
   readonly memfd_create: (name: string, flags: number) => number;
   readonly clock_getres: (clock: number, into: Buffer) => number;
@@ -75,6 +77,7 @@ function load(): Libc {
       "long sendto(int fd, const uint8_t *bytes, size_t n, int flags, const uint8_t *to, uint32_t length)",
     ),
   );
+  const poll = answering(found("int poll(void *entries, unsigned long count, int timeout)"));
   const send = found("long send(int fd, const uint8_t *bytes, size_t n, int flags)");
   const recv = found("long recv(int fd, _Out_ uint8_t *into, size_t n, int flags)");
   const [sendNow, recvNow] = [answering(send), answering(recv)];
@@ -93,6 +96,7 @@ function load(): Libc {
     send: (fd, bytes, flags) => sendNow(fd, bytes, bytes.length, flags),
     sendto: (fd, bytes, flags, to) => sendto(fd, bytes, bytes.length, flags, to, to.length),
     recv: (fd, into, flags) => recvNow(fd, into, into.length, flags),
+    poll: (entries, count) => poll(entries, count, 0),
     setns: answering(found("int setns(int fd, int kind)")),
     memfd_create: answering(found("int memfd_create(const char *name, unsigned int flags)")),
     clock_getres: answering(found("int clock_getres(int clock, void *into)")),
