@@ -1,5 +1,7 @@
 /** Calls a daemon's API over its unix socket. */
 
+import type { IncomingMessage } from "node:http";
+import { text } from "node:stream/consumers";
 import { UnavailableError } from "../../base/errors.ts";
 import { request } from "../../base/net/node-http.ts";
 import { WARNING_HEADER } from "../../shared/cluster/manager-warning.ts";
@@ -27,17 +29,40 @@ export async function askDaemon(
   method: "GET" | "POST" = "GET",
   options: AskOptions = {},
 ): Promise<unknown> {
+  const { status, body } = await ask(socketPathOf(host), path, method, options);
+  if (status !== 200) throw refusalOf(status, body);
+  return JSON.parse(body) as unknown;
+}
+
+/** Resolves with a successful answer whose body is still to be read. It has no time limit but the signal. */
+export async function streamFromDaemon(
+  host: string,
+  path: string,
+  signal: AbortSignal,
+): Promise<IncomingMessage> {
+  const socketPath = socketPathOf(host);
+  const incoming = await new Promise<IncomingMessage>((resolve, reject) => {
+    request({ socketPath, path, signal }, resolve)
+      .on("error", (cause) => reject(noAnswer(socketPath, cause)))
+      .end();
+  });
+  if (incoming.statusCode !== 200) throw refusalOf(incoming.statusCode ?? 0, await text(incoming));
+  return incoming;
+}
+
+function socketPathOf(host: string): string {
   const socketPath = /^unix:\/\/(\/.*)$/.exec(host)?.[1];
   if (socketPath === undefined)
     throw new UsageError(
       `the host must be a unix socket such as unix:///run/weft.sock, not '${host}'`,
     );
-  const { status, body } = await ask(socketPath, path, method, options);
-  const value = JSON.parse(body) as unknown;
-  if (status === 200) return value;
-  const message = (value as { readonly message?: unknown } | null)?.message;
-  const text = typeof message === "string" ? message : `status ${status}: ${body}`;
-  throw status === 400 ? new UsageError(text) : new UnavailableError(text);
+  return socketPath;
+}
+
+function refusalOf(status: number, body: string): Error {
+  const message = (JSON.parse(body) as { readonly message?: unknown } | null)?.message;
+  const reason = typeof message === "string" ? message : `status ${status}: ${body}`;
+  return status === 400 ? new UsageError(reason) : new UnavailableError(reason);
 }
 
 function ask(

@@ -2,7 +2,7 @@
 import { isIP } from "node:net";
 import { systemClock } from "../../base/clock.ts";
 import { parseTcpAddress } from "../../daemon/api/server/address.ts";
-import { askDaemon } from "./ask-daemon.ts";
+import { askDaemon, streamFromDaemon } from "./ask-daemon.ts";
 import type { Command } from "./command.ts";
 import { DAEMON_HOST_OPTION } from "./options/common-options.ts";
 import { type OptionTable, readOptions } from "./options/options.ts";
@@ -18,6 +18,7 @@ const OPTIONS = {
     default: "127.0.0.1:9481",
     help: "where the page is served",
   },
+  "no-logs": { kind: "boolean", help: "serve the page without the tasks' logs" },
   tlscacert: { kind: "string", value: "FILE", help: "CA that signs the browsers' certificates" },
   tlscert: { kind: "string", value: "FILE", help: "certificate of the page's address" },
   tlskey: { kind: "string", value: "FILE", help: "its private key" },
@@ -26,7 +27,8 @@ const OPTIONS = {
 export const uiCommand: Command = {
   summary: "Serve a live page of the whole cluster",
   description: [
-    "Prints the address of a page that shows nodes, services, tasks, published ports and their traffic as they change. The page cannot change anything. It is served until Ctrl-C.",
+    "Prints the address of a page that shows problems, nodes, services, tasks and their traffic as they change. The page cannot change anything. It is served until Ctrl-C, or until its SSH session ends.",
+    "On a manager the page also shows the tasks' logs. The address contains a secret token, so treat it as a password.",
     "By default only this host can open it. From another one, forward the port by SSH and open the printed address there. Any other address than loopback needs the three TLS files, and a certificate in the browser.",
   ],
   options: OPTIONS,
@@ -55,7 +57,11 @@ export const uiCommand: Command = {
     const ask = (path: string) => askDaemon(host, path);
     await ask("/weft/overview");
     const feed = new ClusterFeed({ clock: systemClock, ask });
-    const server = new UIServer({ feed, ask, describeTrace, assets: readPageAssets() }, tls);
+    const openLog = options["no-logs"] ? undefined : streamFromDaemon.bind(undefined, host);
+    const server = new UIServer(
+      { clock: systemClock, feed, ask, openLog, describeTrace, assets: readPageAssets() },
+      tls,
+    );
     process.stdout.write(`${await server.start(address.host, address.port)}\n`);
     await new Promise((resolve, reject) => {
       for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, resolve);

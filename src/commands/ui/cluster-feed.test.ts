@@ -10,18 +10,22 @@ const turn = () => new Promise<void>((resolve) => setImmediate(resolve));
 function feedOf(answer: () => Partial<OverviewAnswer>) {
   const clock = new FakeClock();
   const asked: string[] = [];
+  const measured: number[] = [];
   const empty = { At: 0, Nodes: [], Services: [], Tasks: [], Traffic: {}, Marks: [] };
   const ask = async (path: string) => {
-    asked.push(path);
+    if (path === "/weft/stats") measured.push(clock.monotonic());
+    else asked.push(path);
     return { ...empty, ...answer() };
   };
-  return { clock, asked, feed: new ClusterFeed({ clock, ask }) };
+  return { clock, asked, measured, feed: new ClusterFeed({ clock, ask }) };
 }
 
 test("the daemon is asked once a second for all pages together, and not at all without one", async () => {
   const { clock, asked, feed } = feedOf(() => ({}));
   const seen: FeedMessage["kind"][][] = [[], []];
-  const unfollow = seen.map((kinds) => feed.follow(({ kind }) => kinds.push(kind)));
+  const unfollow = seen.map((kinds) =>
+    feed.follow(({ kind }) => kind === "usage" || kinds.push(kind)),
+  );
   await turn();
   clock.advance(1_000);
   await turn();
@@ -46,13 +50,59 @@ test("a daemon that does not answer is reported, and asked again", async () => {
     return {};
   });
   const seen: FeedMessage[] = [];
-  feed.follow((message) => seen.push(message));
+  feed.follow((message) => message.kind === "usage" || seen.push(message));
   await turn();
   assert.deepEqual(seen, [{ kind: "problem", message: "connection refused" }]);
   isAway = false;
   clock.advance(1_000);
   await turn();
   assert.equal(seen.at(-1)?.kind, "state");
+});
+
+test("a page that opens while the daemon is away learns at once that the state is outdated", async () => {
+  let isAway = false;
+  const { clock, feed } = feedOf(() => (isAway ? assert.fail("connection refused") : {}));
+  feed.follow(() => {});
+  await turn();
+  isAway = true;
+  clock.advance(1_000);
+  await turn();
+  const kinds: string[] = [];
+  feed.follow(({ kind }) => kinds.push(kind));
+  assert.deepEqual(kinds, ["state", "problem", "usage"]);
+});
+
+test("CPU and memory are measured every five seconds while a page is open, and a failure leaves no figure", async () => {
+  let isAway = false;
+  const Services = [{ ID: "web", CPUPercent: 7 }] as never;
+  const { clock, measured, feed } = feedOf(() => (isAway ? assert.fail("away") : { Services }));
+  const seen: unknown[] = [];
+  const unfollow = feed.follow((message) => {
+    if (message.kind !== "usage") return;
+    seen.push([message.usage.services["web"]?.CPUPercent, message.usage.problem]);
+  });
+  for (let second = 0; second < 20; second++) {
+    await turn();
+    isAway = true;
+    if (second === 7) unfollow();
+    clock.advance(1_000);
+  }
+  assert.equal(measured.length, 2);
+  assert.deepEqual(seen, [
+    [7, undefined],
+    [undefined, "away"],
+  ]);
+});
+
+test("a service of a leader that reports no conditions is unknown, not healthy", async () => {
+  const Services = [{ ID: "old" }, { ID: "new", Condition: "healthy" }] as never;
+  const { promise, resolve } = Promise.withResolvers<FeedMessage>();
+  feedOf(() => ({ Services })).feed.follow(resolve);
+  const message = await promise;
+  assert.ok(message.kind === "state");
+  const { services } = message.state;
+  assert.deepEqual([services["old"]?.Condition, services["old"]?.Causes], ["unknown", []]);
+  assert.equal(services["new"]?.Condition, "healthy");
 });
 
 test("counters that begin anew, and those of a node that is new here, add nothing", () => {

@@ -1,23 +1,27 @@
 /**
- * Sends the cluster's state to the open pages. It asks the daemon once a second for all pages together, and not at all
- * while no page is open.
+ * Sends the cluster's state to the open pages. It asks the daemon for all pages together, and not at all while no page is
+ * open.
  */
 
 import type { Clock, Timer } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { OverviewAnswer } from "../../daemon/api/weft/overview-answer.ts";
+import type { StatsAnswer } from "../../daemon/api/weft/stats-answer.ts";
 import {
   applyChange,
   type ByID,
   type Carried,
+  type ClusterUsage,
   differences,
   type FeedMessage,
+  NO_USAGE,
   type TrafficStep,
   type UIChange,
   type UIState,
 } from "./ui-state.ts";
 
-const POLL_MS = 1_000;
+const OVERVIEW_PERIOD_MS = 1_000;
+const USAGE_PERIOD_MS = 5_000;
 
 type Listener = (message: FeedMessage) => void;
 type Counters = OverviewAnswer["Traffic"];
@@ -32,8 +36,10 @@ export class ClusterFeed {
   readonly #listeners = new Set<Listener>();
   #state: UIState | undefined;
   #counters: Counters = {};
-  #timer: Timer | undefined;
-  #isPolling = false;
+  /** Why the last request for the overview failed. */
+  #problem: string | undefined;
+  #usage: ClusterUsage | undefined;
+  #polling: AbortController | undefined;
 
   constructor(components: ClusterFeedComponents) {
     this.#components = components;
@@ -43,32 +49,48 @@ export class ClusterFeed {
   follow(listener: Listener): () => void {
     this.#listeners.add(listener);
     if (this.#state !== undefined) listener({ kind: "state", state: this.#state });
-    if (this.#listeners.size === 1) void this.#poll();
+    if (this.#problem !== undefined) listener({ kind: "problem", message: this.#problem });
+    if (this.#usage !== undefined) listener({ kind: "usage", usage: this.#usage });
+    if (this.#listeners.size === 1) this.#start();
     return () => {
       this.#listeners.delete(listener);
       if (this.#listeners.size > 0) return;
-      this.#timer?.cancel();
+      this.#polling?.abort();
       // Without a state, the next request asks for the history that the nodes have kept.
-      this.#state = undefined;
+      this.#state = this.#problem = this.#usage = undefined;
     };
   }
 
-  async #poll(): Promise<void> {
-    if (this.#isPolling) return;
-    this.#isPolling = true;
-    const { clock, ask } = this.#components;
-    const startedAt = clock.monotonic();
+  #start(): void {
+    this.#polling = new AbortController();
+    const { signal } = this.#polling;
+    const { clock } = this.#components;
+    repeat(clock, OVERVIEW_PERIOD_MS, signal, () => this.#readOverview(signal));
+    repeat(clock, USAGE_PERIOD_MS, signal, () => this.#readUsage(signal));
+  }
+
+  async #readOverview(signal: AbortSignal): Promise<void> {
     try {
       const path = `/weft/overview${this.#state === undefined ? "?history=true" : ""}`;
-      const overview = (await ask(path)) as OverviewAnswer;
-      if (this.#listeners.size > 0) this.#take(overview);
+      const overview = (await this.#components.ask(path)) as OverviewAnswer;
+      if (signal.aborted) return;
+      this.#problem = undefined;
+      this.#take(overview);
     } catch (error) {
-      this.#publish({ kind: "problem", message: messageOf(error) });
+      if (signal.aborted) return;
+      this.#problem = messageOf(error);
+      this.#publish({ kind: "problem", message: this.#problem });
     }
-    this.#isPolling = false;
-    if (this.#listeners.size === 0) return;
-    const restMs = Math.max(POLL_MS / 4, POLL_MS - (clock.monotonic() - startedAt));
-    this.#timer = clock.timer("overview", restMs, () => void this.#poll());
+  }
+
+  async #readUsage(signal: AbortSignal): Promise<void> {
+    const usage = await this.#components
+      .ask("/weft/stats")
+      .then((answer) => usageOf(answer as StatsAnswer))
+      .catch((error: unknown) => ({ ...NO_USAGE, problem: messageOf(error) }));
+    if (signal.aborted) return;
+    this.#usage = usage;
+    this.#publish({ kind: "usage", usage });
   }
 
   #take(overview: OverviewAnswer): void {
@@ -97,6 +119,23 @@ export class ClusterFeed {
   }
 }
 
+/** Runs the work once in each period until the signal. Slow work is followed by a pause of a quarter period. */
+function repeat(clock: Clock, periodMs: number, signal: AbortSignal, work: () => Promise<void>) {
+  let timer: Timer | undefined;
+  const run = async () => {
+    const startedAt = clock.monotonic();
+    await work();
+    const restMs = Math.max(periodMs / 4, periodMs - (clock.monotonic() - startedAt));
+    if (!signal.aborted) timer = clock.timer("cluster feed", restMs, () => void run());
+  };
+  signal.addEventListener("abort", () => timer?.cancel());
+  void run();
+}
+
+function usageOf({ Nodes, Services, Tasks }: StatsAnswer): ClusterUsage {
+  return { nodes: byID(Nodes), services: byID(Services), tasks: byID(Tasks) };
+}
+
 function differing<Name extends "nodes" | "services" | "tasks">(
   name: Name,
   before: UIState[Name],
@@ -106,11 +145,15 @@ function differing<Name extends "nodes" | "services" | "tasks">(
   return changes === undefined ? {} : { [name]: changes };
 }
 
+/** These stand for the fields that a leader with Weft 0.2.0 does not send. */
+const NO_CAUSES = { Causes: [] } as const;
+const NO_DIAGNOSIS = { ...NO_CAUSES, Condition: "unknown", Summary: "", Restarts: 0 } as const;
+
 function stateOf({ At, Nodes, Services, Tasks, Marks, History = [] }: OverviewAnswer): UIState {
   return {
     at: At,
-    nodes: byID(Nodes),
-    services: byID(Services),
+    nodes: byID(Nodes.map((node) => ({ ...NO_CAUSES, ...node }))),
+    services: byID(Services.map((service) => ({ ...NO_DIAGNOSIS, ...service }))),
     tasks: byID(Tasks),
     marks: Marks,
     steps: History.map((step): TrafficStep => ({ at: step.At, ports: step.Ports })),

@@ -1,10 +1,15 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { PassThrough } from "node:stream";
 import { test } from "node:test";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { ClusterFeed } from "./cluster-feed.ts";
 import { UIServer } from "./ui-server.ts";
 
-async function serving(run: (address: string, asked: string[]) => Promise<void>): Promise<void> {
+type Run = (address: string, asked: string[], log: PassThrough) => Promise<void>;
+
+async function serving(run: Run): Promise<void> {
+  const log = new PassThrough();
   const asked: string[] = [];
   const ask = async (path: string) => {
     asked.push(path);
@@ -12,6 +17,12 @@ async function serving(run: (address: string, asked: string[]) => Promise<void>)
     return { Nodes: [], Services: [], Tasks: [], Traffic: {}, Marks: [], At: 0 };
   };
   const server = new UIServer({
+    clock: new FakeClock(),
+    async openLog(path, signal) {
+      asked.push(path);
+      signal.addEventListener("abort", () => log.destroy());
+      return Object.assign(log, { headers: {} });
+    },
     feed: new ClusterFeed({ clock: new FakeClock(), ask }),
     ask,
     describeTrace: () => ["served"],
@@ -19,7 +30,7 @@ async function serving(run: (address: string, asked: string[]) => Promise<void>)
   });
   const address = await server.start("127.0.0.1", 0);
   try {
-    await run(address, asked);
+    await run(address, asked, log);
   } finally {
     await server.stop();
   }
@@ -28,7 +39,15 @@ async function serving(run: (address: string, asked: string[]) => Promise<void>)
 test("nothing is answered without the token, and nothing but reads with it", () =>
   serving(async (address, asked) => {
     const { origin } = new URL(address);
-    for (const path of ["/", "/page.js", "/stream", `/${"x".repeat(22)}/`, "//"]) {
+    for (const path of [
+      "/",
+      "/page.js",
+      "/stream",
+      "/log?task=a",
+      "//log?task=a",
+      `/${"x".repeat(22)}/`,
+      "//",
+    ]) {
       assert.equal((await fetch(origin + path)).status, 404, path);
     }
     assert.equal((await fetch(address, { method: "POST" })).status, 404);
@@ -37,6 +56,32 @@ test("nothing is answered without the token, and nothing but reads with it", () 
     const page = await fetch(address);
     assert.equal(await page.text(), "<p>page");
     assert.match(page.headers.get("content-security-policy") ?? "", /default-src 'none'/);
+  }));
+
+test("another web site gets no data, even with the token", () =>
+  serving(async (address, asked) => {
+    for (const site of ["cross-site", "same-site"]) {
+      const headers = { "Sec-Fetch-Site": site };
+      for (const path of ["log?task=a", "stream", "mesh?service=a"]) {
+        assert.equal((await fetch(address + path, { headers })).status, 403, path);
+      }
+      assert.equal((await fetch(address, { headers })).status, 200, "a link opens the page");
+    }
+    assert.deepEqual(asked, []);
+  }));
+
+test("a log is followed until the page closes it", () =>
+  serving(async (address, asked, log) => {
+    log.write("2026-01-02T03:04:05.000000000Z ready\n");
+    const { body } = await fetch(`${address}log?task=abc`);
+    const released = once(log, "close");
+    let received = "";
+    for await (const chunk of body ?? []) {
+      received += Buffer.from(chunk).toString();
+      if (received.includes('"text":"ready"')) break;
+    }
+    await released;
+    assert.match(String(asked), /^\/v1.42\/tasks\/abc\/logs\?.*follow=true&tail=500$/);
   }));
 
 test("a question reaches the daemon as one value, and its refusal the page", () =>
@@ -55,6 +100,6 @@ test("the stream begins with the whole state", () =>
     const response = await fetch(`${address}stream`, abort);
     const reader = response.body?.getReader();
     const { value } = (await reader?.read()) ?? {};
-    assert.match(Buffer.from(value ?? []).toString(), /^data: \{"kind":"state",.*\}\n\n$/);
+    assert.match(Buffer.from(value ?? []).toString(), /^data: \{"kind":"state",.*\}\n\n/);
     abort.abort();
   }));

@@ -1,22 +1,29 @@
 /**
- * Serves the page of `weft ui` and its data, read-only. Every path begins with a random token. At addresses beyond
- * loopback, clients need a certificate of the API's CA.
+ * Serves the page of `weft ui` and its data, read-only. Every path begins with a random token, which keeps out other
+ * users of the host and other web sites. It is no cookie, because browsers send those to every port of a host. At addresses
+ * beyond loopback, clients also need a certificate of the API's CA.
  */
 import { randomBytes, timingSafeEqual } from "node:crypto";
-import type { IncomingMessage, ServerResponse } from "node:http";
+import { once } from "node:events";
+import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import { createServer as createTlsServer } from "node:https";
-import type { AddressInfo, Server } from "node:net";
+import type { AddressInfo } from "node:net";
+import type { Clock } from "../../base/clock.ts";
 import { ConflictError, messageOf } from "../../base/errors.ts";
 import { createServer } from "../../base/net/node-http.ts";
 import type { TlsFiles } from "../../daemon/api/server/server.ts";
 import type { TraceAnswer } from "../../daemon/api/weft/trace.ts";
 import type { ClusterFeed } from "./cluster-feed.ts";
+import { followLog, type OpenLog } from "./task-log.ts";
 import type { FeedMessage } from "./ui-state.ts";
 
 export interface UIServerComponents {
+  readonly clock: Clock;
   readonly feed: ClusterFeed;
   /** Asks the daemon; rejects with its message. */
   readonly ask: (path: string) => Promise<unknown>;
+  /** Undefined with `--no-logs`. */
+  readonly openLog: OpenLog | undefined;
   readonly describeTrace: (answer: TraceAnswer) => readonly string[];
   readonly assets: ReadonlyMap<string, Asset>;
 }
@@ -33,6 +40,8 @@ const BACKLOG_BYTES_MAX = 8 * 1024 * 1024;
 const HEADERS = {
   "Content-Security-Policy":
     "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; frame-ancestors 'none'; base-uri 'none'; form-action 'none'",
+  "Cross-Origin-Opener-Policy": "same-origin",
+  "Cross-Origin-Resource-Policy": "same-origin",
   "Referrer-Policy": "no-referrer",
   "X-Content-Type-Options": "nosniff",
   "Cache-Control": "no-store",
@@ -42,7 +51,6 @@ export class UIServer {
   readonly #components: UIServerComponents;
   readonly #token = randomBytes(16).toString("base64url");
   readonly #server: Server;
-  readonly #streams = new Set<ServerResponse>();
   readonly #scheme: "http" | "https";
 
   constructor(components: UIServerComponents, tls?: TlsFiles) {
@@ -75,8 +83,10 @@ export class UIServer {
   }
 
   stop(): Promise<void> {
-    for (const stream of this.#streams) stream.destroy();
-    return new Promise((resolve) => this.#server.close(() => resolve()));
+    return new Promise((resolve) => {
+      this.#server.close(() => resolve());
+      this.#server.closeAllConnections();
+    });
   }
 
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -93,7 +103,11 @@ export class UIServer {
         .writeHead(200, { ...HEADERS, "Content-Type": asset.type })
         .end(asset.body);
     }
-    if (name === "stream") return this.#stream(request, response);
+    if (isFromOtherSite(request)) {
+      return void response.writeHead(403, HEADERS).end("Only the page itself may ask for this.\n");
+    }
+    if (name === "stream") return this.#stream(response);
+    if (name === "log") return await this.#log(new URLSearchParams(query), response);
     try {
       const value = await this.#value(name, new URLSearchParams(query));
       const status = value === undefined ? 404 : 200;
@@ -122,20 +136,45 @@ export class UIServer {
     return { lines: describeTrace(answer) };
   }
 
-  /** Server-sent events: the browser connects again by itself. */
-  #stream(request: IncomingMessage, response: ServerResponse): void {
-    response.writeHead(200, { ...HEADERS, "Content-Type": "text/event-stream" });
-    response.flushHeaders();
-    this.#streams.add(response);
+  #stream(response: ServerResponse): void {
+    beginEvents(response);
     const unfollow = this.#components.feed.follow((message: FeedMessage) => {
-      response.write(`data: ${JSON.stringify(message)}\n\n`);
+      response.write(eventOf(message));
       if (response.writableLength > BACKLOG_BYTES_MAX) response.destroy();
     });
-    request.once("close", () => {
-      unfollow();
-      this.#streams.delete(response);
-    });
+    response.once("close", unfollow);
   }
+
+  async #log(query: URLSearchParams, response: ServerResponse): Promise<void> {
+    beginEvents(response);
+    const closed = new AbortController();
+    const { signal } = closed;
+    response.once("close", () => closed.abort());
+    try {
+      for await (const message of followLog(this.#components, query.get("task") ?? "", signal)) {
+        if (!response.write(eventOf(message))) await once(response, "drain", { signal });
+      }
+      response.end();
+    } catch {
+      // Only the wait for the browser can fail, and then the browser has left.
+      response.destroy();
+    }
+  }
+}
+
+/** Begins an answer of server-sent events. */
+function beginEvents(response: ServerResponse): void {
+  response.writeHead(200, { ...HEADERS, "Content-Type": "text/event-stream" });
+  response.flushHeaders();
+}
+
+function eventOf(message: unknown): string {
+  return `data: ${JSON.stringify(message)}\n\n`;
+}
+
+/** Browsers name the source of each request. Another port of the same host is "same-site". */
+function isFromOtherSite({ headers }: IncomingMessage): boolean {
+  return headers["sec-fetch-site"] === "cross-site" || headers["sec-fetch-site"] === "same-site";
 }
 
 function isSame(given: string, token: string): boolean {

@@ -1,10 +1,12 @@
 /** The state of the page, as the server sends it and the page keeps it. Pure; both sides use this file. */
+import type { Condition } from "../../daemon/api/weft/cause-answer.ts";
 import type {
   OverviewMark,
   OverviewNode,
   OverviewService,
   OverviewTask,
 } from "../../daemon/api/weft/overview-answer.ts";
+import type { StatsAnswer, Usage } from "../../daemon/api/weft/stats-answer.ts";
 import { HISTORY_STEP_MS, HISTORY_STEPS } from "../../shared/mesh/traffic-history.ts";
 
 export type ByID<T> = Readonly<Record<string, T>>;
@@ -19,10 +21,15 @@ export interface TrafficStep {
   readonly ports: ByID<Carried>;
 }
 
+export interface UIService extends Omit<OverviewService, "Condition"> {
+  /** `unknown` while the leader runs Weft 0.2.0, which reports no conditions. */
+  readonly Condition: Condition | "unknown";
+}
+
 export interface UIState {
   readonly at: number;
   readonly nodes: ByID<OverviewNode>;
-  readonly services: ByID<OverviewService>;
+  readonly services: ByID<UIService>;
   readonly tasks: ByID<OverviewTask>;
   readonly marks: readonly OverviewMark[];
   readonly steps: readonly TrafficStep[];
@@ -34,7 +41,7 @@ export interface UIState {
 export interface UIChange {
   readonly at: number;
   readonly nodes?: ByID<OverviewNode | null>;
-  readonly services?: ByID<OverviewService | null>;
+  readonly services?: ByID<UIService | null>;
   readonly tasks?: ByID<OverviewTask | null>;
   readonly marks?: readonly OverviewMark[];
   /** Traffic of the ports since the last change. */
@@ -45,7 +52,32 @@ export interface UIChange {
 export type FeedMessage =
   | { readonly kind: "state"; readonly state: UIState }
   | { readonly kind: "change"; readonly change: UIChange }
-  | { readonly kind: "problem"; readonly message: string };
+  | { readonly kind: "problem"; readonly message: string }
+  | { readonly kind: "usage"; readonly usage: ClusterUsage };
+
+/** CPU and memory. After a failed measurement it has only the problem, so that no outdated figure stays. */
+export interface ClusterUsage {
+  readonly nodes: ByID<StatsAnswer["Nodes"][number]>;
+  readonly services: ByID<Usage>;
+  readonly tasks: ByID<Usage & { readonly MemoryLimitBytes?: number }>;
+  readonly problem?: string;
+}
+
+export const NO_USAGE: ClusterUsage = { nodes: {}, services: {}, tasks: {} };
+
+export interface LogLine {
+  /** `system` is an error of the daemon that reads the log. */
+  readonly stream: "stdout" | "stderr" | "system";
+  /** As RFC 3339. Empty for `system`. */
+  readonly time: string;
+  readonly text: string;
+}
+
+/** A message of a task's log. The last one is an `end`. */
+export type LogMessage =
+  | { readonly kind: "open" }
+  | { readonly kind: "line"; readonly line: LogLine }
+  | { readonly kind: "end"; readonly reason: string };
 
 export function applyChange(state: UIState, change: UIChange): UIState {
   const seconds = Math.max(0.5, (change.at - state.at) / 1_000);

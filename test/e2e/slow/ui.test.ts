@@ -22,39 +22,52 @@ const UPDATED_MS_MAX = 60_000;
 
 describe("the live page", { skip }, () => {
   let swarm: Swarm;
-  let server: Service;
+  const servers: Service[] = [];
   let browser: Browser;
   let page: Page;
   const problems: string[] = [];
 
+  /** Starts `weft ui` for a host's daemon, and resolves with the page's address. */
+  async function serve({ weftSocket, runDir }: Swarm["manager"]): Promise<string> {
+    const { host, port } = await freeAddress();
+    const argv = [join(REPOSITORY, "bin/weft"), "ui", "--host", `unix://${weftSocket}`];
+    const server = await Service.start([...argv, "--listen", `${host}:${port}`], {
+      logFile: join(runDir, "ui.log"),
+    });
+    servers.push(server);
+    await until(() => server.output().includes("\n"), { what: "the page's address" });
+    return server.output().trim();
+  }
+
+  function row(name: string) {
+    return page.locator(".services tr", { has: page.getByText(name, { exact: true }) });
+  }
+
   before(async () => {
-    swarm = new Swarm(await Lab.create({ hosts: 2, images: ["nginx"] }));
+    swarm = new Swarm(await Lab.create({ hosts: 2, images: ["nginx", "busybox"] }));
     await Promise.all(swarm.hosts.map((host) => host.startDaemon()));
     await swarm.form();
     await swarm.create("shop", "-p", "8080:80", "--replicas", "2", "nginx");
-    const { host, port } = await freeAddress();
-    const { weftSocket, runDir } = swarm.manager;
-    const argv = [join(REPOSITORY, "bin/weft"), "ui", "--host", `unix://${weftSocket}`];
-    server = await Service.start([...argv, "--listen", `${host}:${port}`], {
-      logFile: join(runDir, "ui.log"),
-    });
-    await until(() => server.output().includes("\n"), { what: "the page's address" });
     browser = await chromium.launch({ executablePath: CHROMIUM, args: ["--disable-gpu"] });
     page = await browser.newPage();
     page.setDefaultTimeout(SHOWN_MS_MAX);
     page.on("pageerror", (error) => problems.push(error.message));
     page.on("console", (message) => problems.push(message.text()));
-    await page.goto(server.output().trim());
+    await page.goto(await serve(swarm.manager));
   });
   after(async () => {
     await browser?.close();
-    await server?.end();
+    await Promise.all(servers.map((server) => server.end()));
     await swarm?.[Symbol.asyncDispose]();
   });
 
   test("shows nodes and services, and of a chosen one where its port's clients go", async () => {
-    await page.getByText("2 of 2 nodes ready, 1 services").waitFor();
-    await page.getByRole("button", { name: /^shop 2\/2 :8080/ }).click();
+    await page.getByText("2 of 2 nodes ready, 1 service").waitFor();
+    await page.getByText("All is well").waitFor();
+    await row("shop")
+      .filter({ hasText: /healthy.*2\/2.*%.*iB.*nginx.*8080/ })
+      .waitFor();
+    await page.keyboard.press("ArrowDown");
     await page.getByRole("heading", { name: "shop", exact: true }).waitFor();
     const client = swarm.lab.client();
     const flowing = page.locator("td .flowing").first();
@@ -65,14 +78,14 @@ describe("the live page", { skip }, () => {
       },
       { what: "a rate in the table" },
     );
-    await page.getByRole("button", { name: "n2", exact: true }).click();
+    await page.locator("aside").getByRole("button", { name: "n2", exact: true }).click();
     await page.getByText("weft trace n2 n2:8080").waitFor();
     await page.getByText(/served: /).waitFor();
   });
 
   test("shows an update, and a killed task, while they happen", async () => {
     await swarm.docker("service", "update", "--detach", "--force", "shop");
-    const updating = page.locator(".services .update", { hasText: "updating" });
+    const updating = row("shop").filter({ hasText: "updating" });
     await updating.waitFor();
     // Before the end of the update, the killed task could be one that is replaced anyway.
     await updating.waitFor({ state: "hidden", timeout: UPDATED_MS_MAX });
@@ -81,13 +94,61 @@ describe("the live page", { skip }, () => {
     const inspect = ["inspect", "--format", "{{.State.Pid}}", task.containerID];
     const pid = (await task.host.engineOk(inspect)).trim();
     await task.host.execOk(["kill", "-KILL", pid]);
-    await page.locator(".task.failed").first().waitFor();
+    await page.locator(".node .tasks .failing").first().waitFor();
     await swarm.converged("shop");
+  });
+
+  test("follows a task's log, and on a worker says why it cannot", async () => {
+    await page.getByLabel("Tasks", { exact: true }).getByText("Log").first().click();
+    await page.getByText("Following.").waitFor();
+    const hash = new URL(page.url()).hash;
+    await page.keyboard.press("Escape");
+    await page.getByRole("dialog").waitFor({ state: "detached" });
+    const onWorker = await browser.newPage();
+    await onWorker.goto((await serve(swarm.host(2))) + hash);
+    await onWorker
+      .getByText("workers may not read logs")
+      .first()
+      .waitFor({ timeout: SHOWN_MS_MAX });
+    await onWorker.close();
+  });
+
+  test("lists a failed job and a wrong port as problems, with the job's log as text", async () => {
+    const create = ["service", "create", "--detach", "--no-resolve-image", "--name"];
+    const job = ["--mode", "replicated-job", "--restart-condition", "none", "busybox"];
+    await swarm.docker(...create, "job", ...job, "sh", "-c", "echo '<b>no table</b>' >&2; exit 3");
+    await swarm.docker(...create, "wrong", "-p", "8081:81", "nginx");
+    const listed = page.getByLabel("Problems").getByRole("listitem");
+    await listed.filter({ hasText: /wrong.*nothing listens on 81/ }).waitFor();
+    await listed.filter({ hasText: /^job/ }).getByText("Log", { exact: true }).click();
+    await page.locator(".log .stderr", { hasText: "<b>no table</b>" }).waitFor();
+    await page.getByRole("dialog").getByText("Close").click();
+    await row("job").filter({ hasText: "failing" }).waitFor();
+  });
+
+  test("shows a chosen service's title and whole charts on a phone", async () => {
+    await page.setViewportSize({ width: 390, height: 844 });
+    await page.locator("aside").getByText("Close").click();
+    await row("shop").click();
+    // A trial click fails if the element is covered.
+    await page.getByRole("heading", { name: "shop", exact: true }).click({ trial: true });
+    await page.locator("aside canvas").nth(3).waitFor();
+    for (const canvas of await page.locator("aside canvas").all()) {
+      const { x = 0, width = 0 } = (await canvas.boundingBox()) ?? {};
+      assert.ok(width >= 300 && x + width <= 390, `a chart is ${width} px wide at ${x}`);
+    }
   });
 
   test("shows a lost node", async () => {
     await swarm.host(2).crash();
     await page.getByText("1 of 2 nodes ready").waitFor();
+    await page.locator(".node.failing", { hasText: "n2" }).waitFor();
+    assert.equal(await page.locator(".node.failing .mark.good").count(), 0);
     assert.deepEqual(problems, [], "the browser reports no error");
+  });
+
+  test("says that it is outdated when the daemon is away", async () => {
+    await swarm.manager.crash();
+    await page.getByRole("status").filter({ hasText: "Outdated" }).waitFor();
   });
 });

@@ -1,33 +1,36 @@
 /** The cluster's state as the server streams it. */
 import { useEffect, useState } from "preact/hooks";
+import type { FeedMessage } from "../ui-state.ts";
+import { type ClusterView, NO_VIEW, viewAfter } from "./cluster-view.ts";
 
-import { applyChange, type FeedMessage, type UIState } from "../ui-state.ts";
+/** The server sends each second. After this silence the state counts as outdated, as when an SSH tunnel hangs. */
+const SILENCE_MS_MAX = 8_000;
 
-export interface ClusterStream {
-  readonly state: UIState | undefined;
-  /** Why nothing new comes; undefined while it does. */
-  readonly problem: string | undefined;
-}
-
-export function useClusterStream(): ClusterStream {
-  const [stream, setStream] = useState<ClusterStream>({ state: undefined, problem: undefined });
+export function useClusterStream(): ClusterView {
+  const [view, setView] = useState(NO_VIEW);
   useEffect(() => {
     const source = new EventSource("stream");
-    source.onmessage = ({ data }: MessageEvent<string>) => {
-      const message = JSON.parse(data) as FeedMessage;
-      setStream(({ state }) => {
-        if (message.kind === "problem") return { state, problem: message.message };
-        if (message.kind === "state") return { state: message.state, problem: undefined };
-        return { state: state && applyChange(state, message.change), problem: undefined };
-      });
+    let silence: ReturnType<typeof setTimeout>;
+    const take = (message: FeedMessage) => {
+      setView((before) => viewAfter(before, message));
+      if (message.kind === "usage") return;
+      clearTimeout(silence);
+      if (message.kind === "problem") return;
+      silence = setTimeout(() => fail("No new state arrives."), SILENCE_MS_MAX);
     };
-    source.onerror = () => {
-      setStream(({ state }) => ({
-        state,
-        problem: "'weft ui' does not answer: is it still running?",
-      }));
+    const fail = (message: string) => take({ kind: "problem", message });
+    source.onmessage = ({ data }: MessageEvent<string>) => take(JSON.parse(data) as FeedMessage);
+    // The browser connects again by itself, unless the server refuses the token.
+    source.onerror = () =>
+      fail(
+        source.readyState === EventSource.CLOSED
+          ? "This address has expired. Open the one that 'weft ui' printed last."
+          : "'weft ui' does not answer. Is it still running?",
+      );
+    return () => {
+      clearTimeout(silence);
+      source.close();
     };
-    return () => source.close();
   }, []);
-  return stream;
+  return view;
 }

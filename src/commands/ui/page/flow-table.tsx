@@ -5,18 +5,22 @@ import type {
   MeshEndpointAnswer,
   MeshPortAnswer,
 } from "../../../daemon/api/weft/mesh-answer.ts";
-import type { OverviewService } from "../../../daemon/api/weft/overview-answer.ts";
-import type { UIState } from "../ui-state.ts";
-import { rateText } from "./format.ts";
+import type { UIService, UIState } from "../ui-state.ts";
+import { askServer } from "./ask-server.ts";
+import { inOrder, rateText } from "./format.ts";
 import type { TraceRequest } from "./packet-trace.tsx";
+import { useShortened } from "./shortened.tsx";
 import { TrafficChart } from "./traffic-chart.tsx";
 
 const POLL_MS = 1_000;
+/** Further rows and columns are behind a button. */
+const NODES_SHOWN = 8;
+const ENDPOINTS_SHOWN = 12;
 
 const SYMBOL_OF = { live: "●", draining: "◐", hidden: "·" } as const;
 
 export interface FlowTableProps {
-  readonly service: OverviewService;
+  readonly service: UIService;
   readonly state: UIState;
   readonly onTrace: (request: TraceRequest) => void;
 }
@@ -31,13 +35,16 @@ interface Samples {
   readonly seconds: number;
 }
 
-export function FlowTable({ service, state, onTrace }: FlowTableProps) {
+export function FlowTable(props: FlowTableProps) {
+  return props.service.Ports.some(({ Mode }) => Mode === "ingress") ? <Flows {...props} /> : null;
+}
+
+function Flows({ service, state, onTrace }: FlowTableProps) {
   const [samples, problem] = useMesh(service.ID);
-  if (!service.Ports.some(({ Mode }) => Mode === "ingress")) return null;
   if (samples === undefined) return <p class="none">{problem ?? "Reading the nodes' kernels…"}</p>;
   const ports = samples.now.Services[0]?.Ports ?? [];
   return (
-    <>
+    <section>
       {ports.map((port) => (
         <PortFlow
           key={`${port.Protocol}/${port.PublishedPort}`}
@@ -48,11 +55,11 @@ export function FlowTable({ service, state, onTrace }: FlowTableProps) {
           isOneOfSeveral={ports.length > 1}
         />
       ))}
-      <p class="none">
+      <small>
         ● gets new connections, ◐ keeps those it has, · gets none. Numbers are new connections per
         second. A click on a node or task traces a packet from there.
-      </p>
-    </>
+      </small>
+    </section>
   );
 }
 
@@ -67,16 +74,15 @@ function useMesh(serviceID: string): readonly [Samples | undefined, string | und
     const abort = new AbortController();
     const poll = async () => {
       try {
-        const response = await fetch(`mesh?service=${encodeURIComponent(serviceID)}`, abort);
-        const answer: unknown = await response.json();
-        if (!response.ok) throw new Error((answer as { readonly message: string }).message);
-        const now = { answer: answer as MeshAnswer, at: performance.now() };
+        const path = `mesh?service=${encodeURIComponent(serviceID)}`;
+        const answer = await askServer<MeshAnswer>(path, abort.signal);
+        const now = { answer, at: performance.now() };
         samples = [...samples, now].slice(-SAMPLES_KEPT);
         const before = samples[0] ?? now;
         const seconds = Math.max(1, (now.at - before.at) / 1_000);
         setFound([{ now: now.answer, before: before.answer, seconds }, undefined]);
       } catch (error) {
-        if (!abort.signal.aborted) setFound([undefined, String(error)]);
+        if (!abort.signal.aborted) setFound([undefined, (error as Error).message]);
       }
       if (!abort.signal.aborted) timer = setTimeout(() => void poll(), POLL_MS);
     };
@@ -89,10 +95,6 @@ function useMesh(serviceID: string): readonly [Samples | undefined, string | und
   return found;
 }
 
-function inOrder(a: string, b: string): number {
-  return a.localeCompare(b, "en", { numeric: true });
-}
-
 interface PortFlowProps extends Pick<FlowTableProps, "state" | "onTrace"> {
   readonly port: MeshPortAnswer;
   readonly samples: Samples;
@@ -102,8 +104,12 @@ interface PortFlowProps extends Pick<FlowTableProps, "state" | "onTrace"> {
 
 function PortFlow({ port, samples, state, onTrace, isOneOfSeveral }: PortFlowProps) {
   const { Protocol, PublishedPort, TargetPort } = port;
-  const endpoints = port.Endpoints.toSorted((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0));
-  const nodes = samples.now.Nodes.toSorted((a, b) => inOrder(a.Hostname, b.Hostname));
+  const bySlot = port.Endpoints.toSorted((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0));
+  const byName = samples.now.Nodes.toSorted(
+    (a, b) => Number(a.Answered) - Number(b.Answered) || inOrder(a.Hostname, b.Hostname),
+  );
+  const [endpoints, moreEndpoints] = useShortened(bySlot, ENDPOINTS_SHOWN, "tasks");
+  const [nodes, moreNodes] = useShortened(byName, NODES_SHOWN, "nodes");
   const hostOf = ({ NodeID }: MeshEndpointAnswer) => state.nodes[NodeID]?.Hostname ?? NodeID;
   const request = (client: string, to: string): TraceRequest => ({
     client,
@@ -112,65 +118,69 @@ function PortFlow({ port, samples, state, onTrace, isOneOfSeveral }: PortFlowPro
     protocol: Protocol,
   });
   return (
-    <div class="flow">
-      <table>
-        <caption>
-          Port {PublishedPort}/{Protocol} to {TargetPort} in the tasks
-          {isOneOfSeveral && (
-            <TrafficChart
-              steps={state.steps}
-              now={state.at}
-              field={0}
-              width={460}
-              height={60}
-              ports={[`${Protocol}/${PublishedPort}`]}
-              format={rateText}
-              label={`connections per second to port ${PublishedPort}`}
-            />
-          )}
-        </caption>
-        <thead>
-          <tr>
-            <th scope="col">clients of</th>
-            {endpoints.map((endpoint) => (
-              <th key={endpoint.TaskID} scope="col">
-                <button
-                  type="button"
-                  title="Trace a packet from the task's own node to the port"
-                  onClick={() => onTrace(request(hostOf(endpoint), hostOf(endpoint)))}
-                >
-                  {endpoint.Slot === undefined ? "" : `task ${endpoint.Slot} `}on {hostOf(endpoint)}
-                </button>
-              </th>
-            ))}
-          </tr>
-        </thead>
-        <tbody>
-          {nodes.map(({ ID, Hostname, Answered }) => (
-            <tr key={ID}>
-              <th scope="row">
-                <button
-                  type="button"
-                  title="Trace a packet from this node to the port"
-                  onClick={() => onTrace(request(Hostname, Hostname))}
-                >
-                  {Hostname}
-                </button>
-              </th>
+    <>
+      <h3>
+        Port {PublishedPort}/{Protocol} → {TargetPort}
+      </h3>
+      <div class="flow">
+        <table>
+          <thead>
+            <tr>
+              <th scope="col">Clients of</th>
               {endpoints.map((endpoint) => (
-                <td key={endpoint.TaskID}>
-                  {Answered ? (
-                    <Flow endpoint={endpoint} samples={samples} port={port} nodeID={ID} />
-                  ) : (
-                    "no answer"
-                  )}
-                </td>
+                <th key={endpoint.TaskID} scope="col">
+                  <button
+                    type="button"
+                    title="Trace a packet from the task's own node to the port"
+                    onClick={() => onTrace(request(hostOf(endpoint), hostOf(endpoint)))}
+                  >
+                    {endpoint.Slot} <small>on {hostOf(endpoint)}</small>
+                  </button>
+                </th>
               ))}
             </tr>
-          ))}
-        </tbody>
-      </table>
-    </div>
+          </thead>
+          <tbody>
+            {nodes.map(({ ID, Hostname, Answered }) => (
+              <tr key={ID}>
+                <th scope="row">
+                  <button
+                    type="button"
+                    title="Trace a packet from this node to the port"
+                    onClick={() => onTrace(request(Hostname, Hostname))}
+                  >
+                    {Hostname}
+                  </button>
+                </th>
+                {Answered ? (
+                  endpoints.map((endpoint) => (
+                    <td key={endpoint.TaskID}>
+                      <Flow endpoint={endpoint} samples={samples} port={port} nodeID={ID} />
+                    </td>
+                  ))
+                ) : (
+                  <td colSpan={endpoints.length} class="failing toned">
+                    no answer
+                  </td>
+                )}
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      {moreNodes}
+      {moreEndpoints}
+      {isOneOfSeveral && (
+        <TrafficChart
+          steps={state.steps}
+          now={state.at}
+          field={0}
+          ports={[`${Protocol}/${PublishedPort}`]}
+          format={rateText}
+          label={`Connections per second to ${PublishedPort}/${Protocol}`}
+        />
+      )}
+    </>
   );
 }
 

@@ -1,15 +1,35 @@
 /** Numbers and times as the page writes them. Pure. */
+import type { UIService } from "../ui-state.ts";
 
-const UNITS = ["B", "kB", "MB", "GB", "TB"] as const;
+const COLLATOR = new Intl.Collator("en", { numeric: true });
+
+/** Sorts as people count: "web2" comes before "web10". */
+export function inOrder(a: string, b: string): number {
+  return COLLATOR.compare(a, b);
+}
 
 export function bytesText(bytes: number): string {
-  let value = bytes;
+  return scaledText(bytes, 1_000, ["B", "kB", "MB", "GB", "TB"]);
+}
+
+/** In the units of `docker stats`. A figure that was not measured is empty. */
+export function memoryText(bytes: number | undefined): string {
+  return bytes === undefined ? "" : scaledText(bytes, 1_024, ["B", "KiB", "MiB", "GiB", "TiB"]);
+}
+
+function scaledText(amount: number, factor: number, units: readonly string[]): string {
+  let value = amount;
   let unit = 0;
-  while (value >= 1_000 && unit < UNITS.length - 1) {
-    value /= 1_000;
+  while (value >= factor && unit < units.length - 1) {
+    value /= factor;
     unit += 1;
   }
-  return `${value >= 100 || unit === 0 ? Math.round(value) : value.toFixed(1)} ${UNITS[unit]}`;
+  return `${value >= 100 || unit === 0 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`;
+}
+
+/** 100 % is one core. A figure that was not measured is empty. */
+export function cpuText(percent: number | undefined): string {
+  return percent === undefined ? "" : `${percent.toFixed(percent < 10 ? 1 : 0)} %`;
 }
 
 /** Connections per second: "0", "0.3", "12", "1.2k". */
@@ -20,10 +40,46 @@ export function rateText(perSecond: number): string {
     : perSecond.toFixed(1);
 }
 
-export function agoText(since: string, now: number): string {
-  const seconds = Math.max(0, Math.round((now - Date.parse(since)) / 1_000));
+export function countText(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? "" : "s"}`;
+}
+
+export function agoText(sinceMs: number, now: number): string {
+  const seconds = Math.max(0, Math.round((now - sinceMs) / 1_000));
   if (seconds < 60) return `${seconds} s`;
   if (seconds < 3_600) return `${Math.floor(seconds / 60)} min`;
   if (seconds < 86_400) return `${Math.floor(seconds / 3_600)} h`;
   return `${Math.floor(seconds / 86_400)} d`;
+}
+
+/** The browser's local time, as "14:05:09". */
+export function clockText(time: number | string): string {
+  return new Date(time).toTimeString().slice(0, 8);
+}
+
+/** The part of a service's name that `docker stack deploy` adds, as "shop_". */
+export function stackPrefix({ Name, Stack }: UIService): string {
+  return Stack !== undefined && Name.startsWith(`${Stack}_`) ? `${Stack}_` : "";
+}
+
+/** As "8080, 53/udp". TCP is the default. */
+export function portsText({ Ports }: UIService): string {
+  return Ports.map(({ PublishedPort, Protocol }) =>
+    Protocol === "tcp" ? PublishedPort : `${PublishedPort}/${Protocol}`,
+  ).join(", ");
+}
+
+/** Running and wanted tasks, or a job's completed and wanted ones. */
+export function tasksText({ Job, Running, Desired }: UIService): string {
+  return Job === undefined ? `${Running}/${Desired}` : `${Job.Completed}/${Job.Total}`;
+}
+
+/** Without the registry and the path, which are the same for most of a cluster's images. */
+export function imageText(image: string): string {
+  return image.slice(image.lastIndexOf("/") + 1);
+}
+
+/** An update's message includes its state, as in "update in progress". */
+export function updateText({ State, Message }: NonNullable<UIService["Update"]>): string {
+  return Message || State.replaceAll("_", " ");
 }

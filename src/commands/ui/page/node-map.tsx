@@ -1,122 +1,109 @@
-/** The nodes, each with the tasks on it. */
+/** The nodes, each with its load and a mark for each of its tasks. */
 import { memo } from "preact/compat";
-import type { OverviewNode, OverviewTask } from "../../../daemon/api/weft/overview-answer.ts";
-import type { UIState } from "../ui-state.ts";
-import { isOnMap, lookOf, SYMBOLS } from "./task-look.ts";
+import type { ClusterUsage, UIState } from "../ui-state.ts";
+import { cpuText, memoryText } from "./format.ts";
+import { type MappedNode, type MappedTask, mappedNodes } from "./node-list.ts";
+import { linkTo } from "./route.ts";
+import { nodeWord } from "./service-list.ts";
+import { useShortened } from "./shortened.tsx";
+import { ToneMark } from "./tone-mark.tsx";
 
+/** Further nodes are behind a button, so that the services stay in view. */
+const NODES_SHOWN = 6;
 /** Further tasks of a node are counted. */
-const TASKS_SHOWN = 24;
+const TASKS_SHOWN = 36;
 
 export interface NodeMapProps {
   readonly state: UIState;
+  readonly usage: ClusterUsage;
   readonly text: string;
   readonly chosen: string | undefined;
-  readonly onChoose: (serviceID: string) => void;
+  readonly onSearch: (text: string) => void;
 }
 
-export function NodeMap({ state, text, chosen, onChoose }: NodeMapProps) {
-  const tasksByNode = Map.groupBy(
-    Object.values(state.tasks).filter((task) => isOnMap(task, state.at)),
-    ({ NodeID }) => NodeID,
-  );
-  const isFound = ({ Hostname, Addr }: OverviewNode) =>
-    `${Hostname} ${Addr}`.toLowerCase().includes(text.toLowerCase());
-  const all = Object.values(state.nodes).sort((a, b) =>
-    a.Hostname.localeCompare(b.Hostname, "en", { numeric: true }),
-  );
-  // A search for a service leaves all nodes in view.
-  const found = all.some(isFound) ? all.filter(isFound) : all;
+export function NodeMap(props: NodeMapProps) {
+  const [shown, more] = useShortened(mappedNodes(props.state, props.text), NODES_SHOWN, "nodes");
   return (
-    <section aria-label="Nodes" class="nodes">
-      {found.map((node) => (
-        <NodeCard
-          key={node.ID}
-          node={node}
-          chosen={chosen}
-          onChoose={onChoose}
-          services={state.services}
-          tasks={tasksByNode.get(node.ID) ?? []}
-        />
-      ))}
-      <Waiting tasks={tasksByNode.get("") ?? []} services={state.services} />
+    <section aria-label="Nodes">
+      <div class="nodes">
+        {shown.map((mapped) => (
+          <NodeCard key={mapped.node.ID} {...props} {...mapped} />
+        ))}
+      </div>
+      {more}
     </section>
   );
 }
 
-interface NodeCardProps extends Pick<NodeMapProps, "chosen" | "onChoose"> {
-  readonly node: OverviewNode;
-  readonly services: UIState["services"];
-  readonly tasks: readonly OverviewTask[];
-}
-
-function NodeCard({ node, services, tasks, chosen, onChoose }: NodeCardProps) {
-  const isWell = node.State === "ready" && node.Message === "";
-  const first = tasks.toSorted(
-    (a, b) => Number(b.ServiceID === chosen) - Number(a.ServiceID === chosen),
-  );
+function NodeCard({ node, tone, tasks, usage, text, chosen, onSearch }: NodeMapProps & MappedNode) {
+  const word = nodeWord(node.Hostname);
+  const isChosen = (task: MappedTask) => task.serviceID === chosen;
+  const shown = tasks.filter((task, index) => index < TASKS_SHOWN || isChosen(task));
+  const badges = [
+    node.State !== "ready" && node.State,
+    node.Role === "manager" && (node.Leader ? "leader" : "manager"),
+    node.Availability !== "active" && node.Availability,
+  ].filter((badge) => badge !== false);
   return (
-    <article class={`node ${isWell ? "" : "troubled"}`}>
+    <article class={`node card ${tone}`}>
       <header>
-        <h3>{node.Hostname}</h3>
-        {node.Role === "manager" && <span class="badge">{node.Leader ? "leader" : "manager"}</span>}
-        {node.State !== "ready" && <span class="badge alarm">{node.State}</span>}
-        {node.Availability !== "active" && <span class="badge">{node.Availability}</span>}
+        <ToneMark tone={tone} label={tone} />
+        <h3>
+          <button
+            type="button"
+            title={`${node.Addr}${node.Version ? `, Weft ${node.Version}` : ""}. List its services`}
+            aria-pressed={text === word}
+            onClick={() => onSearch(text === word ? "" : word)}
+          >
+            {node.Hostname}
+          </button>
+        </h3>
+        {badges.map((badge) => (
+          <span key={badge} class={badge === node.State ? "badge toned" : "badge"}>
+            {badge}
+          </span>
+        ))}
         <small>{node.Addr}</small>
       </header>
-      {node.Message !== "" && <p class="message">{node.Message}</p>}
+      <Load stats={usage.nodes[node.ID]} />
       <div class="tasks">
-        {first.slice(0, TASKS_SHOWN).map((task) => (
-          <TaskChip
-            key={task.ID}
-            task={task}
-            onChoose={onChoose}
-            name={services[task.ServiceID]?.Name ?? "removed"}
-            isChosen={task.ServiceID === chosen}
-          />
+        {shown.map((task) => (
+          <TaskMark key={task.id} {...task} isChosen={isChosen(task)} />
         ))}
-        {tasks.length > TASKS_SHOWN && <span>and {tasks.length - TASKS_SHOWN} more</span>}
-        {tasks.length === 0 && <span class="none">no tasks</span>}
+        {tasks.length > shown.length && <small>+{tasks.length - shown.length}</small>}
+        {tasks.length === 0 && <small>no tasks</small>}
       </div>
     </article>
   );
 }
 
-interface TaskChipProps {
-  readonly task: OverviewTask;
-  readonly name: string;
-  readonly isChosen: boolean;
-  readonly onChoose: (serviceID: string) => void;
+/** What the node's tasks take of its cores and its memory. */
+function Load({ stats }: { readonly stats: ClusterUsage["nodes"][string] | undefined }) {
+  if (stats === undefined) return null;
+  const { CPUPercent, MemoryBytes, CPUs, MemoryTotalBytes, Problem } = stats;
+  if (Problem !== undefined || CPUPercent === undefined || MemoryBytes === undefined) {
+    return <small title={Problem}>CPU and memory are unknown</small>;
+  }
+  return (
+    <div class="load">
+      <label title={`Its tasks, of ${cpuText(100 * CPUs)}`}>
+        CPU <b>{cpuText(CPUPercent)}</b>
+        <progress value={CPUPercent} max={100 * CPUs} />
+      </label>
+      <label title={`Its tasks, of ${memoryText(MemoryTotalBytes)}`}>
+        Mem <b>{memoryText(MemoryBytes)}</b>
+        <progress value={MemoryBytes} max={MemoryTotalBytes} />
+      </label>
+    </div>
+  );
 }
 
-const TaskChip = memo(function TaskChip({ task, name, isChosen, onChoose }: TaskChipProps) {
-  const look = lookOf(task);
+/** The marks are no stops for Tab. The list of services leads to the same tasks. */
+const TaskMark = memo(function TaskMark(task: MappedTask & { readonly isChosen: boolean }) {
+  const label = `${task.name}: ${task.word}`;
   return (
-    <button
-      type="button"
-      class={`task ${look} ${isChosen ? "chosen" : ""}`}
-      title={`${look}: ${task.Message}`}
-      onClick={() => onChoose(task.ServiceID)}
-    >
-      <span aria-label={look}>{SYMBOLS[look]}</span> {name}
-      {task.Slot === undefined ? "" : `.${task.Slot}`}
-    </button>
+    <a href={linkTo(task.serviceID)} title={label} tabIndex={-1} aria-current={task.isChosen}>
+      <ToneMark tone={task.tone} label={label} />
+    </a>
   );
 });
-
-/** Tasks that no node runs yet, with the reason. */
-function Waiting({ tasks, services }: Pick<NodeCardProps, "tasks" | "services">) {
-  if (tasks.length === 0) return null;
-  return (
-    <article class="node troubled">
-      <header>
-        <h3>No node yet</h3>
-      </header>
-      {tasks.slice(0, TASKS_SHOWN).map((task) => (
-        <p key={task.ID} class="message">
-          {services[task.ServiceID]?.Name ?? "removed"}: {task.Message}
-        </p>
-      ))}
-      {tasks.length > TASKS_SHOWN && <p>and {tasks.length - TASKS_SHOWN} more</p>}
-    </article>
-  );
-}

@@ -1,5 +1,6 @@
 /** What `weft trace` answers, with the command that does the same in a terminal. */
 import { useEffect, useState } from "preact/hooks";
+import { askServer } from "./ask-server.ts";
 
 export interface TraceRequest {
   readonly client: string;
@@ -15,14 +16,10 @@ export function PacketTrace({ request }: { readonly request: TraceRequest }) {
   useEffect(() => {
     const abort = new AbortController();
     const query = new URLSearchParams({ client, to, port: String(port), protocol });
-    fetch(`trace?${query}`, abort)
-      .then((response) => response.json())
-      .then((answer: { readonly lines?: readonly string[]; readonly message?: string }) =>
-        setText(answer.lines?.join("\n") ?? answer.message ?? ""),
-      )
-      .catch((error: unknown) => {
-        if (!abort.signal.aborted) setText(String(error));
-      });
+    askServer<{ readonly lines: readonly string[] }>(`trace?${query}`, abort.signal).then(
+      ({ lines }) => setText(lines.join("\n")),
+      ({ message }: Error) => setText(message),
+    );
     return () => abort.abort();
   }, [client, to, port, protocol]);
   return (

@@ -1,142 +1,107 @@
-/** The page of `weft ui`: the map of nodes, the list of services, and the one that was chosen. */
+/** The page of `weft ui`: problems, the map of nodes, the list of services, and the one that was chosen. */
 import "uplot/dist/uPlot.min.css";
 import "./page.css";
 import { render } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
-import { type ClusterStream, useClusterStream } from "./cluster-stream.ts";
+import { useState } from "preact/hooks";
+import { useClusterStream } from "./cluster-stream.ts";
+import type { ClusterView } from "./cluster-view.ts";
+import { clockText } from "./format.ts";
+import { useKeys } from "./keys.ts";
+import { LogDialog } from "./log-dialog.tsx";
 import { NodeMap } from "./node-map.tsx";
+import { ProblemList } from "./problem-list.tsx";
+import { problemsOf, verdictOf } from "./problems.ts";
+import { linkTo, useRoute } from "./route.ts";
 import { ServiceDetail } from "./service-detail.tsx";
-import { hasProblem, type ListChoice, SHOWN, SORTS } from "./service-list.ts";
+import { type ListChoice, listedStacks } from "./service-list.ts";
 import { ServiceTable } from "./service-table.tsx";
+import { TopBar } from "./top-bar.tsx";
 
 function Page() {
-  const stream = useClusterStream();
+  const view = useClusterStream();
+  const { state, usage, outdated } = view;
+  const { serviceID, taskID } = useRoute();
   const [choice, setChoice] = useState<ListChoice>({ text: "", shown: "all", sort: "name" });
-  const [chosen, choose] = useChosenService();
-  const search = useKeys(() => choose(undefined));
-  const { state } = stream;
-  const service = chosen === undefined ? undefined : state?.services[chosen];
+  const [folded, onFold] = useFolded();
+  const problems = state === undefined ? [] : problemsOf(state);
+  const stacks = state === undefined ? [] : listedStacks(state, usage, choice);
+  const listedIDs = stacks.flatMap(({ stack, services }) =>
+    folded.has(stack) ? [] : services.map(({ ID }) => ID),
+  );
+  useKeys({ state, listedIDs });
+  const service = serviceID === undefined ? undefined : state?.services[serviceID];
+  const shared = state && { state, usage, chosen: serviceID };
   return (
     <>
-      <header class="top">
-        <h1>Weft</h1>
-        <Summary {...stream} />
-        <search>
-          <input
-            ref={search}
-            type="search"
-            placeholder="Search ( / )"
-            aria-label="Search services and nodes"
-            value={choice.text}
-            onInput={({ currentTarget }) => setChoice({ ...choice, text: currentTarget.value })}
-          />
-          <Select
-            label="Show"
-            words={SHOWN}
-            value={choice.shown}
-            onChange={(shown) => setChoice({ ...choice, shown })}
-          />
-          <Select
-            label="Sort by"
-            words={SORTS}
-            value={choice.sort}
-            onChange={(sort) => setChoice({ ...choice, sort })}
-          />
-        </search>
-      </header>
-      {state !== undefined && (
-        <main
-          class={service === undefined ? "" : "split"}
-          data-outdated={stream.problem !== undefined}
-        >
-          <div>
-            <NodeMap state={state} chosen={chosen} text={choice.text} onChoose={choose} />
-            <ServiceTable state={state} choice={choice} chosen={chosen} onChoose={choose} />
+      <TopBar
+        state={state}
+        verdict={verdictOf(view, problems)}
+        choice={choice}
+        onChoice={setChoice}
+      />
+      <Notice {...view} />
+      {shared !== undefined && (
+        <main data-outdated={outdated !== undefined}>
+          <div class="overview">
+            <ProblemList problems={problems} isNamed />
+            <NodeMap
+              {...shared}
+              text={choice.text}
+              onSearch={(text) => setChoice({ ...choice, text })}
+            />
+            <ServiceTable {...shared} stacks={stacks} folded={folded} onFold={onFold} />
+            {usage.problem !== undefined && (
+              <small>CPU and memory are unknown: {usage.problem}</small>
+            )}
           </div>
           {service !== undefined && (
-            <ServiceDetail
-              key={service.ID}
-              service={service}
-              state={state}
-              onClose={() => choose(undefined)}
-            />
+            <ServiceDetail key={service.ID} {...shared} service={service} />
           )}
         </main>
+      )}
+      {state !== undefined && serviceID !== undefined && taskID !== undefined && (
+        <LogDialog
+          key={taskID}
+          taskID={taskID}
+          state={state}
+          isOutdated={outdated !== undefined}
+          onClose={() => location.replace(linkTo(serviceID))}
+        />
       )}
     </>
   );
 }
 
-function Summary({ state, problem }: ClusterStream) {
-  if (state === undefined) return <p role="status">{problem ?? "Connecting…"}</p>;
-  const nodes = Object.values(state.nodes);
-  const services = Object.values(state.services);
-  const ready = nodes.filter(({ State }) => State === "ready").length;
-  const troubled = services.filter(hasProblem).length;
+/** Says why the page cannot be trusted. */
+function Notice({ state, outdated }: ClusterView) {
+  if (outdated !== undefined) {
+    return (
+      <p role="alert" class="notice failing">
+        {state !== undefined && (
+          <strong>The page shows the state at {clockText(state.at)}. </strong>
+        )}
+        {outdated}
+      </p>
+    );
+  }
+  const services = Object.values(state?.services ?? {});
+  if (!services.some(({ Condition }) => Condition === "unknown")) return null;
   return (
-    <p role="status" class={problem === undefined ? "" : "alarm"}>
-      {problem !== undefined && `${problem} Last seen: `}
-      {ready} of {nodes.length} nodes ready, {services.length} services
-      {troubled > 0 && `, ${troubled} with missing tasks`}
+    <p role="alert" class="notice warning">
+      The leader runs an older Weft, which does not report whether services work.
     </p>
   );
 }
 
-interface SelectProps<Word extends string> {
-  readonly label: string;
-  readonly words: readonly Word[];
-  readonly value: Word;
-  readonly onChange: (word: Word) => void;
-}
-
-function Select<Word extends string>({ label, words, value, onChange }: SelectProps<Word>) {
-  return (
-    <label>
-      {label}{" "}
-      <select
-        value={value}
-        onChange={({ currentTarget }) => {
-          const word = words[currentTarget.selectedIndex];
-          if (word !== undefined) onChange(word);
-        }}
-      >
-        {words.map((word) => (
-          <option key={word}>{word}</option>
-        ))}
-      </select>
-    </label>
-  );
-}
-
-/** The chosen service is in the address, so that a reload and the back button keep it. */
-function useChosenService() {
-  const read = () => location.hash.slice(1) || undefined;
-  const [chosen, setChosen] = useState(read);
-  useEffect(() => {
-    const follow = () => setChosen(read());
-    addEventListener("hashchange", follow);
-    return () => removeEventListener("hashchange", follow);
-  }, []);
-  const choose = (serviceID: string | undefined) => {
-    location.hash = serviceID ?? "";
+/** The stacks whose services are hidden, and a function that hides or shows one. */
+function useFolded() {
+  const [folded, setFolded] = useState<ReadonlySet<string>>(new Set());
+  const toggle = (stack: string) => {
+    const next = new Set(folded);
+    if (!next.delete(stack)) next.add(stack);
+    setFolded(next);
   };
-  return [chosen, choose] as const;
-}
-
-/** "/" goes to the search, Escape closes the chosen service. */
-function useKeys(onEscape: () => void) {
-  const search = useRef<HTMLInputElement>(null);
-  useEffect(() => {
-    const onKey = (event: KeyboardEvent) => {
-      if (event.key === "Escape") onEscape();
-      if (event.key !== "/" || event.target === search.current) return;
-      search.current?.focus();
-      event.preventDefault();
-    };
-    addEventListener("keydown", onKey);
-    return () => removeEventListener("keydown", onKey);
-  }, []);
-  return search;
+  return [folded, toggle] as const;
 }
 
 render(<Page />, document.body);

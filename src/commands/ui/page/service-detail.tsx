@@ -1,112 +1,118 @@
-/** One service: its update, its traffic, which node sends clients to which task, and its tasks. */
+/** One service: its problems, its tasks, its traffic, and which node sends clients to which task. */
 import { useState } from "preact/hooks";
-import type { OverviewService, OverviewTask } from "../../../daemon/api/weft/overview-answer.ts";
-import type { UIState } from "../ui-state.ts";
+import type { OverviewTask } from "../../../daemon/api/weft/overview-answer.ts";
+import type { ClusterUsage, UIService, UIState } from "../ui-state.ts";
 import { FlowTable } from "./flow-table.tsx";
-import { agoText, bytesText, rateText } from "./format.ts";
+import { agoText, bytesText, countText, rateText, updateText } from "./format.ts";
+import { endedTasks, tasksOfService, toneOfService } from "./looks.ts";
 import { PacketTrace, type TraceRequest } from "./packet-trace.tsx";
+import { ProblemList } from "./problem-list.tsx";
+import { problemsOfService } from "./problems.ts";
+import { NOTHING_CHOSEN } from "./route.ts";
 import { portKeyOf } from "./service-list.ts";
-import { endedTasks, lookOf, SYMBOLS } from "./task-look.ts";
+import { TaskTable } from "./task-table.tsx";
+import { ToneMark } from "./tone-mark.tsx";
 import { TrafficChart } from "./traffic-chart.tsx";
 
-const TASKS_SHOWN = 100;
+const MARKS_LISTED = 4;
 
 export interface ServiceDetailProps {
-  readonly service: OverviewService;
+  readonly service: UIService;
   readonly state: UIState;
-  readonly onClose: () => void;
+  readonly usage: ClusterUsage;
 }
 
-export function ServiceDetail({ service, state, onClose }: ServiceDetailProps) {
+export function ServiceDetail({ service, state, usage }: ServiceDetailProps) {
   const [asked, setAsked] = useState<TraceRequest>();
-  const { Update } = service;
-  const tasks = Object.values(state.tasks)
-    .filter(({ ServiceID }) => ServiceID === service.ID)
-    .sort((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0) || b.Since.localeCompare(a.Since));
+  const tasks = tasksOfService(service.ID, state);
+  const tone = toneOfService(service);
   return (
-    <aside aria-label={`Service ${service.Name}`}>
+    <aside aria-label={`Service ${service.Name}`} class="card">
       <header>
         <h2>{service.Name}</h2>
-        <button type="button" onClick={onClose}>
+        <span class={`pill ${tone}`}>
+          <ToneMark tone={tone} /> {service.Condition}
+        </span>
+        <a class="button" href={NOTHING_CHOSEN}>
           Close
-        </button>
+        </a>
       </header>
-      <p>
-        {service.Image}, {service.Mode}, {service.Running} of {service.Desired} tasks run
-      </p>
-      {Update !== undefined && (
-        <p class="message">
-          {Update.State.replaceAll("_", " ")}: {Update.Message}
-        </p>
-      )}
-      <Charts service={service} state={state} />
-      <FlowTable service={service} state={state} onTrace={setAsked} />
-      {asked !== undefined && <PacketTrace key={JSON.stringify(asked)} request={asked} />}
-      <h3>Tasks</h3>
-      <ul class="list">
-        {tasks.slice(0, TASKS_SHOWN).map((task) => (
-          <TaskLine key={task.ID} task={task} state={state} />
-        ))}
-      </ul>
-      {tasks.length > TASKS_SHOWN && <p>and {tasks.length - TASKS_SHOWN} more</p>}
+      <div class="content">
+        <ProblemList problems={problemsOfService(service, state)} isNamed={false} />
+        <Facts service={service} />
+        <TaskTable tasks={tasks} state={state} usage={usage} />
+        <FlowTable service={service} state={state} onTrace={setAsked} />
+        {asked !== undefined && <PacketTrace key={JSON.stringify(asked)} request={asked} />}
+        <Charts service={service} state={state} tasks={tasks} />
+      </div>
     </aside>
   );
 }
 
-function Charts({ service, state }: Pick<ServiceDetailProps, "service" | "state">) {
+function Facts({ service }: Pick<ServiceDetailProps, "service">) {
+  const { Mode, Summary, Restarts, Image, Ports, Update } = service;
+  const ports = Ports.map(
+    (port) =>
+      `${port.PublishedPort} → ${port.TargetPort}/${port.Protocol}${port.Mode === "host" ? " (host)" : ""}`,
+  );
+  const facts = {
+    Tasks: [Summary, Mode, Restarts > 0 && countText(Restarts, "restart")]
+      .filter(Boolean)
+      .join(" · "),
+    Image,
+    Ports: ports.join(", "),
+    Update: Update === undefined ? "" : updateText(Update),
+  };
+  return (
+    <dl>
+      {Object.entries(facts)
+        .filter(([, text]) => text !== "")
+        .map(([name, text]) => (
+          <div key={name}>
+            <dt>{name}</dt>
+            <dd>{text}</dd>
+          </div>
+        ))}
+    </dl>
+  );
+}
+
+interface ChartsProps extends Pick<ServiceDetailProps, "service" | "state"> {
+  readonly tasks: readonly OverviewTask[];
+}
+
+function Charts({ service, state, tasks }: ChartsProps) {
   const ports = service.Ports.map(portKeyOf);
-  if (ports.length === 0) return <p class="none">It publishes no port.</p>;
   const marks = state.marks.filter(({ Kind, ID }) => Kind === "node" || ID === service.ID);
-  const shared = { ports, marks, now: state.at, steps: state.steps, width: 460, height: 130 };
+  const shared = { marks, now: state.at };
+  const traffic = { ...shared, ports, steps: state.steps };
+  const counts = {
+    ...shared,
+    steps: endedTasks(tasks),
+    field: 0,
+    isCount: true,
+    format: String,
+  } as const;
   return (
-    <>
-      <h3>Connections per second, last 15 minutes</h3>
-      <TrafficChart {...shared} field={0} format={rateText} label="connections per second" />
-      <h3>Bytes per second</h3>
-      <TrafficChart {...shared} field={1} format={bytesText} label="bytes per second" />
-      <TaskCharts service={service} state={state} />
-      {marks.length > 0 && (
-        <ul class="list marks">
-          {marks.slice(-5).map(({ At, Kind, Name, State }) => (
-            <li key={`${At} ${Name}`}>
-              {Kind === "node" ? "┆" : "│"} {agoText(new Date(At).toISOString(), state.at)} ago:{" "}
-              {Kind} {Name} {State.replaceAll("_", " ")}
-            </li>
-          ))}
-        </ul>
-      )}
-    </>
-  );
-}
-
-/** Tasks that failed, and tasks that drained and ended, in each quarter of a minute. */
-function TaskCharts({ service, state }: Pick<ServiceDetailProps, "service" | "state">) {
-  const steps = endedTasks(
-    Object.values(state.tasks).filter(({ ServiceID }) => ServiceID === service.ID),
-  );
-  const shared = { steps, now: state.at, field: 0, isCount: true, width: 220, height: 70 } as const;
-  return (
-    <div class="pair">
-      <div>
-        <h3>Failed tasks</h3>
-        <TrafficChart {...shared} ports={["failed"]} format={String} label="failed tasks" />
+    <section>
+      <h3>Last 15 minutes</h3>
+      <div class="charts">
+        {ports.length > 0 && (
+          <>
+            <TrafficChart {...traffic} field={0} format={rateText} label="Connections per second" />
+            <TrafficChart {...traffic} field={1} format={bytesText} label="Bytes per second" />
+          </>
+        )}
+        <TrafficChart {...counts} ports={["failed"]} label="Failed tasks" tone="failing" />
+        <TrafficChart {...counts} ports={["ended"]} label="Drained or completed tasks" />
       </div>
-      <div>
-        <h3>Drained tasks</h3>
-        <TrafficChart {...shared} ports={["ended"]} format={String} label="drained tasks" />
-      </div>
-    </div>
-  );
-}
-
-function TaskLine({ task, state }: { readonly task: OverviewTask; readonly state: UIState }) {
-  const look = lookOf(task);
-  return (
-    <li class={look}>
-      <span aria-hidden="true">{SYMBOLS[look]}</span> {look}
-      {task.Slot === undefined ? "" : ` ${task.Slot}`} on{" "}
-      {state.nodes[task.NodeID]?.Hostname ?? "no node"}, {agoText(task.Since, state.at)}
-      {task.Message === "started" ? "" : `: ${task.Message}`}
-    </li>
+      <ul class="marks">
+        {marks.slice(-MARKS_LISTED).map(({ At, Kind, Name, State }) => (
+          <li key={`${At} ${Name}`} class={`of-${Kind}`}>
+            {agoText(At, state.at)} ago: {Kind} {Name} {State.replaceAll("_", " ")}
+          </li>
+        ))}
+      </ul>
+    </section>
   );
 }

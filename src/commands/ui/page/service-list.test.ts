@@ -1,75 +1,80 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { bytesText, rateText } from "./format.ts";
-import { listedServices } from "./service-list.ts";
-import { endedTasks, isOnMap, lookOf } from "./task-look.ts";
+import { aCause, aNode, aService, aTask, stateWith } from "../testing/ui-objects.ts";
+import { NO_USAGE } from "../ui-state.ts";
+import { mappedNodes } from "./node-list.ts";
+import { type ListChoice, listedStacks, neighbourOf } from "./service-list.ts";
 
-const service = (Name: string, PublishedPort: number, change = {}) => ({
-  ID: Name,
-  Name,
-  Image: `registry/${Name}:1`,
-  Mode: "replicated",
-  Running: 2,
-  Desired: 2,
-  Ports: [{ Protocol: "tcp", PublishedPort, TargetPort: 80, Mode: "ingress" }],
-  ...change,
+const at = (PublishedPort: number, Protocol = "tcp") => ({
+  Ports: [{ Protocol, PublishedPort, TargetPort: 80, Mode: "ingress" }],
 });
 
 const STATE = {
-  services: Object.fromEntries(
-    [
-      service("web10", 80),
-      service("web2", 8080, { Running: 1 }),
-      service("db", 5432, { Update: { State: "updating", Message: "" } }),
-    ].map((one) => [one.ID, one]),
+  ...stateWith(
+    aService("web10", { Stack: "shop", ...at(80), Restarts: 1 }),
+    aService("web2", { Stack: "shop", ...at(8080), Condition: "failing" }),
+    aService("db", { ...at(5432, "udp"), Update: { State: "updating", Message: "" } }),
+    aService("graphs", { Stack: "monitoring", Image: "node:22", Restarts: 4 }),
+    aNode("n1"),
+    aNode("n10"),
+    aNode("n2", { State: "down", Causes: [aCause("heartbeat failure")] }),
+    aTask("a", { ServiceID: "db" }),
+    aTask("b", { ServiceID: "web2", NodeID: "n10" }),
+    aTask("c", { ServiceID: "web10", State: "shutdown" }),
+    aTask("d", { ServiceID: "graphs", State: "failed" }),
   ),
-  rates: { "tcp/8080": [1, 10], "tcp/5432": [9, 5] },
-} as never;
+  rates: { "tcp/8080": [1, 10], "udp/5432": [9, 5] },
+} as const;
+const USAGE = { ...NO_USAGE, services: { web10: { CPUPercent: 3 }, db: { MemoryBytes: 5 } } };
 
-test("services are found by name, image and port, and sorted as people count", () => {
-  const list = (choice = {}) =>
-    listedServices(STATE, { text: "", shown: "all", sort: "name", ...choice }).map(({ ID }) => ID);
-  assert.deepEqual(list(), ["db", "web2", "web10"]);
-  assert.deepEqual(list({ text: "WEB :80" }), ["web2", "web10"]);
-  assert.deepEqual(list({ text: "registry/db" }), ["db"]);
-  assert.deepEqual(list({ shown: "with problems" }), ["web2"]);
-  assert.deepEqual(list({ shown: "updating" }), ["db"]);
-  assert.deepEqual(list({ sort: "connections" }), ["db", "web2", "web10"]);
-  assert.deepEqual(list({ sort: "traffic" }), ["web2", "db", "web10"]);
+function list(choice: Partial<ListChoice> = {}): string {
+  return listedStacks(STATE, USAGE, { text: "", shown: "all", sort: "name", ...choice })
+    .map(({ stack, services }) => `${stack}(${services.map(({ ID }) => ID).join(" ")})`)
+    .join(" ");
+}
+
+test("services are grouped by stack, and sorted as people count", () => {
+  assert.equal(list(), "monitoring(graphs) shop(web2 web10) (db)");
 });
 
-test("a failed task stays on the map for a minute, and a draining one until it ends", () => {
-  const task = (State: string, DesiredState = "running", Since = "1970-01-01T00:00:00Z") =>
-    ({ State, DesiredState, Since }) as never;
-  assert.equal(lookOf(task("running", "shutdown")), "draining");
-  assert.ok(isOnMap(task("running", "shutdown"), 9e9));
-  assert.ok(isOnMap(task("failed", "shutdown"), 59_000));
-  assert.ok(!isOnMap(task("failed", "shutdown"), 61_000));
-  assert.ok(!isOnMap(task("complete"), 0));
+test("in another order, a stack stands where its first service does", () => {
+  assert.equal(list({ sort: "connections" }), "(db) shop(web2 web10) monitoring(graphs)");
+  assert.equal(list({ sort: "traffic" }), "shop(web2 web10) (db) monitoring(graphs)");
+  assert.equal(list({ sort: "restarts" }), "monitoring(graphs) shop(web10 web2) (db)");
+  assert.equal(list({ sort: "CPU" }), "shop(web10 web2) monitoring(graphs) (db)");
+  assert.equal(list({ sort: "memory" }), "(db) monitoring(graphs) shop(web2 web10)");
 });
 
-test("numbers fit their columns", () => {
-  assert.deepEqual([0, 999, 1_500, 123_456_789].map(bytesText), [
-    "0 B",
-    "999 B",
-    "1.5 kB",
-    "123 MB",
-  ]);
-  assert.deepEqual([0, 0.34, 12.3, 1_234].map(rateText), ["0", "0.3", "12", "1.2k"]);
+test("services are found by name, stack, image, port, node and state", () => {
+  assert.equal(list({ text: "WEB :80" }), "shop(web2 web10)");
+  assert.equal(list({ text: "monitor" }), "monitoring(graphs)");
+  assert.equal(list({ text: "/udp" }), "(db)");
+  assert.equal(list({ text: "node:n1" }), "monitoring(graphs) (db)");
+  assert.equal(list({ text: "node:22" }), "monitoring(graphs)");
+  assert.equal(list({ shown: "with problems" }), "shop(web2)");
+  assert.equal(list({ shown: "updating" }), "(db)");
 });
 
-test("failed and drained tasks are counted in steps of 15 seconds", () => {
-  const task = (State: string, second: number) =>
-    ({ State, DesiredState: "shutdown", Since: new Date(second * 1_000).toISOString() }) as never;
-  const tasks = [
-    task("failed", 1),
-    task("failed", 14),
-    task("shutdown", 14),
-    task("failed", 15),
-    task("running", 1),
-  ];
-  assert.deepEqual(endedTasks(tasks), [
-    { at: 0, ports: { failed: [2, 0], ended: [1, 0] } },
-    { at: 15_000, ports: { failed: [1, 0] } },
-  ]);
+test("nodes and tasks with problems come first, and only a search for a node hides others", () => {
+  const map = (text: string) =>
+    mappedNodes(STATE, text)
+      .map(({ node, tasks }) => `${node.ID}(${tasks.map(({ id }) => id).join(" ")})`)
+      .join(" ");
+  assert.equal(map(""), "n2() n1(d a) n10(b)");
+  assert.equal(map("web"), map(""));
+  assert.equal(map("node:n1"), "n1(d a)");
+});
+
+test("the arrow keys begin at an end of the list, and stop at the other", () => {
+  const ids = ["a", "b", "c"];
+  const from = [undefined, "a", "c", "hidden"];
+  assert.deepEqual(
+    from.map((id) => neighbourOf(ids, id, 1)),
+    ["a", "b", "c", "a"],
+  );
+  assert.deepEqual(
+    from.map((id) => neighbourOf(ids, id, -1)),
+    ["c", "a", "b", "c"],
+  );
+  assert.equal(neighbourOf([], "a", 1), undefined);
 });

@@ -1,9 +1,19 @@
 /** Which services the page lists, and in which order. Pure. */
-import type { OverviewService } from "../../../daemon/api/weft/overview-answer.ts";
-import type { Carried, UIState } from "../ui-state.ts";
+import type { Carried, ClusterUsage, UIService, UIState } from "../ui-state.ts";
+import { inOrder } from "./format.ts";
+import { isOnMap } from "./looks.ts";
+import { hasProblem } from "./problems.ts";
 
 export const SHOWN = ["all", "with problems", "updating"] as const;
-export const SORTS = ["name", "connections", "traffic", "tasks"] as const;
+export const SORTS = [
+  "name",
+  "restarts",
+  "CPU",
+  "memory",
+  "connections",
+  "traffic",
+  "tasks",
+] as const;
 
 export interface ListChoice {
   readonly text: string;
@@ -11,20 +21,22 @@ export interface ListChoice {
   readonly sort: (typeof SORTS)[number];
 }
 
-export function hasProblem({ Mode, Running, Desired, Update }: OverviewService): boolean {
-  return (Mode !== "job" && Running < Desired) || (Update?.State.endsWith("paused") ?? false);
+export interface StackGroup {
+  /** Empty for the services without a stack. */
+  readonly stack: string;
+  readonly services: readonly UIService[];
 }
 
-export function isUpdating({ Update }: OverviewService): boolean {
+export function isUpdating({ Update }: UIService): boolean {
   return Update?.State === "updating" || Update?.State === "rollback_started";
 }
 
 /** "tcp/8080", the key of what a port carries. */
-export function portKeyOf(port: OverviewService["Ports"][number]): string {
+export function portKeyOf(port: UIService["Ports"][number]): string {
   return `${port.Protocol}/${port.PublishedPort}`;
 }
 
-export function rateOf(service: OverviewService, rates: UIState["rates"]): Carried {
+export function rateOf(service: UIService, rates: UIState["rates"]): Carried {
   let [connections, bytes] = [0, 0];
   for (const port of service.Ports) {
     const rate = rates[portKeyOf(port)] ?? [0, 0];
@@ -34,25 +46,81 @@ export function rateOf(service: OverviewService, rates: UIState["rates"]): Carri
   return [connections, bytes];
 }
 
-/** The text is looked for in the name, the image and the ports. */
-export function listedServices(state: UIState, choice: ListChoice): readonly OverviewService[] {
-  const words = choice.text.toLowerCase().split(/\s+/).filter(Boolean);
-  const found = Object.values(state.services).filter((service) => {
-    if (choice.shown === "with problems" && !hasProblem(service)) return false;
-    if (choice.shown === "updating" && !isUpdating(service)) return false;
-    const ports = service.Ports.map(({ PublishedPort }) => `:${PublishedPort}`).join(" ");
-    const text = `${service.Name} ${service.Image} ${ports}`.toLowerCase();
-    return words.every((word) => text.includes(word));
-  });
-  const weight = (service: OverviewService): number => {
-    if (choice.sort === "tasks") return -service.Running;
-    const [connections, bytes] = rateOf(service, state.rates);
-    return choice.sort === "name" ? 0 : choice.sort === "traffic" ? -bytes : -connections;
-  };
-  const weights = new Map(found.map((service) => [service, weight(service)]));
-  return found.sort(
+/** Each stack stands where its first service sorts. By name, the services without a stack come last. */
+export function listedStacks(
+  state: UIState,
+  usage: ClusterUsage,
+  choice: ListChoice,
+): readonly StackGroup[] {
+  const weighted = foundServices(state, choice).map((service) => ({
+    service,
+    stack: service.Stack ?? "",
+    weight: WEIGHTS[choice.sort](service, state, usage),
+  }));
+  weighted.sort(
     (a, b) =>
-      (weights.get(a) ?? 0) - (weights.get(b) ?? 0) ||
-      a.Name.localeCompare(b.Name, "en", { numeric: true }),
+      b.weight - a.weight ||
+      Number(a.stack === "") - Number(b.stack === "") ||
+      inOrder(a.stack, b.stack) ||
+      inOrder(a.service.Name, b.service.Name),
   );
+  return Array.from(
+    Map.groupBy(weighted, ({ stack }) => stack),
+    ([stack, members]) => ({ stack, services: members.map(({ service }) => service) }),
+  );
+}
+
+type Weight = (service: UIService, state: UIState, usage: ClusterUsage) => number;
+
+const WEIGHTS: Readonly<Record<ListChoice["sort"], Weight>> = {
+  name: () => 0,
+  restarts: ({ Restarts }) => Restarts,
+  CPU: ({ ID }, _, usage) => usage.services[ID]?.CPUPercent ?? 0,
+  memory: ({ ID }, _, usage) => usage.services[ID]?.MemoryBytes ?? 0,
+  connections: (service, { rates }) => rateOf(service, rates)[0],
+  traffic: (service, { rates }) => rateOf(service, rates)[1],
+  tasks: ({ Running }) => Running,
+};
+
+/** The search word for the services with a task on that node. */
+export function nodeWord(hostname: string): string {
+  return `node:${hostname}`.toLowerCase();
+}
+
+export function wordsOf(text: string): readonly string[] {
+  return text.toLowerCase().split(/\s+/).filter(Boolean);
+}
+
+/** Each word must be a `nodeWord`, or part of the name, the stack, the image or a port. */
+function foundServices(state: UIState, { text, shown }: ListChoice): readonly UIService[] {
+  const words = wordsOf(text).map((word) => ({ word, onNode: servicesOnNode(word, state) }));
+  return Object.values(state.services).filter((service) => {
+    if (shown === "with problems" && !hasProblem(service)) return false;
+    if (shown === "updating" && !isUpdating(service)) return false;
+    const { ID, Name, Stack = "", Image, Ports } = service;
+    const ports = Ports.map(({ PublishedPort, Protocol }) => `:${PublishedPort}/${Protocol}`);
+    const described = [Name, Stack, Image, ...ports].join(" ").toLowerCase();
+    return words.every(({ word, onNode }) => onNode?.has(ID) ?? described.includes(word));
+  });
+}
+
+/** Undefined if the word names no node. An image's name can look the same, as "node:22" does. */
+function servicesOnNode(word: string, state: UIState): ReadonlySet<string> | undefined {
+  const nodes = Object.values(state.nodes).filter(({ Hostname }) => nodeWord(Hostname) === word);
+  if (nodes.length === 0) return undefined;
+  const tasks = Object.values(state.tasks).filter(
+    (task) => nodes.some(({ ID }) => ID === task.NodeID) && isOnMap(task, state.at),
+  );
+  return new Set(tasks.map(({ ServiceID }) => ServiceID));
+}
+
+/** The ID after or before the chosen one. Without a chosen one it is the first or the last. */
+export function neighbourOf(
+  ids: readonly string[],
+  chosen: string | undefined,
+  step: 1 | -1,
+): string | undefined {
+  const index = chosen === undefined ? -1 : ids.indexOf(chosen);
+  if (index === -1) return ids.at(step === 1 ? 0 : -1);
+  return ids[index + step] ?? chosen;
 }

@@ -1,101 +1,162 @@
-/** The list of services, with search, filter and order. */
-import { useEffect, useRef, useState } from "preact/hooks";
-import type { OverviewService } from "../../../daemon/api/weft/overview-answer.ts";
-import type { UIState } from "../ui-state.ts";
-import { bytesText, rateText } from "./format.ts";
+/** The services, grouped by stack. */
+import { memo } from "preact/compat";
+import { useEffect, useRef } from "preact/hooks";
+import { HISTORY_STEPS } from "../../../shared/mesh/traffic-history.ts";
+import type { ClusterUsage, UIService, UIState } from "../ui-state.ts";
+import { SPARKLINE_HEIGHT, sparklineOf } from "./chart-points.ts";
 import {
-  hasProblem,
-  isUpdating,
-  type ListChoice,
-  listedServices,
-  portKeyOf,
-  rateOf,
-} from "./service-list.ts";
-import { TrafficChart } from "./traffic-chart.tsx";
+  countText,
+  cpuText,
+  imageText,
+  memoryText,
+  portsText,
+  rateText,
+  stackPrefix,
+  tasksText,
+} from "./format.ts";
+import { toneOfService } from "./looks.ts";
+import { hasProblem } from "./problems.ts";
+import { linkTo } from "./route.ts";
+import { isUpdating, portKeyOf, rateOf, type StackGroup } from "./service-list.ts";
+import { ToneMark } from "./tone-mark.tsx";
+
+/** Each head with the class of its column. Narrow tables leave some columns out. */
+const COLUMNS = {
+  Service: "name",
+  State: "state",
+  Tasks: "count number",
+  Restarts: "restarts number",
+  CPU: "cpu number",
+  Memory: "memory number",
+  Image: "image",
+  Ports: "ports",
+  "Conn/s": "rate number",
+};
 
 export interface ServiceTableProps {
   readonly state: UIState;
-  readonly choice: ListChoice;
+  readonly usage: ClusterUsage;
+  readonly stacks: readonly StackGroup[];
+  readonly folded: ReadonlySet<string>;
   readonly chosen: string | undefined;
-  readonly onChoose: (serviceID: string) => void;
+  readonly onFold: (stack: string) => void;
 }
 
-export function ServiceTable({ state, choice, chosen, onChoose }: ServiceTableProps) {
-  const services = listedServices(state, choice);
-  const onKeyDown = (event: KeyboardEvent) => {
-    const step = { ArrowDown: "nextElementSibling", ArrowUp: "previousElementSibling" }[event.key];
-    if (step === undefined || !(event.target instanceof Element)) return;
-    const row = event.target.closest("li")?.[step as "nextElementSibling"];
-    row?.querySelector("button")?.focus();
-    event.preventDefault();
-  };
+export function ServiceTable(props: ServiceTableProps) {
+  const { state, stacks } = props;
+  const isEmpty = Object.keys(state.services).length === 0;
   return (
-    <section aria-label="Services">
-      {services.length === 0 && <p class="none">No service matches.</p>}
-      <ul class="services" onKeyDown={onKeyDown}>
-        {services.map((service) => (
-          <ServiceRow
-            key={service.ID}
-            service={service}
-            state={state}
-            onChoose={onChoose}
-            isChosen={service.ID === chosen}
-          />
+    <section aria-label="Services" class="services card">
+      <table>
+        <thead>
+          <tr>
+            {Object.entries(COLUMNS).map(([head, classes]) => (
+              <th key={head} scope="col" class={classes}>
+                {head}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        {stacks.map((group) => (
+          <Stack key={group.stack} {...props} {...group} />
         ))}
-      </ul>
+      </table>
+      {stacks.length === 0 && (
+        <p class="none">{isEmpty ? "The cluster has no services." : "No service matches."}</p>
+      )}
     </section>
   );
 }
 
-interface ServiceRowProps {
-  readonly service: OverviewService;
-  readonly state: UIState;
-  readonly isChosen: boolean;
-  readonly onChoose: (serviceID: string) => void;
-}
-
-function ServiceRow({ service, state, isChosen, onChoose }: ServiceRowProps) {
-  const [row, isSeen] = useSeen();
-  const [connections, bytes] = rateOf(service, state.rates);
-  const ports = service.Ports.map(portKeyOf);
+function Stack(props: ServiceTableProps & StackGroup) {
+  const { state, usage, stack, services, chosen, onFold } = props;
+  const isFolded = props.folded.has(stack);
+  const troubled = services.filter(hasProblem).length;
   return (
-    <li ref={row} class={hasProblem(service) ? "troubled" : ""}>
-      <button type="button" aria-pressed={isChosen} onClick={() => onChoose(service.ID)}>
-        <strong>{service.Name}</strong>
-        <span class="replicas" title="running / wanted">
-          {service.Running}/{service.Desired}
-        </span>
-        <span class="ports">{service.Ports.map((port) => `:${port.PublishedPort}`).join(" ")}</span>
-        <span class="update">{isUpdating(service) ? service.Update?.State : ""}</span>
-        <span class="rate">{ports.length > 0 && `${rateText(connections)} conn/s`}</span>
-        <span class="rate">{ports.length > 0 && `${bytesText(bytes)}/s`}</span>
-        {isSeen && ports.length > 0 && (
-          <TrafficChart
-            ports={ports}
-            field={0}
-            width={110}
-            height={24}
-            now={state.at}
-            steps={state.steps}
-            label={`connections to ${service.Name} in the last 15 minutes`}
-          />
-        )}
-      </button>
-    </li>
+    <tbody>
+      {(stack !== "" || props.stacks.length > 1 || isFolded) && (
+        <tr class="stack">
+          <th scope="rowgroup">
+            <button type="button" aria-expanded={!isFolded} onClick={() => onFold(stack)}>
+              {stack || "No stack"} <small>{countText(services.length, "service")}</small>
+              {troubled > 0 && <small class="failing toned">{troubled} with problems</small>}
+            </button>
+          </th>
+        </tr>
+      )}
+      {!isFolded &&
+        services.map((service) => {
+          const { CPUPercent, MemoryBytes } = usage.services[service.ID] ?? {};
+          const ports = service.Ports.map(portKeyOf);
+          const series = { ports, now: state.at, steps: state.steps, field: 0 } as const;
+          return (
+            <ServiceRow
+              key={service.ID}
+              service={service}
+              isChosen={service.ID === chosen}
+              cpu={cpuText(CPUPercent)}
+              memory={memoryText(MemoryBytes)}
+              rate={ports.length === 0 ? "" : rateText(rateOf(service, state.rates)[0])}
+              sparkline={ports.length === 0 ? "" : sparklineOf(series)}
+            />
+          );
+        })}
+    </tbody>
   );
 }
 
-/** Charts of a thousand rows would cost more than the rest of the page: only rows on the screen have one. */
-function useSeen() {
-  const element = useRef<HTMLLIElement>(null);
-  const [isSeen, setSeen] = useState(false);
-  useEffect(() => {
-    if (element.current === null) return;
-    const observer = new IntersectionObserver((entries) => {
-      setSeen(entries.at(-1)?.isIntersecting ?? false);
-    });
-    observer.observe(element.current);
-    return () => observer.disconnect();
-  }, []);
-  return [element, isSeen] as const;
+interface ServiceRowProps {
+  readonly service: UIService;
+  readonly isChosen: boolean;
+  readonly cpu: string;
+  readonly memory: string;
+  readonly rate: string;
+  readonly sparkline: string;
 }
+
+/** A row gets its figures as text, so it is drawn again only when it looks different. */
+const ServiceRow = memo(function ServiceRow(props: ServiceRowProps) {
+  const { service, isChosen, cpu, memory, rate, sparkline } = props;
+  const { ID, Name, Condition, Summary, Causes, Restarts, Image } = service;
+  const tone = toneOfService(service);
+  const prefix = stackPrefix(service);
+  const row = useRef<HTMLTableRowElement>(null);
+  useEffect(() => {
+    if (isChosen) row.current?.scrollIntoView({ block: "nearest" });
+  }, [isChosen]);
+  return (
+    <tr ref={row} class={tone} aria-current={isChosen} onClick={() => location.assign(linkTo(ID))}>
+      <th scope="row" class="name" title={Name}>
+        <ToneMark tone={tone} label={Condition} />{" "}
+        <a href={linkTo(ID)}>
+          {prefix !== "" && <span class="prefix">{prefix}</span>}
+          {Name.slice(prefix.length)}
+        </a>
+      </th>
+      <td class="state" title={Causes[0]?.Problem ?? Summary}>
+        {Condition}
+        {Condition !== "updating" && isUpdating(service) && ", updating"}
+      </td>
+      <td class="count number" title={Summary}>
+        {tasksText(service)}
+      </td>
+      <td class={`restarts number ${Restarts === 0 ? "none" : ""}`}>{Restarts}</td>
+      <td class="cpu number">{cpu}</td>
+      <td class="memory number">{memory}</td>
+      <td class="image" title={Image}>
+        {imageText(Image)}
+      </td>
+      <td class="ports" title={portsText(service)}>
+        {portsText(service)}
+      </td>
+      <td class="rate number">
+        {sparkline !== "" && (
+          <svg viewBox={`0 0 ${HISTORY_STEPS} ${SPARKLINE_HEIGHT}`} aria-hidden="true">
+            <polyline points={sparkline} />
+          </svg>
+        )}
+        <span>{rate}</span>
+      </td>
+    </tr>
+  );
+});

@@ -1,66 +1,93 @@
 /** Charts of the last 15 minutes, drawn by uPlot. */
-import { useEffect, useRef } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import type { OverviewMark } from "../../../daemon/api/weft/overview-answer.ts";
-import { HISTORY_STEP_MS, HISTORY_STEPS } from "../../../shared/mesh/traffic-history.ts";
-import type { TrafficStep } from "../ui-state.ts";
+import { pointsOf, type Series } from "./chart-points.ts";
+import { clockText } from "./format.ts";
 
-export interface ChartProps {
+export interface ChartProps extends Series {
   readonly label: string;
-  readonly now: number;
-  readonly steps: readonly TrafficStep[];
-  readonly ports: readonly string[];
-  /** 0: connections, 1: bytes. */
-  readonly field: 0 | 1;
   readonly marks?: readonly OverviewMark[];
-  readonly format?: (value: number) => string;
-  /** Shows the sum of each step instead of a rate. */
-  readonly isCount?: boolean;
-  readonly width: number;
-  readonly height: number;
+  readonly format: (value: number) => string;
+  /** The class that gives the line its colour. */
+  readonly tone?: "failing";
 }
 
-/** Without `format` it has no axes. */
+const HEIGHT = 96;
+const COUNT_STEPS = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 5_000];
+
+/** The chart is as wide as its place. */
 export function TrafficChart(props: ChartProps) {
-  const { label, width, height, format } = props;
+  const { label, format, isCount, tone = "" } = props;
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);
   const marks = useRef<readonly OverviewMark[]>([]);
   marks.current = props.marks ?? [];
+  const isDark = useIsDark();
   useEffect(() => {
-    if (box.current === null) return;
-    const { color } = getComputedStyle(box.current);
+    const element = box.current;
+    if (element === null) return;
+    const { color, fontFamily } = getComputedStyle(element);
     const ink = getComputedStyle(document.body).color;
-    const grid = { stroke: withAlpha(ink, 0.15), width: 1 };
-    const axis = { stroke: ink, font: "12px system-ui", grid, ticks: { show: false } };
-    plot.current = new uPlot(
+    const grid = { stroke: withAlpha(ink, 0.1), width: 1 };
+    const font = `11px ${fontFamily}`;
+    const axis = { stroke: withAlpha(ink, 0.7), font, grid, gap: 4, ticks: { show: false } };
+    const clock = (seconds: number) => clockText(seconds * 1_000).slice(0, 5);
+    const drawn = new uPlot(
       {
-        width: Math.min(width, box.current.clientWidth),
-        height,
+        width: element.clientWidth,
+        height: HEIGHT,
+        padding: [8, 14, 0, 0],
         legend: { show: false },
         cursor: { show: false },
-        ...(format === undefined ? { padding: [1, 0, 1, 0] } : {}),
-        scales: { y: { range: (_, __, max) => [0, Math.max(max, 0.1)] } },
-        axes:
-          format === undefined
-            ? [{ show: false }, { show: false }]
-            : [
-                { ...axis, size: 24, incrs: [300], values: (_, times) => times.map(clockText) },
-                { ...axis, size: 64, values: (_, values) => values.map(format) },
-              ],
+        scales: { y: { range: (_, __, max) => [0, Math.max(max, 1)] } },
+        axes: [
+          { ...axis, size: 20, space: 36, incrs: [300, 600], values: (_, all) => all.map(clock) },
+          {
+            ...axis,
+            size: 50,
+            space: 22,
+            values: (_, all) => all.map(format),
+            ...(isCount ? { incrs: COUNT_STEPS } : {}),
+          },
+        ],
         series: [
           {},
-          { stroke: color, width: 1.5, fill: withAlpha(color, 0.2), points: { show: false } },
+          { stroke: color, width: 1.5, fill: withAlpha(color, 0.15), points: { show: false } },
         ],
-        hooks: { draw: [(drawn) => drawMarks(drawn, marks.current)] },
+        hooks: { draw: [(self) => drawMarks(self, marks.current, withAlpha(ink, 0.5))] },
       },
       [[], []],
-      box.current,
+      element,
     );
-    return () => plot.current?.destroy();
-  }, [width, height, format]);
+    plot.current = drawn;
+    const resize = () => drawn.setSize({ width: element.clientWidth, height: HEIGHT });
+    const observer = new ResizeObserver(resize);
+    observer.observe(element);
+    return () => {
+      observer.disconnect();
+      drawn.destroy();
+    };
+  }, [format, isCount, isDark]);
   useEffect(() => plot.current?.setData(pointsOf(props)));
-  return <div ref={box} class="chart" role="img" aria-label={label} />;
+  return (
+    <figure>
+      <figcaption>{label}</figcaption>
+      <div ref={box} class={`chart ${tone}`} role="img" aria-label={label} />
+    </figure>
+  );
+}
+
+/** A canvas keeps its colours when the system changes between light and dark, so the chart is made again. */
+function useIsDark(): boolean {
+  const [query] = useState(() => matchMedia("(prefers-color-scheme: dark)"));
+  const [isDark, setDark] = useState(query.matches);
+  useEffect(() => {
+    const follow = () => setDark(query.matches);
+    query.addEventListener("change", follow);
+    return () => query.removeEventListener("change", follow);
+  }, [query]);
+  return isDark;
 }
 
 /** `color` as getComputedStyle gives it: "rgb(28, 79, 143)". */
@@ -68,35 +95,12 @@ function withAlpha(color: string, alpha: number): string {
   return color.replace(/^rgb\((.*)\)$/, `rgba($1, ${alpha})`);
 }
 
-function clockText(seconds: number): string {
-  return new Date(seconds * 1_000).toTimeString().slice(0, 5);
-}
-
-/** The step in progress is shown once it is this old. Its rate is too inaccurate before. */
-const PROGRESS_MS_MIN = 3_000;
-
-/** Every step has a point, also those without traffic. */
-function pointsOf({ now, steps, ports, field, isCount }: ChartProps): [number[], number[]] {
-  const current = now - (now % HISTORY_STEP_MS);
-  const last = now - current < PROGRESS_MS_MIN ? current - HISTORY_STEP_MS : current;
-  const byTime = new Map(steps.map((step) => [step.at, step.ports]));
-  const times = Array.from(
-    { length: HISTORY_STEPS },
-    (_, n) => last - (HISTORY_STEPS - 1 - n) * HISTORY_STEP_MS,
-  );
-  const values = times.map((at) => {
-    const carried = byTime.get(at);
-    const sum = ports.reduce((total, port) => total + (carried?.[port]?.[field] ?? 0), 0);
-    return isCount === true ? sum : sum / (Math.min(HISTORY_STEP_MS, now - at) / 1_000);
-  });
-  return [times.map((at) => at / 1_000), values];
-}
-
 /** Updates are solid lines, node failures dashed ones. */
-function drawMarks(plot: uPlot, marks: readonly OverviewMark[]): void {
+function drawMarks(plot: uPlot, marks: readonly OverviewMark[], color: string): void {
   const { ctx, bbox } = plot;
   ctx.save();
-  ctx.strokeStyle = getComputedStyle(document.body).color;
+  ctx.strokeStyle = color;
+  ctx.lineWidth = devicePixelRatio;
   for (const { At, Kind } of marks) {
     const x = Math.round(plot.valToPos(At / 1_000, "x", true));
     if (x < bbox.left || x > bbox.left + bbox.width) continue;

@@ -1,0 +1,52 @@
+/** The page's keys. They work wherever the focus is, except in a list of choices and in a log. */
+import { useEffect, useRef } from "preact/hooks";
+import type { UIState } from "../ui-state.ts";
+import { newestTaskWithLog, tasksOfService } from "./looks.ts";
+import { linkTo, NOTHING_CHOSEN, routeOf } from "./route.ts";
+import { neighbourOf } from "./service-list.ts";
+
+interface KeyTargets {
+  readonly state: UIState | undefined;
+  /** The services in the list, from top to bottom. */
+  readonly listedIDs: readonly string[];
+}
+
+export function useKeys(targets: KeyTargets): void {
+  const latest = useRef(targets);
+  latest.current = targets;
+  useEffect(() => {
+    const onKey = (event: KeyboardEvent) => {
+      if (event.ctrlKey || event.metaKey || event.altKey) return;
+      if (event.target instanceof HTMLSelectElement) return;
+      if (handled(event, latest.current)) event.preventDefault();
+    };
+    addEventListener("keydown", onKey);
+    return () => removeEventListener("keydown", onKey);
+  }, []);
+}
+
+function handled({ key }: KeyboardEvent, { state, listedIDs }: KeyTargets): boolean {
+  if (document.querySelector("dialog[open]") !== null) return false;
+  const { serviceID } = routeOf(location.hash);
+  const search = document.querySelector("input");
+  const isTyping = document.activeElement === search;
+  if (key === "ArrowDown" || key === "ArrowUp" || (key === "Enter" && isTyping)) {
+    const next = neighbourOf(
+      listedIDs,
+      isTyping ? undefined : serviceID,
+      key === "ArrowUp" ? -1 : 1,
+    );
+    if (next === undefined) return false;
+    document.querySelector<HTMLElement>(`.services a[href="${linkTo(next)}"]`)?.focus();
+    // A walk through the list leaves no trail for the back button.
+    location.replace(linkTo(next));
+  } else if (key === "Escape" && serviceID !== undefined) {
+    location.assign(NOTHING_CHOSEN);
+  } else if (key === "/" && !isTyping) {
+    search?.select();
+  } else if (key === "l" && !isTyping && serviceID !== undefined && state !== undefined) {
+    const task = newestTaskWithLog(tasksOfService(serviceID, state));
+    if (task !== undefined) location.assign(linkTo(serviceID, task.ID));
+  } else return false;
+  return true;
+}

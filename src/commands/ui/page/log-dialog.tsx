@@ -1,0 +1,115 @@
+/** A task's log, followed while it is open. */
+import { memo } from "preact/compat";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import type { LogLine, LogMessage, UIState } from "../ui-state.ts";
+import { clockText } from "./format.ts";
+import { type LogView, logAfter, NO_LOG } from "./log-view.ts";
+import { hasEnded, lookOf, taskName } from "./looks.ts";
+import { ToneMark } from "./tone-mark.tsx";
+
+/** Lines that arrive within this time are drawn together. */
+const BATCH_MS = 100;
+/** The log scrolls with new lines while the reader is this close to its end. */
+const END_PIXELS = 24;
+
+export interface LogDialogProps {
+  readonly taskID: string;
+  readonly state: UIState;
+  readonly isOutdated: boolean;
+  readonly onClose: () => void;
+}
+
+export function LogDialog({ taskID, state, isOutdated, onClose }: LogDialogProps) {
+  const [attempt, setAttempt] = useState(0);
+  const log = useLog(taskID, attempt);
+  const dialog = useRef<HTMLDialogElement>(null);
+  useLayoutEffect(() => {
+    dialog.current?.showModal();
+    // With the focus, the arrow keys scroll the lines.
+    dialog.current?.querySelector<HTMLElement>(".log")?.focus();
+  }, []);
+  const task = state.tasks[taskID];
+  const look = task && !isOutdated ? lookOf(task, state) : undefined;
+  const isOver = task !== undefined && hasEnded(task);
+  return (
+    <dialog ref={dialog} class="card" aria-label="Log" onClose={onClose}>
+      <header>
+        <h2>{task === undefined ? `Task ${taskID.slice(0, 12)}` : taskName(task, state)}</h2>
+        {look !== undefined && (
+          <span class={`pill ${look.tone}`}>
+            <ToneMark tone={look.tone} /> {look.word}
+          </span>
+        )}
+        <small>{task && state.nodes[task.NodeID]?.Hostname}</small>
+        <button type="button" class="button" onClick={onClose}>
+          Close
+        </button>
+      </header>
+      <Lines log={log} />
+      <footer aria-live="polite">
+        {log.end ?? (isOver ? task.Message : log.isOpen ? "Following." : "Connecting…")}
+        {log.end !== undefined && (
+          <button type="button" class="button" onClick={() => setAttempt(attempt + 1)}>
+            Read again
+          </button>
+        )}
+        <code>docker service logs {taskID}</code>
+      </footer>
+    </dialog>
+  );
+}
+
+const Lines = memo(function Lines({ log }: { readonly log: LogView }) {
+  const box = useRef<HTMLDivElement>(null);
+  const isAtEnd = useRef(true);
+  useLayoutEffect(() => {
+    if (isAtEnd.current) box.current?.scrollTo(0, box.current.scrollHeight);
+  }, [log]);
+  const onScroll = () => {
+    const { scrollHeight = 0, scrollTop = 0, clientHeight = 0 } = box.current ?? {};
+    isAtEnd.current = scrollHeight - scrollTop - clientHeight < END_PIXELS;
+  };
+  return (
+    <div ref={box} class="log" tabIndex={0} onScroll={onScroll}>
+      {log.lines.map((line, index) => (
+        <Line key={log.dropped + index} line={line} />
+      ))}
+      {log.lines.length === 0 && <p class="none">{log.isOpen ? "No lines." : log.end}</p>}
+    </div>
+  );
+});
+
+const Line = memo(function Line({ line: { stream, time, text } }: { readonly line: LogLine }) {
+  return (
+    <div class={stream}>
+      <time title={`${time} ${stream}`}>{time === "" ? "" : clockText(time)}</time>
+      <span>{text}</span>
+    </div>
+  );
+});
+
+function useLog(taskID: string, attempt: number): LogView {
+  const [log, setLog] = useState(NO_LOG);
+  useEffect(() => {
+    setLog(NO_LOG);
+    const source = new EventSource(`log?task=${encodeURIComponent(taskID)}`);
+    const batch: LogMessage[] = [];
+    let timer: ReturnType<typeof setTimeout>;
+    const draw = () => {
+      const messages = batch.splice(0);
+      setLog((before) => logAfter(before, messages));
+    };
+    const take = (message: LogMessage) => {
+      // The browser would connect again, and get the same lines once more.
+      if (message.kind === "end") source.close();
+      if (batch.push(message) === 1) timer = setTimeout(draw, BATCH_MS);
+    };
+    source.onmessage = ({ data }: MessageEvent<string>) => take(JSON.parse(data) as LogMessage);
+    source.onerror = () => take({ kind: "end", reason: "'weft ui' does not answer." });
+    return () => {
+      clearTimeout(timer);
+      source.close();
+    };
+  }, [taskID, attempt]);
+  return log;
+}

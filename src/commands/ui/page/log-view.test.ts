@@ -1,0 +1,22 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { LogMessage } from "../ui-state.ts";
+import { LINES_KEPT, logAfter, NO_LOG } from "./log-view.ts";
+
+test("a log keeps its newest lines, and the first reason for its end", () => {
+  const lines = Array.from(
+    { length: LINES_KEPT + 3 },
+    (_, n): LogMessage => ({ kind: "line", line: { stream: "stdout", time: "", text: `${n}` } }),
+  );
+  const end = (reason: string): LogMessage => ({ kind: "end", reason });
+  const batches = [
+    [{ kind: "open" } as const],
+    lines.slice(0, -1),
+    lines.slice(-1),
+    [end("a")],
+    [end("b")],
+  ];
+  const { lines: kept, ...rest } = batches.reduce(logAfter, NO_LOG);
+  assert.deepEqual([kept.length, kept[0]?.text], [LINES_KEPT, "3"]);
+  assert.deepEqual(rest, { dropped: 3, isOpen: true, end: "a" });
+});

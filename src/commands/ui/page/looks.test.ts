@@ -1,0 +1,67 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { OverviewTask } from "../../../daemon/api/weft/overview-answer.ts";
+import { aCause, aNode, aService, aTask, stateWith } from "../testing/ui-objects.ts";
+import { endedTasks, isOnMap, lookOf, tasksOfService } from "./looks.ts";
+
+const STATE = stateWith(
+  aNode("n1"),
+  aNode("dead", { State: "down" }),
+  aService("web", { Causes: [aCause("nothing listens", { TaskIDs: ["named"] })] }),
+);
+
+function look(change: Partial<OverviewTask>): string {
+  const { tone, word } = lookOf(aTask("a", change), STATE);
+  return `${tone} ${word}`;
+}
+
+test("a task looks good only if it runs on a node that is there, and no cause names it", () => {
+  assert.equal(look({}), "good running");
+  assert.equal(look({ ID: "named" }), "failing running");
+  assert.equal(look({ ID: "named", State: "pending", NodeID: "" }), "failing waiting");
+  assert.equal(look({ State: "preparing" }), "changing starting");
+  assert.equal(look({ DesiredState: "shutdown" }), "changing draining");
+  assert.equal(look({ Lost: true }), "unknown lost");
+  assert.equal(look({ NodeID: "dead" }), "unknown lost");
+  assert.equal(look({ NodeID: "dead", DesiredState: "shutdown" }), "unknown lost");
+});
+
+test("a job's failed task differs from a completed one", () => {
+  assert.equal(look({ State: "failed" }), "failing failed");
+  assert.equal(look({ State: "complete" }), "done complete");
+});
+
+test("a service's tasks with problems come first, and its ended ones last", () => {
+  const { tasks } = stateWith(
+    aTask("ended", { Slot: 1, State: "failed" }),
+    aTask("second", { Slot: 2, State: "starting" }),
+    aTask("first", { Slot: 1 }),
+    aTask("named", { Slot: 3 }),
+    aTask("other", { ServiceID: "db" }),
+  );
+  const order = tasksOfService("web", { ...STATE, tasks }).map(({ ID }) => ID);
+  assert.deepEqual(order, ["named", "first", "second", "ended"]);
+});
+
+test("a failed task stays on the map for a minute, and a draining one until it ends", () => {
+  assert.ok(isOnMap(aTask("a", { DesiredState: "shutdown" }), 9e9));
+  assert.ok(isOnMap(aTask("a", { State: "failed" }), 59_000));
+  assert.ok(!isOnMap(aTask("a", { State: "failed" }), 61_000));
+  assert.ok(!isOnMap(aTask("a", { State: "complete" }), 0));
+});
+
+test("failed and drained tasks are counted in steps of 15 seconds", () => {
+  const task = (State: string, second: number) =>
+    aTask("a", { State, Since: new Date(second * 1_000).toISOString() });
+  const tasks = [
+    task("failed", 1),
+    task("failed", 14),
+    task("shutdown", 14),
+    task("failed", 15),
+    task("running", 1),
+  ];
+  assert.deepEqual(endedTasks(tasks), [
+    { at: 0, ports: { failed: [2, 0], ended: [1, 0] } },
+    { at: 15_000, ports: { failed: [1, 0] } },
+  ]);
+});

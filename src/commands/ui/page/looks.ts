@@ -1,0 +1,115 @@
+/** How services and tasks are shown. Each has a word, and a tone with a colour and a shape of its own. Pure. */
+import type { OverviewTask } from "../../../daemon/api/weft/overview-answer.ts";
+import { HISTORY_STEP_MS } from "../../../shared/mesh/traffic-history.ts";
+import type { Carried, TrafficStep, UIService, UIState } from "../ui-state.ts";
+import { inOrder } from "./format.ts";
+
+/** The worst first. */
+const TONES = ["failing", "warning", "unknown", "changing", "good", "done", "idle"] as const;
+export type Tone = (typeof TONES)[number];
+
+export function worstFirst(a: Tone, b: Tone): number {
+  return TONES.indexOf(a) - TONES.indexOf(b);
+}
+
+const SERVICE_TONES: Readonly<Record<UIService["Condition"], Tone>> = {
+  failing: "failing",
+  warning: "warning",
+  held: "warning",
+  unknown: "unknown",
+  starting: "changing",
+  updating: "changing",
+  healthy: "good",
+  complete: "done",
+  stopped: "idle",
+};
+
+export function toneOfService({ Condition }: UIService): Tone {
+  // A later version may add a condition.
+  return SERVICE_TONES[Condition] ?? "unknown";
+}
+
+export interface TaskLook {
+  readonly tone: Tone;
+  readonly word: string;
+}
+
+const FAILED_STATES = new Set(["failed", "rejected", "orphaned"]);
+const ENDED_STATES = new Set(["complete", "shutdown", "remove"]);
+
+export function hasEnded({ State }: OverviewTask): boolean {
+  return FAILED_STATES.has(State) || ENDED_STATES.has(State);
+}
+
+export function lookOf(task: OverviewTask, { nodes, services }: UIState): TaskLook {
+  const { ID, State, DesiredState } = task;
+  if (FAILED_STATES.has(State)) return { tone: "failing", word: State };
+  if (State === "complete") return { tone: "done", word: State };
+  if (ENDED_STATES.has(State)) return { tone: "idle", word: "ended" };
+  if (task.Lost || nodes[task.NodeID]?.State === "down") return { tone: "unknown", word: "lost" };
+  if (DesiredState === "shutdown" || DesiredState === "remove") {
+    return { tone: "changing", word: "draining" };
+  }
+  const word = State === "running" ? State : task.NodeID === "" ? "waiting" : "starting";
+  const cause = services[task.ServiceID]?.Causes.find(({ TaskIDs }) => TaskIDs.includes(ID));
+  return { tone: cause?.Severity ?? (State === "running" ? "good" : "changing"), word };
+}
+
+/** As "web.1". A global service's task has only its service's name. */
+export function taskName({ ServiceID, Slot }: OverviewTask, { services }: UIState): string {
+  return `${services[ServiceID]?.Name ?? "removed"}${Slot === undefined ? "" : `.${Slot}`}`;
+}
+
+/** A failure stays on the map for a minute. Other ended tasks leave it at once. */
+const FAILURE_MS_SHOWN = 60_000;
+
+export function isOnMap(task: OverviewTask, now: number): boolean {
+  if (!FAILED_STATES.has(task.State)) return !hasEnded(task);
+  return now - Date.parse(task.Since) < FAILURE_MS_SHOWN;
+}
+
+const STARTED_STATES = new Set(["starting", "running", "failed", "complete", "shutdown"]);
+
+/** Whether the task may have had a container. */
+export function hasLog({ State, NodeID }: OverviewTask): boolean {
+  return NodeID !== "" && STARTED_STATES.has(State);
+}
+
+/** Prefers a failed task, whose last lines explain more than the first lines of its successor. */
+export function newestTaskWithLog(tasks: readonly OverviewTask[]): OverviewTask | undefined {
+  const isFailed = ({ State }: OverviewTask) => Number(State === "failed");
+  return tasks
+    .filter(hasLog)
+    .sort((a, b) => isFailed(b) - isFailed(a) || Date.parse(b.Since) - Date.parse(a.Since))[0];
+}
+
+/** The present tasks by slot and node, those with problems first. Then the ended ones, newest first. */
+export function tasksOfService(serviceID: string, state: UIState): readonly OverviewTask[] {
+  const all = Object.values(state.tasks).filter(({ ServiceID }) => ServiceID === serviceID);
+  const hostOf = ({ NodeID }: OverviewTask) => state.nodes[NodeID]?.Hostname ?? "";
+  const isFine = (task: OverviewTask) =>
+    Number(worstFirst(lookOf(task, state).tone, "changing") >= 0);
+  return [
+    ...all
+      .filter((task) => !hasEnded(task))
+      .sort(
+        (a, b) =>
+          isFine(a) - isFine(b) || (a.Slot ?? 0) - (b.Slot ?? 0) || inOrder(hostOf(a), hostOf(b)),
+      ),
+    ...all.filter(hasEnded).sort((a, b) => Date.parse(b.Since) - Date.parse(a.Since)),
+  ];
+}
+
+/** How many tasks have "failed" or "ended" in each step, in the form in which charts take traffic. */
+export function endedTasks(tasks: readonly OverviewTask[]): readonly TrafficStep[] {
+  const steps = new Map<number, Record<string, Carried>>();
+  for (const task of tasks.filter(hasEnded)) {
+    const outcome = FAILED_STATES.has(task.State) ? "failed" : "ended";
+    const since = Date.parse(task.Since);
+    const at = since - (since % HISTORY_STEP_MS);
+    const counts = steps.get(at) ?? {};
+    counts[outcome] = [(counts[outcome]?.[0] ?? 0) + 1, 0];
+    steps.set(at, counts);
+  }
+  return Array.from(steps, ([at, ports]) => ({ at, ports }));
+}

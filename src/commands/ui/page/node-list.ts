@@ -1,0 +1,48 @@
+/** The nodes with their tasks, in the order of the map. Pure. */
+import type { OverviewNode } from "../../../daemon/api/weft/overview-answer.ts";
+import type { UIState } from "../ui-state.ts";
+import { inOrder } from "./format.ts";
+import { isOnMap, lookOf, type TaskLook, type Tone, taskName, worstFirst } from "./looks.ts";
+import { problemsOfNode } from "./problems.ts";
+import { nodeWord, wordsOf } from "./service-list.ts";
+
+export interface MappedNode {
+  readonly node: OverviewNode;
+  readonly tone: Tone;
+  /** The worst first. */
+  readonly tasks: readonly MappedTask[];
+}
+
+export interface MappedTask extends TaskLook {
+  readonly id: string;
+  readonly serviceID: string;
+  readonly name: string;
+}
+
+/** Nodes with problems come first. A search that finds no node is one for a service, and leaves all nodes in view. */
+export function mappedNodes(state: UIState, text: string): readonly MappedNode[] {
+  const tasksByNode = Map.groupBy(
+    Object.values(state.tasks).filter((task) => isOnMap(task, state.at)),
+    ({ NodeID }) => NodeID,
+  );
+  const words = wordsOf(text);
+  const isFound = ({ Hostname, Addr }: OverviewNode) =>
+    words.some(
+      (word) => word === nodeWord(Hostname) || `${Hostname} ${Addr}`.toLowerCase().includes(word),
+    );
+  const all = Object.values(state.nodes);
+  const mapped = (all.some(isFound) ? all.filter(isFound) : all).map((node): MappedNode => {
+    const tones = problemsOfNode(node).map(({ Severity }) => Severity);
+    const tasks = (tasksByNode.get(node.ID) ?? []).map((task) => ({
+      ...lookOf(task, state),
+      id: task.ID,
+      serviceID: task.ServiceID,
+      name: taskName(task, state),
+    }));
+    tasks.sort((a, b) => worstFirst(a.tone, b.tone) || inOrder(a.name, b.name));
+    return { node, tone: tones.sort(worstFirst)[0] ?? "good", tasks };
+  });
+  return mapped.sort(
+    (a, b) => worstFirst(a.tone, b.tone) || inOrder(a.node.Hostname, b.node.Hostname),
+  );
+}

@@ -1,0 +1,48 @@
+/** Problems, each with its cause and what to do. */
+import type { Problem } from "./problems.ts";
+import { linkTo } from "./route.ts";
+import { useShortened } from "./shortened.tsx";
+import { ToneMark } from "./tone-mark.tsx";
+
+const PROBLEMS_SHOWN = 5;
+
+export interface ProblemListProps {
+  readonly problems: readonly Problem[];
+  /** Whether each problem names its service or node. */
+  readonly isNamed: boolean;
+}
+
+export function ProblemList({ problems, isNamed }: ProblemListProps) {
+  const [shown, more] = useShortened(problems, PROBLEMS_SHOWN, "problems");
+  if (problems.length === 0) return null;
+  return (
+    <section aria-label={isNamed ? "Problems" : "Causes"} class="problems card">
+      <ul>
+        {shown.map(({ of, id, name, taskID, Severity, Problem, Fix }) => (
+          <li key={`${id} ${Problem}`} class={Severity}>
+            <ToneMark tone={Severity} label={Severity} />
+            {isNamed && of === "node" && (
+              <strong>
+                {name} <small>node</small>
+              </strong>
+            )}
+            {isNamed && of === "service" && (
+              <strong>
+                <a href={linkTo(id)}>{name}</a>
+              </strong>
+            )}
+            <p>
+              {Problem} <small>{Fix}</small>
+            </p>
+            {taskID !== undefined && (
+              <a class="button" href={linkTo(id, taskID)}>
+                Log
+              </a>
+            )}
+          </li>
+        ))}
+      </ul>
+      {more}
+    </section>
+  );
+}

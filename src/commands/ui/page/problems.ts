@@ -1,0 +1,75 @@
+/** The cluster's problems, and the page's verdict on the whole. The managers word each cause. Pure. */
+import type { CauseAnswer } from "../../../daemon/api/weft/cause-answer.ts";
+import type { OverviewNode } from "../../../daemon/api/weft/overview-answer.ts";
+import type { UIService, UIState } from "../ui-state.ts";
+import type { ClusterView } from "./cluster-view.ts";
+import { countText, inOrder } from "./format.ts";
+import { newestTaskWithLog, type Tone, toneOfService } from "./looks.ts";
+
+export interface Problem extends Pick<CauseAnswer, "Severity" | "Problem" | "Fix"> {
+  readonly of: "node" | "service";
+  readonly id: string;
+  readonly name: string;
+  /** The task whose log is most likely to explain it. */
+  readonly taskID: string | undefined;
+}
+
+/** Failures come before warnings, and nodes before services, because a node's fault often causes theirs. */
+export function problemsOf(state: UIState): readonly Problem[] {
+  const all = [
+    ...Object.values(state.nodes).flatMap(problemsOfNode),
+    ...Object.values(state.services).flatMap((service) => problemsOfService(service, state)),
+  ];
+  return all.sort(
+    (a, b) => inOrder(a.Severity, b.Severity) || inOrder(a.of, b.of) || inOrder(a.name, b.name),
+  );
+}
+
+export function problemsOfNode(node: OverviewNode): readonly Problem[] {
+  const subject = { of: "node", id: node.ID, name: node.Hostname, taskID: undefined } as const;
+  if (node.Causes.length > 0) return node.Causes.map((cause) => ({ ...cause, ...subject }));
+  // A leader with Weft 0.2.0 sends only the state and the message.
+  if (node.State === "ready" && node.Message === "") return [];
+  const Severity = node.State === "down" ? "failing" : "warning";
+  return [{ ...subject, Severity, Problem: node.Message || node.State, Fix: "" }];
+}
+
+export function problemsOfService(service: UIService, state: UIState): readonly Problem[] {
+  const subject = { of: "service", id: service.ID, name: service.Name } as const;
+  if (service.Causes.length === 0 && hasProblem(service)) {
+    const Severity = service.Condition === "failing" ? "failing" : "warning";
+    return [{ ...subject, Severity, Problem: service.Summary, Fix: "", taskID: undefined }];
+  }
+  return service.Causes.map((cause) => ({
+    ...cause,
+    ...subject,
+    taskID: newestTaskWithLog(cause.TaskIDs.flatMap((id) => state.tasks[id] ?? []))?.ID,
+  }));
+}
+
+export function hasProblem(service: UIService): boolean {
+  const tone = toneOfService(service);
+  return tone === "failing" || tone === "warning";
+}
+
+export interface Verdict {
+  readonly tone: Tone;
+  readonly text: string;
+}
+
+/** All is well only if the state is current, and every service is known to be as it should. */
+export function verdictOf({ state, outdated }: ClusterView, problems: readonly Problem[]): Verdict {
+  if (state === undefined) {
+    return { tone: "unknown", text: outdated === undefined ? "Connecting…" : "No connection" };
+  }
+  if (outdated !== undefined) return { tone: "unknown", text: "Outdated" };
+  const [worst] = problems;
+  if (worst !== undefined) {
+    return { tone: worst.Severity, text: countText(problems.length, "problem") };
+  }
+  const tones = Object.values(state.services).map(toneOfService);
+  if (tones.includes("unknown")) return { tone: "unknown", text: "Health unknown" };
+  const changing = tones.filter((tone) => tone === "changing").length;
+  if (changing > 0) return { tone: "changing", text: `${countText(changing, "service")} changing` };
+  return { tone: "good", text: "All is well" };
+}

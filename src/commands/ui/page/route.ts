@@ -1,0 +1,30 @@
+/** The chosen service and the open log are in the address, so that a reload and the back button keep them. */
+import { useEffect, useState } from "preact/hooks";
+
+export interface Route {
+  readonly serviceID: string | undefined;
+  /** The task whose log is open. */
+  readonly taskID: string | undefined;
+}
+
+export function linkTo(serviceID: string, taskID?: string): string {
+  return taskID === undefined ? `#${serviceID}` : `#${serviceID}/${taskID}`;
+}
+
+/** The address of the page without a choice. A bare "#" would scroll to the top. */
+export const NOTHING_CHOSEN = "#/";
+
+export function useRoute(): Route {
+  const [hash, setHash] = useState(location.hash);
+  useEffect(() => {
+    const follow = () => setHash(location.hash);
+    addEventListener("hashchange", follow);
+    return () => removeEventListener("hashchange", follow);
+  }, []);
+  return routeOf(hash);
+}
+
+export function routeOf(hash: string): Route {
+  const [serviceID, taskID] = hash.slice(1).split("/");
+  return { serviceID: serviceID || undefined, taskID: taskID || undefined };
+}

@@ -1,0 +1,90 @@
+/** The verdict on the whole cluster, and the search, filter and order of the list. */
+import { useEffect } from "preact/hooks";
+import type { UIState } from "../ui-state.ts";
+import { countText } from "./format.ts";
+import type { Verdict } from "./problems.ts";
+import { type ListChoice, SHOWN, SORTS } from "./service-list.ts";
+import { ToneMark } from "./tone-mark.tsx";
+
+export interface TopBarProps {
+  readonly state: UIState | undefined;
+  readonly verdict: Verdict;
+  readonly choice: ListChoice;
+  readonly onChoice: (choice: ListChoice) => void;
+}
+
+export function TopBar({ state, verdict, choice, onChoice }: TopBarProps) {
+  useEffect(() => showInTab(verdict), [verdict.text, verdict.tone]);
+  return (
+    <header class="top">
+      <h1>Weft</h1>
+      <p role="status" class={`pill ${verdict.tone}`}>
+        <ToneMark tone={verdict.tone} /> {verdict.text}
+      </p>
+      {state !== undefined && <small>{summaryOf(state)}</small>}
+      <search>
+        <input
+          type="search"
+          placeholder="Search ( / )"
+          aria-label="Search services and nodes"
+          value={choice.text}
+          onInput={({ currentTarget }) => onChoice({ ...choice, text: currentTarget.value })}
+        />
+        <Select
+          label="Show"
+          words={SHOWN}
+          value={choice.shown}
+          onChange={(shown) => onChoice({ ...choice, shown })}
+        />
+        <Select
+          label="Sort by"
+          words={SORTS}
+          value={choice.sort}
+          onChange={(sort) => onChoice({ ...choice, sort })}
+        />
+      </search>
+    </header>
+  );
+}
+
+/** The tab's title and icon show the verdict while the page is in the background. */
+function showInTab({ text }: Verdict): void {
+  document.title = `${text} · Weft`;
+  const { color } = getComputedStyle(document.querySelector(".top .pill") ?? document.body);
+  const icon = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 8 8"><circle cx="4" cy="4" r="3" fill="${color}"/></svg>`;
+  const address = `data:image/svg+xml,${encodeURIComponent(icon)}`;
+  document.querySelector("link[rel=icon]")?.setAttribute("href", address);
+}
+
+function summaryOf(state: UIState): string {
+  const nodes = Object.values(state.nodes);
+  const ready = nodes.filter(({ State }) => State === "ready").length;
+  const services = countText(Object.keys(state.services).length, "service");
+  return `${ready} of ${countText(nodes.length, "node")} ready, ${services}`;
+}
+
+interface SelectProps<Word extends string> {
+  readonly label: string;
+  readonly words: readonly Word[];
+  readonly value: Word;
+  readonly onChange: (word: Word) => void;
+}
+
+function Select<Word extends string>({ label, words, value, onChange }: SelectProps<Word>) {
+  return (
+    <label>
+      <small>{label}</small>
+      <select
+        value={value}
+        onChange={({ currentTarget }) => {
+          const word = words[currentTarget.selectedIndex];
+          if (word !== undefined) onChange(word);
+        }}
+      >
+        {words.map((word) => (
+          <option key={word}>{word}</option>
+        ))}
+      </select>
+    </label>
+  );
+}

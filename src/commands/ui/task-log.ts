@@ -1,0 +1,80 @@
+/** Reads a task's log from the daemon, as lines of plain text for the page. */
+import type { IncomingMessage } from "node:http";
+import { stripVTControlCharacters } from "node:util";
+import { type Clock, delay } from "../../base/clock.ts";
+import { messageOf } from "../../base/errors.ts";
+import { demultiplex, terminalLines } from "../../node/runtime/docker/log-frames.ts";
+import type { LogFrame } from "../../node/runtime/runtime.ts";
+import type { LogLine, LogMessage } from "./ui-state.ts";
+
+type LogAnswer = AsyncIterable<Uint8Array> & Pick<IncomingMessage, "headers">;
+
+/** Asks the daemon for a stream; rejects with its message. */
+export type OpenLog = (path: string, signal: AbortSignal) => Promise<LogAnswer>;
+
+export interface LogComponents {
+  readonly clock: Clock;
+  readonly openLog: OpenLog | undefined;
+}
+
+/** The number of earlier lines with which a log begins. */
+const TAIL_LINES = 500;
+/** The rest of a longer line is left out. */
+const LINE_CHARACTERS_MAX = 4_000;
+/** After this many lines the reading pauses, so a flood of lines loads neither the cluster nor the browser. */
+const LINES_PER_PAUSE = 1_000;
+const PAUSE_MS = 1_000;
+
+const TASK_ID = /^[0-9a-z]{1,64}$/;
+
+/** Follows the log until the signal. An error becomes the reason of the last message. */
+export async function* followLog(
+  { clock, openLog }: LogComponents,
+  taskID: string,
+  signal: AbortSignal,
+): AsyncIterable<LogMessage> {
+  if (openLog === undefined) return yield end("Logs are off: 'weft ui' runs with --no-logs.");
+  if (!TASK_ID.test(taskID)) return yield end("The address names no task.");
+  try {
+    // From this version of the API on, the media type tells frames from a terminal's output.
+    const query = `stdout=true&stderr=true&timestamps=true&follow=true&tail=${TAIL_LINES}`;
+    const answer = await openLog(`/v1.42/tasks/${taskID}/logs?${query}`, signal);
+    yield { kind: "open" };
+    const hasFrames = answer.headers["content-type"]?.endsWith("multiplexed-stream") === true;
+    let count = 0;
+    for await (const frame of hasFrames ? demultiplex(answer) : terminalLines(answer)) {
+      yield { kind: "line", line: lineOf(frame) };
+      if (++count % LINES_PER_PAUSE === 0) await delay(clock, "log pause", PAUSE_MS, signal);
+    }
+    yield end("The log has ended.");
+  } catch (error) {
+    yield end(reasonOf(messageOf(error)));
+  }
+}
+
+function end(reason: string): LogMessage {
+  return { kind: "end", reason };
+}
+
+function reasonOf(message: string): string {
+  return message.includes("Worker nodes can't be used")
+    ? "This page is served by a worker, and workers may not read logs. Run 'weft ui' on a manager."
+    : `The log cannot be read: ${message}`;
+}
+
+function lineOf({ stream, data }: LogFrame): LogLine {
+  const whole = Buffer.from(data).toString("utf8");
+  const time = /^\d{4}-\d\d-\d\dT[\d:.]{8,18}Z(?= )/.exec(whole)?.[0];
+  if (time !== undefined) return { stream, time, text: plainText(whole.slice(time.length + 1)) };
+  // The daemon's own errors have no timestamp, and neither have the later parts of a terminal's long line.
+  const isError = whole.startsWith("Error grabbing logs: ");
+  return { stream: isError ? "system" : stream, time: "", text: plainText(whole) };
+}
+
+/** Removes colours, control characters, and the marks that reverse the direction of text. */
+function plainText(raw: string): string {
+  const line = raw.trimEnd();
+  const kept = stripVTControlCharacters(line.slice(0, LINE_CHARACTERS_MAX));
+  const text = kept.replaceAll(/(?!\t)[\p{Cc}\p{Bidi_Control}]/gu, " ");
+  return line.length > LINE_CHARACTERS_MAX ? `${text}…` : text;
+}
