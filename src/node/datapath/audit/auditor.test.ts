@@ -34,6 +34,7 @@ function started({ monitor = printing(), tookMs = 0 }: AuditorInput = {}) {
   const clock = new FakeClock();
   const startedAt = clock.monotonic();
   const audits: number[] = [];
+  const firstAudit = Promise.withResolvers<void>();
   const compared: KernelEvent[] = [];
   const datapath = {
     isContradicted: true,
@@ -49,6 +50,7 @@ function started({ monitor = printing(), tookMs = 0 }: AuditorInput = {}) {
     },
     async audit() {
       audits.push(clock.monotonic() - startedAt);
+      firstAudit.resolve();
       await datapath.duringAudit();
       clock.advance(tookMs);
       return datapath.repairs;
@@ -72,6 +74,7 @@ function started({ monitor = printing(), tookMs = 0 }: AuditorInput = {}) {
   return {
     clock,
     audits,
+    firstAudit: firstAudit.promise,
     compared,
     datapath,
     network,
@@ -85,16 +88,11 @@ async function turns(): Promise<void> {
   for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Waits for the monitor's process. */
-async function until(isSo: () => boolean): Promise<void> {
-  while (!isSo()) await new Promise((resolve) => setTimeout(resolve, 1));
-}
-
 describe("the auditor", () => {
   it("audits at once when one of Weft's tables is deleted", async () => {
     await using rig = started({ monitor: printing("delete table inet weft") });
     rig.datapath.isContradicted = false;
-    await until(() => rig.audits.length > 0);
+    await rig.firstAudit;
     assert.deepEqual(rig.audits, [0]);
   });
 
@@ -106,7 +104,7 @@ describe("the auditor", () => {
       "# new generation 9 by process 21 (nft)",
     );
     await using rig = started({ monitor });
-    await until(() => rig.audits.length > 0);
+    await rig.firstAudit;
     assert.deepEqual(rig.compared, [{ kind: "rules", generation: 9 }]);
   });
 
@@ -187,7 +185,7 @@ describe("the auditor", () => {
   it("restarts a monitor with a growing delay, and audits for missed events", async () => {
     await using rig = started({ monitor: ["/nonexistent/nft"] });
     for (const delayMs of [250, 500, 1_000]) {
-      await until(() => rig.clock.pending().includes("monitor"));
+      while (!rig.clock.pending().includes("monitor")) await turns();
       await turns();
       const before = rig.audits.length;
       await rig.pass(delayMs);
