@@ -135,8 +135,12 @@ describe("several managers", { skip: (await labUnavailable()) ?? false }, () => 
   test("a manager that returns has what was written meanwhile", async () => {
     await lost.restart();
     await allReachable(lost);
-    const [one = [], ...others] = await Promise.all(lab.hosts.map(configsAt));
-    for (const names of others) assert.deepEqual(names.toSorted(), one.toSorted());
+    const areEqual = async () => {
+      const [one = [], ...others] = await Promise.all(lab.hosts.map(configsAt));
+      for (const names of others) assert.deepEqual(names.toSorted(), one.toSorted());
+      return true;
+    };
+    await until(areEqual, { what: "the same configs at all managers" });
   });
 
   test("a demoted leader is a worker, and one that leaves is counted no longer", async () => {
@@ -211,14 +215,16 @@ async function written(writers: readonly Writer[], count: number): Promise<void>
   });
 }
 
-/** No acknowledged write is missing, and none is there twice. */
+/** No acknowledged write is missing, and none is there twice. A follower lists a write a moment after its answer. */
 async function hasAll(host: Host, writers: readonly Writer[]): Promise<void> {
-  const names = await configsAt(host);
+  const acknowledged = new Set(writers.flatMap((writer) => writer.acknowledged));
+  const whole = async () => {
+    const names = await configsAt(host);
+    assert.deepEqual([...acknowledged.difference(new Set(names))], []);
+    return names;
+  };
+  const names = await until(whole, { what: `${host.name} to list every acknowledged write` });
   assert.equal(new Set(names).size, names.length);
-  const missing = writers
-    .flatMap(({ acknowledged }) => acknowledged)
-    .filter((name) => !names.includes(name));
-  assert.deepEqual(missing, [], `missing at ${host.name}`);
 }
 
 /** The hosts that are to run the service's tasks. */

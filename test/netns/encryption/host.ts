@@ -84,6 +84,16 @@ const AF_PACKET = 17;
 const ETH_P_ALL = 3;
 const FRAME_BYTES_MAX = 65_536;
 
+const [ETH_P_IP, ETH_P_IPV6] = [0x0800, 0x86dd];
+const [IPPROTO_UDP, IPPROTO_FRAGMENT] = [17, 44];
+
+/** Whether an Ethernet frame has a datagram, or a fragment of one. */
+function isUDP(frame: Buffer): boolean {
+  const type = frame.readUInt16BE(12);
+  if (type === ETH_P_IP) return frame.readUInt8(14 + 9) === IPPROTO_UDP;
+  return type === ETH_P_IPV6 && [IPPROTO_UDP, IPPROTO_FRAGMENT].includes(frame.readUInt8(14 + 6));
+}
+
 /** Reads everything that passes this host's uplink. */
 class Capture {
   readonly #libc: Libc = libc();
@@ -98,14 +108,14 @@ class Capture {
     if (this.#libc.bind(this.#fd, to) < 0) throw new Error("no capture");
   }
 
-  /** Frames since the last call: all with this text, and all of WireGuard. */
+  /** Frames since the last call: all with this text, and all of UDP. ARP and neighbour discovery come at any time. */
   take(text: string) {
     const found = { frames: 0, readable: 0 };
     for (;;) {
       const frame = Buffer.alloc(FRAME_BYTES_MAX);
       const length = this.#libc.recv(this.#fd, frame, MSG_DONTWAIT);
       if (length < 0) return found;
-      found.frames += 1;
+      if (isUDP(frame)) found.frames += 1;
       if (frame.subarray(0, length).includes(text)) found.readable += 1;
     }
   }
