@@ -105,6 +105,9 @@ function normalised(text: string, ip: string): string {
       .replaceAll(/SWMTKN-1-[0-9a-z]{50}-[0-9a-z]{25}/g, "<token>")
       .replaceAll(/-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g, "<certificate>")
       .replaceAll(ip, "<ip>")
+      // Weft adds causes to the errors of tasks, some of them only after seconds.
+      .replaceAll(/ \| [^\n]*(?="$)/gm, "")
+      .replaceAll(/"(?:nothing listens on|the program exits with) [^"\n]*"/g, "")
       .replaceAll(STACK, "<stack>")
       .replaceAll(CA, "<ca>")
       .replaceAll(/\b[0-9a-z]{25}\b/g, "<id>")

@@ -14,6 +14,7 @@ export const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   restore: async () => (await import("./recovery/restore.ts")).restoreCommand,
   repair: async () => (await import("./recovery/repair.ts")).repairCommand,
   reconnect: async () => (await import("./recovery/reconnect.ts")).reconnectCommand,
+  why: async () => (await import("./reports/why.ts")).whyCommand,
   nodes: async () => (await import("./reports/nodes.ts")).nodesCommand,
   mesh: async () => (await import("./reports/mesh.ts")).meshCommand,
   trace: async () => (await import("./reports/trace.ts")).traceCommand,

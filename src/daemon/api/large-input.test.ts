@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { NetworkID } from "../../base/ids.ts";
 import { processorTime } from "../../base/testing/processor-time.ts";
+import { diagnoser } from "../../manager/causes/diagnosis.ts";
 import { createMemoryStore } from "../../manager/store/testing/memory-store.ts";
 import { publishAccess } from "../../shared/cluster/publish-labels.ts";
 import {
@@ -17,7 +18,6 @@ import {
   makeTask,
 } from "../../shared/cluster/testing/factories.ts";
 import { networkUsers } from "./networks/network-users.ts";
-import { portProblems } from "./services/port-problems.ts";
 import { createService } from "./services/service-writes.ts";
 
 /** Each test takes half a second of processor time at most. */
@@ -77,13 +77,37 @@ it("ports that many nodes do not answer are listed with their services", async (
     }
   });
   const snapshot = store.view();
-  const texts = quickly(() => snapshot.list("service").map(portProblems(snapshot)));
+  const texts = quickly(() => snapshot.list("service").map(diagnoser(snapshot, 0))).map(
+    ({ causes }) => causes[0]?.problem,
+  );
   assert.equal(texts.length, taken.length);
   for (const text of texts)
     assert.match(
       text ?? "",
-      /^port \d+\/tcp: address already in use on (?:n\d+, ){9}n\d+ and 90 more$/,
+      /^port \d+\/tcp: address already in use on (?:n\d+, ){2}n\d+ and 97 more$/,
     );
+});
+
+it("the causes of 20,000 crashing and refused replicas are two", async () => {
+  const store = createMemoryStore();
+  const task = { placement: { constraints: ["node.role==manager"] } };
+  const service = makeService({ id: "s", replicas: 20_000, task });
+  await store.update((tx) => {
+    for (let at = 0; at < 1_000; at += 1) tx.put("node", makeNode({ id: `n${at}` }));
+    for (let slot = 1; slot <= 20_000; slot += 2) {
+      const own = { serviceID: "s", spec: task, status: { err: "no" } };
+      tx.put("task", makeTask({ ...own, slot, state: "pending" }));
+      tx.put(
+        "task",
+        makeTask({ ...own, slot: slot + 1, state: "failed", nodeID: `n${slot % 1_000}` }),
+      );
+    }
+  });
+  const { causes } = quickly(() => diagnoser(store.view(), 0)(service));
+  assert.deepEqual(
+    causes.map(({ taskIDs }) => taskIDs.length),
+    [10_000, 10_000],
+  );
 });
 
 it("unused networks are found among many services and tasks", async () => {

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createLogger } from "../../base/logger.ts";
+import { diagnoser } from "../../manager/causes/diagnosis.ts";
 import { createMemoryStore } from "../../manager/store/testing/memory-store.ts";
 import { makeNode, makePort, makeService } from "../../shared/cluster/testing/factories.ts";
-import { portProblems } from "./services/port-problems.ts";
 import { statusMessage } from "./wire/node.ts";
 
 const problems = (length: number, step: number, reasonOf = (_at: number) => "in use") =>
@@ -36,8 +36,8 @@ test("a task's error names ranges of ports, and the first nodes", async () => {
     ...makeService(),
     endpoint: { spec: { mode: "vip", ports }, ports, virtualIPs: [] },
   } as const;
-  const text = portProblems(store.view())(service) ?? "";
-  assert.match(text, /^ports 10000-10199\/udp: in use on (n\d+, ){9}n\d+ and 90 more$/);
+  const text = diagnoser(store.view(), 0)(service).causes[0]?.problem ?? "";
+  assert.match(text, /^ports 10000-10199\/udp: in use on (n\d+, ){2}n\d+ and 97 more$/);
   await store.close();
 });
 

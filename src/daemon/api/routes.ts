@@ -59,6 +59,7 @@ import { getMetrics } from "./weft/metrics.ts";
 import { getOverview } from "./weft/overview.ts";
 import { postReconnect } from "./weft/reconnect.ts";
 import { tracePacket } from "./weft/trace.ts";
+import { getWhy } from "./weft/why.ts";
 
 export const API_ROUTES: readonly ApiRoute[] = [
   needing(
@@ -208,6 +209,12 @@ export const API_ROUTES: readonly ApiRoute[] = [
     "/weft/overview",
     getOverview,
     "describes nodes, services, tasks and traffic, for `weft ui` and `weft nodes`",
+  ),
+  weft(
+    "GET",
+    "/weft/why",
+    getWhy,
+    "says what is wrong with each service, or with the one in `service`, and what to do",
   ),
   needing("nothing", weft("GET", "/metrics", getMetrics, "this node's metrics for Prometheus")),
   needing(

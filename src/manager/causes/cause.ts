@@ -3,7 +3,7 @@
 export type CauseKind =
   | "unplannable"
   | "no-suitable-node"
-  | "no-address"
+  | "unallocated"
   | "volume"
   | "cannot-start"
   | "out-of-memory"
@@ -12,6 +12,7 @@ export type CauseKind =
   | "no-listener"
   | "port-conflict"
   | "closed-port"
+  | "label"
   | "closed-tunnel"
   | "node-down"
   | "node-network"
@@ -39,9 +40,9 @@ export type Condition =
 export interface Cause {
   readonly kind: CauseKind;
   readonly severity: Severity;
-  /** What is wrong, written like an error: in lower case, and without a full stop. */
+  /** The fault, written like an error: in lower case, and without a full stop. */
   readonly problem: string;
-  /** What to do, in whole sentences. */
+  /** The advice, in whole sentences. */
   readonly fix: string;
   readonly taskIDs: readonly string[];
   readonly nodeIDs: readonly string[];

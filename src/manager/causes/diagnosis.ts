@@ -3,13 +3,23 @@
  * why`, `weft mesh`, `weft trace` and the page only print the result. Pure.
  */
 import { onceForEach } from "../../base/data/memo.ts";
+import { messageOf } from "../../base/errors.ts";
 import type { Service } from "../../shared/cluster/objects.ts";
+import { isOverdue } from "../orchestrator/awaited-ports.ts";
 import { restartsOfService } from "../orchestrator/restart-counts.ts";
 import type { Snapshot } from "../store/store.ts";
+import { absenceCauses } from "./absence-causes.ts";
 import type { Cause, Condition } from "./cause.ts";
+import { ailingCauses, failureCauses } from "./failure-causes.ts";
+import { labelCauses, unboundCauses } from "./label-causes.ts";
+import { listenerCauses } from "./listener-causes.ts";
+import { networkCauses } from "./network-causes.ts";
+import { placementCauses } from "./placement-causes.ts";
 import { portCauses } from "./port-causes.ts";
 import { type Progress, progressOf } from "./progress.ts";
 import { type Subject, subjectOf } from "./subject.ts";
+import { updateCauses } from "./update-causes.ts";
+import { unplannable, waitingCauses } from "./waiting-causes.ts";
 
 export interface Diagnosis extends Omit<Progress, "condition"> {
   readonly condition: Condition;
@@ -18,23 +28,55 @@ export interface Diagnosis extends Omit<Progress, "condition"> {
   readonly restarts: number;
 }
 
-/** Among causes of one severity, those of earlier entries come first. */
-const FINDERS: readonly ((subject: Subject) => readonly Cause[])[] = [portCauses];
-
 /** Returns a function that examines each service of the snapshot at most once. */
 export function diagnoser(snapshot: Snapshot, nowMs: number): (service: Service) => Diagnosis {
   return onceForEach((service: Service) => {
-    const subject = subjectOf(snapshot, service, nowMs);
-    const progress = progressOf(subject);
-    const found = FINDERS.flatMap((find) => find(subject));
-    const causes = found.toSorted((a, b) => rankOf(a) - rankOf(b));
-    return {
-      ...progress,
-      condition: causes[0]?.severity ?? progress.condition,
-      causes,
-      restarts: restartsOfService(snapshot.tasksOfService(service.id)),
-    };
+    try {
+      return diagnosisOf(subjectOf(snapshot, service, nowMs));
+    } catch (error) {
+      return unreadable(service, error);
+    }
   });
+}
+
+function diagnosisOf(subject: Subject): Diagnosis {
+  const progress = progressOf(subject);
+  const isIdle = progress.condition === "held" || progress.condition === "stopped";
+  const causes = causesOf(subject, isIdle).sort((a, b) => rankOf(a) - rankOf(b));
+  return {
+    ...progress,
+    condition: causes[0]?.severity ?? progress.condition,
+    causes,
+    restarts: restartsOfService(subject.snapshot.tasksOfService(subject.service.id)),
+  };
+}
+
+/** One damaged object must not hide the other services and tasks. */
+function unreadable(service: Service, error: unknown): Diagnosis {
+  const problem = service.problem ?? `the service cannot be examined: ${messageOf(error)}`;
+  const causes = [unplannable(problem)];
+  return { condition: "failing", summary: "its state is unknown", causes, restarts: 0 };
+}
+
+/** Among causes of one severity, earlier ones come first. An idle service has only those of the tasks that it prepares. */
+function causesOf(subject: Subject, isIdle: boolean): Cause[] {
+  if (isIdle && subject.wanted.length === 0) return [];
+  const { wanted, running, service } = subject;
+  const failures = failureCauses(subject);
+  // An update keeps its new tasks starting until they listen.
+  const overdue = wanted.filter((task) => task.status.state === "starting" && isOverdue(task));
+  return [
+    ...waitingCauses(subject),
+    ...placementCauses(subject),
+    ...absenceCauses(subject),
+    ...failures,
+    ...ailingCauses(subject, failures),
+    ...listenerCauses([...running, ...overdue]),
+    ...(isIdle ? [] : [...portCauses(subject), ...unboundCauses(subject)]),
+    ...networkCauses(subject),
+    ...updateCauses(subject),
+    ...labelCauses(service),
+  ];
 }
 
 function rankOf({ severity }: Cause): number {

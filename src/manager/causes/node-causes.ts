@@ -1,13 +1,10 @@
-/** What is wrong with a node. */
+/** The causes of a node. */
 import type { Node } from "../../shared/cluster/objects.ts";
 import { byReason } from "../../shared/cluster/port-texts.ts";
 import { hasLeft, lacksRuntime } from "../../shared/cluster/task-lifecycle.ts";
-import { isClosedTunnel } from "../dispatcher/nodes/network-messages.ts";
+import { isTunnelFault } from "../dispatcher/nodes/network-messages.ts";
 import { type Cause, cause } from "./cause.ts";
-
-export function nodeName({ id, spec, description }: Node): string {
-  return spec.name ?? description?.hostname ?? id;
-}
+import { nodeName } from "./words.ts";
 
 /** The problems do not name the node, because they are shown with it. */
 export function nodeCauses(node: Node): readonly Cause[] {
@@ -26,14 +23,14 @@ export function nodeCauses(node: Node): readonly Cause[] {
       about("port-conflict", "failing", `${ports}: ${reason}`, `${doctor}.`),
     ),
     ...networkProblems.map((problem) =>
-      isClosedTunnel(problem)
-        ? about("closed-tunnel", "failing", problem, `${doctor}. It says how to open the port.`)
+      isTunnelFault(problem)
+        ? about("closed-tunnel", "failing", problem, `${doctor}. It says how to repair the tunnel.`)
         : about("node-network", "warning", problem, `${doctor}.`),
     ),
   ];
 }
 
-/** What to do about a node that is not ready. */
+/** The fix for a node that is not ready. */
 export function returnFix(node: Node): string {
   const name = nodeName(node);
   if (hasLeft(node)) return `Remove it with 'docker node rm ${name}'.`;

@@ -3,7 +3,8 @@ import { onceForEach } from "../../base/data/memo.ts";
 import type { Node, PortConfig } from "../../shared/cluster/objects.ts";
 import { portsText } from "../../shared/cluster/port-texts.ts";
 import { type Cause, cause } from "./cause.ts";
-import { namesOf, type Subject } from "./subject.ts";
+import type { Subject } from "./subject.ts";
+import { namesOf } from "./words.ts";
 
 type Published = PortConfig & { readonly publishedPort: number };
 

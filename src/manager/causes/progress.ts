@@ -2,10 +2,11 @@
 import { isJob, isUnderWay, type Task } from "../../shared/cluster/objects.ts";
 import { HOLD_LABEL } from "../../shared/cluster/service-labels.ts";
 import { isSettled } from "../orchestrator/restart.ts";
-import { hasFailed } from "../orchestrator/restart-counts.ts";
+import { hasFailed, isPeriodic } from "../orchestrator/restart-counts.ts";
 import type { Slot } from "../orchestrator/slots.ts";
 import type { Condition, Severity } from "./cause.ts";
-import { counted, type Subject } from "./subject.ts";
+import type { Subject } from "./subject.ts";
+import { counted } from "./words.ts";
 
 /** Slots of a job's present iteration. Failed ones are not tried again. */
 export interface JobResult {
@@ -69,7 +70,7 @@ function isComplete({ tasks }: Slot): boolean {
 
 /** Whether the slot waits between two runs of a periodic program. */
 function isResting({ tasks }: Slot): boolean {
-  const { desiredState, orchestration: notes } = tasks.at(-1) as Task;
-  const isAfterSuccess = notes?.origin === "restart" && notes.failures === undefined;
-  return desiredState === "ready" && isAfterSuccess && notes.isAwaited !== true;
+  const { desiredState, orchestration: notes, spec } = tasks.at(-1) as Task;
+  const isAfterSuccess = notes?.restartCount !== undefined && notes.failures === undefined;
+  return desiredState === "ready" && isAfterSuccess && isPeriodic(spec);
 }

@@ -1,19 +1,16 @@
-/** What the search for causes knows of one service. */
-import { shortList } from "../../base/text/short-list.ts";
+/** One service with its tasks, as all finders of causes see it. */
+import { meetsExpressions } from "../../shared/cluster/constraints.ts";
 import type { Node, Service, Task } from "../../shared/cluster/objects.ts";
-import { isDownWith, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isDownWith, isUsable, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { type Slot, slotsOf } from "../orchestrator/slots.ts";
 import type { Snapshot } from "../store/store.ts";
-import { nodeName } from "./node-causes.ts";
-
-/** Nodes that a sentence names. It only counts the others. */
-const NAMED_MAX = 3;
+import { type Cause, cause } from "./cause.ts";
 
 export interface Subject {
   readonly snapshot: Snapshot;
   readonly nowMs: number;
   readonly service: Service;
-  /** Of a job, only those of its present iteration. */
+  /** A job has only those of its present iteration. */
   readonly slots: readonly Slot[];
   /** The tasks that should run. */
   readonly wanted: readonly Task[];
@@ -30,7 +27,15 @@ export function subjectOf(snapshot: Snapshot, service: Service, nowMs: number): 
   const running = wanted.filter(
     (task) => task.status.state === "running" && !isDownWith(task, nodeOf(snapshot, task)),
   );
-  return { snapshot, nowMs, service, slots: slotsOf(tasks), wanted, running };
+  const slots = slotsOf(tasks).filter((slot) => !isHistory(snapshot, service, slot));
+  return { snapshot, nowMs, service, slots, wanted, running };
+}
+
+/** Whether the slot is that of a node on which a global service runs no task any more. */
+function isHistory(snapshot: Snapshot, { spec }: Service, { slotOrNode, wanted }: Slot): boolean {
+  if (wanted.length > 0 || !("nodeID" in slotOrNode)) return false;
+  const node = snapshot.get("node", slotOrNode.nodeID);
+  return !isUsable(node) || !meetsExpressions(spec.taskTemplate.placement?.constraints, node);
 }
 
 export function nodeOf(snapshot: Snapshot, { nodeID }: Task): Node | undefined {
@@ -45,12 +50,24 @@ export function concerning(tasks: readonly Task[]) {
   };
 }
 
-/** As "n1, n2, n3 and 4 more". */
-export function namesOf(nodes: readonly Node[]): string {
-  return shortList([...new Set(nodes)].map(nodeName).sort(), ", ", NAMED_MAX);
+export function isGlobal({ spec: { mode } }: Service): boolean {
+  return mode.global !== undefined || mode.globalJob !== undefined;
 }
 
-/** As "1 task" or "2 tasks". */
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? "" : "s"}`;
+/** A cause as one task has it. */
+export type Verdict = Omit<Cause, "taskIDs" | "nodeIDs" | "ports">;
+
+/** One cause for all tasks with the same problem. */
+export function merged(
+  tasks: readonly Task[],
+  judge: (task: Task) => Verdict | undefined,
+): readonly Cause[] {
+  const judged = tasks.flatMap((task) => {
+    const verdict = judge(task);
+    return verdict === undefined ? [] : [{ task, verdict }];
+  });
+  const groups = Map.groupBy(judged, ({ verdict }) => `${verdict.severity} ${verdict.problem}`);
+  return Array.from(groups.values(), (group) =>
+    cause({ ...(group[0]?.verdict as Verdict), ...concerning(group.map(({ task }) => task)) }),
+  );
 }

@@ -206,7 +206,8 @@ export class Dispatcher implements Startable {
     const rejected = { ...status, state: "rejected", timestamp, err: reason } as const;
     const report = { nodeID, statuses: [{ taskID: id, status: rejected }] };
     this.#reports.submit(report).catch((error: unknown) => {
-      this.#log.warn("the task is rejected later", { taskID: id, error });
+      const service = task.serviceAnnotations.name;
+      this.#log.warn("the task is rejected later", { service, taskID: id, error });
     });
   }
 

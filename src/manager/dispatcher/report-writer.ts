@@ -134,6 +134,7 @@ export class ReportWriter {
     if (first === undefined) return;
     this.#log.warn(first.reason, {
       nodeID: report.nodeID,
+      service: view.get("task", first.taskID)?.serviceAnnotations.name,
       taskID: first.taskID,
       count: refused.length,
     });

@@ -1,7 +1,7 @@
 /** Counts of restarts and failures. Each task carries those of its slot, so they outlive the task history. */
 import { defined } from "../../base/data/defined.ts";
 import { millisecondsOf } from "../../base/text/duration.ts";
-import type { Orchestration, Task } from "../../shared/cluster/objects.ts";
+import type { Orchestration, Task, TaskSpec } from "../../shared/cluster/objects.ts";
 import type { ServiceContext } from "./service-context.ts";
 import { slotsOf } from "./slots.ts";
 
@@ -27,8 +27,17 @@ export function restartsOfService(tasks: readonly Task[]): number {
 export function hasFailed({ status, spec, jobIteration }: Task): boolean {
   if (status.interrupted === true) return false;
   if (status.state !== "complete") return status.state === "failed" || status.state === "rejected";
-  const { condition = "any", delay = 0 } = spec.restartPolicy ?? {};
-  return jobIteration === undefined && condition === "any" && millisecondsOf(delay) < PERIOD_MS_MIN;
+  const { condition = "any" } = spec.restartPolicy ?? {};
+  return jobIteration === undefined && condition === "any" && !isPeriodic(spec);
+}
+
+export function isPeriodic({ restartPolicy }: TaskSpec): boolean {
+  return millisecondsOf(restartPolicy?.delay ?? 0) >= PERIOD_MS_MIN;
+}
+
+/** When the task was to start, by the managers' clock. */
+export function dueMsOf({ orchestration, createdAt }: Task): number {
+  return Date.parse(orchestration?.notBefore ?? createdAt);
 }
 
 /** The counts for a successor that is no restart. A new version of the spec begins with none. */
@@ -42,8 +51,7 @@ export function keptCounts({ service }: ServiceContext, task: Task): Counts {
 export function countsAfter(context: ServiceContext, task: Task): Counts {
   const { restartCount = 0, failures } = keptCounts(context, task);
   if (!hasFailed(task)) return { restartCount: restartCount + 1 };
-  const dueMs = Date.parse(task.orchestration?.notBefore ?? task.createdAt);
-  const lifeMs = Math.max(0, context.deadlines.nowMs - dueMs);
+  const lifeMs = Math.max(0, context.deadlines.nowMs - dueMsOf(task));
   const before = lifeMs < SERIES_END_MS ? (failures?.inRow ?? 0) : 0;
   return { restartCount: restartCount + 1, failures: { inRow: before + 1, lastLifeMs: lifeMs } };
 }

@@ -5,6 +5,7 @@ import {
   type Constraint,
   nodeMatches,
   parseConstraints,
+  unmetExpression,
 } from "../../shared/cluster/constraints.ts";
 import type { Mount, Node, Placement, Task } from "../../shared/cluster/objects.ts";
 import { isSamePlugin } from "../../shared/cluster/plugin-names.ts";
@@ -13,10 +14,27 @@ import type { Snapshot } from "../store/store.ts";
 import { hostPortsOf, type NodeInfo, reservationsOf } from "./node-info.ts";
 import { needsVolumes, type VolumeUses } from "./volume-uses.ts";
 
+/** The exact reason why a node cannot take a task. */
+export type Obstacle =
+  | { readonly kind: "state"; readonly state: string }
+  | { readonly kind: "availability"; readonly availability: string }
+  | { readonly kind: "memory"; readonly bytes: number }
+  | { readonly kind: "cpu"; readonly nanoCPUs: number }
+  | { readonly kind: "generic"; readonly name: string }
+  | { readonly kind: "plugin"; readonly type: string; readonly name: string }
+  | { readonly kind: "encryption" }
+  | { readonly kind: "constraint"; readonly expression: string }
+  | { readonly kind: "platform"; readonly platforms: readonly string[] }
+  | { readonly kind: "host-port"; readonly port: string }
+  | { readonly kind: "max-replicas"; readonly limit: number }
+  | { readonly kind: "volume"; readonly problems: readonly string[] };
+
 export interface Filter {
   accepts(info: NodeInfo): boolean;
   /** The text for the nodes that it refuses. */
   explain(nodes: readonly Node[]): string;
+  /** The details for one node that it refuses. */
+  obstacles(info: NodeInfo): readonly Obstacle[];
 }
 
 /** A rule for one task. Undefined if it does not apply to the task. */
@@ -30,17 +48,35 @@ export type FilterFactory = (
 const NAMED_MAX = 3;
 
 const ready: FilterFactory = () => ({
-  accepts: ({ node }) => node.status.state === "ready" && node.spec.availability === "active",
+  accepts: ({ node }) => unavailability(node) === undefined,
   explain: (nodes) => `${count(nodes)} not available for new tasks`,
+  obstacles: ({ node }) => [unavailability(node) ?? []].flat(),
 });
+
+/** Undefined for a node that takes new tasks. */
+export function unavailability({ status: { state }, spec }: Node): Obstacle | undefined {
+  const { availability } = spec;
+  if (state !== "ready") return { kind: "state", state };
+  return availability === "active" ? undefined : { kind: "availability", availability };
+}
 
 const resources: FilterFactory = (task) => {
   const reservations = reservationsOf(task);
-  const { nanoCPUs, memoryBytes, genericResources = [] } = reservations;
+  const { nanoCPUs = 0, memoryBytes = 0, genericResources = [] } = reservations;
   if (!nanoCPUs && !memoryBytes && genericResources.length === 0) return undefined;
   return {
     accepts: (info) => info.hasRoomFor(reservations),
     explain: (nodes) => `insufficient resources on ${count(nodes)}`,
+    obstacles: (info) => [
+      ...(info.lacks("memoryBytes", memoryBytes)
+        ? [{ kind: "memory", bytes: memoryBytes } as const]
+        : []),
+      ...(info.lacks("nanoCPUs", nanoCPUs) ? [{ kind: "cpu", nanoCPUs } as const] : []),
+      ...genericResources
+        .filter((one) => info.genericResourcesFor({ genericResources: [one] }) === undefined)
+        .map((one) => (one.discreteResourceSpec ?? one.namedResourceSpec)?.kind ?? "")
+        .map((name) => ({ kind: "generic", name }) as const),
+    ],
   };
 };
 
@@ -49,12 +85,17 @@ const plugins: FilterFactory = (task) => {
   const networks = (task.localNetworks ?? []).map(({ driver }) => driver);
   const logDriver = task.spec.logDriver?.name ?? "";
   const hasLogDriver = logDriver !== "" && logDriver !== "none";
-  if (drivers.length === 0 && networks.length === 0 && !hasLogDriver) return undefined;
+  const needed = [
+    ...drivers.map((name) => ({ kind: "plugin", type: "Volume", name }) as const),
+    ...networks.map((name) => ({ kind: "plugin", type: "Network", name }) as const),
+    ...(hasLogDriver ? [{ kind: "plugin", type: "Log", name: logDriver } as const] : []),
+  ];
+  if (needed.length === 0) return undefined;
+  const missing = ({ node }: NodeInfo) =>
+    needed.filter(({ type, name }) => !hasPlugin(node, type, name));
   return {
-    accepts: ({ node }) =>
-      drivers.every((driver) => hasPlugin(node, "Volume", driver)) &&
-      networks.every((driver) => hasPlugin(node, "Network", driver)) &&
-      (!hasLogDriver || hasPlugin(node, "Log", logDriver)),
+    accepts: (info) => missing(info).length === 0,
+    obstacles: missing,
     explain: (nodes) => `missing plugin on ${count(nodes)}`,
   };
 };
@@ -66,6 +107,9 @@ const constraints: FilterFactory = (task) => {
   return {
     accepts: ({ node }) => parsed !== undefined && nodeMatches(parsed, node),
     explain: (nodes) => `scheduling constraints not satisfied on ${count(nodes)}`,
+    obstacles: ({ node }) => [
+      { kind: "constraint", expression: unmetExpression(expressions, node) ?? "" },
+    ],
   };
 };
 
@@ -75,6 +119,12 @@ const platform: FilterFactory = (task) => {
   return {
     accepts: ({ node }) => platforms.some((each) => runsOn(each, node)),
     explain: (nodes) => `unsupported platform on ${count(nodes)}`,
+    obstacles: () => [
+      {
+        kind: "platform",
+        platforms: platforms.map(({ os = "", architecture = "" }) => `${os}/${architecture}`),
+      },
+    ],
   };
 };
 
@@ -84,6 +134,14 @@ const hostPort: FilterFactory = (task) => {
   return {
     accepts: (info) => !ports.some((port) => info.hasHostPort(port)),
     explain: (nodes) => `host-mode port already in use on ${count(nodes)}`,
+    obstacles: (info) =>
+      ports
+        .filter((port) => info.hasHostPort(port))
+        .slice(0, 1)
+        .map(({ publishedPort, protocol }) => ({
+          kind: "host-port",
+          port: `${publishedPort}/${protocol}`,
+        })),
   };
 };
 
@@ -93,6 +151,7 @@ const maxReplicas: FilterFactory = (task) => {
   return {
     accepts: (info) => info.tasksOfService(task.serviceID) < limit,
     explain: () => "max replicas per node limit exceed",
+    obstacles: () => [{ kind: "max-replicas", limit }],
   };
 };
 
@@ -105,6 +164,7 @@ const encryption: FilterFactory = (task, snapshot) => {
   if (!isNeeded) return undefined;
   return {
     accepts: ({ node }) => whyNotEncrypting(node) === undefined,
+    obstacles: () => [{ kind: "encryption" }],
     explain: (nodes) => {
       const reasons = nodes
         .slice(0, NAMED_MAX)
@@ -120,6 +180,7 @@ const clusterVolumes: FilterFactory = (task, _snapshot, volumes) => {
   if (!needsVolumes(task)) return undefined;
   return {
     accepts: ({ node }) => volumes.choose(task, node) !== undefined,
+    obstacles: () => [{ kind: "volume", problems: volumes.problemsOf(task) }],
     explain: (nodes) => {
       const problems = volumes.problemsOf(task).map((problem) => `: ${problem}`);
       return `cannot fulfill requested CSI volume mounts on ${count(nodes)}${problems.join("")}`;

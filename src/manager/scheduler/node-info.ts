@@ -62,12 +62,17 @@ export class NodeInfo {
 
   hasRoomFor(wanted: Resources): boolean {
     const { nanoCPUs = 0, memoryBytes = 0 } = wanted;
-    const { nanoCPUs: cpus = 0, memoryBytes: memory = 0 } = this.node.description?.resources ?? {};
     return (
-      nanoCPUs <= cpus - this.#usage.cpus &&
-      memoryBytes <= memory - this.#usage.memory &&
+      !this.lacks("nanoCPUs", nanoCPUs) &&
+      !this.lacks("memoryBytes", memoryBytes) &&
       this.genericResourcesFor(wanted) !== undefined
     );
+  }
+
+  /** Whether less than this amount is unreserved. */
+  lacks(resource: "nanoCPUs" | "memoryBytes", amount: number): boolean {
+    const reserved = resource === "nanoCPUs" ? this.#usage.cpus : this.#usage.memory;
+    return amount > (this.node.description?.resources[resource] ?? 0) - reserved;
   }
 
   /** The node's free generic resources that a task with these reservations gets. Undefined if they are not enough. */

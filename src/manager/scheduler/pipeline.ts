@@ -1,7 +1,7 @@
 /** Applies all filters to one task, and explains why no node passes them. */
 import type { Node, Task } from "../../shared/cluster/objects.ts";
 import type { Snapshot } from "../store/store.ts";
-import { FILTERS, type Filter } from "./filters.ts";
+import { FILTERS, type Filter, type Obstacle } from "./filters.ts";
 import type { NodeInfo } from "./node-info.ts";
 import type { VolumeUses } from "./volume-uses.ts";
 
@@ -14,6 +14,11 @@ export class Pipeline {
 
   accepts(info: NodeInfo): boolean {
     return this.#filters.every((filter) => filter.accepts(info));
+  }
+
+  /** Everything that keeps the task from this node. */
+  obstacles(info: NodeInfo): readonly Obstacle[] {
+    return this.#filters.flatMap((filter) => (filter.accepts(info) ? [] : filter.obstacles(info)));
   }
 
   /** Why none of these nodes is suitable, with the most frequent reason first. A node counts for the first one. */

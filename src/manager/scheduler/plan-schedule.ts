@@ -157,7 +157,10 @@ const byAge = onceForEach((nodes: readonly Node[]) =>
 );
 
 /** By node ID, in the order in which the nodes joined, so that equal nodes are filled in a stable order. */
-function nodeInfosOf(snapshot: Snapshot, pending: readonly Task[]): ReadonlyMap<string, NodeInfo> {
+export function nodeInfosOf(
+  snapshot: Snapshot,
+  pending: readonly Task[],
+): ReadonlyMap<string, NodeInfo> {
   const leaving = leavingTasks(snapshot, pending);
   const nodes = byAge(snapshot.list("node"));
   return new Map(

@@ -52,6 +52,11 @@ export function meetsExpressions(expressions: readonly string[] | undefined, nod
   }
 }
 
+/** The first of the expressions that the node does not meet. */
+export function unmetExpression(expressions: readonly string[], node: Node): string | undefined {
+  return expressions.find((expression) => !meetsExpressions([expression], node));
+}
+
 function matches(constraint: Constraint, node: Node): boolean {
   const key = constraint.key.toLowerCase();
   if (key === "node.ip") return matchesAddress(constraint, node.status.addr);

@@ -15,6 +15,11 @@ export function shortTaskName(task: Task): string {
   return `${task.serviceAnnotations.name}.${place}`;
 }
 
+/** The fields by which a log line names a task. */
+export function logFieldsOf({ id, serviceAnnotations }: Task) {
+  return { service: serviceAnnotations.name, task: id };
+}
+
 /** The names of a container in its Engine. */
 export interface ContainerNames {
   readonly name: string;

@@ -82,6 +82,11 @@ export const TASKS: Features = {
     assert.match(await cluster.n1.sh(`docker -H unix://${root}/docker.sock node ls`), /n2/);
   },
 
+  async "weft why names a wrong target port"(cluster) {
+    await cluster.create("deaf", "--publish 8081:8080 nginx");
+    await cluster.n1.shows("weft why deaf || true", /nothing listens on 8080\/tcp/);
+  },
+
   async "a stack is deployed"(cluster) {
     await cluster.n1.sh("docker stack deploy -c - shop", { stdin: STACK });
     await cluster.answering(8080);

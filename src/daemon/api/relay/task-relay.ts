@@ -176,7 +176,10 @@ export class TaskRelay {
       const asked = askOver(connection, urlOf(operation), undefined);
       const answer = await asked.finally(() => late.cancel());
       if (answer.status !== 200) throw new Error(String(recordOf(jsonOf(answer))["message"]));
-      send(response, { status: 200, body: withFields(answer.body, fieldsOf(snapshot, named)) });
+      send(response, {
+        status: 200,
+        body: withFields(answer.body, fieldsOf(snapshot, named, clock.now())),
+      });
     } catch (error) {
       throw new NotFoundError(`No such container: ${id} (${messageOf(error)})`, { cause: error });
     }
@@ -190,12 +193,12 @@ function relayedExec(operation: Operation) {
 }
 
 /** A template of the CLI fails for a field that the JSON lacks, so the usual optional ones get their zero values. */
-function fieldsOf(snapshot: Snapshot, named: Named): object {
+function fieldsOf(snapshot: Snapshot, named: Named, nowMs: number): object {
   if (named.kind === "service") {
     const service = recordOf(encodeService(withDefaults(named.service), snapshot));
     return { PreviousSpec: null, UpdateStatus: null, ...service };
   }
-  const task = recordOf(describeTask(snapshot, named.task));
+  const task = recordOf(describeTask(snapshot, named.task, nowMs));
   return { Slot: 0, ...task, Status: { Err: "", ...recordOf(task["Status"]) } };
 }
 

@@ -112,7 +112,7 @@ describe("tasks", () => {
     assert.deepEqual((await get("/tasks/t1"))["Status"]?.["PortStatus"], {});
   });
 
-  it("show on which nodes their service's port is taken, unless they have an error", async () => {
+  it("show on which nodes their service's port is taken, after their own error", async () => {
     const ports = [makePort({ publishedPort: 22, targetPort: 22 })];
     const endpoint = { spec: { mode: "vip", ports }, ports, virtualIPs: [] } as const;
     await put(makeService({ id: "s1", name: "ssh", ports, endpoint }));
@@ -130,7 +130,7 @@ describe("tasks", () => {
     });
     const errors = (await list("/tasks")).map((task) => task["Status"]?.["Err"]);
     const words = `port 22/tcp: ${reason} on n2, n3`;
-    assert.deepEqual(errors, [words, undefined, "no such image"]);
+    assert.deepEqual(errors, [words, undefined, `no such image | ${words}`]);
     assert.equal((await get("/nodes/n2"))["Status"]?.["Message"], `port 22/tcp: ${reason}`);
   });
 });

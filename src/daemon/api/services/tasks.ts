@@ -1,20 +1,15 @@
 /** `/tasks`: the tasks of all services. */
 import { SystemError } from "../../../base/errors.ts";
+import { taskErrors } from "../../../manager/causes/task-errors.ts";
 import { findNode, findService, findTask } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import {
-  isTaskStateAtLeast,
-  TASK_STATES,
-  type Task,
-  type TaskState,
-} from "../../../shared/cluster/objects.ts";
+import { TASK_STATES, type Task, type TaskState } from "../../../shared/cluster/objects.ts";
 import { isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
 import { taskName } from "../../../shared/cluster/task-names.ts";
 import { type Answer, type ApiCall, param } from "../request/call.ts";
 import { type Filters, parseFilters } from "../request/filters.ts";
 import { requireManager } from "../request/manager.ts";
 import { encodeTask, shownDesiredState } from "../wire/task.ts";
-import { portProblems } from "./port-problems.ts";
 
 /** Docker's CLI uses `_up-to-date` while it waits for a service to converge. */
 const FILTERS = [
@@ -38,7 +33,7 @@ export function listTasks(call: ApiCall): Answer {
     .get("node")
     .map((node) => findNode(snapshot, node === "self" ? nodeID : node).id);
   const candidates = candidatesOf(snapshot, services, nodes);
-  const describe = encoderOf(snapshot);
+  const describe = encoderOf(snapshot, call.context.clock.now());
   const tasks = candidates.filter(
     (task) =>
       (nodes.length === 0 || nodes.some((node) => node === task.nodeID)) &&
@@ -50,11 +45,11 @@ export function listTasks(call: ApiCall): Answer {
 export function inspectTask(call: ApiCall): Answer {
   const snapshot = requireManager(call.context).store.view();
   const task = findTask(snapshot, param(call, "id"));
-  return { status: 200, body: describeTask(snapshot, task) };
+  return { status: 200, body: describeTask(snapshot, task, call.context.clock.now()) };
 }
 
-export function describeTask(snapshot: Snapshot, task: Task): unknown {
-  return encoderOf(snapshot)(task);
+export function describeTask(snapshot: Snapshot, task: Task, nowMs: number): unknown {
+  return encoderOf(snapshot, nowMs)(task);
 }
 
 /** Selects tasks with the smallest suitable index. */
@@ -99,24 +94,8 @@ function checkDesiredStates(filters: Filters): void {
   }
 }
 
-/** Encodes the tasks of one snapshot, each with the problem of its service, of its ports or of its volumes. */
-function encoderOf(snapshot: Snapshot): (task: Task) => unknown {
-  const problemOf = portProblems(snapshot);
-  return (task) => {
-    const service = isLive(task) ? snapshot.get("service", task.serviceID) : undefined;
-    const problem = service && (service.problem ?? problemOf(service));
-    return encodeTask(task, snapshot, problem ?? volumeProblem(task, snapshot));
-  };
-}
-
-/** Why a task still waits for its cluster volumes. */
-function volumeProblem({ volumes = [], status }: Task, snapshot: Snapshot): string | undefined {
-  if (volumes.length === 0 || isTaskStateAtLeast(status.state, "ready")) return undefined;
-  const found = volumes.flatMap(({ id }) => snapshot.get("volume", id) ?? []);
-  const [first] = found.filter(({ problem }) => problem !== undefined);
-  return first && `volume ${first.spec.name} ${first.problem}`;
-}
-
-function isLive(task: Task): boolean {
-  return task.desiredState === "running" && !isTaskStateAtLeast(task.status.state, "complete");
+/** Encodes the tasks of one snapshot, each with its causes. */
+function encoderOf(snapshot: Snapshot, nowMs: number): (task: Task) => unknown {
+  const errorOf = taskErrors(snapshot, nowMs);
+  return (task) => encodeTask(task, snapshot, errorOf(task));
 }

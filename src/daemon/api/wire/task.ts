@@ -1,7 +1,7 @@
 /** Tasks and networks as Docker's JSON has them (api/types/swarm/task.go, network.go). */
 import { defined } from "../../../base/data/defined.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import { awaitsNode, failoverOf, isOriginal } from "../../../shared/cluster/failover.ts";
+import { awaitsNode } from "../../../shared/cluster/failover.ts";
 import { hidesIngress, isLocal } from "../../../shared/cluster/network-properties.ts";
 import {
   type ContainerStatus,
@@ -13,7 +13,6 @@ import {
   type TaskState,
   type TaskStatus,
 } from "../../../shared/cluster/objects.ts";
-import { FAILOVER_LABEL } from "../../../shared/cluster/service-labels.ts";
 import { isAwayWith, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
 import { encodeIteration, encodeMeta } from "./meta.ts";
 import {
@@ -64,8 +63,8 @@ const taskStatus: Codec<ShownStatus> = struct<ShownStatus>("swarm.TaskStatus", {
   ),
 });
 
-/** `problem` is a problem of the task's service. It is shown when the task itself has no error. */
-export function encodeTask(task: Task, snapshot: Snapshot, problem?: string) {
+/** `err` is the task's own error, with the causes that concern it. */
+export function encodeTask(task: Task, snapshot: Snapshot, err = task.status.err) {
   const { assignedGenericResources: assigned = [], localNetworks = [], volumes = [] } = task;
   const attachments: readonly NetworkAttachment[] = [
     ...task.networksAttachments.filter(
@@ -73,7 +72,7 @@ export function encodeTask(task: Task, snapshot: Snapshot, problem?: string) {
     ),
     ...localNetworks.map(({ id, name }) => ({ network: { id, name }, addresses: [] })),
   ];
-  const { err = problem, unhealthy: _unhealthy, ...reported } = shownStatus(task, snapshot);
+  const { unhealthy: _unhealthy, ...reported } = shownStatus(task, snapshot);
   const { ipv6Ports: _ports, ipv6PortsSCTP: _sctpPorts, portStatus, ...others } = reported;
   // An ended task has no ports, although its status still names those that it had.
   const status = isTerminal(task.status.state) ? others : { ...others, ...defined({ portStatus }) };
@@ -133,28 +132,17 @@ function isLost(task: Task, snapshot: Snapshot): boolean {
   return isToRun && isAwayWith(task, node) && !awaitsNode(task, node);
 }
 
-/**
- * A task that waits for its absent node is shown as pending, because proxies send requests to all tasks that are shown as
- * running. The label comes first, since `docker service ps` shortens errors.
- */
+/** A task that waits for its absent node is shown as pending, because proxies send requests to all running tasks. */
 function shownStatus(task: Task, snapshot: Snapshot): Task["status"] {
   const { status } = task;
   const node = snapshot.get("node", task.nodeID ?? "");
-  if (node === undefined || !isAwayWith(task, node)) return status;
-  if (isOriginal(task, node)) {
-    const err =
-      "its node has the data: the task returns with it, unless you drain or remove the node";
-    return { ...status, err };
-  }
-  if (!awaitsNode(task, node)) return status;
-  const err = `${FAILOVER_LABEL}=${failoverOf(task)}: the task waits for its node (${node.status.message ?? node.status.state}). To replace it now, drain or remove the node`;
-  if (!isWanted(task) || isTerminal(status.state)) return { ...status, err };
+  if (node === undefined || !isAwayWith(task, node) || !awaitsNode(task, node)) return status;
+  if (!isWanted(task) || isTerminal(status.state)) return status;
   return {
     ...status,
     state: "pending",
     message: "waiting for its node",
     timestamp: node.updatedAt,
-    err,
   };
 }
 

@@ -47,9 +47,9 @@ const PAIR_TEXTS: Readonly<Record<PairKind, (others: string, port: number) => st
 /** Problems that also a node that is down can cause: packets that cannot be decrypted, or a second host with its name. */
 const HEARD_OF_DOWN: ReadonlySet<PeerProblemKind> = new Set(["key", "name"]);
 
-/** Whether a stored message says that no packet passes between two nodes' tunnels, in one direction or in both. */
-export function isClosedTunnel(message: string): boolean {
-  return message.endsWith(": no tunnel") || message.includes("/udp is closed from ");
+/** Whether a stored message says that a tunnel loses packets: all, those of one direction, large ones or damaged ones. */
+export function isTunnelFault(message: string): boolean {
+  return message.includes(" tunnel") || message.includes("/udp is closed from ");
 }
 
 /** By node. Nodes without a problem are missing. */

@@ -123,7 +123,11 @@ export class DriverSecrets {
       if (!isNeeded()) return;
       const { name, driver } = secret.spec;
       const reason = `secret ${name} from driver ${driver?.name}: ${messageOf(error)}`;
-      log.warn("a secret's driver does not provide it", { reason, taskID: task.id });
+      log.warn("a secret's driver does not provide it", {
+        service: task.serviceAnnotations.name,
+        reason,
+        taskID: task.id,
+      });
       requested.retry = clock.timer("secret driver", RETRY_MS, () => {
         this.#requested.delete(id);
         onAnswer(nodeID);

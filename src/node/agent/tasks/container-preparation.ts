@@ -71,7 +71,7 @@ export class ContainerPreparation {
       registryAuth,
       acceptLocal: this.#hasImage,
       onPullFailed: (reason, isExpected) => {
-        const fields = { task: task.id, image, reason };
+        const fields = { service: task.serviceAnnotations.name, task: task.id, image, reason };
         log.warn("the image cannot be pulled; the local one is used", fields);
         if (!isExpected) this.#onPullFailed(reason);
       },

@@ -17,6 +17,7 @@ import {
   type TaskStatus,
 } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
+import { logFieldsOf } from "../../../shared/cluster/task-names.ts";
 import { mustStop, type TaskAssignment } from "../../../shared/protocol/assignment.ts";
 import type { KeeperClient } from "../../keeper/protocol.ts";
 import type { ContainerState, Runtime } from "../../runtime/runtime.ts";
@@ -442,7 +443,10 @@ export class TaskMachine {
     const sandboxKey = this.#seen?.sandboxKey;
     if (sandboxKey === undefined || !this.#isToStop()) return;
     await this.#components.keeper.expectStop(sandboxKey).catch((error: unknown) => {
-      this.#log.debug("cannot announce a task's stop to the keeper", { task: this.task.id, error });
+      this.#log.debug("cannot announce a task's stop to the keeper", {
+        ...logFieldsOf(this.task),
+        error,
+      });
     });
   }
 
@@ -514,7 +518,7 @@ export class TaskMachine {
     const { state, err } = step;
     const containerID = container?.containerID ?? this.#containerID;
     const seen = containerID === undefined ? undefined : { ...container, containerID };
-    if (err !== undefined) this.#log.warn("task ended", { task: this.task.id, state, err });
+    if (err !== undefined) this.#log.warn("task ended", { ...logFieldsOf(this.task), state, err });
     if (state === "failed") this.#output.noteFailure(container);
     if (isTerminal(state)) this.#releaseResources();
     const wasSignalled = this.#signalledAt !== undefined || this.#failedCheck;

@@ -2,12 +2,14 @@
  * The node's tasks: one state machine for each assigned task. Containers whose task is no longer assigned are removed. The
  * worker follows the runtime's events, and lists all containers whenever it may have missed some.
  */
+
 import { type Clock, delay, within } from "../../../base/clock.ts";
 import { messageOf, UnavailableError } from "../../../base/errors.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { Task, TaskState } from "../../../shared/cluster/objects.ts";
 import { DEFAULT_STOP_GRACE_MS } from "../../../shared/cluster/service-defaults.ts";
+import { logFieldsOf } from "../../../shared/cluster/task-names.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
 import { type ContainerState, RUNTIME_AWAY_MS, type RuntimeEvent } from "../../runtime/runtime.ts";
 import { Backoff } from "../backoff.ts";
@@ -80,7 +82,11 @@ export class Worker implements Startable {
   async endAll(): Promise<void> {
     this.#isEnding = true;
     const end = (machine: TaskMachine) =>
-      machine.end().catch((error: unknown) => this.#log.warn("a task is not ended", { error }));
+      machine
+        .end()
+        .catch((error: unknown) =>
+          this.#log.warn("a task is not ended", { ...logFieldsOf(machine.task), error }),
+        );
     await Promise.all([...this.#machines.values()].map(end));
   }
 

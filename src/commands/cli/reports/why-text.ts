@@ -1,0 +1,56 @@
+/** The text and the exit status of `weft why`. Pure. */
+import { plainText } from "../../../base/text/plain-text.ts";
+import type { WhyAnswer, WhyCause, WhyService } from "../../../daemon/api/weft/why-answer.ts";
+
+export const EXIT = { well: 0, wrong: 1, unknown: 3, underWay: 4 } as const;
+
+export function exitStatusOf({ Services, Nodes, Outdated }: WhyAnswer): number {
+  if (Outdated) return EXIT.unknown;
+  if (Nodes.length > 0 || Services.some(({ Causes }) => Causes.length > 0)) return EXIT.wrong;
+  return Services.some(isUnderWay) ? EXIT.underWay : EXIT.well;
+}
+
+export function describeService(service: WhyService): readonly string[] {
+  const { Name, Condition, Summary, Restarts, Causes } = service;
+  const state = Condition === "warning" ? "has a warning" : `is ${Condition}`;
+  const restarts = Restarts === 0 ? "" : `, ${Restarts} restart${Restarts === 1 ? "" : "s"}`;
+  return [`${Name} ${state}: ${Summary}${restarts}`, ...Causes.flatMap(describeCause)];
+}
+
+/** Nodes come first, because their problems are often the cause of the services' ones. */
+export function describeCluster({ Services, Nodes }: WhyAnswer): readonly string[] {
+  const shown = Services.filter((service) => service.Causes.length > 0 || isUnderWay(service));
+  const well = Services.length - shown.length;
+  const blocks = [
+    ...Nodes.map(({ Hostname, Causes }) => [`node ${Hostname}`, ...Causes.flatMap(describeCause)]),
+    ...shown.map(describeService),
+  ];
+  const services = `${well} ${shown.length === 0 ? "" : "other "}service${well === 1 ? "" : "s"}`;
+  if (blocks.length === 0) return [`No problem in the nodes and ${services}.`];
+  const rest = well === 0 ? [] : [[`No problem in ${services}.`]];
+  return [...blocks, ...rest].flatMap((block) => ["", ...block]).slice(1);
+}
+
+/** The lines begin with an empty one. */
+export function describeCause({
+  Severity,
+  Problem,
+  Where,
+  Output,
+  Fix,
+}: WhyCause): readonly string[] {
+  const lines = [
+    `  ${Severity === "failing" ? "Problem:" : "Warning:"} ${Problem}`,
+    ...(Where === undefined ? [] : [`  Tasks:   ${Where}`]),
+    ...(Output === undefined
+      ? []
+      : [`  Output:  ${Output.Of}`, ...Output.Lines.map((line) => `           | ${line}`)]),
+    `  Fix:     ${Fix}`,
+  ];
+  // Errors and logs are texts of other hosts and of images.
+  return ["", ...lines.map(plainText)];
+}
+
+function isUnderWay({ Condition }: WhyService): boolean {
+  return Condition === "starting" || Condition === "updating";
+}

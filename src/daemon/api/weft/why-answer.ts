@@ -1,0 +1,36 @@
+/** The answer of `/weft/why`. */
+import type { CauseAnswer, Condition } from "./cause-answer.ts";
+
+export interface WhyAnswer {
+  /** Sorted by name. */
+  readonly Services: readonly WhyService[];
+  /** Nodes with a problem. Empty if one service was asked for. */
+  readonly Nodes: readonly WhyNode[];
+  /** This manager is behind or has no leader, so the answer may not be true any more. */
+  readonly Outdated: boolean;
+}
+
+export interface WhyService {
+  readonly ID: string;
+  readonly Name: string;
+  readonly Condition: Condition;
+  /** The state in one line, as "2 of 3 tasks running". */
+  readonly Summary: string;
+  /** Restarts of its tasks since their last update. */
+  readonly Restarts: number;
+  /** The worst first. */
+  readonly Causes: readonly WhyCause[];
+}
+
+export interface WhyNode {
+  readonly ID: string;
+  readonly Hostname: string;
+  readonly Causes: readonly WhyCause[];
+}
+
+export interface WhyCause extends CauseAnswer {
+  /** The tasks concerned, as "web.1, web.2 on n1, n2". */
+  readonly Where?: string;
+  /** The last lines of a task's log or of its health check. */
+  readonly Output?: { readonly Of: string; readonly Lines: readonly string[] };
+}

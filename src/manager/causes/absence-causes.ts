@@ -1,0 +1,48 @@
+/** Tasks whose node is away. */
+import { awaitsNode, failoverOf, isOriginal } from "../../shared/cluster/failover.ts";
+import { isTerminal, type Node, type Task } from "../../shared/cluster/objects.ts";
+import { FAILOVER_LABEL } from "../../shared/cluster/service-labels.ts";
+import { isAwayWith, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { type Cause, cause } from "./cause.ts";
+import { returnFix } from "./node-causes.ts";
+import { concerning, isGlobal, nodeOf, type Subject } from "./subject.ts";
+import { namesOf } from "./words.ts";
+
+/** An absence is only a warning while other tasks do the work: a replacement, or the rest of a global service. */
+export function absenceCauses({ snapshot, service, slots, running }: Subject): readonly Cause[] {
+  const away = slots.flatMap(({ tasks }) =>
+    tasks.flatMap((task) => {
+      const node = nodeOf(snapshot, task);
+      if (node === undefined || !isAwayWith(task, node)) return [];
+      const isMissed = awaitsNode(task, node) || (isWanted(task) && !isTerminal(task.status.state));
+      return isMissed ? [{ task, node, wait: waitOf(task, node) }] : [];
+    }),
+  );
+  if (away.length === 0) return [];
+  const served = new Set(running.map(({ slot }) => slot));
+  return Array.from(
+    Map.groupBy(away, ({ wait }) => wait),
+    ([wait, group]) => {
+      const tasks = group.map(({ task }) => task);
+      const nodes = [...new Set(group.map(({ node }) => node))];
+      const isCovered = tasks.every(({ slot }) => served.has(slot));
+      const absence = `${namesOf(nodes)} ${nodes.length === 1 ? "is" : "are"} down`;
+      const drain = isGlobal(service) ? "" : " A drained or removed node is not waited for.";
+      return cause({
+        kind: "node-down",
+        severity: isCovered ? "warning" : "failing",
+        problem: `${wait} (${absence})`,
+        fix: `${returnFix(nodes[0] as Node)}${drain}`,
+        ...concerning(tasks),
+      });
+    },
+  );
+}
+
+/** The label comes first, because `docker service ps` shortens errors. */
+function waitOf(task: Task, node: Node): string {
+  if (isOriginal(task, node)) return "its node has the data: the task returns with it";
+  return awaitsNode(task, node)
+    ? `${FAILOVER_LABEL}=${failoverOf(task)}: the task waits for its node`
+    : "its node does not answer";
+}

@@ -1,0 +1,424 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { VolumeID } from "../../base/ids.ts";
+import type { Listening, Node, Service, Task, TaskFindings } from "../../shared/cluster/objects.ts";
+import {
+  makeNode,
+  makePort,
+  makeService,
+  makeTask,
+  makeVolume,
+  type ServiceInit,
+  type TaskInit,
+} from "../../shared/cluster/testing/factories.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
+import { diagnoser } from "./diagnosis.ts";
+import { nodeCauses } from "./node-causes.ts";
+import { taskErrors } from "./task-errors.ts";
+
+const GIB = 1024 ** 3;
+const NODES = ["n1", "n2"].map((id) => makeNode({ id, hostname: id }));
+
+function web(init: ServiceInit = {}): Service {
+  const { ports } = init;
+  const endpoint = ports && ({ spec: { mode: "vip", ports }, ports, virtualIPs: [] } as const);
+  return makeService({ id: "s1", name: "web", ...(endpoint && { endpoint }), ...init });
+}
+
+/** Stores the tasks in the order of their age, and examines the service `afterMs` after they were due. */
+async function examine(
+  service: Service,
+  inits: readonly TaskInit[],
+  { nodes = NODES, afterMs = 0 }: { nodes?: readonly Node[]; afterMs?: number } = {},
+) {
+  const store = createMemoryStore();
+  const { endpoint, spec } = service;
+  await store.update((tx) => {
+    for (const node of nodes) tx.put("node", node);
+    tx.put("volume", makeVolume({ id: "v1", problem: "cannot be published: no answer" }));
+    tx.put("service", service);
+    for (const [at, init] of inits.entries()) {
+      const defaults = { id: `t${at}`, serviceID: "s1", madeAt: at, spec: spec.taskTemplate };
+      const place = init.state === "pending" || init.state === "new" ? {} : { nodeID: "n1" };
+      const task = makeTask({ ...defaults, ...place, ...(endpoint && { endpoint }), ...init });
+      const { slot: _slot, ...global } = task;
+      tx.put("task", spec.mode.global === undefined ? task : global);
+    }
+  });
+  const snapshot = store.view();
+  const nowMs = Date.parse((snapshot.get("service", "s1") as Service).createdAt) + afterMs;
+  const diagnosis = diagnoser(snapshot, nowMs)(service);
+  const errorOf = taskErrors(snapshot, nowMs);
+  return {
+    ...diagnosis,
+    problems: diagnosis.causes.map(({ problem }) => problem),
+    fix: diagnosis.causes[0]?.fix ?? "",
+    errorOf: (id: string) => errorOf(snapshot.get("task", id) as Task),
+  };
+}
+
+function exited(exitCode: number, findings: TaskFindings = {}): TaskInit {
+  const err = `task: non-zero exit (${exitCode})`;
+  const status = { err, containerStatus: { exitCode }, findings };
+  return { state: "failed", desiredState: "shutdown", status };
+}
+
+function successor(inRow: number, init: TaskInit = {}): TaskInit {
+  const failures = { inRow, lastLifeMs: 40_000 };
+  return { orchestration: { origin: "restart", restartCount: inRow, failures }, ...init };
+}
+
+describe("a service without a problem", () => {
+  const never = { restartPolicy: { condition: "none" } } as const;
+  const hourly = { restartPolicy: { delay: 3600e9 } };
+  const done = { state: "complete", desiredState: "shutdown" } as const;
+  const resting = {
+    state: "ready",
+    desiredState: "ready",
+    orchestration: { restartCount: 1 },
+  } as const;
+  const cases: readonly (readonly [string, Service, readonly TaskInit[]])[] = [
+    ["healthy: 1 of 1 task running", web(), [{}]],
+    ["starting: 1 of 2 tasks running", web({ replicas: 2 }), [{}, { slot: 2, state: "preparing" }]],
+    ["starting: 0 of 0 tasks running", web({ global: true }), []],
+    ["stopped: it is scaled to 0 replicas", web({ replicas: 0 }), []],
+    [
+      "held: the label weft.hold=true lets no task start",
+      web({ spec: { labels: { "weft.hold": "true" } } }),
+      [],
+    ],
+    [
+      "updating: 1 of 1 task running",
+      web({ updateStatus: { state: "updating", message: "" } }),
+      [{}, {}],
+    ],
+    ["complete: 0 of 1 task running, 1 completed", web({ task: never }), [done]],
+    [
+      "healthy: 0 of 1 task running, 1 waiting for the restart delay",
+      web({ task: hourly }),
+      [done, resting],
+    ],
+  ];
+  for (const [expected, service, tasks] of cases) {
+    it(`is ${expected}`, async () => {
+      const { condition, summary, causes } = await examine(service, tasks);
+      assert.deepEqual([`${condition}: ${summary}`, causes], [expected, []]);
+    });
+  }
+});
+
+describe("tasks that end", () => {
+  it("are a crash loop while their successor is briefly up, until it has run for a while", async () => {
+    const tasks = [exited(1, { logLines: ["no password"] }), successor(7)];
+    const looping = await examine(web(), tasks, { afterMs: 79_000 });
+    assert.equal(looping.condition, "failing");
+    assert.deepEqual(looping.problems, ["the program exits with status 1, 7 times in a row"]);
+    assert.deepEqual(looping.causes[0]?.output, { of: "log of web.1", lines: ["no password"] });
+    assert.equal(looping.errorOf("t0"), "task: non-zero exit (1)");
+    assert.equal(looping.errorOf("t1"), looping.problems[0]);
+    const recovered = await examine(web(), tasks, { afterMs: 81_000 });
+    assert.deepEqual([recovered.condition, recovered.restarts], ["healthy", 7]);
+  });
+
+  it("are only a warning after one failure, and their successor has no error", async () => {
+    const { condition, problems, errorOf } = await examine(web(), [exited(139), successor(1)]);
+    assert.deepEqual(
+      [condition, ...problems],
+      ["warning", "the program exits with status 139 (SIGSEGV)"],
+    );
+    assert.equal(errorOf("t1"), undefined);
+  });
+
+  it("are a crash loop even without a task history", async () => {
+    const { problems, fix } = await examine(web(), [successor(3)]);
+    assert.deepEqual(problems, ["the task fails, 3 times in a row"]);
+    assert.match(fix, /--task-history-limit/);
+  });
+
+  it("are one cause if they fail alike", async () => {
+    const slot = (at: number, code: number) => [
+      { ...exited(code), slot: at },
+      successor(at + 1, { slot: at }),
+    ];
+    const { causes } = await examine(web({ replicas: 3 }), [
+      ...slot(1, 1),
+      ...slot(2, 1),
+      ...slot(3, 2),
+    ]);
+    assert.deepEqual(
+      causes.map(({ problem, taskIDs }) => `${problem}: ${taskIDs.join()}`),
+      [
+        "the program exits with status 1, 3 times in a row: t0,t1,t2,t3",
+        "the program exits with status 2, 4 times in a row: t4,t5",
+      ],
+    );
+  });
+
+  it("name the memory limit and the health check after Docker's text, also later", async () => {
+    const service = web({ task: { resources: { limits: { memoryBytes: 1.5 * GIB } } } });
+    const check = { failedCheck: { exitCode: 7, output: "connection refused" } };
+    const tasks = [exited(137, { outOfMemory: true }), exited(0, check), successor(2)];
+    const { errorOf, problems } = await examine(service, tasks);
+    assert.equal(
+      errorOf("t0"),
+      "task: non-zero exit (137) | killed at its memory limit of 1.5 GiB",
+    );
+    assert.match(
+      errorOf("t1") ?? "",
+      /\(0\) \| its health check fails with status 7: connection refused$/,
+    );
+    assert.deepEqual(problems, ["its health check fails with status 7, 2 times in a row"]);
+  });
+
+  it("name the restart policy that gave up", async () => {
+    const service = web({ task: { restartPolicy: { maxAttempts: 1 } } });
+    const orchestration = {
+      restarts: ["2026-01-01T00:00:00Z"],
+      failures: { inRow: 1, lastLifeMs: 0 },
+    };
+    const { problems, fix } = await examine(service, [{ ...exited(3), orchestration }], {
+      afterMs: 1e9,
+    });
+    assert.match(
+      problems.join(),
+      /2 times in a row, and is not restarted \(--restart-max-attempts 1\)$/,
+    );
+    assert.match(fix, /docker service update --force web/);
+  });
+
+  it("make a job fail, in its present iteration only", async () => {
+    const job = (jobIteration: number) =>
+      web({
+        task: { restartPolicy: { condition: "none" } },
+        spec: { mode: { replicatedJob: { totalCompletions: 1, maxConcurrent: 1 } } },
+        jobStatus: { jobIteration, lastExecution: "" },
+      });
+    const tasks: TaskInit[] = [
+      { ...exited(1), jobIteration: 1 },
+      { state: "complete", jobIteration: 2 },
+    ];
+    assert.partialDeepStrictEqual(await examine(job(1), tasks), {
+      condition: "failing",
+      job: { completed: 0, failed: 1, total: 1 },
+    });
+    assert.equal((await examine(job(2), tasks)).condition, "complete");
+  });
+
+  it("are no problem on a node that a global service has left", async () => {
+    const nodes = [NODES[0] as Node, makeNode({ id: "n2", availability: "drain" })];
+    const tasks = [{}, { ...exited(1), nodeID: "n2" }];
+    assert.equal((await examine(web({ global: true }), tasks, { nodes })).condition, "healthy");
+  });
+});
+
+it("failing health checks of a starting task count only after a warm-up", async () => {
+  const findings = { failedCheck: { exitCode: -1, output: "" } };
+  const tasks = [{ state: "starting", status: { findings } } as const];
+  assert.equal((await examine(web(), tasks, { afterMs: 14_000 })).condition, "starting");
+  const { problems } = await examine(web(), tasks, { afterMs: 16_000 });
+  assert.deepEqual(problems, ["its health check times out or cannot start"]);
+});
+
+describe("a port without a listener", () => {
+  const unserved = [{ protocol: "tcp", first: 8080, last: 8080 }] as const;
+  const deaf = (listening: Partial<Listening>) => {
+    const findings = { listening: { served: [], unserved, instead: [], ...listening } };
+    const service = web({ ports: [makePort({ publishedPort: 81, targetPort: 8080 })] });
+    return examine(service, [{ status: { findings } }]);
+  };
+  const cases = [
+    [
+      { protocol: "tcp", port: 80 },
+      "nothing listens on 8080/tcp; the task listens on 80/tcp",
+      "--publish-rm 8080/tcp --publish-add 81:80/tcp web",
+    ],
+    [
+      { protocol: "tcp", port: 81 },
+      "nothing listens on 8080/tcp; the task listens on 81/tcp",
+      "--publish-add 8080:81/tcp web",
+    ],
+    [
+      { protocol: "udp", port: 8080 },
+      "nothing listens on 8080/tcp; the task listens on 8080/udp",
+      "--publish-add 81:8080/udp web",
+    ],
+    [
+      { protocol: "tcp", port: 8080, onlyAt: "127.0.0.1" },
+      "listens only on 127.0.0.1 for 8080/tcp",
+      "listen on 0.0.0.0",
+    ],
+  ] as const;
+  for (const [listener, problem, fix] of cases) {
+    it(`has the fix '${fix}'`, async () => {
+      const found = await deaf({ instead: [listener] });
+      assert.deepEqual([found.condition, found.errorOf("t0")], ["failing", problem]);
+      assert.deepEqual(found.causes[0]?.ports, ["tcp/81"]);
+      assert.ok(found.fix.includes(fix), found.fix);
+    });
+  }
+
+  it("is a warning if the task answers on another published port", async () => {
+    const { condition } = await deaf({ served: [{ protocol: "tcp", first: 80, last: 80 }] });
+    assert.equal(condition, "warning");
+  });
+});
+
+describe("a task without a node", () => {
+  const refused = { state: "pending", status: { err: "no suitable node" } } as const;
+  const hostPort = [makePort({ publishMode: "host" })];
+  const withPlugins = { engineVersion: "", labels: {}, plugins: [{ type: "Log", name: "local" }] };
+  const cases: readonly (readonly [string, ServiceInit])[] = [
+    [
+      "the constraint node.labels.zone==east is not met",
+      { task: { placement: { constraints: ["node.role==worker", "node.labels.zone==east"] } } },
+    ],
+    [
+      "less than 64 GiB of memory is unreserved",
+      { task: { resources: { reservations: { memoryBytes: 64 * GIB, nanoCPUs: 1e9 } } } },
+    ],
+    [
+      "less than 4.5 CPUs are unreserved",
+      { task: { resources: { reservations: { nanoCPUs: 4.5e9 } } } },
+    ],
+    [
+      "too few of the generic resource gpu are free",
+      {
+        task: {
+          resources: {
+            reservations: {
+              genericResources: [{ discreteResourceSpec: { kind: "gpu", value: 1 } }],
+            },
+          },
+        },
+      },
+    ],
+    [
+      "the image for linux/arm64 does not run",
+      { task: { placement: { platforms: [{ os: "linux", architecture: "arm64" }] } } },
+    ],
+    ["the log driver loki is missing", { task: { logDriver: { name: "loki" } } }],
+    ["another task has the host-mode port 8080/tcp", { ports: hostPort }],
+    ["--replicas-max-per-node 1 is reached", { task: { placement: { maxReplicas: 1 } } }],
+  ];
+  for (const [reason, init] of cases) {
+    it(`says where ${reason}`, async () => {
+      const nodes = [makeNode({ id: "n1", hostname: "n1", description: { engine: withPlugins } })];
+      const tasks = [{}, { ...refused, slot: 2 }, { ...refused, slot: 3 }];
+      const { problems, errorOf } = await examine(web({ replicas: 3, ...init }), tasks, { nodes });
+      assert.deepEqual(problems, [`no node can take the task: ${reason} on n1`]);
+      assert.equal(errorOf("t1"), `no suitable node | ${problems[0]}`);
+    });
+  }
+
+  it("names each node's own obstacle", async () => {
+    const nodes = [
+      makeNode({ hostname: "n1", state: "down" }),
+      makeNode({ hostname: "n2", availability: "drain" }),
+    ];
+    const { problems } = await examine(web(), [refused], { nodes });
+    assert.match(problems.join(), /the state is down on n1/);
+    assert.match(problems.join(), /the availability is drain on n2/);
+  });
+
+  it("is no problem while its predecessor stops and frees the port", async () => {
+    const tasks = [{ desiredState: "shutdown" }, refused] as const;
+    const { causes } = await examine(web({ ports: hostPort }), tasks, { nodes: NODES.slice(0, 1) });
+    assert.deepEqual(causes, []);
+  });
+
+  it("is not even created for a global service, which names the mistyped key", async () => {
+    const task = { placement: { constraints: ["node.label.zone==east"] } };
+    const { problems, fix } = await examine(web({ global: true, task }), []);
+    assert.match(problems.join(), /node\.label\.zone==east is not met on n1, n2$/);
+    assert.match(fix, /unknown key node\.label\.zone/);
+  });
+});
+
+it("a task names the full network or the volume that it waits for, once", async () => {
+  const err = "no address is free in network lan";
+  const volumes = [{ id: "v1" as VolumeID, source: "data", target: "/data" }];
+  const tasks: TaskInit[] = [
+    { state: "new", status: { err } },
+    { slot: 2, state: "assigned", volumes },
+  ];
+  const { problems, errorOf } = await examine(web({ replicas: 2 }), tasks);
+  assert.deepEqual(problems, [err, "volume data cannot be published: no answer"]);
+  assert.equal(errorOf("t0"), err);
+});
+
+it("a dead node is a warning for a global service, and a failure if it has the only task", async () => {
+  const nodes = [NODES[0] as Node, makeNode({ id: "n2", hostname: "n2", state: "down" })];
+  const lost = { nodeID: "n2" };
+  const partly = await examine(web({ global: true }), [{}, lost], { nodes });
+  assert.deepEqual(
+    [partly.condition, ...partly.problems],
+    ["warning", "its node does not answer (n2 is down)"],
+  );
+  assert.equal((await examine(web(), [lost], { nodes })).condition, "failing");
+});
+
+it("a closed tunnel concerns the services that use the tunnel", async () => {
+  const networkProblems = [
+    "4789/udp is closed between it and n1: no tunnel",
+    "its clock is 40 s behind the manager's",
+  ];
+  const faulty = makeNode({ id: "n2", hostname: "n2", networkProblems });
+  const nodes = [NODES[0] as Node, faulty];
+  const published = web({ ports: [makePort()] });
+  const there = await examine(published, [{ nodeID: "n2" }], { nodes });
+  assert.deepEqual(
+    [there.condition, ...there.problems],
+    ["failing", `node n2: ${networkProblems[0]}`],
+  );
+  assert.equal((await examine(published, [{}], { nodes })).condition, "warning");
+  assert.equal((await examine(web(), [{ nodeID: "n2" }], { nodes })).condition, "healthy");
+  assert.deepEqual(
+    nodeCauses(faulty).map(({ kind }) => kind),
+    ["closed-tunnel", "node-network"],
+  );
+});
+
+it("labels that close a port or have no effect are named", async () => {
+  const nodes = [makeNode({ id: "n1", description: { addresses: ["192.168.1.5"] } })];
+  const labelled = async (labels: Record<string, string>) =>
+    (
+      await examine(web({ ports: [makePort()], spec: { labels } }), [{}], { nodes })
+    ).problems.join();
+  const closed = await labelled({ "weft.publish.address": "10.0.0.0/8" });
+  assert.equal(closed, "port 8080/tcp: no node has an address in 10.0.0.0/8");
+  for (const open of ["192.168.1.0/24", "127.0.0.1", "eth1"]) {
+    assert.equal(await labelled({ "weft.publish.address": open }), "");
+  }
+  assert.match(await labelled({ "Weft.Publish.Allow": "10.0.0.0/8" }), /has no effect/);
+});
+
+it("an automatic rollback is a warning with its reason, and one by the user is none", async () => {
+  const updateStatus = { state: "rollback_completed", message: "rollback completed" } as const;
+  const culprit = {
+    ...exited(1),
+    specVersion: { index: 7 },
+    orchestration: { origin: "update" },
+  } as const;
+  const automatic = await examine(web({ updateStatus }), [culprit, {}]);
+  assert.deepEqual(automatic.problems, [
+    "the last update was rolled back: the program exits with status 1",
+  ]);
+  assert.equal(automatic.errorOf("t1"), undefined);
+  const wanted = await examine(web({ updateStatus, previousSpec: web().spec }), [culprit, {}]);
+  assert.equal(wanted.condition, "healthy");
+  const paused = await examine(
+    web({ updateStatus: { state: "paused", message: "update paused" } }),
+    [{}],
+  );
+  assert.match(paused.fix, /docker service rollback web/);
+});
+
+it("a damaged service is a cause, and its tasks can be listed", async () => {
+  const service = web({ ports: [makePort()], spec: { labels: { "weft.publish.address": "1.2" } } });
+  const { condition, errorOf } = await examine(service, [{}]);
+  assert.equal(condition, "failing");
+  assert.match(
+    errorOf("t0") ?? "",
+    /^the service cannot be examined: label weft\.publish\.address/,
+  );
+});

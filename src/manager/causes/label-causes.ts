@@ -1,0 +1,47 @@
+/** Labels that close a port, or that have no effect. */
+import { onceForEach } from "../../base/data/memo.ts";
+import { isWithin } from "../../base/net/ip-address.ts";
+import { isLinkName } from "../../base/net/link-name.ts";
+import { serviceLabelMistakes } from "../../shared/cluster/label-mistakes.ts";
+import type { Node, Service } from "../../shared/cluster/objects.ts";
+import { portsText } from "../../shared/cluster/port-texts.ts";
+import { publishAccess } from "../../shared/cluster/publish-labels.ts";
+import { type Cause, cause } from "./cause.ts";
+import { isInMesh, portKey } from "./port-causes.ts";
+import type { Subject } from "./subject.ts";
+import { someOf } from "./words.ts";
+
+/** The hosts' addresses, with those that nodes do not report. */
+const addressesOf = onceForEach((nodes: readonly Node[]) => [
+  ...nodes.flatMap(({ description }) => description?.addresses ?? []),
+  "127.0.0.1",
+  "::1",
+]);
+
+/** Ports that a label binds to networks in which no node has an address. Nodes report missing interfaces themselves. */
+export function unboundCauses({ snapshot, service }: Subject): readonly Cause[] {
+  const groups = Map.groupBy(
+    (service.endpoint?.ports ?? []).filter(isInMesh),
+    ({ publishedPort }) => publishAccess(service.spec.labels, publishedPort).boundTo,
+  );
+  const isPresent = (word: string) =>
+    isLinkName(word) || addressesOf(snapshot.list("node")).some((each) => isWithin(each, word));
+  return Array.from(groups).flatMap(([boundTo, ports]) => {
+    if (boundTo === undefined || boundTo.some(isPresent)) return [];
+    return cause({
+      kind: "closed-port",
+      severity: "failing",
+      problem: `${portsText(ports)}: no node has an address in ${someOf(boundTo)}`,
+      fix: "Name addresses or interfaces of the hosts in the label weft.publish.address, or remove it.",
+      ports: ports.map(portKey),
+    });
+  });
+}
+
+/** The API refuses these mistakes, but earlier versions have stored them. Labels change rarely, and are compared once. */
+export const labelCauses = onceForEach(({ spec }: Service): readonly Cause[] =>
+  serviceLabelMistakes(spec).map((problem) => {
+    const fix = "Correct the label with --label-rm and --label-add, or in the stack file.";
+    return cause({ kind: "label", severity: "warning", problem, fix });
+  }),
+);

@@ -1,0 +1,169 @@
+/** Tasks for which the scheduler finds no node. The obstacles come from its own filters. */
+import { unreachable } from "../../base/assert.ts";
+import { onceForEach } from "../../base/data/memo.ts";
+import { attributeOf, unmetExpression } from "../../shared/cluster/constraints.ts";
+import type { Node, Task } from "../../shared/cluster/objects.ts";
+import { hasLeft, isDownWith, isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import type { Slot } from "../orchestrator/slots.ts";
+import { type Obstacle, unavailability } from "../scheduler/filters.ts";
+import { Pipeline } from "../scheduler/pipeline.ts";
+import { isPending, nodeInfosOf } from "../scheduler/plan-schedule.ts";
+import { VolumeUses } from "../scheduler/volume-uses.ts";
+import type { Snapshot } from "../store/store.ts";
+import { type Cause, cause } from "./cause.ts";
+import { isGlobal, nodeOf, type Subject } from "./subject.ts";
+import { bytesText, namesOf } from "./words.ts";
+
+interface Refusal {
+  readonly node: Node;
+  readonly obstacle: Obstacle;
+}
+
+/** Computed only if a task is refused, and then once for all services. */
+const schedulersView = onceForEach((snapshot: Snapshot) => ({
+  infos: nodeInfosOf(snapshot, snapshot.list("task").filter(isPending)),
+  volumes: new VolumeUses(snapshot),
+}));
+
+export function placementCauses(subject: Subject): readonly Cause[] {
+  const { snapshot, service, slots } = subject;
+  if (isGlobal(service) && slots.length === 0) return withoutAnyNode(subject);
+  const refused = slots.flatMap((slot) => refusedTasks(snapshot, slot));
+  const groups = Map.groupBy(refused, (task) => `${task.specVersion.index} ${!task.nodeID}`);
+  return Array.from(groups.values()).flatMap((tasks) => {
+    const refusals = refusalsOf(snapshot, tasks);
+    // The obstacle is gone, and the scheduler is about to place the tasks.
+    if (refusals.length === 0) return [];
+    const subjectText = tasks[0]?.nodeID ? "its node cannot" : "no node can";
+    return cause({
+      ...explained(`${subjectText} take the task`, refusals),
+      severity: "failing",
+      taskIDs: tasks.map(({ id }) => id),
+    });
+  });
+}
+
+/** A task that only waits for its stopping predecessor's port or reservation is not refused. */
+function refusedTasks(snapshot: Snapshot, { tasks, wanted }: Slot): readonly Task[] {
+  const isAway = (task: Task) => isDownWith(task, nodeOf(snapshot, task));
+  const refused = wanted.filter((task) => isPending(task) && task.status.err && !isAway(task));
+  const isStopping = (task: Task) => !isWanted(task) && !isOver(task) && !isAway(task);
+  return refused.length > 0 && tasks.some(isStopping) ? [] : refused;
+}
+
+/** The tasks have one spec. Either all of them are bound to a node, or none is. */
+function refusalsOf(snapshot: Snapshot, tasks: readonly Task[]): readonly Refusal[] {
+  const { infos, volumes } = schedulersView(snapshot);
+  const pipeline = new Pipeline(tasks[0] as Task, snapshot, volumes);
+  const bound = tasks.flatMap(({ nodeID }) => infos.get(nodeID ?? "") ?? []);
+  const candidates = tasks[0]?.nodeID === undefined ? [...infos.values()] : bound;
+  if (bound.length === 0 && candidates.some((info) => pipeline.accepts(info))) return [];
+  return candidates
+    .filter(({ node }) => !hasLeft(node))
+    .flatMap((info) => pipeline.obstacles(info).map((obstacle) => ({ node: info.node, obstacle })));
+}
+
+/** The orchestrator creates no task of a global service for a node that is unavailable or fails a constraint. */
+function withoutAnyNode({ snapshot, service }: Subject): readonly Cause[] {
+  const { constraints = [] } = service.spec.taskTemplate.placement ?? {};
+  const refusals: Refusal[] = [];
+  for (const node of snapshot.list("node").filter((each) => !hasLeft(each))) {
+    const expression = unmetExpression(constraints, node);
+    const obstacle: Obstacle | undefined =
+      expression === undefined ? unavailability(node) : { kind: "constraint", expression };
+    if (obstacle === undefined) return [];
+    refusals.push({ node, obstacle });
+  }
+  return [cause({ ...explained("no node can take a task", refusals), severity: "warning" })];
+}
+
+function explained(beginning: string, refusals: readonly Refusal[]) {
+  const worded = refusals.map(({ node, obstacle }) => ({ node, ...wordsOf(obstacle, node) }));
+  const reasons = Array.from(
+    Map.groupBy(worded, ({ reason }) => reason),
+    ([reason, group]) => `${reason} on ${namesOf(group.map(({ node }) => node))}`,
+  );
+  return {
+    kind: "no-suitable-node",
+    problem: `${beginning}: ${reasons.join("; ")}`,
+    fix: [...new Set(worded.map(({ fix }) => fix))].join(" "),
+    nodeIDs: [...new Set(refusals.map(({ node }) => node.id))],
+  } as const;
+}
+
+/** Each reason continues with "on n1, n2". */
+function wordsOf(obstacle: Obstacle, node: Node): { reason: string; fix: string } {
+  const lower = (option: string) => `Lower ${option}, stop other services, or add a node.`;
+  switch (obstacle.kind) {
+    case "state":
+      return { reason: `the state is ${obstacle.state}`, fix: "Bring the absent nodes back." };
+    case "availability":
+      return {
+        reason: `the availability is ${obstacle.availability}`,
+        fix: "Activate a node with 'docker node update --availability active NODE'.",
+      };
+    case "memory":
+      return {
+        reason: `less than ${bytesText(obstacle.bytes)} of memory is unreserved`,
+        fix: lower("--reserve-memory"),
+      };
+    case "cpu":
+      return {
+        reason: `less than ${obstacle.nanoCPUs / 1e9} CPUs are unreserved`,
+        fix: lower("--reserve-cpu"),
+      };
+    case "generic":
+      return {
+        reason: `too few of the generic resource ${obstacle.name} are free`,
+        fix: lower("--generic-resource"),
+      };
+    case "plugin":
+      return {
+        reason: `the ${obstacle.type.toLowerCase()} driver ${obstacle.name} is missing`,
+        fix: "Correct the driver's name, or install it with 'docker plugin install'.",
+      };
+    case "encryption":
+      return {
+        reason: "its encrypted network is not available",
+        fix: "'weft encryption' says what each node lacks.",
+      };
+    case "constraint":
+      return {
+        reason: `the constraint ${obstacle.expression} is not met`,
+        fix: constraintFix(obstacle.expression, node),
+      };
+    case "platform":
+      return {
+        reason: `the image for ${obstacle.platforms.join(", ")} does not run`,
+        fix: "Build the image for the nodes' platform.",
+      };
+    case "host-port":
+      return {
+        reason: `another task has the host-mode port ${obstacle.port}`,
+        fix: "A host-mode port allows one task on each node: use fewer replicas, or publish the port in the mesh.",
+      };
+    case "max-replicas":
+      return {
+        reason: `--replicas-max-per-node ${obstacle.limit} is reached`,
+        fix: "Raise that limit, use fewer replicas, or add a node.",
+      };
+    case "volume":
+      return {
+        reason: `a cluster volume cannot be used${obstacle.problems.map((it) => ` (${it})`).join("")}`,
+        fix: "Check the volume's state and access mode with 'docker volume ls --cluster'.",
+      };
+    default:
+      return unreachable(obstacle);
+  }
+}
+
+function constraintFix(expression: string, node: Node): string {
+  const [key = "", value] = expression.split(/[=!]=/).map((part) => part.trim());
+  if (key.toLowerCase() !== "node.ip" && attributeOf(key, node) === undefined) {
+    return `Correct the unknown key ${key}. Keys are node.labels.NAME, engine.labels.NAME, node.hostname, node.role, node.id, node.ip, node.platform.os and node.platform.arch.`;
+  }
+  const label = expression.includes("==") ? /^node\.labels\.(.+)$/.exec(key)?.[1] : undefined;
+  return label === undefined
+    ? "Change the constraint with --constraint-rm and --constraint-add."
+    : `Label a node with 'docker node update --label-add ${label}=${value} NODE', or change the constraint.`;
+}

@@ -1,0 +1,55 @@
+/** The error of a task in Docker's API: Docker's own text, then the causes that concern the task. */
+import { onceForEach } from "../../base/data/memo.ts";
+import { shortList } from "../../base/text/short-list.ts";
+import { isTerminal, type Service, type Task } from "../../shared/cluster/objects.ts";
+import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { hasFailed } from "../orchestrator/restart-counts.ts";
+import type { Snapshot } from "../store/store.ts";
+import type { Cause } from "./cause.ts";
+import { diagnoser } from "./diagnosis.ts";
+import { type Failure, failureOf } from "./task-failure.ts";
+
+/** Docker's texts contain colons and semicolons themselves. */
+const SEPARATOR = " | ";
+
+/** Causes in the error of one task. `weft why` shows all. */
+const SHOWN_MAX = 3;
+
+/** Returns a function that gives the error of any task of the snapshot. */
+export function taskErrors(snapshot: Snapshot, nowMs: number): (task: Task) => string | undefined {
+  const diagnose = diagnoser(snapshot, nowMs);
+  const causesOf = onceForEach((service: Service) =>
+    diagnose(service).causes.map((cause) => ({ cause, taskIDs: new Set(cause.taskIDs) })),
+  );
+  return (task) => {
+    const service = snapshot.get("service", task.serviceID);
+    const present = (service === undefined ? [] : causesOf(service))
+      .filter(({ cause, taskIDs }) => isShownAt(task, cause, taskIDs.has(task.id)))
+      .map(({ cause }) => cause);
+    const { err } = task.status;
+    const added = [...pastFailure(task), ...present].map(textOf).filter((text) => text !== err);
+    const texts = err === undefined ? added : [err, ...added];
+    return texts.length === 0 ? undefined : shortList(texts, SEPARATOR, SHOWN_MAX + 1);
+  };
+}
+
+/** A cause about published ports concerns all tasks, unless it names some. Ended tasks have their own failure. */
+function isShownAt(task: Task, cause: Cause, isNamed: boolean): boolean {
+  if (cause.kind === "node-down") return isNamed;
+  if (!isWanted(task) || isTerminal(task.status.state)) return false;
+  // Many programs fail once. Clients that wait for a service take any error for bad news.
+  if (cause.kind === "crash" && cause.severity === "warning") return false;
+  if (cause.kind === "unplannable") return true;
+  return isNamed || (cause.taskIDs.length === 0 && cause.ports.length > 0);
+}
+
+/** The failure of an ended task, if Docker's text leaves it out. */
+function pastFailure(task: Task): readonly Failure[] {
+  if (task.status.findings === undefined || !hasFailed(task)) return [];
+  const failure = failureOf(task);
+  return failure.kind === "out-of-memory" || failure.kind === "unhealthy" ? [failure] : [];
+}
+
+function textOf({ kind, problem, output }: Failure): string {
+  return kind === "unhealthy" && output ? `${problem}: ${output.lines.join(" ")}` : problem;
+}

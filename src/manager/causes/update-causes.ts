@@ -1,0 +1,47 @@
+/** Updates that did not reach their end. */
+import type { Task } from "../../shared/cluster/objects.ts";
+import { hasFailed } from "../orchestrator/restart-counts.ts";
+import { byAge } from "../orchestrator/slots.ts";
+import { type Cause, cause } from "./cause.ts";
+import { listenerProblem } from "./listener-causes.ts";
+import { concerning, type Subject } from "./subject.ts";
+import { failureOf } from "./task-failure.ts";
+
+export function updateCauses(subject: Subject): readonly Cause[] {
+  const { updateStatus, previousSpec, spec } = subject.service;
+  if (updateStatus === undefined) return [];
+  const { state, message: problem } = updateStatus;
+  if (state === "paused" || state === "rollback_paused") {
+    const back =
+      state === "paused" ? `, or go back with 'docker service rollback ${spec.name}'` : "";
+    const fix = `Update the service again with a correction${back}.`;
+    return [cause({ kind: "update-paused", severity: "warning", problem, fix })];
+  }
+  // A rollback by the user keeps the replaced spec.
+  return state.startsWith("rollback_") && previousSpec === undefined ? [rolledBack(subject)] : [];
+}
+
+/** The warning stays until the next update, because the service does not run what was deployed. */
+function rolledBack({ service, slots }: Subject): Cause {
+  const culprit = slots
+    .flatMap(({ tasks }) => tasks)
+    .filter((task) => task.specVersion.index !== service.specVersion.index)
+    .filter((task) => task.orchestration?.origin === "update" && isBad(task))
+    .sort(byAge)
+    .at(-1);
+  const failure = culprit && hasFailed(culprit) ? failureOf(culprit) : undefined;
+  const reason =
+    failure?.problem ?? (culprit && listenerProblem(culprit)) ?? service.updateStatus?.cause;
+  return cause({
+    kind: "rolled-back",
+    severity: "warning",
+    problem: `the last update was rolled back${reason === undefined ? "" : `: ${reason}`}`,
+    fix: "The service runs its earlier version. Update it again with a correction. Any update ends this warning.",
+    ...(failure?.output && { output: failure.output }),
+    ...concerning(culprit === undefined ? [] : [culprit]),
+  });
+}
+
+function isBad(task: Task): boolean {
+  return hasFailed(task) || listenerProblem(task) !== undefined;
+}
