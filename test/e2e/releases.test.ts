@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
+import type { StatsAnswer } from "../../src/daemon/api/weft/stats-answer.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import { releaseUnavailable } from "../../src/lab/releases.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
@@ -94,6 +95,19 @@ describe("a cluster of Debian 12 and Debian 13", { skip }, () => {
       const address = await until(() => resolved(task, name), { what: `the address of ${name}` });
       await task.host.engineOk(["exec", task.containerID, "ping", "-c", "1", "-W", "20", address]);
     }
+  });
+
+  test("the manager runs a command in a task on the other host's older Engine, and measures the task", async () => {
+    const [task] = await swarm.running("two");
+    assert.ok(task);
+    const exec = ["exec", "-i", "two", "sh", "-c", "cat - /etc/hostname; exit 7"];
+    const { code, stdout } = await swarm.manager.docker(exec, { stdin: "in " });
+    assert.deepEqual([code, stdout], [7, `in ${task.containerID.slice(0, 12)}\n`]);
+    const isMeasured = async () => {
+      const { Tasks } = (await swarm.api("/weft/stats")) as StatsAnswer;
+      return Tasks.some(({ ID, MemoryBytes = 0 }) => ID === task.id && MemoryBytes > 0);
+    };
+    await until(isMeasured, { what: "the task's memory" });
   });
 
   test("all ports are answered while every daemon is killed, and the nodes return", async () => {

@@ -16,6 +16,7 @@ export const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   reconnect: async () => (await import("./recovery/reconnect.ts")).reconnectCommand,
   why: async () => (await import("./reports/why.ts")).whyCommand,
   nodes: async () => (await import("./reports/nodes.ts")).nodesCommand,
+  stats: async () => (await import("./reports/stats.ts")).statsCommand,
   mesh: async () => (await import("./reports/mesh.ts")).meshCommand,
   trace: async () => (await import("./reports/trace.ts")).traceCommand,
   gossip: async () => (await import("./reports/gossip.ts")).gossipCommand,

@@ -58,6 +58,7 @@ import { inspectMesh } from "./weft/mesh.ts";
 import { getMetrics } from "./weft/metrics.ts";
 import { getOverview } from "./weft/overview.ts";
 import { postReconnect } from "./weft/reconnect.ts";
+import { getStats } from "./weft/stats.ts";
 import { tracePacket } from "./weft/trace.ts";
 import { getWhy } from "./weft/why.ts";
 
@@ -215,6 +216,12 @@ export const API_ROUTES: readonly ApiRoute[] = [
     "/weft/why",
     getWhy,
     "says what is wrong with each service, or with the one in `service`, and what to do",
+  ),
+  weft(
+    "GET",
+    "/weft/stats",
+    getStats,
+    "measures the CPU and memory of all tasks, or with `service=NAME` of one service",
   ),
   needing("nothing", weft("GET", "/metrics", getMetrics, "this node's metrics for Prometheus")),
   needing(

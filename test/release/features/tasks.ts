@@ -31,6 +31,14 @@ export const TASKS: Features = {
     assert.equal(await n2.sh(`${IN_TASK} stat -c %u:%a /run/secrets/key`), "101:400");
   },
 
+  async "a manager reaches a task on another node, and measures it"(cluster) {
+    const { n1 } = cluster;
+    await cluster.create("far", `${ON_N2} ${SLEEP}`);
+    assert.equal(await n1.sh("echo in | docker exec -i far cat"), "in");
+    await n1.sh("docker cp far.1:/etc/hostname - | docker cp - far.1:/bin");
+    await n1.shows("weft stats far", /far\.1 +n2 +[\d.]+% +[\d.]+[KM]iB/);
+  },
+
   async "a task reads a secret from a plugin"(cluster) {
     const { n1, n2 } = cluster;
     await installPlugin(n1, "secrets", ["docker.secretprovider/1.0"], SECRET_PLUGIN);
