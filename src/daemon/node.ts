@@ -14,6 +14,7 @@ import { invalidityMessage } from "../shared/certificates/node-certificates.ts";
 import { NotLeaderError } from "../shared/cluster/not-leader.ts";
 import type { Network, PortConfig } from "../shared/cluster/objects.ts";
 import type { GossipReport } from "../shared/mesh/gossip-report.ts";
+import type { OwnKernel } from "../shared/mesh/own-kernel.ts";
 import type { EncryptionReport } from "../shared/mesh/tunnel-peers.ts";
 import type { AssignedAttachment, AttachmentRequest } from "../shared/protocol/assignment.ts";
 import type {
@@ -159,11 +160,14 @@ export class WeftNode implements NodeBackend, Startable {
     if (running.manager !== undefined) return await running.manager.askLeader(request);
     // A manager that does not lead refuses the request, so the next attempt goes to another one.
     const managers = running.remoteManagers;
-    const manager = managers[this.#managerAsked++ % managers.length];
-    if (manager === undefined) throw new UnavailableError("no manager is known");
-    const { addr } = manager;
-    const socket = await connectToManager({ addr }, VIEW_PROTOCOL, running.certificates);
-    return await sendRequest(socket, request);
+    let failure: unknown = new UnavailableError("no manager is known");
+    const first = this.#managerAsked++ % managers.length;
+    for (const { addr } of [...managers.slice(first), ...managers.slice(0, first)]) {
+      const connecting = connectToManager({ addr }, VIEW_PROTOCOL, running.certificates);
+      const socket = await connecting.catch((error: unknown) => void (failure = error));
+      if (socket !== undefined) return await sendRequest(socket, request);
+    }
+    throw failure;
   }
 
   reachTask(taskID: string): Duplex {
@@ -220,6 +224,10 @@ export class WeftNode implements NodeBackend, Startable {
 
   async encryption(): Promise<EncryptionReport | undefined> {
     return await this.#running?.member.encryption();
+  }
+
+  ownKernel(): OwnKernel | undefined {
+    return this.#running?.member.ownKernel();
   }
 
   gossip(): GossipReport | undefined {

@@ -2,7 +2,7 @@
 
 import type { IncomingMessage } from "node:http";
 import { text } from "node:stream/consumers";
-import { UnavailableError } from "../../base/errors.ts";
+import { NotFoundError, UnavailableError } from "../../base/errors.ts";
 import { request } from "../../base/net/node-http.ts";
 import { WARNING_HEADER } from "../../shared/cluster/manager-warning.ts";
 import { UsageError } from "./usage-error.ts";
@@ -62,6 +62,7 @@ function socketPathOf(host: string): string {
 function refusalOf(status: number, body: string): Error {
   const message = (JSON.parse(body) as { readonly message?: unknown } | null)?.message;
   const reason = typeof message === "string" ? message : `status ${status}: ${body}`;
+  if (status === 404) return new NotFoundError(reason);
   return status === 400 ? new UsageError(reason) : new UnavailableError(reason);
 }
 
@@ -74,7 +75,7 @@ function ask(
   return new Promise((resolve, reject) => {
     const signal = AbortSignal.timeout(timeoutMs);
     const outgoing = request({ socketPath, path, method, signal }, (incoming) => {
-      printOnce(incoming.headers[WARNING_HEADER.toLowerCase()]);
+      warnOnce(incoming.headers[WARNING_HEADER.toLowerCase()]);
       const chunks: Buffer[] = [];
       incoming.on("data", (chunk: Buffer) => chunks.push(chunk));
       incoming.once("error", reject);
@@ -90,7 +91,7 @@ function ask(
 
 const printed = new Set<string>();
 
-function printOnce(warning: string | readonly string[] | undefined): void {
+export function warnOnce(warning: string | readonly string[] | undefined): void {
   if (typeof warning !== "string" || printed.has(warning)) return;
   printed.add(warning);
   process.stderr.write(`weft: warning: ${warning}\n`);

@@ -197,13 +197,13 @@ export const API_ROUTES: readonly ApiRoute[] = [
     "GET",
     "/weft/mesh",
     inspectMesh,
-    "lists the endpoints of each published port, read from every node's kernel",
+    "lists the endpoints of each published port, read from every node's kernel. With `local=true` this node answers alone",
   ),
   weft(
     "GET",
     "/weft/trace",
     tracePacket,
-    "shows how the nodes forward a connection's first packet",
+    "shows how the nodes forward a connection's first packet, or with `service=NAME` one for each of its ports. With `local=true` this node answers alone",
   ),
   weft(
     "GET",

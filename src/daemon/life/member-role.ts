@@ -32,6 +32,7 @@ import { CertificateRenewer } from "../../shared/certificates/certificate-renewe
 import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import type { Network, NodeRole, PortConfig } from "../../shared/cluster/objects.ts";
 import type { GossipReport } from "../../shared/mesh/gossip-report.ts";
+import type { OwnKernel } from "../../shared/mesh/own-kernel.ts";
 import type { EncryptionReport } from "../../shared/mesh/tunnel-peers.ts";
 import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type { TaskAccess } from "../../shared/protocol/assignment.ts";
@@ -327,6 +328,10 @@ export class MemberRole implements Startable {
 
   hidesIngress(taskID: string): boolean {
     return this.#agent.hidesIngress(taskID);
+  }
+
+  ownKernel(): OwnKernel | undefined {
+    return this.#agent.ownKernel();
   }
 
   /** This node's part in encrypted networks. */

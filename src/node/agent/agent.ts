@@ -22,6 +22,7 @@ import type {
 import type { KernelMesh, KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
 import { endpointsOf, type Mesh, type MeshNode, withTunnelOf } from "../../shared/mesh/mesh.ts";
 import { MeshValidator } from "../../shared/mesh/mesh-validation.ts";
+import type { OwnKernel } from "../../shared/mesh/own-kernel.ts";
 import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts";
 import type { EncryptionReport } from "../../shared/mesh/tunnel-peers.ts";
 import { NO_PLUGINS, type Plugins } from "../../shared/plugins/plugins.ts";
@@ -336,6 +337,10 @@ export class Agent implements Startable, SessionHandler {
   /** The endpoint revision in this node's kernel. */
   get appliedRevision(): number | undefined {
     return this.#facts.now.applied?.revision;
+  }
+
+  ownKernel(): OwnKernel | undefined {
+    return this.#queries.ownKernel();
   }
 
   encryption(): Promise<EncryptionReport> {

@@ -4,6 +4,7 @@ import { defined } from "../../base/data/defined.ts";
 import type { MetricFamily } from "../../base/metrics/metrics.ts";
 import type { KernelMesh, KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
 import { ingressOf } from "../../shared/mesh/mesh.ts";
+import type { OwnKernel } from "../../shared/mesh/own-kernel.ts";
 import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts";
 import { kernelTraffic } from "../datapath/index.ts";
 import type { FactReader } from "./facts.ts";
@@ -40,6 +41,19 @@ export class NodeQueries {
       portProblems: ports.problems().length,
       revision: applied?.revision,
     });
+  }
+
+  /** Undefined without a mesh. */
+  ownKernel(): OwnKernel | undefined {
+    const { mesh, tasks, portProblems } = this.#components.facts.now;
+    if (mesh === undefined) return undefined;
+    return {
+      mesh,
+      tasks: Array.from(tasks.values(), ({ task, status }) => ({ ...task, status })),
+      portProblems,
+      inspect: () => this.inspect("all"),
+      trace: (packet) => this.trace(packet),
+    };
   }
 
   /** The mesh in this node's kernel, read back. */

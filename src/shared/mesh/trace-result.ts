@@ -92,6 +92,8 @@ export interface TracedPort {
     readonly answeredAt?: readonly string[];
     readonly live: number;
     readonly draining: number;
+    /** Endpoints that do not answer or are out of reach. Absent for none. Version 0.2.0 counts them as draining. */
+    readonly hidden?: number;
     /** No task serves at the moment, and the next one is starting. */
     readonly awaited?: true;
   };

@@ -160,7 +160,7 @@ describe("a port with restricted access", { skip: (await labUnavailable()) ?? fa
       (await swarm.docker(...message)).includes(`port ${EDGE}/tcp: no interface edge`);
     await until(isReported, { what: "the other node to report that it has no such interface" });
     const { stdout } = await weft(swarm.manager, "mesh");
-    assert.match(stdout, /^n2 does not answer port 8084\/tcp: no interface edge$/m);
+    assert.match(stdout, /: port 8084\/tcp: no interface edge on n2$/m);
     await host.execOk(["ip", "addr", "add", `${second}/32`, "dev", "edge"]);
     await host.execOk(["ip", "addr", "del", `${first}/32`, "dev", "edge"]);
     await becomes(second, client.ip);

@@ -58,7 +58,7 @@ export function healthAndDraining(swarmOf: () => Swarm): void {
       const client = swarm.client().ip;
       // While other services change, a node may not have applied this yet.
       const trace = async () => {
-        const { stdout } = await weft(swarm.manager, "trace", client, `n2:${WEB}`);
+        const { stdout } = await weft(swarm.manager, "trace", "--verbose", client, `n2:${WEB}`);
         return !stdout.includes("its kernel is at revision") && stdout;
       };
       const output = await until(trace, { what: "a trace through nodes that are up to date" });

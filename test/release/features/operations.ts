@@ -10,6 +10,7 @@ export const OPERATIONS: Features = {
     for (const host of cluster.hosts) await host.sh("weft doctor");
     assert.match(await n2.sh("weft mesh"), /8080->80\/tcp +n1 +1 /);
     assert.match(await n1.sh(`weft trace ${client.ip} n2:8080`), /web\.1/);
+    assert.match(await n2.sh("weft trace web"), /served: task web\.1/);
     assert.match(await n1.sh("weft gossip"), /n2 .*alive/);
   },
 

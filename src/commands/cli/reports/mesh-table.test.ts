@@ -102,3 +102,24 @@ test("an empty table has a reason instead", () => {
   assert.equal(describeService(withPorts([]))[0], "the service publishes no port in the mesh");
   assert.equal(describeService(idle)[0], "the service has no running task in the mesh");
 });
+
+test("a cause replaces the line about a port that a node does not answer", () => {
+  const [n1 = assert.fail(), web = assert.fail()] = [ANSWER.Nodes[0], ANSWER.Services[0]] as const;
+  const Unanswered = [{ Protocol: "tcp", PublishedPort: 8080, Reason: "address already in use" }];
+  const texts = { Problem: "port 8080/tcp is in use", Fix: "Stop it." };
+  const about = { TaskIDs: [], NodeIDs: ["a"], Ports: ["tcp/8080"] };
+  const Causes = [{ Kind: "port-conflict", Severity: "failing", ...texts, ...about }] as const;
+  const answer = { ...ANSWER, Nodes: [{ ...n1, Unanswered }], Services: [{ ...web, Causes }] };
+  assert.deepEqual(describeMesh(answer).slice(2), [
+    "",
+    "service web",
+    "  Problem: port 8080/tcp is in use",
+    "  Fix:     Stop it.",
+  ]);
+});
+
+test("a node that answers alone shows only its own kernel, and says so", () => {
+  const lines = describeMesh({ ...ANSWER, Local: true });
+  assert.doesNotMatch(lines.join(), /n3/);
+  assert.match(lines.at(-1) ?? "", /^no manager answers, so this shows only this node's kernel/);
+});

@@ -9,16 +9,45 @@ import type {
   MeshPortAnswer,
 } from "../../../daemon/api/weft/mesh-answer.ts";
 import { byReason } from "../../../shared/cluster/port-texts.ts";
+import { portKey } from "../../../shared/mesh/mesh.ts";
+import { causeLines, ONLY_LOCAL } from "./cause-lines.ts";
 
 /** One line for each published port on each node. */
 export function describeMesh(answer: MeshAnswer): string[] {
   const head = ["SERVICE", "PORT", "NODE", "LIVE", "DRAINING", "HIDDEN", "CONNECTIONS", "KERNEL"];
   const rows = answer.Services.flatMap(({ Name, Ports }) =>
-    Ports.flatMap((port) => answer.Nodes.map((node) => portRow(Name, port, node, answer.Revision))),
+    Ports.flatMap((port) =>
+      nodesOf(answer).map((node) => portRow(Name, port, node, answer.Revision)),
+    ),
   );
   const table =
     rows.length === 0 ? ["no service publishes a port in the mesh"] : align([head, ...rows]);
-  return [...table, ...describeLimits(answer.Nodes)];
+  return [...table, ...describeProblems(answer)];
+}
+
+/** Without a manager, the other nodes were not asked. */
+function nodesOf({ Nodes, Local }: MeshAnswer): readonly MeshNodeAnswer[] {
+  return Local === true ? Nodes.filter(({ Answered }) => Answered) : Nodes;
+}
+
+/** The services' causes, after those limits of nodes that no cause describes. */
+function describeProblems({ Nodes, Services, Local }: MeshAnswer): string[] {
+  const described = new Set(
+    Services.flatMap(({ Causes = [] }) => Causes)
+      .filter(({ Kind }) => Kind === "port-conflict" || Kind === "closed-port")
+      .flatMap(({ Ports }) => Ports),
+  );
+  const others = Nodes.map(({ Unanswered = [], ...node }) => ({
+    ...node,
+    Unanswered: Unanswered.filter(
+      (one) => !described.has(portKey(one.Protocol, one.PublishedPort)),
+    ),
+  }));
+  return [
+    ...(Local === true ? ["", ONLY_LOCAL] : []),
+    ...describeLimits(others),
+    ...Services.flatMap(({ Name, Causes }) => causeLines(Name, Causes)),
+  ];
 }
 
 /** Lists the nodes that serve published ports only on some addresses, and the ports that a node does not answer. */
@@ -55,7 +84,8 @@ function placesOf(words: readonly string[]): string {
 export function describeService(answer: MeshAnswer): string[] {
   const names = new Map(answer.Nodes.map(({ ID, Hostname }) => [ID, Hostname]));
   const head = ["TASK", "PORT", "ADDRESS", "RUNS ON", "WANTED"];
-  const columns = answer.Nodes.map(({ Hostname }) => Hostname);
+  const nodes = nodesOf(answer);
+  const columns = nodes.map(({ Hostname }) => Hostname);
   const rows = answer.Services.flatMap(({ Name, Ports }) =>
     Ports.flatMap((port) =>
       port.Endpoints.map((endpoint) => [
@@ -64,17 +94,17 @@ export function describeService(answer: MeshAnswer): string[] {
         endpoint.Address,
         names.get(endpoint.NodeID) ?? endpoint.NodeID,
         endpoint.Wanted,
-        ...answer.Nodes.map((node) => endpointCell(endpoint, port, node)),
+        ...nodes.map((node) => endpointCell(endpoint, port, node)),
       ]),
     ),
   );
-  const lag = answer.Nodes.map((node) => `${node.Hostname}: ${lagOf(node, answer.Revision)}`);
+  const lag = nodes.map((node) => `${node.Hostname}: ${lagOf(node, answer.Revision)}`);
   const isPublished = answer.Services.some(({ Ports }) => Ports.length > 0);
   const none = isPublished
     ? "the service has no running task in the mesh"
     : "the service publishes no port in the mesh";
   const table = rows.length === 0 ? [none] : align([[...head, ...columns], ...rows]);
-  return [...table, "", ...lag, ...describeLimits(answer.Nodes)];
+  return [...table, "", ...lag, ...describeProblems(answer)];
 }
 
 function portRow(

@@ -2,7 +2,6 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { messageOf } from "../../../base/errors.ts";
 import type { MeshAnswer } from "../../../daemon/api/weft/mesh-answer.ts";
-import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
 import {
   choiceOf,
@@ -12,6 +11,7 @@ import {
 } from "../options/common-options.ts";
 import { type OptionTable, readOptions, splitWords } from "../options/options.ts";
 import { UsageError } from "../usage-error.ts";
+import { askKernels } from "./ask-kernels.ts";
 import { describeMesh, describeService } from "./mesh-table.ts";
 
 const OPTIONS = {
@@ -29,6 +29,7 @@ export const meshCommand: Command = {
   description: [
     "Reads the rules back from every node's kernel. For each published port and node it shows how many endpoints get new connections (live), only keep the connections that they have (draining), or get none (hidden: they are starting, have ended, or cannot be reached), the number of connections, and whether the kernel has the latest revision.",
     "With a service's name or ID it shows each endpoint of that service, with one column for each node.",
+    "What is wrong with a service follows the table. While no manager answers, it shows only this node's kernel.",
   ],
   options: OPTIONS,
   examples: [
@@ -60,8 +61,8 @@ export const meshCommand: Command = {
 };
 
 async function readMesh(host: string, service: string, format: "table" | "json"): Promise<string> {
-  const query = service === "" ? "" : `?service=${encodeURIComponent(service)}`;
-  const answer = (await askDaemon(host, `/weft/mesh${query}`)) as MeshAnswer;
+  const query = new URLSearchParams(service === "" ? {} : { service });
+  const answer = (await askKernels(host, "/weft/mesh", query)) as MeshAnswer;
   if (format === "json") return `${JSON.stringify(answer, undefined, 2)}\n`;
   const lines = service === "" ? describeMesh(answer) : describeService(answer);
   return `${lines.join("\n")}\n`;

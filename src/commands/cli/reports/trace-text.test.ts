@@ -63,3 +63,24 @@ test("the counters of flow offload have their meaning, if this version knows it"
   ]);
   assert.match(describeOffload(answer).join(), /has counted no packets/);
 });
+
+test("links, marks and conntrack zones are shown only on request", () => {
+  const Steps = [
+    "to n2 by weft0",
+    "conntrack zone 1, by the sender's MAC 02:42:0a:ff:00:02",
+    "to task 10.255.0.9:80 by wv2a4f30d9e5d7, from 192.168.99.200",
+    "its reply is marked 0x40010000 and goes back to n1 by weft0",
+  ];
+  const Hops = [{ NodeID: "a", Hostname: "n1", Steps, Notes: [] }];
+  const Ways = [{ OneOf: 1, Hops, End: { Kind: "task", Why: "" } }] as const;
+  const packet = { Client: "a", Entry: "n1", Destination: "10.0.0.1", Port: 80, Protocol: "tcp" };
+  const steps = (isVerbose: boolean) =>
+    describeTrace({ ...packet, Notes: [], Ways }, isVerbose).flatMap((line) =>
+      line.split("  n1: ").slice(1),
+    );
+  assert.deepEqual(steps(false), [
+    "to n2 through the tunnel",
+    "to task 10.255.0.9:80, from 192.168.99.200",
+  ]);
+  assert.deepEqual(steps(true), Steps);
+});

@@ -1,5 +1,9 @@
 /** `weft trace` */
-import type { TraceAnswer } from "../../../daemon/api/weft/trace.ts";
+import { isIP } from "node:net";
+import { defined } from "../../../base/data/defined.ts";
+import { NotFoundError } from "../../../base/errors.ts";
+import type { ServiceTraceAnswer, TraceAnswer } from "../../../daemon/api/weft/trace.ts";
+import { PORT_PROTOCOLS } from "../../../shared/cluster/objects/ports.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
 import {
@@ -10,15 +14,15 @@ import {
 } from "../options/common-options.ts";
 import { type OptionTable, readOptions, splitWords } from "../options/options.ts";
 import { UsageError } from "../usage-error.ts";
-import { describeOffload, describeTrace } from "./trace-text.ts";
+import { askKernels } from "./ask-kernels.ts";
+import { describeServiceTrace, describeTrace } from "./trace-text.ts";
 
 const OPTIONS = {
   host: DAEMON_HOST_OPTION,
   protocol: {
     kind: "string",
     value: "tcp|udp|sctp",
-    default: "tcp",
-    help: "the packet's protocol",
+    help: "the packet's protocol; default tcp, and for a service that of each port",
   },
   "client-port": {
     kind: "string",
@@ -27,7 +31,7 @@ const OPTIONS = {
   },
   verbose: {
     kind: "boolean",
-    help: "also show how many packets flow offload has forwarded or left to the rules, and why",
+    help: "also show links, marks and conntrack zones, how many packets flow offload has forwarded or left to the rules, and why",
   },
   format: TEXT_FORMAT_OPTION,
 } as const satisfies OptionTable;
@@ -36,19 +40,22 @@ const NOT_ALL_SERVED = 1;
 
 export const traceCommand: Command = {
   summary: "Show hop by hop what happens to a packet, and why",
-  operands: "CLIENT NODE:PORT",
+  operands: "[CLIENT] SERVICE[:PORT]|NODE:PORT",
   description: [
-    "Follows the first packet of a new connection through the rules that the nodes' kernels have at this moment. Shows the service, every endpoint that may get the connection and how likely that is, the nodes on the way, the client address that the task sees, and the way back; or why the packet is refused. Where a kernel's rules differ from what they should be, both are shown.",
+    "Follows the first packet of a new connection through the rules that the nodes' kernels have at this moment. Shows the service, every endpoint that may get the connection and how likely that is, the nodes on the way, the client address that the task sees, and the way back; or why the packet is refused. Where a kernel's rules differ from what they should be, both are shown. What is wrong with the service follows.",
+    "With a service's name or ID it traces each published port, entering at this node. A port in host mode is traced at the node of a task. While no manager answers, it shows only this node's kernel.",
     "An established connection keeps its endpoint whatever the rules are. Name its source port with --client-port to trace it.",
-    "CLIENT is an IP address, or a node's name or ID for connections from that node itself. NODE is a node's name, ID or address; an IPv6 address stands in brackets. 127.0.0.1 and ::1 work when CLIENT is a node.",
+    "CLIENT is an IP address, or a node's name or ID for connections from that node itself. Without it the connection comes from a process of a node, which weft.publish.allow never excludes. NODE is a node's name, ID or address; an IPv6 address stands in brackets. 127.0.0.1 and ::1 work when CLIENT is a node.",
   ],
   options: OPTIONS,
   exitStatuses: {
-    0: "the packet reaches a task on every possible way",
-    1: "on some way it does not, or that cannot be determined",
+    0: "the packet reaches a task that listens, on every possible way",
+    1: "on some way it does not, that cannot be determined, or the service publishes no port",
     2: "usage error",
   },
   examples: [
+    "weft trace my-web",
+    "weft trace 192.168.99.200 my-web",
     "weft trace 192.168.99.200 n1:8080",
     "weft trace n1 127.0.0.1:8080",
     "weft trace fd00:99::200 [fd00:99::101]:8080",
@@ -58,25 +65,56 @@ export const traceCommand: Command = {
   ],
   async run(words) {
     const { operands, flags } = splitWords(OPTIONS, words);
-    const [client, target, ...more] = operands;
-    if (client === undefined || target === undefined || more.length > 0)
-      throw new UsageError("expected CLIENT and NODE:PORT, such as 192.168.99.200 n1:8080");
+    const [target, client, ...more] = operands.toReversed();
+    if (target === undefined || more.length > 0)
+      throw new UsageError(
+        "expected a service, or a client and NODE:PORT, such as 192.168.99.200 n1:8080",
+      );
     const options = readOptions(OPTIONS, { words: flags, env: process.env });
-    const { protocol, host, "client-port": clientPort } = options;
+    const { protocol, host, verbose, "client-port": clientPort } = options;
     const format = choiceOf("format", TEXT_FORMATS, options.format);
-    const { node, port } = targetOf(target);
-    const query = new URLSearchParams({ client, to: node, port, protocol });
-    if (clientPort !== undefined) query.set("clientPort", clientPort);
-    const answer = (await askDaemon(host, `/weft/trace?${query.toString()}`)) as TraceAnswer;
-    const lines = [...describeTrace(answer), ...(options.verbose ? describeOffload(answer) : [])];
+    if (protocol !== undefined) choiceOf("protocol", PORT_PROTOCOLS, protocol);
+    const answer = await ask(host, target, defined({ client, protocol, clientPort }));
+    const isService = "Traces" in answer;
+    const lines = isService
+      ? describeServiceTrace(answer, verbose)
+      : describeTrace(answer, verbose);
     const text = format === "json" ? JSON.stringify(answer, undefined, 2) : lines.join("\n");
     process.stdout.write(`${text}\n`);
-    return answer.Ways.every(({ End }) => End.Kind === "task") ? 0 : NOT_ALL_SERVED;
+    const ways = isService ? answer.Traces.flatMap(({ Ways }) => Ways) : answer.Ways;
+    return ways.length > 0 && ways.every(({ End }) => End.Kind === "task") ? 0 : NOT_ALL_SERVED;
   },
 };
 
-function targetOf(word: string): { readonly node: string; readonly port: string } {
-  const [, node = "", port = ""] = /^(.+):(\d+)$/.exec(word) ?? [];
-  if (node === "") throw new UsageError(`expected NODE:PORT, such as n1:8080, not '${word}'`);
-  return { node: node.replace(/^\[(.*)\]$/, "$1"), port };
+type Query = Readonly<Record<string, string>>;
+
+/** In `NAME:PORT`, a node's name takes precedence over a service's. A port alone is one of this node. */
+async function ask(
+  host: string,
+  target: string,
+  packet: Query,
+): Promise<TraceAnswer | ServiceTraceAnswer> {
+  const trace = async (query: Query) =>
+    (await askKernels(host, "/weft/trace", new URLSearchParams({ ...query, ...packet }))) as
+      | TraceAnswer
+      | ServiceTraceAnswer;
+  const { NodeID: self } = (await askDaemon(host, "/weft/node")) as { readonly NodeID: string };
+  const { name, port } = targetOf(target);
+  if (port === undefined) return await trace({ service: name, to: self });
+  try {
+    return await trace({ client: self, to: name || self, port });
+  } catch (error) {
+    if (!(error instanceof NotFoundError)) throw error;
+    return await trace({ service: name, to: self, port }).catch(() => Promise.reject(error));
+  }
+}
+
+function targetOf(word: string): { readonly name: string; readonly port?: string } {
+  if (word.startsWith("localhost:")) return targetOf(word.replace("localhost", "127.0.0.1"));
+  const colon = word.lastIndexOf(":");
+  const [name, port] = [word.slice(0, Math.max(colon, 0)), word.slice(colon + 1)];
+  if (/^\d+$/.test(port) && isIP(word) === 0)
+    return { name: name.replace(/^\[(.*)\]$/, "$1"), port };
+  if (colon === -1 && isIP(word) === 0) return { name: word };
+  throw new UsageError(`expected a service or NODE:PORT, such as n1:8080, not '${word}'`);
 }

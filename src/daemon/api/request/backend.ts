@@ -14,6 +14,7 @@ import type {
 } from "../../../shared/cluster/objects.ts";
 import type { GossipReport } from "../../../shared/mesh/gossip-report.ts";
 import type { KernelQuestion } from "../../../shared/mesh/kernel-mesh.ts";
+import type { OwnKernel } from "../../../shared/mesh/own-kernel.ts";
 import type { TraceQuestion } from "../../../shared/mesh/trace-result.ts";
 import type { EncryptionReport } from "../../../shared/mesh/tunnel-peers.ts";
 import type {
@@ -195,6 +196,8 @@ export interface NodeBackend {
   hostPorts(taskID: string): readonly PortConfig[];
   /** Whether a task of this node publishes ports in host mode only, and is shown without the ingress network. */
   hidesIngress(taskID: string): boolean;
+  /** Undefined outside a cluster, and until this node has a mesh. */
+  ownKernel(): OwnKernel | undefined;
   /** The state of this node's gossip. Undefined outside a cluster. */
   gossip(): GossipReport | undefined;
   /** This node's part in encrypted networks. Undefined outside a cluster. */

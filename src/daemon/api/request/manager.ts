@@ -19,9 +19,23 @@ export function requireLeader(context: ApiContext): ManagerBackend {
 
 /** For what every member may read. On a worker the request goes to a manager. */
 export function requireLeaderForMember(context: ApiContext): ManagerBackend {
+  requireMember(context);
   const { state, controlAvailable } = context.backend.status();
   if (state === "active" && !controlAvailable) throw new NotLeaderError();
   return requireLeader(context);
+}
+
+/** Docker's refusals would ask for a manager, which these requests do not need. */
+function requireMember(context: ApiContext): void {
+  const { state, error } = context.backend.status();
+  if (state === "inactive") {
+    throw new UnavailableError(
+      'This node is not part of a swarm. Use "docker swarm init" or "docker swarm join" first.',
+    );
+  }
+  if (state === "error" && context.backend.manager() === undefined) {
+    throw new UnavailableError(`This node does not take part in its swarm: ${error}`);
+  }
 }
 
 function refusalOf(status: LocalNodeStatus): string {

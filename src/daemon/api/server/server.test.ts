@@ -34,6 +34,7 @@ const outsider: NodeBackend = {
   hostPorts: () => [],
   hidesIngress: () => false,
   gossip: () => undefined,
+  ownKernel: () => undefined,
   encryption: async () => undefined,
   attach: () => assert.fail(),
   settle: () => {},

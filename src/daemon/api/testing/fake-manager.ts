@@ -10,6 +10,8 @@ import { NotLeaderError } from "../../../shared/cluster/not-leader.ts";
 import type { Network, PortConfig } from "../../../shared/cluster/objects.ts";
 import { makeCluster, makeNetwork, makeNode } from "../../../shared/cluster/testing/factories.ts";
 import type { GossipReport } from "../../../shared/mesh/gossip-report.ts";
+import type { Mesh } from "../../../shared/mesh/mesh.ts";
+import type { OwnKernel } from "../../../shared/mesh/own-kernel.ts";
 import type { TraceQuestion } from "../../../shared/mesh/trace-result.ts";
 import type { EncryptionReport } from "../../../shared/mesh/tunnel-peers.ts";
 import { NO_PLUGINS, type Plugins } from "../../../shared/plugins/plugins.ts";
@@ -84,6 +86,8 @@ export class FakeBackend implements NodeBackend {
   readonly store: Store = createMemoryStore();
   /** The nodes' answers to packet traces. Tests replace it. */
   traces: (nodeID: string, packet: TraceQuestion) => NodeTrace = () => ({ revision: 0 });
+  /** The managers' mesh. Tests replace it. */
+  mesh: Mesh = { revision: 0, nodes: [], networks: [] };
   /** Docker's plugins of the host. Tests replace them. */
   plugins: Plugins = NO_PLUGINS;
   readonly calls: string[] = [];
@@ -138,10 +142,7 @@ export class FakeBackend implements NodeBackend {
       logs: (subscription) => this.#logs(subscription),
       hostRoutes: () => [],
       surveyUsage: async () => new Map(),
-      surveyMesh: async () => ({
-        mesh: { revision: 0, nodes: [], services: [], networks: [] },
-        kernels: new Map(),
-      }),
+      surveyMesh: async () => ({ mesh: this.mesh, kernels: new Map() }),
       traceOn: async (nodeID, packet) => this.traces(nodeID, packet),
     };
   }
@@ -187,6 +188,13 @@ export class FakeBackend implements NodeBackend {
 
   hidesIngress(taskID: string): boolean {
     return this.withoutIngress.has(taskID);
+  }
+
+  /** Tests set it. */
+  own: OwnKernel | undefined;
+
+  ownKernel(): OwnKernel | undefined {
+    return this.own;
   }
 
   gossip(): GossipReport | undefined {

@@ -1,4 +1,5 @@
 /** The answer of `/weft/mesh`. */
+import type { CauseAnswer } from "./cause-answer.ts";
 
 /**
  * The state of an endpoint in a node's kernel. `hidden`: new connections are not forwarded to it, because it is
@@ -11,6 +12,8 @@ export interface MeshAnswer {
   readonly Revision: number;
   readonly Nodes: readonly MeshNodeAnswer[];
   readonly Services: readonly MeshServiceAnswer[];
+  /** True if one node has answered without a manager. The other nodes were not asked. */
+  readonly Local?: true;
 }
 
 export interface MeshNodeAnswer {
@@ -37,6 +40,8 @@ export interface MeshServiceAnswer {
   readonly ID: string;
   readonly Name: string;
   readonly Ports: readonly MeshPortAnswer[];
+  /** What is wrong with the service. Absent without a cause. */
+  readonly Causes?: readonly CauseAnswer[];
 }
 
 export interface MeshPortAnswer {

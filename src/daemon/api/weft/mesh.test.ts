@@ -7,6 +7,7 @@ import type { MeshService } from "../../../shared/mesh/mesh.ts";
 import { makeIngress } from "../../../shared/mesh/testing/mesh-parts.ts";
 import type { MeshSurvey } from "../../../shared/protocol/assignment.ts";
 import { meshAnswer } from "./mesh.ts";
+import { knownInStore } from "./mesh-source.ts";
 
 const node = (nodeID: string, index: number) => ({
   nodeID,
@@ -63,17 +64,17 @@ const SURVEY: MeshSurvey = {
   ]),
 };
 
-async function snapshot() {
+async function known() {
   const store = createMemoryStore();
   await store.update((tx) => {
     tx.put("node", makeNode({ id: "n1" }));
     tx.put("task", makeTask({ id: "web-0", slot: 4 }));
   });
-  return store.view();
+  return knownInStore(store.view(), 0);
 }
 
 it("shows each endpoint of each port as each node's kernel has it", async () => {
-  const { Services } = meshAnswer(SURVEY, await snapshot());
+  const { Services } = meshAnswer(SURVEY, await known());
   const seen = Services.flatMap(({ Name, Ports }) =>
     Ports.flatMap(({ Endpoints }) =>
       Endpoints.map(({ Address, Slot, Kernels }) => [Name, Address, Slot, Kernels]),
@@ -83,7 +84,8 @@ it("shows each endpoint of each port as each node's kernel has it", async () => 
   assert.deepEqual(seen, [
     ["web", "10.255.0.10", 4, { n1: state("live"), n2: state("hidden") }],
     ["web", "10.255.0.99", undefined, { n1: state("draining", 3), n2: state("hidden") }],
-    ["db", "10.255.0.10", undefined, { n1: state("draining"), n2: state("hidden") }],
+    // The managers want it live, and n1 only keeps its route: n1 cannot reach it.
+    ["db", "10.255.0.10", undefined, { n1: state("hidden"), n2: state("hidden") }],
   ]);
 });
 
@@ -94,7 +96,7 @@ it("shows which node does not answer a port, and why", async () => {
   await store.update((tx) =>
     tx.put("node", { ...makeNode({ id: "n2" }), portProblems: [problem] }),
   );
-  const { Nodes } = meshAnswer(SURVEY, store.view());
+  const { Nodes } = meshAnswer(SURVEY, knownInStore(store.view(), 0));
   const expected = [{ Protocol: "tcp", PublishedPort: 8081, Reason: reason }];
   assert.deepEqual(
     Nodes.map(({ Unanswered }) => Unanswered),
@@ -103,6 +105,6 @@ it("shows which node does not answer a port, and why", async () => {
 });
 
 it("shows a single service on request", async () => {
-  const { Services, Nodes } = meshAnswer(SURVEY, await snapshot(), "db");
+  const { Services, Nodes } = meshAnswer(SURVEY, await known(), "db");
   assert.deepEqual([Services.map(({ Name }) => Name), Nodes.length], [["db"], 2]);
 });

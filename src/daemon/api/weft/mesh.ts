@@ -3,8 +3,6 @@
  * are read for each answer. The path is Weft's own.
  */
 
-import { findService } from "../../../manager/store/queries/finders.ts";
-import type { Snapshot } from "../../../manager/store/store.ts";
 import type { EndpointSum, KernelMesh } from "../../../shared/mesh/kernel-mesh.ts";
 import {
   ingressOf,
@@ -16,7 +14,7 @@ import {
 } from "../../../shared/mesh/mesh.ts";
 import type { MeshSurvey } from "../../../shared/protocol/assignment.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
-import { requireLeaderForMember } from "../request/manager.ts";
+import { encodeCause } from "./cause-answer.ts";
 import type {
   KernelState,
   MeshAnswer,
@@ -26,25 +24,31 @@ import type {
   MeshServiceAnswer,
   UnansweredPort,
 } from "./mesh-answer.ts";
+import { type KnownCluster, meshSourceOf } from "./mesh-source.ts";
 
 export async function inspectMesh(call: ApiCall): Promise<Answer> {
-  const manager = requireLeaderForMember(call.context);
-  const survey = await manager.surveyMesh();
+  const source = meshSourceOf(call);
+  const survey = await source.surveyMesh();
   const service = call.query.get("service") ?? "";
-  const snapshot = manager.store.view();
-  const id = service === "" ? undefined : findService(snapshot, service).id;
-  return { status: 200, body: meshAnswer(survey, snapshot, id) };
+  const known = source.known();
+  const answer = meshAnswer(
+    survey,
+    known,
+    service === "" ? undefined : known.findService(service).id,
+  );
+  return { status: 200, body: source.isLocal ? { ...answer, Local: true } : answer };
 }
 
-/** Combines the survey with the names in the store, for one service or for all. Pure. */
+/** Combines the survey with the cluster's names and causes, for one service or for all. Pure. */
 export function meshAnswer(
   { mesh, kernels }: MeshSurvey,
-  snapshot: Snapshot,
+  known: KnownCluster,
   serviceID?: string,
 ): MeshAnswer {
+  const knownNodes = new Map(known.nodes.map((node) => [node.id, node]));
   const nodes = mesh.nodes.map(({ nodeID }): MeshNodeAnswer => {
     const kernel = kernels.get(nodeID);
-    const node = snapshot.get("node", nodeID);
+    const node = knownNodes.get(nodeID);
     const unanswered = (node?.portProblems ?? []).map(
       ({ publishedPort, protocol, reason }): UnansweredPort => ({
         Protocol: protocol,
@@ -63,14 +67,16 @@ export function meshAnswer(
   });
   const nodeIDs = new Map(mesh.nodes.map(({ index, nodeID }) => [index, nodeID]));
   const indexed = new Map([...kernels].map(([nodeID, kernel]) => [nodeID, indexOf(kernel)]));
+  const slots = new Map(known.tasks.map(({ id, slot }) => [id, slot]));
   const services = ingressOf(mesh)
     .services.filter((service) => serviceID === undefined || service.serviceID === serviceID)
-    .map((service) => serviceAnswer(service, { snapshot, kernels: indexed, nodeIDs }));
+    .map((service) => serviceAnswer(service, { known, slots, kernels: indexed, nodeIDs }));
   return { Revision: mesh.revision, Nodes: nodes, Services: services };
 }
 
 interface Facts {
-  readonly snapshot: Snapshot;
+  readonly known: KnownCluster;
+  readonly slots: ReadonlyMap<string, number | undefined>;
   readonly kernels: ReadonlyMap<string, KernelIndex>;
   readonly nodeIDs: ReadonlyMap<number, string>;
 }
@@ -105,6 +111,7 @@ function indexOf({ ports, routed, connections, traffic }: KernelMesh): KernelInd
 }
 
 function serviceAnswer(service: MeshService, facts: Facts): MeshServiceAnswer {
+  const causes = facts.known.causesOf(service.serviceID);
   return {
     ID: service.serviceID,
     Name: service.serviceName,
@@ -116,11 +123,12 @@ function serviceAnswer(service: MeshService, facts: Facts): MeshServiceAnswer {
         .filter((endpoint) => targetPortOf(endpoint, port) !== undefined)
         .map((endpoint) => endpointAnswer(endpoint, port, facts)),
     })),
+    ...(causes.length === 0 ? {} : { Causes: causes.map(encodeCause) }),
   };
 }
 
 function endpointAnswer(endpoint: MeshEndpoint, port: MeshPort, facts: Facts): MeshEndpointAnswer {
-  const slot = facts.snapshot.get("task", endpoint.taskID)?.slot;
+  const slot = facts.slots.get(endpoint.taskID);
   const kernels = [...facts.kernels].map(([nodeID, kernel]) => {
     const Connections = kernel.connections.get(endpoint.address) ?? 0;
     const key = `${portKey(port.protocol, port.publishedPort)} ${endpoint.taskID}`;
@@ -151,8 +159,6 @@ function stateIn(
 ): KernelState {
   const here = live.get(portKey(port.protocol, port.publishedPort));
   if (here?.has(endpoint.address) === true) return "live";
-  if (!routed.has(endpoint.address)) return "hidden";
-  // The endpoint keeps its connections and gets no new ones. The managers may want it live when this kernel is
-  // behind.
-  return "draining";
+  // A node also keeps the route to an endpoint that it cannot reach, while the managers want it live.
+  return endpoint.state === "draining" && routed.has(endpoint.address) ? "draining" : "hidden";
 }

@@ -1,17 +1,28 @@
-/** Finds clients that reach a task and get no answer, because the cluster uses their address itself. Pure. */
+/** Finds clients that reach a task and are not served: it does not listen, or the cluster uses their address. Pure. */
 import { hostOf } from "../../../base/net/host-port.ts";
 import { isWithin, withoutPrefixLength } from "../../../base/net/ip-address.ts";
-import type { Snapshot } from "../../../manager/store/store.ts";
+import { listenerProblem } from "../../../manager/causes/listener-causes.ts";
+import type { Task } from "../../../shared/cluster/objects.ts";
 import { taskName } from "../../../shared/cluster/task-names.ts";
+import type { KnownCluster } from "./mesh-source.ts";
 import { type TracedPacket, taskAt } from "./traced-packet.ts";
+
+/** Undefined unless the task's node has reported that nothing listens there. `to`: the task's address and port. */
+export function whyNotListening(task: Task, protocol: string, to: string): string | undefined {
+  const port = Number(to.slice(to.lastIndexOf(":") + 1));
+  const isUnserved = task.status.findings?.listening?.unserved.some(
+    (range) => range.protocol === protocol && range.first <= port && port <= range.last,
+  );
+  return isUnserved === true ? listenerProblem(task) : undefined;
+}
 
 /** Undefined if the answer returns. `to`: the task's address and port. `seenAs`: the source that the task sees. */
 export function whyUnanswered(
-  snapshot: Snapshot,
+  known: KnownCluster,
   { entry, question }: TracedPacket,
   { to, seenAs }: { readonly to: string; readonly seenAs: string },
 ): string | undefined {
-  const task = taskAt(snapshot, hostOf(to));
+  const task = taskAt(known, hostOf(to));
   if (task === undefined) return undefined;
   const own = task.networksAttachments.flatMap(({ addresses }) => addresses);
   if (own.map(withoutPrefixLength).includes(seenAs)) {

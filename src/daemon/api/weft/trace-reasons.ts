@@ -21,7 +21,7 @@ export function portNotes(port: TracedPort, asked: TraceQuestion, hostname: stri
   const { allowedSources, boundTo } = service;
   return [
     reserved,
-    `service ${service.name} publishes it, ${service.live} live and ${service.draining} draining endpoints`,
+    `service ${service.name} publishes it, ${service.live} live and ${service.draining} draining endpoints${hiddenText(service)}`,
     ...(allowedSources === undefined ? [] : [`allowed clients: ${allowedSources.join(", ")}`]),
     ...(boundTo === undefined ? [] : [`answers at ${answeredText(boundTo, service.answeredAt)}`]),
   ];
@@ -76,10 +76,15 @@ function whyRefused({ service, answered, held, problem }: TracedPort, asked: Tra
   if (isClient && allowedSources !== undefined && !isAmong(allowedSources, asked.source)) {
     return `${asked.source} may not reach service ${name} (label weft.publish.allow)`;
   }
-  if (live === 0) return `service ${name} has no live endpoint (${draining} draining)`;
+  if (live === 0)
+    return `service ${name} has no live endpoint (${draining} draining${hiddenText(service)})`;
   if (!answered)
     return `its kernel does not forward the port, although service ${name} has ${live} live endpoints`;
   return `the chosen endpoint of service ${name} does not exist`;
+}
+
+function hiddenText({ hidden }: { readonly hidden?: number }): string {
+  return hidden === undefined ? "" : `, and ${hidden} hidden`;
 }
 
 /** Whether the port's limits include this address of the host. */

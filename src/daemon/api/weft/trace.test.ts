@@ -6,15 +6,16 @@ import { desired } from "../../../node/datapath/desired/desired.ts";
 import type { InterfaceAddresses } from "../../../node/datapath/desired/publish-interfaces.ts";
 import * as testing from "../../../node/datapath/testing/datapath-views.ts";
 import { hostTrace } from "../../../node/datapath/trace/host-trace.ts";
-import { makeNode, makeTask } from "../../../shared/cluster/testing/factories.ts";
+import { makeNode, makeService, makeTask } from "../../../shared/cluster/testing/factories.ts";
 import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
 import type { MeshPort } from "../../../shared/mesh/mesh.ts";
+import { makeIngress } from "../../../shared/mesh/testing/mesh-parts.ts";
 import type { TraceQuestion } from "../../../shared/mesh/trace-result.ts";
 import type { NodeTrace } from "../../../shared/protocol/assignment.ts";
 import { ask } from "../testing/fake-engine-api.ts";
 import { FakeBackend } from "../testing/fake-manager.ts";
 import { LoopbackApi } from "../testing/loopback-api.ts";
-import type { TraceAnswer } from "./trace.ts";
+import type { ServiceTraceAnswer, TraceAnswer } from "./trace.ts";
 
 const REVISION = 7;
 const TASKS = [
@@ -322,5 +323,80 @@ describe("a packet's trace", () => {
     };
     const ends = endOf(await trace(CLIENT, "host-n2"));
     assert.equal(ends.at(-1), "circles: there are too many ways to follow");
+  });
+});
+
+describe("a service's trace", () => {
+  const service = testing.makeService(8080, { serviceID: "s1", serviceName: "web" });
+  const mesh = {
+    revision: REVISION,
+    nodes: NODES,
+    networks: [makeIngress({ services: [service] })],
+  };
+
+  async function traceService(query: string): Promise<ServiceTraceAnswer> {
+    const answer = await ask(host, `/weft/trace?to=n1&${query}`);
+    assert.equal(answer.status, 200, answer.text);
+    return answer.json as unknown as ServiceTraceAnswer;
+  }
+
+  async function closePort(port: number): Promise<void> {
+    const unserved = [{ protocol: "tcp", first: port, last: port }] as const;
+    const findings = { listening: { served: [], unserved, instead: [] } };
+    await backend.store.update((tx) => {
+      const task = tx.get("task", "t1") ?? assert.fail();
+      tx.put("task", { ...task, status: { ...task.status, findings } });
+    });
+  }
+
+  beforeEach(async () => {
+    backend.mesh = mesh;
+    await backend.store.update((tx) => tx.put("service", makeService({ id: "s1", name: "web" })));
+  });
+
+  it("ends with a refusal at a task that does not listen on this target port", async () => {
+    const ends = async () => (await traceService("service=web")).Traces.flatMap(endOf).join("\n");
+    await closePort(81);
+    assert.match(await ends(), /^task: .*\ntask: .*$/);
+    await closePort(80);
+    assert.match(await ends(), /^refused: task web\.1\.t1 .*: nothing listens on 80\/tcp\ntask: /);
+  });
+
+  it("has at most ten ports, and counts the others", async () => {
+    const ports = Array.from(
+      { length: 25 },
+      (_, at) => ({ protocol: "tcp", publishedPort: 1 + at, targetPort: 80 }) as const,
+    );
+    backend.mesh = { ...mesh, networks: [makeIngress({ services: [{ ...service, ports }] })] };
+    const { Traces, OmittedPorts } = await traceService("service=s1");
+    assert.deepEqual([Traces.length, OmittedPorts], [10, 15]);
+  });
+
+  it("ends at the other nodes when a worker answers alone", async () => {
+    await closePort(80);
+    backend.part = "worker";
+    const { nodeID } = backend.status();
+    backend.own = {
+      mesh: {
+        ...mesh,
+        nodes: NODES.map((node) => (node.index === 1 ? { ...node, nodeID } : node)),
+      },
+      tasks: backend.store.view().tasksOfNode("n1"),
+      portProblems: [],
+      inspect: async () => ({ revision: REVISION, ports: [], routed: [], connections: {} }),
+      trace: async (packet) => traceOn("n1", packet).trace ?? assert.fail(),
+    };
+    const [answer = assert.fail()] = (await traceService("service=web&local=true")).Traces;
+    assert.equal(answer.Local, true);
+    assert.match(
+      endOf(answer).join("\n"),
+      /^refused: .*nothing listens.*\nsilent: .* without a manager/,
+    );
+  });
+
+  it("asks for a cluster, not for a manager, outside a cluster", async () => {
+    backend.part = "outside";
+    const { text } = await ask(host, "/weft/trace?service=web");
+    assert.match(text, /This node is not part of a swarm/);
   });
 });

@@ -5,9 +5,9 @@
  */
 import { isIPv6 } from "node:net";
 import { hostOf, withPort } from "../../../base/net/host-port.ts";
-import type { Snapshot } from "../../../manager/store/store.ts";
-import type { Node } from "../../../shared/cluster/objects.ts";
+import type { Cause } from "../../../manager/causes/cause.ts";
 import { taskName } from "../../../shared/cluster/task-names.ts";
+import { portKey } from "../../../shared/mesh/mesh.ts";
 import {
   HOPS_MAX,
   type HostTrace,
@@ -18,13 +18,32 @@ import {
 } from "../../../shared/mesh/trace-result.ts";
 import type { NodeTrace } from "../../../shared/protocol/assignment.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
-import { requireLeaderForMember } from "../request/manager.ts";
-import { whyUnanswered } from "./trace-clients.ts";
+import { type CauseAnswer, encodeCause } from "./cause-answer.ts";
+import {
+  hostnameOf,
+  type KnownCluster,
+  type KnownNode,
+  type MeshSource,
+  meshSourceOf,
+} from "./mesh-source.ts";
+import { servicePackets } from "./service-packets.ts";
+import { whyNotListening, whyUnanswered } from "./trace-clients.ts";
 import { connectionNotes, isPublishedAt, portNotes, whyNot } from "./trace-reasons.ts";
 import { readTracedPacket, type TracedPacket, taskAt } from "./traced-packet.ts";
 
 /** The maximum number of paths in an answer. A faulty node may report any number of paths that lead back to itself. */
 const PATHS_FOLLOWED_MAX = PATHS_MAX * HOPS_MAX;
+/** A service's further ports are only counted. */
+const PORTS_TRACED_MAX = 10;
+
+/** The answer to a request with `service`. */
+export interface ServiceTraceAnswer {
+  readonly Service: string;
+  /** One for each published port. */
+  readonly Traces: readonly TraceAnswer[];
+  readonly OmittedPorts: number;
+  readonly Causes: readonly CauseAnswer[];
+}
 
 export interface TraceAnswer {
   readonly Client: string;
@@ -38,6 +57,11 @@ export interface TraceAnswer {
   readonly Ways: readonly TracePathAnswer[];
   /** The counters of flow offload on the nodes of these paths. They cover all traffic. Version 0.2.0 has none. */
   readonly Offload?: readonly TraceOffloadAnswer[];
+  /** The name of the port's service, and its causes that may concern this port. Absent without a service. */
+  readonly Service?: string;
+  readonly Causes?: readonly CauseAnswer[];
+  /** True if one node has answered without a manager. The other nodes were not asked. */
+  readonly Local?: true;
 }
 
 export interface TraceOffloadAnswer {
@@ -70,7 +94,7 @@ export interface TraceHopAnswer {
   readonly Notes: readonly string[];
 }
 
-function offloadOf(node: Node, { offload = [] }: HostTrace): readonly TraceOffloadAnswer[] {
+function offloadOf(node: KnownNode, { offload = [] }: HostTrace): readonly TraceOffloadAnswer[] {
   const named = { NodeID: node.id, Hostname: hostnameOf(node) };
   return offload.map(({ path, reason, packets }) => ({
     ...named,
@@ -81,19 +105,30 @@ function offloadOf(node: Node, { offload = [] }: HostTrace): readonly TraceOfflo
 }
 
 export async function tracePacket(call: ApiCall): Promise<Answer> {
-  const manager = requireLeaderForMember(call.context);
-  const snapshot = manager.store.view();
-  const asked = readTracedPacket(snapshot, call.query);
-  const tracer = new Tracer(snapshot, asked, (nodeID, packet) => manager.traceOn(nodeID, packet));
-  return { status: 200, body: await tracer.answer() };
+  const { query } = call;
+  const source = meshSourceOf(call);
+  const known = source.known();
+  const trace = (packet: URLSearchParams) =>
+    new Tracer(source, known, readTracedPacket(known, packet)).answer();
+  const reference = query.get("service");
+  if (reference === null) return { status: 200, body: await trace(query) };
+  const { id, name } = known.findService(reference);
+  const { mesh } = await source.surveyMesh("traffic");
+  const packets = servicePackets(mesh, id, query);
+  const traces = await Promise.all(packets.slice(0, PORTS_TRACED_MAX).map(trace));
+  const body: ServiceTraceAnswer = {
+    Service: name,
+    Traces: traces,
+    OmittedPorts: packets.length - traces.length,
+    Causes: known.causesOf(id).map(encodeCause),
+  };
+  return { status: 200, body };
 }
 
-type AskNode = (nodeID: string, packet: TraceQuestion) => Promise<NodeTrace>;
-
 class Tracer {
-  readonly #snapshot: Snapshot;
+  readonly #source: MeshSource;
+  readonly #known: KnownCluster;
   readonly #asked: TracedPacket;
-  readonly #ask: AskNode;
   /** The nodes' answers by node and packet. Paths may split and join again, and each node traces a packet only once. */
   readonly #answers = new Map<string, Promise<NodeTrace>>();
   #notes: readonly string[] = [];
@@ -101,11 +136,12 @@ class Tracer {
   readonly #offload = new Map<string, readonly TraceOffloadAnswer[]>();
   /** The number of paths that were followed. */
   #paths = 0;
+  #service: { readonly id: string; readonly name: string } | undefined;
 
-  constructor(snapshot: Snapshot, asked: TracedPacket, ask: AskNode) {
-    this.#snapshot = snapshot;
+  constructor(source: MeshSource, known: KnownCluster, asked: TracedPacket) {
+    this.#source = source;
+    this.#known = known;
     this.#asked = asked;
-    this.#ask = ask;
   }
 
   async answer(): Promise<TraceAnswer> {
@@ -120,11 +156,22 @@ class Tracer {
       Notes: this.#notes,
       Ways: paths,
       Offload: [...this.#offload.values()].flat(),
+      ...(this.#service && {
+        Service: this.#service.name,
+        Causes: this.#causes().map(encodeCause),
+      }),
+      ...(this.#source.isLocal && { Local: true }),
     };
   }
 
+  #causes(): readonly Cause[] {
+    const { protocol, port } = this.#asked.question;
+    const all = this.#service === undefined ? [] : this.#known.causesOf(this.#service.id);
+    return all.filter(({ ports }) => ports.length === 0 || ports.includes(portKey(protocol, port)));
+  }
+
   async #follow(
-    node: Node,
+    node: KnownNode,
     question: TraceQuestion,
     before: readonly TraceHopAnswer[],
   ): Promise<readonly TracePathAnswer[]> {
@@ -133,14 +180,13 @@ class Tracer {
       { OneOf: 1, Hops: before, End: { Kind, Why } },
     ];
     if (trace === undefined) {
-      return end(
-        "silent",
-        `${hostnameOf(node)} does not answer, so its kernel's rules are unknown`,
-      );
+      const why = this.#source.isLocal ? "cannot be asked without a manager" : "does not answer";
+      return end("silent", `${hostnameOf(node)} ${why}, so its kernel's rules are unknown`);
     }
     this.#offload.set(node.id, offloadOf(node, trace));
     if (before.length >= HOPS_MAX) return end("circles", "the nodes forward the packet in a loop");
     if (node.id === this.#asked.entry.id && this.#notes.length === 0) {
+      this.#service = trace.port.service;
       this.#notes = [
         ...portNotes(trace.port, question, hostnameOf(node)),
         ...connectionNotes(trace.known ?? [], hostnameOf(node)),
@@ -159,15 +205,15 @@ class Tracer {
     return paths;
   }
 
-  #askOnce(node: Node, question: TraceQuestion): Promise<NodeTrace> {
+  #askOnce(node: KnownNode, question: TraceQuestion): Promise<NodeTrace> {
     const key = `${node.id} ${JSON.stringify(question)}`;
-    const answer = this.#answers.get(key) ?? this.#ask(node.id, question);
+    const answer = this.#answers.get(key) ?? this.#source.traceOn(node.id, question);
     this.#answers.set(key, answer);
     return answer;
   }
 
   async #further(
-    node: Node,
+    node: KnownNode,
     { outcome }: TracedPath,
     trace: HostTrace,
     question: TraceQuestion,
@@ -175,7 +221,7 @@ class Tracer {
   ): Promise<readonly TracePathAnswer[]> {
     const { entry } = this.#asked;
     if (outcome.kind === "tunnel") {
-      const next = this.#snapshot.get("node", outcome.to);
+      const next = this.#known.nodes.find(({ id }) => id === outcome.to);
       const { from, ...packet } = outcome.packet;
       const etherSource = "host" in from ? (from.etherSource ?? "") : "";
       if (next !== undefined) {
@@ -189,18 +235,16 @@ class Tracer {
     if (outcome.kind === "process" && isProxied(trace, question)) {
       return await this.#followProxied(node, question, hops);
     }
-    const unanswered =
-      outcome.kind === "task" ? whyUnanswered(this.#snapshot, this.#asked, outcome) : undefined;
-    if (unanswered !== undefined) {
-      return [{ OneOf: 1, Hops: hops, End: { Kind: "dropped", Why: unanswered } }];
-    }
-    const Why = this.#why(outcome, trace, question, hostnameOf(node));
-    return [{ OneOf: 1, Hops: hops, End: { Kind: outcome.kind, Why } }];
+    const End =
+      outcome.kind === "task"
+        ? this.#endAtTask(outcome, hops)
+        : { Kind: outcome.kind, Why: whyNot(outcome, trace.port, question, hostnameOf(node)) };
+    return [{ OneOf: 1, Hops: hops, End }];
   }
 
   /** Follows the connection from the userspace proxy to the mesh. It starts in a local process. */
   async #followProxied(
-    node: Node,
+    node: KnownNode,
     question: TraceQuestion,
     hops: readonly TraceHopAnswer[],
   ): Promise<readonly TracePathAnswer[]> {
@@ -221,15 +265,32 @@ class Tracer {
     return await this.#follow(node, own, [...hops.slice(0, -1), ...proxied]);
   }
 
-  #why(outcome: Outcome, trace: HostTrace, question: TraceQuestion, hostname: string): string {
-    if (outcome.kind !== "task") return whyNot(outcome, trace.port, question, hostname);
-    const task = taskAt(this.#snapshot, hostOf(outcome.to));
-    const name = task === undefined ? "a task" : `task ${taskName(task)}`;
-    return `${name} at ${outcome.to} sees the client ${outcome.seenAs} and answers through ${this.#named(outcome.replyThrough)}`;
+  /** The rules lead to a task. It serves the client only if no known cause prevents that. */
+  #endAtTask(
+    outcome: Extract<Outcome, { kind: "task" }>,
+    hops: readonly TraceHopAnswer[],
+  ): TracePathAnswer["End"] {
+    const unanswered = whyUnanswered(this.#known, this.#asked, outcome);
+    if (unanswered !== undefined) return { Kind: "dropped", Why: unanswered };
+    const task = taskAt(this.#known, hostOf(outcome.to));
+    // The mesh does not have the service of a host-mode port.
+    this.#service ??= task && { id: task.serviceID, name: task.serviceAnnotations.name };
+    const at = `${task === undefined ? "a task" : `task ${taskName(task)}`} at ${outcome.to}`;
+    const notListening = task && whyNotListening(task, this.#asked.question.protocol, outcome.to);
+    if (notListening !== undefined) return { Kind: "refused", Why: `${at}: ${notListening}` };
+    const passed = new Set(hops.map(({ NodeID }) => NodeID));
+    const tunnel = this.#causes().find(
+      ({ kind, nodeIDs }) => kind === "closed-tunnel" && nodeIDs.some((id) => passed.has(id)),
+    );
+    if (tunnel !== undefined && passed.size > 1) {
+      return { Kind: "silent", Why: `the packet may not reach ${at}: ${tunnel.problem}` };
+    }
+    const Why = `${at} sees the client ${outcome.seenAs} and answers through ${this.#named(outcome.replyThrough)}`;
+    return { Kind: "task", Why };
   }
 
   #hop(
-    node: Node,
+    node: KnownNode,
     path: TracedPath,
     trace: HostTrace,
     index: number,
@@ -251,12 +312,12 @@ class Tracer {
     };
   }
 
-  #wantedSteps(node: Node, wanted: TracedPath | undefined): readonly string[] {
+  #wantedSteps(node: KnownNode, wanted: TracedPath | undefined): readonly string[] {
     if (wanted === undefined) return ["forward the packet in another way"];
     return [...this.#steps(node, wanted.steps), `result: ${wanted.outcome.kind}`];
   }
 
-  #steps(node: Node, steps: readonly string[]): readonly string[] {
+  #steps(node: KnownNode, steps: readonly string[]): readonly string[] {
     const prefix = `${node.id}: `;
     return steps.map((step) =>
       this.#named(step.startsWith(prefix) ? step.slice(prefix.length) : step),
@@ -266,7 +327,7 @@ class Tracer {
   /** Replaces node IDs by hostnames, because IDs are hard to read. */
   #named(text: string): string {
     let named = text;
-    for (const node of this.#snapshot.list("node")) {
+    for (const node of this.#known.nodes) {
       named = named.replaceAll(node.id, hostnameOf(node));
     }
     return named;
@@ -287,8 +348,4 @@ function proxyReason({ source, destination }: TraceQuestion): string {
   return isOwn
     ? `the kernel cannot forward packets to ${destination}`
     : "no live task serves the port over IPv6";
-}
-
-function hostnameOf(node: Node): string {
-  return node.description?.hostname ?? node.id;
 }

@@ -3,31 +3,30 @@ import { isIP, isIPv4, isIPv6 } from "node:net";
 import { InvalidParameterError, NotFoundError } from "../../../base/errors.ts";
 import { PORT_MAX } from "../../../base/net/host-port.ts";
 import { canonicalIPv6, withoutPrefixLength } from "../../../base/net/ip-address.ts";
-import { findNode } from "../../../manager/store/queries/finders.ts";
-import type { Snapshot } from "../../../manager/store/store.ts";
-import { type Node, PORT_PROTOCOLS } from "../../../shared/cluster/objects.ts";
+import { PORT_PROTOCOLS } from "../../../shared/cluster/objects.ts";
 import type { TraceQuestion } from "../../../shared/mesh/trace-result.ts";
+import type { KnownCluster, KnownNode } from "./mesh-source.ts";
 
 export interface TracedPacket {
   readonly client: string;
-  readonly entry: Node;
+  readonly entry: KnownNode;
   /** The node that sees the packet first: the entry, or the node of the sending task. */
-  readonly first: Node;
+  readonly first: KnownNode;
   readonly question: TraceQuestion;
 }
 
 /** `to` is a node's name, ID or address. `client` can also be any other address. */
-export function readTracedPacket(snapshot: Snapshot, query: URLSearchParams): TracedPacket {
+export function readTracedPacket(known: KnownCluster, query: URLSearchParams): TracedPacket {
   const [client, to] = [spelled(query.get("client") ?? ""), spelled(query.get("to") ?? "")];
   const port = portOf(query, "port");
   const clientPort = query.has("clientPort") ? portOf(query, "clientPort") : undefined;
   const asked = query.get("protocol") ?? "tcp";
-  const protocol = PORT_PROTOCOLS.find((known) => known === asked);
+  const protocol = PORT_PROTOCOLS.find((one) => one === asked);
   if (protocol === undefined) {
     throw new InvalidParameterError(`invalid protocol '${asked}': must be tcp, udp or sctp`);
   }
-  const sender = memberOf(snapshot, client);
-  const entry = isLoopback(to) ? sender : memberOf(snapshot, to);
+  const sender = memberOf(known, client);
+  const entry = isLoopback(to) ? sender : memberOf(known, to);
   if (entry === undefined) {
     const fix = isLoopback(to)
       ? "only a node's own processes reach it: name the node as CLIENT"
@@ -47,7 +46,7 @@ export function readTracedPacket(snapshot: Snapshot, query: URLSearchParams): Tr
     const from = { kind: "process" } as const;
     return { client, entry, first: entry, question: { ...packet, from, source } };
   }
-  const task = taskNodeOf(snapshot, client);
+  const task = taskNodeOf(known, client);
   if (task !== undefined) {
     const from = { kind: "task", address: client } as const;
     return { client, entry, first: task, question: { ...packet, from, source: client } };
@@ -81,7 +80,7 @@ function familyOf(client: string, to: string): 4 | 6 {
 }
 
 /** The node's main address if it has this IP family, otherwise the first one that has. */
-function addressOf({ id, status, description }: Node, family: 4 | 6): string {
+function addressOf({ id, status, description }: KnownNode, family: 4 | 6): string {
   const found = [status.addr, ...(description?.addresses ?? [])].find(
     (address) => isIP(address) === family,
   );
@@ -101,17 +100,16 @@ function isLoopback(address: string): boolean {
 }
 
 /** Finds a node by address, ID, name or prefix of the ID. */
-function memberOf(snapshot: Snapshot, reference: string): Node | undefined {
-  const nodes = snapshot.list("node");
+function memberOf(known: KnownCluster, reference: string): KnownNode | undefined {
   if (isIP(reference) !== 0) {
-    return nodes.find(
+    return known.nodes.find(
       ({ status, ingressAddress, description }) =>
         [status.addr, ingressAddress].includes(reference) ||
         description?.addresses?.includes(reference) === true,
     );
   }
   try {
-    return findNode(snapshot, reference);
+    return known.findNode(reference);
   } catch (error) {
     if (error instanceof NotFoundError) return undefined;
     throw error;
@@ -119,18 +117,17 @@ function memberOf(snapshot: Snapshot, reference: string): Node | undefined {
 }
 
 /** The node of the running task with this address in the mesh. */
-function taskNodeOf(snapshot: Snapshot, address: string): Node | undefined {
-  return snapshot.get("node", taskAt(snapshot, address)?.nodeID ?? "");
+function taskNodeOf(known: KnownCluster, address: string): KnownNode | undefined {
+  const nodeID = taskAt(known, address)?.nodeID;
+  return known.nodes.find(({ id }) => id === nodeID);
 }
 
-export function taskAt(snapshot: Snapshot, address: string) {
-  return snapshot
-    .list("task")
-    .find(
-      ({ status, networksAttachments }) =>
-        status.state === "running" &&
-        networksAttachments.some(({ addresses }) =>
-          addresses.map(withoutPrefixLength).includes(address),
-        ),
-    );
+export function taskAt(known: KnownCluster, address: string) {
+  return known.tasks.find(
+    ({ status, networksAttachments }) =>
+      status.state === "running" &&
+      networksAttachments.some(({ addresses }) =>
+        addresses.map(withoutPrefixLength).includes(address),
+      ),
+  );
 }

@@ -74,12 +74,12 @@ function find<K extends Exclude<Kind, "cluster">>(
   return snapshot.get(kind, reference) ?? findAmong(kind, snapshot.list(kind), reference, namesOf);
 }
 
-function findAmong<K extends Exclude<Kind, "cluster">>(
-  kind: K,
-  objects: readonly ObjectsByKind[K][],
+export function findAmong<Found extends { readonly id: string }>(
+  kind: Kind,
+  objects: readonly Found[],
   reference: string,
-  namesOf: (object: ObjectsByKind[K]) => readonly string[],
-): ObjectsByKind[K] {
+  namesOf: (object: Found) => readonly string[],
+): Found {
   if (reference === "") throw new NotFoundError(`${kind} ${reference} not found`);
   const wanted = reference.toLowerCase();
   const named = objects.filter((object) =>

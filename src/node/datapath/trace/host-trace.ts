@@ -104,12 +104,14 @@ function tracedPort(
     if (found === undefined) continue;
     const { allowedSources, boundTo } = found;
     const count = (state: MeshEndpoint["state"]) =>
-      endpoints.filter((endpoint) => endpoint.state === state).length;
+      endpoints.filter((endpoint) => endpoint.state === state && endpoint.silent !== true).length;
+    const hidden = endpoints.filter(({ silent }) => silent === true).length;
     const service = {
       id: serviceID,
       name: serviceName,
       live: count("live"),
       draining: count("draining"),
+      ...(hidden === 0 ? {} : { hidden }),
       ...defined({ awaited, allowedSources, boundTo }),
       ...(boundTo?.some(isLinkName) === true
         ? { answeredAt: addressesAt(boundTo, interfaces) }

@@ -38,6 +38,7 @@ const service = v.object({
   name: text,
   live: v.number(),
   draining: v.number(),
+  hidden: v.exactOptional(v.number()),
   awaited: v.exactOptional(v.literal(true)),
   allowedSources: v.exactOptional(texts),
   boundTo: v.exactOptional(texts),

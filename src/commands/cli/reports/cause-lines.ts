@@ -1,0 +1,13 @@
+/** The lines that `weft mesh` and `weft trace` both print. Pure. */
+import type { CauseAnswer } from "../../../daemon/api/weft/cause-answer.ts";
+import { describeCause } from "./why-text.ts";
+
+/** The causes as `weft why` prints them. No lines without a cause. */
+export function causeLines(service: string, causes: readonly CauseAnswer[] = []): string[] {
+  if (causes.length === 0) return [];
+  return ["", `service ${service}`, ...causes.flatMap(describeCause).slice(1)];
+}
+
+/** A node that answers alone knows few causes, so its report says so. */
+export const ONLY_LOCAL =
+  "no manager answers, so this shows only this node's kernel, and the last mesh that it received";
