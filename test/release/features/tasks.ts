@@ -35,7 +35,7 @@ export const TASKS: Features = {
     const { n1 } = cluster;
     await cluster.create("far", `${ON_N2} ${SLEEP}`);
     assert.equal(await n1.sh("echo in | docker exec -i far cat"), "in");
-    await n1.sh("docker cp far.1:/etc/hostname - | docker cp - far.1:/bin");
+    await n1.sh("docker cp far.1:/etc/hostname /tmp/far && docker cp /tmp/far far.1:/");
     await n1.shows("weft stats far", /far\.1 +n2 +[\d.]+% +[\d.]+[KM]iB/);
   },
 
