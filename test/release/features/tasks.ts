@@ -70,6 +70,20 @@ export const TASKS: Features = {
     await n1.sh("docker plugin rm -f csi");
   },
 
+  async "a node finds a wrong target port, a kill at the memory limit and a task's last log lines"(
+    cluster,
+  ) {
+    const { n1 } = cluster;
+    const create = `docker service create -d --restart-condition none ${ON_N2}`;
+    await n1.sh("echo hunter2 | docker secret create password -");
+    await n1.sh(`${create} --name wrong -p 8081:8080 nginx`);
+    await n1.sh(`${create} --name hungry --limit-memory 16M busybox tail /dev/zero`);
+    await n1.sh(`${create} --name loud --secret password busybox cat /run/secrets/password /none`);
+    await n1.shows("weft why wrong || true", /nothing listens on 8080\/tcp.* 80\/tcp/);
+    await n1.shows("weft why hungry || true", /memory limit/);
+    await n1.shows("weft why loud || true", /\*\*\*/);
+  },
+
   async "a task with a volume waits for its node"(cluster) {
     const { n1, n2 } = cluster;
     const data = "--mount type=volume,source=data,target=/data --label weft.failover.after=never";

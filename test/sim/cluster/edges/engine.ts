@@ -133,11 +133,12 @@ export class Engine extends FakeRuntime {
   }
 
   async #run(program: Program): Promise<void> {
-    const { startMs, exitCode, health } = this.#imageOf(program);
+    const { startMs, exitCode, health, otherPort } = this.#imageOf(program);
     const { taskID } = program.config;
     await this.#take(startMs);
     if (program.hasEnded) return;
     if (exitCode !== undefined) return this.exit(taskID, exitCode);
+    if (otherPort !== undefined) return program.listenElsewhere(otherPort);
     program.listen(true);
     if (health === undefined) return;
     await this.#take(HEALTHY_MS);

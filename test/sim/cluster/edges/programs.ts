@@ -3,7 +3,7 @@ import type { ContainerConfig } from "../../../../src/node/runtime/runtime.ts";
 import type { FakeProgram } from "../../../../src/node/runtime/testing/fake-runtime.ts";
 import type { Host } from "../world/host.ts";
 
-/** Every program listens on this port. */
+/** Programs listen on this port, unless their image has another. */
 export const TARGET_PORT = 80;
 
 export interface Image extends Pick<FakeProgram, "codeOnSignal" | "output" | "startError"> {
@@ -11,6 +11,8 @@ export interface Image extends Pick<FakeProgram, "codeOnSignal" | "output" | "st
   readonly startMs: number;
   /** The longest time from the stop signal to its end. */
   readonly stopMs: number;
+  /** The program listens on this port, and refuses the clients of its target port. */
+  readonly otherPort?: number;
   /** The result of its health check, if it has one. */
   readonly health?: "healthy" | "unhealthy";
   /** The program exits with this code instead of listening. */
@@ -22,6 +24,8 @@ export const IMAGES: Readonly<Record<string, Image>> = {
   "quick:latest": { startMs: 50, stopMs: 20 },
   "slow:latest": { startMs: 3_000, stopMs: 3_000 },
   "checked:latest": { startMs: 2_000, stopMs: 500, health: "healthy" },
+  "late:latest": { startMs: 100_000, stopMs: 20 },
+  "elsewhere:latest": { startMs: 50, stopMs: 20, otherPort: 8000 },
   "broken:latest": { startMs: 100, stopMs: 20, exitCode: 1 },
 };
 
@@ -39,6 +43,7 @@ export class Program {
   /** The clients' ports of open connections. */
   readonly #clients = new Set<number>();
   #isListening = false;
+  #otherPort: number | undefined;
   #hasEnded = false;
 
   constructor(host: Host, config: ContainerConfig, containerID: string, pid: number) {
@@ -76,6 +81,11 @@ export class Program {
     this.#writeSockets();
   }
 
+  listenElsewhere(port: number): void {
+    this.#otherPort = port;
+    this.#writeSockets();
+  }
+
   /** Opens a connection. Returns the function that closes it. */
   accept(clientPort: number): () => void {
     this.#clients.add(clientPort);
@@ -101,6 +111,7 @@ export class Program {
       socketLine(`0163A8C0:${hex(port)}`, ESTABLISHED),
     );
     if (this.#isListening) lines.unshift(socketLine("00000000:0000", LISTEN));
+    if (this.#otherPort) lines.unshift(socketLine("00000000:0000", LISTEN, this.#otherPort));
     this.#write("tcp", ["sl local_address rem_address st", ...lines].join("\n"));
     this.#write("sockstat", `TCP: inuse ${lines.length}\nUDP: inuse 0\n`);
   }
@@ -113,6 +124,6 @@ export class Program {
 const hex = (port: number) => port.toString(16).toUpperCase().padStart(4, "0");
 
 /** In the format of proc_net_tcp(5). */
-function socketLine(remote: string, state: string): string {
-  return `0: 00000000:${hex(TARGET_PORT)} ${remote} ${state} 0:0 00:0 0 0 0 1`;
+function socketLine(remote: string, state: string, port = TARGET_PORT): string {
+  return `0: 00000000:${hex(port)} ${remote} ${state} 0:0 00:0 0 0 0 1`;
 }

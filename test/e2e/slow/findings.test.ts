@@ -1,0 +1,96 @@
+/** What a node finds out about its tasks from a real Engine and kernel, as `weft why` shows it. */
+import assert from "node:assert/strict";
+import { after, before, describe, it } from "node:test";
+import { labUnavailable } from "../../../src/lab/requirements.ts";
+import { until } from "../../../src/lab/until.ts";
+import { Swarm, weft } from "../../support/swarm.ts";
+
+const shell = (script: string) => ["--stop-signal", "SIGKILL", "busybox", "sh", "-c", script];
+const serve = (address: string) =>
+  `mkdir -p /w; echo hi >/w/index.html; httpd -fh /w -p ${address}`;
+const check = (command: string) => ["--health-cmd", command, "--health-interval", "1s"];
+const bind = (source: string) => ["--mount", `type=bind,source=${source},target=/mnt`];
+const LIMIT = ["--limit-memory", "16M"];
+
+/** A service's options, and a part of what `weft why` says about it. */
+const FAULTS: Readonly<Record<string, readonly [readonly string[], RegExp]>> = {
+  "wrong-port": [["-p", "8081:8080", "nginx"], /nothing listens on 8080\/tcp.* on 80\/tcp\n/],
+  "wrong-protocol": [["-p", "8082:80/udp", "nginx"], /nothing listens on 80\/udp.* on 80\/tcp\n/],
+  "host-mode": [["-p", "mode=host,published=8083,target=81", "nginx"], /listens on 81\/tcp/],
+  loopback: [["-p", "8084:80", ...check("true"), ...shell(serve("127.0.0.1:80"))], /127\.0\.0\.1/],
+  hungry: [[...LIMIT, "busybox", "tail", "/dev/zero"], /memory limit/],
+  "hungry-child": [[...LIMIT, ...shell("tail /dev/zero; sleep 100000")], /memory limit/],
+  sick: [[...check("echo db is away; exit 1"), ...shell("sleep 100000")], /db is away/],
+  "never-healthy": [
+    [...check("echo not yet; exit 1"), "--health-retries", "1000", ...shell("sleep 100000")],
+    /not yet/,
+  ],
+  loud: [
+    ["--secret", "password", ...shell('echo "bad login $(cat /run/secrets/password)"; exit 3')],
+    /bad login \*\*\*\n/,
+  ],
+  "no-command": [["busybox", "/nowhere"], /Correct the command/],
+  "no-mount": [[...bind("/nowhere"), "busybox"], /Create the mount's source/],
+  "no-device": [[...bind("/dev/nowhere"), "busybox"], /the nodes with the device/],
+  unlogged: [["--log-driver", "none", ...shell("exit 3")], /\b3\b/],
+};
+
+describe("a node's findings", { skip: (await labUnavailable()) ?? false }, () => {
+  let swarm: Swarm;
+  const why = (name: string) => weft(swarm.manager, "why", name);
+  const create = (name: string, args: readonly string[]) =>
+    swarm.docker("service", "create", "-d", "--no-resolve-image", "--name", name, ...args);
+
+  async function shows(name: string, pattern: RegExp): Promise<void> {
+    const look = async () => {
+      assert.match((await why(name)).stdout, pattern);
+      return true;
+    };
+    await until(look, { what: `the cause of ${name}` });
+  }
+
+  before(async () => {
+    swarm = await Swarm.create({ hosts: 1, clients: 1, images: ["busybox", "nginx"] });
+    await swarm.manager.dockerOk(["secret", "create", "password", "-"], { stdin: "hunter2\n" });
+  });
+  after(() => swarm?.[Symbol.asyncDispose]());
+
+  for (const [name, [args, pattern]] of Object.entries(FAULTS)) {
+    it(`name the fault ${name}`, async () => {
+      await create(name, ["--restart-condition", "none", ...args]);
+      await shows(name, pattern);
+      await swarm.remove(name);
+    });
+  }
+
+  it("end when a slow program listens, also after a restart of the daemon", async () => {
+    const script = `until test -e /go; do sleep 1; done; ${serve("80")}`;
+    const [task] = await swarm.create("slow", "-p", "8085:80", ...shell(script));
+    await shows("slow", /nothing listens on 80\/tcp\n/);
+    await swarm.manager.restartDaemon();
+    await swarm.manager.engineOk(["exec", task?.containerID ?? "", "touch", "/go"]);
+    await until(async () => (await why("slow")).code === 0, { what: "a healthy service" });
+    await swarm.remove("slow");
+  });
+
+  it("roll back an update to another port, while the old task serves", async () => {
+    const update = ["--update-order", "start-first", "--update-failure-action", "rollback"];
+    const [old] = await swarm.create("web", "-p", "8086:80", ...update, ...shell(serve("80")));
+    await swarm.forwarding("web");
+    await swarm.docker("service", "update", "-d", "--args", `sh -c '${serve("81")}'`, "web");
+    const format = "{{if .UpdateStatus}}{{.UpdateStatus.Message}}{{end}}";
+    const answers = new Set<string>();
+    const look = async () => {
+      const url = `${swarm.manager.ip}:8086`;
+      answers.add((await swarm.client().exec(["curl", "-s", "-m", "30", url])).stdout);
+      const message = await swarm.docker("service", "inspect", "--format", format, "web");
+      return message.startsWith("rollback completed") && message;
+    };
+    assert.equal(
+      await until(look, { what: "the rollback", timeoutMs: 180_000 }),
+      "rollback completed: the new task did not listen on 80/tcp like the old ones, but on 81/tcp",
+    );
+    assert.deepEqual([...answers], ["hi\n"]);
+    assert.equal((await swarm.converged("web"))[0]?.id, old?.id);
+  });
+});
