@@ -212,8 +212,7 @@ export class TaskMachine {
     const hasNewTerms =
       task.desiredState !== before.desiredState ||
       !this.#assigned ||
-      assignment.isLast !== this.#assignment.isLast ||
-      !sameValue(task.orchestration?.awaitedPorts, before.orchestration?.awaitedPorts);
+      assignment.isLast !== this.#assignment.isLast;
     const hasNewPorts = !sameValue(task.endpoint?.ports, before.endpoint?.ports);
     this.#assignment = { ...assignment, task };
     this.#assigned = true;
@@ -224,6 +223,8 @@ export class TaskMachine {
     }
     if (task !== before) this.#components.onChange();
     if (hasNewTerms || hasNewPorts) this.markDirty();
+    else if (!sameValue(task.orchestration?.awaitedPorts, before.orchestration?.awaitedPorts))
+      this.reconsider();
   }
 
   /** No manager assigns the task any more: its container is stopped and removed. */

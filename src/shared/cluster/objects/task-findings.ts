@@ -1,4 +1,4 @@
-/** What a node finds out about one of its tasks. Each finding is optional, and nodes of 0.2.0 report none. */
+/** A node's findings about one of its tasks. Each finding is optional, and nodes of 0.2.0 report none. */
 import type { PortProtocol } from "./ports.ts";
 
 /** The store keeps findings, so longer lists and texts are cut. */
@@ -60,6 +60,6 @@ export interface TaskFindings {
   readonly failedCheck?: FailedCheck;
   /** The last lines that a failed task wrote, oldest first. */
   readonly logLines?: readonly string[];
-  /** What the node lacks to start the task. The status's `err` has the Engine's text. */
+  /** The node lacks this to start the task. The status's `err` has the Engine's text. */
   readonly missing?: MissingKind;
 }

@@ -1,4 +1,4 @@
-/** What an agent finds out about its tasks, and when it reports that. */
+/** An agent's findings about its tasks, and the times of their reports. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -291,6 +291,22 @@ describe("a task's output", () => {
     await node.settle();
     assert.deepEqual([statusNow()?.state, findingsNow()], ["running", undefined]);
   });
+});
+
+it("a task that waits for a port loses its failed check when one passes", async () => {
+  listenOn();
+  node.programs.set("t1", { health: "starting" });
+  const awaitedPorts = { ports: [tcp(80)], afterMs: 0 };
+  await node.assign({ ...publishing(80), orchestration: { awaitedPorts } });
+  node.runtime.failCheck("t1", { exitCode: 1, output: "" });
+  await pass(FIRST_LOOK_MS);
+  assert.deepEqual(Object.keys(findingsNow() ?? {}), ["failedCheck"]);
+  node.runtime.setHealth("t1", "healthy");
+  await node.settle();
+  assert.deepEqual(
+    [statusNow()?.state, Object.keys(findingsNow() ?? {})],
+    ["starting", ["listening"]],
+  );
 });
 
 it("a task without its image is rejected with the kind of what is missing", async () => {

@@ -17,6 +17,7 @@ import { lastLines, oneLine } from "./program-output.ts";
  * failures are normal. Each later pause is twice as long, because the output may differ each time.
  */
 export const FIRST_LOOK_MS = 10_000;
+const PAUSE_MS_MAX = 3_600_000;
 /** Empty lines are left out, so more lines are read than are kept. */
 const LOG = { stdout: true, stderr: true, follow: false, timestamps: false, tail: 20 };
 /** The rest of a longer line is ignored. */
@@ -53,6 +54,12 @@ export class OutputWatch {
       this.#followsStart = true;
       void this.#followStart(container.containerID).catch(failHard);
     }
+    // A task that waits for a port is still starting after its check has passed.
+    const { machine, setFindings } = this.#components;
+    const { state, findings } = machine.status;
+    if (container?.health === "healthy" && state === "starting" && findings?.failedCheck) {
+      setFindings({ failedCheck: undefined });
+    }
     // Only once: later checks may fail because the program stops.
     if (container?.health === "unhealthy" && !this.#wasUnhealthy) {
       this.#wasUnhealthy = true;
@@ -68,7 +75,7 @@ export class OutputWatch {
 
   async #followStart(containerID: string): Promise<void> {
     const { machine, runtime, clock, signal } = this.#components;
-    for (let pauseMs = FIRST_LOOK_MS; ; pauseMs *= 2) {
+    for (let pauseMs = FIRST_LOOK_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
       await delay(clock, "failed-check", pauseMs, signal).catch(() => {});
       if (signal.aborted || !machine.assigned || machine.status.state !== "starting") return;
       const container = await runtime.inspect(containerID).catch(() => undefined);

@@ -43,11 +43,19 @@ function masked(text: string, secrets: readonly string[]): string {
   return text.split("").map(shown).join("");
 }
 
-/** Where the text has `length` characters that the secret has too. */
+/** The offsets in the text of `length` characters that the secret has too. */
 function commonRuns(text: string, secret: string, length: number): readonly number[] {
   const runAt = (whole: string, at: number) => whole.slice(at, at + length);
   const starts = Array.from({ length: Math.max(0, text.length - length + 1) }, (_, at) => at);
   const unseen = new Set(starts.map((at) => runAt(text, at)));
-  for (let at = 0; at + length <= secret.length; at++) unseen.delete(runAt(secret, at));
+  // A secret may have 500 kB. Three characters rule out most of its runs without a copy.
+  const sampleAt = (whole: string, at: number) =>
+    (whole.charCodeAt(at) << 14) ^
+    (whole.charCodeAt(at + (length >> 1)) << 7) ^
+    whole.charCodeAt(at + length - 1);
+  const samples = new Set(starts.map((at) => sampleAt(text, at)));
+  for (let at = 0; at + length <= secret.length; at++) {
+    if (samples.has(sampleAt(secret, at))) unseen.delete(runAt(secret, at));
+  }
   return starts.filter((at) => !unseen.has(runAt(text, at)));
 }
