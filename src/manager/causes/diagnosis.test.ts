@@ -161,13 +161,21 @@ describe("tasks that end", () => {
     const { errorOf, problems } = await examine(service, tasks);
     assert.equal(
       errorOf("t0"),
-      "task: non-zero exit (137) | killed at its memory limit of 1.5 GiB",
+      "task: non-zero exit (137) | the task was killed at its memory limit of 1.5 GiB",
     );
     assert.match(
       errorOf("t1") ?? "",
       /\(0\) \| its health check fails with status 7: connection refused$/,
     );
     assert.deepEqual(problems, ["its health check fails with status 7, 2 times in a row"]);
+  });
+
+  it("are failing at once if they cannot start, and the fix names what is missing", async () => {
+    const status = { err: "No such image: ngnix", findings: { missing: "image" } } as const;
+    const tasks = [{}, { slot: 2, state: "rejected", status } as const];
+    const { condition, problems, fix } = await examine(web({ replicas: 2 }), tasks);
+    assert.deepEqual([condition, ...problems], ["failing", `the task cannot start: ${status.err}`]);
+    assert.match(fix, /image's name/);
   });
 
   it("name the restart policy that gave up", async () => {
@@ -244,7 +252,7 @@ describe("a port without a listener", () => {
     ],
     [
       { protocol: "tcp", port: 8080, onlyAt: "127.0.0.1" },
-      "listens only on 127.0.0.1 for 8080/tcp",
+      "the task listens only on 127.0.0.1 for 8080/tcp",
       "listen on 0.0.0.0",
     ],
   ] as const;

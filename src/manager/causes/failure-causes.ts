@@ -68,13 +68,14 @@ function causeOf(subject: Subject, group: readonly FailingSlot[]): Cause {
   const { failure, inRow, isGivenUp } = worst;
   const { spec } = subject.service;
   const again = `Then ${isJob(spec) ? "run the job" : "start it"} again with 'docker service update --force ${spec.name}'.`;
-  const isPassing = inRow === 1 && !isGivenUp && subject.running.length > 0;
+  const hasStarted = failure.kind !== "cannot-start";
+  const isPassing = hasStarted && inRow === 1 && !isGivenUp && subject.running.length > 0;
   return cause({
     ...failure,
     severity: isPassing ? "warning" : "failing",
     problem: [
       failure.problem,
-      ...(inRow > 1 ? [`${inRow} times in a row`] : []),
+      ...(hasStarted && inRow > 1 ? [`${inRow} times in a row`] : []),
       ...(isGivenUp ? [policyText(worst.tasks[0])] : []),
     ].join(", "),
     fix: isGivenUp ? `${failure.fix} ${again}` : failure.fix,

@@ -44,7 +44,7 @@ export function listenerProblem({ status }: Task): string | undefined {
     const where = addresses.map((at) =>
       LOOPBACK.test(at) || at === "::" ? at : "another network",
     );
-    return `listens only on ${someOf(where)} for ${someOf(hidden.map(listenerText))}`;
+    return `the task listens only on ${someOf(where)} for ${someOf(hidden.map(listenerText))}`;
   }
   const missing = `nothing listens on ${someOf(listening.unserved.map(rangeText))}`;
   const others = reachable(listening).map(listenerText);

@@ -13,7 +13,7 @@ export function nodeCauses(node: Node): readonly Cause[] {
   const about = (kind: Cause["kind"], severity: Cause["severity"], problem: string, fix: string) =>
     cause({ kind, severity, problem, fix, nodeIDs: [node.id] });
   const severity = status.state === "down" && !hasLeft(node) ? "failing" : "warning";
-  const absence = status.message || `the node is ${status.state}`;
+  const absence = `its state is ${status.state}${status.message ? `: ${status.message}` : ""}`;
   return [
     ...(status.state === "ready" ? [] : [about("node-down", severity, absence, returnFix(node))]),
     ...(description?.kernelProblems ?? []).map((problem) =>

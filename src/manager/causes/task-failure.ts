@@ -25,7 +25,7 @@ const SIGNALS: Readonly<Record<number, string>> = {
 /** The failure of an ended task. */
 export function failureOf(task: Task): Failure {
   const { state, err, findings = {}, containerStatus } = task.status;
-  if (findings.outOfMemory === true) return outOfMemory(task, "killed");
+  if (findings.outOfMemory === true) return outOfMemory(task, "the task was killed");
   const check = failedCheck(task);
   if (check !== undefined) return check;
   if (findings.missing !== undefined || state === "rejected") {
@@ -57,7 +57,7 @@ export function logFix({ serviceAnnotations }: Task): string {
   return `Read the program's log with 'docker service logs ${serviceAnnotations.name}'.`;
 }
 
-/** `what` is the beginning of the sentence, as "killed". */
+/** `what` is the beginning of the sentence, as "the task was killed". */
 export function outOfMemory({ spec, serviceAnnotations }: Task, what: string): Failure {
   const limit = spec.resources?.limits?.memoryBytes ?? 0;
   const update = `docker service update --${limit === 0 ? "reserve" : "limit"}-memory SIZE ${serviceAnnotations.name}`;

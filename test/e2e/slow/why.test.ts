@@ -76,9 +76,14 @@ describe("weft why", { skip: (await labUnavailable()) ?? false }, () => {
   });
   after(async () => await swarm?.[Symbol.asyncDispose]());
 
-  async function says(words: readonly string[], code: number, expected: RegExp): Promise<string> {
+  async function says(
+    words: readonly string[],
+    code: number,
+    expected: RegExp,
+    host = swarm.manager,
+  ): Promise<string> {
     const look = async () => {
-      const result = await weft(swarm.manager, "why", ...words);
+      const result = await weft(host, "why", ...words);
       const text = `${result.stdout}${result.stderr}`;
       assert.match(text, expected);
       assert.equal(result.code, code, text);
@@ -96,6 +101,13 @@ describe("weft why", { skip: (await labUnavailable()) ?? false }, () => {
     return text;
   }
 
+  /** Drops the packets to n2 that match the rule, and no others. */
+  async function closed(rule: string): Promise<void> {
+    const chain = "chain in { type filter hook input priority -10; };";
+    const table = `add table inet wall; delete table inet wall; table inet wall { ${chain} };`;
+    await swarm.host(2).execOk(["nft", `${table} add rule inet wall in ${rule} drop`]);
+  }
+
   it("names each mistake in a service, and its commands repair the wrong ports", async () => {
     for (const [name, [options, script]] of Object.entries(MISTAKES)) {
       const shell = script === undefined ? [] : ["sh", "-c", script];
@@ -106,7 +118,10 @@ describe("weft why", { skip: (await labUnavailable()) ?? false }, () => {
       const repair = /Run 'docker (service update [^']+)'/.exec(await says([name], 1, expected));
       if (repair?.[1] !== undefined) repairs.set(name, repair[1]);
     }
-    assert.match(await swarm.ps("memory"), /non-zero exit \(137\) \| killed at its memory limit/);
+    assert.match(
+      await swarm.ps("memory"),
+      /non-zero exit \(137\) \| the task was killed at its memory limit/,
+    );
     assert.match(await swarm.ps("target"), /Running .*"nothing listens on 8080\/tcp/);
     assert.deepEqual([...repairs.keys()], ["target", "swapped", "protocol"]);
     await swarm.remove(...Object.keys(MISTAKES).filter((name) => !repairs.has(name)));
@@ -114,6 +129,14 @@ describe("weft why", { skip: (await labUnavailable()) ?? false }, () => {
     await says([], 0, /^No problem in the nodes and 3 services\.\n$/);
     for (const port of [8081, 8082, 8084]) await swarm.answering(port);
     await says(["tagret"], 3, /service tagret not found\. Did you mean 'target'\?/);
+    const elsewhere = ["--args", "httpd -f -p 81", "--image", "busybox", "--no-resolve-image"];
+    const guarded = ["--update-failure-action", "rollback", "--update-order", "start-first"];
+    await swarm.docker("service", "update", "-d", ...guarded, ...elsewhere, "target");
+    await says(
+      ["target"],
+      1,
+      /was rolled back: nothing listens on 80\/tcp; the task listens on 81/,
+    );
     await swarm.remove(...repairs.keys());
   });
 
@@ -139,14 +162,21 @@ describe("weft why", { skip: (await labUnavailable()) ?? false }, () => {
     const worker = await weft(n2, "why", "web");
     assert.deepEqual([worker.code, /not a swarm manager/.test(worker.stderr)], [3, true]);
 
-    const closed = (rule: string) =>
-      n2.execOk([
-        "nft",
-        `add table inet wall; add chain inet wall in { type filter hook input priority -10; }; add rule inet wall in ${rule} drop`,
-      ]);
     await closed("udp dport 4789");
     await says(["web"], 1, /4789\/udp is closed/);
+    await closed("th dport 7946");
+    await says([], 1, /7946/);
     await closed("iifname eth0");
     await says([], 1, /node n2\n[^]*its node does not answer \(n2 is down\)/);
+  });
+
+  it("answers on a manager that does not lead, and cannot tell when that is cut off", async () => {
+    const n2 = swarm.host(2);
+    await n2.execOk(["nft", "delete table inet wall"]);
+    await swarm.allReady();
+    await swarm.docker("node", "promote", "n2");
+    await says(["web"], 0, /^web is healthy/, n2);
+    await closed("iifname eth0");
+    await says(["web"], 3, /weft: warning: /, n2);
   });
 });

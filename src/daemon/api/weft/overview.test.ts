@@ -46,8 +46,8 @@ it("shows nodes, services and tasks, and what each node's ports carried", async 
     const node = makeNode({ id: "n1", description: { version: "0.2.0" } });
     tx.put("node", { ...node, networkProblems: ["7946/udp is closed"] });
     tx.put("service", service);
-    tx.put("task", { ...makeTask({ id: "t1", serviceID: "web" }), status: ended(1) });
-    tx.put("task", { ...makeTask({ id: "t2", serviceID: "web" }), status: ended(20) });
+    tx.put("task", { ...makeTask({ id: "t1", serviceID: "web", madeAt: 2 }), status: ended(1) });
+    tx.put("task", { ...makeTask({ id: "t2", serviceID: "web", madeAt: 1 }), status: ended(20) });
   });
   const kernels = new Map([
     ["n1", kernel({ endpoints: [carried("t1", 80), carried("t2", 80), carried("t1", 443)] })],

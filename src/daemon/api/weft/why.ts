@@ -7,7 +7,7 @@ import { nodeCauses } from "../../../manager/causes/node-causes.ts";
 import { namesOf, nodeName, slotName, someOf } from "../../../manager/causes/words.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import type { Service } from "../../../shared/cluster/objects.ts";
+import { isTerminal, type Service } from "../../../shared/cluster/objects.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
 import { requireManager } from "../request/manager.ts";
 import { encodeCause } from "./cause-answer.ts";
@@ -61,7 +61,11 @@ export function findSuggestedService(snapshot: Snapshot, reference: string): Ser
 function whyCause(cause: Cause, snapshot: Snapshot): WhyCause {
   const { output, taskIDs } = cause;
   const tasks = taskIDs.flatMap((id) => snapshot.get("task", id) ?? []);
-  const nodes = tasks.flatMap(({ nodeID }) => snapshot.get("node", nodeID ?? "") ?? []);
+  // The successor of a failed task may be on another node, where nothing has failed yet.
+  const ended = tasks.filter(({ status }) => isTerminal(status.state));
+  const nodes = (ended.length > 0 ? ended : tasks).flatMap(
+    ({ nodeID }) => snapshot.get("node", nodeID ?? "") ?? [],
+  );
   const names = someOf(tasks.map(slotName));
   return {
     ...encodeCause(cause),
