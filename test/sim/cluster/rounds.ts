@@ -4,6 +4,7 @@ import { servedPorts } from "./checks/convergence.ts";
 import { hostDies, taskDies } from "./checks/limits.ts";
 import { type Cluster, CommandError } from "./cluster.ts";
 import type { Fault } from "./faults/fault.ts";
+import { resetConnections } from "./faults/networks.ts";
 import { NotApplicable, type Operation } from "./operations/operation.ts";
 import { between, chance, duration, fork, pickByWeight } from "./world/chance.ts";
 
@@ -36,6 +37,7 @@ export const ROUNDS: readonly Round[] = [
     name: "faults and operations",
     weight: 5,
     async play(cluster, random, { operations, faults }) {
+      using _ = resetConnections(cluster, random);
       await Promise.all([
         operate(cluster, fork(random), operations),
         injectFaults(cluster, fork(random), faults),

@@ -43,7 +43,7 @@ export interface Stage {
 }
 
 export function runSeed(init: SimulationInit): Promise<Outcome> {
-  return simulate(init, async ({ cluster, random, converge }) => {
+  return simulate({ ...init, hasFaultsInJoins: true }, async ({ cluster, random, converge }) => {
     // A seed leaves out some operations and faults, so that the others come more often and meet each other.
     const some = <T>(all: readonly T[]) => all.filter(() => chance(random, 0.7));
     const isAllowed = (operation: Operation) =>
@@ -73,6 +73,8 @@ export interface SimulationInit {
   readonly size?: Size | undefined;
   /** Leaves out changes of roles and the managers' own rounds. Runs then spend their time on services. */
   readonly keepsRoles?: boolean | undefined;
+  /** Connections may break while the cluster forms, so the script may begin before it is complete. */
+  readonly hasFaultsInJoins?: boolean;
   readonly onEntry?: ((entry: Entry) => void) | undefined;
 }
 
@@ -81,11 +83,11 @@ export async function simulate(
   init: SimulationInit,
   script: (stage: Stage) => Promise<void>,
 ): Promise<Outcome> {
-  const { seed, size, onEntry } = init;
+  const { seed, size, onEntry, hasFaultsInJoins = false } = init;
   const world = new World(seed);
   const cluster = new Cluster(world);
   const random = fork(world.random);
-  world.history.onEntry = onEntry;
+  if (onEntry !== undefined) world.history.listeners.add(onEntry);
   const error = await world
     .run(async () => {
       const checks = CHECKS.map((check) => check(cluster));
@@ -98,7 +100,7 @@ export async function simulate(
         }
       };
       void keepChecking(cluster, checks);
-      await formCluster(cluster, random, size ?? chooseSize(random));
+      await formCluster(cluster, random, size ?? chooseSize(random), hasFaultsInJoins);
       await script({ cluster, random, converge: () => converge(cluster, random, checks) });
     })
     .catch((failure: unknown) => failure);
@@ -123,10 +125,17 @@ async function converge(cluster: Cluster, random: Random, checks: readonly Check
     }
     return undefined;
   };
+  const urgent = new Set(checks.filter(({ settledMsMax }) => settledMsMax !== undefined));
+  const tooLate = (limitMs: number, found: string) =>
+    new Violation(`${limitMs / 1_000} s after the last fault or operation, ${found}`);
   for (let found = problem(); found !== undefined; found = problem()) {
+    for (const check of urgent) {
+      const [own, { settledMsMax = 0 }] = [check.settled?.(), check];
+      if (own === undefined) urgent.delete(check);
+      else if (world.now - since > settledMsMax) throw tooLate(settledMsMax, own);
+    }
     const limitMs = CONVERGED_MS.base + CONVERGED_MS.perTask * cluster.programs.length;
-    if (world.now - since > limitMs)
-      throw new Violation(`${limitMs / 1_000} s after the last fault or operation, ${found}`);
+    if (world.now - since > limitMs) throw tooLate(limitMs, found);
     const chore = nextChore(cluster, random);
     if (chore !== undefined) await attempt(cluster, chore);
     await world.sleep(500);

@@ -9,6 +9,8 @@ export interface Check {
   beforeStop?(program: Program): void;
   /** The remaining problem of a cluster that should have converged. Undefined if it has none. */
   settled?(): string | undefined;
+  /** `settled` has to find no problem once within this time, which is shorter than that for the whole cluster. */
+  readonly settledMsMax?: number;
 }
 
 /** A broken promise of the product, as opposed to an error of the simulation. */

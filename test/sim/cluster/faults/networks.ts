@@ -15,6 +15,15 @@ export const NETWORK_FAULTS: readonly Fault[] = [
   })),
 ];
 
+/** In some calls, many new connections break until the result is disposed. So each step of an operation can fail. */
+export function resetConnections(cluster: Cluster, random: Random): Disposable {
+  const { network } = cluster.world;
+  network.resetShare = pick(random, [0, 0, 0, 0.2, 0.5, 1]);
+  if (network.resetShare > 0)
+    cluster.note(`FAULT: ${network.resetShare * 100}% of new connections get a reset`);
+  return { [Symbol.dispose]: () => void (network.resetShare = 0) };
+}
+
 function linkFault(
   name: string,
   weight: number,

@@ -11,6 +11,12 @@ import type { SharedLog } from "../etcd/shared-log.ts";
 import type { SimNode } from "../node.ts";
 import { ledgerOf, newestRevision } from "./writers.ts";
 
+/**
+ * The managers' time after the last fault. etcd starts again within 10 s, and the move to SQLite waits 10 s. The leader
+ * gives up a new manager after a minute, which must not be necessary.
+ */
+const RECOVERED_MS_MAX = 40_000;
+
 export const MANAGER_CHECKS = [
   keptWrites,
   equalCopies,
@@ -195,6 +201,7 @@ export function managersAsAsked(cluster: Cluster): Check {
   };
   return {
     name: "the managers are as their roles say",
+    settledMsMax: RECOVERED_MS_MAX,
     settled() {
       const { nodes, leader } = cluster;
       for (const node of nodes) {

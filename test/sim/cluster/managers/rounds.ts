@@ -3,8 +3,12 @@ import type { Random } from "../../../../src/base/random.ts";
 import { Violation } from "../checks/check.ts";
 import type { Cluster } from "../cluster.ts";
 import { etcdOn } from "../etcd/program.ts";
+import { resetConnections } from "../faults/networks.ts";
 import { attempt, injectFaults, operate, type Repertoire, type Round } from "../rounds.ts";
-import { chance, duration, fork, pickByWeight } from "../world/chance.ts";
+import { between, chance, duration, fork, pickByWeight } from "../world/chance.ts";
+import type { Entry } from "../world/history.ts";
+import { currentProcess } from "../world/process.ts";
+import type { World } from "../world/world.ts";
 import { managersAsAsked } from "./checks.ts";
 import { changeRole, ROLE_OPERATIONS } from "./operations.ts";
 import { whileWriting } from "./writers.ts";
@@ -13,6 +17,9 @@ import { whileWriting } from "./writers.ts";
 const SETTLED_MS_MAX = 20_000;
 /** A busy host leaves a process without a CPU for up to this long at a time. That is too short for an election. */
 const STARVED_MS_MAX = 300;
+/** A change of a role has about this many lines in the daemons' logs, and takes this long. */
+const LOG_LINES_MAX = 12;
+const SOON_MS_MAX = 2_000;
 
 /** Some write has to be on its way at the moment of a handover. */
 const BUSY_WRITER_MS = { min: 5, max: 300 };
@@ -22,6 +29,7 @@ export const MANAGER_ROUNDS: readonly Round[] = [
     name: "faults, changes of roles and writes",
     weight: 2,
     async play(cluster, random, { faults }) {
+      using _ = resetConnections(cluster, random);
       await whileWriting({ cluster, random, nodes: cluster.managers }, () =>
         Promise.all([
           operate(cluster, fork(random), ROLE_OPERATIONS),
@@ -68,19 +76,39 @@ async function roleChange(cluster: Cluster, random: Random): Promise<void> {
 
 /** The steps of a change take milliseconds, so a fault at any time would hardly meet them. */
 async function interruptedChange(cluster: Cluster, random: Random, { faults }: Repertoire) {
-  const soon = async (work: (own: Random) => Promise<unknown> | undefined) => {
-    const own = fork(random);
-    await cluster.world.sleep(duration(own, 2, 2_000));
-    await work(own);
+  const { world } = cluster;
+  const soon = (own: Random) => world.sleep(duration(own, 2, SOON_MS_MAX));
+  const fault = async (own: Random, moment: Promise<void>) => {
+    await moment;
+    await pickByWeight(own, faults)?.inject(cluster, own);
   };
-  const fault = () => soon((own) => pickByWeight(own, faults)?.inject(cluster, own));
+  using ends = new DisposableStack();
+  const change = async (own: Random) => {
+    await soon(own);
+    const someStep = () => afterLogLines(world, between(own, 1, LOG_LINES_MAX));
+    await Promise.all([
+      fault(fork(own), someStep()),
+      someStep().then(() => ends.use(resetConnections(cluster, own))),
+      attempt(cluster, () => changeRole(cluster, own)),
+    ]);
+  };
   await whileWriting({ cluster, random, nodes: cluster.managers }, () =>
-    Promise.all([
-      soon((own) => attempt(cluster, () => changeRole(cluster, own))),
-      fault(),
-      chance(random, 0.5) && fault(),
-    ]),
+    Promise.all([change(fork(random)), chance(random, 0.5) && fault(fork(random), soon(random))]),
   );
+}
+
+/** Each line marks a step of some daemon. Resolves after SOON_MS_MAX if there are fewer. */
+function afterLogLines({ history }: World, count: number): Promise<void> {
+  const operator = currentProcess();
+  let left = count;
+  return new Promise((resolve) => {
+    const onEntry = ({ text }: Entry) => {
+      if (text.startsWith("level=info") && --left === 0) end();
+    };
+    const end = () => history.listeners.delete(onEntry) && operator.post(0, resolve);
+    history.listeners.add(onEntry);
+    operator.post(SOON_MS_MAX, end);
+  });
 }
 
 async function requireSettled(cluster: Cluster, event: string): Promise<void> {

@@ -3,10 +3,14 @@ import type { Random } from "../../../../src/base/random.ts";
 import { Violation } from "../checks/check.ts";
 import { type Cluster, CommandError } from "../cluster.ts";
 import type { SimNode } from "../node.ts";
-import { duration, pick } from "../world/chance.ts";
+import { between, pick } from "../world/chance.ts";
 import { anyManager, NotApplicable, type Operation, update } from "./operation.ts";
 
 export const LISTEN_ADDR = "0.0.0.0:2377";
+/** The time for a daemon's first start. */
+export const BOOT_MS = 1_000;
+/** The time without a daemon in a restart. The managers wait 5 s for the next session. */
+const RESTART_MS = { min: 200, max: 3_000 };
 /** A user waits this long for a drain. */
 const DRAINED_MS_MAX = 60_000;
 
@@ -30,16 +34,8 @@ export const NODE_OPERATIONS: readonly Operation[] = [
     name: "restart a daemon",
     weight: 4,
     keepsServing: true,
-    async run(cluster, random) {
-      const node = oneOf(random, chooseFrom(cluster, random));
-      if (node.weft === undefined) throw new CommandError(`${node.name} has no daemon`);
-      cluster.note(`systemctl restart weft on ${node.name}`);
-      const problem = await node.stopDaemon();
-      if (problem !== undefined && cluster.calm !== undefined)
-        throw new Violation(`the daemon of ${node.name} does not stop in order: ${problem}`);
-      await cluster.world.sleep(duration(random, 200, 2_000));
-      node.startDaemon();
-    },
+    run: (cluster, random) =>
+      restartDaemon(cluster, random, oneOf(random, chooseFrom(cluster, random))),
   },
   {
     name: "replace a worker",
@@ -72,6 +68,16 @@ export async function rotateRoot(cluster: Cluster, random: Random): Promise<void
     ...spec,
     CAConfig: { ...spec.CAConfig, ForceRotate: (spec.CAConfig.ForceRotate ?? 0) + 1 },
   }));
+}
+
+export async function restartDaemon(cluster: Cluster, random: Random, node: SimNode) {
+  if (node.weft === undefined) throw new CommandError(`${node.name} has no daemon`);
+  cluster.note(`systemctl restart weft on ${node.name}`);
+  const problem = await node.stopDaemon();
+  if (problem !== undefined && cluster.calm !== undefined)
+    throw new Violation(`the daemon of ${node.name} does not stop in order: ${problem}`);
+  await cluster.world.sleep(between(random, RESTART_MS.min, RESTART_MS.max));
+  node.startDaemon();
 }
 
 export async function join(

@@ -101,18 +101,22 @@ export class Socket extends Duplex {
       accepted.remotePort = this.localPort;
       accepted.localAddress = this.remoteAddress;
       accepted.localPort = this.remotePort;
-      accepted.#join(this);
-      this.#join(accepted);
+      const isReset = network.planReset(host, to);
+      accepted.#join(this, isReset);
+      this.#join(accepted, isReset);
       process.post(0, () => this.#onConnected());
     });
   }
 
-  #join(peer: Socket): void {
+  #join(peer: Socket, isReset: () => boolean): void {
     this.#peer = peer;
     this.#out = new Pipe({
       from: this.process.host,
       to: peer.process.host,
-      onArrival: (segment) => peer.#arrive(segment),
+      onArrival: (segment) => {
+        if (isReset()) for (const end of [this, peer]) end.#arrive("RST");
+        else peer.#arrive(segment);
+      },
       onTimeout: () => this.process.post(0, () => this.destroy(systemError("read", "ETIMEDOUT"))),
     });
   }

@@ -12,8 +12,8 @@ export interface Entry {
 const ENTRIES_MAX = 20_000;
 
 export class History {
-  /** Gets each new entry. */
-  onEntry: ((entry: Entry) => void) | undefined;
+  /** They get each new entry. */
+  readonly listeners = new Set<(entry: Entry) => void>();
   readonly #now: () => number;
   readonly #hash = createHash("sha256");
   #entries: Entry[] = [];
@@ -27,7 +27,7 @@ export class History {
     this.#hash.update(`${entry.at} ${who} ${text}\n`);
     if (this.#entries.push(entry) >= 2 * ENTRIES_MAX)
       this.#entries = this.#entries.slice(-ENTRIES_MAX);
-    this.onEntry?.(entry);
+    for (const listener of this.listeners) listener(entry);
   }
 
   get entries(): readonly Entry[] {

@@ -1,6 +1,6 @@
 /** The network between the hosts, with its faults, and the table of bound ports and unix sockets. */
 import type { Random } from "../../../../src/base/random.ts";
-import { chance } from "./chance.ts";
+import { chance, duration } from "./chance.ts";
 import type { Host } from "./host.ts";
 import type { SimProcess } from "./process.ts";
 import type { World } from "./world.ts";
@@ -18,8 +18,12 @@ const LAN_MS = 0.2;
 const LOCAL_MS = 0.02;
 const EPHEMERAL_PORT_MIN = 32_768;
 const EPHEMERAL_PORTS = 28_232;
+/** A connection that breaks does so within this many segments, and mostly within its first call. */
+const SEGMENTS_BEFORE_RESET_MAX = 30;
 
 export class Network {
+  /** The share of new TCP connections between hosts that get a reset, as from a firewall whose table is full. */
+  resetShare = 0;
   readonly #world: World;
   readonly #random: Random;
   readonly #hosts = new Map<string, Host>();
@@ -71,6 +75,14 @@ export class Network {
       takesMs += delayMs * this.#random.next();
     }
     return takesMs;
+  }
+
+  /** For a new connection. The returned function is called for each of its segments, and is true if a reset replaces it. */
+  planReset(from: Host, to: Host): () => boolean {
+    if (from === to || this.resetShare === 0 || !chance(this.#random, this.resetShare))
+      return () => false;
+    let left = Math.floor(duration(this.#random, 1, SEGMENTS_BEFORE_RESET_MAX));
+    return () => --left === 0 && this.resetShare > 0;
   }
 
   /** Sends one packet, which may be lost. */
