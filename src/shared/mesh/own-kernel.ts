@@ -1,4 +1,4 @@
-/** What a node knows without a manager. `weft mesh` and `weft trace` then show only this node's kernel. */
+/** A node's own state, which needs no manager. `weft mesh` and `weft trace` then show only this node's kernel. */
 import type { PortProblem, Task } from "../cluster/objects.ts";
 import type { KernelMesh } from "./kernel-mesh.ts";
 import type { Mesh } from "./mesh.ts";

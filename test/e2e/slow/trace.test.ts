@@ -5,6 +5,7 @@ import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
+import { allReachable } from "../../support/manager-status.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 
 const skip = (await labUnavailable()) ?? false;
@@ -47,6 +48,7 @@ describe("weft trace and weft mesh", { skip }, () => {
       swarm.create("web", ...ports, ...everywhere, ...on("n1"), "nginx"),
       swarm.create("wrong", "-p", "8082:8080", "-p", "8083:80", ...on("n2"), "nginx"),
       swarm.create("quiet", "nginx"),
+      swarm.create("both", "-p", "8084:80", "--mode", "global", "nginx"),
     ]);
     await swarm.answering(8080);
     const both = /^n2 -> \S+:8080\/tcp .*served: .*^n1 -> \S+:8081\/tcp .*served: /ms;
@@ -66,9 +68,25 @@ describe("weft trace and weft mesh", { skip }, () => {
   test("a port on which the task does not listen is not served", async () => {
     const { code, stdout } = await printing(NO_LISTENER, swarm.manager, "trace", "wrong:8082");
     assert.equal(code, 1);
-    assert.doesNotMatch(stdout, /served/);
+    assert.doesNotMatch(stdout, /served:/);
     assert.equal((await weft(swarm.manager, "trace", "wrong:8083")).code, 0);
     await printing(NO_LISTENER, worker, "mesh");
+  });
+
+  test("a task behind a closed tunnel is hidden, or is not called served", async () => {
+    const closed =
+      "table inet closed { chain in { type filter hook prerouting priority -400; udp dport 4789 drop; }; }";
+    await worker.execOk(["nft", closed]);
+    await printing(/^both +8084->80\/tcp +n1 +1 +0 +1 /m, swarm.manager, "mesh");
+    await printing(/1 live and 0 draining endpoints, and 1 hidden/, swarm.manager, "trace", "both");
+    const { code } = await printing(
+      /may not reach task .*4789/,
+      swarm.manager,
+      "trace",
+      "wrong:8083",
+    );
+    assert.equal(code, 1);
+    await worker.execOk(["nft", "delete table inet closed"]);
   });
 
   test("without a manager, a worker shows its own kernel and says so", async () => {
@@ -82,4 +100,26 @@ describe("weft trace and weft mesh", { skip }, () => {
     assert.match(stdout, /:8082\/tcp .*refused: task wrong\.1\S+ at \S+: nothing listens/s);
     assert.match(stdout, /:8083\/tcp .*served: /s);
   });
+});
+
+test("a worker uses the other managers while one is down", { skip }, async () => {
+  await using swarm = new Swarm(await Lab.create({ hosts: 4, clients: 0, images: [] }));
+  const [second, third, worker] = [swarm.host(2), swarm.host(3), swarm.host(4)];
+  await Promise.all(swarm.hosts.map((host) => host.startDaemon()));
+  await swarm.form();
+  await swarm.docker("node", "promote", second.name, third.name);
+  await allReachable(swarm.manager);
+  const managers = ["info", "--format", "{{len .Swarm.RemoteManagers}}"];
+  await until(async () => (await worker.dockerOk(managers)).trim() === "3", {
+    what: "the worker to know all managers",
+  });
+  await third.stopDaemon();
+  await until(async () => (await weft(worker, "nodes")).code === 0, { what: "a leader" });
+  // The worker asks the managers in turn.
+  for (let turn = 0; turn < 3; turn++) {
+    assert.doesNotMatch((await weft(worker, "mesh")).stderr, /is not reached/);
+  }
+  await second.stopDaemon();
+  for (const host of [worker, swarm.manager])
+    await printing(/only this node's kernel/, host, "mesh");
 });

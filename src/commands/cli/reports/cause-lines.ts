@@ -8,6 +8,6 @@ export function causeLines(service: string, causes: readonly CauseAnswer[] = [])
   return ["", `service ${service}`, ...causes.flatMap(describeCause).slice(1)];
 }
 
-/** A node that answers alone knows few causes, so its report says so. */
+/** Marks the report of a node that answers alone. Most causes are missing in it. */
 export const ONLY_LOCAL =
   "no manager answers, so this shows only this node's kernel, and the last mesh that it received";

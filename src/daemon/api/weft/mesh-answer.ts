@@ -40,7 +40,7 @@ export interface MeshServiceAnswer {
   readonly ID: string;
   readonly Name: string;
   readonly Ports: readonly MeshPortAnswer[];
-  /** What is wrong with the service. Absent without a cause. */
+  /** The service's causes, the worst first. Absent for none. */
   readonly Causes?: readonly CauseAnswer[];
 }
 
