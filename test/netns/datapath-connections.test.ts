@@ -115,8 +115,13 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
     await mesh.apply();
     await asked[Symbol.asyncDispose]();
     await until(async () => (await refusals()) > 1, { what: "the second refusal" });
+    // A task has ended before it leaves the mesh. So it refuses no SYN of a node that still forwards to it.
+    const silence = (change: "-A" | "-D") =>
+      inNamespace(mesh.place("c3").namespace, ["iptables", change, "INPUT", "-j", "DROP"]);
+    await silence("-A");
     mesh.publish(STOPPING, ["a1"]);
     await mesh.apply();
+    await silence("-D");
     assert.equal(await asked.answer, `a1 ${CLIENT}`);
   });
 
