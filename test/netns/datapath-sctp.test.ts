@@ -1,8 +1,11 @@
 /** Published SCTP ports on the real kernel. Clients and tasks speak SCTP over raw sockets, so the kernel needs no SCTP. */
+
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { until } from "../../src/lab/until.ts";
-import { CLIENT, Lab, lan6, type Place, whyNot } from "./datapath/lab.ts";
+import type { Ask } from "./datapath/agent.ts";
+import { askOnce } from "./datapath/ask-once.ts";
+import { CLIENT, inNamespace, Lab, lan6, type Place, whyNot } from "./datapath/lab.ts";
 import { Mesh, TARGET_PORT } from "./datapath/mesh.ts";
 
 const ON_H1 = 8080;
@@ -86,7 +89,7 @@ describe("a published SCTP port", { skip: whyNot() }, () => {
     publish(BY_BOTH, [other]);
     await mesh.apply();
     assert.equal(await aborted, "aborted");
-    assert.equal(await ask(client, H3, BY_BOTH, from), `${other} ${CLIENT}`);
+    assert.equal(await askWithOneINIT(other, { port: BY_BOTH, from }), `${other} ${CLIENT}`);
   });
 
   it("is answered to a client that was refused before, from the same port", async () => {
@@ -94,7 +97,7 @@ describe("a published SCTP port", { skip: whyNot() }, () => {
     assert.equal(await ask(client, H3, BY_NOBODY, from), "ECONNREFUSED");
     publish(BY_NOBODY, ["b2"]);
     await mesh.apply();
-    assert.equal(await ask(client, H3, BY_NOBODY, from), `b2 ${CLIENT}`);
+    assert.equal(await askWithOneINIT("b2", { port: BY_NOBODY, from }), `b2 ${CLIENT}`);
   });
 
   it("uses one address of its client, because others may belong to another host too", async () => {
@@ -110,24 +113,43 @@ describe("a published SCTP port", { skip: whyNot() }, () => {
     assert.equal(await isKnown(TARGET_PORT), false);
   });
 
-  /** The number of IP packets that h3 has received. */
-  async function received(): Promise<number> {
-    const counters = await lab.host("h3").run("cat", "/proc/net/snmp");
-    return Number(/^Ip: \d+ \d+ (\d+) /m.exec(counters)?.[1]);
-  }
-
   it("lets a client wait for a starting task", async () => {
     publish(8084, []);
     const service = mesh.services.get(8084);
     assert(service !== undefined);
     mesh.services.set(8084, { ...service, awaited: true });
     await mesh.apply();
-    const before = await received();
-    const waiting = client.ask({ protocol: "sctp", address: H3, port: 8084, deadlineMs: 20_000 });
-    // The only INIT is repeated by the host, because this client does not.
-    await until(async () => (await received()) > before, { what: "the INIT to arrive" });
-    publish(8084, ["a1"]);
-    await mesh.apply();
-    assert.equal(await waiting, `a1 ${CLIENT}`);
+    const start = async () => {
+      publish(8084, ["a1"]);
+      await mesh.apply();
+    };
+    // The host repeats the INIT.
+    assert.equal(await askWithOneINIT("a1", { port: 8084 }, start), `a1 ${CLIENT}`);
   });
+
+  /** Asks through h3. The client's first INIT must reach the task, because later ones are dropped until then. */
+  async function askWithOneINIT(
+    task: string,
+    ports: Pick<Ask, "port" | "from">,
+    meanwhile = async () => {},
+  ): Promise<string> {
+    const received = async () => {
+      const counters = await inNamespace(mesh.place(task).namespace, ["cat", "/proc/net/snmp"]);
+      return Number(/^Ip: \d+ \d+ (\d+) /m.exec(counters)?.[1]);
+    };
+    const before = await received();
+    const asked = await askOnce(client, {
+      protocol: "sctp",
+      address: H3,
+      ...ports,
+      deadlineMs: 60_000,
+    });
+    try {
+      await meanwhile();
+      await until(async () => (await received()) > before, { what: `the INIT to reach ${task}` });
+    } finally {
+      await asked[Symbol.asyncDispose]();
+    }
+    return await asked.answer;
+  }
 });

@@ -31,6 +31,8 @@ const WHOLE = 3;
 const DATA_FIELDS_BYTES = 12;
 const SERVER_TAG = 0x5e57e5;
 const POLL_MS = 2;
+/** Conntrack forgets a handshake after a second, and this program may wait longer for a core. So a client begins again. */
+const REPEAT_MS = 1_000;
 /** The kernel's answers to an unknown protocol: protocol unreachable, and an unknown next header. */
 const REFUSALS: ReadonlySet<number> = new Set([-92, -71, -111]);
 
@@ -184,7 +186,9 @@ export class Association {
   }
 
   async open(deadlineMs: number): Promise<string> {
-    this.#socket.send(this.#way, [0, INIT, init(this.#tag)]);
+    const begin = () => this.#socket.send(this.#way, [0, INIT, init(this.#tag)]);
+    begin();
+    using _repeating = setInterval(begin, REPEAT_MS);
     return await this.#next(deadlineMs, ({ chunk, value }) => {
       if (chunk === INIT_ACK) {
         this.#socket.send(this.#way, [SERVER_TAG, COOKIE_ECHO, value.subarray(20, 24)]);
