@@ -8,6 +8,7 @@ import { makePrivateDirectory } from "../base/disk/files.ts";
 import { DAEMON_LOCK, lockFile, lockNetworkNamespace } from "../base/disk/lock.ts";
 import type { Logger, LogLevel } from "../base/logger.ts";
 import { Meters } from "../base/metrics/meters.ts";
+import { metricsPage } from "../base/metrics/metrics.ts";
 import { API_SOCKET } from "../base/net/engine-socket.ts";
 import { systemRandom } from "../base/random.ts";
 import { VERSION } from "../base/version.ts";
@@ -166,6 +167,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
       serveTask: (connection, containerID) => api.serveTask(connection, containerID),
     },
   );
+  const page = async () => metricsPage(await node.metrics());
   const api = new ApiServer({
     hosts: options.hosts,
     dockerHost: `unix://${options.engineSocket}`,
@@ -174,7 +176,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
     clock: systemClock,
     log,
     version: VERSION,
-    metrics: () => node.metrics(),
+    metrics: page,
     ...defined({ tls: options.tls }),
   });
   started.defer(() => runtime.close());
@@ -198,7 +200,6 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
     if (!hasSystemdSocket()) dockerSocket.release();
   });
   if (options.metricsAddr !== undefined) {
-    const page = () => node.metrics();
     const metrics = new MetricsServer({ ...options.metricsAddr, page, log });
     await metrics.start();
     started.defer(() => metrics.stop());

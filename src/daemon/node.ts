@@ -7,7 +7,7 @@ import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { UnavailableError } from "../base/errors.ts";
 import type { Startable } from "../base/lifecycle.ts";
-import { gauge, metricsPage } from "../base/metrics/metrics.ts";
+import { gauge, type MetricFamily } from "../base/metrics/metrics.ts";
 import { connectToManager, sendRequest, VIEW_PROTOCOL } from "../manager/etcd/manager-link.ts";
 import { SwarmLockedError } from "../manager/store/store-keys.ts";
 import { invalidityMessage } from "../shared/certificates/node-certificates.ts";
@@ -175,9 +175,9 @@ export class WeftNode implements NodeBackend, Startable {
     return this.#running.member.reachTask(taskID);
   }
 
-  /** The metrics page. */
-  async metrics(): Promise<string> {
-    return metricsPage([
+  /** All metrics of this node's roles, including those without a series. */
+  async metrics(): Promise<readonly MetricFamily[]> {
+    return [
       ...processFamilies(),
       gauge(
         "weft_member",
@@ -186,8 +186,8 @@ export class WeftNode implements NodeBackend, Startable {
       ),
       ...(this.#components.meters?.families() ?? []),
       ...((await this.#running?.member.metrics()) ?? []),
-      ...(this.#running?.manager?.metrics() ?? []),
-    ]);
+      ...((await this.#running?.manager?.metrics()) ?? []),
+    ];
   }
 
   attach(request: AttachmentRequest): Promise<AssignedAttachment> {

@@ -206,9 +206,9 @@ export class Host extends Machine {
     return started(this.#daemon, `the daemon of ${this.name}`).end(signal);
   }
 
-  /** Suspends the daemon for this time. The kernel and the keeper go on. */
-  async pauseDaemon(ms: number): Promise<void> {
-    await started(this.#daemon, `the daemon of ${this.name}`).pause(ms);
+  /** Suspends the daemon for this time or this work. The kernel and the keeper go on. */
+  async pauseDaemon(during: number | (() => Promise<unknown>)): Promise<void> {
+    await started(this.#daemon, `the daemon of ${this.name}`).pause(during);
   }
 
   async restartDaemon(signal: NodeJS.Signals = "SIGTERM"): Promise<void> {

@@ -131,12 +131,15 @@ export class Service {
     }
   }
 
-  /** Suspends the program for this time. nsenter stops when its child does, and has to continue first. */
-  async pause(ms: number): Promise<void> {
+  /** Suspends the program for this time or this work. nsenter stops when its child does, and has to continue first. */
+  async pause(during: number | (() => Promise<unknown>)): Promise<void> {
     this.signal("SIGSTOP");
-    await pause(ms);
-    this.#child.kill("SIGCONT");
-    this.signal("SIGCONT");
+    try {
+      await (typeof during === "number" ? pause(during) : during());
+    } finally {
+      this.#child.kill("SIGCONT");
+      this.signal("SIGCONT");
+    }
   }
 
   /** Sends a signal and resolves with the exit status. Rejects if the program keeps running. */

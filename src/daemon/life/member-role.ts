@@ -37,6 +37,7 @@ import type { EncryptionReport } from "../../shared/mesh/tunnel-peers.ts";
 import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type { TaskAccess } from "../../shared/protocol/assignment.ts";
 import type { NetworkPeer } from "../api/request/backend.ts";
+import { certificateFamilies } from "../certificate-metrics.ts";
 import { rememberedManagers } from "./node-state.ts";
 
 /**
@@ -280,7 +281,8 @@ export class MemberRole implements Startable {
     const isOpen = this.#session?.isOpen === true;
     return [
       gauge("weft_session_up", "Whether this node has a session with a manager.", Number(isOpen)),
-      ...gossipFamilies(this.#gossip.report()),
+      ...certificateFamilies(this.#init.certificates),
+      ...gossipFamilies(this.gossip()),
       ...(await this.#agent.metrics()),
     ];
   }

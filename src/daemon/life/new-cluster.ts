@@ -34,9 +34,9 @@ export async function createCluster(
   components: ManagerComponents,
   request: NewClusterRequest,
 ): Promise<{ readonly store: DriverStore; readonly certificates: NodeCertificates }> {
-  const { clock, log } = components;
+  const { clock } = components;
   const { dataDir, dataPathAddr } = request;
-  const store = await openStore({ dataDir, clock, log });
+  const store = await openStore({ ...components, dataDir });
   if (isInUse(store, dataDir)) {
     await store.close();
     throw storedClusterError(dataDir);

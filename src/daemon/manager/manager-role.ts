@@ -10,6 +10,7 @@ import { type Clock, delay, within } from "../../base/clock.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import { type Startable, stopAll } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
+import type { Meters } from "../../base/metrics/meters.ts";
 import type { MetricFamily } from "../../base/metrics/metrics.ts";
 import { NodeCA } from "../../manager/ca/node-ca.ts";
 import type { ManagerRequest } from "../../manager/etcd/manager-link.ts";
@@ -24,6 +25,7 @@ import { NO_LEADER_MESSAGE } from "../../shared/cluster/not-leader.ts";
 import { NO_PLUGINS, type Plugins } from "../../shared/plugins/plugins.ts";
 import type { ManagerBackend, Outdated, Prerequisite } from "../api/request/backend.ts";
 import { CertificateCheck } from "./certificate-check.ts";
+import { clusterFamilies } from "./cluster-metrics.ts";
 import { LeaderContact } from "./leader-contact.ts";
 import { LeaderOnlyStore } from "./leader-only-store.ts";
 import { sendToLeader } from "./leader-request.ts";
@@ -52,6 +54,7 @@ const LEADING_POLL_MS = 250;
 export interface ManagerComponents {
   readonly clock: Clock;
   readonly log: Logger;
+  readonly meters?: Meters;
   /** Docker's plugins of this host. Absent in tests. */
   readonly plugins?: Plugins;
 }
@@ -446,8 +449,12 @@ export class ManagerRole implements Startable {
   }
 
   /** This node's metrics as a manager. */
-  metrics(): readonly MetricFamily[] {
+  async metrics(): Promise<readonly MetricFamily[]> {
     if (this.#opened === undefined) return [];
-    return managerFamilies(this.store.view(), this.#leader?.dispatcher.sessions);
+    const snapshot = this.store.view();
+    return [
+      ...managerFamilies(snapshot, this.#leader?.dispatcher.sessions),
+      ...(this.#leader ? await clusterFamilies(snapshot, this.#components.clock.now()) : []),
+    ];
   }
 }

@@ -122,7 +122,12 @@ export class Datapath {
 
   /** Compares the kernel with the last view, repairs differences, and returns them. */
   async audit(): Promise<Drift[]> {
-    return await this.#audit.run();
+    try {
+      return await this.#audit.run();
+    } catch (error) {
+      this.#parts.meters.applyFailures.add();
+      throw error;
+    }
   }
 
   /** Calls back when `apply` would report other addresses of interfaces, IPv6 on or off, or other refused rules. */

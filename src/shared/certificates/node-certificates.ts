@@ -239,7 +239,8 @@ export function isValidAt(certificate: string, now: number): boolean {
   return notBefore <= now && now < notAfter;
 }
 
-function validityOf(certificate: string) {
+/** Milliseconds since the epoch. */
+export function validityOf(certificate: string): NodeCertificates["validity"] {
   const parsed = new X509Certificate(certificate);
   return { notBefore: Date.parse(parsed.validFrom), notAfter: Date.parse(parsed.validTo) };
 }

@@ -18,7 +18,9 @@ export const OPERATIONS: Features = {
     const { n2 } = cluster;
     const stdin = JSON.stringify({ "metrics-addr": `${n2.ip}:9480` });
     await n2.sh("cat > /etc/weft/config.json; systemctl restart weft", { stdin });
-    assert.match(await cluster.get(`http://${n2.ip}:9480/metrics`), /^weft_member 1$/m);
+    const page = await cluster.get(`http://${n2.ip}:9480/metrics`);
+    assert.match(page, /^weft_member 1$/m);
+    assert.match(page, /^weft_certificate_expiry_timestamp_seconds\{certificate="node"\} \d+$/m);
   },
 
   async "weft ui serves its page"({ n1 }) {

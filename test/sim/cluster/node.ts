@@ -4,6 +4,7 @@ import { AssertionFault } from "../../../src/base/assert.ts";
 import { within } from "../../../src/base/clock.ts";
 import { makePrivateDirectory } from "../../../src/base/disk/files.ts";
 import { messageOf } from "../../../src/base/errors.ts";
+import { Meters } from "../../../src/base/metrics/meters.ts";
 import { API_SOCKET } from "../../../src/base/net/engine-socket.ts";
 import { VERSION } from "../../../src/base/version.ts";
 import { ApiServer } from "../../../src/daemon/api/server/server.ts";
@@ -100,7 +101,7 @@ export class SimNode {
   #boot(): SimProcess {
     const proc = this.host.disk.filesAt("/proc");
     proc.mkdir("/proc/net", { recursive: true });
-    for (const table of ["route", "tcp"]) proc.writeFile(`/proc/net/${table}`, "heading\n");
+    for (const table of ["route", "tcp", "dev"]) proc.writeFile(`/proc/net/${table}`, "heading\n");
     const services = this.host.spawn("engine", async () => {
       this.engine.setAvailable(true);
       this.engine.listen();
@@ -123,6 +124,7 @@ export class SimNode {
         random,
         log,
         plugins,
+        meters: new Meters(),
         runtime: remote(this.engine, () => this.services),
         keeper: remote(this.keeper, () => this.services),
         datapath: this.kernel as unknown as Datapath,

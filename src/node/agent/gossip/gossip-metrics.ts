@@ -1,9 +1,18 @@
-/** Metrics of a node's gossip. Pure. */
+/** Metrics of a node's gossip, and of its problems with peers. Pure. */
 import { counter, gauge, type MetricFamily } from "../../../base/metrics/metrics.ts";
-import type { GossipReport } from "../../../shared/mesh/gossip-report.ts";
+import {
+  GOSSIP_PROBLEMS,
+  type GossipReport,
+  TUNNEL_PROBLEMS,
+} from "../../../shared/mesh/gossip-report.ts";
 import { MEMBER_STATES } from "../../gossip/messages.ts";
 
-export function gossipFamilies({ counters, members, disputed }: GossipReport): MetricFamily[] {
+export function gossipFamilies(report: GossipReport): MetricFamily[] {
+  const { counters, members, disputed, peerProblems } = report;
+  const problems = [...TUNNEL_PROBLEMS, ...GOSSIP_PROBLEMS].map((kind) => ({
+    labels: { kind },
+    value: peerProblems.filter((problem) => problem.kind === kind).length,
+  }));
   const states = MEMBER_STATES.map((state) => ({
     labels: { state },
     value: members.filter((member) => member.state === state).length,
@@ -14,6 +23,7 @@ export function gossipFamilies({ counters, members, disputed }: GossipReport): M
   const { exchanges, exchangesFailed } = counters;
   const lag = members.reduce((sum, member) => sum + (member.lag ?? 0), 0);
   return [
+    gauge("weft_peer_problems", "Peers that this node does not reach, or only in part.", problems),
     gauge("weft_gossip_members", "Members of the gossip as this node sees them.", states),
     gauge("weft_gossip_lag", "Announcements of other nodes that this one lacks.", lag),
     gauge(

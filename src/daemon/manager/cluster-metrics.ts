@@ -1,0 +1,90 @@
+/** Metrics of the cluster's services and nodes. Only the leader has them, so that nothing is counted twice. */
+import { setImmediate } from "node:timers/promises";
+import { gauge, type MetricFamily, type MetricSample } from "../../base/metrics/metrics.ts";
+import type { Cause } from "../../manager/causes/cause.ts";
+import { type Diagnosis, diagnoser } from "../../manager/causes/diagnosis.ts";
+import type { Snapshot } from "../../manager/store/store.ts";
+import type { NodeState } from "../../shared/cluster/objects.ts";
+import { statusOfService } from "../api/services/service-view.ts";
+
+const NODE_STATES: readonly NodeState[] = ["ready", "unknown", "disconnected", "down"];
+
+/** The leader does other work after this many tasks and services, which take about 10 ms. */
+const OBJECTS_PER_TURN = 1_000;
+
+type ServiceState = Diagnosis & ReturnType<typeof statusOfService> & { readonly service: string };
+
+export async function clusterFamilies(
+  snapshot: Snapshot,
+  nowMs: number,
+): Promise<readonly MetricFamily[]> {
+  const diagnose = diagnoser(snapshot, nowMs);
+  const services: ServiceState[] = [];
+  let examined = 0;
+  for (const each of snapshot.list("service")) {
+    services.push({
+      service: each.spec.name,
+      ...statusOfService(each, snapshot),
+      ...diagnose(each),
+    });
+    examined += 1 + snapshot.tasksOfService(each.id).length;
+    if (examined < OBJECTS_PER_TURN) continue;
+    examined = 0;
+    await setImmediate();
+  }
+  return [...serviceFamilies(services), ...nodeFamilies(snapshot)];
+}
+
+function serviceFamilies(services: readonly ServiceState[]): readonly MetricFamily[] {
+  const samples = (field: "DesiredTasks" | "RunningTasks" | "restarts") =>
+    services.map((each) => ({ labels: { service: each.service }, value: each[field] }));
+  const problems = services.flatMap(({ service, causes }) => problemSamples(service, causes));
+  return [
+    gauge("weft_service_desired_tasks", "Tasks that a service wants.", samples("DesiredTasks")),
+    gauge("weft_service_running_tasks", "Tasks of a service that run.", samples("RunningTasks")),
+    gauge(
+      "weft_service_restarts",
+      "Restarts of a service's replicas since their last update.",
+      samples("restarts"),
+    ),
+    gauge(
+      "weft_service_condition",
+      "The condition of a service, in the label. Always 1.",
+      services.map(({ service, condition }) => ({ labels: { service, condition }, value: 1 })),
+    ),
+    gauge("weft_service_problems", "Causes that 'weft why' prints for a service.", problems),
+  ];
+}
+
+/** Causes of one kind and severity share a series. */
+function problemSamples(service: string, causes: readonly Cause[]): readonly MetricSample[] {
+  const samples = new Map<string, MetricSample>();
+  for (const { kind, severity } of causes) {
+    const key = `${kind} ${severity}`;
+    const value = (samples.get(key)?.value ?? 0) + 1;
+    samples.set(key, { labels: { service, kind, severity }, value });
+  }
+  return [...samples.values()];
+}
+
+function nodeFamilies(snapshot: Snapshot): readonly MetricFamily[] {
+  const nodes = snapshot.list("node");
+  return [
+    gauge(
+      "weft_nodes",
+      "Nodes of the cluster, by state.",
+      NODE_STATES.map((state) => ({
+        labels: { state },
+        value: nodes.filter(({ status }) => status.state === state).length,
+      })),
+    ),
+    gauge(
+      "weft_node_ready",
+      "Whether a node is ready.",
+      nodes.map(({ id, description, status }) => ({
+        labels: { node: description?.hostname ?? "", node_id: id },
+        value: Number(status.state === "ready"),
+      })),
+    ),
+  ];
+}
