@@ -7,6 +7,12 @@ import {
   parseConstraints,
   unmetExpression,
 } from "../../shared/cluster/constraints.ts";
+import {
+  featuresNeededBy,
+  featureTitle,
+  hasFeature,
+  type NodeFeature,
+} from "../../shared/cluster/node-features.ts";
 import type { Mount, Node, Placement, Task } from "../../shared/cluster/objects.ts";
 import { isSamePlugin } from "../../shared/cluster/plugin-names.ts";
 import { hasEncryption, whyNotEncrypting } from "../store/queries/encryption.ts";
@@ -25,6 +31,7 @@ export type Obstacle =
   | { readonly kind: "encryption" }
   | { readonly kind: "constraint"; readonly expression: string }
   | { readonly kind: "platform"; readonly platforms: readonly string[] }
+  | { readonly kind: "feature"; readonly feature: NodeFeature }
   | { readonly kind: "host-port"; readonly port: string }
   | { readonly kind: "max-replicas"; readonly limit: number }
   | { readonly kind: "volume"; readonly problems: readonly string[] };
@@ -128,6 +135,21 @@ const platform: FilterFactory = (task) => {
   };
 };
 
+/** A node of an earlier version would ignore what it does not know, and run the task without it. */
+const features: FilterFactory = (task) => {
+  const needed = featuresNeededBy(task);
+  if (needed.length === 0) return undefined;
+  const missing = (node: Node) => needed.filter((feature) => !hasFeature(node, feature));
+  return {
+    accepts: ({ node }) => missing(node).length === 0,
+    obstacles: ({ node }) => missing(node).map((feature) => ({ kind: "feature", feature })),
+    explain: (nodes) => {
+      const titles = [...new Set(nodes.flatMap(missing))].map(featureTitle);
+      return `no support for ${titles.join(" or ")} on ${count(nodes)}`;
+    },
+  };
+};
+
 const hostPort: FilterFactory = (task) => {
   const ports = hostPortsOf(task);
   if (ports.length === 0) return undefined;
@@ -196,6 +218,7 @@ export const FILTERS: readonly FilterFactory[] = [
   encryption,
   constraints,
   platform,
+  features,
   hostPort,
   maxReplicas,
   clusterVolumes,

@@ -115,6 +115,12 @@ const refusals: readonly (readonly [string, readonly NodeInit[], TaskInit, strin
     "no suitable node (missing plugin on 1 node)",
   ],
   [
+    "a feature that a node of an earlier version lacks",
+    [{ description: { features: [] } }],
+    { spec: { containerSpec: { image: "a", labels: { "weft.container.pid": "host" } } } },
+    "no suitable node (no support for container options on 1 node)",
+  ],
+  [
     "a global task's own node",
     three,
     { nodeID: "n2", spec: { placement: { constraints: ["node.id==n1"] } } },

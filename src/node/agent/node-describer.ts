@@ -6,6 +6,7 @@ import { defined } from "../../base/data/defined.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { MTU_ETHERNET } from "../../shared/cluster/network-constants.ts";
+import { NODE_FEATURES } from "../../shared/cluster/node-features.ts";
 import type { NodeDescription } from "../../shared/cluster/objects.ts";
 import type { Runtime, RuntimeDescription } from "../runtime/runtime.ts";
 import type { FactsOf } from "./facts.ts";
@@ -180,6 +181,7 @@ export class NodeDescriber implements Startable {
       tellsRenewed: true,
       canManage: true,
       hasLocalNetworks: true,
+      features: NODE_FEATURES,
       encryption,
       csi,
       ...(volumes.length === 0 ? {} : { volumes }),

@@ -90,6 +90,8 @@ export interface NodeDescription {
   readonly tellsRenewed?: true;
   readonly canManage?: true;
   readonly hasLocalNetworks?: true;
+  /** Names from `NODE_FEATURES` of the node's version. Absent from nodes up to 0.2.0. */
+  readonly features?: readonly string[];
   /** Absent from nodes that last connected with 0.1.0. */
   readonly encryption?: NodeEncryption;
   /** Its CSI plugins for cluster volumes. */

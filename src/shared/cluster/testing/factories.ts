@@ -10,6 +10,7 @@ import {
   type VolumeID,
 } from "../../../base/ids.ts";
 import { DEFAULT_CLUSTER_SPEC } from "../../../manager/store/initial-objects.ts";
+import { NODE_FEATURES } from "../node-features.ts";
 import type {
   Attachment,
   Cluster,
@@ -60,6 +61,7 @@ export function makeNode(init: NodeInit = {}): Node {
       addresses: [],
       tellsRenewed: true,
       canManage: true,
+      features: NODE_FEATURES,
       ...description,
     },
     status: { state: state ?? "ready", addr: addr ?? "192.168.99.100" },

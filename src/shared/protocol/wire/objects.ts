@@ -108,6 +108,7 @@ const nodeDescription = v.object({
   tellsRenewed: v.exactOptional(v.literal(true)),
   canManage: v.exactOptional(v.literal(true)),
   hasLocalNetworks: v.exactOptional(v.literal(true)),
+  features: v.exactOptional(texts),
   encryption: v.exactOptional(encryption),
   csi: v.exactOptional(v.array(csiPlugin)),
   volumes: v.exactOptional(texts),

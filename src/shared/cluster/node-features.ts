@@ -1,0 +1,34 @@
+/** What only some nodes can do. A node lists its features in its description, and gets no task that needs another one. */
+import type { Node, Task } from "./objects.ts";
+
+interface Feature {
+  /** The feature in a sentence, as in "no support for container options". */
+  readonly title: string;
+  readonly isNeededBy: (task: Task) => boolean;
+}
+
+/** By the name that nodes report. A name never changes. */
+const FEATURES = {
+  "container-options": {
+    title: "container options",
+    isNeededBy: ({ spec }) =>
+      Object.keys(spec.containerSpec.labels ?? {}).some((key) => key.startsWith("weft.container.")),
+  },
+} as const satisfies Readonly<Record<string, Feature>>;
+
+export type NodeFeature = keyof typeof FEATURES;
+
+/** The features of this version. */
+export const NODE_FEATURES = Object.keys(FEATURES) as readonly NodeFeature[];
+
+export function featuresNeededBy(task: Task): readonly NodeFeature[] {
+  return NODE_FEATURES.filter((name) => FEATURES[name].isNeededBy(task));
+}
+
+export function hasFeature({ description }: Node, name: NodeFeature): boolean {
+  return description?.features?.includes(name) === true;
+}
+
+export function featureTitle(name: NodeFeature): string {
+  return FEATURES[name].title;
+}
