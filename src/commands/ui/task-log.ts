@@ -36,7 +36,7 @@ export async function* followLog(
   if (openLog === undefined) return yield end("Logs are off: 'weft ui' runs with --no-logs.");
   if (!TASK_ID.test(taskID)) return yield end("The address names no task.");
   try {
-    // From this version of the API on, the media type tells frames from a terminal's output.
+    // From this version of the API on, the media type shows whether the answer has frames.
     const query = `stdout=true&stderr=true&timestamps=true&follow=true&tail=${TAIL_LINES}`;
     const answer = await openLog(`/v1.42/tasks/${taskID}/logs?${query}`, signal);
     yield { kind: "open" };

@@ -1,4 +1,4 @@
-/** What the page knows of the cluster, after each message of the stream. Pure. */
+/** The page's view of the cluster, after each message of the stream. Pure. */
 import {
   applyChange,
   type ClusterUsage,

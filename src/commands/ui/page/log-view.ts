@@ -1,4 +1,4 @@
-/** What the page has of a task's log, after each batch of messages. Pure. */
+/** The page's part of a task's log, after each batch of messages. Pure. */
 import type { LogLine, LogMessage } from "../ui-state.ts";
 
 /** The oldest lines go when there are more. */
