@@ -8,9 +8,8 @@ import type { LogMessage } from "./ui-state.ts";
 
 const TIME = "2026-01-02T03:04:05.123456789Z";
 
-function answering(format: "multiplexed" | "raw", chunks: readonly Buffer[]): OpenLog {
-  const headers = { "content-type": `application/vnd.docker.${format}-stream` };
-  return async () => Object.assign(Readable.from(chunks), { headers });
+function answering(chunks: readonly Buffer[]): OpenLog {
+  return async () => Readable.from(chunks);
 }
 
 async function read(openLog: OpenLog | undefined, taskID = "task1"): Promise<string[]> {
@@ -31,7 +30,7 @@ test("a log's lines keep their stream and markup, and lose colours and control c
     frame("system", Buffer.from("Error grabbing logs: node n2 is not available\n")),
   ];
   const bytes = Array.from(Buffer.concat(frames), (byte) => Buffer.of(byte));
-  assert.deepEqual(await read(answering("multiplexed", bytes)), [
+  assert.deepEqual(await read(answering(bytes)), [
     "stdout: <b>grün</b>\tok",
     "stderr: red a b",
     "stdout: ",
@@ -42,14 +41,14 @@ test("a log's lines keep their stream and markup, and lose colours and control c
 
 test("a terminal's output is split into lines, and a long line is cut", async () => {
   const output = Buffer.from(`${TIME} one\r\n${TIME} ${"x".repeat(9_000)}\r\n`);
-  const [first, second] = await read(answering("raw", [output]));
+  const [first, second] = await read(answering([output]));
   assert.equal(first, "stdout: one");
   assert.equal(second, `stdout: ${"x".repeat(4_000)}…`);
 });
 
 test("a flood is read at a thousand lines a second", async () => {
   const clock = new FakeClock();
-  const openLog = answering("raw", [Buffer.from(`${TIME} line\n`.repeat(2_500))]);
+  const openLog = answering([Buffer.from(`${TIME} line\n`.repeat(2_500))]);
   const log = followLog({ clock, openLog }, "task1", new AbortController().signal);
   const messages = log[Symbol.asyncIterator]();
   for (let n = 0; n <= 1_000; n++) await messages.next();

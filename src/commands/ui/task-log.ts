@@ -1,5 +1,4 @@
 /** Reads a task's log from the daemon, as lines of plain text for the page. */
-import type { IncomingMessage } from "node:http";
 import { stripVTControlCharacters } from "node:util";
 import { type Clock, delay } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
@@ -7,10 +6,8 @@ import { demultiplex, terminalLines } from "../../node/runtime/docker/log-frames
 import type { LogFrame } from "../../node/runtime/runtime.ts";
 import type { LogLine, LogMessage } from "./ui-state.ts";
 
-type LogAnswer = AsyncIterable<Uint8Array> & Pick<IncomingMessage, "headers">;
-
 /** Asks the daemon for a stream; rejects with its message. */
-export type OpenLog = (path: string, signal: AbortSignal) => Promise<LogAnswer>;
+export type OpenLog = (path: string, signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>;
 
 export interface LogComponents {
   readonly clock: Clock;
@@ -25,6 +22,7 @@ const LINE_CHARACTERS_MAX = 4_000;
 const LINES_PER_PAUSE = 1_000;
 const PAUSE_MS = 1_000;
 
+const STREAM_NUMBER_MAX = 3;
 const TASK_ID = /^[0-9a-z]{1,64}$/;
 
 /** Follows the log until the signal. An error becomes the reason of the last message. */
@@ -36,13 +34,11 @@ export async function* followLog(
   if (openLog === undefined) return yield end("Logs are off: 'weft ui' runs with --no-logs.");
   if (!TASK_ID.test(taskID)) return yield end("The address names no task.");
   try {
-    // From this version of the API on, the media type shows whether the answer has frames.
     const query = `stdout=true&stderr=true&timestamps=true&follow=true&tail=${TAIL_LINES}`;
-    const answer = await openLog(`/v1.42/tasks/${taskID}/logs?${query}`, signal);
+    const answer = await openLog(`/tasks/${taskID}/logs?${query}`, signal);
     yield { kind: "open" };
-    const hasFrames = answer.headers["content-type"]?.endsWith("multiplexed-stream") === true;
     let count = 0;
-    for await (const frame of hasFrames ? demultiplex(answer) : terminalLines(answer)) {
+    for await (const frame of framesOf(answer)) {
       yield { kind: "line", line: lineOf(frame) };
       if (++count % LINES_PER_PAUSE === 0) await delay(clock, "log pause", PAUSE_MS, signal);
     }
@@ -50,6 +46,21 @@ export async function* followLog(
   } catch (error) {
     yield end(reasonOf(messageOf(error)));
   }
+}
+
+/**
+ * A frame begins with its stream's number, and a terminal's line with its timestamp. The media type would not do: it is
+ * the same for both before version 1.42 of the API.
+ */
+async function* framesOf(answer: AsyncIterable<Uint8Array>): AsyncIterable<LogFrame> {
+  const chunks = answer[Symbol.asyncIterator]();
+  const first = await chunks.next();
+  if (first.done === true) return;
+  const all = (async function* () {
+    yield first.value;
+    yield* { [Symbol.asyncIterator]: () => chunks };
+  })();
+  yield* (first.value[0] ?? 0) <= STREAM_NUMBER_MAX ? demultiplex(all) : terminalLines(all);
 }
 
 function end(reason: string): LogMessage {

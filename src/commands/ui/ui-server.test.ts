@@ -21,7 +21,7 @@ async function serving(run: Run): Promise<void> {
     async openLog(path, signal) {
       asked.push(path);
       signal.addEventListener("abort", () => log.destroy());
-      return Object.assign(log, { headers: {} });
+      return log;
     },
     feed: new ClusterFeed({ clock: new FakeClock(), ask }),
     ask,
@@ -81,7 +81,7 @@ test("a log is followed until the page closes it", () =>
       if (received.includes('"text":"ready"')) break;
     }
     await released;
-    assert.match(String(asked), /^\/v1.42\/tasks\/abc\/logs\?.*follow=true&tail=500$/);
+    assert.match(String(asked), /^\/tasks\/abc\/logs\?.*follow=true&tail=500$/);
   }));
 
 test("a question reaches the daemon as one value, and its refusal the page", () =>
