@@ -1,7 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { aService } from "../testing/ui-objects.ts";
-import { bytesText, cpuText, memoryText, portsText, rateText, tasksText } from "./format.ts";
+import {
+  bytesText,
+  cpuText,
+  memoryText,
+  portsText,
+  rateText,
+  splitAtCommands,
+  tasksText,
+} from "./format.ts";
 
 test("numbers fit their columns", () => {
   assert.deepEqual([0, 999, 1_500, 123_456_789].map(bytesText), [
@@ -28,4 +36,9 @@ test("one port of two protocols reads as two, and a job counts its completed tas
   assert.equal(portsText(aService("dns", { Ports: [port("tcp"), port("udp")] })), "53, 53/udp");
   const Job = { Completed: 3, Failed: 0, Total: 3 };
   assert.equal(tasksText(aService("job", { Running: 0, Job })), "3/3");
+});
+
+test("a fix's commands are found beside apostrophes", () => {
+  const parts = splitAtCommands("Read the task's log with 'docker service logs a'. It's short.");
+  assert.deepEqual(parts, ["Read the task's log with ", "docker service logs a", ". It's short."]);
 });

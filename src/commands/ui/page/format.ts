@@ -62,6 +62,11 @@ export function stackPrefix({ Name, Stack }: UIService): string {
   return Stack !== undefined && Name.startsWith(`${Stack}_`) ? `${Stack}_` : "";
 }
 
+/** Splits a fix at its quoted commands. The parts at odd positions are the commands. */
+export function splitAtCommands(fix: string): readonly string[] {
+  return fix.split(/'((?:docker|weft) [^']+)'/);
+}
+
 /** As "8080, 53/udp". TCP is the default. */
 export function portsText({ Ports }: UIService): string {
   return Ports.map(({ PublishedPort, Protocol }) =>

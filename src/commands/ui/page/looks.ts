@@ -70,9 +70,9 @@ export function isOnMap(task: OverviewTask, now: number): boolean {
 
 const STARTED_STATES = new Set(["starting", "running", "failed", "complete", "shutdown"]);
 
-/** Whether the task may have had a container. */
-export function hasLog({ State, NodeID }: OverviewTask): boolean {
-  return NodeID !== "" && STARTED_STATES.has(State);
+/** Whether the task may have had a container, on a node that answers. */
+export function hasLog({ State, NodeID, Lost }: OverviewTask): boolean {
+  return NodeID !== "" && !Lost && STARTED_STATES.has(State);
 }
 
 /** Prefers a failed task, whose last lines explain more than the first lines of its successor. */

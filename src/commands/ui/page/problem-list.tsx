@@ -1,4 +1,5 @@
 /** Problems, each with its cause and what to do. */
+import { splitAtCommands } from "./format.ts";
 import type { Problem } from "./problems.ts";
 import { linkTo } from "./route.ts";
 import { useShortened } from "./shortened.tsx";
@@ -32,7 +33,12 @@ export function ProblemList({ problems, isNamed }: ProblemListProps) {
               </strong>
             )}
             <p>
-              {Problem} <small>{Fix}</small>
+              {Problem}{" "}
+              <small>
+                {splitAtCommands(Fix).map((part, n) =>
+                  n % 2 === 0 ? part : <code key={n}>{part}</code>,
+                )}
+              </small>
             </p>
             {taskID !== undefined && (
               <a class="button" href={linkTo(id, taskID)}>

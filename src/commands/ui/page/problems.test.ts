@@ -68,10 +68,11 @@ test("failures come before warnings and nodes before services, each in the manag
 test("a crash loop offers the log of its last failure, also while its task is up", () => {
   const since = (second: number) => new Date(second * 1_000).toISOString();
   const state = stateWith(
-    aService("web", { Causes: [aCause("it crashes", { TaskIDs: ["gone", "a", "b", "c"] })] }),
+    aService("web", { Causes: [aCause("it crashes", { TaskIDs: ["gone", "a", "b", "c", "d"] })] }),
     aTask("a", { State: "failed", Since: since(1) }),
     aTask("b", { State: "failed", Since: since(2) }),
     aTask("c", { Since: since(3) }),
+    aTask("d", { State: "failed", Since: since(4), Lost: true }),
   );
   assert.equal(problemsOf(state)[0]?.taskID, "b");
 });

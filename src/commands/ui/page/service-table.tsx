@@ -86,7 +86,7 @@ function Stack(props: ServiceTableProps & StackGroup) {
       )}
       {!isFolded &&
         services.map((service) => {
-          const { CPUPercent, MemoryBytes } = usage.services[service.ID] ?? {};
+          const measured = service.Running > 0 ? usage.services[service.ID] : undefined;
           const ports = service.Ports.map(portKeyOf);
           const series = { ports, now: state.at, steps: state.steps, field: 0 } as const;
           return (
@@ -94,8 +94,8 @@ function Stack(props: ServiceTableProps & StackGroup) {
               key={service.ID}
               service={service}
               isChosen={service.ID === chosen}
-              cpu={cpuText(CPUPercent)}
-              memory={memoryText(MemoryBytes)}
+              cpu={cpuText(measured?.CPUPercent)}
+              memory={memoryText(measured?.MemoryBytes)}
               rate={ports.length === 0 ? "" : rateText(rateOf(service, state.rates)[0])}
               sparkline={ports.length === 0 ? "" : sparklineOf(series)}
             />
