@@ -80,11 +80,12 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
 
     test("a task that ends is replaced after Docker's delay of five seconds", async () => {
       await swarm.answering(8080);
-      const [victim, survivor] = (await swarm.running("web")) as [RunningTask, RunningTask];
+      const [victim = assert.fail()] = await swarm.running("web");
       const killedAt = performance.now();
       await victim.host.engineOk(["kill", victim.containerID]);
-      // Only the remaining task answers, because the endpoint disappeared with its container.
-      await answeredByAll([survivor]);
+      // The endpoint disappears with its container. On a busy machine the replacement may answer already.
+      const isServed = async () => (await askAll()).every(({ error }) => error === undefined);
+      await until(isServed, { what: "every request to be answered" });
       // The nodes learn of its end before the manager does.
       const isReplaced = async () => {
         const tasks = await swarm.running("web");
@@ -133,15 +134,19 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
     /** Waits until each of these tasks answers on port 8080 of every node, and no other task does. */
     async function answeredByAll(tasks: readonly RunningTask[]): Promise<void> {
       const wanted = tasks.map(({ containerID }) => containerID.slice(0, 12));
-      const probes = swarm.hosts.flatMap(({ ip: address }) =>
-        Array.from({ length: 20 }, (): Probe => ({ kind: "http", address, port: 8080 })),
-      );
       const look = async () => {
-        const results = await probe(swarm.client(), probes);
-        const seen = new Set(results.map(({ task, error }) => error ?? task));
+        const seen = new Set((await askAll()).map(({ task, error }) => error ?? task));
         return [...seen].sort().join() === wanted.sort().join();
       };
       await until(look, { what: `answers of ${wanted.join(" and ")}` });
+    }
+
+    /** Sends enough requests through every host to reach every task. */
+    async function askAll() {
+      const probes = swarm.hosts.flatMap(({ ip: address }) =>
+        Array.from({ length: 20 }, (): Probe => ({ kind: "http", address, port: 8080 })),
+      );
+      return await probe(swarm.client(), probes);
     }
   });
 
