@@ -35,5 +35,8 @@ export function returnFix(node: Node): string {
   const name = nodeName(node);
   if (hasLeft(node)) return `Remove it with 'docker node rm ${name}'.`;
   if (lacksRuntime(node)) return `Start the Docker Engine on ${name}.`;
+  if (node.status.state !== "down") {
+    return `Run 'weft doctor' on ${name}. Its daemon may be stopped or locked, or 2377/tcp closed.`;
+  }
   return `Start ${name}, or run 'weft doctor' there. If it is gone for good, run 'docker node rm --force ${name}'.`;
 }

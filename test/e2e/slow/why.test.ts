@@ -129,15 +129,16 @@ describe("weft why", { skip: (await labUnavailable()) ?? false }, () => {
     await says([], 0, /^No problem in the nodes and 3 services\.\n$/);
     for (const port of [8081, 8082, 8084]) await swarm.answering(port);
     await says(["tagret"], 3, /service tagret not found\. Did you mean 'target'\?/);
+    await swarm.remove(...repairs.keys());
+  });
+
+  it("names the reason of a rollback", async () => {
+    await swarm.create("moved", "--no-resolve-image", "-p", "8086:80", "nginx");
     const elsewhere = ["--args", "httpd -f -p 81", "--image", "busybox", "--no-resolve-image"];
     const guarded = ["--update-failure-action", "rollback", "--update-order", "start-first"];
-    await swarm.docker("service", "update", "-d", ...guarded, ...elsewhere, "target");
-    await says(
-      ["target"],
-      1,
-      /was rolled back: nothing listens on 80\/tcp; the task listens on 81/,
-    );
-    await swarm.remove(...repairs.keys());
+    await swarm.docker("service", "update", "-d", ...guarded, ...elsewhere, "moved");
+    await says(["moved"], 1, /was rolled back: nothing listens on 80\/tcp; the task listens on 81/);
+    await swarm.remove("moved");
   });
 
   it("names a port that a host's program has, a closed tunnel, and a lost node", async () => {
@@ -166,17 +167,18 @@ describe("weft why", { skip: (await labUnavailable()) ?? false }, () => {
     await says(["web"], 1, /4789\/udp is closed/);
     await closed("th dport 7946");
     await says([], 1, /7946/);
-    await closed("iifname eth0");
+    await n2.cut();
     await says([], 1, /node n2\n[^]*its node does not answer \(n2 is down\)/);
   });
 
   it("answers on a manager that does not lead, and cannot tell when that is cut off", async () => {
     const n2 = swarm.host(2);
     await n2.execOk(["nft", "delete table inet wall"]);
+    await n2.reconnect();
     await swarm.allReady();
     await swarm.docker("node", "promote", "n2");
     await says(["web"], 0, /^web is healthy/, n2);
-    await closed("iifname eth0");
+    await n2.cut();
     await says(["web"], 3, /weft: warning: /, n2);
   });
 });
