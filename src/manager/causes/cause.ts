@@ -3,6 +3,7 @@
 export type CauseKind =
   | "unplannable"
   | "no-suitable-node"
+  | "start-order"
   | "unallocated"
   | "volume"
   | "cannot-start"

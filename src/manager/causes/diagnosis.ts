@@ -14,6 +14,7 @@ import { ailingCauses, failureCauses } from "./failure-causes.ts";
 import { labelCauses, unboundCauses } from "./label-causes.ts";
 import { listenerCauses } from "./listener-causes.ts";
 import { networkCauses } from "./network-causes.ts";
+import { orderCauses } from "./order-causes.ts";
 import { placementCauses } from "./placement-causes.ts";
 import { portCauses } from "./port-causes.ts";
 import { type Progress, progressOf } from "./progress.ts";
@@ -67,6 +68,7 @@ function causesOf(subject: Subject, isIdle: boolean): Cause[] {
   const overdue = wanted.filter((task) => task.status.state === "starting" && isOverdue(task));
   return [
     ...waitingCauses(subject),
+    ...orderCauses(subject),
     ...placementCauses(subject),
     ...absenceCauses(subject),
     ...failures,

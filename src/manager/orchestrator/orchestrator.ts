@@ -13,6 +13,7 @@ import { weightOf } from "../store/batches.ts";
 import type { Store, StoreEvent, Transaction } from "../store/store.ts";
 import { isSameState, servicesConcernedBy } from "./concerns.ts";
 import { Delays, type Moment } from "./delays.ts";
+import { dependentsOf } from "./dependencies.ts";
 import { isLarge, planLargeService } from "./large-service.ts";
 import { inWholeSlots, planService } from "./plan-service.ts";
 
@@ -84,8 +85,12 @@ export class Orchestrator implements Startable {
 
   #onEvent(event: StoreEvent): void {
     const snapshot = this.#store.view();
+    const concerned = event.changes.flatMap((change) => servicesConcernedBy(change, snapshot));
+    for (const serviceID of new Set(concerned)) {
+      this.#dirty.add(serviceID);
+      for (const dependent of dependentsOf(snapshot, serviceID)) this.#dirty.add(dependent);
+    }
     for (const change of event.changes) {
-      for (const serviceID of servicesConcernedBy(change, snapshot)) this.#dirty.add(serviceID);
       if (change.action === "remove") this.#delays.forget(change.object.id);
       else if (change.kind === "node") {
         const isSame = change.action === "update" && isSameState(change.object, change.old);

@@ -13,6 +13,7 @@ import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { weightOf } from "../store/batches.ts";
 import type { Snapshot } from "../store/store.ts";
 import { annotateStep } from "./annotate.ts";
+import { deferStep, discardStep, mustWait } from "./deferral.ts";
 import type { Delays, Moment } from "./delays.ts";
 import { failoverStep } from "./failover.ts";
 import { coverStep, globalRules, isOpen } from "./global.ts";
@@ -58,13 +59,20 @@ export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<S
   const { nodes, nextVersion } = init;
   const deadlines = new Deadlines(init.moment, init.delays);
   const tasksOfNode = (nodeID: string) => snapshot.tasksOfNode(nodeID);
-  const context: ServiceContext = { service, nodes, tasksOfNode, deadlines, nextVersion };
+  const context: ServiceContext = {
+    service,
+    nodes,
+    tasksOfNode,
+    deadlines,
+    nextVersion,
+    mustWait: mustWait(snapshot, service, deadlines),
+  };
   if (isJob(service.spec)) {
     const tasks = yield* planJob(context, before);
     return { tasks, ...(deadlines.nextMs === undefined ? {} : { nextMs: deadlines.nextMs }) };
   }
   const isGlobal = service.spec.mode.global !== undefined;
-  const annotated = yield* annotateStep(context, before);
+  const annotated = yield* annotateStep(context, discardStep(context, before));
   // Starts new tasks first, since leaving ones may have to wait for them.
   const covered = isGlobal ? coverStep(context, annotated) : annotated;
   const rules = withVolumes(
@@ -89,7 +97,7 @@ export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<S
     : promoteStep(context, updated.tasks, rules);
   yield;
   return {
-    tasks: changesBetween(before, promoted),
+    tasks: changesBetween(before, deferStep(context, before, promoted)),
     ...(updated.service === service ? {} : { service: updated.service }),
     ...(deadlines.nextMs === undefined ? {} : { nextMs: deadlines.nextMs }),
   };
@@ -107,7 +115,7 @@ function withVolumes(snapshot: Snapshot, rules: PlacementRules): PlacementRules 
 
 function* planJob(context: ServiceContext, before: readonly Task[]): InParts<readonly Task[]> {
   const annotated = yield* annotateStep(context, before);
-  return changesBetween(before, yield* jobStep(context, annotated));
+  return changesBetween(before, deferStep(context, before, yield* jobStep(context, annotated)));
 }
 
 function isOnOpenNode(context: ServiceContext): (slot: Slot) => boolean {

@@ -33,6 +33,8 @@ export interface ServiceContext {
   readonly deadlines: Deadlines;
   /** The store's revision in which the plan will be written. */
   readonly nextVersion: number;
+  /** New tasks and the update wait for the services in `weft.after`. */
+  readonly mustWait: boolean;
 }
 
 /** Rules for a task's slot or node, which depend on the service's mode. */

@@ -199,6 +199,7 @@ function advance(context: ServiceContext, tasks: readonly Task[], progress: Prog
     (task) => task.orchestration?.origin === "update" && !isDirty(context, task),
   );
   if (dirty.length > 0) {
+    if (context.mustWait) return { tasks, service };
     const delayMs = millisecondsOf(config.delay ?? 0);
     const resting = replacements.filter(
       (task) => !deadlines.reached(task.id, finishedMs(task) ?? 0, delayMs),

@@ -5,7 +5,7 @@ import { messageOf } from "../../base/errors.ts";
 import { OBJECTS_PER_PASS_MIN } from "../../base/time-budget.ts";
 import type { Node, Task } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
-import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isDeferred, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import type { Snapshot } from "../store/store.ts";
 import { Candidates } from "./candidates.ts";
 import { NodeInfo, reservationsOf, usageOf } from "./node-info.ts";
@@ -43,7 +43,7 @@ export function inOrder(pending: readonly Task[]): readonly Task[] {
 }
 
 export function isPending(task: Task): boolean {
-  return task.status.state === "pending" && isWanted(task);
+  return task.status.state === "pending" && isWanted(task) && !isDeferred(task);
 }
 
 /** A task that cannot be planned gets the error as its reason, and the others continue. */

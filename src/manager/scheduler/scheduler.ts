@@ -126,6 +126,6 @@ function concerns(change: Change): boolean {
   if (change.kind !== "task") return false;
   if (change.action !== "update") return true;
   const { object, old } = change;
-  if (object.status.state === "pending") return old.status.state !== "pending";
+  if (object.status.state === "pending") return !isPending(old);
   return isOver(object) && !isOver(old);
 }

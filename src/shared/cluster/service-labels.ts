@@ -7,6 +7,7 @@ import { InvalidParameterError } from "../../base/errors.ts";
 import { parseDuration } from "../../base/text/duration.ts";
 import type { Labels } from "./objects.ts";
 import { isPublishLabel, validatePublishLabels } from "./publish-labels.ts";
+import { AFTER_LABEL, afterProblem } from "./start-order.ts";
 
 const PREFIX = "weft.";
 
@@ -95,6 +96,13 @@ export const SERVICE_LABELS: readonly ServiceLabel[] = [
     default: "cluster",
   },
   {
+    name: AFTER_LABEL,
+    value: "SERVICE,…",
+    example: "db,migrate",
+    help: "new tasks and updates wait until these services run and these jobs are complete",
+    default: "none",
+  },
+  {
     name: HOLD_LABEL,
     value: HOLDS.join("|"),
     example: "true",
@@ -126,6 +134,8 @@ function valueProblem(key: string, value: string): string | undefined {
       ? `is not a duration: expected for example ${examples}`
       : undefined;
   switch (key) {
+    case AFTER_LABEL:
+      return afterProblem(value);
     case HOLD_LABEL:
       return noneOf(HOLDS);
     case DOCKER_SOCKET_LABEL:

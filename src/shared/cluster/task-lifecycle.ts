@@ -6,6 +6,11 @@ export function isWanted(task: Task): boolean {
   return !isTaskStateAtLeast(task.desiredState, "complete");
 }
 
+/** Whether the task should run, and waits for the services in `weft.after`. */
+export function isDeferred(task: Task): boolean {
+  return task.orchestration?.isDeferred === true && isWanted(task);
+}
+
 /** Whether the task has ended, or was cancelled before it was assigned to a node. */
 export function isOver(task: Task): boolean {
   if (isTerminal(task.status.state)) return true;

@@ -3,7 +3,7 @@
  * transaction.
  */
 
-import { SystemError } from "../../../base/errors.ts";
+import { InvalidParameterError, SystemError } from "../../../base/errors.ts";
 import { newID, type ServiceID } from "../../../base/ids.ts";
 import {
   findIngressNetwork,
@@ -22,6 +22,7 @@ import {
 } from "../../../shared/cluster/objects.ts";
 import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
+import { AFTER_LABEL, cycleThrough } from "../../../shared/cluster/start-order.ts";
 import { isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
 import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
 import { checkReferences } from "../payloads/payload-writes.ts";
@@ -196,7 +197,17 @@ function checkAgainstCluster(
 ): void {
   checkIngress(snapshot, spec);
   checkPorts(snapshot, spec, self);
+  checkOrder(snapshot, spec);
   checkReferences(snapshot, spec.taskTemplate.containerSpec);
+}
+
+function checkOrder(snapshot: Snapshot, spec: ServiceSpec): void {
+  if (spec.labels[AFTER_LABEL] === undefined) return;
+  const cycle = cycleThrough(snapshot.list("service"), spec);
+  if (cycle === undefined) return;
+  throw new InvalidParameterError(
+    `label ${AFTER_LABEL}: the order has a cycle: ${cycle.join(" after ")}. Remove one of these names from its label first`,
+  );
 }
 
 /** Replaces names of networks by IDs, as Docker does. A name can be given to another network later. */

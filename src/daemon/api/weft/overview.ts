@@ -15,6 +15,7 @@ import {
   type Task,
 } from "../../../shared/cluster/objects.ts";
 import { publishedPorts } from "../../../shared/cluster/predefined-networks.ts";
+import { stackOf } from "../../../shared/cluster/start-order.ts";
 import { isDownWith } from "../../../shared/cluster/task-lifecycle.ts";
 import type { KernelMesh } from "../../../shared/mesh/kernel-mesh.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
@@ -34,8 +35,6 @@ import type {
 
 /** Tasks that ended longer ago, and earlier events, are left out. A task stays while a cause names it. */
 const MS_SHOWN = 15 * 60_000;
-
-const STACK_LABEL = "com.docker.stack.namespace";
 
 export async function getOverview(call: ApiCall): Promise<Answer> {
   const manager = requireLeaderForMember(call.context);
@@ -105,7 +104,7 @@ function serviceOf(service: Service, snapshot: Snapshot, diagnosis: Diagnosis): 
     Mode: isJob(spec) ? "job" : isGlobal ? "global" : "replicated",
     Running: RunningTasks,
     Desired: DesiredTasks,
-    ...defined({ Stack: spec.labels[STACK_LABEL] }),
+    ...defined({ Stack: stackOf(spec) }),
     Condition: diagnosis.condition,
     Summary: diagnosis.summary,
     Causes: diagnosis.causes.map(encodeCause),

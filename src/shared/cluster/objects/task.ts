@@ -109,6 +109,8 @@ export interface Orchestration {
   readonly isExcused?: true;
   /** The predecessor was interrupted. This task starts without a delay, since clients wait for it. */
   readonly isAwaited?: true;
+  /** The task waits for the services in `weft.after`. The scheduler leaves it pending. */
+  readonly isDeferred?: true;
   /** The desired state stays `ready` until this time. */
   readonly notBefore?: string;
   /** When the slot was restarted with this spec. Kept only if the restart policy limits the attempts. */
