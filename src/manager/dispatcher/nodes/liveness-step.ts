@@ -46,6 +46,8 @@ export interface Liveness extends EndpointEvidence {
   readonly phase: "alive" | "awaited" | "silent" | "unknown" | "down";
   /** The last frame, or the beginning of this manager's watch. */
   readonly lastFrameAt: number;
+  /** When the session of a living node ended. Its last frame may be a whole period older. */
+  readonly closedAt: number;
   /** When this manager requested a heartbeat that has not come. */
   readonly requestedAt: number;
   /** The node counts as silent from then on, because the gossip has declared it dead. */
@@ -113,6 +115,7 @@ export function begin(
   return {
     phase: beginning === "ready" ? "awaited" : beginning,
     lastFrameAt: now,
+    closedAt: -NEVER,
     requestedAt: NEVER,
     deadAt: NEVER,
     retryUntil: now,
@@ -145,13 +148,14 @@ export function isLate(state: Liveness, now: number, { periodMs }: HeartbeatTimi
 
 /** The time until which the node may return, which is later while its host answers. Undefined if it is down. */
 export function expectedUntil(
-  { phase, lastFrameAt }: Liveness,
+  { phase, lastFrameAt, closedAt }: Liveness,
   { patienceMs }: HeartbeatTiming,
   rejoinMs: number,
 ): number | undefined {
   if (phase === "down") return undefined;
   const isSilent = phase === "silent" || phase === "unknown";
-  return lastFrameAt + (isSilent ? Math.max(rejoinMs, patienceMs) : rejoinMs);
+  const rejoinAt = Math.max(lastFrameAt, closedAt) + rejoinMs;
+  return isSilent ? Math.max(rejoinAt, lastFrameAt + patienceMs) : rejoinAt;
 }
 
 /** Whether the node has probes that `peer connected` discards. */
@@ -173,8 +177,9 @@ export function step(state: Liveness, event: LivenessEvent, world: LivenessWorld
     case "dead":
       return declareDead(state, world.now);
     case "closed":
+      if (state.phase !== "alive") return only(state);
       // Endpoints that do not answer are lost at once. The verdict waits, since most daemons return within the grace period.
-      return state.phase === "alive" ? probe(state, world.now) : only(state);
+      return probe({ ...state, closedAt: world.now }, world.now);
     case "peer connected":
       if (!hasDoubtfulProbes(state)) return only(state);
       return withEvidence({ ...state, round: undefined }, { ...state, lost: NOTHING });

@@ -269,6 +269,14 @@ test("a daemon that is away may be back soon; while its host answers it is waite
   assert.equal(liveness.expectedUntil(5_000).size, 0);
 });
 
+test("the time for a restart counts from the end of the session, however old the last heartbeat is", async () => {
+  const { clock, liveness, pass } = setUp();
+  liveness.connected("n1");
+  await pass(2_000);
+  liveness.closed("n1");
+  assert.equal(liveness.expectedUntil(5_000).get("n1"), clock.monotonic() + 5_000);
+});
+
 test("members from before a manager's start have time to reconnect", async () => {
   const { liveness, verdicts, pass } = setUp();
   liveness.remember("n1", "awaited");
