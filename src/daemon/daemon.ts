@@ -48,6 +48,8 @@ export interface DaemonOptions {
   readonly publishDefault: readonly string[];
   /** Resources such as GPUs that services can reserve, in addition to those of the Engine's configuration. */
   readonly genericResources: readonly GenericResource[];
+  /** Whether the node refuses tasks with the labels `weft.container.*`. */
+  readonly forbidsContainerOptions: boolean;
   /** Whether established connections are forwarded past the host's rules, where the kernel can. */
   readonly isOffloading: boolean;
   /** A second address of the metrics page, beside the API's socket. */
@@ -142,6 +144,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
       clusterSocket: clusterSocketOf(options.hosts),
       hostsDir: join(dataDir, "agent", "hosts"),
       genericResources: options.genericResources,
+      forbidsContainerOptions: options.forbidsContainerOptions,
     },
   );
   const node = new WeftNode(

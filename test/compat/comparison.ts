@@ -63,6 +63,7 @@ Further differences:
 | \`docker exec\`, \`logs\`, \`cp\`, \`top\`, \`stats\` with the name of a service or task, on a manager | no such container | [reach the task on its node](SERVICES.md#look-into-a-task) |
 | \`docker inspect\` of a service or task, without \`--type\` | shows that object | [adds the fields of a task's container](decisions/0024-a-task-is-reached-over-its-nodes-session.md#docker-inspect-web) |
 | a task's error | Docker's text | the same text, then \`\\|\` and [the causes](TROUBLESHOOTING.md). A running task may have one too |
+| container labels \`weft.container.*\` | have no effect | [set devices and other options](CONTAINERS.md#container-options) |
 | the name of a service without tasks | does not resolve | resolves to its virtual IP |
 | \`{{.Node.Hostname}}\` in the template of a config | is empty (Engine 26) | is the node's name |
 | \`docker service update --publish-add\` of a further port | replaces the tasks | keeps them, so there is no update status |

@@ -41,7 +41,8 @@ export function unboundCauses({ snapshot, service }: Subject): readonly Cause[] 
 /** The API refuses these mistakes, but earlier versions have stored them. Labels change rarely, and are compared once. */
 export const labelCauses = onceForEach(({ spec }: Service): readonly Cause[] =>
   serviceLabelMistakes(spec).map((problem) => {
-    const fix = "Correct the label with --label-rm and --label-add, or in the stack file.";
+    const flag = problem.includes("container label ") ? "--container-label" : "--label";
+    const fix = `Correct the label with ${flag}-rm and ${flag}-add, or in the stack file.`;
     return cause({ kind: "label", severity: "warning", problem, fix });
   }),
 );

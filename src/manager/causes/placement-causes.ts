@@ -143,6 +143,16 @@ function wordsOf(obstacle: Obstacle, node: Node): { reason: string; fix: string 
         reason: `Weft is too old for ${featureTitle(obstacle.feature)}`,
         fix: "Upgrade Weft on those nodes.",
       };
+    case "forbidden-options":
+      return {
+        reason: "container options are forbidden",
+        fix: "Remove the labels weft.container.*, or --no-container-options from a node's daemon.",
+      };
+    case "device":
+      return {
+        reason: `the device ${obstacle.path} is missing`,
+        fix: "Connect the device, load its driver, or correct weft.container.devices. Limit a global service to the nodes with the device by a constraint.",
+      };
     case "host-port":
       return {
         reason: `another task has the host-mode port ${obstacle.port}`,

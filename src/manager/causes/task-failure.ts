@@ -10,7 +10,8 @@ const MISSING_FIXES: Readonly<Record<MissingKind, string>> = {
     "Check the image's name and tag. Push it to a registry that all nodes reach, and use --with-registry-auth if it is private.",
   mount: "Create the mount's source on each node that may run the task, or correct its path.",
   command: "Correct the command or the entrypoint. It must exist in the image and be executable.",
-  device: "Add a constraint that selects the nodes with the device, or correct its name.",
+  device:
+    "Add a constraint that selects the nodes with the device and its driver, or correct its name.",
 };
 
 /** Exit statuses above 128 are those of a signal (bash(1), "Exit status"). */

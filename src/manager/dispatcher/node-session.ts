@@ -8,6 +8,7 @@ import type { ServerDuplexStream } from "@grpc/grpc-js";
 import { newID } from "../../base/ids.ts";
 import { VERSION } from "../../base/version.ts";
 import type { Network, NodeRole } from "../../shared/cluster/objects.ts";
+import { sameValue } from "../../shared/cluster/same-value.ts";
 import type { KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
 import type { MeshTable, NetworkTable } from "../../shared/mesh/mesh-table.ts";
 import type { TraceQuestion } from "../../shared/mesh/trace-result.ts";
@@ -88,6 +89,7 @@ export class NodeSession {
   #assignments: SentAssignments | undefined;
   #assignmentsSequence = 0;
   #sentNetworks: string | undefined;
+  #sentDevices: readonly string[] = [];
   #sentKeys: TunnelKeys | undefined;
   #blocked = false;
   #ended = false;
@@ -166,6 +168,14 @@ export class NodeSession {
     if (key === this.#sentNetworks) return;
     this.#sentNetworks = key;
     this.#send({ case: "networks", value: { networks: networks.map(encodeNetwork) } });
+  }
+
+  /** Sends the devices that services name, if they have changed. */
+  syncWantedDevices(paths: readonly string[]): void {
+    if (!sameValue(paths, this.#sentDevices)) {
+      this.#send({ case: "wantedDevices", value: { paths: [...paths] } });
+    }
+    this.#sentDevices = paths;
   }
 
   setManagers(managers: readonly ManagerAddress[]): void {

@@ -12,6 +12,7 @@ import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { isAway, lacksRuntime } from "../../shared/cluster/task-lifecycle.ts";
 import type { TunnelKeys } from "../../shared/protocol/assignment.ts";
+import { devicePathsOf, wantedDevices } from "../store/queries/wanted-devices.ts";
 import type { Change, Snapshot, Store } from "../store/store.ts";
 import type { Attachments } from "./attachments.ts";
 import { DirtySet, type TakenChanges } from "./dirty-set.ts";
@@ -55,6 +56,8 @@ export class NodeUpdates {
   readonly #changes = new DirtySet();
   #mesh = NO_CLUSTER_MESH;
   #tunnelKeys: TunnelKeys | undefined;
+  /** Undefined if they may have changed. Finding them reads all services. */
+  #devices: readonly string[] | undefined;
   /** Tasks in the mesh that must stop. */
   #stopping: readonly TaskID[] = [];
   #last: LastTasks = new Map();
@@ -100,11 +103,13 @@ export class NodeUpdates {
 
   markAll(): void {
     this.#changes.markAll();
+    this.#devices = undefined;
     this.markDirty();
   }
 
   markChange(change: Change): void {
     this.#changes.markChange(change);
+    if (concernsDevices(change)) this.#devices = undefined;
     this.markDirty();
   }
 
@@ -135,6 +140,7 @@ export class NodeUpdates {
     this.#last = last;
     this.#mesh = updateMesh(before, snapshot, { ...evidence, last, onFault }, changes.mesh);
     this.#tunnelKeys = updateTunnelKeys(this.#tunnelKeys, snapshot);
+    this.#devices ??= wantedDevices(snapshot);
     if (this.#mesh !== before) this.#stopping = stoppingEndpoints(snapshot, this.#mesh);
     const areNetworksDirty =
       changes.sessions === "all" || changes.mesh === "all" || changes.mesh.networkIDs.size > 0;
@@ -150,6 +156,7 @@ export class NodeUpdates {
       }
       session.syncMesh(this.#mesh);
       if (this.#tunnelKeys !== undefined) session.syncTunnelKeys(this.#tunnelKeys);
+      session.syncWantedDevices(this.#devices);
       if (areNetworksDirty || changes.sessions.has(nodeID)) {
         session.syncNetworks(networksShownTo(snapshot, session.overlayIDs));
       }
@@ -244,4 +251,10 @@ export class NodeUpdates {
 function isReturning(snapshot: Snapshot, nodeID: string): boolean {
   const node = snapshot.get("node", nodeID);
   return node !== undefined && isAway(node) && !lacksRuntime(node);
+}
+
+function concernsDevices(change: Change): boolean {
+  if (change.kind !== "service") return false;
+  const versions = change.action === "update" ? [change.object, change.old] : [change.object];
+  return versions.some(({ spec }) => devicePathsOf(spec.taskTemplate).length > 0);
 }

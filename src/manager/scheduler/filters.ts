@@ -7,6 +7,7 @@ import {
   parseConstraints,
   unmetExpression,
 } from "../../shared/cluster/constraints.ts";
+import { containerOptionsOf } from "../../shared/cluster/container-labels.ts";
 import {
   featuresNeededBy,
   featureTitle,
@@ -16,6 +17,7 @@ import {
 import type { Mount, Node, Placement, Task } from "../../shared/cluster/objects.ts";
 import { isSamePlugin } from "../../shared/cluster/plugin-names.ts";
 import { hasEncryption, whyNotEncrypting } from "../store/queries/encryption.ts";
+import { devicePathsOf } from "../store/queries/wanted-devices.ts";
 import type { Snapshot } from "../store/store.ts";
 import { hostPortsOf, type NodeInfo, reservationsOf } from "./node-info.ts";
 import { needsVolumes, type VolumeUses } from "./volume-uses.ts";
@@ -32,6 +34,8 @@ export type Obstacle =
   | { readonly kind: "constraint"; readonly expression: string }
   | { readonly kind: "platform"; readonly platforms: readonly string[] }
   | { readonly kind: "feature"; readonly feature: NodeFeature }
+  | { readonly kind: "forbidden-options" }
+  | { readonly kind: "device"; readonly path: string }
   | { readonly kind: "host-port"; readonly port: string }
   | { readonly kind: "max-replicas"; readonly limit: number }
   | { readonly kind: "volume"; readonly problems: readonly string[] };
@@ -150,6 +154,27 @@ const features: FilterFactory = (task) => {
   };
 };
 
+const allowedOptions: FilterFactory = ({ spec }) => {
+  if (containerOptionsOf(spec.containerSpec) === undefined) return undefined;
+  return {
+    accepts: ({ node }) => node.description?.forbidsContainerOptions !== true,
+    explain: (nodes) => `container options forbidden on ${count(nodes)}`,
+    obstacles: () => [{ kind: "forbidden-options" }],
+  };
+};
+
+const presentDevices: FilterFactory = ({ spec }) => {
+  const paths = devicePathsOf(spec);
+  if (paths.length === 0) return undefined;
+  const missing = (node: Node) =>
+    paths.filter((path) => node.description?.devices?.[path] === false);
+  return {
+    accepts: ({ node }) => missing(node).length === 0,
+    explain: (nodes) => `missing device on ${count(nodes)}`,
+    obstacles: ({ node }) => missing(node).map((path) => ({ kind: "device", path })),
+  };
+};
+
 const hostPort: FilterFactory = (task) => {
   const ports = hostPortsOf(task);
   if (ports.length === 0) return undefined;
@@ -219,6 +244,8 @@ export const FILTERS: readonly FilterFactory[] = [
   constraints,
   platform,
   features,
+  allowedOptions,
+  presentDevices,
   hostPort,
   maxReplicas,
   clusterVolumes,

@@ -10,6 +10,7 @@ import {
   makeNode,
   makeOverlay,
   makePort,
+  makeService,
   makeTask,
   type NodeInit,
   type TaskInit,
@@ -17,7 +18,12 @@ import {
 import type { Snapshot } from "../store/store.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { inOrder, isPending, planSchedule } from "./plan-schedule.ts";
-import { FAILURE_WINDOW_MS, FAILURES_MAX, RecentFailures } from "./recent-failures.ts";
+import {
+  FAILURE_WINDOW_MS,
+  FAILURES_MAX,
+  LACKING_WINDOW_MS,
+  RecentFailures,
+} from "./recent-failures.ts";
 
 async function snapshotOf(nodes: readonly NodeInit[], tasks: readonly Task[]): Promise<Snapshot> {
   const store = createMemoryStore();
@@ -119,6 +125,15 @@ const refusals: readonly (readonly [string, readonly NodeInit[], TaskInit, strin
     [{ description: { features: [] } }],
     { spec: { containerSpec: { image: "a", labels: { "weft.container.pid": "host" } } } },
     "no suitable node (no support for container options on 1 node)",
+  ],
+  [
+    "forbidden options, and a missing device",
+    [
+      { description: { forbidsContainerOptions: true, devices: { "/dev/a": true } } },
+      { description: { devices: { "/dev/a": false } } },
+    ],
+    { spec: { containerSpec: { image: "a", labels: { "weft.container.devices": "/dev/a" } } } },
+    "no suitable node (container options forbidden on 1 node; missing device on 1 node)",
   ],
   [
     "a global task's own node",
@@ -380,4 +395,45 @@ test("each task gets its own generic resources, until it has ended", async () =>
     task.id === "t1" ? { ...task, status: { ...task.status, state: "failed" as const } } : task,
   );
   assert.deepEqual(namesOf(await schedule([node], ended)), ["a"]);
+});
+
+test("tasks with a device wait for each ready node's report, and spread over the nodes that have it", async () => {
+  const spec = { containerSpec: { image: "a", labels: { "weft.container.devices": "/dev/a" } } };
+  const placedWith = async (third: NodeInit) => {
+    const store = createMemoryStore();
+    await store.update((tx) => {
+      tx.put("service", makeService({ id: "s", task: spec }));
+      tx.put("node", makeNode({ id: "n1", description: { devices: { "/dev/a": false } } }));
+      tx.put("node", makeNode({ id: "n2", description: { devices: { "/dev/a": true } } }));
+      tx.put("node", makeNode({ id: "n3", ...third }));
+      for (const slot of [1, 2]) tx.put("task", pending({ slot, spec }));
+    });
+    return planned(store.view()).map(({ nodeID }) => nodeID);
+  };
+  assert.deepEqual(await placedWith({}), []);
+  assert.deepEqual(await placedWith({ description: { devices: { "/dev/a": true } } }), [
+    "n2",
+    "n3",
+  ]);
+  assert.deepEqual(await placedWith({ state: "down" }), ["n2", "n2"]);
+  assert.deepEqual(await placedWith({ description: { features: [] } }), ["n2", "n2"]);
+});
+
+test("after one failure for a GPU, a node is used only if no other is left, whatever the preferences", async () => {
+  const spec = {
+    containerSpec: { image: "a", labels: { "weft.container.gpus": "all" } },
+    placement: { maxReplicas: 2, preferences: [{ spread: { spreadDescriptor: "node.id" } }] },
+  };
+  const failures = new RecentFailures();
+  const status = { findings: { missing: "device" } } as const;
+  failures.record(makeTask({ serviceID: "s", nodeID: "n1", state: "failed", spec, status }), 0);
+  const tasks = [1, 2, 3].map((slot) => ({
+    ...pending({ slot, spec }),
+    specVersion: { index: 99 },
+  }));
+  const snapshot = await snapshotOf(three.slice(0, 2), tasks);
+  const nodes = () => planned(snapshot, failures).map(({ nodeID }) => nodeID);
+  assert.deepEqual(nodes(), ["n2", "n2", "n1"]);
+  failures.prune(LACKING_WINDOW_MS);
+  assert.deepEqual(nodes(), ["n1", "n2", "n1"]);
 });

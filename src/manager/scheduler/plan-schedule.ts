@@ -8,6 +8,7 @@ import { sameValue } from "../../shared/cluster/same-value.ts";
 import { isDeferred, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import type { Snapshot } from "../store/store.ts";
 import { Candidates } from "./candidates.ts";
+import { awaitsDeviceReports } from "./device-reports.ts";
 import { NodeInfo, reservationsOf, usageOf } from "./node-info.ts";
 import { Pipeline } from "./pipeline.ts";
 import { FAILURES_MAX, type RecentFailures } from "./recent-failures.ts";
@@ -88,7 +89,11 @@ class ServiceGroup {
   readonly #pipeline: Pipeline;
   readonly #volumes: VolumeUses;
   readonly #isFailing: (info: NodeInfo) => boolean;
+  readonly #lacksDevice: (info: NodeInfo) => boolean;
+  readonly #awaitsReports: boolean;
   #candidates: Candidates | undefined;
+  /** Nodes where a task has lacked a device. They are tried again only if no other node is left. */
+  #lastCandidates: Candidates | undefined;
   /** Why no node is left. It applies to the rest of the group. */
   #refusal: string | undefined;
 
@@ -102,6 +107,8 @@ class ServiceGroup {
     this.#volumes = volumes;
     this.#pipeline = new Pipeline(task, snapshot, volumes);
     this.#isFailing = ({ node }) => failures.count(task, node.id, monotonicMs) >= FAILURES_MAX;
+    this.#lacksDevice = ({ node }) => failures.lacksDevice(task, node.id);
+    this.#awaitsReports = awaitsDeviceReports(task, snapshot);
   }
 
   includes(task: Task): boolean {
@@ -118,16 +125,25 @@ class ServiceGroup {
   }
 
   place(task: Task, now: string): Task {
+    if (this.#awaitsReports) return task;
     if (task.nodeID !== undefined) return this.#confirm(task, task.nodeID, now);
-    this.#candidates ??= new Candidates(task, {
-      infos: [...this.#infos.values()],
-      accepts: (info) => this.#pipeline.accepts(info),
-      isFailing: this.#isFailing,
-    });
-    const placed = this.#candidates.place((info) => this.#assigned(task, info, now));
+    const assign = (info: NodeInfo) => this.#assigned(task, info, now);
+    this.#candidates ??= this.#candidatesAmong((info) => !this.#lacksDevice(info));
+    const placed = this.#candidates.place(assign);
     if (placed !== undefined) return placed;
+    this.#lastCandidates ??= this.#candidatesAmong(this.#lacksDevice);
+    const retried = this.#lastCandidates.place(assign);
+    if (retried !== undefined) return retried;
     this.#refusal ??= this.#pipeline.explain([...this.#infos.values()]);
     return refused(task, this.#refusal, now);
+  }
+
+  #candidatesAmong(isAmong: (info: NodeInfo) => boolean): Candidates {
+    return new Candidates(this.#first, {
+      infos: [...this.#infos.values()],
+      accepts: (info) => isAmong(info) && this.#pipeline.accepts(info),
+      isFailing: this.#isFailing,
+    });
   }
 
   /** A global service's task already has its node, which still has to accept it. */

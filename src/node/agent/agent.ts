@@ -40,6 +40,7 @@ import type { NodeNAT } from "../datapath/index.ts";
 import type { KeeperClient } from "../keeper/protocol.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { NodeAttachments } from "./attachments.ts";
+import { DeviceWatch } from "./device-watch.ts";
 import { NetworkSweeper } from "./engine-networks.ts";
 import { type FactReader, type FactsOf, FactTable, type Writers } from "./facts.ts";
 import type { AgentGossip } from "./gossip/agent-gossip.ts";
@@ -136,6 +137,7 @@ export class Agent implements Startable, SessionHandler {
   readonly #worker: Worker;
   readonly #networks: NetworkSweeper;
   readonly #links: LinkWatch;
+  readonly #devices: DeviceWatch;
   readonly #describer: NodeDescriber;
   readonly #encryptor: NodeEncryptor;
   readonly #memory: MemoryFiles;
@@ -202,6 +204,7 @@ export class Agent implements Startable, SessionHandler {
     this.#networks = new NetworkSweeper(shared);
     this.attachments = new NodeAttachments(shared);
     this.#links = new LinkWatch(sharedWith("LinkWatch"));
+    this.#devices = new DeviceWatch(sharedWith("DeviceWatch"));
     this.#surviving = new SurvivingTasks(sharedWith("SurvivingTasks"));
     this.#describer = new NodeDescriber({
       ...sharedWith("NodeDescriber"),
@@ -249,6 +252,7 @@ export class Agent implements Startable, SessionHandler {
     await stopAll([
       () => this.#announcement?.stop(),
       () => this.#encryptor.stop(),
+      () => this.#devices.stop(),
       () => this.#describer.stop(),
       () => this.#surviving.stop(),
       () => this.#links.stop(),
@@ -366,6 +370,10 @@ export class Agent implements Startable, SessionHandler {
 
   onTunnelKeys(keys: TunnelKeys): void {
     if (!this.#leaving) this.#facts.set("tunnelKeys", keys);
+  }
+
+  onWantedDevices(paths: readonly string[]): void {
+    this.#devices.watch(paths);
   }
 
   /** Sets whether a peer gets no packets through the tunnel. */

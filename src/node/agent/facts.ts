@@ -72,6 +72,8 @@ export interface NodeFacts {
   readonly csi: readonly NodeCSIInfo[];
   /** Cluster volumes that are mounted here, or may be. */
   readonly volumes: readonly string[];
+  /** By path, whether this host has a device that a service names. */
+  readonly devices: Readonly<Record<string, boolean>>;
   /** Links of local tasks that were deleted, as `linksOf` names them. */
   readonly lostLinks: ReadonlySet<string>;
 }
@@ -145,6 +147,7 @@ export interface Writers {
   NodeEncryptor: "encryption";
   NodeDescriber: "description" | "engine";
   NodeVolumes: "csi" | "volumes";
+  DeviceWatch: "devices";
   LinkWatch: "lostLinks";
 }
 
@@ -187,6 +190,7 @@ const NOTHING_KNOWN: NodeFacts = {
   engine: undefined,
   csi: [],
   volumes: [],
+  devices: {},
   lostLinks: new Set(),
 };
 

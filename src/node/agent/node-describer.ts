@@ -62,9 +62,10 @@ export class NodeDescriber implements Startable {
     this.#components = components;
     this.#interfaces = components.interfaces ?? networkInterfaces;
     components.facts.watch(["runtime"], () => void this.#onRuntime());
-    // Other nodes wait for a new key or a volume, and tasks for a plugin.
-    components.facts.watch(["encryption", "csi", "volumes", "uplinkMTU", "surviving"], () =>
-      this.#check(),
+    // Other nodes wait for a new key or a volume, and tasks for a plugin or a device.
+    components.facts.watch(
+      ["encryption", "csi", "volumes", "devices", "uplinkMTU", "surviving"],
+      () => this.#check(),
     );
   }
 
@@ -167,6 +168,7 @@ export class NodeDescriber implements Startable {
     const { facts, hostname, publishDefault = [] } = this.#components;
     const { engine, description, kernelProblems, encryption, csi, volumes, uplinkMTU } = facts.now;
     if (engine === undefined || encryption === undefined || !this.#isKnown) return;
+    const { devices } = facts.now;
     const found = this.#interfaces();
     const { keepsContainers: _keeps, ...ofEngine } = engine;
     const runtimeProblem = this.#runtimeProblem;
@@ -185,6 +187,7 @@ export class NodeDescriber implements Startable {
       encryption,
       csi,
       ...(volumes.length === 0 ? {} : { volumes }),
+      ...(Object.keys(devices).length === 0 ? {} : { devices }),
       ...defined({ runtimeProblem, survivingTasks }),
       ...(kernelProblems.length === 0 ? {} : { kernelProblems }),
     };

@@ -3,6 +3,7 @@
  * fake. Times are milliseconds, and IDs are the runtime's own.
  */
 
+import type { ContainerOptions } from "../../shared/cluster/container-labels.ts";
 import type {
   DNSConfig,
   FailedCheck,
@@ -51,6 +52,7 @@ export interface ContainerConfig {
   readonly capabilityDrop?: readonly string[];
   readonly ulimits?: readonly Ulimit[];
   readonly privileges?: Privileges;
+  readonly options?: ContainerOptions;
   readonly oomScoreAdj?: number;
   readonly limits?: Resources;
   /** Swap in addition to the memory limit. -1 for no limit. As much as the memory limit when absent. */

@@ -5,6 +5,7 @@
 
 import { InvalidParameterError } from "../../base/errors.ts";
 import { isWithinTypos, lettersOf } from "../../base/text/typos.ts";
+import { containerLabelMistakes, meantContainerLabel } from "./container-labels.ts";
 import type { Labels, ServiceSpec } from "./objects.ts";
 import { allowListMistakes, isPublishLabel } from "./publish-labels.ts";
 import { SERVICE_LABELS } from "./service-labels.ts";
@@ -24,11 +25,33 @@ export function serviceLabelMistakes({ labels, taskTemplate }: ServiceSpec): rea
   const copies = ([key]: readonly [string, string]) => labels[key] !== undefined;
   const ofContainers = Object.entries(taskTemplate.containerSpec.labels ?? {});
   const misplaced = Object.fromEntries(ofContainers.filter((label) => !copies(label)));
-  return [...misspelled, ...allowListMistakes(labels), ...misplacedLabels("containers", misplaced)];
+  return [
+    ...misspelled,
+    ...allowListMistakes(labels),
+    ...misplacedServiceLabels("containers", misplaced),
+    ...misplacedContainerLabels("services", labels),
+    ...containerLabelMistakes(taskTemplate.containerSpec),
+  ];
 }
 
-/** Weft reads its labels only on services. */
-export function misplacedLabels(
+/** Weft reads its labels only on services and their containers. */
+export function misplacedLabels(place: "networks" | "nodes", labels: Labels): readonly string[] {
+  return [...misplacedServiceLabels(place, labels), ...misplacedContainerLabels(place, labels)];
+}
+
+function misplacedContainerLabels(
+  place: "services" | "networks" | "nodes",
+  labels: Labels,
+): readonly string[] {
+  return Object.keys(labels).flatMap((key) => {
+    const meant = meantContainerLabel(key);
+    if (meant === undefined) return [];
+    const fix = `set ${meant === key ? "it" : meant} on the service's containers, with --container-label or under labels beside deploy in a stack file`;
+    return `label ${shown(key)} has no effect on ${place}: ${fix}`;
+  });
+}
+
+function misplacedServiceLabels(
   place: "containers" | "networks" | "nodes",
   labels: Labels,
 ): readonly string[] {

@@ -1,4 +1,5 @@
 /** What only some nodes can do. A node lists its features in its description, and gets no task that needs another one. */
+import { containerOptionsOf } from "./container-labels.ts";
 import type { Node, Task } from "./objects.ts";
 
 interface Feature {
@@ -11,8 +12,7 @@ interface Feature {
 const FEATURES = {
   "container-options": {
     title: "container options",
-    isNeededBy: ({ spec }) =>
-      Object.keys(spec.containerSpec.labels ?? {}).some((key) => key.startsWith("weft.container.")),
+    isNeededBy: ({ spec }) => containerOptionsOf(spec.containerSpec) !== undefined,
   },
 } as const satisfies Readonly<Record<string, Feature>>;
 

@@ -170,6 +170,8 @@ export interface SessionHandler {
   onMesh(mesh: Mesh): void;
   /** Everything that concerns encryption, after each change. Not called in clusters without an encrypted network. */
   onTunnelKeys?(keys: TunnelKeys): void;
+  /** The paths of the devices that services name, after each change. Not called in clusters without any. */
+  onWantedDevices?(paths: readonly string[]): void;
   /** Log lines for one request. Ends after the last line, or with the signal. */
   onLogs(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage>;
   /** The mesh in this node's kernel, read back. */

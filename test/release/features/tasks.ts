@@ -39,6 +39,15 @@ export const TASKS: Features = {
     await n1.shows("weft stats far", /far\.1 +n2 +[\d.]+% +[\d.]+[KM]iB/);
   },
 
+  async "a task gets a device and other container options"(cluster) {
+    const labels = ["devices=/dev/zero:/dev/mine", "shm-size=5m", "pid=host"];
+    const options = labels.map((label) => `--container-label weft.container.${label}`).join(" ");
+    await cluster.create("equipped", `${options} ${ON_N2} ${SLEEP}`);
+    assert.equal(await cluster.n2.sh(`${IN_TASK} stat -c %t:%T /dev/mine`), "1:5");
+    assert.match(await cluster.n2.sh(`${IN_TASK} grep /dev/shm /proc/mounts`), /size=5120k/);
+    assert.match(await cluster.n2.sh(`${IN_TASK} ps`), /dockerd/);
+  },
+
   async "a task reads a secret from a plugin"(cluster) {
     const { n1, n2 } = cluster;
     await installPlugin(n1, "secrets", ["docker.secretprovider/1.0"], SECRET_PLUGIN);

@@ -1,5 +1,6 @@
 /** docs/CONFIGURATION.md, generated from the tables of options, commands and labels. `npm run docs` writes it. */
 
+import { CONTAINER_LABELS } from "../../../shared/cluster/container-labels.ts";
 import {
   NETWORK_ID_LABEL,
   NETWORK_LABEL,
@@ -70,6 +71,20 @@ ${table(
 
 With \`.PORT\`, the published port, a label applies to that port alone and replaces the general one there.
 [FIREWALL.md](FIREWALL.md) has examples.
+
+## Container labels
+
+Set them with \`--container-label\`, or under \`labels\` beside \`deploy\` in a stack file. A change replaces the tasks. [CONTAINERS.md](CONTAINERS.md) has the rules.
+
+${table(
+  ["Label", "Value", "Example", "Meaning"],
+  CONTAINER_LABELS.map(({ name, value, example, help }) => [
+    code(name),
+    code(value),
+    code(example),
+    help,
+  ]),
+)}
 
 ## Labels that Weft sets on the local Engine
 

@@ -64,6 +64,11 @@ export const DAEMON_OPTIONS = {
     value: "ADDRESS:PORT",
     help: "serve Prometheus metrics here too, for example 127.0.0.1:9480; the API's socket always serves them",
   },
+  "no-container-options": {
+    kind: "boolean",
+    env: "WEFT_NO_CONTAINER_OPTIONS",
+    help: "take no new task with the labels weft.container.*, such as devices or privileged",
+  },
   "no-flow-offload": {
     kind: "boolean",
     env: "WEFT_NO_FLOW_OFFLOAD",

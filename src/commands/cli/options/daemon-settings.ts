@@ -32,6 +32,7 @@ export function daemonSettingsOf(
     zone: zoneOf(options),
     publishDefault: publishDefaultOf(options),
     genericResources: asUsage(() => parseGenericResources(options["node-generic-resource"])),
+    forbidsContainerOptions: options["no-container-options"],
     etcd: options.etcd,
     electionMs: asUsage(() => parseElectionTimeout(options["election-timeout"])),
     isOffloading: !options["no-flow-offload"],

@@ -421,6 +421,7 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
         case "tunnelKeys":
         case "gossipKeys":
         case "networks":
+        case "wantedDevices":
         case "trust":
         case "role":
         case "askKernelMesh":

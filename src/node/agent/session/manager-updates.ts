@@ -34,7 +34,7 @@ type ManagerUpdate = Extract<
   {
     readonly case:
       | ("assignments" | "mesh" | "overlay" | "tunnelKeys" | "gossipKeys" | "networks")
-      | ("trust" | "role" | "askKernelMesh" | "askTrace" | "askUsage");
+      | ("wantedDevices" | "trust" | "role" | "askKernelMesh" | "askTrace" | "askUsage");
   }
 >;
 
@@ -104,6 +104,9 @@ export class ManagerUpdates {
         break;
       case "role":
         handler.onRole(decodeRole(kind.value.role));
+        break;
+      case "wantedDevices":
+        handler.onWantedDevices?.(kind.value.paths);
         break;
       case "trust":
         this.#init.onTrust?.(kind.value);

@@ -19,6 +19,22 @@ describe("a task's container", () => {
     assert.equal(taskName(globalTask as Task), "web.node-1.t2");
   });
 
+  it("gets the GPUs that its task has reserved, unless its label names others", () => {
+    const assignedGenericResources = [
+      { namedResourceSpec: { kind: "NVIDIA-GPU", value: "GPU-1" } },
+      { namedResourceSpec: { kind: "licence", value: "a" } },
+    ];
+    const gpusWith = (value: string) => {
+      const containerSpec = { image: "nginx", labels: { "weft.container.gpus": value } };
+      const task = { ...makeTask("t1"), spec: { containerSpec, forceUpdate: 0 } };
+      const { options } = configOf({ ...task, assignedGenericResources });
+      return options?.gpus?.map(({ count, deviceIDs }) => [count, deviceIDs]);
+    };
+    assert.deepEqual(gpusWith("all"), [[0, ["GPU-1"]]]);
+    assert.deepEqual(gpusWith("device=3"), [[0, ["3"]]]);
+    assert.equal(gpusWith(""), undefined);
+  });
+
   it("carries Docker's labels over any of the spec's", () => {
     const containerSpec = {
       image: "nginx",

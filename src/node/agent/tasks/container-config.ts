@@ -3,6 +3,10 @@
 import { defined } from "../../../base/data/defined.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { isOfIPv6, withoutPrefixLength } from "../../../base/net/ip-address.ts";
+import {
+  type ContainerOptions,
+  containerOptionsOf,
+} from "../../../shared/cluster/container-labels.ts";
 import { resourceVariables } from "../../../shared/cluster/generic-resources.ts";
 import type { Labels, Mount, PortConfig, Task } from "../../../shared/cluster/objects.ts";
 import { isOnHostNetwork } from "../../../shared/cluster/predefined-networks.ts";
@@ -94,6 +98,7 @@ export function containerConfigOf(
       capabilityDrop: spec.capabilityDrop,
       ulimits: spec.ulimits,
       privileges: spec.privileges,
+      options: optionsOf(task),
       oomScoreAdj: spec.oomScoreAdj,
       limits: task.spec.resources?.limits,
       swapBytes: task.spec.resources?.swapBytes,
@@ -104,6 +109,17 @@ export function containerConfigOf(
     ...(isOnHostNetwork(task.spec) ? { hostNetwork: true } : {}),
     ...(networks.length === 0 ? {} : { networks }),
   };
+}
+
+/** A request for a number of GPUs, or for all, gets those that the task has reserved by name. */
+function optionsOf({ spec, assignedGenericResources = [] }: Task): ContainerOptions | undefined {
+  const options = containerOptionsOf(spec.containerSpec);
+  const deviceIDs = assignedGenericResources.flatMap(({ namedResourceSpec: named }) =>
+    named?.kind.toLowerCase().endsWith("gpu") ? named.value : [],
+  );
+  if (options?.gpus === undefined || deviceIDs.length === 0) return options;
+  const gpus = options.gpus.map((one) => (one.count === 0 ? one : { ...one, count: 0, deviceIDs }));
+  return { ...options, gpus };
 }
 
 /** The Engine does not know cluster volumes. It mounts the host's directory. */

@@ -8,6 +8,7 @@ import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import type { HealthConfig, Mount, Privileges } from "../../../shared/cluster/objects.ts";
 import { INTERFACE_OPTION } from "../../../shared/plugins/network-plugin.ts";
 import type { ContainerConfig, ContainerNetwork } from "../runtime.ts";
+import { hostOptionsOf } from "./host-options.ts";
 
 /** The path at which programs expect Docker's API. */
 const DOCKER_SOCKETS = ["/var/run/docker.sock", "/run/docker.sock"];
@@ -79,6 +80,7 @@ function hostConfigOf(config: ContainerConfig, host: CreatingHost): Json {
   const dockerSocket = config.engineSocket === true ? host.engine : host.cluster;
   const labelled = config.mounts.filter(({ isOwnFile }) => isOwnFile && host.usesSELinux);
   const others = config.mounts.filter((mount) => !labelled.includes(mount));
+  const securityOpts = config.privileges && securityOptsOf(config.privileges);
   return defined({
     // An ended task is replaced by another one and never started again.
     RestartPolicy: { Name: "no" },
@@ -100,7 +102,7 @@ function hostConfigOf(config: ContainerConfig, host: CreatingHost): Json {
       Soft: soft,
       Hard: hard,
     })),
-    SecurityOpt: config.privileges && securityOptsOf(config.privileges),
+    SecurityOpt: securityOpts,
     OomScoreAdj: config.oomScoreAdj,
     NanoCpus: config.limits?.nanoCPUs,
     Memory: config.limits?.memoryBytes,
@@ -114,6 +116,7 @@ function hostConfigOf(config: ContainerConfig, host: CreatingHost): Json {
     },
     Mounts: others.map((mount) => mountOf(withSocket(mount, dockerSocket))),
     Binds: labelled.length === 0 ? undefined : labelled.map(labellingBindOf),
+    ...(config.options && hostOptionsOf(config.options, securityOpts)),
   });
 }
 

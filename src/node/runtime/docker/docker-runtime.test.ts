@@ -32,6 +32,24 @@ it("lists a container that the Engine cannot inspect as its list has it: the oth
   );
 });
 
+it("refuses a container with options if the node forbids them", async () => {
+  await using engine = await FakeEngine.serve((_request, response) => response.end('{"Id":"c"}'));
+  const init = { socketPath: engine.socketPath, forbidsContainerOptions: true };
+  const runtime = new DockerRuntime({ clock: new FakeClock() }, init);
+  const plain = {
+    name: "a",
+    taskID: "a",
+    image: "a",
+    labels: {},
+    env: [],
+    mounts: [],
+    stopGraceMs: 0,
+  };
+  await assert.rejects(runtime.create({ ...plain, options: { pid: "host" } }), /this node forbids/);
+  assert.equal(await runtime.create(plain), "c");
+  runtime.close();
+});
+
 it("waits once for all containers that the Engine cannot inspect while they start", async () => {
   const clock = new FakeClock();
   const rows = Array.from({ length: 200 }, (_, index) => ({

@@ -2,6 +2,7 @@
 import type { Clock } from "../../../base/clock.ts";
 import {
   ConflictError,
+  ForbiddenError,
   messageOf,
   NotFoundError,
   SystemError,
@@ -77,6 +78,8 @@ export interface DockerRuntimeInit {
   readonly hostsDir?: string | undefined;
   /** Generic resources that the node offers in addition to its Engine's. */
   readonly genericResources?: readonly GenericResource[] | undefined;
+  /** Refuses containers with options from the labels `weft.container.*`. */
+  readonly forbidsContainerOptions?: boolean;
 }
 
 export class DockerRuntime implements Runtime {
@@ -84,6 +87,7 @@ export class DockerRuntime implements Runtime {
   readonly #socketPath: string;
   readonly #clusterSocket: string | undefined;
   readonly #genericResources: readonly GenericResource[];
+  readonly #forbidsOptions: boolean;
   readonly #client: EngineClient;
   readonly #networks: EngineNetworks;
   readonly #images: ImagePulls;
@@ -110,6 +114,7 @@ export class DockerRuntime implements Runtime {
     this.#clusterSocket = init.clusterSocket;
     this.#hosts = init.hostsDir === undefined ? undefined : new HostsFiles(init.hostsDir);
     this.#genericResources = init.genericResources ?? [];
+    this.#forbidsOptions = init.forbidsContainerOptions === true;
     this.#client = new EngineClient(init);
     this.#networks = new EngineNetworks(this.#client);
     this.#images = new ImagePulls(this.#client, clock);
@@ -124,7 +129,8 @@ export class DockerRuntime implements Runtime {
     ]);
     this.#plugins = JSON.stringify(managed);
     this.#pluginChanges = changes;
-    return descriptionOf(info, managed, this.#genericResources);
+    const description = descriptionOf(info, managed, this.#genericResources);
+    return this.#forbidsOptions ? { ...description, forbidsContainerOptions: true } : description;
   }
 
   async hasOtherPlugins(): Promise<boolean> {
@@ -275,6 +281,12 @@ export class DockerRuntime implements Runtime {
   }
 
   async #create(requested: ContainerConfig): Promise<string> {
+    // The task may be older than the setting, or come from a manager that does not know it.
+    if (this.#forbidsOptions && requested.options !== undefined) {
+      throw new ForbiddenError(
+        "this node forbids the labels weft.container.* (--no-container-options)",
+      );
+    }
     const networks = (requested.networks ?? []).map((network) => ({
       ...network,
       addresses: this.#networks.addressesIn(network),

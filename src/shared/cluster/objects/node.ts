@@ -92,6 +92,10 @@ export interface NodeDescription {
   readonly hasLocalNetworks?: true;
   /** Names from `NODE_FEATURES` of the node's version. Absent from nodes up to 0.2.0. */
   readonly features?: readonly string[];
+  /** The daemon runs with `--no-container-options`. */
+  readonly forbidsContainerOptions?: true;
+  /** By path, whether the host has a device that a service names. */
+  readonly devices?: Readonly<Record<string, boolean>>;
   /** Absent from nodes that last connected with 0.1.0. */
   readonly encryption?: NodeEncryption;
   /** Its CSI plugins for cluster volumes. */

@@ -109,6 +109,8 @@ const nodeDescription = v.object({
   canManage: v.exactOptional(v.literal(true)),
   hasLocalNetworks: v.exactOptional(v.literal(true)),
   features: v.exactOptional(texts),
+  forbidsContainerOptions: v.exactOptional(v.literal(true)),
+  devices: v.exactOptional(dictionary(v.boolean())),
   encryption: v.exactOptional(encryption),
   csi: v.exactOptional(v.array(csiPlugin)),
   volumes: v.exactOptional(texts),

@@ -11,6 +11,9 @@ test("the Engine's errors name what a node lacks", () => {
     "No such image: web:2 (manifest unknown)": "image",
     [`${BIND} /srv/dev/a`]: "mount",
     [`${BIND} /dev/ttyUSB0`]: "device",
+    'error gathering device information while adding custom device "/dev/a": no such file or directory':
+      "device",
+    'could not select device driver "" with capabilities: [[gpu]]': "device",
     [`${VOLUME} no such file or directory`]: "mount",
     [`${VOLUME} connection refused`]: undefined,
     [`${RUNC} exec: "serve": executable file not found in $PATH: unknown`]: "command",

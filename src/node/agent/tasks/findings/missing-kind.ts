@@ -4,11 +4,15 @@ import type { MissingKind } from "../../../../shared/cluster/objects.ts";
 /** The first entry counts whose parts are all in the error. */
 const ERRORS: readonly (readonly [MissingKind, ...string[]])[] = [
   ["image", "no such image: "],
-  // A service gets a host's device as a bind mount.
+  ["device", "error gathering device information"],
+  ["device", "could not select device driver"],
+  ["device", "failed to discover gpu vendor"],
+  // A device as a bind mount.
   ["device", "bind source path does not exist: /dev/"],
   // From NVIDIA's runtime.
   ["device", "unresolvable cdi devices"],
   ["device", "nvidia-container-cli: device error"],
+  ["device", "nvidia-container-cli: initialization error"],
   ["mount", "bind source path does not exist"],
   ["mount", "failed to mount local volume", "no such file or directory"],
   // A volume's subpath.
