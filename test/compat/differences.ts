@@ -9,6 +9,8 @@ export const DIFFERENCES: Readonly<Record<string, string>> = {
     "Weft has no container for the ingress network, because the hosts' kernels forward its packets.",
   "docker network inspect office --format '{{json .IPAM}}'":
     "Weft keeps auxiliary addresses free. Docker ignores them in overlay networks.",
+  "docker stack deploy --detach --resolve-image never --compose-file {stack}/changed.yml app":
+    "Weft accepts [a changed config or secret](CONTAINERS.md#changed-configs-and-secrets), and updates the services.",
 };
 
 /** Further differences with Debian 12's CLI. */

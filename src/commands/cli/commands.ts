@@ -21,6 +21,8 @@ export const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   trace: async () => (await import("./reports/trace.ts")).traceCommand,
   gossip: async () => (await import("./reports/gossip.ts")).gossipCommand,
   encryption: async () => (await import("./reports/encryption.ts")).encryptionCommand,
+  config: async () => (await import("./set-payload.ts")).setPayloadCommand("config"),
+  secret: async () => (await import("./set-payload.ts")).setPayloadCommand("secret"),
   import: async () => (await import("./import.ts")).importCommand,
   ui: async () => (await import("./ui.ts")).uiCommand,
   lb: async () => (await import("./balancer/lb.ts")).lbCommand,

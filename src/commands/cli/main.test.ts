@@ -35,6 +35,19 @@ test("a reader that closes the pipe early, as `head` does, causes no error", asy
   assert.deepEqual({ status, errors }, { status: 0, errors: "" });
 });
 
+test("'weft secret' refuses unusable input before it asks a daemon", () => {
+  for (const [words, status, message] of [
+    ["set key /dev/null", 1, /\/dev\/null is empty: a secret has 1 to 512000 bytes/],
+    ["set key /dev/zero", 1, /\/dev\/zero is too large/],
+    ["set key", 2, /expected set, a name, and a file or -/],
+    ["ls -q", 2, /Docker's CLI does that:\n {2}docker -H \S+ secret ls -q/],
+  ] as const) {
+    const result = weft("secret", ...words.split(" "));
+    assert.match(result.stderr, message);
+    assert.equal(result.status, status);
+  }
+});
+
 test("a keeper that cannot start exits with an error", () => {
   const { status, stderr } = weft("keeper", "--data-dir", "/dev/null/nosuch");
   assert.equal(status, 1);

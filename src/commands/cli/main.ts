@@ -60,7 +60,8 @@ async function runCommand(name: string, words: readonly string[]): Promise<numbe
 function refuseMistypedOperand(name: string, command: Command, words: readonly string[]): void {
   const { options = {}, operandChoices: choices } = command;
   if (choices === undefined) return;
-  const [word = ""] = splitWords(options, words).operands;
+  // Later options may belong to a command of Docker's, as in 'weft secret ls -q'.
+  const [word = ""] = words[0]?.startsWith("-") ? splitWords(options, words).operands : words;
   const meant = closest(word, choices) ?? word;
   if (meant === word) return;
   throw new UsageError(`unknown argument '${word}'. Did you mean 'weft ${name} ${meant}'?`);

@@ -105,6 +105,8 @@ const BODIES: Readonly<Record<string, unknown>> = {
   "/swarm/join": { RemoteAddrs: ["192.168.99.100:2377"], JoinToken: "SWMTKN-1-a-b" },
   "/swarm/update": CLUSTER,
   "/swarm/unlock": { UnlockKey: "SWMKEY-1-a" },
+  "/weft/secrets/set": { Name: "key", Data: "eHg=" },
+  "/weft/configs/set": { Name: "conf", Data: "eHg=" },
   "/weft/reconnect": { Manager: "192.168.99.100:2377" },
 };
 const IDS: Readonly<Record<string, readonly string[]>> = {

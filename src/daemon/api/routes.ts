@@ -27,6 +27,7 @@ import {
   inspectPayload,
   listPayloads,
   postPayload,
+  postPayloadSet,
   postPayloadUpdate,
 } from "./payloads/payloads.ts";
 import type { Prerequisite } from "./request/backend.ts";
@@ -268,7 +269,18 @@ export const API_ROUTES: readonly ApiRoute[] = [
     deletePayload("secret"),
     "removes a secret that no service uses",
   ),
-  change("POST", "/secrets/:id/update", postPayloadUpdate("secret"), "changes a secret's labels"),
+  change(
+    "POST",
+    "/secrets/:id/update",
+    postPayloadUpdate("secret"),
+    "changes a secret's labels. Other data becomes a new version with a new ID",
+  ),
+  change(
+    "POST",
+    "/weft/secrets/set",
+    postPayloadSet("secret"),
+    "stores `Data` as the secret `Name`, and updates the services that have an old version",
+  ),
   weft("GET", "/configs", listPayloads("config"), "lists configs"),
   change("POST", "/configs/create", postPayload("config"), "stores a config"),
   weft("GET", "/configs/:id", inspectPayload("config"), "describes a config, with its data"),
@@ -278,7 +290,18 @@ export const API_ROUTES: readonly ApiRoute[] = [
     deletePayload("config"),
     "removes a config that no service uses",
   ),
-  change("POST", "/configs/:id/update", postPayloadUpdate("config"), "changes a config's labels"),
+  change(
+    "POST",
+    "/configs/:id/update",
+    postPayloadUpdate("config"),
+    "changes a config's labels. Other data becomes a new version with a new ID",
+  ),
+  change(
+    "POST",
+    "/weft/configs/set",
+    postPayloadSet("config"),
+    "stores `Data` as the config `Name`, and updates the services that have an old version",
+  ),
 ];
 
 /** Paths below these belong to the cluster. The Engine never gets such a request, even when no route matches. */

@@ -14,6 +14,7 @@ export type CauseKind =
   | "port-conflict"
   | "closed-port"
   | "label"
+  | "old-version"
   | "closed-tunnel"
   | "node-down"
   | "node-network"

@@ -15,6 +15,7 @@ import { labelCauses, unboundCauses } from "./label-causes.ts";
 import { listenerCauses } from "./listener-causes.ts";
 import { networkCauses } from "./network-causes.ts";
 import { orderCauses } from "./order-causes.ts";
+import { payloadCauses } from "./payload-causes.ts";
 import { placementCauses } from "./placement-causes.ts";
 import { portCauses } from "./port-causes.ts";
 import { type Progress, progressOf } from "./progress.ts";
@@ -77,6 +78,7 @@ function causesOf(subject: Subject, isIdle: boolean): Cause[] {
     ...(isIdle ? [] : [...portCauses(subject), ...unboundCauses(subject)]),
     ...networkCauses(subject),
     ...updateCauses(subject),
+    ...payloadCauses(subject),
     ...labelCauses(service),
   ];
 }

@@ -4,6 +4,7 @@ import type { Startable } from "../../base/lifecycle.ts";
 import { Allocator, type AllocatorComponents } from "../allocator/allocator.ts";
 import { Scheduler } from "../scheduler/scheduler.ts";
 import { Orchestrator, type OrchestratorComponents } from "./orchestrator.ts";
+import { PayloadReaper } from "./payload-reaper.ts";
 import { TaskReaper } from "./task-reaper.ts";
 
 export function startControlLoops(
@@ -14,6 +15,7 @@ export function startControlLoops(
     new Allocator(components),
     new Scheduler(components),
     new TaskReaper(components),
+    new PayloadReaper(components),
   ];
   const start = () => {
     for (const loop of loops) void loop.start();

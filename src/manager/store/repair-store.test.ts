@@ -10,13 +10,16 @@ import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { eventually } from "../../daemon/testing/loopback-cluster.ts";
 import {
   makeCluster,
+  makeConfig,
   makeNode,
   makeService,
   makeTask,
 } from "../../shared/cluster/testing/factories.ts";
 import { AutomaticCopies, copiesIn, removeAllButCopies } from "./automatic-copies.ts";
 import { openStore, storeDirectory } from "./open-store.ts";
+import { asOldVersion } from "./queries/payload-versions.ts";
 import { repairStore } from "./repair-store.ts";
+import { salvage } from "./salvage.ts";
 import { storeFile } from "./sqlite-driver.ts";
 import type { Store } from "./store.ts";
 
@@ -70,6 +73,23 @@ test("a removed secret stays in no copy", async (t) => {
   await store.update((tx) => tx.delete("secret", "s1"));
   await copies.stop();
   assert.ok(!isCopied());
+});
+
+test("a config that returns from the copy does not take the name of its successor", async (t) => {
+  const { directory, store } = await opened(t);
+  const { spec } = makeConfig("first");
+  await store.update((tx) => tx.put("config", makeConfig("first")));
+  await store.copyTo(join(directory, "copies", "2026-01-02T00:00:00.000Z"));
+  await store.update((tx) => {
+    tx.put("config", asOldVersion(makeConfig("first")));
+    tx.put("config", { ...makeConfig("second"), spec });
+  });
+  await store.close();
+  damageRow(directory, "first");
+  await repairStore(directory, Date.now());
+  const objects = salvage(storeFile(directory))?.objects ?? [];
+  const names = objects.flatMap((each) => (each.kind === "config" ? each.object.spec.name : []));
+  assert.deepEqual(names.sort(), [spec.name, `${spec.name}~first`]);
 });
 
 test("a damaged object comes from the newest copy, and a removed object does not return", async (t) => {

@@ -4,6 +4,7 @@ import { basename, join } from "node:path";
 import { SystemError } from "../../base/errors.ts";
 import { copiesIn } from "./automatic-copies.ts";
 import type { StoredObject } from "./driver.ts";
+import { asOldVersion } from "./queries/payload-versions.ts";
 import { Replica } from "./replica.ts";
 import { type Salvage, salvage } from "./salvage.ts";
 import { storeFile } from "./sqlite-driver.ts";
@@ -52,7 +53,7 @@ export async function repairStore(
   const taken = (content?.objects ?? []).filter(
     (object) => isMissing(keyOf(object)) && !MADE_AGAIN.has(object.kind),
   );
-  const objects = [...found.objects, ...taken];
+  const objects = [...found.objects, ...withoutTakenNames(taken, found.objects)];
   if (!objects.some(({ kind }) => kind === "cluster")) {
     throw new SystemError(
       `${path} and its automatic copies have no readable cluster: restore ${directory} from a backup`,
@@ -69,6 +70,21 @@ export async function repairStore(
     copy: copy === undefined ? undefined : basename(copy),
     aside,
   };
+}
+
+/** A secret or config of the copy becomes an old version if the store has a later one of its name. */
+function withoutTakenNames(
+  taken: readonly StoredObject[],
+  found: readonly StoredObject[],
+): readonly StoredObject[] {
+  const nameOf = ({ kind, object }: StoredObject) =>
+    kind === "secret" || kind === "config" ? `${kind} ${object.spec.name.toLowerCase()}` : "";
+  const names = new Set(found.map(nameOf));
+  return taken.map((each) => {
+    if (each.kind !== "secret" && each.kind !== "config") return each;
+    if (!names.has(nameOf(each))) return each;
+    return { ...each, object: asOldVersion(each.object) } as StoredObject;
+  });
 }
 
 /** The newest copy that can be read. */

@@ -31,6 +31,16 @@ export const TASKS: Features = {
     assert.equal(await n2.sh(`${IN_TASK} stat -c %u:%a /run/secrets/key`), "101:400");
   },
 
+  async "a changed secret reaches its service, and a rollback returns the old one"(cluster) {
+    const { n1, n2 } = cluster;
+    await n1.sh("echo first | weft secret set rotated -");
+    await cluster.create("reader", `--secret rotated ${ON_N2} ${SLEEP}`);
+    await n1.sh("echo second | weft secret set rotated -");
+    await n2.shows(`${IN_TASK} cat /run/secrets/rotated`, /^second$/);
+    await n1.sh("docker service rollback -d reader");
+    await n2.shows(`${IN_TASK} cat /run/secrets/rotated`, /^first$/);
+  },
+
   async "a manager reaches a task on another node, and measures it"(cluster) {
     const { n1 } = cluster;
     await cluster.create("far", `${ON_N2} ${SLEEP}`);

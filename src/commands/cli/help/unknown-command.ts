@@ -5,7 +5,7 @@ import { closest, suggestion } from "../../../base/text/typos.ts";
 /** Docker's commands that users try with `weft`, by the words that precede them in Docker's CLI. */
 const DOCKER_COMMANDS: Readonly<Record<string, readonly string[]>> = {
   "": [
-    ..."service stack node swarm network secret config volume container image system".split(" "),
+    ..."service stack node swarm network volume container image system".split(" "),
     ..."ps logs exec inspect info events run cp top".split(" "),
   ],
   "swarm ": ["init", "join", "join-token", "leave", "unlock"],
@@ -32,8 +32,12 @@ export function unknownCommand(
   const [group] =
     Object.entries(DOCKER_COMMANDS).find(([, all]) => all.includes(meant ?? "")) ?? [];
   if (meant === undefined || group === undefined) return problem + suggestion(meant ?? name, own);
-  const line = ["docker -H", `unix://${API_SOCKET}`, `${group}${meant}`, ...words.map(quoted)];
-  return `${problem}. Docker's CLI does that:\n  ${line.join(" ")}`;
+  return `${problem}. Docker's CLI does that:\n  ${dockerLine(`${group}${meant}`, words)}`;
+}
+
+/** The command line with which Docker's CLI asks Weft. */
+export function dockerLine(command: string, words: readonly string[]): string {
+  return ["docker -H", `unix://${API_SOCKET}`, command, ...words.map(quoted)].join(" ");
 }
 
 function quoted(word: string): string {

@@ -6,22 +6,28 @@
 import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
 import { newID } from "../../../base/ids.ts";
 import { shortList } from "../../../base/text/short-list.ts";
-import { findConfig, findSecret } from "../../../manager/store/queries/finders.ts";
+import { findPayload } from "../../../manager/store/queries/finders.ts";
+import {
+  asOldVersion,
+  isCurrent,
+  PAYLOAD_KINDS,
+  payloadName,
+  usersOf,
+  versionsOf,
+} from "../../../manager/store/queries/payload-versions.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
 import {
   type ContainerSpec,
   PAYLOAD_BYTES_MAX,
+  type Payload,
+  type PayloadKind,
   type PayloadSpec,
-  type Service,
 } from "../../../shared/cluster/objects.ts";
 import { checkPayloadTemplate } from "../../../shared/cluster/payload-template.ts";
 import { rpcError } from "../request/errors.ts";
 import { checkDefinitionSize, checkObjectCount } from "../request/limits.ts";
 import { checkSequence } from "../request/sequence.ts";
-import { isNamedLike } from "../services/service-names.ts";
 import { base64Length } from "../wire/base64.ts";
-
-export type PayloadKind = "secret" | "config";
 
 const MAX_NAME_LENGTH = 64;
 const NAME = /^[a-zA-Z0-9](?:[-_.a-zA-Z0-9]*[a-zA-Z0-9])?$/;
@@ -51,7 +57,7 @@ export function validatePayload(kind: PayloadKind, spec: PayloadSpec): void {
 
 /** Creates a secret or config from a valid spec. Returns its ID. */
 export function createPayload(tx: Transaction, kind: PayloadKind, spec: PayloadSpec): string {
-  if (tx.list(kind).some((other) => isNamedLike(other.spec.name, spec.name))) {
+  if (versionsOf(tx, kind, spec.name).some(isCurrent)) {
     throw rpcError("AlreadyExists", `${kind} ${spec.name} already exists`);
   }
   checkDefinitionSize(`${kind} ${spec.name}`, spec.labels);
@@ -76,7 +82,7 @@ export interface PayloadUpdate {
   readonly spec: PayloadSpec;
 }
 
-/** Changes the labels. Everything else is fixed. */
+/** Changes the labels, or replaces the object if the content differs. A request without data changes only labels. */
 export function updatePayload(
   tx: Transaction,
   kind: PayloadKind,
@@ -84,32 +90,90 @@ export function updatePayload(
 ): void {
   const stored = findPayload(tx, kind, reference);
   checkSequence(stored, version);
-  const sameData = spec.data === "" || spec.data === stored.spec.data;
-  if (spec.name !== stored.spec.name || !sameData) {
+  if (!isCurrent(stored)) {
+    throw rpcError(
+      "FailedPrecondition",
+      `${kind} ${stored.id} is an old version: update the ${kind} by its name, ${payloadName(stored)}`,
+    );
+  }
+  if (spec.name !== stored.spec.name) {
     throw rpcError("InvalidArgument", "only updates to Labels are allowed");
   }
+  if (spec.driver !== undefined && spec.driver.name !== stored.spec.driver?.name) {
+    throw driverIsFixed(stored);
+  }
   checkDefinitionSize(`${kind} ${spec.name}`, spec.labels);
-  const { version: _, createdAt: __, updatedAt: ___, ...kept } = stored;
-  tx.putWritten(kind, { ...kept, spec: { ...stored.spec, labels: spec.labels } } as never);
+  if (spec.data !== "" && !hasContent(stored, spec)) replacePayload(tx, kind, stored, spec);
+  else
+    tx.putWritten(kind, { id: stored.id, spec: { ...stored.spec, labels: spec.labels } } as never);
 }
 
-/** Removes a secret or config that no service uses. */
+/** Creates a secret or config, or gives it this data. It keeps its labels and its templating. */
+export function setPayload(
+  tx: Transaction,
+  kind: PayloadKind,
+  { name, data }: Pick<PayloadSpec, "name" | "data">,
+): { readonly id: string; readonly result: "created" | "replaced" | "unchanged" } {
+  const fresh = { name, labels: {}, data };
+  validatePayload(kind, fresh);
+  const stored = versionsOf(tx, kind, name).find(isCurrent);
+  if (stored === undefined) return { id: createPayload(tx, kind, fresh), result: "created" };
+  if (stored.spec.data === data) return { id: stored.id, result: "unchanged" };
+  return { id: replacePayload(tx, kind, stored, { ...stored.spec, data }), result: "replaced" };
+}
+
+/**
+ * Makes `stored` an old version. Returns the ID of the current one. An old version with this content becomes current
+ * again, so the services that still have it keep their tasks.
+ */
+function replacePayload(
+  tx: Transaction,
+  kind: PayloadKind,
+  stored: Payload,
+  spec: PayloadSpec,
+): string {
+  if (stored.spec.driver !== undefined) throw driverIsFixed(stored);
+  validatePayload(kind, spec);
+  const earlier = versionsOf(tx, kind, spec.name).find(
+    (each) => each.oldVersionOf === spec.name && hasContent(each, spec),
+  );
+  tx.put(kind, asOldVersion(stored) as never);
+  if (earlier === undefined) return createPayload(tx, kind, spec);
+  tx.put(kind, { id: earlier.id, spec } as never);
+  return earlier.id;
+}
+
+function hasContent({ spec: stored }: Payload, { data, templating }: PayloadSpec): boolean {
+  return stored.data === data && stored.templating?.name === templating?.name;
+}
+
+/** A driver finds a secret by its stored name, so such a secret cannot be an old version. */
+function driverIsFixed({ spec: { name, driver } }: Payload): Error {
+  const source = driver === undefined ? "has no driver" : `gets its data from ${driver.name}`;
+  return rpcError(
+    "InvalidArgument",
+    `secret ${name} ${source}, which cannot change: create a secret with another name`,
+  );
+}
+
+/** Removes a secret or config with all its versions, unless a service uses one. An old version's ID removes only that one. */
 export function removePayload(tx: Transaction, kind: PayloadKind, reference: string): void {
-  const { id, spec } = findPayload(tx, kind, reference);
-  const users = tx.list("service").filter((service) => refersTo(service, kind, id));
+  const payload = findPayload(tx, kind, reference);
+  const name = payloadName(payload);
+  const old = isCurrent(payload)
+    ? versionsOf(tx, kind, name).filter((each) => !isCurrent(each))
+    : [];
+  const versions = [payload, ...old];
+  const users = usersOf(tx, kind, versions);
   if (users.length > 0) {
     const services = users.length === 1 ? "service" : "services";
     const names = shortList(users.map((service) => service.spec.name));
     throw rpcError(
       "InvalidArgument",
-      `${kind} '${spec.name}' is in use by the following ${services}: ${names}`,
+      `${kind} '${name}' is in use by the following ${services}: ${names}`,
     );
   }
-  tx.delete(kind, id);
-}
-
-export function findPayload(snapshot: Snapshot, kind: PayloadKind, reference: string) {
-  return kind === "secret" ? findSecret(snapshot, reference) : findConfig(snapshot, reference);
+  for (const { id } of versions) tx.delete(kind, id);
 }
 
 /** Checks a container's references without the rest of the cluster. */
@@ -119,7 +183,7 @@ export function validateReferences(container: ContainerSpec): void {
       throw new InvalidParameterError("invalid Config: either File or Runtime should be set");
     }
   }
-  for (const kind of ["secret", "config"] as const) {
+  for (const kind of PAYLOAD_KINDS) {
     const nameByTarget = new Map<string, string>();
     for (const { id, name, file, runtime } of referencesOf(container, kind)) {
       if (id === "" || name === "") throw malformed(`malformed ${kind} reference`);
@@ -141,21 +205,19 @@ export function validateReferences(container: ContainerSpec): void {
   }
 }
 
-/** Checks that all referenced objects exist and have the given names. */
+/** Checks that all referenced objects exist and have the given names. Old versions count. */
 export function checkReferences(snapshot: Snapshot, container: ContainerSpec): void {
-  for (const kind of ["secret", "config"] as const) {
+  for (const kind of PAYLOAD_KINDS) {
     const missing = referencesOf(container, kind)
-      .filter(({ id, name }) => snapshot.get(kind, id)?.spec.name !== name)
+      .filter(({ id, name }) => {
+        const payload = snapshot.get(kind, id);
+        return payload === undefined || payloadName(payload) !== name;
+      })
       .map(({ name }) => name);
     if (missing.length === 0) continue;
     const things = missing.length === 1 ? kind : `${kind}s`;
     throw rpcError("InvalidArgument", `${things} not found: ${shortList(missing)}`);
   }
-}
-
-function refersTo(service: Service, kind: PayloadKind, id: string): boolean {
-  const { containerSpec } = service.spec.taskTemplate;
-  return referencesOf(containerSpec, kind).some((reference) => reference.id === id);
 }
 
 function referencesOf({ secrets = [], configs = [] }: ContainerSpec, kind: PayloadKind) {

@@ -65,11 +65,11 @@ test("a config's data can be read back, a secret's cannot", async () => {
   }
 });
 
-test("only labels can be changed, and only from the current version", async () => {
+test("labels can be changed, the name cannot, and only from the current version", async () => {
   await post("/secrets/create", { Name: "one", Data: HELLO });
   const version = (await get("/secrets/one")).Version.Index;
   const path = `/secrets/one/update?version=${version}`;
-  for (const spec of [{}, { Name: "two" }, { Name: "one", Data: "eHg=" }]) {
+  for (const spec of [{}, { Name: "two" }, { Name: "two", Data: "eHg=" }]) {
     assert.equal(await refused(path, spec), "only updates to Labels are allowed");
   }
   assert.equal(await refused("/secrets/one/update", {}), "invalid secret version");

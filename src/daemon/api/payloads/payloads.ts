@@ -1,16 +1,19 @@
 /** `/secrets` and `/configs`: data that tasks read as files. Only the data of configs is shown. */
 import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
-import type { Config, Secret } from "../../../shared/cluster/objects.ts";
+import { findPayload } from "../../../manager/store/queries/finders.ts";
+import { isCurrent, payloadName } from "../../../manager/store/queries/payload-versions.ts";
+import type { Config, Payload, PayloadKind, Secret } from "../../../shared/cluster/objects.ts";
 import { type Answer, type Handler, param, readRequest } from "../request/call.ts";
 import { rpcError } from "../request/errors.ts";
 import { parseFilters } from "../request/filters.ts";
 import { requireManager } from "../request/manager.ts";
+import type { SetPayloadAnswer } from "../weft/set-payload-answer.ts";
 import { configSpec, encodeConfig, encodeSecret, secretSpec } from "../wire/payload.ts";
+import { updateUsers } from "./payload-users.ts";
 import {
   createPayload,
-  findPayload,
-  type PayloadKind,
   removePayload,
+  setPayload,
   updatePayload,
   validatePayload,
 } from "./payload-writes.ts";
@@ -22,13 +25,17 @@ export function listPayloads(kind: PayloadKind): Handler {
   return (call) => {
     const filters = parseFilters(call.query, FILTERS);
     const { store } = requireManager(call.context);
-    const found = (store.view().list(kind) as readonly (Secret | Config)[]).filter(
-      ({ id, spec }) =>
-        filters.prefix("id", [id]) &&
-        filters.prefix("name", [spec.name]) &&
-        filters.some("names", (name) => name === spec.name) &&
-        filters.labels("label", spec.labels),
-    );
+    const found = store
+      .view()
+      .list(kind)
+      .filter(isCurrent)
+      .filter(
+        ({ id, spec }) =>
+          filters.prefix("id", [id]) &&
+          filters.prefix("name", [spec.name]) &&
+          filters.some("names", (name) => name === spec.name) &&
+          filters.labels("label", spec.labels),
+      );
     return { status: 200, body: found.map((payload) => encode(kind, payload)) };
   };
 }
@@ -70,6 +77,24 @@ export function postPayloadUpdate(kind: PayloadKind): Handler {
   };
 }
 
+/** Stores the data under the name, and updates the services that have an old version. */
+export function postPayloadSet(kind: PayloadKind): Handler {
+  return async (call): Promise<Answer> => {
+    const spec = await readRequest(call, SPECS[kind]);
+    const { store } = requireManager(call.context);
+    const { id, result } = await store.update((tx) => setPayload(tx, kind, spec));
+    const now = new Date(call.context.clock.now()).toISOString();
+    const { updated, refused } = await updateUsers(store, { kind, name: spec.name, now });
+    const body: SetPayloadAnswer = {
+      ID: id,
+      Result: result,
+      Updated: updated.toSorted(),
+      Refused: refused.map(({ name, message }) => ({ Name: name, Message: message })),
+    };
+    return { status: 200, body };
+  };
+}
+
 export function deletePayload(kind: PayloadKind): Handler {
   return async (call): Promise<Answer> => {
     const { store } = requireManager(call.context);
@@ -78,6 +103,7 @@ export function deletePayload(kind: PayloadKind): Handler {
   };
 }
 
-function encode(kind: PayloadKind, payload: Secret | Config) {
+function encode(kind: PayloadKind, stored: Payload) {
+  const payload = { ...stored, spec: { ...stored.spec, name: payloadName(stored) } };
   return kind === "secret" ? encodeSecret(payload as Secret) : encodeConfig(payload as Config);
 }

@@ -9,6 +9,7 @@ import type { Node, Service, ServiceSpec } from "../../../shared/cluster/objects
 import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
 import { publishLabelWarnings } from "../../../shared/cluster/publish-labels.ts";
 import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
+import { leftBehindWarnings } from "../payloads/payload-users.ts";
 import {
   type Answer,
   type ApiCall,
@@ -95,11 +96,13 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
   await checkNetworksSpan(call, spec);
   const now = nowOf(call);
   const update = { reference, version, now, registryAuthFrom, ...registryAuthOf(call) };
-  await store.update((tx) => {
+  const leftBehind = await store.update((tx) => {
     if (rollback) rollBackService(tx, update);
     else updateService(tx, { ...update, spec });
+    return leftBehindWarnings(tx, findService(tx, reference));
   });
-  return { status: 200, body: { Warnings: warningsOf(spec, store.view().list("node")) ?? null } };
+  const warnings = [...(warningsOf(spec, store.view().list("node")) ?? []), ...leftBehind];
+  return { status: 200, body: { Warnings: warnings.length === 0 ? null : warnings } };
 }
 
 /** Refuses wrong labels that the update adds. A client that rolls back by itself sends the previous spec. */

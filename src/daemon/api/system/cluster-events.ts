@@ -1,7 +1,8 @@
 /** Turns changes of the store into Docker's events. The last ones are kept for `--since`. */
 import type { Clock } from "../../../base/clock.ts";
+import { isCurrent, payloadName } from "../../../manager/store/queries/payload-versions.ts";
 import type { Change, Store } from "../../../manager/store/store.ts";
-import type { Node, Service } from "../../../shared/cluster/objects.ts";
+import type { Node, PayloadKind, Service } from "../../../shared/cluster/objects.ts";
 import type { NodeBackend } from "../request/backend.ts";
 
 /** The number of past events that are kept, as in Docker's Engine. */
@@ -98,15 +99,26 @@ function eventOf(change: Change): ClusterEvent | undefined {
       return message(change, "node", { ...nodeChanges(old, change.object), name });
     }
     case "network":
+      return message(change, change.kind, { name: change.object.spec.name });
     case "secret":
     case "config":
-      return message(change, change.kind, { name: change.object.spec.name });
+      return payloadEvent(change);
     case "cluster":
     case "task":
     case "attachment":
     case "volume":
       return undefined;
   }
+}
+
+/** Events follow the lists: a replaced version is removed, and the current one is created. */
+function payloadEvent(change: Extract<Change, { kind: PayloadKind }>): ClusterEvent | undefined {
+  const event = message(change, change.kind, { name: payloadName(change.object) });
+  const isListed = isCurrent(change.object);
+  if (change.action !== "update" || isCurrent(change.old) === isListed) {
+    return isListed ? event : undefined;
+  }
+  return { ...event, Action: isListed ? "create" : "remove" };
 }
 
 function message(change: Change, type: ClusterEvent["Type"], attributes: Attributes): ClusterEvent {

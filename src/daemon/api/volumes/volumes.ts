@@ -7,7 +7,7 @@ import { listOf, recordOf } from "../../../base/data/decode.ts";
 import { UnavailableError } from "../../../base/errors.ts";
 import { newID, type VolumeID } from "../../../base/ids.ts";
 import { shortList } from "../../../base/text/short-list.ts";
-import { findSecret, findVolume } from "../../../manager/store/queries/finders.ts";
+import { findPayload, findVolume } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
 import {
   VOLUME_AVAILABILITIES,
@@ -167,7 +167,7 @@ function withSecretIDs(
   const missing: string[] = [];
   const found = secrets.flatMap(({ key, secret }): readonly VolumeSecret[] => {
     try {
-      return [{ key, secret: findSecret(snapshot, secret).id }];
+      return [{ key, secret: findPayload(snapshot, "secret", secret).id }];
     } catch {
       missing.push(secret);
       return [];

@@ -5,16 +5,16 @@
 import { InvalidParameterError, NotFoundError } from "../../../base/errors.ts";
 import type {
   Cluster,
-  Config,
   Network,
   Node,
-  Secret,
+  PayloadKind,
   Service,
   Task,
   Volume,
 } from "../../../shared/cluster/objects.ts";
 import { taskName } from "../../../shared/cluster/task-names.ts";
 import type { Kind, ObjectsByKind, Snapshot } from "../store.ts";
+import { isCurrent } from "./payload-versions.ts";
 
 export function findService(snapshot: Snapshot, reference: string): Service {
   return find(snapshot, "service", reference, (service) => [service.spec.name]);
@@ -43,12 +43,16 @@ export function findNetworkAmong(networks: readonly Network[], reference: string
   );
 }
 
-export function findSecret(snapshot: Snapshot, reference: string): Secret {
-  return find(snapshot, "secret", reference, (secret) => [secret.spec.name]);
-}
-
-export function findConfig(snapshot: Snapshot, reference: string): Config {
-  return find(snapshot, "config", reference, (config) => [config.spec.name]);
+/** An old version is found only by its full ID. */
+export function findPayload<K extends PayloadKind>(
+  snapshot: Snapshot,
+  kind: K,
+  reference: string,
+): ObjectsByKind[K] {
+  const found = snapshot.get(kind, reference);
+  if (found !== undefined) return found;
+  const current = snapshot.list(kind).filter((payload) => isCurrent(payload));
+  return findAmong<ObjectsByKind[K]>(kind, current, reference, ({ spec }) => [spec.name]);
 }
 
 export function findVolume(snapshot: Snapshot, reference: string): Volume {

@@ -11,7 +11,7 @@ export interface SecretDriver {
   readonly options?: Readonly<Record<string, string>>;
 }
 
-/** A user's data, which tasks read as a file. Only its labels can change. */
+/** A user's data, which tasks read as a file. Only its labels can change. Other data is another object. */
 export interface PayloadSpec {
   readonly name: string;
   readonly labels: Labels;
@@ -23,13 +23,20 @@ export interface PayloadSpec {
   readonly driver?: SecretDriver;
 }
 
-/** Managers send its data only to nodes whose tasks need it. The API never returns it. */
-export interface Secret extends ObjectMeta {
-  readonly id: SecretID;
+interface PayloadObject extends ObjectMeta {
   readonly spec: PayloadSpec;
+  /** Only in an old version: the name under which other content has replaced it. */
+  readonly oldVersionOf?: string;
 }
 
-export interface Config extends ObjectMeta {
-  readonly id: ConfigID;
-  readonly spec: PayloadSpec;
+/** Managers send its data only to nodes whose tasks need it. The API never returns it. */
+export interface Secret extends PayloadObject {
+  readonly id: SecretID;
 }
+
+export interface Config extends PayloadObject {
+  readonly id: ConfigID;
+}
+
+export type Payload = Secret | Config;
+export type PayloadKind = "secret" | "config";

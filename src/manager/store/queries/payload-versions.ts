@@ -1,0 +1,77 @@
+/**
+ * Versions of secrets and configs. An object's data never changes. New content is a new object with the same name, and
+ * the replaced one stays under its ID as an old version. Pure.
+ */
+import type {
+  ContainerSpec,
+  Payload,
+  PayloadKind,
+  Service,
+} from "../../../shared/cluster/objects.ts";
+import type { Snapshot } from "../store.ts";
+
+export const PAYLOAD_KINDS: readonly PayloadKind[] = ["secret", "config"];
+
+export function isCurrent(payload: Payload): boolean {
+  return payload.oldVersionOf === undefined;
+}
+
+/** The name that users and services know, also for an old version. */
+export function payloadName({ oldVersionOf, spec }: Payload): string {
+  return oldVersionOf ?? spec.name;
+}
+
+/**
+ * Managers of 0.2.0 list old versions too, and need each name once. So the stored name gets a suffix that no user's
+ * name can have.
+ */
+export function asOldVersion<P extends Payload>(payload: P): P {
+  const name = payloadName(payload);
+  const spec = { ...payload.spec, name: `${name}~${payload.id}` };
+  return { ...payload, spec, oldVersionOf: name };
+}
+
+/** The current version and the old ones. Names are compared without case. */
+export function versionsOf(
+  snapshot: Snapshot,
+  kind: PayloadKind,
+  name: string,
+): readonly Payload[] {
+  const wanted = name.toLowerCase();
+  return snapshot.list(kind).filter((payload) => payloadName(payload).toLowerCase() === wanted);
+}
+
+export function referencedIDs(
+  { secrets = [], configs = [] }: ContainerSpec,
+  kind: PayloadKind,
+): readonly string[] {
+  return kind === "secret"
+    ? secrets.map(({ secretID }) => secretID)
+    : configs.map(({ configID }) => configID);
+}
+
+/** The services whose present spec refers to one of the versions. */
+export function usersOf(
+  snapshot: Snapshot,
+  kind: PayloadKind,
+  versions: readonly Payload[],
+): readonly Service[] {
+  const ids = new Set<string>(versions.map(({ id }) => id));
+  return snapshot
+    .list("service")
+    .filter(({ spec }) =>
+      referencedIDs(spec.taskTemplate.containerSpec, kind).some((id) => ids.has(id)),
+    );
+}
+
+/** The old versions that a container refers to. */
+export function oldVersionsIn(
+  snapshot: Snapshot,
+  kind: PayloadKind,
+  container: ContainerSpec,
+): readonly Payload[] {
+  return [...new Set(referencedIDs(container, kind))].flatMap((id) => {
+    const payload = snapshot.get(kind, id);
+    return payload === undefined || isCurrent(payload) ? [] : [payload];
+  });
+}

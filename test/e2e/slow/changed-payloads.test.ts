@@ -1,0 +1,158 @@
+/** Changed configs and secrets on real hosts, with the examples of docs/CONTAINERS.md. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, describe, it } from "node:test";
+import { REPOSITORY } from "../../../src/lab/directories.ts";
+import { DEBIAN_CLI, DOCKER_CLIS } from "../../../src/lab/docker-clis.ts";
+import { labUnavailable } from "../../../src/lab/requirements.ts";
+import { until } from "../../../src/lab/until.ts";
+import { EarlierVersion, PREVIOUS_RELEASE } from "../../support/earlier-version.ts";
+import { Swarm, weft } from "../../support/swarm.ts";
+
+const PAGE = readFileSync(join(REPOSITORY, "docs/CONTAINERS.md"), "utf8");
+const SECTION = PAGE.split("\n## ").find((each) => each.startsWith("Changed configs")) ?? "";
+const [STACK = "", EDIT = "", SET = ""] = SECTION.split(/^```\w*\n/m).filter(
+  (_, at) => at % 2 === 1,
+);
+
+const WEFT = join(REPOSITORY, "bin/weft");
+const DIRECTORY = "/run/shop";
+const INDEX = "/usr/share/nginx/html/index.html";
+const DEPLOY = "docker stack deploy -c compose.yml shop";
+const WAIT_MS = 240_000;
+
+/** Makes a task fail whose page is "Broken", and lets the update roll back then. */
+const ROLLBACK = `
+services:
+  web:
+    command: [sh, -c, "! grep Broken ${INDEX} && exec nginx -g 'daemon off;'"]
+    deploy: { update_config: { failure_action: rollback, monitor: 1s } }
+`;
+
+const skip =
+  (await labUnavailable()) ?? (await EarlierVersion.unavailable(PREVIOUS_RELEASE)) ?? false;
+
+/** Each test continues with the state of the one before. */
+describe("changed configs and secrets", { skip }, () => {
+  let swarm: Swarm;
+  before(async () => {
+    swarm = await Swarm.create({ hosts: 2, images: ["nginx"] });
+    await swarm.docker("node", "update", "--availability", "drain", swarm.manager.name);
+    await swarm.manager.execOk(["mkdir", "-p", DIRECTORY]);
+    await sh("cat > compose.yml; echo Open > index.html; echo first key > key.txt", STACK);
+    await sh("cat > rollback.yml", ROLLBACK);
+  });
+  after(async () => await swarm?.[Symbol.asyncDispose]());
+
+  /** Types commands in the stack's directory on the manager. Resolves with all their output. */
+  async function sh(commands: string, stdin = ""): Promise<string> {
+    const programs = `weft() { ${WEFT} "$@"; }; docker() { ${DOCKER_CLIS[0]} "$@"; }`;
+    const script = `${programs}; cd ${DIRECTORY}; exec 2>&1; ${commands}`;
+    const env = { DOCKER_HOST: "unix:///run/weft.sock" };
+    return await swarm.manager.execOk(["sh", "-ec", script], { stdin, env, timeoutMs: WAIT_MS });
+  }
+
+  /** Waits until the service's task has the page and the key. Resolves with the task's ID. */
+  function reading(service: string, page: string, key: string): Promise<string> {
+    const look = async () => {
+      const [task] = await swarm.running(service);
+      if (task === undefined) return undefined;
+      const cat = ["exec", task.containerID, "cat", INDEX, "/run/secrets/key"];
+      assert.equal((await task.host.engineOk(cat)).trim(), `${page}\n${key}`);
+      return task.id;
+    };
+    return until(look, {
+      what: `${service} to read its files`,
+      timeoutMs: WAIT_MS,
+      intervalMs: 500,
+    });
+  }
+
+  async function pageID(): Promise<string> {
+    return (await swarm.docker("config", "inspect", "-f", "{{.ID}}", "shop_page")).trim();
+  }
+
+  async function removed(id: string): Promise<void> {
+    const isGone = async () => (await swarm.manager.docker(["config", "inspect", id])).code !== 0;
+    await until(isGone, { what: "the old version to go", timeoutMs: WAIT_MS });
+  }
+
+  it("a deploy updates the service only if a file has changed, and a rollback undoes it", async () => {
+    await sh(DEPLOY);
+    const first = await reading("shop_web", "Open", "first key");
+    await sh(`${DEPLOY} --detach=false`);
+    assert.equal(await reading("shop_web", "Open", "first key"), first);
+    await sh(EDIT);
+    await reading("shop_web", "Closed today", "first key");
+    assert.equal(await sh("docker config ls --format {{.Name}}"), "shop_page\n");
+    await sh("docker service rollback -d shop_web");
+    const restored = await reading("shop_web", "Open", "first key");
+    const closed = await pageID();
+    await sh(`echo Open > index.html; ${DEPLOY} --detach=false`);
+    assert.equal(await reading("shop_web", "Open", "first key"), restored);
+    await removed(closed);
+  });
+
+  it("a failed update returns to the old content", async () => {
+    const deploy = DEPLOY.replace("shop", "-c rollback.yml shop");
+    await sh(`${deploy} --detach=false`);
+    await sh(`echo Broken > index.html; ${deploy}`);
+    const state = "docker service inspect -f {{.UpdateStatus.State}} shop_web";
+    const isBack = async () => (await sh(state)) === "rollback_completed\n";
+    await until(isBack, { what: "the rollback", timeoutMs: WAIT_MS, intervalMs: 500 });
+    await reading("shop_web", "Open", "first key");
+    await sh(`echo Open > index.html; ${DEPLOY}`);
+  });
+
+  it("a service outside the stack keeps its version until it is updated", async () => {
+    const page = `source=shop_page,target=${INDEX}`;
+    const uses = `--config ${page} --secret source=shop_key,target=key`;
+    await sh(`docker service create -d --no-resolve-image --name other ${uses} nginx`);
+    const task = await reading("other", "Open", "first key");
+    const output = await sh(`echo Sale > index.html; ${DEPLOY}`);
+    assert.match(output, /outside the stack keep an old version of the config shop_page: other/);
+    await reading("shop_web", "Sale", "first key");
+    assert.equal(await reading("other", "Open", "first key"), task);
+    const { stdout } = await weft(swarm.manager, "why", "other");
+    assert.match(stdout, /uses an old version of the config shop_page/);
+    await sh(`docker service update -d --config-rm shop_page --config-add ${page} other`);
+    await reading("other", "Sale", "first key");
+  });
+
+  it("weft secret set updates all services, and no log has the content", async () => {
+    const updates = "updating service other\nupdating service shop_web\n";
+    assert.equal(await sh(SET), `secret shop_key replaced\n${updates}`);
+    for (const name of ["shop_web", "other"]) await reading(name, "Sale", "another key");
+    assert.equal(await sh(SET), "secret shop_key unchanged\n");
+    assert.equal(await sh("weft config set fresh index.html"), "config fresh created\n");
+    const logs = swarm.hosts.map((host) => host.daemonLog()).join();
+    for (const text of ["another key", btoa("another key\n")]) assert.ok(!logs.includes(text));
+  });
+
+  it("the previous release lists each name once, and gives new tasks an old version", async () => {
+    await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
+    await sh("docker service rollback -d other");
+    const task = await reading("other", "Sale", "first key");
+    for (const host of swarm.hosts) await host.replaceDaemon(previous.program);
+    await swarm.allReady();
+    assert.match(await sh("docker secret ls --format {{.Name}}"), /^shop_key\nshop_key~\w+\n$/);
+    assert.equal(await sh("docker secret inspect -f {{.Spec.Name}} shop_key"), "shop_key\n");
+    const [running] = await swarm.running("other");
+    await running?.host.engineOk(["kill", running.containerID]);
+    assert.notEqual(await reading("other", "Sale", "first key"), task);
+    const scale = ["service", "scale", "-d", "other=2"];
+    const { stderr } = await swarm.manager.docker(scale, { cli: DEBIAN_CLI });
+    assert.match(stderr, /secret not found: shop_key/);
+    for (const host of swarm.hosts) await host.replaceDaemon(WEFT);
+    await swarm.allReady();
+  });
+
+  it("docker stack rm removes all versions", async () => {
+    const format = "{{range .Spec.TaskTemplate.ContainerSpec.Secrets}}{{.SecretID}}{{end}}";
+    const old = (await swarm.docker("service", "inspect", "-f", format, "other")).trim();
+    await sh("docker service rm other; docker stack rm shop");
+    assert.equal(await sh("docker secret ls -q; docker config ls --format {{.Name}}"), "fresh\n");
+    assert.match(await swarm.refused("secret", "inspect", old), /no such secret|not found/i);
+  });
+});
