@@ -1,12 +1,20 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Chain, Table } from "../../../kernel/nft/ruleset.ts";
+import { PORT_PROTOCOLS } from "../../../shared/cluster/objects.ts";
+import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
 import { TABLE } from "../../../shared/mesh/kernel-names.ts";
 import { PATHS_MAX, type TraceQuestion } from "../../../shared/mesh/trace-result.ts";
 import { desired } from "../desired/desired.ts";
 import { type KernelState } from "../desired/kernel-state.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
-import { makeEndpoint, makeFacts, makeService, makeView } from "../testing/datapath-views.ts";
+import {
+  makeEndpoint,
+  makeFacts,
+  makeService,
+  makeView,
+  SUBNET6,
+} from "../testing/datapath-views.ts";
 import { hostTrace } from "./host-trace.ts";
 
 const HERE = makeEndpoint({ taskID: "t1", address: "10.255.0.8", nodeIndex: 1 });
@@ -86,6 +94,35 @@ describe("a packet on one host", () => {
     const service = { id: "s8080", name: "s8080", live: 2, draining: 0 };
     assert.deepEqual(trace.port, { held: true, answered: true, service });
   });
+
+  for (const protocol of PORT_PROTOCOLS) {
+    it(`reaches a task over ${protocol}, from outside and from a process, with IPv4 and IPv6`, () => {
+      const ports = [{ protocol, publishedPort: 8080, targetPort: 80 }];
+      const view = makeView({
+        services: [
+          makeService(8080, { ports, endpoints: [{ ...HERE, ipv6Ports: [`${protocol}/80`] }] }),
+        ],
+        localLinks: [
+          {
+            address: HERE.address,
+            address6: ipv6Of(SUBNET6, VIEW.subnet, HERE.address),
+            link: "wv8",
+          },
+        ],
+      });
+      const [own4 = "", own6 = ""] = view.self.addresses;
+      const questions: readonly Partial<TraceQuestion>[] = [
+        {},
+        { source: "2001:db8:99::200", destination: own6 },
+        { from: { kind: "process" }, source: own4 },
+        { from: { kind: "process" }, source: own6, destination: own6 },
+      ];
+      for (const question of questions) {
+        const [way] = ask({ ...question, protocol }, undefined, view).ways;
+        assert.equal(way?.outcome.kind, "task", JSON.stringify(question));
+      }
+    });
+  }
 
   it("is answered at every address of the host", () => {
     const [way] = ask({ destination: "172.17.0.1" }).ways;

@@ -122,6 +122,9 @@ const STATEMENTS: readonly Statement[] = [
     ({ packet }, [which, not, name = ""]) =>
       matches(isNamed(which === "i" ? packet.iif : packet.oif, name) === (not === undefined)),
   ],
+  // Late answers are not simulated.
+  [/^ip6? saddr \. udp sport \. ip6? daddr \. udp dport @/, () => "next"],
+  [/^ct state untracked\b/, () => "next"],
   [
     /^ip6? saddr \. rt ip6? nexthop @(\w+)/,
     ({ table, packet }, [set]) => matches(has(table, set, `${packet.source} . ${packet.nextHop}`)),
@@ -201,9 +204,6 @@ const STATEMENTS: readonly Statement[] = [
     /^ct direction (original|reply)\b/,
     ({ packet }, [direction]) => matches(packet.direction === direction),
   ],
-  // Late answers are not simulated.
-  [/^ip saddr \. udp sport \. ip daddr \. udp dport @/, () => "next"],
-  [/^ct state untracked\b/, () => "next"],
   [/^ct state new\b/, ({ packet }) => matches(packet.direction === "original")],
   [/^ct state established,related\b/, ({ packet }) => matches(packet.direction === "reply")],
   [/^ct state established\b/, ({ packet }) => matches(packet.direction === "reply")],
