@@ -36,7 +36,10 @@ export interface Listening {
   readonly unserved: readonly PortRange[];
   /** Its other sockets, if a port is unserved. Those with the number of an unserved port come first. */
   readonly instead: readonly Listener[];
-  /** The time from the container's start until it listened on all of `served`. Absent if the node did not see that. */
+  /**
+   * The time from the container's start until it listened on all of `served`, or on all of `instead` if it serves no port.
+   * Absent if the node did not see that.
+   */
   readonly afterMs?: number;
 }
 

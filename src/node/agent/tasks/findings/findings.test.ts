@@ -74,7 +74,8 @@ describe("a task's target ports", () => {
     await pass(SERVING_MS_MAX);
     const before = statusNow();
     const instead = [{ protocol: "tcp", port: 9 }];
-    assert.deepEqual(findingsNow()?.listening, { served: [], unserved: [tcp(80)], instead });
+    const elsewhere = { served: [], unserved: [tcp(80)], instead, afterMs: SERVING_MS_MAX };
+    assert.deepEqual(findingsNow()?.listening, elsewhere);
     listenOn(9, 80);
     await pass(35_000);
     const listening = { served: [tcp(80)], unserved: [], instead: [], afterMs: 40_000 };
@@ -123,6 +124,19 @@ describe("a task's target ports", () => {
     await node.assign(publishing());
     assert.equal(findingsNow(), undefined);
   });
+
+  for (const restart of ["never", "before", "after"]) {
+    it(`keep the time of the start when a wrong one is corrected (daemon's restart: ${restart})`, async () => {
+      listenOn(80);
+      await node.assign(publishing(81));
+      await pass(SERVING_MS_MAX, STEADY_MS);
+      if (restart === "before") await node.restart();
+      await node.assign(publishing(80));
+      if (restart === "after") await node.restart();
+      const listening = { served: [tcp(80)], unserved: [], instead: [], afterMs: SERVING_MS_MAX };
+      assert.deepEqual(findingsNow(), { listening });
+    });
+  }
 
   it("are checked again by the next daemon, which keeps the time of the start", async () => {
     listenOn(80, 81);

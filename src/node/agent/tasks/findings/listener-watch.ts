@@ -166,7 +166,8 @@ export class ListenerWatch {
     const { machine, clock } = this.#components;
     const before = this.#listening ?? machine.status.findings?.listening;
     const ageMs = clock.monotonic() - (this.#startedAt ?? Number.NEGATIVE_INFINITY);
-    return servesMore(found, before) && ageMs <= START_MS_MAX ? Math.round(ageMs) : before?.afterMs;
+    const hasOpened = servesMore(found, before) || opensOthers(found, before);
+    return hasOpened && ageMs <= START_MS_MAX ? Math.round(ageMs) : before?.afterMs;
   }
 
   #pause(delayMs: number, signal: AbortSignal): Promise<void> {
@@ -183,4 +184,9 @@ export class ListenerWatch {
 
 function servesMore(found: Listening, before: Listening | undefined): boolean {
   return portCount(found.served) > portCount(before?.served ?? []);
+}
+
+/** Whether a task that serves no target port has opened another port. The user may then make that the target port. */
+function opensOthers(found: Listening, before: Listening | undefined): boolean {
+  return found.served.length === 0 && found.instead.length > (before?.instead.length ?? 0);
 }
