@@ -227,6 +227,39 @@ it("failing health checks of a starting task count only after a warm-up", async 
   assert.deepEqual(problems, ["its health check times out or cannot start"]);
 });
 
+it("a health check whose program is missing is not taken for a slow start", async () => {
+  const checks = [
+    { exitCode: -1, output: 'OCI runtime exec failed: exec: "curl": executable file not found' },
+    { exitCode: 127, output: "/bin/sh: 1: curl: not found" },
+    { exitCode: 1, output: "/bin/sh: curl: not found" },
+    { exitCode: 1, output: "bash: line 1: curl: command not found" },
+  ];
+  const fixOf = async (failedCheck: { exitCode: number; output: string }) => {
+    const tasks = [{ state: "starting", status: { findings: { failedCheck } } } as const];
+    return (await examine(web(), tasks, { afterMs: 16_000 })).fix;
+  };
+  for (const check of checks) assert.match(await fixOf(check), /^Use a program that the image has/);
+  assert.match(await fixOf({ exitCode: 1, output: "wget: 404 Not Found" }), /start-period/);
+});
+
+it("a service that runs no task on purpose has no problem with its ports or labels", async () => {
+  const port = { protocol: "tcp", publishedPort: 81 } as const;
+  const portProblems = [{ ...port, reason: "address already in use" }];
+  const nodes = [{ ...(NODES[0] as Node), portProblems }];
+  const conditionOf = async (init: ServiceInit, tasks: readonly TaskInit[], more = {}) => {
+    const spec = { labels: { "Weft.Publish.Allow": "10.0.0.1", ...more } };
+    const service = web({ ...init, ports: [makePort(port)], spec });
+    return (await examine(service, tasks, { nodes })).condition;
+  };
+  const prepared = { state: "ready", desiredState: "ready" } as const;
+  const done = { state: "complete", desiredState: "shutdown" } as const;
+  const once = { task: { restartPolicy: { condition: "none" } } } as const;
+  assert.equal(await conditionOf({}, [{}]), "failing");
+  assert.equal(await conditionOf({ replicas: 0 }, []), "stopped");
+  assert.equal(await conditionOf({}, [prepared], { "weft.hold": "prepared" }), "held");
+  assert.equal(await conditionOf(once, [done]), "complete");
+});
+
 describe("a port without a listener", () => {
   const unserved = [{ protocol: "tcp", first: 8080, last: 8080 }] as const;
   const deaf = (listening: Partial<Listening>) => {

@@ -43,8 +43,7 @@ export function diagnoser(snapshot: Snapshot, nowMs: number): (service: Service)
 
 function diagnosisOf(subject: Subject): Diagnosis {
   const progress = progressOf(subject);
-  const isIdle = progress.condition === "held" || progress.condition === "stopped";
-  const causes = causesOf(subject, isIdle).sort((a, b) => rankOf(a) - rankOf(b));
+  const causes = causesOf(subject, progress).sort((a, b) => rankOf(a) - rankOf(b));
   return {
     ...progress,
     condition: causes[0]?.severity ?? progress.condition,
@@ -60,14 +59,15 @@ function unreadable(service: Service, error: unknown): Diagnosis {
   return { condition: "failing", summary: "its state is unknown", causes, restarts: 0 };
 }
 
-/** Among causes of one severity, earlier ones come first. An idle service has only those of the tasks that it prepares. */
-function causesOf(subject: Subject, isIdle: boolean): Cause[] {
+/** Among causes of one severity, earlier ones come first. A service that runs no task on purpose has only those of its tasks. */
+function causesOf(subject: Subject, { condition }: Progress): Cause[] {
+  const isIdle = condition === "held" || condition === "stopped";
   if (isIdle && subject.wanted.length === 0) return [];
   const { wanted, running, service } = subject;
   const failures = failureCauses(subject);
   // An update keeps its new tasks starting until they listen.
   const overdue = wanted.filter((task) => task.status.state === "starting" && isOverdue(task));
-  return [
+  const ofTasks = [
     ...waitingCauses(subject),
     ...orderCauses(subject),
     ...placementCauses(subject),
@@ -75,7 +75,12 @@ function causesOf(subject: Subject, isIdle: boolean): Cause[] {
     ...failures,
     ...ailingCauses(subject, failures),
     ...listenerCauses([...running, ...overdue]),
-    ...(isIdle ? [] : [...portCauses(subject), ...unboundCauses(subject)]),
+  ];
+  if (isIdle || condition === "complete") return ofTasks;
+  return [
+    ...ofTasks,
+    ...portCauses(subject),
+    ...unboundCauses(subject),
     ...networkCauses(subject),
     ...updateCauses(subject),
     ...payloadCauses(subject),

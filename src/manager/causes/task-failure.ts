@@ -75,6 +75,9 @@ export function outOfMemory({ spec, serviceAnnotations }: Task, what: string): F
       };
 }
 
+/** The words of the Engine and of shells for a missing program. `curl … || exit 1` hides the status 127. */
+const NO_PROGRAM = /^OCI runtime exec failed|: (?:command )?not found/;
+
 /** Undefined if the task's node has reported no failed health check. */
 export function failedCheck(task: Task): Failure | undefined {
   const check = task.status.findings?.failedCheck;
@@ -86,7 +89,9 @@ export function failedCheck(task: Task): Failure | undefined {
       check.exitCode === -1
         ? "its health check times out or cannot start"
         : `its health check fails with status ${check.exitCode}`,
-    fix: "Correct the health check or the program. If the program only starts slowly, raise --health-start-period.",
+    fix: NO_PROGRAM.test(check.output)
+      ? "Use a program that the image has in the health check, or add the missing one to the image. --health-cmd also needs /bin/sh."
+      : "Correct the health check or the program. If the program only starts slowly, raise --health-start-period.",
     ...(lines.length === 0 ? {} : { output: { of: `health check of ${slotName(task)}`, lines } }),
   };
 }
