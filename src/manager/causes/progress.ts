@@ -20,6 +20,8 @@ export interface Progress {
   /** One line, as "2 of 3 tasks run". */
   readonly summary: string;
   readonly job?: JobResult;
+  /** The numbers in the summary. Absent for a job, and for a service that is held or stopped. */
+  readonly tasks?: { readonly running: number; readonly total: number };
 }
 
 export function progressOf(subject: Subject): Progress {
@@ -58,9 +60,10 @@ function serviceProgress({ service, slots, running }: Subject): Progress {
     ...(done > 0 ? [`${done} completed`] : []),
     ...(resting > 0 ? [`${resting} waiting for the restart delay`] : []),
   ].join(", ");
-  if (isUnderWay(service.updateStatus)) return { condition: "updating", summary };
-  if (total === 0 || up + done + resting < total) return { condition: "starting", summary };
-  return { condition: done === total ? "complete" : "healthy", summary };
+  const counts = { summary, tasks: { running: up, total } };
+  if (isUnderWay(service.updateStatus)) return { condition: "updating", ...counts };
+  if (total === 0 || up + done + resting < total) return { condition: "starting", ...counts };
+  return { condition: done === total ? "complete" : "healthy", ...counts };
 }
 
 function isComplete({ tasks }: Slot): boolean {

@@ -29,6 +29,24 @@ const kernel = (traffic?: Partial<KernelTraffic>): KernelMesh => ({
   ...(traffic === undefined ? {} : { traffic: { endpoints: [], history: [], ...traffic } }),
 });
 
+it("counts the task of a lost node among those that a global service wants", async () => {
+  const store = createMemoryStore();
+  await store.update((tx) => {
+    tx.put("service", makeService({ id: "agent", name: "agent", global: true }));
+    for (const [id, state] of [
+      ["n1", "ready"],
+      ["n2", "down"],
+    ] as const) {
+      tx.put("node", makeNode({ id, state }));
+      const { slot: _slot, ...task } = makeTask({ id: `t-${id}`, serviceID: "agent", nodeID: id });
+      tx.put("task", task);
+    }
+  });
+  const { Running, Desired, Summary } = overviewOf(store.view(), new Map(), NOW).Services[0] ?? {};
+  assert.deepEqual([Running, Desired, Summary], [1, 2, "1 of 2 tasks running"]);
+  await store.close();
+});
+
 it("shows nodes, services and tasks, and what each node's ports carried", async () => {
   const store = createMemoryStore();
   const service = makeService({

@@ -92,7 +92,7 @@ function nodeOf(node: Node): OverviewNode {
 }
 
 function serviceOf(service: Service, snapshot: Snapshot, diagnosis: Diagnosis): OverviewService {
-  const { job } = diagnosis;
+  const { job, tasks } = diagnosis;
   const { spec, updateStatus, endpoint } = service;
   const { RunningTasks, DesiredTasks } = statusOfService(service, snapshot);
   const isGlobal = spec.mode.global !== undefined;
@@ -102,8 +102,9 @@ function serviceOf(service: Service, snapshot: Snapshot, diagnosis: Diagnosis): 
     Name: spec.name,
     Image: spec.taskTemplate.containerSpec.image.replace(/@sha256:.*/s, ""),
     Mode: isJob(spec) ? "job" : isGlobal ? "global" : "replicated",
-    Running: RunningTasks,
-    Desired: DesiredTasks,
+    // Docker's numbers leave out the tasks of a global service on lost nodes.
+    Running: tasks?.running ?? RunningTasks,
+    Desired: tasks?.total ?? DesiredTasks,
     ...defined({ Stack: stackOf(spec) }),
     Condition: diagnosis.condition,
     Summary: diagnosis.summary,
