@@ -188,7 +188,13 @@ const PROBLEMS: readonly (readonly [string, HostFacts, "warn" | "fail", RegExp])
     "a closed UDP port",
     { ...well, gossip: { fault: "", peerProblems: [{ kind: "udp", host: "192.168.99.101" }] } },
     "fail",
-    /7946\/tcp is open, 7946\/udp is closed/,
+    /101 7946\/udp is closed$/,
+  ],
+  [
+    "a node that answers through the tunnel, but not on port 7946",
+    { ...well, gossip: { fault: "", peerProblems: [{ kind: "dead", host: peer.underlay }] } },
+    "warn",
+    /does not answer on port 7946/,
   ],
   [
     "a key that others do not have",

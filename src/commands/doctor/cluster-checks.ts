@@ -26,7 +26,9 @@ export function clusterFindings(facts: HostFacts): Finding[] {
     ...facts.managers.flatMap(manager),
     ...facts.nodes.filter(({ message }) => !isOwnWarning(message, facts)).flatMap(node),
     ...severalManagers(facts),
-    ...(facts.gossip === undefined ? [] : [...gossip(facts.gossip), ...checksums(facts.gossip)]),
+    ...(facts.gossip === undefined
+      ? []
+      : [...gossip(facts.gossip, facts.mesh), ...checksums(facts.gossip)]),
     ...(facts.mesh === undefined ? noMesh(facts) : mesh(facts.mesh, facts)),
     ...(facts.encryption === undefined ? [] : encryption(facts.encryption, facts.mesh)),
   ];
@@ -97,9 +99,12 @@ function severalManagers({ member, nodes, etcdProblem, isEtcdNamed }: HostFacts)
   return findings;
 }
 
+/** A node cannot tell that the other protocol is open: it may work in one direction only, or through a third node. */
+const OPEN_GOSSIP = "open 7946/tcp and 7946/udp in the firewalls of both hosts";
+
 const GOSSIP_FIXES: Readonly<Record<string, readonly [found: string, fix: string]>> = {
-  udp: ["7946/tcp is open, 7946/udp is closed", "open 7946/udp in the firewalls of both hosts"],
-  tcp: ["7946/udp is open, 7946/tcp is closed", "open 7946/tcp in the firewalls of both hosts"],
+  udp: ["7946/udp is closed", OPEN_GOSSIP],
+  tcp: ["7946/tcp is closed", OPEN_GOSSIP],
   key: [
     "its gossip is encrypted with a key that this host does not have",
     "if it is a member, check that it reaches a manager; otherwise stop it, or close port 7946 to it",
@@ -123,14 +128,21 @@ function checksums({ peerProblems }: GossipFacts): Finding[] {
     );
 }
 
-function gossip({ fault, peerProblems }: GossipFacts): Finding[] {
+function gossip({ fault, peerProblems }: GossipFacts, found: MeshFacts | undefined): Finding[] {
   const fix = "check that this host reaches a manager, and that no other program uses port 7946";
   if (fault !== "") return [fail("gossip", `this host does not gossip: ${fault}`, fix)];
   const findings = peerProblems.flatMap(({ kind, host }) => {
+    // A host that answers nothing at all has a finding as a peer.
+    if (kind === "dead" && found?.peers.some(({ underlay, small }) => small && underlay === host)) {
+      const silence = "the host is reachable, but does not answer on port 7946";
+      return [warn(`gossip ${host}`, silence, `start its daemon, or ${OPEN_GOSSIP}`)];
+    }
     const known = GOSSIP_FIXES[kind];
     return known === undefined ? [] : [fail(`gossip ${host}`, known[0], known[1])];
   });
-  return findings.length > 0 ? findings : [ok("gossip", "works with all nodes")];
+  const hasDead = peerProblems.some(({ kind }) => kind === "dead");
+  const nodes = hasDead ? "the nodes that answer" : "all nodes";
+  return findings.length > 0 ? findings : [ok("gossip", `works with ${nodes}`)];
 }
 
 function encryption({ problem, silent }: EncryptionFacts, found: MeshFacts | undefined): Finding[] {

@@ -53,6 +53,7 @@ export interface ManagerFacts {
 export interface GossipFacts {
   /** Why the node does not take part in gossip; empty when it does. */
   readonly fault: string;
+  /** The daemon's kinds, and "dead" for a host on which no member answers. */
   readonly peerProblems: readonly { readonly kind: string; readonly host: string }[];
 }
 

@@ -16,7 +16,17 @@ const ANSWERS: Readonly<Record<string, unknown>> = {
     ManagerWarnings: [{ Problem: "many elections", Fix: "wait longer" }],
     RemoteManagers: [{ Addr: "192.168.99.100:2377" }],
   },
-  "/weft/gossip": { Fault: "", Ailments: [{ Kind: "udp", Addr: "192.168.99.101" }] },
+  "/weft/gossip": {
+    Fault: "",
+    Ailments: [{ Kind: "udp", Addr: "192.168.99.101" }],
+    Members: [
+      { Addr: "192.168.99.101:7946", State: "alive" },
+      // The host has joined again.
+      { Addr: "192.168.99.101:7946", State: "dead" },
+      { Addr: "[fd00::102]:7946", State: "dead" },
+      { Addr: "192.168.99.103:7946", State: "left" },
+    ],
+  },
   "/nodes": [
     { Spec: { Role: "manager" }, Description: { Hostname: "n1" }, Status: { State: "ready" } },
   ],
@@ -43,7 +53,10 @@ test("the daemon is found while the Docker Engine is stopped", async (context) =
     warnings: [{ problem: "many elections", fix: "wait longer" }],
     managers,
   });
-  const peerProblems = [{ kind: "udp", host: "192.168.99.101" }];
+  const peerProblems = [
+    { kind: "udp", host: "192.168.99.101" },
+    { kind: "dead", host: "fd00::102" },
+  ];
   assert.deepEqual(await readGossip(ask), { fault: "", peerProblems });
   assert.deepEqual(await readNodes(ask), [
     { hostname: "n1", state: "ready", message: "", isManager: true },

@@ -3,6 +3,7 @@
  * Docker Engine is stopped. Docker's version handshake (`/_ping`) needs the Engine and is left out.
  */
 
+import { hostOf } from "../../base/net/host-port.ts";
 import { decoder, flag, list, object, optionalText, text } from "../../shared/docker/fields.ts";
 import { decodeNodes } from "../../shared/docker/swarm-objects.ts";
 import type { GossipFacts, MemberFacts, NodeFacts } from "./facts.ts";
@@ -21,7 +22,11 @@ const decodeMember = decoder(
   }),
 );
 const decodeGossip = decoder(
-  object({ Fault: text, Ailments: list(object({ Kind: text, Addr: text })) }),
+  object({
+    Fault: text,
+    Ailments: list(object({ Kind: text, Addr: text })),
+    Members: list(object({ Addr: text, State: text })),
+  }),
 );
 
 export async function readMember(ask: AskDaemon): Promise<MemberFacts | undefined> {
@@ -42,10 +47,17 @@ export async function readMember(ask: AskDaemon): Promise<MemberFacts | undefine
 export async function readGossip(ask: AskDaemon): Promise<GossipFacts | undefined> {
   const answer = await answerOf(ask, "/weft/gossip");
   if (answer === undefined) return undefined;
-  const { Fault, Ailments } = decodeGossip(answer);
+  const { Fault, Ailments, Members } = decodeGossip(answer);
+  const hostsIn = (...states: readonly string[]) =>
+    new Set(Members.filter(({ State }) => states.includes(State)).map(({ Addr }) => hostOf(Addr)));
+  // A host that has joined again also has a dead member.
+  const dead = hostsIn("dead").difference(hostsIn("alive", "suspect"));
   return {
     fault: Fault,
-    peerProblems: Ailments.map(({ Kind, Addr }) => ({ kind: Kind, host: Addr })),
+    peerProblems: [
+      ...Ailments.map(({ Kind, Addr }) => ({ kind: Kind, host: Addr })),
+      ...Array.from(dead, (host) => ({ kind: "dead", host })),
+    ],
   };
 }
 

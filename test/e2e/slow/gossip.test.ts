@@ -55,7 +55,7 @@ describe("gossip between nodes", { skip }, () => {
 
   test("closed ports, damaged checksums and a wrong clock are reported for the right nodes, which stay up", async () => {
     const [spoiling, ailing] = [swarm.host(2), swarm.host(3)];
-    const gossip = /7946\/udp is closed between it and n1, n2, 7946\/tcp is open/;
+    const gossip = /7946\/udp is closed between it and n1, n2/;
     // The others receive its packets through the tunnel, but it does not receive theirs.
     const tunnel = /4789\/udp is closed from n1, n2 to it, and open the other way/;
     const clock = /its clock is 100 s ahead of the manager's/;
@@ -78,10 +78,7 @@ describe("gossip between nodes", { skip }, () => {
       weft(spoiling, "doctor"),
       weft(swarm.manager, "doctor"),
     ]);
-    assert.match(
-      ofAiling.stdout,
-      /gossip 192\.168\.99\.\d+ +7946\/tcp is open, 7946\/udp is closed/,
-    );
+    assert.match(ofAiling.stdout, /gossip 192\.168\.99\.\d+ +7946\/udp is closed/);
     assert.match(ofAiling.stdout, /its clock is -9\d s off this host's/);
     assert.match(ofSpoiling.stdout, /tunnel to 192\.168\.99\.100 .*wrong checksums/);
     assert.match(ofManager.stdout, clock);

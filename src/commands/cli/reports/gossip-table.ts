@@ -43,9 +43,9 @@ function lagOf({ Lag, Agrees }: GossipMemberAnswer): string {
 function problemText({ Kind, Addr, NodeID = "", Packets = 0 }: GossipProblemAnswer): string {
   switch (Kind) {
     case "udp":
-      return `7946/udp is closed between this host and ${Addr}, 7946/tcp is open`;
+      return `7946/udp is closed between this host and ${Addr}`;
     case "tcp":
-      return `7946/tcp is closed between this host and ${Addr}, 7946/udp is open`;
+      return `7946/tcp is closed between this host and ${Addr}`;
     case "key":
       return `${Addr} encrypts its gossip with a key that this node does not have: ${Packets} packets were dropped`;
     case "name":

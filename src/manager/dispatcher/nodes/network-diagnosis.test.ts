@@ -32,7 +32,7 @@ test("what nodes report is on the node that is to blame, in the log once, and go
   const { diagnosis, problemsOf, lines } = await setUp();
   diagnosis.setProblems("id1", [{ kind: "udp", peer: "id3" }]);
   diagnosis.setProblems("id2", [{ kind: "udp", peer: "id3" }]);
-  const found = ["7946/udp is closed between it and n1, n2, 7946/tcp is open"];
+  const found = ["7946/udp is closed between it and n1, n2"];
   assert.deepEqual(await problemsOf("id3"), found);
   assert.equal(await problemsOf("id1"), undefined);
   diagnosis.setProblems("id2", [{ kind: "udp", peer: "id3" }]);

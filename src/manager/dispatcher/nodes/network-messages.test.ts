@@ -34,7 +34,7 @@ test("the node whose packets most others do not receive is reported, with their 
     ],
   });
   assert.deepEqual(reported, {
-    id3: ["7946/udp is closed between it and n1, n2, 7946/tcp is open"],
+    id3: ["7946/udp is closed between it and n1, n2"],
   });
 });
 
@@ -101,9 +101,7 @@ test("each problem has its message", () => {
   const all = (kind: PeerProblem["kind"]) =>
     Object.fromEntries(NODES.slice(1).map(({ nodeID }) => [nodeID, [{ kind, peer: "id1" }]]));
   const of1 = (kind: PeerProblem["kind"]) => messages(all(kind), { nodes })["id1"];
-  assert.deepEqual(of1("tcp"), [
-    "7946/tcp is closed between it and n2, n3, n4 and 1 more, 7946/udp is open",
-  ]);
+  assert.deepEqual(of1("tcp"), ["7946/tcp is closed between it and n2, n3, n4 and 1 more"]);
   assert.deepEqual(of1("key"), [
     "its gossip and that of n2, n3, n4 and 1 more are sealed with different keys",
   ]);

@@ -36,8 +36,8 @@ const NAMES_MAX = 3;
 type PairKind = Exclude<PeerProblemKind, "silent" | "name" | "oneway" | "checksum">;
 
 const PAIR_TEXTS: Readonly<Record<PairKind, (others: string, port: number) => string>> = {
-  udp: (others) => `7946/udp is closed between it and ${others}, 7946/tcp is open`,
-  tcp: (others) => `7946/tcp is closed between it and ${others}, 7946/udp is open`,
+  udp: (others) => `7946/udp is closed between it and ${others}`,
+  tcp: (others) => `7946/tcp is closed between it and ${others}`,
   key: (others) => `its gossip and that of ${others} are sealed with different keys`,
   tunnel: (others, port) => `${port}/udp is closed between it and ${others}: no tunnel`,
   mtu: (others) =>
