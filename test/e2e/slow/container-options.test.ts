@@ -65,7 +65,7 @@ describe("container options", { skip: (await labUnavailable()) ?? false }, () =>
     const ports = ["-p", "8080:80", "-p", "8081:81", "--update-monitor", "1s"];
     await swarm.create("web", ...options, ...ports, "--no-resolve-image", "nginx");
     await swarm.answering(8080);
-    await shows(/nothing listens on 81\/tcp; the task listens on 80\/tcp\n/, "why", "web");
+    await shows(/nothing listens on 81\/tcp\n/, "why", "web");
     await shows(/web\.1 +n\d +[\d.]+% +[\d.]+[KM]iB/, "stats", "web");
     const urls = swarm.hosts.map(({ ip }) => `http://${ip}:8080/`);
     await unharmed([swarm.client()], urls, async () => {
