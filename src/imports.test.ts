@@ -24,6 +24,7 @@ const ORDERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ["allocator", "scheduler", "volumes", "ca", "etcd"],
     ["orchestrator", "dispatcher"],
     ["causes"],
+    ["rebalancer"],
   ],
   "src/node": [["datapath", "gossip", "keeper", "runtime"], ["agent"]],
   "src/node/datapath": [

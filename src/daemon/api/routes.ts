@@ -58,6 +58,12 @@ import { inspectGossip, postGossipKeyRotate } from "./weft/gossip.ts";
 import { inspectMesh } from "./weft/mesh.ts";
 import { getMetrics } from "./weft/metrics.ts";
 import { getOverview } from "./weft/overview.ts";
+import {
+  getRebalance,
+  getRebalancePlan,
+  postRebalance,
+  postRebalanceStop,
+} from "./weft/rebalance.ts";
 import { postReconnect } from "./weft/reconnect.ts";
 import { getStats } from "./weft/stats.ts";
 import { tracePacket } from "./weft/trace.ts";
@@ -224,6 +230,15 @@ export const API_ROUTES: readonly ApiRoute[] = [
     getStats,
     "measures the CPU and memory of all tasks, or with `service=NAME` of one service",
   ),
+  change(
+    "POST",
+    "/weft/rebalance",
+    postRebalance,
+    "starts to move the tasks of all services, or of the one in `service`, to emptier nodes",
+  ),
+  weft("GET", "/weft/rebalance/plan", getRebalancePlan, "lists the same moves, and makes none"),
+  weft("GET", "/weft/rebalance", getRebalance, "lists the latest rebalancing's moves and results"),
+  change("POST", "/weft/rebalance/stop", postRebalanceStop, "ends the rebalancing in progress"),
   needing("nothing", weft("GET", "/metrics", getMetrics, "this node's metrics for Prometheus")),
   needing(
     "role",

@@ -12,6 +12,7 @@ import { KeyRotation } from "../../manager/dispatcher/encryption/key-rotation.ts
 import { GossipKeys } from "../../manager/dispatcher/gossip-keys.ts";
 import type { ReplicatedStore } from "../../manager/etcd/replicated-store.ts";
 import { startControlLoops } from "../../manager/orchestrator/control-loops.ts";
+import { Rebalancer } from "../../manager/rebalancer/rebalancer.ts";
 import type { DriverStore } from "../../manager/store/driver-store.ts";
 import type { StoreKeys } from "../../manager/store/store-keys.ts";
 import { VolumeController } from "../../manager/volumes/volume-controller.ts";
@@ -49,6 +50,7 @@ export class LeaderRole implements Startable {
   readonly rootRotator: RootRotator;
   readonly lock: ClusterLock;
   readonly #components: LeaderComponents;
+  readonly #rebalancer: Rebalancer;
   readonly #volumes: VolumeController;
   #loops: Startable | undefined;
   /** Present while the store is in etcd. */
@@ -73,6 +75,7 @@ export class LeaderRole implements Startable {
     });
     this.tunnelKeys = new KeyRotation({ store, clock, log });
     this.rootRotator = new RootRotator({ store, clock, log });
+    this.#rebalancer = new Rebalancer({ store, clock, log });
     this.#volumes = new VolumeController({ store, clock, log, plugins: plugins ?? NO_PLUGINS });
     this.lock = new ClusterLock({
       ...components,
@@ -89,6 +92,7 @@ export class LeaderRole implements Startable {
     this.tunnelKeys.start();
     this.rootRotator.start();
     this.#volumes.start();
+    this.#rebalancer.start();
     // With several managers this waits for most of them, and the leader must not.
     if (this.#components.replicated() === undefined) await this.lock.apply();
     this.lock.start();
@@ -113,6 +117,7 @@ export class LeaderRole implements Startable {
     await stopAll([
       () => this.lock.stop(),
       () => this.stopMembers(),
+      () => this.#rebalancer.stop(),
       () => this.#volumes.stop(),
       () => this.rootRotator.stop(),
       () => this.tunnelKeys.stop(),

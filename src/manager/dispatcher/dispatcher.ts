@@ -5,6 +5,7 @@
  *     each node ──▶ NodeFrames ──▶ reports to the store, confirmed revisions to NodeUpdates
  *     no heartbeat, or the gossip's suspicion ──▶ NodeLiveness ──▶ the node's state in the store
  */
+
 import type { Clock } from "../../base/clock.ts";
 import { isTemporary } from "../../base/errors.ts";
 import type { NodeID } from "../../base/ids.ts";
@@ -28,6 +29,7 @@ import type {
 import type { PublishLogsRequest } from "../../shared/protocol/gen/weft_pb.ts";
 import { rootsOf } from "../ca/cluster-ca.ts";
 import { memberOf } from "../ca/node-ca.ts";
+import { isRebalancingProgress } from "../store/queries/rebalancing.ts";
 import type { Change, Store, StoreEvent } from "../store/store.ts";
 import { Attachments } from "./attachments.ts";
 import { KernelSurvey } from "./kernel-survey.ts";
@@ -292,6 +294,7 @@ export class Dispatcher implements Startable {
 
   #onEvent(event: StoreEvent): void {
     for (const change of event.changes) {
+      if (isRebalancingProgress(change)) continue;
       this.#updates.markChange(change);
       if (change.kind === "cluster") this.#onCluster(change);
       if (change.kind !== "node") continue;

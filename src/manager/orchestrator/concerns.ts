@@ -8,6 +8,7 @@ import {
 } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
 import { isOutOfService } from "../../shared/cluster/task-lifecycle.ts";
+import { begunMove } from "../store/queries/rebalancing.ts";
 import type { Change, Snapshot } from "../store/store.ts";
 import { isConnecting, isPrepared, isRefused } from "./drain-handover.ts";
 
@@ -30,8 +31,11 @@ export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonl
       const global = snapshot.list("service").filter(({ spec }) => isOnEveryNode(spec.mode));
       return [...here, ...global.map(({ id }) => id)];
     }
+    case "cluster": {
+      const clusters = change.action === "update" ? [change.old, change.object] : [];
+      return clusters.flatMap((cluster) => begunMove(cluster)?.serviceID ?? []);
+    }
     case "network":
-    case "cluster":
     case "secret":
     case "config":
     case "attachment":

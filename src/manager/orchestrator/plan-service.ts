@@ -11,6 +11,8 @@ import {
 import { HOLD_LABEL } from "../../shared/cluster/service-labels.ts";
 import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { weightOf } from "../store/batches.ts";
+import { findCluster } from "../store/queries/finders.ts";
+import { begunMove } from "../store/queries/rebalancing.ts";
 import type { Snapshot } from "../store/store.ts";
 import { annotateStep } from "./annotate.ts";
 import { deferStep, discardStep, mustWait } from "./deferral.ts";
@@ -23,6 +25,7 @@ import { promoteStep, restartStep } from "./restart.ts";
 import { retireStep } from "./retire.ts";
 import { Deadlines, type PlacementRules, type ServiceContext } from "./service-context.ts";
 import { isRunning, type Slot, slotKeyOf } from "./slots.ts";
+import { trialStep } from "./trial.ts";
 import { isDirty } from "./unavailable-tasks.ts";
 import { updateStep } from "./update.ts";
 
@@ -79,7 +82,8 @@ export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<S
     snapshot,
     isGlobal ? globalRules(context, covered) : replicatedRules(context),
   );
-  const waited = isGlobal ? covered : yield* failoverStep(context, covered, rules);
+  const { regular, onTrial } = trialStep(context, covered, begunMove(findCluster(snapshot)), rules);
+  const waited = isGlobal ? regular : yield* failoverStep(context, regular, rules);
   const restarted = yield* restartStep(context, waited, rules);
   yield;
   const counted = isGlobal ? restarted : yield* scaleStep(context, restarted);
@@ -96,8 +100,9 @@ export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<S
     ? heldBack(context, updated.tasks)
     : promoteStep(context, updated.tasks, rules);
   yield;
+  const deferred = deferStep(context, before, promoted);
   return {
-    tasks: changesBetween(before, deferStep(context, before, promoted)),
+    tasks: changesBetween(before, onTrial.length === 0 ? deferred : [...deferred, ...onTrial]),
     ...(updated.service === service ? {} : { service: updated.service }),
     ...(deadlines.nextMs === undefined ? {} : { nextMs: deadlines.nextMs }),
   };

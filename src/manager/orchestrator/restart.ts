@@ -296,10 +296,10 @@ function withoutAttempts(task: Task): Task {
 }
 
 /** The successor of a task that has to leave its node. This does not count as an attempt. */
-function moved(
+export function moved(
   context: ServiceContext,
   task: Task,
-  { slotOrNode }: Slot,
+  { slotOrNode }: Pick<Slot, "slotOrNode">,
   desiredState: "ready" | "running",
 ): Task {
   const notBefore = task.orchestration?.notBefore;

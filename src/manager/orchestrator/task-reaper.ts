@@ -12,6 +12,7 @@ import { CHANGES_PER_PASS, passBudget } from "../../base/time-budget.ts";
 import { isTerminal, type Task } from "../../shared/cluster/objects.ts";
 import { hasLeft, isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { findCluster } from "../store/queries/finders.ts";
+import { isRebalancingProgress } from "../store/queries/rebalancing.ts";
 import type { Change, Snapshot, Store, StoreEvent } from "../store/store.ts";
 import { filtered, type Slot, slotsOf } from "./slots.ts";
 import { isOfUpdateUnderWay } from "./update.ts";
@@ -58,6 +59,7 @@ export class TaskReaper implements Startable {
 
   #onEvent(event: StoreEvent): void {
     for (const change of event.changes) {
+      if (isRebalancingProgress(change)) continue;
       if (change.kind === "cluster") this.#markAll();
       else for (const serviceID of this.#servicesConcernedBy(change)) this.#dirty.add(serviceID);
     }

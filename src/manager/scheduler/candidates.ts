@@ -3,9 +3,9 @@
  * the fewest tasks of the service come first, then those with the fewest tasks in total. Nodes where the service keeps
  * failing come last.
  */
-import { attributeOf } from "../../shared/cluster/constraints.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
 import type { NodeInfo } from "./node-info.ts";
+import { compareLoads, spreadValuesOf } from "./ranking.ts";
 
 interface Candidate {
   readonly info: NodeInfo;
@@ -27,11 +27,9 @@ export class Candidates {
   /** `task` can be any of the tasks, since all have the same needs. */
   constructor(task: Task, { infos, accepts, isFailing }: CandidatesInit) {
     this.#accepts = accepts;
-    const preferences = task.spec.placement?.preferences ?? [];
-    const descriptors = preferences.map(({ spread }) => spread.spreadDescriptor);
     this.#root = new Branch(task.serviceID);
     infos.forEach((info, order) => {
-      const path = this.#pathOf(info, descriptors);
+      const path = this.#pathOf(spreadValuesOf(task.spec, info.node));
       for (const branch of path) branch.load += info.tasksOfService(task.serviceID);
       if (!accepts(info)) return;
       for (const branch of path) branch.size += 1;
@@ -54,13 +52,10 @@ export class Candidates {
     return task;
   }
 
-  /** The path of `spread` preferences to a leaf. A missing label is also a value. */
-  #pathOf({ node }: NodeInfo, descriptors: readonly string[]): readonly Branch[] {
+  /** The path of `spread` preferences to a leaf. */
+  #pathOf(values: readonly string[]): readonly Branch[] {
     const path = [this.#root];
-    for (const descriptor of descriptors) {
-      const value = attributeOf(descriptor, node) ?? "";
-      path.push(path.at(-1)?.child(value) as Branch);
-    }
+    for (const value of values) path.push(path.at(-1)?.child(value) as Branch);
     return path;
   }
 
@@ -144,9 +139,7 @@ class NodeHeap {
   #isBetter(at: number, than: number): boolean {
     const [a, b] = [this.#heap[at] as Candidate, this.#heap[than] as Candidate];
     if (a.isFailing !== b.isFailing) return b.isFailing;
-    const ofService =
-      a.info.tasksOfService(this.#serviceID) - b.info.tasksOfService(this.#serviceID);
-    return (ofService || a.info.tasks - b.info.tasks || a.order - b.order) < 0;
+    return (compareLoads(this.#serviceID, a.info, b.info) || a.order - b.order) < 0;
   }
 
   #swap(a: number, b: number): void {

@@ -46,9 +46,27 @@ export class NodeInfo {
   }
 
   add(task: Task): void {
+    addTask(this.#ownUsage(), task);
+  }
+
+  /** Undoes `add` for a task that is wanted and running. */
+  remove(task: Task): void {
+    const usage = this.#ownUsage();
+    const { nanoCPUs = 0, memoryBytes = 0 } = reservationsOf(task);
+    const { assignedGenericResources: assigned = [] } = task;
+    usage.cpus -= nanoCPUs;
+    usage.memory -= memoryBytes;
+    for (const one of assigned)
+      usage.generic = usage.generic.toSpliced(usage.generic.indexOf(one), 1);
+    for (const port of hostPortsOf(task)) usage.hostPorts.delete(hostPortKey(port));
+    usage.wanted -= 1;
+    usage.byService.set(task.serviceID, this.tasksOfService(task.serviceID) - 1);
+  }
+
+  #ownUsage(): OwnUsage {
     this.#own ??= copyOf(this.#usage);
     this.#usage = this.#own;
-    addTask(this.#own, task);
+    return this.#own;
   }
 
   /** Wanted tasks of all services. */

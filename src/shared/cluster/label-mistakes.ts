@@ -8,7 +8,7 @@ import { isWithinTypos, lettersOf } from "../../base/text/typos.ts";
 import { containerLabelMistakes, meantContainerLabel } from "./container-labels.ts";
 import type { Labels, ServiceSpec } from "./objects.ts";
 import { allowListMistakes, isPublishLabel } from "./publish-labels.ts";
-import { SERVICE_LABELS } from "./service-labels.ts";
+import { REBALANCE_LABEL, SERVICE_LABELS } from "./service-labels.ts";
 
 const BRAND = "weft";
 const PER_PORT = "[.PORT]";
@@ -17,7 +17,11 @@ const KEY_LENGTH_MAX = 100;
 /** A shorter name is one typo away from users' own words: `weft.hold` from `weft-old`. */
 const DISTINCT_LENGTH = 12;
 
-export function serviceLabelMistakes({ labels, taskTemplate }: ServiceSpec): readonly string[] {
+export function serviceLabelMistakes({
+  labels,
+  taskTemplate,
+  mode,
+}: ServiceSpec): readonly string[] {
   const misspelled = Object.keys(labels).flatMap((key) => {
     const meant = meantLabel(key) ?? key;
     return meant === key ? [] : `label ${shown(key)} has no effect: write ${meant}`;
@@ -28,10 +32,17 @@ export function serviceLabelMistakes({ labels, taskTemplate }: ServiceSpec): rea
   return [
     ...misspelled,
     ...allowListMistakes(labels),
+    ...rebalanceMistakes(labels, mode),
     ...misplacedServiceLabels("containers", misplaced),
     ...misplacedContainerLabels("services", labels),
     ...containerLabelMistakes(taskTemplate.containerSpec),
   ];
+}
+
+function rebalanceMistakes(labels: Labels, mode: ServiceSpec["mode"]): readonly string[] {
+  const isFixed = (mode.global ?? mode.globalJob ?? mode.replicatedJob) !== undefined;
+  if (!isFixed || labels[REBALANCE_LABEL] !== "auto") return [];
+  return [`label ${REBALANCE_LABEL}=auto has no effect on a global service or a job: remove it`];
 }
 
 /** Weft reads its labels only on services and their containers. */

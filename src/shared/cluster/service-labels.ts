@@ -39,6 +39,14 @@ export const HOLD_LABEL = "weft.hold";
 export type Hold = "true" | "prepared" | "false";
 const HOLDS: readonly Hold[] = ["true", "prepared", "false"];
 
+/**
+ * - `auto`: tasks move by themselves after a node has joined or returned.
+ * - `manual`: only `weft rebalance` moves them, as without the label.
+ * - `never`: that command leaves them too.
+ */
+export const REBALANCE_LABEL = "weft.rebalance";
+const REBALANCE_RULES = ["auto", "manual", "never"];
+
 /** Which API a task reaches at /var/run/docker.sock: "cluster", the default, or "engine". */
 export const DOCKER_SOCKET_LABEL = "weft.docker.socket";
 
@@ -73,6 +81,13 @@ export const SERVICE_LABELS: readonly ServiceLabel[] = [
     example: "5m",
     help: "how long a task's node must be away before the task is replaced on another node",
     default: "30s for tasks with a writable mount, else 0",
+  },
+  {
+    name: REBALANCE_LABEL,
+    value: REBALANCE_RULES.join("|"),
+    example: "auto",
+    help: "when running tasks move to emptier nodes: auto five minutes after a node joins or returns, manual only with `weft rebalance`",
+    default: "manual",
   },
   {
     name: "weft.publish.allow[.PORT]",
@@ -138,6 +153,8 @@ function valueProblem(key: string, value: string): string | undefined {
       return afterProblem(value);
     case HOLD_LABEL:
       return noneOf(HOLDS);
+    case REBALANCE_LABEL:
+      return noneOf(REBALANCE_RULES);
     case DOCKER_SOCKET_LABEL:
       return noneOf(["cluster", "engine"]);
     case DRAIN_IDLE_LABEL:

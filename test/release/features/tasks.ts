@@ -58,6 +58,14 @@ export const TASKS: Features = {
     assert.match(await cluster.n2.sh(`${IN_TASK} ps`), /dockerd/);
   },
 
+  async "a rebalancing moves a task to a node that is back"(cluster) {
+    const { n1 } = cluster;
+    await n1.sh("docker node update --availability drain n2");
+    await cluster.create("piled", `--replicas 2 ${SLEEP}`);
+    await n1.sh("docker node update --availability active n2");
+    assert.match(await n1.sh("weft rebalance piled"), /piled\.2 moved from n1 to n2/);
+  },
+
   async "a task reads a secret from a plugin"(cluster) {
     const { n1, n2 } = cluster;
     await installPlugin(n1, "secrets", ["docker.secretprovider/1.0"], SECRET_PLUGIN);

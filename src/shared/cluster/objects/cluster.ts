@@ -1,6 +1,7 @@
 /** The cluster's settings, root certificate and join tokens. */
 import type { ClusterID } from "../../../base/ids.ts";
 import type { Labels, ObjectMeta } from "./meta.ts";
+import type { Rebalancing } from "./rebalancing.ts";
 
 /** A server that signs nodes' certificates in place of the managers. */
 export interface ExternalCASpec {
@@ -67,4 +68,6 @@ export interface Cluster extends ObjectMeta {
     /** In milliseconds since 1970. */
     readonly changedAt: number;
   };
+  /** The latest rebalancing. It is no object of its own kind, because managers of 0.2.0 could not read one. */
+  readonly rebalancing?: Rebalancing;
 }

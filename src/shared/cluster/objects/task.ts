@@ -119,6 +119,8 @@ export interface Orchestration {
   readonly restartCount?: number;
   /** The series of failures directly before this task, and how long the last failed task lived. */
   readonly failures?: { readonly inRow: number; readonly lastLifeMs: number };
+  /** Set on a successor in a rebalancing. The task with this ID keeps the slot until this one has proved to work. */
+  readonly onTrialFor?: TaskID;
   /** When this replacement was first seen running. */
   readonly runningAt?: string;
   /** Set on an update's new task until it listens on these ports. Its node keeps it `starting` meanwhile. */

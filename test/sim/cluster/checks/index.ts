@@ -5,6 +5,7 @@ import { MANAGER_CHECKS } from "../managers/checks.ts";
 import type { Check } from "./check.ts";
 import { connections } from "./connections.ts";
 import { convergence } from "./convergence.ts";
+import { moves } from "./moves.ts";
 import { singleWriter } from "./single-writer.ts";
 import { uniqueness } from "./uniqueness.ts";
 
@@ -12,6 +13,7 @@ export const CHECKS: readonly ((cluster: Cluster) => Check)[] = [
   uniqueness,
   connections,
   singleWriter,
+  moves,
   ...MANAGER_CHECKS,
   convergence,
 ];

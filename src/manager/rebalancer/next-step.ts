@@ -1,0 +1,124 @@
+/** Decides whether a planned move begins, and when a begun one is over. Pure, except for new IDs. */
+import { newID, type TaskID } from "../../base/ids.ts";
+import {
+  isTerminal,
+  type Move,
+  type MoveResult,
+  type MovingTasks,
+  type Rebalancing,
+  type Task,
+} from "../../shared/cluster/objects.ts";
+import { isTaskDirty } from "../../shared/cluster/task-dirty.ts";
+import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { failureOf } from "../causes/task-failure.ts";
+import { nodeName } from "../causes/words.ts";
+import { isConnecting, isHopeless, PULL_MS_MAX } from "../orchestrator/drain-handover.ts";
+import { hasStopped, isRunning, isServing } from "../orchestrator/slots.ts";
+import { isOnTrial } from "../orchestrator/trial.ts";
+import { unavailability } from "../scheduler/filters.ts";
+import { nodeInfosOf } from "../scheduler/plan-schedule.ts";
+import type { Snapshot } from "../store/store.ts";
+import { ServiceSpread } from "./service-spread.ts";
+import { movableTaskOf, whyServiceStays } from "./staying.ts";
+
+/** A move fails if its successor is not ready after this time. The pull of its image has its own limit. */
+export const START_MS_MAX = 300_000;
+
+const STOPPED = skipped("the rebalancing was stopped");
+const REMOVED = skipped("the service was removed");
+const CHANGED = skipped("the task has changed since the plan");
+
+export type Step =
+  | MoveResult
+  | { readonly kind: "begin"; readonly moving: MovingTasks }
+  /** Without an event, the move may be over after `forMs`. */
+  | { readonly kind: "wait"; readonly forMs?: number };
+
+/** The step for the first move without a result. `waitedMs` is the time that its successor has been in one state. */
+export function nextStep(snapshot: Snapshot, rebalancing: Rebalancing, waitedMs: number): Step {
+  const { moves, results, moving } = rebalancing;
+  const move = moves[results.length] as Move;
+  if (moving === undefined) return beginning(snapshot, rebalancing, move);
+  const successor = snapshot.get("task", moving.successorID);
+  const old = snapshot.get("task", moving.taskID);
+  const nodes = new Map(snapshot.list("node").map((node) => [node.id as string, node]));
+  if (successor !== undefined && !isOnTrial(successor) && isWanted(successor)) {
+    // The orchestrator has given it the slot. The next move may need the old task's resources.
+    const isGone = old === undefined || hasStopped(old, nodes) || rebalancing.isStopped === true;
+    if (isRunning(successor)) return isGone ? { kind: "moved" } : { kind: "wait" };
+    return CHANGED;
+  }
+  const obstacle = obstacleOf(snapshot, rebalancing, move);
+  if (obstacle !== undefined) return obstacle;
+  const service = snapshot.get("service", move.serviceID);
+  if (service === undefined || old === undefined || !isWanted(old)) return CHANGED;
+  if (isTaskDirty(service, successor ?? old, nodes.get(old.nodeID ?? ""))) return CHANGED;
+  if (successor === undefined ? !isServing(old, nodes) : !isWanted(successor)) return CHANGED;
+  if (successor !== undefined && isHopeless({ nodes }, successor)) {
+    return failed(successor.status.err ?? "the new task has no address");
+  }
+  return trialResult(successor, waitedMs);
+}
+
+function beginning(snapshot: Snapshot, rebalancing: Rebalancing, move: Move): Step {
+  const obstacle = obstacleOf(snapshot, rebalancing, move) ?? earlierFailure(rebalancing, move);
+  if (obstacle !== undefined) return obstacle;
+  // After a restart, the manager knows the nodes' states only when they have connected.
+  const ends = [move.from, move.to].flatMap((id) => snapshot.get("node", id) ?? []);
+  if (ends.some(isConnecting)) return { kind: "wait" };
+  const service = snapshot.get("service", move.serviceID);
+  const slot = snapshot.tasksOfService(move.serviceID).filter((task) => task.slot === move.slot);
+  const task = service && movableTaskOf(snapshot, service, slot);
+  if (service === undefined || task?.nodeID !== move.from) return CHANGED;
+  const infos = nodeInfosOf(snapshot, []);
+  const spread = new ServiceSpread(snapshot, infos, service, task);
+  const targets = [infos.get(move.to) ?? []].flat();
+  if (spread.improvement(task, targets) === undefined) {
+    return skipped(spread.refusal(task, targets) ?? "the move would not improve the spread");
+  }
+  return { kind: "begin", moving: { taskID: task.id, successorID: newID<TaskID>() } };
+}
+
+/** What ends a move before its successor has the slot. */
+function obstacleOf(
+  snapshot: Snapshot,
+  { isStopped }: Rebalancing,
+  { serviceID, to }: Move,
+): MoveResult | undefined {
+  if (isStopped === true) return STOPPED;
+  const service = snapshot.get("service", serviceID);
+  if (service === undefined) return REMOVED;
+  const reason = whyServiceStays(service);
+  if (reason !== undefined) return skipped(`the service stays: ${reason}`);
+  const node = snapshot.get("node", to);
+  if (node === undefined) return skipped("the node was removed");
+  const isUsable = unavailability(node) === undefined || isConnecting(node);
+  return isUsable ? undefined : skipped(`node ${nodeName(node)} takes no tasks`);
+}
+
+/** A service is tried only once on a node where it fails. */
+function earlierFailure({ moves, results }: Rebalancing, move: Move): MoveResult | undefined {
+  const hasFailed = results.some(
+    ({ kind }, at) =>
+      kind === "failed" && moves[at]?.serviceID === move.serviceID && moves[at].to === move.to,
+  );
+  return hasFailed ? skipped("another task of the service has failed on that node") : undefined;
+}
+
+function trialResult(successor: Task | undefined, waitedMs: number): Step {
+  const { state = "new", unhealthy = false } = successor?.status ?? {};
+  if (successor !== undefined && isTerminal(state)) return failed(failureOf(successor).problem);
+  if (unhealthy) return failed("the new task fails its health check");
+  if (state === "running") return { kind: "wait" };
+  const limitMs = state === "preparing" ? PULL_MS_MAX : START_MS_MAX;
+  if (waitedMs < limitMs) return { kind: "wait", forMs: limitMs - waitedMs };
+  return failed(`the new task was still ${state} after ${limitMs / 60_000} minutes`);
+}
+
+function skipped(reason: string): MoveResult {
+  return { kind: "skipped", reason };
+}
+
+function failed(reason: string): MoveResult {
+  return { kind: "failed", reason };
+}
