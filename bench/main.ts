@@ -1,4 +1,5 @@
 /** `npm run bench`: runs the selected parts and prints their tables. */
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { messageOf } from "../src/base/errors.ts";
 import { drawPaths } from "./chart.ts";
@@ -7,6 +8,7 @@ import { startCPUMeter } from "./cpu.ts";
 import { benchDrains } from "./drains/drains.ts";
 import { benchFailures } from "./failures/failures.ts";
 import { benchGrowth } from "./growth/growth.ts";
+import { benchImages } from "./images/images.ts";
 import { benchLists } from "./lists/lists.ts";
 import { busyShare, describeMachine } from "./machine.ts";
 import { benchManagers } from "./managers/managers.ts";
@@ -61,6 +63,7 @@ async function measure(options: Options): Promise<Report> {
   const starts = has("starts") ? await benchStarts(options, progress) : undefined;
   const deploys = has("deploys") ? await benchDeploys(options, progress) : undefined;
   const updates = has("updates") ? await benchUpdates(options, progress) : undefined;
+  const images = has("images") ? await benchImages(options, progress) : undefined;
   const drains = has("drains") ? await benchDrains(options, progress) : undefined;
   const failures = has("failures") ? await benchFailures(options, progress) : undefined;
   const lists = has("lists") ? await benchLists(options, progress) : undefined;
@@ -82,6 +85,7 @@ async function measure(options: Options): Promise<Report> {
     ...(starts === undefined ? {} : { starts }),
     ...(deploys === undefined ? {} : { deploys }),
     ...(updates === undefined ? {} : { updates }),
+    ...(images === undefined ? {} : { images }),
     ...(drains === undefined ? {} : { drains }),
     ...(failures === undefined ? {} : { failures }),
     ...(lists === undefined ? {} : { lists }),

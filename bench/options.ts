@@ -11,6 +11,7 @@ export const PARTS = [
   "starts",
   "deploys",
   "updates",
+  "images",
   "drains",
   "failures",
   "lists",
@@ -43,6 +44,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
   starts    CPU time for a task's start on two Docker Engines, compared with Docker Swarm
   deploys   100 services at once on two Docker Engines, compared with Docker Swarm
   updates   replacing a service's tasks, compared with Docker Swarm
+  images    an image of 500 MB to one and to three nodes, compared with docker save | docker load
   drains    requests that an update loses, by protocol and server, compared with a stop signal at once
   failures  hosts that crash or lose their network, compared with Docker Swarm
   lists     docker service ls and ps in a large cluster

@@ -8,6 +8,8 @@ import type { FailuresReport } from "./failures/failures.ts";
 import { renderFailures } from "./failures/table.ts";
 import type { GrowthReport } from "./growth/growth.ts";
 import { renderGrowth } from "./growth/table.ts";
+import type { ImagesReport } from "./images/images.ts";
+import { renderImages } from "./images/table.ts";
 import type { ListsReport } from "./lists/lists.ts";
 import { renderLists } from "./lists/table.ts";
 import type { MachineReport } from "./machine.ts";
@@ -44,6 +46,7 @@ export interface Report {
   readonly starts?: StartsReport;
   readonly deploys?: DeploysReport;
   readonly updates?: UpdatesReport;
+  readonly images?: ImagesReport;
   readonly drains?: DrainsReport;
   readonly failures?: FailuresReport;
   readonly lists?: ListsReport;
@@ -69,6 +72,7 @@ export function renderParts(report: Report, isShort = false): ReadonlyMap<Part, 
     starts: report.starts && renderStarts(report.starts),
     deploys: report.deploys && renderDeploys(report.deploys),
     updates: report.updates && renderUpdates(report.updates),
+    images: report.images && renderImages(report.images),
     drains: report.drains && renderDrains(report.drains, isShort),
     failures: report.failures && renderFailures(report.failures),
     lists: report.lists && renderLists(report.lists),

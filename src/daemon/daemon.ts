@@ -150,6 +150,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
   const node = new WeftNode(
     {
       runtime,
+      imageStore: runtime.imageStore,
       keeper,
       ensureKeeper: async () => void (await ensureKeeper(keeperOptions)),
       datapath: kernel.datapath,

@@ -67,6 +67,7 @@ Further differences:
 | the name of a service without tasks | does not resolve | resolves to its virtual IP |
 | \`{{.Node.Hostname}}\` in the template of a config | is empty (Engine 26) | is the node's name |
 | \`docker service update --publish-add\` of a further port | replaces the tasks | keeps them, so there is no update status |
+| an image that is on the manager and in no registry | each node needs its own | [is pinned, and copied to the nodes](CONTAINERS.md#images-without-a-registry) |
 | a task with a writable mount ends, or its node is down | its successor starts on any node | it [stays with its data](SERVICES.md#when-a-node-is-away) |
 | \`--ip-range\` of an IPv6 subnet | is kept | is ignored, because [the IPv4 address decides](NETWORKS.md#create-and-use-a-network) |
 

@@ -32,6 +32,7 @@ import {
 } from "./payloads/payloads.ts";
 import type { Prerequisite } from "./request/backend.ts";
 import type { ApiRoute, Handler } from "./request/call.ts";
+import { attachImage } from "./services/image-pins.ts";
 import { serviceLogs, taskLogs } from "./services/service-logs.ts";
 import {
   deleteService,
@@ -182,14 +183,21 @@ export const API_ROUTES: readonly ApiRoute[] = [
     listServices,
     "lists services. `status=true` adds the number of running tasks",
   ),
-  change("POST", "/services/create", postService, "creates a service"),
+  withImage(change("POST", "/services/create", postService, "creates a service")),
   weft(
     "GET",
     "/services/:id",
     inspectService,
     "describes a service. `insertDefaults=true` adds the defaults",
   ),
-  change("POST", "/services/:id/update", postServiceUpdate, "changes a service, or rolls it back"),
+  withImage(
+    change(
+      "POST",
+      "/services/:id/update",
+      postServiceUpdate,
+      "changes a service, or rolls it back",
+    ),
+  ),
   change("DELETE", "/services/:id", deleteService, "removes a service"),
   weft(
     "GET",
@@ -353,6 +361,10 @@ function change(method: ApiRoute["method"], path: string, handle: Handler, does:
 
 function merged(method: ApiRoute["method"], path: string, handle: Handler, does: string): ApiRoute {
   return { method, path, owner: "merged", needs: "role", does, handle };
+}
+
+function withImage(route: ApiRoute): ApiRoute {
+  return { ...route, prepare: attachImage };
 }
 
 function needing(needs: Prerequisite, route: ApiRoute): ApiRoute {

@@ -12,11 +12,13 @@ import type { Meters } from "../../base/metrics/meters.ts";
 import { gauge, type MetricFamily } from "../../base/metrics/metrics.ts";
 import { elsewhere, hostOf } from "../../base/net/host-port.ts";
 import type { Random } from "../../base/random.ts";
+import { connectToManager } from "../../manager/etcd/manager-link.ts";
 import { Agent } from "../../node/agent/agent.ts";
 import type { NodeAttachments } from "../../node/agent/attachments.ts";
 import { gossipFamilies } from "../../node/agent/gossip/gossip-metrics.ts";
 import { GOSSIP_KEYS_FILE, GossipKeysFile } from "../../node/agent/gossip/keys-file.ts";
 import { NodeGossip } from "../../node/agent/gossip/node-gossip.ts";
+import { NodeImages } from "../../node/agent/images/node-images.ts";
 import type { ZoneInit } from "../../node/agent/mesh/answered-names.ts";
 import {
   AgentSession,
@@ -27,6 +29,7 @@ import { SECRETS_DIRECTORY } from "../../node/agent/tasks/task-files.ts";
 import { PeerDiagnosis } from "../../node/agent/tunnel/peer-diagnosis.ts";
 import type { Datapath, NodeNAT } from "../../node/datapath/index.ts";
 import type { KeeperClient } from "../../node/keeper/protocol.ts";
+import type { ImageStore } from "../../node/runtime/image-store.ts";
 import type { Runtime } from "../../node/runtime/runtime.ts";
 import { CertificateRenewer } from "../../shared/certificates/certificate-renewer.ts";
 import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
@@ -36,6 +39,7 @@ import type { OwnKernel } from "../../shared/mesh/own-kernel.ts";
 import type { EncryptionReport } from "../../shared/mesh/tunnel-peers.ts";
 import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type { TaskAccess } from "../../shared/protocol/assignment.ts";
+import { IMAGE_PROTOCOL } from "../../shared/protocol/image-transfer.ts";
 import type { NetworkPeer } from "../api/request/backend.ts";
 import { certificateFamilies } from "../certificate-metrics.ts";
 import { rememberedManagers } from "./node-state.ts";
@@ -48,6 +52,8 @@ const RETURN_MS = 2;
 
 export interface MemberComponents {
   readonly runtime: Runtime;
+  /** Absent in tests. */
+  readonly imageStore?: ImageStore;
   readonly keeper: KeeperClient;
   /** Starts a keeper if none answers. */
   readonly ensureKeeper: () => Promise<void>;
@@ -96,6 +102,7 @@ export class MemberRole implements Startable {
   readonly #components: MemberComponents;
   readonly #init: MemberInit;
   readonly #agent: Agent;
+  readonly #images: NodeImages | undefined;
   readonly #gossip: NodeGossip;
   readonly #gossipKeys: GossipKeysFile;
   readonly #diagnosis: PeerDiagnosis;
@@ -130,8 +137,10 @@ export class MemberRole implements Startable {
       onProblems: (problems) => this.#session?.reportPeerProblems(problems),
       onTunnel: (isFaulty) => this.#agent.setTunnelFault(isFaulty),
     });
+    const { imageStore: store } = components;
+    this.#images = store && new NodeImages({ store, clock, log: log.child("images") });
     this.#agent = new Agent(
-      { ...components, gossip: this.#gossip },
+      { ...components, gossip: this.#gossip, images: this.#images },
       {
         nodeID,
         hostname: hostname(),
@@ -167,6 +176,7 @@ export class MemberRole implements Startable {
         {
           certificates: this.#init.certificates,
           handler: this.#agent,
+          images: this.#images,
           access: serveTask && {
             containerOf: (taskID) => this.#agent.containerOf(taskID),
             serve: serveTask,
@@ -201,7 +211,10 @@ export class MemberRole implements Startable {
           },
           reconnectSpreadMs: () => this.#gossip.memberCount * RETURN_MS,
           undecryptableHosts: () => this.#gossip.undecryptableHosts(),
-          onConnected: (isConnected) => {
+          onConnected: (isConnected, addr) => {
+            const connect = () =>
+              connectToManager({ addr }, IMAGE_PROTOCOL, this.#init.certificates);
+            this.#images?.setLeader(isConnected ? connect : undefined);
             this.#gossip.setConnected(isConnected);
             if (!isConnected) return;
             this.#firstSession.resolve();
@@ -264,6 +277,7 @@ export class MemberRole implements Startable {
     this.#firstSession.resolve();
     await stopAll([
       () => this.#session?.stop(),
+      () => this.#images?.stop(),
       () => this.#diagnosis.stop(),
       () => this.#gossip.stop(),
       () => this.#renewer.stop(),
@@ -361,6 +375,7 @@ export class MemberRole implements Startable {
     await this.#session?.leave();
     await this.#gossipKeys.forget();
     await this.#agent.clear();
+    await this.#images?.clear();
     await this.stop();
     await this.#components.datapath.reset();
     // A keeper that died meanwhile would return with the ports of its state file.

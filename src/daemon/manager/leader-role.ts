@@ -2,6 +2,7 @@
  * The work of the leading manager: the control loops, the dispatcher, the rotation of keys and roots, the encryption of
  * the store, and the members of etcd.
  */
+
 import type { Clock } from "../../base/clock.ts";
 import { defined } from "../../base/data/defined.ts";
 import { type Startable, stopAll } from "../../base/lifecycle.ts";
@@ -17,6 +18,7 @@ import type { DriverStore } from "../../manager/store/driver-store.ts";
 import type { StoreKeys } from "../../manager/store/store-keys.ts";
 import { VolumeController } from "../../manager/volumes/volume-controller.ts";
 import { NO_PLUGINS, type Plugins } from "../../shared/plugins/plugins.ts";
+import type { ImageSource } from "../../shared/protocol/image-transfer.ts";
 import { readHostRoutes } from "../host/host-routes.ts";
 import { ClusterLock } from "./cluster-lock.ts";
 import { ManagerMembers } from "./manager-members.ts";
@@ -38,6 +40,7 @@ export interface LeaderComponents {
   readonly onAlone: () => void;
   /** Docker's plugins of this host. */
   readonly plugins?: Plugins | undefined;
+  readonly imageStore?: ImageSource | undefined;
   /** IDs of the tasks that a node has announced as gone in the gossip. */
   readonly goneTasks?: ((nodeID: string) => readonly string[]) | undefined;
 }
@@ -57,14 +60,14 @@ export class LeaderRole implements Startable {
   #members: ManagerMembers | undefined;
 
   constructor(components: LeaderComponents) {
-    const { store, clock, log, nodeID, plugins, others, goneTasks } = components;
+    const { store, clock, log, nodeID, plugins, others, goneTasks, imageStore } = components;
     this.#components = components;
     this.dispatcher = new Dispatcher({
       store,
       clock,
       log,
       nodeID,
-      ...defined({ plugins, goneTasks }),
+      ...defined({ plugins, goneTasks, imageStore }),
       onGone: () => this.gossipKeys.shutOut(),
     });
     this.gossipKeys = new GossipKeys({

@@ -62,6 +62,8 @@ export class ManagerPort implements Startable {
       store,
       isMember,
       onApiConnection,
+      onImageConnection: (socket, nodeID) =>
+        leader()?.dispatcher.images?.accept(socket, nodeID) ?? false,
     });
     this.#server = new ManagerServer(
       {

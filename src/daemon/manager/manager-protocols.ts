@@ -10,6 +10,7 @@ import {
   VIEW_PROTOCOL,
 } from "../../manager/etcd/manager-link.ts";
 import { identityOfSubject, type NodeIdentity } from "../../shared/certificates/identity.ts";
+import { IMAGE_PROTOCOL } from "../../shared/protocol/image-transfer.ts";
 import { answerCall, type CallHandlers } from "./manager-calls.ts";
 import type { ManagerStore } from "./manager-store.ts";
 
@@ -18,6 +19,8 @@ export interface ManagerProtocolsInit {
   readonly handlers: CallHandlers;
   readonly isManager: (identity: NodeIdentity) => boolean;
   readonly isMember: (identity: NodeIdentity) => boolean;
+  /** Takes a connection for the copy of an image. False refuses it. */
+  readonly onImageConnection: (connection: TLSSocket, nodeID: string) => boolean;
   /** Called with a connection on which another node forwards its clients' requests. */
   readonly onApiConnection?:
     | ((connection: TLSSocket, from: "manager" | "member") => void)
@@ -50,6 +53,8 @@ export function managerProtocols(init: ManagerProtocolsInit): ManagerProtocols {
         role === "manager" && (store.replicated?.accept(socket, nodeID) ?? false),
       [API_PROTOCOL]: (socket, identity) => relay(socket, "manager", isManager(identity)),
       [VIEW_PROTOCOL]: (socket, identity) => relay(socket, "member", isMember(identity)),
+      [IMAGE_PROTOCOL]: (socket, identity) =>
+        isMember(identity) && init.onImageConnection(socket, identity.nodeID),
       // A node that was demoted or removed while it was away may also call.
       [CALL_PROTOCOL]: (socket, { role }) => role === "manager" && calls.emit("connection", socket),
     },

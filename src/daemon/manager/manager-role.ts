@@ -23,6 +23,7 @@ import type { StoreKeys } from "../../manager/store/store-keys.ts";
 import type { ManagerWarning } from "../../shared/cluster/manager-warning.ts";
 import { NO_LEADER_MESSAGE } from "../../shared/cluster/not-leader.ts";
 import { NO_PLUGINS, type Plugins } from "../../shared/plugins/plugins.ts";
+import type { ImageSource } from "../../shared/protocol/image-transfer.ts";
 import type { ManagerBackend, Outdated, Prerequisite } from "../api/request/backend.ts";
 import { CertificateCheck } from "./certificate-check.ts";
 import { clusterFamilies } from "./cluster-metrics.ts";
@@ -57,6 +58,8 @@ export interface ManagerComponents {
   readonly meters?: Meters;
   /** Docker's plugins of this host. Absent in tests. */
   readonly plugins?: Plugins;
+  /** The images of this host's Engine. Absent in tests. */
+  readonly imageStore?: ImageSource;
 }
 
 export interface ManagerInit extends ManagerStoreInit {

@@ -1,4 +1,5 @@
 /** The error of a task in Docker's API: Docker's own text, then the causes that concern the task. */
+
 import { onceForEach } from "../../base/data/memo.ts";
 import { shortList } from "../../base/text/short-list.ts";
 import { isTerminal, type Service, type Task } from "../../shared/cluster/objects.ts";
@@ -7,6 +8,7 @@ import { hasFailed } from "../orchestrator/restart-counts.ts";
 import type { Snapshot } from "../store/store.ts";
 import type { Cause } from "./cause.ts";
 import { diagnoser } from "./diagnosis.ts";
+import { copyProgress, copyRefusal } from "./image-copies.ts";
 import { type Failure, failureOf } from "./task-failure.ts";
 
 /** Docker's texts contain colons and semicolons themselves. */
@@ -28,7 +30,8 @@ export function taskErrors(snapshot: Snapshot, nowMs: number): (task: Task) => s
       .map(({ cause }) => cause);
     const { err } = task.status;
     const added = [...pastFailure(task), ...present].map(textOf).filter((text) => text !== err);
-    const texts = err === undefined ? added : [err, ...added];
+    const aboutImage = copyProgress(task) ?? copyRefusal(snapshot, task);
+    const texts = [err, aboutImage, ...added].filter((text) => text !== undefined);
     return texts.length === 0 ? undefined : shortList(texts, SEPARATOR, SHOWN_MAX + 1);
   };
 }

@@ -7,7 +7,7 @@ export type Failure = Pick<Cause, "kind" | "problem" | "fix" | "output">;
 
 const MISSING_FIXES: Readonly<Record<MissingKind, string>> = {
   image:
-    "Check the image's name and tag. Push it to a registry that all nodes reach, and use --with-registry-auth if it is private.",
+    "Check the image's name and tag. Build it on a manager and deploy it there, or push it to a registry. Use --with-registry-auth if it is private.",
   mount: "Create the mount's source on each node that may run the task, or correct its path.",
   command: "Correct the command or the entrypoint. It must exist in the image and be executable.",
   device:

@@ -27,11 +27,13 @@ import type {
   TaskLogMessage,
 } from "../../shared/protocol/assignment.ts";
 import type { PublishLogsRequest } from "../../shared/protocol/gen/weft_pb.ts";
+import type { ImageSource } from "../../shared/protocol/image-transfer.ts";
 import { rootsOf } from "../ca/cluster-ca.ts";
 import { memberOf } from "../ca/node-ca.ts";
 import { isRebalancingProgress } from "../store/queries/rebalancing.ts";
 import type { Change, Store, StoreEvent } from "../store/store.ts";
 import { Attachments } from "./attachments.ts";
+import { ImageBroker } from "./images/image-broker.ts";
 import { KernelSurvey } from "./kernel-survey.ts";
 import { KeySpread } from "./key-spread.ts";
 import { LogBroker } from "./log-broker.ts";
@@ -60,6 +62,8 @@ export interface DispatcherComponents {
   readonly probe?: EndpointProbe;
   /** Docker's plugins of this host. */
   readonly plugins?: Plugins;
+  /** The images of this host's Engine. Without it, nodes copy no images. */
+  readonly imageStore?: ImageSource;
   /** A node has left the cluster. It knows the gossip's keys, so they must change. */
   readonly onGone?: () => void;
   /** IDs of the tasks that a node has announced as gone in the gossip. */
@@ -67,6 +71,7 @@ export interface DispatcherComponents {
 }
 
 export class Dispatcher implements Startable {
+  readonly images: ImageBroker | undefined;
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #log: Logger;
@@ -104,6 +109,8 @@ export class Dispatcher implements Startable {
     this.#logs = new LogBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });
     this.#relays = new RelayBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });
     this.#usage = new UsageSurvey(clock);
+    const { imageStore: source, nodeID: ownID } = components;
+    this.images = source && new ImageBroker({ store, clock, log, sessions, source, nodeID: ownID });
     this.#liveness = new NodeLiveness({
       clock,
       probe,
@@ -156,6 +163,7 @@ export class Dispatcher implements Startable {
       logs: this.#logs,
       relays: this.#relays,
       usage: this.#usage,
+      images: this.images,
       keys: this.#keys,
       onGone: components.onGone ?? (() => {}),
     });
@@ -191,6 +199,7 @@ export class Dispatcher implements Startable {
     this.#unsubscribe?.();
     this.#liveness.stop();
     this.#relays.stop();
+    this.images?.stop();
     for (const session of this.#sessions.values()) session.end();
     this.#sessions.clear();
     await this.#updates.stop();
@@ -297,6 +306,7 @@ export class Dispatcher implements Startable {
       if (isRebalancingProgress(change)) continue;
       this.#updates.markChange(change);
       if (change.kind === "cluster") this.#onCluster(change);
+      if (change.kind === "service") this.images?.holders.markDirty();
       if (change.kind !== "node") continue;
       const { object } = change;
       this.#updates.markNode(object.id);

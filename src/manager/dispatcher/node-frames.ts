@@ -2,6 +2,7 @@
  * The managers' end of the nodes' streams: opens and closes sessions, and handles each frame that a node sends. It is the only
  * writer of the table of sessions.
  */
+
 import { type Clock, within } from "../../base/clock.ts";
 import {
   ConflictError,
@@ -27,6 +28,7 @@ import { memberOf } from "../ca/node-ca.ts";
 import { nodeAddressesOf } from "../store/queries/underlay.ts";
 import type { Store } from "../store/store.ts";
 import type { Attachments } from "./attachments.ts";
+import type { ImageBroker } from "./images/image-broker.ts";
 import type { KernelSurvey } from "./kernel-survey.ts";
 import type { KeySpread } from "./key-spread.ts";
 import type { LogBroker } from "./log-broker.ts";
@@ -78,6 +80,7 @@ export interface NodeFramesComponents {
   readonly logs: LogBroker;
   readonly relays: RelayBroker;
   readonly usage: UsageSurvey;
+  readonly images: ImageBroker | undefined;
   readonly keys: KeySpread;
   /** A node has left the cluster, or was removed. */
   readonly onGone: () => void;
@@ -165,6 +168,9 @@ export class NodeFrames {
       case "usage":
         this.#components.usage.onAnswer(session.nodeID, kind.value);
         break;
+      case "heldImages":
+        this.#components.images?.holders.onAnswer(session, kind.value);
+        break;
       case "gossipKeysInstalled":
         keys.onInstalled(session, kind.value.generation);
         break;
@@ -221,6 +227,7 @@ export class NodeFrames {
     session.welcome(node.spec.role, managersIn(snapshot), heartbeats.answer(node.id));
     session.setTrust(trustIn(snapshot));
     keys.sendTo(session);
+    this.#components.images?.holders.markDirty();
     updates.markNode(node.id);
     updates.markSession(node.id);
     log.info("session open", { nodeID: node.id, addr: addresses.addr, version });
@@ -373,6 +380,7 @@ export class NodeFrames {
     diagnosis.closed(session.nodeID);
     attachments.forgetQuestions(session.nodeID);
     logs.sessionClosed(session.nodeID);
+    this.#components.images?.sessionClosed(session.nodeID);
     this.#components.relays.sessionClosed(session.nodeID);
     // Nothing waits for this node's confirmation any more.
     updates.markDirty();

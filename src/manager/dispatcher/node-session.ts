@@ -23,6 +23,7 @@ import {
   type ManagerFrame,
   ManagerFrameSchema,
 } from "../../shared/protocol/gen/weft_pb.ts";
+import type { KeptImage } from "../../shared/protocol/image-transfer.ts";
 import { toGrpcError } from "../../shared/protocol/rpc.ts";
 import { encodeNetwork, encodeSubscription } from "../../shared/protocol/wire/objects.ts";
 import { encodeTunnelKeys } from "../../shared/protocol/wire/tunnel-keys.ts";
@@ -202,6 +203,14 @@ export class NodeSession {
 
   endRelay(relayId: string): void {
     this.#send({ case: "endRelay", value: { relayId } });
+  }
+
+  keepImages(question: number, images: readonly KeptImage[]): void {
+    this.#send({ case: "keepImages", value: { question, images: [...images] } });
+  }
+
+  askImage(transferId: string, imageId: string): void {
+    this.#send({ case: "askImage", value: { transferId, imageId } });
   }
 
   askUsage(question: number): void {

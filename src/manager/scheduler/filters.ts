@@ -1,6 +1,7 @@
 /** The rules for whether a node can take a task, each with Docker's text for refused tasks. */
 
 import { InvalidParameterError } from "../../base/errors.ts";
+import { architectureOf } from "../../shared/cluster/architecture.ts";
 import {
   type Constraint,
   nodeMatches,
@@ -267,14 +268,11 @@ function parseOrNone(expressions: readonly string[]): readonly Constraint[] | un
 type Platform = NonNullable<Placement["platforms"]>[number];
 
 /** Image manifests and kernels use different names for the same processor. */
-const ARCHITECTURES: Readonly<Record<string, string>> = { x86_64: "amd64", aarch64: "arm64" };
-
 function runsOn({ architecture = "", os = "" }: Platform, { description }: Node): boolean {
   if (description === undefined) return false;
-  const normal = (name: string) => ARCHITECTURES[name] ?? name;
   const actual = description.platform;
   return (
-    (architecture === "" || normal(architecture) === normal(actual.architecture)) &&
+    (architecture === "" || architectureOf(architecture) === architectureOf(actual.architecture)) &&
     (os === "" || os === actual.os)
   );
 }

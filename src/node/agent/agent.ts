@@ -45,6 +45,7 @@ import { NetworkSweeper } from "./engine-networks.ts";
 import { type FactReader, type FactsOf, FactTable, type Writers } from "./facts.ts";
 import type { AgentGossip } from "./gossip/agent-gossip.ts";
 import { OwnAnnouncement } from "./gossip/own-announcement.ts";
+import type { NodeImages } from "./images/node-images.ts";
 import { KeeperLink } from "./keeper-link.ts";
 import { MemoryFiles } from "./memory.ts";
 import { DEFAULT_ZONE, type ZoneInit } from "./mesh/answered-names.ts";
@@ -97,6 +98,8 @@ export interface AgentComponents {
   readonly meters?: Meters | undefined;
   /** Docker's plugins of this host. None when absent. */
   readonly plugins?: Plugins | undefined;
+  /** Copies images from other nodes. Absent in tests. */
+  readonly images?: NodeImages | undefined;
 }
 
 export interface AgentInit {

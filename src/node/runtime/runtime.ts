@@ -149,6 +149,8 @@ export interface EnsureImageInit {
   readonly onProgress?: (text: string) => void;
   /** Uses a local image without a pull, also for a tag: set when this task has pulled it already. */
   readonly acceptLocal?: boolean;
+  /** The caller has another source of the image. A pull then fails as it does with a local image. */
+  readonly hasSubstitute?: boolean;
   /**
    * The pull failed and the local image is used, which may be older than the registry's. `isExpected`: nothing suggests
    * that a registry has the image.

@@ -14,6 +14,8 @@ const FEATURES = {
     title: "container options",
     isNeededBy: ({ spec }) => containerOptionsOf(spec.containerSpec) !== undefined,
   },
+  // An earlier version still runs such a task from an image that the user has loaded on the node.
+  "image-copies": { title: "images without a registry", isNeededBy: () => false },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 export type NodeFeature = keyof typeof FEATURES;

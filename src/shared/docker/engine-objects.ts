@@ -173,7 +173,41 @@ export const decodeEvent = decoder(
 
 export type DockerImage = ReturnType<typeof decodeImage>;
 export const decodeImage = decoder(
-  object({ RepoDigests: texts, Config: object({ ExposedPorts: json }) }),
+  object({
+    Id: text,
+    RepoDigests: texts,
+    Created: text,
+    Architecture: text,
+    Size: optionalNumber,
+    RootFS: object({ Layers: texts }),
+    Config: object({
+      Env: texts,
+      Entrypoint: texts,
+      Cmd: texts,
+      User: text,
+      WorkingDir: text,
+      StopSignal: text,
+      Healthcheck: object({
+        Test: texts,
+        Interval: optionalNumber,
+        Timeout: optionalNumber,
+        Retries: optionalNumber,
+        StartPeriod: optionalNumber,
+        StartInterval: optionalNumber,
+      }),
+      ExposedPorts: json,
+      Volumes: json,
+      Labels: labels,
+    }),
+  }),
+);
+
+/** `GET /images/json`. */
+export const decodeImageRows = decoder(list(object({ Id: text, RepoTags: texts })));
+
+/** A line of `POST /images/load`. */
+export const decodeLoadProgress = decoder(
+  object({ stream: text, errorDetail: object({ message: optionalText }) }),
 );
 
 /** A line of `POST /images/create`. */

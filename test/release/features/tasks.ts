@@ -41,6 +41,15 @@ export const TASKS: Features = {
     await n2.shows(`${IN_TASK} cat /run/secrets/rotated`, /^first$/);
   },
 
+  async "an image of the manager reaches another node without a registry"(cluster) {
+    const { n1, n2 } = cluster;
+    await n1.sh(
+      "docker run --name own busybox touch /own && docker commit own own && docker rm own",
+    );
+    await cluster.create("copied", `${ON_N2} ${SLEEP.replace("busybox", "own")}`);
+    assert.equal(await n2.sh(`${IN_TASK} ls /own`), "/own");
+  },
+
   async "a manager reaches a task on another node, and measures it"(cluster) {
     const { n1 } = cluster;
     await cluster.create("far", `${ON_N2} ${SLEEP}`);

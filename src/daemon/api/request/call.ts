@@ -1,9 +1,11 @@
 /** The input and output of the API's handlers, which are independent of any HTTP framework. */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Clock } from "../../../base/clock.ts";
 import { InvalidParameterError, type WeftError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { Engine, ForwardOptions } from "../engine/engine.ts";
+import type { ImageLookups } from "../engine/image-lookups.ts";
 import type { ImagePorts } from "../engine/image-ports.ts";
 import type { ClusterEvents } from "../system/cluster-events.ts";
 import { type Codec, decodeText } from "../wire/schema.ts";
@@ -15,6 +17,7 @@ export interface ApiContext {
   readonly backend: NodeBackend;
   readonly engine: Engine;
   readonly images: ImagePorts;
+  readonly lookups: ImageLookups;
   readonly events: ClusterEvents;
   readonly clock: Clock;
   readonly log: Logger;
@@ -110,5 +113,7 @@ export interface ApiRoute {
   /** Whether it changes only the cluster's state, which the leader does. */
   readonly isChange?: true;
   readonly needs: Prerequisite;
+  /** Runs first, and only on the node that the client has called. It may add headers for the leader. */
+  readonly prepare?: (call: ApiCall) => Promise<void>;
   readonly handle: Handler;
 }

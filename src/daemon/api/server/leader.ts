@@ -32,13 +32,14 @@ const HOP_HEADERS = ["connection", "keep-alive", "transfer-encoding", "expect", 
 
 /** Handles the request here, or forwards it to the leader. */
 export async function answerByLeader(
-  { handle, isChange, needs }: Pick<ApiRoute, "handle" | "isChange" | "needs">,
+  { handle, isChange, needs, prepare }: Pick<ApiRoute, "handle" | "isChange" | "needs" | "prepare">,
   call: ApiCall,
 ): Promise<Answer> {
   const { backend } = call.context;
   const isForwarded = isFromManager(call);
   const mayWait = !isForwarded && needs !== "nothing";
   if (isForwarded) reportProgress(call);
+  else if (prepare !== undefined) await prepare(call);
   if (mayWait) await backend.settled();
   try {
     // This daemon is stopping, or has just started.

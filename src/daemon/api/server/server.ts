@@ -28,6 +28,7 @@ import { createServer } from "../../../base/net/node-http.ts";
 import { acceptTogether } from "../../../kernel/system/accept-together.ts";
 import { Engine } from "../engine/engine.ts";
 import { checkClientVersion, EngineVersionCache } from "../engine/engine-version.ts";
+import { ImageLookups } from "../engine/image-lookups.ts";
 import { ImagePorts } from "../engine/image-ports.ts";
 import { TaskRelay } from "../relay/task-relay.ts";
 import { TaskServer } from "../relay/task-server.ts";
@@ -106,6 +107,7 @@ export class ApiServer implements Startable {
       backend: init.backend,
       engine: this.#engine,
       images: new ImagePorts(this.#engine),
+      lookups: new ImageLookups(init.clock),
       events: new ClusterEvents(init.backend, init.clock),
       clock: init.clock,
       log: this.#log,

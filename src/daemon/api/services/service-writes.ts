@@ -25,11 +25,13 @@ import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { AFTER_LABEL, cycleThrough } from "../../../shared/cluster/start-order.ts";
 import { isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
 import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import type { FoundImage } from "../engine/image-lookups.ts";
 import { checkReferences } from "../payloads/payload-writes.ts";
 import { rpcError } from "../request/errors.ts";
 import { checkObjectCount } from "../request/limits.ts";
 import { checkSequence } from "../request/sequence.ts";
 import { withHostNetwork } from "./host-network.ts";
+import { pinAfter, withPin } from "./image-pins.ts";
 import { isNamedLike } from "./service-names.ts";
 import { publishedPorts } from "./spec.ts";
 
@@ -68,12 +70,15 @@ export interface ServiceUpdate extends ServiceWrite {
   readonly version: number;
   /** Which spec's credentials to keep when the client sends none. */
   readonly registryAuthFrom: "spec" | "previous-spec";
+  /** The image that the user has named, if the manager's Engine has it. */
+  readonly foundImage?: FoundImage | undefined;
 }
 
 /** Replaces a service's spec. The old one becomes the previous spec. */
 export function updateService(tx: Transaction, update: ServiceUpdate): void {
   const service = findService(tx, update.reference);
-  const spec = withMode(withHostNetwork(withNetworkIDs(tx, update.spec)));
+  const given = withMode(withHostNetwork(withNetworkIDs(tx, update.spec)));
+  const spec = withPin(given, pinAfter(tx, service, given, update.foundImage));
   checkSequence(service, update.version);
   checkNetworksMigrated(service.spec, spec);
   if (service.spec.name !== spec.name) {

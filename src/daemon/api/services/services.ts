@@ -1,4 +1,5 @@
 /** `/services`: the services of the cluster. */
+
 import { defined } from "../../../base/data/defined.ts";
 import { ForbiddenError, InvalidParameterError, SystemError } from "../../../base/errors.ts";
 import { systemRandom } from "../../../base/random.ts";
@@ -24,6 +25,7 @@ import { requireManager } from "../request/manager.ts";
 import { knowsClusterVolumes } from "../volumes/volumes.ts";
 import { serviceSpec } from "../wire/service.ts";
 import { hostNetworkWarnings, withTaskNetworks } from "./host-network.ts";
+import { attachedImage, withPin } from "./image-pins.ts";
 import { oldEngineWarnings, refuseIgnoredRestrictions } from "./old-engines.ts";
 import { inventName, isNamedLike } from "./service-names.ts";
 import { encodeService, statusOfService, withDefaults } from "./service-view.ts";
@@ -78,7 +80,11 @@ export async function postService(call: ApiCall): Promise<Answer> {
   const id = await store.update((tx) => {
     const spec = given.name === "" ? { ...given, name: freeName(tx) } : given;
     validateServiceSpec(spec);
-    return createService(tx, { spec, now, ...registryAuthOf(call) });
+    return createService(tx, {
+      spec: withPin(spec, attachedImage(call)?.image),
+      now,
+      ...registryAuthOf(call),
+    });
   });
   return { status: 201, body: { ID: id, ...defined({ Warnings: warningsOf(given, nodes) }) } };
 }
@@ -98,7 +104,7 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
   const update = { reference, version, now, registryAuthFrom, ...registryAuthOf(call) };
   const leftBehind = await store.update((tx) => {
     if (rollback) rollBackService(tx, update);
-    else updateService(tx, { ...update, spec });
+    else updateService(tx, { ...update, spec, foundImage: attachedImage(call) });
     return leftBehindWarnings(tx, findService(tx, reference));
   });
   const warnings = [...(warningsOf(spec, store.view().list("node")) ?? []), ...leftBehind];

@@ -341,7 +341,7 @@ const logDriver = struct<NonNullable<TaskSpec["logDriver"]>>("swarm.Driver", {
 /** A task template without a container is possible on the wire; services/spec.ts refuses it as Docker does. */
 export const NO_CONTAINER: ContainerSpec = { image: "" };
 
-export const taskSpec: Codec<TaskSpec> = struct<TaskSpec>("swarm.TaskSpec", {
+export const taskSpec: Codec<TaskSpec> = struct<Omit<TaskSpec, "pinnedImage">>("swarm.TaskSpec", {
   containerSpec: required("ContainerSpec", containerSpec, NO_CONTAINER),
   resources: optional("Resources", resourceRequirements),
   restartPolicy: optional("RestartPolicy", restartPolicy),

@@ -2,6 +2,7 @@
  * The node's end of its session with a manager. It connects and reconnects, and keeps the node's reports until a manager has
  * acknowledged them. ManagerUpdates passes on what the manager sends.
  */
+
 import type { Duplex } from "node:stream";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { Clock } from "../../../base/clock.ts";
@@ -37,6 +38,7 @@ import type {
   Managers,
   Welcome,
 } from "../../../shared/protocol/gen/weft_pb.ts";
+import type { ImageHandler } from "../../../shared/protocol/image-transfer.ts";
 import { decodeRole } from "../../../shared/protocol/inbox.ts";
 import { isTrustError } from "../../../shared/protocol/rpc.ts";
 import { encodeDescription } from "../../../shared/protocol/wire/objects.ts";
@@ -77,6 +79,8 @@ export interface AgentSessionComponents {
   readonly handler: SessionHandler;
   /** Without it, managers cannot reach this node's tasks. */
   readonly access?: TaskAccess | undefined;
+  /** Without it, this node keeps and sends no images. */
+  readonly images?: ImageHandler | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
@@ -106,8 +110,8 @@ export interface AgentSessionInit extends ManagerUpdatesInit {
    * The time over which the nodes spread their connections when all of them lose their manager at once. 0 when absent.
    */
   readonly reconnectSpreadMs?: () => number;
-  /** Whether there is a session. */
-  readonly onConnected?: (isConnected: boolean) => void;
+  /** Whether there is a session with the manager at `addr`. */
+  readonly onConnected?: (isConnected: boolean, addr: string) => void;
 }
 
 export class AgentSession implements Startable, SessionReporter, AttachmentClient {
@@ -348,7 +352,7 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
     const { isWelcomed, addr: manager } = connection;
     if (isWelcomed) {
       this.#addresses.noteContact();
-      this.#init.onConnected?.(false);
+      this.#init.onConnected?.(false, manager);
     }
     this.#onLost?.();
     if (!this.#stopped) this.#checkAddressProblem();
@@ -415,6 +419,16 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
         case "endRelay":
           connection.relays.end(kind.value.relayId);
           break;
+        case "keepImages": {
+          const { images, question } = kind.value;
+          this.#components.images?.keep(images, (held) =>
+            connection.send({ case: "heldImages", value: { question, imageIds: [...held] } }),
+          );
+          break;
+        }
+        case "askImage":
+          this.#components.images?.send(kind.value.transferId, kind.value.imageId);
+          break;
         case "assignments":
         case "mesh":
         case "overlay":
@@ -445,7 +459,7 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
     connection.isWelcomed = true;
     connection.version = `Weft ${welcome.version}`;
     this.#certificateProblem = undefined;
-    this.#init.onConnected?.(true);
+    this.#init.onConnected?.(true, connection.addr);
     connection.settled = this.#components.clock.timer("session settled", SETTLED_MS, () => {
       this.#retry.resetFailures();
     });

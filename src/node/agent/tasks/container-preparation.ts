@@ -1,6 +1,6 @@
 /** Gets everything that a task's container needs to this node: its image, files, volumes and networks. */
+
 import { UnavailableError } from "../../../base/errors.ts";
-import type { Logger } from "../../../base/logger.ts";
 import type { Mount, Task } from "../../../shared/cluster/objects.ts";
 import type { TemplateNode } from "../../../shared/cluster/template.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
@@ -8,29 +8,26 @@ import { hostHasIPv6 } from "../../datapath/index.ts";
 import type { ContainerConfig, Runtime } from "../../runtime/runtime.ts";
 import { runtimeNetworkOf } from "../engine-networks.ts";
 import type { FactReader } from "../facts.ts";
+import { TaskImage, type TaskImageComponents, type TaskImageEvents } from "../images/task-image.ts";
 import type { NodeVolumes } from "../node-volumes.ts";
 import { containerConfigOf } from "./container-config.ts";
 import type { TaskFiles } from "./task-files.ts";
 
-export interface ContainerPreparationComponents {
+export interface ContainerPreparationComponents extends TaskImageComponents {
   readonly facts: FactReader;
   readonly nodeID: string;
   readonly runtime: Runtime;
   readonly files: TaskFiles;
   readonly volumes: Pick<NodeVolumes, "provide">;
-  readonly log: Logger;
 }
 
 export class ContainerPreparation {
   readonly #components: ContainerPreparationComponents;
-  readonly #onPullFailed: (reason: string) => void;
-  /** The image is on this node: a repeated preparation does not pull it again. */
-  #hasImage = false;
+  readonly #image: TaskImage;
 
-  /** `onPullFailed`: the task gets the local image, which may be out of date. */
-  constructor(components: ContainerPreparationComponents, onPullFailed: (reason: string) => void) {
+  constructor(components: ContainerPreparationComponents, events: TaskImageEvents) {
     this.#components = components;
-    this.#onPullFailed = onPullFailed;
+    this.#image = new TaskImage(components, events);
   }
 
   /** Resolves with the configuration of the container, which can then be created. */
@@ -40,9 +37,9 @@ export class ContainerPreparation {
       files: await this.provideFiles(task),
       volumes: await this.#components.volumes.provide(assignment),
     });
-    await this.#provideImage(config.image, assignment, signal);
+    const image = await this.#image.provide(assignment, this.#node().platform.architecture, signal);
     await this.#provideNetworks(task);
-    return config;
+    return { ...config, image };
   }
 
   /** Resolves with the mounts of the task's secrets and configs. */
@@ -57,26 +54,6 @@ export class ContainerPreparation {
     if (description === undefined) throw new UnavailableError("this node is not described yet");
     const { hostname, platform } = description;
     return { nodeID, hostname, platform };
-  }
-
-  async #provideImage(
-    image: string,
-    { task, registryAuth }: TaskAssignment,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { log, runtime } = this.#components;
-    await runtime.ensureImage(image, {
-      signal,
-      onProgress: (text) => log.debug("pulling", { image, text }),
-      registryAuth,
-      acceptLocal: this.#hasImage,
-      onPullFailed: (reason, isExpected) => {
-        const fields = { service: task.serviceAnnotations.name, task: task.id, image, reason };
-        log.warn("the image cannot be pulled; the local one is used", fields);
-        if (!isExpected) this.#onPullFailed(reason);
-      },
-    });
-    this.#hasImage = true;
   }
 
   async #provideNetworks(task: Task): Promise<void> {

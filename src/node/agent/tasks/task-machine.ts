@@ -128,9 +128,10 @@ export class TaskMachine {
     this.#containerID = container?.containerID;
     this.#ranBefore = container?.phase === "running";
     this.#loop = new Reconciler({ pass: () => this.#pass(), onError: failHard });
-    this.#preparation = new ContainerPreparation(components, (reason) =>
-      this.#setStatus(withLocalImage(this.#status, reason)),
-    );
+    this.#preparation = new ContainerPreparation(components, {
+      onPullFailed: (reason) => this.#setStatus(withLocalImage(this.#status, reason)),
+      onCopy: (imageCopy) => this.#setFindings({ imageCopy }),
+    });
     const waits = {
       ...components,
       machine: this,

@@ -57,6 +57,8 @@ export function reported(
   };
   return withFindings(next, {
     missing: step.err === undefined ? undefined : missingKindOf(step.err),
+    // A daemon that was stopped during a copy has left its progress.
+    imageCopy: undefined,
     failedCheck: isAboutCheck(next) ? status.findings?.failedCheck : undefined,
   });
 }

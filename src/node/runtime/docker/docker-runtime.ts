@@ -1,4 +1,5 @@
 /** The local Docker Engine as the runtime of tasks. It touches only containers and networks with Weft's labels. */
+
 import type { Clock } from "../../../base/clock.ts";
 import {
   ConflictError,
@@ -23,6 +24,7 @@ import {
   decodeCreated,
   decodeInfo,
 } from "../../../shared/docker/engine-objects.ts";
+import type { ImageStore } from "../image-store.ts";
 import type {
   ContainerConfig,
   ContainerNetwork,
@@ -47,6 +49,7 @@ import {
 } from "./container-state.ts";
 import { type CallInit, EngineClient } from "./engine-client.ts";
 import { descriptionOf } from "./engine-description.ts";
+import { EngineImages } from "./engine-images.ts";
 import { containerRootOf, type EngineSettings, settingsOf } from "./engine-settings.ts";
 import { hostGatewayOf } from "./host-gateway.ts";
 import { isHostsPath, needsHostGateway, needsHostsFile } from "./hosts-file.ts";
@@ -83,6 +86,7 @@ export interface DockerRuntimeInit {
 }
 
 export class DockerRuntime implements Runtime {
+  readonly imageStore: ImageStore;
   readonly #clock: Clock;
   readonly #socketPath: string;
   readonly #clusterSocket: string | undefined;
@@ -118,6 +122,7 @@ export class DockerRuntime implements Runtime {
     this.#client = new EngineClient(init);
     this.#networks = new EngineNetworks(this.#client);
     this.#images = new ImagePulls(this.#client, clock);
+    this.imageStore = new EngineImages(this.#client);
     this.#events = new ContainerEvents(this.#client, clock);
   }
 

@@ -9,6 +9,7 @@ import type {
   IncomingHttpHeaders,
   IncomingMessage,
 } from "node:http";
+import { Readable } from "node:stream";
 import { recordOf, stringOf } from "../../../base/data/decode.ts";
 import { parseLargeJson } from "../../../base/data/large-json.ts";
 import { messageOf, SystemError, UnavailableError, type WeftError } from "../../../base/errors.ts";
@@ -33,6 +34,8 @@ export type Query = Readonly<Record<string, string | number | boolean | undefine
 export interface CallInit {
   readonly query?: Query;
   readonly body?: unknown;
+  /** A streamed body in place of `body`. Its error becomes that of the call. */
+  readonly upload?: AsyncIterable<Uint8Array>;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal | undefined;
   /** Further statuses that count as success. The call resolves with undefined. */
@@ -197,6 +200,10 @@ export class EngineClient {
         },
         resolve,
       );
+      const abandon = (error: Error) => {
+        reject(error);
+        request.destroy();
+      };
       this.#requests.add(request);
       request.on("close", () => this.#requests.delete(request));
       request.on("timeout", () => request.destroy(new Error("the Docker Engine does not answer")));
@@ -205,7 +212,8 @@ export class EngineClient {
         if (request.reusedSocket && method === "GET") return reject(new StaleConnectionError());
         reject(this.#unavailable(error));
       });
-      request.end(body);
+      if (init.upload === undefined) request.end(body);
+      else Readable.from(init.upload, { objectMode: false }).on("error", abandon).pipe(request);
     });
   }
 

@@ -2,16 +2,17 @@
  * Images on the local Engine. As in Docker Swarm, an image named by a tag is pulled for each task, since the tag may
  * have moved. The local image is used only if the pull fails.
  */
+
 import type { Clock } from "../../../base/clock.ts";
 import { messageOf, NotFoundError, SystemError, UnavailableError } from "../../../base/errors.ts";
 import {
   type DockerImage,
-  decodeImage,
   decodePullProgress,
   type PullProgress,
 } from "../../../shared/docker/engine-objects.ts";
 import type { EnsureImageInit } from "../runtime.ts";
 import { type EngineClient, EngineConnectionError } from "./engine-client.ts";
+import { inspectImage } from "./engine-images.ts";
 import {
   formatImageReference,
   type ImageReference,
@@ -46,13 +47,13 @@ export class ImagePulls {
   }
 
   async ensure(image: string, init: EnsureImageInit): Promise<void> {
-    const local = await this.#inspect(image);
+    const local = await inspectImage(this.#client, image);
     const isLocal = local !== undefined;
     const reference = parseImageReference(image);
     const isFixed = isImageID(image) || reference.digest !== undefined;
     if (isLocal && (isFixed || init.acceptLocal === true)) return;
     if (isImageID(image)) throw new NotFoundError(`No such image: ${image}`);
-    if (isLocal) {
+    if (isLocal || init.hasSubstitute === true) {
       const reason = await this.#refresh(reference, init);
       if (reason !== undefined) init.onPullFailed?.(reason, isUnpublished(reference, local));
       return;
@@ -70,7 +71,7 @@ export class ImagePulls {
     }
   }
 
-  /** Pulls an image that is also local. Resolves with the reason of a failure. Only an Engine that goes away makes this reject. */
+  /** Pulls an image that has a substitute. Resolves with the reason of a failure. Only an Engine that goes away makes this reject. */
   async #refresh(reference: ImageReference, init: EnsureImageInit): Promise<string | undefined> {
     const registry = registryOf(reference);
     const silentSince = this.#silentSince.get(registry) ?? Number.NEGATIVE_INFINITY;
@@ -107,18 +108,6 @@ export class ImagePulls {
       return messageOf(error);
     } finally {
       timer.cancel();
-    }
-  }
-
-  /** The Engine gets the name as the user wrote it, since it may also be an image's ID. Undefined if it lacks the image. */
-  async #inspect(image: string): Promise<DockerImage | undefined> {
-    try {
-      return decodeImage(
-        await this.#client.call("GET", `/images/${encodeURIComponent(image)}/json`),
-      );
-    } catch (error) {
-      if (error instanceof NotFoundError) return undefined;
-      throw error;
     }
   }
 
@@ -159,10 +148,10 @@ function isRegistrysTurn(layers: readonly string[]): boolean {
   return layers.length === 0 || layers.includes("Downloading");
 }
 
-/** Whether the local image was built or loaded on this host, under a name without a registry. */
-function isUnpublished({ name }: ImageReference, local: DockerImage): boolean {
+/** Whether the image was built or loaded on a host, under a name without a registry. */
+function isUnpublished({ name }: ImageReference, local: DockerImage | undefined): boolean {
   const namesRegistry = name.startsWith(`${registryOf({ name })}/`);
-  return !namesRegistry && local.RepoDigests.length === 0;
+  return !namesRegistry && (local?.RepoDigests ?? []).length === 0;
 }
 
 function silenceOf(registry: string): string {

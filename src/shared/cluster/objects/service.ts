@@ -35,8 +35,20 @@ export interface ResourceRequirements {
   readonly memorySwappiness?: number;
 }
 
+/** An image of a manager's Engine, which nodes copy from each other. */
+export interface PinnedImage {
+  /** As "sha256:…", from that Engine. */
+  readonly id: string;
+  /** A digest of the layers and settings. It is the same in both of the Engine's image stores. */
+  readonly content: string;
+  /** As "amd64". */
+  readonly architecture: string;
+}
+
 export interface TaskSpec {
   readonly containerSpec: ContainerSpec;
+  /** The image that tasks run if no registry has `containerSpec.image`. The API does not show it. */
+  readonly pinnedImage?: PinnedImage;
   readonly resources?: ResourceRequirements;
   readonly restartPolicy?: RestartPolicy;
   readonly placement?: Placement;

@@ -50,6 +50,13 @@ export interface FailedCheck {
   readonly output: string;
 }
 
+/** The progress of an image's copy from another node. */
+export interface ImageCopy {
+  readonly receivedBytes: number;
+  /** An estimate, until the copy is complete. */
+  readonly sizeBytes: number;
+}
+
 export const MISSING_KINDS = ["image", "mount", "command", "device"] as const;
 export type MissingKind = (typeof MISSING_KINDS)[number];
 
@@ -65,4 +72,6 @@ export interface TaskFindings {
   readonly logLines?: readonly string[];
   /** The node lacks this to start the task. The status's `err` has the Engine's text. */
   readonly missing?: MissingKind;
+  /** Set while a preparing task waits for its image from another node. */
+  readonly imageCopy?: ImageCopy;
 }

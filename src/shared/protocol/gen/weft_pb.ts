@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weft.proto.
  */
 export const file_weft: GenFile = /*@__PURE__*/
-  fileDesc("Cgp3ZWZ0LnByb3RvEgd3ZWZ0LnYxIh0KG0dldFJvb3RDQUNlcnRpZmljYXRlUmVxdWVzdCIzChxHZXRSb290Q0FDZXJ0aWZpY2F0ZVJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJIt4BChtJc3N1ZU5vZGVDZXJ0aWZpY2F0ZVJlcXVlc3QSCwoDY3NyGAEgASgJEg0KBXRva2VuGAIgASgJEhQKDGF2YWlsYWJpbGl0eRgDIAEoCRIWCg5hZHZlcnRpc2VfYWRkchgEIAEoCRITCgtob3N0X3JvdXRlcxgFIAMoCRIWCg5kYXRhX3BhdGhfYWRkchgGIAEoCRIUCgxtYW5hZ2VyX3BvcnQYFCABKA0SGwoTZXhwaXJlZF9jZXJ0aWZpY2F0ZRgVIAEoCRIVCg1yZW5ld2FsX3Rva2VuGBYgASgJIkQKHElzc3VlTm9kZUNlcnRpZmljYXRlUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRITCgtjZXJ0aWZpY2F0ZRgCIAEoCSLoAwoKQWdlbnRGcmFtZRIfCgVoZWxsbxgBIAEoCzIOLndlZnQudjEuSGVsbG9IABIhCgZyZXBvcnQYAiABKAsyDy53ZWZ0LnYxLlJlcG9ydEgAEicKCWhlYXJ0YmVhdBgDIAEoCzISLndlZnQudjEuSGVhcnRiZWF0SAASIQoGcmVzeW5jGAQgASgLMg8ud2VmdC52MS5SZXN5bmNIABIfCgVsZWF2ZRgFIAEoCzIOLndlZnQudjEuTGVhdmVIABIqCgtrZXJuZWxfbWVzaBgGIAEoCzITLndlZnQudjEuS2VybmVsTWVzaEgAEiwKDHRyYWNlX2Fuc3dlchgIIAEoCzIULndlZnQudjEuVHJhY2VBbnN3ZXJIABI9ChVnb3NzaXBfa2V5c19pbnN0YWxsZWQYFCABKAsyHC53ZWZ0LnYxLkdvc3NpcEtleXNJbnN0YWxsZWRIABIhCgZhdHRhY2gYHiABKAsyDy53ZWZ0LnYxLkF0dGFjaEgAEiEKBmRldGFjaBgfIAEoCzIPLndlZnQudjEuRGV0YWNoSAASIQoGaG9sZGVyGCAgASgLMg8ud2VmdC52MS5Ib2xkZXJIABIfCgV1c2FnZRgoIAEoCzIOLndlZnQudjEuVXNhZ2VIAEIGCgRraW5kIi4KC1RyYWNlQW5zd2VyEhAKCHF1ZXN0aW9uGAEgASgNEg0KBXRyYWNlGAIgASgMIiwKCktlcm5lbE1lc2gSEAoIcXVlc3Rpb24YASABKA0SDAoEbWVzaBgCIAEoDCJzCgVIZWxsbxITCgtkZXNjcmlwdGlvbhgBIAEoDBIWCg5hZHZlcnRpc2VfYWRkchgCIAEoCRIWCg5kYXRhX3BhdGhfYWRkchgDIAEoCRIPCgd2ZXJzaW9uGAQgASgJEhQKDHNlcnZlc190YXNrcxgoIAEoCCKBAgoGUmVwb3J0EhAKCHNlcXVlbmNlGAEgASgNEisKCHN0YXR1c2VzGAIgAygLMhkud2VmdC52MS5UYXNrU3RhdHVzUmVwb3J0Eh0KEGFwcGxpZWRfcmV2aXNpb24YAyABKARIAIgBARIsCg1wb3J0X3Byb2JsZW1zGAQgASgLMhUud2VmdC52MS5Qb3J0UHJvYmxlbXMSGAoLZGVzY3JpcHRpb24YBSABKAxIAYgBARIsCg1wZWVyX3Byb2JsZW1zGBQgASgLMhUud2VmdC52MS5QZWVyUHJvYmxlbXNCEwoRX2FwcGxpZWRfcmV2aXNpb25CDgoMX2Rlc2NyaXB0aW9uIs4CChBUYXNrU3RhdHVzUmVwb3J0Eg8KB3Rhc2tfaWQYASABKAkSEQoJdGltZXN0YW1wGAIgASgJEg0KBXN0YXRlGAMgASgJEg8KB21lc3NhZ2UYBCABKAkSEAoDZXJyGAUgASgJSACIAQESKwoJY29udGFpbmVyGAYgASgLMhgud2VmdC52MS5Db250YWluZXJTdGF0dXMSJgoFcG9ydHMYByABKAsyFy53ZWZ0LnYxLlB1Ymxpc2hlZFBvcnRzEhEKCXVuaGVhbHRoeRgIIAEoCBISCgppcHY2X3BvcnRzGAkgAygJEg8KB3JlbmV3ZWQYCiABKAgSEwoLaW50ZXJydXB0ZWQYCyABKAgSEQoJdW5jaGVja2VkGAwgASgIEicKCGZpbmRpbmdzGDIgASgLMhUud2VmdC52MS5UYXNrRmluZGluZ3NCBgoEX2VyciKcAQoMVGFza0ZpbmRpbmdzEiUKCWxpc3RlbmluZxgBIAEoCzISLndlZnQudjEuTGlzdGVuaW5nEhUKDW91dF9vZl9tZW1vcnkYAiABKAgSKgoMZmFpbGVkX2NoZWNrGAMgASgLMhQud2VmdC52MS5GYWlsZWRDaGVjaxIRCglsb2dfbGluZXMYBCADKAkSDwoHbWlzc2luZxgFIAEoCSKdAQoJTGlzdGVuaW5nEiIKBnNlcnZlZBgBIAMoCzISLndlZnQudjEuUG9ydFJhbmdlEiQKCHVuc2VydmVkGAIgAygLMhIud2VmdC52MS5Qb3J0UmFuZ2USIgoHaW5zdGVhZBgDIAMoCzIRLndlZnQudjEuTGlzdGVuZXISFQoIYWZ0ZXJfbXMYBCABKA1IAIgBAUILCglfYWZ0ZXJfbXMiOgoJUG9ydFJhbmdlEhAKCHByb3RvY29sGAEgASgJEg0KBWZpcnN0GAIgASgNEgwKBGxhc3QYAyABKA0iTAoITGlzdGVuZXISEAoIcHJvdG9jb2wYASABKAkSDAoEcG9ydBgCIAEoDRIUCgdvbmx5X2F0GAMgASgJSACIAQFCCgoIX29ubHlfYXQiMAoLRmFpbGVkQ2hlY2sSEQoJZXhpdF9jb2RlGAEgASgFEg4KBm91dHB1dBgCIAEoCSJ9Cg9Db250YWluZXJTdGF0dXMSGQoMY29udGFpbmVyX2lkGAEgASgJSACIAQESEAoDcGlkGAIgASgFSAGIAQESFgoJZXhpdF9jb2RlGAMgASgFSAKIAQFCDwoNX2NvbnRhaW5lcl9pZEIGCgRfcGlkQgwKCl9leGl0X2NvZGUiNwoOUHVibGlzaGVkUG9ydHMSJQoFcG9ydHMYASADKAsyFi53ZWZ0LnYxLlB1Ymxpc2hlZFBvcnQimAEKDVB1Ymxpc2hlZFBvcnQSEQoEbmFtZRgBIAEoCUgAiAEBEhAKCHByb3RvY29sGAIgASgJEhMKC3RhcmdldF9wb3J0GAMgASgNEhsKDnB1Ymxpc2hlZF9wb3J0GAQgASgNSAGIAQESFAoMcHVibGlzaF9tb2RlGAUgASgJQgcKBV9uYW1lQhEKD19wdWJsaXNoZWRfcG9ydCI2CgxQZWVyUHJvYmxlbXMSJgoIcHJvYmxlbXMYASADKAsyFC53ZWZ0LnYxLlBlZXJQcm9ibGVtIjkKC1BlZXJQcm9ibGVtEgwKBGtpbmQYASABKAkSDAoEcGVlchgCIAEoCRIOCgZkZXRhaWwYAyABKAkiNgoMUG9ydFByb2JsZW1zEiYKCHByb2JsZW1zGAEgAygLMhQud2VmdC52MS5Qb3J0UHJvYmxlbSJHCgtQb3J0UHJvYmxlbRIQCghwcm90b2NvbBgBIAEoCRIWCg5wdWJsaXNoZWRfcG9ydBgCIAEoDRIOCgZyZWFzb24YAyABKAkiHQoJSGVhcnRiZWF0EhAKCGNsb2NrX21zGAEgASgEIggKBlJlc3luYyIHCgVMZWF2ZSKpBwoMTWFuYWdlckZyYW1lEiMKB3dlbGNvbWUYASABKAsyEC53ZWZ0LnYxLldlbGNvbWVIABIrCgthc3NpZ25tZW50cxgCIAEoCzIULndlZnQudjEuQXNzaWdubWVudHNIABIdCgRtZXNoGAMgASgLMg0ud2VmdC52MS5NZXNoSAASGwoDYWNrGAQgASgLMgwud2VmdC52MS5BY2tIABItCgloZWFydGJlYXQYBSABKAsyGC53ZWZ0LnYxLkhlYXJ0YmVhdEFuc3dlckgAEiUKCG1hbmFnZXJzGAYgASgLMhEud2VmdC52MS5NYW5hZ2Vyc0gAEjAKDnN1YnNjcmliZV9sb2dzGAcgASgLMhYud2VmdC52MS5TdWJzY3JpYmVMb2dzSAASNAoQdW5zdWJzY3JpYmVfbG9ncxgIIAEoCzIYLndlZnQudjEuVW5zdWJzY3JpYmVMb2dzSAASHQoEcm9sZRgJIAEoCzINLndlZnQudjEuUm9sZUgAEiMKB3JlbW92ZWQYCiABKAsyEC53ZWZ0LnYxLlJlbW92ZWRIABIxCg9hc2tfa2VybmVsX21lc2gYDCABKAsyFi53ZWZ0LnYxLkFza0tlcm5lbE1lc2hIABIjCgdvdmVybGF5GA0gASgLMhAud2VmdC52MS5PdmVybGF5SAASJgoJYXNrX3RyYWNlGA4gASgLMhEud2VmdC52MS5Bc2tUcmFjZUgAEioKC2dvc3NpcF9rZXlzGBQgASgLMhMud2VmdC52MS5Hb3NzaXBLZXlzSAASJQoIYXR0YWNoZWQYHiABKAsyES53ZWZ0LnYxLkF0dGFjaGVkSAASHwoFdHJ1c3QYKCABKAsyDi53ZWZ0LnYxLlRydXN0SAASJQoIbmV0d29ya3MYKSABKAsyES53ZWZ0LnYxLk5ldHdvcmtzSAASJgoJYXNrX3JlbGF5GCogASgLMhEud2VmdC52MS5Bc2tSZWxheUgAEiYKCWVuZF9yZWxheRgrIAEoCzIRLndlZnQudjEuRW5kUmVsYXlIABImCglhc2tfdXNhZ2UYLCABKAsyES53ZWZ0LnYxLkFza1VzYWdlSAASKgoLdHVubmVsX2tleXMYMiABKAsyEy53ZWZ0LnYxLlR1bm5lbEtleXNIABIwCg53YW50ZWRfZGV2aWNlcxg8IAEoCzIWLndlZnQudjEuV2FudGVkRGV2aWNlc0gAEhAKCHNlcXVlbmNlGAsgASgNQgYKBGtpbmQiHgoNV2FudGVkRGV2aWNlcxINCgVwYXRocxgBIAMoCSIcCghOZXR3b3JrcxIQCghuZXR3b3JrcxgBIAMoDCKHAQoKVHVubmVsS2V5cxIQCghjb21wbGV0ZRgBIAEoCBISCgpnZW5lcmF0aW9uGAIgASgNEhYKDmRhdGFfcGF0aF9wb3J0GAMgASgNEiUKCXB1dF9ub2RlcxgEIAMoCzISLndlZnQudjEuS2V5ZWROb2RlEhQKDHJlbW92ZV9ub2RlcxgFIAMoCSJ4CglLZXllZE5vZGUSDwoHbm9kZV9pZBgBIAEoCRIWCg50dW5uZWxfYWRkcmVzcxgCIAEoCRIgCgRrZXlzGAMgAygLMhIud2VmdC52MS5QdWJsaWNLZXkSEgoKc2VuZHNfd2l0aBgEIAEoDRIMCgRkb3duGAUgASgIIiwKCVB1YmxpY0tleRISCgpnZW5lcmF0aW9uGAEgASgNEgsKA2tleRgCIAEoDCI/CgVUcnVzdBINCgVyb290cxgBIAEoCRIOCgZpc3N1ZXIYAiABKAkSFwoPcmVuZXdfd2l0aGluX21zGAMgASgNIo4BCgdXZWxjb21lEhIKCnNlc3Npb25faWQYASABKAkSDAoEcm9sZRgCIAEoCRIjCghtYW5hZ2VycxgDIAEoCzIRLndlZnQudjEuTWFuYWdlcnMSKwoJaGVhcnRiZWF0GAQgASgLMhgud2VmdC52MS5IZWFydGJlYXRBbnN3ZXISDwoHdmVyc2lvbhgFIAEoCSIuCghNYW5hZ2VycxIiCghtYW5hZ2VycxgBIAMoCzIQLndlZnQudjEuTWFuYWdlciIoCgdNYW5hZ2VyEg8KB25vZGVfaWQYASABKAkSDAoEYWRkchgCIAEoCSLdAQoLQXNzaWdubWVudHMSEAoIY29tcGxldGUYASABKAgSDAoEbW9yZRgCIAEoCBIgCgNwdXQYAyADKAsyEy53ZWZ0LnYxLkFzc2lnbm1lbnQSDgoGcmVtb3ZlGAQgAygJEiUKC3B1dF9zZWNyZXRzGAUgAygLMhAud2VmdC52MS5QYXlsb2FkEhYKDnJlbW92ZV9zZWNyZXRzGAYgAygJEiUKC3B1dF9jb25maWdzGAcgAygLMhAud2VmdC52MS5QYXlsb2FkEhYKDnJlbW92ZV9jb25maWdzGAggAygJIjgKB1BheWxvYWQSCgoCaWQYASABKAkSDAoEZGF0YRgCIAEoDBITCgtpc190ZW1wbGF0ZRgDIAEoCCJnCgpBc3NpZ25tZW50EgwKBHRhc2sYASABKAwSGgoNcmVnaXN0cnlfYXV0aBgCIAEoCUgAiAEBEgwKBGxhc3QYAyABKAgSDwoHdm9sdW1lcxgUIAMoDEIQCg5fcmVnaXN0cnlfYXV0aCL5AQoETWVzaBIQCghjb21wbGV0ZRgBIAEoCBIMCgRtb3JlGAIgASgIEhAKCHJldmlzaW9uGAMgASgEEiUKB25ldHdvcmsYBCABKAsyFC53ZWZ0LnYxLk1lc2hOZXR3b3JrEhcKD25ldHdvcmtfcmVtb3ZlZBgFIAEoCBIkCglwdXRfbm9kZXMYBiADKAsyES53ZWZ0LnYxLk1lc2hOb2RlEhQKDHJlbW92ZV9ub2RlcxgHIAMoCRIqCgxwdXRfc2VydmljZXMYCCADKAsyFC53ZWZ0LnYxLk1lc2hTZXJ2aWNlEhcKD3JlbW92ZV9zZXJ2aWNlcxgJIAMoCSKSAQoLTWVzaE5ldHdvcmsSDAoEbmFtZRgBIAEoCRIOCgZzdWJuZXQYAiABKAkSCwoDdm5pGAMgASgNEhYKDmRhdGFfcGF0aF9wb3J0GAQgASgNEg8KB3N1Ym5ldDYYBSABKAkSEAoDbXR1GAYgASgNSACIAQESFQoNZW5jcnlwdGVkX3ZuaRgUIAEoDUIGCgRfbXR1IoMCCghNZXNoTm9kZRIPCgdub2RlX2lkGAEgASgJEg0KBWluZGV4GAIgASgNEhgKEHVuZGVybGF5X2FkZHJlc3MYAyABKAkSFwoPb3ZlcmxheV9hZGRyZXNzGAQgASgJEhEKCWFkZHJlc3NlcxgFIAMoCRIMCgRkb3duGAogASgIEhYKDnR1bm5lbF9hZGRyZXNzGAsgASgJEhcKD3B1Ymxpc2hfZGVmYXVsdBgMIAMoCRIqCgppbnRlcmZhY2VzGA0gAygLMhYud2VmdC52MS5NZXNoSW50ZXJmYWNlEhcKCnVwbGlua19tdHUYDiABKA1IAIgBAUINCgtfdXBsaW5rX210dSIwCg1NZXNoSW50ZXJmYWNlEgwKBG5hbWUYASABKAkSEQoJYWRkcmVzc2VzGAIgAygJIvMCCgtNZXNoU2VydmljZRISCgpzZXJ2aWNlX2lkGAEgASgJEhQKDHNlcnZpY2VfbmFtZRgCIAEoCRIgCgVwb3J0cxgDIAMoCzIRLndlZnQudjEuTWVzaFBvcnQSKAoJZW5kcG9pbnRzGAQgAygLMhUud2VmdC52MS5NZXNoRW5kcG9pbnQSKQoJcHVibGlzaGVkGAogAygLMhYud2VmdC52MS5QdWJsaXNoZWRUYXNrEigKDWxlYXZpbmdfcG9ydHMYCyADKAsyES53ZWZ0LnYxLk1lc2hQb3J0EhMKC2ludGVycnVwdGVkGAwgASgIEiUKCnNjdHBfcG9ydHMYFCADKAsyES53ZWZ0LnYxLk1lc2hQb3J0Ei0KEnNjdHBfbGVhdmluZ19wb3J0cxgVIAMoCzIRLndlZnQudjEuTWVzaFBvcnQSLgoOc2N0cF9wdWJsaXNoZWQYFiADKAsyFi53ZWZ0LnYxLlB1Ymxpc2hlZFRhc2sihQEKDVB1Ymxpc2hlZFRhc2sSDwoHdGFza19pZBgBIAEoCRIQCghwcm90b2NvbBgCIAEoCRIWCg5wdWJsaXNoZWRfcG9ydBgDIAEoDRITCgt0YXJnZXRfcG9ydBgEIAEoDRISCgpub2RlX2luZGV4GAUgASgNEhAKCGJvdW5kX3RvGAYgAygJInQKCE1lc2hQb3J0EhAKCHByb3RvY29sGAEgASgJEhYKDnB1Ymxpc2hlZF9wb3J0GAIgASgNEhMKC3RhcmdldF9wb3J0GAMgASgNEhcKD2FsbG93ZWRfc291cmNlcxgEIAMoCRIQCghib3VuZF90bxgFIAMoCSLGAQoMTWVzaEVuZHBvaW50Eg8KB3Rhc2tfaWQYASABKAkSDwoHYWRkcmVzcxgCIAEoCRISCgpub2RlX2luZGV4GAMgASgNEhAKCGRyYWluaW5nGAQgASgIEhIKCmlwdjZfcG9ydHMYBSADKAkSEAoIc3RhcnRpbmcYBiABKAgSFAoMcG9ydF90YXJnZXRzGAcgAygJEhcKD3NjdHBfaXB2Nl9wb3J0cxgUIAMoCRIZChFzY3RwX3BvcnRfdGFyZ2V0cxgVIAMoCSL/AQoHT3ZlcmxheRISCgpuZXR3b3JrX2lkGAEgASgJEhAKCGNvbXBsZXRlGAIgASgIEg8KB3JlbW92ZWQYAyABKAgSKAoHbmV0d29yaxgEIAEoCzIXLndlZnQudjEuT3ZlcmxheU5ldHdvcmsSLQoMcHV0X3NlcnZpY2VzGAUgAygLMhcud2VmdC52MS5PdmVybGF5U2VydmljZRIXCg9yZW1vdmVfc2VydmljZXMYBiADKAkSMAoOcHV0X2NvbnRhaW5lcnMYByADKAsyGC53ZWZ0LnYxLk92ZXJsYXlFbmRwb2ludBIZChFyZW1vdmVfY29udGFpbmVycxgIIAMoCSJ/Cg5PdmVybGF5TmV0d29yaxIMCgRuYW1lGAEgASgJEgsKA3ZuaRgCIAEoDRIPCgdzdWJuZXRzGAMgAygJEhAKA210dRgEIAEoDUgAiAEBEhAKCGludGVybmFsGAUgASgIEhUKDWVuY3J5cHRlZF92bmkYFCABKA1CBgoEX210dSKiAQoOT3ZlcmxheVNlcnZpY2USEgoKc2VydmljZV9pZBgBIAEoCRIUCgxzZXJ2aWNlX25hbWUYAiABKAkSDwoHYWxpYXNlcxgDIAMoCRITCgt2aXJ0dWFsX2lwcxgEIAMoCRIrCgllbmRwb2ludHMYBSADKAsyGC53ZWZ0LnYxLk92ZXJsYXlFbmRwb2ludBITCgtpbnRlcnJ1cHRlZBgGIAEoCCKLAQoPT3ZlcmxheUVuZHBvaW50Eg8KB3Rhc2tfaWQYASABKAkSEQoJdGFza19uYW1lGAIgASgJEg8KB2FsaWFzZXMYAyADKAkSEQoJYWRkcmVzc2VzGAQgAygJEhIKCm5vZGVfaW5kZXgYBSABKA0SDQoFc3RhdGUYBiABKAkSDQoFYmVndW4YByABKAgiZQoGQXR0YWNoEhAKCHF1ZXN0aW9uGAEgASgNEg8KB25ldHdvcmsYAiABKAkSFgoOY29udGFpbmVyX25hbWUYAyABKAkSDwoHYWxpYXNlcxgEIAMoCRIPCgdhZGRyZXNzGAUgASgJIiAKBkRldGFjaBIWCg5hdHRhY2htZW50X2lkcxgBIAMoCSJNCgZIb2xkZXISFQoNYXR0YWNobWVudF9pZBgBIAEoCRIWCg5jb250YWluZXJfbmFtZRgCIAEoCRIUCgxjb250YWluZXJfaWQYAyABKAkirwEKCEF0dGFjaGVkEhAKCHF1ZXN0aW9uGAEgASgNEhUKDWF0dGFjaG1lbnRfaWQYAiABKAkSEgoKbmV0d29ya19pZBgDIAEoCRIUCgxuZXR3b3JrX25hbWUYBCABKAkSEQoJYWRkcmVzc2VzGAUgAygJEhAKA2VychgGIAEoCUgAiAEBEgwKBGNvZGUYByABKAkSFQoNbG9jYWxfbmV0d29yaxgUIAEoDEIGCgRfZXJyIk0KDUFza0tlcm5lbE1lc2gSEAoIcXVlc3Rpb24YASABKA0SFAoMdHJhZmZpY19vbmx5GAIgASgIEhQKDHdpdGhfaGlzdG9yeRgDIAEoCCIsCghBc2tUcmFjZRIQCghxdWVzdGlvbhgBIAEoDRIOCgZwYWNrZXQYAiABKAwiFwoDQWNrEhAKCHNlcXVlbmNlGAEgASgNIjQKD0hlYXJ0YmVhdEFuc3dlchIPCgduZXh0X21zGAEgASgNEhAKCGdyYWNlX21zGAIgASgNIhQKBFJvbGUSDAoEcm9sZRgBIAEoCSIZCgdSZW1vdmVkEg4KBnJlYXNvbhgBIAEoCSIuCgpHb3NzaXBLZXlzEgwKBGtleXMYASADKAwSEgoKZ2VuZXJhdGlvbhgCIAEoDSIpChNHb3NzaXBLZXlzSW5zdGFsbGVkEhIKCmdlbmVyYXRpb24YASABKA0iwgEKDVN1YnNjcmliZUxvZ3MSFwoPc3Vic2NyaXB0aW9uX2lkGAEgASgJEhAKCHRhc2tfaWRzGAIgAygJEg4KBnN0ZG91dBgDIAEoCBIOCgZzdGRlcnIYBCABKAgSDgoGZm9sbG93GAUgASgIEhEKBHRhaWwYBiABKAVIAIgBARISCgVzaW5jZRgHIAEoCUgBiAEBEhIKBXVudGlsGAggASgJSAKIAQFCBwoFX3RhaWxCCAoGX3NpbmNlQggKBl91bnRpbCIqCg9VbnN1YnNjcmliZUxvZ3MSFwoPc3Vic2NyaXB0aW9uX2lkGAEgASgJIk4KElB1Ymxpc2hMb2dzUmVxdWVzdBIXCg9zdWJzY3JpcHRpb25faWQYASABKAkSHwoFbGluZXMYAiADKAsyEC53ZWZ0LnYxLkxvZ0xpbmUiXAoHTG9nTGluZRIPCgd0YXNrX2lkGAEgASgJEg4KBnN0ZGVychgCIAEoCBIRCgl0aW1lc3RhbXAYAyABKAkSDAoEZGF0YRgEIAEoDBIPCgdkZXRhaWxzGAUgASgJIhUKE1B1Ymxpc2hMb2dzUmVzcG9uc2UiLQoIQXNrUmVsYXkSEAoIcmVsYXlfaWQYASABKAkSDwoHdGFza19pZBgCIAEoCSIcCghFbmRSZWxheRIQCghyZWxheV9pZBgBIAEoCSKAAQoKUmVsYXlGcmFtZRIOCgRvcGVuGAEgASgJSAASDgoEZGF0YRgCIAEoDEgAEiAKA2VuZBgDIAEoCzIRLndlZnQudjEuUmVsYXlFbmRIABIoCgdmYWlsdXJlGAQgASgLMhUud2VmdC52MS5SZWxheUZhaWx1cmVIAEIGCgRraW5kIgoKCFJlbGF5RW5kIi0KDFJlbGF5RmFpbHVyZRIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkiHAoIQXNrVXNhZ2USEAoIcXVlc3Rpb24YASABKA0iPAoFVXNhZ2USEAoIcXVlc3Rpb24YASABKA0SIQoFdGFza3MYAiADKAsyEi53ZWZ0LnYxLlRhc2tVc2FnZSJFCglUYXNrVXNhZ2USDwoHdGFza19pZBgBIAEoCRIRCgluYW5vX2NwdXMYAiABKAQSFAoMbWVtb3J5X2J5dGVzGAMgASgEMtIBCgZOb2RlQ0ESYwoUR2V0Um9vdENBQ2VydGlmaWNhdGUSJC53ZWZ0LnYxLkdldFJvb3RDQUNlcnRpZmljYXRlUmVxdWVzdBolLndlZnQudjEuR2V0Um9vdENBQ2VydGlmaWNhdGVSZXNwb25zZRJjChRJc3N1ZU5vZGVDZXJ0aWZpY2F0ZRIkLndlZnQudjEuSXNzdWVOb2RlQ2VydGlmaWNhdGVSZXF1ZXN0GiUud2VmdC52MS5Jc3N1ZU5vZGVDZXJ0aWZpY2F0ZVJlc3BvbnNlMokCCgpEaXNwYXRjaGVyEjkKB1Nlc3Npb24SEy53ZWZ0LnYxLkFnZW50RnJhbWUaFS53ZWZ0LnYxLk1hbmFnZXJGcmFtZSgBMAESSgoLUHVibGlzaExvZ3MSGy53ZWZ0LnYxLlB1Ymxpc2hMb2dzUmVxdWVzdBocLndlZnQudjEuUHVibGlzaExvZ3NSZXNwb25zZSgBEjkKCVJlYWNoVGFzaxITLndlZnQudjEuUmVsYXlGcmFtZRoTLndlZnQudjEuUmVsYXlGcmFtZSgBMAESOQoJU2VydmVUYXNrEhMud2VmdC52MS5SZWxheUZyYW1lGhMud2VmdC52MS5SZWxheUZyYW1lKAEwAWIGcHJvdG8z");
+  fileDesc("Cgp3ZWZ0LnByb3RvEgd3ZWZ0LnYxIh0KG0dldFJvb3RDQUNlcnRpZmljYXRlUmVxdWVzdCIzChxHZXRSb290Q0FDZXJ0aWZpY2F0ZVJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJIt4BChtJc3N1ZU5vZGVDZXJ0aWZpY2F0ZVJlcXVlc3QSCwoDY3NyGAEgASgJEg0KBXRva2VuGAIgASgJEhQKDGF2YWlsYWJpbGl0eRgDIAEoCRIWCg5hZHZlcnRpc2VfYWRkchgEIAEoCRITCgtob3N0X3JvdXRlcxgFIAMoCRIWCg5kYXRhX3BhdGhfYWRkchgGIAEoCRIUCgxtYW5hZ2VyX3BvcnQYFCABKA0SGwoTZXhwaXJlZF9jZXJ0aWZpY2F0ZRgVIAEoCRIVCg1yZW5ld2FsX3Rva2VuGBYgASgJIkQKHElzc3VlTm9kZUNlcnRpZmljYXRlUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRITCgtjZXJ0aWZpY2F0ZRgCIAEoCSKUBAoKQWdlbnRGcmFtZRIfCgVoZWxsbxgBIAEoCzIOLndlZnQudjEuSGVsbG9IABIhCgZyZXBvcnQYAiABKAsyDy53ZWZ0LnYxLlJlcG9ydEgAEicKCWhlYXJ0YmVhdBgDIAEoCzISLndlZnQudjEuSGVhcnRiZWF0SAASIQoGcmVzeW5jGAQgASgLMg8ud2VmdC52MS5SZXN5bmNIABIfCgVsZWF2ZRgFIAEoCzIOLndlZnQudjEuTGVhdmVIABIqCgtrZXJuZWxfbWVzaBgGIAEoCzITLndlZnQudjEuS2VybmVsTWVzaEgAEiwKDHRyYWNlX2Fuc3dlchgIIAEoCzIULndlZnQudjEuVHJhY2VBbnN3ZXJIABI9ChVnb3NzaXBfa2V5c19pbnN0YWxsZWQYFCABKAsyHC53ZWZ0LnYxLkdvc3NpcEtleXNJbnN0YWxsZWRIABIhCgZhdHRhY2gYHiABKAsyDy53ZWZ0LnYxLkF0dGFjaEgAEiEKBmRldGFjaBgfIAEoCzIPLndlZnQudjEuRGV0YWNoSAASIQoGaG9sZGVyGCAgASgLMg8ud2VmdC52MS5Ib2xkZXJIABIfCgV1c2FnZRgoIAEoCzIOLndlZnQudjEuVXNhZ2VIABIqCgtoZWxkX2ltYWdlcxhGIAEoCzITLndlZnQudjEuSGVsZEltYWdlc0gAQgYKBGtpbmQiLgoLVHJhY2VBbnN3ZXISEAoIcXVlc3Rpb24YASABKA0SDQoFdHJhY2UYAiABKAwiLAoKS2VybmVsTWVzaBIQCghxdWVzdGlvbhgBIAEoDRIMCgRtZXNoGAIgASgMInMKBUhlbGxvEhMKC2Rlc2NyaXB0aW9uGAEgASgMEhYKDmFkdmVydGlzZV9hZGRyGAIgASgJEhYKDmRhdGFfcGF0aF9hZGRyGAMgASgJEg8KB3ZlcnNpb24YBCABKAkSFAoMc2VydmVzX3Rhc2tzGCggASgIIoECCgZSZXBvcnQSEAoIc2VxdWVuY2UYASABKA0SKwoIc3RhdHVzZXMYAiADKAsyGS53ZWZ0LnYxLlRhc2tTdGF0dXNSZXBvcnQSHQoQYXBwbGllZF9yZXZpc2lvbhgDIAEoBEgAiAEBEiwKDXBvcnRfcHJvYmxlbXMYBCABKAsyFS53ZWZ0LnYxLlBvcnRQcm9ibGVtcxIYCgtkZXNjcmlwdGlvbhgFIAEoDEgBiAEBEiwKDXBlZXJfcHJvYmxlbXMYFCABKAsyFS53ZWZ0LnYxLlBlZXJQcm9ibGVtc0ITChFfYXBwbGllZF9yZXZpc2lvbkIOCgxfZGVzY3JpcHRpb24izgIKEFRhc2tTdGF0dXNSZXBvcnQSDwoHdGFza19pZBgBIAEoCRIRCgl0aW1lc3RhbXAYAiABKAkSDQoFc3RhdGUYAyABKAkSDwoHbWVzc2FnZRgEIAEoCRIQCgNlcnIYBSABKAlIAIgBARIrCgljb250YWluZXIYBiABKAsyGC53ZWZ0LnYxLkNvbnRhaW5lclN0YXR1cxImCgVwb3J0cxgHIAEoCzIXLndlZnQudjEuUHVibGlzaGVkUG9ydHMSEQoJdW5oZWFsdGh5GAggASgIEhIKCmlwdjZfcG9ydHMYCSADKAkSDwoHcmVuZXdlZBgKIAEoCBITCgtpbnRlcnJ1cHRlZBgLIAEoCBIRCgl1bmNoZWNrZWQYDCABKAgSJwoIZmluZGluZ3MYMiABKAsyFS53ZWZ0LnYxLlRhc2tGaW5kaW5nc0IGCgRfZXJyIsQBCgxUYXNrRmluZGluZ3MSJQoJbGlzdGVuaW5nGAEgASgLMhIud2VmdC52MS5MaXN0ZW5pbmcSFQoNb3V0X29mX21lbW9yeRgCIAEoCBIqCgxmYWlsZWRfY2hlY2sYAyABKAsyFC53ZWZ0LnYxLkZhaWxlZENoZWNrEhEKCWxvZ19saW5lcxgEIAMoCRIPCgdtaXNzaW5nGAUgASgJEiYKCmltYWdlX2NvcHkYRiABKAsyEi53ZWZ0LnYxLkltYWdlQ29weSI3CglJbWFnZUNvcHkSFgoOcmVjZWl2ZWRfYnl0ZXMYASABKAQSEgoKc2l6ZV9ieXRlcxgCIAEoBCKdAQoJTGlzdGVuaW5nEiIKBnNlcnZlZBgBIAMoCzISLndlZnQudjEuUG9ydFJhbmdlEiQKCHVuc2VydmVkGAIgAygLMhIud2VmdC52MS5Qb3J0UmFuZ2USIgoHaW5zdGVhZBgDIAMoCzIRLndlZnQudjEuTGlzdGVuZXISFQoIYWZ0ZXJfbXMYBCABKA1IAIgBAUILCglfYWZ0ZXJfbXMiOgoJUG9ydFJhbmdlEhAKCHByb3RvY29sGAEgASgJEg0KBWZpcnN0GAIgASgNEgwKBGxhc3QYAyABKA0iTAoITGlzdGVuZXISEAoIcHJvdG9jb2wYASABKAkSDAoEcG9ydBgCIAEoDRIUCgdvbmx5X2F0GAMgASgJSACIAQFCCgoIX29ubHlfYXQiMAoLRmFpbGVkQ2hlY2sSEQoJZXhpdF9jb2RlGAEgASgFEg4KBm91dHB1dBgCIAEoCSJ9Cg9Db250YWluZXJTdGF0dXMSGQoMY29udGFpbmVyX2lkGAEgASgJSACIAQESEAoDcGlkGAIgASgFSAGIAQESFgoJZXhpdF9jb2RlGAMgASgFSAKIAQFCDwoNX2NvbnRhaW5lcl9pZEIGCgRfcGlkQgwKCl9leGl0X2NvZGUiNwoOUHVibGlzaGVkUG9ydHMSJQoFcG9ydHMYASADKAsyFi53ZWZ0LnYxLlB1Ymxpc2hlZFBvcnQimAEKDVB1Ymxpc2hlZFBvcnQSEQoEbmFtZRgBIAEoCUgAiAEBEhAKCHByb3RvY29sGAIgASgJEhMKC3RhcmdldF9wb3J0GAMgASgNEhsKDnB1Ymxpc2hlZF9wb3J0GAQgASgNSAGIAQESFAoMcHVibGlzaF9tb2RlGAUgASgJQgcKBV9uYW1lQhEKD19wdWJsaXNoZWRfcG9ydCI2CgxQZWVyUHJvYmxlbXMSJgoIcHJvYmxlbXMYASADKAsyFC53ZWZ0LnYxLlBlZXJQcm9ibGVtIjkKC1BlZXJQcm9ibGVtEgwKBGtpbmQYASABKAkSDAoEcGVlchgCIAEoCRIOCgZkZXRhaWwYAyABKAkiNgoMUG9ydFByb2JsZW1zEiYKCHByb2JsZW1zGAEgAygLMhQud2VmdC52MS5Qb3J0UHJvYmxlbSJHCgtQb3J0UHJvYmxlbRIQCghwcm90b2NvbBgBIAEoCRIWCg5wdWJsaXNoZWRfcG9ydBgCIAEoDRIOCgZyZWFzb24YAyABKAkiHQoJSGVhcnRiZWF0EhAKCGNsb2NrX21zGAEgASgEIggKBlJlc3luYyIHCgVMZWF2ZSL9BwoMTWFuYWdlckZyYW1lEiMKB3dlbGNvbWUYASABKAsyEC53ZWZ0LnYxLldlbGNvbWVIABIrCgthc3NpZ25tZW50cxgCIAEoCzIULndlZnQudjEuQXNzaWdubWVudHNIABIdCgRtZXNoGAMgASgLMg0ud2VmdC52MS5NZXNoSAASGwoDYWNrGAQgASgLMgwud2VmdC52MS5BY2tIABItCgloZWFydGJlYXQYBSABKAsyGC53ZWZ0LnYxLkhlYXJ0YmVhdEFuc3dlckgAEiUKCG1hbmFnZXJzGAYgASgLMhEud2VmdC52MS5NYW5hZ2Vyc0gAEjAKDnN1YnNjcmliZV9sb2dzGAcgASgLMhYud2VmdC52MS5TdWJzY3JpYmVMb2dzSAASNAoQdW5zdWJzY3JpYmVfbG9ncxgIIAEoCzIYLndlZnQudjEuVW5zdWJzY3JpYmVMb2dzSAASHQoEcm9sZRgJIAEoCzINLndlZnQudjEuUm9sZUgAEiMKB3JlbW92ZWQYCiABKAsyEC53ZWZ0LnYxLlJlbW92ZWRIABIxCg9hc2tfa2VybmVsX21lc2gYDCABKAsyFi53ZWZ0LnYxLkFza0tlcm5lbE1lc2hIABIjCgdvdmVybGF5GA0gASgLMhAud2VmdC52MS5PdmVybGF5SAASJgoJYXNrX3RyYWNlGA4gASgLMhEud2VmdC52MS5Bc2tUcmFjZUgAEioKC2dvc3NpcF9rZXlzGBQgASgLMhMud2VmdC52MS5Hb3NzaXBLZXlzSAASJQoIYXR0YWNoZWQYHiABKAsyES53ZWZ0LnYxLkF0dGFjaGVkSAASHwoFdHJ1c3QYKCABKAsyDi53ZWZ0LnYxLlRydXN0SAASJQoIbmV0d29ya3MYKSABKAsyES53ZWZ0LnYxLk5ldHdvcmtzSAASJgoJYXNrX3JlbGF5GCogASgLMhEud2VmdC52MS5Bc2tSZWxheUgAEiYKCWVuZF9yZWxheRgrIAEoCzIRLndlZnQudjEuRW5kUmVsYXlIABImCglhc2tfdXNhZ2UYLCABKAsyES53ZWZ0LnYxLkFza1VzYWdlSAASKgoLdHVubmVsX2tleXMYMiABKAsyEy53ZWZ0LnYxLlR1bm5lbEtleXNIABIwCg53YW50ZWRfZGV2aWNlcxg8IAEoCzIWLndlZnQudjEuV2FudGVkRGV2aWNlc0gAEioKC2tlZXBfaW1hZ2VzGEYgASgLMhMud2VmdC52MS5LZWVwSW1hZ2VzSAASJgoJYXNrX2ltYWdlGEcgASgLMhEud2VmdC52MS5Bc2tJbWFnZUgAEhAKCHNlcXVlbmNlGAsgASgNQgYKBGtpbmQiHgoNV2FudGVkRGV2aWNlcxINCgVwYXRocxgBIAMoCSIcCghOZXR3b3JrcxIQCghuZXR3b3JrcxgBIAMoDCKHAQoKVHVubmVsS2V5cxIQCghjb21wbGV0ZRgBIAEoCBISCgpnZW5lcmF0aW9uGAIgASgNEhYKDmRhdGFfcGF0aF9wb3J0GAMgASgNEiUKCXB1dF9ub2RlcxgEIAMoCzISLndlZnQudjEuS2V5ZWROb2RlEhQKDHJlbW92ZV9ub2RlcxgFIAMoCSJ4CglLZXllZE5vZGUSDwoHbm9kZV9pZBgBIAEoCRIWCg50dW5uZWxfYWRkcmVzcxgCIAEoCRIgCgRrZXlzGAMgAygLMhIud2VmdC52MS5QdWJsaWNLZXkSEgoKc2VuZHNfd2l0aBgEIAEoDRIMCgRkb3duGAUgASgIIiwKCVB1YmxpY0tleRISCgpnZW5lcmF0aW9uGAEgASgNEgsKA2tleRgCIAEoDCI/CgVUcnVzdBINCgVyb290cxgBIAEoCRIOCgZpc3N1ZXIYAiABKAkSFwoPcmVuZXdfd2l0aGluX21zGAMgASgNIo4BCgdXZWxjb21lEhIKCnNlc3Npb25faWQYASABKAkSDAoEcm9sZRgCIAEoCRIjCghtYW5hZ2VycxgDIAEoCzIRLndlZnQudjEuTWFuYWdlcnMSKwoJaGVhcnRiZWF0GAQgASgLMhgud2VmdC52MS5IZWFydGJlYXRBbnN3ZXISDwoHdmVyc2lvbhgFIAEoCSIuCghNYW5hZ2VycxIiCghtYW5hZ2VycxgBIAMoCzIQLndlZnQudjEuTWFuYWdlciIoCgdNYW5hZ2VyEg8KB25vZGVfaWQYASABKAkSDAoEYWRkchgCIAEoCSLdAQoLQXNzaWdubWVudHMSEAoIY29tcGxldGUYASABKAgSDAoEbW9yZRgCIAEoCBIgCgNwdXQYAyADKAsyEy53ZWZ0LnYxLkFzc2lnbm1lbnQSDgoGcmVtb3ZlGAQgAygJEiUKC3B1dF9zZWNyZXRzGAUgAygLMhAud2VmdC52MS5QYXlsb2FkEhYKDnJlbW92ZV9zZWNyZXRzGAYgAygJEiUKC3B1dF9jb25maWdzGAcgAygLMhAud2VmdC52MS5QYXlsb2FkEhYKDnJlbW92ZV9jb25maWdzGAggAygJIjgKB1BheWxvYWQSCgoCaWQYASABKAkSDAoEZGF0YRgCIAEoDBITCgtpc190ZW1wbGF0ZRgDIAEoCCJnCgpBc3NpZ25tZW50EgwKBHRhc2sYASABKAwSGgoNcmVnaXN0cnlfYXV0aBgCIAEoCUgAiAEBEgwKBGxhc3QYAyABKAgSDwoHdm9sdW1lcxgUIAMoDEIQCg5fcmVnaXN0cnlfYXV0aCL5AQoETWVzaBIQCghjb21wbGV0ZRgBIAEoCBIMCgRtb3JlGAIgASgIEhAKCHJldmlzaW9uGAMgASgEEiUKB25ldHdvcmsYBCABKAsyFC53ZWZ0LnYxLk1lc2hOZXR3b3JrEhcKD25ldHdvcmtfcmVtb3ZlZBgFIAEoCBIkCglwdXRfbm9kZXMYBiADKAsyES53ZWZ0LnYxLk1lc2hOb2RlEhQKDHJlbW92ZV9ub2RlcxgHIAMoCRIqCgxwdXRfc2VydmljZXMYCCADKAsyFC53ZWZ0LnYxLk1lc2hTZXJ2aWNlEhcKD3JlbW92ZV9zZXJ2aWNlcxgJIAMoCSKSAQoLTWVzaE5ldHdvcmsSDAoEbmFtZRgBIAEoCRIOCgZzdWJuZXQYAiABKAkSCwoDdm5pGAMgASgNEhYKDmRhdGFfcGF0aF9wb3J0GAQgASgNEg8KB3N1Ym5ldDYYBSABKAkSEAoDbXR1GAYgASgNSACIAQESFQoNZW5jcnlwdGVkX3ZuaRgUIAEoDUIGCgRfbXR1IoMCCghNZXNoTm9kZRIPCgdub2RlX2lkGAEgASgJEg0KBWluZGV4GAIgASgNEhgKEHVuZGVybGF5X2FkZHJlc3MYAyABKAkSFwoPb3ZlcmxheV9hZGRyZXNzGAQgASgJEhEKCWFkZHJlc3NlcxgFIAMoCRIMCgRkb3duGAogASgIEhYKDnR1bm5lbF9hZGRyZXNzGAsgASgJEhcKD3B1Ymxpc2hfZGVmYXVsdBgMIAMoCRIqCgppbnRlcmZhY2VzGA0gAygLMhYud2VmdC52MS5NZXNoSW50ZXJmYWNlEhcKCnVwbGlua19tdHUYDiABKA1IAIgBAUINCgtfdXBsaW5rX210dSIwCg1NZXNoSW50ZXJmYWNlEgwKBG5hbWUYASABKAkSEQoJYWRkcmVzc2VzGAIgAygJIvMCCgtNZXNoU2VydmljZRISCgpzZXJ2aWNlX2lkGAEgASgJEhQKDHNlcnZpY2VfbmFtZRgCIAEoCRIgCgVwb3J0cxgDIAMoCzIRLndlZnQudjEuTWVzaFBvcnQSKAoJZW5kcG9pbnRzGAQgAygLMhUud2VmdC52MS5NZXNoRW5kcG9pbnQSKQoJcHVibGlzaGVkGAogAygLMhYud2VmdC52MS5QdWJsaXNoZWRUYXNrEigKDWxlYXZpbmdfcG9ydHMYCyADKAsyES53ZWZ0LnYxLk1lc2hQb3J0EhMKC2ludGVycnVwdGVkGAwgASgIEiUKCnNjdHBfcG9ydHMYFCADKAsyES53ZWZ0LnYxLk1lc2hQb3J0Ei0KEnNjdHBfbGVhdmluZ19wb3J0cxgVIAMoCzIRLndlZnQudjEuTWVzaFBvcnQSLgoOc2N0cF9wdWJsaXNoZWQYFiADKAsyFi53ZWZ0LnYxLlB1Ymxpc2hlZFRhc2sihQEKDVB1Ymxpc2hlZFRhc2sSDwoHdGFza19pZBgBIAEoCRIQCghwcm90b2NvbBgCIAEoCRIWCg5wdWJsaXNoZWRfcG9ydBgDIAEoDRITCgt0YXJnZXRfcG9ydBgEIAEoDRISCgpub2RlX2luZGV4GAUgASgNEhAKCGJvdW5kX3RvGAYgAygJInQKCE1lc2hQb3J0EhAKCHByb3RvY29sGAEgASgJEhYKDnB1Ymxpc2hlZF9wb3J0GAIgASgNEhMKC3RhcmdldF9wb3J0GAMgASgNEhcKD2FsbG93ZWRfc291cmNlcxgEIAMoCRIQCghib3VuZF90bxgFIAMoCSLGAQoMTWVzaEVuZHBvaW50Eg8KB3Rhc2tfaWQYASABKAkSDwoHYWRkcmVzcxgCIAEoCRISCgpub2RlX2luZGV4GAMgASgNEhAKCGRyYWluaW5nGAQgASgIEhIKCmlwdjZfcG9ydHMYBSADKAkSEAoIc3RhcnRpbmcYBiABKAgSFAoMcG9ydF90YXJnZXRzGAcgAygJEhcKD3NjdHBfaXB2Nl9wb3J0cxgUIAMoCRIZChFzY3RwX3BvcnRfdGFyZ2V0cxgVIAMoCSL/AQoHT3ZlcmxheRISCgpuZXR3b3JrX2lkGAEgASgJEhAKCGNvbXBsZXRlGAIgASgIEg8KB3JlbW92ZWQYAyABKAgSKAoHbmV0d29yaxgEIAEoCzIXLndlZnQudjEuT3ZlcmxheU5ldHdvcmsSLQoMcHV0X3NlcnZpY2VzGAUgAygLMhcud2VmdC52MS5PdmVybGF5U2VydmljZRIXCg9yZW1vdmVfc2VydmljZXMYBiADKAkSMAoOcHV0X2NvbnRhaW5lcnMYByADKAsyGC53ZWZ0LnYxLk92ZXJsYXlFbmRwb2ludBIZChFyZW1vdmVfY29udGFpbmVycxgIIAMoCSJ/Cg5PdmVybGF5TmV0d29yaxIMCgRuYW1lGAEgASgJEgsKA3ZuaRgCIAEoDRIPCgdzdWJuZXRzGAMgAygJEhAKA210dRgEIAEoDUgAiAEBEhAKCGludGVybmFsGAUgASgIEhUKDWVuY3J5cHRlZF92bmkYFCABKA1CBgoEX210dSKiAQoOT3ZlcmxheVNlcnZpY2USEgoKc2VydmljZV9pZBgBIAEoCRIUCgxzZXJ2aWNlX25hbWUYAiABKAkSDwoHYWxpYXNlcxgDIAMoCRITCgt2aXJ0dWFsX2lwcxgEIAMoCRIrCgllbmRwb2ludHMYBSADKAsyGC53ZWZ0LnYxLk92ZXJsYXlFbmRwb2ludBITCgtpbnRlcnJ1cHRlZBgGIAEoCCKLAQoPT3ZlcmxheUVuZHBvaW50Eg8KB3Rhc2tfaWQYASABKAkSEQoJdGFza19uYW1lGAIgASgJEg8KB2FsaWFzZXMYAyADKAkSEQoJYWRkcmVzc2VzGAQgAygJEhIKCm5vZGVfaW5kZXgYBSABKA0SDQoFc3RhdGUYBiABKAkSDQoFYmVndW4YByABKAgiZQoGQXR0YWNoEhAKCHF1ZXN0aW9uGAEgASgNEg8KB25ldHdvcmsYAiABKAkSFgoOY29udGFpbmVyX25hbWUYAyABKAkSDwoHYWxpYXNlcxgEIAMoCRIPCgdhZGRyZXNzGAUgASgJIiAKBkRldGFjaBIWCg5hdHRhY2htZW50X2lkcxgBIAMoCSJNCgZIb2xkZXISFQoNYXR0YWNobWVudF9pZBgBIAEoCRIWCg5jb250YWluZXJfbmFtZRgCIAEoCRIUCgxjb250YWluZXJfaWQYAyABKAkirwEKCEF0dGFjaGVkEhAKCHF1ZXN0aW9uGAEgASgNEhUKDWF0dGFjaG1lbnRfaWQYAiABKAkSEgoKbmV0d29ya19pZBgDIAEoCRIUCgxuZXR3b3JrX25hbWUYBCABKAkSEQoJYWRkcmVzc2VzGAUgAygJEhAKA2VychgGIAEoCUgAiAEBEgwKBGNvZGUYByABKAkSFQoNbG9jYWxfbmV0d29yaxgUIAEoDEIGCgRfZXJyIk0KDUFza0tlcm5lbE1lc2gSEAoIcXVlc3Rpb24YASABKA0SFAoMdHJhZmZpY19vbmx5GAIgASgIEhQKDHdpdGhfaGlzdG9yeRgDIAEoCCIsCghBc2tUcmFjZRIQCghxdWVzdGlvbhgBIAEoDRIOCgZwYWNrZXQYAiABKAwiFwoDQWNrEhAKCHNlcXVlbmNlGAEgASgNIjQKD0hlYXJ0YmVhdEFuc3dlchIPCgduZXh0X21zGAEgASgNEhAKCGdyYWNlX21zGAIgASgNIhQKBFJvbGUSDAoEcm9sZRgBIAEoCSIZCgdSZW1vdmVkEg4KBnJlYXNvbhgBIAEoCSIuCgpHb3NzaXBLZXlzEgwKBGtleXMYASADKAwSEgoKZ2VuZXJhdGlvbhgCIAEoDSIpChNHb3NzaXBLZXlzSW5zdGFsbGVkEhIKCmdlbmVyYXRpb24YASABKA0iwgEKDVN1YnNjcmliZUxvZ3MSFwoPc3Vic2NyaXB0aW9uX2lkGAEgASgJEhAKCHRhc2tfaWRzGAIgAygJEg4KBnN0ZG91dBgDIAEoCBIOCgZzdGRlcnIYBCABKAgSDgoGZm9sbG93GAUgASgIEhEKBHRhaWwYBiABKAVIAIgBARISCgVzaW5jZRgHIAEoCUgBiAEBEhIKBXVudGlsGAggASgJSAKIAQFCBwoFX3RhaWxCCAoGX3NpbmNlQggKBl91bnRpbCIqCg9VbnN1YnNjcmliZUxvZ3MSFwoPc3Vic2NyaXB0aW9uX2lkGAEgASgJIk4KElB1Ymxpc2hMb2dzUmVxdWVzdBIXCg9zdWJzY3JpcHRpb25faWQYASABKAkSHwoFbGluZXMYAiADKAsyEC53ZWZ0LnYxLkxvZ0xpbmUiXAoHTG9nTGluZRIPCgd0YXNrX2lkGAEgASgJEg4KBnN0ZGVychgCIAEoCBIRCgl0aW1lc3RhbXAYAyABKAkSDAoEZGF0YRgEIAEoDBIPCgdkZXRhaWxzGAUgASgJIhUKE1B1Ymxpc2hMb2dzUmVzcG9uc2UiQgoKS2VlcEltYWdlcxIQCghxdWVzdGlvbhgBIAEoDRIiCgZpbWFnZXMYAiADKAsyEi53ZWZ0LnYxLktlcHRJbWFnZSJTCglLZXB0SW1hZ2USCgoCaWQYASABKAkSDwoHY29udGVudBgCIAEoCRIUCgxhcmNoaXRlY3R1cmUYAyABKAkSEwoLaXNfcmVxdWlyZWQYBCABKAgiMQoKSGVsZEltYWdlcxIQCghxdWVzdGlvbhgBIAEoDRIRCglpbWFnZV9pZHMYAiADKAkiMQoIQXNrSW1hZ2USEwoLdHJhbnNmZXJfaWQYASABKAkSEAoIaW1hZ2VfaWQYAiABKAkiLQoIQXNrUmVsYXkSEAoIcmVsYXlfaWQYASABKAkSDwoHdGFza19pZBgCIAEoCSIcCghFbmRSZWxheRIQCghyZWxheV9pZBgBIAEoCSKAAQoKUmVsYXlGcmFtZRIOCgRvcGVuGAEgASgJSAASDgoEZGF0YRgCIAEoDEgAEiAKA2VuZBgDIAEoCzIRLndlZnQudjEuUmVsYXlFbmRIABIoCgdmYWlsdXJlGAQgASgLMhUud2VmdC52MS5SZWxheUZhaWx1cmVIAEIGCgRraW5kIgoKCFJlbGF5RW5kIi0KDFJlbGF5RmFpbHVyZRIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkiHAoIQXNrVXNhZ2USEAoIcXVlc3Rpb24YASABKA0iPAoFVXNhZ2USEAoIcXVlc3Rpb24YASABKA0SIQoFdGFza3MYAiADKAsyEi53ZWZ0LnYxLlRhc2tVc2FnZSJFCglUYXNrVXNhZ2USDwoHdGFza19pZBgBIAEoCRIRCgluYW5vX2NwdXMYAiABKAQSFAoMbWVtb3J5X2J5dGVzGAMgASgEMtIBCgZOb2RlQ0ESYwoUR2V0Um9vdENBQ2VydGlmaWNhdGUSJC53ZWZ0LnYxLkdldFJvb3RDQUNlcnRpZmljYXRlUmVxdWVzdBolLndlZnQudjEuR2V0Um9vdENBQ2VydGlmaWNhdGVSZXNwb25zZRJjChRJc3N1ZU5vZGVDZXJ0aWZpY2F0ZRIkLndlZnQudjEuSXNzdWVOb2RlQ2VydGlmaWNhdGVSZXF1ZXN0GiUud2VmdC52MS5Jc3N1ZU5vZGVDZXJ0aWZpY2F0ZVJlc3BvbnNlMokCCgpEaXNwYXRjaGVyEjkKB1Nlc3Npb24SEy53ZWZ0LnYxLkFnZW50RnJhbWUaFS53ZWZ0LnYxLk1hbmFnZXJGcmFtZSgBMAESSgoLUHVibGlzaExvZ3MSGy53ZWZ0LnYxLlB1Ymxpc2hMb2dzUmVxdWVzdBocLndlZnQudjEuUHVibGlzaExvZ3NSZXNwb25zZSgBEjkKCVJlYWNoVGFzaxITLndlZnQudjEuUmVsYXlGcmFtZRoTLndlZnQudjEuUmVsYXlGcmFtZSgBMAESOQoJU2VydmVUYXNrEhMud2VmdC52MS5SZWxheUZyYW1lGhMud2VmdC52MS5SZWxheUZyYW1lKAEwAWIGcHJvdG8z");
 
 /**
  * @generated from message weft.v1.GetRootCACertificateRequest
@@ -226,6 +226,12 @@ export type AgentFrame = Message<"weft.v1.AgentFrame"> & {
      */
     value: Usage;
     case: "usage";
+  } | {
+    /**
+     * @generated from field: weft.v1.HeldImages held_images = 70;
+     */
+    value: HeldImages;
+    case: "heldImages";
   } | { case: undefined; value?: undefined };
 };
 
@@ -502,6 +508,11 @@ export type TaskFindings = Message<"weft.v1.TaskFindings"> & {
    * @generated from field: string missing = 5;
    */
   missing: string;
+
+  /**
+   * @generated from field: weft.v1.ImageCopy image_copy = 70;
+   */
+  imageCopy?: ImageCopy | undefined;
 };
 
 /**
@@ -510,6 +521,28 @@ export type TaskFindings = Message<"weft.v1.TaskFindings"> & {
  */
 export const TaskFindingsSchema: GenMessage<TaskFindings> = /*@__PURE__*/
   messageDesc(file_weft, 10);
+
+/**
+ * @generated from message weft.v1.ImageCopy
+ */
+export type ImageCopy = Message<"weft.v1.ImageCopy"> & {
+  /**
+   * @generated from field: uint64 received_bytes = 1;
+   */
+  receivedBytes: bigint;
+
+  /**
+   * @generated from field: uint64 size_bytes = 2;
+   */
+  sizeBytes: bigint;
+};
+
+/**
+ * Describes the message weft.v1.ImageCopy.
+ * Use `create(ImageCopySchema)` to create a new message.
+ */
+export const ImageCopySchema: GenMessage<ImageCopy> = /*@__PURE__*/
+  messageDesc(file_weft, 11);
 
 /**
  * @generated from message weft.v1.Listening
@@ -541,7 +574,7 @@ export type Listening = Message<"weft.v1.Listening"> & {
  * Use `create(ListeningSchema)` to create a new message.
  */
 export const ListeningSchema: GenMessage<Listening> = /*@__PURE__*/
-  messageDesc(file_weft, 11);
+  messageDesc(file_weft, 12);
 
 /**
  * @generated from message weft.v1.PortRange
@@ -568,7 +601,7 @@ export type PortRange = Message<"weft.v1.PortRange"> & {
  * Use `create(PortRangeSchema)` to create a new message.
  */
 export const PortRangeSchema: GenMessage<PortRange> = /*@__PURE__*/
-  messageDesc(file_weft, 12);
+  messageDesc(file_weft, 13);
 
 /**
  * @generated from message weft.v1.Listener
@@ -595,7 +628,7 @@ export type Listener = Message<"weft.v1.Listener"> & {
  * Use `create(ListenerSchema)` to create a new message.
  */
 export const ListenerSchema: GenMessage<Listener> = /*@__PURE__*/
-  messageDesc(file_weft, 13);
+  messageDesc(file_weft, 14);
 
 /**
  * @generated from message weft.v1.FailedCheck
@@ -617,7 +650,7 @@ export type FailedCheck = Message<"weft.v1.FailedCheck"> & {
  * Use `create(FailedCheckSchema)` to create a new message.
  */
 export const FailedCheckSchema: GenMessage<FailedCheck> = /*@__PURE__*/
-  messageDesc(file_weft, 14);
+  messageDesc(file_weft, 15);
 
 /**
  * @generated from message weft.v1.ContainerStatus
@@ -644,7 +677,7 @@ export type ContainerStatus = Message<"weft.v1.ContainerStatus"> & {
  * Use `create(ContainerStatusSchema)` to create a new message.
  */
 export const ContainerStatusSchema: GenMessage<ContainerStatus> = /*@__PURE__*/
-  messageDesc(file_weft, 15);
+  messageDesc(file_weft, 16);
 
 /**
  * @generated from message weft.v1.PublishedPorts
@@ -661,7 +694,7 @@ export type PublishedPorts = Message<"weft.v1.PublishedPorts"> & {
  * Use `create(PublishedPortsSchema)` to create a new message.
  */
 export const PublishedPortsSchema: GenMessage<PublishedPorts> = /*@__PURE__*/
-  messageDesc(file_weft, 16);
+  messageDesc(file_weft, 17);
 
 /**
  * @generated from message weft.v1.PublishedPort
@@ -698,7 +731,7 @@ export type PublishedPort = Message<"weft.v1.PublishedPort"> & {
  * Use `create(PublishedPortSchema)` to create a new message.
  */
 export const PublishedPortSchema: GenMessage<PublishedPort> = /*@__PURE__*/
-  messageDesc(file_weft, 17);
+  messageDesc(file_weft, 18);
 
 /**
  * All problems between the node and its peers. Replaces the last report.
@@ -717,7 +750,7 @@ export type PeerProblems = Message<"weft.v1.PeerProblems"> & {
  * Use `create(PeerProblemsSchema)` to create a new message.
  */
 export const PeerProblemsSchema: GenMessage<PeerProblems> = /*@__PURE__*/
-  messageDesc(file_weft, 18);
+  messageDesc(file_weft, 19);
 
 /**
  * @generated from message weft.v1.PeerProblem
@@ -746,7 +779,7 @@ export type PeerProblem = Message<"weft.v1.PeerProblem"> & {
  * Use `create(PeerProblemSchema)` to create a new message.
  */
 export const PeerProblemSchema: GenMessage<PeerProblem> = /*@__PURE__*/
-  messageDesc(file_weft, 19);
+  messageDesc(file_weft, 20);
 
 /**
  * @generated from message weft.v1.PortProblems
@@ -763,7 +796,7 @@ export type PortProblems = Message<"weft.v1.PortProblems"> & {
  * Use `create(PortProblemsSchema)` to create a new message.
  */
 export const PortProblemsSchema: GenMessage<PortProblems> = /*@__PURE__*/
-  messageDesc(file_weft, 20);
+  messageDesc(file_weft, 21);
 
 /**
  * @generated from message weft.v1.PortProblem
@@ -790,7 +823,7 @@ export type PortProblem = Message<"weft.v1.PortProblem"> & {
  * Use `create(PortProblemSchema)` to create a new message.
  */
 export const PortProblemSchema: GenMessage<PortProblem> = /*@__PURE__*/
-  messageDesc(file_weft, 21);
+  messageDesc(file_weft, 22);
 
 /**
  * @generated from message weft.v1.Heartbeat
@@ -809,7 +842,7 @@ export type Heartbeat = Message<"weft.v1.Heartbeat"> & {
  * Use `create(HeartbeatSchema)` to create a new message.
  */
 export const HeartbeatSchema: GenMessage<Heartbeat> = /*@__PURE__*/
-  messageDesc(file_weft, 22);
+  messageDesc(file_weft, 23);
 
 /**
  * @generated from message weft.v1.Resync
@@ -822,7 +855,7 @@ export type Resync = Message<"weft.v1.Resync"> & {
  * Use `create(ResyncSchema)` to create a new message.
  */
 export const ResyncSchema: GenMessage<Resync> = /*@__PURE__*/
-  messageDesc(file_weft, 23);
+  messageDesc(file_weft, 24);
 
 /**
  * @generated from message weft.v1.Leave
@@ -835,7 +868,7 @@ export type Leave = Message<"weft.v1.Leave"> & {
  * Use `create(LeaveSchema)` to create a new message.
  */
 export const LeaveSchema: GenMessage<Leave> = /*@__PURE__*/
-  messageDesc(file_weft, 24);
+  messageDesc(file_weft, 25);
 
 /**
  * @generated from message weft.v1.ManagerFrame
@@ -980,6 +1013,18 @@ export type ManagerFrame = Message<"weft.v1.ManagerFrame"> & {
      */
     value: WantedDevices;
     case: "wantedDevices";
+  } | {
+    /**
+     * @generated from field: weft.v1.KeepImages keep_images = 70;
+     */
+    value: KeepImages;
+    case: "keepImages";
+  } | {
+    /**
+     * @generated from field: weft.v1.AskImage ask_image = 71;
+     */
+    value: AskImage;
+    case: "askImage";
   } | { case: undefined; value?: undefined };
 
   /**
@@ -996,7 +1041,7 @@ export type ManagerFrame = Message<"weft.v1.ManagerFrame"> & {
  * Use `create(ManagerFrameSchema)` to create a new message.
  */
 export const ManagerFrameSchema: GenMessage<ManagerFrame> = /*@__PURE__*/
-  messageDesc(file_weft, 25);
+  messageDesc(file_weft, 26);
 
 /**
  * The devices that services name. The node's description says which of them it has. Replaces the last list.
@@ -1015,7 +1060,7 @@ export type WantedDevices = Message<"weft.v1.WantedDevices"> & {
  * Use `create(WantedDevicesSchema)` to create a new message.
  */
 export const WantedDevicesSchema: GenMessage<WantedDevices> = /*@__PURE__*/
-  messageDesc(file_weft, 26);
+  messageDesc(file_weft, 27);
 
 /**
  * The cluster's networks that this node shows its users: those that it takes part in, and the ingress network.
@@ -1037,7 +1082,7 @@ export type Networks = Message<"weft.v1.Networks"> & {
  * Use `create(NetworksSchema)` to create a new message.
  */
 export const NetworksSchema: GenMessage<Networks> = /*@__PURE__*/
-  messageDesc(file_weft, 27);
+  messageDesc(file_weft, 28);
 
 /**
  * The keys with which nodes encrypt the traffic between them. Sent at the start of a session and at each change, from the
@@ -1081,7 +1126,7 @@ export type TunnelKeys = Message<"weft.v1.TunnelKeys"> & {
  * Use `create(TunnelKeysSchema)` to create a new message.
  */
 export const TunnelKeysSchema: GenMessage<TunnelKeys> = /*@__PURE__*/
-  messageDesc(file_weft, 28);
+  messageDesc(file_weft, 29);
 
 /**
  * The node's own entry is among them.
@@ -1124,7 +1169,7 @@ export type KeyedNode = Message<"weft.v1.KeyedNode"> & {
  * Use `create(KeyedNodeSchema)` to create a new message.
  */
 export const KeyedNodeSchema: GenMessage<KeyedNode> = /*@__PURE__*/
-  messageDesc(file_weft, 29);
+  messageDesc(file_weft, 30);
 
 /**
  * @generated from message weft.v1.PublicKey
@@ -1146,7 +1191,7 @@ export type PublicKey = Message<"weft.v1.PublicKey"> & {
  * Use `create(PublicKeySchema)` to create a new message.
  */
 export const PublicKeySchema: GenMessage<PublicKey> = /*@__PURE__*/
-  messageDesc(file_weft, 30);
+  messageDesc(file_weft, 31);
 
 /**
  * Sent at the start of a session and in a rotation of the root certificate.
@@ -1181,7 +1226,7 @@ export type Trust = Message<"weft.v1.Trust"> & {
  * Use `create(TrustSchema)` to create a new message.
  */
 export const TrustSchema: GenMessage<Trust> = /*@__PURE__*/
-  messageDesc(file_weft, 31);
+  messageDesc(file_weft, 32);
 
 /**
  * @generated from message weft.v1.Welcome
@@ -1220,7 +1265,7 @@ export type Welcome = Message<"weft.v1.Welcome"> & {
  * Use `create(WelcomeSchema)` to create a new message.
  */
 export const WelcomeSchema: GenMessage<Welcome> = /*@__PURE__*/
-  messageDesc(file_weft, 32);
+  messageDesc(file_weft, 33);
 
 /**
  * @generated from message weft.v1.Managers
@@ -1237,7 +1282,7 @@ export type Managers = Message<"weft.v1.Managers"> & {
  * Use `create(ManagersSchema)` to create a new message.
  */
 export const ManagersSchema: GenMessage<Managers> = /*@__PURE__*/
-  messageDesc(file_weft, 33);
+  messageDesc(file_weft, 34);
 
 /**
  * @generated from message weft.v1.Manager
@@ -1259,7 +1304,7 @@ export type Manager = Message<"weft.v1.Manager"> & {
  * Use `create(ManagerSchema)` to create a new message.
  */
 export const ManagerSchema: GenMessage<Manager> = /*@__PURE__*/
-  messageDesc(file_weft, 34);
+  messageDesc(file_weft, 35);
 
 /**
  * @generated from message weft.v1.Assignments
@@ -1317,7 +1362,7 @@ export type Assignments = Message<"weft.v1.Assignments"> & {
  * Use `create(AssignmentsSchema)` to create a new message.
  */
 export const AssignmentsSchema: GenMessage<Assignments> = /*@__PURE__*/
-  messageDesc(file_weft, 35);
+  messageDesc(file_weft, 36);
 
 /**
  * @generated from message weft.v1.Payload
@@ -1346,7 +1391,7 @@ export type Payload = Message<"weft.v1.Payload"> & {
  * Use `create(PayloadSchema)` to create a new message.
  */
 export const PayloadSchema: GenMessage<Payload> = /*@__PURE__*/
-  messageDesc(file_weft, 36);
+  messageDesc(file_weft, 37);
 
 /**
  * @generated from message weft.v1.Assignment
@@ -1384,7 +1429,7 @@ export type Assignment = Message<"weft.v1.Assignment"> & {
  * Use `create(AssignmentSchema)` to create a new message.
  */
 export const AssignmentSchema: GenMessage<Assignment> = /*@__PURE__*/
-  messageDesc(file_weft, 37);
+  messageDesc(file_weft, 38);
 
 /**
  * @generated from message weft.v1.Mesh
@@ -1443,7 +1488,7 @@ export type Mesh = Message<"weft.v1.Mesh"> & {
  * Use `create(MeshSchema)` to create a new message.
  */
 export const MeshSchema: GenMessage<Mesh> = /*@__PURE__*/
-  messageDesc(file_weft, 38);
+  messageDesc(file_weft, 39);
 
 /**
  * @generated from message weft.v1.MeshNetwork
@@ -1494,7 +1539,7 @@ export type MeshNetwork = Message<"weft.v1.MeshNetwork"> & {
  * Use `create(MeshNetworkSchema)` to create a new message.
  */
 export const MeshNetworkSchema: GenMessage<MeshNetwork> = /*@__PURE__*/
-  messageDesc(file_weft, 39);
+  messageDesc(file_weft, 40);
 
 /**
  * @generated from message weft.v1.MeshNode
@@ -1564,7 +1609,7 @@ export type MeshNode = Message<"weft.v1.MeshNode"> & {
  * Use `create(MeshNodeSchema)` to create a new message.
  */
 export const MeshNodeSchema: GenMessage<MeshNode> = /*@__PURE__*/
-  messageDesc(file_weft, 40);
+  messageDesc(file_weft, 41);
 
 /**
  * @generated from message weft.v1.MeshInterface
@@ -1586,7 +1631,7 @@ export type MeshInterface = Message<"weft.v1.MeshInterface"> & {
  * Use `create(MeshInterfaceSchema)` to create a new message.
  */
 export const MeshInterfaceSchema: GenMessage<MeshInterface> = /*@__PURE__*/
-  messageDesc(file_weft, 41);
+  messageDesc(file_weft, 42);
 
 /**
  * @generated from message weft.v1.MeshService
@@ -1656,7 +1701,7 @@ export type MeshService = Message<"weft.v1.MeshService"> & {
  * Use `create(MeshServiceSchema)` to create a new message.
  */
 export const MeshServiceSchema: GenMessage<MeshService> = /*@__PURE__*/
-  messageDesc(file_weft, 42);
+  messageDesc(file_weft, 43);
 
 /**
  * @generated from message weft.v1.PublishedTask
@@ -1700,7 +1745,7 @@ export type PublishedTask = Message<"weft.v1.PublishedTask"> & {
  * Use `create(PublishedTaskSchema)` to create a new message.
  */
 export const PublishedTaskSchema: GenMessage<PublishedTask> = /*@__PURE__*/
-  messageDesc(file_weft, 43);
+  messageDesc(file_weft, 44);
 
 /**
  * @generated from message weft.v1.MeshPort
@@ -1739,7 +1784,7 @@ export type MeshPort = Message<"weft.v1.MeshPort"> & {
  * Use `create(MeshPortSchema)` to create a new message.
  */
 export const MeshPortSchema: GenMessage<MeshPort> = /*@__PURE__*/
-  messageDesc(file_weft, 44);
+  messageDesc(file_weft, 45);
 
 /**
  * @generated from message weft.v1.MeshEndpoint
@@ -1806,7 +1851,7 @@ export type MeshEndpoint = Message<"weft.v1.MeshEndpoint"> & {
  * Use `create(MeshEndpointSchema)` to create a new message.
  */
 export const MeshEndpointSchema: GenMessage<MeshEndpoint> = /*@__PURE__*/
-  messageDesc(file_weft, 45);
+  messageDesc(file_weft, 46);
 
 /**
  * The changes of one overlay network. The node applies them with the next final frame of the mesh.
@@ -1866,7 +1911,7 @@ export type Overlay = Message<"weft.v1.Overlay"> & {
  * Use `create(OverlaySchema)` to create a new message.
  */
 export const OverlaySchema: GenMessage<Overlay> = /*@__PURE__*/
-  messageDesc(file_weft, 46);
+  messageDesc(file_weft, 47);
 
 /**
  * @generated from message weft.v1.OverlayNetwork
@@ -1910,7 +1955,7 @@ export type OverlayNetwork = Message<"weft.v1.OverlayNetwork"> & {
  * Use `create(OverlayNetworkSchema)` to create a new message.
  */
 export const OverlayNetworkSchema: GenMessage<OverlayNetwork> = /*@__PURE__*/
-  messageDesc(file_weft, 47);
+  messageDesc(file_weft, 48);
 
 /**
  * @generated from message weft.v1.OverlayService
@@ -1954,7 +1999,7 @@ export type OverlayService = Message<"weft.v1.OverlayService"> & {
  * Use `create(OverlayServiceSchema)` to create a new message.
  */
 export const OverlayServiceSchema: GenMessage<OverlayService> = /*@__PURE__*/
-  messageDesc(file_weft, 48);
+  messageDesc(file_weft, 49);
 
 /**
  * @generated from message weft.v1.OverlayEndpoint
@@ -2005,7 +2050,7 @@ export type OverlayEndpoint = Message<"weft.v1.OverlayEndpoint"> & {
  * Use `create(OverlayEndpointSchema)` to create a new message.
  */
 export const OverlayEndpointSchema: GenMessage<OverlayEndpoint> = /*@__PURE__*/
-  messageDesc(file_weft, 49);
+  messageDesc(file_weft, 50);
 
 /**
  * Requests an attachment to a network for a user's own container on this node.
@@ -2048,7 +2093,7 @@ export type Attach = Message<"weft.v1.Attach"> & {
  * Use `create(AttachSchema)` to create a new message.
  */
 export const AttachSchema: GenMessage<Attach> = /*@__PURE__*/
-  messageDesc(file_weft, 50);
+  messageDesc(file_weft, 51);
 
 /**
  * Releases an attachment of this node. Its container is gone or has left the network.
@@ -2067,7 +2112,7 @@ export type Detach = Message<"weft.v1.Detach"> & {
  * Use `create(DetachSchema)` to create a new message.
  */
 export const DetachSchema: GenMessage<Detach> = /*@__PURE__*/
-  messageDesc(file_weft, 51);
+  messageDesc(file_weft, 52);
 
 /**
  * The present name of the container that has an attachment of this node.
@@ -2096,7 +2141,7 @@ export type Holder = Message<"weft.v1.Holder"> & {
  * Use `create(HolderSchema)` to create a new message.
  */
 export const HolderSchema: GenMessage<Holder> = /*@__PURE__*/
-  messageDesc(file_weft, 52);
+  messageDesc(file_weft, 53);
 
 /**
  * Sent after the mesh that has the network.
@@ -2156,7 +2201,7 @@ export type Attached = Message<"weft.v1.Attached"> & {
  * Use `create(AttachedSchema)` to create a new message.
  */
 export const AttachedSchema: GenMessage<Attached> = /*@__PURE__*/
-  messageDesc(file_weft, 53);
+  messageDesc(file_weft, 54);
 
 /**
  * @generated from message weft.v1.AskKernelMesh
@@ -2187,7 +2232,7 @@ export type AskKernelMesh = Message<"weft.v1.AskKernelMesh"> & {
  * Use `create(AskKernelMeshSchema)` to create a new message.
  */
 export const AskKernelMeshSchema: GenMessage<AskKernelMesh> = /*@__PURE__*/
-  messageDesc(file_weft, 54);
+  messageDesc(file_weft, 55);
 
 /**
  * @generated from message weft.v1.AskTrace
@@ -2211,7 +2256,7 @@ export type AskTrace = Message<"weft.v1.AskTrace"> & {
  * Use `create(AskTraceSchema)` to create a new message.
  */
 export const AskTraceSchema: GenMessage<AskTrace> = /*@__PURE__*/
-  messageDesc(file_weft, 55);
+  messageDesc(file_weft, 56);
 
 /**
  * @generated from message weft.v1.Ack
@@ -2228,7 +2273,7 @@ export type Ack = Message<"weft.v1.Ack"> & {
  * Use `create(AckSchema)` to create a new message.
  */
 export const AckSchema: GenMessage<Ack> = /*@__PURE__*/
-  messageDesc(file_weft, 56);
+  messageDesc(file_weft, 57);
 
 /**
  * @generated from message weft.v1.HeartbeatAnswer
@@ -2254,7 +2299,7 @@ export type HeartbeatAnswer = Message<"weft.v1.HeartbeatAnswer"> & {
  * Use `create(HeartbeatAnswerSchema)` to create a new message.
  */
 export const HeartbeatAnswerSchema: GenMessage<HeartbeatAnswer> = /*@__PURE__*/
-  messageDesc(file_weft, 57);
+  messageDesc(file_weft, 58);
 
 /**
  * @generated from message weft.v1.Role
@@ -2271,7 +2316,7 @@ export type Role = Message<"weft.v1.Role"> & {
  * Use `create(RoleSchema)` to create a new message.
  */
 export const RoleSchema: GenMessage<Role> = /*@__PURE__*/
-  messageDesc(file_weft, 58);
+  messageDesc(file_weft, 59);
 
 /**
  * @generated from message weft.v1.Removed
@@ -2288,7 +2333,7 @@ export type Removed = Message<"weft.v1.Removed"> & {
  * Use `create(RemovedSchema)` to create a new message.
  */
 export const RemovedSchema: GenMessage<Removed> = /*@__PURE__*/
-  messageDesc(file_weft, 59);
+  messageDesc(file_weft, 60);
 
 /**
  * The gossip's keys. The first one encrypts, and all decrypt. Sent at the start of a session and at each change.
@@ -2314,7 +2359,7 @@ export type GossipKeys = Message<"weft.v1.GossipKeys"> & {
  * Use `create(GossipKeysSchema)` to create a new message.
  */
 export const GossipKeysSchema: GenMessage<GossipKeys> = /*@__PURE__*/
-  messageDesc(file_weft, 60);
+  messageDesc(file_weft, 61);
 
 /**
  * The node's gossip encrypts and decrypts with the keys of this generation.
@@ -2333,7 +2378,7 @@ export type GossipKeysInstalled = Message<"weft.v1.GossipKeysInstalled"> & {
  * Use `create(GossipKeysInstalledSchema)` to create a new message.
  */
 export const GossipKeysInstalledSchema: GenMessage<GossipKeysInstalled> = /*@__PURE__*/
-  messageDesc(file_weft, 61);
+  messageDesc(file_weft, 62);
 
 /**
  * @generated from message weft.v1.SubscribeLogs
@@ -2385,7 +2430,7 @@ export type SubscribeLogs = Message<"weft.v1.SubscribeLogs"> & {
  * Use `create(SubscribeLogsSchema)` to create a new message.
  */
 export const SubscribeLogsSchema: GenMessage<SubscribeLogs> = /*@__PURE__*/
-  messageDesc(file_weft, 62);
+  messageDesc(file_weft, 63);
 
 /**
  * @generated from message weft.v1.UnsubscribeLogs
@@ -2402,7 +2447,7 @@ export type UnsubscribeLogs = Message<"weft.v1.UnsubscribeLogs"> & {
  * Use `create(UnsubscribeLogsSchema)` to create a new message.
  */
 export const UnsubscribeLogsSchema: GenMessage<UnsubscribeLogs> = /*@__PURE__*/
-  messageDesc(file_weft, 63);
+  messageDesc(file_weft, 64);
 
 /**
  * @generated from message weft.v1.PublishLogsRequest
@@ -2426,7 +2471,7 @@ export type PublishLogsRequest = Message<"weft.v1.PublishLogsRequest"> & {
  * Use `create(PublishLogsRequestSchema)` to create a new message.
  */
 export const PublishLogsRequestSchema: GenMessage<PublishLogsRequest> = /*@__PURE__*/
-  messageDesc(file_weft, 64);
+  messageDesc(file_weft, 65);
 
 /**
  * @generated from message weft.v1.LogLine
@@ -2463,7 +2508,7 @@ export type LogLine = Message<"weft.v1.LogLine"> & {
  * Use `create(LogLineSchema)` to create a new message.
  */
 export const LogLineSchema: GenMessage<LogLine> = /*@__PURE__*/
-  messageDesc(file_weft, 65);
+  messageDesc(file_weft, 66);
 
 /**
  * @generated from message weft.v1.PublishLogsResponse
@@ -2476,7 +2521,114 @@ export type PublishLogsResponse = Message<"weft.v1.PublishLogsResponse"> & {
  * Use `create(PublishLogsResponseSchema)` to create a new message.
  */
 export const PublishLogsResponseSchema: GenMessage<PublishLogsResponse> = /*@__PURE__*/
-  messageDesc(file_weft, 66);
+  messageDesc(file_weft, 67);
+
+/**
+ * All pinned images of the cluster. Replaces the last list. Sent at the start of a session and at each change, and each
+ * minute unless it is empty.
+ *
+ * @generated from message weft.v1.KeepImages
+ */
+export type KeepImages = Message<"weft.v1.KeepImages"> & {
+  /**
+   * @generated from field: uint32 question = 1;
+   */
+  question: number;
+
+  /**
+   * @generated from field: repeated weft.v1.KeptImage images = 2;
+   */
+  images: KeptImage[];
+};
+
+/**
+ * Describes the message weft.v1.KeepImages.
+ * Use `create(KeepImagesSchema)` to create a new message.
+ */
+export const KeepImagesSchema: GenMessage<KeepImages> = /*@__PURE__*/
+  messageDesc(file_weft, 68);
+
+/**
+ * See image-transfer.ts.
+ *
+ * @generated from message weft.v1.KeptImage
+ */
+export type KeptImage = Message<"weft.v1.KeptImage"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * @generated from field: string content = 2;
+   */
+  content: string;
+
+  /**
+   * @generated from field: string architecture = 3;
+   */
+  architecture: string;
+
+  /**
+   * @generated from field: bool is_required = 4;
+   */
+  isRequired: boolean;
+};
+
+/**
+ * Describes the message weft.v1.KeptImage.
+ * Use `create(KeptImageSchema)` to create a new message.
+ */
+export const KeptImageSchema: GenMessage<KeptImage> = /*@__PURE__*/
+  messageDesc(file_weft, 69);
+
+/**
+ * The images of that list that the node has. Sent again when it has fetched one.
+ *
+ * @generated from message weft.v1.HeldImages
+ */
+export type HeldImages = Message<"weft.v1.HeldImages"> & {
+  /**
+   * @generated from field: uint32 question = 1;
+   */
+  question: number;
+
+  /**
+   * @generated from field: repeated string image_ids = 2;
+   */
+  imageIds: string[];
+};
+
+/**
+ * Describes the message weft.v1.HeldImages.
+ * Use `create(HeldImagesSchema)` to create a new message.
+ */
+export const HeldImagesSchema: GenMessage<HeldImages> = /*@__PURE__*/
+  messageDesc(file_weft, 70);
+
+/**
+ * The node sends the image on a connection of its own.
+ *
+ * @generated from message weft.v1.AskImage
+ */
+export type AskImage = Message<"weft.v1.AskImage"> & {
+  /**
+   * @generated from field: string transfer_id = 1;
+   */
+  transferId: string;
+
+  /**
+   * @generated from field: string image_id = 2;
+   */
+  imageId: string;
+};
+
+/**
+ * Describes the message weft.v1.AskImage.
+ * Use `create(AskImageSchema)` to create a new message.
+ */
+export const AskImageSchema: GenMessage<AskImage> = /*@__PURE__*/
+  messageDesc(file_weft, 71);
 
 /**
  * @generated from message weft.v1.AskRelay
@@ -2498,7 +2650,7 @@ export type AskRelay = Message<"weft.v1.AskRelay"> & {
  * Use `create(AskRelaySchema)` to create a new message.
  */
 export const AskRelaySchema: GenMessage<AskRelay> = /*@__PURE__*/
-  messageDesc(file_weft, 67);
+  messageDesc(file_weft, 72);
 
 /**
  * The node cancels its call.
@@ -2517,7 +2669,7 @@ export type EndRelay = Message<"weft.v1.EndRelay"> & {
  * Use `create(EndRelaySchema)` to create a new message.
  */
 export const EndRelaySchema: GenMessage<EndRelay> = /*@__PURE__*/
-  messageDesc(file_weft, 68);
+  messageDesc(file_weft, 73);
 
 /**
  * @generated from message weft.v1.RelayFrame
@@ -2560,7 +2712,7 @@ export type RelayFrame = Message<"weft.v1.RelayFrame"> & {
  * Use `create(RelayFrameSchema)` to create a new message.
  */
 export const RelayFrameSchema: GenMessage<RelayFrame> = /*@__PURE__*/
-  messageDesc(file_weft, 69);
+  messageDesc(file_weft, 74);
 
 /**
  * @generated from message weft.v1.RelayEnd
@@ -2573,7 +2725,7 @@ export type RelayEnd = Message<"weft.v1.RelayEnd"> & {
  * Use `create(RelayEndSchema)` to create a new message.
  */
 export const RelayEndSchema: GenMessage<RelayEnd> = /*@__PURE__*/
-  messageDesc(file_weft, 70);
+  messageDesc(file_weft, 75);
 
 /**
  * @generated from message weft.v1.RelayFailure
@@ -2597,7 +2749,7 @@ export type RelayFailure = Message<"weft.v1.RelayFailure"> & {
  * Use `create(RelayFailureSchema)` to create a new message.
  */
 export const RelayFailureSchema: GenMessage<RelayFailure> = /*@__PURE__*/
-  messageDesc(file_weft, 71);
+  messageDesc(file_weft, 76);
 
 /**
  * @generated from message weft.v1.AskUsage
@@ -2614,7 +2766,7 @@ export type AskUsage = Message<"weft.v1.AskUsage"> & {
  * Use `create(AskUsageSchema)` to create a new message.
  */
 export const AskUsageSchema: GenMessage<AskUsage> = /*@__PURE__*/
-  messageDesc(file_weft, 72);
+  messageDesc(file_weft, 77);
 
 /**
  * @generated from message weft.v1.Usage
@@ -2636,7 +2788,7 @@ export type Usage = Message<"weft.v1.Usage"> & {
  * Use `create(UsageSchema)` to create a new message.
  */
 export const UsageSchema: GenMessage<Usage> = /*@__PURE__*/
-  messageDesc(file_weft, 73);
+  messageDesc(file_weft, 78);
 
 /**
  * @generated from message weft.v1.TaskUsage
@@ -2665,7 +2817,7 @@ export type TaskUsage = Message<"weft.v1.TaskUsage"> & {
  * Use `create(TaskUsageSchema)` to create a new message.
  */
 export const TaskUsageSchema: GenMessage<TaskUsage> = /*@__PURE__*/
-  messageDesc(file_weft, 74);
+  messageDesc(file_weft, 79);
 
 /**
  * The only service that a caller without a certificate may use.

@@ -22,11 +22,15 @@ import {
 } from "../gen/weft_pb.ts";
 
 export function encodeFindings(findings: TaskFindings): TaskFindingsMessage {
-  const { listening, logLines = [], ...others } = findings;
+  const { listening, imageCopy, logLines = [], ...others } = findings;
   return create(TaskFindingsSchema, {
     ...others,
     logLines: [...logLines],
     ...defined({
+      imageCopy: imageCopy && {
+        receivedBytes: BigInt(imageCopy.receivedBytes),
+        sizeBytes: BigInt(imageCopy.sizeBytes),
+      },
       listening: listening && {
         ...listening,
         served: [...listening.served],
@@ -38,7 +42,7 @@ export function encodeFindings(findings: TaskFindings): TaskFindingsMessage {
 }
 
 export function decodeFindings(message: TaskFindingsMessage): TaskFindings {
-  const { listening, outOfMemory, failedCheck, logLines, missing } = message;
+  const { listening, outOfMemory, failedCheck, logLines, missing, imageCopy } = message;
   const lines = logLines
     .slice(-FINDING_LIMITS.logLines)
     .map((line) => plainLine(line, FINDING_LIMITS.lineLength));
@@ -50,6 +54,10 @@ export function decodeFindings(message: TaskFindingsMessage): TaskFindings {
       output: plainLine(failedCheck.output, FINDING_LIMITS.outputLength),
     },
     logLines: lines.length === 0 ? undefined : lines,
+    imageCopy: imageCopy && {
+      receivedBytes: Number(imageCopy.receivedBytes),
+      sizeBytes: Number(imageCopy.sizeBytes),
+    },
     missing: MISSING_KINDS.find((known) => known === missing),
   });
 }

@@ -1,0 +1,45 @@
+/** The CLI's recent lookups in a registry, for the images that this node's Engine has too. */
+import type { Clock } from "../../../base/clock.ts";
+import type { PinnedImage } from "../../../shared/cluster/objects.ts";
+import { decodeImage } from "../../../shared/docker/engine-objects.ts";
+import { identityOf } from "../../../shared/protocol/image-identity.ts";
+import { type EngineAnswer, jsonOf } from "./engine.ts";
+
+/** A lookup counts for a write within this time. The lookup itself takes 3 s at most. */
+const LOOKUP_MS_MAX = 15_000;
+/** Remembered lookups. At the bound the oldest is dropped. */
+const LOOKUPS_MAX = 1_000;
+
+export interface FoundImage {
+  readonly image: PinnedImage;
+  readonly createdAt: string;
+}
+
+export class ImageLookups {
+  readonly #clock: Clock;
+  #lookups: readonly { readonly name: string; readonly at: number; readonly found: FoundImage }[] =
+    [];
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** `answer`: the Engine's description of the image. */
+  note(name: string, answer: EngineAnswer): void {
+    const lookup = { name, at: this.#clock.monotonic(), found: foundIn(answer) };
+    this.#lookups = [...this.#lookups, lookup].slice(-LOOKUPS_MAX);
+  }
+
+  /** Each lookup counts for one write. */
+  take(name: string): FoundImage | undefined {
+    const since = this.#clock.monotonic() - LOOKUP_MS_MAX;
+    const lookup = this.#lookups.findLast((each) => each.name === name && each.at >= since);
+    this.#lookups = this.#lookups.filter((each) => each !== lookup && each.at >= since);
+    return lookup?.found;
+  }
+}
+
+export function foundIn(answer: EngineAnswer): FoundImage {
+  const image = decodeImage(jsonOf(answer));
+  return { image: identityOf(image), createdAt: image.Created };
+}

@@ -1,0 +1,106 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Service } from "../../../shared/cluster/objects.ts";
+import { makeTask } from "../../../shared/cluster/testing/factories.ts";
+import { ask } from "../testing/fake-engine-api.ts";
+import { testApi } from "../testing/test-api.ts";
+
+const api = testApi();
+const idOf = (digit: string) => `sha256:${digit.repeat(64)}`;
+const stored = () => api.backend.store.view().list("service")[0] as Service;
+const pin = () => stored().spec.taskTemplate.pinnedImage?.id;
+
+function build(digit: string, Created = "2000-01-01T00:00:00Z"): void {
+  const image = JSON.stringify({ Id: idOf(digit), Created, RootFS: { Layers: [digit] } });
+  for (const name of ["app:1", "app%3A1"])
+    api.engine.answers.set(`GET /images/${name}/json`, [200, image]);
+}
+
+/** Writes the service as the CLI does. `isNamed`: the user has named the image. */
+async function write({
+  isNamed = false,
+  Image = "app:1",
+  Replicas = 1,
+  ForceUpdate = 0,
+  query = "",
+} = {}) {
+  if (isNamed) await ask(api.host, `/distribution/${Image.split("@")[0]}/json`);
+  const [known] = api.backend.store.view().list("service");
+  const path = known
+    ? `/services/app/update?version=${known.version.index}${query}`
+    : "/services/create";
+  const TaskTemplate = { ContainerSpec: { Image }, ForceUpdate };
+  await api.post(path, { Name: "app", TaskTemplate, Mode: { Replicated: { Replicas } } });
+}
+
+test("naming the image pins its present ID, other updates keep it, and a rollback returns the old one", async () => {
+  build("1");
+  await write({ isNamed: true });
+  assert.equal(pin(), idOf("1"));
+  build("2");
+  await write({ Replicas: 2 });
+  assert.equal(pin(), idOf("1"));
+  await write({ isNamed: true });
+  assert.equal(pin(), idOf("2"));
+  await write({ query: "&rollback=previous" });
+  assert.equal(pin(), idOf("1"));
+  await write({ ForceUpdate: 1 });
+  assert.equal(pin(), idOf("2"));
+  assert.doesNotMatch(JSON.stringify(await api.get("/services/app")), /sha256/);
+});
+
+test("CLI 29 makes no lookup, so its update takes the image if it changes the name or nothing", async () => {
+  const update = async (Replicas: number, query = "&registryAuthFrom=spec") => {
+    const body = JSON.stringify({
+      Name: "app",
+      TaskTemplate: { ContainerSpec: { Image: "app:1" } },
+      Mode: { Replicated: { Replicas } },
+    });
+    const headers = { "user-agent": "Docker-Client/29.5.2 (linux)" };
+    await api.get(`/services/app/update?version=${stored().version.index}${query}`, {
+      method: "POST",
+      body,
+      headers,
+    });
+    return pin();
+  };
+  await write({ Image: "nginx:1" });
+  build("1");
+  assert.equal(await update(1), idOf("1"));
+  build("2");
+  assert.equal(await update(2), idOf("1"));
+  assert.equal(await update(2, ""), idOf("1"));
+  assert.equal(await update(2), idOf("2"));
+});
+
+test("a manager without the tag keeps the pin, and another name drops it", async () => {
+  build("1");
+  await write({ isNamed: true });
+  api.engine.answers.clear();
+  await write({ isNamed: true, ForceUpdate: 1 });
+  assert.equal(pin(), idOf("1"));
+  await write({ isNamed: true, Image: "app:2" });
+  assert.equal(pin(), undefined);
+});
+
+test("a registry's digest and --no-resolve-image get no pin", async () => {
+  build("1");
+  await write({ isNamed: true, Image: `app:1@${idOf("9")}` });
+  assert.equal(pin(), undefined);
+  await write();
+  await write({ ForceUpdate: 1 });
+  assert.equal(pin(), undefined);
+});
+
+test("running tasks without a pin are replaced only for a newer image", async () => {
+  await write();
+  const { id: serviceID, spec } = stored();
+  const task = makeTask({ serviceID, spec: spec.taskTemplate, state: "running" });
+  await api.backend.store.update((tx) => tx.put("task", task));
+  build("1");
+  await write({ isNamed: true });
+  assert.equal(pin(), undefined);
+  build("2", "2999-01-01T00:00:00Z");
+  await write({ isNamed: true });
+  assert.equal(pin(), idOf("2"));
+});

@@ -1,0 +1,119 @@
+/**
+ * Pins a service to an image of the manager on which the user typed the command (docs/decisions/0025).
+ *
+ * `service update --image app` and `service scale` send the same image. But the CLI looks an image up in its registry
+ * when the user has named it. So a write takes the local image after such a lookup. `asksForImage` has the exceptions.
+ */
+
+import * as v from "valibot";
+import { findService } from "../../../manager/store/queries/finders.ts";
+import type { Snapshot } from "../../../manager/store/store.ts";
+import type { PinnedImage, Service, ServiceSpec, Task } from "../../../shared/cluster/objects.ts";
+import { sameValue } from "../../../shared/cluster/same-value.ts";
+import { isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
+import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { type FoundImage, foundIn } from "../engine/image-lookups.ts";
+import { type ApiCall, readRequest } from "../request/call.ts";
+import { serviceSpec } from "../wire/service.ts";
+
+/** The header that carries the image to the leader. */
+const IMAGE_HEADER = "x-weft-image";
+/** After this time without the Engine's answer, an update keeps its image. */
+const ENGINE_MS_MAX = 3_000;
+const FIRST_CLI_WITHOUT_LOOKUP = 29;
+
+const foundImage = v.object({
+  image: v.object({
+    id: v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/)),
+    content: v.pipe(v.string(), v.length(64)),
+    architecture: v.string(),
+  }),
+  createdAt: v.string(),
+});
+
+/** Adds this manager's image to a client's request. The handler refuses an invalid request. */
+export async function attachImage(call: ApiCall): Promise<void> {
+  const found = await imageFor(call).catch(() => undefined);
+  if (found === undefined) delete call.request.headers[IMAGE_HEADER];
+  else call.request.headers[IMAGE_HEADER] = JSON.stringify(found);
+}
+
+async function imageFor(call: ApiCall): Promise<FoundImage | undefined> {
+  const { backend, engine, lookups } = call.context;
+  const spec = await readRequest(call, serviceSpec);
+  const [name = "", digest] = spec.taskTemplate.containerSpec.image.split("@");
+  const found = lookups.take(name);
+  if (digest !== undefined) return undefined;
+  const [snapshot, reference] = [backend.manager()?.store.view(), call.params["id"]];
+  if (found !== undefined || snapshot === undefined || reference === undefined) return found;
+  if (!asksForImage(call, findService(snapshot, reference).spec, spec)) return undefined;
+  const path = `/images/${encodeURIComponent(name)}/json`;
+  const answer = await engine.askIfRunning("GET", path, AbortSignal.timeout(ENGINE_MS_MAX));
+  return answer.status === 200 ? foundIn(answer) : undefined;
+}
+
+/** Whether an update without a lookup takes the tag's present image. */
+function asksForImage(call: ApiCall, stored: ServiceSpec, spec: ServiceSpec): boolean {
+  const { pinnedImage, forceUpdate, containerSpec } = stored.taskTemplate;
+  const isPinned = pinnedImage !== undefined;
+  // As in Docker Swarm.
+  if (isPinned && forceUpdate !== spec.taskTemplate.forceUpdate) return true;
+  if (!omitsLookup(call)) return false;
+  if (containerSpec.image !== spec.taskTemplate.containerSpec.image) return true;
+  // An update that changes nothing else has named the image.
+  return isPinned && sameValue(stored, withPin(spec, pinnedImage));
+}
+
+/**
+ * Whether this is `docker service update` of a CLI that makes no lookup for `--image` (docker/cli#7302). `service scale`
+ * and `stack deploy` do not send the parameter.
+ */
+function omitsLookup({ request, query }: ApiCall): boolean {
+  const version = /^Docker-Client\/(\d+)/.exec(request.headers["user-agent"] ?? "")?.[1];
+  return Number(version) >= FIRST_CLI_WITHOUT_LOOKUP && query.has("registryAuthFrom");
+}
+
+/** The image that `attachImage` has added, here or on another manager. */
+export function attachedImage({ request }: ApiCall): FoundImage | undefined {
+  const header = request.headers[IMAGE_HEADER];
+  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), foundImage), header);
+  return parsed.success ? parsed.output : undefined;
+}
+
+export function withPin(spec: ServiceSpec, pinnedImage: PinnedImage | undefined): ServiceSpec {
+  if (pinnedImage === undefined) return spec;
+  return { ...spec, taskTemplate: { ...spec.taskTemplate, pinnedImage } };
+}
+
+/** The pin after an update to `spec`. The old one stays while the image's name or content does. */
+export function pinAfter(
+  snapshot: Snapshot,
+  service: Service,
+  spec: ServiceSpec,
+  found: FoundImage | undefined,
+): PinnedImage | undefined {
+  const { pinnedImage, containerSpec } = service.spec.taskTemplate;
+  if (containerSpec.image !== spec.taskTemplate.containerSpec.image) return found?.image;
+  if (found === undefined || found.image.content === pinnedImage?.content) return pinnedImage;
+  const isUnchanged = pinnedImage === undefined && keepsTasks(snapshot, service, spec, found);
+  return isUnchanged ? undefined : found.image;
+}
+
+/**
+ * Whether all tasks run, are newer than the image, and match the spec. A service from Docker Swarm or an earlier version
+ * has no pin, and its first pin would restart these tasks for nothing.
+ */
+function keepsTasks(
+  snapshot: Snapshot,
+  service: Service,
+  spec: ServiceSpec,
+  { createdAt }: FoundImage,
+): boolean {
+  const updated = { ...service, spec, specVersion: { index: -1 } };
+  const isKept = (task: Task) =>
+    task.status.state === "running" &&
+    Date.parse(task.createdAt) > Date.parse(createdAt) &&
+    !isTaskDirty(updated, task, snapshot.get("node", task.nodeID ?? ""));
+  const tasks = snapshot.tasksOfService(service.id).filter(isWanted);
+  return tasks.length > 0 && tasks.every(isKept);
+}

@@ -1,0 +1,249 @@
+/** The leader's broker and the nodes' parts together, over loopback connections. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer } from "node:net";
+import { PassThrough, Readable } from "node:stream";
+import { type TestContext, test } from "node:test";
+import { setImmediate } from "node:timers/promises";
+import { create } from "@bufbuild/protobuf";
+import { silentLogger as log } from "../base/logger.ts";
+import { FakeClock } from "../base/testing/fake-clock.ts";
+import { ImageBroker } from "../manager/dispatcher/images/image-broker.ts";
+import type { ImageSession } from "../manager/dispatcher/images/image-holders.ts";
+import { createMemoryStore } from "../manager/store/testing/memory-store.ts";
+import { NodeImages } from "../node/agent/images/node-images.ts";
+import { TaskImage } from "../node/agent/images/task-image.ts";
+import type { EnsureImageInit } from "../node/runtime/runtime.ts";
+import { FakeImages } from "../node/runtime/testing/fake-images.ts";
+import type { ImageCopy } from "../shared/cluster/objects.ts";
+import { makeNode, makeService, makeTask } from "../shared/cluster/testing/factories.ts";
+import { HeldImagesSchema } from "../shared/protocol/gen/weft_pb.ts";
+
+const IMAGE = { id: `sha256:${"a".repeat(64)}`, content: "a", architecture: "amd64" };
+const OTHER = { id: `sha256:${"b".repeat(64)}`, content: "b", architecture: "amd64" };
+const SPEC = { containerSpec: { image: "app" }, pinnedImage: IMAGE };
+
+/** Four nodes and one service. n1 leads. Each clock moves only on request. */
+async function cluster(t: TestContext, ...holders: readonly string[]) {
+  const [store, leaderClock, nodeClock] = [createMemoryStore(), new FakeClock(), new FakeClock()];
+  const stores = {
+    n1: new FakeImages(),
+    n2: new FakeImages(),
+    n3: new FakeImages(),
+    n4: new FakeImages(),
+  };
+  const sessions = new Map<string, ImageSession>();
+  const broker = new ImageBroker({
+    store,
+    clock: leaderClock,
+    log,
+    sessions,
+    nodeID: "n1",
+    source: stores.n1,
+  });
+  const service = makeService({ task: SPEC });
+  const nodes = new Map<string, NodeImages>();
+  for (const [nodeID, own] of Object.entries(stores)) {
+    if (holders.includes(nodeID)) own.all.add(IMAGE.id);
+    await store.update((tx) =>
+      tx.put("node", makeNode({ id: nodeID, role: nodeID === "n1" ? "manager" : "worker" })),
+    );
+    const port = createServer((socket) => broker.accept(socket, nodeID) || socket.destroy());
+    await once(port.listen(0, "127.0.0.1"), "listening");
+    const images = new NodeImages({ store: own, clock: nodeClock, log });
+    images.setLeader(async () => connect((port.address() as AddressInfo).port, "127.0.0.1"));
+    const session: ImageSession = {
+      nodeID,
+      askImage: (transferID, imageID) => images.send(transferID, imageID),
+      keepImages: (question, list) =>
+        images.keep(list, (held) =>
+          broker.holders.onAnswer(
+            session,
+            create(HeldImagesSchema, { question, imageIds: [...held] }),
+          ),
+        ),
+    };
+    sessions.set(nodeID, session);
+    nodes.set(nodeID, images);
+    t.after(() => {
+      images.stop();
+      port.close();
+    });
+  }
+  t.after(() => broker.stop());
+
+  /** Skips the nodes' pauses until the condition holds. */
+  async function until(isDone: () => boolean): Promise<void> {
+    while (!isDone()) {
+      await setImmediate(undefined, { signal: t.signal });
+      nodeClock.advance(1_000);
+    }
+  }
+  async function passLeaderTime(ms: number): Promise<void> {
+    leaderClock.advance(ms);
+    await until(() => !broker.holders.isIncomplete);
+  }
+  const [notes, copies] = [[] as string[], [] as (ImageCopy | undefined)[]];
+  /** Resolves with the image of a new task's container. */
+  async function start(
+    nodeID: string,
+    { machine = "x86_64", isAssigned = true, isPulled = false } = {},
+  ) {
+    const task = makeTask({ serviceID: service.id, nodeID, spec: SPEC });
+    if (isAssigned) await store.update((tx) => tx.put("task", task));
+    const ensureImage = async (_name: string, init?: EnsureImageInit) => {
+      if (!isPulled) init?.onPullFailed?.("denied", machine !== "x86_64");
+    };
+    const image = new TaskImage(
+      { runtime: { ensureImage }, images: nodes.get(nodeID), log },
+      { onPullFailed: (reason) => notes.push(reason), onCopy: (copy) => copies.push(copy) },
+    );
+    let isOver = false;
+    const provided = image.provide({ task }, machine, t.signal).finally(() => (isOver = true));
+    return (await Promise.all([provided, until(() => isOver)]))[0];
+  }
+  await store.update((tx) => tx.put("service", service));
+  broker.holders.markDirty();
+  await passLeaderTime(100);
+  return {
+    ...stores,
+    store,
+    service,
+    broker,
+    sessions,
+    notes,
+    copies,
+    start,
+    until,
+    passLeaderTime,
+  };
+}
+
+test("a node gets the pinned image from the leader or from a worker, and reports its progress", async (t) => {
+  for (const holder of ["n1", "n2"]) {
+    const { n3, start, copies, notes } = await cluster(t, holder);
+    n3.tags.set("app", OTHER);
+    assert.equal(await start("n3"), IMAGE.id);
+    const sizeBytes = IMAGE.id.length;
+    const [none, all] = [0, sizeBytes].map((receivedBytes) => ({ receivedBytes, sizeBytes }));
+    assert.deepEqual(copies, [none, all, undefined]);
+    assert.deepEqual(notes, []);
+  }
+});
+
+test("the registry's image and a node's equal one need no copy", async (t) => {
+  const { n1, n3, start } = await cluster(t, "n1");
+  assert.equal(await start("n2", { isPulled: true }), "app");
+  n3.tags.set("app", IMAGE);
+  assert.equal(await start("n3"), "app");
+  assert.equal(n1.saves, 0);
+});
+
+test("several tasks on one node share one transfer", async (t) => {
+  const { n1, start, until, copies } = await cluster(t, "n1");
+  const archive = new PassThrough();
+  n1.archiveOf = () => archive;
+  const started = Promise.all([start("n2"), start("n2"), start("n2")]);
+  await until(() => copies.length > 0);
+  archive.end(IMAGE.id);
+  assert.deepEqual(await started, [IMAGE.id, IMAGE.id, IMAGE.id]);
+  assert.equal(n1.saves, 1);
+});
+
+test("after a broken transfer and a wrong image, the next holder sends it", async (t) => {
+  const { n1, n2, n3, start } = await cluster(t, "n1", "n2", "n3");
+  n1.archiveOf = () =>
+    new Readable({
+      read() {
+        this.destroy(new Error("disk error"));
+      },
+    });
+  n2.archiveOf = () => Readable.from([OTHER.id]);
+  assert.equal(await start("n4"), IMAGE.id);
+  assert.deepEqual([n1.saves, n2.saves, n3.saves], [1, 1, 1]);
+});
+
+test("a transfer ends with its holder's session", async (t) => {
+  const { n2, n3, start, until, copies, broker, sessions } = await cluster(t, "n2", "n3");
+  n3.archiveOf = () => new PassThrough();
+  const started = start("n4");
+  await until(() => copies.length > 0);
+  sessions.delete("n3");
+  broker.sessionClosed("n3");
+  assert.equal(await started, IMAGE.id);
+  assert.deepEqual([n2.saves, n3.saves], [1, 1]);
+});
+
+test("a receiver that does not read stops the holder", async (t) => {
+  const { n2, n3, start, until } = await cluster(t, "n2");
+  let sentMiB = 0;
+  const chunk = Buffer.alloc(2 ** 20);
+  n2.archiveOf = () =>
+    new Readable({
+      read() {
+        this.push(++sentMiB > 200 ? null : chunk);
+      },
+    });
+  n3.load = async ({ id }) => {
+    let [seen, idleTurns] = [0, 0];
+    await until(() => {
+      [seen, idleTurns] = [sentMiB, sentMiB === seen ? idleTurns + 1 : 0];
+      return sentMiB > 0 && idleTurns > 50;
+    });
+    n3.all.add(id);
+  };
+  await start("n3");
+  // The sockets' buffers hold some megabytes.
+  assert.ok(sentMiB < 100, `the holder has sent ${sentMiB} MiB`);
+});
+
+test("a node without such a task gets nothing", async (t) => {
+  const { n1, start } = await cluster(t, "n1");
+  await assert.rejects(start("n2", { isAssigned: false }), /this node has no task with that image/);
+  assert.equal(n1.saves, 0);
+});
+
+test("without a holder a task runs the node's own image and says so, or is rejected", async (t) => {
+  const { n2, start, notes } = await cluster(t);
+  const reason = "no registry and no reachable node has it";
+  await assert.rejects(start("n2"), { message: `No such image: app (${reason})` });
+  n2.tags.set("app", OTHER);
+  assert.equal(await start("n2"), "app");
+  assert.deepEqual(notes, [reason]);
+});
+
+test("a node of another architecture runs its own image, or rejects the task", async (t) => {
+  const { n1, n2, start, notes } = await cluster(t, "n1");
+  const arm = { machine: "aarch64" };
+  await assert.rejects(start("n2", arm), /it was built for amd64, and this node is arm64/);
+  n2.tags.set("app", OTHER);
+  assert.equal(await start("n2", arm), "app");
+  assert.deepEqual([n1.saves, notes], [0, []]);
+});
+
+test("one other node keeps a copy, replaces a pruned one, and both go with the service", async (t) => {
+  const { n1, n2, n3, n4, broker, store, service, until, passLeaderTime } = await cluster(t, "n3");
+  const hasTwo = () => broker.holders.of(IMAGE.id).length === 2;
+  const kept = () => [n1, n2, n3, n4].map((each) => each.kept.size).join("");
+  await passLeaderTime(2_000);
+  await until(hasTwo);
+  assert.equal(kept(), "1010");
+  await n3.release(IMAGE.id);
+  await passLeaderTime(60_000);
+  await passLeaderTime(2_000);
+  await until(hasTwo);
+  assert.equal(kept(), "1100");
+  await store.update((tx) => tx.delete("service", service.id));
+  broker.holders.markDirty();
+  await passLeaderTime(100);
+  await until(() => kept() === "0000");
+});
+
+test("another node takes the second copy if the first choice cannot", async (t) => {
+  const { n1, n2, n3, until, passLeaderTime, broker } = await cluster(t, "n3");
+  n1.load = () => Promise.reject(new Error("no space left on device"));
+  await passLeaderTime(2_000);
+  await until(() => n3.saves > 0);
+  while (!broker.holders.isKeeper("n2", IMAGE.id)) await passLeaderTime(60_000);
+  await until(() => n2.kept.size === 1);
+});

@@ -1,0 +1,37 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Node, Task } from "../../shared/cluster/objects.ts";
+import { makeNode, makeTask } from "../../shared/cluster/testing/factories.ts";
+import { decodeFindings, encodeFindings } from "../../shared/protocol/wire/findings.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
+import { taskErrors } from "./task-errors.ts";
+
+async function errorOf(task: Task, node: Node = makeNode()): Promise<string | undefined> {
+  const store = createMemoryStore();
+  await store.update((tx) => tx.put("node", node));
+  return taskErrors(store.view(), 0)({ ...task, nodeID: node.id });
+}
+
+test("a preparing task shows the progress that its node has reported", async () => {
+  const copying = (receivedBytes: number) => {
+    const imageCopy = { receivedBytes, sizeBytes: 5 * 2 ** 30 };
+    const findings = decodeFindings(encodeFindings({ imageCopy }));
+    return errorOf(makeTask({ state: "preparing", status: { findings } }));
+  };
+  assert.equal(await copying(2 * 2 ** 30), "copying the image: 40% of 5 GiB");
+  assert.equal(await copying(6 * 2 ** 30), "copying the image: 6 GiB");
+});
+
+test("a task that an earlier version has rejected names the node", async () => {
+  const pinnedImage = { id: "sha256:a", content: "a", architecture: "amd64" };
+  const task = makeTask({
+    state: "rejected",
+    spec: { pinnedImage },
+    status: { err: "No such image: app" },
+  });
+  assert.equal(await errorOf(task), "No such image: app");
+  assert.equal(
+    await errorOf(task, makeNode({ hostname: "n2", description: { features: [] } })),
+    "No such image: app | Weft on n2 is too old to copy an image from another node",
+  );
+});

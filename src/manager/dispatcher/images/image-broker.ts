@@ -1,0 +1,174 @@
+/** Answers a node's request for an image: from the leader's own Engine, or with the stream of a node that has it. */
+import type { IncomingMessage, Server, ServerResponse } from "node:http";
+import type { Socket } from "node:net";
+import { pipeline } from "node:stream/promises";
+import { type Clock, within } from "../../../base/clock.ts";
+import {
+  ForbiddenError,
+  messageOf,
+  NotFoundError,
+  UnavailableError,
+} from "../../../base/errors.ts";
+import { newID } from "../../../base/ids.ts";
+import type { Logger } from "../../../base/logger.ts";
+import { statusOf } from "../../../base/net/http-status.ts";
+import { createServer } from "../../../base/net/node-http.ts";
+import {
+  BUSY_STATUS,
+  type ImageArchive,
+  type ImageSource,
+  SILENT_MS_MAX,
+  SIZE_HEADER,
+  sizeIn,
+} from "../../../shared/protocol/image-transfer.ts";
+import type { Store } from "../../store/store.ts";
+import { hasTaskWith } from "./copy-plan.ts";
+import { ImageHolders, type ImageSession } from "./image-holders.ts";
+
+/** Transfers at a time, in all and to one node. Further ones wait. An Engine copies each archive to its disk first. */
+const TRANSFERS_MAX = 8;
+const TRANSFERS_PER_NODE_MAX = 2;
+/** Connections of one node, which may be the source of all transfers. Further ones are refused. */
+const CONNECTIONS_PER_NODE_MAX = 32;
+/** A node that has not begun to send after this time is passed over. */
+const ANSWER_MS_MAX = 10_000;
+
+export interface ImageBrokerComponents {
+  readonly store: Pick<Store, "view">;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly sessions: ReadonlyMap<string, ImageSession>;
+  /** The leader's own node and Engine. */
+  readonly nodeID: string | undefined;
+  readonly source: ImageSource;
+}
+
+interface Transfer {
+  readonly imageID: string;
+  readonly receiverID: string;
+  /** Aborted when the receiver's connection has closed. */
+  readonly signal: AbortSignal;
+  /** Set while another node is asked for the image. */
+  asked?:
+    | { readonly nodeID: string; readonly resolve: (archive: ImageArchive) => void }
+    | undefined;
+}
+
+export class ImageBroker {
+  readonly holders: ImageHolders;
+  readonly #components: ImageBrokerComponents;
+  /** It does not listen: its connections arrive on the manager's port. */
+  readonly #server: Server;
+  /** The node of each connection. */
+  readonly #callers = new Map<Socket, string>();
+  readonly #transfers = new Map<string, Transfer>();
+
+  constructor(components: ImageBrokerComponents) {
+    this.#components = components;
+    this.holders = new ImageHolders({
+      ...components,
+      isBeingCopied: (id) => [...this.#transfers.values()].some(({ imageID }) => imageID === id),
+    });
+    this.#server = createServer({ requestTimeout: 0 }, (request, response) => {
+      const nodeID = this.#callers.get(request.socket) ?? "";
+      if (request.method === "PUT") this.#receive(nodeID, request, response);
+      else void this.#serve(nodeID, request, response);
+    }).setTimeout(SILENT_MS_MAX);
+  }
+
+  /** Takes a connection of a node. False refuses it. */
+  accept(socket: Socket, nodeID: string): boolean {
+    const own = [...this.#callers.values()].filter((caller) => caller === nodeID);
+    if (!this.#components.sessions.has(nodeID) || own.length >= CONNECTIONS_PER_NODE_MAX) {
+      return false;
+    }
+    this.#callers.set(socket, nodeID);
+    socket.once("close", () => this.#callers.delete(socket));
+    return this.#server.emit("connection", socket);
+  }
+
+  /** Cuts the node's transfers. A host that has lost its power would not close them. */
+  sessionClosed(nodeID: string): void {
+    for (const [socket, caller] of this.#callers) if (caller === nodeID) socket.destroy();
+    this.holders.markDirty();
+  }
+
+  stop(): void {
+    this.holders.stop();
+    for (const socket of this.#callers.keys()) socket.destroy();
+  }
+
+  async #serve(
+    receiverID: string,
+    { url = "" }: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> {
+    const [imageID = "", query] = url.slice(1).split("?", 2);
+    const attempt = Number(new URLSearchParams(query).get("attempt"));
+    const [transferID, closed] = [newID(), new AbortController()];
+    response.once("close", () => closed.abort());
+    try {
+      this.#authorize(receiverID, imageID);
+      if (this.#isBusy(receiverID)) return void response.writeHead(BUSY_STATUS).end();
+      const transfer = { imageID, receiverID, signal: closed.signal };
+      this.#transfers.set(transferID, transfer);
+      const { stream, sizeBytes } = await this.#open(transferID, transfer, attempt);
+      response.writeHead(200, { [SIZE_HEADER]: sizeBytes }).flushHeaders();
+      await pipeline(stream, response);
+    } catch (error) {
+      const reason = messageOf(error);
+      this.#components.log.debug("an image was not passed on", { nodeID: receiverID, reason });
+      if (response.headersSent) response.destroy();
+      else response.writeHead(statusOf(error)).end(reason);
+    } finally {
+      this.#transfers.delete(transferID);
+    }
+  }
+
+  #authorize(nodeID: string, imageID: string): void {
+    if (hasTaskWith(this.#components.store.view(), nodeID, imageID)) return;
+    if (this.holders.isKeeper(nodeID, imageID)) return;
+    throw new ForbiddenError("this node has no task with that image");
+  }
+
+  #isBusy(nodeID: string): boolean {
+    const own = [...this.#transfers.values()].filter(({ receiverID }) => receiverID === nodeID);
+    return this.#transfers.size >= TRANSFERS_MAX || own.length >= TRANSFERS_PER_NODE_MAX;
+  }
+
+  /** The first attempt prefers the leader's Engine, which saves a hop. Each further one takes the next node. */
+  async #open(transferID: string, transfer: Transfer, attempt: number): Promise<ImageArchive> {
+    const { nodeID: leaderID, source } = this.#components;
+    const { imageID, receiverID, signal } = transfer;
+    const others = this.holders
+      .of(imageID)
+      .filter(({ nodeID }) => nodeID !== leaderID && nodeID !== receiverID);
+    const turn = attempt % (others.length + 1);
+    const own = turn === 0 ? await source.save(imageID, signal).catch(() => undefined) : undefined;
+    if (own !== undefined) return own;
+    // If the leader lacks the image, its turn goes to the last node.
+    const holder = others.at(turn - 1);
+    if (holder !== undefined) return await this.#ask(holder, transferID, transfer);
+    if (this.holders.isIncomplete) throw new UnavailableError("a node has not reported its images");
+    throw new NotFoundError("no registry and no reachable node has it");
+  }
+
+  async #ask(holder: ImageSession, transferID: string, transfer: Transfer): Promise<ImageArchive> {
+    const { promise, resolve } = Promise.withResolvers<ImageArchive>();
+    transfer.asked = { nodeID: holder.nodeID, resolve };
+    holder.askImage(transferID, transfer.imageID);
+    if (await within(this.#components.clock, ANSWER_MS_MAX, promise)) return await promise;
+    throw new UnavailableError("the node with the image does not answer");
+  }
+
+  #receive(nodeID: string, request: IncomingMessage, response: ServerResponse): void {
+    const transfer = this.#transfers.get(request.url?.slice(1) ?? "");
+    if (transfer?.asked?.nodeID !== nodeID || transfer.signal.aborted) {
+      return void request.socket.destroy();
+    }
+    transfer.signal.addEventListener("abort", () => request.complete || request.socket.destroy());
+    request.once("end", () => response.end());
+    transfer.asked.resolve({ stream: request, sizeBytes: sizeIn(request.headers) });
+    transfer.asked = undefined;
+  }
+}

@@ -1,0 +1,122 @@
+/** Gets one image from the leader and loads it into the runtime. */
+import { once } from "node:events";
+import type { ClientRequest, IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
+import { type Clock, delay } from "../../../base/clock.ts";
+import { messageOf, NotFoundError, SystemError, UnavailableError } from "../../../base/errors.ts";
+import type { Logger } from "../../../base/logger.ts";
+import { request as httpRequest } from "../../../base/net/node-http.ts";
+import type { ImageCopy, PinnedImage } from "../../../shared/cluster/objects.ts";
+import { BUSY_STATUS, SILENT_MS_MAX, sizeIn } from "../../../shared/protocol/image-transfer.ts";
+import type { ImageStore } from "../../runtime/image-store.ts";
+
+/** After so many failed transfers the image counts as unavailable. The pauses between them add up to 13 s. */
+const ATTEMPTS_MAX = 7;
+/** The pause after the first failure. It doubles. */
+const RETRY_MS = 200;
+const BUSY_RETRY_MS = 1_000;
+/** Each report of progress is a write to the managers' store. */
+const PROGRESS_MS = 2_000;
+
+/** A node's way to the leader, during one session. */
+export interface LeaderLink {
+  readonly connect: () => Promise<Socket>;
+  /** Aborted when the session ends. */
+  readonly signal: AbortSignal;
+}
+
+export interface ImageFetchComponents {
+  readonly store: ImageStore;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Undefined without a session. */
+  readonly leader: () => LeaderLink | undefined;
+}
+
+export interface ImageFetchInit {
+  readonly signal: AbortSignal;
+  readonly onProgress: (copy: ImageCopy) => void;
+}
+
+/** Rejects with UnavailableError without a session, and with NotFoundError if no node has the image. */
+export async function fetchImage(
+  components: ImageFetchComponents,
+  image: PinnedImage,
+  { signal, onProgress }: ImageFetchInit,
+): Promise<void> {
+  const { clock, log } = components;
+  for (let attempt = 0; ; ) {
+    const leader = components.leader();
+    if (leader === undefined) throw new UnavailableError("the image waits for a leading manager");
+    const init = { attempt, onProgress, signal: AbortSignal.any([signal, leader.signal]) };
+    let pauseMs = BUSY_RETRY_MS;
+    try {
+      if ((await transfer(components, leader, image, init)) === "loaded") return;
+    } catch (cause) {
+      signal.throwIfAborted();
+      if (cause instanceof NotFoundError) throw cause;
+      pauseMs = RETRY_MS * 2 ** attempt++;
+      if (attempt === ATTEMPTS_MAX) {
+        throw new SystemError(`its copy from another node failed: ${messageOf(cause)}`, { cause });
+      }
+      log.info("the copy of an image is repeated", { image: image.id, reason: messageOf(cause) });
+    }
+    await delay(clock, "image-fetch", pauseMs, signal);
+  }
+}
+
+async function transfer(
+  { store, clock }: ImageFetchComponents,
+  leader: LeaderLink,
+  image: PinnedImage,
+  { attempt, signal, onProgress }: ImageFetchInit & { readonly attempt: number },
+): Promise<"loaded" | "busy"> {
+  const socket = await leader.connect();
+  try {
+    const request = requestOn(socket, "GET", `/${image.id}?attempt=${attempt}`, signal).end();
+    const [answer] = (await once(request, "response")) as [IncomingMessage];
+    if (answer.statusCode === BUSY_STATUS) return "busy";
+    if (answer.statusCode !== 200) {
+      const reason = Buffer.concat(await answer.toArray()).toString();
+      throw answer.statusCode === 404 ? new NotFoundError(reason) : new SystemError(reason);
+    }
+    await store.load(image, withProgress(answer, clock, onProgress), signal);
+    return "loaded";
+  } finally {
+    socket.destroy();
+  }
+}
+
+/** Begins a request to the leader. Its streams show its errors. */
+export function requestOn(
+  socket: Socket,
+  method: "GET" | "PUT",
+  path: string,
+  signal: AbortSignal,
+): ClientRequest {
+  socket.setTimeout(SILENT_MS_MAX, () => socket.destroy());
+  const request = httpRequest({ method, path, signal, createConnection: () => socket });
+  return request.on("error", () => {});
+}
+
+async function* withProgress(
+  answer: IncomingMessage,
+  clock: Clock,
+  onProgress: ImageFetchInit["onProgress"],
+): AsyncIterable<Uint8Array> {
+  const sizeBytes = sizeIn(answer.headers);
+  let [receivedBytes, reportedAt] = [0, clock.monotonic()];
+  onProgress({ receivedBytes, sizeBytes });
+  try {
+    for await (const chunk of answer as AsyncIterable<Uint8Array>) {
+      yield chunk;
+      receivedBytes += chunk.length;
+      if (clock.monotonic() - reportedAt < PROGRESS_MS) continue;
+      reportedAt = clock.monotonic();
+      onProgress({ receivedBytes, sizeBytes });
+    }
+  } catch (cause) {
+    throw new SystemError("the connection broke", { cause });
+  }
+  onProgress({ receivedBytes, sizeBytes: receivedBytes });
+}

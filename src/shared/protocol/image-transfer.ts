@@ -1,0 +1,45 @@
+/**
+ * Images between nodes (docs/decisions/0025). Each transfer is one HTTP request on its own connection to the leader's
+ * port. A node that needs an image sends `GET /IMAGE_ID?attempt=N`. A node that was asked for one sends `PUT /TRANSFER_ID`.
+ */
+import type { Readable } from "node:stream";
+import type { PinnedImage } from "../cluster/objects.ts";
+
+/** The ALPN name. */
+export const IMAGE_PROTOCOL = "weft-image";
+/** The header with the image's size in the Engine, which is close to that of its archive. */
+export const SIZE_HEADER = "x-weft-size";
+/** The status of a leader that has its maximum of transfers. The node asks again. */
+export const BUSY_STATUS = 429;
+/** A transfer without a byte for this long is cut. An Engine is silent while it prepares or unpacks an archive. */
+export const SILENT_MS_MAX = 600_000;
+
+/** An image in the format of `docker save`, without tags. */
+export interface ImageArchive {
+  readonly stream: Readable;
+  readonly sizeBytes: number;
+}
+
+export interface ImageSource {
+  /** Undefined if the Engine lacks the image. */
+  save(imageID: string, signal: AbortSignal): Promise<ImageArchive | undefined>;
+}
+
+export interface KeptImage extends PinnedImage {
+  /** The node gets a copy if it lacks the image. */
+  readonly isRequired: boolean;
+}
+
+/** A node's answers to the leader's messages about images. */
+export interface ImageHandler {
+  /** Replaces the list of the images that services need. `report` gets the IDs of those that the node has. */
+  keep(images: readonly KeptImage[], report: (imageIDs: readonly string[]) => void): void;
+  /** Sends an image to the leader, which passes it on. */
+  send(transferID: string, imageID: string): void;
+}
+
+/** Zero if the header is absent or invalid. */
+export function sizeIn(headers: Readonly<Record<string, unknown>>): number {
+  const size = Number(headers[SIZE_HEADER]);
+  return Number.isSafeInteger(size) && size > 0 ? size : 0;
+}

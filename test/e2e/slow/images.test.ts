@@ -1,0 +1,174 @@
+/** Images without a registry, between Engines with both kinds of image store. */
+import assert from "node:assert/strict";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, describe, it } from "node:test";
+import { REPOSITORY } from "../../../src/lab/directories.ts";
+import type { Host } from "../../../src/lab/host.ts";
+import { Lab } from "../../../src/lab/lab.ts";
+import { labUnavailable } from "../../../src/lab/requirements.ts";
+import { until } from "../../../src/lab/until.ts";
+import { Swarm } from "../../support/swarm.ts";
+
+const MANUAL = readFileSync(join(REPOSITORY, "docs/CONTAINERS.md"), "utf8");
+const EXAMPLE = /```sh\n(docker build [^`]+)```/.exec(MANUAL)?.[1] ?? "exit 1";
+const STACK = `
+version: "3.8"
+services:
+  web: { image: app, deploy: { mode: global, update_config: { parallelism: 0 } } }
+`;
+const ENV = { DOCKER_HOST: "unix:///run/weft.sock", DOCKER_BUILDKIT: "0" };
+const WAIT_MS = 240_000;
+
+describe("images without a registry", { skip: (await labUnavailable()) ?? false }, () => {
+  let swarm: Swarm;
+  /** A manager that does not lead. */
+  let builder: Host;
+  /** A worker with containerd's image store. */
+  let worker: Host;
+
+  const sh = (host: Host, script: string) =>
+    host.execOk(["sh", "-ec", `cd /tmp/app; ${script}`], { env: ENV, timeoutMs: WAIT_MS });
+  const writeContext = (host: Host, version: string) => {
+    mkdirSync(host.path("/tmp/app"), { recursive: true });
+    writeFileSync(host.path("/tmp/app/version"), version);
+    const recipe = 'FROM busybox\nCOPY version /\nSTOPSIGNAL SIGKILL\nCMD ["sleep", "100000"]\n';
+    writeFileSync(host.path("/tmp/app/Dockerfile"), recipe);
+  };
+  const build = async (host: Host, tag: string, version: string) => {
+    writeContext(host, version);
+    await sh(host, `docker build -t ${tag} .`);
+  };
+  const deploy = (host: Host) =>
+    host.dockerOk(["stack", "deploy", "-c", "-", "shop"], { stdin: STACK });
+  const taskIDs = async (service: string) =>
+    (await swarm.tasks(service)).map(({ ID }) => ID).sort();
+  const idOf = (host: Host, name: string) =>
+    host.engineOk(["image", "inspect", "-f", "{{.Id}}", name]);
+  const keptOn = async (host: Host) =>
+    (await host.engineOk(["images", "--format={{.Tag}}", "weft.invalid/kept"]))
+      .split("\n")
+      .filter(Boolean);
+
+  /** Waits until the service's tasks run this version on these hosts. */
+  async function runs(service: string, version: string, hosts: string): Promise<void> {
+    const wanted = hosts.split(" ").map((name) => `${name} ${version}`);
+    const look = async () => {
+      const tasks = await swarm.running(service);
+      if (tasks.length !== wanted.length) return false;
+      const seen = tasks.map(async ({ host, containerID }) => {
+        return `${host.name} ${(await host.engine(["exec", containerID, "cat", "/version"])).stdout}`;
+      });
+      return (await Promise.all(seen)).sort().join() === wanted.join();
+    };
+    await until(look, { what: wanted.join(), timeoutMs: WAIT_MS }).catch(async (error: unknown) => {
+      throw new Error(await swarm.ps(service), { cause: error });
+    });
+  }
+
+  before(async () => {
+    const releases = ["bookworm", "bookworm", "forky"] as const;
+    swarm = new Swarm(await Lab.create({ hosts: 3, clients: 0, images: ["busybox"], releases }));
+    [builder, worker] = [swarm.host(2), swarm.host(3)];
+    // The default snapshotter does not work on a host whose root is an overlay.
+    const settings = { features: { "containerd-snapshotter": true }, "storage-driver": "native" };
+    writeFileSync(worker.path("/etc/docker/daemon.json"), JSON.stringify(settings));
+    await worker.restartEngine();
+    assert.match(await worker.engineOk(["info"]), /io\.containerd\.snapshotter/);
+    await worker.loadImages(["busybox"]);
+    await Promise.all(swarm.hosts.map((host) => host.startDaemon()));
+    await swarm.form("IPv4", 3);
+    await swarm.docker("node", "promote", "n2");
+    await until(() => builder.dockerOk(["node", "ls"]), {
+      what: "n2 to manage",
+      timeoutMs: WAIT_MS,
+    });
+  });
+  after(() => swarm?.[Symbol.asyncDispose]());
+
+  it("the manual's example runs on every node", async () => {
+    writeContext(builder, "one");
+    await sh(builder, EXAMPLE);
+    await runs("app", "one", "n1 n2 n3");
+  });
+
+  it("only naming the image updates it, and a rollback survives a prune", async () => {
+    const update = (...args: string[]) =>
+      builder.dockerOk(["service", "update", "-d", ...args, "app"]);
+    const first = await taskIDs("app");
+    await update("--update-parallelism", "0", "--rollback-parallelism", "0");
+    await update("--image", "app");
+    await build(builder, "app", "two");
+    await update("--replicas", "6");
+    await runs("app", "one", "n1 n1 n2 n2 n3 n3");
+    const running = (await swarm.running("app")).map(({ id }) => id);
+    assert.deepEqual(
+      first.filter((id) => !running.includes(id)),
+      [],
+    );
+
+    await worker.engineOk(["tag", "busybox", "app"]);
+    await update("--replicas", "3");
+    await update("--image", "app");
+    await runs("app", "two", "n1 n2 n3");
+    assert.equal(await idOf(worker, "app"), await idOf(worker, "busybox"));
+
+    for (const host of swarm.hosts) await host.engineOk(["system", "prune", "--force"]);
+    await builder.dockerOk(["service", "rollback", "-d", "app"]);
+    await runs("app", "one", "n1 n2 n3");
+    await swarm.remove("app");
+  });
+
+  it("a stack follows a new build, and an unchanged deploy changes nothing", async () => {
+    await deploy(builder);
+    await runs("shop_web", "two", "n1 n2 n3");
+    const first = await taskIDs("shop_web");
+    await deploy(builder);
+    // This manager has no such tag.
+    await deploy(swarm.manager);
+    await runs("shop_web", "two", "n1 n2 n3");
+    assert.deepEqual(await taskIDs("shop_web"), first);
+    await build(builder, "app", "three");
+    await deploy(builder);
+    await runs("shop_web", "three", "n1 n2 n3");
+  });
+
+  it("copies go when no service needs them", async () => {
+    assert.notDeepEqual(await keptOn(worker), []);
+    await swarm.remove("shop_web");
+    const isGone = async () => (await Promise.all(swarm.hosts.map(keptOn))).flat().length === 0;
+    await until(isGone, { what: "the kept images to be gone", timeoutMs: WAIT_MS });
+    await idOf(builder, "app");
+  });
+
+  it("a service survives the loss of the host that built and ran it", async () => {
+    await swarm.docker("node", "promote", "n3");
+    const isManager = async () => {
+      const states = await swarm.docker("node", "ls", "--format", "{{.ManagerStatus}}");
+      return states.match(/Leader|Reachable/g)?.length === 3;
+    };
+    await until(isManager, { what: "three managers", timeoutMs: WAIT_MS });
+    await build(worker, "solo", "four");
+    const create = [
+      "service",
+      "create",
+      "-d",
+      "--name",
+      "solo",
+      "--constraint",
+      "node.hostname==n3",
+    ];
+    await worker.dockerOk([...create, "solo"]);
+    await runs("solo", "four", "n3");
+    const hasCopy = async () =>
+      (await Promise.all([swarm.manager, builder].map(keptOn))).flat().length === 1;
+    await until(hasCopy, { what: "a second copy", timeoutMs: WAIT_MS });
+    await worker.crash();
+    const elsewhere = ["--constraint-rm", "node.hostname==n3", "--replicas", "2"];
+    await until(() => swarm.docker("service", "update", "-d", ...elsewhere, "solo"), {
+      what: "an update",
+      timeoutMs: WAIT_MS,
+    });
+    await runs("solo", "four", "n1 n2");
+  });
+});
