@@ -26,7 +26,9 @@ const WAIT_MS = 240_000;
 const ROLLBACK = `
 services:
   web:
-    command: [sh, -c, "! grep Broken ${INDEX} && exec nginx -g 'daemon off;'"]
+    image: busybox
+    command: [sh, -c, "! grep Broken ${INDEX} && exec httpd -f"]
+    stop_signal: SIGKILL
     deploy: { update_config: { failure_action: rollback, monitor: 1s } }
 `;
 
@@ -37,7 +39,7 @@ const skip =
 describe("changed configs and secrets", { skip }, () => {
   let swarm: Swarm;
   before(async () => {
-    swarm = await Swarm.create({ hosts: 2, images: ["nginx"] });
+    swarm = await Swarm.create({ hosts: 2, images: ["nginx", "busybox"] });
     await swarm.docker("node", "update", "--availability", "drain", swarm.manager.name);
     await swarm.manager.execOk(["mkdir", "-p", DIRECTORY]);
     await sh("cat > compose.yml; echo Open > index.html; echo first key > key.txt", STACK);
@@ -58,8 +60,9 @@ describe("changed configs and secrets", { skip }, () => {
     const look = async () => {
       const [task] = await swarm.running(service);
       if (task === undefined) return undefined;
-      const cat = ["exec", task.containerID, "cat", INDEX, "/run/secrets/key"];
-      assert.equal((await task.host.engineOk(cat)).trim(), `${page}\n${key}`);
+      const pid = await task.host.engineOk(["inspect", "-f", "{{.State.Pid}}", task.containerID]);
+      const files = [INDEX, "/run/secrets/key"].map((path) => `/proc/${pid.trim()}/root${path}`);
+      assert.equal((await task.host.execOk(["cat", ...files])).trim(), `${page}\n${key}`);
       return task.id;
     };
     return until(look, {
