@@ -41,7 +41,7 @@ main() {
   case "${1:-}" in
     "") need_root; install_packages "$required $(npm_package)" ;;
     test) need_root; install_packages "$required $test $(npm_package)"; install_docker_cli ;;
-    release) need_root; install_packages "$required $test $release $(npm_package)"; install_docker_cli ;;
+    release) need_root; install_packages "$required $test $release $(npm_package)"; install_docker_cli; install_compose ;;
     bench) need_root; install_packages "$required $bench $(npm_package)" ;;
     deps) install_modules; install_node; return ;;
     *) fail "unknown argument $1; it takes none, 'test', 'release', 'bench' or 'deps'" ;;
@@ -173,6 +173,19 @@ install_docker_cli() {
   rm -rf "$prefix"
   micromamba create --quiet --yes --prefix "$prefix" --override-channels \
     --channel "${WEFT_CONDA_FORGE:-conda-forge}" "docker-cli==$docker_cli_version" ||
+    say "It could not be installed: $without"
+}
+
+# Debian 12 has only version 1, which `weft compose convert` cannot use.
+compose_version=5.5.1
+install_compose() {
+  local prefix=$PWD/.weft-lab/docker-compose without="the tests skip those of Docker Compose"
+  ! compgen -G "$prefix/conda-meta/docker-compose-$compose_version-*" >/dev/null || return 0
+  command -v micromamba >/dev/null || { say "micromamba is not installed: $without"; return; }
+  say "Installing Docker Compose $compose_version from conda-forge"
+  rm -rf "$prefix"
+  micromamba create --quiet --yes --prefix "$prefix" --override-channels \
+    --channel "${WEFT_CONDA_FORGE:-conda-forge}" "docker-compose==$compose_version" ||
     say "It could not be installed: $without"
 }
 

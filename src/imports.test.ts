@@ -40,7 +40,7 @@ const ORDERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ["*"],
   ],
   "src/daemon": [["api"], ["*"]],
-  "src/commands": [["doctor", "ui"], ["import"], ["cli"]],
+  "src/commands": [["compose", "doctor", "ui"], ["import"], ["cli"]],
 };
 
 /** Folders that files outside may import only through one file. */

@@ -17,6 +17,7 @@ import { labUnavailable } from "../../src/lab/requirements.ts";
 import { EarlierVersion } from "../support/earlier-version.ts";
 import { BootedHost } from "./booted-host.ts";
 import { buildEarlierPackage, buildPackage, EARLIER } from "./debian-packages.ts";
+import { COMPOSE_FILES } from "./features/compose.ts";
 import { NETWORKS } from "./features/networks.ts";
 import { OPERATIONS } from "./features/operations.ts";
 import { PORTS } from "./features/ports.ts";
@@ -24,7 +25,7 @@ import { SYSTEMD } from "./features/systemd.ts";
 import { TASKS } from "./features/tasks.ts";
 import { InstalledCluster } from "./installed-cluster.ts";
 
-const FEATURES = { ...SYSTEMD, ...PORTS, ...NETWORKS, ...TASKS, ...OPERATIONS };
+const FEATURES = { ...SYSTEMD, ...PORTS, ...NETWORKS, ...TASKS, ...COMPOSE_FILES, ...OPERATIONS };
 
 /** The files of `make service` on a host where Weft ran from a clone. */
 const EARLIER_UNITS = `

@@ -25,6 +25,7 @@ export const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   config: async () => (await import("./set-payload.ts")).setPayloadCommand("config"),
   secret: async () => (await import("./set-payload.ts")).setPayloadCommand("secret"),
   import: async () => (await import("./import.ts")).importCommand,
+  compose: async () => (await import("./compose.ts")).composeCommand,
   ui: async () => (await import("./ui.ts")).uiCommand,
   lb: async () => (await import("./balancer/lb.ts")).lbCommand,
   demo: async () => (await import("./demo.ts")).demoCommand,

@@ -32,7 +32,7 @@ function hasLocalData({ containerSpec }: TaskSpec): boolean {
 }
 
 /** Whether all nodes reach the volume's storage: it has a plugin, or a network address as with NFS. */
-function isShared({ volumeOptions }: Mount): boolean {
+export function isShared({ volumeOptions }: Pick<Mount, "volumeOptions">): boolean {
   const { name, options } = (volumeOptions?.["driverConfig"] ?? {}) as DriverConfig;
   const { o = "", device = "" } = options ?? {};
   const isRemote = o.includes("addr=") || device.includes(":/") || device.startsWith("//");

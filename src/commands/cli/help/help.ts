@@ -52,7 +52,8 @@ export function usageOf(name: string, { operands, options }: Command): string {
 
 /** One option with its value, as "--data-dir DIR". */
 export function optionSyntax(name: string, spec: OptionSpec): string {
-  return `--${name}${spec.kind === "boolean" ? "" : ` ${spec.value ?? "VALUE"}`}`;
+  const short = spec.short === undefined ? "" : `-${spec.short}, `;
+  return `${short}--${name}${spec.kind === "boolean" ? "" : ` ${spec.value ?? "VALUE"}`}`;
 }
 
 /** The table in two columns: the option, then its meaning with default and environment variable. */

@@ -11,6 +11,8 @@ import { UsageError } from "../usage-error.ts";
 
 export interface OptionSpec {
   readonly kind: "string" | "strings" | "boolean";
+  /** One letter, as "f" for -f. */
+  readonly short?: string;
   /** The environment variable that sets the option. */
   readonly env?: string;
   readonly help: string;
@@ -127,6 +129,7 @@ function parseArgsOptions(table: OptionTable) {
       {
         type: spec.kind === "boolean" ? ("boolean" as const) : ("string" as const),
         multiple: spec.kind === "strings",
+        ...(spec.short !== undefined && { short: spec.short }),
       },
     ]),
   );

@@ -1,0 +1,89 @@
+/** Runs Docker Compose, which reads the files: `.env`, `env_file`, `include`, `extends`, profiles and overrides. */
+import { dirname } from "node:path";
+import { type Json, recordOf } from "../../base/data/decode.ts";
+import { SystemError } from "../../base/errors.ts";
+import { CannotRunError, runProgram } from "../../base/process/program.ts";
+import { OLDEST_CLI } from "./docker-cli.ts";
+import { parseProject } from "./escapes.ts";
+
+/** Compose is ended after this time. An `include` may fetch a repository. */
+const DEADLINE_MS = 300_000;
+const INSTALL =
+  "Install the package docker-compose-plugin from Docker's repository, or your system's Compose 2 or later";
+
+/** The plugin of Docker's CLI, and the same program on its own. */
+const PROGRAMS = [["docker", "compose"], ["docker-compose"]] as const;
+export type ComposeProgram = (typeof PROGRAMS)[number];
+
+/** Options of `docker compose`. */
+export interface ComposeOptions {
+  readonly file: readonly string[];
+  readonly profile: readonly string[];
+  readonly "env-file": readonly string[];
+  readonly "project-name": string | undefined;
+  readonly "project-directory": string | undefined;
+}
+
+export async function findCompose(): Promise<ComposeProgram> {
+  let problem = "Docker Compose is not installed";
+  for (const program of PROGRAMS) {
+    const [name, ...words] = program;
+    const version = await outputOf(name, [...words, "version", "--short"]);
+    if (version === undefined) continue;
+    // Some builds call themselves "dev".
+    if (!version.startsWith("1.")) return program;
+    problem = `'${program.join(" ")}' is version ${version}, which cannot read today's Compose files`;
+  }
+  throw new SystemError(`${problem}. ${INSTALL}`);
+}
+
+/** Without a CLI on this host, the stack has to suit the oldest one. */
+export async function dockerCliVersion(): Promise<number> {
+  const version = (await outputOf("docker", ["--version"])) ?? "";
+  return Number(/^Docker version (\d+)\./.exec(version)?.[1] ?? OLDEST_CLI);
+}
+
+/** Undefined if the program is missing or fails. */
+async function outputOf(program: string, args: readonly string[]): Promise<string | undefined> {
+  try {
+    const { status, stdout } = await runProgram(program, args, { deadlineMs: DEADLINE_MS });
+    return status === 0 ? stdout.trim() : undefined;
+  } catch (error) {
+    if (error instanceof CannotRunError) return undefined;
+    throw error;
+  }
+}
+
+/** `input`: the file `-`. `warnings`: Compose's own, as for an unset variable. */
+export async function readProject(
+  [name, ...words]: ComposeProgram,
+  options: ComposeOptions,
+  input: string,
+): Promise<{ readonly project: Json; readonly warnings: string }> {
+  const keys = ["file", "profile", "env-file", "project-name", "project-directory"] as const;
+  const flags = keys.flatMap((key) => [options[key] ?? []].flat().map((one) => `--${key}=${one}`));
+  const args = [...words, ...flags, "config", "--format", "json"];
+  const { status, stdout, stderr } = await runProgram(name, args, {
+    input,
+    deadlineMs: DEADLINE_MS,
+  });
+  if (status !== 0) throw new SystemError(`Docker Compose failed: ${stderr.trim()}`);
+  return { project: parseProject(stdout), warnings: stderr };
+}
+
+/** Compose does not print the variables behind secrets. It does print those of a service, from the same `.env`. */
+export async function readVariables(
+  program: ComposeProgram,
+  options: ComposeOptions,
+  names: readonly string[],
+): Promise<Json> {
+  if (names.length === 0) return {};
+  const file = { services: { probe: { image: "probe", environment: [...new Set(names)] } } };
+  const directory = options["project-directory"] ?? dirname(options.file[0] ?? ".");
+  const { project } = await readProject(
+    program,
+    { ...options, file: ["-"], "project-name": "probe", "project-directory": directory },
+    JSON.stringify(file),
+  );
+  return recordOf(recordOf(recordOf(project["services"])["probe"])["environment"]);
+}

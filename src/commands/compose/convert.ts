@@ -1,0 +1,99 @@
+/** Turns a project, as `docker compose config` prints it, into a stack file. Pure. */
+import type { Json } from "../../base/data/decode.ts";
+import { DockerCli } from "./docker-cli.ts";
+import { volumeOf } from "./mounts.ts";
+import { attachmentsOf, networkOf } from "./networks.ts";
+import { type ContentDirectory, PAYLOAD_KINDS, payloadOf } from "./payloads.ts";
+import { checkNames, type Project, stackName } from "./project.ts";
+import { compact, type Remark, Section } from "./section.ts";
+import { serviceOf } from "./service.ts";
+
+export interface ConversionInit {
+  /** The major version of the CLI that will deploy the stack. */
+  readonly cliVersion: number;
+  readonly contentDirectory?: ContentDirectory | undefined;
+}
+
+export interface Conversion {
+  readonly stack: Json;
+  /** The contents of configs and secrets that the stack reads, by path. */
+  readonly files: ReadonlyMap<string, string>;
+  readonly remarks: readonly Remark[];
+}
+
+export function convertProject(json: Json, init: ConversionInit): Conversion {
+  const root = new Section(json);
+  root.skip("version");
+  const project: Project = {
+    name: root.text("name") ?? "",
+    services: runnableServices(root),
+    networks: root.named("networks"),
+    cli: new DockerCli(init.cliVersion),
+  };
+  checkNames("service", project.services.keys());
+  const { services, added } = servicesOf(project);
+  checkNames("network", [...project.networks.keys(), ...Object.keys(added)]);
+  const networks = [...project.networks].map(
+    ([key, network]) => [stackName(key), networkOf(project.name, key, network)] as const,
+  );
+  const files = new Map<string, string>();
+  const payloads = PAYLOAD_KINDS.map((kind) => {
+    const definitions = mapNamed(root, `${kind}s`, (key, payload) => {
+      const { definition, file } = payloadOf(
+        project.name,
+        [kind, key],
+        payload,
+        init.contentDirectory,
+      );
+      if (file !== undefined) files.set(...file);
+      return definition;
+    });
+    return [`${kind}s`, definitions] as const;
+  });
+  const stack = compact({
+    version: project.cli.format,
+    services,
+    networks: { ...Object.fromEntries(networks), ...added },
+    volumes: mapNamed(root, "volumes", (key, volume) => volumeOf(project.name, key, volume)),
+    ...Object.fromEntries(payloads),
+  });
+  return { stack, files, remarks: root.remarks() };
+}
+
+/** The variables whose values are configs or secrets. */
+export function payloadVariables(json: Json): readonly string[] {
+  const root = new Section(json);
+  const payloads = PAYLOAD_KINDS.flatMap((kind) => [...root.named(`${kind}s`).values()]);
+  return payloads.flatMap((payload) => payload.text("environment") ?? []);
+}
+
+function runnableServices(root: Section): ReadonlyMap<string, Section> {
+  const services = new Map(root.named("services"));
+  for (const [key, service] of services) {
+    if (service.has("image") || service.has("build")) continue;
+    service.leaveOut("A service of a provider is left out. Run it outside the stack");
+    services.delete(key);
+  }
+  return services;
+}
+
+function servicesOf(project: Project): { readonly services: Json; readonly added: Json } {
+  const takenPorts = new Set<string>();
+  const added = {};
+  const services = [...project.services].map(([key, service]) => {
+    const attachments = attachmentsOf(project, key, service);
+    Object.assign(added, attachments.added);
+    return [stackName(key), serviceOf(project, service, { key, attachments, takenPorts })] as const;
+  });
+  return { services: Object.fromEntries(services), added };
+}
+
+function mapNamed(
+  root: Section,
+  kind: string,
+  convert: (key: string, entry: Section) => Json,
+): Json {
+  return Object.fromEntries(
+    [...root.named(kind)].map(([key, entry]) => [key, convert(key, entry)]),
+  );
+}

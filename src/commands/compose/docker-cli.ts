@@ -1,0 +1,51 @@
+/** The keys that `docker stack deploy` reads, by the version of Docker's CLI. */
+import type { Section } from "./section.ts";
+
+/** The oldest supported CLI. Its newest format of stack files is 3.9. */
+export const OLDEST_CLI = 20;
+
+/** The first major version in which every release has the feature, and the format that it needs. */
+const FEATURES = {
+  jobs: { cli: 23, format: 9 },
+  start_interval: { cli: 25, format: 12 },
+  driver_opts: { cli: 28, format: 13 },
+  oom_score_adj: { cli: 28, format: 13 },
+  // Older CLIs accept it, and mount the whole volume.
+  subpath: { cli: 28, format: 9 },
+} as const;
+
+type Feature = keyof typeof FEATURES;
+
+/** The CLI that will deploy the stack. */
+export class DockerCli {
+  readonly #major: number;
+  #format = 9;
+
+  constructor(major: number) {
+    this.#major = major;
+  }
+
+  /** The oldest format that has all copied keys. */
+  get format(): string {
+    return `3.${this.#format}`;
+  }
+
+  has(feature: Feature): boolean {
+    return this.#major >= FEATURES[feature].cli;
+  }
+
+  advice(feature: Feature): string {
+    return `Update Docker's CLI to version ${FEATURES[feature].cli} or later`;
+  }
+
+  /** Copies the key, or lists it if the CLI is too old. */
+  copy(section: Section, key: Feature) {
+    if (!section.has(key)) return {};
+    if (!this.has(key)) {
+      section.lose(key, this.advice(key));
+      return {};
+    }
+    this.#format = Math.max(this.#format, FEATURES[key].format);
+    return section.copy(key);
+  }
+}

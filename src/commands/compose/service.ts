@@ -1,0 +1,165 @@
+/** One service of a Compose project, as a service of a stack. */
+import { isRecord, type Json } from "../../base/data/decode.ts";
+import type { Labels } from "../../shared/cluster/objects.ts";
+import { AFTER_LABEL } from "../../shared/cluster/start-order.ts";
+import { adviceFor } from "./advice.ts";
+import { containerLabels } from "./container-options.ts";
+import { deployOf } from "./deploy.ts";
+import type { DockerCli } from "./docker-cli.ts";
+import { asVariable, withTemplates } from "./escapes.ts";
+import { mountsOf } from "./mounts.ts";
+import type { Attachments } from "./networks.ts";
+import { referencesOf } from "./payloads.ts";
+import { portsOf } from "./ports.ts";
+import { type Project, stackName } from "./project.ts";
+import { compact, type Section } from "./section.ts";
+import { awaitedOf, namesToAwait } from "./start-order.ts";
+
+const UNCHANGED = [
+  ..."cap_add cap_drop credential_spec dns dns_search hostname init isolation read_only".split(" "),
+  ..."stdin_open stop_grace_period stop_signal sysctls tty user working_dir".split(" "),
+];
+/** Compose has applied these already. */
+const APPLIED = ["env_file", "extends", "label_file", "profiles"];
+const PLACEHOLDER = /\{\{-? ?(?:index )?\.(?:Service|Node|Task)\./;
+
+export interface ServiceInit {
+  readonly key: string;
+  readonly attachments: Attachments;
+  /** See `PortsInit`. */
+  readonly takenPorts: Set<string>;
+}
+
+export function serviceOf(project: Project, service: Section, init: ServiceInit): Json {
+  const { key, attachments } = init;
+  const { cli } = project;
+  // Links become aliases of the linked service.
+  service.skip(...APPLIED, "links");
+  remarkOn(service, key);
+  const volumes = mountsOf(service, cli);
+  const targets = volumes.map((mount) => String(mount["target"]));
+  const { ports, labels } = publishedOf(service, init);
+  const after = namesToAwait(project, service);
+  return compact({
+    image: imageOf(project, key, service),
+    ...commandOf(service),
+    ...service.copy(...UNCHANGED),
+    ...cli.copy(service, "oom_score_adj"),
+    environment: environmentOf(service),
+    extra_hosts: extraHostsOf(service),
+    healthcheck: healthcheckOf(service.section("healthcheck"), cli),
+    logging: service.section("logging").copy("driver", "options"),
+    ulimits: ulimitsOf(service),
+    labels: withOwnLabels(service, containerLabels(service, targets)),
+    networks: attachments.networks,
+    ports,
+    volumes,
+    configs: referencesOf(service, "config"),
+    secrets: referencesOf(service, "secret"),
+    deploy: compact({
+      ...deployOf(service, awaitedOf(project, key), cli),
+      labels: withOwnLabels(service.section("deploy"), {
+        ...labels,
+        ...(after.length > 0 && { [AFTER_LABEL]: after.join() }),
+      }),
+    }),
+  });
+}
+
+function remarkOn(service: Section, key: string): void {
+  if (key !== stackName(key)) {
+    service.note("name", `The service is named ${stackName(key)}, with the alias ${key}`);
+  }
+  const runtime = service.text("runtime") ?? "runc";
+  if (runtime !== "runc") service.lose("runtime", adviceFor("runtime").text);
+  if (Object.keys(service.mapping("labels") ?? {}).some((name) => name.startsWith("traefik."))) {
+    service.note(
+      "labels",
+      "Traefik's provider for swarms reads only deploy.labels. Move its labels there",
+    );
+  }
+}
+
+function imageOf(project: Project, key: string, service: Section): string {
+  if (service.has("build")) {
+    service.note(
+      "build",
+      "A stack builds nothing. Run 'docker compose build' on this manager first",
+    );
+  }
+  const policy = service.text("pull_policy") ?? "always";
+  if (policy !== "always") {
+    service.note(
+      "pull_policy",
+      "Nodes try to pull the image for each task. A digest fixes its version",
+    );
+  }
+  return service.text("image") ?? `${project.name}-${key}`;
+}
+
+/** In a stack, an empty entrypoint means the image's. */
+function commandOf(service: Section): Json {
+  const [entrypoint, command = []] = [service.texts("entrypoint"), service.texts("command")];
+  if (entrypoint?.length !== 0) return { entrypoint, command };
+  if (command.length === 0)
+    service.lose("entrypoint", "The image's entrypoint stays. Add a command");
+  return { entrypoint: command };
+}
+
+function environmentOf(service: Section): Json {
+  const variables = service.mapping("environment");
+  for (const [name, value] of Object.entries(variables ?? {})) {
+    if (typeof value !== "string" || !PLACEHOLDER.test(value)) continue;
+    const text =
+      "The value stays text, as in Compose. To have it expanded, set it in a second file for 'docker stack deploy'";
+    service.note(`environment.${name}`, text);
+  }
+  return withTemplates(variables, asVariable);
+}
+
+/** Older CLIs read only `NAME:ADDRESS`. Older versions of Compose write a mapping. */
+function extraHostsOf(service: Section): readonly string[] {
+  const entries = Object.entries(service.mapping("extra_hosts") ?? {});
+  const hosts = service.texts("extra_hosts") ?? entries.map((entry) => entry.join("="));
+  return hosts.map((host) => host.replace("=", ":"));
+}
+
+function healthcheckOf(check: Section, cli: DockerCli): Json {
+  const keys = ["test", "interval", "timeout", "retries", "start_period"];
+  if (check.flag("disable") !== true)
+    return { ...check.copy(...keys), ...cli.copy(check, "start_interval") };
+  check.skip(...keys, "start_interval");
+  return { disable: true };
+}
+
+/** Compose leaves out limits of 0, and a stack needs both. */
+function ulimitsOf(service: Section): Json {
+  const limits = Object.entries(service.mapping("ulimits") ?? {});
+  const complete = (limit: unknown) => (isRecord(limit) ? { soft: 0, hard: 0, ...limit } : limit);
+  return Object.fromEntries(limits.map(([name, limit]) => [name, complete(limit)]));
+}
+
+function publishedOf(service: Section, { attachments, takenPorts }: ServiceInit) {
+  const { isPublished, defaultAddress } = attachments;
+  if (isPublished) return portsOf(service, { defaultAddress, taken: takenPorts });
+  if (service.has("ports")) {
+    service.note(
+      "ports",
+      "They are not published. Compose does not publish them in these networks either",
+    );
+  }
+  return { ports: [], labels: {} };
+}
+
+/** A label that is made from keys wins, so that none opens a port wider than its address. */
+function withOwnLabels(parent: Section, made: Labels): Json {
+  const own = parent.mapping("labels") ?? {};
+  for (const [name, value] of Object.entries(made)) {
+    if (!Object.hasOwn(own, name) || own[name] === value || name === AFTER_LABEL) continue;
+    parent.lose(
+      `labels.${name}`,
+      `Other keys set it to "${value}". Remove the label, or those keys`,
+    );
+  }
+  return { ...own, ...made };
+}

@@ -1,0 +1,4 @@
+services:
+  cache:
+    extends: { file: base.yaml, service: sleeper }
+    network_mode: none

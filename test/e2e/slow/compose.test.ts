@@ -1,0 +1,180 @@
+/** `weft compose convert` with the real Compose and Docker's CLIs, and the example of docs/COMPOSE.md. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { after, before, describe, it } from "node:test";
+import { REPOSITORY } from "../../../src/lab/directories.ts";
+import {
+  COMPOSE,
+  composeUnavailable,
+  DEBIAN_CLI,
+  NEWEST_CLI,
+} from "../../../src/lab/docker-clis.ts";
+import { labUnavailable } from "../../../src/lab/requirements.ts";
+import { until } from "../../../src/lab/until.ts";
+import { Swarm } from "../../support/swarm.ts";
+
+const SHOP = join(REPOSITORY, "src/commands/compose/testing/shop");
+const PAGE = readFileSync(join(REPOSITORY, "docs/COMPOSE.md"), "utf8");
+const SERVERS = ["db", "app-test", "web", "monitor", "cache"].map((name) => `shop_${name}`);
+const DEPLOY = "weft compose convert --content-dir /run/shop | docker stack deploy -c - shop";
+
+function example(language: string): string {
+  const [, block = ""] = PAGE.split(`\`\`\`${language}\n`);
+  return block.slice(0, block.indexOf("```"));
+}
+
+describe("a Compose project", {
+  skip: (await labUnavailable()) ?? composeUnavailable() ?? false,
+}, () => {
+  let swarm: Swarm;
+
+  /** Runs commands with Compose as a plugin of this CLI. */
+  async function sh(script: string, { cli = NEWEST_CLI, stdin = "" } = {}) {
+    const env = {
+      PATH: [
+        join(REPOSITORY, "bin"),
+        dirname(cli),
+        dirname(process.execPath),
+        "/usr/bin",
+        "/bin",
+      ].join(":"),
+      HOME: "/root",
+      // The project sets this variable to an empty text.
+      TERM: "dumb",
+      DOCKER_HOST: "unix:///run/weft.sock",
+      DOCKER_CONFIG: "/run/docker-config",
+    };
+    const result = await swarm.manager.exec(["sh", "-ec", script], {
+      env,
+      stdin,
+      timeoutMs: 300_000,
+    });
+    assert.equal(result.code, 0, result.stderr);
+    return result;
+  }
+  const inApp = (script: string) => swarm.docker("exec", "shop_app-test", "sh", "-c", script);
+  const running = async (name: string) => {
+    await until(async () => (await swarm.running(name)).length === 1, {
+      what: `a task of ${name}`,
+      timeoutMs: 300_000,
+    });
+  };
+
+  before(async () => {
+    swarm = await Swarm.create({ hosts: 1, clients: 0, images: ["busybox", "nginx"] });
+    await sh(
+      `mkdir -p /run/docker-config/cli-plugins; ln -s ${COMPOSE} /run/docker-config/cli-plugins/`,
+    );
+  });
+  after(() => swarm?.[Symbol.asyncDispose]());
+
+  it("is printed as the unit tests have recorded it", async () => {
+    const { stdout } = await sh(`cd ${SHOP}; docker compose config --format json`);
+    const recorded = readFileSync(join(SHOP, "recorded.json"), "utf8");
+    assert.deepEqual(JSON.parse(stdout.replaceAll(SHOP, "/srv/shop")), JSON.parse(recorded));
+  });
+
+  it("starts in order, with the data of Compose's volume", async () => {
+    await sh(
+      "docker tag nginx shop-web; docker run --rm -v shop_data:/data busybox touch /data/earlier",
+    );
+    await sh(`cd ${SHOP}; ${DEPLOY}`);
+    await running("shop_app-test");
+    assert.equal((await swarm.tasks("shop_migrate"))[0]?.Status.State, "complete");
+    for (const name of SERVERS) await running(name);
+    assert.equal((await swarm.docker("exec", "shop_db", "ls", "/data")).trim(), "earlier\nready");
+    assert.equal((await sh("stat -c %a /run/shop/*")).stdout, "600\n600\n");
+  });
+
+  it("keeps its text", async () => {
+    const { stdout } = await sh("docker exec shop_app-test cat /proc/1/environ");
+    for (const variable of [
+      "PASSWORD=pa$s$$word",
+      "HASH=$2y$10$abc",
+      ["SHELL_TEXT=$HOME $", "{HOME} $$"].join(""),
+      "FORMAT={{.Level}} {{{ }}",
+      "TERM=",
+      'ODD=no \x7f\x85\u2028 "é😀"\n\t: #',
+    ]) {
+      assert.ok(stdout.split("\0").includes(variable), `${variable} in ${stdout}`);
+    }
+    assert.equal(
+      (await inApp("cat /etc/settings /run/secrets/password")).trim(),
+      "cost=$5 password=pa$s$$word\npa$s$$word",
+    );
+    const label = '{{index .Spec.TaskTemplate.ContainerSpec.Labels "price$"}}';
+    assert.equal(
+      (await swarm.docker("service", "inspect", "-f", label, "shop_app-test")).trim(),
+      "5$",
+    );
+  });
+
+  it("has its devices, limits, names and networks", async () => {
+    const facts =
+      "test -c /dev/source && ulimit -n && df -k /scratch | grep -c ' 1024 ' && stat -c %a /etc/settings";
+    assert.equal((await inApp(facts)).trim(), "1000\n1\n440");
+    await inApp(
+      "for name in postgres database app.test; do nslookup -type=a $name. || exit 1; done",
+    );
+    const link = "readlink /proc/self/ns/net /proc/self/ns/pid".split(" ");
+    const ofTask = await sh(
+      "for kind in net pid; do docker exec shop_monitor readlink /proc/self/ns/$kind; done",
+    );
+    assert.equal(ofTask.stdout, (await swarm.manager.exec(link)).stdout);
+    assert.doesNotMatch(await swarm.docker("exec", "shop_cache", "ip", "route"), /default/);
+  });
+
+  it("opens each port only at its addresses", async () => {
+    await swarm.meshApplied();
+    const isOpen = async (address: string) =>
+      (await swarm.manager.exec(["curl", "-sgm", "60", `http://${address}/`])).code === 0;
+    const { ip } = swarm.manager;
+    const addresses = [
+      "127.0.0.1:8080",
+      `${ip}:8080`,
+      `${ip}:8082`,
+      "127.0.0.1:8082",
+      "[::1]:8082",
+      "[::1]:8081",
+    ];
+    assert.deepEqual(await Promise.all(addresses.map(isOpen)), [
+      true,
+      false,
+      true,
+      true,
+      false,
+      true,
+    ]);
+  });
+
+  it("keeps its servers' tasks when it is deployed again", async () => {
+    const specs = () => swarm.docker("service", "inspect", "-f", "{{json .Spec}}", ...SERVERS);
+    const tasks = async () =>
+      (await Promise.all(SERVERS.map((name) => swarm.tasks(name))))
+        .flat()
+        .map(({ ID }) => ID)
+        .toSorted();
+    const earlier = [await specs(), await tasks()];
+    await sh(`cd ${SHOP}; ${DEPLOY} --detach=false`);
+    assert.deepEqual([await specs(), await tasks()], earlier);
+  });
+
+  it("is accepted from the oldest CLI, with a profile", async () => {
+    await swarm.remove(...SERVERS, "shop_migrate");
+    const convert = `weft compose convert -f ${SHOP}/compose.yaml --profile debug --content-dir /run/shop`;
+    await sh(`${convert} | docker stack deploy -c - old`, { cli: DEBIAN_CLI });
+    await running("old_app-test");
+    assert.equal((await swarm.tasks("old_migrate"))[0]?.Status.State, "complete");
+    assert.equal((await swarm.tasks("old_debug")).length, 1);
+  });
+
+  it("of the manual works as described", async () => {
+    const script = `mkdir /run/manual; cd /run/manual; cat > compose.yaml; ${example("sh")}`;
+    const { stderr } = await sh(script, { stdin: example("yaml") });
+    assert.ok(stderr.includes(example("text")), stderr);
+    await running("shop_web");
+    await swarm.meshApplied();
+    assert.match((await sh("curl -sS http://127.0.0.1:8090/")).stdout, /^task /);
+  });
+});

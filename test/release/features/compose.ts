@@ -1,0 +1,27 @@
+/** `weft compose convert`. */
+import assert from "node:assert/strict";
+import { COMPOSE, composeUnavailable } from "../../../src/lab/docker-clis.ts";
+import type { Features } from "../installed-cluster.ts";
+
+const PLUGINS = "/usr/local/lib/docker/cli-plugins";
+const PROJECT = `
+services:
+  first: { image: nginx, restart: always }
+  web: { image: nginx, ports: ["$PORT:80"], mem_limit: 64m, shm_size: 1m, depends_on: [first] }
+`;
+
+export const COMPOSE_FILES: Features = {
+  async "a Compose project is converted and deployed"(cluster, t) {
+    const reason = composeUnavailable();
+    if (reason !== undefined) return t.skip(reason);
+    const { n1 } = cluster;
+    await n1.sh(`mkdir -p ${PLUGINS}; echo PORT=8080 > /tmp/shop.env`);
+    await n1.copy(COMPOSE, `${PLUGINS}/docker-compose`);
+    await n1.sh(`chmod +x ${PLUGINS}/docker-compose`);
+    const convert = "weft compose convert -f - -p shop --env-file /tmp/shop.env --strict";
+    await n1.sh(`${convert} | docker stack deploy -c - shop`, { stdin: PROJECT });
+    await cluster.answering(8080);
+    assert.match(await n1.sh("docker service inspect shop_web"), /"weft.after": "first"/);
+    await n1.sh(`docker stack rm shop; rm ${PLUGINS}/docker-compose`);
+  },
+};
