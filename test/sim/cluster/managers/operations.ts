@@ -19,19 +19,18 @@ export async function changeRole(cluster: Cluster, random: Random): Promise<void
       (node) => cluster.objectOf(node)?.spec.role === role && node.nodeID !== "",
     );
   const [managers, workers] = [withRole("manager"), withRole("worker")];
-  const groups = [
-    managers.length > 1 ? managers : [],
-    managers.length < MANAGERS_MAX ? workers : [],
-  ];
-  const node = pick(
-    random,
-    pick(
-      random,
-      groups.filter(({ length }) => length > 0),
-    ) ?? [],
-  );
+  const demotable = managers.length > 1 ? managers : [];
+  const groups = [demotable, managers.length < MANAGERS_MAX ? workers : []];
+  // Users mostly demote a manager because it is lost.
+  const lost = demotable.filter((node) => isLost(cluster, node));
+  const choices = [...groups, lost, lost].filter(({ length }) => length > 0);
+  const node = pick(random, pick(random, choices) ?? []);
   if (node === undefined) throw new CommandError("no node can get another role");
   await setRole(cluster, random, node, managers.includes(node) ? "worker" : "manager");
+}
+
+function isLost({ leader, world }: Cluster, { daemon, host }: SimNode): boolean {
+  return daemon?.isPaused !== false || !world.network.reaches(host, leader?.host ?? host);
 }
 
 export async function setRole(cluster: Cluster, random: Random, node: SimNode, Role: NodeRole) {
