@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Node, Task } from "../../shared/cluster/objects.ts";
-import { makeNode, makeTask } from "../../shared/cluster/testing/factories.ts";
+import { makeNode, makeService, makeTask } from "../../shared/cluster/testing/factories.ts";
 import { decodeFindings, encodeFindings } from "../../shared/protocol/wire/findings.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
+import { diagnoser } from "./diagnosis.ts";
 import { taskErrors } from "./task-errors.ts";
 
 async function errorOf(task: Task, node: Node = makeNode()): Promise<string | undefined> {
@@ -20,6 +21,15 @@ test("a preparing task shows the progress that its node has reported", async () 
   };
   assert.equal(await copying(2 * 2 ** 30), "copying the image: 40% of 5 GiB");
   assert.equal(await copying(6 * 2 ** 30), "copying the image: 6 GiB");
+});
+
+test("a service's summary counts the tasks that wait for a copy", async () => {
+  const [store, service] = [createMemoryStore(), makeService({ replicas: 1 })];
+  const status = { findings: { imageCopy: { receivedBytes: 0, sizeBytes: 1 } } };
+  const task = makeTask({ serviceID: service.id, slot: 1, state: "preparing", status });
+  await store.update((tx) => tx.put("task", task));
+  const { summary } = diagnoser(store.view(), 0)(service);
+  assert.equal(summary, "0 of 1 task running, 1 copying the image");
 });
 
 test("a task that an earlier version has rejected names the node", async () => {

@@ -1,10 +1,12 @@
 /** How far a service is, apart from what is wrong with it. */
+
 import { isJob, isUnderWay, type Task } from "../../shared/cluster/objects.ts";
 import { HOLD_LABEL } from "../../shared/cluster/service-labels.ts";
 import { isSettled } from "../orchestrator/restart.ts";
 import { hasFailed, isPeriodic } from "../orchestrator/restart-counts.ts";
 import type { Slot } from "../orchestrator/slots.ts";
 import type { Condition, Severity } from "./cause.ts";
+import { copyProgress } from "./image-copies.ts";
 import type { Subject } from "./subject.ts";
 import { counted } from "./words.ts";
 
@@ -55,9 +57,11 @@ function serviceProgress({ service, slots, running }: Subject): Progress {
   const up = new Set(running.map(({ slot, nodeID }) => slot ?? nodeID)).size;
   const done = present.filter((slot) => slot.wanted.length === 0 && isComplete(slot)).length;
   const resting = present.filter(isResting).length;
+  const copying = present.filter(({ wanted }) => wanted.some(copyProgress)).length;
   const summary = [
     `${up} of ${counted(total, "task")} running`,
     ...(done > 0 ? [`${done} completed`] : []),
+    ...(copying > 0 ? [`${copying} copying the image`] : []),
     ...(resting > 0 ? [`${resting} waiting for the restart delay`] : []),
   ].join(", ");
   const counts = { summary, tasks: { running: up, total } };
