@@ -19,6 +19,7 @@ export type CauseKind =
   | "node-down"
   | "node-network"
   | "node-kernel"
+  | "skipped-run"
   | "update-paused"
   | "rolled-back";
 
@@ -27,7 +28,7 @@ export type Severity = "failing" | "warning";
 
 /**
  * A service's state in one word: the severity of its worst cause, if it has one. A `complete` service is a finished
- * job, and a `stopped` one has 0 replicas.
+ * job, a `scheduled` one waits for its next run, and a `stopped` one has 0 replicas.
  */
 export type Condition =
   | Severity
@@ -35,6 +36,7 @@ export type Condition =
   | "updating"
   | "healthy"
   | "complete"
+  | "scheduled"
   | "stopped"
   | "held";
 

@@ -19,6 +19,7 @@ import { payloadCauses } from "./payload-causes.ts";
 import { placementCauses } from "./placement-causes.ts";
 import { portCauses } from "./port-causes.ts";
 import { type Progress, progressOf } from "./progress.ts";
+import { scheduleCauses } from "./schedule-causes.ts";
 import { type Subject, subjectOf } from "./subject.ts";
 import { updateCauses } from "./update-causes.ts";
 import { unplannable, waitingCauses } from "./waiting-causes.ts";
@@ -82,6 +83,7 @@ function causesOf(subject: Subject, { condition }: Progress): Cause[] {
     ...portCauses(subject),
     ...unboundCauses(subject),
     ...networkCauses(subject),
+    ...scheduleCauses(subject),
     ...updateCauses(subject),
     ...payloadCauses(subject),
     ...labelCauses(service),

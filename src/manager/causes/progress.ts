@@ -4,9 +4,11 @@ import { isJob, isUnderWay, type Task } from "../../shared/cluster/objects.ts";
 import { HOLD_LABEL } from "../../shared/cluster/service-labels.ts";
 import { isSettled } from "../orchestrator/restart.ts";
 import { hasFailed, isPeriodic } from "../orchestrator/restart-counts.ts";
+import { isBetweenRuns } from "../orchestrator/scheduled-runs.ts";
 import type { Slot } from "../orchestrator/slots.ts";
 import type { Condition, Severity } from "./cause.ts";
 import { copyProgress } from "./image-copies.ts";
+import { runsText } from "./schedule-causes.ts";
 import type { Subject } from "./subject.ts";
 import { counted } from "./words.ts";
 
@@ -35,7 +37,16 @@ export function progressOf(subject: Subject): Progress {
   if (spec.mode.replicated?.replicas === 0) {
     return { condition: "stopped", summary: "it is scaled to 0 replicas" };
   }
-  return isJob(spec) ? jobProgress(subject) : serviceProgress(subject);
+  return isJob(spec) ? withRuns(subject, jobProgress(subject)) : serviceProgress(subject);
+}
+
+function withRuns(subject: Subject, progress: Progress): Progress {
+  const runs = runsText(subject);
+  if (runs === undefined) return progress;
+  if (subject.service.jobStatus?.schedule?.run === "none")
+    return { condition: "scheduled", summary: runs };
+  const condition = isBetweenRuns(subject.service) ? "scheduled" : progress.condition;
+  return { ...progress, condition, summary: `${progress.summary}, ${runs}` };
 }
 
 function jobProgress({ service, slots, running }: Subject): Progress {

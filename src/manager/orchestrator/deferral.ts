@@ -3,6 +3,7 @@
  * may need. An update replaces no task meanwhile, so the old ones keep serving.
  */
 import type { Service, Task } from "../../shared/cluster/objects.ts";
+import { isScheduled } from "../../shared/cluster/schedule.ts";
 import { namesAfter, serviceMeant, stackOf } from "../../shared/cluster/start-order.ts";
 import { isDeferred, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -36,7 +37,8 @@ function mayBeDeploying(snapshot: Snapshot, service: Service, deadlines: Deadlin
   const services = snapshot.list("service");
   const isOlder = (name: string) =>
     (serviceMeant(services, spec, name)?.specVersion.index ?? 0) < specVersion.index;
-  if (stack === undefined || !namesAfter(spec).some(isOlder)) return false;
+  // A deployment begins no run of a scheduled job.
+  if (stack === undefined || isScheduled(spec) || !namesAfter(spec).some(isOlder)) return false;
   const hasBegun = (task: Task) =>
     isWanted(task) && !isDeferred(task) && isOfPresentSpec(snapshot, service, task);
   if (snapshot.tasksOfService(id).some(hasBegun)) return false;

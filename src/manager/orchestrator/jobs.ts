@@ -1,13 +1,14 @@
 /**
- * Jobs: each slot or node runs one task to its end in each iteration. Each change of the service begins a new
- * iteration. A job's task has the desired state RUNNING like any other, and users see Docker's COMPLETE.
+ * Jobs: each slot or node runs one task to its end in each iteration. A change of the service or its schedule's
+ * time begins a new iteration. A job's task has the desired state RUNNING like any other, and users see Docker's COMPLETE.
  */
-import { isTerminal, type Task } from "../../shared/cluster/objects.ts";
+import { isTaskStateAtLeast, isTerminal, type Task } from "../../shared/cluster/objects.ts";
 import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { failoverStep, isWaiting } from "./failover.ts";
 import { globalRules, isOpen } from "./global.ts";
 import { replicatedRules } from "./replicated.ts";
 import { promoteStep, restartStep, shouldRestart } from "./restart.ts";
+import { allowsOverlap, isBetweenRuns } from "./scheduled-runs.ts";
 import {
   NEW_TASKS_MAX,
   newTask,
@@ -25,10 +26,15 @@ export const jobStep: StepInParts = function* (context, known) {
   const current = tasks.filter((task) => isCurrent(context, task));
   const done = current.filter(isComplete);
   const left = current.filter((task) => !isComplete(task));
-  const past = tasks.filter((task) => !isCurrent(context, task)).map(retired);
+  const mayFinish = (task: Task) =>
+    allowsOverlap(context.service) && hasStarted(task) && !rules.mustLeave(task);
+  const past = tasks
+    .filter((task) => !isCurrent(context, task))
+    .map((task) => (mayFinish(task) ? task : retired(task)));
   const restarted = [...past, ...done, ...(yield* restartStep(context, left, rules))];
   yield;
-  const begun = isGlobal ? beginOnNodes(context, restarted) : beginSlots(context, restarted);
+  const begin = isGlobal ? beginOnNodes : beginSlots;
+  const begun = isBetweenRuns(context.service) ? [] : begin(context, restarted);
   return promoteStep(context, [...restarted, ...begun], rules);
 };
 
@@ -92,6 +98,11 @@ function isCurrent({ service }: ServiceContext, task: Task): boolean {
 
 function isUnderWay(task: Task): boolean {
   return isWanted(task) && !isTerminal(task.status.state);
+}
+
+function hasStarted(task: Task): boolean {
+  const isPlaced = isTaskStateAtLeast(task.status.state, "assigned");
+  return isUnderWay(task) && isPlaced && task.desiredState === "running";
 }
 
 function isComplete(task: Task): boolean {

@@ -23,16 +23,17 @@ import { jobStep } from "./jobs.ts";
 import { replicatedRules, scaleStep } from "./replicated.ts";
 import { promoteStep, restartStep } from "./restart.ts";
 import { retireStep } from "./retire.ts";
+import { scheduleStep } from "./scheduled-runs.ts";
 import { Deadlines, type PlacementRules, type ServiceContext } from "./service-context.ts";
 import { isRunning, type Slot, slotKeyOf } from "./slots.ts";
 import { trialStep } from "./trial.ts";
 import { isDirty } from "./unavailable-tasks.ts";
-import { updateStep } from "./update.ts";
+import { type UpdatePlan, updateStep } from "./update.ts";
 
 export interface ServicePlan {
   /** Changed and new tasks. */
   readonly tasks: readonly Task[];
-  /** The service, if its update has progressed. */
+  /** The service, if its update or its schedule has progressed. */
   readonly service?: Service;
   /** When to plan again without an event, by the monotonic clock. */
   readonly nextMs?: number;
@@ -70,10 +71,7 @@ export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<S
     nextVersion,
     mustWait: mustWait(snapshot, service, deadlines),
   };
-  if (isJob(service.spec)) {
-    const tasks = yield* planJob(context, before);
-    return { tasks, ...(deadlines.nextMs === undefined ? {} : { nextMs: deadlines.nextMs }) };
-  }
+  if (isJob(service.spec)) return yield* planJob(context, before);
   const isGlobal = service.spec.mode.global !== undefined;
   const annotated = yield* annotateStep(context, discardStep(context, before));
   // Starts new tasks first, since leaving ones may have to wait for them.
@@ -100,12 +98,8 @@ export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<S
     ? heldBack(context, updated.tasks)
     : promoteStep(context, updated.tasks, rules);
   yield;
-  const deferred = deferStep(context, before, promoted);
-  return {
-    tasks: changesBetween(before, onTrial.length === 0 ? deferred : [...deferred, ...onTrial]),
-    ...(updated.service === service ? {} : { service: updated.service }),
-    ...(deadlines.nextMs === undefined ? {} : { nextMs: deadlines.nextMs }),
-  };
+  const tasks = onTrial.length === 0 ? promoted : [...promoted, ...onTrial];
+  return planOf(context, before, { tasks, service: updated.service });
 }
 
 /** A task also has to leave a drained volume. */
@@ -118,9 +112,23 @@ function withVolumes(snapshot: Snapshot, rules: PlacementRules): PlacementRules 
   };
 }
 
-function* planJob(context: ServiceContext, before: readonly Task[]): InParts<readonly Task[]> {
+function* planJob(context: ServiceContext, before: readonly Task[]): InParts<ServicePlan> {
   const annotated = yield* annotateStep(context, before);
-  return changesBetween(before, deferStep(context, before, yield* jobStep(context, annotated)));
+  const tasks = yield* jobStep(context, annotated);
+  return planOf(context, before, { tasks, service: scheduleStep(context, tasks) });
+}
+
+function planOf(
+  context: ServiceContext,
+  before: readonly Task[],
+  { tasks, service }: UpdatePlan,
+): ServicePlan {
+  const { nextMs } = context.deadlines;
+  return {
+    tasks: changesBetween(before, deferStep(context, before, tasks)),
+    ...(service === context.service ? {} : { service }),
+    ...(nextMs === undefined ? {} : { nextMs }),
+  };
 }
 
 function isOnOpenNode(context: ServiceContext): (slot: Slot) => boolean {

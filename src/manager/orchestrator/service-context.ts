@@ -75,6 +75,10 @@ export class Deadlines {
     return delayMs === 0 || this.#isPast(this.#delays.stateSince(nodeID, this.#moment) + delayMs);
   }
 
+  planAgainIn(delayMs: number): void {
+    this.#isPast(this.#moment.monotonicMs + delayMs);
+  }
+
   #isPast(atMs: number): boolean {
     if (atMs <= this.#moment.monotonicMs) return true;
     if (Number.isFinite(atMs)) this.#nextMs = Math.min(this.#nextMs ?? atMs, atMs);

@@ -8,6 +8,7 @@ import { isWithinTypos, lettersOf } from "../../base/text/typos.ts";
 import { containerLabelMistakes, meantContainerLabel } from "./container-labels.ts";
 import type { Labels, ServiceSpec } from "./objects.ts";
 import { allowListMistakes, isPublishLabel } from "./publish-labels.ts";
+import { SCHEDULE_LABEL } from "./schedule.ts";
 import { REBALANCE_LABEL, SERVICE_LABELS } from "./service-labels.ts";
 
 const BRAND = "weft";
@@ -103,7 +104,9 @@ function isSpellingOf(label: string, word: string): boolean {
   if (name.length < DISTINCT_LENGTH) {
     return isWithinTypos(1, word, name) && sorted(word) === sorted(name);
   }
-  if (word.startsWith(BRAND)) return word.startsWith(name) || isWithinTypos(2, word, name);
+  // A longer word than `weft.schedule` stands for one of the labels below it.
+  const isExtended = word.startsWith(name) && label !== SCHEDULE_LABEL;
+  if (word.startsWith(BRAND)) return isExtended || isWithinTypos(2, word, name);
   // Two typos would include other programs' labels, such as `web.publish.address`.
   return isWithinTypos(1, word, name);
 }

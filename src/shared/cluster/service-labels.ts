@@ -7,6 +7,17 @@ import { InvalidParameterError } from "../../base/errors.ts";
 import { parseDuration } from "../../base/text/duration.ts";
 import type { Labels } from "./objects.ts";
 import { isPublishLabel, validatePublishLabels } from "./publish-labels.ts";
+import {
+  DEADLINE_LABEL,
+  deadlineProblem,
+  expressionProblem,
+  OVERLAP_LABEL,
+  OVERLAPS,
+  SCHEDULE_DEFAULTS,
+  SCHEDULE_LABEL,
+  ZONE_LABEL,
+  zoneProblem,
+} from "./schedule.ts";
 import { AFTER_LABEL, afterProblem } from "./start-order.ts";
 
 const PREFIX = "weft.";
@@ -118,6 +129,34 @@ export const SERVICE_LABELS: readonly ServiceLabel[] = [
     default: "none",
   },
   {
+    name: SCHEDULE_LABEL,
+    value: "CRON",
+    example: "0 3 * * *",
+    help: "the times at which a job runs: minute, hour, day, month and weekday",
+    default: "at each create and update",
+  },
+  {
+    name: ZONE_LABEL,
+    value: "ZONE",
+    example: "Europe/Berlin",
+    help: "the time zone of the schedule",
+    default: SCHEDULE_DEFAULTS.zone,
+  },
+  {
+    name: OVERLAP_LABEL,
+    value: OVERLAPS.join("|"),
+    example: "replace",
+    help: "if the previous run has not ended: skip leaves out the new one, allow runs both, replace stops the previous one",
+    default: SCHEDULE_DEFAULTS.overlap,
+  },
+  {
+    name: DEADLINE_LABEL,
+    value: "DURATION",
+    example: "10m",
+    help: "how late a missed run may still begin",
+    default: SCHEDULE_DEFAULTS.deadline,
+  },
+  {
     name: HOLD_LABEL,
     value: HOLDS.join("|"),
     example: "true",
@@ -151,6 +190,14 @@ function valueProblem(key: string, value: string): string | undefined {
   switch (key) {
     case AFTER_LABEL:
       return afterProblem(value);
+    case SCHEDULE_LABEL:
+      return expressionProblem(value);
+    case ZONE_LABEL:
+      return zoneProblem(value);
+    case OVERLAP_LABEL:
+      return noneOf(OVERLAPS);
+    case DEADLINE_LABEL:
+      return deadlineProblem(value);
     case HOLD_LABEL:
       return noneOf(HOLDS);
     case REBALANCE_LABEL:

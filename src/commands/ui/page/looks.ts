@@ -21,6 +21,7 @@ const SERVICE_TONES: Readonly<Record<UIService["Condition"], Tone>> = {
   updating: "changing",
   healthy: "good",
   complete: "done",
+  scheduled: "done",
   stopped: "idle",
 };
 

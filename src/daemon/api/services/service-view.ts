@@ -19,12 +19,14 @@ import {
 import { isAwayWith } from "../../../shared/cluster/task-lifecycle.ts";
 import { encodeIteration, encodeMeta } from "../wire/meta.ts";
 import { endpoint, serviceSpec, updateStatus } from "../wire/service.ts";
+import { shownUpdateStatus } from "./job-status.ts";
 
 const DEFAULT_STOP_GRACE_PERIOD = DEFAULT_STOP_GRACE_MS * NANOSECONDS_PER_MILLISECOND;
 const DEFAULT_RESTART_DELAY = DEFAULT_RESTART_DELAY_MS * NANOSECONDS_PER_MILLISECOND;
 const DEFAULT_MONITOR = DEFAULT_MONITOR_MS * NANOSECONDS_PER_MILLISECOND;
 
 export function encodeService(service: Service, snapshot: Snapshot) {
+  const update = shownUpdateStatus(service);
   return {
     ...encodeMeta(service),
     Spec: serviceSpec.encode(service.spec),
@@ -32,9 +34,7 @@ export function encodeService(service: Service, snapshot: Snapshot) {
       ? {}
       : { PreviousSpec: serviceSpec.encode(service.previousSpec) }),
     Endpoint: encodeEndpoint(service, snapshot),
-    ...(service.updateStatus === undefined
-      ? {}
-      : { UpdateStatus: updateStatus.encode(service.updateStatus) }),
+    ...(update === undefined ? {} : { UpdateStatus: updateStatus.encode(update) }),
     ...(service.jobStatus === undefined ? {} : { JobStatus: encodeJobStatus(service.jobStatus) }),
   };
 }

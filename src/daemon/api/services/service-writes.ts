@@ -3,6 +3,7 @@
  * transaction.
  */
 
+import { defined } from "../../../base/data/defined.ts";
 import { InvalidParameterError, SystemError } from "../../../base/errors.ts";
 import { newID, type ServiceID } from "../../../base/ids.ts";
 import {
@@ -32,6 +33,7 @@ import { checkObjectCount } from "../request/limits.ts";
 import { checkSequence } from "../request/sequence.ts";
 import { withHostNetwork } from "./host-network.ts";
 import { pinAfter, withPin } from "./image-pins.ts";
+import { firstJobStatus, nextJobStatus } from "./job-status.ts";
 import { isNamedLike } from "./service-names.ts";
 import { publishedPorts } from "./spec.ts";
 
@@ -58,7 +60,7 @@ export function createService(tx: Transaction, write: ServiceWrite): ServiceID {
     id,
     spec,
     specVersion: { index: tx.nextRevision },
-    ...(isJob(spec) ? { jobStatus: { jobIteration: 0, lastExecution: write.now } } : {}),
+    ...defined({ jobStatus: firstJobStatus(spec, write.now) }),
     ...(write.registryAuth === undefined ? {} : { registryAuth: write.registryAuth }),
   });
   return id;
@@ -178,7 +180,7 @@ function putSpec(
   status?: UpdateStatus,
 ): void {
   // Removes the previous update's status, so that clients do not mistake it for that of the new update.
-  const { updateStatus: _, jobStatus, registryAuth: before, ...rest } = service;
+  const { updateStatus: _, registryAuth: before, ...rest } = service;
   const { previousRegistryAuth: _earlier, ...kept } = rest;
   tx.put("service", {
     ...kept,
@@ -187,11 +189,10 @@ function putSpec(
     specVersion: { index: tx.nextRevision },
     ...(registryAuth === undefined ? {} : { registryAuth }),
     ...(before === undefined ? {} : { previousRegistryAuth: before }),
-    // A changed job runs again as a whole.
     ...(status === undefined || isJob(spec) ? {} : { updateStatus: status }),
-    ...(jobStatus === undefined
-      ? {}
-      : { jobStatus: { jobIteration: jobStatus.jobIteration + 1, lastExecution: now } }),
+    ...defined({
+      jobStatus: nextJobStatus(tx, service, { spec, now, isRollback: status !== undefined }),
+    }),
   });
 }
 

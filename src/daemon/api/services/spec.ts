@@ -17,6 +17,7 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from "../../../shared/cluster/objects.ts";
+import { checkScheduleUse } from "../../../shared/cluster/schedule.ts";
 import { validateServiceLabels } from "../../../shared/cluster/service-labels.ts";
 import { checkTemplates } from "../../../shared/cluster/template.ts";
 import { validateReferences } from "../payloads/payload-writes.ts";
@@ -43,6 +44,7 @@ export function validateServiceSpec(spec: ServiceSpec): void {
   checkName(spec.name);
   checkDefinitionSize(`service ${spec.name}`, [spec.labels, spec.taskTemplate]);
   validateServiceLabels(spec.labels);
+  checkScheduleUse(spec);
   checkPortCount(spec.endpointSpec?.ports ?? [], spec.labels);
   validateTask(spec.taskTemplate, spec.labels);
   if (spec.updateConfig !== undefined) validateUpdate(spec.updateConfig);

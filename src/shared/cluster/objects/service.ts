@@ -84,11 +84,24 @@ export interface ServiceMode {
   readonly globalJob?: Readonly<Record<string, never>>;
 }
 
-/** The state of a job. Written by the API together with the spec. */
+/** The state of a job. Written by the API together with the spec, and by the orchestrator for a schedule. */
 export interface JobStatus {
   /** Each change of the service increases it. All of the job's tasks run again in each iteration. */
   readonly jobIteration: number;
   readonly lastExecution: string;
+  /** Present with `weft.schedule`. A change of the service then begins no iteration, unless it is forced. */
+  readonly schedule?: ScheduleStatus;
+}
+
+export interface ScheduleStatus {
+  /** The schedule's times up to this one have had their run, or were skipped. */
+  readonly handledUntil: string;
+  /** The present iteration. Tasks are created only while it is open. */
+  readonly run: "none" | "open" | "ended";
+  /** The last write of the service has begun the present iteration. */
+  readonly isForced?: true;
+  /** Why the last time had no run. */
+  readonly skipped?: "overlap" | "late";
 }
 
 export function isJob({ mode }: Pick<ServiceSpec, "mode">): boolean {
@@ -154,7 +167,6 @@ export interface Service extends ObjectMeta {
    * the value that it was created with.
    */
   readonly specVersion: Version;
-  /** Written by the API. */
   readonly jobStatus?: JobStatus;
   /** Written by the allocator. */
   readonly endpoint?: Endpoint;

@@ -1,0 +1,66 @@
+/** Decides whether a write of a job runs it, and what Docker's CLI waits for afterwards. Pure. */
+import type { Snapshot } from "../../../manager/store/store.ts";
+import {
+  isJob,
+  isTerminal,
+  type JobStatus,
+  type Service,
+  type ServiceSpec,
+  type UpdateStatus,
+} from "../../../shared/cluster/objects.ts";
+import { isScheduled, SCHEDULE_LABEL, ZONE_LABEL } from "../../../shared/cluster/schedule.ts";
+import { HOLD_LABEL } from "../../../shared/cluster/service-labels.ts";
+import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+
+/** Undefined for a service that is no job. */
+export function firstJobStatus(spec: ServiceSpec, now: string): JobStatus | undefined {
+  if (!isJob(spec)) return undefined;
+  const status = { jobIteration: 0, lastExecution: now };
+  return isScheduled(spec) ? { ...status, schedule: { handledUntil: now, run: "none" } } : status;
+}
+
+export interface JobWrite {
+  readonly spec: ServiceSpec;
+  readonly now: string;
+  readonly isRollback: boolean;
+}
+
+/** A changed job runs again as a whole. With a schedule it does so only for `service update --force`. */
+export function nextJobStatus(
+  snapshot: Snapshot,
+  service: Service,
+  { spec, now, isRollback }: JobWrite,
+): JobStatus | undefined {
+  const { jobStatus, spec: before } = service;
+  if (jobStatus === undefined) return undefined;
+  const again = { jobIteration: jobStatus.jobIteration + 1, lastExecution: now };
+  if (!isScheduled(spec)) return again;
+
+  // Other times, and the end of a hold, count from now. Nothing is made up for them.
+  const keepsTimes = [SCHEDULE_LABEL, ZONE_LABEL, HOLD_LABEL].every(
+    (key) => spec.labels[key] === before.labels[key],
+  );
+  const known = keepsTimes ? jobStatus.schedule : undefined;
+  const handledUntil = known?.handledUntil ?? now;
+  if (!isRollback && spec.taskTemplate.forceUpdate > before.taskTemplate.forceUpdate) {
+    return { ...again, schedule: { handledUntil, run: "open", isForced: true } };
+  }
+  const { isForced: _isForced, ...kept } = known ?? { handledUntil, run: runOf(snapshot, service) };
+  return { ...jobStatus, schedule: kept };
+}
+
+/** A hold removes the tasks of an open run, which must not begin again. */
+function runOf(snapshot: Snapshot, { id, jobStatus }: Service) {
+  if (jobStatus?.schedule?.run === "none") return "none";
+  const tasks = snapshot.tasksOfService(id);
+  return tasks.some((task) => isWanted(task) && !isTerminal(task.status.state)) ? "open" : "ended";
+}
+
+/**
+ * Without `--detach`, Docker's CLI waits until a job is complete or its update is (docker/cli: service/progress). A
+ * scheduled job therefore shows a completed update, unless the last write has forced a run.
+ */
+export function shownUpdateStatus({ jobStatus, updateStatus }: Service): UpdateStatus | undefined {
+  if (jobStatus?.schedule === undefined || jobStatus.schedule.isForced) return updateStatus;
+  return { state: "completed", message: "the job runs on its schedule" };
+}
