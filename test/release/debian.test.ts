@@ -23,9 +23,18 @@ import { OPERATIONS } from "./features/operations.ts";
 import { PORTS } from "./features/ports.ts";
 import { SYSTEMD } from "./features/systemd.ts";
 import { TASKS } from "./features/tasks.ts";
+import { TIMING } from "./features/timing.ts";
 import { InstalledCluster } from "./installed-cluster.ts";
 
-const FEATURES = { ...SYSTEMD, ...PORTS, ...NETWORKS, ...TASKS, ...COMPOSE_FILES, ...OPERATIONS };
+const FEATURES = {
+  ...SYSTEMD,
+  ...PORTS,
+  ...NETWORKS,
+  ...TASKS,
+  ...TIMING,
+  ...COMPOSE_FILES,
+  ...OPERATIONS,
+};
 
 /** The files of `make service` on a host where Weft ran from a clone. */
 const EARLIER_UNITS = `

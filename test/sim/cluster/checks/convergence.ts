@@ -1,10 +1,11 @@
 /** A converged cluster: the managers' objects, the hosts' containers and all kernels agree with the users' specs. */
 
 import type { Snapshot } from "../../../../src/manager/store/store.ts";
-import { isTerminal, type Service } from "../../../../src/shared/cluster/objects.ts";
+import { isJob, isTerminal, type Service } from "../../../../src/shared/cluster/objects.ts";
 import type { Cluster } from "../cluster.ts";
 import type { SimNode } from "../node.ts";
 import { kindOf } from "../operations/specs.ts";
+import { APP, MIGRATION, serviceOf } from "../operations/timing.ts";
 import { allArrivals } from "../packets.ts";
 import type { Check } from "./check.ts";
 
@@ -57,6 +58,8 @@ function serviceProblem(cluster: Cluster, objects: Snapshot, service: Service): 
   const { name, mode, taskTemplate } = service.spec;
   const state = service.updateStatus?.state ?? "completed";
   const programs = cluster.programs.filter((program) => program.service === name);
+  if (isJob(service.spec)) return programs.length === 0 ? undefined : `the job ${name} still runs`;
+  if (name === APP && serviceOf(cluster, MIGRATION) === undefined) return undefined;
   if (programs.length === 0 && waitsForVolume(cluster, service)) return undefined;
   if (!state.endsWith("completed")) return `the update of ${name} is ${state}`;
   const active = objects.list("node").filter(({ spec }) => spec.availability === "active");

@@ -7,6 +7,7 @@ import { connections } from "./connections.ts";
 import { convergence } from "./convergence.ts";
 import { moves } from "./moves.ts";
 import { singleWriter } from "./single-writer.ts";
+import { oneRunForEachTime, startOrder } from "./timing.ts";
 import { uniqueness } from "./uniqueness.ts";
 
 export const CHECKS: readonly ((cluster: Cluster) => Check)[] = [
@@ -14,6 +15,8 @@ export const CHECKS: readonly ((cluster: Cluster) => Check)[] = [
   connections,
   singleWriter,
   moves,
+  startOrder,
+  oneRunForEachTime,
   ...MANAGER_CHECKS,
   convergence,
 ];

@@ -26,6 +26,7 @@ export const IMAGES: Readonly<Record<string, Image>> = {
   "checked:latest": { startMs: 2_000, stopMs: 500, health: "healthy" },
   "late:latest": { startMs: 100_000, stopMs: 20 },
   "elsewhere:latest": { startMs: 50, stopMs: 20, otherPort: 8000 },
+  "once:latest": { startMs: 3_000, stopMs: 20, exitCode: 0 },
   "broken:latest": { startMs: 100, stopMs: 20, exitCode: 1 },
 };
 

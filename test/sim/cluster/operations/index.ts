@@ -4,10 +4,11 @@ import { CLUSTER_OPERATIONS, NODE_OPERATIONS } from "./nodes.ts";
 import type { Operation } from "./operation.ts";
 import { REBALANCE } from "./rebalance.ts";
 import { SERVICE_OPERATIONS } from "./services.ts";
+import { TIMING_OPERATIONS } from "./timing.ts";
 
 /** Two users at once work in different areas. Within one they could take down two managers, or undo each other's work. */
 export const AREAS: readonly (readonly Operation[])[] = [
-  SERVICE_OPERATIONS,
+  [...SERVICE_OPERATIONS, ...TIMING_OPERATIONS],
   [...NODE_OPERATIONS, ...ROLE_OPERATIONS, REBALANCE],
   CLUSTER_OPERATIONS,
 ];

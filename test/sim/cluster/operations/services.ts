@@ -155,7 +155,10 @@ function serviceNamed(cluster: Cluster, name: string) {
 
 export function anyService(cluster: Cluster, random: Random, kinds?: readonly Kind[]): string {
   const names = cluster.objects?.list("service").map(({ spec }) => spec.name) ?? [];
-  const name = pick(random, names.filter((one) => kinds?.includes(kindOf(one)) ?? true).sort());
+  const name = pick(
+    random,
+    names.filter((one) => kinds?.includes(kindOf(one)) ?? kindOf(one) in KINDS).sort(),
+  );
   if (name === undefined) throw new NotApplicable("there is no such service");
   return name;
 }

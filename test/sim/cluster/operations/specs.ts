@@ -15,12 +15,20 @@ export interface ServiceSpec {
   readonly Name: string;
   readonly Labels?: Readonly<Record<string, string>>;
   readonly TaskTemplate: {
-    readonly ContainerSpec: { readonly Image: string; readonly Mounts?: readonly object[] };
+    readonly ContainerSpec: {
+      readonly Image: string;
+      readonly Labels?: object;
+      readonly Mounts?: readonly object[];
+    };
     readonly Networks?: readonly object[];
     readonly Placement?: object;
     readonly ForceUpdate?: number;
   };
-  readonly Mode: { readonly Replicated?: { readonly Replicas: number }; readonly Global?: object };
+  readonly Mode: {
+    readonly Replicated?: { readonly Replicas: number };
+    readonly Global?: object;
+    readonly ReplicatedJob?: object;
+  };
   readonly UpdateConfig?: { readonly Order: string; readonly [field: string]: unknown };
   readonly EndpointSpec?: { readonly Ports: readonly object[] };
 }
