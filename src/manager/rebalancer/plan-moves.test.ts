@@ -121,6 +121,10 @@ test("tasks that must not run twice stay, with the reason", () => {
     [mounting("volume", false), /writable mount/],
     [mounting("bind", false), /writable mount/],
     [{ ports: [makePort({ publishMode: "host" })] }, /host-mode port/],
+    [
+      { task: { containerSpec: { image: "x", labels: { "weft.container.devices": "/dev/sdb" } } } },
+      /device/,
+    ],
     [{ task: { networks: [{ target: "host" }] } }, /host's network/],
     [labelled({ "weft.failover.after": "never" }), /must not run twice/],
     [labelled({ "weft.failover.after": "5m" }), /must not run twice/],

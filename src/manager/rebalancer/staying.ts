@@ -1,5 +1,6 @@
 /** Which tasks a rebalancing must leave where they are. */
 import { parseDuration } from "../../base/text/duration.ts";
+import { containerOptionsOf } from "../../shared/cluster/container-labels.ts";
 import { keepsData } from "../../shared/cluster/failover.ts";
 import { isJob, type Service, type Task } from "../../shared/cluster/objects.ts";
 import { isOnHostNetwork } from "../../shared/cluster/predefined-networks.ts";
@@ -27,6 +28,9 @@ export function whyServiceStays(service: Service): string | undefined {
   if (keepsData(taskTemplate)) return "it has a writable mount";
   if (taskTemplate.containerSpec.mounts?.some(({ type }) => type === "cluster") === true)
     return "it has a cluster volume";
+  // The same path on another node is another disk or another piece of hardware.
+  if (containerOptionsOf(taskTemplate.containerSpec)?.devices !== undefined)
+    return "it uses a device of its host";
   if (endpointSpec?.ports.some(({ publishMode }) => publishMode === "host") === true)
     return "it has a host-mode port";
   if (isOnHostNetwork(taskTemplate)) return "it uses its host's network";
