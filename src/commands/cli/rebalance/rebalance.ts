@@ -1,5 +1,5 @@
 /** `weft rebalance` */
-import { delay, systemClock } from "../../../base/clock.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf, NotFoundError, UnavailableError } from "../../../base/errors.ts";
 import type { RebalanceAnswer } from "../../../daemon/api/weft/rebalance-answer.ts";
 import { askDaemon } from "../ask-daemon.ts";
@@ -112,19 +112,19 @@ async function stop({ host, detach }: Options, print: Print): Promise<RebalanceA
 /** Prints each further result. Resolves with the moves when all are over. */
 async function follow(host: string, first: RebalanceAnswer, print: Print) {
   let { Moves } = first;
-  let answeredMs = systemClock.monotonic();
+  let answeredMs = performance.now();
   process.once("SIGINT", onInterrupt);
   try {
     while (!Moves.every(isOver)) {
-      await delay(systemClock, "rebalance", POLL_MS);
+      await sleep(POLL_MS);
       const latest = await ask(host, PATH).catch((error: unknown) => {
-        if (systemClock.monotonic() - answeredMs > SILENCE_MS_MAX) throw error;
+        if (performance.now() - answeredMs > SILENCE_MS_MAX) throw error;
       });
       if (latest === undefined) continue;
       if (latest.ID !== first.ID) {
         throw new UnavailableError("the moves are over, and a later rebalancing has replaced them");
       }
-      answeredMs = systemClock.monotonic();
+      answeredMs = performance.now();
       const fresh = latest.Moves.filter(isOver).slice(Moves.filter(isOver).length);
       for (const move of fresh) print(describeResult(move));
       Moves = latest.Moves;
