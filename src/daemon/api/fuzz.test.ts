@@ -246,6 +246,8 @@ const WITHOUT_BODY = [
   "/networks/prune",
   "/containers/:id/rename",
   "/swarm/leave",
+  "/weft/rebalance",
+  "/weft/rebalance/stop",
   "/weft/gossip/rotate-key",
   "/weft/encryption/rotate-keys",
 ];
