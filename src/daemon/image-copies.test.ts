@@ -87,9 +87,9 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
   /** Resolves with the image of a new task's container. */
   async function start(
     nodeID: string,
-    { machine = "x86_64", isAssigned = true, isPulled = false } = {},
+    { machine = "x86_64", isAssigned = true, isPulled = false, spec = SPEC } = {},
   ) {
-    const task = makeTask({ serviceID: service.id, nodeID, spec: SPEC });
+    const task = makeTask({ serviceID: service.id, nodeID, spec });
     if (isAssigned) await store.update((tx) => tx.put("task", task));
     const ensureImage = async (_name: string, init?: EnsureImageInit) => {
       if (!isPulled) init?.onPullFailed?.("denied", machine !== "x86_64");
@@ -137,6 +137,13 @@ test("the registry's image and a node's equal one need no copy", async (t) => {
   n3.tags.set("app", IMAGE);
   assert.equal(await start("n3"), "app");
   assert.equal(n1.saves, 0);
+});
+
+test("only a node without an image of that name copies a spare", async (t) => {
+  const { n2, start } = await cluster(t, "n1");
+  const spec = { ...SPEC, pinnedImage: { ...IMAGE, isSpare: true as const } };
+  n2.tags.set("app", OTHER);
+  assert.deepEqual([await start("n2", { spec }), await start("n3", { spec })], ["app", IMAGE.id]);
 });
 
 test("several tasks on one node share one transfer", async (t) => {

@@ -43,3 +43,8 @@ export function foundIn(answer: EngineAnswer): FoundImage {
   const image = decodeImage(jsonOf(answer));
   return { image: identityOf(image), createdAt: image.Created };
 }
+
+/** With containerd's image store, an image that was built here has such a digest too. */
+export function isFromRegistry(answer: EngineAnswer): boolean {
+  return decodeImage(jsonOf(answer)).RepoDigests.length > 0;
+}

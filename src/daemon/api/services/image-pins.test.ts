@@ -10,8 +10,9 @@ const idOf = (digit: string) => `sha256:${digit.repeat(64)}`;
 const stored = () => api.backend.store.view().list("service")[0] as Service;
 const pin = () => stored().spec.taskTemplate.pinnedImage?.id;
 
-function build(digit: string, Created = "2000-01-01T00:00:00Z"): void {
-  const image = JSON.stringify({ Id: idOf(digit), Created, RootFS: { Layers: [digit] } });
+function build(digit: string, Created = "2000-01-01T00:00:00Z", RepoDigests: string[] = []): void {
+  const RootFS = { Layers: [digit] };
+  const image = JSON.stringify({ Id: idOf(digit), Created, RepoDigests, RootFS });
   for (const name of ["app:1", "app%3A1"])
     api.engine.answers.set(`GET /images/${name}/json`, [200, image]);
 }
@@ -83,7 +84,36 @@ test("a manager without the tag keeps the pin, and another name drops it", async
   assert.equal(pin(), undefined);
 });
 
-test("a registry's digest and --no-resolve-image get no pin", async () => {
+/** Writes the service as `stack deploy --resolve-image never` and `service scale` do. Returns its pin. */
+async function deployUnresolved(Replicas = 1) {
+  const [known] = api.backend.store.view().list("service");
+  const path = known ? `/services/app/update?version=${known.version.index}` : "/services/create";
+  const body = JSON.stringify({
+    Name: "app",
+    Labels: { "com.docker.stack.namespace": "shop" },
+    TaskTemplate: { ContainerSpec: { Image: "app:1" } },
+    Mode: { Replicated: { Replicas } },
+  });
+  const headers = { "user-agent": "Docker-Client/20.10.24 (linux)" };
+  await api.get(path, { method: "POST", body, headers });
+  return stored().spec.taskTemplate.pinnedImage;
+}
+
+test("without resolving, a built image is a spare that follows each deploy, and not a scaling", async () => {
+  build("1");
+  assert.partialDeepStrictEqual(await deployUnresolved(), { id: idOf("1"), isSpare: true });
+  build("2");
+  assert.equal((await deployUnresolved(3))?.id, idOf("1"));
+  assert.partialDeepStrictEqual(await deployUnresolved(3), { id: idOf("2"), isSpare: true });
+});
+
+test("without resolving, an image from a registry gets no pin", async () => {
+  build("1", undefined, [`app@${idOf("9")}`]);
+  assert.equal(await deployUnresolved(), undefined);
+  assert.equal(await deployUnresolved(), undefined);
+});
+
+test("a registry's digest and a program's write without a lookup get no pin", async () => {
   build("1");
   await write({ isNamed: true, Image: `app:1@${idOf("9")}` });
   assert.equal(pin(), undefined);

@@ -2,7 +2,7 @@
  * Pins a service to an image of the manager on which the user typed the command (docs/decisions/0025).
  *
  * `service update --image app` and `service scale` send the same image. But the CLI looks an image up in its registry
- * when the user has named it. So a write takes the local image after such a lookup. `asksForImage` has the exceptions.
+ * when the user has named it. So a write takes the local image after such a lookup. `pinWithoutLookup` has the exceptions.
  */
 
 import * as v from "valibot";
@@ -10,9 +10,10 @@ import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import type { PinnedImage, Service, ServiceSpec, Task } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
+import { stackOf } from "../../../shared/cluster/start-order.ts";
 import { isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
 import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
-import { type FoundImage, foundIn } from "../engine/image-lookups.ts";
+import { type FoundImage, foundIn, isFromRegistry } from "../engine/image-lookups.ts";
 import { type ApiCall, readRequest } from "../request/call.ts";
 import { serviceSpec } from "../wire/service.ts";
 
@@ -27,6 +28,7 @@ const foundImage = v.object({
     id: v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/)),
     content: v.pipe(v.string(), v.length(64)),
     architecture: v.string(),
+    isSpare: v.exactOptional(v.literal(true)),
   }),
   createdAt: v.string(),
 });
@@ -45,32 +47,45 @@ async function imageFor(call: ApiCall): Promise<FoundImage | undefined> {
   const found = lookups.take(name);
   if (digest !== undefined) return undefined;
   const [snapshot, reference] = [backend.manager()?.store.view(), call.params["id"]];
-  if (found !== undefined || snapshot === undefined || reference === undefined) return found;
-  if (!asksForImage(call, findService(snapshot, reference).spec, spec)) return undefined;
+  if (found !== undefined || snapshot === undefined) return found;
+  const stored = reference === undefined ? undefined : findService(snapshot, reference).spec;
+  const kind = pinWithoutLookup(call, stored, spec);
+  if (kind === undefined) return undefined;
   const path = `/images/${encodeURIComponent(name)}/json`;
   const answer = await engine.askIfRunning("GET", path, AbortSignal.timeout(ENGINE_MS_MAX));
-  return answer.status === 200 ? foundIn(answer) : undefined;
+  if (answer.status !== 200) return undefined;
+  const local = foundIn(answer);
+  if (kind === "pin") return local;
+  // Other nodes can get such an image where this one got it.
+  if (isFromRegistry(answer)) return undefined;
+  return { ...local, image: { ...local.image, isSpare: true } };
 }
 
-/** Whether an update without a lookup takes the tag's present image. */
-function asksForImage(call: ApiCall, stored: ServiceSpec, spec: ServiceSpec): boolean {
-  const { pinnedImage, forceUpdate, containerSpec } = stored.taskTemplate;
-  const isPinned = pinnedImage !== undefined;
-  // As in Docker Swarm.
-  if (isPinned && forceUpdate !== spec.taskTemplate.forceUpdate) return true;
-  if (!omitsLookup(call)) return false;
-  if (containerSpec.image !== spec.taskTemplate.containerSpec.image) return true;
-  // An update that changes nothing else has named the image.
-  return isPinned && sameValue(stored, withPin(spec, pinnedImage));
-}
-
-/**
- * Whether this is `docker service update` of a CLI that makes no lookup for `--image` (docker/cli#7302). `service scale`
- * and `stack deploy` do not send the parameter.
- */
-function omitsLookup({ request, query }: ApiCall): boolean {
-  const version = /^Docker-Client\/(\d+)/.exec(request.headers["user-agent"] ?? "")?.[1];
-  return Number(version) >= FIRST_CLI_WITHOUT_LOOKUP && query.has("registryAuthFrom");
+/** Whether a write without a lookup takes the tag's present image, and how. `stored` is undefined for a new service. */
+function pinWithoutLookup(
+  call: ApiCall,
+  stored: ServiceSpec | undefined,
+  spec: ServiceSpec,
+): "pin" | "spare" | undefined {
+  const cli = Number(/^Docker-Client\/(\d+)/.exec(call.request.headers["user-agent"] ?? "")?.[1]);
+  // `service update` sends this parameter. `service scale` and `stack deploy` do not.
+  const isUpdate = call.query.has("registryAuthFrom");
+  // This CLI makes no lookup for `service update --image` (docker/cli#7302).
+  const omitsLookup = isUpdate && cli >= FIRST_CLI_WITHOUT_LOOKUP;
+  const { pinnedImage, forceUpdate, containerSpec } = stored?.taskTemplate ?? {};
+  if (stored === undefined || containerSpec?.image !== spec.taskTemplate.containerSpec.image) {
+    if (omitsLookup) return "pin";
+    return cli > 0 ? "spare" : undefined;
+  }
+  const isDeploy =
+    cli > 0 && !isUpdate && stackOf(spec) !== undefined && sameValue(stored.mode, spec.mode);
+  if (pinnedImage === undefined) return isDeploy ? "spare" : undefined;
+  // As in Docker Swarm, --force takes the present image. An update that changes nothing else has named the image.
+  const isNamed =
+    forceUpdate !== spec.taskTemplate.forceUpdate ||
+    (omitsLookup && sameValue(stored, withPin(spec, pinnedImage)));
+  if (pinnedImage.isSpare) return isNamed || isDeploy ? "spare" : undefined;
+  return isNamed ? "pin" : undefined;
 }
 
 /** The image that `attachImage` has added, here or on another manager. */

@@ -52,6 +52,7 @@ export class TaskImage {
     }
     if (this.#pull !== "failed") await this.#ensure(assignment, signal, true);
     if (this.#pull === "pulled") return name;
+    if (pinnedImage.isSpare && (await images.has(name))) return name;
     if (pinnedImage.architecture !== architectureOf(machine)) {
       if (await images.has(name)) return name;
       throw missing(

@@ -43,6 +43,8 @@ export interface PinnedImage {
   readonly content: string;
   /** As "amd64". */
   readonly architecture: string;
+  /** The user did not want the image resolved. A node that has an image of that name runs its own. */
+  readonly isSpare?: true;
 }
 
 export interface TaskSpec {
