@@ -164,7 +164,7 @@ describe("container options", { skip: (await labUnavailable()) ?? false }, () =>
   it("so is a privileged task", async (t) => {
     const tried = await swarm.manager.engine(["run", "--rm", "--privileged", "busybox", "true"]);
     if (tried.stderr.includes("unable to apply caps")) {
-      return t.skip("this machine lacks a capability, so docker run --privileged fails too");
+      return t.skip("the host lacks a capability, so docker run --privileged fails too");
     }
     const task = await checkServed(labels("privileged=true"));
     assert.equal(await hostConfigOf(task, "Privileged"), "true");
