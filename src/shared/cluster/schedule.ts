@@ -61,6 +61,8 @@ export function expressionProblem(value: string): string | undefined {
 
 function expressionFault(value: string): string | undefined {
   if (value.length > EXPRESSION_LENGTH_MAX) return "it is too long";
+  // In a stack file's list of labels, the quotes of `- name="value"` belong to the value.
+  if (/["']/.test(value)) return "it has quotes";
   // croner takes a text with a colon for a single date.
   if (value.includes(":")) return "it has a colon";
   const fields = value.match(/\S+/g)?.length ?? 0;

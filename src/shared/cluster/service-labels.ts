@@ -218,10 +218,12 @@ function valueProblem(key: string, value: string): string | undefined {
   }
 }
 
-/** The value in lower case without spaces and quotes, and a number as seconds. */
+/** The value without quotes, as a list with commas, in lower case without spaces, and a number as seconds. */
 function otherSpellings(value: string): readonly string[] {
-  const plain = value.toLowerCase().replaceAll(/[\s"']/g, "");
-  return /^\d+$/.test(plain) ? [plain, `${plain}s`] : [plain];
+  const unquoted = value.replaceAll(/["']/g, "").trim();
+  const plain = unquoted.toLowerCase().replaceAll(/\s/g, "");
+  const spellings = [unquoted, unquoted.replaceAll(/[\s,;]+/g, ","), plain];
+  return /^\d+$/.test(plain) ? [...spellings, `${plain}s`] : spellings;
 }
 
 function hasWeftLabels(labels: Labels): boolean {
