@@ -53,7 +53,8 @@ export function nextStep(snapshot: Snapshot, rebalancing: Rebalancing, waitedMs:
   const service = snapshot.get("service", move.serviceID);
   if (service === undefined || old === undefined || !isWanted(old)) return CHANGED;
   if (isTaskDirty(service, successor ?? old, nodes.get(old.nodeID ?? ""))) return CHANGED;
-  if (successor === undefined ? !isServing(old, nodes) : !isWanted(successor)) return CHANGED;
+  if (successor === undefined && !isServing(old, nodes)) return changeOf(snapshot, move);
+  if (successor !== undefined && !isWanted(successor)) return CHANGED;
   if (successor !== undefined && isHopeless({ nodes }, successor)) {
     return failed(successor.status.err ?? "the new task has no address");
   }
@@ -69,7 +70,7 @@ function beginning(snapshot: Snapshot, rebalancing: Rebalancing, move: Move): St
   const service = snapshot.get("service", move.serviceID);
   const slot = snapshot.tasksOfService(move.serviceID).filter((task) => task.slot === move.slot);
   const task = service && movableTaskOf(snapshot, service, slot);
-  if (service === undefined || task?.nodeID !== move.from) return CHANGED;
+  if (service === undefined || task?.nodeID !== move.from) return changeOf(snapshot, move);
   const infos = nodeInfosOf(snapshot, []);
   const spread = new ServiceSpread(snapshot, infos, service, task);
   const targets = [infos.get(move.to) ?? []].flat();
@@ -94,6 +95,13 @@ function obstacleOf(
   if (node === undefined) return skipped("the node was removed");
   const isUsable = unavailability(node) === undefined || isConnecting(node);
   return isUsable ? undefined : skipped(`node ${nodeName(node)} takes no tasks`);
+}
+
+/** The result for an old task that cannot move any more. The task itself may be unchanged. */
+function changeOf(snapshot: Snapshot, { from }: Move): MoveResult {
+  const node = snapshot.get("node", from);
+  if (node === undefined || unavailability(node) === undefined) return CHANGED;
+  return skipped(`its node ${nodeName(node)} is not ready and active`);
 }
 
 /** A service is tried only once on a node where it fails. */

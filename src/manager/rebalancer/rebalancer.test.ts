@@ -252,6 +252,14 @@ test("a planned move is skipped when it would no longer improve the spread", asy
   assert.equal(piled.cluster.spread("s"), "n1:3 n2:2");
 });
 
+test("a move from a node that was paused meanwhile names that node", async () => {
+  await using piled = await Piled.of();
+  await piled.begin();
+  await piled.cluster.changeNode("n1", { availability: "pause" });
+  await piled.finish();
+  assert.deepEqual(piled.results, ["moved", "skipped: its node n1 is not ready and active"]);
+});
+
 test("a new leader continues the move, after the successor's node has had time to report", async () => {
   await using piled = await Piled.of();
   await piled.begin();
