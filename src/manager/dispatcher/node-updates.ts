@@ -12,7 +12,7 @@ import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { isAway, lacksRuntime } from "../../shared/cluster/task-lifecycle.ts";
 import type { TunnelKeys } from "../../shared/protocol/assignment.ts";
-import { devicePathsOf, wantedDevices } from "../store/queries/wanted-devices.ts";
+import { devicePathsOfService, wantedDevices } from "../store/queries/wanted-devices.ts";
 import type { Change, Snapshot, Store } from "../store/store.ts";
 import type { Attachments } from "./attachments.ts";
 import { DirtySet, type TakenChanges } from "./dirty-set.ts";
@@ -256,5 +256,5 @@ function isReturning(snapshot: Snapshot, nodeID: string): boolean {
 function concernsDevices(change: Change): boolean {
   if (change.kind !== "service") return false;
   const versions = change.action === "update" ? [change.object, change.old] : [change.object];
-  return versions.some(({ spec }) => devicePathsOf(spec.taskTemplate).length > 0);
+  return versions.some((service) => devicePathsOfService(service).length > 0);
 }

@@ -7,17 +7,18 @@ import type { Snapshot } from "../../store/store.ts";
 /** The pinned images of all services, by ID: for their specs, for a rollback, and for the tasks of unfinished updates. */
 export function pinnedImages(snapshot: Snapshot): ReadonlyMap<string, PinnedImage> {
   const images = snapshot.list("service").flatMap(({ id, spec, previousSpec }) => {
-    const pinned = [spec, previousSpec].flatMap((each) => each?.taskTemplate.pinnedImage ?? []);
+    // A damaged service or task may lack its spec.
+    const pinned = [spec, previousSpec].flatMap((each) => each?.taskTemplate?.pinnedImage ?? []);
     if (pinned.length === 0) return [];
     const tasks = snapshot.tasksOfService(id).filter(isWanted);
-    return [...pinned, ...tasks.flatMap((task) => task.spec.pinnedImage ?? [])];
+    return [...pinned, ...tasks.flatMap((task) => task.spec?.pinnedImage ?? [])];
   });
   return new Map(images.map((image) => [image.id, image]));
 }
 
 export function hasTaskWith(snapshot: Snapshot, nodeID: string, imageID: string): boolean {
   const tasks = snapshot.tasksOfNode(nodeID);
-  return tasks.some((task) => task.spec.pinnedImage?.id === imageID && isWanted(task));
+  return tasks.some((task) => task.spec?.pinnedImage?.id === imageID && isWanted(task));
 }
 
 /**

@@ -16,12 +16,17 @@ export function devicePathsOf({ containerSpec }: TaskSpec): readonly string[] {
     .filter((path) => IN_DEV.test(path) && !path.includes("/../"));
 }
 
+/** A damaged service may lack its container. */
+export function devicePathsOfService({ spec }: Service): readonly string[] {
+  return spec?.taskTemplate?.containerSpec === undefined ? [] : devicePathsOf(spec.taskTemplate);
+}
+
 /** Sorted. */
 export function wantedDevices(snapshot: Snapshot): readonly string[] {
   return wantedBy(snapshot.list("service"));
 }
 
 const wantedBy = onceForEach((services: readonly Service[]) => {
-  const paths = services.flatMap(({ spec }) => devicePathsOf(spec.taskTemplate));
+  const paths = services.flatMap(devicePathsOfService);
   return [...new Set(paths)].sort().slice(0, WANTED_MAX);
 });
