@@ -63,12 +63,15 @@ Further differences:
 | \`docker exec\`, \`logs\`, \`cp\`, \`top\`, \`stats\` with the name of a service or task, on a manager | no such container | [reach the task on its node](SERVICES.md#look-into-a-task) |
 | \`docker inspect\` of a service or task, without \`--type\` | shows that object | [adds the fields of a task's container](decisions/0024-a-task-is-reached-over-its-nodes-session.md#docker-inspect-web) |
 | a task's error | Docker's text | the same text, then \`\\|\` and [the causes](TROUBLESHOOTING.md). A running task may have one too |
+| a service with the label \`weft.after\` | starts at once | [waits for the named services](SCHEDULING.md#start-order) |
 | container labels \`weft.container.*\` | have no effect | [set devices and other options](CONTAINERS.md#container-options) |
+| a job with the label \`weft.schedule\` | runs at each create and update | [runs at its times](SCHEDULING.md#schedules), and has the update status \`completed\` |
 | the name of a service without tasks | does not resolve | resolves to its virtual IP |
 | \`{{.Node.Hostname}}\` in the template of a config | is empty (Engine 26) | is the node's name |
 | \`docker service update --publish-add\` of a further port | replaces the tasks | keeps them, so there is no update status |
 | an image that is on the manager and in no registry | each node needs its own | [is pinned, and copied to the nodes](CONTAINERS.md#images-without-a-registry) |
 | a task with a writable mount ends, or its node is down | its successor starts on any node | it [stays with its data](SERVICES.md#when-a-node-is-away) |
+| a node returns or joins | running tasks stay | the same, unless you [rebalance](SCHEDULING.md#rebalancing) |
 | \`--ip-range\` of an IPv6 subnet | is kept | is ignored, because [the IPv4 address decides](NETWORKS.md#create-and-use-a-network) |
 
 ## Versions of clients
