@@ -82,7 +82,6 @@ const LONGEST_FIRST = [
   "test/e2e/extended/networks.test.ts",
   "test/e2e/extended/upgrade.test.ts",
   "test/e2e/extended/services.test.ts",
-  "test/e2e/extended/beside.test.ts",
   "test/e2e/stacks.test.ts",
   "test/netns/extended/datapath-healing.test.ts",
   "test/e2e/extended/keeper.test.ts",
