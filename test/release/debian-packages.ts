@@ -5,8 +5,8 @@ import { join, resolve } from "node:path";
 import { REPOSITORY } from "../../src/lab/directories.ts";
 import { runOk } from "../../src/lab/process.ts";
 
-/** The latest release, and its commit. */
-export const EARLIER = { version: "0.2.0", commit: "6144e7a" };
+/** The latest release, its commit, and the package that only it depends on. */
+export const EARLIER = { version: "0.2.0", commit: "6144e7a", needs: "conntrack" };
 const BUILD_MS = 1_200_000;
 
 /** Builds this checkout's package as users do. Resolves with its path in `dist/`. */
@@ -45,7 +45,8 @@ export async function buildEarlierPackage(present: string, directory: string): P
     "755",
     ...["postinst", "prerm", "postrm"].map((name) => join(tree, "DEBIAN", name)),
   ]);
-  await runOk(["sed", "-i", `/^Version:/s/ .*/ ${EARLIER.version}/`, join(tree, "DEBIAN/control")]);
+  const edits = `/^Version:/s/ .*/ ${EARLIER.version}/; /^Depends:/s/$/, ${EARLIER.needs}/`;
+  await runOk(["sed", "-i", edits, join(tree, "DEBIAN/control")]);
   await runOk(["dpkg-deb", "-Znone", "--root-owner-group", "--build", tree, built]);
   return built;
 }

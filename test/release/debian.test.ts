@@ -187,6 +187,8 @@ async function install(host: BootedHost, file: string): Promise<void> {
   );
   await host.copy("/etc/resolv.conf", "/etc/resolv.conf");
   await host.shOnline(`cd /root; apt-get update; ${apt}`);
+  // The return to the earlier release has no network.
+  await host.shOnline(`apt-get install --download-only ${EARLIER.needs}`);
   await host.sh(["cp /root/resolv.conf /etc/", ...others].join("\n"));
   for (const name of ["nginx", "busybox", "dns-cache"] as const)
     await host.sh("docker load", { stdin: readFileSync(await imageArchive(name)) });
