@@ -28,7 +28,7 @@ const SLOWER = 3;
 /** The assumed time of an old task whose start its node has not seen, as before an upgrade of Weft. */
 const UNKNOWN_AFTER_MS = 100_000;
 /** A node that has returned, or has a new leader, reports its tasks within this time. */
-const REPORT_MS_MAX = 10_000;
+export const REPORT_MS_MAX = 10_000;
 /** With this many unserved target ports, a program may open those beside them on demand, as for passive FTP or RTP. */
 const SPARE_PORTS_MIN = 4;
 

@@ -8,14 +8,11 @@ import type { Task } from "../../shared/cluster/objects.ts";
 import { DEFAULT_MONITOR_MS } from "../../shared/cluster/service-defaults.ts";
 import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import type { BegunMove } from "../store/queries/rebalancing.ts";
-import { portsToAwait } from "./awaited-ports.ts";
+import { portsToAwait, REPORT_MS_MAX } from "./awaited-ports.ts";
 import { moved } from "./restart.ts";
 import { configOf, type PlacementRules, type ServiceContext } from "./service-context.ts";
 import { isServing, withDesiredState } from "./slots.ts";
 import { isDirty } from "./unavailable-tasks.ts";
-
-/** A node that has returned, or has a new leader, reports its tasks within this time. */
-const REPORT_MS_MAX = 10_000;
 
 export interface Trials {
   /** The tasks for the other steps. */
