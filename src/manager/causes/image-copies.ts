@@ -1,4 +1,4 @@
-/** What a task's error says about an image that comes from another node. */
+/** The texts in a task's error about the copy of its image from another node. */
 import { hasFeature } from "../../shared/cluster/node-features.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
 import type { Snapshot } from "../store/store.ts";
