@@ -132,6 +132,27 @@ describe("a published port", { skip: whyNot() }, () => {
     return found;
   }
 
+  it("leads a sticky client through every node to the task that Weft computes", async () => {
+    const tasks = ["a1", "b2", "c3"];
+    mesh.publish(STICKY, tasks);
+    mesh.balance(STICKY, { sticky: true });
+    await mesh.apply();
+    const live = tasks.map((taskID, at) => ({ taskID, slot: at + 1, nodeIndex: 1 }));
+    const choice = chooseTasks({ sticky: true }, live, 1);
+    for (const [client, entries] of [
+      [CLIENT, [H1, H2, H3]],
+      [CLIENT_6, [H1_6, H2_6, H3_6]],
+    ] as const) {
+      const expected = `${tasks[ownerOf(choice, bucketOf(client))]} ${client}`;
+      for (const address of entries) {
+        for (const protocol of ["tcp", "udp"] as const)
+          assert.equal(await place("client").ask({ protocol, address, port: STICKY }), expected);
+      }
+    }
+    mesh.services.delete(STICKY);
+    await mesh.apply();
+  });
+
   for (const underlay of ["IPv4", "IPv6"] as const) {
     describe(`hosts on ${underlay}`, () => {
       before(() => mesh.tunnelOver(underlay));
@@ -235,27 +256,6 @@ describe("a published port", { skip: whyNot() }, () => {
       assert.equal(answers[0], answers[3]);
       assert.equal(new Set(answers).size, 3, answers.join(", "));
     }
-  });
-
-  it("leads a sticky client through every node to the task that Weft computes", async () => {
-    const tasks = ["a1", "b2", "c3"];
-    mesh.publish(STICKY, tasks);
-    mesh.balance(STICKY, { sticky: true });
-    await mesh.apply();
-    const live = tasks.map((taskID, at) => ({ taskID, slot: at + 1, nodeIndex: 1 }));
-    const choice = chooseTasks({ sticky: true }, live, 1);
-    for (const [client, entries] of [
-      [CLIENT, [H1, H2, H3]],
-      [CLIENT_6, [H1_6, H2_6, H3_6]],
-    ] as const) {
-      const expected = `${tasks[ownerOf(choice, bucketOf(client))]} ${client}`;
-      for (const address of entries) {
-        for (const protocol of ["tcp", "udp"] as const)
-          assert.equal(await place("client").ask({ protocol, address, port: STICKY }), expected);
-      }
-    }
-    mesh.services.delete(STICKY);
-    await mesh.apply();
   });
 
   // This test replaces the lab's services, so it comes last.
