@@ -30,9 +30,12 @@ const AWAITED = 8100;
 const UNHEARD = 8101;
 const ONCE = 8102;
 const FOLLOWING = 8103;
+const REMOVED = 8104;
+const KEPT = 8105;
 const BIG = 5300;
 /** The answer of a server whose kernel returned EMSGSIZE. */
 const TOO_LONG = "!90";
+const H2 = "192.168.99.101";
 const H3 = "192.168.99.102";
 /** No task listens on it. */
 const CLOSED_PORT = 99;
@@ -282,6 +285,29 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
       }
     });
   }
+
+  it("over UDP is answered if it reuses the client port of a forgotten flow", async () => {
+    // The forgotten flow came through the same node, or through the task's own node.
+    const flows = [
+      { from: 40_201, first: H1, second: H1 },
+      { from: 40_202, first: H2, second: H3 },
+      { from: 40_203, first: lan6(H1), second: lan6(H1) },
+      { from: 40_204, first: lan6(H2), second: lan6(H3) },
+    ];
+    const askAll = (entry: "first" | "second", port: number) =>
+      Promise.all(
+        flows.map((flow) =>
+          client.ask({ protocol: "udp", from: flow.from, address: flow[entry], port }),
+        ),
+      );
+    const expected = [CLIENT, CLIENT, lan6(CLIENT), lan6(CLIENT)].map((seen) => `b2 ${seen}`);
+    for (const port of [REMOVED, KEPT]) mesh.publish(port, ["b2"], ["udp"]);
+    await mesh.apply();
+    assert.deepEqual(await askAll("first", REMOVED), expected);
+    mesh.services.delete(REMOVED);
+    await mesh.apply();
+    assert.deepEqual(await askAll("second", KEPT), expected);
+  });
 
   it("over UDP moves to another task as soon as another service has the port", async () => {
     mesh.publish(GIVEN, ["a1"]);

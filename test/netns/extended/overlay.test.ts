@@ -429,6 +429,16 @@ describe("overlay networks", { skip: whyNot() }, () => {
       const own = family === "IPv4" ? "10.0.1.12" : "fd00:1::12";
       assert.deepEqual(((await asked) as string[]).toSorted(), ["e2 late", `f3 ${own}`]);
     });
+
+    it(`a task answers from its own address to the port of a forgotten UDP flow over ${family}`, async () => {
+      const udp = { protocol: "udp", from: port } as const;
+      overlays.serve(ONE, [MOVING_VIP, MOVING_VIP6], "e2");
+      await overlays.apply();
+      assert.match(await ask("b1", virtualIP, udp), /^e2 /);
+      overlays.serve(ONE, [MOVING_VIP, MOVING_VIP6], "e2:draining", "f3");
+      await overlays.apply();
+      assert.match(await ask("b1", family === "IPv4" ? "10.0.1.15" : "fd00:1::15", udp), /^e2 /);
+    });
   }
 
   it("a task that does not listen yet delays its clients, and one that never listens refuses them", async () => {

@@ -7,20 +7,21 @@ import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import type { Flow } from "../../../kernel/conntrack/listed-flows.ts";
 import { addressTypeOf, FAMILIES, type Family, suffixOf } from "../../../kernel/nft/family.ts";
 import { type ElementSet, mapOf, setOf } from "../../../kernel/nft/ruleset.ts";
+import { endLateAnswers } from "../desired/rules/late-answers.ts";
 
 /** Flows of one container in one change. Late answers of further flows are lost. */
 export const SANDBOX_LATE_FLOWS_MAX = 4_096;
 
 /** Longer than the timeouts of DNS resolvers. A full map accepts no more elements. */
-const BOUNDS = `flags timeout; timeout 5s; size ${SANDBOX_LATE_FLOWS_MAX}`;
+const BOUNDS = `timeout 5s; size ${SANDBOX_LATE_FLOWS_MAX}`;
 
 /** Keyed by an answer's addresses and ports: a set of late answers, and a map to the virtual IP that is their source. */
 export const LATE_ANSWERS = FAMILIES.flatMap((family): (readonly [string, ElementSet])[] => {
   const address = addressTypeOf(family);
   const key = `${address} . inet_service . ${address} . inet_service`;
   return [
-    [setNameOf(family), setOf(`type ${key}; ${BOUNDS}`, [])],
-    [mapNameOf(family), mapOf(`type ${key} : ${address}; ${BOUNDS}`, [])],
+    [setNameOf(family), setOf(`type ${key}; flags dynamic,timeout; ${BOUNDS}`, [])],
+    [mapNameOf(family), mapOf(`type ${key} : ${address}; flags timeout; ${BOUNDS}`, [])],
   ];
 });
 
@@ -40,6 +41,11 @@ export const INTO_OWN_ZONE: readonly string[] = FAMILIES.map(
 /** Uses NAT, because newer kernels refuse to set a packet's fields in a container that has a user namespace. */
 export const FROM_VIRTUAL_IP: readonly string[] = FAMILIES.map(
   (family) => `meta l4proto udp snat ${family} to ${answerOf(family)} map @${mapNameOf(family)}`,
+);
+
+/** For a new flow to the endpoint's own address, whose answers must not come from the virtual IP. */
+export const END_LATE_ANSWERS: readonly string[] = FAMILIES.map((family) =>
+  endLateAnswers(family, setNameOf(family)),
 );
 
 function answerOf(family: Family): string {

@@ -26,7 +26,12 @@ import {
 import { LOG_UNANSWERED } from "../desired/rules/chain-parts.ts";
 import { PRIORITY } from "../desired/rules/priorities.ts";
 import { ANSWER_MARK } from "../tasks/task-answers.ts";
-import { FROM_VIRTUAL_IP, INTO_OWN_ZONE, LATE_ANSWERS } from "./sandbox-late-answers.ts";
+import {
+  END_LATE_ANSWERS,
+  FROM_VIRTUAL_IP,
+  INTO_OWN_ZONE,
+  LATE_ANSWERS,
+} from "./sandbox-late-answers.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
 
 export const SANDBOX_TABLE = "inet weft_vip";
@@ -123,6 +128,7 @@ const BASE_CHAINS: readonly [string, Chain][] = [
       NOT_TO_ITSELF,
       TO_MESH_CLIENT,
       ...FAMILIES.map(toOneOf),
+      ...END_LATE_ANSWERS,
     ]),
   ],
   [

@@ -127,6 +127,7 @@ const STATEMENTS: readonly Statement[] = [
   ],
   // Late answers are not simulated.
   [/^ip6? saddr \. udp sport \. ip6? daddr \. udp dport @/, () => "next"],
+  [/^delete @late/, () => "next"],
   [/^ct state untracked\b/, () => "next"],
   [
     /^ip6? saddr \. rt ip6? nexthop @(\w+)/,

@@ -11,10 +11,15 @@ import { type ElementSet, mapOf, setOf } from "../../../../kernel/nft/ruleset.ts
  * Longer than the timeouts of DNS resolvers. A full set accepts no more elements. The kernel walks all buckets of
  * these sets every second, also while they are empty. Their number grows with the size.
  */
-const BOUNDS = "flags timeout; timeout 5s; size 12288";
+const BOUNDS = "timeout 5s; size 12288";
 
 function answerOf(family: Family): string {
   return `${family} saddr . udp sport . ${family} daddr . udp dport`;
+}
+
+/** The same key, read from a request. */
+function answerTo(family: Family): string {
+  return `${family} daddr . udp dport . ${family} saddr . udp sport`;
 }
 
 /**
@@ -26,11 +31,30 @@ export const LATE_ANSWER_SETS = FAMILIES.flatMap(
     const address = addressTypeOf(family);
     const key = `type ${address} . inet_service . ${address} . inet_service`;
     return [
-      [`late${suffixOf(family)}`, setOf(`${key}; ${BOUNDS}`, [])],
-      [`late_port${suffixOf(family)}`, mapOf(`${key} : inet_service; ${BOUNDS}`, [])],
-      [`late_address${suffixOf(family)}`, mapOf(`${key} : ${address}; ${BOUNDS}`, [])],
+      [`late${suffixOf(family)}`, setOf(`${key}; flags dynamic,timeout; ${BOUNDS}`, [])],
+      [
+        `late_port${suffixOf(family)}`,
+        mapOf(`${key} : inet_service; flags timeout; ${BOUNDS}`, []),
+      ],
+      [
+        `late_address${suffixOf(family)}`,
+        mapOf(`${key} : ${address}; flags timeout; ${BOUNDS}`, []),
+      ],
     ];
   },
+);
+
+/**
+ * A rule for a flow's first packet, when its destination is the task. The flow may reuse a forgotten flow's client port
+ * with another server address or port. Its answers would then count as late, and get the wrong source.
+ */
+export function endLateAnswers(family: Family, set: string): string {
+  return `meta l4proto udp delete @${set} { ${answerTo(family)} }`;
+}
+
+/** The maps keep their elements, which apply only to untracked packets. nftables 1.0.6 aborts on a rule that deletes them. */
+export const END_LATE_ANSWERS = FAMILIES.map((family) =>
+  endLateAnswers(family, `late${suffixOf(family)}`),
 );
 
 /** Exempts late answers of tasks from conntrack. */

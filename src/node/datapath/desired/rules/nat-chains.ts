@@ -15,6 +15,7 @@ import {
   NO_LOOPBACK,
   outside,
 } from "./chain-parts.ts";
+import { END_LATE_ANSWERS } from "./late-answers.ts";
 import { PRIORITY } from "./priorities.ts";
 
 export function natChains(view: Topology): readonly NamedChain[] {
@@ -93,6 +94,7 @@ function sourceChains(view: Topology): readonly NamedChain[] {
   const asThisNode = `snat ip to ${self.overlayAddress}`;
   const rules = [
     FORGET_CHOICE,
+    ...END_LATE_ANSWERS,
     ...(subnet6 === undefined ? [] : ["meta nfproto ipv6 goto nat_postrouting6"]),
     // A member's own address would return to it through the tunnel as a local source.
     `oifname "${LINK}" ip saddr . rt ip nexthop @own_hosts ${asThisNode}`,
