@@ -28,6 +28,8 @@ function simulate(root: string, args: readonly string[]) {
     maxBuffer: 2 ** 30,
   });
   const [, seed, cause] = /^seed (\d+) fails at \S+ s: (.*)/m.exec(run.stdout) ?? [];
+  if (seed === undefined && run.signal !== null)
+    throw new Error(`the simulation is ended by ${run.signal}`);
   if (seed === undefined && run.status !== 0)
     throw new Error(`the simulation breaks: ${run.stderr}`);
   return seed === undefined ? undefined : { seed, cause };
