@@ -1,19 +1,36 @@
-/** Rounds in which commands meet something else: an unhealthy task, other commands, a join or restarts. Clients connect meanwhile. */
+/** Rounds in which commands meet something else: an unhealthy task, a slow stop, other commands, a join or restarts. Clients connect meanwhile. */
 import type { Random } from "../../../src/base/random.ts";
 import { REJOIN_MS_MAX } from "../../../src/manager/dispatcher/drain.ts";
 import { servedPorts } from "./checks/convergence.ts";
 import type { Cluster } from "./cluster.ts";
+import type { Program } from "./edges/programs.ts";
 import { whileBusy } from "./managers/rounds.ts";
 import type { SimNode } from "./node.ts";
 import { AREAS } from "./operations/index.ts";
-import { BOOT_MS, join, NODE_OPERATIONS, restartDaemon } from "./operations/nodes.ts";
+import {
+  BOOT_MS,
+  join,
+  NODE_OPERATIONS,
+  restartDaemon,
+  setAvailability,
+} from "./operations/nodes.ts";
 import type { Operation } from "./operations/operation.ts";
-import { anyService, SERVICE_OPERATIONS, scale, setImage } from "./operations/services.ts";
+import {
+  anyService,
+  createOfKind,
+  SERVICE_OPERATIONS,
+  scale,
+  scaleToZeroAndBack,
+  setImage,
+} from "./operations/services.ts";
+import { GOOD_IMAGES, kindOf } from "./operations/specs.ts";
 import { attempt, operate, operateOnce, type Repertoire, type Round } from "./rounds.ts";
 import { between, chance, duration, fork, pick } from "./world/chance.ts";
 
 /** All nodes and the managers know of a failed health check after this time. */
 const NOTICED_MS = 200;
+/** The user waits this long for a task that ignores its stop signal. Its grace period is 10 s. */
+const STOPPED_MS_MAX = 15_000;
 /** The time from a request of the first user to the second user's command. */
 const OFFSET_MS = { min: 0.1, max: 300 };
 /** The time that a disk under load takes longer. That is too short for an election. */
@@ -23,6 +40,7 @@ const UPGRADE_MS = 1_000;
 
 export const OVERLAP_ROUNDS: readonly Round[] = [
   { name: "a task hangs", weight: 1.5, prepare: addHealthCheck, play: taskHangs },
+  { name: "a database stops slowly", weight: 1, prepare: addDatabase, play: databaseStopsSlowly },
   { name: "two users at once", weight: 1.5, play: twoUsers },
   { name: "nodes join during commands", weight: 1.5, play: nodesJoin },
   {
@@ -65,6 +83,40 @@ async function taskHangs(cluster: Cluster, random: Random, { operations }: Reper
     random,
     operations.filter(({ keepsServing }) => keepsServing),
   );
+}
+
+async function addDatabase(cluster: Cluster, random: Random): Promise<void> {
+  if (cluster.programs.some(isDatabase)) return;
+  await attempt(cluster, () => createOfKind(cluster, random, "db"));
+}
+
+/** Most programs end before a successor could start. This one writes until the end of its grace period. */
+async function databaseStopsSlowly(cluster: Cluster, random: Random, { operations }: Repertoire) {
+  beginCalm(cluster);
+  for (let left = between(random, 1, 3); left > 0; left--) {
+    const program = pick(random, cluster.programs.filter(isDatabase));
+    const node = cluster.nodes.find(({ host }) => host === program?.host);
+    if (program === undefined || node === undefined) return;
+    cluster.note(`${program.config.name} will ignore its stop signal`);
+    cluster.count("slow stops");
+    program.isHanging = true;
+    const replacements = [
+      () => scaleToZeroAndBack(cluster, random, program.service),
+      () => setImage(cluster, random, program.service, pick(random, GOOD_IMAGES)),
+    ] as const;
+    const drain = () => setAvailability(cluster, random, node, "drain");
+    // The first node always stays active.
+    const drains = node === cluster.nodes[0] ? [] : [drain];
+    await attempt(cluster, pick(random, [...replacements, ...drains]));
+    await cluster.world.sleep(duration(random, 20, 15_000));
+    await attempt(cluster, () => operateOnce(cluster, random, operations));
+    await cluster.until(STOPPED_MS_MAX, () => (program.hasEnded ? undefined : "it still runs"));
+    await cluster.world.sleep(duration(random, 20, 15_000));
+  }
+}
+
+function isDatabase({ service }: Program): boolean {
+  return kindOf(service) === "db";
 }
 
 async function twoUsers(cluster: Cluster, random: Random, { operations }: Repertoire) {

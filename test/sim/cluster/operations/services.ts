@@ -31,13 +31,8 @@ export const SERVICE_OPERATIONS: readonly Operation[] = [
   {
     name: "scale to zero and back",
     weight: 2,
-    async run(cluster, random) {
-      const name = anyService(cluster, random, ["web", "db", "ledger"]);
-      cluster.calm?.ports.delete(name);
-      await scale(cluster, random, name, 0);
-      await cluster.world.sleep(random.next() * 2_000);
-      await scale(cluster, random, name, 1);
-    },
+    run: (cluster, random) =>
+      scaleToZeroAndBack(cluster, random, anyService(cluster, random, ["web", "db", "ledger"])),
   },
   {
     name: "update a service",
@@ -111,6 +106,10 @@ export async function createService(cluster: Cluster, random: Random): Promise<v
   if ((cluster.objects?.list("service").length ?? 0) >= SERVICES_MAX)
     throw new NotApplicable("the cluster has enough services");
   const kind = chance(random, 0.4) ? "web" : (pick(random, Object.keys(KINDS)) as Kind);
+  await createOfKind(cluster, random, kind);
+}
+
+export async function createOfKind(cluster: Cluster, random: Random, kind: Kind): Promise<void> {
   cluster.count("names");
   const Name = `${kind}${cluster.counts.get("names")}`;
   await create(cluster, random, { Name, ...KINDS[kind](random, cluster.nodes.length) });
@@ -138,6 +137,13 @@ export async function scale(cluster: Cluster, random: Random, name: string, Repl
   cluster.note(`docker service scale ${name}=${Replicas}`);
   const Mode = { Replicated: { Replicas } };
   await changeService(cluster, random, name, (spec) => ({ ...spec, Mode }));
+}
+
+export async function scaleToZeroAndBack(cluster: Cluster, random: Random, name: string) {
+  cluster.calm?.ports.delete(name);
+  await scale(cluster, random, name, 0);
+  await cluster.world.sleep(random.next() * 2_000);
+  await scale(cluster, random, name, 1);
 }
 
 function changeService(
