@@ -19,6 +19,7 @@ import {
   type SuiteResult,
   summaryOf,
 } from "./support/run-summary.ts";
+import { scratchInMemory } from "./support/scratch.ts";
 
 /**
  * The suites of a pool run together with their files mixed. Both pools run at the same time, because tests with
@@ -56,12 +57,22 @@ const SUITES: Readonly<Record<string, Suite>> = {
 const DEFAULT_SUITES = Object.keys(SUITES).filter((suite) => suite !== "slow");
 
 /**
- * Files at a time. Tests with hosts often wait, so there are more of them than processors. When the other pool is
- * finished, one more runs. The summary shows how busy the processors were.
+ * Files at a time. Tests with hosts often wait, so there are more of them than processors. When one pool is finished,
+ * the other one gets its share. The summary shows how busy the processors were.
  */
 const AT_A_TIME: Readonly<Record<PoolName, number>> = {
   processes: Math.max(1, availableParallelism() - 1),
   hosts: availableParallelism() + 1,
+};
+
+const scratch = scratchInMemory();
+/** How the processes of a pool start. A larger young generation saves garbage collections, and takes memory. */
+const STARTED_WITH: Readonly<Record<PoolName, { flags: string[]; env: NodeJS.ProcessEnv }>> = {
+  processes: {
+    flags: ["--max-semi-space-size=64"],
+    env: scratch === undefined ? {} : { TMPDIR: scratch },
+  },
+  hosts: { flags: [], env: {} },
 };
 
 /** A cache of compiled code for the hundreds of processes that load the same files. */
@@ -121,7 +132,10 @@ for (const { name, results, files } of [processes, hosts]) {
 }
 const [ofProcesses, ofHosts] = [[...processes.files], [...hosts.files]];
 await Promise.all([
-  ...lanes(AT_A_TIME.hosts, () => runAll(hosts, ofHosts)),
+  ...lanes(AT_A_TIME.hosts, async () => {
+    await runAll(hosts, ofHosts);
+    await runAll(processes, ofProcesses);
+  }),
   ...lanes(AT_A_TIME.processes, async () => {
     await runAll(processes, ofProcesses);
     await runAll(hosts, ofHosts);
@@ -229,11 +243,17 @@ function inOrder(files: readonly string[]): readonly string[] {
 /**
  * Runs a file, records its result, and prints its output in one piece, because others run at the same time.
  */
-async function runFile({ byFile, suiteOf, timeoutMs }: Pool, file: string): Promise<void> {
+async function runFile(pool: Pool, file: string): Promise<void> {
+  const { byFile, suiteOf, timeoutMs } = pool;
   // A file that ends without a result has failed.
   byFile.set(file, { ...NOTHING, tests: 1, failed: 1 });
-  const execArgv = ["--import", LEFT_OPEN];
-  const events = run({ files: [file], timeout: timeoutMs, execArgv });
+  const { flags, env } = STARTED_WITH[pool.name];
+  const events = run({
+    files: [file],
+    timeout: timeoutMs,
+    execArgv: [...flags, "--import", LEFT_OPEN],
+    env: { ...process.env, ...env },
+  });
   const failedTests: string[] = [];
   events.on("test:fail", ({ name, details: { error } }) => {
     // A suite fails with its tests.
