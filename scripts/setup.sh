@@ -22,7 +22,7 @@ on_exit() { restore_policy; [ -z "${apt_log:-}" ] || rm -f "$apt_log"; }
 required="nft:nftables ip:iproute2 iptables:iptables dockerd:docker.io docker:docker-cli|docker.io
   conntrack:conntrack ping:iputils-ping systemd-analyze:systemd
   busybox:busybox-static nginx:nginx-light dnsmasq:dnsmasq-base curl:curl ps:procps
-  nsenter:util-linux tar:tar serf:serf haproxy:haproxy pebble:pebble dig:bind9-dnsutils openssl:openssl
+  nsenter:util-linux tar:tar haproxy:haproxy pebble:pebble dig:bind9-dnsutils openssl:openssl
   /usr/lib/python3/dist-packages/docker/__init__.py:python3-docker"
 stream="/usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream"
 # The lab's hosts use the firewalls. This machine's own firewall does not change.
@@ -34,7 +34,7 @@ grep -qs "^VERSION_CODENAME=bookworm$" /etc/os-release ||
 ! grep -qs "^VERSION_CODENAME=bookworm$" /etc/os-release ||
   test="$test clang-14:clang-14 llvm-strip-14:llvm-14 /usr/include/bpf/bpf_helpers.h:libbpf-dev"
 release="keepalived:keepalived chromium:chromium rpmbuild:rpm promtool:promtool|prometheus
-  h2load:nghttp2-client"
+  h2load:nghttp2-client serf:serf"
 bench="keepalived:keepalived wrk:wrk iperf3:iperf3 dnsperf:dnsperf caddy:caddy h2load:nghttp2-client $stream
   /usr/lib/python3/dist-packages/requests/__init__.py:python3-requests /usr/share/nodejs/ws/package.json:node-ws"
 

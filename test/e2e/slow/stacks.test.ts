@@ -1,14 +1,14 @@
 /**
- * Stacks as people run them on Docker Swarm, unchanged. Their files and programs are in `stacks/`. All share one
+ * Stacks as people run them on Docker Swarm, unchanged. Their files and programs are in `../stacks/`. All share one
  * cluster, and the `docker` command reaches it without further settings.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { REPOSITORY } from "../../src/lab/directories.ts";
-import { parseAnswer } from "../../src/lab/images.ts";
-import { labUnavailable } from "../../src/lab/requirements.ts";
-import { until } from "../../src/lab/until.ts";
-import { Swarm, weft } from "../support/swarm.ts";
+import { REPOSITORY } from "../../../src/lab/directories.ts";
+import { parseAnswer } from "../../../src/lab/images.ts";
+import { labUnavailable } from "../../../src/lab/requirements.ts";
+import { until } from "../../../src/lab/until.ts";
+import { Swarm, weft } from "../../support/swarm.ts";
 
 const STACKS = ["registry", "proxy", "database", "monitoring", "queue"] as const;
 /** Enough for all stacks to start at once on a busy machine. */
