@@ -1,6 +1,7 @@
 /** Encodes changes as rtnetlink's requests. Pure. */
 import { assert, unreachable } from "../../base/assert.ts";
 import { addressBytes, isOfIPv6 } from "../../base/net/ip-address.ts";
+import { macBytes } from "../../base/net/mac-address.ts";
 import {
   attribute,
   hostU32,
@@ -123,7 +124,7 @@ function linkStructure(index: number, flags = 0): Buffer {
 
 function linkProperties({ mac, mtu }: LinkProperties): Buffer[] {
   return [
-    ...ifDefined(mac, (value) => attribute(rt.IFLA_ADDRESS, bytesOfMac(value))),
+    ...ifDefined(mac, (value) => attribute(rt.IFLA_ADDRESS, macBytes(value))),
     ...ifDefined(mtu, (value) => hostU32(rt.IFLA_MTU, value)),
   ];
 }
@@ -242,7 +243,7 @@ function neighbourBody({ address, mac }: NeighbourChange, index: number): Body {
     "neighbour",
     neighbourStructure(family, index, rt.NUD_PERMANENT, 0),
     attribute(rt.NDA_DST, bytes),
-    ...ifDefined(mac, (value) => attribute(rt.NDA_LLADDR, bytesOfMac(value))),
+    ...ifDefined(mac, (value) => attribute(rt.NDA_LLADDR, macBytes(value))),
   ];
 }
 
@@ -252,7 +253,7 @@ function entryBody({ mac, to }: EntryChange, index: number): Body {
     to === undefined
       ? neighbourStructure(rt.AF_BRIDGE, index, rt.NUD_NOARP, NTF_MASTER)
       : neighbourStructure(rt.AF_BRIDGE, index, rt.NUD_PERMANENT, NTF_SELF),
-    attribute(rt.NDA_LLADDR, bytesOfMac(mac)),
+    attribute(rt.NDA_LLADDR, macBytes(mac)),
     ...ifDefined(to, (remote) => attribute(rt.NDA_DST, prefixOf(remote).bytes)),
   ];
 }
@@ -278,10 +279,6 @@ function prefixOf(cidr: string) {
 
 function numberOfTable(table: string): number {
   return table === "main" ? rt.RT_TABLE_MAIN : Number(table);
-}
-
-function bytesOfMac(mac: string): Buffer {
-  return Buffer.from(mac.replaceAll(":", ""), "hex");
 }
 
 function text(type: number, value: string): Buffer {

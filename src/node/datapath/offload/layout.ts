@@ -2,6 +2,7 @@
 
 import { endianness } from "node:os";
 import { addressBytes, addressOfBytes, isOfIPv6 } from "../../../base/net/ip-address.ts";
+import { macBytes } from "../../../base/net/mac-address.ts";
 import { RESET_MS } from "../../../kernel/conntrack/closed-connections.ts";
 import { type MeshNode, type MeshProtocol, tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
 import { macOf } from "../../../shared/mesh/overlay-links.ts";
@@ -44,7 +45,7 @@ export function meshValue(
     words(tunnel, ...seconds.map((time) => time * hz)),
     ...networkValue(subnet),
     ...networkValue(subnet6 ?? "::/128"),
-    Buffer.from(macOf(self.overlayAddress).replaceAll(":", ""), "hex"),
+    macBytes(macOf(self.overlayAddress)),
     bigEndian(2, dataPathPort),
     underlayOf(self) ?? Buffer.alloc(4),
     bigEndian(4, vni * (1 << BYTE_BITS)),
