@@ -7,6 +7,7 @@ cd "$(dirname "$0")/.."
 failed=""
 for release in "$@"; do
   echo "── Hosts with $release"
-  WEFT_LAB_RELEASES=$release node test/run.ts e2e || failed="$failed $release"
+  WEFT_LAB_RELEASES=$release node test/run.ts e2e test/e2e/slow/{node-life,stacks}.test.ts ||
+    failed="$failed $release"
 done
 [ -z "$failed" ] || { echo "hosts: tests failed on$failed" >&2; exit 1; }

@@ -91,7 +91,6 @@ const LONGEST_FIRST = [
   "test/e2e/extended/networks.test.ts",
   "test/e2e/extended/upgrade.test.ts",
   "test/e2e/extended/services.test.ts",
-  "test/e2e/extended/keeper.test.ts",
 ];
 /** The directory for the generated files that import a module's tests. */
 const MODULE_FILES = ".weft-lab/modules";

@@ -6,17 +6,17 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import type { Host } from "../../src/lab/host.ts";
-import { Lab } from "../../src/lab/lab.ts";
-import { labUnavailable } from "../../src/lab/requirements.ts";
-import { underUnit } from "../../src/lab/under-unit.ts";
-import { until } from "../../src/lab/until.ts";
-import { weft } from "../support/swarm.ts";
+import type { Host } from "../../../src/lab/host.ts";
+import { Lab } from "../../../src/lab/lab.ts";
+import { labUnavailable } from "../../../src/lab/requirements.ts";
+import { underUnit } from "../../../src/lab/under-unit.ts";
+import { until } from "../../../src/lab/until.ts";
+import { weft } from "../../support/swarm.ts";
 
 const skip = (await labUnavailable()) ?? false;
 const MANAGER_PORT = 2377;
 const [CAP_NET_ADMIN, CAP_SYS_MODULE] = [1n << 12n, 1n << 16n];
-const KEY_NAMESPACE_PROGRAM = join(import.meta.dirname, "../support/enter-key-namespace.ts");
+const KEY_NAMESPACE_PROGRAM = join(import.meta.dirname, "../../support/enter-key-namespace.ts");
 const ANEW = ["swarm", "init", "--force-new-cluster"];
 
 test("ports in use, a killed keeper, a stopped Engine", {

@@ -1,3 +1,4 @@
+/** A process is killed while the store moves between SQLite and etcd. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -5,14 +6,14 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { systemClock } from "../../base/clock.ts";
-import { silentLogger } from "../../base/logger.ts";
-import { systemRandom } from "../../base/random.ts";
-import { missingEtcd, withDirectory } from "../../manager/etcd/testing/with-etcd.ts";
-import { makeCluster } from "../../shared/cluster/testing/factories.ts";
-import { createCluster } from "../life/new-cluster.ts";
+import { systemClock } from "../../../src/base/clock.ts";
+import { silentLogger } from "../../../src/base/logger.ts";
+import { systemRandom } from "../../../src/base/random.ts";
+import { createCluster } from "../../../src/daemon/life/new-cluster.ts";
+import { missingEtcd, withDirectory } from "../../../src/manager/etcd/testing/with-etcd.ts";
+import { makeCluster } from "../../../src/shared/cluster/testing/factories.ts";
 
-const MOVER = fileURLToPath(new URL("../testing/store-mover.ts", import.meta.url));
+const MOVER = fileURLToPath(new URL("../../../src/daemon/testing/store-mover.ts", import.meta.url));
 
 test(
   "kill -9 at each step of a move between SQLite and etcd loses no acknowledged write",
