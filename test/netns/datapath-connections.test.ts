@@ -45,6 +45,14 @@ const DAY_S = 24 * HOUR_S;
 /** The time in which a client must not be refused. */
 const SILENT_MS = 1_000;
 
+/**
+ * A request with a client port of its own. A node remembers a task's refusal of a client port for 10 s, and would take
+ * the first refusal in another test for a second one.
+ */
+function refusable(port: number) {
+  return { protocol: "tcp", address: H1, port, from: 35_000 + port, deadlineMs: 60_000 } as const;
+}
+
 describe("a connection through the mesh", { skip: whyNot() }, () => {
   let lab: Lab;
   let mesh: Mesh;
@@ -97,9 +105,8 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
     mesh.publish(MOVING, ["c3"]);
     repoint(MOVING, CLOSED_PORT);
     await mesh.apply();
-    const ask = { protocol: "tcp", address: H1, port: MOVING, deadlineMs: 60_000 } as const;
     const refusals = await refusalsBy("c3");
-    const asked = await askOnce(client, ask);
+    const asked = await askOnce(client, refusable(MOVING));
     await until(async () => (await refusals()) > 0, { what: "the refusal" });
     mesh.publish(MOVING, ["a1"]);
     await mesh.apply();
@@ -111,9 +118,8 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
     mesh.publish(STOPPING, ["c3"]);
     repoint(STOPPING, CLOSED_PORT);
     await mesh.apply();
-    const ask = { protocol: "tcp", address: H1, port: STOPPING, deadlineMs: 60_000 } as const;
     const refusals = await refusalsBy("c3");
-    const asked = await askOnce(client, ask);
+    const asked = await askOnce(client, refusable(STOPPING));
     await until(async () => (await refusals()) > 0, { what: "the first refusal" });
     mesh.publish(STOPPING, ["c3:draining"]);
     repoint(STOPPING, CLOSED_PORT);
@@ -152,8 +158,7 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
       repoint(port, CLOSED_PORT);
       await mesh.apply();
       const refusals = await refusalsBy(task);
-      const ask = { protocol: "tcp", address: H1, port, deadlineMs: 60_000 } as const;
-      assert.equal(await client.ask(ask), "ECONNREFUSED");
+      assert.equal(await client.ask(refusable(port)), "ECONNREFUSED");
       assert.equal(await refusals(), 2);
     }
   });

@@ -31,9 +31,12 @@ const GATEWAY6 = "fe80::1";
 const PREFIX = "dpt";
 const LEFT_BEHIND = new RegExp(`^${PREFIX}(\\d+)-\\w+`, "gm");
 const NAMES = ["h1", "h2", "h3"] as const;
-/** Tests choose their clients' own ports from the reserved range. The kernel gives these to no other socket. */
+/**
+ * Tests choose their clients' own ports from 40000 to 45999, which the kernel gives to no other socket. Reserved ports
+ * within the kernel's range would not do: each socket whose search begins there gets the first port after them.
+ */
 const NEW_NAMESPACE = `
-echo 40000-45999 > /proc/sys/net/ipv4/ip_local_reserved_ports
+echo 46000 60999 > /proc/sys/net/ipv4/ip_local_port_range
 exec ip link set lo up`;
 
 /** Each address on the LAN has an IPv6 counterpart with the same last number. */
