@@ -89,7 +89,6 @@ const LONGEST_FIRST = [
   "test/compat/compat.test.ts",
   "test/e2e/managers.test.ts",
   "test/e2e/extended/networks.test.ts",
-  "test/e2e/extended/upgrade.test.ts",
   "test/e2e/extended/services.test.ts",
 ];
 /** The directory for the generated files that import a module's tests. */

@@ -2,17 +2,17 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { runOk } from "../../src/lab/process.ts";
-import type { MeshView } from "../../src/node/datapath/desired/mesh-view.ts";
+import { runOk } from "../../../src/lab/process.ts";
+import type { MeshView } from "../../../src/node/datapath/desired/mesh-view.ts";
 import {
   makeEndpoint,
   makeService,
   makeView,
-} from "../../src/node/datapath/testing/datapath-views.ts";
-import * as rules from "../../src/node/floating/flows/rules.ts";
-import { withOldestNftables } from "../support/oldest-tools.ts";
-import { whyNot } from "./datapath/lab.ts";
-import { viewToJSON } from "./datapath/view-json.ts";
+} from "../../../src/node/datapath/testing/datapath-views.ts";
+import * as rules from "../../../src/node/floating/flows/rules.ts";
+import { withOldestNftables } from "../../support/oldest-tools.ts";
+import { whyNot } from "../datapath/lab.ts";
+import { viewToJSON } from "../datapath/view-json.ts";
 
 /** The state of the daemon goes to a /run of its own. */
 const HOST = `
@@ -76,7 +76,7 @@ describe("the tables for a floating address's connections", { skip: whyNot() }, 
 });
 
 describe("libnftables", { skip: whyNot() }, () => {
-  const program = [process.execPath, join(import.meta.dirname, "kernel/use-nftables.ts")];
+  const program = [process.execPath, join(import.meta.dirname, "../kernel/use-nftables.ts")];
 
   it("changes several namespaces from a process with more than 1,024 files", async () => {
     assert.match(await runOk(["unshare", "--net", ...program]), /^1\.\d/);
@@ -92,7 +92,7 @@ describe("libnftables", { skip: whyNot() }, () => {
 async function assertApplied(before: readonly string[], view: MeshView): Promise<void> {
   const requests = [{ call: "apply", view: viewToJSON(view) }, { call: "audit" }];
   const host = ["unshare", "--net", "--mount", "sh", "-ec", HOST, "host"];
-  const daemon = [process.execPath, join(import.meta.dirname, "datapath/daemon.ts")];
+  const daemon = [process.execPath, join(import.meta.dirname, "../datapath/daemon.ts")];
   const stdout = await runOk([...before, ...host, view.self.underlayAddress, ...daemon], {
     stdin: requests.map((request) => `${JSON.stringify(request)}\n`).join(""),
   });

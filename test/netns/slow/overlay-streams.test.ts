@@ -1,9 +1,9 @@
 /** TCP streams between containers on two hosts. Their packets are larger than the MTU until a link cuts them into segments. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { isLinuxSince } from "../support/kernel-release.ts";
-import { type Host, inNamespace, Lab, whyNot } from "./datapath/lab.ts";
-import { Overlays } from "./datapath/overlays.ts";
+import { isLinuxSince } from "../../support/kernel-release.ts";
+import { type Host, inNamespace, Lab, whyNot } from "../datapath/lab.ts";
+import { Overlays } from "../datapath/overlays.ts";
 
 const VNI = 4097;
 const [SERVER, BEHIND, VIP] = ["10.0.1.12", "10.0.1.13", "10.0.1.2"];

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { it } from "node:test";
-import { whyNot } from "./datapath/lab.ts";
+import { whyNot } from "../datapath/lab.ts";
 
 const sourceOf = (path: string) =>
-  JSON.stringify(new URL(`../../src/${path}`, import.meta.url).pathname);
+  JSON.stringify(new URL(`../../../src/${path}`, import.meta.url).pathname);
 
 /** Runs in a namespace of its own. Prints whether each start changed something, and what the regular audits repaired. */
 const PROGRAM = `

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { it } from "node:test";
-import { whyNot } from "./datapath/lab.ts";
+import { whyNot } from "../datapath/lab.ts";
 
 const moduleAt = (path: string) =>
-  JSON.stringify(new URL(`../../src/${path}`, import.meta.url).pathname);
+  JSON.stringify(new URL(`../../../src/${path}`, import.meta.url).pathname);
 const VIEWS = 15;
 
 /** Runs in a namespace of its own. Prints the differences, and the sets that had elements. */
