@@ -52,7 +52,9 @@ export function nextStep(snapshot: Snapshot, rebalancing: Rebalancing, waitedMs:
   if (obstacle !== undefined) return obstacle;
   const service = snapshot.get("service", move.serviceID);
   if (service === undefined || old === undefined || !isWanted(old)) return CHANGED;
-  if (isTaskDirty(service, successor ?? old, nodes.get(old.nodeID ?? ""))) return CHANGED;
+  // A new constraint may exclude the node of only one of them.
+  const isDirty = (task: Task) => isTaskDirty(service, task, nodes.get(task.nodeID ?? ""));
+  if (isDirty(old) || (successor !== undefined && isDirty(successor))) return CHANGED;
   if (successor === undefined && !isServing(old, nodes)) return changeOf(snapshot, move);
   if (successor !== undefined && !isWanted(successor)) return CHANGED;
   if (successor !== undefined && isHopeless({ nodes }, successor)) {

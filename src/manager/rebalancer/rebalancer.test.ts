@@ -221,6 +221,17 @@ for (const [drained, spread] of [
   });
 }
 
+test("a move ends when a new constraint excludes only the successor's node", async () => {
+  await using piled = await Piled.of();
+  await piled.begin();
+  const placement = { constraints: ["node.id!=n2"] };
+  await piled.change(({ taskTemplate }) => ({ taskTemplate: { ...taskTemplate, placement } }));
+  await piled.finish();
+  assert.equal(piled.cluster.spread("s"), "n1:4");
+  assert.equal(piled.results[0], "skipped: the task has changed since the plan");
+  assert.equal(piled.serving.min, 4);
+});
+
 test("an update during a move ends the service's moves, and completes", async () => {
   await using piled = await Piled.of();
   await piled.begin();
