@@ -18,7 +18,7 @@ import {
 } from "./assigned-endpoints.ts";
 import { DeadEndpoints, type Suspect } from "./dead-endpoints.ts";
 
-/** A returned manager waits this long for its nodes. Until it knows their state, hidden endpoints stay hidden. */
+/** A new or returned leader waits this long for its nodes. Until it knows their state, each node decides by itself. */
 const KEEP_MS = 20_000;
 
 /**
@@ -108,6 +108,7 @@ export class EndpointCorrections {
       this.#hiddenBefore = undefined;
       this.#dead.markDirty();
     });
+    const hadMesh = this.#mesh !== undefined;
     this.#mesh = mesh;
     this.#assignedEndpoints = undefined;
     const nodeIDs = new Set(mesh.nodes.map(({ nodeID }) => nodeID));
@@ -117,7 +118,8 @@ export class EndpointCorrections {
     if (this.#isConnected && !this.#hasMesh) {
       const isHiding = this.#dead.silent().length > 0;
       this.#hasMesh = true;
-      if (isHiding) this.#keep();
+      // The gossip may declare the last leader's node dead only after this session has begun.
+      if (hadMesh || isHiding) this.#keep();
     }
     this.decide();
     this.#dead.markDirty();

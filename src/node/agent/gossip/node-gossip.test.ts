@@ -262,6 +262,20 @@ test("with a manager, only it decides which nodes are dead; a manager that retur
   assert.deepEqual([...nodes.of("n2").overrides().keys()], ["t3"]);
 });
 
+test("a node that has found a new leader before the gossip's verdict hides the dead node's endpoints too", async () => {
+  await using nodes = new Nodes();
+  nodes.of("n3").setOwn(announcedEndpoints({ gone: ["t3"] })); // all know all
+  await nodes.hiding(["n1", "n2"], ["t3"]);
+  nodes.of("n3").setOwn([]);
+  await nodes.hiding(["n1", "n2"], []);
+  nodes.managersAway();
+  nodes.of("n2").setConnected(true);
+  nodes.of("n2").setMesh(mesh());
+  nodes.answering.delete("10.255.0.13");
+  await nodes.of("n3").stop();
+  await nodes.hiding(["n1", "n2"], ["t3"]);
+});
+
 test("a manager on a dead node is not waited for", async () => {
   await using nodes = new Nodes();
   for (const nodeID of ["n1", "n2"]) nodes.of(nodeID).setManagers(["n3"]);
