@@ -53,6 +53,8 @@ export class Replica {
   #round = 0;
   /** Present while this member asks for votes. */
   #votes: Set<number> | undefined;
+  /** An heir skips the pre-vote and begins the next term at once. So the old leader's messages do not end its candidacy. */
+  #isHeir = false;
   /** The time since the leader's last message, or since the leader's last check of the quorum. */
   #quietMs = 0;
   #patienceMs = 0;
@@ -157,12 +159,14 @@ export class Replica {
     this.#leader = leader;
     this.#leading = undefined;
     this.#votes = undefined;
+    this.#isHeir = false;
     this.#quietMs = 0;
     this.#patienceMs = this.#init.electionMs * (1 + this.#process.random.next());
   }
 
   #onAppend({ from, term, entry, commit }: Extract<Received, { kind: "append" }>): void {
     if (term < this.term) return this.#send(from, { kind: "stored", term: this.term, index: 0 });
+    if (this.#isHeir && term === this.term) return;
     this.#data.term = term;
     if (from.id !== this.#leader?.id) this.#follow(from);
     this.#quietMs = 0;
@@ -220,6 +224,7 @@ export class Replica {
     this.#follow(undefined);
     this.#round += 1;
     this.#votes = new Set();
+    this.#isHeir = isHeir;
     const request = { kind: "ask vote", round: this.#round, entry: this.#last.id, isHeir } as const;
     for (const voter of this.#voters) if (voter.id !== id) this.#send(voter, request);
     this.#onVote(id);
