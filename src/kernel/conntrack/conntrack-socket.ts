@@ -21,7 +21,6 @@ import { inNetworkNamespace, type Within } from "../system/netns.ts";
 import type { TransportProtocol } from "../system/sockets.ts";
 import { AF_INET6, MSG_DONTWAIT } from "../system/sockets.ts";
 import { allTo, type Conntrack, type Forget } from "./conntrack.ts";
-import { IPS_DST_NAT } from "./ctnetlink.ts";
 import {
   AF_UNSPEC,
   candidatesMessage,
@@ -223,8 +222,7 @@ class ConntrackSocket implements Conntrack {
     for await (const part of this.#parts(list, decode)) {
       for (const { listed, open: flows } of part.filter(({ listed }) => isForgotten(listed))) {
         left.push(listed);
-        // If another node forwarded the flow, that node wakes its client.
-        if ((listed.status & IPS_DST_NAT) !== 0 && open.length < WAKE_MAX) open.push(...flows);
+        if (open.length < WAKE_MAX) open.push(...flows);
       }
     }
     this.#abort(open);

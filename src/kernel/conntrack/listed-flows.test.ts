@@ -137,3 +137,14 @@ test("what is cut short says nothing", () => {
     assert.deepEqual(listPartOf(whole.subarray(0, length), SEQUENCE, openFlowOf("tcp")).flows, []);
   }
 });
+
+test("flows that another node has forwarded are left out, although a kernel before 5.15 lists them", () => {
+  const request: Ends = ["192.168.99.200", 40_000, "10.255.0.9", 53];
+  const reply: Ends = ["10.255.0.9", 53, "192.168.99.200", 40_000];
+  const answer = Buffer.concat([
+    flow(request, reply, undefined, SEQUENCE, IPS_ASSURED),
+    flow(request, reply, ESTABLISHED, SEQUENCE, IPS_ASSURED),
+  ]);
+  for (const protocol of ["tcp", "udp"] as const)
+    assert.deepEqual(listPartOf(answer, SEQUENCE, openFlowOf(protocol)).flows, [], protocol);
+});

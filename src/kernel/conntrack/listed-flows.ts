@@ -30,6 +30,7 @@ import {
   IP_DESTINATION,
   IP_SOURCE,
   IPS_ASSURED,
+  IPS_DST_NAT,
   PROTOCOL_NUMBERS,
 } from "./ctnetlink.ts";
 
@@ -115,13 +116,17 @@ export function flowCountIn(answer: Buffer, sequence: number): number | undefine
   return undefined;
 }
 
-/** Decodes flows of this protocol, without closed connections that conntrack still remembers. */
+/**
+ * Decodes the flows of this protocol that this node has forwarded, without closed connections that conntrack still
+ * remembers. Linux before 5.15 ignores a list's filter by status, and also lists flows that other nodes have forwarded.
+ */
 export function openFlowOf(protocol: TransportProtocol): DecodeFlow<Flow> {
   const wanted = PROTOCOL_NUMBERS[protocol];
   return (bytes, flow) => {
     const tuple = find(bytes, flow, CTA_TUPLE_ORIG);
     const protocol = find(bytes, find(bytes, tuple, CTA_TUPLE_PROTO), CTA_PROTO_NUM);
-    if (uintOf(bytes, protocol) !== wanted) return [];
+    const status = uintOf(bytes, find(bytes, flow, CTA_STATUS));
+    if (uintOf(bytes, protocol) !== wanted || (status & IPS_DST_NAT) === 0) return [];
     const info = find(bytes, flow, CTA_PROTOINFO);
     const tcp = find(bytes, info, CTA_PROTOINFO_TCP);
     if (isClosedByTarget(bytes, tcp)) return [];
@@ -129,7 +134,7 @@ export function openFlowOf(protocol: TransportProtocol): DecodeFlow<Flow> {
     if (state !== undefined) {
       const found = {
         state: uintOf(bytes, state),
-        status: uintOf(bytes, find(bytes, flow, CTA_STATUS)),
+        status,
         leftS: uintOf(bytes, find(bytes, flow, CTA_TIMEOUT)),
       };
       // Version 0.2.0 leaves open connections in SYN_RECV.
