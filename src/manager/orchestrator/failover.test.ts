@@ -359,3 +359,20 @@ test("a drain of a node without its daemon ends", async () => {
   await cluster.changeNode("n1", { availability: "drain" });
   await assertMovesAfter(cluster, 80_000);
 });
+
+test("a constraint that excludes the returned node moves its task, with one replacement", async () => {
+  await using cluster = await database();
+  await cluster.changeNode("n1", { state: "down" });
+  await cluster.changeNode("n1", { state: "ready" });
+  const made = new Set<string>();
+  cluster.store.subscribe(() => {
+    for (const { id } of tasksOf(cluster)) made.add(id);
+    // An endless replacement would never let the cluster settle.
+    if (made.size === 10) void cluster.store.update((tx) => tx.delete("service", "db"));
+  });
+  const placement = { constraints: ["node.id!=n1"] };
+  await change(cluster, ({ taskTemplate }) => ({ taskTemplate: { ...taskTemplate, placement } }));
+  await cluster.advance(WAIT_MS);
+  assert.equal(made.size, 2);
+  assert.equal(cluster.spread("db"), "n2:1");
+});

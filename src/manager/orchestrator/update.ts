@@ -7,6 +7,7 @@
 import { defined } from "../../base/data/defined.ts";
 import type { InParts } from "../../base/in-parts.ts";
 import { millisecondsOf } from "../../base/text/duration.ts";
+import { meetsExpressions } from "../../shared/cluster/constraints.ts";
 import {
   isTaskStateAtLeast,
   isTerminal,
@@ -266,12 +267,7 @@ function replaceSlots(
   const awaited = slots.length === 0 ? {} : portsToAwait(context, tasks);
   const added = slots.map(({ slotOrNode, wanted }) => {
     const isUnschedulable = replacesUnschedulable(context, tasks, wanted);
-    // An update must not separate a task from the data for which it has just waited.
-    const returned = wanted.find(
-      (task) =>
-        !isOutOfReach(task, context.nodes) &&
-        (task.orchestration?.wasAway === true || !isRunning(task)),
-    );
+    const returned = wanted.find((task) => keepsHome(context, task));
     const replacement = newTask(context, slotOrNode, {
       // With stop-first it starts after its predecessor has stopped.
       desiredState: startFirst ? "running" : "ready",
@@ -284,6 +280,14 @@ function replaceSlots(
     return atHomeOf(returned, replacement);
   });
   return [...withDesiredState(tasks, old, "shutdown"), ...added];
+}
+
+/** An update must not separate a task from the data for which it has just waited, unless a constraint requires that. */
+function keepsHome({ nodes, service }: ServiceContext, task: Task): boolean {
+  const node = nodes.get(task.nodeID ?? "");
+  if (node === undefined || isOutOfReach(task, nodes)) return false;
+  if (task.orchestration?.wasAway !== true && isRunning(task)) return false;
+  return meetsExpressions(service.spec.taskTemplate.placement?.constraints, node);
 }
 
 /**
