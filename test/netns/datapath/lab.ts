@@ -29,7 +29,7 @@ export const CLIENT = `${LAN}.200`;
 const GATEWAY = "169.254.1.1";
 const GATEWAY6 = "fe80::1";
 const PREFIX = "dpt";
-const LEFT_BEHIND = new RegExp(`^${PREFIX}(\\d+)-\\w+`, "gm");
+const LEFT_BEHIND = new RegExp(`^${PREFIX}(\\d+)-[\\w-]+`, "gm");
 const NAMES = ["h1", "h2", "h3"] as const;
 /**
  * Tests choose their clients' own ports from 40000 to 45999, which the kernel gives to no other socket. Reserved ports
