@@ -23,6 +23,7 @@ import type {
   InitRequest,
   JoinRequest,
   LeaderRequest,
+  LocalAddress,
   LocalNodeStatus,
   ManagerBackend,
   NetworkPeer,
@@ -102,7 +103,6 @@ export class WeftNode implements NodeBackend, Startable {
       return {
         state: "locked",
         nodeID,
-        nodeAddr: running.address,
         controlAvailable: false,
         error: new SwarmLockedError().message,
         remoteManagers: [],
@@ -111,14 +111,20 @@ export class WeftNode implements NodeBackend, Startable {
     return {
       state: error !== "" ? "error" : running === undefined ? outside : "active",
       nodeID,
-      nodeAddr: running?.address ?? "",
       controlAvailable: running?.manager !== undefined,
-      error: error || [running?.manager?.problem, running?.addressProblem].join(" ").trim(),
+      error: error || (running?.manager?.problem ?? ""),
       warnings: running?.manager?.warnings ?? [],
       outdated: running?.manager?.outdated,
       diskProblem: running?.manager?.diskProblem,
       remoteManagers: running?.remoteManagers ?? [],
     };
+  }
+
+  address(): LocalAddress {
+    const running = this.#running;
+    const nodeAddr = running?.address ?? "";
+    const isActive = this.status().state === "active";
+    return { nodeAddr, problem: isActive ? (running?.addressProblem ?? "") : "" };
   }
 
   /** Why managers refuse this node, and the fix. Empty while its certificate is valid. */

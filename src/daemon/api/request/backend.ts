@@ -49,7 +49,6 @@ export type Prerequisite = "nothing" | "role" | "store" | "leader";
 export interface LocalNodeStatus {
   readonly state: LocalNodeState;
   readonly nodeID: string;
-  readonly nodeAddr: string;
   readonly controlAvailable: boolean;
   readonly error: string;
   readonly warnings?: readonly ManagerWarning[];
@@ -57,6 +56,13 @@ export interface LocalNodeStatus {
   /** The warning about a manager's nearly full disk, with the fix. Empty or absent if it has room. */
   readonly diskProblem?: string | undefined;
   readonly remoteManagers: readonly { readonly nodeID: string; readonly addr: string }[];
+}
+
+export interface LocalAddress {
+  /** Empty outside a cluster. */
+  readonly nodeAddr: string;
+  /** The cause and the fix if a change of addresses keeps an active node from working. Otherwise empty. */
+  readonly problem: string;
 }
 
 export interface InitRequest {
@@ -156,6 +162,8 @@ export interface NodeBackend {
   /** The managers' election timeout. Absent for the default. */
   readonly electionMs?: number | undefined;
   status(): LocalNodeStatus;
+  /** Lists the host's interfaces, which is slow beside many containers. So it is no part of `status`. */
+  address(): LocalAddress;
   /** Sends the whole cluster as a compressed archive. */
   backup(request: BackupRequest): Promise<void>;
   /** Resolves when this manager's store is as new as the cluster, or most managers are away. */

@@ -23,11 +23,11 @@ const outsider: NodeBackend = {
   status: () => ({
     state: "inactive",
     nodeID: "",
-    nodeAddr: "",
     controlAvailable: false,
     error: "",
     remoteManagers: [],
   }),
+  address: () => ({ nodeAddr: "", problem: "" }),
   manager: () => undefined,
   networks: () => [],
   peersIn: () => [],

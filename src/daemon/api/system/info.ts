@@ -6,7 +6,7 @@ import type { Snapshot } from "../../../manager/store/store.ts";
 import { warningText } from "../../../shared/cluster/manager-warning.ts";
 import { decodeInfo } from "../../../shared/docker/engine-objects.ts";
 import { jsonOf } from "../engine/engine.ts";
-import type { LocalNodeStatus } from "../request/backend.ts";
+import type { NodeBackend } from "../request/backend.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
 import { encodeCluster } from "../wire/cluster.ts";
 
@@ -34,7 +34,7 @@ export async function getInfo(call: ApiCall): Promise<Answer> {
   if (answer.status !== 200 || typeof answer.body !== "object") return answer;
   // The role may have begun to change while the Engine answered.
   await backend.settled();
-  const swarm = encodeSwarm(backend.status(), backend.manager()?.store.view());
+  const swarm = encodeSwarm(backend);
   // As in Docker, the section's warnings follow the Engine's. The CLI prints only that list.
   const warnings = [...decodeInfo(answer.body).Warnings, ...(swarm.Warnings ?? [])];
   const merged = warnings.length === 0 ? {} : { Warnings: warnings };
@@ -63,19 +63,21 @@ async function askEngine({ context, url, signal }: ApiCall, isMember: boolean) {
 
 /** The Swarm section alone, which does not need the Engine. The doctor shows each warning's fix on its own line. */
 export async function getMembership({ context: { backend } }: ApiCall): Promise<Answer> {
-  const status = backend.status();
-  const warnings = (status.warnings ?? []).map(({ problem, fix }) => ({
+  const warnings = (backend.status().warnings ?? []).map(({ problem, fix }) => ({
     Problem: problem,
     Fix: fix,
   }));
-  const swarm = encodeSwarm(status, backend.manager()?.store.view());
+  const swarm = encodeSwarm(backend);
   return {
     status: 200,
     body: warnings.length === 0 ? swarm : { ...swarm, ManagerWarnings: warnings },
   };
 }
 
-function encodeSwarm(status: LocalNodeStatus, snapshot: Snapshot | undefined) {
+function encodeSwarm(backend: NodeBackend) {
+  const status = backend.status();
+  const { nodeAddr, problem } = backend.address();
+  const snapshot = backend.manager()?.store.view();
   const managers = status.remoteManagers.map(({ nodeID, addr }) => ({
     NodeID: nodeID,
     Addr: addr,
@@ -86,10 +88,10 @@ function encodeSwarm(status: LocalNodeStatus, snapshot: Snapshot | undefined) {
   ];
   return {
     NodeID: status.nodeID,
-    NodeAddr: status.nodeAddr,
+    NodeAddr: nodeAddr,
     LocalNodeState: status.state,
     ControlAvailable: status.controlAvailable,
-    Error: status.error,
+    Error: `${status.error} ${problem}`.trim(),
     RemoteManagers: managers.length === 0 ? null : managers,
     ...(snapshot === undefined ? {} : encodeManagersView(snapshot)),
     ...(warnings.length === 0 ? {} : { Warnings: warnings }),

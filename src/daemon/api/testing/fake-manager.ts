@@ -25,6 +25,7 @@ import type {
 } from "../../../shared/protocol/assignment.ts";
 import type {
   LeaderRequest,
+  LocalAddress,
   LocalNodeStatus,
   ManagerBackend,
   NetworkPeer,
@@ -36,7 +37,6 @@ export const NODE_ID = "n1n1n1n1n1n1n1n1n1n1n1n1n";
 const OUTSIDE: LocalNodeStatus = {
   state: "inactive",
   nodeID: "",
-  nodeAddr: "",
   controlAvailable: false,
   error: "",
   remoteManagers: [],
@@ -45,7 +45,6 @@ const OUTSIDE: LocalNodeStatus = {
 const MANAGER: LocalNodeStatus = {
   state: "active",
   nodeID: NODE_ID,
-  nodeAddr: "192.168.99.100",
   controlAvailable: true,
   error: "",
   remoteManagers: [{ nodeID: NODE_ID, addr: "192.168.99.100:2377" }],
@@ -118,6 +117,10 @@ export class FakeBackend implements NodeBackend {
 
   status(): LocalNodeStatus {
     return { outside: OUTSIDE, worker: WORKER, manager: MANAGER }[this.part];
+  }
+
+  address(): LocalAddress {
+    return { nodeAddr: this.part === "outside" ? "" : "192.168.99.100", problem: "" };
   }
 
   manager(): ManagerBackend | undefined {

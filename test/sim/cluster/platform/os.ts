@@ -11,7 +11,9 @@ export function hostname(): string {
 }
 
 export function networkInterfaces(): Record<string, NetworkInterfaceInfo[]> {
-  const { address } = currentProcess().host;
+  const { host } = currentProcess();
+  host.interfaceListings += 1;
+  const { address } = host;
   const link = { family: "IPv4", mac: "00:00:00:00:00:00", netmask: "255.255.255.0" } as const;
   return {
     lo: [{ ...link, address: "127.0.0.1", cidr: "127.0.0.1/24", internal: true }],

@@ -50,3 +50,21 @@ for (const managers of [1, 3]) {
     },
   );
 }
+
+scenario(
+  "lists of the cluster's objects cost no listing of the host's interfaces",
+  { nodes: 1, managers: 1 },
+  async ({ cluster, converge }) => {
+    const [node] = cluster.nodes as [SimNode];
+    await converge();
+    const before = node.host.interfaceListings;
+    for (let round = 0; round < 10; round++) {
+      for (const path of ["/services", "/tasks", "/nodes"]) await cluster.ask(node, "GET", path);
+    }
+    // The daemon's own timers may list them meanwhile.
+    const listings = node.host.interfaceListings - before;
+    assert.ok(listings < 5, `${listings} listings for 30 requests`);
+    const swarm = await cluster.ask(node, "GET", "/weft/node");
+    assert.partialDeepStrictEqual(swarm, { NodeAddr: node.host.address, Error: "" });
+  },
+);

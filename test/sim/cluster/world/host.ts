@@ -15,6 +15,8 @@ export class Host {
   readonly processes = new Set<SimProcess>();
   /** The error of this host's time of day. */
   wallClockOffsetMs = 0;
+  /** How often its programs have listed the interfaces. A real listing is slow on a host with many containers. */
+  interfaceListings = 0;
   /** The host to which the kernel's routes bring a packet for an address that is no host's own. */
   route: (address: string) => Host | undefined = () => undefined;
   #isUp = true;
