@@ -100,7 +100,8 @@ install_packages() {
 known_package() {
   local name
   for name in ${1//|/ }; do
-    if apt-cache show "$name" >/dev/null 2>&1; then break; fi
+    # Each question to apt takes a second, and the last name needs none.
+    if [ "$name" = "${1##*|}" ] || apt-cache show "$name" >/dev/null 2>&1; then break; fi
   done
   echo "$name"
 }
