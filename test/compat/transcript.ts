@@ -20,6 +20,8 @@ const STEP_MS = 120_000;
  * more than fifty requests for that state.
  */
 const AGAIN_MS = 2_000;
+/** The pause between two requests for that state. */
+const PROGRESS_MS = 100;
 const GOT_SOMEWHERE =
   /"State":"(?:running|failed|\w*complete\w*)"|"(?:Running|Completed)Tasks":\d+/g;
 
@@ -71,7 +73,7 @@ async function play({ docker, socket, ip }: Typed, step: Step): Promise<Answer> 
     const typedAt = performance.now();
     const isWorthwhile = async () =>
       performance.now() - typedAt > AGAIN_MS || (await progressOf(socket)) !== before;
-    await until(isWorthwhile, { what: "the cluster to get on" });
+    await until(isWorthwhile, { what: "the cluster to get on", intervalMs: PROGRESS_MS });
     return undefined;
   };
   const result = await until(look, { what: command, timeoutMs: STEP_MS }).catch((error) => {
