@@ -9,6 +9,7 @@ import { run } from "node:test";
 import { spec } from "node:test/reporters";
 import { systemClock, within } from "../src/base/clock.ts";
 import { messageOf } from "../src/base/errors.ts";
+import { nodeFlags } from "./support/node-flags.ts";
 import { killRunOf } from "./support/overdue.ts";
 import {
   add,
@@ -66,17 +67,15 @@ const AT_A_TIME: Readonly<Record<PoolName, number>> = {
 };
 
 const scratch = scratchInMemory();
-/** How the processes of a pool start. A larger young generation saves garbage collections, and takes memory. */
-const STARTED_WITH: Readonly<Record<PoolName, { flags: string[]; env: NodeJS.ProcessEnv }>> = {
-  processes: {
-    flags: ["--max-semi-space-size=64"],
-    env: scratch === undefined ? {} : { TMPDIR: scratch },
-  },
-  hosts: { flags: [], env: {} },
+const ENVIRONMENTS: Readonly<Record<PoolName, NodeJS.ProcessEnv>> = {
+  processes: scratch === undefined ? {} : { TMPDIR: scratch },
+  hosts: {},
 };
 
 /** A cache of compiled code for the hundreds of processes that load the same files. */
-process.env["NODE_COMPILE_CACHE"] ??= join(process.cwd(), ".weft-lab", "compiled");
+const COMPILED = join(process.cwd(), ".weft-lab", "compiled");
+process.env["NODE_COMPILE_CACHE"] ??= COMPILED;
+const flags = nodeFlags(COMPILED);
 
 /** The Engine, its CLI and runc are Go programs. With more memory they need a sixth less CPU time. */
 process.env["GOGC"] ??= "400";
@@ -90,6 +89,8 @@ const LONGEST_FIRST = [
   "test/e2e/managers.test.ts",
   "test/e2e/extended/networks.test.ts",
   "test/e2e/extended/services.test.ts",
+  "test/sim/cluster/seeds.test.ts",
+  "test/sim/cluster/units/units.test.ts",
 ];
 /** The directory for the generated files that import a module's tests. */
 const MODULE_FILES = ".weft-lab/modules";
@@ -244,12 +245,11 @@ async function runFile(pool: Pool, file: string): Promise<void> {
   const { byFile, suiteOf, timeoutMs } = pool;
   // A file that ends without a result has failed.
   byFile.set(file, { ...NOTHING, tests: 1, failed: 1 });
-  const { flags, env } = STARTED_WITH[pool.name];
   const events = run({
     files: [file],
     timeout: timeoutMs,
     execArgv: [...flags, "--import", LEFT_OPEN],
-    env: { ...process.env, ...env },
+    env: { ...process.env, ...ENVIRONMENTS[pool.name] },
   });
   const failedTests: string[] = [];
   events.on("test:fail", ({ name, details: { error } }) => {

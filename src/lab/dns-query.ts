@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { REPOSITORY } from "./directories.ts";
 import type { DnsAnswer, DnsQuestion } from "./dns-worker.ts";
 import { LabError } from "./errors.ts";
+import { NODE } from "./node-command.ts";
 import type { Place } from "./place.ts";
 
 export type { DnsAnswer } from "./dns-worker.ts";
@@ -35,7 +36,7 @@ export async function dnsQuery(from: Place, init: DnsQueryInit): Promise<DnsAnsw
     timeoutMs: init.timeoutMs ?? TIMEOUT_MS,
     times: init.times ?? 1,
   };
-  const argv = [process.execPath, "--disable-warning=ExperimentalWarning", WORKER];
+  const argv = [...NODE, WORKER];
   const timeoutMs = question.timeoutMs * question.times + START_MS_MAX;
   const result = await from.exec([...argv, JSON.stringify(question)], { timeoutMs });
   if (result.code !== 0)

@@ -7,6 +7,7 @@ import { REPOSITORY } from "./directories.ts";
 import { LabError } from "./errors.ts";
 import type { Incident, LoadCounts, LoadPlan } from "./load-plan.ts";
 import { NewLines } from "./new-lines.ts";
+import { NODE } from "./node-command.ts";
 import type { Place } from "./place.ts";
 import type { Service } from "./process.ts";
 import { until } from "./until.ts";
@@ -47,7 +48,7 @@ export async function startLoad(from: Place, init: LoadInit): Promise<Load> {
     streamMs,
     ...(nameserver === undefined ? {} : { nameserver }),
   };
-  const argv = [process.execPath, "--disable-warning=ExperimentalWarning", WORKER];
+  const argv = [...NODE, WORKER];
   const worker = await from.spawn([...argv, JSON.stringify(plan)]);
   const load = new Load(worker);
   await until(() => !worker.running || load.progress().sent > 0, {

@@ -8,6 +8,7 @@ import { REPOSITORY } from "./directories.ts";
 import { type ImageName, imageArchive } from "./images.ts";
 import type { Lan } from "./lan.ts";
 import { ROUTER_IPV4 } from "./lan.ts";
+import { NODE } from "./node-command.ts";
 import { runOk, Service } from "./process.ts";
 import type { RegistryPlan } from "./registry-worker.ts";
 import { until } from "./until.ts";
@@ -47,7 +48,7 @@ export class Registry {
     const authorization =
       username === undefined ? undefined : `Basic ${btoa(`${username}:${password}`)}`;
     const plan: RegistryPlan = { port: PORT, directories, authorization };
-    const node = [process.execPath, "--disable-warning=ExperimentalWarning", WORKER];
+    const node = [...NODE, WORKER];
     const logFile = join(runDir, "registry.log");
     const argv = lan.enter([...node, JSON.stringify(plan)]);
     const registry = new Registry(await Service.start(argv, { logFile }));

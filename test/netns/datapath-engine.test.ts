@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { describe, it } from "node:test";
 import type { Host } from "../../src/lab/host.ts";
 import { Lab } from "../../src/lab/lab.ts";
+import { NODE } from "../../src/lab/node-command.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
 import type { MeshView } from "../../src/node/datapath/desired/mesh-view.ts";
 import { viewToJSON } from "./datapath/view-json.ts";
@@ -44,7 +45,7 @@ async function assertPlaced(host: Host): Promise<void> {
 /** Runs these calls in a daemon of their own on the host. */
 async function tell(host: Host, ...calls: readonly unknown[]): Promise<void> {
   const stdin = calls.map((call) => `${JSON.stringify(call)}\n`).join("");
-  const printed = await host.execOk([process.execPath, DAEMON, MEMO], { stdin });
+  const printed = await host.execOk([...NODE, DAEMON, MEMO], { stdin });
   assert.doesNotMatch(printed, /"error"/);
 }
 

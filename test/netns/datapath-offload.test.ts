@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
+import { NODE } from "../../src/lab/node-command.ts";
 import { until } from "../../src/lab/until.ts";
 import { isLinuxSince } from "../support/kernel-release.ts";
 import { CLIENT, type Host, inNamespace, Lab, lan6, type Place, whyNot } from "./datapath/lab.ts";
@@ -518,12 +519,7 @@ async function dropNothing(host: Host): Promise<void> {
 }
 
 async function atLinks(host: Host, ...what: string[]): Promise<string> {
-  return await host.run(
-    process.execPath,
-    "--disable-warning=ExperimentalWarning",
-    AT_LINKS,
-    ...what,
-  );
+  return await host.run(...NODE, AT_LINKS, ...what);
 }
 
 async function flowsOf(host: Host, ...filter: string[]): Promise<string> {

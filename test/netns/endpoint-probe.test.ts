@@ -7,6 +7,7 @@ import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { promisify } from "node:util";
+import { NODE } from "../../src/lab/node-command.ts";
 import { inNamespace, Lab, whyNot } from "./datapath/lab.ts";
 import { Mesh } from "./datapath/mesh.ts";
 
@@ -35,7 +36,7 @@ describe("a probe of an endpoint", { skip: whyNot() }, () => {
     const code = `import { tcpEndpointProbe } from ${JSON.stringify(PROBE)};
       console.log(await tcpEndpointProbe.answers(${JSON.stringify(address)}));`;
     const args = ["--input-type=module", "-e", code];
-    const command = ["netns", "exec", lab.host("h1").namespace, process.execPath, ...args];
+    const command = ["netns", "exec", lab.host("h1").namespace, ...NODE, ...args];
     const { stdout } = await promisify(execFile)("ip", command);
     return stdout.trim() === "true";
   }

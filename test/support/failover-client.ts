@@ -4,6 +4,7 @@
  */
 import { get } from "node:http";
 import { setTimeout } from "node:timers/promises";
+import { NODE } from "../../src/lab/node-command.ts";
 import type { Place } from "../../src/lab/place.ts";
 import { until } from "../../src/lab/until.ts";
 
@@ -21,7 +22,7 @@ export interface Failover {
 
 /** Resolves after the first answer. `urls` are one for each host. */
 export async function startFailover(place: Place, urls: readonly string[]): Promise<Failover> {
-  const worker = await place.spawn([process.execPath, import.meta.filename, ...urls]);
+  const worker = await place.spawn([...NODE, import.meta.filename, ...urls]);
   const counts = () => {
     const last = worker.output().trimEnd().split("\n").at(-1) ?? "";
     if (!last.startsWith("{")) return { answered: 0, longestGapMs: 0 };

@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { parseAnswer } from "../../src/lab/images.ts";
+import { NODE } from "../../src/lab/node-command.ts";
 import type { Place } from "../../src/lab/place.ts";
 import type { Service } from "../../src/lab/process.ts";
 import { answersPing, unixHttp } from "../../src/lab/unix-http.ts";
@@ -60,7 +61,7 @@ async function proberOf(place: Place): Promise<Prober> {
 
 async function startProber(place: Place): Promise<Prober> {
   const socket = `/run/prober-${++probersStarted}.sock`;
-  const program = await place.spawn([process.execPath, PROGRAM, socket], { name: "prober" });
+  const program = await place.spawn([...NODE, PROGRAM, socket], { name: "prober" });
   const socketPath = place.path(socket);
   await until(async () => !program.running || (await answersPing(socketPath)), {
     what: `the prober of ${place.name} to answer`,

@@ -2,9 +2,11 @@
  * A client that sends requests to every host in turn, each on a new connection. It records the task that answered, and
  * the client's address as the task saw it. The requests come from a separate program in the client's namespaces.
  */
+
 import { join } from "node:path";
 import { REPOSITORY } from "../directories.ts";
 import type { Machine } from "../machine.ts";
+import { NODE } from "../node-command.ts";
 import type { Service } from "../process.ts";
 
 const PROGRAM = join(REPOSITORY, "src/lab/demo/requests-program.ts");
@@ -44,8 +46,7 @@ export class Requests {
     targets: readonly string[],
     intervalMs: number,
   ): Promise<Requests> {
-    const node = [process.execPath, "--disable-warning=ExperimentalWarning"];
-    const argv = [...node, PROGRAM, String(intervalMs), ...targets];
+    const argv = [...NODE, PROGRAM, String(intervalMs), ...targets];
     return new Requests(await client.spawn(argv, { name: `requests-${Date.now()}` }));
   }
 

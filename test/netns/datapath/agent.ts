@@ -4,6 +4,7 @@
  */
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
+import { flushCompileCache } from "node:module";
 import { connect, createServer, type Socket } from "node:net";
 import { createInterface } from "node:readline";
 import type { Turn } from "../fast-path/conversations.ts";
@@ -92,6 +93,9 @@ const echoing = new WeakSet<Socket>();
 const serving = new Set<Socket>();
 let served = 0;
 let load: ReturnType<typeof startLoad> | undefined;
+
+// Node.js writes its cache of compiled code at the exit, and tests kill this process.
+flushCompileCache();
 
 for await (const line of createInterface({ input: process.stdin })) {
   const { id, ...request } = JSON.parse(line) as AgentCall & { id: number };

@@ -12,6 +12,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import type { ReasonCount } from "../../../src/base/metrics/meters.ts";
 import { runTool } from "../../../src/kernel/system/run.ts";
+import { NODE } from "../../../src/lab/node-command.ts";
 import type { AppliedReport } from "../../../src/node/datapath/datapath.ts";
 import type { MeshView } from "../../../src/node/datapath/desired/mesh-view.ts";
 import type { Drift } from "../../../src/node/datapath/plan/drifts.ts";
@@ -56,7 +57,7 @@ class LineProcess {
   readonly #waiting: ((line: string | undefined) => void)[] = [];
   constructor(namespace: string, script: string, args: readonly string[]) {
     const path = join(import.meta.dirname, script);
-    const command = ["netns", "exec", namespace, process.execPath, path, ...args];
+    const command = ["netns", "exec", namespace, ...NODE, path, ...args];
     this.child = spawn("ip", command, { stdio: ["pipe", "pipe", "inherit"] });
     if (this.child.stdout === null) throw new Error("no stdout");
     const lines = createInterface({ input: this.child.stdout });

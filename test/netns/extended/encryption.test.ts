@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, describe, it } from "node:test";
 import { runTool, type ToolResult } from "../../../src/kernel/system/run.ts";
+import { NODE } from "../../../src/lab/node-command.ts";
 import { until } from "../../../src/lab/until.ts";
 import { KEY_NAMESPACE } from "../../../src/node/datapath/desired/encrypted-underlay.ts";
 import type { AppliedKeys } from "../../../src/node/datapath/encryption/encrypted-tunnels.ts";
@@ -47,7 +48,7 @@ class Host {
       "ip",
       [
         ...["netns", "exec", NAMES[index - 1] ?? "", "unshare", "--mount"],
-        ...["sh", "-c", own, "sh", process.execPath, ...args],
+        ...["sh", "-c", own, "sh", ...NODE, ...args],
       ],
       { stdio: ["pipe", "pipe", "inherit"] },
     );

@@ -4,6 +4,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { killChild } from "../../../src/base/process/kill-child.ts";
+import { NODE } from "../../../src/lab/node-command.ts";
 import { until } from "../../../src/lab/until.ts";
 import { KEPT_CLIENT, KEPT_SERVER, KeptClients } from "../../support/kept/kept-clients.ts";
 import { CLIENT, type Host, inNamespace, Lab } from "../datapath/lab.ts";
@@ -89,15 +90,6 @@ async function serve(
 
 /** The kernel ends the program when the test is killed. */
 function runIn(namespace: string, args: readonly string[]): ChildProcess {
-  const command = [
-    "netns",
-    "exec",
-    namespace,
-    "setpriv",
-    "--pdeathsig",
-    "KILL",
-    process.execPath,
-    ...args,
-  ];
+  const command = ["netns", "exec", namespace, "setpriv", "--pdeathsig", "KILL", ...NODE, ...args];
   return spawn("ip", command, { stdio: ["ignore", "inherit", "inherit"] });
 }

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
+import { NODE } from "../../../src/lab/node-command.ts";
 
 // The product has to load after the platform.
 const { runSeed, simulate } = await import("./run.ts");
@@ -32,8 +33,9 @@ for (const run of RUNS) {
 test("two runs of a seed have the same history, also in separate processes", async () => {
   // This process has run other seeds before, and the other process has not.
   const { world } = await pass({ seed: 3, size: { nodes: 3, managers: 3 } });
-  const main = [`${import.meta.dirname}/main.ts`, "--seed", "3", "--size", "3/3"];
-  const { stdout } = await promisify(execFile)(process.execPath, main, { maxBuffer: 2 ** 30 });
+  const [node = "", ...flags] = NODE;
+  const main = [...flags, `${import.meta.dirname}/main.ts`, "--seed", "3", "--size", "3/3"];
+  const { stdout } = await promisify(execFile)(node, main, { maxBuffer: 2 ** 30 });
   assert.equal(
     stdout.split("\n").at(-2),
     `history ${world.history.digest} of ${world.events} events`,

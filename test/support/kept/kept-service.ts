@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
 import type { Host } from "../../../src/lab/host.ts";
+import { NODE } from "../../../src/lab/node-command.ts";
 import type { Service } from "../../../src/lab/process.ts";
 import { until } from "../../../src/lab/until.ts";
 import type { Swarm } from "../swarm.ts";
@@ -30,7 +31,7 @@ export async function createKeptService(swarm: Swarm, floating: readonly string[
 
 export async function startClients(swarm: Swarm): Promise<KeptClients> {
   const socket = "/run/kept-clients.sock";
-  await swarm.client().spawn([process.execPath, KEPT_CLIENT, socket]);
+  await swarm.client().spawn([...NODE, KEPT_CLIENT, socket]);
   return await KeptClients.at(swarm.client().path(socket));
 }
 
