@@ -45,7 +45,9 @@ export class Cluster {
   readonly counts = new Map<string, number>();
   /** Called before any program gets its stop signal from a daemon. */
   onStop: (program: Program) => void = () => {};
-  /** Called when a user sends a request that changes something. */
+  /** The number of users' requests that change something. */
+  changesSent = 0;
+  /** Called when a user sends such a request. */
   onChange: (() => void) | undefined;
 
   constructor(world: World) {
@@ -108,7 +110,10 @@ export class Cluster {
 
   /** Sends a request to the API's socket on that host. Rejects with CommandError if no answer comes. */
   async api<T>(node: SimNode, method: string, path: string, body?: unknown): Promise<Answer<T>> {
-    if (method !== "GET") this.onChange?.();
+    if (method !== "GET") {
+      this.changesSent += 1;
+      this.onChange?.();
+    }
     const docker = node.host.spawn("docker", () => {});
     const late = this.world.at(ANSWER_MS_MAX, () => docker.kill());
     try {

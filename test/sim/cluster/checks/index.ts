@@ -7,6 +7,7 @@ import { certificates } from "./certificates.ts";
 import type { Check } from "./check.ts";
 import { connections } from "./connections.ts";
 import { convergence } from "./convergence.ts";
+import { endlessWrites } from "./endless-writes.ts";
 import { floatingHolders } from "./floating.ts";
 import { moves } from "./moves.ts";
 import { singleWriter } from "./single-writer.ts";
@@ -25,4 +26,5 @@ export const CHECKS: readonly ((cluster: Cluster) => Check)[] = [
   certificates,
   ...MANAGER_CHECKS,
   convergence,
+  endlessWrites,
 ];

@@ -1,0 +1,41 @@
+/**
+ * The managers write only while they have work. A control loop that undoes its own writes may break no other promise,
+ * but it fills disks and keeps all nodes busy.
+ */
+import type { Cluster } from "../cluster.ts";
+import { newestRevision } from "../managers/writers.ts";
+import { type Check, Violation } from "./check.ts";
+
+const WINDOW_MS = 10_000;
+/** More writes than these within one window fail the run. Users' requests do not count. Sound runs stay below a third of it. */
+const WRITES_MAX = { base: 500, perNodeOrTask: 40 };
+/** A cluster has converged only after this time without a write. */
+const REST_MS = 1_000;
+
+export function endlessWrites(cluster: Cluster): Check {
+  const { world } = cluster;
+  const last = { revision: 0, at: 0 };
+  const window = { at: 0, writes: 0, size: 0 };
+  const look = () => {
+    const revision = newestRevision(cluster);
+    if (revision !== last.revision) Object.assign(last, { revision, at: world.now });
+    return revision - cluster.changesSent;
+  };
+  return {
+    name: "no control loop writes without end",
+    always() {
+      const total = look();
+      // An endless loop may create tasks, so the size counts programs.
+      window.size = Math.max(window.size, cluster.nodes.length + cluster.programs.length);
+      const writes = total - window.writes;
+      if (writes > WRITES_MAX.base + WRITES_MAX.perNodeOrTask * window.size)
+        throw new Violation(`the managers write ${writes} times within ${WINDOW_MS / 1_000} s`);
+      if (world.now - window.at >= WINDOW_MS)
+        Object.assign(window, { at: world.now, writes: total, size: 0 });
+    },
+    settled() {
+      look();
+      return world.now - last.at < REST_MS ? "the managers keep writing" : undefined;
+    },
+  };
+}
