@@ -10,7 +10,7 @@ async function failureWithLoop(pauseMs: number): Promise<string> {
     await converge();
     const { leader, world } = cluster;
     const store = leader?.weft?.manager()?.store;
-    leader?.daemon?.post(0, async () => {
+    const loop = async () => {
       for (let count = 0; ; count++) {
         await store?.update((tx) => {
           for (const node of tx.list("node"))
@@ -18,7 +18,8 @@ async function failureWithLoop(pauseMs: number): Promise<string> {
         });
         await world.sleep(pauseMs);
       }
-    });
+    };
+    leader?.daemon?.post(0, () => void loop());
     await world.sleep(1_000);
     await converge();
   });
