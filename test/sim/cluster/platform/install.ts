@@ -11,6 +11,7 @@ import * as grpc from "@grpc/grpc-js";
 import { cryptoProvider } from "@peculiar/x509";
 import { runningProcess } from "../world/process.ts";
 import { installGlobals } from "./globals.ts";
+import { noteInstalled } from "./installed.ts";
 
 const SOURCES = new URL("../../../../src/", import.meta.url).href;
 const SCHEME = "simulated:";
@@ -98,6 +99,7 @@ registerHooks({
     if (!url.startsWith(SOURCES)) return next(url, context);
     if (url.endsWith("/koffi.ts")) return made(KOFFI_SOURCE);
     if (url.endsWith("/open-issuer.ts")) return made(ISSUER_SOURCE);
+    noteInstalled();
     const loaded = next(url, context);
     const source = Buffer.from(loaded.source as Uint8Array).toString();
     return { ...loaded, source: withStaticImports(source) };

@@ -6,6 +6,7 @@ import type { Timer } from "../../../../src/base/clock.ts";
 import type { Random } from "../../../../src/base/random.ts";
 import { seededRandom } from "../../../../src/base/testing/seeded-random.ts";
 import { EventHeap } from "../../gossip/event-heap.ts";
+import { requireInstalled } from "../platform/installed.ts";
 import { fork } from "./chance.ts";
 import { History } from "./history.ts";
 import { Host } from "./host.ts";
@@ -36,6 +37,7 @@ export class World {
   #end: { readonly error: unknown } | { readonly value: unknown } | undefined;
 
   constructor(seed: number) {
+    requireInstalled();
     this.random = seededRandom(seed);
     this.network = new Network(this, fork(this.random));
   }
