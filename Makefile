@@ -55,7 +55,8 @@ check: deps ## what needs no root: format, lint, types, unit tests
 	@node --run check
 
 sim: deps ## whole clusters under random faults in virtual time, for MINUTES=10; SEED=17 replays one
-	@node test/sim/cluster/main.ts $(if $(SEED),--seed $(SEED)) $(if $(SIZE),--size $(SIZE)) $(if $(KEEP_ROLES),--keep-roles) $(if $(MINUTES),--minutes $(MINUTES))
+	@node test/sim/cluster/main.ts $(if $(SEED),--seed=$(SEED)) $(if $(SIZE),--size=$(SIZE)) \
+	  $(if $(filter-out 0 no false,$(KEEP_ROLES)),--keep-roles) $(if $(MINUTES),--minutes=$(MINUTES))
 
 sim-gossip: deps ## the gossip alone on a simulated network, thousands of seeds; SEED=17 replays one
 	@SIM_FACTOR=$${SIM_FACTOR:-10} node test/run.ts test/sim/*.test.ts
