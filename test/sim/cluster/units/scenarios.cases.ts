@@ -3,8 +3,9 @@ import assert from "node:assert/strict";
 import { killHost } from "../checks/limits.ts";
 import type { SimNode } from "../node.ts";
 import { setAvailability } from "../operations/nodes.ts";
+import { update } from "../operations/operation.ts";
 import { create } from "../operations/services.ts";
-import { KINDS, webSpec } from "../operations/specs.ts";
+import { KINDS, type ServiceSpec, webSpec } from "../operations/specs.ts";
 import { scenario } from "../scenario.ts";
 
 const THREE = { nodes: 3, managers: 1 };
@@ -66,5 +67,28 @@ scenario(
     assert.ok(listings < 5, `${listings} listings for 30 requests`);
     const swarm = await cluster.ask(node, "GET", "/weft/node");
     assert.partialDeepStrictEqual(swarm, { NodeAddr: node.host.address, Error: "" });
+  },
+);
+
+scenario(
+  "a database moves when a new constraint excludes its node, which has just returned",
+  THREE,
+  async ({ cluster, random, converge }) => {
+    const [first, ...others] = cluster.nodes as [SimNode, ...SimNode[]];
+    await setAvailability(cluster, random, first, "drain");
+    await create(cluster, random, { Name: "db1", ...KINDS.db(random) });
+    await converge();
+    const home = others.find(({ engine }) => engine.programs.size > 0) as SimNode;
+    home.host.pause();
+    await cluster.world.sleep(20_000);
+    home.host.resume();
+    await cluster.world.sleep(5_000);
+    const Placement = { Constraints: [`node.hostname!=${home.name}`] };
+    await update<ServiceSpec>(cluster, random, "/services/db1", (spec) => ({
+      ...spec,
+      TaskTemplate: { ...spec.TaskTemplate, Placement },
+    }));
+    await converge();
+    assert.equal(home.engine.programs.size, 0);
   },
 );
