@@ -73,9 +73,7 @@ const ENVIRONMENTS: Readonly<Record<PoolName, NodeJS.ProcessEnv>> = {
 };
 
 /** A cache of compiled code for the hundreds of processes that load the same files. */
-const COMPILED = join(process.cwd(), ".weft-lab", "compiled");
-process.env["NODE_COMPILE_CACHE"] ??= COMPILED;
-const flags = nodeFlags(COMPILED);
+process.env["NODE_COMPILE_CACHE"] ??= join(process.cwd(), ".weft-lab", "compiled");
 
 /** The Engine, its CLI and runc are Go programs. With more memory they need a sixth less CPU time. */
 process.env["GOGC"] ??= "400";
@@ -124,6 +122,12 @@ const busyShare = measureProcessors();
 const print = (text: string): void => void process.stdout.write(text);
 const processes = poolOf("processes");
 const hosts = poolOf("hosts");
+const stray = askedFiles.find((file) => !processes.suiteOf.has(file) && !hosts.suiteOf.has(file));
+if (stray !== undefined) {
+  process.stderr.write(`${stray} is no test file of a suite. Name files that end in .test.ts.\n`);
+  process.exit(2);
+}
+const flags = nodeFlags();
 for (const { name, results, files } of [processes, hosts]) {
   const title = results.map(({ suite }) => suite).join(", ");
   if (files.length > 0) print(`── ${title}: ${files.length} files, ${AT_A_TIME[name]} at a time\n`);
