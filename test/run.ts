@@ -87,7 +87,7 @@ const LONGEST_FIRST = [
   "test/e2e/managers.test.ts",
   "test/e2e/extended/networks.test.ts",
   "test/e2e/extended/services.test.ts",
-  // The first files of processes get little CPU time beside those above, so the most expensive one follows later.
+  // The pool "processes" gets little CPU time beside the files above. Its costliest file would then near its time limit.
   ".weft-lab/modules/dispatcher.test.ts",
   ".weft-lab/modules/agent.test.ts",
   "test/sim/cluster/seeds.test.ts",

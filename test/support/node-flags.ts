@@ -7,7 +7,7 @@ import { join } from "node:path";
 /** A larger young generation saves garbage collections, and takes memory. */
 const HEAP = "--max-semi-space-size=64";
 
-/** Writes a snapshot of a started Node.js if this build has none, as conda-forge's. It is removed when the process ends. */
+/** conda-forge's Node.js has no startup snapshot. For such a build, this function writes a temporary one. */
 export function nodeFlags(): readonly string[] {
   const build: Readonly<Record<string, unknown>> = process.config.variables;
   if (build["node_use_node_snapshot"] !== false) return [HEAP];

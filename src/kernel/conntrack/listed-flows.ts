@@ -176,11 +176,11 @@ function isClosedByTarget(bytes: Buffer, tcp: Span | undefined): boolean {
 /** IP_CT_TCP_FLAG_… of linux/netfilter/nf_conntrack_tcp.h. */
 const CLOSE_INIT = 0x04;
 const DATA_UNACKNOWLEDGED = 0x10;
-/** Of enum tcp_conntrack. */
+/** A value of the kernel's enum tcp_conntrack. */
 const SYN_RECV = 2;
 /** ESTABLISHED, FIN_WAIT, CLOSE_WAIT and LAST_ACK. */
 const OPEN_STATES = new Set([3, 4, 5, 6]);
-/** Of enum sctp_conntrack. */
+/** A value of the kernel's enum sctp_conntrack. */
 const SCTP_CONNTRACK_ESTABLISHED = 4;
 
 export function endpointsOf(

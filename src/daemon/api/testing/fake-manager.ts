@@ -173,7 +173,7 @@ export class FakeBackend implements NodeBackend {
     return this.part === "outside" ? [] : this.store.view().list("network");
   }
 
-  /** Of a worker. */
+  /** A worker's peers in a network. */
   peers: readonly NetworkPeer[] = [];
 
   peersIn(): readonly NetworkPeer[] {

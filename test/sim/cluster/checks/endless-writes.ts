@@ -7,7 +7,7 @@ import { newestRevision } from "../managers/writers.ts";
 import { type Check, Violation } from "./check.ts";
 
 const WINDOW_MS = 10_000;
-/** More writes than these within one window fail the run. Users' requests do not count. Sound runs stay below a third of it. */
+/** A run fails with more writes than these in one window, without users' requests. Passing runs need less than a third. */
 const WRITES_MAX = { base: 500, perNodeOrTask: 40 };
 /** A cluster has converged only after this time without a write. */
 const REST_MS = 1_000;
@@ -16,6 +16,7 @@ export function endlessWrites(cluster: Cluster): Check {
   const { world } = cluster;
   const last = { revision: 0, at: 0 };
   const window = { at: 0, writes: 0, size: 0 };
+  /** Notes the time of the last write. Returns the number of the managers' own writes so far. */
   const look = () => {
     const revision = newestRevision(cluster);
     if (revision !== last.revision) Object.assign(last, { revision, at: world.now });
@@ -25,7 +26,7 @@ export function endlessWrites(cluster: Cluster): Check {
     name: "no control loop writes without end",
     always() {
       const total = look();
-      // An endless loop may create tasks, so the size counts programs.
+      // Only running tasks count, because an endless loop may create tasks and so raise its own limit.
       window.size = Math.max(window.size, cluster.nodes.length + cluster.programs.length);
       const writes = total - window.writes;
       if (writes > WRITES_MAX.base + WRITES_MAX.perNodeOrTask * window.size)

@@ -2,7 +2,7 @@
 
 let isInstalled = false;
 
-/** install.ts has loaded a file of the product. */
+/** install.ts calls this when it loads a file of the product. */
 export function noteInstalled(): void {
   isInstalled = true;
 }
