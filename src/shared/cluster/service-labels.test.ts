@@ -35,6 +35,7 @@ describe("a service's labels for Weft", () => {
     ["weft.drain.time", "30s", /unknown label weft\.drain\.time: .* are weft\.drain\.timeout/],
     ["weft.failover.after", "30", /"30" is not a duration: expected .* or never/],
     ["weft.failover.after", "Never", /Did you mean 'never'/],
+    ["weft.volumes", "true", /"true" is none of stay, leave$/],
     ["weft.drain.idle", "yes", /"yes" is none of http, answered, none$/],
     ["weft.publish.alow", "10.0.0.0/8", /unknown label weft\.publish\.alow/],
     ["weft.publish.allow", "eth0", /"eth0" is neither/],

@@ -43,6 +43,14 @@ export const IDLE_RULES: readonly IdleRule[] = ["http", "answered", "none"];
 /** How long a task's node must be away before the task is replaced elsewhere: a duration, or "never". */
 export const FAILOVER_LABEL = "weft.failover.after";
 
+/**
+ * What a task does when the node with its local volumes cannot take it.
+ * - `leave`: it starts on another node without its data, as without the label.
+ * - `stay`: it stays pending until that node takes it or is removed.
+ */
+export const VOLUMES_LABEL = "weft.volumes";
+const VOLUME_RULES = ["stay", "leave"];
+
 /** Keeps a service from starting: see `Hold`. `weft import` makes services so, until they are to start. */
 export const HOLD_LABEL = "weft.hold";
 
@@ -96,6 +104,13 @@ export const SERVICE_LABELS: readonly ServiceLabel[] = [
     example: "5m",
     help: "how long a task's node must be away before the task is replaced on another node",
     default: "30s for tasks with a writable mount, else 0",
+  },
+  {
+    name: VOLUMES_LABEL,
+    value: VOLUME_RULES.join("|"),
+    example: "stay",
+    help: "if the node with a task's local volumes cannot take it: stay waits for that node, leave starts the task elsewhere without its data",
+    default: "leave",
   },
   {
     name: CANARY_LABEL,
@@ -267,6 +282,8 @@ function valueProblem(key: string, value: string): string | undefined {
       return undefined;
     case HOLD_LABEL:
       return noneOf(HOLDS);
+    case VOLUMES_LABEL:
+      return noneOf(VOLUME_RULES);
     case REBALANCE_LABEL:
       return noneOf(REBALANCE_RULES);
     case DOCKER_SOCKET_LABEL:
