@@ -1,6 +1,6 @@
 # `make demo` and `make test` do their own set-up; everything else is in docs/HACKING.md.
 .DEFAULT_GOAL := help
-.PHONY: lint types help setup service deps build deb rpm tarball demo test hosts release-check check sim sim-gossip lab bench kernel soak chaos migration clean
+.PHONY: lint types help setup service deps build deb rpm tarball demo test test-slow hosts release-check check sim sim-gossip lab bench kernel soak chaos migration clean
 
 # The Node.js that the project pins, and its tools; a shell that became root by su lacks the system's.
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH):/usr/sbin:/sbin
@@ -38,17 +38,20 @@ tarball: deps ## dist/weft-VERSION-ARCH.tar.gz, for other systems with systemd
 demo: setup ## three hosts form a cluster, publish a service, and every host answers (root)
 	@bin/weft demo
 
-test: ## what CI runs: format, lint, types, unit tests, kernel tests, real hosts (root)
-	@scripts/setup.sh $(if $(filter slow,$(SUITES)),release,test)
+test: ## all but the slow tests: format, lint, types, unit tests, kernel tests, real hosts (root)
+	@scripts/setup.sh $(if $(filter slow,$(SUITES)),slow,test)
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync lint types
 	@node test/run.ts $(SUITES)
+
+test-slow: ## the slow tests, which CI runs after `make test` (root)
+	@scripts/setup.sh slow
+	@node test/run.ts slow
 
 lint types:
 	@node --run $@
 
-release-check: setup ## slow tests of rare things; the packages on Debian 12 and 13 with systemd, and npm's ways (root)
+release-check: ## what CI does not run: the packages on Debian 12 and 13 with systemd, and npm's ways (root)
 	@scripts/setup.sh release
-	@node test/run.ts slow
 	@node --test --test-concurrency=1 'test/release/*.test.ts'
 
 check: deps ## what needs no root: format, lint, types, unit tests

@@ -2,6 +2,7 @@
 # Prepares a developer's machine for Weft's demo and tests. It can run again at any time.
 #   setup.sh          Debian packages, npm packages, build, kernel check
 #   setup.sh test     the same, and the packages that only tests need
+#   setup.sh slow     the same, and those of the slow tests
 #   setup.sh release  the same, and those of the release check
 #   setup.sh bench    the same, and the benchmark's programs
 #   setup.sh deps     npm packages only (needs no root)
@@ -33,8 +34,8 @@ grep -qs "^VERSION_CODENAME=bookworm$" /etc/os-release ||
 # The committed eBPF programs come from Debian 12's compiler, which Debian 13 does not have.
 ! grep -qs "^VERSION_CODENAME=bookworm$" /etc/os-release ||
   test="$test clang-14:clang-14 llvm-strip-14:llvm-14 /usr/include/bpf/bpf_helpers.h:libbpf-dev"
-release="keepalived:keepalived chromium:chromium rpmbuild:rpm promtool:promtool|prometheus
-  h2load:nghttp2-client serf:serf"
+slow="keepalived:keepalived chromium:chromium promtool:promtool|prometheus h2load:nghttp2-client serf:serf npm:npm"
+release="rpmbuild:rpm"
 bench="keepalived:keepalived wrk:wrk iperf3:iperf3 dnsperf:dnsperf caddy:caddy h2load:nghttp2-client $stream
   /usr/lib/python3/dist-packages/requests/__init__.py:python3-requests /usr/share/nodejs/ws/package.json:node-ws"
 
@@ -42,10 +43,11 @@ main() {
   case "${1:-}" in
     "") need_root; install_packages "$required $(npm_package)" ;;
     test) need_root; install_packages "$required $test $(npm_package)"; install_docker_cli ;;
-    release) need_root; install_packages "$required $test $release $(npm_package)"; install_docker_cli; install_compose ;;
+    slow) need_root; install_packages "$required $test $slow"; install_docker_cli; install_compose ;;
+    release) need_root; install_packages "$required $test $slow $release"; install_docker_cli; install_compose ;;
     bench) need_root; install_packages "$required $bench $(npm_package)"; install_proxies ;;
     deps) install_modules; install_node; return ;;
-    *) fail "unknown argument $1; it takes none, 'test', 'release', 'bench' or 'deps'" ;;
+    *) fail "unknown argument $1; it takes none, 'test', 'slow', 'release', 'bench' or 'deps'" ;;
   esac
   install_etcd
   install_modules

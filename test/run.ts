@@ -52,14 +52,14 @@ const SUITES: Readonly<Record<string, Suite>> = {
   /** Functions that some users need, and their surroundings. */
   extended: { pattern: "test/*/extended/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
   compat: { pattern: "test/compat/**/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
-  /** Slow tests of rare things. `make release-check` runs them. */
-  slow: { pattern: "test/*/slow/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
+  /** Tests that take minutes. `make test-slow` runs them. */
+  slow: { pattern: "test/*/slow/*.test.ts", pool: "hosts", timeoutMs: 1_200_000 },
 };
 const DEFAULT_SUITES = Object.keys(SUITES).filter((suite) => suite !== "slow");
 
 /**
  * Files at a time. Tests with hosts often wait, so there are more of them than processors. When one pool is finished,
- * the other one gets its share. The summary shows how busy the processors were.
+ * the other one gets its share. Tests with hosts that run alone get no further share. The summary shows how busy the processors were.
  */
 const AT_A_TIME: Readonly<Record<PoolName, number>> = {
   processes: Math.max(1, availableParallelism() - 1),
@@ -141,7 +141,7 @@ await Promise.all([
     await runAll(hosts, ofHosts);
     await runAll(processes, ofProcesses);
   }),
-  ...lanes(AT_A_TIME.processes, async () => {
+  ...lanes(ofProcesses.length === 0 ? 0 : AT_A_TIME.processes, async () => {
     await runAll(processes, ofProcesses);
     await runAll(hosts, ofHosts);
   }),

@@ -14,13 +14,13 @@ export function newestCliUnavailable(): string | undefined {
   return "Docker's newest CLI is missing: 'make test' installs it where micromamba is installed";
 }
 
-/** Docker Compose, which `scripts/setup.sh release` installs. */
+/** Docker Compose, which `scripts/setup.sh slow` installs. */
 export const COMPOSE = join(REPOSITORY, ".weft-lab/docker-compose/bin/docker-compose");
 
 /** The reason to skip a test of Compose. Undefined if it is installed. */
 export function composeUnavailable(): string | undefined {
   if (existsSync(COMPOSE)) return newestCliUnavailable();
-  return "Docker Compose is missing: 'scripts/setup.sh release' installs it where micromamba is installed";
+  return "Docker Compose is missing: 'scripts/setup.sh slow' installs it where micromamba is installed";
 }
 
 const newer = releasesAskedFor().length > 0 ? [] : [NEWEST_CLI, "/usr/local/bin/docker"];
