@@ -6,4 +6,4 @@ import { marksOf } from "./lab-traces.ts";
 const lab = await Lab.create({ hosts: 1, clients: 1, images: ["busybox"] });
 await lab.host(1).engineOk(["run", "-d", "busybox", "sleep", "1000"]);
 process.stdout.write(`${JSON.stringify(marksOf(lab))}\n`);
-await pause(60_000);
+await pause(600_000);

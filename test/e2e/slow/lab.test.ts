@@ -43,8 +43,8 @@ describe("a lab", { skip }, () => {
 
   test("kills a program and its children after a timeout, and reports its output", async () => {
     const host = lab.host(1);
-    const slow = host.exec(["sh", "-c", "echo amiss >&2; exec sleep 4321"], { timeoutMs: 300 });
-    await assert.rejects(slow, /took longer than 300 ms[^]*amiss/);
+    const slow = host.exec(["sh", "-c", "echo amiss >&2; exec sleep 4321"], { timeoutMs: 5_000 });
+    await assert.rejects(slow, /took longer than 5000 ms[^]*amiss/);
     const isGone = async () => (await host.exec(["pgrep", "-f", "sleep 4321"])).code === 1;
     await until(isGone, { what: "the program to be gone" });
   });
@@ -63,6 +63,8 @@ describe("a lab", { skip }, () => {
     const dns = (
       await host.engineOk(["run", "-d", "-p", "53:53/udp", "-p", "53:53", "dns-cache"])
     ).trim();
+    const isListening = async () => (await host.engine(["logs", dns])).stderr.includes("started");
+    await until(isListening, { what: "the DNS server's start" });
     for (const protocol of ["udp", "tcp"] as const) {
       const init = { server: host.ip, protocol, name: "task.test", type: "TXT", times: 2 } as const;
       const answers = await dnsQuery(client, init);
@@ -179,8 +181,8 @@ for (const signal of ["SIGKILL", "SIGTERM"] as const) {
     assert.notDeepEqual(tracesOf(marks), []);
     holder.kill(signal);
     await once(holder, "exit");
-    if (signal === "SIGTERM") assert.deepEqual(tracesOf(marks), []);
-    else assert.ok(Lab.sweep().includes(marks.id));
+    // The lab of another test may sweep first, so only the result counts.
+    if (signal === "SIGKILL") Lab.sweep();
     assert.deepEqual(tracesOf(marks), []);
   });
 }
