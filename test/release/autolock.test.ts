@@ -1,4 +1,4 @@
-/** Three managers of the previous release have secrets in plain text in spite of autolock, and are upgraded. */
+/** Three managers of 0.2.0 have secrets in plain text in spite of autolock, and are upgraded. */
 import assert from "node:assert/strict";
 import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,24 +10,24 @@ import { Lab } from "../../src/lab/lab.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
 import { until } from "../../src/lab/until.ts";
 import { findEtcd } from "../../src/manager/etcd/etcd-program.ts";
-import { EarlierVersion, PREVIOUS_RELEASE } from "../support/earlier-version.ts";
+import { EarlierVersion, SECOND_RELEASE } from "../support/earlier-version.ts";
 import { allReachable } from "../support/manager-status.ts";
 import { configsAt, Writer } from "../support/writers.ts";
 
 const skip =
-  (await labUnavailable()) ?? (await EarlierVersion.unavailable(PREVIOUS_RELEASE)) ?? false;
+  (await labUnavailable()) ?? (await EarlierVersion.unavailable(SECOND_RELEASE)) ?? false;
 const SECRET = "the-password-of-the-database";
 const DATA_DIR = "/var/lib/weft";
 const WRITE_PAUSE_MS = 100;
 
 test("an upgrade removes readable secrets, also if it is interrupted", { skip }, async (t) => {
-  await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
+  await using earlier = await EarlierVersion.extract(SECOND_RELEASE);
   await using lab = await Lab.create({ hosts: 3, clients: 0, images: [] });
   const [n1, n2, n3] = [lab.host(1), lab.host(2), lab.host(3)];
-  // The previous release copies the store in plain text if etcd takes a second to start.
-  const slowEtcd = join(previous.program, "../etcd");
+  // Version 0.2.0 copies the store in plain text if etcd takes a second to start.
+  const slowEtcd = join(earlier.program, "../etcd");
   writeFileSync(slowEtcd, `#!/bin/sh\nsleep 2\nexec ${findEtcd()} "$@"\n`, { mode: 0o755 });
-  const options = { program: previous.program, flags: ["--etcd", slowEtcd] };
+  const options = { program: earlier.program, flags: ["--etcd", slowEtcd] };
   await Promise.all(lab.hosts.map((host) => host.startDaemon(options)));
   await n1.dockerOk(["swarm", "init", "--advertise-addr", n1.ip]);
   await n1.dockerOk(["secret", "create", "password", "-"], { stdin: SECRET });
@@ -44,7 +44,7 @@ test("an upgrade removes readable secrets, also if it is interrupted", { skip },
     await host.startDaemon();
     await host.dockerOk(["swarm", "unlock"], { stdin: key });
   };
-  // The others have the previous release while this manager cleans its files, and is killed.
+  // The others have 0.2.0 while this manager cleans its files, and is killed.
   const writer = new Writer(n3, "meanwhile", WRITE_PAUSE_MS);
   t.after(() => writer.stop());
   await n2.stopDaemon();

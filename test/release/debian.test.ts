@@ -130,7 +130,7 @@ function tests(release: Release): void {
     await change(n2, present);
     for (const host of hosts) await host.shows(PROXY_SOCKETS, /LISTEN/);
     for (const host of hosts) await change(host, earlier);
-    for (const host of hosts) assert.equal(await host.sh(PROXY_SOCKETS), "");
+    for (const host of hosts) assert.match(await host.sh(PROXY_SOCKETS), /LISTEN/);
     // An earlier version may not know where the Engine's socket is.
     assert.equal((await n1.run(["readlink", "/run/docker.sock"])).stdout, "");
     for (const host of hosts) await change(host, present);
@@ -202,8 +202,6 @@ async function install(host: BootedHost, file: string): Promise<void> {
   );
   await host.copy("/etc/resolv.conf", "/etc/resolv.conf");
   await host.shOnline(`cd /root; apt-get update; ${apt}`);
-  // The return to the earlier release has no network.
-  await host.shOnline(`apt-get install --download-only ${EARLIER.needs}`);
   await host.sh(["cp /root/resolv.conf /etc/", ...others].join("\n"));
   for (const name of ["nginx", "busybox", "dns-cache"] as const)
     await host.sh("docker load", { stdin: readFileSync(await imageArchive(name)) });

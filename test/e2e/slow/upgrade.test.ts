@@ -1,7 +1,11 @@
 /** A running cluster goes from the previous release to this version and back, one node after the other. */
 import assert from "node:assert/strict";
+import { appendFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
-import { DEBIAN_CLI } from "../../../src/lab/docker-clis.ts";
+import { REPOSITORY } from "../../../src/lab/directories.ts";
+import type { Host } from "../../../src/lab/host.ts";
+import { untilAnswered } from "../../../src/lab/http-get.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
@@ -11,57 +15,99 @@ import {
   PREVIOUS_RELEASE,
 } from "../../support/earlier-version.ts";
 import { unharmed } from "../../support/load.ts";
-import { Swarm } from "../../support/swarm.ts";
+import { type RunningTask, Swarm } from "../../support/swarm.ts";
 
 const skip =
   (await labUnavailable()) ?? (await EarlierVersion.unavailable(PREVIOUS_RELEASE)) ?? false;
 const PORT = 8080;
+const PRESENT = join(REPOSITORY, "bin/weft");
+/** Each task adds its name to a file in its volume. */
+const KEEPS_NAMES = ["busybox", "sh", "-c", "hostname >>/data/names; exec sleep 100000"];
 
-test("a cluster is upgraded and downgraded without a lost request or object", {
+test("a cluster is upgraded and downgraded without a lost request, object or file", {
   skip,
 }, async () => {
   await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
-  await using swarm = new Swarm(await Lab.create({ hosts: 2, clients: 1, images: ["nginx"] }));
+  const images = ["nginx", "busybox"] as const;
+  await using swarm = new Swarm(await Lab.create({ hosts: 2, clients: 1, images }));
   const { program } = previous;
   await Promise.all(swarm.hosts.map((host) => host.startDaemon({ program })));
   await swarm.form();
-  await createOneOfEach(swarm, PORT);
-  // This version reserves such a port at single addresses, and the previous one at all.
-  const limit = `weft.publish.address=127.0.0.1,${swarm.hosts.map(({ ip }) => ip).join()}`;
-  // The previous release refuses the updates of Docker's CLI 29.
-  const update = ["service", "update", "--detach", "--label-add", limit, "web"];
-  await swarm.manager.dockerOk(update, { cli: DEBIAN_CLI });
-  await swarm.answering(PORT);
-  const present = new URL("../../../bin/weft", import.meta.url).pathname;
-  const scale = async (replicas: number) => {
-    await swarm.docker("service", "scale", "--detach", `later=${replicas}`);
-    await swarm.converged("later");
+  const urls = await createServices(swarm);
+  const lasting = async () => {
+    const tasks = [await swarm.running("web"), await swarm.running("shop")].flat();
+    return tasks.map(({ id }) => id).sort();
   };
+  const tasks = await lasting();
+  const writers = (await swarm.running("db")).map(nameOf);
   // The manager is replaced first, so it works with an older worker, and later with a newer one.
   const moveTo = async (next: string, { backupFor }: { readonly backupFor: string }) => {
     for (const host of swarm.hosts) {
       await host.replaceDaemon(next);
       await swarm.allReady();
-      await scale(host === swarm.manager ? 2 : 1);
+      await swarm.docker("service", "scale", "-d", `later=${host === swarm.manager ? 2 : 1}`);
+      await swarm.converged("later");
+      await replaceWriter(swarm, writers);
     }
-    assert.deepEqual(await namesOf(swarm), ["backend", "later", "password", "settings", "web"]);
+    const names = ["backend", "db", "later", "password", "settings", "shop", "web"];
+    assert.deepEqual(await namesOf(swarm), names);
+    for (const host of swarm.hosts) await reservesOwnAddress(host);
     await restoresBackup(swarm, { by: next, with: backupFor });
   };
-  await swarm.create("later", "--secret", "password", "--network", "backend", "nginx");
-  const urls = swarm.hosts.map(({ ip }) => `http://${ip}:${PORT}/`);
-  const tasks = (await swarm.running("web")).map(({ id }) => id).sort();
   await unharmed([swarm.client()], urls, async () => {
-    await moveTo(present, { backupFor: program });
-    for (const host of swarm.hosts) {
-      const isNarrow = async () =>
-        (await host.execOk(["ss", "-Hlnt", `sport = :${PORT}`])).includes(`${host.ip}:${PORT}`);
-      await until(isNarrow, { what: `${host.name} to reserve the port at its address` });
-    }
-    await moveTo(program, { backupFor: present });
+    await moveTo(PRESENT, { backupFor: program });
+    await moveTo(program, { backupFor: PRESENT });
   });
-  const after = (await swarm.running("web")).map(({ id }) => id).sort();
-  assert.deepEqual(after, tasks, "no task is replaced");
+  assert.deepEqual(await lasting(), tasks, "no task is replaced");
 });
+
+/** Resolves with the URLs of a published port and of a host name at each node, once all of them answer. */
+async function createServices(swarm: Swarm): Promise<readonly string[]> {
+  await createOneOfEach(swarm, PORT);
+  const limit = `weft.publish.address=127.0.0.1,${swarm.hosts.map(({ ip }) => ip).join()}`;
+  await swarm.docker("service", "update", "--detach", "--label-add", limit, "web");
+  const route = ["host=*.shop.test", "port=80", "tls=off"].map((end) => `-lweft.http.${end}`);
+  await swarm.create("shop", ...route, "--replicas", "2", "nginx");
+  const volume = ["--mount", "src=data,dst=/data", "--constraint", "node.role==worker"];
+  await swarm.create("db", ...volume, "--stop-signal", "SIGKILL", ...KEEPS_NAMES);
+  await swarm.create("later", "--secret", "password", "--network", "backend", "nginx");
+  await swarm.meshApplied();
+  const client = swarm.client();
+  const urls: string[] = [];
+  for (const { name, ip } of swarm.hosts) {
+    appendFileSync(client.path("/etc/hosts"), `${ip} ${name}.shop.test\n`);
+    urls.push(`http://${ip}:${PORT}/`, `http://${name}.shop.test/`);
+  }
+  for (const url of urls) await untilAnswered(client, url);
+  return urls;
+}
+
+/** Replaces the task of `db`, and checks that its volume has the names of all tasks so far. */
+async function replaceWriter(swarm: Swarm, writers: string[]): Promise<void> {
+  const before = (await swarm.running("db")).map(nameOf);
+  assert.deepEqual(before, writers.slice(-1), "the task is not replaced");
+  await swarm.docker("service", "update", "--detach", "--force", "db");
+  const successor = async () =>
+    (await swarm.running("db")).find((task) => !writers.includes(nameOf(task)));
+  const task = await until(successor, { what: "the next task of db" });
+  writers.push(nameOf(task));
+  const hasAll = async () => {
+    const names = await task.host.engineOk(["exec", task.containerID, "cat", "/data/names"]);
+    assert.deepEqual(names.trim().split("\n"), writers);
+    return true;
+  };
+  await until(hasAll, { what: "the volume to have all names" });
+}
+
+function nameOf({ containerID }: RunningTask): string {
+  return containerID.slice(0, 12);
+}
+
+async function reservesOwnAddress(host: Host): Promise<void> {
+  const isNarrow = async () =>
+    (await host.execOk(["ss", "-Hlnt", `sport = :${PORT}`])).includes(`${host.ip}:${PORT}`);
+  await until(isNarrow, { what: `${host.name} to reserve the port at its address` });
+}
 
 /** One version makes a backup, and another one restores it into a directory. */
 async function restoresBackup(
