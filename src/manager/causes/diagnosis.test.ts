@@ -227,6 +227,21 @@ it("failing health checks of a starting task count only after a warm-up", async 
   assert.deepEqual(problems, ["its health check times out or cannot start"]);
 });
 
+it("a long start period hides a failing health check for two minutes only", async () => {
+  const findings = { failedCheck: { exitCode: 1, output: "" } };
+  const containerSpec = { image: "web", healthcheck: { startPeriod: 3_600e9 } };
+  const service = web({ task: { containerSpec } });
+  const tasks = [
+    { state: "starting", spec: service.spec.taskTemplate, status: { findings } } as const,
+  ];
+  const conditionAfter = async (afterMs: number) =>
+    (await examine(service, tasks, { afterMs })).condition;
+  assert.deepEqual(
+    [await conditionAfter(119_000), await conditionAfter(121_000)],
+    ["starting", "warning"],
+  );
+});
+
 it("a health check whose program is missing is not taken for a slow start", async () => {
   const checks = [
     { exitCode: -1, output: 'OCI runtime exec failed: exec: "curl": executable file not found' },

@@ -15,6 +15,8 @@ const RECOVERY_MS_MIN = 30_000;
 
 /** Many programs fail their first health checks. That counts only after this time. */
 const WARM_UP_MS_MIN = 15_000;
+/** A start period may last for hours. After this time a failing check is reported nevertheless. */
+const WARM_UP_MS_MAX = 120_000;
 
 /** A slot whose last task has failed, or has not yet outlived the failures before it. */
 interface FailingSlot {
@@ -114,6 +116,7 @@ export function ailingCauses(
 /** Whether the task is starting, and has not had its warm-up time or the start period of its health check. */
 function isWarmingUp(task: Task, nowMs: number): boolean {
   const startPeriodMs = millisecondsOf(task.spec.containerSpec.healthcheck?.startPeriod ?? 0);
-  const isEarly = nowMs - dueMsOf(task) < Math.max(WARM_UP_MS_MIN, startPeriodMs);
+  const warmUpMs = Math.min(Math.max(WARM_UP_MS_MIN, startPeriodMs), WARM_UP_MS_MAX);
+  const isEarly = nowMs - dueMsOf(task) < warmUpMs;
   return task.status.state !== "running" && isEarly;
 }
