@@ -7,6 +7,7 @@ import type { Snapshot } from "../../manager/store/store.ts";
 import type { NodeState } from "../../shared/cluster/objects.ts";
 import { statusOfService } from "../api/services/service-view.ts";
 import { hostCertificateFamilies } from "./host-certificate-metrics.ts";
+import { scheduleFamilies } from "./schedule-metrics.ts";
 
 const NODE_STATES: readonly NodeState[] = ["ready", "unknown", "disconnected", "down"];
 
@@ -35,6 +36,7 @@ export async function clusterFamilies(
   }
   return [
     ...serviceFamilies(services),
+    ...scheduleFamilies(snapshot, nowMs),
     ...nodeFamilies(snapshot),
     ...hostCertificateFamilies(snapshot),
   ];

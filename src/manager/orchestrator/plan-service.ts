@@ -20,6 +20,7 @@ import { withVolumes } from "./lost-volumes.ts";
 import { replicatedRules, scaleStep } from "./replicated.ts";
 import { promoteStep, restartStep } from "./restart.ts";
 import { retireStep } from "./retire.ts";
+import { successStep } from "./run-success.ts";
 import { scheduleStep } from "./scheduled-runs.ts";
 import { Deadlines, type PlacementRules, type ServiceContext } from "./service-context.ts";
 import { filtered, isRunning, type Slot, slotKeyOf } from "./slots.ts";
@@ -141,7 +142,8 @@ function rulesOf(
 function* planJob(context: ServiceContext, before: readonly Task[]): InParts<ServicePlan> {
   const annotated = yield* annotateStep(context, before);
   const tasks = yield* jobStep(context, annotated);
-  return planOf(context, before, { tasks, service: scheduleStep(context, tasks) });
+  const service = successStep(context, before, scheduleStep(context, tasks));
+  return planOf(context, before, { tasks, service });
 }
 
 function planOf(

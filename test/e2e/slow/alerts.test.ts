@@ -67,6 +67,14 @@ const SITUATIONS: Readonly<Record<string, Situation>> = {
     },
     firing: ['WeftServiceFailing service="web",kind="no-listener"'],
   },
+  "scheduled jobs that wait, run, or have not succeeded for hours": {
+    series: {
+      'weft_job_overdue_seconds{service="weekly"}': 0,
+      'weft_job_overdue_seconds{service="running"}': "0+60x20",
+      'weft_job_overdue_seconds{service="backup"}': "7000+60x20",
+    },
+    firing: ['WeftJobOverdue service="backup"'],
+  },
   "a dead node": {
     series: { 'weft_node_ready{node="n2",node_id="b"}': "1x10 0x9", 'up{instance="n2"}': 0 },
     firing: ['WeftNodeDown node="n2",node_id="b"', 'WeftDaemonDown job="weft",instance="n2"'],

@@ -43,7 +43,7 @@ export function nextJobStatus(
   const known = keepsTimes ? jobStatus.schedule : undefined;
   const handledUntil = known?.handledUntil ?? now;
   if (!isRollback && spec.taskTemplate.forceUpdate > before.taskTemplate.forceUpdate) {
-    return { ...again, schedule: { handledUntil, run: "open", isForced: true } };
+    return { ...jobStatus, ...again, schedule: { handledUntil, run: "open", isForced: true } };
   }
   const { isForced: _isForced, ...kept } = known ?? { handledUntil, run: runOf(snapshot, service) };
   return { ...jobStatus, schedule: kept };

@@ -6,6 +6,7 @@ import { SimulatedCluster } from "../../../manager/orchestrator/testing/simulate
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Labels, ServiceMode, ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { makeNode, makeService } from "../../../shared/cluster/testing/factories.ts";
+import { scheduleFamilies } from "../../manager/schedule-metrics.ts";
 import { encodeService } from "./service-view.ts";
 import { createService, rollBackService, updateService } from "./service-writes.ts";
 import { validateServiceSpec } from "./spec.ts";
@@ -65,6 +66,16 @@ async function withJob(spec: ServiceSpec, { at = "2027-01-01T00:30Z", isEndless 
     },
     running: () => cluster.running(id),
     diagnosis: () => diagnoser(store.view(), clock.now())(service()),
+    /** The last success as "01T03:00", and the minutes that the job is overdue. */
+    success() {
+      const [atS = 0, overdueS = 0] = scheduleFamilies(store.view(), clock.now()).map(
+        ({ samples }) => samples[0]?.value,
+      );
+      return [
+        atS === 0 ? "never" : new Date(atS * 1_000).toISOString().slice(8, 16),
+        overdueS / 60,
+      ];
+    },
     shown: () => JSON.stringify(encodeService(service(), store.view()).UpdateStatus),
     [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose](),
   };
@@ -182,6 +193,67 @@ test("a global job waits for its time on a new node, and runs without an absent 
   for (const { id } of job.running()) await cluster.endTask(id, "complete");
   await job.halfHours(2);
   assert.deepEqual(job.starts.slice(5), ["01T03:00", "01T03:00"]);
+});
+
+/** A job that does not repeat a failed task. */
+function withoutRestarts(spec: ServiceSpec): ServiceSpec {
+  return { ...spec, taskTemplate: { ...spec.taskTemplate, restartPolicy: { condition: "none" } } };
+}
+
+test("a job is overdue from its first time without a success, longer than its history", async () => {
+  await using job = await withJob(withoutRestarts(specOf(HOURLY)));
+  job.cluster.fates.set("job", "failed");
+  assert.deepEqual(job.success(), ["never", 0]);
+  await job.halfHours(4);
+  assert.deepEqual(job.success(), ["never", 90]);
+  job.cluster.fates.set("job", "complete");
+  await job.force();
+  assert.deepEqual(job.success(), ["01T02:30", 0]);
+  job.cluster.fates.set("job", "failed");
+  await job.halfHours(14);
+  await job.cluster.restart();
+  await job.update(() => ({ labels: { "weft.schedule": "@daily" } }));
+  await job.force();
+  assert.deepEqual(job.success(), ["01T02:30", 390]);
+});
+
+test("other times make no job overdue, and a hold does", async () => {
+  await using job = await withJob(specOf(HOURLY));
+  await job.halfHours(2);
+  await job.update(() => ({ labels: { "weft.schedule": "15 * * * *" } }));
+  assert.deepEqual(job.success(), ["01T01:00", 0]);
+  await job.update(({ labels }) => ({ labels: { ...labels, "weft.hold": "true" } }));
+  await job.halfHours(2);
+  assert.deepEqual(job.success(), ["01T01:00", 15]);
+});
+
+for (const mode of [
+  { replicatedJob: { maxConcurrent: 2, totalCompletions: 2 } },
+  { globalJob: {} },
+]) {
+  test(`a run of a ${Object.keys(mode)[0]} succeeds only with all its tasks`, async () => {
+    await using job = await withJob(withoutRestarts(specOf(HOURLY, mode)), { isEndless: true });
+    const end = (state: "complete" | "failed") =>
+      job.cluster.endTask(job.running()[0]?.id ?? assert.fail("no task"), state);
+    await job.halfHours(1);
+    await end("complete");
+    await end("failed");
+    await job.halfHours(2);
+    await end("complete");
+    assert.deepEqual(job.success(), ["never", 60]);
+    await end("complete");
+    assert.deepEqual(job.success(), ["01T02:00", 0]);
+  });
+}
+
+test("a run that ends after the next one has begun is a success too", async () => {
+  const spec = specOf({ ...HOURLY, "weft.schedule.overlap": "allow" });
+  await using job = await withJob(spec, { isEndless: true });
+  await job.halfHours(1);
+  const [first] = job.running();
+  await job.halfHours(2);
+  await job.cluster.endTask(first?.id ?? "", "complete");
+  assert.deepEqual(job.success(), ["01T01:00", 0]);
 });
 
 test("a wrong schedule is refused with its cause", () => {

@@ -93,6 +93,16 @@ export interface JobStatus {
   readonly lastExecution: string;
   /** Present with `weft.schedule`. A change of the service then begins no iteration, unless it is forced. */
   readonly schedule?: ScheduleStatus;
+  readonly lastSuccess?: RunSuccess;
+  /** The schedule's first time that no successful run has followed. Absent until that time has come. */
+  readonly dueSince?: string;
+}
+
+/** A run of a job with a schedule in which all tasks have completed. */
+export interface RunSuccess {
+  readonly jobIteration: number;
+  /** The end of its last task. */
+  readonly at: string;
 }
 
 export interface ScheduleStatus {

@@ -16,6 +16,7 @@ import { join, LISTEN_ADDR, rotateRoot } from "../operations/nodes.ts";
 import { update } from "../operations/operation.ts";
 import { create, scale } from "../operations/services.ts";
 import { BROKEN_IMAGE, type ServiceSpec, webSpec } from "../operations/specs.ts";
+import { deployReport } from "../operations/timing.ts";
 import { createSocket } from "../platform/dgram.ts";
 import { fork } from "../world/chance.ts";
 import { currentProcess } from "../world/process.ts";
@@ -59,6 +60,7 @@ test("every metric moves, and docs/METRICS.md has each with its kind and labels"
       gossip,
       certificates,
       hostNames,
+      schedule,
       lostNode,
       severalManagers,
     ]) {
@@ -220,6 +222,14 @@ async function hostNames({ cluster, random, proofs, nodes: [n1] }: Stage) {
     'weft_host_certificate_expiry_timestamp_seconds{host="a.test"}': (notBeforeMs + DAY_MS) / 1_000,
   });
   await cluster.ask(n1, "DELETE", "/services/named");
+}
+
+async function schedule({ cluster, random, proofs, nodes: [n1] }: Stage) {
+  await proofs.after(() => deployReport(cluster, random), n1, {
+    'weft_job_overdue_seconds{service="report"}': "more",
+    'weft_job_last_success_timestamp_seconds{service="report"}': "more",
+  });
+  await cluster.ask(n1, "DELETE", "/services/report");
 }
 
 async function lostNode({ proofs, nodes: [n1, , n3] }: Stage) {
