@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Service } from "../../../shared/cluster/objects.ts";
+import { isTerminal, type Service, type TaskState } from "../../../shared/cluster/objects.ts";
 import { makeTask } from "../../../shared/cluster/testing/factories.ts";
 import { ask } from "../testing/fake-engine-api.ts";
 import { testApi } from "../testing/test-api.ts";
@@ -24,13 +24,14 @@ async function write({
   Replicas = 1,
   ForceUpdate = 0,
   query = "",
+  RestartPolicy = undefined as object | undefined,
 } = {}) {
   if (isNamed) await ask(api.host, `/distribution/${Image.split("@")[0]}/json`);
   const [known] = api.backend.store.view().list("service");
   const path = known
     ? `/services/app/update?version=${known.version.index}${query}`
     : "/services/create";
-  const TaskTemplate = { ContainerSpec: { Image }, ForceUpdate };
+  const TaskTemplate = { ContainerSpec: { Image }, ForceUpdate, RestartPolicy };
   await api.post(path, { Name: "app", TaskTemplate, Mode: { Replicated: { Replicas } } });
 }
 
@@ -122,15 +123,45 @@ test("a registry's digest and a program's write without a lookup get no pin", as
   assert.equal(pin(), undefined);
 });
 
-test("running tasks without a pin are replaced only for a newer image", async () => {
-  await write();
+/** Stores a task of the present spec in each slot. Ended ones are not restarted. */
+async function putTasks(states: readonly TaskState[]): Promise<void> {
   const { id: serviceID, spec } = stored();
-  const task = makeTask({ serviceID, spec: spec.taskTemplate, state: "running" });
-  await api.backend.store.update((tx) => tx.put("task", task));
-  build("1");
-  await write({ isNamed: true });
-  assert.equal(pin(), undefined);
-  build("2", "2999-01-01T00:00:00Z");
-  await write({ isNamed: true });
-  assert.equal(pin(), idOf("2"));
-});
+  await api.backend.store.update((tx) => {
+    for (const [at, state] of states.entries()) {
+      const desiredState = isTerminal(state) ? "shutdown" : "running";
+      const init = { id: `t${at}`, slot: at + 1, serviceID, spec: spec.taskTemplate };
+      tx.put("task", makeTask({ ...init, state, desiredState }));
+    }
+  });
+}
+
+const RestartPolicy = { Condition: "none" };
+
+for (const states of [
+  ["running"],
+  ["complete"],
+  ["failed"],
+  ["running", "pending"],
+  ["complete", "starting"],
+] as const) {
+  test(`${states.join(" and ")} tasks without a pin are replaced only for a newer image`, async () => {
+    await write({ RestartPolicy });
+    await putTasks(states);
+    build("1");
+    await write({ RestartPolicy, isNamed: true });
+    assert.equal(pin(), undefined);
+    build("2", "2999-01-01T00:00:00Z");
+    await write({ RestartPolicy, isNamed: true });
+    assert.equal(pin(), idOf("2"));
+  });
+}
+
+for (const states of [[], ["pending"], ["running", "rejected"]] as const) {
+  test(`the first pin is taken with the tasks [${states.join()}], which may need a copy`, async () => {
+    await write({ RestartPolicy });
+    await putTasks(states);
+    build("1");
+    await write({ RestartPolicy, isNamed: true });
+    assert.equal(pin(), idOf("1"));
+  });
+}

@@ -6,13 +6,22 @@
  */
 
 import * as v from "valibot";
+import { isSettled } from "../../../manager/orchestrator/restart.ts";
+import { type Slot, slotsOf } from "../../../manager/orchestrator/slots.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import type { PinnedImage, Service, ServiceSpec, Task } from "../../../shared/cluster/objects.ts";
+import {
+  isJob,
+  isTaskStateAtLeast,
+  type PinnedImage,
+  type Service,
+  type ServiceSpec,
+  type Task,
+} from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { stackOf } from "../../../shared/cluster/start-order.ts";
 import { isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isOver } from "../../../shared/cluster/task-lifecycle.ts";
 import { type FoundImage, foundIn, isFromRegistry } from "../engine/image-lookups.ts";
 import { type ApiCall, readRequest } from "../request/call.ts";
 import { serviceSpec } from "../wire/service.ts";
@@ -115,8 +124,8 @@ export function pinAfter(
 }
 
 /**
- * Whether all tasks run, are newer than the image, and match the spec. A service from Docker Swarm or an earlier version
- * has no pin, and its first pin would restart these tasks for nothing.
+ * Whether the service has tasks that match the spec and are newer than the image. A service from Docker Swarm or an
+ * earlier version has no pin. Its first pin would restart these tasks, or repeat their finished work, for nothing.
  */
 function keepsTasks(
   snapshot: Snapshot,
@@ -125,10 +134,25 @@ function keepsTasks(
   { createdAt }: FoundImage,
 ): boolean {
   const updated = { ...service, spec, specVersion: { index: -1 } };
+  const latest = slotsOf(snapshot.tasksOfService(service.id))
+    .filter((slot) => isPresent(snapshot, service, slot))
+    .flatMap(({ tasks }) => tasks.findLast(hasTriedImage) ?? [])
+    .filter((task) => !isTaskDirty(updated, task, snapshot.get("node", task.nodeID ?? "")));
+  // A node that has rejected a task may lack the image, and gets it only through a pin.
   const isKept = (task: Task) =>
-    task.status.state === "running" &&
-    Date.parse(task.createdAt) > Date.parse(createdAt) &&
-    !isTaskDirty(updated, task, snapshot.get("node", task.nodeID ?? ""));
-  const tasks = snapshot.tasksOfService(service.id).filter(isWanted);
-  return tasks.length > 0 && tasks.every(isKept);
+    task.status.state !== "rejected" && Date.parse(task.createdAt) > Date.parse(createdAt);
+  return latest.length > 0 && latest.every(isKept);
+}
+
+/** Whether an update would replace the slot's task. A job's finished tasks run again in any case. */
+function isPresent(snapshot: Snapshot, service: Service, slot: Slot): boolean {
+  if (isJob(service.spec)) return slot.wanted.some((task) => !isOver(task));
+  if (slot.wanted.length > 0) return true;
+  const { slotOrNode } = slot;
+  const isGone = "nodeID" in slotOrNode && snapshot.get("node", slotOrNode.nodeID) === undefined;
+  return !isGone && isSettled(slot, service);
+}
+
+function hasTriedImage({ status }: Task): boolean {
+  return isTaskStateAtLeast(status.state, "starting");
 }
