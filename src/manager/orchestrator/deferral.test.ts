@@ -177,11 +177,39 @@ test("a failed job holds an update, and not its rollback", async () => {
   });
   await end(cluster, "app", "failed");
   await cluster.advance(5_000);
-  assert.deepEqual(images(cluster, "app"), ["v2"]);
+  assert.deepEqual(images(cluster, "app"), ["v1"]);
+  await setImage(cluster, "app", "v3");
   await cluster.rollBack("app");
   await cluster.settle();
-  assert.deepEqual(images(cluster, "app"), ["v1"]);
+  assert.deepEqual(images(cluster, "app"), ["v2"]);
 });
+
+for (const mode of [{ replicated: { replicas: 2 } }, { global: {} }]) {
+  test(`after a failed migration, ${Object.keys(mode).join()} tasks return with the version that ran`, async () => {
+    await using cluster = await SimulatedCluster.of(NODES);
+    const task = { containerSpec: { image: "v1" } };
+    await create(cluster, "migrate", { mode: JOB, task: NO_RESTART });
+    await create(cluster, "app", { after: "migrate", mode, task });
+    await end(cluster, "migrate", "complete");
+    for (const image of ["v2", "v3"]) {
+      await setImage(cluster, "migrate", image);
+      await setImage(cluster, "app", image);
+      await end(cluster, "migrate", "failed");
+    }
+    for (const { id } of cluster.running("app"))
+      await cluster.endTask(id, "failed", { interrupted: true });
+    await cluster.restart();
+    await cluster.changeNode("n1", { state: "down" });
+    await cluster.changeNode("n1", { state: "ready" });
+    await cluster.advance(600_000);
+    assert.deepEqual(images(cluster, "app"), ["v1", "v1"]);
+    assert.equal(errorOf(cluster, "app"), "the update waits for migrate, which has failed");
+
+    await setImage(cluster, "migrate", "v4");
+    await end(cluster, "migrate", "complete");
+    assert.deepEqual(images(cluster, "app"), ["v3", "v3"]);
+  });
+}
 
 test("waiting tasks of an earlier version never start", async () => {
   await using cluster = await SimulatedCluster.of(NODES);

@@ -3,7 +3,7 @@
  * the same node. It takes its slot back from a replacement (docs/decisions/0018).
  */
 import type { InParts } from "../../base/in-parts.ts";
-import { awaitsNode, failoverMsOf, isOriginal, keepsData } from "../../shared/cluster/failover.ts";
+import { awaitsNode, failoverMsOf, isOriginal, makesHome } from "../../shared/cluster/failover.ts";
 import type { Node, Orchestration, Task } from "../../shared/cluster/objects.ts";
 import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import type { PlacementRules, ServiceContext } from "./service-context.ts";
@@ -29,8 +29,7 @@ export function* failoverStep(
 
 function noteHome(task: Task): Task {
   if (task.slot === undefined || task.orchestration?.isAtHome === true) return task;
-  const hasHome = isRunning(task) && (keepsData(task.spec) || failoverMsOf(task) > 0);
-  return hasHome ? noted(task, { isAtHome: true }) : task;
+  return isRunning(task) && makesHome(task) ? noted(task, { isAtHome: true }) : task;
 }
 
 function noteWait({ nodes, deadlines }: ServiceContext, task: Task): Task {

@@ -17,7 +17,10 @@ async function startJob(
 
 /** As in the API, each change begins another iteration. */
 async function runAgain(cluster: SimulatedCluster): Promise<void> {
-  await cluster.updateService("j", (spec) => spec);
+  await cluster.updateService("j", (spec) => {
+    const forceUpdate = spec.taskTemplate.forceUpdate + 1;
+    return { ...spec, taskTemplate: { ...spec.taskTemplate, forceUpdate } };
+  });
   await cluster.store.update((tx) => {
     const job = tx.get("service", "j");
     if (job?.jobStatus === undefined) return;

@@ -3,7 +3,9 @@
  * time begins a new iteration. A job's task has the desired state RUNNING like any other, and users see Docker's COMPLETE.
  */
 import { isTaskStateAtLeast, isTerminal, type Task } from "../../shared/cluster/objects.ts";
+import { sameValue } from "../../shared/cluster/same-value.ts";
 import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { earlierRuns, mayStart } from "./earlier-runs.ts";
 import { failoverStep, isWaiting } from "./failover.ts";
 import { globalRules, isOpen } from "./global.ts";
 import { replicatedRules } from "./replicated.ts";
@@ -12,10 +14,15 @@ import { allowsOverlap, isBetweenRuns } from "./scheduled-runs.ts";
 import {
   NEW_TASKS_MAX,
   newTask,
+  type PlacementRules,
   type ServiceContext,
   type StepInParts,
 } from "./service-context.ts";
-import { byAge } from "./slots.ts";
+import { byAge, slotsOf, withDesiredState } from "./slots.ts";
+import { isDirty } from "./unavailable-tasks.ts";
+
+/** The end of another service's task plans no job again, so a job that waits for one looks this often. */
+const NAMESAKE_LOOK_MS = 500;
 
 /** Plans the tasks of a job. */
 export const jobStep: StepInParts = function* (context, known) {
@@ -27,16 +34,58 @@ export const jobStep: StepInParts = function* (context, known) {
   const done = current.filter(isComplete);
   const left = current.filter((task) => !isComplete(task));
   const mayFinish = (task: Task) =>
-    allowsOverlap(context.service) && hasStarted(task) && !rules.mustLeave(task);
+    hasStarted(task) &&
+    !rules.mustLeave(task) &&
+    (allowsOverlap(context.service) || isRepeatedUnchanged(context, task));
   const past = tasks
     .filter((task) => !isCurrent(context, task))
     .map((task) => (mayFinish(task) ? task : retired(task)));
-  const restarted = [...past, ...done, ...(yield* restartStep(context, left, rules))];
+  const present = withoutRepeats([...done, ...(yield* restartStep(context, left, rules))]);
+  const restarted = [...past, ...present];
   yield;
   const begin = isGlobal ? beginOnNodes : beginSlots;
   const begun = isBetweenRuns(context.service) ? [] : begin(context, restarted);
-  return promoteStep(context, [...restarted, ...begun], rules);
+  return startStep(context, [...restarted, ...begun], rules);
 };
+
+/** Whether the job was written again without a change, as by a deploy of the same file. That stops no task. */
+function isRepeatedUnchanged(context: ServiceContext, task: Task): boolean {
+  const { spec, previousSpec, jobStatus } = context.service;
+  if (jobStatus?.schedule !== undefined) return false;
+  return sameValue(spec.mode, previousSpec?.mode) && !isDirty(context, task);
+}
+
+/** Removes waiting successors whose predecessor has completed after all, as on a node that was away. */
+function withoutRepeats(tasks: readonly Task[]): readonly Task[] {
+  if (!tasks.some(isUnstarted)) return tasks;
+  const repeats = slotsOf(tasks).flatMap((slot) => {
+    const last = slot.tasks.findLast((task) => !isUnstarted(task));
+    return last !== undefined && isComplete(last) ? slot.tasks.filter(isUnstarted) : [];
+  });
+  return withDesiredState(tasks, new Set(repeats), "remove");
+}
+
+/** Keeps new tasks in the desired state READY until earlier runs have ended, and starts the others. */
+function startStep(
+  context: ServiceContext,
+  tasks: readonly Task[],
+  rules: PlacementRules,
+): readonly Task[] {
+  const unstarted = tasks.filter(
+    (task) => isUnstarted(task) || (task.version.index === 0 && isWanted(task)),
+  );
+  if (unstarted.length === 0) return tasks;
+  const earlierOf = earlierRuns(context, tasks);
+  const held = new Set(unstarted.filter((task) => !mayStart(context, task, earlierOf(task))));
+  const isNamesake = ({ serviceID }: Task) => serviceID !== context.service.id;
+  const awaited = new Set([...held].map((task) => earlierOf(task).awaited));
+  if ([...awaited].flat().some(isNamesake)) context.deadlines.planAgainIn(NAMESAKE_LOOK_MS);
+  const free = tasks.filter((task) => !held.has(task));
+  const waiting = [...held].map(
+    (task): Task => (isUnstarted(task) ? task : { ...task, desiredState: "ready" }),
+  );
+  return [...promoteStep(context, free, rules), ...waiting];
+}
 
 /** Creates tasks for slots without one in this iteration, up to the job's limit. */
 function beginSlots(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
@@ -103,6 +152,10 @@ function isUnderWay(task: Task): boolean {
 function hasStarted(task: Task): boolean {
   const isPlaced = isTaskStateAtLeast(task.status.state, "assigned");
   return isUnderWay(task) && isPlaced && task.desiredState === "running";
+}
+
+function isUnstarted({ desiredState }: Task): boolean {
+  return desiredState === "ready";
 }
 
 function isComplete(task: Task): boolean {

@@ -5,7 +5,7 @@ import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { CHANGES_PER_PASS } from "../../base/time-budget.ts";
 import type { ContainerSpec, PayloadKind, Service, Task } from "../../shared/cluster/objects.ts";
-import { isOver } from "../../shared/cluster/task-lifecycle.ts";
+import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import {
   isCurrent,
   oldVersionsIn,
@@ -107,5 +107,7 @@ function containersOfService({ spec, previousSpec }: Service): readonly Containe
 
 function containersOfTask(task: Task): readonly ContainerSpec[] {
   const container = task.spec?.containerSpec;
-  return container === undefined || isOver(task) ? [] : [container];
+  // The successor of a service's ended task may get the same spec (kept-version.ts).
+  const isNeeded = !isOver(task) || (isWanted(task) && task.jobIteration === undefined);
+  return container === undefined || !isNeeded ? [] : [container];
 }

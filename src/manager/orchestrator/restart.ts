@@ -15,12 +15,14 @@ import {
   type Task,
   type TaskState,
 } from "../../shared/cluster/objects.ts";
+import { isOneShot } from "../../shared/cluster/one-shot.ts";
 import { DEFAULT_RESTART_DELAY_MS } from "../../shared/cluster/service-defaults.ts";
 import { drainTimeoutMsOf, stopGraceMsOf } from "../../shared/cluster/stop-times.ts";
 import { hasLeft, isSucceededAtOnce, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { keptPorts } from "./awaited-ports.ts";
 import { handoverOf, lastToLeave } from "./drain-handover.ts";
 import { atHomeOf, isWaiting } from "./failover.ts";
+import { successorContext } from "./kept-version.ts";
 import { countsAfter, keptCounts } from "./restart-counts.ts";
 import {
   isStopFirst,
@@ -55,7 +57,7 @@ export function shouldRestart(task: Task): boolean {
   const { condition, maxAttempts, window } = policyOf(task);
   if (condition === "none") return false;
   if (condition === "on-failure" && task.status.state === "complete") return false;
-  if (!maxAttempts) return true;
+  if (!maxAttempts || task.status.interrupted === true) return true;
   const restarts = task.orchestration?.restarts ?? [];
   if (!window) return restarts.length < maxAttempts;
   // The window ends when this task ended, not now, so that a slot that was given up stays given up. Later attempts were
@@ -122,9 +124,10 @@ function noteAway({ nodes, deadlines }: ServiceContext, task: Task): Task {
 
 /**
  * Whether the task ended because its host was away. It then starts again at once, and that does not count as an
- * attempt.
+ * attempt. A one-shot task that is complete has done its work meanwhile.
  */
 function hasEndedWithNode(task: Task): boolean {
+  if (task.status.state === "complete" && isOneShot(task)) return false;
   return task.orchestration?.wasAway === true && policyOf(task).condition !== "none";
 }
 
@@ -180,11 +183,12 @@ export function promoteStep(
 ): readonly Task[] {
   if (!tasks.some(({ desiredState }) => desiredState === "ready")) return tasks;
   // Earlier tasks of the slot, from before the service shrank and grew again. Two of them must not write the same
-  // files.
+  // files, or do the same work.
   const removed = Map.groupBy(
     tasks.filter(
       (task) =>
-        task.desiredState === "remove" && (keepsData(task.spec) || isWaiting(context, task)),
+        task.desiredState === "remove" &&
+        (keepsData(task.spec) || isOneShotService(task) || isWaiting(context, task)),
     ),
     slotKeyOf,
   );
@@ -200,6 +204,11 @@ export function promoteStep(
       .map(({ task }) => task),
   );
   return withDesiredState(tasks, waiting, "running");
+}
+
+/** Jobs have their own rules, in earlier-runs.ts. */
+function isOneShotService(task: Task): boolean {
+  return task.jobIteration === undefined && isOneShot(task);
 }
 
 /** Whether the delay after a failure is over. */
@@ -253,20 +262,25 @@ function isCovered(
   );
 }
 
-/** The successor of a failed task. Its delay begins now, and the attempt is recorded if attempts are limited. */
+/**
+ * The successor of an ended task. Its delay begins now, and the attempt is recorded if attempts are limited. An
+ * interruption is no attempt.
+ */
 export function restarted(
-  context: ServiceContext,
+  planning: ServiceContext,
   task: Task,
   { slotOrNode }: Pick<Slot, "slotOrNode">,
 ): Task {
+  const context = successorContext(planning, task);
   const { deadlines, service } = context;
   const delayMs = restartDelayMsOf(task);
   const isAwaited = isSucceededAtOnce(task);
   const notBefore = new Date(deadlines.nowMs + delayMs).toISOString();
   const maxAttempts = service.spec.taskTemplate.restartPolicy?.maxAttempts ?? 0;
   const earlier = attemptsOf(context, task) ?? [];
+  const attempts = task.status.interrupted === true ? earlier : [...earlier, deadlines.now];
   // More recorded attempts would not change the result.
-  const restarts = maxAttempts > 0 ? [...earlier, deadlines.now].slice(-maxAttempts) : undefined;
+  const restarts = maxAttempts > 0 ? attempts.slice(-maxAttempts) : undefined;
   return newTask(context, slotOrNode, {
     desiredState: "ready",
     orchestration: {
@@ -301,11 +315,12 @@ function withoutAttempts(task: Task): Task {
 
 /** The successor of a task that has to leave its node. This does not count as an attempt. */
 export function moved(
-  context: ServiceContext,
+  planning: ServiceContext,
   task: Task,
   { slotOrNode }: Pick<Slot, "slotOrNode">,
   desiredState: "ready" | "running",
 ): Task {
+  const context = successorContext(planning, task);
   const notBefore = task.orchestration?.notBefore;
   const restarts = attemptsOf(context, task);
   // An incomplete delay starts again, since the clock may have changed and the rest is unknown.

@@ -51,8 +51,14 @@ export function retireStep(
     const [best] = [...clean].sort((a, b) => Number(isWell(b)) - Number(isWell(a)));
     if (best === undefined) {
       // All tasks of the slot are out of date. If one of them serves, the others need not start.
-      const serves = wanted.some((task) => isServing(task, context.nodes));
-      for (const task of wanted) if (serves && !isRunning(task)) retired.add(task);
+      const serving = wanted.findLast((task) => isServing(task, context.nodes));
+      if (serving === undefined) continue;
+      // A slot that keeps its version has two such tasks when a node returns.
+      const isTwin = (task: Task) =>
+        task !== serving && task.specVersion.index === serving.specVersion.index;
+      for (const task of wanted) {
+        if (!isRunning(task) || (context.mustWait && isTwin(task))) retired.add(task);
+      }
       continue;
     }
     const mustWait = wanted.some((task) => isWaiting(context, task));

@@ -51,15 +51,15 @@ export function scheduleStep(context: ServiceContext, tasks: readonly Task[]): S
   return changed({ handledUntil: now, run: "open" }, run);
 }
 
-/** A global job's task on an absent node does not count, or that node would stop the runs on all others. */
+/** A task on an absent node counts only during its wait, or a dead node would stop all runs. A global job's has no wait. */
 function isBlocked(
-  { nodes }: ServiceContext,
+  context: ServiceContext,
   { overlap }: Schedule,
   unfinished: readonly Task[],
 ): boolean {
   if (overlap === "replace") return false;
   const counted = unfinished.filter(
-    (task) => task.slot !== undefined || !isOutOfReach(task, nodes),
+    (task) => isWaiting(context, task) || !isOutOfReach(task, context.nodes),
   );
   const runs = new Set(counted.map(({ jobIteration }) => jobIteration));
   return runs.size >= (overlap === "allow" ? RUNS_AT_ONCE_MAX : 1);

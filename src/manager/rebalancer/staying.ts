@@ -1,8 +1,10 @@
 /** Which tasks a rebalancing must leave where they are. */
+import { defined } from "../../base/data/defined.ts";
 import { parseDuration } from "../../base/text/duration.ts";
 import { containerOptionsOf } from "../../shared/cluster/container-labels.ts";
 import { keepsData } from "../../shared/cluster/failover.ts";
 import { isJob, type Service, type Task } from "../../shared/cluster/objects.ts";
+import { isOneShot } from "../../shared/cluster/one-shot.ts";
 import { isOnHostNetwork } from "../../shared/cluster/predefined-networks.ts";
 import {
   FAILOVER_LABEL,
@@ -18,7 +20,7 @@ import type { Snapshot } from "../store/store.ts";
 /** Why no task of the service is moved. Most reasons mean that two copies of a task must not run at once. */
 export function whyServiceStays(service: Service): string | undefined {
   if (service.problem !== undefined) return service.problem;
-  const { spec } = service;
+  const { spec, endpoint } = service;
   const { labels, taskTemplate, endpointSpec } = spec;
   const { [FAILOVER_LABEL]: wait = "0", [HOLD_LABEL]: hold = "false" } = labels;
   if (isJob(spec)) return "it is a job";
@@ -37,6 +39,11 @@ export function whyServiceStays(service: Service): string | undefined {
   if (parseDuration(wait) !== 0)
     return `it has the label ${FAILOVER_LABEL}=${wait}, so a task must not run twice`;
   if (taskTemplate.restartPolicy?.condition === "none") return "its restart condition is none";
+  if (
+    labels[FAILOVER_LABEL] === undefined &&
+    isOneShot({ spec: taskTemplate, ...defined({ endpoint }) })
+  )
+    return "it has the restart condition on-failure and no port or health check, so it may be a job";
   return isUpdating(service) ? "its update is not complete" : undefined;
 }
 

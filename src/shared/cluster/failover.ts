@@ -1,11 +1,12 @@
 /** Which tasks wait for an absent node, and which have their data there (docs/decisions/0018). */
 import { parseDuration } from "../../base/text/duration.ts";
-import type { Mount, Node, Task, TaskSpec } from "./objects.ts";
+import { isTerminal, type Mount, type Node, type Task, type TaskSpec } from "./objects.ts";
+import { isOneShot } from "./one-shot.ts";
 import { FAILOVER_LABEL } from "./service-labels.ts";
 import { hasLeft, isOver, isWanted } from "./task-lifecycle.ts";
 
-/** The wait of a task with a writable mount. It outlasts the restart of a switch or of a Docker Engine. */
-const DATA_FAILOVER = "30s";
+/** The wait of a task that must not run twice. It outlasts the restart of a switch or of a Docker Engine. */
+const DEFAULT_WAIT = "30s";
 
 const STORING_TYPES: ReadonlySet<Mount["type"]> = new Set(["volume", "bind", "cluster"]);
 /** Managers cannot see a node's files, so they recognize a socket by its name. */
@@ -45,9 +46,17 @@ interface DriverConfig {
 }
 
 /** The task's `weft.failover.after`, or its default. A global service's task is never replaced elsewhere. */
-export function failoverOf({ serviceAnnotations, spec, slot }: Task): string {
+export function failoverOf(task: Task): string {
+  const { serviceAnnotations, spec, slot, status } = task;
   if (slot === undefined) return "0";
-  return serviceAnnotations.labels[FAILOVER_LABEL] ?? (keepsData(spec) ? DATA_FAILOVER : "0");
+  const mustWait = keepsData(spec) || (isOneShot(task) && !isTerminal(status.state));
+  return serviceAnnotations.labels[FAILOVER_LABEL] ?? (mustWait ? DEFAULT_WAIT : "0");
+}
+
+/** Whether the task's successors belong on its node. A one-shot task only waits, and may be tried again anywhere. */
+export function makesHome(task: Task): boolean {
+  const hasLabel = task.serviceAnnotations.labels[FAILOVER_LABEL] !== undefined;
+  return keepsData(task.spec) || (hasLabel && failoverMsOf(task) > 0);
 }
 
 /** How long the task waits for an absent node. Infinite for `never`. */
