@@ -17,6 +17,7 @@ import {
   type Task,
   type TaskStatus,
 } from "../../shared/cluster/objects.ts";
+import { withoutQuotedSecret } from "../../shared/cluster/payload-template.ts";
 import { portKey } from "../../shared/mesh/mesh.ts";
 import type { RefusedStatus, TaskStatusUpdate } from "../../shared/protocol/assignment.ts";
 import { batchesOf } from "../store/batches.ts";
@@ -98,6 +99,15 @@ export class ReportWriter {
       this.#pending.set(report.nodeID, pending);
       this.#wake();
     });
+  }
+
+  /** Writes again the statuses in which an earlier version may have stored a secret. After a failure the next leader does. */
+  maskStoredErrors(): void {
+    for (const task of this.#store.view().list("task")) {
+      const { id: taskID, nodeID, status } = task;
+      if (nodeID === undefined || withoutQuotedSecret(task) === task) continue;
+      this.submit({ nodeID, statuses: [{ taskID, status }] }).catch(() => {});
+    }
   }
 
   /** Resolves when no transaction runs. Reports that wait for their node's budget are left. */
@@ -244,7 +254,8 @@ function writeReport(tx: Transaction, report: NodeReport): void {
   for (const update of report.statuses) {
     const task = tx.get("task", update.taskID);
     if (task === undefined || refusalOf(task, report.nodeID, update) !== undefined) continue;
-    if (isForward(task.status, update.status)) tx.put("task", { ...task, status: update.status });
+    if (!isForward(task.status, update.status)) continue;
+    tx.put("task", withoutQuotedSecret({ ...task, status: update.status }));
   }
   const node = tx.get("node", report.nodeID);
   const { portProblems, description } = report;

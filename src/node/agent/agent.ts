@@ -61,6 +61,7 @@ import { type Interfaces, NodeDescriber } from "./node-describer.ts";
 import { NodeEncryptor } from "./node-encryption.ts";
 import { NodeQueries } from "./node-queries.ts";
 import { NodeVolumes } from "./node-volumes.ts";
+import { SecretMask } from "./secret-mask.ts";
 import { SessionReports } from "./session-reports.ts";
 import { LinkWatch } from "./tasks/link-watch.ts";
 import { type TaskProcessReader, taskProcesses } from "./tasks/processes.ts";
@@ -157,6 +158,7 @@ export class Agent implements Startable, SessionHandler {
   readonly #logs: TaskLogs;
   readonly #queries: NodeQueries;
   readonly #departure: NodeDeparture;
+  readonly #mask = new SecretMask();
   readonly #validator = new MeshValidator();
   readonly #described = Promise.withResolvers<void>();
   #leaving = false;
@@ -168,7 +170,7 @@ export class Agent implements Startable, SessionHandler {
     const { nodeID, publishDefault = [] } = init;
     const table = new FactTable();
     const facts: FactReader = table;
-    const log = components.log.child("agent");
+    const log = this.#mask.logger(components.log.child("agent"));
     const shared = { ...components, facts, nodeID, log, processes, publishDefault };
     const sharedWith = <Part extends keyof Writers>(part: Part) => ({
       ...shared,
@@ -205,6 +207,7 @@ export class Agent implements Startable, SessionHandler {
       ...sharedWith("Worker"),
       ports,
       files: this.#files,
+      mask: this.#mask,
       volumes: this.#volumes,
       traffic: new TrafficWatch({
         reader: processes,
@@ -378,6 +381,7 @@ export class Agent implements Startable, SessionHandler {
 
   onTasks(tasks: readonly TaskAssignment[], payloads: Payloads): void {
     if (this.#leaving) return;
+    this.#mask.setPayloads(payloads);
     this.#files.setPayloads(payloads);
     this.#volumes.setPayloads(payloads);
     this.#facts.set("assigned", { tasks, isCurrent: true });

@@ -16,6 +16,7 @@ import { replaceFile } from "../../base/disk/files.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Task, TaskStatus } from "../../shared/cluster/objects.ts";
+import { withoutQuotedSecret } from "../../shared/cluster/payload-template.ts";
 import type { Mesh } from "../../shared/mesh/mesh.ts";
 import type { RuntimeDescription } from "../runtime/runtime.ts";
 import type { FactReader, NodeFacts } from "./facts.ts";
@@ -209,10 +210,13 @@ class KeptFile {
 }
 
 function memoryOf({ assigned, tasks, last, mesh, engine }: NodeFacts): AgentMemory {
-  const known = assigned.tasks.map(({ task }) => task);
-  const statuses = known.flatMap(({ id }) => {
+  const known = assigned.tasks.map(({ task }) => withoutQuotedSecret(task));
+  const statuses = known.flatMap((task) => {
+    const { id } = task;
     const status = tasks.get(id)?.status ?? last.statuses[id];
-    return status === undefined ? [] : [[id, status] as const];
+    return status === undefined
+      ? []
+      : [[id, withoutQuotedSecret({ ...task, status }).status] as const];
   });
   const drains = known.flatMap(({ id }) => {
     const since = tasks.get(id)?.drainingSince ?? last.drainingSince[id];

@@ -3,7 +3,7 @@ import { isUtf8 } from "node:buffer";
 import { InvalidParameterError } from "../../base/errors.ts";
 import { formatValue } from "./go-template/format.ts";
 import type { Functions } from "./go-template/functions.ts";
-import { TemplateError } from "./go-template/values.ts";
+import { quoting, TemplateError } from "./go-template/values.ts";
 import type { Task } from "./objects.ts";
 import { expandTemplates, fillIn, type TemplateNode, templateData } from "./template.ts";
 
@@ -21,26 +21,58 @@ interface Reader {
   readonly read: ReadPayload;
 }
 
-/** The text for one task; throws the reason for which the task is rejected. */
-export function expandPayload(data: Uint8Array, reader: Reader): Uint8Array {
+export interface PayloadTemplate {
+  readonly kind: "secret" | "config";
+  readonly name: string;
+  readonly data: Uint8Array;
+}
+
+/** The text for one task; throws the reason for which the task is rejected. That reason has no part of a secret. */
+export function expandPayload({ kind, name, data }: PayloadTemplate, reader: Reader): Uint8Array {
   const { task, node } = reader;
+  let hasReadSecret = false;
+  const secretOf = (target: string) => {
+    const text = fileOf(reader, "secret", target);
+    hasReadSecret = true;
+    return text;
+  };
   const context = templateData("*template.PayloadContext", task, node);
   const functions: Functions = {
-    env: { takes: ["string"], run: (name) => variableOf(task, node, formatValue(name)) },
-    secret: { takes: ["string"], run: (target) => fileOf(reader, "secret", formatValue(target)) },
+    env: { takes: ["string"], run: (key) => variableOf(task, node, formatValue(key)) },
+    secret: { takes: ["string"], run: (target) => secretOf(formatValue(target)) },
     config: { takes: ["string"], run: (target) => fileOf(reader, "config", formatValue(target)) },
   };
   try {
     return Buffer.from(fillIn(Buffer.from(data).toString("utf8"), context, { functions }));
   } catch (error) {
     if (!(error instanceof TemplateError)) throw error;
-    throw new InvalidParameterError(error.message, { cause: error });
+    const reason = hasReadSecret ? error.withoutValues : error.message;
+    // The errors quote the template, which is here the secret itself.
+    const shown = kind === "secret" ? placeOnly(reason) : reason;
+    throw new InvalidParameterError(`failed to expand templated ${kind} ${name}: ${shown}`);
   }
+}
+
+/**
+ * The task without a template's error of 0.2.0 or 0.3.0, which may quote a secret. Only theirs begin with Go's text. Any
+ * other task is returned as it is.
+ */
+export function withoutQuotedSecret(task: Task): Task {
+  const { status, spec } = task;
+  if (status.err?.startsWith("template: ") !== true) return task;
+  const err = spec.containerSpec.secrets?.length ? placeOnly(status.err) : status.err;
+  return err === status.err ? task : { ...task, status: { ...status, err } };
+}
+
+/** Keeps the line and the column. */
+function placeOnly(message: string): string {
+  const place = /^template: expansion(?::\d+){1,2}/.exec(message)?.[0] ?? "template: expansion";
+  return `${place}: the reason is hidden, because it may quote a secret`;
 }
 
 function fileOf({ read }: Reader, kind: "secret" | "config", target: string): string {
   const text = read(kind, target);
-  if (text === undefined) throw new TemplateError(`${kind} target ${target} not found`);
+  if (text === undefined) throw quoting`target ${target} not found`.after(`${kind} `);
   return text;
 }
 

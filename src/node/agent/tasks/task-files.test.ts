@@ -4,6 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
+import { SystemError, UnavailableError } from "../../../base/errors.ts";
 import { silentLogger } from "../../../base/logger.ts";
 import type { ConfigReference, SecretReference } from "../../../shared/cluster/objects.ts";
 import { NO_PAYLOADS } from "../../../shared/protocol/assignment.ts";
@@ -107,6 +108,43 @@ test("a task whose template refers to a missing file is rejected", async () => {
   await node.assign(reading([], [config("c1", "page")]));
   assert.equal(node.reporter.statesOf("t1").at(-1), "rejected");
   assert.deepEqual(filesOf(), []);
+});
+
+/** The node's reports, its log and its files on disk. */
+function outputs(): string {
+  const files = ["memory.json", "tasks.json"].map((name) => join(directory, "agent", name));
+  const texts = files.map((path) => readFileSync(path, "utf8"));
+  return [...node.reporter.lines, ...node.logged, ...texts].join("\n");
+}
+
+test("a template's error has no part of a secret, however short", async () => {
+  node.secrets.set("s1", Buffer.from("hush"));
+  node.configs.set("c1", Buffer.from('{{ range secret "key" }}{{ end }}'));
+  node.templates.add("c1");
+  await node.assign(reading([secret("s1", "key")], [config("c1", "page")]));
+  assert.match(node.reporter.lines.at(-1) ?? "", /^t1 rejected: .* config page: .* over \*\*\*$/);
+  assert.doesNotMatch(outputs(), /hush/);
+});
+
+test("a secret in any other error is masked, and the error's own words stay", async (t) => {
+  node.secrets.set("s1", Buffer.from("hush-hush\n")).set("s2", Buffer.from("no"));
+  node.secrets.set("s3", Buffer.from("# for the container\nkey=hush-0123456789-hush\n"));
+  const text = 'no container for "hush-hush" and hush-0123456789-hush';
+  const errors = [new UnavailableError(text), new SystemError(text)];
+  t.mock.method(node.runtime, "create", () => Promise.reject(errors.shift()));
+  await node.assign(reading([secret("s1", "key")]));
+  await node.wait();
+  assert.equal(node.reporter.lines.at(-1), 't1 rejected: no container for "***" and ***');
+  assert.match(node.logged.join(""), /is repeated.*no container for/);
+  assert.doesNotMatch(outputs(), /hush/);
+});
+
+test("a template's error of an earlier version is not written to the agent's files", async () => {
+  const task = reading([secret("s1", "key")]);
+  const err = "template: expansion:1:9: range can't iterate over hush";
+  await node.assign({ ...task, status: { ...task.status, state: "rejected", err } });
+  assert.match(outputs(), /expansion:1:9: the reason is hidden/);
+  assert.doesNotMatch(outputs(), /hush/);
 });
 
 test("a task waits for a missing secret, and the data is in none of the agent's files or logs", async () => {

@@ -152,7 +152,7 @@ export class TaskFiles {
       const asked = files.find((each) => each.kind === kind && each.target.name === target);
       return asked && Buffer.from(this.#contentOf(asked)).toString("utf8");
     };
-    return expandPayload(data, { ...reader, read });
+    return expandPayload({ kind: file.kind, name: file.name, data }, { ...reader, read });
   }
 
   #contentOf({ kind, id, name }: TaskFile): Uint8Array {

@@ -25,6 +25,7 @@ import type { ContainerState, Runtime } from "../../runtime/runtime.ts";
 import { Backoff } from "../backoff.ts";
 import type { LocalTask, Readiness } from "../facts.ts";
 import type { NodePorts } from "../mesh/node-ports.ts";
+import type { SecretMask } from "../secret-mask.ts";
 import { taskAddress } from "./container-config.ts";
 import {
   ContainerPreparation,
@@ -59,6 +60,7 @@ export interface TaskMachineComponents extends ContainerPreparationComponents {
   readonly ports: NodePorts;
   readonly keeper: Pick<KeeperClient, "expectStop">;
   readonly traffic: TrafficWatch;
+  readonly mask: Pick<SecretMask, "status">;
   readonly processes: TaskProcessReader;
   readonly clock: Clock;
   readonly meters?: Meters | undefined;
@@ -503,8 +505,10 @@ export class TaskMachine {
     void files.release(this.task.id);
   }
 
+  /** Managers and the agent's files get each error from here. */
   #setStatus(status: TaskStatus): void {
-    this.#status = { ...status, timestamp: new Date(this.#clock.now()).toISOString() };
+    const timestamp = new Date(this.#clock.now()).toISOString();
+    this.#status = { ...this.#components.mask.status(status), timestamp };
     this.#components.onChange();
   }
 

@@ -1,6 +1,6 @@
 /** The functions that every template has, and `join` of SwarmKit's. */
 import { formatPrinted, formatValue, sprint, sprintf } from "./format.ts";
-import { isMap, isStruct, isTrue, TemplateError, typeName, type Value } from "./values.ts";
+import { isMap, isStruct, isTrue, quoting, TemplateError, typeName, type Value } from "./values.ts";
 
 export interface TemplateFunction {
   /** Types of its parameters; a variadic function takes the last one any number of times. */
@@ -94,7 +94,7 @@ function slice(value: Value, ...indexes: Value[]): Value {
   if (indexes.length === 3) throw new TemplateError("cannot 3-index slice a string");
   const bytes = Buffer.from(value);
   const [from = 0, to = bytes.length] = indexes.map((index) => positionOf(index, bytes.length));
-  if (from > to) throw new TemplateError(`invalid slice index: ${from} > ${to}`);
+  if (from > to) throw quoting`invalid slice index: ${from} > ${to}`;
   return bytes.subarray(from, to).toString("utf8");
 }
 
@@ -103,7 +103,7 @@ function positionOf(index: Value, max: number): number {
     const type = index === undefined ? "nil" : `type ${typeName(index)}`;
     throw new TemplateError(`cannot index slice/array with ${type}`);
   }
-  if (index < 0n || index > BigInt(max)) throw new TemplateError(`index out of range: ${index}`);
+  if (index < 0n || index > BigInt(max)) throw quoting`index out of range: ${index}`;
   return Number(index);
 }
 
@@ -113,7 +113,7 @@ function equals(value: Value, ...others: Value[]): boolean {
   return others.some((other) => {
     if (value === undefined || other === undefined) return value === other;
     if (isMap(value) && isMap(other)) {
-      throw new TemplateError(`non-comparable type ${formatValue(value)}: ${typeName(other)}`);
+      throw quoting`non-comparable type ${formatValue(value)}: map[string]string`;
     }
     const isOfOneKind = typeof value === typeof other && isMap(value) === isMap(other);
     if (isOfOneKind) return value === other;

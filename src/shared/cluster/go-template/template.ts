@@ -1,4 +1,5 @@
 /** Runs templates of Go's text/template, as far as the values of Docker's services can be used in them. */
+import { MASK } from "../../../base/text/masked.ts";
 import { formatPrinted } from "./format.ts";
 import { BUILTINS, type Functions, type TemplateFunction } from "./functions.ts";
 import { isInt } from "./literals.ts";
@@ -17,6 +18,7 @@ import {
   isMap,
   isStruct,
   isTrue,
+  quoting,
   TemplateError,
   typeName,
   type Value,
@@ -154,9 +156,9 @@ class Run {
     if (value === undefined) return;
     if (isMap(value)) yield* [...value].sort(([a], [b]) => (a < b ? -1 : 1));
     else if (typeof value !== "bigint") {
-      this.#fail(`range can't iterate over ${formatPrinted(value)}`);
+      this.#fail(quoting`range can't iterate over ${formatPrinted(value)}`);
     } else if (declares.length > 1) {
-      this.#fail(`can't use ${value} to iterate over more than one variable`);
+      this.#fail(quoting`can't use ${value} to iterate over more than one variable`);
     } else for (let number = 0n; number < value; number += 1n) yield [undefined, number];
   }
 
@@ -306,7 +308,7 @@ class Run {
     } catch (error) {
       if (!(error instanceof TemplateError) || error.message.startsWith("template: ")) throw error;
       this.#at(call);
-      this.#fail(`error calling ${name}: ${error.message}`);
+      this.#fail(error.after(`error calling ${name}: `));
     }
   }
 
@@ -361,7 +363,7 @@ class Run {
     this.#node = node;
   }
 
-  #fail(text: string): never {
+  #fail(reason: string | TemplateError): never {
     const { source } = this.#template;
     const node = this.#node;
     const before = source.slice(0, node?.at ?? 0);
@@ -369,16 +371,19 @@ class Run {
     const column = Buffer.byteLength(before.slice(before.lastIndexOf("\n") + 1));
     const name = JSON.stringify(this.#running.at(-1));
     const context = node === undefined ? "" : print(node);
-    throw new TemplateError(
-      `template: expansion:${line}:${column}: executing ${name} at <${context}>: ${text}`,
-    );
+    const error = typeof reason === "string" ? new TemplateError(reason) : reason;
+    throw error.after(`template: expansion:${line}:${column}: executing ${name} at <${context}>: `);
   }
 }
 
 function refuseCall(node: Operand | undefined, value: Value): never {
   if (value === undefined) throw new TemplateError("call of nil");
-  const name = node === undefined ? formatPrinted(value) : print(node);
-  throw new TemplateError(`non-function ${name} of type ${typeName(value)}`);
+  const type = ` of type ${typeName(value)}`;
+  if (node !== undefined) throw new TemplateError(`non-function ${print(node)}${type}`);
+  throw new TemplateError(
+    `non-function ${formatPrinted(value)}${type}`,
+    `non-function ${MASK}${type}`,
+  );
 }
 
 function typeAt({ takes, isVariadic }: TemplateFunction, index: number): "any" | "string" {

@@ -1,4 +1,5 @@
 /** The values that Docker's templates work with, and their names in Go, which errors print. */
+import { MASK } from "../../../base/text/masked.ts";
 
 /** A Go struct: its fields are fixed, and a missing one is an error. */
 export interface GoStruct {
@@ -37,4 +38,25 @@ export function isTrue(value: Value): boolean {
 }
 
 /** An error in a template, with the text that Go has for it. */
-export class TemplateError extends Error {}
+export class TemplateError extends Error {
+  /** The message without the values that the template has computed, which may come from a secret. */
+  readonly withoutValues: string;
+
+  constructor(message: string, withoutValues = message) {
+    super(message);
+    this.withoutValues = withoutValues;
+  }
+
+  /** The same error, with these words before it. */
+  after(words: string): TemplateError {
+    return new TemplateError(words + this.message, words + this.withoutValues);
+  }
+}
+
+/** The tag for every error that contains a computed value. */
+export function quoting(
+  words: TemplateStringsArray,
+  ...values: readonly (string | number | bigint)[]
+): TemplateError {
+  return new TemplateError(String.raw({ raw: words }, ...values), words.join(MASK));
+}

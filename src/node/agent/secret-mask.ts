@@ -1,0 +1,49 @@
+/**
+ * Masks this node's secrets in the agent's texts: in each line of its log, and in each task's error, which managers and the
+ * agent's files get. An error of a plugin or of the Engine may quote anything.
+ */
+import type { LogFields, Logger, LogLevel } from "../../base/logger.ts";
+import { masked } from "../../base/text/masked.ts";
+import type { TaskStatus } from "../../shared/cluster/objects.ts";
+import type { Payloads } from "../../shared/protocol/assignment.ts";
+
+/** A secret may be a file with words such as "container". Shorter runs would mask those in every error. */
+const RUN_LENGTH = 16;
+/** A mask for a secret such as "1" or "root" would spoil errors, and show what the secret is. */
+const SECRET_LENGTH_MIN = 8;
+
+export class SecretMask {
+  #secrets: Payloads["secrets"] = new Map();
+
+  setPayloads({ secrets }: Payloads): void {
+    this.#secrets = secrets;
+  }
+
+  status(status: TaskStatus): TaskStatus {
+    return status.err === undefined ? status : { ...status, err: this.#text(status.err) };
+  }
+
+  logger(log: Logger): Logger {
+    const at =
+      (level: LogLevel) =>
+      (message: string, fields: LogFields = {}) => {
+        const values = Object.entries(fields).map(([key, value]) => [key, this.#field(value)]);
+        log[level](message, Object.fromEntries(values));
+      };
+    const child = (room: string) => this.logger(log.child(room));
+    return { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error"), child };
+  }
+
+  /** Names and IDs have no blank, and stay: a service may have the name of its database's user. */
+  #field(value: unknown): unknown {
+    if (value instanceof Error) return new Error(this.#text(value.message));
+    return typeof value === "string" && value.includes(" ") ? this.#text(value) : value;
+  }
+
+  #text(text: string): string {
+    const secrets = [...this.#secrets.values()]
+      .map((data) => Buffer.from(data).toString().trim())
+      .filter(({ length }) => length >= SECRET_LENGTH_MIN);
+    return secrets.length === 0 ? text : masked(text, secrets, RUN_LENGTH);
+  }
+}
