@@ -1,4 +1,5 @@
 /** Decides which changes in the store matter to the orchestrator. */
+import { onceForEach } from "../../base/data/memo.ts";
 import {
   isTaskStateAtLeast,
   type Node,
@@ -7,10 +8,11 @@ import {
   type Volume,
 } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
-import { isOutOfService } from "../../shared/cluster/task-lifecycle.ts";
+import { isOutOfService, isOver } from "../../shared/cluster/task-lifecycle.ts";
 import { begunMove } from "../store/queries/rebalancing.ts";
 import type { Change, Snapshot } from "../store/store.ts";
 import { isConnecting, isPrepared, isRefused } from "./drain-handover.ts";
+import { isStoppingWriter, mayAwaitWriter } from "./volume-guard.ts";
 
 /** The services to plan again after a change. */
 export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonly string[] {
@@ -20,7 +22,7 @@ export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonl
     case "task":
       return change.action === "update" && !hasMoved(change.object, change.old)
         ? []
-        : [change.object.serviceID];
+        : [change.object.serviceID, ...releasedBy(change, snapshot)];
     case "node": {
       // From here on a refused task counts as hopeless, whichever service it belongs to.
       const before = change.action === "update" ? change.old : change.object;
@@ -45,6 +47,17 @@ export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonl
       return change.object.spec.availability === "drain" ? usersOf(change.object, snapshot) : [];
   }
 }
+
+/** The services that may have waited for the task to stop writing. */
+function releasedBy(change: Change & { kind: "task" }, snapshot: Snapshot): readonly string[] {
+  if (change.action !== "update" || !isOver(change.object) || !isStoppingWriter(change.old))
+    return [];
+  return awaitingWriters(snapshot.list("task"));
+}
+
+const awaitingWriters = onceForEach((tasks: readonly Task[]) => [
+  ...new Set(tasks.filter(mayAwaitWriter).map(({ serviceID }) => serviceID)),
+]);
 
 function usersOf({ id, publishStatus = [] }: Volume, snapshot: Snapshot): readonly string[] {
   return publishStatus

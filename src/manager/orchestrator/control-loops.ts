@@ -3,6 +3,7 @@
 import type { Startable } from "../../base/lifecycle.ts";
 import { Allocator, type AllocatorComponents } from "../allocator/allocator.ts";
 import { Scheduler } from "../scheduler/scheduler.ts";
+import { ClaimKeeper } from "./claim-keeper.ts";
 import { Orchestrator, type OrchestratorComponents } from "./orchestrator.ts";
 import { PayloadReaper } from "./payload-reaper.ts";
 import { TaskReaper } from "./task-reaper.ts";
@@ -11,6 +12,8 @@ export function startControlLoops(
   components: AllocatorComponents & OrchestratorComponents,
 ): Startable {
   const loops: readonly Startable[] = [
+    // First, so that tasks which an earlier version has placed have their claims before any is replaced.
+    new ClaimKeeper(components),
     new Orchestrator(components),
     new Allocator(components),
     new Scheduler(components),

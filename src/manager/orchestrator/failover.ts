@@ -3,9 +3,11 @@
  * the same node. It takes its slot back from a replacement (docs/decisions/0018).
  */
 import type { InParts } from "../../base/in-parts.ts";
+import { meetsExpressions } from "../../shared/cluster/constraints.ts";
 import { awaitsNode, failoverMsOf, isOriginal, makesHome } from "../../shared/cluster/failover.ts";
 import type { Node, Orchestration, Task } from "../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isAway, isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { claimsMadeBy, hasClaimOn } from "../store/queries/volume-claims.ts";
 import type { PlacementRules, ServiceContext } from "./service-context.ts";
 import { changedTasks, isOutOfReach, isRunning, slotsOf, withDesiredState } from "./slots.ts";
 
@@ -24,12 +26,16 @@ export function* failoverStep(
     return original === undefined ? [] : wanted.filter((task) => task !== original);
   });
   const left = withDesiredState(tasks, new Set(replacements), "shutdown");
-  return yield* changedTasks(left, (task) => noteWait(context, noteHome(task)));
+  return yield* changedTasks(left, (task) => noteWait(context, noteHome(context, task)));
 }
 
-function noteHome(task: Task): Task {
+function noteHome(context: ServiceContext, task: Task): Task {
   if (task.slot === undefined || task.orchestration?.isAtHome === true) return task;
-  return isRunning(task) && makesHome(task) ? noted(task, { isAtHome: true }) : task;
+  const node = nodeOf(context, task);
+  const hasHome = isRunning(task)
+    ? makesHome(task)
+    : isWanted(task) && node !== undefined && hasClaimOn(node, task);
+  return hasHome ? noted(task, { isAtHome: true }) : task;
 }
 
 function noteWait({ nodes, deadlines }: ServiceContext, task: Task): Task {
@@ -55,6 +61,14 @@ export function atHomeOf(predecessor: Task | undefined, task: Task): Task {
     return task;
   if (failoverMsOf(task) === 0) return task;
   return noted({ ...task, nodeID: predecessor.nodeID }, { isAtHome: true });
+}
+
+/** Binds a new slot's task to an absent node with its data. It then takes the slot back when that node returns. */
+export function atAbsentHome({ nodes }: ServiceContext, task: Task): Task {
+  if (task.nodeID !== undefined || claimsMadeBy(task).length === 0) return task;
+  const home = [...nodes.values()].find((node) => isAway(node) && hasClaimOn(node, task));
+  if (home === undefined || !meetsExpressions(task.spec.placement?.constraints, home)) return task;
+  return noted({ ...task, nodeID: home.id }, { isAtHome: true });
 }
 
 /** Whether a reachable node has refused a task that is bound to it for the whole wait, as when the node is paused. */

@@ -27,6 +27,7 @@ import { filtered, isRunning, type Slot, slotKeyOf } from "./slots.ts";
 import { trialStep } from "./trial.ts";
 import { isDirty } from "./unavailable-tasks.ts";
 import { type UpdatePlan, updateStep } from "./update.ts";
+import { guardStep } from "./volume-guard.ts";
 
 export interface ServicePlan {
   /** Changed and new tasks. */
@@ -69,13 +70,13 @@ export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<S
     nextVersion,
     mustWait: mustWait(snapshot, service, deadlines),
   };
-  if (isJob(service.spec)) return yield* planJob(context, before);
+  if (isJob(service.spec)) return yield* planJob(snapshot, context, before);
   const wait = canaryWaitOf(service);
   const plan =
     wait === undefined
       ? yield* planTasks(snapshot, context, yield* releaseStep(context, before))
       : yield* planWithCanary(snapshot, context, before, wait);
-  return planOf(context, before, plan);
+  return planOf(snapshot, context, before, plan);
 }
 
 function* planTasks(
@@ -139,21 +140,28 @@ function rulesOf(
   );
 }
 
-function* planJob(context: ServiceContext, before: readonly Task[]): InParts<ServicePlan> {
+function* planJob(
+  snapshot: Snapshot,
+  context: ServiceContext,
+  before: readonly Task[],
+): InParts<ServicePlan> {
   const annotated = yield* annotateStep(context, before);
   const tasks = yield* jobStep(context, annotated);
   const service = successStep(context, before, scheduleStep(context, tasks));
-  return planOf(context, before, { tasks, service });
+  return planOf(snapshot, context, before, { tasks, service });
 }
 
 function planOf(
+  snapshot: Snapshot,
   context: ServiceContext,
   before: readonly Task[],
   { tasks, service }: UpdatePlan,
 ): ServicePlan {
+  const changed = changesBetween(before, deferStep(context, before, tasks));
+  const guarded = guardStep(context, snapshot, changed);
   const { nextMs } = context.deadlines;
   return {
-    tasks: changesBetween(before, deferStep(context, before, tasks)),
+    tasks: guarded,
     ...(service === context.service ? {} : { service }),
     ...(nextMs === undefined ? {} : { nextMs }),
   };

@@ -2,7 +2,7 @@
 import type { Task } from "../../shared/cluster/objects.ts";
 import { isDownWith } from "../../shared/cluster/task-lifecycle.ts";
 import { mayStay } from "./constraint-enforcer.ts";
-import { atHomeOf, isRefusedAtHome, isWaiting } from "./failover.ts";
+import { atAbsentHome, atHomeOf, isRefusedAtHome, isWaiting } from "./failover.ts";
 import { isSettled } from "./restart.ts";
 import {
   NEW_TASKS_MAX,
@@ -47,7 +47,8 @@ export const scaleStep: StepInParts = function* (context, tasks) {
   const added: Task[] = [];
   for (const slot of missing.slice(0, NEW_TASKS_MAX)) {
     if (added.length % NEW_TASKS_PER_PART === NEW_TASKS_PER_PART - 1) yield;
-    added.push(atHomeOf(waiting.get(slot), newTask(context, { slot }, { desiredState: "ready" })));
+    const task = newTask(context, { slot }, { desiredState: "ready" });
+    added.push(atAbsentHome(context, atHomeOf(waiting.get(slot), task)));
   }
   const refilled = new Set([...kept.map(numberOf), ...missing]);
   const removed = new Set(

@@ -17,7 +17,7 @@ import {
 } from "../../shared/cluster/objects.ts";
 import { isOneShot } from "../../shared/cluster/one-shot.ts";
 import { DEFAULT_RESTART_DELAY_MS } from "../../shared/cluster/service-defaults.ts";
-import { drainTimeoutMsOf, stopGraceMsOf } from "../../shared/cluster/stop-times.ts";
+import { stopMsMaxOf } from "../../shared/cluster/stop-times.ts";
 import { hasLeft, isSucceededAtOnce, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { keptPorts } from "./awaited-ports.ts";
 import { handoverOf, lastToLeave } from "./drain-handover.ts";
@@ -42,12 +42,6 @@ import {
   withDesiredState,
 } from "./slots.ts";
 import { isDirty } from "./unavailable-tasks.ts";
-
-/**
- * How long a prepared replacement waits for its predecessor, in addition to the time that the predecessor may take to
- * stop. Then it starts anyway.
- */
-const STOP_TIMEOUT_MS = 60_000;
 
 /** A node that has returned reports the state of its tasks within this time. */
 const RETURN_MS_MAX = 60_000;
@@ -237,14 +231,9 @@ function isSlotFree(
     !mustLeave(other);
   if (isStopFirst(service) && slot.wanted.some(goesOn)) return false;
   const stopping = slot.tasks.filter((other) => !isWanted(other) && !hasStopped(other, nodes));
-  const stopMs = stopping
-    .map((other) => drainTimeoutMsOf(other) + stopGraceMsOf(other))
-    .reduce((a, b) => Math.max(a, b), 0);
+  const stopMs = stopping.map(stopMsMaxOf).reduce((a, b) => Math.max(a, b), 0);
   // Counts from the last change and not from the creation, since the image may have taken longer than the limit.
-  return (
-    stopping.length === 0 ||
-    deadlines.reached(task.id, Date.parse(task.updatedAt), STOP_TIMEOUT_MS + stopMs)
-  );
+  return stopping.length === 0 || deadlines.reached(task.id, Date.parse(task.updatedAt), stopMs);
 }
 
 /** Whether another task of the slot does the work and will continue. Tasks on absent nodes do not count. */

@@ -2,7 +2,9 @@
  * Stops the old tasks of a slot when their replacement can take over. `update.ts` creates the replacements.
  */
 import { meetsExpressions } from "../../shared/cluster/constraints.ts";
+import { followedVolumesOf, staysWithVolumes } from "../../shared/cluster/local-volumes.ts";
 import { isTaskStateAtLeast, type Task } from "../../shared/cluster/objects.ts";
+import { hasClaimOn } from "../store/queries/volume-claims.ts";
 import { isOverdue } from "./awaited-ports.ts";
 import { isHopeless, isPrepared } from "./drain-handover.ts";
 import { isWaiting } from "./failover.ts";
@@ -89,6 +91,7 @@ function turnOf(
     (isHopeless(context, replacement) &&
       !isOutOfReach(replacement, context.nodes) &&
       hasEligibleNode(context, replacement) &&
+      !awaitsClosedHome(context, replacement, wanted) &&
       holdAddressesFor(wanted, replacement));
   if (!isStopFirst(context.service) || !isNext || !isDelayOver(context, replacement)) {
     return "not over";
@@ -115,6 +118,19 @@ function isOvertaken({ service }: ServiceContext, task: Task, replacement: Task)
  */
 function hasEligibleNode({ nodes }: ServiceContext, { spec }: Task): boolean {
   return [...nodes.values()].some((node) => meetsExpressions(spec.placement?.constraints, node));
+}
+
+/** Whether the replacement waits for the old task's node, and stopping that task would not open the node. */
+function awaitsClosedHome({ nodes }: ServiceContext, task: Task, wanted: readonly Task[]): boolean {
+  if (task.status.state !== "pending" || followedVolumesOf(task).length === 0) return false;
+  const stays = staysWithVolumes(task.serviceAnnotations.labels);
+  return wanted.some((old) => {
+    const node = nodes.get(old.nodeID ?? "");
+    if (node === undefined || !isRunning(old)) return false;
+    return meetsExpressions(task.spec.placement?.constraints, node)
+      ? node.spec.availability === "pause" && old.volumes === undefined
+      : stays && hasClaimOn(node, task);
+  });
 }
 
 /** Whether these tasks have an address in each network that is too full for the replacement. */

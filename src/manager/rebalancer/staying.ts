@@ -3,6 +3,7 @@ import { defined } from "../../base/data/defined.ts";
 import { parseDuration } from "../../base/text/duration.ts";
 import { containerOptionsOf } from "../../shared/cluster/container-labels.ts";
 import { keepsData } from "../../shared/cluster/failover.ts";
+import { followsVolumes, isLocalVolume } from "../../shared/cluster/local-volumes.ts";
 import { isJob, type Service, type Task } from "../../shared/cluster/objects.ts";
 import { isOneShot } from "../../shared/cluster/one-shot.ts";
 import { isOnHostNetwork } from "../../shared/cluster/predefined-networks.ts";
@@ -30,6 +31,8 @@ export function whyServiceStays(service: Service): string | undefined {
   if (keepsData(taskTemplate)) return "it has a writable mount";
   if (taskTemplate.containerSpec.mounts?.some(({ type }) => type === "cluster") === true)
     return "it has a cluster volume";
+  if (followsVolumes(labels) && taskTemplate.containerSpec.mounts?.some(isLocalVolume) === true)
+    return "it has a local volume";
   // The same path on another node is another disk or another piece of hardware.
   if (containerOptionsOf(taskTemplate.containerSpec)?.devices !== undefined)
     return "it uses a device of its host";

@@ -17,6 +17,7 @@ import {
 } from "../../shared/cluster/testing/factories.ts";
 import type { Snapshot } from "../store/store.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
+import { HomeWaits } from "./home-waits.ts";
 import { inOrder, isPending, planSchedule } from "./plan-schedule.ts";
 import {
   FAILURE_WINDOW_MS,
@@ -44,6 +45,7 @@ async function schedule(nodes: readonly NodeInit[], tasks: readonly Task[]) {
 function planned(snapshot: Snapshot, failures = new RecentFailures(), nowMs = 0): readonly Task[] {
   const { tasks } = planSchedule(snapshot, inOrder(snapshot.list("task").filter(isPending)), {
     failures,
+    waits: new HomeWaits(),
     nowMs,
     monotonicMs: nowMs,
     isOutOfTime: () => false,

@@ -3,18 +3,24 @@
 import { onceForEach } from "../../base/data/memo.ts";
 import { messageOf } from "../../base/errors.ts";
 import { OBJECTS_PER_PASS_MIN } from "../../base/time-budget.ts";
+import { followedVolumesOf } from "../../shared/cluster/local-volumes.ts";
 import type { Node, Task } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
 import { isDeferred, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { hasClaimOn } from "../store/queries/volume-claims.ts";
 import type { Snapshot } from "../store/store.ts";
 import { Candidates } from "./candidates.ts";
 import { awaitsDeviceReports } from "./device-reports.ts";
+import { type HomeWaits, homeWaitMsOf } from "./home-waits.ts";
 import { NodeInfo, reservationsOf, usageOf } from "./node-info.ts";
 import { Pipeline } from "./pipeline.ts";
 import { FAILURES_MAX, type RecentFailures } from "./recent-failures.ts";
+import { VolumeHomes } from "./volume-homes.ts";
 import { needsVolumes, VolumeUses } from "./volume-uses.ts";
 
 const PENDING_MESSAGE = "pending task scheduling";
+/** Begins the error of a task that waits for the node with its local volumes. */
+export const AWAITS_HOME = "waiting for the node with its volume";
 
 export interface SchedulePlan {
   /** Tasks with a new node or a new reason why they have none. */
@@ -25,6 +31,7 @@ export interface SchedulePlan {
 
 export interface ScheduleInit {
   readonly failures: RecentFailures;
+  readonly waits: HomeWaits;
   readonly nowMs: number;
   readonly monotonicMs: number;
   /** Ends the plan early. The other tasks follow in the next one. */
@@ -56,6 +63,7 @@ export function planSchedule(
   const now = new Date(init.nowMs).toISOString();
   const infos = nodeInfosOf(snapshot, pending);
   const volumes = new VolumeUses(snapshot);
+  const homes = new VolumeHomes(snapshot);
   const changed: Task[] = [];
   let group: ServiceGroup | undefined;
   let examined = 0;
@@ -65,7 +73,7 @@ export function planSchedule(
     let placed: Task;
     try {
       if (group?.includes(task) !== true)
-        group = new ServiceGroup(task, infos, { ...init, snapshot, volumes });
+        group = new ServiceGroup(task, infos, { ...init, snapshot, volumes, homes });
       placed = group.place(task, now);
     } catch (error) {
       init.onFailure(task, error);
@@ -80,6 +88,7 @@ export function planSchedule(
 interface GroupInit extends ScheduleInit {
   readonly snapshot: Snapshot;
   readonly volumes: VolumeUses;
+  readonly homes: VolumeHomes;
 }
 
 /** Adjacent tasks of one service with the same needs. */
@@ -87,7 +96,7 @@ class ServiceGroup {
   readonly #first: Task;
   readonly #infos: ReadonlyMap<string, NodeInfo>;
   readonly #pipeline: Pipeline;
-  readonly #volumes: VolumeUses;
+  readonly #init: GroupInit;
   readonly #isFailing: (info: NodeInfo) => boolean;
   readonly #lacksDevice: (info: NodeInfo) => boolean;
   readonly #awaitsReports: boolean;
@@ -97,14 +106,11 @@ class ServiceGroup {
   /** Why no node is left. It applies to the rest of the group. */
   #refusal: string | undefined;
 
-  constructor(
-    task: Task,
-    infos: ReadonlyMap<string, NodeInfo>,
-    { failures, monotonicMs, snapshot, volumes }: GroupInit,
-  ) {
+  constructor(task: Task, infos: ReadonlyMap<string, NodeInfo>, init: GroupInit) {
+    const { failures, monotonicMs, snapshot, volumes } = init;
     this.#first = task;
     this.#infos = infos;
-    this.#volumes = volumes;
+    this.#init = init;
     this.#pipeline = new Pipeline(task, snapshot, volumes);
     this.#isFailing = ({ node }) => failures.count(task, node.id, monotonicMs) >= FAILURES_MAX;
     this.#lacksDevice = ({ node }) => failures.lacksDevice(task, node.id);
@@ -114,7 +120,7 @@ class ServiceGroup {
   includes(task: Task): boolean {
     const first = this.#first;
     // A volume on one node can rule out all others for the next task.
-    if (needsVolumes(first)) return task === first;
+    if (needsVolumes(first) || followedVolumesOf(first).length > 0) return task === first;
     return (
       first.serviceID === task.serviceID &&
       (first.nodeID === undefined) === (task.nodeID === undefined) &&
@@ -128,6 +134,8 @@ class ServiceGroup {
     if (this.#awaitsReports) return task;
     if (task.nodeID !== undefined) return this.#confirm(task, task.nodeID, now);
     const assign = (info: NodeInfo) => this.#assigned(task, info, now);
+    const atHome = this.#placeAtHome(task, assign, now);
+    if (atHome !== undefined) return atHome;
     this.#candidates ??= this.#candidatesAmong((info) => !this.#lacksDevice(info));
     const placed = this.#candidates.place(assign);
     if (placed !== undefined) return placed;
@@ -136,6 +144,26 @@ class ServiceGroup {
     if (retried !== undefined) return retried;
     this.#refusal ??= this.#pipeline.explain([...this.#infos.values()]);
     return refused(task, this.#refusal, now);
+  }
+
+  /** Puts the task on a node with its local volumes, or lets it wait for one. Undefined if any node will do. */
+  #placeAtHome(task: Task, assign: (info: NodeInfo) => Task, now: string): Task | undefined {
+    const { homes, waits, snapshot, monotonicMs } = this.#init;
+    for (const [rank, nodes] of homes.of(task).entries()) {
+      const infos = new Set(nodes.flatMap(({ id }) => this.#infos.get(id) ?? []));
+      // A task that has lacked a device there has left an empty volume.
+      const isUseful = (info: NodeInfo) => !this.#lacksDevice(info) || hasClaimOn(info.node, task);
+      if (![...infos].some(isUseful)) continue;
+      const placed = this.#candidatesAmong((info) => infos.has(info) && isUseful(info)).place(
+        assign,
+      );
+      if (placed !== undefined) return placed;
+      if (rank > 0 || waits.isOver(task.id, homeWaitMsOf(snapshot, task, nodes), monotonicMs))
+        continue;
+      const reason = this.#pipeline.explain([...infos]);
+      return refused(task, `${AWAITS_HOME}: ${reason}`, now);
+    }
+    return undefined;
   }
 
   #candidatesAmong(isAmong: (info: NodeInfo) => boolean): Candidates {
@@ -159,10 +187,11 @@ class ServiceGroup {
 
   #assigned(task: Task, info: NodeInfo, now: string): Task {
     const placed = assigned(task, info, now);
-    const volumes = this.#volumes.choose(task, info.node) ?? [];
+    this.#init.homes.add(placed);
+    const volumes = this.#init.volumes.choose(task, info.node) ?? [];
     if (volumes.length === 0) return placed;
     const withVolumes = { ...placed, volumes };
-    this.#volumes.add(withVolumes);
+    this.#init.volumes.add(withVolumes);
     return withVolumes;
   }
 }

@@ -1,14 +1,16 @@
 /** The scheduler's loop. It assigns nodes to pending tasks, or records why there is none. */
 
-import type { Clock } from "../../base/clock.ts";
+import type { Clock, Timer } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { passBudget } from "../../base/time-budget.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
+import { sameValue } from "../../shared/cluster/same-value.ts";
 import { isOver } from "../../shared/cluster/task-lifecycle.ts";
 import { batchesOf } from "../store/batches.ts";
 import type { Change, Store, StoreEvent } from "../store/store.ts";
+import { HomeWaits } from "./home-waits.ts";
 import { inOrder, isPending, planSchedule } from "./plan-schedule.ts";
 import { RecentFailures } from "./recent-failures.ts";
 
@@ -24,6 +26,10 @@ export class Scheduler implements Startable {
   readonly #log: Logger;
   readonly #reconciler: Reconciler;
   readonly #failures = new RecentFailures();
+  readonly #waits = new HomeWaits();
+  #timer: Timer | undefined;
+  /** When the present round began, by the monotonic clock. */
+  #roundMs = 0;
   #unsubscribe = () => {};
   /** All pending tasks. Some of them may have been placed or removed already. */
   readonly #pending = new Set<string>();
@@ -54,6 +60,7 @@ export class Scheduler implements Startable {
   async stop(): Promise<void> {
     this.#unsubscribe();
     await this.#reconciler.stop();
+    this.#timer?.cancel();
   }
 
   #onEvent(event: StoreEvent): void {
@@ -61,7 +68,10 @@ export class Scheduler implements Startable {
       this.#recordFailure(change);
       this.#followPending(change);
     }
-    if (!event.changes.some(concerns)) return;
+    if (event.changes.some(concerns)) this.#planAgain();
+  }
+
+  #planAgain(): void {
     this.#hasChanged = true;
     this.#reconciler.markDirty();
   }
@@ -69,7 +79,7 @@ export class Scheduler implements Startable {
   #followPending({ kind, action, object }: Change): void {
     if (kind !== "task") return;
     if (action !== "remove" && isPending(object)) this.#pending.add(object.id);
-    else this.#pending.delete(object.id);
+    else if (this.#pending.delete(object.id)) this.#waits.forget(object.id);
   }
 
   #recordFailure(change: Change): void {
@@ -85,6 +95,7 @@ export class Scheduler implements Startable {
   async #reconcile(): Promise<void> {
     if (this.#queue.length === 0) {
       this.#hasChanged = false;
+      this.#roundMs = this.#clock.monotonic();
       const snapshot = this.#store.view();
       const pending = [...this.#pending].flatMap((id) => snapshot.get("task", id) ?? []);
       this.#queue = inOrder(pending).map(({ id }) => id);
@@ -98,6 +109,7 @@ export class Scheduler implements Startable {
       if (tasks.length === 0) return next.length;
       const plan = planSchedule(tx, tasks, {
         failures: this.#failures,
+        waits: this.#waits,
         nowMs: this.#clock.now(),
         monotonicMs,
         isOutOfTime: passBudget(this.#clock),
@@ -109,6 +121,15 @@ export class Scheduler implements Startable {
     });
     this.#queue = this.#queue.slice(examined);
     if (this.#queue.length > 0 || this.#hasChanged) this.#reconciler.markDirty();
+    else this.#armTimer();
+  }
+
+  /** The round has seen the waits that ended before it began. */
+  #armTimer(): void {
+    this.#timer?.cancel();
+    const delayMs = this.#waits.nextEndAfter(this.#roundMs) - this.#clock.monotonic();
+    if (!Number.isFinite(delayMs)) return;
+    this.#timer = this.#clock.timer("volume wait", Math.max(0, delayMs), () => this.#planAgain());
   }
 
   #onFailure({ id, serviceAnnotations }: Task, error: unknown): void {
@@ -120,12 +141,13 @@ export class Scheduler implements Startable {
   }
 }
 
-/** Whether a task became pending, a node or a volume changed, or a task released its resources. */
+/** Whether a task became pending or got other labels, a node or a volume changed, or a task released its resources. */
 function concerns(change: Change): boolean {
   if (change.kind === "node" || change.kind === "volume") return true;
   if (change.kind !== "task") return false;
   if (change.action !== "update") return true;
   const { object, old } = change;
-  if (object.status.state === "pending") return !isPending(old);
+  if (object.status.state === "pending")
+    return !isPending(old) || !sameValue(object.serviceAnnotations, old.serviceAnnotations);
   return isOver(object) && !isOver(old);
 }

@@ -8,6 +8,7 @@ import {
   type VolumeInit,
 } from "../../shared/cluster/testing/factories.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
+import { HomeWaits } from "./home-waits.ts";
 import { inOrder, isPending, planSchedule } from "./plan-schedule.ts";
 import { RecentFailures } from "./recent-failures.ts";
 
@@ -65,6 +66,7 @@ async function scheduled(
   const pending = inOrder(store.view().list("task").filter(isPending));
   const { tasks } = planSchedule(store.view(), pending, {
     failures: new RecentFailures(),
+    waits: new HomeWaits(),
     nowMs: 0,
     monotonicMs: 0,
     isOutOfTime: () => false,

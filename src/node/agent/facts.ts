@@ -37,6 +37,8 @@ export interface NodeFacts {
   readonly tasks: ReadonlyMap<string, LocalTask>;
   /** Whether the runtime answers. */
   readonly runtime: RuntimeAnswers;
+  /** How often the runtime has reported a new or removed volume. */
+  readonly volumeEvents: number;
   /** Announced by the nodes themselves, which is newer than the managers' mesh. */
   readonly announced: EndpointOverrides;
   /** Endpoints that the keeper has made for containers. Undefined until it has answered once. */
@@ -147,7 +149,7 @@ export type FactName = keyof NodeFacts;
 /** The facts that each part writes. */
 export interface Writers {
   Agent: "mesh" | "assigned" | "last" | "announced" | "tunnelKeys" | "tunnelFault" | "certificates";
-  Worker: "tasks" | "runtime";
+  Worker: "tasks" | "runtime" | "volumeEvents";
   KeeperLink: "endpoints" | "portResults";
   NodePorts: "claims";
   SilentTasks: "silent";
@@ -188,6 +190,7 @@ const NOTHING_KNOWN: NodeFacts = {
   last: { statuses: {}, drainingSince: {} },
   tasks: new Map(),
   runtime: { state: "unknown" },
+  volumeEvents: 0,
   announced: new Map(),
   endpoints: undefined,
   portResults: new Map(),

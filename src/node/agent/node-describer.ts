@@ -10,6 +10,7 @@ import type { NodeDescription } from "../../shared/cluster/objects.ts";
 import { ownInterfaces } from "../keeper/held-file.ts";
 import type { Runtime, RuntimeDescription } from "../runtime/runtime.ts";
 import type { FactsOf } from "./facts.ts";
+import { LocalVolumeList } from "./local-volume-list.ts";
 import type { MeshDatapath } from "./mesh/applier.ts";
 
 /** The managers get a new address of the host within this time. The kernel lists all links and addresses for each check. */
@@ -46,6 +47,7 @@ export interface NodeDescriberComponents {
 export class NodeDescriber implements Startable {
   readonly #components: NodeDescriberComponents;
   readonly #interfaces: () => Interfaces;
+  readonly #localVolumes: LocalVolumeList;
   /** The runtime has described itself, or is known to be away. */
   #isKnown = false;
   /** Part of the description while the runtime is away. */
@@ -61,6 +63,8 @@ export class NodeDescriber implements Startable {
   constructor(components: NodeDescriberComponents) {
     this.#components = components;
     this.#interfaces = components.interfaces ?? ownInterfaces;
+    this.#localVolumes = new LocalVolumeList(components, () => this.#check());
+    components.facts.watch(["volumeEvents"], () => void this.#localVolumes.refresh());
     components.facts.watch(["runtime"], () => void this.#onRuntime());
     // Other nodes wait for a new key or a volume, and tasks for a plugin or a device.
     components.facts.watch(
@@ -89,6 +93,7 @@ export class NodeDescriber implements Startable {
 
   async stop(): Promise<void> {
     this.#stopped = true;
+    this.#localVolumes.stop();
     this.#timer?.cancel();
     this.#engineTimer?.cancel();
     this.#pluginsTimer?.cancel();
@@ -98,7 +103,8 @@ export class NodeDescriber implements Startable {
   async refresh(): Promise<void> {
     const { facts, runtime } = this.#components;
     try {
-      facts.set("engine", await runtime.describe());
+      const [engine] = await Promise.all([runtime.describe(), this.#localVolumes.refresh()]);
+      facts.set("engine", engine);
     } catch (error) {
       this.#armEngineTimer(ENGINE_RETRY_MS);
       throw error;
@@ -198,7 +204,7 @@ export class NodeDescriber implements Startable {
       ...(volumes.length === 0 ? {} : { volumes }),
       ...(Object.keys(devices).length === 0 ? {} : { devices }),
       ...(floating.length === 0 ? {} : { floating }),
-      ...defined({ runtimeProblem, survivingTasks }),
+      ...defined({ runtimeProblem, survivingTasks, localVolumes: this.#localVolumes.names }),
       ...(kernelProblems.length === 0 ? {} : { kernelProblems }),
       ...(proxyProblems.length === 0 ? {} : { proxyProblems }),
     };

@@ -139,8 +139,12 @@ export interface ContainerEvent {
   readonly signal?: string;
 }
 
-/** `reload`: the runtime has read its settings again, so its description may differ. */
-export type RuntimeEvent = ContainerEvent | { readonly kind: "reload" };
+export type RuntimeEvent =
+  | ContainerEvent
+  /** The runtime has read its settings again, so its description may differ. */
+  | { readonly kind: "reload" }
+  /** A named volume was created or removed. */
+  | { readonly kind: "volume" };
 
 export interface EnsureImageInit {
   /** The CLI's X-Registry-Auth: base64url of JSON. */
@@ -188,6 +192,8 @@ export interface Runtime {
   describe(): Promise<RuntimeDescription>;
   /** Whether plugins were installed, enabled or removed since the last description. */
   hasOtherPlugins(): Promise<boolean>;
+  /** The sorted names of the volumes on the host's own disks, without anonymous ones. */
+  localVolumes(): Promise<readonly string[]>;
   /** The host's IDs of root in containers. Their other users and groups count from there. */
   containerRoot(): Promise<FileOwner>;
   /** Pulls the image, unless its reference has a digest and it is local. Falls back to the local image. */

@@ -6,7 +6,7 @@ import { FAILOVER_LABEL } from "./service-labels.ts";
 import { hasLeft, isOver, isWanted } from "./task-lifecycle.ts";
 
 /** The wait of a task that must not run twice. It outlasts the restart of a switch or of a Docker Engine. */
-const DEFAULT_WAIT = "30s";
+export const DEFAULT_WAIT = "30s";
 
 const STORING_TYPES: ReadonlySet<Mount["type"]> = new Set(["volume", "bind", "cluster"]);
 /** Managers cannot see a node's files, so they recognize a socket by its name. */
@@ -17,7 +17,7 @@ export function keepsData({ containerSpec }: TaskSpec): boolean {
   return containerSpec.mounts?.some(isWritable) === true;
 }
 
-function isWritable({ type, readOnly, source = "", target }: Mount): boolean {
+export function isWritable({ type, readOnly, source = "", target }: Mount): boolean {
   const isSocket = (path: string) => SOCKET_ENDINGS.some((ending) => path.endsWith(ending));
   if (type === "bind" && (isSocket(source) || isSocket(target))) return false;
   return STORING_TYPES.has(type) && readOnly !== true;

@@ -20,6 +20,14 @@ export function drainTimeoutMsOf(task: Task): number {
   return parseDuration(label ?? "") ?? stopGraceMsOf(task);
 }
 
+/** How long others wait for a stop, in addition to the time that the task may take. Then they continue anyway. */
+const STOP_TIMEOUT_MS = 60_000;
+
+/** The longest time that another task waits for this one to stop. */
+export function stopMsMaxOf(task: Task): number {
+  return drainTimeoutMsOf(task) + stopGraceMsOf(task) + STOP_TIMEOUT_MS;
+}
+
 /** Which of its connections a stopping task need not wait for. */
 export function idleRuleOf(task: Task): IdleRule {
   const label = task.serviceAnnotations.labels[DRAIN_IDLE_LABEL];

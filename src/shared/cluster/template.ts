@@ -30,9 +30,13 @@ export function expandTemplates(task: Task, node: TemplateNode): ContainerSpec {
 /** Expands only the hostname. Undefined if there is none or its template fails. */
 export function expandHostname(task: Task, node: TemplateNode): string | undefined {
   const { hostname } = task.spec.containerSpec;
-  if (hostname === undefined) return undefined;
+  return hostname === undefined ? undefined : expandText(task, node, hostname);
+}
+
+/** Expands one text of the task's spec. Undefined if its template fails. */
+export function expandText(task: Task, node: TemplateNode, text: string): string | undefined {
   try {
-    return fillIn(hostname, templateData("*template.Context", task, node));
+    return fillIn(text, templateData("*template.Context", task, node));
   } catch (error) {
     if (error instanceof TemplateError) return undefined;
     throw error;

@@ -2,6 +2,8 @@
 
 import { NotImplementedError, SystemError } from "../../../base/errors.ts";
 import { findNode } from "../../../manager/store/queries/finders.ts";
+import { putClaims } from "../../../manager/store/queries/volume-claim-writes.ts";
+import { placedClaims } from "../../../manager/store/queries/volume-claims.ts";
 import type { Transaction } from "../../../manager/store/store.ts";
 import { misplacedLabels, refuseNewMistakes } from "../../../shared/cluster/label-mistakes.ts";
 import type { Node, NodeSpec } from "../../../shared/cluster/objects.ts";
@@ -87,7 +89,9 @@ function removeNode(tx: Transaction, reference: string, force: boolean): void {
   if (!force && node.status.state === "ready") {
     throw rpcError("FailedPrecondition", `node ${node.id} is not down and can't be removed`);
   }
+  const claims = placedClaims(tx);
   tx.delete("node", node.id);
+  putClaims(tx, claims);
 }
 
 function isListed(node: Node, filters: Filters): boolean {

@@ -247,7 +247,9 @@ export class SimulatedCluster {
         const listening = this.listening.get(task.spec.containerSpec.image);
         const found = listening &&
           isTaskStateAtLeast(state, "starting") && { findings: { listening } };
-        const status = { ...task.status, ...renewal, ...found, state, message: state };
+        const hasExited = task.status.state === "running" && isTerminal(state);
+        const exit = hasExited && { containerStatus: { exitCode: 0 } };
+        const status = { ...task.status, ...renewal, ...found, ...exit, state, message: state };
         tx.put("task", { ...task, status });
       }
     });

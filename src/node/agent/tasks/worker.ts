@@ -200,8 +200,10 @@ export class Worker implements Startable {
   }
 
   #onEvent(event: RuntimeEvent): void {
-    // Parts that watch this field ask the runtime again.
-    if (event.kind === "reload") return this.#components.facts.set("runtime", { state: "answers" });
+    const { facts } = this.#components;
+    // Parts that watch these fields ask the runtime again.
+    if (event.kind === "reload") return facts.set("runtime", { state: "answers" });
+    if (event.kind === "volume") return facts.set("volumeEvents", facts.now.volumeEvents + 1);
     const { taskID, kind, signal } = event;
     const machine = this.#machines.get(taskID);
     if (kind === "signal") machine?.noteSignal(signal);

@@ -1,5 +1,5 @@
 /**
- * Events of tasks' containers, of plugins and of the Engine itself, from the Engine's `/events`. A reader that returns continues where the last
+ * Events of tasks' containers, of plugins, of volumes and of the Engine itself, from the Engine's `/events`. A reader that returns continues where the last
  * one ended: the Engine keeps its latest 256 events and replays those since a given nanosecond. The newest known event is
  * among them and is left out, since it would count twice. The caller's next list() finds what a restarted Engine has
  * forgotten.
@@ -11,12 +11,14 @@ import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import { type DockerEvent, decodeEvent } from "../../../shared/docker/engine-objects.ts";
 import type { ContainerEvent, RuntimeEvent } from "../runtime.ts";
 import type { CallInit, EngineClient } from "./engine-client.ts";
+import { isAnonymous } from "./engine-volumes.ts";
 import { jsonLines } from "./json-lines.ts";
 
 /** Without a filter for the tasks' label, which plugins lack. */
 const FILTERS = JSON.stringify({
-  type: ["container", "plugin", "daemon"],
+  type: ["container", "plugin", "daemon", "volume"],
   event: [
+    "create",
     "start",
     "kill",
     "oom",
@@ -111,6 +113,7 @@ function secondsText(nanoseconds: bigint): string {
 
 function eventOf({ Type, Action, Actor }: DockerEvent): RuntimeEvent | undefined {
   if (Type === "daemon") return { kind: "reload" };
+  if (Type === "volume") return isAnonymous(Actor.ID ?? "") ? undefined : { kind: "volume" };
   const { [TASK_LABEL]: taskID, signal } = Actor.Attributes;
   const [containerID, kind] = [Actor.ID, kindOf(Action)];
   if (taskID === undefined || containerID === undefined || kind === undefined) return undefined;

@@ -51,6 +51,7 @@ import { type CallInit, EngineClient } from "./engine-client.ts";
 import { descriptionOf } from "./engine-description.ts";
 import { EngineImages } from "./engine-images.ts";
 import { containerRootOf, type EngineSettings, settingsOf } from "./engine-settings.ts";
+import { localVolumesOf } from "./engine-volumes.ts";
 import { hostGatewayOf } from "./host-gateway.ts";
 import { isHostsPath, needsHostGateway, needsHostsFile } from "./hosts-file.ts";
 import { HostsFiles } from "./hosts-files.ts";
@@ -144,6 +145,10 @@ export class DockerRuntime implements Runtime {
     const isOther = JSON.stringify(await this.#client.call("GET", "/plugins")) !== this.#plugins;
     this.#pluginChanges = changes;
     return isOther;
+  }
+
+  async localVolumes(): Promise<readonly string[]> {
+    return localVolumesOf(await this.#client.call("GET", "/volumes"));
   }
 
   async containerRoot(): Promise<FileOwner> {

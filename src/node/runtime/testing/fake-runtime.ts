@@ -8,6 +8,7 @@ import {
   SystemError,
   UnavailableError,
 } from "../../../base/errors.ts";
+import { isLocalVolume } from "../../../shared/cluster/local-volumes.ts";
 import type { FailedCheck, LocalNetwork } from "../../../shared/cluster/objects.ts";
 import type { ContainerNames } from "../../../shared/cluster/task-names.ts";
 import type {
@@ -72,6 +73,7 @@ export class FakeRuntime implements Runtime {
   readonly graces: number[] = [];
   readonly containers = new Map<string, FakeContainer>();
   readonly networks = new Map<string, { subnet: string; ours: boolean }>();
+  readonly #volumes = new Set<string>();
   /** The managed plugins. Tests replace the list. */
   plugins: RuntimeDescription["engine"]["plugins"] = [];
   /** How pulls of images on the node fail. */
@@ -114,6 +116,11 @@ export class FakeRuntime implements Runtime {
   async hasOtherPlugins(): Promise<boolean> {
     this.#check();
     return this.plugins !== this.#described;
+  }
+
+  async localVolumes(): Promise<readonly string[]> {
+    this.#check();
+    return [...this.#volumes].sort();
   }
 
   async containerRoot(): Promise<FileOwner> {
@@ -173,6 +180,7 @@ export class FakeRuntime implements Runtime {
     if (!this.#images.has(withTag(config.image))) {
       throw new NotFoundError(`No such image: ${withTag(config.image)}`);
     }
+    for (const { source = "" } of config.mounts.filter(isLocalVolume)) this.createVolume(source);
     this.#containersMade += 1;
     const containerID = `container-${this.#containersMade}`;
     const state = { containerID, taskID: config.taskID, phase: "created", health: "none" } as const;
@@ -280,6 +288,16 @@ export class FakeRuntime implements Runtime {
 
   containerOf(taskID: string): FakeContainer | undefined {
     return [...this.containers.values()].find((container) => container.config.taskID === taskID);
+  }
+
+  createVolume(name: string): void {
+    if (this.#volumes.has(name)) return;
+    this.#volumes.add(name);
+    this.#events.emit({ kind: "volume" });
+  }
+
+  removeVolume(name: string): void {
+    if (this.#volumes.delete(name)) this.#events.emit({ kind: "volume" });
   }
 
   /** The task's program ends by itself. */

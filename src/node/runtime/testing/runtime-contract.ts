@@ -221,7 +221,7 @@ async function listen(
     DEADLINE_MS,
   );
   for await (const event of runtime.events(reading.signal)) {
-    if (event.kind === "reload") continue;
+    if (event.kind === "reload" || event.kind === "volume") continue;
     received.push(event);
     if (event.containerID === wanted.containerID && event.kind === wanted.kind) reading.abort();
   }

@@ -1,6 +1,7 @@
 /** The cluster's settings, root certificate and join tokens. */
 import type { ClusterID } from "../../../base/ids.ts";
 import type { Labels, ObjectMeta } from "./meta.ts";
+import type { VolumeClaim, VolumePlace } from "./node.ts";
 import type { Rebalancing } from "./rebalancing.ts";
 
 /** A server that signs nodes' certificates in place of the managers. */
@@ -70,4 +71,9 @@ export interface Cluster extends ObjectMeta {
   };
   /** The latest rebalancing. It is no object of its own kind, because managers of 0.2.0 could not read one. */
   readonly rebalancing?: Rebalancing;
+  /** The claims of removed nodes. Each is kept until its replica runs elsewhere, which causes a warning. */
+  readonly lostVolumeClaims?: readonly {
+    readonly claim: VolumeClaim;
+    readonly place: VolumePlace;
+  }[];
 }

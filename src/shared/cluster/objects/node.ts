@@ -105,6 +105,11 @@ export interface NodeDescription {
   readonly csi?: readonly NodeCSIInfo[];
   /** The cluster volumes that the node has mounted, or may have. */
   readonly volumes?: readonly string[];
+  /**
+   * The names of the Engine's volumes on the host's own disks, without anonymous ones. Absent from nodes up to 0.3.0, and
+   * if the Engine has too many or has not listed them.
+   */
+  readonly localVolumes?: readonly string[];
   /** Its part in each floating address. `addresses` and `interfaces` never have these. */
   readonly floating?: readonly FloatingStatus[];
   /** Why the node cannot run tasks, for example without its Docker Engine. Its status is then down. */
@@ -139,6 +144,22 @@ export interface NodeStatus {
   readonly lostTasks?: readonly string[];
 }
 
+/** A node with a copy of a local volume. The name outlives the node. */
+export interface VolumePlace {
+  readonly nodeID: NodeID;
+  readonly name: string;
+}
+
+/** The record that a replica has its data in a node's copy of a local volume. */
+export interface VolumeClaim {
+  readonly volume: string;
+  /** By name, which a stack keeps when it is removed and deployed again. */
+  readonly service: string;
+  readonly slot: number;
+  /** The copies that the replica had to leave, oldest first. */
+  readonly left?: readonly VolumePlace[];
+}
+
 export interface Node extends ObjectMeta {
   readonly id: NodeID;
   /** Written by the API. */
@@ -151,6 +172,8 @@ export interface Node extends ObjectMeta {
   readonly portProblems?: readonly PortProblem[];
   /** The node's problems on the network. Written by the dispatcher, from the reports of all nodes. */
   readonly networkProblems?: readonly string[];
+  /** Written by the orchestrator, and by the API when a user gives up a copy. */
+  readonly volumeClaims?: readonly VolumeClaim[];
   readonly managerStatus?: {
     readonly leader: boolean;
     readonly reachability: "unknown" | "unreachable" | "reachable";

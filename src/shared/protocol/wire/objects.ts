@@ -131,6 +131,7 @@ const nodeDescription = v.object({
   encryption: v.exactOptional(encryption),
   csi: v.exactOptional(v.array(csiPlugin)),
   volumes: v.exactOptional(texts),
+  localVolumes: v.exactOptional(texts),
   runtimeProblem: v.exactOptional(text),
   survivingTasks: v.exactOptional(texts),
   kernelProblems: v.exactOptional(texts),

@@ -1,0 +1,85 @@
+/** Services with local volumes in a simulated control plane. */
+import assert from "node:assert/strict";
+import type { Mount, ServiceSpec } from "../../../shared/cluster/objects.ts";
+import { putClaims } from "../../store/queries/volume-claim-writes.ts";
+import { placedClaims } from "../../store/queries/volume-claims.ts";
+import { SimulatedCluster } from "./simulated-cluster.ts";
+
+export const DATA: Mount = { type: "volume", source: "data", target: "/data" };
+export const READ_ONLY: Mount = { ...DATA, readOnly: true };
+export const STAY = { "weft.volumes": "stay" };
+
+/** The service `db` runs on n1. Other tasks are there too, so the scheduler prefers the other nodes. */
+export async function database(
+  spec: Partial<ServiceSpec> = {},
+  mounts: readonly Mount[] = [DATA],
+  nodes: readonly string[] = ["n1", "n2"],
+): Promise<SimulatedCluster> {
+  const cluster = await SimulatedCluster.of(nodes);
+  await deploy(cluster, "db", spec, mounts);
+  const placement = { constraints: ["node.id==n1"] };
+  await cluster.createService({ id: "load", replicas: 5, task: { placement } });
+  assert.equal(cluster.spread("db"), "n1:1");
+  return cluster;
+}
+
+export function deploy(
+  cluster: SimulatedCluster,
+  id: string,
+  spec: Partial<ServiceSpec> = {},
+  mounts: readonly Mount[] = [DATA],
+) {
+  const task = { containerSpec: { image: "v1", mounts } };
+  return cluster.createService({ id, spec: { name: id, ...spec }, task });
+}
+
+export async function update(cluster: SimulatedCluster, id: string): Promise<void> {
+  await cluster.updateService(id, (spec) => {
+    const containerSpec = { ...spec.taskTemplate.containerSpec, image: "v2" };
+    return { ...spec, taskTemplate: { ...spec.taskTemplate, containerSpec } };
+  });
+  await cluster.settle();
+}
+
+export async function scale(cluster: SimulatedCluster, id: string, replicas: number) {
+  await cluster.updateService(id, (spec) => ({ ...spec, mode: { replicated: { replicas } } }));
+  await cluster.settle();
+}
+
+export async function remove(cluster: SimulatedCluster, id: string): Promise<void> {
+  await cluster.store.update((tx) => tx.delete("service", id));
+  await cluster.settle();
+}
+
+/** As in the API. */
+export async function removeNode(cluster: SimulatedCluster, id: string): Promise<void> {
+  await cluster.store.update((tx) => {
+    const known = placedClaims(tx);
+    tx.delete("node", id);
+    putClaims(tx, known);
+  });
+  await cluster.settle();
+}
+
+/** Nodes report these volumes. Until then they report none, as those of 0.3.0. */
+export async function listVolumes(
+  cluster: SimulatedCluster,
+  byNode: Readonly<Record<string, readonly string[]>>,
+): Promise<void> {
+  await cluster.store.update((tx) => {
+    for (const [id, localVolumes] of Object.entries(byNode)) {
+      const node = tx.get("node", id);
+      assert.ok(node?.description);
+      tx.put("node", { ...node, description: { ...node.description, localVolumes } });
+    }
+  });
+  await cluster.settle();
+}
+
+/** Each as "data db.1 n2 left n1". */
+export function claims(cluster: SimulatedCluster): readonly string[] {
+  return placedClaims(cluster.store.view()).map(({ claim, place }) => {
+    const left = (claim.left ?? []).map(({ name }) => ` left ${name}`).join("");
+    return `${claim.volume} ${claim.service}.${claim.slot} ${place.name}${left}`;
+  });
+}

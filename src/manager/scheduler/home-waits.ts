@@ -1,0 +1,50 @@
+/** How long a pending task waits for the nodes with its volumes, before it starts elsewhere without its data. */
+import { parseDuration } from "../../base/text/duration.ts";
+import { DEFAULT_WAIT, failoverMsOf } from "../../shared/cluster/failover.ts";
+import { staysWithVolumes } from "../../shared/cluster/local-volumes.ts";
+import type { Node, Task } from "../../shared/cluster/objects.ts";
+import { FAILOVER_LABEL } from "../../shared/cluster/service-labels.ts";
+import { stopMsMaxOf } from "../../shared/cluster/stop-times.ts";
+import { hasLeft, isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import type { Snapshot } from "../store/store.ts";
+
+/** The wait for these nodes, none of which takes the task at present. */
+export function homeWaitMsOf(snapshot: Snapshot, task: Task, homes: readonly Node[]): number {
+  const { labels } = task.serviceAnnotations;
+  if (staysWithVolumes(labels)) return Number.POSITIVE_INFINITY;
+  const expected = homes.filter((node) => !hasLeft(node) && node.spec.availability !== "drain");
+  if (expected.length === 0) return 0;
+  // A stopping task may hold the port or the memory that this one needs.
+  const stopMs = expected
+    .filter(({ status, spec }) => status.state === "ready" && spec.availability === "active")
+    .flatMap(({ id }) => snapshot.tasksOfNode(id))
+    .filter((other) => !isWanted(other) && !isOver(other))
+    .reduce((longest, other) => Math.max(longest, stopMsMaxOf(other)), 0);
+  // The orchestrator has waited before it moved the slot.
+  if (task.orchestration?.origin === "move" && failoverMsOf(task) > 0) return stopMs;
+  const waitMs = parseDuration(labels[FAILOVER_LABEL] ?? DEFAULT_WAIT);
+  return Math.max(stopMs, waitMs ?? Number.POSITIVE_INFINITY);
+}
+
+/** The waits of pending tasks, by the monotonic clock. Each leader measures them anew. */
+export class HomeWaits {
+  readonly #waits = new Map<string, { readonly sinceMs: number; readonly untilMs: number }>();
+
+  /** The wait begins with the first call for a task. */
+  isOver(taskID: string, waitMs: number, monotonicMs: number): boolean {
+    const sinceMs = this.#waits.get(taskID)?.sinceMs ?? monotonicMs;
+    this.#waits.set(taskID, { sinceMs, untilMs: sinceMs + waitMs });
+    return sinceMs + waitMs <= monotonicMs;
+  }
+
+  /** The next end of a wait after this time. Infinite without one. */
+  nextEndAfter(monotonicMs: number): number {
+    return [...this.#waits.values()]
+      .filter(({ untilMs }) => untilMs > monotonicMs)
+      .reduce((next, { untilMs }) => Math.min(next, untilMs), Number.POSITIVE_INFINITY);
+  }
+
+  forget(taskID: string): void {
+    this.#waits.delete(taskID);
+  }
+}

@@ -1,0 +1,24 @@
+/** Writes the claims on local volumes to the nodes, and those of removed nodes to the cluster. */
+import type { Transaction } from "../store.ts";
+import { findCluster } from "./finders.ts";
+import type { PlacedClaim } from "./volume-claims.ts";
+
+/** Claims of removed nodes that the cluster keeps. The oldest ones are forgotten, and cause no warning. */
+const LOST_CLAIMS_MAX = 1_000;
+
+/** Replaces all claims. Unchanged objects keep their versions. */
+export function putClaims(tx: Transaction, claims: readonly PlacedClaim[]): void {
+  const byNode = Map.groupBy(claims, ({ place }) => place.nodeID);
+  for (const { volumeClaims: before, ...node } of tx.list("node")) {
+    const volumeClaims = byNode.get(node.id)?.map(({ claim }) => claim);
+    if (volumeClaims !== undefined) tx.put("node", { ...node, volumeClaims });
+    else if (before !== undefined) tx.put("node", node);
+  }
+  const found = findCluster(tx);
+  if (found === undefined) return;
+  const { lostVolumeClaims: before, ...cluster } = found;
+  const lost = claims.filter(({ place }) => tx.get("node", place.nodeID) === undefined);
+  const lostVolumeClaims = lost.slice(-LOST_CLAIMS_MAX);
+  if (lost.length > 0) tx.put("cluster", { ...cluster, lostVolumeClaims });
+  else if (before !== undefined) tx.put("cluster", cluster);
+}

@@ -1,0 +1,52 @@
+/** Where each replica has its data. */
+import { onceForEach } from "../../../base/data/memo.ts";
+import { followedVolumesOf } from "../../../shared/cluster/local-volumes.ts";
+import type { Node, Task, VolumeClaim, VolumePlace } from "../../../shared/cluster/objects.ts";
+import type { Snapshot } from "../store.ts";
+import { findCluster } from "./finders.ts";
+
+export interface PlacedClaim {
+  readonly claim: VolumeClaim;
+  readonly place: VolumePlace;
+}
+
+/** All claims, also those on removed nodes. */
+export function placedClaims(snapshot: Snapshot): readonly PlacedClaim[] {
+  const ofNodes = snapshot.list("node").flatMap((node) => {
+    const place = placeOf(node);
+    return (node.volumeClaims ?? []).map((claim) => ({ claim, place }));
+  });
+  return [...(findCluster(snapshot)?.lostVolumeClaims ?? []), ...ofNodes];
+}
+
+export function placeOf({ id, spec, description }: Node): VolumePlace {
+  return { nodeID: id, name: spec.name ?? description?.hostname ?? id };
+}
+
+/** A slot has at most one claim on a volume. */
+export function claimKeyOf({ volume, service, slot }: VolumeClaim): string {
+  return `${service}.${slot} ${volume}`;
+}
+
+/** The claims that the task makes when it runs. Jobs and readers make none, and go where the writers are. */
+export function claimsMadeBy(task: Task): readonly VolumeClaim[] {
+  const { slot, jobIteration } = task;
+  if (slot === undefined || jobIteration !== undefined) return [];
+  return followedVolumesOf(task)
+    .filter(({ isWritten }) => isWritten)
+    .map(({ name }) => ({ volume: name, service: task.serviceAnnotations.name, slot }));
+}
+
+/** Whether the task's slot has data on the node. */
+export function hasClaimOn(node: Node, task: Task): boolean {
+  return claimsMadeBy(task).some((claim) => claimKeysOn(node).has(claimKeyOf(claim)));
+}
+
+export const claimKeysOn = onceForEach(
+  ({ volumeClaims = [] }: Node): ReadonlySet<string> => new Set(volumeClaims.map(claimKeyOf)),
+);
+
+/** By volume. */
+export const claimsOn = onceForEach(({ volumeClaims = [] }: Node) =>
+  Map.groupBy(volumeClaims, ({ volume }) => volume),
+);
