@@ -52,6 +52,11 @@ it("options reach Compose as they are, and the list goes to standard error", asy
   assert.match(stderr, /Not converted:\n {2}services\.web\.cpuset\n/);
 });
 
+it("--stack sets the prefix of the names whose length is checked", async () => {
+  const { stderr } = await convert({ docker: DOCKER }, "--stack", "s".repeat(60));
+  assert.match(stderr, /named s{60}_web, which has more than 63 characters/);
+});
+
 it("--strict prints no stack", async () => {
   const { status, stdout, stderr } = await convert({ docker: DOCKER }, "--strict");
   assert.deepEqual([status, stdout], [1, ""]);

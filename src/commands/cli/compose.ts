@@ -40,6 +40,11 @@ const OPTIONS = {
     value: "DIR",
     help: "directory of .env and of relative paths; default that of the first file",
   },
+  stack: {
+    kind: "string",
+    value: "NAME",
+    help: "name that the stack will get, to check the length of names; default that of the project",
+  },
   "content-dir": {
     kind: "string",
     value: "DIR",
@@ -83,7 +88,11 @@ export const composeCommand: Command = {
             path: resolve(directory),
             variables: await readVariables(compose, options, payloadVariables(project)),
           };
-    const { stack, files, remarks } = convertProject(project, { cliVersion, contentDirectory });
+    const { stack, files, remarks } = convertProject(project, {
+      cliVersion,
+      stackName: options.stack,
+      contentDirectory,
+    });
     process.stderr.write(warnings + formatRemarks(remarks));
     if (options.strict && remarks.some(({ kind }) => kind === "unconverted")) {
       throw new InvalidParameterError("some keys are not converted, so --strict prints no stack");

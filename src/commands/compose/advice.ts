@@ -34,11 +34,9 @@ const ADVICE: Readonly<Record<string, string>> = {
   pre_start: "Make it a service, and wait for it with service_completed_successfully",
   recursive: "The mount includes the mounts below its source. Mount a directory without any",
   runtime: "Tasks use their Engine's default runtime. For NVIDIA's GPUs, write gpus: all",
-  selinux:
-    "Services do not relabel files. With SELinux, run 'chcon -Rt container_file_t' on the source",
   use_api_socket: "Mount /var/run/docker.sock, and pass the registry's credentials as a secret",
   uts: 'Write hostname: "{{.Node.Hostname}}" to get the node\'s name',
-  volumes_from: "Name the volumes in both services, and constrain both to one node",
+  volumes_from: "Name the volumes in both services",
 };
 
 export function adviceFor(key: string): Advice {

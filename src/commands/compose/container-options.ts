@@ -8,7 +8,8 @@ interface Option {
   readonly label: string;
   readonly value: string;
   readonly from: Section;
-  readonly key: string;
+  /** Absent if the value is made of the whole entry. */
+  readonly key?: string;
 }
 
 /** Lists each value that the cluster would refuse. `targets`: the paths of the service's mounts. */
@@ -20,8 +21,10 @@ export function containerLabels(service: Section, targets: readonly string[]): L
     const [mistake] = /\s/.test(value)
       ? [`${name} cannot have a space in a value. Use a name without one`]
       : containerLabelMistakes({ labels: { ...labels, [name]: value }, mounts });
-    if (mistake !== undefined) from.lose(key, mistake);
-    else labels[name] = labels[name] === undefined ? value : `${labels[name]} ${value}`;
+    if (mistake === undefined)
+      labels[name] = labels[name] === undefined ? value : `${labels[name]} ${value}`;
+    else if (key === undefined) from.loseWhole(mistake);
+    else from.lose(key, mistake);
   }
   return labels;
 }
@@ -78,7 +81,7 @@ function gpusOf(request: Section): Option {
   };
   const given = Object.entries(fields).filter(([, value]) => value !== "");
   const value = csv(given.map(([name, value]) => `${name}=${value}`));
-  return { label: "gpus", value, from: request, key: "count" };
+  return { label: "gpus", value, from: request };
 }
 
 /** RFC 4180 §2. */

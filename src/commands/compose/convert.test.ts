@@ -8,6 +8,7 @@ import { validateServiceLabels } from "../../shared/cluster/service-labels.ts";
 import { convertProject, payloadVariables } from "./convert.ts";
 import { parseProject } from "./escapes.ts";
 import { formatRemarks } from "./remark-text.ts";
+import { compact } from "./section.ts";
 import { converted, NEWEST, valueAt } from "./testing/conversion.ts";
 
 const OLDEST = { cliVersion: 20 };
@@ -35,6 +36,7 @@ describe("a recorded project", () => {
         SHELL_TEXT: ["$HOME $", "{HOME} $$"].join(""),
       },
       extra_hosts: ["printer:192.0.2.7"],
+      healthcheck: { start_period: "24h" },
       ulimits: { core: { soft: 0, hard: 0 }, nofile: { soft: 1000, hard: 2000 } },
       labels: {
         price$: "5$",
@@ -87,9 +89,9 @@ describe("a recorded project", () => {
     const text = formatRemarks(remarks);
     assert.match(
       text,
-      /\nNot converted:\n {2}services\.app\.test\.cpuset\n {4}A stack [^\n]+\.\n$/,
+      /\nNot converted:\n(?: .*\n)* {2}services\.app\.test\.cpuset\n {4}A stack [^\n]+\.\n$/,
     );
-    assert.match(text, /volumes\.data\.name\n.*name the stack shop\./);
+    assert.match(text, /volumes\.data\n.*name the stack shop,/);
     assert.doesNotMatch(text, /hidden|pa\$s/);
   });
 });
@@ -107,7 +109,12 @@ describe("keys that a stack lacks", () => {
     });
     assert.deepEqual(lost.toSorted(), keys.map((key) => `web.${key}`).toSorted());
     assert.doesNotMatch(formatRemarks(remarks), /no such setting/);
-    assert.deepEqual(Object.keys(at("services/web") ?? {}), ["image", "networks", "deploy"]);
+    assert.deepEqual(Object.keys(at("services/web") ?? {}), [
+      "image",
+      "healthcheck",
+      "networks",
+      "deploy",
+    ]);
   });
 
   it("include unknown keys at any depth, and known ones of another type", () => {
@@ -117,7 +124,7 @@ describe("keys that a stack lacks", () => {
       "later",
       "web.deploy.resources.limits.later",
       "web.later",
-      "web.ports[0].later",
+      "web.ports[80].later",
       "web.tmpfs",
     ]);
   });
@@ -237,15 +244,13 @@ describe("start order and restarts", () => {
 
   it("a job has no rolling update, and all its dependents wait for its end", () => {
     const db = { deploy: { mode: "global", update_config: { parallelism: 2 } } };
-    const { at, lost, notes } = converted({ db, web: COMPLETED, other: STARTED });
+    const other = { ...STARTED, restart: "always" };
+    const { at, lost, notes } = converted({ db, web: { ...COMPLETED, restart: "always" }, other });
     assert.deepEqual(at("services/db/deploy"), {
       mode: "global-job",
       restart_policy: { condition: "none" },
     });
-    assert.deepEqual(
-      [lost, notes],
-      [["db.deploy.update_config"], ["other.depends_on.db.condition"]],
-    );
+    assert.deepEqual([lost, notes], [["db.deploy.update_config"], ["other.depends_on.db"]]);
   });
 
   it("the oldest CLI has no jobs, so the service runs once", () => {
@@ -351,6 +356,36 @@ describe("other keys", () => {
       { type: "tmpfs", target: "/c" },
     ]);
     assert.deepEqual(lost, ["web.tmpfs"]);
+  });
+
+  it("remarks name a mount by its target, and no key that Compose has added", () => {
+    const volumes = [
+      { type: "volume", source: "db", target: "/private", bind: { selinux: "Z" }, volume: {} },
+      { type: "volume", source: "db", target: "/shared", bind: { selinux: "z" }, volume: {} },
+      { type: "volume", source: "db", target: "/slave", bind: { propagation: "rslave" } },
+      { type: "bind", source: "/dev", target: "/dev", bind: {}, volume: { nocopy: true } },
+      { type: "bind", source: "/srv", target: "/srv", bind: { selinux: "Z" } },
+      { type: "volume", target: "/anonymous" },
+    ];
+    const { at, lost, notes, remarks } = converted(
+      { web: { volumes, restart: "always" } },
+      { volumes: { db: { name: "shop_db" } } },
+    );
+    assert.deepEqual(
+      at("services/web/volumes"),
+      volumes.map(({ type, source, target }) => compact({ type, source, target })),
+    );
+    assert.deepEqual(lost, ["web.volumes[/srv]"]);
+    assert.deepEqual(
+      new Set(notes),
+      new Set([
+        "web.volumes[/private]",
+        "web.volumes[/srv]",
+        "web.volumes[/anonymous]",
+        "volumes.db",
+      ]),
+    );
+    assert.match(formatRemarks(remarks), /Not converted:\n.*\n.*SELinux option Z.*chcon/);
   });
 
   it("content without a directory or a value is listed, and has to exist", () => {

@@ -1,8 +1,11 @@
 /** Turns a project, as `docker compose config` prints it, into a stack file. Pure. */
-import type { Json } from "../../base/data/decode.ts";
+import { type Json, recordOf } from "../../base/data/decode.ts";
 import { DockerCli } from "./docker-cli.ts";
+import { remarkOnCopies } from "./local-volumes.ts";
 import { volumeOf } from "./mounts.ts";
+import { remarkOnName } from "./name-limits.ts";
 import { attachmentsOf, networkOf } from "./networks.ts";
+import { hostsInUse } from "./one-shots.ts";
 import { type ContentDirectory, PAYLOAD_KINDS, payloadOf } from "./payloads.ts";
 import { checkNames, type Project, stackName } from "./project.ts";
 import { compact, type Remark, Section } from "./section.ts";
@@ -11,6 +14,8 @@ import { serviceOf } from "./service.ts";
 export interface ConversionInit {
   /** The major version of the CLI that will deploy the stack. */
   readonly cliVersion: number;
+  /** By default the name of the project. */
+  readonly stackName?: string | undefined;
   readonly contentDirectory?: ContentDirectory | undefined;
 }
 
@@ -28,14 +33,19 @@ export function convertProject(json: Json, init: ConversionInit): Conversion {
     name: root.text("name") ?? "",
     services: runnableServices(root),
     networks: root.named("networks"),
+    volumes: root.named("volumes"),
     cli: new DockerCli(init.cliVersion),
   };
   checkNames("service", project.services.keys());
-  const { services, added } = servicesOf(project);
+  const prefix = init.stackName ?? project.name;
+  const { services, added } = servicesOf(project, prefix);
+  remarkOnCopies(project);
   checkNames("network", [...project.networks.keys(), ...Object.keys(added)]);
-  const networks = [...project.networks].map(
-    ([key, network]) => [stackName(key), networkOf(project.name, key, network)] as const,
-  );
+  const networks = [...project.networks].map(([key, from]) => {
+    const definition = networkOf(project.name, key, from);
+    remarkOnName(prefix, { kind: "network", key: stackName(key), definition, from });
+    return [stackName(key), definition] as const;
+  });
   const files = new Map<string, string>();
   const payloads = PAYLOAD_KINDS.map((kind) => {
     const definitions = mapNamed(root, `${kind}s`, (key, payload) => {
@@ -46,6 +56,7 @@ export function convertProject(json: Json, init: ConversionInit): Conversion {
         init.contentDirectory,
       );
       if (file !== undefined) files.set(...file);
+      remarkOnName(prefix, { kind, key, definition, from: payload });
       return definition;
     });
     return [`${kind}s`, definitions] as const;
@@ -77,13 +88,25 @@ function runnableServices(root: Section): ReadonlyMap<string, Section> {
   return services;
 }
 
-function servicesOf(project: Project): { readonly services: Json; readonly added: Json } {
-  const takenPorts = new Set<string>();
+function servicesOf(
+  project: Project,
+  prefix: string,
+): { readonly services: Json; readonly added: Json } {
+  const shared = { takenPorts: new Set<string>(), hostsInUse: hostsInUse(project) };
   const added = {};
   const services = [...project.services].map(([key, service]) => {
     const attachments = attachmentsOf(project, key, service);
     Object.assign(added, attachments.added);
-    return [stackName(key), serviceOf(project, service, { key, attachments, takenPorts })] as const;
+    remarkOnName(prefix, { kind: "service", key: stackName(key), definition: {}, from: service });
+    for (const [name, network] of Object.entries(attachments.added)) {
+      remarkOnName(prefix, {
+        kind: "network",
+        key: name,
+        definition: recordOf(network),
+        from: service,
+      });
+    }
+    return [stackName(key), serviceOf(project, service, { key, attachments, ...shared })] as const;
   });
   return { services: Object.fromEntries(services), added };
 }

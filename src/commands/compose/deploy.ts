@@ -14,15 +14,21 @@ const ARCHITECTURES = new Map([
   ["aarch64", "aarch64"],
 ]);
 
+export function isJob(service: Section, awaited: Awaited): boolean {
+  return (
+    service.section("deploy").text("mode")?.endsWith("-job") === true || awaited === "completion"
+  );
+}
+
 /** Without the labels. */
 export function deployOf(service: Section, awaited: Awaited, cli: DockerCli): Json {
   const deploy = service.section("deploy");
   const given = deploy.text("mode") ?? "replicated";
-  const isJob = given.endsWith("-job") || awaited === "completion";
-  const mode = given.replace(/-job$/, "") + (isJob && cli.has("jobs") ? "-job" : "");
-  if (isJob && !cli.has("jobs")) {
+  const runsOnce = isJob(service, awaited);
+  const mode = given.replace(/-job$/, "") + (runsOnce && cli.has("jobs") ? "-job" : "");
+  if (runsOnce && !cli.has("jobs")) {
     const text = `With this CLI it is a service that runs once, and again when it changes. ${cli.advice("jobs")} to get a job`;
-    deploy.note("mode", text);
+    service.noteWhole(text);
   }
   const scale = service.number("scale");
   return compact({
@@ -31,7 +37,7 @@ export function deployOf(service: Section, awaited: Awaited, cli: DockerCli): Js
     ...deploy.copy("endpoint_mode"),
     ...updatesOf(deploy, mode),
     restart_policy: {
-      ...restartOf(service, isJob ? (cli.has("jobs") ? "job" : "once") : awaited),
+      ...restartOf(service, runsOnce ? (cli.has("jobs") ? "job" : "once") : awaited),
       ...deploy.section("restart_policy").copy("delay", "window"),
     },
     resources: resourcesOf(service, deploy.section("resources")),

@@ -2,9 +2,9 @@
 import type { Json } from "../../base/data/decode.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
 import { parseSize } from "../../shared/cluster/container-values.ts";
-import { isShared } from "../../shared/cluster/failover.ts";
 import type { DockerCli } from "./docker-cli.ts";
 import { asTemplate, withTemplates } from "./escapes.ts";
+import { isLocal } from "./local-volumes.ts";
 import { ownName } from "./project.ts";
 import { compact, type Section } from "./section.ts";
 
@@ -65,17 +65,31 @@ function optionsOf(mount: Section, cli: DockerCli): Json | undefined {
 function bindOptions(mount: Section): Json {
   const bind = mount.section("bind");
   bind.skip("create_host_path");
+  // Compose accepts `:nocopy` here, and nothing is copied to a bind mount.
+  mount.section("volume").skip("nocopy");
+  const label = bind.text("selinux");
+  if (label !== undefined) {
+    mount.loseWhole(
+      `The SELinux option ${label} is left out, because services relabel no files. With SELinux, run 'chcon -Rt container_file_t' on the path`,
+    );
+  }
   if (!SYSTEM_PATH.test(mount.text("source") ?? "")) {
     const text =
       "The path must exist on the task's node, and is not created. Constrain the service to that node, or use a config";
-    mount.note("source", text);
+    mount.noteWhole(text);
   }
   return bind.copy("propagation");
 }
 
 function volumeOptions(mount: Section, cli: DockerCli): Json | undefined {
+  // Compose prints the options of `data:/data:Z` under `bind`. The Engine labels every volume as with `z`.
+  const bind = mount.section("bind");
+  bind.skip("create_host_path", "propagation");
+  if (bind.text("selinux") === "Z") {
+    mount.noteWhole("The SELinux option Z becomes z: other containers may use the volume too");
+  }
   if (!mount.has("source")) {
-    mount.note("target", "Each new task gets an empty volume. Name the volume to keep its data");
+    mount.noteWhole("Each new task gets an empty volume. Name the volume to keep its data");
     return {};
   }
   const volume = mount.section("volume");
@@ -115,15 +129,16 @@ function sizeOf(option: string): number | undefined {
 
 export function volumeOf(project: string, key: string, volume: Section): Json {
   const name = ownName(project, key, volume);
-  const driverConfig = { name: volume.text("driver"), options: volume.mapping("driver_opts") };
-  if (!isShared({ volumeOptions: { driverConfig } })) {
-    volume.note(
-      "driver",
-      "Each node has its own volume. Constrain its services to the node with the data",
+  if (isLocal(volume)) {
+    volume.noteWhole(
+      "The volume lies on one node. Its tasks wait while that node is away or drained",
     );
   }
-  if (name === undefined)
-    volume.note("name", `To keep the data of Compose, name the stack ${project}`);
+  if (name === undefined) {
+    volume.noteWhole(
+      `To keep the data of Compose, name the stack ${project}, or give the volume the name ${project}_VOLUME`,
+    );
+  }
   if (volume.flag("external") === true) return compact({ name, external: true });
   return compact({
     name,

@@ -59,7 +59,9 @@ it("ports that Compose does not publish stay closed", () => {
 
 it("two services cannot share a number at different addresses", () => {
   const at = (host_ip: string) => ({ ports: [{ ...HTTP, host_ip }] });
-  assert.deepEqual(converted({ a: at("192.0.2.1"), b: at("192.0.2.2") }).lost, ["b.ports[0]"]);
+  assert.deepEqual(converted({ a: at("192.0.2.1"), b: at("192.0.2.2") }).lost, [
+    "b.ports[8080:80]",
+  ]);
 });
 
 it("no port is open wider than in the file, and a narrower one is listed", () => {

@@ -82,8 +82,7 @@ function readPorts(service: Section, defaultAddress: string | undefined): readon
 /** Compose takes any free port of a range that has one target. */
 function publishedOf(port: Section): number | undefined {
   const [first, last] = port.text("published")?.split("-") ?? [];
-  if (last !== undefined)
-    port.note("published", `All tasks share port ${first}, the range's first`);
+  if (last !== undefined) port.noteWhole(`All tasks share port ${first}, the range's first`);
   return Number(first) || undefined;
 }
 
@@ -103,7 +102,7 @@ function isPublishable(port: Port, narrowest: Port, taken: Set<string>): boolean
     taken.add(name);
   }
   if (!covers(narrowest, port)) {
-    from.lose("host_ip", `The port is open only at ${[...narrowest.addresses].join()}. ${SHARED}`);
+    from.loseWhole(`The port is open only at ${[...narrowest.addresses].join()}. ${SHARED}`);
   }
   return true;
 }

@@ -8,7 +8,12 @@ export interface Project {
   /** By their keys in the file. Each has an image or a build. */
   readonly services: ReadonlyMap<string, Section>;
   readonly networks: ReadonlyMap<string, Section>;
+  readonly volumes: ReadonlyMap<string, Section>;
   readonly cli: DockerCli;
+}
+
+export function replicasOf(service: Section): number {
+  return service.section("deploy").number("replicas") ?? service.number("scale") ?? 1;
 }
 
 /** The name of a service or network in the stack. It is part of a DNS label, so it has no dots. */

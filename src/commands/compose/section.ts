@@ -6,7 +6,7 @@ import { isRecord, type Json } from "../../base/data/decode.ts";
 import { type Advice, adviceFor } from "./advice.ts";
 
 export interface Remark extends Advice {
-  /** As `services.web.cpuset`. */
+  /** As `services.web.cpuset`, or `services.web.volumes[/data]` for an entry of a list. */
   readonly path: string;
 }
 
@@ -67,12 +67,18 @@ export class Section {
 
   /** Empty if the key is absent. */
   section(key: string): Section {
-    return this.#child(key, this.mapping(key) ?? {});
+    return this.#child(key, this.mapping(key) ?? {}, this.#pathOf(key));
   }
 
   list(key: string): readonly Section[] {
     const items = this.read(key, isRecords) ?? [];
-    return items.map((item, index) => this.#child(`${key}[${index}]`, item));
+    return items.map((item, index) =>
+      this.#child(
+        `${key}[${index}]`,
+        item,
+        `${this.#pathOf(key)}[${entryName(key, item) ?? index}]`,
+      ),
+    );
   }
 
   /** The entries of a mapping such as `services`. */
@@ -94,11 +100,20 @@ export class Section {
     this.#remark("note", key, text);
   }
 
+  /** For keys that the file may lack: Compose adds defaults, and expands short forms such as `data:/data:Z`. */
+  loseWhole(text: string): void {
+    this.#remarks.push({ kind: "unconverted", path: this.#path, text });
+  }
+
+  noteWhole(text: string): void {
+    this.#remarks.push({ kind: "note", path: this.#path, text });
+  }
+
   /** Lists the section as a whole, instead of its keys. */
   leaveOut(text: string): void {
     this.#unread.clear();
     this.#children.clear();
-    this.#remarks.push({ kind: "unconverted", path: this.#path, text });
+    this.loseWhole(text);
   }
 
   /** Includes those of the sections below. Extensions (`x-`) mean nothing to Compose either. */
@@ -116,8 +131,8 @@ export class Section {
     this.#remarks.push({ kind, path: this.#pathOf(key), text });
   }
 
-  #child(key: string, values: Json): Section {
-    const child = this.#children.get(key) ?? new Section(values, this.#pathOf(key));
+  #child(key: string, values: Json, path: string): Section {
+    const child = this.#children.get(key) ?? new Section(values, path);
     this.#children.set(key, child);
     return child;
   }
@@ -125,6 +140,18 @@ export class Section {
   #pathOf(key: string): string {
     return this.#path === "" ? key : `${this.#path}.${key}`;
   }
+}
+
+/** Compose merges files and expands ranges of ports, so its positions are not those of the file. */
+function entryName(list: string, entry: Json): string | undefined {
+  const keys =
+    list === "ports" ? ["published", "target"] : list === "volumes" ? ["target"] : ["source"];
+  return (
+    keys
+      .map((key) => entry[key])
+      .filter(isScalar)
+      .join(":") || undefined
+  );
 }
 
 /** Removes undefined values, and empty lists and mappings. */

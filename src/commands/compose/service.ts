@@ -1,14 +1,17 @@
 /** One service of a Compose project, as a service of a stack. */
-import { isRecord, type Json } from "../../base/data/decode.ts";
+import { isRecord, type Json, recordOf } from "../../base/data/decode.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
 import { AFTER_LABEL } from "../../shared/cluster/start-order.ts";
 import { adviceFor } from "./advice.ts";
 import { containerLabels } from "./container-options.ts";
-import { deployOf } from "./deploy.ts";
-import type { DockerCli } from "./docker-cli.ts";
+import { deployOf, isJob } from "./deploy.ts";
 import { asVariable, withTemplates } from "./escapes.ts";
+import { healthcheckOf } from "./health-check.ts";
+import { hostnameOf } from "./host-names.ts";
+import { volumeLabels } from "./local-volumes.ts";
 import { mountsOf } from "./mounts.ts";
 import type { Attachments } from "./networks.ts";
+import { remarkOnRestart } from "./one-shots.ts";
 import { referencesOf } from "./payloads.ts";
 import { portsOf } from "./ports.ts";
 import { type Project, stackName } from "./project.ts";
@@ -16,7 +19,7 @@ import { compact, type Section } from "./section.ts";
 import { awaitedOf, namesToAwait } from "./start-order.ts";
 
 const UNCHANGED = [
-  ..."cap_add cap_drop credential_spec dns dns_search hostname init isolation read_only".split(" "),
+  ..."cap_add cap_drop credential_spec dns dns_search init isolation read_only".split(" "),
   ..."stdin_open stop_grace_period stop_signal sysctls tty user working_dir".split(" "),
 ];
 /** Compose has applied these already. */
@@ -28,6 +31,8 @@ export interface ServiceInit {
   readonly attachments: Attachments;
   /** See `PortsInit`. */
   readonly takenPorts: Set<string>;
+  /** See `hostsInUse`. */
+  readonly hostsInUse: ReadonlySet<string>;
 }
 
 export function serviceOf(project: Project, service: Section, init: ServiceInit): Json {
@@ -40,14 +45,19 @@ export function serviceOf(project: Project, service: Section, init: ServiceInit)
   const targets = volumes.map((mount) => String(mount["target"]));
   const { ports, labels } = publishedOf(service, init);
   const after = namesToAwait(project, service);
+  const awaited = awaitedOf(project, key);
+  const deploy = deployOf(service, awaited, cli);
+  if (!isJob(service, awaited)) remarkOnRestart(project, key, service, init.hostsInUse);
+  const isRestarted = recordOf(deploy["restart_policy"])["condition"] !== "none";
   return compact({
     image: imageOf(project, key, service),
     ...commandOf(service),
     ...service.copy(...UNCHANGED),
+    hostname: hostnameOf(project, key, service),
     ...cli.copy(service, "oom_score_adj"),
     environment: environmentOf(service),
     extra_hosts: extraHostsOf(service),
-    healthcheck: healthcheckOf(service.section("healthcheck"), cli),
+    healthcheck: healthcheckOf(project, key, service, isRestarted),
     logging: service.section("logging").copy("driver", "options"),
     ulimits: ulimitsOf(service),
     labels: withOwnLabels(service, containerLabels(service, targets)),
@@ -57,9 +67,10 @@ export function serviceOf(project: Project, service: Section, init: ServiceInit)
     configs: referencesOf(service, "config"),
     secrets: referencesOf(service, "secret"),
     deploy: compact({
-      ...deployOf(service, awaitedOf(project, key), cli),
+      ...deploy,
       labels: withOwnLabels(service.section("deploy"), {
         ...labels,
+        ...volumeLabels(project, service),
         ...(after.length > 0 && { [AFTER_LABEL]: after.join() }),
       }),
     }),
@@ -68,7 +79,7 @@ export function serviceOf(project: Project, service: Section, init: ServiceInit)
 
 function remarkOn(service: Section, key: string): void {
   if (key !== stackName(key)) {
-    service.note("name", `The service is named ${stackName(key)}, with the alias ${key}`);
+    service.noteWhole(`The service is named ${stackName(key)}, with the alias ${key}`);
   }
   const runtime = service.text("runtime") ?? "runc";
   if (runtime !== "runc") service.lose("runtime", adviceFor("runtime").text);
@@ -122,14 +133,6 @@ function extraHostsOf(service: Section): readonly string[] {
   const entries = Object.entries(service.mapping("extra_hosts") ?? {});
   const hosts = service.texts("extra_hosts") ?? entries.map((entry) => entry.join("="));
   return hosts.map((host) => host.replace("=", ":"));
-}
-
-function healthcheckOf(check: Section, cli: DockerCli): Json {
-  const keys = ["test", "interval", "timeout", "retries", "start_period"];
-  if (check.flag("disable") !== true)
-    return { ...check.copy(...keys), ...cli.copy(check, "start_interval") };
-  check.skip(...keys, "start_interval");
-  return { disable: true };
 }
 
 /** Compose leaves out limits of 0, and a stack needs both. */

@@ -1,6 +1,7 @@
 /** `depends_on` becomes the label `weft.after`, which has no conditions: the kind of the awaited service decides. */
 import { stringOf } from "../../base/data/decode.ts";
 import { AFTER_LABEL, namesAfter } from "../../shared/cluster/start-order.ts";
+import { hasCheck } from "./health-check.ts";
 import { type Project, stackName } from "./project.ts";
 import type { Section } from "./section.ts";
 
@@ -26,13 +27,17 @@ export function namesToAwait(project: Project, service: Section): readonly strin
 
 function dependenciesOf(project: Project, service: Section): readonly string[] {
   return [...service.named("depends_on")].flatMap(([key, dependency]) => {
+    const awaited = project.services.get(key);
     // A profile has left an optional service out. A name that does not exist would be awaited for ever.
-    if (!project.services.has(key)) {
+    if (awaited === undefined) {
       dependency.skip("condition", "required", "restart");
       return [];
     }
-    if (dependency.text("condition") !== COMPLETED && awaitedOf(project, key) === "completion") {
-      dependency.note("condition", `The service waits until ${key} is complete, as others do`);
+    const condition = dependency.text("condition");
+    if (condition !== COMPLETED && awaitedOf(project, key) === "completion") {
+      dependency.noteWhole(`The service waits until ${key} is complete, as others do`);
+    } else if (condition === "service_started" && hasCheck(awaited)) {
+      dependency.noteWhole(`The service waits until ${key} is healthy, and not only started`);
     }
     if (dependency.flag("required") === false) {
       dependency.lose("required", `The service waits even if ${key} fails. Remove the dependency`);

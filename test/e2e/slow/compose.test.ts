@@ -19,6 +19,23 @@ const PAGE = readFileSync(join(REPOSITORY, "docs/COMPOSE.md"), "utf8");
 const SERVERS = ["db", "app-test", "web", "monitor", "cache"].map((name) => `shop_${name}`);
 const DEPLOY = "weft compose convert --content-dir /run/shop | docker stack deploy -c - shop";
 
+/** Both checks fail until the test creates /ready. The image `checked` has one of its own. */
+const CHECKED = `
+x-server: &server
+  restart: always
+  init: true
+  command: httpd -f -h /
+services:
+  logs:
+    <<: *server
+    image: busybox
+    ports: ["8093:80"]
+    healthcheck: { test: "wget -qO- http://logs/ready", interval: 1s, retries: 1, start_period: 1s }
+  inherited:
+    <<: *server
+    image: checked
+`;
+
 function example(language: string): string {
   const [, block = ""] = PAGE.split(`\`\`\`${language}\n`);
   return block.slice(0, block.indexOf("```"));
@@ -112,8 +129,10 @@ describe("a Compose project", {
 
   it("has its devices, limits, names and networks", async () => {
     const facts =
-      "test -c /dev/source && ulimit -n && df -k /scratch | grep -c ' 1024 ' && stat -c %a /etc/settings";
-    assert.equal((await inApp(facts)).trim(), "1000\n1\n440");
+      "test -c /dev/source && df -k /scratch | grep -c ' 1024 ' && stat -c %a /etc/settings";
+    assert.equal((await inApp(facts)).trim(), "1\n440");
+    // In a process of `docker exec`, Go's runtime races with older versions of runc, and may raise the soft limit.
+    assert.match(await inApp("cat /proc/1/limits"), /^Max open files +1000 +2000 /m);
     await inApp(
       "for name in postgres database app.test; do nslookup -type=a $name. || exit 1; done",
     );
@@ -167,6 +186,30 @@ describe("a Compose project", {
     await running("old_app-test");
     assert.equal((await swarm.tasks("old_migrate"))[0]?.Status.State, "complete");
     assert.equal((await swarm.tasks("old_debug")).length, 1);
+  });
+
+  it("survives a slow start, and passes a check of its own name", async () => {
+    await sh(
+      `docker create --name plain busybox
+      docker commit -c 'HEALTHCHECK --interval=1s --retries=1 CMD test -e /ready' plain checked
+      weft compose convert -p slow -f - --strict | docker stack deploy -c - slow`,
+      { stdin: CHECKED },
+    );
+    for (const name of ["slow_logs", "slow_inherited"]) {
+      const checked = async () => {
+        const id = await swarm.docker("ps", "-qf", `name=${name}.`);
+        const count = id && (await swarm.docker("inspect", "-f", "{{len .State.Health.Log}}", id));
+        return Number(count) >= 4 && id;
+      };
+      const id = await until(checked, {
+        what: `four failed checks of ${name}`,
+        timeoutMs: 300_000,
+      });
+      await swarm.docker("exec", id, "touch", "/ready");
+      await running(name);
+      assert.equal((await swarm.tasks(name)).length, 1);
+    }
+    await swarm.remove("slow_logs", "slow_inherited");
   });
 
   it("of the manual works as described", async () => {

@@ -1,0 +1,65 @@
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import type { Json } from "../../base/data/decode.ts";
+import type { Labels } from "../../shared/cluster/objects.ts";
+import { validateServiceLabels } from "../../shared/cluster/service-labels.ts";
+import { converted } from "./testing/conversion.ts";
+
+const volumes = {
+  a: { name: "shop_a" },
+  b: { name: "shop_b" },
+  sameAsA: { name: "shop_a" },
+  outer: { name: "outer", external: true },
+  slots: { name: "data-{{.Task.Slot}}" },
+  nfs: { name: "shop_nfs", driver_opts: { type: "nfs", o: "addr=192.0.2.9", device: ":/srv" } },
+};
+
+const using = (sources: string, deploy: Json = {}) => ({
+  volumes: sources.split(" ").map((source) => ({ type: "volume", source, target: `/${source}` })),
+  deploy,
+});
+const on = (...constraints: readonly string[]) => ({ placement: { constraints } });
+const lostOf = (services: Record<string, Json>) => converted(services, { volumes }).lost;
+
+it("a service stays with its local volume, unless the file says otherwise", () => {
+  const labelsOf = (web: Json) => converted({ web }, { volumes }).at("services/web/deploy/labels");
+  for (const source of ["a", "outer", "slots"]) {
+    assert.deepEqual(labelsOf(using(source)), { "weft.volumes": "stay" });
+  }
+  validateServiceLabels(labelsOf(using("a")) as Labels);
+  assert.equal(labelsOf(using("nfs")), undefined);
+  assert.equal(labelsOf(using("a", { mode: "global" })), undefined);
+  assert.equal(labelsOf({ volumes: [{ type: "volume", target: "/a" }] }), undefined);
+  const labels = { "weft.failover.after": "0" };
+  assert.deepEqual(labelsOf(using("a", { labels })), labels);
+});
+
+it("services that all have one volume in common need no constraint", () => {
+  assert.deepEqual(lostOf({ x: using("a"), y: using("a b"), z: using("sameAsA b") }), []);
+  assert.deepEqual(lostOf({ x: using("a nfs"), y: using("b nfs", on("node.role==manager")) }), []);
+});
+
+it("services that may start apart are listed, until they name one node", () => {
+  const all = ["x.volumes", "y.volumes", "z.volumes"];
+  assert.deepEqual(lostOf({ x: using("a"), y: using("b"), z: using("sameAsA b") }), all);
+  assert.deepEqual(
+    lostOf({ x: using("a"), y: using("a", on("node.hostname==n1")) }),
+    all.slice(0, 2),
+  );
+  const x = using("a", on("node.role==manager", "node.hostname == n1"));
+  const pinned = on("node.hostname==n1");
+  assert.deepEqual(lostOf({ x, y: using("b", pinned), z: using("a b", pinned) }), []);
+});
+
+it("replicas share a local volume only on one node", () => {
+  assert.deepEqual(lostOf({ x: using("a", { replicas: 2 }) }), ["x.volumes"]);
+  assert.deepEqual(lostOf({ x: { ...using("a", on("node.labels.a==b")), scale: 2 } }), [
+    "x.volumes",
+  ]);
+  assert.deepEqual(lostOf({ x: using("a", { replicas: 2, ...on("node.hostname==n1") }) }), []);
+  assert.deepEqual(lostOf({ x: using("nfs slots", { replicas: 2 }) }), []);
+  assert.deepEqual(
+    lostOf({ x: using("a", { replicas: 2, labels: { "weft.volumes": "stay" } }) }),
+    [],
+  );
+});

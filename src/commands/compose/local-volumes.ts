@@ -1,0 +1,93 @@
+/** Named volumes. Compose has one of each, and a cluster has one on every node where a task has mounted it. Pure. */
+import { isShared } from "../../shared/cluster/failover.ts";
+import type { Labels } from "../../shared/cluster/objects.ts";
+import { FAILOVER_LABEL, VOLUMES_LABEL } from "../../shared/cluster/service-labels.ts";
+import { type Project, replicasOf } from "./project.ts";
+import type { Section } from "./section.ts";
+
+const ONE_NODE = /^\s*node\.(?:hostname|id)\s*==/i;
+const CONSTRAINT = "the constraint node.hostname==HOST";
+
+/** A service, and the names of its local volumes. */
+interface User {
+  readonly key: string;
+  readonly service: Section;
+  readonly volumes: ReadonlySet<string>;
+}
+
+export function isLocal(volume: Section): boolean {
+  const driverConfig = { name: volume.text("driver"), options: volume.mapping("driver_opts") };
+  return !isShared({ volumeOptions: { driverConfig } });
+}
+
+/** Keeps a task from starting without its data, which never happens in Compose. */
+export function volumeLabels(project: Project, service: Section): Labels {
+  return volumesOf(project, service).size > 0 ? { [VOLUMES_LABEL]: "stay" } : {};
+}
+
+/** Empty if the file itself says how the service treats its nodes' volumes. */
+function volumesOf({ volumes }: Project, service: Section): ReadonlySet<string> {
+  const deploy = service.section("deploy");
+  const labels = deploy.mapping("labels") ?? {};
+  const isGlobal = deploy.text("mode")?.startsWith("global") === true;
+  if (isGlobal || VOLUMES_LABEL in labels || labels[FAILOVER_LABEL] === "0") return new Set();
+  const names = service.list("volumes").flatMap((mount) => {
+    const key = mount.text("type") === "volume" ? mount.text("source") : undefined;
+    const volume = volumes.get(key ?? "");
+    return key !== undefined && volume !== undefined && isLocal(volume)
+      ? [volume.text("name") ?? key]
+      : [];
+  });
+  return new Set(names);
+}
+
+/** Lists the services whose tasks may get different copies of a volume. */
+export function remarkOnCopies(project: Project): void {
+  const users = [...project.services].map(([key, service]) => {
+    // A template gives each task or node a volume of its own on purpose.
+    const plain = [...volumesOf(project, service)].filter((name) => !name.includes("{{"));
+    return { key, service, volumes: new Set(plain) };
+  });
+  for (const group of groupsOf(users.filter(({ volumes }) => volumes.size > 0))) {
+    const problem = problemOf(group);
+    if (problem === undefined) continue;
+    for (const { service } of group) service.lose("volumes", problem);
+  }
+}
+
+/** Services that share volumes, directly or through others. */
+function groupsOf(users: readonly User[]): readonly (readonly User[])[] {
+  const left = new Set(users);
+  const groups: User[][] = [];
+  for (const first of left) {
+    const group = new Set([first]);
+    for (const member of group) {
+      left.delete(member);
+      for (const other of left) if (!other.volumes.isDisjointFrom(member.volumes)) group.add(other);
+    }
+    groups.push([...group]);
+  }
+  return groups;
+}
+
+/** Tasks are placed one by one, and each follows the volumes that exist by then. */
+function problemOf(group: readonly User[]): string | undefined {
+  const constraints = group.map(({ service }) => constraintsOf(service));
+  const isAlike = new Set(constraints).size === 1;
+  if (isAlike && ONE_NODE.test(constraints[0] ?? "")) return undefined;
+  const names = group.map(({ key }) => key).join(", ");
+  const fix = `Give ${names} ${CONSTRAINT}, or use a volume that all nodes share, as with NFS`;
+  if (group.some(({ service }) => replicasOf(service) > 1)) {
+    return `Replicas on different nodes get different volumes. ${fix}`;
+  }
+  const common = group.map(({ volumes }) => volumes).reduce((a, b) => a.intersection(b));
+  if (isAlike && common.size > 0) return undefined;
+  return `The services may start on different nodes, and then share no files. ${fix}`;
+}
+
+/** Only the constraint that names a node, if there is one. */
+function constraintsOf(service: Section): string {
+  const given = service.section("deploy").section("placement").texts("constraints") ?? [];
+  const all = given.map((constraint) => constraint.replaceAll(" ", ""));
+  return all.find((constraint) => ONE_NODE.test(constraint)) ?? all.toSorted().join();
+}
