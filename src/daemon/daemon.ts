@@ -116,7 +116,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
   await refuseSwarmEngine(engine, log, isMember);
   const { executable, logLevel, floatingProgram } = options;
   const keeperOptions = { dataDir, version: keeperVersion(), executable, log, logLevel };
-  const keeper = await ensureKeeper(keeperOptions);
+  const keeper = await ensureKeeper({ ...keeperOptions, engineSocket: socketPath });
   await using started = new AsyncDisposableStack();
   const forwarding = new HostForwarding({
     engine,

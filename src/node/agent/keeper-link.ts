@@ -82,6 +82,7 @@ export class KeeperLink implements Startable {
     while (!signal.aborted) {
       try {
         await ensureKeeper();
+        this.#resumeSignals();
         for await (const event of keeper.events(signal)) {
           backoff.reset();
           this.#onEvent(event);
@@ -94,6 +95,15 @@ export class KeeperLink implements Startable {
       this.#names.forget();
       await delay(clock, "keeper-retry", backoff.next(), signal).catch(() => {});
     }
+  }
+
+  /** A new keeper does not follow the Engine yet. The worker makes the same call when the Engine returns. */
+  #resumeSignals(): void {
+    const { facts, keeper, log } = this.#components;
+    if (facts.now.runtime.state !== "answers") return;
+    keeper
+      .followSignals()
+      .catch((error: unknown) => log.debug("the keeper does not follow the Engine", { error }));
   }
 
   #onEvent(event: KeeperEvent): void {

@@ -27,8 +27,10 @@ import type {
   KeeperStatus,
   PortRequest,
   PortResult,
+  TaskSignal,
 } from "./protocol.ts";
 import { KEEPER_SOCKET } from "./protocol.ts";
+import { decodeSignals } from "./signal-log.ts";
 
 /** The keeper answers in milliseconds. A call that takes this long fails. */
 const CALL_TIMEOUT_MS = 10_000;
@@ -41,6 +43,8 @@ const STOP_POLL_MS = 10;
 
 export interface KeeperClientInit {
   readonly socketPath?: string;
+  /** The Docker Engine's socket, which `followSignals` needs. */
+  readonly engineSocket?: string | undefined;
 }
 
 interface Call {
@@ -53,9 +57,11 @@ interface Call {
 /** Each call uses a new connection, so a replaced keeper leaves no stale one. */
 export class HTTPKeeperClient implements KeeperClient {
   readonly #socketPath: string;
+  readonly #engineSocket: string | undefined;
 
   constructor(init: KeeperClientInit = {}) {
     this.#socketPath = init.socketPath ?? KEEPER_SOCKET;
+    this.#engineSocket = init.engineSocket;
   }
 
   async status(): Promise<KeeperStatus> {
@@ -77,6 +83,11 @@ export class HTTPKeeperClient implements KeeperClient {
 
   async expectStop(sandboxKey: string): Promise<void> {
     await this.#call({ method: "POST", path: "/expected-stop", body: { sandboxKey } });
+  }
+
+  async followSignals(): Promise<readonly TaskSignal[]> {
+    const body = { engineSocket: this.#engineSocket };
+    return decodeSignals(await this.#call({ method: "POST", path: "/signals", body }));
   }
 
   async holdAddresses(addresses: readonly HeldAddress[]): Promise<void> {

@@ -11,6 +11,7 @@ import { decodeHeldAddresses } from "./held-file.ts";
 import { errorBody, readBody, sendJSON } from "./http-body.ts";
 import { decodePorts } from "./keeper-state.ts";
 import type { KeeperEvent, KeeperStatus, PortRequest, PortResult } from "./protocol.ts";
+import type { SignalLog } from "./signal-log.ts";
 
 /**
  * A reader with more unread bytes than this is disconnected, and gets the whole state when it reconnects. All
@@ -26,6 +27,7 @@ export interface ControlServerComponents {
   readonly changeNames: (change: NameSetChange) => Promise<void>;
   readonly keepNames: (sets: readonly string[]) => Promise<void>;
   readonly expectStop: (sandboxKey: string) => void;
+  readonly signals: Pick<SignalLog, "follow">;
   readonly addresses: Pick<AddressHolder, "held" | "hold">;
   /** Resolves when another keeper, started with this command, has taken over. */
   readonly handOver: (command: readonly string[]) => Promise<void>;
@@ -55,6 +57,10 @@ export class ControlServer {
     "POST /expected-stop": (body, response) => {
       this.#components.expectStop(stringField(body, "sandboxKey"));
       sendJSON(response, 200, {});
+    },
+    "POST /signals": async (body, response) => {
+      const signals = await this.#components.signals.follow(stringField(body, "engineSocket"));
+      sendJSON(response, 200, { signals });
     },
     "GET /addresses": (_body, response) =>
       sendJSON(response, 200, { addresses: this.#components.addresses.held }),

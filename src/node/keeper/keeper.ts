@@ -1,6 +1,7 @@
 /**
  * The keeper does what must continue while the daemon is stopped: it answers the Engine's plugin calls, reserves the
- * published ports, holds floating addresses, and answers DNS queries. Its own state on disk is enough to start.
+ * published ports, holds floating addresses, answers DNS queries, and records the signals that tasks get. Its own state on
+ * disk is enough to start.
  */
 import { mkdir, readlink, unlink } from "node:fs/promises";
 import type { Server } from "node:http";
@@ -40,6 +41,7 @@ import {
   type PortRequest,
   type PortResult,
 } from "./protocol.ts";
+import { SignalLog } from "./signal-log.ts";
 import { StateKeeper } from "./state-keeper.ts";
 import { answers, closeServer, listenUnix } from "./unix-listener.ts";
 
@@ -77,6 +79,7 @@ export class Keeper implements Startable {
   readonly #zones: ZoneServers;
   readonly #containerNames: ContainerNames;
   readonly #addresses: AddressHolder;
+  readonly #signals: SignalLog;
   readonly #control: ControlServer;
   readonly #plugin: Server;
   readonly #lock = createServer((socket) => socket.destroy());
@@ -111,6 +114,8 @@ export class Keeper implements Startable {
     this.#containerNames = new ContainerNames({ ...naming, clock });
     const heldFile = join(dirname(this.#init.keeperSocket), basename(HELD_FILE));
     this.#addresses = new AddressHolder({ clock, log, path: heldFile });
+    const signalsFile = join(init.dataDir, "keeper", "signals.json");
+    this.#signals = new SignalLog({ clock, log, path: signalsFile });
     const lastBytes = new LastBytes({ clock, readTables: readTCPTables });
     const { promise, resolve } = Promise.withResolvers<void>();
     this.stopRequested = promise;
@@ -134,6 +139,7 @@ export class Keeper implements Startable {
         if (endpoints.some((one) => one.sandboxKey === sandboxKey))
           lastBytes.expectStop(sandboxKey);
       },
+      signals: this.#signals,
       addresses: this.#addresses,
       handOver: (command) => this.#handOver(command),
       stop: resolve,
@@ -170,6 +176,7 @@ export class Keeper implements Startable {
     if (hasPorts && reserved.length < ports.length) closeGate(reserved, this.#log);
     await this.#addresses.start();
     await this.#forgetLostEndpoints();
+    this.#signals.load();
     await this.#names.load();
     this.#zones.start();
     await this.#zones.idle();
@@ -182,6 +189,7 @@ export class Keeper implements Startable {
   }
 
   async stop(): Promise<void> {
+    await this.#signals.stop();
     if (this.#handover === "done") return this.#stopHandedOver();
     await this.#addresses.stop({ handedOver: false });
     this.#proxied.reset();

@@ -19,6 +19,8 @@ export interface EnsureKeeperOptions {
   readonly version: string;
   /** The command that runs `weft`. `keeper` and its flags are added. */
   readonly executable: readonly string[];
+  /** The Docker Engine's socket. */
+  readonly engineSocket?: string;
   readonly log: Logger;
   readonly logLevel?: LogLevel;
 }
@@ -31,8 +33,8 @@ const STARTS_MAX = 3;
 const START_AGAIN_MS = 500;
 
 export async function ensureKeeper(options: EnsureKeeperOptions): Promise<KeeperClient> {
-  const { log, version, dataDir } = options;
-  const client = new HTTPKeeperClient();
+  const { log, version, dataDir, engineSocket } = options;
+  const client = new HTTPKeeperClient({ engineSocket });
   const running = await statusOf(client);
   const status = running ?? (await start(options, client));
   assertOurs(status, dataDir);

@@ -66,6 +66,13 @@ export interface KeeperEndpoint {
   readonly state: "created" | "joined";
 }
 
+/** A signal that the Engine has sent to a task's container. */
+export interface TaskSignal {
+  readonly taskID: string;
+  /** As "15". */
+  readonly signal: string;
+}
+
 export interface KeeperStatus {
   readonly version: string;
   readonly pid: number;
@@ -100,6 +107,11 @@ export interface KeeperClient {
    * Keepers up to 0.2.0 refuse the call.
    */
   expectStop(sandboxKey: string): Promise<void>;
+  /**
+   * Has the keeper record the signals that tasks get, until the Engine stops. Resolves with those of all containers that
+   * still exist. Call it only while the Engine runs. Keepers up to 0.3.0 refuse the call.
+   */
+  followSignals(): Promise<readonly TaskSignal[]>;
   /** Holds exactly these floating addresses. Keepers up to 0.2.0 refuse both calls. */
   holdAddresses(addresses: readonly HeldAddress[]): Promise<void>;
   heldAddresses(): Promise<readonly HeldAddress[]>;

@@ -24,6 +24,7 @@ function view(overrides: Partial<TaskView>): TaskView {
     container: undefined,
     failedCheck: false,
     signalled: false,
+    isJob: false,
     cutOff: false,
     unhealthy: false,
     hiding: false,
@@ -152,6 +153,16 @@ describe("a task's next step", () => {
       },
     ],
     [
+      "is complete if a job has finished before its order to stop",
+      { state: "running", desired: "shutdown", container: exited(0), isJob: true },
+      { kind: "report", state: "complete", message: "finished" },
+    ],
+    [
+      "is not complete if a job has obeyed its stop signal",
+      { state: "running", desired: "shutdown", container: exited(0), isJob: true, signalled: true },
+      { kind: "report", state: "shutdown", message: "shutdown" },
+    ],
+    [
       "stops what never got well",
       { state: "starting", container: { ...running, health: "unhealthy" } },
       { kind: "stop", failedCheck: true },
@@ -247,6 +258,7 @@ const views: fc.Arbitrary<TaskView> = fc.record({
   container,
   failedCheck: fc.boolean(),
   signalled: fc.boolean(),
+  isJob: fc.boolean(),
   cutOff: fc.boolean(),
   unhealthy: fc.boolean(),
   hiding: fc.boolean(),

@@ -27,8 +27,9 @@ export interface TaskView {
   readonly container: ContainerState | undefined;
   /** The container was stopped because its health check failed. */
   readonly failedCheck: boolean;
-  /** The container got its stop signal. */
+  /** The container got its stop signal, or its host lost power. */
   readonly signalled: boolean;
+  readonly isJob: boolean;
   /** Managers know that the health check fails. */
   readonly unhealthy: boolean;
   /** The task is unhealthy, and nodes may still forward connections to it. Managers report when none does. */
@@ -78,6 +79,8 @@ export function nextStep(view: TaskView): TaskStep {
     if (runs) return view.unhealthy ? { kind: "stop", failedCheck: true } : { kind: "stop" };
     // The task failed before it had to stop, and is replaced as a failed one.
     if (view.unhealthy) return nextWhileRunning(view);
+    // A job has finished before the order arrived. Its successor would repeat the work.
+    if (view.isJob && container?.exitCode === 0 && !view.signalled) return ended(view, container);
     return { kind: "report", state: "shutdown", message: "shutdown" };
   }
   if (state === "preparing") {

@@ -34,6 +34,7 @@ import {
 import { ListenerWatch } from "./findings/listener-watch.ts";
 import { MemoryKills } from "./findings/memory-kills.ts";
 import { OutputWatch } from "./findings/output-watch.ts";
+import type { Interruptions } from "./interruptions.ts";
 import { IPv6Discovery } from "./ipv6-discovery.ts";
 import { linksOf } from "./link-watch.ts";
 import { ListeningWait } from "./listening-wait.ts";
@@ -59,6 +60,7 @@ const NETWORK_LOST = /\bnetwork \S+ not found|no address was asked for|was left 
 export interface TaskMachineComponents extends ContainerPreparationComponents {
   readonly ports: NodePorts;
   readonly keeper: Pick<KeeperClient, "expectStop">;
+  readonly interruptions: Pick<Interruptions, "has">;
   readonly traffic: TrafficWatch;
   readonly mask: Pick<SecretMask, "status">;
   readonly processes: TaskProcessReader;
@@ -330,7 +332,9 @@ export class TaskMachine {
         assigned: this.#assigned,
         container,
         failedCheck: this.#failedCheck,
-        signalled: this.#signalled,
+        signalled:
+          this.#signalled || (!!container && this.#components.interruptions.has(container)),
+        isJob: this.task.jobIteration !== undefined,
         cutOff: this.#hasLostLink(),
         reachable: this.#isReachable(),
         unhealthy: this.#status.unhealthy === true,
@@ -437,6 +441,7 @@ export class TaskMachine {
     const containerID = this.#containerID;
     if (containerID === undefined) return;
     await this.#announceStop();
+    this.#signalled = true;
     await this.#runtime.stop(containerID, { graceMs: this.#stopping.graceMs });
     if ((await this.#inspect())?.phase === "running") {
       throw new UnavailableError(`container ${containerID} was stopped and still runs`);

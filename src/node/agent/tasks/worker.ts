@@ -14,6 +14,7 @@ import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
 import { type ContainerState, RUNTIME_AWAY_MS, type RuntimeEvent } from "../../runtime/runtime.ts";
 import { Backoff } from "../backoff.ts";
 import type { FactsOf } from "../facts.ts";
+import { Interruptions, type InterruptionsComponents } from "./interruptions.ts";
 import { TaskMachine, type TaskMachineComponents } from "./task-machine.ts";
 import { holdsPorts, newerStatus } from "./task-status.ts";
 
@@ -28,7 +29,9 @@ const COMPARISONS_MAX = 10;
 const LIST_MS_MAX = 15_000;
 const WAITING_STATES: ReadonlySet<TaskState> = new Set(["preparing", "starting"]);
 
-export interface WorkerComponents extends Omit<TaskMachineComponents, "onChange" | "onDone"> {
+export interface WorkerComponents
+  extends Omit<TaskMachineComponents, "interruptions" | "onChange" | "onDone"> {
+  readonly keeper: TaskMachineComponents["keeper"] & InterruptionsComponents["keeper"];
   readonly facts: FactsOf<"Worker">;
 }
 
@@ -36,6 +39,7 @@ export class Worker implements Startable {
   readonly #components: WorkerComponents;
   readonly #clock: Clock;
   readonly #log: Logger;
+  readonly #interruptions: Interruptions;
   readonly #machines = new Map<string, TaskMachine>();
   readonly #stopping = new AbortController();
   #watching: Promise<void> | undefined;
@@ -59,6 +63,7 @@ export class Worker implements Startable {
     this.#components = components;
     this.#clock = components.clock;
     this.#log = components.log;
+    this.#interruptions = new Interruptions(components);
     const { facts } = components;
     facts.watch(["assigned"], () => this.#onAssigned());
     facts.watch(["mesh", "reachable", "description"], () => this.#reconsiderWaiting());
@@ -124,6 +129,7 @@ export class Worker implements Startable {
     while (!signal.aborted) {
       try {
         const containers = await this.#list();
+        await this.#interruptions.update(containers);
         // An Engine that was killed ends its containers when it starts again. Their stop signals are among the missed events.
         if (awaySince !== undefined) {
           for (const event of await this.#components.runtime.missedEvents()) this.#onEvent(event);
@@ -281,6 +287,7 @@ export class Worker implements Startable {
     const machine = new TaskMachine(
       {
         ...this.#components,
+        interruptions: this.#interruptions,
         onChange: () => this.#publish(id),
         onDone: () => this.#onDone(id),
       },

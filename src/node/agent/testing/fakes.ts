@@ -22,6 +22,7 @@ import type {
   KeeperStatus,
   PortRequest,
   PortResult,
+  TaskSignal,
 } from "../../keeper/protocol.ts";
 import type { MeshApplied, MeshDatapath } from "../mesh/applier.ts";
 
@@ -107,6 +108,14 @@ export class FakeKeeper implements KeeperClient {
   async expectStop(sandboxKey: string): Promise<void> {
     this.#check();
     this.expectedStops.push(sandboxKey);
+  }
+
+  /** The signals that the Engine has sent to tasks. */
+  readonly signals: TaskSignal[] = [];
+
+  async followSignals(): Promise<readonly TaskSignal[]> {
+    this.#check();
+    return [...this.signals];
   }
 
   async stop(): Promise<void> {}

@@ -337,6 +337,11 @@ export class FakeRuntime implements Runtime {
     if (!available) this.#events.interrupt();
   }
 
+  /** As an Engine that starts again, which has none of its earlier events. */
+  forgetEvents(): void {
+    this.#events.missed();
+  }
+
   /** The list of containers does not come until then. */
   setHanging(until: Promise<void>): void {
     this.#hanging = until;

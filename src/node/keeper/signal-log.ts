@@ -1,0 +1,149 @@
+/**
+ * Records the signals that the Engine sends to tasks, also while no daemon runs. A server that exits with 0 at its stop
+ * signal looks like a finished program afterwards, and the Engine forgets its events when it stops.
+ */
+import type { IncomingMessage } from "node:http";
+import { createInterface } from "node:readline";
+import type { Clock } from "../../base/clock.ts";
+import { type FileFormat, formatFields, readFormatted } from "../../base/disk/file-format.ts";
+import { readIfPresent, replaceFile } from "../../base/disk/files.ts";
+import { UnavailableError } from "../../base/errors.ts";
+import { Reconciler } from "../../base/lifecycle.ts";
+import type { Logger } from "../../base/logger.ts";
+import { engineSocketOf } from "../../base/net/engine-socket.ts";
+import { request } from "../../base/net/node-http.ts";
+import { TASK_LABEL } from "../../shared/cluster/engine-labels.ts";
+import {
+  type JSONObject,
+  listOf,
+  objectOf,
+  optionalObject,
+  optionalString,
+  parseObject,
+  stringField,
+} from "./decode-state.ts";
+import type { TaskSignal } from "./protocol.ts";
+
+const FORMAT: FileFormat = { current: 1, since: "0.4.0", migrations: [] };
+/** An entry ends with its container. If such events were missed, the oldest entries are dropped at this bound. */
+const SIGNALS_MAX = 5_000;
+/** The wait for the events that the Engine still has. */
+const HISTORY_MS_MAX = 5_000;
+const FILTERS = JSON.stringify({
+  type: ["container"],
+  event: ["kill", "destroy"],
+  label: [TASK_LABEL],
+});
+
+export interface SignalLogComponents {
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly path: string;
+}
+
+export class SignalLog {
+  readonly #components: SignalLogComponents;
+  readonly #writer: Reconciler;
+  readonly #stopping = new AbortController();
+  #signals: readonly TaskSignal[] = [];
+  #following: Promise<void> | undefined;
+
+  constructor(components: SignalLogComponents) {
+    const { clock, log, path } = components;
+    this.#components = components;
+    this.#writer = new Reconciler({
+      clock,
+      pass: () =>
+        replaceFile(path, JSON.stringify({ ...formatFields(FORMAT), signals: this.#signals })),
+      onError: (error) => log.error("cannot save the signals of tasks", { path, error }),
+    });
+  }
+
+  /** An unreadable file lists nothing. */
+  load(): void {
+    const { path, log } = this.#components;
+    try {
+      const text = readIfPresent(path);
+      if (text !== undefined) this.#signals = decodeSignals(readFormatted(path, text, FORMAT));
+    } catch (error) {
+      log.warn("cannot read the signals of tasks", { path, error });
+    }
+  }
+
+  /**
+   * Follows this Engine until it stops, and resolves with all signals up to now. The keeper never connects by itself,
+   * because that would start a stopped Engine.
+   */
+  async follow(engineSocket: string): Promise<readonly TaskSignal[]> {
+    const { clock } = this.#components;
+    const { signal } = this.#stopping;
+    this.#following ??= this.#read(engineSocket, {}, signal).finally(() => {
+      this.#following = undefined;
+    });
+    // An Engine that was killed stops its containers when it starts again.
+    const until = (clock.now() / 1000).toFixed(3);
+    const bounded = AbortSignal.any([signal, AbortSignal.timeout(HISTORY_MS_MAX)]);
+    await this.#read(engineSocket, { until }, bounded);
+    return this.#signals;
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    await this.#following;
+    await this.#writer.idle();
+    await this.#writer.stop();
+  }
+
+  /** Begins with the oldest event that the Engine has. Never rejects. */
+  async #read(engineSocket: string, range: { until?: string }, signal: AbortSignal): Promise<void> {
+    try {
+      const query = new URLSearchParams({ filters: FILTERS, since: "1", ...range });
+      const input = await opened(
+        engineSocketOf(engineSocket),
+        `/events?${query.toString()}`,
+        signal,
+      );
+      for await (const line of createInterface({ input, crlfDelay: Infinity })) {
+        this.#note(parseObject(line, "an event of the Engine"));
+      }
+    } catch (error) {
+      this.#components.log.debug("the Engine's events have ended", { error });
+    }
+  }
+
+  #note(event: JSONObject): void {
+    const attributes = optionalObject(optionalObject(event, "Actor"), "Attributes");
+    const taskID = optionalString(attributes, TASK_LABEL);
+    const signal = optionalString(attributes, "signal");
+    const own = this.#signals.filter((each) => each.taskID === taskID);
+    if (event["Action"] === "destroy") {
+      if (own.length > 0) this.#set(this.#signals.filter((each) => each.taskID !== taskID));
+    } else if (taskID !== undefined && signal !== undefined) {
+      const isKnown = own.some((each) => each.signal === signal);
+      if (!isKnown) this.#set([...this.#signals, { taskID, signal }].slice(-SIGNALS_MAX));
+    }
+  }
+
+  #set(signals: readonly TaskSignal[]): void {
+    this.#signals = signals;
+    this.#writer.markDirty();
+  }
+}
+
+export function decodeSignals(body: JSONObject): readonly TaskSignal[] {
+  return listOf(body["signals"], "signals").map((value) => {
+    const object = objectOf(value, "a signal");
+    return { taskID: stringField(object, "taskID"), signal: stringField(object, "signal") };
+  });
+}
+
+function opened(socketPath: string, path: string, signal: AbortSignal): Promise<IncomingMessage> {
+  return new Promise((resolve, reject) => {
+    const onResponse = (response: IncomingMessage) => {
+      if (response.statusCode === 200) return resolve(response);
+      response.destroy();
+      reject(new UnavailableError(`the Engine answers with status ${response.statusCode}`));
+    };
+    request({ socketPath, path, agent: false, signal }, onResponse).on("error", reject).end();
+  });
+}
