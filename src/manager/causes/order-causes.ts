@@ -2,28 +2,23 @@
 import { closest } from "../../base/text/typos.ts";
 import { isJob, type ServiceSpec } from "../../shared/cluster/objects.ts";
 import { AFTER_LABEL, stackOf } from "../../shared/cluster/start-order.ts";
-import { isDeferred } from "../../shared/cluster/task-lifecycle.ts";
-import { isOfPresentSpec, type Unmet, unmetDependencies } from "../orchestrator/dependencies.ts";
+import { heldTasks, type Unmet, unmetDependencies } from "../orchestrator/dependencies.ts";
 import { type Cause, cause } from "./cause.ts";
 import { concerning, type Subject } from "./subject.ts";
 
 export function orderCauses(subject: Subject): readonly Cause[] {
-  const { snapshot, service, wanted } = subject;
+  const { snapshot, service } = subject;
   if (service.spec.labels[AFTER_LABEL] === undefined) return [];
-  const deferred = wanted.filter(isDeferred);
-  const outdated = wanted.filter((task) => !isOfPresentSpec(snapshot, service, task));
-  // The old tasks of a one-shot service have ended.
-  const isUpdateHeld =
-    service.updateStatus?.state === "updating" && (outdated.length > 0 || wanted.length === 0);
-  if (deferred.length === 0 && !isUpdateHeld) return [];
+  const held = heldTasks(snapshot, service);
+  if (held === undefined) return [];
   return unmetDependencies(snapshot, service.spec).map((unmet) => {
     const { awaited, fix } = wordsOf(subject, unmet);
     return cause({
       kind: "start-order",
       severity: unmet.kind === "failed" ? "failing" : "warning",
-      problem: `${isUpdateHeld ? "the update" : "the task"} waits for ${awaited}`,
+      problem: `${held.isUpdate ? "the update" : "the task"} waits for ${awaited}`,
       fix,
-      ...concerning(isUpdateHeld ? [...deferred, ...outdated] : deferred),
+      ...concerning(held.tasks),
     });
   });
 }

@@ -3,7 +3,7 @@ import { onceForEach } from "../../base/data/memo.ts";
 import { isJob, type Service, type ServiceSpec, type Task } from "../../shared/cluster/objects.ts";
 import { fullNames, namesAfter, serviceMeant } from "../../shared/cluster/start-order.ts";
 import { isTaskDirty } from "../../shared/cluster/task-dirty.ts";
-import { isAwayWith, isUsable, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isAwayWith, isDeferred, isUsable, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import type { Snapshot } from "../store/store.ts";
 import { isSettled } from "./restart.ts";
 import { isWell, type Slot, slotsOf } from "./slots.ts";
@@ -20,6 +20,23 @@ export function unmetDependencies(snapshot: Snapshot, spec: ServiceSpec): readon
     const kind = stateOf(snapshot, service);
     return kind === "ready" ? [] : { kind, service };
   });
+}
+
+/** Whether the service cannot become ready, because its restart policy has given up. */
+export function hasFailedForGood(snapshot: Snapshot, service: Service): boolean {
+  return stateOf(snapshot, service) === "failed";
+}
+
+/** The tasks that are deferred, or whose update has not replaced them yet. Undefined if nothing of the service waits. */
+export function heldTasks(snapshot: Snapshot, service: Service) {
+  const wanted = snapshot.tasksOfService(service.id).filter(isWanted);
+  const deferred = wanted.filter(isDeferred);
+  const outdated = wanted.filter((task) => !isOfPresentSpec(snapshot, service, task));
+  // The old tasks of a one-shot service have ended.
+  const isUpdate =
+    service.updateStatus?.state === "updating" && (outdated.length > 0 || wanted.length === 0);
+  if (isUpdate) return { isUpdate, tasks: [...deferred, ...outdated] };
+  return deferred.length === 0 ? undefined : { isUpdate, tasks: deferred };
 }
 
 /** Only tasks of the present spec count, so that an update follows those of its dependencies. */

@@ -11,6 +11,7 @@ import {
 import { isScheduled, SCHEDULE_LABEL, ZONE_LABEL } from "../../../shared/cluster/schedule.ts";
 import { HOLD_LABEL } from "../../../shared/cluster/service-labels.ts";
 import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { failedOrderStatus } from "./failed-order.ts";
 
 /** Undefined for a service that is no job. */
 export function firstJobStatus(spec: ServiceSpec, now: string): JobStatus | undefined {
@@ -60,7 +61,9 @@ function runOf(snapshot: Snapshot, { id, jobStatus }: Service) {
  * Without `--detach`, Docker's CLI waits until a job is complete or its update is (docker/cli: service/progress). A
  * scheduled job therefore shows a completed update, unless the last write has forced a run.
  */
-export function shownUpdateStatus({ jobStatus, updateStatus }: Service): UpdateStatus | undefined {
-  if (jobStatus?.schedule === undefined || jobStatus.schedule.isForced) return updateStatus;
+export function shownUpdateStatus(service: Service, snapshot: Snapshot): UpdateStatus | undefined {
+  const { jobStatus, updateStatus } = service;
+  if (jobStatus?.schedule === undefined || jobStatus.schedule.isForced)
+    return failedOrderStatus(snapshot, service) ?? updateStatus;
   return { state: "completed", message: "the job runs on its schedule" };
 }

@@ -26,7 +26,7 @@ const DEFAULT_RESTART_DELAY = DEFAULT_RESTART_DELAY_MS * NANOSECONDS_PER_MILLISE
 const DEFAULT_MONITOR = DEFAULT_MONITOR_MS * NANOSECONDS_PER_MILLISECOND;
 
 export function encodeService(service: Service, snapshot: Snapshot) {
-  const update = shownUpdateStatus(service);
+  const update = shownUpdateStatus(service, snapshot);
   return {
     ...encodeMeta(service),
     Spec: serviceSpec.encode(service.spec),
