@@ -1,6 +1,12 @@
 /** Tasks whose node is away. */
-import { awaitsNode, failoverOf, isOriginal } from "../../shared/cluster/failover.ts";
-import { isTerminal, type Node, type Task } from "../../shared/cluster/objects.ts";
+import { awaitsDaemon, awaitsNode, failoverOf, isOriginal } from "../../shared/cluster/failover.ts";
+import {
+  isJob,
+  isTerminal,
+  type Node,
+  type Service,
+  type Task,
+} from "../../shared/cluster/objects.ts";
 import { FAILOVER_LABEL } from "../../shared/cluster/service-labels.ts";
 import { isAwayWith, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { type Cause, cause } from "./cause.ts";
@@ -27,21 +33,30 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
       const nodes = [...new Set(group.map(({ node }) => node))];
       const isCovered = tasks.every(({ slot }) => served.has(slot));
       const absence = `${namesOf(nodes)} ${nodes.length === 1 ? "is" : "are"} down`;
-      const drain = isGlobal(service) ? "" : " A drained or removed node is not waited for.";
       return cause({
         kind: "node-down",
         severity: isCovered ? "warning" : "failing",
         problem: `${wait} (${absence})`,
-        fix: `${returnFix(nodes[0] as Node)}${drain}`,
+        fix: `${returnFix(nodes[0] as Node)}${wayOut(service)}`,
         ...concerning(tasks),
       });
     },
   );
 }
 
+function wayOut(service: Service): string {
+  const { spec } = service;
+  if (isGlobal(service)) return "";
+  const waiver = " A drained or removed node is not waited for.";
+  if (!isJob(spec) || spec.taskTemplate.restartPolicy?.condition !== "none") return waiver;
+  return `${waiver} With --restart-condition none, only 'docker service update --force ${spec.name}' or its schedule runs the job elsewhere.`;
+}
+
 /** The label comes first, because `docker service ps` shortens errors. */
 function waitOf(task: Task, node: Node): string {
   if (isOriginal(task, node)) return "its node has the data: the task returns with it";
+  if (awaitsNode(task, node) && awaitsDaemon(task, node))
+    return "the job waits for its node's daemon to report its result";
   return awaitsNode(task, node)
     ? `${FAILOVER_LABEL}=${failoverOf(task)}: the task waits for its node`
     : "its node does not answer";

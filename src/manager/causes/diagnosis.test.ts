@@ -194,6 +194,18 @@ describe("tasks that end", () => {
     assert.match(fix, /docker service update --force web/);
   });
 
+  it("are a problem with status 0 if they served a port and are not restarted", async () => {
+    const task = { restartPolicy: { condition: "on-failure" } } as const;
+    const done = [{ state: "complete", desiredState: "shutdown" } as const];
+    assert.equal((await examine(web({ task }), done)).condition, "complete");
+    assert.partialDeepStrictEqual(await examine(web({ task, ports: [makePort()] }), done), {
+      condition: "failing",
+      problems: [
+        "the server has exited with status 0, and is not restarted (--restart-condition on-failure)",
+      ],
+    });
+  });
+
   it("make a job fail, in its present iteration only", async () => {
     const job = (jobIteration: number) =>
       web({

@@ -2,6 +2,7 @@
 import { millisecondsOf } from "../../base/text/duration.ts";
 import { canaryWaitOf } from "../../shared/cluster/canary.ts";
 import { isJob, isTerminal, type Task } from "../../shared/cluster/objects.ts";
+import { isOneShot } from "../../shared/cluster/one-shot.ts";
 import { isCanary } from "../orchestrator/canary-step.ts";
 import { isSettled } from "../orchestrator/restart.ts";
 import { dueMsOf, hasFailed } from "../orchestrator/restart-counts.ts";
@@ -46,7 +47,11 @@ function failingSlot({ service, nowMs }: Subject, slot: Slot): FailingSlot | und
   if (hasFailed(last)) {
     return { failure: failureOf(last), inRow: inRow + 1, isGivenUp, tasks: [last] };
   }
-  if (last.status.state === "complete") return undefined;
+  if (last.status.state === "complete") {
+    const isDead =
+      isGivenUp && last.spec.restartPolicy?.condition === "on-failure" && !isOneShot(last);
+    return isDead ? { failure: ENDED_SERVER, inRow: 1, isGivenUp, tasks: [last] } : undefined;
+  }
   if (isGivenUp) return { failure: STOPPED, inRow: 1, isGivenUp, tasks: [last] };
   const hasRecovered =
     last.status.state === "running" &&
@@ -60,7 +65,14 @@ function failingSlot({ service, nowMs }: Subject, slot: Slot): FailingSlot | und
 
 const STOPPED: Failure = {
   kind: "crash",
-  problem: "the task was stopped by hand, with its Engine, or by a drain",
+  problem: "the task was stopped by hand, with its Engine or host, or by a drain",
+  fix: "With --restart-condition any, such a task starts again by itself.",
+};
+
+/** For a task with `on-failure` and a port, a host name or a health check. */
+const ENDED_SERVER: Failure = {
+  kind: "crash",
+  problem: "the server has exited with status 0",
   fix: "With --restart-condition any, such a task starts again by itself.",
 };
 
@@ -90,10 +102,13 @@ function causeOf(subject: Subject, group: readonly FailingSlot[]): Cause {
   });
 }
 
-function policyText({ spec }: Task): string {
+function policyText({ spec, status }: Task): string {
   const { condition, maxAttempts } = spec.restartPolicy ?? {};
-  const setting =
-    condition === "none" ? "--restart-condition none" : `--restart-max-attempts ${maxAttempts}`;
+  const isCondition =
+    condition === "none" || (condition === "on-failure" && status.state === "complete");
+  const setting = isCondition
+    ? `--restart-condition ${condition}`
+    : `--restart-max-attempts ${maxAttempts}`;
   return `and is not restarted (${setting})`;
 }
 

@@ -152,9 +152,10 @@ export function isConnecting(node: Node): boolean {
 
 /**
  * Whether two copies of the task can run at once: clients reach it through the mesh, and it uses neither a port nor
- * data of its host.
+ * data of its host. A job would do its work twice.
  */
 function canRunTwice(task: Task): boolean {
+  if (task.jobIteration !== undefined) return false;
   const { spec } = task;
   const ports = targetPortsOf(task);
   const isInMesh = ports.some(({ publishMode }) => publishMode === "ingress");

@@ -149,6 +149,38 @@ for (const end of ["shutdown", "complete"] as const) {
   });
 }
 
+for (const isComplete of [false, true]) {
+  test(`a one-shot service that returns ${isComplete ? "complete" : "running"} to its only node is not repeated`, async () => {
+    const { mode, task } = ONE_SHOTS["a one-shot service"];
+    await using cluster = await started({ mode, task: { ...task, ...ON_N1 } });
+    const { id } = first(cluster);
+    await cluster.changeNode("n1", { state: "down" });
+    await cluster.advance(HOUR_MS);
+    await cluster.changeNode("n1", { state: "ready" });
+    assert.deepEqual(runs(cluster), ["n1"]);
+    if (isComplete) await cluster.endTask(id, "complete");
+    await cluster.advance(HOUR_MS);
+    assert.deepEqual(
+      running(cluster).map((each) => each.id),
+      isComplete ? [] : [id],
+    );
+  });
+}
+
+test("a job that ends while only its node's daemon is away waits for the result", async () => {
+  await using cluster = await started();
+  const { id } = first(cluster);
+  await cluster.store.update((tx) => {
+    const node = tx.get("node", "n1") ?? assert.fail();
+    tx.put("node", { ...node, status: { ...node.status, state: "unknown", lostTasks: [id] } });
+  });
+  await cluster.settle();
+  await cluster.advance(HOUR_MS);
+  assert.equal(tasksOf(cluster).length, 1);
+  await cluster.changeNode("n1", { availability: "drain" });
+  assert.equal(cluster.spread("j"), "n2:1");
+});
+
 const every = (overlap: string) => ({
   spec: { labels: { "weft.schedule": "@hourly", "weft.schedule.overlap": overlap } },
 });

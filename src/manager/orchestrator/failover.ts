@@ -4,7 +4,13 @@
  */
 import type { InParts } from "../../base/in-parts.ts";
 import { meetsExpressions } from "../../shared/cluster/constraints.ts";
-import { awaitsNode, failoverMsOf, isOriginal, makesHome } from "../../shared/cluster/failover.ts";
+import {
+  awaitsDaemon,
+  awaitsNode,
+  failoverMsOf,
+  isOriginal,
+  makesHome,
+} from "../../shared/cluster/failover.ts";
 import type { Node, Orchestration, Task } from "../../shared/cluster/objects.ts";
 import { isAway, isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { claimsMadeBy, hasClaimOn } from "../store/queries/volume-claims.ts";
@@ -51,7 +57,7 @@ function noteWait({ nodes, deadlines }: ServiceContext, task: Task): Task {
   const isWaitOver =
     hasNoData ||
     !awaitsNode(task, nodes.get(nodeID)) ||
-    deadlines.hasLasted(nodeID, failoverMsOf(task));
+    (!awaitsDaemon(task, nodes.get(nodeID)) && deadlines.hasLasted(nodeID, failoverMsOf(task)));
   return isWaitOver ? noted(task, { isGivenUp: true }) : task;
 }
 

@@ -8,6 +8,7 @@ import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { earlierRuns, mayStart } from "./earlier-runs.ts";
 import { failoverStep, isWaiting } from "./failover.ts";
 import { globalRules, isOpen } from "./global.ts";
+import { withoutRepeats } from "./one-shot-successors.ts";
 import { replicatedRules } from "./replicated.ts";
 import { promoteStep, restartStep, shouldRestart } from "./restart.ts";
 import { allowsOverlap, isBetweenRuns } from "./scheduled-runs.ts";
@@ -18,7 +19,7 @@ import {
   type ServiceContext,
   type StepInParts,
 } from "./service-context.ts";
-import { byAge, slotsOf, withDesiredState } from "./slots.ts";
+import { byAge } from "./slots.ts";
 import { isDirty } from "./unavailable-tasks.ts";
 
 /** The end of another service's task plans no job again, so a job that waits for one looks this often. */
@@ -40,7 +41,7 @@ export const jobStep: StepInParts = function* (context, known) {
   const past = tasks
     .filter((task) => !isCurrent(context, task))
     .map((task) => (mayFinish(task) ? task : retired(task)));
-  const present = withoutRepeats([...done, ...(yield* restartStep(context, left, rules))]);
+  const present = withoutRepeats(context, [...done, ...(yield* restartStep(context, left, rules))]);
   const restarted = [...past, ...present];
   yield;
   const begin = isGlobal ? beginOnNodes : beginSlots;
@@ -53,16 +54,6 @@ function isRepeatedUnchanged(context: ServiceContext, task: Task): boolean {
   const { spec, previousSpec, jobStatus } = context.service;
   if (jobStatus?.schedule !== undefined) return false;
   return sameValue(spec.mode, previousSpec?.mode) && !isDirty(context, task);
-}
-
-/** Removes waiting successors whose predecessor has completed after all, as on a node that was away. */
-function withoutRepeats(tasks: readonly Task[]): readonly Task[] {
-  if (!tasks.some(isUnstarted)) return tasks;
-  const repeats = slotsOf(tasks).flatMap((slot) => {
-    const last = slot.tasks.findLast((task) => !isUnstarted(task));
-    return last !== undefined && isComplete(last) ? slot.tasks.filter(isUnstarted) : [];
-  });
-  return withDesiredState(tasks, new Set(repeats), "remove");
 }
 
 /** Keeps new tasks in the desired state READY until earlier runs have ended, and starts the others. */

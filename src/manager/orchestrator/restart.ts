@@ -23,6 +23,7 @@ import { keptPorts } from "./awaited-ports.ts";
 import { handoverOf, lastToLeave } from "./drain-handover.ts";
 import { atHomeOf, isWaiting } from "./failover.ts";
 import { successorContext } from "./kept-version.ts";
+import { mayFollow, withoutRepeats } from "./one-shot-successors.ts";
 import { countsAfter, keptCounts } from "./restart-counts.ts";
 import {
   isStopFirst,
@@ -85,7 +86,7 @@ export function* restartStep(
   };
   const last = lastToLeave(context, tasks, rules);
   yield;
-  return yield* changedTasks(tasks, (task) => {
+  const planned = yield* changedTasks(tasks, (task) => {
     if (!isWanted(task) || task === last) return task;
     const leaving = rules.mustLeave(task);
     // A task that ended on an absent node is replaced when the node returns.
@@ -101,6 +102,7 @@ export function* restartStep(
     if (hasEndedWithNode(task)) return [over, atHomeOf(task, moved(context, task, slot, "ready"))];
     return shouldRestart(task) ? [over, atHomeOf(task, restarted(context, task, slot))] : over;
   });
+  return withoutRepeats(context, planned);
 }
 
 /** Marks a task whose node is away. The mark is removed after the task has run for a while on the returned node. */
@@ -134,12 +136,13 @@ function leave(
 ): Task | readonly Task[] {
   const over: Task = { ...task, desiredState: "shutdown" };
   if (policyOf(task).condition === "none") return mayEndThere(context, task) ? task : over;
+  if (task.status.state === "complete" && isOneShot(task)) return over;
   const end = isOutOfReach(task, context.nodes) ? endOfReplacement(slot) : undefined;
   if (end !== undefined) return end === "complete" ? over : task;
   const handover = handoverOf(context, task, slot, rules);
   switch (handover) {
     case "begin":
-      return [task, moved(context, task, slot, "running")];
+      return [task, moved(context, task, slot, isOneShot(task) ? "ready" : "running")];
     case "wait":
       return task;
     case "stop":
@@ -222,6 +225,7 @@ function isSlotFree(
   const { deadlines, nodes, service } = context;
   if (task.orchestration?.isAtHome === true && isOutOfReach(task, nodes)) return false;
   if (slot.tasks.some((other) => other !== task && isWaiting(context, other))) return false;
+  if (isOneShotService(task) && !mayFollow(context, task, slot)) return false;
   // A task that is being updated continues until its replacement is prepared.
   const goesOn = (other: Task) =>
     isDirty(context, other) &&

@@ -1,9 +1,16 @@
 /** Which tasks wait for an absent node, and which have their data there (docs/decisions/0018). */
 import { parseDuration } from "../../base/text/duration.ts";
-import { isTerminal, type Mount, type Node, type Task, type TaskSpec } from "./objects.ts";
+import {
+  isTaskStateAtLeast,
+  isTerminal,
+  type Mount,
+  type Node,
+  type Task,
+  type TaskSpec,
+} from "./objects.ts";
 import { isOneShot } from "./one-shot.ts";
 import { FAILOVER_LABEL } from "./service-labels.ts";
-import { hasLeft, isOver, isWanted } from "./task-lifecycle.ts";
+import { hasLeft, isOver, isUnattended, isWanted } from "./task-lifecycle.ts";
 
 /** The wait of a task that must not run twice. It outlasts the restart of a switch or of a Docker Engine. */
 export const DEFAULT_WAIT = "30s";
@@ -69,6 +76,12 @@ export function awaitsNode(task: Task, node: Node | undefined): boolean {
   if (!isExpected(node) || node.status.state === "ready") return false;
   if (task.orchestration?.isGivenUp === true || (isOver(task) && !isWanted(task))) return false;
   return failoverMsOf(task) > 0;
+}
+
+/** Whether a job has begun on a host that still answers. It runs or is done, and only the absent daemon knows which. */
+export function awaitsDaemon({ jobIteration, status }: Task, node: Node | undefined): boolean {
+  const hasBegun = isTaskStateAtLeast(status.state, "starting") && !isTerminal(status.state);
+  return jobIteration !== undefined && hasBegun && node !== undefined && isUnattended(node);
 }
 
 /** Whether the task's wait is over, and it takes its slot back when its node returns with the data. */

@@ -103,7 +103,7 @@ export const SERVICE_LABELS: readonly ServiceLabel[] = [
     value: "DURATION|never",
     example: "5m",
     help: "how long a task's node must be away before the task is replaced on another node",
-    default: "30s for tasks with a writable mount, else 0",
+    default: "30s for jobs, one-shot services and tasks with a writable mount, else 0",
   },
   {
     name: VOLUMES_LABEL,
