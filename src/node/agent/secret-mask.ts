@@ -36,8 +36,10 @@ export class SecretMask {
 
   /** Names and IDs have no blank, and stay: a service may have the name of its database's user. */
   #field(value: unknown): unknown {
-    if (value instanceof Error) return new Error(this.#text(value.message));
-    return typeof value === "string" && value.includes(" ") ? this.#text(value) : value;
+    if (typeof value === "string") return value.includes(" ") ? this.#text(value) : value;
+    if (!(value instanceof Error)) return value;
+    const message = this.#text(value.message);
+    return message === value.message ? value : new Error(message);
   }
 
   #text(text: string): string {
