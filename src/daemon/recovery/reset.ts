@@ -3,11 +3,12 @@ import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { systemClock } from "../../base/clock.ts";
 import { DAEMON_LOCK, lockNetworkNamespace } from "../../base/disk/lock.ts";
+import { removeMemoryDirectory } from "../../base/disk/memory-directory.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { engineSocketOf } from "../../base/net/engine-socket.ts";
 import { nftIn } from "../../kernel/nft/open-nft.ts";
-import { removeTaskFiles, SECRETS_DIRECTORY } from "../../node/agent/tasks/task-files.ts";
+import { SECRETS_DIRECTORY } from "../../node/agent/tasks/task-files.ts";
 import { openDatapath } from "../../node/datapath/index.ts";
 import { HandoverTables } from "../../node/floating/flows/tables.ts";
 import { HTTPKeeperClient } from "../../node/keeper/client.ts";
@@ -68,7 +69,7 @@ export async function resetHost(options: ResetOptions): Promise<readonly string[
     const socket = new DockerSocket({ path: options.engineSocket });
     socket.release();
     if (!options.keepsData) socket.choose("engine");
-    await removeTaskFiles(SECRETS_DIRECTORY);
+    await removeMemoryDirectory(SECRETS_DIRECTORY);
     rmSync("/run/weft", { recursive: true, force: true });
     for (const entry of options.keepsData ? [] : STATE)
       rmSync(join(options.dataDir, entry), { recursive: true, force: true });

@@ -7,6 +7,7 @@
 
 import { dirname, join } from "node:path";
 import { type Clock, within } from "../../base/clock.ts";
+import { removeMemoryDirectory } from "../../base/disk/memory-directory.ts";
 import { type Startable, stopAll } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Meters } from "../../base/metrics/meters.ts";
@@ -67,7 +68,7 @@ import { LinkWatch } from "./tasks/link-watch.ts";
 import { type TaskProcessReader, taskProcesses } from "./tasks/processes.ts";
 import { SilentTasks } from "./tasks/silent-tasks.ts";
 import { SurvivingTasks } from "./tasks/surviving-tasks.ts";
-import { removeTaskFiles, TaskFiles } from "./tasks/task-files.ts";
+import { TaskFiles } from "./tasks/task-files.ts";
 import { TaskLogs } from "./tasks/task-logs.ts";
 import { type TaskRequests, taskRequests } from "./tasks/task-requests.ts";
 import { measureUsage } from "./tasks/task-usage.ts";
@@ -304,7 +305,7 @@ export class Agent implements Startable, SessionHandler {
     await this.#files.idle();
     // A plugin that hangs does not keep the node in its cluster.
     await within(this.#clock, UNMOUNTED_MS_MAX, this.#volumes.idle());
-    if (isRemoved) await removeTaskFiles(this.#init.secretsDir);
+    if (isRemoved) await removeMemoryDirectory(this.#init.secretsDir);
     await this.#memory.forget();
   }
 

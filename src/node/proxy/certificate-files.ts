@@ -6,7 +6,8 @@ import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { onceForEach } from "../../base/data/memo.ts";
-import { makePrivateDirectory, readIfPresent } from "../../base/disk/files.ts";
+import { readIfPresent } from "../../base/disk/files.ts";
+import { ensureInMemory } from "../../base/disk/memory-directory.ts";
 import { certificatesIn } from "../../shared/certificates/pem.ts";
 import { isRouteHost } from "../../shared/cluster/http-labels.ts";
 import { BUFFER_BYTES } from "./haproxy-config.ts";
@@ -24,6 +25,11 @@ const HOSTS_PER_FILE = 100;
 const PRIVATE_KEY =
   /-----BEGIN (?:RSA |EC )?PRIVATE KEY-----[^-]+-----END (?:RSA |EC )?PRIVATE KEY-----/;
 
+/** The only part of the proxy's directory that is in memory on every host. */
+export function keyDirectory(parent: string): string {
+  return join(parent, "certificates");
+}
+
 export class CertificateFiles {
   readonly #directory: string;
   /** By path. */
@@ -33,9 +39,13 @@ export class CertificateFiles {
   #malformed: readonly ProxyProblem[] = [];
   #thumbprint: string | undefined;
 
-  constructor(parent: string) {
-    this.#directory = join(parent, "certificates");
-    makePrivateDirectory(this.#directory);
+  static async open(parent: string): Promise<CertificateFiles> {
+    await ensureInMemory(keyDirectory(parent));
+    return new CertificateFiles(keyDirectory(parent));
+  }
+
+  private constructor(directory: string) {
+    this.#directory = directory;
     this.#thumbprint = readIfPresent(join(this.#directory, "thumbprint")) || undefined;
     for (const name of readdirSync(this.#directory).filter((file) => file.endsWith(".pem"))) {
       const path = join(this.#directory, name);

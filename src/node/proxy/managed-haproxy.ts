@@ -26,7 +26,7 @@ import { CountTotals } from "./route-counts.ts";
 export interface ManagedHAProxyInit {
   readonly clock: Clock;
   readonly log: Logger;
-  /** For its files. It has to be in memory. */
+  /** For its files. */
   readonly directory?: string;
   /** The directories in which `haproxy` is looked for. */
   readonly searchPath?: readonly string[];
@@ -123,7 +123,7 @@ export class ManagedHAProxy implements HttpProxy {
       return await removeProxy(this.#directory);
     }
     this.#files ??= {
-      certificates: new CertificateFiles(this.#directory),
+      certificates: await CertificateFiles.open(this.#directory),
       totals: new CountTotals(this.#directory),
     };
     const { certificates } = this.#files;

@@ -4,9 +4,10 @@ import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { makePrivateDirectory, readIfPresent } from "../../base/disk/files.ts";
+import { removeMemoryDirectory } from "../../base/disk/memory-directory.ts";
 import { SystemError } from "../../base/errors.ts";
 import { runProgram } from "../../base/process/program.ts";
-import { type CertificateFile, listEntry } from "./certificate-files.ts";
+import { type CertificateFile, keyDirectory, listEntry } from "./certificate-files.ts";
 import type { Tables } from "./desired-tables.ts";
 import {
   certificateList,
@@ -82,7 +83,7 @@ async function startFiles(directory: string, start: Start): Promise<ReadonlyMap<
   const { http = 0, https = 0 } = sockets.ports;
   const description = [digestOf(directory, program, sockets), capacity, http, https].join(" ");
   const socket = socketOf(directory, number);
-  const placeholder = join(directory, "placeholder.pem");
+  const placeholder = join(keyDirectory(directory), "placeholder");
   const files = new Map(fixedFiles(directory, sockets));
   const backends = processConfig({ socket, description, capacity, servers: tables.servers });
   files.set(join(directory, "backends.cfg"), backends);
@@ -155,6 +156,7 @@ export function hasReplacedLibrary(directory: string, number: number): boolean {
 /** Ends all processes, and removes all files. */
 export async function removeProxy(directory = PROXY_DIRECTORY): Promise<void> {
   for (const number of processNumbers(directory)) await endProcess(directory, number);
+  await removeMemoryDirectory(keyDirectory(directory));
   rmSync(directory, { recursive: true, force: true });
 }
 

@@ -2,11 +2,10 @@
  * Secrets and configs as files for tasks. Each task has a directory in memory, mounted read-only into its container. The data
  * comes from managers and is stored nowhere else. The files outlive the daemon and are removed with the task.
  */
-import { execFile } from "node:child_process";
-import { mkdir, open, readdir, readFile, rename, rm, stat, statfs } from "node:fs/promises";
+import { mkdir, open, readdir, readFile, rename, rm, stat } from "node:fs/promises";
 import { join, posix } from "node:path";
-import { promisify } from "node:util";
-import { InvalidParameterError, SystemError, UnavailableError } from "../../../base/errors.ts";
+import { ensureInMemory } from "../../../base/disk/memory-directory.ts";
+import { InvalidParameterError, UnavailableError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { Serial } from "../../../base/serial.ts";
 import type { FileTarget, Task } from "../../../shared/cluster/objects.ts";
@@ -22,10 +21,6 @@ const DIRECTORY_MODE = 0o700;
 const PERMISSIONS = 0o777;
 /** Suffix of a directory that is being written. It is renamed when it is complete. */
 const UNFINISHED = ".next";
-/** statfs(2)'s numbers for file systems in memory: tmpfs and ramfs. */
-const MEMORY_FILE_SYSTEMS: ReadonlySet<number> = new Set([0x0102_1994, 0x8584_58f6]);
-
-const run = promisify(execFile);
 
 export interface TaskFilesInit {
   readonly directory: string;
@@ -163,17 +158,6 @@ export class TaskFiles {
   }
 }
 
-/** Removes the directory and the file system that was mounted for it. */
-export async function removeTaskFiles(directory: string): Promise<void> {
-  if (!(await exists(directory))) return;
-  for (const entry of await entriesOf(directory)) {
-    await rm(join(directory, entry), { recursive: true, force: true });
-  }
-  const [own, parent] = await Promise.all([stat(directory), stat(join(directory, ".."))]);
-  if (own.dev !== parent.dev) await run("umount", [directory]);
-  await rm(directory, { recursive: true, force: true });
-}
-
 function filesOf(task: Task): readonly TaskFile[] {
   const { secrets = [], configs = [] } = task.spec.containerSpec;
   return [
@@ -216,20 +200,6 @@ function ownerOf(text: string): number {
   if (text === "") return 0;
   if (/^\d{1,10}$/.test(text) && Number(text) < 2 ** 32 - 1) return Number(text);
   throw new InvalidParameterError(`strconv.Atoi: parsing ${JSON.stringify(text)}: invalid syntax`);
-}
-
-/** With systemd, /run is in memory. On other hosts the directory gets a tmpfs of its own. */
-async function ensureInMemory(directory: string): Promise<void> {
-  if (MEMORY_FILE_SYSTEMS.has((await statfs(directory)).type)) return;
-  const options = `mode=0${DIRECTORY_MODE.toString(8)},nosuid,nodev`;
-  try {
-    await run("mount", ["-t", "tmpfs", "-o", options, "weft-secrets", directory]);
-  } catch (cause) {
-    throw new SystemError(
-      `secrets are kept in memory only, and no tmpfs can be mounted on ${directory}`,
-      { cause },
-    );
-  }
 }
 
 async function exists(path: string): Promise<boolean> {
