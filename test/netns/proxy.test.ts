@@ -4,9 +4,11 @@ import { whyNot } from "./datapath/lab.ts";
 import { processCases } from "./proxy/process-cases.ts";
 import { enterEmptyNamespace } from "./proxy/proxy-host.ts";
 import { requestCases } from "./proxy/request-cases.ts";
+import { spellingCases } from "./proxy/spelling-cases.ts";
 
 describe("the proxy", { skip: whyNot() }, () => {
   before(enterEmptyNamespace);
   describe("requests", () => requestCases());
+  describe("spellings", () => spellingCases());
   describe("processes", () => processCases());
 });

@@ -1,7 +1,9 @@
 /** The maps and servers that one HAProxy process should have: a pure function of the routes and of what it has. */
 import { createHash } from "node:crypto";
+import { canonicalPath } from "../../shared/cluster/http-labels.ts";
 import { isNetwork, networkKeys } from "./checked-routes.ts";
 import { BACKEND_KINDS, FLAGS, MAPS, type MapName, type ServerLine } from "./haproxy-config.ts";
+import { nestedRoutes } from "./nested-routes.ts";
 import type { ProxyRoute, ProxyServer } from "./proxy.ts";
 
 /**
@@ -16,6 +18,8 @@ export interface Server extends ServerLine {
 
 export interface Tables {
   readonly maps: Readonly<Record<MapName, Map<string, string>>>;
+  /** The maps that a process of an earlier version does not have. They stay empty. */
+  readonly absent: Set<MapName>;
   /** By backend and name. */
   readonly servers: Map<string, Map<string, Server>>;
 }
@@ -34,7 +38,7 @@ const PRESENT = "1";
 
 export function emptyTables(): Tables {
   const maps = Object.fromEntries(MAPS.map((name) => [name, new Map<string, string>()]));
-  return { maps: maps as Tables["maps"], servers: new Map() };
+  return { maps: maps as Tables["maps"], absent: new Set(), servers: new Map() };
 }
 
 /** The index of each service ID. */
@@ -50,12 +54,12 @@ export function desiredTables(routing: Routing, actual: Tables, capacity: number
   }
   const indexes = indexesOf(actual);
   for (const [serviceID, index] of indexes) tables.maps.services.set(`${index}`, `${serviceID}|`);
-  let unused = 0;
-  for (const route of routing.routes) {
-    while (tables.maps.services.has(`${unused}`)) unused++;
-    const index = indexes.get(route.serviceID) ?? unused;
-    if (index >= capacity) continue;
+  const routes = byIndex(routing.routes, indexes, capacity);
+  const nested = nestedRoutes(routes);
+  for (const [index, route] of routes) {
+    tables.maps.services.set(`${index}`, `${route.serviceID}|${flagsOf(route, nested.has(index))}`);
     addRoute(tables, index, route, routing);
+    for (const [key, value] of nested.get(index) ?? []) tables.maps.nested.set(key, value);
     for (const backend of BACKEND_KINDS.map((kind) => `${kind}${index}`)) {
       addServers(tables, backend, route, actual.servers.get(backend));
     }
@@ -63,24 +67,49 @@ export function desiredTables(routing: Routing, actual: Tables, capacity: number
   for (const [backend, servers] of actual.servers) {
     if (!tables.servers.has(backend)) tables.servers.set(backend, withoutTasks(servers, []));
   }
+  for (const name of actual.absent) {
+    tables.absent.add(name);
+    tables.maps[name].clear();
+  }
   return tables;
 }
 
-function addRoute({ maps }: Tables, index: number, route: ProxyRoute, routing: Routing): void {
+function byIndex(
+  routes: readonly ProxyRoute[],
+  indexes: ReadonlyMap<string, number>,
+  capacity: number,
+): ReadonlyMap<number, ProxyRoute> {
+  const taken = new Set(indexes.values());
+  const placed = new Map<number, ProxyRoute>();
+  let unused = 0;
+  for (const route of routes) {
+    while (taken.has(unused) || placed.has(unused)) unused++;
+    const index = indexes.get(route.serviceID) ?? unused;
+    if (index < capacity) placed.set(index, route);
+  }
+  return placed;
+}
+
+function flagsOf(route: ProxyRoute, hasNested: boolean): string {
   const isServed = route.servers.some(({ state, share }) => state === "live" && share > 0);
   const flags = [
     route.allow === undefined ? "" : FLAGS.allow,
     route.boundTo === undefined ? "" : FLAGS.bound,
+    route.path !== undefined || hasNested ? FLAGS.paths : "",
     route.servers.some(({ slot }) => slot !== undefined) ? FLAGS.sticky : "",
     route.awaited === true && !isServed ? FLAGS.waiting : "",
   ];
-  maps.services.set(`${index}`, `${route.serviceID}|${flags.join("")}`);
+  return flags.join("");
+}
+
+function addRoute({ maps }: Tables, index: number, route: ProxyRoute, routing: Routing): void {
   const keysOf = (networks: readonly string[] = []) =>
     networks.flatMap((network) => networkKeys(index, network));
   for (const key of keysOf(route.allow)) maps.allowed.set(key, PRESENT);
   for (const key of keysOf(route.boundTo)) maps.bound.set(key, PRESENT);
+  const path = canonicalPath(route.path ?? "");
   for (const host of route.hosts) {
-    const key = `${host}${route.path ?? ""}/`;
+    const key = `${host}${path}/`;
     const isRedirected = route.tls !== "off" && routing.secured.has(host);
     if (!maps.routes.has(key)) maps.routes.set(key, `${index}${isRedirected ? "|redirect" : ""}`);
     if (route.tls === "auto" && routing.thumbprint !== undefined) {

@@ -3,6 +3,7 @@
  * and certificates do. Backends cannot be added at run time, so there is a stock of them, and each service has an index.
  */
 import { join } from "node:path";
+import { pathReadings, UNUSUAL_PATH } from "./path-readings.ts";
 import { LATENCY_BOUNDS_MS, type ProxyPorts } from "./proxy.ts";
 
 /** In the order in which new entries are added: no entry refers to one of a later map. */
@@ -21,13 +22,15 @@ export const MAPS = [
   "services",
   /** `shop.example.com/api/` → `12`, or `12|redirect`. The longest prefix wins. */
   "routes",
+  /** See `nestedRoutes`. */
+  "nested",
   /** `shop.example.com` → the ACME account's thumbprint */
   "challenges",
 ] as const;
 export type MapName = (typeof MAPS)[number];
 
 /** A service's flags. They spare other services the look-ups. */
-export const FLAGS = { allow: "a", bound: "b", sticky: "s", waiting: "w" } as const;
+export const FLAGS = { allow: "a", bound: "b", paths: "p", sticky: "s", waiting: "w" } as const;
 
 /** Each service has a backend for HTTP/1.1, and one for gRPC. The index follows the letter. */
 export const BACKEND_KINDS = ["h", "g"] as const;
@@ -38,6 +41,15 @@ export const BUFFER_BYTES = 32_768;
 /** After this time a request that waits for a task gets 503. */
 const TASK_WAIT_MS = 60_000;
 const TASK_POLL_MS = 50;
+
+/** A name or an IP address, with a port. Programs disagree about the host in any other text, such as `a:1@b`. */
+const AUTHORITY = "([-_a-z0-9]+([.][-_a-z0-9]+)*[.]?|[[][0-9a-f:.]+[]])(:[0-9]*)?";
+/** Frameworks take the client, the host or the path from these. CGI and its relatives read "_" and "." as "-". */
+const PROXY_HEADERS = [
+  ...["forwarded", "proxy", "x-forwarded.*", "x-real-ip", "x-host", "x-http-host-override"],
+  ...["x-original-(ur[il]|host|forwarded.*)", "x-rewrite-ur[il]", "x-envoy-original-.*"],
+  ...["x-replaced-path", "(x-)?script-name", "path-info", "unencoded-url"],
+].map((name) => name.replaceAll("-", "[-_.]"));
 
 /** The sockets of a process. */
 export interface Sockets {
@@ -80,9 +92,11 @@ export function fixedFiles(directory: string, sockets: Sockets): ReadonlyMap<str
     return `${from}:${bound} ${at}\n`;
   });
   const sections = [globals(directory), ...frontends(directory, sockets)];
+  const maps = { routes: mapFile(directory, "routes"), nested: mapFile(directory, "nested") };
   return new Map([
     [join(directory, "haproxy.cfg"), [...sections, backendDefaults(directory, sockets)].join("")],
     [join(directory, "await-task.lua"), awaitTask(directory)],
+    [join(directory, "path-readings.lua"), pathReadings(maps)],
     [mapFile(directory, "latencies"), buckets.join("")],
   ]);
 }
@@ -126,6 +140,7 @@ function globals(directory: string): string {
   ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
   ssl-load-extra-files none
   lua-load ${join(directory, "await-task.lua")}
+  lua-load-per-thread ${join(directory, "path-readings.lua")}
 `;
 }
 
@@ -155,10 +170,7 @@ function frontendRules(directory: string, scheme: string, port: number): string 
   option idle-close-on-response
   tcp-request connection reject unless { dst,map_ip(${map("addresses")}) -m found }
 
-  http-request set-var(txn.host) req.fhdr(host),field(1,:),rtrim(.),lower
-  http-request deny deny_status 400 if { var(txn.host) -m sub / }
-  http-request set-var(txn.path) path
-
+${targetRules()}
   # RFC 8555 §8.3
   acl challenge var(txn.path) -m reg '^/[.]well-known/acme-challenge/[-_A-Za-z0-9]+$'
   http-request set-var(txn.thumbprint) var(txn.host),map(${map("challenges")}) if challenge
@@ -174,8 +186,10 @@ function frontendRules(directory: string, scheme: string, port: number): string 
   http-request unset-var(txn.route) if ${has("bound")} !${isListed(map("bound"))}
   http-request return status 404 content-type text/plain string "No service has this host name and path.\\n" if !routed
 
-  # CGI and its relatives read "_" as "-".
-  http-request del-header '^(forwarded|proxy|x[-_]forwarded.*|x[-_]real[-_]ip)$' -m reg
+${ambiguityRules(map("nested"))}
+  # After such an upgrade the client would send its further requests past these rules.
+  http-request del-header upgrade if { req.hdr(upgrade) -i -m beg h2 http/ tls/ }
+  http-request del-header '^(${PROXY_HEADERS.join("|")})$' -m reg
   http-request add-header x-forwarded-for %[src]
   http-request add-header x-real-ip %[src]
   http-request add-header x-forwarded-host %[req.fhdr(host)]
@@ -190,6 +204,39 @@ function frontendRules(directory: string, scheme: string, port: number): string 
   use_backend g%[var(txn.index)] if { req.fhdr(content-type) -i -m reg '^application/grpc($|[+;])' }
   use_backend h%[var(txn.index)]
 `;
+}
+
+/** Sets `txn.host` and `txn.path`. The task gets one host, in the spelling that has chosen the route. */
+function targetRules(): string {
+  const refuse = refusal("The request's target or Host header is malformed.");
+  return `  acl absolute url -i -m reg '^https?://${AUTHORITY}([/?]|$)'
+  ${refuse} if { req.fhdr_cnt(host) gt 1 } || { req.fhdr(host) -m found } !{ req.fhdr(host) -i -m reg '^${AUTHORITY}$' }
+  ${refuse} if METH_CONNECT || { url -m reg '[[:cntrl:] #]' }
+  ${refuse} unless { url -m beg / } || absolute || METH_OPTIONS { url -m str * }
+  http-request set-var(txn.host) req.fhdr(host),field(1,:),rtrim(.),lower
+  ${refuse} if absolute !{ url,field(3,/),field(1,:?),rtrim(.),lower,strcmp(txn.host) eq 0 }
+  http-request replace-uri '^[^/]+//[^/?]+/?(.*)' '/\\1' if absolute { fc_http_major eq 1 }
+  http-request replace-header host '^[^:]*(.*)' '%[var(txn.host)]\\1' if { req.fhdr(host) -m reg '[A-Z]|[.](:|$)' }
+
+  acl unusual path -m reg '${UNUSUAL_PATH}'
+  http-request set-var(txn.path) path
+  http-request set-var(txn.path) path,lua.canonical-path if unusual
+`;
+}
+
+/** Refuses a path that the task could take for one outside its route. A service that has all paths of its hosts gets any. */
+function ambiguityRules(nested: string): string {
+  const refuse = `${refusal("This spelling of the path could mean another service's path.")} if ${has("paths")}`;
+  const isNested = (host: string) =>
+    `{ var(txn.index),concat(${host}),concat(,txn.path,/),lower,map_beg(${nested}) -m found }`;
+  return `  ${refuse} ${isNested(":,txn.host")}
+  ${refuse} { var(txn.parent) -m found } ${isNested(":*.,txn.parent")}
+  ${refuse} unusual !{ lua.has-one-route -m bool }
+`;
+}
+
+function refusal(reason: string): string {
+  return `http-request return status 400 content-type text/plain string "${reason}\\n"`;
 }
 
 /** The answers that the proxy gives in a backend count for its service. */

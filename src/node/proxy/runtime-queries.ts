@@ -10,7 +10,12 @@ export type Row = (column: string) => string;
 export async function readTables(api: RuntimeAPI, directory: string): Promise<Tables> {
   const tables = emptyTables();
   for (const name of MAPS) {
-    for (const line of linesOf(await api.ask(`show map ${mapFile(directory, name)}`))) {
+    const answer = await api.ask(`show map ${mapFile(directory, name)}`);
+    if (answer.startsWith("Unknown map identifier")) {
+      tables.absent.add(name);
+      continue;
+    }
+    for (const line of linesOf(answer)) {
       const [reference = "", key = "", value = ""] = line.split(" ");
       if (!reference.startsWith("0x")) throw new SystemError(`HAProxy's map ${name}: ${line}`);
       tables.maps[name].set(key, value);

@@ -57,7 +57,22 @@ test("a path has one form", () => {
   for (const path of ["/", "", "/*"])
     assert.deepEqual(routeWith("path", path), routeWith("port", "80"));
   assert.equal(routeWith("path", "/bücher/%c3%a4")?.path, "/b%C3%BCcher/%C3%A4");
-  for (const path of ["/a,/b", "/a b", "/a?x=1", "/a/../b", "^/a.*$", "/a%", "/a#b", "/a\n/b"]) {
+  assert.equal(routeWith("path", "/%7e%61/%40b%2fc%20")?.path, "/~a/@b%2Fc%20");
+  for (const path of [
+    "/a/%2e%2e/b",
+    "/%2E",
+    "/a%2f..%2fb",
+    "/a/..%3b",
+    "/%%34%31",
+    "/a,/b",
+    "/a b",
+    "/a?x=1",
+    "/a/../b",
+    "^/a.*$",
+    "/a%",
+    "/a#b",
+    "/a\n/b",
+  ]) {
     assert.match(mistakeWith("path", path), /is not one path such as \/api/, path);
   }
 });

@@ -31,10 +31,12 @@ const PROXY_PORTS: readonly number[] = [HTTP_PORT, HTTPS_PORT];
 export const HOSTS_MAX = 5_000;
 /** RFC 1035 §2.3.4, without the last dot. */
 const HOST_LENGTH_MAX = 253;
-const PATH_LENGTH_MAX = 512;
+export const PATH_LENGTH_MAX = 512;
 const HOST_PART = /^[a-z\d_](?:[a-z\d_-]{0,61}[a-z\d_])?$/;
 /** RFC 3986 §3.3, without the characters that other proxies read as a pattern or a list. */
 const PATH_PART = /^(?:[\w.~!&+=:@-]|%[\dA-F]{2})+$/;
+/** The proxy refuses every request for a path with this, because some programs split a path at an encoded slash. */
+const HIDDEN_DOTS = /(?:\/|%2F|%5C)\.\.(?:\/|%2F|%5C|%3B|$)/;
 /** Docker's rule for the names of secrets. */
 const SECRET_NAME = /^[a-zA-Z\d][\w.-]{0,63}$/;
 /** YAML turns an unquoted `off` into `false`. */
@@ -49,7 +51,7 @@ export type RouteTLS = "auto" | "off" | { readonly secret: string };
 export interface HttpRoute {
   /** In lower-case ASCII, each once. In `*.example.com` the star stands for one part of a name. */
   readonly hosts: readonly string[];
-  /** As `/api`, which includes `/api/users` but not `/apis`. Percent-encoded. Absent for all paths. */
+  /** As `/api`, which includes `/api/users` but not `/apis`. As `canonicalPath` writes it, except from a manager of 0.3.0. Absent for all paths. */
   readonly path?: string;
   /** The tasks' port. */
   readonly port: number;
@@ -108,6 +110,14 @@ export function isRoutePath(path: string): boolean {
   if (!path.startsWith("/") || path.length > PATH_LENGTH_MAX) return false;
   const parts = path.slice(1).split("/");
   return parts.every((part) => PATH_PART.test(part) && part !== "." && part !== "..");
+}
+
+/** Decodes the characters that need no escape, and writes the other escapes in upper case (RFC 3986 §6.2.2). */
+export function canonicalPath(path: string): string {
+  return path.replaceAll(/%([\da-f]{2})/gi, (encoded, hex: string) => {
+    const character = String.fromCharCode(Number.parseInt(hex, 16));
+    return PATH_PART.test(character) ? character : encoded.toUpperCase();
+  });
 }
 
 const parsed = onceForEach(
@@ -172,13 +182,15 @@ function asciiHost(word: string): string | undefined {
 /** Empty for all paths. */
 function parsePath(value: string): string {
   const parts = (value.endsWith("/*") ? value.slice(0, -1) : value).split("/");
-  const path = parts
+  const given = parts
     .filter((part) => part !== "")
     .map((part) => `/${part}`)
     .join("")
     .replaceAll(/%[\da-f]{2}/gi, (encoded) => encoded.toUpperCase())
     .replaceAll(/\P{ASCII}/gu, (letter) => encodeURIComponent(letter.toWellFormed()));
-  if (path === "" || isRoutePath(path)) return path;
+  const path = canonicalPath(given);
+  if (path === "" || (isRoutePath(given) && isRoutePath(path) && !HIDDEN_DOTS.test(path)))
+    return path;
   throw wrong(
     PATH_LABEL,
     `${quoted(value)} is not one path such as /api. It includes all paths below it, and takes no pattern`,

@@ -6,9 +6,9 @@ import {
   type IncomingMessage,
   type RequestOptions,
 } from "node:http";
-import { type ClientHttp2Session, connect } from "node:http2";
+import { type ClientHttp2Session, connect, type OutgoingHttpHeaders } from "node:http2";
 import { request as httpsRequest } from "node:https";
-import type { Socket } from "node:net";
+import { connect as connectTCP, type Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { connect as connectTLS } from "node:tls";
 
@@ -43,6 +43,32 @@ export async function ask(url: string, asking: Asking = {}): Promise<string> {
   const response = await respond(url, asking);
   const body = await text(response);
   return response.statusCode === 200 ? body : String(response.statusCode);
+}
+
+/** As `ask`, for the lines of a request that Node.js would not send. */
+export async function askRaw(lines: readonly string[], port = 80): Promise<string> {
+  const socket = connectTCP(port, "127.0.0.1").setEncoding("latin1");
+  socket.write(`${lines.join("\r\n")}\r\n\r\n`, "latin1");
+  let received = "";
+  for await (const chunk of socket) {
+    received += chunk;
+    const [, status, head = "", body = ""] = /^\S+ (\d+)(.*?)\r\n\r\n(.*)$/s.exec(received) ?? [];
+    if (status !== undefined && status !== "200") return status;
+    if (body.length === Number(/^content-length: (\d+)/im.exec(head)?.[1])) return body;
+  }
+  throw new Error(`an incomplete response: ${received}`);
+}
+
+/** As `ask`, over HTTP/2. */
+export async function askHTTP2(session: ClientHttp2Session, headers: OutgoingHttpHeaders) {
+  const stream = session.request(headers);
+  let status: number | undefined;
+  stream.once("response", (response) => {
+    status = response[":status"];
+  });
+  const body = await text(stream.end());
+  if (status === undefined) throw new Error("the stream has ended without a response");
+  return status === 200 ? body : String(status);
 }
 
 /** How often each answer came. */

@@ -1,13 +1,44 @@
 /** How HAProxy's processes start, continue and end. */
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { appendFileSync, existsSync, readFileSync, readlinkSync, rmSync, statSync } from "node:fs";
+import {
+  appendFileSync,
+  existsSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
 import { it } from "node:test";
+import { isInMemory } from "../../../src/base/disk/memory-directory.ts";
 import { until } from "../../../src/lab/until.ts";
-import { ask, presented, startLoad, webSocket } from "./clients.ts";
+import type { ManagedHAProxy } from "../../../src/node/proxy/managed-haproxy.ts";
+import { EarlierVersion, PREVIOUS_RELEASE } from "../../support/earlier-version.ts";
+import { ask, askRaw, presented, startLoad, webSocket } from "./clients.ts";
 import { certificate, ProxyHost, route } from "./proxy-host.ts";
+import type { Task } from "./tasks.ts";
+
+const withHistory = { skip: (await EarlierVersion.unavailable(PREVIOUS_RELEASE)) ?? false };
+
+async function proxyOf({ program }: EarlierVersion): Promise<typeof ManagedHAProxy> {
+  const source = (path: string) => join(program, "../../src", path);
+  // A process can configure Koffi only once.
+  const own = new URL("../../../src/kernel/system/koffi.ts", import.meta.url);
+  writeFileSync(source("kernel/system/koffi.ts"), `export { default } from "${own.href}";`);
+  return (await import(source("node/proxy/managed-haproxy.ts"))).ManagedHAProxy;
+}
+
+/** The files with a private key on the file system of this directory, also below its mounts. */
+function keysOnDisk(directory: string): readonly string[] {
+  const script = 'mount --bind "$0" /mnt && cd /mnt && { grep -rl "PRIVATE KEY" . || [ $? = 1 ]; }';
+  const { status, stdout } = spawnSync("unshare", ["--mount", "sh", "-c", script, directory]);
+  assert.equal(status, 0);
+  return String(stdout).split("\n").slice(0, -1);
+}
 
 export function processCases(root?: string): void {
   it("runs without privileges, outlives the daemon, and returns after a crash", async () => {
@@ -93,6 +124,62 @@ export function processCases(root?: string): void {
     assert.equal(await socket.echo("still open"), "still open");
     socket.close();
     await until(() => host.pids.length === 1, { what: "the end of the retired processes" });
+  });
+
+  it("keeps its keys in memory, and leaves no mount", async (t) => {
+    await using host = ProxyHost.create(root);
+    if (await isInMemory(host.temporary)) return t.skip("/var/tmp is in memory");
+    const tls = { certificates: [await certificate("shop.test")] };
+    await host.apply([route("shop", [])], { tls });
+    await host.restartDaemon();
+    await host.apply([route("shop", [])]);
+    assert.equal(await presented("shop.test"), "shop.test");
+    assert.deepEqual(keysOnDisk(host.directory), []);
+    const mounts = () => readFileSync("/proc/self/mounts", "utf8").split(host.directory).length - 1;
+    assert.equal(mounts(), 1);
+    await host.apply([]);
+    await until(() => !existsSync(host.directory), { what: "the removal of the files" });
+    assert.equal(mounts(), 0);
+  });
+
+  it("loses no request in an upgrade and a return", withHistory, async () => {
+    await using earlier = await EarlierVersion.extract(PREVIOUS_RELEASE);
+    const Earlier = await proxyOf(earlier);
+    await using host = ProxyHost.create(root);
+    const [a, b] = [await host.task("a"), await host.task("b")];
+    const admin = route("admin", [a], { hosts: ["shop.test"], path: "/admin", allow: [] });
+    const routesTo = (live: Task, draining: Task) => {
+      const servers = [live.server(), draining.server({ state: "draining" })];
+      return [route("shop", [], { servers, tls: "off" }), admin];
+    };
+    const disguised = () => askRaw(["GET //admin HTTP/1.1", "Host: shop.test"]);
+    await host.restartDaemon(Earlier);
+    await host.apply(routesTo(a, b), { tls: { certificates: [await certificate("shop.test")] } });
+    const sockets = [await webSocket("http://shop.test/")];
+    const load = startLoad("shop.test");
+    try {
+      await until(() => load.allGet("a"), { what: "answers" });
+      await host.restartDaemon();
+      // No manager has sent certificates to this daemon.
+      await host.apply(routesTo(b, a));
+      assert.deepEqual([await disguised(), await presented("shop.test")], ["400", "shop.test"]);
+      await until(() => load.allGet("b"), { what: "answers after the upgrade" });
+      if (!(await isInMemory(host.temporary))) {
+        const keys = keysOnDisk(host.directory).filter((path) => !path.includes("placeholder"));
+        assert.deepEqual(keys, []);
+      }
+
+      sockets.push(await webSocket("http://shop.test/"));
+      await host.restartDaemon(Earlier);
+      await host.apply(routesTo(a, b));
+      await until(() => load.allGet("a"), { what: "answers after the return" });
+      assert.equal(await presented("shop.test"), "shop.test");
+      for (const socket of sockets) assert.equal(await socket.echo("still open"), "still open");
+    } finally {
+      for (const socket of sockets) socket.close();
+      await load.stop();
+    }
+    assert.deepEqual(await load.stop(), ["a", "b"]);
   });
 
   it("starts beside a certificate that HAProxy refuses", async () => {

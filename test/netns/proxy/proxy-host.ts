@@ -35,14 +35,15 @@ export async function enterEmptyNamespace(): Promise<void> {
 }
 
 export class ProxyHost implements AsyncDisposable {
-  readonly temporary = mkdtempSync("/run/weft-proxy-test-");
+  /** On a disk, as /run is on some hosts without systemd. */
+  readonly temporary = mkdtempSync("/var/tmp/weft-proxy-test-");
   readonly directory = join(this.temporary, "proxy");
   readonly programs = join(this.temporary, "bin");
   readonly logged: string[] = [];
   readonly #tasks: Task[] = [];
   /** Of the next daemon. */
   clock: Clock = systemClock;
-  proxy = this.#newProxy();
+  proxy = this.#newProxy(ManagedHAProxy);
 
   /** `root` has the files of another release. */
   static create(root?: string): ProxyHost {
@@ -59,15 +60,16 @@ export class ProxyHost implements AsyncDisposable {
     writeFileSync(join(this.programs, "haproxy"), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
   }
 
-  #newProxy(): ManagedHAProxy {
+  #newProxy(Version: typeof ManagedHAProxy): ManagedHAProxy {
     const log = createLogger({ write: (line) => this.logged.push(line) });
     const { clock, directory, programs } = this;
-    return new ManagedHAProxy({ clock, log, directory, searchPath: [programs] });
+    return new Version({ clock, log, directory, searchPath: [programs] });
   }
 
-  async restartDaemon(): Promise<void> {
+  /** `Version` may be the class of an earlier release. */
+  async restartDaemon(Version = ManagedHAProxy): Promise<void> {
     await this.proxy.stop();
-    this.proxy = this.#newProxy();
+    this.proxy = this.#newProxy(Version);
   }
 
   /** Applies the routes, and resolves with the problems. */
@@ -93,6 +95,7 @@ export class ProxyHost implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    await this.restartDaemon();
     await this.proxy.remove();
     for (const task of this.#tasks) task.exit();
     rmSync(this.temporary, { recursive: true });

@@ -2,7 +2,11 @@
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
-import { createServer as createHTTP2Server, type ServerHttp2Stream } from "node:http2";
+import {
+  createServer as createHTTP2Server,
+  type IncomingHttpHeaders,
+  type ServerHttp2Stream,
+} from "node:http2";
 import type { Server, Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { ProxyServer } from "../../../src/node/proxy/proxy.ts";
@@ -70,8 +74,9 @@ export class Task {
   }
 }
 
-function echoWithTrailers(stream: ServerHttp2Stream): void {
-  stream.respond({ "content-type": "application/grpc" }, { waitForTrailers: true });
+function echoWithTrailers(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+  const authority = headers[":authority"];
+  stream.respond({ "content-type": "application/grpc", authority }, { waitForTrailers: true });
   stream.on("wantTrailers", () => stream.sendTrailers({ "grpc-status": "0" }));
   stream.on("error", () => {}).pipe(stream);
 }

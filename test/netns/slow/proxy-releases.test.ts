@@ -6,6 +6,7 @@ import { processCases } from "../proxy/process-cases.ts";
 import { enterEmptyNamespace } from "../proxy/proxy-host.ts";
 import { requestCases } from "../proxy/request-cases.ts";
 import { slowCases } from "../proxy/slow-cases.ts";
+import { spellingCases } from "../proxy/spelling-cases.ts";
 
 const roots = [];
 for (const release of ["bookworm", "trixie"] as const) {
@@ -18,6 +19,7 @@ for (const { release, skip, root } of roots) {
   describe(`the proxy of ${release}`, { skip: skip ?? false }, () => {
     before(enterEmptyNamespace);
     describe("requests", () => requestCases(root));
+    describe("spellings", () => spellingCases(root));
     describe("processes", () => processCases(root));
     describe("limits, size and clients", () => slowCases(root));
   });
