@@ -1,16 +1,21 @@
 /** The leader's broker and the nodes' parts together, over loopback connections. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { PassThrough, Readable } from "node:stream";
 import { type TestContext, test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { create } from "@bufbuild/protobuf";
 import { silentLogger as log } from "../base/logger.ts";
 import { FakeClock } from "../base/testing/fake-clock.ts";
+import { diagnoser } from "../manager/causes/diagnosis.ts";
 import { ImageBroker } from "../manager/dispatcher/images/image-broker.ts";
 import type { ImageSession } from "../manager/dispatcher/images/image-holders.ts";
 import { createMemoryStore } from "../manager/store/testing/memory-store.ts";
+import { ImageArchives } from "../node/agent/images/image-archives.ts";
 import { NodeImages } from "../node/agent/images/node-images.ts";
 import { TaskImage } from "../node/agent/images/task-image.ts";
 import type { EnsureImageInit } from "../node/runtime/runtime.ts";
@@ -43,6 +48,7 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
   });
   const service = makeService({ task: SPEC });
   const nodes = new Map<string, NodeImages>();
+  const directories = new Map<string, string>();
   for (const [nodeID, own] of Object.entries(stores)) {
     if (holders.includes(nodeID)) own.all.add(IMAGE.id);
     await store.update((tx) =>
@@ -50,7 +56,10 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     );
     const port = createServer((socket) => broker.accept(socket, nodeID) || socket.destroy());
     await once(port.listen(0, "127.0.0.1"), "listening");
-    const images = new NodeImages({ store: own, clock: nodeClock, log });
+    const directory = mkdtempSync(join(tmpdir(), "weft-images-"));
+    directories.set(nodeID, directory);
+    const archives = new ImageArchives(directory);
+    const images = new NodeImages({ store: own, archives, clock: nodeClock, log });
     images.setLeader(async () => connect((port.address() as AddressInfo).port, "127.0.0.1"));
     const session: ImageSession = {
       nodeID,
@@ -59,7 +68,7 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
         images.keep(list, (held) =>
           broker.holders.onAnswer(
             session,
-            create(HeldImagesSchema, { question, imageIds: [...held] }),
+            create(HeldImagesSchema, { question, ...held, canArchive: true }),
           ),
         ),
     };
@@ -68,6 +77,7 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     t.after(() => {
       images.stop();
       port.close();
+      rmSync(directory, { recursive: true, maxRetries: 5 });
     });
   }
   t.after(() => broker.stop());
@@ -83,6 +93,25 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     leaderClock.advance(ms);
     await until(() => !broker.holders.isIncomplete);
   }
+  /** Skips the pauses before the leader's plans too. Its clock stands while it waits for a holder, or only for a check. */
+  async function settle(isDone: () => boolean): Promise<void> {
+    await until(() => {
+      const timers = leaderClock.pending().filter((name) => name !== "images-check");
+      const isPlanning = timers.length > 0 && timers.every((name) => name.startsWith("images-"));
+      if (isPlanning) leaderClock.advance(500);
+      return isDone();
+    });
+  }
+  const filesOf = (nodeID: string) => readdirSync(directories.get(nodeID) ?? "");
+  const archivers = () =>
+    [...nodes.keys()].filter((id) => filesOf(id).some((name) => name.endsWith(".tar"))).join(" ");
+  const problems = () => {
+    const diagnosis = diagnoser(
+      store.view(),
+      0,
+    )(store.view().get("service", service.id) ?? service);
+    return diagnosis.causes.filter(({ kind }) => kind === "image").map(({ problem }) => problem);
+  };
   const [notes, copies] = [[] as string[], [] as (ImageCopy | undefined)[]];
   /** Resolves with the image of a new task's container. */
   async function start(
@@ -116,6 +145,13 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     start,
     until,
     passLeaderTime,
+    settle,
+    leaderClock,
+    nodes,
+    directories,
+    filesOf,
+    archivers,
+    problems,
   };
 }
 
@@ -228,29 +264,105 @@ test("a node of another architecture runs its own image, or rejects the task", a
   assert.deepEqual([n1.saves, notes], [0, []]);
 });
 
-test("one other node keeps a copy, replaces a pruned one, and both go with the service", async (t) => {
-  const { n1, n2, n3, n4, broker, store, service, until, passLeaderTime } = await cluster(t, "n3");
-  const hasTwo = () => broker.holders.of(IMAGE.id).length === 2;
-  const kept = () => [n1, n2, n3, n4].map((each) => each.kept.size).join("");
-  await passLeaderTime(2_000);
-  await until(hasTwo);
-  assert.equal(kept(), "1010");
-  await n3.release(IMAGE.id);
-  await passLeaderTime(60_000);
-  await passLeaderTime(2_000);
-  await until(hasTwo);
-  assert.equal(kept(), "1100");
-  await store.update((tx) => tx.delete("service", service.id));
-  broker.holders.markDirty();
-  await passLeaderTime(100);
-  await until(() => kept() === "0000");
+test("the holder of a new image writes an archive without a pause", async (t) => {
+  const { passLeaderTime, until, archivers } = await cluster(t, "n3");
+  await passLeaderTime(0);
+  await until(() => archivers() === "n3");
 });
 
-test("another node takes the second copy if the first choice cannot", async (t) => {
-  const { n1, n2, n3, until, passLeaderTime, broker } = await cluster(t, "n3");
+for (const [holder, keepers] of [
+  ["n3", "n1 n3"],
+  ["n1", "n1 n2"],
+] as const) {
+  test(`after a prune of all nodes, ${keepers} load their archives and send them to others`, async (t) => {
+    const { n1, n2, n3, n4, settle, archivers, start, problems } = await cluster(t, holder);
+    await settle(() => archivers() === keepers);
+    for (const nodeID of ["n4", "n1", "n2", "n3"]) {
+      for (const each of [n1, n2, n3, n4]) each.prune();
+      assert.equal(await start(nodeID), IMAGE.id);
+    }
+    assert.deepEqual(problems(), []);
+  });
+}
+
+test("the leader's archive serves when it is the last one, and a lost archive is replaced", async (t) => {
+  const { n1, n3, settle, archivers, sessions, broker, store } = await cluster(t, "n3");
+  await settle(() => archivers() === "n1 n3");
+  for (const each of [n1, n3]) each.prune();
+  await store.update((tx) => tx.delete("node", "n3"));
+  sessions.delete("n3");
+  broker.sessionClosed("n3");
+  await settle(() => archivers() === "n1 n2 n3");
+});
+
+test("a node with a damaged archive gets the image from another node", async (t) => {
+  const { n1, n3, settle, archivers, start, directories, filesOf } = await cluster(t, "n3");
+  await settle(() => archivers() === "n1 n3");
+  writeFileSync(join(directories.get("n3") ?? "", filesOf("n3")[0] ?? ""), "damaged");
+  for (const each of [n1, n3]) each.prune();
+  assert.equal(await start("n3"), IMAGE.id);
+});
+
+test("archives and copies go with the service, and the user's image stays", async (t) => {
+  const { n1, n3, settle, archivers, filesOf, store, service, broker } = await cluster(t, "n3");
+  await settle(() => archivers() === "n1 n3");
+  assert.deepEqual([n1.marked.size, n3.marked.size], [1, 0]);
+  await store.update((tx) => tx.delete("service", service.id));
+  broker.holders.markDirty();
+  await settle(() => filesOf("n1").length + filesOf("n3").length + n1.all.size === 0);
+  assert.deepEqual([...n3.all], [IMAGE.id]);
+});
+
+test("a node that leaves keeps no archive", async (t) => {
+  const { settle, archivers, nodes } = await cluster(t, "n3");
+  await settle(() => archivers() === "n1 n3");
+  await nodes.get("n3")?.clear();
+  assert.equal(archivers(), "n1");
+});
+
+test("a mark beside a tag of the user is removed, and the image stays", async (t) => {
+  const { n3, passLeaderTime, until } = await cluster(t, "n3");
+  n3.tags.set("app", IMAGE);
+  n3.marked.add(IMAGE.id);
+  await passLeaderTime(60_000);
+  await until(() => n3.marked.size === 0);
+  assert.deepEqual([...n3.all], [IMAGE.id]);
+});
+
+test("another node writes the second archive if the first choice cannot", async (t) => {
+  const { n1, passLeaderTime, settle, broker, archivers } = await cluster(t, "n3");
   n1.load = () => Promise.reject(new Error("no space left on device"));
-  await passLeaderTime(2_000);
-  await until(() => n3.saves > 0);
-  while (!broker.holders.isKeeper("n2", IMAGE.id)) await passLeaderTime(60_000);
-  await until(() => n2.kept.size === 1);
+  await settle(() => broker.holders.isKeeper("n1", IMAGE.id));
+  while (!broker.holders.isKeeper("n2", IMAGE.id)) await passLeaderTime(10_000);
+  await settle(() => archivers() === "n2 n3");
+});
+
+test("an image without an archive is reported, then its loss at once, until it is back", async (t) => {
+  const { n2, n3, problems, passLeaderTime, settle, broker, until } = await cluster(t, "n3");
+  n3.save = () => Promise.reject(new Error("input/output error"));
+  while (problems().length === 0) await passLeaderTime(60_000);
+  const unarchived = "no node has an archive of the image app, so a prune can remove its last copy";
+  assert.deepEqual(problems(), [unarchived]);
+
+  n3.prune();
+  await until(() => broker.holders.of(IMAGE.id).length === 0);
+  await settle(() => problems()[0] !== unarchived);
+  assert.deepEqual(problems(), ["no reachable node has the image app, which new tasks need"]);
+
+  n2.all.add(IMAGE.id);
+  await passLeaderTime(60_000);
+  await settle(() => problems().length === 0);
+});
+
+test("an image is not called lost while a node has yet to answer", async (t) => {
+  const { sessions, broker, problems, store, settle, leaderClock } = await cluster(t, "n3");
+  sessions.delete("n3");
+  broker.sessionClosed("n3");
+  for (const ms of [100, 2_000, 60_000, 2_000]) {
+    leaderClock.advance(ms);
+    await store.update(() => {});
+  }
+  assert.deepEqual(problems(), []);
+  await store.update((tx) => tx.delete("node", "n3"));
+  await settle(() => problems().length === 1);
 });

@@ -3,6 +3,7 @@
  */
 
 import { hostname } from "node:os";
+import { join } from "node:path";
 import type { Duplex } from "node:stream";
 import { type Clock, within } from "../../base/clock.ts";
 import { UnavailableError } from "../../base/errors.ts";
@@ -18,6 +19,7 @@ import type { NodeAttachments } from "../../node/agent/attachments.ts";
 import { gossipFamilies } from "../../node/agent/gossip/gossip-metrics.ts";
 import { GOSSIP_KEYS_FILE, GossipKeysFile } from "../../node/agent/gossip/keys-file.ts";
 import { NodeGossip } from "../../node/agent/gossip/node-gossip.ts";
+import { ImageArchives } from "../../node/agent/images/image-archives.ts";
 import { NodeImages } from "../../node/agent/images/node-images.ts";
 import type { ZoneInit } from "../../node/agent/mesh/answered-names.ts";
 import {
@@ -170,7 +172,8 @@ export class MemberRole implements Startable {
       onTunnel: (isFaulty) => this.#agent.setTunnelFault(isFaulty),
     });
     const { imageStore: store } = components;
-    this.#images = store && new NodeImages({ store, clock, log: log.child("images") });
+    const archives = new ImageArchives(join(init.dataDir, "agent", "images"));
+    this.#images = store && new NodeImages({ store, archives, clock, log: log.child("images") });
     this.#agent = new Agent(
       {
         ...components,

@@ -6,6 +6,7 @@ export type CauseKind =
   | "start-order"
   | "unallocated"
   | "volume"
+  | "image"
   | "cannot-start"
   | "out-of-memory"
   | "unhealthy"

@@ -15,6 +15,7 @@ import type { Cause, Condition } from "./cause.ts";
 import { certificateCauses } from "./certificate-causes.ts";
 import { ailingCauses, failureCauses } from "./failure-causes.ts";
 import { floatingCauses } from "./floating-causes.ts";
+import { imageCauses } from "./image-copies.ts";
 import { labelCauses, unboundCauses } from "./label-causes.ts";
 import { listenerCauses } from "./listener-causes.ts";
 import { networkCauses } from "./network-causes.ts";
@@ -65,10 +66,10 @@ function unreadable(service: Service, error: unknown): Diagnosis {
   return { condition: "failing", summary: "its state is unknown", causes, restarts: 0 };
 }
 
-/** Among causes of one severity, earlier ones come first. A service that runs no task on purpose has only those of its tasks. */
+/** Among causes of one severity, earlier ones come first. A service that runs no task on purpose has only those of its tasks and images. */
 function causesOf(subject: Subject, { condition }: Progress): Cause[] {
   const isIdle = condition === "held" || condition === "stopped";
-  if (isIdle && subject.wanted.length === 0) return [];
+  if (isIdle && subject.wanted.length === 0) return imageCauses(subject.service);
   const { wanted, running, service } = subject;
   const failures = failureCauses(subject);
   // An update keeps its new tasks starting until they listen.
@@ -78,6 +79,7 @@ function causesOf(subject: Subject, { condition }: Progress): Cause[] {
     ...orderCauses(subject),
     ...placementCauses(subject),
     ...absenceCauses(subject),
+    ...imageCauses(service),
     ...failures,
     ...ailingCauses(subject, failures),
     ...listenerCauses([...running, ...overdue]),

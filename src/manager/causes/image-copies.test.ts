@@ -45,3 +45,22 @@ test("a task that an earlier version has rejected names the node", async () => {
     "No such image: app | Weft on n2 is too old to copy an image from another node",
   );
 });
+
+test("a stopped service reports its lost image, and that of its rollback", () => {
+  const specOf = (id: string) => {
+    const pinnedImage = { id, content: id, architecture: "amd64" };
+    return makeService({ replicas: 0, task: { containerSpec: { image: "app" }, pinnedImage } })
+      .spec;
+  };
+  const service = { ...makeService(), spec: specOf("new"), previousSpec: specOf("old") };
+  const problemsOf = (lost: string, previousSpec = service.previousSpec) => {
+    const examined = { ...service, previousSpec, imageProblems: { [lost]: "lost" as const } };
+    return diagnoser(createMemoryStore().view(), 0)(examined).causes.map(({ problem }) => problem);
+  };
+  const present = ["no reachable node has the image app, which new tasks need"];
+  assert.deepEqual([problemsOf("new"), problemsOf("new", service.spec)], [present, present]);
+  assert.deepEqual(problemsOf("old"), [
+    "no reachable node has the earlier image app, which a rollback needs",
+  ]);
+  assert.deepEqual(problemsOf("replaced"), []);
+});

@@ -1,9 +1,10 @@
-/** The texts in a task's error about the copy of its image from another node. */
+/** Images without a registry: a task's copy from another node, and images that the cluster has lost or may lose. */
 
 import { bytesText } from "../../base/text/byte-size.ts";
 import { hasFeature } from "../../shared/cluster/node-features.ts";
-import type { Task } from "../../shared/cluster/objects.ts";
+import type { Service, Task } from "../../shared/cluster/objects.ts";
 import type { Snapshot } from "../store/store.ts";
+import { type Cause, cause } from "./cause.ts";
 import { nodeName } from "./words.ts";
 
 /** The progress of a task's copy. Undefined if it waits for none. */
@@ -29,4 +30,28 @@ export function copyRefusal(
   const node = snapshot.get("node", nodeID ?? "");
   if (node === undefined || hasFeature(node, "image-copies")) return undefined;
   return `Weft on ${nodeName(node)} is too old to copy an image from another node`;
+}
+
+/** The problems of the service's image, and of another image that a rollback needs. */
+export function imageCauses({ spec, previousSpec, imageProblems = {} }: Service): Cause[] {
+  const [present, before] = [spec.taskTemplate, previousSpec?.taskTemplate];
+  const isOther = before !== undefined && before.pinnedImage?.id !== present.pinnedImage?.id;
+  return (isOther ? [present, before] : [present]).flatMap((template) => {
+    const problem = imageProblems[template.pinnedImage?.id ?? ""];
+    if (problem === undefined) return [];
+    const name = template.containerSpec.image;
+    const image = template === present ? `the image ${name}` : `the earlier image ${name}`;
+    const lost = {
+      problem: `no reachable node has ${image}, which ${template === present ? "new tasks need" : "a rollback needs"}`,
+      fix:
+        template === present
+          ? `Bring back a node that has it. Or build or load it on a manager, and deploy there again or run 'docker service update --image ${name}'.`
+          : "Bring back a node that has it, or do not roll back. The next update ends this warning.",
+    };
+    const unarchived = {
+      problem: `no node has an archive of ${image}, so a prune can remove its last copy`,
+      fix: "Make room on the disk of /var/lib/weft. The nodes' logs have the reason.",
+    };
+    return cause({ kind: "image", severity: "warning", ...{ lost, unarchived }[problem] });
+  });
 }

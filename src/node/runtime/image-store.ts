@@ -7,12 +7,22 @@ export interface ImageStore extends ImageSource {
   named(name: string): Promise<PinnedImage | undefined>;
   /** The runtime's own ID of an image of the cluster. Undefined if it lacks the image. */
   find(imageID: string): Promise<string | undefined>;
-  /** Loads and keeps an image. Rejects if the archive has another one. Never changes a tag of the user. */
+  /** Loads an image. Rejects if the archive has another one. Never changes a tag of the user. */
   load(image: PinnedImage, archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
-  /** Keeps the runtime's image `localID` as the cluster's image `imageID`, so that a prune spares it. */
-  keep(imageID: string, localID: string): Promise<void>;
-  /** Ends the keeping. Removes the image unless the user has a tag on it. Rejects while containers prevent that. */
+  /** Notes that the runtime's image `localID` is the cluster's image `imageID`. */
+  recognize(imageID: string, localID: string): void;
+  /** Removes Weft's mark, and with it an image without a name of the user. Rejects while containers prevent that. */
   release(imageID: string): Promise<void>;
-  /** The IDs of all images, and the cluster's IDs of the kept ones. */
-  list(): Promise<{ readonly all: ReadonlySet<string>; readonly kept: ReadonlySet<string> }>;
+  list(): Promise<ImageList>;
+  /** Calls `onChange` when images or tags come and go. Ends when the runtime does. */
+  watch(onChange: () => void, signal: AbortSignal): Promise<void>;
+}
+
+/** Images by their IDs in the cluster. */
+export interface ImageList {
+  readonly all: ReadonlySet<string>;
+  /** The images with Weft's mark. */
+  readonly marked: ReadonlySet<string>;
+  /** The marked images that also have a name of the user. */
+  readonly shared: ReadonlySet<string>;
 }

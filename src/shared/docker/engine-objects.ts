@@ -175,7 +175,10 @@ export type DockerImage = ReturnType<typeof decodeImage>;
 export const decodeImage = decoder(
   object({
     Id: text,
+    RepoTags: texts,
     RepoDigests: texts,
+    // From API version 1.53, with containerd's image store.
+    Identity: object({ Build: list(json), Pull: list(json) }),
     Created: text,
     Architecture: text,
     Size: optionalNumber,
@@ -203,7 +206,9 @@ export const decodeImage = decoder(
 );
 
 /** `GET /images/json`. */
-export const decodeImageRows = decoder(list(object({ Id: text, RepoTags: texts })));
+export const decodeImageRows = decoder(
+  list(object({ Id: text, RepoTags: texts, RepoDigests: texts })),
+);
 
 /** A line of `POST /images/load`. */
 export const decodeLoadProgress = decoder(

@@ -26,14 +26,20 @@ export interface ImageSource {
 }
 
 export interface KeptImage extends PinnedImage {
-  /** The node gets a copy if it lacks the image. */
+  /** The node writes an archive of the image, and fetches the image first if it lacks it. */
   readonly isRequired: boolean;
+}
+
+export interface ImageReport {
+  /** The images that the node can send, from its Engine or from an archive. */
+  readonly imageIds: string[];
+  readonly archivedIds: string[];
 }
 
 /** A node's answers to the leader's messages about images. */
 export interface ImageHandler {
-  /** Replaces the list of the images that services need. `report` gets the IDs of those that the node has. */
-  keep(images: readonly KeptImage[], report: (imageIDs: readonly string[]) => void): void;
+  /** Replaces the list of the images that services need. `report` gets those that the node has, at each change. */
+  keep(images: readonly KeptImage[], report: (held: ImageReport) => void): void;
   /** Sends an image to the leader, which passes it on. */
   send(transferID: string, imageID: string): void;
 }

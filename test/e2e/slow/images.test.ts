@@ -1,6 +1,6 @@
 /** Images without a registry, between Engines with both kinds of image store. */
 import assert from "node:assert/strict";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
@@ -8,7 +8,7 @@ import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
-import { Swarm } from "../../support/swarm.ts";
+import { Swarm, weft } from "../../support/swarm.ts";
 
 const MANUAL = readFileSync(join(REPOSITORY, "docs/CONTAINERS.md"), "utf8");
 const EXAMPLE = /```sh\n(docker build [^`]+)```/.exec(MANUAL)?.[1] ?? "exit 1";
@@ -18,6 +18,7 @@ services:
   web: { image: app, deploy: { mode: global, update_config: { parallelism: 0 } } }
 `;
 const ENV = { DOCKER_HOST: "unix:///run/weft.sock", DOCKER_BUILDKIT: "0" };
+const ARCHIVES = "/var/lib/weft/agent/images";
 const WAIT_MS = 240_000;
 
 describe("images without a registry", { skip: (await labUnavailable()) ?? false }, () => {
@@ -49,6 +50,22 @@ describe("images without a registry", { skip: (await labUnavailable()) ?? false 
     (await host.engineOk(["images", "--format={{.Tag}}", "weft.invalid/kept"]))
       .split("\n")
       .filter(Boolean);
+  const archivesOn = (host: Host) => {
+    const directory = host.path(ARCHIVES);
+    return existsSync(directory) ? readdirSync(directory) : [];
+  };
+  const archived = (...imageIDs: string[]) => {
+    const hasTwo = (id: string) =>
+      swarm.hosts.filter((host) => archivesOn(host).includes(`${id.trim().slice(7)}.tar`)).length >=
+      2;
+    return until(() => imageIDs.every(hasTwo), { what: "two archives", timeoutMs: WAIT_MS });
+  };
+  const pruneAll = () =>
+    Promise.all(
+      swarm.hosts.map((host) =>
+        host.engineOk(["system", "prune", "--all", "--force"], { timeoutMs: WAIT_MS }),
+      ),
+    );
 
   /** Waits until the service's tasks run this version on these hosts. */
   async function runs(service: string, version: string, hosts: string): Promise<void> {
@@ -90,6 +107,7 @@ describe("images without a registry", { skip: (await labUnavailable()) ?? false 
     writeContext(builder, "one");
     await sh(builder, EXAMPLE);
     await runs("app", "one", "n1 n2 n3");
+    await archived(await idOf(builder, "app"));
   });
 
   it("only naming the image updates it, and a rollback survives a prune", async () => {
@@ -133,12 +151,70 @@ describe("images without a registry", { skip: (await labUnavailable()) ?? false 
     await runs("shop_web", "three", "n1 n2 n3");
   });
 
-  it("copies go when no service needs them", async () => {
+  it("a prune leaves the tag of a running image, also after version 0.3.0 has marked it", async () => {
+    const imageID = (await idOf(builder, "app")).trim();
+    const mark = `weft.invalid/kept:${imageID.slice(7)}`;
+    await builder.engineOk(["tag", "app", mark]);
+    const isUnmarked = async () => !(await keptOn(builder)).includes(imageID.slice(7));
+    await until(isUnmarked, { what: "the mark to be gone", timeoutMs: WAIT_MS });
+    await pruneAll();
+    assert.equal((await idOf(builder, "app")).trim(), imageID);
+    await Promise.all([builder, worker].map((host) => host.loadImages(["busybox"])));
+  });
+
+  it("a stopped service, its rollback and a scheduled job survive a prune of all nodes", async () => {
+    const create = (...args: string[]) => builder.dockerOk(["service", "create", "-d", ...args]);
+    const imageIDs: string[] = [];
+    for (const version of ["idle:1", "idle:2", "dump"]) {
+      await build(builder, version, version);
+      imageIDs.push(await idOf(builder, version));
+    }
+    const atOnce = ["--update-parallelism=0", "--rollback-parallelism=0"];
+    await create("--name=idle", "--replicas=0", ...atOnce, "idle:1");
+    await builder.dockerOk(["service", "update", "-d", "--image=idle:2", "idle"]);
+    const yearly = ["--mode=global-job", "--label=weft.schedule=@yearly"];
+    await create("--name=dump", ...yearly, "dump", "grep", "-qx", "dump", "/version");
+    await archived(...imageIDs);
+    await pruneAll();
+    assert.equal(await builder.engineOk(["images", "--quiet", "idle"]), "");
+
+    await swarm.docker("service", "update", "-d", "--force", "dump");
+    const states = async () => (await swarm.tasks("dump")).map(({ Status }) => Status.State).join();
+    await until(async () => (await states()) === "complete,complete,complete", {
+      what: "the job to succeed on each node",
+      timeoutMs: WAIT_MS,
+    });
+    await swarm.docker("service", "rollback", "-d", "idle");
+    await swarm.docker("service", "scale", "-d", "idle=3");
+    await runs("idle", "idle:1", "n1 n2 n3");
+    await swarm.remove("idle", "dump");
+    await Promise.all([builder, worker].map((host) => host.loadImages(["busybox"])));
+  });
+
+  it("copies and archives go when no service needs them", async () => {
     assert.notDeepEqual(await keptOn(worker), []);
     await swarm.remove("shop_web");
-    const isGone = async () => (await Promise.all(swarm.hosts.map(keptOn))).flat().length === 0;
+    const isGone = async () =>
+      (await Promise.all(swarm.hosts.map(keptOn))).flat().length === 0 &&
+      swarm.hosts.flatMap(archivesOn).length === 0;
     await until(isGone, { what: "the kept images to be gone", timeoutMs: WAIT_MS });
     await idOf(builder, "app");
+  });
+
+  it("weft why reports the loss of an image", async () => {
+    await build(builder, "gone", "gone");
+    const imageID = await idOf(builder, "gone");
+    await builder.dockerOk(["service", "create", "-d", "--name=gone", "--replicas=0", "gone"]);
+    await archived(imageID);
+    const isReported = async () => {
+      for (const host of swarm.hosts) await host.execOk(["rm", "-rf", ARCHIVES]);
+      await Promise.all(swarm.hosts.map((host) => host.engineOk(["image", "prune", "-af"])));
+      const { stdout } = await weft(builder, "why", "gone");
+      return stdout.includes("reachable node has the image gone");
+    };
+    await until(isReported, { what: "the report", timeoutMs: WAIT_MS });
+    await swarm.remove("gone");
+    await worker.loadImages(["busybox"]);
   });
 
   it("a service survives the loss of the host that built and ran it", async () => {
@@ -160,9 +236,10 @@ describe("images without a registry", { skip: (await labUnavailable()) ?? false 
     ];
     await worker.dockerOk([...create, "solo"]);
     await runs("solo", "four", "n3");
-    const hasCopy = async () =>
-      (await Promise.all([swarm.manager, builder].map(keptOn))).flat().length === 1;
-    await until(hasCopy, { what: "a second copy", timeoutMs: WAIT_MS });
+    assert.equal(await swarm.docker("service", "ps", "--format={{.Error}}", "solo"), "");
+    await archived(await idOf(worker, "solo"));
+    await pruneAll();
+    await idOf(worker, "solo");
     await worker.crash();
     const elsewhere = ["--constraint-rm", "node.hostname==n3", "--replicas", "2"];
     await until(() => swarm.docker("service", "update", "-d", ...elsewhere, "solo"), {

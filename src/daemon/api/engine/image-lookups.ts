@@ -44,7 +44,8 @@ export function foundIn(answer: EngineAnswer): FoundImage {
   return { image: identityOf(image), createdAt: image.Created };
 }
 
-/** With containerd's image store, an image that was built here has such a digest too. */
+/** With containerd's image store every image has a digest. Only newer Engines record that they have built it. */
 export function isFromRegistry(answer: EngineAnswer): boolean {
-  return decodeImage(jsonOf(answer)).RepoDigests.length > 0;
+  const { RepoDigests, Identity } = decodeImage(jsonOf(answer));
+  return RepoDigests.length > 0 && (Identity.Pull.length > 0 || Identity.Build.length === 0);
 }

@@ -1,8 +1,13 @@
-/** Which images the cluster keeps, and which node gets a second copy. Pure. */
+/** Which images the cluster keeps, and which nodes write their archives. Pure. */
 import { architectureOf } from "../../../shared/cluster/architecture.ts";
 import type { Node, PinnedImage } from "../../../shared/cluster/objects.ts";
 import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
+
+/** Archives of each image. More exist after a node with one was away. */
+const ARCHIVES = 2;
+/** A node that has not written its archive after this time passes its turn to the next one. */
+const TURN_MS = 60_000;
 
 /** The pinned images of all services, by ID: for their specs, for a rollback, and for the tasks of unfinished updates. */
 export function pinnedImages(snapshot: Snapshot): ReadonlyMap<string, PinnedImage> {
@@ -21,27 +26,85 @@ export function hasTaskWith(snapshot: Snapshot, nodeID: string, imageID: string)
   return tasks.some((task) => task.spec?.pinnedImage?.id === imageID && isWanted(task));
 }
 
-/**
- * The nodes that can take a copy, the best first. A node with such a task gets the image anyway. Managers come next,
- * because they may read every image.
- */
-export function candidatesFor(
+/** A node's answer to the list of images. */
+export interface NodeHoldings {
+  readonly nodeID: string;
+  readonly held: ReadonlySet<string>;
+  readonly archived: ReadonlySet<string>;
+  /** Version 0.3.0 keeps only a copy in its Engine. */
+  readonly canArchive: boolean;
+}
+
+/** The requests for one image's missing archives. */
+export interface ArchivePlan {
+  /** The nodes that are asked, each with the time of the request. */
+  readonly asked: ReadonlyMap<string, number>;
+  /** The nodes that have missed their turn, the latest last. */
+  readonly passed: readonly string[];
+}
+
+export interface ArchivePlanInit {
+  readonly nodes: readonly NodeHoldings[];
+  /** Undefined for a new image. */
+  readonly last: ArchivePlan | undefined;
+  readonly isBeingCopied: boolean;
+  readonly nowMs: number;
+}
+
+/** A new image's first plan asks only its holders. By the next one its tasks have nodes, which get the image anyway. */
+export function planArchives(
   snapshot: Snapshot,
   image: PinnedImage,
-  nodeIDs: readonly string[],
+  { nodes, last, isBeingCopied, nowMs }: ArchivePlanInit,
+): ArchivePlan {
+  const holders = nodes.filter(({ held }) => held.has(image.id));
+  const missing = ARCHIVES - holders.filter(({ archived }) => archived.has(image.id)).length;
+  if (holders.length === 0 || missing <= 0) return { asked: new Map(), passed: [] };
+  const candidates = candidatesFor(snapshot, image, last === undefined ? holders : nodes);
+  const asked = new Map([...(last?.asked ?? [])].filter(([id]) => candidates.includes(id)));
+  const over = [...asked].flatMap(([id, sinceMs]) =>
+    nowMs - sinceMs >= TURN_MS && !isBeingCopied ? [id] : [],
+  );
+  for (const id of over) asked.delete(id);
+  // A holder of version 0.3.0 has done all that it can.
+  const late = over.filter((id) => !holders.some((each) => each.nodeID === id && !each.canArchive));
+  const earlier = (last?.passed ?? []).filter(
+    (id) => candidates.includes(id) && !late.includes(id),
+  );
+  const passed = [...earlier, ...late];
+  for (const id of [...candidates.filter((each) => !passed.includes(each)), ...passed]) {
+    if (asked.size < missing && !asked.has(id)) asked.set(id, nowMs);
+  }
+  return { asked: new Map([...asked].slice(0, missing)), passed };
+}
+
+/**
+ * The nodes that can add an archive, the best first. A holder needs no transfer, and a node with such a task gets the
+ * image anyway. Managers come next, because they may read every image.
+ */
+function candidatesFor(
+  snapshot: Snapshot,
+  image: PinnedImage,
+  nodes: readonly NodeHoldings[],
 ): readonly string[] {
-  const rankOf = ({ id, spec }: Node) => {
-    if (hasTaskWith(snapshot, id, image.id)) return 0;
-    if (spec.role === "manager") return 1;
-    return spec.availability === "active" ? 2 : 3;
+  const rankOf = ({ id, spec, description }: Node, isHolder: boolean) => {
+    if (isHolder) return spec.role === "manager" ? 0 : 1;
+    if (architectureOf(description?.platform.architecture ?? "") !== image.architecture) return;
+    if (hasTaskWith(snapshot, id, image.id)) return 2;
+    if (spec.role === "manager") return 3;
+    return spec.availability === "active" ? 4 : 5;
   };
-  return nodeIDs
-    .flatMap((id) => snapshot.get("node", id) ?? [])
-    .filter(
-      ({ description }) =>
-        architectureOf(description?.platform.architecture ?? "") === image.architecture,
+  return nodes
+    .flatMap(({ nodeID, held, archived, canArchive }) => {
+      const node = snapshot.get("node", nodeID);
+      const rank = node && rankOf(node, held.has(image.id));
+      return rank === undefined || archived.has(image.id) ? [] : { nodeID, rank, canArchive };
+    })
+    .sort(
+      (a, b) =>
+        Number(b.canArchive) - Number(a.canArchive) ||
+        a.rank - b.rank ||
+        a.nodeID.localeCompare(b.nodeID),
     )
-    .map((node) => ({ id: node.id, rank: rankOf(node) }))
-    .sort((a, b) => a.rank - b.rank || a.id.localeCompare(b.id))
-    .map(({ id }) => id);
+    .map(({ nodeID }) => nodeID);
 }

@@ -34,7 +34,7 @@ const CONNECTIONS_PER_NODE_MAX = 32;
 const ANSWER_MS_MAX = 10_000;
 
 export interface ImageBrokerComponents {
-  readonly store: Pick<Store, "view">;
+  readonly store: Pick<Store, "view" | "update">;
   readonly clock: Clock;
   readonly log: Logger;
   readonly sessions: ReadonlyMap<string, ImageSession>;
@@ -140,14 +140,14 @@ export class ImageBroker {
   async #open(transferID: string, transfer: Transfer, attempt: number): Promise<ImageArchive> {
     const { nodeID: leaderID, source } = this.#components;
     const { imageID, receiverID, signal } = transfer;
-    const others = this.holders
-      .of(imageID)
-      .filter(({ nodeID }) => nodeID !== leaderID && nodeID !== receiverID);
+    const holders = this.holders.of(imageID).filter(({ nodeID }) => nodeID !== receiverID);
+    const others = holders.filter(({ nodeID }) => nodeID !== leaderID);
     const turn = attempt % (others.length + 1);
     const own = turn === 0 ? await source.save(imageID, signal).catch(() => undefined) : undefined;
     if (own !== undefined) return own;
-    // If the leader lacks the image, its turn goes to the last node.
-    const holder = others.at(turn - 1);
+    // The leader's node sends its archive as any other. Without one, its turn goes to the last node.
+    const leader = turn === 0 ? holders.find(({ nodeID }) => nodeID === leaderID) : undefined;
+    const holder = leader ?? others.at(turn - 1);
     if (holder !== undefined) return await this.#ask(holder, transferID, transfer);
     if (this.holders.isIncomplete) throw new UnavailableError("a node has not reported its images");
     throw new NotFoundError("no registry and no reachable node has it");

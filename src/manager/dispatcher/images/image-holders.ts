@@ -1,37 +1,39 @@
 /**
- * Knows which nodes have the pinned images, and has a second node fetch an image that only one has. Nothing is stored:
+ * Knows which nodes have the pinned images, and has two nodes write an archive of each. The holders are not stored:
  * each node gets the list of images with its session, and answers with those that it has.
  */
 import type { Clock, Timer } from "../../../base/clock.ts";
+import type { Logger } from "../../../base/logger.ts";
 import { hasFeature } from "../../../shared/cluster/node-features.ts";
-import type { PinnedImage } from "../../../shared/cluster/objects.ts";
+import type { ImageProblem, PinnedImage } from "../../../shared/cluster/objects.ts";
 import type { HeldImages } from "../../../shared/protocol/gen/weft_pb.ts";
 import type { Store } from "../../store/store.ts";
 import type { NodeSession } from "../node-session.ts";
-import { candidatesFor, pinnedImages } from "./copy-plan.ts";
+import { type ArchivePlan, type NodeHoldings, pinnedImages, planArchives } from "./copy-plan.ts";
+import { storeImageProblems } from "./image-problems.ts";
 
 /** Changes within this time share one list. */
 const LIST_MS = 50;
-/** Second copies are planned this long after a change. By then the tasks have nodes, and the nodes have answered. */
+/** Archives are planned this long after a change. By then the tasks have nodes, and the nodes have answered. */
 const PLAN_MS = 2_000;
-/** The nodes check their images at this interval, because users remove images. */
+/** The nodes check their images at this interval, in case they have missed a change. */
 const CHECK_MS = 60_000;
 
 export type ImageSession = Pick<NodeSession, "nodeID" | "keepImages" | "askImage">;
 
 export interface ImageHoldersComponents {
-  readonly store: Pick<Store, "view">;
+  readonly store: Pick<Store, "view" | "update">;
   readonly clock: Clock;
+  readonly log: Logger;
   readonly sessions: ReadonlyMap<string, ImageSession>;
   readonly isBeingCopied: (imageID: string) => boolean;
 }
 
-interface Holdings {
+interface Holdings extends NodeHoldings {
   /** The last list that the node got, and its number. */
-  list: string;
-  question: number;
-  answered: number;
-  held: ReadonlySet<string>;
+  readonly list: string;
+  readonly question: number;
+  readonly answered: number;
 }
 
 export class ImageHolders {
@@ -39,8 +41,8 @@ export class ImageHolders {
   readonly #holdings = new WeakMap<ImageSession, Holdings>();
   readonly #timers = new Map<string, Timer>();
   #images: ReadonlyMap<string, PinnedImage> = new Map();
-  /** The node that must fetch each image with one copy. Its turn passes to the next node if it has not succeeded. */
-  #copies = new Map<string, { readonly nodeID: string; readonly turn: number }>();
+  /** By the image's ID. */
+  #plans: ReadonlyMap<string, ArchivePlan> = new Map();
   #isStopped = false;
 
   constructor(components: ImageHoldersComponents) {
@@ -50,15 +52,24 @@ export class ImageHolders {
   /** A service or the set of sessions has changed. */
   markDirty(): void {
     this.#soon("list", LIST_MS, () => this.#sendLists());
-    if (this.#images.size > 0) this.#soon("plan", PLAN_MS, () => this.#plan());
+    this.#planSoon();
   }
 
-  onAnswer(session: ImageSession, { question, imageIds }: HeldImages): void {
-    const holdings = this.#holdings.get(session);
-    if (holdings === undefined) return;
-    holdings.answered = question;
-    holdings.held = new Set(imageIds.filter((id) => this.#images.has(id)));
-    if (this.#images.size > 0) this.#soon("plan", PLAN_MS, () => this.#plan());
+  onAnswer(session: ImageSession, answer: HeldImages): void {
+    const known = this.#holdings.get(session);
+    if (known === undefined) return;
+    const listed = (ids: readonly string[]) => new Set(ids.filter((id) => this.#images.has(id)));
+    this.#holdings.set(session, {
+      ...known,
+      answered: answer.question,
+      held: listed(answer.imageIds),
+      archived: listed(answer.archivedIds),
+      canArchive: answer.canArchive,
+    });
+    // A new image has one copy, and a prune may follow its deploy.
+    const isNew = (id: string) => !this.#plans.has(id);
+    if ([...this.#images.keys()].some(isNew)) this.#soon("first-plan", 0, () => this.#plan());
+    this.#planSoon();
   }
 
   /** The sessions of the nodes that have the image. */
@@ -67,9 +78,9 @@ export class ImageHolders {
     return sessions.filter((session) => this.#holdings.get(session)?.held.has(imageID) === true);
   }
 
-  /** Whether the node was told to fetch a second copy. */
+  /** Whether the node was asked for an archive. */
   isKeeper(nodeID: string, imageID: string): boolean {
-    return this.#copies.get(imageID)?.nodeID === nodeID;
+    return this.#plans.get(imageID)?.asked.has(nodeID) === true;
   }
 
   /** Whether a node that is not down has yet to report its images, as after a change of the leader. */
@@ -103,31 +114,48 @@ export class ImageHolders {
       const known = this.#holdings.get(session);
       if (known?.list === list && !isCheck) continue;
       const question = (known?.question ?? 0) + 1;
-      this.#holdings.set(session, { answered: 0, held: new Set(), ...known, list, question });
+      this.#holdings.set(session, { ...(known ?? unanswered(session)), list, question });
       session.keepImages(question, images);
     }
     if (this.#images.size > 0) this.#soon("check", CHECK_MS, () => this.#plan(true));
   }
 
+  #planSoon(): void {
+    if (this.#images.size + this.#plans.size > 0) this.#soon("plan", PLAN_MS, () => this.#plan());
+  }
+
+  /** A node that has not answered may have an archive, or the last copy. Only a check asks for archives without it. */
   #plan(isCheck = false): void {
-    const { store, sessions, isBeingCopied } = this.#components;
-    // Nodes of earlier versions never answer.
-    const able = [...sessions.values()].filter((each) => this.#holdings.get(each)?.answered);
-    const before = this.#copies;
-    this.#copies = new Map();
-    for (const image of this.#images.values()) {
-      const holders = this.of(image.id);
-      if (holders.length !== 1) continue;
-      const others = able.filter((each) => each !== holders[0]).map(({ nodeID }) => nodeID);
-      const candidates = candidatesFor(store.view(), image, others);
-      const last = before.get(image.id);
-      const isOver = isCheck && !isBeingCopied(image.id);
-      const isKept = last !== undefined && !isOver && candidates.includes(last.nodeID);
-      const turn = last === undefined ? 0 : last.turn + (isKept ? 0 : 1);
-      const nodeID = isKept ? last.nodeID : candidates[turn % candidates.length];
-      if (nodeID !== undefined) this.#copies.set(image.id, { nodeID, turn });
-    }
+    const { store, sessions, clock, isBeingCopied } = this.#components;
+    const { isIncomplete } = this;
+    if (isIncomplete) this.#planSoon();
+    if (isIncomplete && !isCheck) return;
+    const nodes = [...sessions.values()]
+      .flatMap((session) => this.#holdings.get(session) ?? [])
+      // Nodes of version 0.2.0 never answer.
+      .filter(({ answered }) => answered > 0);
+    const plans = [...this.#images].map(([id, image]) => {
+      const state = { last: this.#plans.get(id), isBeingCopied: isBeingCopied(id) };
+      const init = { ...state, nodes, nowMs: clock.monotonic() };
+      return [id, planArchives(store.view(), image, init)] as const;
+    });
+    this.#plans = new Map(plans);
+    if (!isIncomplete) this.#storeProblems(nodes);
     this.#sendLists(isCheck);
+  }
+
+  #storeProblems(nodes: readonly NodeHoldings[]): void {
+    const { store, log } = this.#components;
+    const problems = new Map<string, ImageProblem>();
+    for (const [id, { passed }] of this.#plans) {
+      const isArchived = nodes.some(({ archived }) => archived.has(id));
+      if (!nodes.some(({ held }) => held.has(id))) problems.set(id, "lost");
+      else if (!isArchived && passed.length > 0) problems.set(id, "unarchived");
+    }
+    storeImageProblems(store, problems).catch((error: unknown) => {
+      log.debug("the problems of images are stored later", { error });
+      this.#planSoon();
+    });
   }
 
   #soon(name: string, delayMs: number, work: () => void): void {
@@ -138,4 +166,8 @@ export class ImageHolders {
     });
     this.#timers.set(name, timer);
   }
+}
+
+function unanswered({ nodeID }: ImageSession): Omit<Holdings, "list" | "question"> {
+  return { nodeID, answered: 0, held: new Set(), archived: new Set(), canArchive: false };
 }

@@ -1,29 +1,18 @@
 /** A node's part in images without a registry: it fetches them for tasks, keeps them, and sends them to other nodes. */
 import { once } from "node:events";
 import { pipeline } from "node:stream/promises";
-import { type Clock, within } from "../../../base/clock.ts";
-import { messageOf } from "../../../base/errors.ts";
-import { Reconciler } from "../../../base/lifecycle.ts";
-import type { Logger } from "../../../base/logger.ts";
+import { isTemporary, messageOf } from "../../../base/errors.ts";
 import type { ImageCopy, PinnedImage } from "../../../shared/cluster/objects.ts";
 import {
   type ImageHandler,
+  type ImageReport,
   type KeptImage,
   SIZE_HEADER,
 } from "../../../shared/protocol/image-transfer.ts";
-import type { ImageStore } from "../../runtime/image-store.ts";
 import { fetchImage, type ImageFetchInit, type LeaderLink, requestOn } from "./image-fetch.ts";
+import { KeptImages, type KeptImagesComponents } from "./kept-images.ts";
 
-/** The pause before another attempt to remove an image that containers still use. */
-const RELEASE_AGAIN_MS = 30_000;
-/** A node leaves its cluster after this time, also if its Engine does not answer. */
-const CLEAR_MS_MAX = 5_000;
-
-export interface NodeImagesComponents {
-  readonly store: ImageStore;
-  readonly clock: Clock;
-  readonly log: Logger;
-}
+export type NodeImagesComponents = Omit<KeptImagesComponents, "fetch">;
 
 /** One transfer, which ends when nothing waits for it. */
 interface Fetch {
@@ -34,24 +23,17 @@ interface Fetch {
 
 export class NodeImages implements ImageHandler {
   readonly #components: NodeImagesComponents;
-  readonly #loop: Reconciler;
+  readonly #kept: KeptImages;
   /** By the image's ID. */
   readonly #fetches = new Map<string, Fetch>();
   #leader: LeaderLink | undefined;
   #session = new AbortController();
-  /** The leader's last list. No image is released before the first one. */
-  #wanted:
-    | { readonly images: readonly KeptImage[]; readonly report: (ids: readonly string[]) => void }
-    | undefined;
 
   constructor(components: NodeImagesComponents) {
-    const { clock, log } = components;
     this.#components = components;
-    this.#loop = new Reconciler({
-      clock,
-      retryMs: RELEASE_AGAIN_MS,
-      pass: () => this.#reconcile(),
-      onError: (error) => log.debug("the kept images are checked again later", { error }),
+    this.#kept = new KeptImages({
+      ...components,
+      fetch: (image, signal) => this.#fetch(image, { signal, onProgress: () => {} }),
     });
   }
 
@@ -62,16 +44,14 @@ export class NodeImages implements ImageHandler {
     this.#leader = connect && { connect, signal: this.#session.signal };
   }
 
-  /** The node has left its cluster: releases all images. */
-  async clear(): Promise<void> {
-    this.keep([], () => {});
-    await within(this.#components.clock, CLEAR_MS_MAX, this.#loop.idle());
+  /** The node has left its cluster. */
+  clear(): Promise<void> {
+    return this.#kept.clear();
   }
 
-  /** Does not wait for the Engine. The next daemon repeats an unfinished pass. */
   stop(): void {
     this.setLeader(undefined);
-    void this.#loop.stop();
+    this.#kept.stop();
   }
 
   /** Whether the user has an image of this name on the node. */
@@ -85,14 +65,13 @@ export class NodeImages implements ImageHandler {
     const own = await store.named(name);
     if (own?.id === image.id) return name;
     // In the other kind of image store, the same image has another ID.
-    if (own?.content === image.content) await store.keep(image.id, own.id);
+    if (own?.content === image.content) store.recognize(image.id, own.id);
     const localID = (await store.find(image.id)) ?? (await this.#fetch(image, init));
     return localID === own?.id ? name : localID;
   }
 
-  keep(images: readonly KeptImage[], report: (imageIDs: readonly string[]) => void): void {
-    this.#wanted = { images, report };
-    this.#loop.markDirty();
+  keep(images: readonly KeptImage[], report: (held: ImageReport) => void): void {
+    this.#kept.keep(images, report);
   }
 
   send(transferID: string, imageID: string): void {
@@ -109,7 +88,8 @@ export class NodeImages implements ImageHandler {
     try {
       const request = requestOn(socket, "PUT", `/${transferID}`, signal);
       request.once("close", () => closed.abort());
-      const archive = await this.#components.store.save(imageID, closed.signal);
+      const { store, archives } = this.#components;
+      const archive = (await store.save(imageID, closed.signal)) ?? (await archives.read(imageID));
       // Without an archive the body is empty, and the receiver turns to another node.
       request.setHeader(SIZE_HEADER, archive?.sizeBytes ?? 0).flushHeaders();
       await Promise.all([once(request, "response"), pipeline(archive?.stream ?? [], request)]);
@@ -140,45 +120,40 @@ export class NodeImages implements ImageHandler {
   }
 
   #begin(image: PinnedImage): Fetch {
-    const { log } = this.#components;
     const [abort, waiting] = [new AbortController(), new Set<ImageFetchInit>()];
     const onProgress = (copy: ImageCopy) => {
       for (const each of waiting) each.onProgress(copy);
     };
-    const components = { ...this.#components, leader: () => this.#leader };
-    const done = fetchImage(components, image, { signal: abort.signal, onProgress }).then(() => {
-      log.info("an image was copied from another node", { imageID: image.id });
-      this.#loop.markDirty();
-    });
+    const done = this.#load(image, { signal: abort.signal, onProgress });
     const fetch = { done, abort, waiting };
     this.#fetches.set(image.id, fetch);
     return fetch;
   }
 
-  async #reconcile(): Promise<void> {
-    if (this.#wanted === undefined) return;
-    const { store } = this.#components;
-    const { images, report } = this.#wanted;
-    // An image that arrives during this pass must not be fetched again.
-    const arriving = new Set(this.#fetches.keys());
-    const { all, kept } = await store.list();
-    const held = images.map(({ id }) => id).filter((id) => kept.has(id) || all.has(id));
-    for (const id of held) if (!kept.has(id)) await store.keep(id, id);
-    report(held);
-    for (const image of images) {
-      const isComing = arriving.has(image.id) || this.#fetches.has(image.id);
-      if (image.isRequired && !held.includes(image.id) && !isComing) this.#fetchCopy(image);
+  async #load(image: PinnedImage, init: ImageFetchInit): Promise<void> {
+    if (!(await this.#restore(image, init.signal))) {
+      await fetchImage({ ...this.#components, leader: () => this.#leader }, image, init);
+      this.#components.log.info("an image was copied from another node", { imageID: image.id });
     }
-    // A newer list may need the images that this one lacks.
-    if (images !== this.#wanted.images) return;
-    await Promise.all([...kept].filter((id) => !held.includes(id)).map((id) => store.release(id)));
+    this.#kept.markDirty();
   }
 
-  #fetchCopy(image: PinnedImage): void {
-    const init = { signal: this.#session.signal, onProgress: () => {} };
-    this.#fetch(image, init).catch((error: unknown) => {
+  /** Loads the node's own archive. False if it has none, or a damaged one. */
+  async #restore(image: PinnedImage, signal: AbortSignal): Promise<boolean> {
+    const { store, archives, log } = this.#components;
+    const archive = await archives.read(image.id);
+    if (archive === undefined) return false;
+    try {
+      await store.load(image, archive.stream, signal);
+      log.info("an image was loaded from its archive", { imageID: image.id });
+      return true;
+    } catch (error) {
+      if (isTemporary(error) || signal.aborted) throw error;
       const fields = { imageID: image.id, reason: messageOf(error) };
-      this.#components.log.warn("this node cannot keep a second copy of an image", fields);
-    });
+      log.warn("the archive of an image cannot be loaded", fields);
+      return false;
+    } finally {
+      archive.stream.destroy();
+    }
   }
 }

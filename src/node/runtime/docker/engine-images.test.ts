@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
+import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
 import { decodeImage } from "../../../shared/docker/engine-objects.ts";
 import { identityOf } from "../../../shared/protocol/image-identity.ts";
@@ -21,7 +22,10 @@ const CONVERTED = {
 };
 
 /** Loads an archive into an Engine that finds `loaded` in it. Resolves with the tags that were set. */
-async function load(loaded: typeof CONVERTED, archive = Readable.from([Buffer.alloc(1024)])) {
+async function load(
+  loaded: { readonly Id: string } & Record<string, unknown>,
+  archive = Readable.from([Buffer.alloc(1024)]),
+) {
   await using engine = await FakeEngine.serve((request, response) => {
     const isLoad = request.url?.includes("/load") === true;
     const answer = isLoad ? { stream: `Loaded image ID: ${loaded.Id}\n` } : loaded;
@@ -53,4 +57,48 @@ test("an image with other layers or settings is refused", async () => {
 test("the error of an archive is not blamed on the Engine", async () => {
   const archive = Readable.from([Buffer.alloc(600)]);
   await assert.rejects(load(CONVERTED, archive), { message: "the archive is incomplete" });
+});
+
+test("a loaded image gets no mark if the user has a name for it", async () => {
+  assert.deepEqual(await load({ ...CONVERTED, RepoTags: ["app:latest"] }), []);
+  assert.deepEqual(await load({ ...CONVERTED, RepoDigests: ["lan/app@sha256:manifest"] }), []);
+});
+
+test("the image is found among several that an archive brings", async () => {
+  await using engine = await FakeEngine.serve((request, response) => {
+    const lines = [CONVERTED.Id, "sha256:x"].map((id) => ({ stream: `Loaded image ID: ${id}\n` }));
+    const image = request.url?.includes("other") === true ? CONVERTED : { Id: "sha256:x" };
+    const answers = request.url?.includes("/load") === true ? lines : [image];
+    request
+      .resume()
+      .on("end", () => response.end(answers.map((each) => JSON.stringify(each)).join("\n")));
+  });
+  const images = new EngineImages(engine.client);
+  await images.load(identityOf(decodeImage(BUILT)), Readable.from([]), AbortSignal.any([]));
+  assert.equal(await images.find(BUILT.Id), CONVERTED.Id);
+});
+
+test("the list tells marks beside a name of the user, and knows such an image without its mark", async () => {
+  const mark = (id: string) => `weft.invalid/kept:${id}`;
+  let rows: readonly unknown[] = [
+    { Id: "sha256:a", RepoTags: [mark("a")], RepoDigests: ["weft.invalid/kept@sha256:a"] },
+    { Id: "sha256:local", RepoTags: ["app:latest", mark("b")] },
+    { Id: "sha256:c", RepoTags: [mark("c")], RepoDigests: ["lan/app@sha256:manifest"] },
+  ];
+  await using engine = await FakeEngine.serve((_, response) => response.end(JSON.stringify(rows)));
+  const images = new EngineImages(engine.client);
+  const { marked, shared } = await images.list();
+  assert.deepEqual([...marked], ["sha256:a", "sha256:b", "sha256:c"]);
+  assert.deepEqual([...shared], ["sha256:b", "sha256:c"]);
+  rows = [{ Id: "sha256:local", RepoTags: ["app:latest"] }];
+  assert.deepEqual([...(await images.list()).all], ["sha256:local", "sha256:b"]);
+});
+
+test("an archive that ends with the Engine's error is rejected", async () => {
+  await using engine = await FakeEngine.serve((request, response) => {
+    if (request.url?.endsWith("/get") !== true) return response.end(JSON.stringify(BUILT));
+    return response.end(Buffer.concat([Buffer.alloc(1024), Buffer.from('{"error":"gone"}')]));
+  });
+  const archive = await new EngineImages(engine.client).save(BUILT.Id, AbortSignal.any([]));
+  await assert.rejects(buffer(archive?.stream ?? Readable.from([])), /incomplete/);
 });

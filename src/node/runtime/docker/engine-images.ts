@@ -1,4 +1,7 @@
-/** The Docker Engine's side of copies between nodes. A tag in Weft's own repository keeps an image. */
+/**
+ * The Docker Engine's side of copies between nodes. A tag in Weft's own repository marks the images that Weft has loaded.
+ * An image with a name of the user gets no mark: a prune spares only one name of an image in use.
+ */
 import { Readable } from "node:stream";
 import { NotFoundError, SystemError } from "../../../base/errors.ts";
 import type { PinnedImage } from "../../../shared/cluster/objects.ts";
@@ -10,7 +13,7 @@ import {
 } from "../../../shared/docker/engine-objects.ts";
 import { identityOf } from "../../../shared/protocol/image-identity.ts";
 import type { ImageArchive } from "../../../shared/protocol/image-transfer.ts";
-import type { ImageStore } from "../image-store.ts";
+import type { ImageList, ImageStore } from "../image-store.ts";
 import type { EngineClient } from "./engine-client.ts";
 import { jsonLines } from "./json-lines.ts";
 import { withoutTags } from "./untagged-archive.ts";
@@ -19,9 +22,17 @@ import { withoutTags } from "./untagged-archive.ts";
 const REPOSITORY = "weft.invalid/kept";
 const DIGEST_PREFIX = "sha256:";
 const LOADED = "Loaded image ID: ";
+const EVENTS = JSON.stringify({
+  type: ["image"],
+  event: ["tag", "untag", "delete", "load", "pull", "prune"],
+});
+
+type ImageNames = Pick<DockerImage, "Id" | "RepoTags" | "RepoDigests">;
 
 export class EngineImages implements ImageStore {
   readonly #client: EngineClient;
+  /** This Engine's IDs by those of the cluster. They differ if the image comes from the other kind of store. */
+  readonly #localIDs = new Map<string, string>();
 
   constructor(client: EngineClient) {
     this.#client = client;
@@ -42,7 +53,8 @@ export class EngineImages implements ImageStore {
     const client = this.#client;
     // The Engine answers only when it has prepared the archive, and the caller does not wait for that.
     async function* chunks(id: string) {
-      yield* await client.stream("GET", `/images/${id}/get`, { signal });
+      // The Engine appends a late error to the archive, and the filter rejects that.
+      yield* withoutTags(await client.stream("GET", `/images/${id}/get`, { signal }));
       signal.throwIfAborted();
     }
     const stream = Readable.from(chunks(image.Id), { objectMode: false });
@@ -60,24 +72,29 @@ export class EngineImages implements ImageStore {
       upload: withoutTags(archive),
       signal,
     });
-    let loaded: PinnedImage | undefined;
+    const loadedIDs: string[] = [];
     for await (const json of jsonLines(answer)) {
       const { stream: text, errorDetail } = decodeLoadProgress(json);
       // containerd's store reports a full disk as ordinary output.
       const error = errorDetail.message ?? (text.startsWith("Error") ? text.trim() : undefined);
       if (error !== undefined) throw new SystemError(error);
-      if (text.startsWith(LOADED)) loaded = await this.named(text.slice(LOADED.length).trim());
+      if (text.startsWith(LOADED)) loadedIDs.push(text.slice(LOADED.length).trim());
     }
     signal.throwIfAborted();
-    if (loaded === undefined || (loaded.id !== image.id && loaded.content !== image.content)) {
-      throw new SystemError("the archive has another image");
+    for (const localID of loadedIDs) {
+      const loaded = await inspectImage(this.#client, localID);
+      if (loaded === undefined) continue;
+      if (loaded.Id !== image.id && identityOf(loaded).content !== image.content) continue;
+      this.recognize(image.id, loaded.Id);
+      if (hasUsersName(loaded)) return;
+      const query = { repo: REPOSITORY, tag: tagOf(image.id) };
+      return void (await this.#client.call("POST", `/images/${loaded.Id}/tag`, { query }));
     }
-    await this.keep(image.id, loaded.id);
+    throw new SystemError("the archive has another image");
   }
 
-  async keep(imageID: string, localID: string): Promise<void> {
-    const query = { repo: REPOSITORY, tag: tagOf(imageID) };
-    await this.#client.call("POST", `/images/${localID}/tag`, { query });
+  recognize(imageID: string, localID: string): void {
+    this.#localIDs.set(imageID, localID);
   }
 
   async release(imageID: string): Promise<void> {
@@ -86,20 +103,49 @@ export class EngineImages implements ImageStore {
     await this.#client.call("DELETE", `/images/${keptName(imageID)}`, init);
   }
 
-  async list(): ReturnType<ImageStore["list"]> {
-    const rows = decodeImageRows(await this.#client.call("GET", "/images/json"));
-    const names = rows.flatMap(({ RepoTags }) => RepoTags);
-    const kept = names.filter((name) => name.startsWith(`${REPOSITORY}:`));
+  async list(): Promise<ImageList> {
+    // An image that is recognized during the call may be missing from its answer.
+    const known = [...this.#localIDs];
+    // Without `all`, the classic store omits an image without a tag if another image was built on it.
+    const answer = await this.#client.call("GET", "/images/json", { query: { all: true } });
+    const rows = decodeImageRows(answer);
+    const localIDs = new Set(rows.map(({ Id }) => Id));
+    for (const [id, localID] of known) if (!localIDs.has(localID)) this.#localIDs.delete(id);
+    for (const row of rows) for (const id of marksOf(row)) this.recognize(id, row.Id);
     return {
-      all: new Set(rows.map(({ Id }) => Id)),
-      kept: new Set(kept.map((name) => DIGEST_PREFIX + name.slice(REPOSITORY.length + 1))),
+      all: new Set([...localIDs, ...this.#localIDs.keys()]),
+      marked: new Set(rows.flatMap(marksOf)),
+      shared: new Set(rows.filter(hasUsersName).flatMap(marksOf)),
     };
+  }
+
+  async watch(onChange: () => void, signal: AbortSignal): Promise<void> {
+    const init = { query: { filters: EVENTS }, signal };
+    const events = await this.#client.stream("GET", "/events", init);
+    // The Engine reports nothing that happened before its answer.
+    onChange();
+    for await (const _chunk of events) onChange();
   }
 
   async #find(imageID: string): Promise<DockerImage | undefined> {
     const client = this.#client;
-    return (await inspectImage(client, imageID)) ?? (await inspectImage(client, keptName(imageID)));
+    const found = await inspectImage(client, this.#localIDs.get(imageID) ?? imageID);
+    return found ?? (await inspectImage(client, keptName(imageID)));
   }
+}
+
+/** Whether the classic store has the image from a registry. containerd's store lists each image's own ID as its digest. */
+export function hasRegistryDigest({ Id, RepoDigests }: ImageNames): boolean {
+  return RepoDigests.some((name) => !name.endsWith(`@${Id}`));
+}
+
+function hasUsersName(image: ImageNames): boolean {
+  return image.RepoTags.length > marksOf(image).length || hasRegistryDigest(image);
+}
+
+function marksOf({ RepoTags }: ImageNames): string[] {
+  const marks = RepoTags.filter((name) => name.startsWith(`${REPOSITORY}:`));
+  return marks.map((name) => DIGEST_PREFIX + name.slice(REPOSITORY.length + 1));
 }
 
 /** The Engine gets the name as the user wrote it, since it may also be an image's ID. Undefined if it lacks the image. */

@@ -203,18 +203,23 @@ it("waits for the first answer of a registry that is busy with another pull", as
   await large.end();
 });
 
-for (const [image, RepoDigests, expected] of [
-  ["me/web", [], true],
-  ["me/web", [`me/web@${DIGEST}`], false],
-  ["lan:5000/web", [], false],
+for (const [what, image, RepoDigests, hasSubstitute, expected] of [
+  ["a built image", "me/web", [], false, true],
+  ["a pulled image", "me/web", ["me/web@sha256:manifest"], true, false],
+  ["a name with a registry", "lan:5000/web", [], true, false],
+  ["a pinned image in containerd's store", "web", [`web@${DIGEST}`], true, true],
+  ["another image in containerd's store", "web", [`web@${DIGEST}`], false, false],
 ] as const) {
-  it(`expects a failed pull of ${image} with ${RepoDigests.length} digests: ${expected}`, async () => {
+  it(`expects a failed pull of ${what}: ${expected}`, async () => {
     await using engine = await FakeEngine.serve((request, response) => {
       const failure = { errorDetail: { message: "denied" } };
-      response.end(JSON.stringify(request.method === "GET" ? { RepoDigests } : failure));
+      response.end(
+        JSON.stringify(request.method === "GET" ? { Id: DIGEST, RepoDigests } : failure),
+      );
     });
     const failures: unknown[] = [];
-    await imagePulls(engine).ensure(image, { onPullFailed: (...all) => failures.push(all) });
+    const onPullFailed = (...all: unknown[]) => failures.push(all);
+    await imagePulls(engine).ensure(image, { hasSubstitute, onPullFailed });
     assert.deepEqual(failures, [["denied", expected]]);
   });
 }

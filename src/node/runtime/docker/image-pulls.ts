@@ -12,7 +12,7 @@ import {
 } from "../../../shared/docker/engine-objects.ts";
 import type { EnsureImageInit } from "../runtime.ts";
 import { type EngineClient, EngineConnectionError } from "./engine-client.ts";
-import { inspectImage } from "./engine-images.ts";
+import { hasRegistryDigest, inspectImage } from "./engine-images.ts";
 import {
   formatImageReference,
   type ImageReference,
@@ -55,7 +55,7 @@ export class ImagePulls {
     if (isImageID(image)) throw new NotFoundError(`No such image: ${image}`);
     if (isLocal || init.hasSubstitute === true) {
       const reason = await this.#refresh(reference, init);
-      if (reason !== undefined) init.onPullFailed?.(reason, isUnpublished(reference, local));
+      if (reason !== undefined) init.onPullFailed?.(reason, isUnpublished(reference, local, init));
       return;
     }
     try {
@@ -149,9 +149,15 @@ function isRegistrysTurn(layers: readonly string[]): boolean {
 }
 
 /** Whether the image was built or loaded on a host, under a name without a registry. */
-function isUnpublished({ name }: ImageReference, local: DockerImage | undefined): boolean {
-  const namesRegistry = name.startsWith(`${registryOf({ name })}/`);
-  return !namesRegistry && (local?.RepoDigests ?? []).length === 0;
+function isUnpublished(
+  { name }: ImageReference,
+  local: DockerImage | undefined,
+  { hasSubstitute }: EnsureImageInit,
+): boolean {
+  if (name.startsWith(`${registryOf({ name })}/`)) return false;
+  if (local === undefined || local.RepoDigests.length === 0) return true;
+  // containerd's store describes built and pulled images alike. A pin shows that the manager found no registry either.
+  return hasSubstitute === true && !hasRegistryDigest(local);
 }
 
 function silenceOf(registry: string): string {

@@ -59,6 +59,18 @@ test("an archive loses its tags and nothing else, however it is split", async ()
   }
 });
 
+test("attestations are removed from the index", async () => {
+  const index = JSON.stringify({
+    manifests: [
+      { digest: "a", annotations: { "vnd.docker.reference.type": "attestation-manifest" } },
+      { digest: "image" },
+      { digest: "b", annotations: { "io.containerd.manifest.subject": "image" } },
+    ],
+  });
+  const wanted = '{"manifests":[{"digest":"image"}]}'.padEnd(index.length);
+  assert.deepEqual(await filtered(entry("index.json", index)), entry("index.json", wanted));
+});
+
 test("entries that docker save does not write are refused", async () => {
   const unexpected = [
     entry("repositories", "{}"),

@@ -28,9 +28,9 @@ const MANIFESTS = new Map<string, (json: unknown) => unknown>([
     "index.json",
     (json) => ({
       ...picked(json, "schemaVersion", "mediaType"),
-      manifests: listOf(recordOf(json)["manifests"]).map((manifest) =>
-        picked(manifest, "mediaType", "digest", "size", "platform"),
-      ),
+      manifests: listOf(recordOf(json)["manifests"])
+        .filter((manifest) => !isAttestation(manifest))
+        .map((manifest) => picked(manifest, "mediaType", "digest", "size", "platform")),
     }),
   ],
 ]);
@@ -122,6 +122,15 @@ function parsed(body: Buffer, name: string): unknown {
   } catch {
     throw unexpected(name);
   }
+}
+
+/** Only annotations distinguish these entries from images. Without them the Engine would load each as an image. */
+function isAttestation(manifest: unknown): boolean {
+  const annotations = recordOf(recordOf(manifest)["annotations"]);
+  return (
+    "io.containerd.manifest.subject" in annotations ||
+    annotations["vnd.docker.reference.type"] === "attestation-manifest"
+  );
 }
 
 function picked(json: unknown, ...keys: readonly string[]): Record<string, unknown> {

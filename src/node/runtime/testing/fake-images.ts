@@ -1,16 +1,18 @@
 /** An image store in memory. An image's archive is its ID. */
+import { once } from "node:events";
 import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { SystemError } from "../../../base/errors.ts";
 import type { PinnedImage } from "../../../shared/cluster/objects.ts";
 import type { ImageArchive } from "../../../shared/protocol/image-transfer.ts";
-import type { ImageStore } from "../image-store.ts";
+import type { ImageList, ImageStore } from "../image-store.ts";
 
 export class FakeImages implements ImageStore {
   readonly all = new Set<string>();
-  readonly kept = new Set<string>();
+  readonly marked = new Set<string>();
   /** The user's tags. */
   readonly tags = new Map<string, PinnedImage>();
+  readonly #watchers = new Set<() => void>();
   /** The archives that were begun. */
   saves = 0;
   archiveOf = (imageID: string, _signal: AbortSignal): Readable => Readable.from([imageID]);
@@ -32,19 +34,36 @@ export class FakeImages implements ImageStore {
   async load({ id }: PinnedImage, archive: AsyncIterable<Uint8Array>): Promise<void> {
     if ((await text(archive)) !== id) throw new SystemError("the archive has another image");
     this.all.add(id);
-    this.kept.add(id);
+    this.marked.add(id);
   }
 
-  async keep(imageID: string): Promise<void> {
-    this.kept.add(imageID);
+  recognize(imageID: string): void {
+    this.all.add(imageID);
   }
 
   async release(imageID: string): Promise<void> {
-    this.kept.delete(imageID);
-    this.all.delete(imageID);
+    this.marked.delete(imageID);
+    if (!this.#isNamed(imageID)) this.all.delete(imageID);
   }
 
-  async list(): ReturnType<ImageStore["list"]> {
-    return { all: new Set(this.all), kept: new Set(this.kept) };
+  async list(): Promise<ImageList> {
+    const shared = new Set([...this.marked].filter((id) => this.#isNamed(id)));
+    return { all: new Set(this.all), marked: new Set(this.marked), shared };
+  }
+
+  async watch(onChange: () => void, signal: AbortSignal): Promise<void> {
+    this.#watchers.add(onChange);
+    await once(signal, "abort");
+    this.#watchers.delete(onChange);
+  }
+
+  /** As `docker system prune --all` without a running container. */
+  prune(): void {
+    for (const each of [this.all, this.marked, this.tags]) each.clear();
+    for (const onChange of this.#watchers) onChange();
+  }
+
+  #isNamed(imageID: string): boolean {
+    return [...this.tags.values()].some(({ id }) => id === imageID);
   }
 }

@@ -47,6 +47,9 @@ export interface PinnedImage {
   readonly isSpare?: true;
 }
 
+/** `lost`: no reachable node has the image. `unarchived`: a prune can remove its last copy. */
+export type ImageProblem = "lost" | "unarchived";
+
 export interface TaskSpec {
   readonly containerSpec: ContainerSpec;
   /** The image that tasks run if no registry has `containerSpec.image`. The API does not show it. */
@@ -191,6 +194,8 @@ export interface Service extends ObjectMeta {
   readonly endpoint?: Endpoint;
   /** Why the orchestrator cannot plan the service. Absent while it can. */
   readonly problem?: string;
+  /** By the ID of a pinned image of `spec` or `previousSpec`. Written by the dispatcher. */
+  readonly imageProblems?: Readonly<Record<string, ImageProblem>>;
   /** Written by the updater. */
   readonly updateStatus?: UpdateStatus;
   /**

@@ -1,0 +1,147 @@
+/** Follows the leader's list of images: reports the node's images, writes the archives that it asks for, and removes the rest. */
+import { type Clock, within } from "../../../base/clock.ts";
+import { messageOf, NotFoundError } from "../../../base/errors.ts";
+import { Reconciler } from "../../../base/lifecycle.ts";
+import type { Logger } from "../../../base/logger.ts";
+import type { PinnedImage } from "../../../shared/cluster/objects.ts";
+import type { ImageReport, KeptImage } from "../../../shared/protocol/image-transfer.ts";
+import type { ImageStore } from "../../runtime/image-store.ts";
+import type { ImageArchives } from "./image-archives.ts";
+
+/** The pause before another attempt to remove an image that containers still use. */
+const RELEASE_AGAIN_MS = 30_000;
+/** A node leaves its cluster after this time, also if its Engine does not answer. */
+const CLEAR_MS_MAX = 5_000;
+
+export interface KeptImagesComponents {
+  readonly store: ImageStore;
+  readonly archives: ImageArchives;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Brings the image into the runtime. */
+  readonly fetch: (image: PinnedImage, signal: AbortSignal) => Promise<unknown>;
+}
+
+interface Wanted {
+  readonly images: readonly KeptImage[];
+  readonly report: (held: ImageReport) => void;
+  /** Images whose archive has failed. The next list brings another attempt. */
+  readonly failed: Set<string>;
+}
+
+export class KeptImages {
+  readonly #components: KeptImagesComponents;
+  readonly #loop: Reconciler;
+  /** The leader's last list. Nothing is removed before the first one. */
+  #wanted: Wanted | undefined;
+  /** Ends the reading of the runtime's events. */
+  #watching: AbortController | undefined;
+  /** One archive is written at a time. */
+  #archiving: { readonly imageID: string; readonly abort: AbortController } | undefined;
+  #isStopped = false;
+
+  constructor(components: KeptImagesComponents) {
+    const { clock, log } = components;
+    this.#components = components;
+    this.#loop = new Reconciler({
+      clock,
+      retryMs: RELEASE_AGAIN_MS,
+      pass: () => this.#reconcile(),
+      onError: (error) => log.debug("the kept images are checked again later", { error }),
+    });
+  }
+
+  keep(images: readonly KeptImage[], report: Wanted["report"]): void {
+    if (this.#isStopped) return;
+    this.#wanted = { images, report, failed: new Set() };
+    if (!this.#isNeeded(this.#archiving?.imageID)) this.#archiving?.abort.abort();
+    if (images.length === 0) this.#unwatch();
+    else if (this.#watching === undefined) void this.#watch();
+    this.markDirty();
+  }
+
+  markDirty(): void {
+    this.#loop.markDirty();
+  }
+
+  /** The node has left its cluster: removes all archives and releases all images. */
+  async clear(): Promise<void> {
+    this.keep([], () => {});
+    await within(this.#components.clock, CLEAR_MS_MAX, this.#loop.idle());
+  }
+
+  /** Does not wait for the Engine. The next daemon repeats an unfinished pass. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#unwatch();
+    this.#archiving?.abort.abort();
+    void this.#loop.stop();
+  }
+
+  async #reconcile(): Promise<void> {
+    if (this.#wanted === undefined) return;
+    const { store, archives } = this.#components;
+    const { images, report, failed } = this.#wanted;
+    // An archive that is finished during this pass must not be written again.
+    const wasArchiving = this.#archiving !== undefined;
+    const archived = await archives.retain((id) => this.#isNeeded(id));
+    const { all, marked, shared } = await store.list();
+    const held = images.map(({ id }) => id).filter((id) => all.has(id) || archived.has(id));
+    report({ imageIds: held, archivedIds: [...archived] });
+    // A newer list has marked the loop dirty, and may need the images that this one lacks.
+    if (images !== this.#wanted.images || this.#isStopped) return;
+    const due = images.filter(({ id, isRequired }) => isRequired && !archived.has(id));
+    const open = due.filter(({ id }) => !failed.has(id));
+    // The node's own images come first, because they may be the only copies.
+    const next = open.find(({ id }) => all.has(id)) ?? open[0];
+    if (next !== undefined && !wasArchiving) void this.#archive(next, failed);
+    const surplus = [...marked].filter((id) => shared.has(id) || !held.includes(id));
+    await Promise.all(surplus.map((id) => store.release(id)));
+  }
+
+  /** The archive comes from the node's own runtime, which has checked a fetched image. */
+  async #archive(image: PinnedImage, failed: Set<string>): Promise<void> {
+    const { store, archives, log, fetch } = this.#components;
+    const [imageID, abort] = [image.id, new AbortController()];
+    this.#archiving = { imageID, abort };
+    try {
+      if ((await store.find(imageID)) === undefined) await fetch(image, abort.signal);
+      const archive = await store.save(imageID, abort.signal);
+      if (archive === undefined) throw new NotFoundError("the image was removed");
+      await archives.write(imageID, archive);
+      log.info("an archive of an image was written", { imageID });
+    } catch (error) {
+      if (abort.signal.aborted) return;
+      failed.add(imageID);
+      log.warn("this node cannot keep an archive of an image", {
+        imageID,
+        reason: messageOf(error),
+      });
+    } finally {
+      this.#archiving = undefined;
+      this.markDirty();
+    }
+  }
+
+  /** After a restart of the runtime, the leader's next list begins another watch. */
+  async #watch(): Promise<void> {
+    const { store, log } = this.#components;
+    const watching = new AbortController();
+    this.#watching = watching;
+    try {
+      await store.watch(() => this.markDirty(), watching.signal);
+    } catch (error) {
+      log.debug("the events of images have ended", { reason: messageOf(error) });
+    }
+    if (this.#watching === watching) this.#watching = undefined;
+  }
+
+  #unwatch(): void {
+    this.#watching?.abort();
+    this.#watching = undefined;
+  }
+
+  #isNeeded(imageID: string | undefined): boolean {
+    return this.#wanted?.images.some(({ id }) => id === imageID) === true;
+  }
+}
