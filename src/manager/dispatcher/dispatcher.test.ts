@@ -94,6 +94,20 @@ test("a new node that is removed while its first session opens is refused", asyn
   assert.equal(agent.session.isOpen, false);
 });
 
+test("a session that opens while its manager stops leading is ended", async () => {
+  await using cluster = await LoopbackCluster.start();
+  let attempts = 0;
+  const { dispatcher } = cluster;
+  const accept = dispatcher.accept.bind(dispatcher);
+  dispatcher.accept = (accepted) => {
+    attempts += 1;
+    accept(accepted);
+  };
+  const agent = await firstSessionBeside(cluster, () => void dispatcher.stop());
+  await eventually("an answer", () => agent.session.isOpen || attempts > 2);
+  assert.deepEqual([agent.session.isOpen, agent.roles], [false, []]);
+});
+
 test("a new node is in the store with its name when its session opens", async () => {
   await using cluster = await LoopbackCluster.start();
   const { store } = cluster;

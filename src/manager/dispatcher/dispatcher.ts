@@ -202,7 +202,7 @@ export class Dispatcher implements Startable {
     this.#liveness.stop();
     this.#relays.stop();
     this.images?.stop();
-    for (const session of this.#sessions.values()) session.end();
+    this.#frames.stop();
     this.#sessions.clear();
     await this.#updates.stop();
     this.#driverSecrets.stop();

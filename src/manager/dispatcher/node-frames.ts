@@ -88,6 +88,9 @@ export interface NodeFramesComponents {
 
 export class NodeFrames {
   readonly #components: NodeFramesComponents;
+  /** All streams, also those that have no welcome yet. */
+  readonly #accepted = new Set<NodeSession>();
+  #isStopped = false;
 
   constructor(components: NodeFramesComponents) {
     this.#components = components;
@@ -104,6 +107,7 @@ export class NodeFrames {
       onWritable: () => updates.markSession(identity.nodeID),
       onOversized: (oversized) => updates.onOversized(oversized),
     });
+    this.#accepted.add(session);
     stream.on("data", (frame: AgentFrame) => {
       this.#onFrame(session, accepted, frame).catch((error: unknown) => {
         log.warn("session ended", { nodeID: session.nodeID, error });
@@ -119,6 +123,13 @@ export class NodeFrames {
       session.end();
       this.#onClosed(session);
     });
+    if (this.#isStopped) session.end();
+  }
+
+  /** Ends all sessions. One that opened later would answer heartbeats, so its node would never look for the new leader. */
+  stop(): void {
+    this.#isStopped = true;
+    for (const session of this.#accepted) session.end();
   }
 
   async #onFrame(session: NodeSession, accepted: AcceptedStream, frame: AgentFrame): Promise<void> {
@@ -367,6 +378,7 @@ export class NodeFrames {
   #onClosed(session: NodeSession): void {
     const { liveness, log, sessions } = this.#components;
     session.markEnded();
+    this.#accepted.delete(session);
     if (sessions.get(session.nodeID) !== session) return;
     this.#forget(session);
     liveness.closed(session.nodeID);
