@@ -27,6 +27,7 @@ import {
   type AgentSessionInit,
   NO_LEADER_SESSION,
 } from "../../node/agent/session/agent-session.ts";
+import { ManagerSearch } from "../../node/agent/session/manager-search.ts";
 import { SECRETS_DIRECTORY } from "../../node/agent/tasks/task-files.ts";
 import { PeerDiagnosis } from "../../node/agent/tunnel/peer-diagnosis.ts";
 import type { Datapath, NodeNAT } from "../../node/datapath/index.ts";
@@ -127,6 +128,7 @@ export class MemberRole implements Startable {
   readonly #flows: FlowHandover;
   readonly floating: FloatingAddresses;
   readonly #gossipKeys: GossipKeysFile;
+  readonly #search: ManagerSearch;
   readonly #diagnosis: PeerDiagnosis;
   readonly #renewer: CertificateRenewer;
   #managers: readonly string[];
@@ -151,6 +153,14 @@ export class MemberRole implements Startable {
         this.#session?.onReturned(host, members * RETURN_MS, before),
       onMembership: init.onMembership,
       listenHost: init.listenHost,
+    });
+    this.#search = new ManagerSearch({
+      clock,
+      random,
+      channel: this.#gossip.requests("managers"),
+      peers: () => this.#gossip.peers().map((peer) => peer.nodeID),
+      known: () => this.#session?.managers() ?? [],
+      tryManager: (addr) => this.#session?.tryManager(addr),
     });
     const peers = { nodeID, mesh: () => this.#gossip.mesh, ...this.#gossip.requests("flows") };
     this.#flows = components.openFlows?.(peers) ?? NO_HANDOVER;
@@ -237,6 +247,7 @@ export class MemberRole implements Startable {
           dataPathAddr: this.#init.dataPathAddr,
           onManagers: (managers, foundAt) => {
             const advertised = managers.map(({ addr }) => addr);
+            this.#search.setManagers(advertised);
             this.#managers = rememberedManagers(advertised, [foundAt, ...this.#managers]);
             // Only the leader decides about dead nodes, and it has this node's session.
             const leader = managers.find(({ addr }) => addr === foundAt);
@@ -258,7 +269,8 @@ export class MemberRole implements Startable {
               connectToManager({ addr }, IMAGE_PROTOCOL, this.#init.certificates);
             this.#images?.setLeader(isConnected ? connect : undefined);
             this.#gossip.setConnected(isConnected);
-            if (!isConnected) return;
+            if (!isConnected) return this.#search.start();
+            this.#search.stop();
             this.#firstSession.resolve();
             this.#diagnosis.tell();
           },
@@ -267,6 +279,7 @@ export class MemberRole implements Startable {
       this.#agent.setReporter(this.#session);
       this.#agent.attachments.setClient(this.#session);
       this.#session.start();
+      this.#search.start();
     });
   }
 
@@ -319,6 +332,7 @@ export class MemberRole implements Startable {
     this.#firstSession.resolve();
     await stopAll([
       () => this.#session?.stop(),
+      () => this.#search.stop(),
       () => this.#images?.stop(),
       () => this.#diagnosis.stop(),
       () => this.floating.stop(),

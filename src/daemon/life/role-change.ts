@@ -46,13 +46,8 @@ export async function becomeManager(
 
 /** Ends a manager's part. From the moment when the state is written, a restart continues as a worker. */
 export async function becomeWorker(runner: NodeRunner, running: RunningNode): Promise<void> {
-  const { state, certificates, member, manager, remoteManagers } = running;
-  // Before its first session, a manager has the others' addresses only in its store.
-  const sent = remoteManagers.filter(({ nodeID }) => nodeID !== "" && nodeID !== state.nodeID);
-  const managers = rememberedManagers(
-    sent.map(({ addr }) => addr),
-    manager?.others ?? [],
-  );
+  const { state, certificates, member } = running;
+  const managers = otherManagers(running);
   // The other managers may need this one's vote to remove its member, so this comes before its components stop.
   await releaseManager(running, { isDemoted: true });
   const next: NodeState = { ...state, role: "worker", managers };
@@ -67,11 +62,21 @@ export async function becomeWorker(runner: NodeRunner, running: RunningNode): Pr
 
 /** Resolves when the other managers' quorum no longer counts this one. */
 export async function releaseManager(
-  { manager, certificates }: RunningNode,
+  running: RunningNode,
   { isDemoted = false } = {},
 ): Promise<void> {
+  const { manager, certificates } = running;
   if (manager === undefined || manager.others.length === 0) return;
   const { nodeID } = certificates.identity;
   await manager.handOver();
-  await callAnyManager(manager.others, certificates, "release", { nodeID, isDemoted });
+  await callAnyManager(otherManagers(running), certificates, "release", { nodeID, isDemoted });
+}
+
+/** Before its first session, a manager has the others' addresses only in its store. After a long absence, only the session has them. */
+function otherManagers({ state, manager, remoteManagers }: RunningNode): readonly string[] {
+  const sent = remoteManagers.filter(({ nodeID }) => nodeID !== "" && nodeID !== state.nodeID);
+  return rememberedManagers(
+    sent.map(({ addr }) => addr),
+    manager?.others ?? [],
+  );
 }

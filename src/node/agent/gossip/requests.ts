@@ -3,7 +3,7 @@ import { NotFoundError, UnavailableError } from "../../../base/errors.ts";
 import type { GossipNode } from "../../gossip/gossip-node.ts";
 
 /** The numbers are part of the protocol. */
-const TOPICS = { flows: 1 } as const;
+const TOPICS = { flows: 1, managers: 2 } as const;
 export type Topic = keyof typeof TOPICS;
 
 type Answer = (payload: Buffer) => Promise<Buffer>;

@@ -145,6 +145,46 @@ test("a node that asks twice within a second is admitted, although etcd would gi
     await first.stop();
   }));
 
+for (const [role, managers] of [
+  ["manager", 3],
+  ["worker", 2],
+] as const) {
+  scenario(
+    `a ${role} finds the cluster after all managers that it knew were demoted`,
+    { nodes: 5, managers },
+    async ({ cluster, converge }) => {
+      await converge();
+      const { network } = cluster.world;
+      const [first = assert.fail(), second = assert.fail(), away = assert.fail()] = cluster.nodes;
+      const heir = cluster.nodes[3] ?? assert.fail();
+      const cuts = cluster.nodes
+        .filter((node) => node !== away)
+        .flatMap(({ host }) => [
+          network.impair(host, away.host, { loss: 1 }),
+          network.impair(away.host, host, { loss: 1 }),
+        ]);
+      await cluster.world.sleep(5_000);
+      await setRole(cluster, first, away, "worker");
+      await cluster.world.sleep(5_000);
+      await setRole(cluster, first, heir, "manager");
+      for (const node of [second, first]) {
+        await cluster.world.sleep(5_000);
+        await setRole(cluster, heir, node, "worker");
+      }
+      await cluster.world.sleep(5_000);
+      for (const restore of cuts) restore();
+      await cluster.world.sleep(30_000);
+      const { Status } = await cluster.ask<{ Status: { State: string } }>(
+        heir,
+        "GET",
+        `/nodes/${away.nodeID}`,
+      );
+      assert.equal(Status.State, "ready");
+      await converge();
+    },
+  );
+}
+
 async function setRole(cluster: Cluster, at: SimNode, { nodeID }: SimNode, Role: string) {
   const path = `/nodes/${nodeID}`;
   const { Version, Spec } = await cluster.ask<Inspected<object>>(at, "GET", path);
