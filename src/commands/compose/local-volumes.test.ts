@@ -57,6 +57,11 @@ it("replicas share a local volume only on one node", () => {
     "x.volumes",
   ]);
   assert.deepEqual(lostOf({ x: using("a", { replicas: 2, ...on("node.hostname==n1") }) }), []);
+  const reader = {
+    scale: 2,
+    volumes: [{ type: "volume", source: "a", target: "/a", read_only: true }],
+  };
+  assert.deepEqual(lostOf({ x: using("a"), reader }), []);
   assert.deepEqual(lostOf({ x: using("nfs slots", { replicas: 2 }) }), []);
   assert.deepEqual(
     lostOf({ x: using("a", { replicas: 2, labels: { "weft.volumes": "stay" } }) }),
