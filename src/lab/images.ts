@@ -10,6 +10,7 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   realpathSync,
   renameSync,
@@ -24,13 +25,23 @@ import { type ImageConfig, packImage } from "./image-archive.ts";
 import { runOk } from "./process.ts";
 import { traced } from "./trace.ts";
 
-export const IMAGE_NAMES = ["nginx", "busybox", "dns-cache", "haproxy", "caddy", "node"] as const;
+export const IMAGE_NAMES = [
+  "nginx",
+  "busybox",
+  "dns-cache",
+  "haproxy",
+  "caddy",
+  "node",
+  "postgres",
+] as const;
 export type ImageName = (typeof IMAGE_NAMES)[number];
 
 interface Recipe {
   /** The programs to copy from this machine, and the Debian package of each. Their libraries are copied too. */
   readonly programs: Readonly<Record<string, string>>;
   readonly files: Readonly<Record<string, string>>;
+  /** Directories to copy from this machine. */
+  readonly copied?: readonly string[];
   readonly directories: readonly string[];
   /** Whether /bin has links for busybox's applets. */
   readonly applets: boolean;
@@ -71,6 +82,28 @@ const DNS_START = `#!/bin/sh
 exec /usr/sbin/dnsmasq --keep-in-foreground --user=root --group=root --pid-file= --no-resolv --no-hosts \\
   --log-queries=extra --log-facility=- --address=/fixed.test/192.0.2.53 \\
   --txt-record="task.test,$(hostname)"
+`;
+
+/** Debian has a directory for each major version. */
+const POSTGRES_VERSION = existsSync("/usr/lib/postgresql")
+  ? Math.max(...readdirSync("/usr/lib/postgresql").map(Number))
+  : 0;
+const POSTGRES = `/usr/lib/postgresql/${POSTGRES_VERSION}`;
+const POSTGRES_FILES = [
+  ..."initdb pg_dump pg_isready pg_restore postgres psql".split(" ").map((name) => `bin/${name}`),
+  "lib/dict_snowball.so",
+  "lib/plpgsql.so",
+];
+
+/** Reads the variables and paths of the official image, because the manual's stack runs with this one. */
+const POSTGRES_START = `#!/bin/sh -e
+chown postgres "$PGDATA" /var/run/postgresql
+chmod 700 "$PGDATA"
+if [ ! -e "$PGDATA/PG_VERSION" ]; then
+  su postgres -c "${POSTGRES}/bin/initdb --no-sync --auth-host=scram-sha-256 --pwfile=$POSTGRES_PASSWORD_FILE"
+  echo "host all all all scram-sha-256" >>"$PGDATA/pg_hba.conf"
+fi
+exec su postgres -c "exec ${POSTGRES}/bin/postgres -h 0.0.0.0"
 `;
 
 const RECIPES: Readonly<Record<ImageName, Recipe>> = {
@@ -138,6 +171,33 @@ const RECIPES: Readonly<Record<ImageName, Recipe>> = {
     node: true,
     config: { Entrypoint: ["/usr/local/bin/node"], Cmd: [], Env: [PATH] },
   },
+  // With restic, for backups.
+  postgres: {
+    programs: {
+      "/bin/busybox": "busybox-static",
+      "/usr/bin/restic": "restic",
+      ...Object.fromEntries(POSTGRES_FILES.map((file) => [`${POSTGRES}/${file}`, "postgresql"])),
+    },
+    files: {
+      "/etc/passwd": `${PASSWD}postgres:x:999:999:postgres:/:/bin/sh\n`,
+      "/etc/group": `${GROUP}postgres:x:999:\n`,
+      "/start": POSTGRES_START,
+    },
+    copied: [`/usr/share/postgresql/${POSTGRES_VERSION}`],
+    directories: [
+      "/root",
+      "/tmp",
+      "/usr/share/zoneinfo",
+      "/var/lib/postgresql/data",
+      "/var/run/postgresql",
+    ],
+    applets: true,
+    config: {
+      Cmd: ["/start"],
+      Env: [`${PATH}:${POSTGRES}/bin`, "PGDATA=/var/lib/postgresql/data"],
+      StopSignal: "SIGINT",
+    },
+  },
 };
 
 const LINKS_KEPT = { recursive: true, verbatimSymlinks: true };
@@ -145,10 +205,19 @@ const CACHE_DIR = join(REPOSITORY, ".weft-lab", "images");
 
 /** The path of the archive of `NAME:latest`. Builds it if the cache lacks it. */
 export async function imageArchive(name: ImageName): Promise<string> {
+  const missing = missingProgram(name);
+  if (missing !== undefined) throw new UnavailableError(missing);
   const recipe = RECIPES[name];
   const archive = join(CACHE_DIR, `${name}-${fingerprint(recipe)}.tar`);
   if (!existsSync(archive)) await traced(`build image ${name}`, () => build(name, recipe, archive));
   return archive;
+}
+
+/** Names a program that the image needs and this machine lacks. */
+export function missingProgram(name: ImageName): string | undefined {
+  const [program, pkg] =
+    Object.entries(RECIPES[name].programs).find(([path]) => !existsSync(path)) ?? [];
+  return program && `${program} is not installed; it is in Debian's package ${pkg}`;
 }
 
 /** The nginx image's answer: the task's name, and the client's address as the task saw it. */
@@ -186,6 +255,7 @@ async function fillRoot(root: string, recipe: Recipe): Promise<void> {
   for (const program of Object.keys(recipe.programs)) {
     for (const file of [program, ...(await librariesOf(program))]) copyInto(root, file);
   }
+  for (const dir of recipe.copied ?? []) cpSync(dir, join(root, dir), LINKS_KEPT);
   if (recipe.applets) await linkApplets(root);
   if (recipe.node === true) {
     const own = dirname(process.execPath);
@@ -225,11 +295,6 @@ async function linkApplets(root: string): Promise<void> {
 function fingerprint(recipe: Recipe): string {
   const hash = createHash("sha256").update(JSON.stringify(recipe));
   if (recipe.node === true) hash.update(process.version);
-  for (const [program, pkg] of Object.entries(recipe.programs)) {
-    if (!existsSync(program)) {
-      throw new UnavailableError(`${program} is not installed; it is in Debian's package ${pkg}`);
-    }
-    hash.update(readFileSync(program));
-  }
+  for (const program of Object.keys(recipe.programs)) hash.update(readFileSync(program));
   return hash.digest("hex").slice(0, 12);
 }

@@ -6,7 +6,7 @@ import { Lab } from "./lab.ts";
 import { interruption, stayUp } from "./stay-up.ts";
 
 /** All but the largest ones, which only tests and benchmarks need. */
-const IMAGES = IMAGE_NAMES.filter((name) => name !== "node" && name !== "caddy");
+const IMAGES = IMAGE_NAMES.filter((name) => !["node", "caddy", "postgres"].includes(name));
 
 const say = (line: string) => process.stdout.write(`${line}\n`);
 
