@@ -253,6 +253,7 @@ const WITHOUT_BODY = [
   "/weft/rebalance/stop",
   "/weft/gossip/rotate-key",
   "/weft/floating/move",
+  "/weft/volumes/forget",
   "/weft/encryption/rotate-keys",
   "/weft/acme/disable",
   "/weft/acme/retry",

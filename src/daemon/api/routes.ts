@@ -71,6 +71,7 @@ import {
 import { postReconnect } from "./weft/reconnect.ts";
 import { getStats } from "./weft/stats.ts";
 import { tracePacket } from "./weft/trace.ts";
+import { listLocalVolumes, postVolumeForget } from "./weft/volumes.ts";
 import { getWhy } from "./weft/why.ts";
 
 export const API_ROUTES: readonly ApiRoute[] = [
@@ -297,6 +298,13 @@ export const API_ROUTES: readonly ApiRoute[] = [
       postFloatingMove,
       "moves the floating address in `address` to the node in `node`, and waits for that",
     ),
+  ),
+  weft("GET", "/weft/volumes", listLocalVolumes, "lists the local volumes of all nodes"),
+  change(
+    "POST",
+    "/weft/volumes/forget",
+    postVolumeForget,
+    "gives up the copy of the volume in `volume` on the node in `node`, and deletes no file",
   ),
   weft("GET", "/weft/encryption", inspectEncryption, "lists this node's encrypted tunnels"),
   change(

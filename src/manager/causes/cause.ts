@@ -7,6 +7,7 @@ export type CauseKind =
   | "unallocated"
   | "volume"
   | "image"
+  | "data-elsewhere"
   | "cannot-start"
   | "out-of-memory"
   | "unhealthy"

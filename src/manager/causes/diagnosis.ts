@@ -28,6 +28,7 @@ import { routeCauses } from "./route-causes.ts";
 import { scheduleCauses } from "./schedule-causes.ts";
 import { type Subject, subjectOf } from "./subject.ts";
 import { updateCauses } from "./update-causes.ts";
+import { volumeCauses } from "./volume-causes.ts";
 import { unplannable, waitingCauses } from "./waiting-causes.ts";
 
 export interface Diagnosis extends Omit<Progress, "condition"> {
@@ -80,6 +81,7 @@ function causesOf(subject: Subject, { condition }: Progress): Cause[] {
     ...placementCauses(subject),
     ...absenceCauses(subject),
     ...imageCauses(service),
+    ...volumeCauses(subject),
     ...failures,
     ...ailingCauses(subject, failures),
     ...listenerCauses([...running, ...overdue]),

@@ -360,3 +360,16 @@ test("a service that shares a volume by design is updated while the other one st
   await update(cluster, "db");
   assert.equal(cluster.running("db")[0]?.spec.containerSpec.image, "v2");
 });
+
+test("a second failover waits for the first replacement, which is still stopping", async () => {
+  await using cluster = await database();
+  await cluster.changeNode("n1", { state: "down" });
+  await cluster.advance(WAIT_MS);
+  const end = stopSlowly(cluster, "db");
+  await cluster.changeNode("n1", { state: "ready" });
+  await cluster.changeNode("n1", { state: "down" });
+  await cluster.advance(WAIT_MS);
+  assert.deepEqual(places(cluster, "db"), []);
+  await end();
+  assert.deepEqual(places(cluster, "db"), ["n2"]);
+});

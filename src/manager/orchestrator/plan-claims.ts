@@ -1,8 +1,9 @@
 /** Decides which node has each slot's data, from the running tasks and the nodes' lists of volumes. Pure. */
 import { onceForEach } from "../../base/data/memo.ts";
 import { hasVolume } from "../../shared/cluster/local-volumes.ts";
-import type { Service, Task, VolumeClaim, VolumePlace } from "../../shared/cluster/objects.ts";
+import type { Service, Task, VolumePlace } from "../../shared/cluster/objects.ts";
 import { isDownWith, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { withLeft } from "../store/queries/volume-claim-writes.ts";
 import {
   claimKeyOf,
   claimsMadeBy,
@@ -42,7 +43,10 @@ export function planClaims(snapshot: Snapshot): readonly PlacedClaim[] {
     else if (!taken.has(replicaCopyOf(writer))) claims.set(key, movedTo(writer.place, held));
   }
   return Array.from(claims.values(), ({ claim, place }) => ({
-    claim: withLeft(claim, claim.left?.filter((each) => exists(claim.volume, each)) ?? []),
+    claim: withLeft(
+      claim,
+      claim.left?.filter((each) => exists(claim.volume, each)),
+    ),
     place,
   }));
 }
@@ -81,11 +85,6 @@ function movedTo(place: VolumePlace, { claim, place: from }: PlacedClaim): Place
   const way = [...(claim.left ?? []), from];
   const back = way.findIndex(({ nodeID }) => nodeID === place.nodeID);
   return { claim: withLeft(claim, back === -1 ? way : way.slice(0, back)), place };
-}
-
-function withLeft(before: VolumeClaim, left: readonly VolumePlace[]): VolumeClaim {
-  const { left: _left, ...claim } = before;
-  return left.length === 0 ? claim : { ...claim, left };
 }
 
 function copyOf({ claim, place }: PlacedClaim): string {

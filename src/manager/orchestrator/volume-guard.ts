@@ -5,16 +5,18 @@
 import { onceForEach } from "../../base/data/memo.ts";
 import { isShared, isWritable, keepsData } from "../../shared/cluster/failover.ts";
 import { sourceOf } from "../../shared/cluster/local-volumes.ts";
-import type { Task } from "../../shared/cluster/objects.ts";
+import { isTaskStateAtLeast, type Task } from "../../shared/cluster/objects.ts";
 import { stopMsMaxOf } from "../../shared/cluster/stop-times.ts";
 import { isDownWith, isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import type { Snapshot } from "../store/store.ts";
 import type { ServiceContext } from "./service-context.ts";
+import { isOutOfReach } from "./slots.ts";
 
 /** A mount's data, and the node to which it belongs. */
 interface Storage {
   readonly source: string;
   readonly isWritten: boolean;
+  readonly isShared: boolean;
   /** Undefined if all nodes reach it, or if the task has no node yet. */
   readonly nodeID: string | undefined;
 }
@@ -36,13 +38,20 @@ export function guardStep(
       return task;
     if (task.spec.containerSpec.mounts === undefined) return task;
     if (snapshot.get("task", task.id)?.desiredState === "running") return task;
-    const isAwaited = ({ task: other }: StoppingWriter) => {
-      const sinceMs = Math.max(Date.parse(task.updatedAt), Date.parse(other.updatedAt));
-      return !context.deadlines.reached(task.id, sinceMs, stopMsMaxOf(other));
-    };
-    const mustWait = stoppingWritersBefore(snapshot, task).some(isAwaited);
+    const writers = stoppingWritersBefore(snapshot, task);
+    const mustWait = writers.some((writer) => !hasWaited(context, task, writer.task));
     return mustWait ? { ...task, desiredState: "ready" } : task;
   });
+}
+
+/** Only the time counts in which the task could have started, and the other one could have stopped. */
+function hasWaited({ deadlines, nodes }: ServiceContext, task: Task, other: Task): boolean {
+  if (!isTaskStateAtLeast(task.status.state, "assigned") || isOutOfReach(task, nodes)) return false;
+  const sinceMs = Math.max(Date.parse(task.updatedAt), Date.parse(other.updatedAt));
+  return (
+    deadlines.reached(task.id, sinceMs, stopMsMaxOf(other)) &&
+    deadlines.hasLasted(other.nodeID ?? "", stopMsMaxOf(other))
+  );
 }
 
 /** The stopping tasks that the task has to wait for. Without a node, it counts those of all nodes. */
@@ -52,7 +61,10 @@ export function stoppingWritersBefore(snapshot: Snapshot, task: Task): readonly 
       .list("node")
       .filter(({ id }) => (storage.nodeID ?? id) === id)
       .flatMap((node) =>
-        stoppingAmong(snapshot.tasksOfNode(node.id)).filter((other) => !isDownWith(other, node)),
+        // An absent node may return with its writer and take the task. Shared storage has the wait of a failover.
+        stoppingAmong(snapshot.tasksOfNode(node.id)).filter(
+          (other) => !storage.isShared || !isDownWith(other, node),
+        ),
       )
       .filter((other) => storagesOf(other).some((it) => it.isWritten && isSame(it, storage)));
     if (writers.length === 0 || sharesAlready(snapshot, task, storage)) return [];
@@ -97,6 +109,7 @@ const storagesOf = onceForEach((task: Task): readonly Storage[] =>
     .map((mount) => ({
       source: sourceOf(task, mount),
       isWritten: isWritable(mount),
+      isShared: isShared(mount),
       nodeID: isShared(mount) ? undefined : task.nodeID,
     })),
 );

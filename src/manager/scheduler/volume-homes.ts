@@ -17,7 +17,7 @@ import {
 } from "../store/queries/volume-claims.ts";
 import type { Snapshot } from "../store/store.ts";
 
-/** What speaks for a node's copy of one volume. Each outweighs the later ones of all volumes of a task. */
+/** The reasons to choose a node's copy of one volume. Each outweighs the later ones of all volumes of a task. */
 const WEIGHTS = { ownClaim: 1e9, otherClaim: 1e6, otherUser: 1e3, exists: 1 };
 
 /** The users of volumes during one pass, with the tasks placed in it. */
@@ -86,7 +86,7 @@ export class VolumeHomes {
 }
 
 /** A node's wanted tasks by volume. */
-export const usersAmong = onceForEach((tasks: readonly Task[]) => {
+const usersAmong = onceForEach((tasks: readonly Task[]) => {
   const users = new Map<string, Task[]>();
   for (const task of tasks) {
     for (const { name } of followedVolumesOf(task)) {

@@ -67,6 +67,13 @@ const SITUATIONS: Readonly<Record<string, Situation>> = {
     },
     firing: ['WeftServiceFailing service="web",kind="no-listener"'],
   },
+  "a database on an empty volume": {
+    series: {
+      ...service("db", 1, "warning"),
+      'weft_service_problems{service="db",kind="data-elsewhere",severity="warning"}': 1,
+    },
+    firing: ['WeftDataElsewhere service="db"'],
+  },
   "scheduled jobs that wait, run, or have not succeeded for hours": {
     series: {
       'weft_job_overdue_seconds{service="weekly"}': 0,

@@ -138,6 +138,7 @@ export const TASKS: Features = {
     await n2.sh("systemctl start docker");
     await n2.shows("docker ps --format {{.Names}}", /^db\.1\./);
     assert.equal(await n1.sh("docker ps -q"), "");
+    await n1.shows("weft volume ls", /^data +n2 +db\.1/m);
     await cluster.ready();
   },
 

@@ -5,7 +5,7 @@ import { closest, suggestion } from "../../../base/text/typos.ts";
 /** Docker's commands that users try with `weft`, by the words that precede them in Docker's CLI. */
 const DOCKER_COMMANDS: Readonly<Record<string, readonly string[]>> = {
   "": [
-    ..."service stack node swarm network volume container image system".split(" "),
+    ..."service stack node swarm network container image system".split(" "),
     ..."ps logs exec inspect info events run cp top".split(" "),
   ],
   "swarm ": ["init", "join", "join-token", "leave", "unlock"],

@@ -39,6 +39,7 @@ import {
   updateService,
 } from "./service-writes.ts";
 import { validateServiceSpec } from "./spec.ts";
+import { volumeWarnings } from "./volume-warnings.ts";
 
 const FILTERS = ["name", "id", "label", "mode", "runtime"];
 
@@ -164,6 +165,7 @@ function warningsOf(spec: ServiceSpec, nodes: readonly Node[]): readonly string[
     ...serviceLabelMistakes(spec),
     ...balanceWarnings(spec, nodes),
     ...hostNetworkWarnings(spec),
+    ...volumeWarnings(spec),
     ...oldEngineWarnings(spec, nodes),
     ...(lacksMemoryLimit(spec) ? [NO_MEMORY_LIMIT] : []),
   ];

@@ -1,4 +1,5 @@
 /** Writes the claims on local volumes to the nodes, and those of removed nodes to the cluster. */
+import type { VolumeClaim, VolumePlace } from "../../../shared/cluster/objects.ts";
 import type { Transaction } from "../store.ts";
 import { findCluster } from "./finders.ts";
 import type { PlacedClaim } from "./volume-claims.ts";
@@ -21,4 +22,9 @@ export function putClaims(tx: Transaction, claims: readonly PlacedClaim[]): void
   const lostVolumeClaims = lost.slice(-LOST_CLAIMS_MAX);
   if (lost.length > 0) tx.put("cluster", { ...cluster, lostVolumeClaims });
   else if (before !== undefined) tx.put("cluster", cluster);
+}
+
+export function withLeft(before: VolumeClaim, left: readonly VolumePlace[] = []): VolumeClaim {
+  const { left: _left, ...claim } = before;
+  return left.length === 0 ? claim : { ...claim, left };
 }

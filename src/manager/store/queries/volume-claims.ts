@@ -1,4 +1,4 @@
-/** Where each replica has its data. */
+/** The records of the nodes on which replicas have their data. */
 import { onceForEach } from "../../../base/data/memo.ts";
 import { followedVolumesOf } from "../../../shared/cluster/local-volumes.ts";
 import type { Node, Task, VolumeClaim, VolumePlace } from "../../../shared/cluster/objects.ts";

@@ -2,7 +2,7 @@
 import type { Random } from "../../../../src/base/random.ts";
 import type { Cluster } from "../cluster.ts";
 import { between, chance, pick } from "../world/chance.ts";
-import { anyManager, NotApplicable, type Operation, update } from "./operation.ts";
+import { anyManager, type Inspected, NotApplicable, type Operation, update } from "./operation.ts";
 import {
   BROKEN_IMAGE,
   GOOD_IMAGES,
@@ -91,6 +91,12 @@ export const SERVICE_OPERATIONS: readonly Operation[] = [
     },
   },
   {
+    name: "remove a service and deploy it again",
+    weight: 2,
+    run: (cluster, random) =>
+      redeploy(cluster, random, anyService(cluster, random, ["files", "db"])),
+  },
+  {
     name: "remove a service",
     weight: 1,
     async run(cluster, random) {
@@ -118,6 +124,15 @@ export async function createOfKind(cluster: Cluster, random: Random, kind: Kind)
 export async function create(cluster: Cluster, random: Random, spec: ServiceSpec): Promise<void> {
   cluster.note(`docker service create ${JSON.stringify(spec)}`);
   await cluster.ask(anyManager(cluster, random), "POST", "/services/create", spec);
+}
+
+/** As `docker stack rm` with `docker stack deploy` in the next line. */
+export async function redeploy(cluster: Cluster, random: Random, name: string): Promise<void> {
+  const [manager, path] = [anyManager(cluster, random), `/services/${name}`];
+  const { Spec } = await cluster.ask<Inspected<ServiceSpec>>(manager, "GET", path);
+  cluster.note(`docker service rm ${name}`);
+  await cluster.ask(manager, "DELETE", path);
+  await create(cluster, random, Spec);
 }
 
 /** Replaces all tasks, also if they have this image. */

@@ -1,0 +1,23 @@
+/** The answer of `/weft/volumes`. */
+
+/** One node's copy of a local volume. */
+export interface VolumeCopyAnswer {
+  readonly Name: string;
+  readonly NodeID: string;
+  readonly Hostname: string;
+  /** As in `docker node ls`, or "removed". */
+  readonly NodeState: string;
+  /** Tasks that mount the copy, as "db.1". */
+  readonly Users: readonly string[];
+  /** Replicas that have their data in the copy, and do not run on it at present. */
+  readonly KeptFor: readonly string[];
+  /** Replicas that had to leave the copy, and use another one. */
+  readonly LeftBy: readonly string[];
+}
+
+export interface VolumesAnswer {
+  /** By name and node. */
+  readonly Volumes: readonly VolumeCopyAnswer[];
+  /** Nodes that report no list. Only the volumes of their tasks are known. */
+  readonly Unlisted: readonly string[];
+}

@@ -1,0 +1,113 @@
+/** `/weft/volumes`: the nodes' local volumes. Docker's own `/volumes` lists those of one Engine. */
+import { ConflictError, NotFoundError } from "../../../base/errors.ts";
+import { nodeName, slotName } from "../../../manager/causes/words.ts";
+import { putClaims, withLeft } from "../../../manager/store/queries/volume-claim-writes.ts";
+import { placedClaims, placeOf } from "../../../manager/store/queries/volume-claims.ts";
+import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
+import { hasVolume, isLocalVolume } from "../../../shared/cluster/local-volumes.ts";
+import type { Node, Task, VolumePlace } from "../../../shared/cluster/objects.ts";
+import { isOver } from "../../../shared/cluster/task-lifecycle.ts";
+import { expandText } from "../../../shared/cluster/template.ts";
+import type { Answer, ApiCall } from "../request/call.ts";
+import { requireManager } from "../request/manager.ts";
+import type { VolumeCopyAnswer, VolumesAnswer } from "./volumes-answer.ts";
+
+/** One fact about a copy. */
+interface Mention {
+  readonly volume: string;
+  readonly place: VolumePlace;
+  readonly user?: string;
+  readonly keptFor?: string;
+  readonly leftBy?: string;
+}
+
+export function listLocalVolumes({ context }: ApiCall): Answer {
+  const snapshot = requireManager(context).store.view();
+  const copies = Map.groupBy(mentionsIn(snapshot), (it) => `${it.place.nodeID} ${it.volume}`);
+  const body: VolumesAnswer = {
+    Volumes: Array.from(copies.values(), (mentions) => encodeCopy(snapshot, mentions)).sort(
+      (a, b) => a.Name.localeCompare(b.Name) || a.Hostname.localeCompare(b.Hostname),
+    ),
+    Unlisted: snapshot
+      .list("node")
+      .filter(({ description }) => description?.localVolumes === undefined)
+      .map(nodeName)
+      .sort(),
+  };
+  return { status: 200, body };
+}
+
+function mentionsIn(snapshot: Snapshot): readonly Mention[] {
+  const ofNodes = snapshot.list("node").flatMap((node) => {
+    const place = placeOf(node);
+    const listed = (node.description?.localVolumes ?? []).map((volume) => ({ volume, place }));
+    const used = snapshot
+      .tasksOfNode(node.id)
+      .filter((task) => !isOver(task))
+      .flatMap((task) =>
+        volumesOn(node, task).map((volume) => ({ volume, place, user: slotName(task) })),
+      );
+    return [...listed, ...used];
+  });
+  const ofClaims = placedClaims(snapshot).flatMap(({ claim, place }) => {
+    const { volume, service, slot, left = [] } = claim;
+    const replica = `${service}.${slot}`;
+    const leftOnes = left.map((each) => ({ volume, place: each, leftBy: replica }));
+    return [{ volume, place, keptFor: replica }, ...leftOnes];
+  });
+  return [...ofNodes, ...ofClaims];
+}
+
+function volumesOn(node: Node, task: Task): readonly string[] {
+  const { id: nodeID, description } = node;
+  if (description === undefined) return [];
+  return (task.spec?.containerSpec?.mounts ?? [])
+    .filter(isLocalVolume)
+    .flatMap(({ source = "" }) => expandText(task, { nodeID, ...description }, source) ?? [])
+    .filter((name) => hasVolume(node, name) !== false);
+}
+
+function encodeCopy(snapshot: Snapshot, mentions: readonly Mention[]): VolumeCopyAnswer {
+  const { volume, place } = mentions[0] as Mention;
+  const names = (field: "user" | "keptFor" | "leftBy") =>
+    new Set(mentions.flatMap((mention) => mention[field] ?? []).sort());
+  const users = names("user");
+  return {
+    Name: volume,
+    NodeID: place.nodeID,
+    Hostname: place.name,
+    NodeState: snapshot.get("node", place.nodeID)?.status.state ?? "removed",
+    Users: [...users],
+    KeptFor: [...names("keptFor")].filter((name) => !users.has(name)),
+    LeftBy: [...names("leftBy")],
+  };
+}
+
+export async function postVolumeForget({ context, query }: ApiCall): Promise<Answer> {
+  const { store } = requireManager(context);
+  await store.update((tx) => forget(tx, query.get("volume") ?? "", query.get("node") ?? ""));
+  return { status: 200, body: {} };
+}
+
+/** Ends the claims on one copy, and the warnings about it. A host that has joined again has two nodes of one name. */
+function forget(tx: Transaction, volume: string, node: string): void {
+  const named = mentionsIn(tx).filter(
+    (it) => it.volume === volume && [it.place.name, it.place.nodeID].includes(node),
+  );
+  if (named.length === 0) {
+    throw new NotFoundError(`no node '${node}' has a volume '${volume}': see 'weft volume ls'`);
+  }
+  const isUsed = (nodeID: string) =>
+    tx.get("node", nodeID)?.status.state === "ready" &&
+    named.some(({ place, user }) => place.nodeID === nodeID && user !== undefined);
+  const unused = new Set(named.map(({ place }) => place.nodeID).filter((id) => !isUsed(id)));
+  if (unused.size === 0) {
+    throw new ConflictError(`a task uses volume ${volume} on ${node}: name the copy to give up`);
+  }
+  const isKept = ({ nodeID }: VolumePlace) => !unused.has(nodeID);
+  const claims = placedClaims(tx).flatMap(({ claim, place }) => {
+    if (claim.volume !== volume) return { claim, place };
+    return isKept(place) ? { claim: withLeft(claim, claim.left?.filter(isKept)), place } : [];
+  });
+  putClaims(tx, claims);
+}

@@ -1,0 +1,86 @@
+/** A stack with a plain named volume and no constraint, on real Engines. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { labUnavailable } from "../../../src/lab/requirements.ts";
+import { until } from "../../../src/lab/until.ts";
+import { type RunningTask, Swarm, weft } from "../../support/swarm.ts";
+
+const WAIT_MS = 240_000;
+/** Each task notes its start and its end. After its stop signal it continues until the file `go` exists. */
+const DATABASE = [
+  "trap 'until rm /data/go; do sleep 0.2; done; echo end >>/data/log; exit' TERM",
+  "echo start >>/data/log",
+  "while true; do sleep 0.2; done",
+].join("; ");
+const STACK = JSON.stringify({
+  version: "3.8",
+  services: {
+    db: {
+      image: "busybox",
+      command: ["sh", "-c", DATABASE],
+      stop_grace_period: "10m",
+      volumes: ["data:/data"],
+    },
+  },
+  volumes: { data: {} },
+  networks: { default: { name: "back", external: true } },
+});
+
+test("a database stays with its volume, has one writer, and reports a move", {
+  skip: (await labUnavailable()) ?? false,
+}, async () => {
+  await using swarm = await Swarm.create({ hosts: 2, clients: 0, images: ["busybox"] });
+  const [n1, n2] = [swarm.manager, swarm.host(2)];
+  const deploy = () =>
+    n1.dockerOk(["stack", "deploy", "--resolve-image=never", "-c-", "shop"], { stdin: STACK });
+  const shows = (pattern: RegExp, ...args: readonly string[]) =>
+    until(async () => pattern.test((await weft(n1, ...args)).stdout), {
+      what: `weft ${args.join(" ")} to show ${pattern}`,
+      timeoutMs: WAIT_MS,
+    });
+  const inside = ({ host, containerID }: RunningTask, script: string) =>
+    host.engineOk(["exec", containerID, "sh", "-c", script]);
+  const database = async () => {
+    const [task] = await swarm.converged("shop_db");
+    assert.ok(task);
+    await inside(task, "until tail -n1 /data/log | grep -q start; do sleep 0.2; done");
+    return task;
+  };
+
+  // The scheduler would choose n1. Only the volume speaks for n2.
+  await swarm.docker("network", "create", "--driver", "overlay", "back");
+  await n2.engineOk(["volume", "create", "shop_data"]);
+  await n2.engineOk([
+    "volume",
+    "create",
+    "--opt=type=nfs",
+    "--opt=o=addr=nas",
+    "--opt=device=:/",
+    "far",
+  ]);
+  await shows(/^VOLUME.*\nshop_data +n2 +-\n$/, "volume", "ls");
+  await deploy();
+  const first = await database();
+  assert.equal(first.host, n2);
+
+  await swarm.docker("stack", "rm", "shop");
+  await deploy();
+  await shows(/which is stopping and still writes to shop_data/, "why", "shop_db");
+  await inside(first, "touch /data/go");
+  const second = await database();
+  const hasStarted = async () => (await inside(second, "grep -c start /data/log")).trim() === "2";
+  await until(hasStarted, { what: "the second start", timeoutMs: WAIT_MS });
+  assert.equal((await inside(second, "cat /data/log")).trim(), "start\nend\nstart");
+
+  await inside(second, "touch /data/go");
+  await swarm.docker("node", "update", "--availability", "drain", "n2");
+  await shows(/without its data: volume shop_data has it on n2/, "why", "shop_db");
+  await shows(/n1 +shop_db\.1\nshop_data +n2 +- +left behind by shop_db\.1/, "volume", "ls");
+  assert.match(await swarm.ps("shop_db"), /without its data/);
+  await inside(await database(), "touch /data/go");
+
+  await n2.engineOk(["container", "prune", "--force"]);
+  await n2.engineOk(["volume", "rm", "shop_data"]);
+  await shows(/^VOLUME.*\nshop_data +n1 +shop_db\.1\n$/, "volume", "ls");
+  assert.doesNotMatch((await weft(n1, "why", "shop_db")).stdout, /without its data/);
+});
