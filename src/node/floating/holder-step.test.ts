@@ -35,7 +35,7 @@ function member(
   return { node, state, claims: state === undefined ? undefined : claims };
 }
 
-/** Runs a node until it takes or releases the address, for two minutes at most. `answers` reply to each probe. */
+/** Runs a node until it takes or releases the address or changes its term, for two minutes at most. `answers` reply to each probe. */
 function run(index: number, members: readonly Member[], answers: readonly string[] = []) {
   const election = electionOf(ADDRESS, members);
   const self = election.contenders.find(({ node }) => node.index === index) as Contender;
@@ -45,7 +45,7 @@ function run(index: number, members: readonly Member[], answers: readonly string
     const next = step(state, { ...facts, now, isOnHost: self.term !== undefined });
     const action: Action = next.action;
     state = next.state;
-    if (action.kind === "take" || action.kind === "release") return { ...action, at: now };
+    if (["take", "release", "set-term"].includes(action.kind)) return { ...action, at: now };
     if (action.kind === "wait") now += action.ms ?? Number.POSITIVE_INFINITY;
     if (action.kind !== "probe" && action.kind !== "probe-hosts") continue;
     now += PROBE_MS;
@@ -84,6 +84,11 @@ test("a holder keeps its address while a living member still answers for it", ()
   const members = [member(1, "alive", { term: 2 }), member(2, "alive", { term: 1 })];
   assert.equal(run(1, members, [macOf(2)]), undefined);
   assert.equal(run(2, members, [macOf(1)])?.at, PROBE_MS);
+});
+
+test("a holder loses its term only after it has been cut off for ten seconds", () => {
+  const members = [member(1, "alive", { term: 2 }), member(2, "dead"), member(3, "suspect")];
+  assert.deepEqual(run(1, members), { kind: "set-term", term: 0, at: 10_000 });
 });
 
 test("the second candidate takes an address that the first one leaves vacant", () => {

@@ -28,7 +28,7 @@ const BURST = { count: 4, intervalMs: 500 };
 const UNCONFIRMED_MS = 2_000;
 /** A holder gives way to a machine that the gossip cannot reach. The holder with the higher MAC address does so first. */
 const YIELD_MS = { higher: 2_000, lower: 6_000 };
-/** A holder without a term takes one after it has reached half of the nodes for this time. */
+/** A holder's term changes after the holder has reached, or has not reached, half of the nodes for this time. */
 const SETTLED_MS = 10_000;
 
 export interface Situation {
@@ -63,7 +63,8 @@ export interface HolderState {
   readonly returns: number;
   readonly hasRival: boolean;
   readonly outbidSince: number | undefined;
-  readonly reachesHalfSince: number | undefined;
+  /** Whether it reaches half of the nodes, and since when that is so. */
+  readonly reach: { readonly isHalf: boolean; readonly since: number } | undefined;
 }
 
 export type Action =
@@ -100,7 +101,7 @@ export const INITIAL_STATE: HolderState = {
   returns: 0,
   hasRival: false,
   outbidSince: undefined,
-  reachesHalfSince: undefined,
+  reach: undefined,
 };
 
 export function step(before: HolderState, situation: Situation): Step {
@@ -179,32 +180,35 @@ function hold(before: HolderState, situation: Situation): Step {
   const hasRival = election.claimants.length > 1;
   // The neighbours may have learned another holder's MAC address.
   const isContested = returns !== before.returns || hasRival !== before.hasRival;
+  const isHalf = election.reachesHalf;
+  const reach = before.reach?.isHalf === isHalf ? before.reach : { isHalf, since: now };
   const state = {
     ...before,
     ...(isContested ? { burst: BURST.count, announcedAt: NEVER } : {}),
     returns,
     hasRival,
     outbidSince: undefined,
-    reachesHalfSince: election.reachesHalf ? (before.reachesHalfSince ?? now) : undefined,
+    reach,
   };
   const stranger = strangerOf(state, election);
   const yieldMs = mac > (stranger ?? "") ? YIELD_MS.higher : YIELD_MS.lower;
   if (stranger !== undefined && state.askedAt - (state.answeredSince ?? now) >= yieldMs) {
     return release(state, `${stranger} has it too`);
   }
-  const term = hasRival ? self.term : termOfOnlyHolder(state, situation);
+  // A node that returns spreads its suspicions, and the others refute them a moment later.
+  const isSettled = !hasRival && now - reach.since >= SETTLED_MS;
+  const term = isSettled ? settledTerm(state, situation) : self.term;
   if (term !== undefined && term !== self.term)
     return { state, action: { kind: "set-term", term } };
   return self.claims?.hasProgram === true ? repeatProgram(state) : defend(state, now);
 }
 
 /** A holder that is cut off has the term 0, so that it gives way to the holder of the other side. */
-function termOfOnlyHolder(state: HolderState, { self, election, now }: Situation) {
+function settledTerm(state: HolderState, { self, election }: Situation) {
+  if (election.reachesHalf) return self.term === 0 ? nextTerm(state) : self.term;
   // After a start, the gossip has not met the others yet.
   const hasLostMembers = election.contenders.some((other) => other.state === "dead");
-  if (state.reachesHalfSince === undefined) return hasLostMembers ? 0 : self.term;
-  const isSettled = now - state.reachesHalfSince >= SETTLED_MS;
-  return self.term === 0 && isSettled ? nextTerm(state) : self.term;
+  return hasLostMembers ? 0 : self.term;
 }
 
 function giveWay(before: HolderState, { self, now }: Situation, best: Contender): Step {

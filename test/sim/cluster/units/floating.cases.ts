@@ -129,6 +129,25 @@ scenario(
 );
 
 scenario(
+  "a holder that was cut off for seconds does not take a floating address back",
+  { nodes: 3, managers: 1 },
+  async (stage) => {
+    const { cluster } = stage;
+    const { address, watch, holder } = await float(stage);
+    await watch(3_000);
+    for (let cutMs = 3_000; cutMs <= 6_000; cutMs += 500) {
+      const away = holder();
+      const end = isolate(stage, away);
+      await cluster.world.sleep(cutMs);
+      const kept = holdersOf(cluster, address).find((one) => one !== away);
+      end();
+      assert.deepEqual((await watch(5_000)).slice(1), [kept?.name], `after ${cutMs} ms`);
+    }
+    await stage.converge();
+  },
+);
+
+scenario(
   "a floating address that another machine uses is reported, and taken when it is free",
   { nodes: 2, managers: 1 },
   async (stage) => {
