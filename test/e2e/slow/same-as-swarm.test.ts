@@ -14,7 +14,7 @@ import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 
 const FILES = join(REPOSITORY, "test/e2e/stacks/swarm");
-const SETTLED_MS = 60_000;
+const SETTLED_MS = 180_000;
 /** In a list of services: one that waits for a task, or a job for its end. */
 const UNSETTLED = /(?:replicated |global |\()(\d+)\/(?!\1\b)\d/;
 
@@ -71,9 +71,14 @@ describe("stacks on Weft and on a Docker Swarm", {
     await until(areReady, { what: `${stack} to be the same`, timeoutMs: SETTLED_MS }).catch(() =>
       assert.fail(shown.join("\n\n")),
     );
-    const [weft, swarm] = await Promise.all(sides.map((side) => programsOf(side, stack)));
-    assert.deepEqual(weft, swarm);
-    assert.notDeepEqual(weft, {});
+    // The counts are right while a replaced container still stops.
+    const areSame = async () => {
+      const [weft, swarm] = await Promise.all(sides.map((side) => programsOf(side, stack)));
+      assert.deepEqual(weft, swarm);
+      assert.notDeepEqual(weft, {});
+      return true;
+    };
+    await until(areSame, { what: `the same programs in ${stack}`, timeoutMs: SETTLED_MS });
   };
 
   before(async () => {
