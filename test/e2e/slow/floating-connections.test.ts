@@ -5,6 +5,7 @@ import type { Host } from "../../../src/lab/host.ts";
 import { lanAddress } from "../../../src/lab/lan.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
+import { moveFloating } from "../../support/floating-move.ts";
 import { broken, flowsTo, KEPT_SERVER, type KeptClients } from "../../support/kept/kept-clients.ts";
 import {
   createKeptService,
@@ -15,7 +16,7 @@ import {
   startClients,
   startKeepalived,
 } from "../../support/kept/kept-service.ts";
-import { Swarm, weft } from "../../support/swarm.ts";
+import { Swarm } from "../../support/swarm.ts";
 
 const skip = (await labUnavailable()) ?? false;
 const ADDRESSES = [FLOATING, lanAddress(50).ipv6];
@@ -166,9 +167,7 @@ describe("connections to a floating address", { skip }, () => {
 
   async function moveTo(host: Host, living = swarm.hosts): Promise<void> {
     for (const address of ADDRESSES) {
-      await holderAmong(living, address);
-      const { code, stderr } = await weft(swarm.manager, "floating", "move", address, host.name);
-      assert.equal(code, 0, stderr);
+      await moveFloating(living, address, host);
       await heldBy([host], address, living);
     }
   }

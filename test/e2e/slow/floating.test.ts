@@ -11,6 +11,7 @@ import { startLoad } from "../../../src/lab/load.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { EarlierVersion, PREVIOUS_RELEASE, SECOND_RELEASE } from "../../support/earlier-version.ts";
+import { moveFloating } from "../../support/floating-move.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 
 const MANUAL = readFileSync(join(REPOSITORY, "docs/FLOATING.md"), "utf8");
@@ -62,18 +63,15 @@ describe("a floating address", { skip }, () => {
   }
 
   async function moveTo(host: Host, address = IPV4): Promise<void> {
-    const isReady = async () =>
-      (await run("floating", "ls"))
-        .split("\n")
-        .some((line) => line.startsWith(address) && line.includes(host.name));
-    await until(isReady, { what: `${host.name} to stand by` });
-    const { code, stderr } = await weft(swarm.host(3), "floating", "move", address, host.name);
-    assert.equal(code, 0, stderr);
+    await moveFloating(swarm.hosts, address, host);
     await holder(address, (one) => one === host);
   }
 
   const whySays = (text: RegExp) =>
     until(async () => text.test(await run("why", "web")), { what: `the cause ${text}` });
+
+  const lists = (row: RegExp) =>
+    until(async () => row.test(await run("floating", "ls")), { what: `the row ${row}` });
 
   before(async () => {
     swarm = await Swarm.create({ hosts: 3, ipv6: true });
@@ -122,7 +120,7 @@ describe("a floating address", { skip }, () => {
     );
     const { ip, name } = await holder();
     assert.equal((await tryGet(swarm.client(), `http://${ip}:8081/`)).failure, "refused");
-    assert.match(await run("floating", "ls"), /^192.168.99.50 +n\d +n\d, n\d +shop_app, web$/m);
+    await lists(/^192.168.99.50 +n\d +n\d, n\d +shop_app, web$/m);
     const trace = await run("trace", swarm.client().ip, `${IPV4}:80`);
     assert.match(trace, new RegExp(`${name} holds the floating address[^]*served: task web`));
   });
@@ -163,9 +161,7 @@ describe("a floating address", { skip }, () => {
     await answered(`http://[${IPV6}]:8081/`);
     await n2.restart();
     await swarm.allReady();
-    await until(async () => /^192.168.99.50 +n\d +n\d, n\d /m.test(await run("floating")), {
-      what: "n2 to stand by",
-    });
+    await lists(/^192.168.99.50 +n\d +n\d, n\d /m);
     assert.equal(await holder(), next);
   });
 
