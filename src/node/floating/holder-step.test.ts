@@ -4,7 +4,14 @@ import { test } from "node:test";
 import { HOLDER_AWAY_MS_MAX } from "../keeper/protocol.ts";
 import type { NodeClaims } from "./claims.ts";
 import { type Contender, electionOf, type Member } from "./election.ts";
-import { type Action, afterProbe, INITIAL_STATE, PROBE_MS, step } from "./holder-step.ts";
+import {
+  type Action,
+  afterProbe,
+  type HolderState,
+  INITIAL_STATE,
+  PROBE_MS,
+  step,
+} from "./holder-step.ts";
 
 const ADDRESS = "192.168.99.50";
 const macOf = (index: number) => `02:00:00:00:00:0${index}`;
@@ -96,6 +103,20 @@ test("the second candidate takes an address that the first one leaves vacant", (
   const take = { kind: "take", term: 5, from: 3, isPlanned: false };
   assert.deepEqual(run(1, members), { ...take, at: 500 });
   assert.deepEqual(run(2, members), { ...take, at: 3_500 });
+});
+
+test("a living holder that has no claims any more is not asked for its flows", () => {
+  const [self, holder] = [member(1, "alive"), member(2, "alive", { term: 1 })];
+  const stepWith = (state: HolderState, other: Member) => {
+    const election = electionOf(ADDRESS, [self, other]);
+    const facts = { isWanted: true, mac: macOf(1), isOnHost: false, now: 0, returns: 0 };
+    return step(state, { ...facts, election, self: election.contenders[0] as Contender });
+  };
+  const silent = { ...stepWith(INITIAL_STATE, holder).state, silentMs: 1_000 };
+  const take = { kind: "take", term: 2, from: 2 };
+  assert.deepEqual(stepWith(silent, member(2, "alive")).action, { ...take, isPlanned: true });
+  const { action } = stepWith(silent, { ...holder, claims: undefined });
+  assert.deepEqual(action, { ...take, isPlanned: false });
 });
 
 test("in a cloud, a holder without a daemon keeps its address for a minute if its host answers", () => {

@@ -136,9 +136,11 @@ function standBy(state: HolderState, situation: Situation): Step {
   const place = election.candidates.indexOf(self);
   if (!isWanted || isOnHost || place < 0) return idle;
   const last = election.contenders.find(({ node }) => node.index === state.lastHolder);
+  // A node without claims has no flows to list, and one of 0.2.0 does not know the request.
+  const isPlanned = last?.state === "alive" && last.claims !== undefined;
   const take = (term: number): Step => ({
     state: { ...INITIAL_STATE, highestTerm: state.highestTerm, burst: BURST.count, returns },
-    action: { kind: "take", term, from: last?.node.index, isPlanned: last?.state === "alive" },
+    action: { kind: "take", term, from: last?.node.index, isPlanned },
   });
   if (state.vacantSince === undefined) {
     return plannedSuccessor(election) === self ? take(nextTerm(state)) : idle;
