@@ -9,6 +9,7 @@ import { connections } from "./connections.ts";
 import { convergence } from "./convergence.ts";
 import { endlessWrites } from "./endless-writes.ts";
 import { floatingHolders } from "./floating.ts";
+import { jobRuns } from "./job-runs.ts";
 import { moves } from "./moves.ts";
 import { singleWriter } from "./single-writer.ts";
 import { oneRunForEachTime, startOrder } from "./timing.ts";
@@ -23,6 +24,7 @@ export const CHECKS: readonly ((cluster: Cluster) => Check)[] = [
   floatingHolders,
   startOrder,
   oneRunForEachTime,
+  jobRuns,
   certificates,
   ...MANAGER_CHECKS,
   convergence,

@@ -14,9 +14,6 @@ export function startOrder(cluster: Cluster): Check {
       for (const program of cluster.programs) {
         if (program.service === MIGRATION) migrations.add(program);
         if (program.service !== APP) continue;
-        const task = cluster.objects?.get("task", program.config.taskID);
-        // The successor of a failed or moved task does not wait.
-        if (task === undefined || (task.orchestration?.origin ?? "update") !== "update") continue;
         const isDone = (each: Program) => each.hasEnded && versionOf(each) >= versionOf(program);
         if (![...migrations].some(isDone))
           throw new Violation(`${program.config.name} runs before its migration has ended`);

@@ -110,6 +110,11 @@ export class Engine extends FakeRuntime {
     await super.remove(containerID);
   }
 
+  override signal(taskID: string, signal = "15"): void {
+    this.#keeper.signals.push({ taskID, signal });
+    super.signal(taskID, signal);
+  }
+
   override exit(taskID: string, exitCode: number): void {
     const program = this.programs.get(taskID);
     if (program === undefined) return;
@@ -124,6 +129,7 @@ export class Engine extends FakeRuntime {
   losePower(): void {
     for (const program of this.programs.values()) program.end();
     this.programs.clear();
+    this.forgetEvents();
     this.#keeper.endpoints = [];
     for (const container of this.containers.values()) {
       const { pid: _pid, sandboxKey: _sandboxKey, ...state } = container.state;

@@ -27,6 +27,7 @@ export const IMAGES: Readonly<Record<string, Image>> = {
   "late:latest": { startMs: 100_000, stopMs: 20 },
   "elsewhere:latest": { startMs: 50, stopMs: 20, otherPort: 8000 },
   "once:latest": { startMs: 3_000, stopMs: 20, exitCode: 0 },
+  "long:latest": { startMs: 25_000, stopMs: 5_000, exitCode: 0 },
   "broken:latest": { startMs: 100, stopMs: 20, exitCode: 1 },
 };
 

@@ -2,6 +2,7 @@
 import type { Random } from "../../../../src/base/random.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Engine } from "../edges/engine.ts";
+import type { SimNode } from "../node.ts";
 import { between, pick } from "../world/chance.ts";
 import { type Fault, lasting, victim } from "./fault.ts";
 
@@ -25,14 +26,9 @@ export const ENGINE_FAULTS: readonly Fault[] = [
     name: "an Engine restarts",
     weight: 2,
     async inject(cluster, random) {
-      const { engine, services, name } = victim(cluster, random);
-      services.post(0, () => {
-        engine.setAvailable(false);
-        for (const taskID of engine.programs.keys()) {
-          engine.signal(taskID);
-          engine.exit(taskID, 0);
-        }
-      });
+      const node = victim(cluster, random);
+      const { engine, services, name } = node;
+      stopEngine(node);
       await lasting(cluster, random, `the Engine of ${name} is stopped`);
       services.post(0, () => engine.setAvailable(true));
     },
@@ -48,6 +44,17 @@ export const ENGINE_FAULTS: readonly Fault[] = [
     },
   },
 ];
+
+/** All programs exit with 0 at their stop signal. */
+export function stopEngine({ engine, services }: SimNode): void {
+  services.post(0, () => {
+    engine.setAvailable(false);
+    for (const taskID of engine.programs.keys()) {
+      engine.signal(taskID);
+      engine.exit(taskID, 0);
+    }
+  });
+}
 
 function strike(
   cluster: Cluster,

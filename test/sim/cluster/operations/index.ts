@@ -2,6 +2,7 @@
 import { ROLE_OPERATIONS } from "../managers/operations.ts";
 import { CANARY } from "./canary.ts";
 import { FLOATING_OPERATIONS } from "./floating.ts";
+import { DEPLOY_BATCH } from "./jobs.ts";
 import { CLUSTER_OPERATIONS, NODE_OPERATIONS } from "./nodes.ts";
 import type { Operation } from "./operation.ts";
 import { REBALANCE } from "./rebalance.ts";
@@ -11,7 +12,14 @@ import { TIMING_OPERATIONS } from "./timing.ts";
 
 /** Two users at once work in different areas. Within one they could take down two managers, or undo each other's work. */
 export const AREAS: readonly (readonly Operation[])[] = [
-  [...SERVICE_OPERATIONS, ...TIMING_OPERATIONS, SITES, ...FLOATING_OPERATIONS, CANARY],
+  [
+    ...SERVICE_OPERATIONS,
+    ...TIMING_OPERATIONS,
+    DEPLOY_BATCH,
+    SITES,
+    ...FLOATING_OPERATIONS,
+    CANARY,
+  ],
   [...NODE_OPERATIONS, ...ROLE_OPERATIONS, REBALANCE],
   CLUSTER_OPERATIONS,
 ];

@@ -28,6 +28,7 @@ export interface ServiceSpec {
     readonly Replicated?: { readonly Replicas: number };
     readonly Global?: object;
     readonly ReplicatedJob?: object;
+    readonly GlobalJob?: object;
   };
   readonly UpdateConfig?: { readonly Order: string; readonly [field: string]: unknown };
   readonly EndpointSpec?: { readonly Ports: readonly object[] };
