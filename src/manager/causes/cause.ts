@@ -24,6 +24,7 @@ export type CauseKind =
   | "node-down"
   | "node-network"
   | "node-kernel"
+  | "earlier-run"
   | "skipped-run"
   | "canary"
   | "update-paused"

@@ -25,6 +25,7 @@ import { placementCauses } from "./placement-causes.ts";
 import { portCauses } from "./port-causes.ts";
 import { type Progress, progressOf } from "./progress.ts";
 import { routeCauses } from "./route-causes.ts";
+import { runCauses } from "./run-causes.ts";
 import { scheduleCauses } from "./schedule-causes.ts";
 import { type Subject, subjectOf } from "./subject.ts";
 import { updateCauses } from "./update-causes.ts";
@@ -78,6 +79,7 @@ function causesOf(subject: Subject, { condition }: Progress): Cause[] {
   const ofTasks = [
     ...waitingCauses(subject),
     ...orderCauses(subject),
+    ...runCauses(subject),
     ...placementCauses(subject),
     ...absenceCauses(subject),
     ...imageCauses(service),

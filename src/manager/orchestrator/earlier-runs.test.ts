@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ServiceMode, ServiceSpec, Task, TaskSpec } from "../../shared/cluster/objects.ts";
+import { diagnoser } from "../causes/diagnosis.ts";
 import { SimulatedCluster } from "./testing/simulated-cluster.ts";
 
 const WAIT_MS = 30_000;
@@ -66,6 +67,16 @@ const runs = (cluster: SimulatedCluster) =>
   running(cluster)
     .map(({ nodeID }) => nodeID ?? "")
     .sort();
+
+/** What `weft why` says about the job. */
+function problems(cluster: SimulatedCluster): string {
+  const snapshot = cluster.store.view();
+  const { causes } = diagnoser(
+    snapshot,
+    cluster.clock.now(),
+  )(snapshot.list("service")[0] ?? assert.fail());
+  return causes.map(({ problem }) => problem).join(" | ");
+}
 
 /** The task ignores its stop signal until the test ends it. */
 function stopSlowly(cluster: SimulatedCluster, { id }: Task): void {
@@ -177,6 +188,7 @@ test("a job that ends while only its node's daemon is away waits for the result"
   await cluster.settle();
   await cluster.advance(HOUR_MS);
   assert.equal(tasksOf(cluster).length, 1);
+  assert.match(problems(cluster), /^the job waits for its node's daemon to report its result/);
   await cluster.changeNode("n1", { availability: "drain" });
   assert.equal(cluster.spread("j"), "n2:1");
 });
@@ -206,7 +218,7 @@ for (const [what, init, act] of [
     await act(cluster);
     await cluster.advance(600_000);
     assert.deepEqual(runs(cluster), ["n1"]);
-    assert.notEqual(first(cluster).desiredState, "running");
+    assert.equal(problems(cluster), "the job waits for an earlier run on n1, which is stopping");
     await cluster.endTask(old.id, "shutdown");
     await cluster.advance(500);
     assert.equal(runs(cluster).length, 1);
@@ -226,6 +238,7 @@ test("a deploy without a change lets the run finish, and the next one follows it
   await deploy(cluster);
   await cluster.advance(HOUR_MS);
   assert.deepEqual(running(cluster), [old]);
+  assert.match(problems(cluster), /earlier run on n1, which has the same settings and may finish$/);
   await cluster.endTask(old.id, "complete");
   assert.deepEqual(
     running(cluster).map(({ jobIteration }) => jobIteration),
@@ -247,6 +260,19 @@ for (const what of ["a replicated job", "a global job"] as const) {
     assert.equal(first(cluster).spec.containerSpec.image, "v2");
   });
 }
+
+test("a new run names the dead node for which it waits, and starts after that wait", async () => {
+  await using cluster = await started();
+  await cluster.changeNode("n1", { state: "down" });
+  assert.match(problems(cluster), /^weft.failover.after=30s: the task waits for its node/);
+  await deploy(cluster, "v2");
+  assert.equal(
+    problems(cluster),
+    "the job waits for an earlier run on n1, whose node cannot report its end (weft.failover.after=30s)",
+  );
+  await cluster.advance(WAIT_MS);
+  assert.deepEqual([cluster.spread("j"), problems(cluster)], ["n2:1", ""]);
+});
 
 test("a dead node does not stop the schedule of a job without restarts", async () => {
   await using cluster = await started({
