@@ -373,3 +373,15 @@ test("a second failover waits for the first replacement, which is still stopping
   await end();
   assert.deepEqual(places(cluster, "db"), ["n2"]);
 });
+
+test("a replacement that has waited for a returning node does not start beside the old task", async () => {
+  await using cluster = await database({ labels: STAY });
+  const end = stopSlowly(cluster, "db");
+  await cluster.changeNode("n1", { state: "down" });
+  await cluster.advance(WAIT_MS);
+  await cluster.changeNode("n1", { state: "ready", availability: "drain" });
+  await cluster.changeNode("n1", { availability: "active" });
+  assert.deepEqual(statesOf(cluster), ["ready", "running"]);
+  await end();
+  assert.deepEqual([statesOf(cluster), places(cluster, "db")], [["running"], ["n1"]]);
+});

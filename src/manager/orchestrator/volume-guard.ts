@@ -4,7 +4,7 @@
  */
 import { onceForEach } from "../../base/data/memo.ts";
 import { isShared, isWritable, keepsData } from "../../shared/cluster/failover.ts";
-import { sourceOf } from "../../shared/cluster/local-volumes.ts";
+import { followedVolumesOf, sourceOf } from "../../shared/cluster/local-volumes.ts";
 import { isTaskStateAtLeast, type Task } from "../../shared/cluster/objects.ts";
 import { stopMsMaxOf } from "../../shared/cluster/stop-times.ts";
 import { isDownWith, isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
@@ -39,9 +39,20 @@ export function guardStep(
     if (task.spec.containerSpec.mounts === undefined) return task;
     if (snapshot.get("task", task.id)?.desiredState === "running") return task;
     const writers = stoppingWritersBefore(snapshot, task);
-    const mustWait = writers.some((writer) => !hasWaited(context, task, writer.task));
+    const mustWait =
+      writers.some((writer) => !hasWaited(context, task, writer.task)) ||
+      mayMeetOriginal(context, snapshot, task);
     return mustWait ? { ...task, desiredState: "ready" } : task;
   });
+}
+
+/** Whether a replacement may still be given to the absent node, on which the slot's old task may run. */
+function mayMeetOriginal({ nodes }: ServiceContext, snapshot: Snapshot, task: Task): boolean {
+  if (task.nodeID !== undefined || task.orchestration?.origin !== "move") return false;
+  if (!followedVolumesOf(task).some(({ isWritten }) => isWritten)) return false;
+  return snapshot
+    .tasksOfService(task.serviceID)
+    .some((old) => old.slot === task.slot && !isOver(old) && isOutOfReach(old, nodes));
 }
 
 /** Only the time counts in which the task could have started, and the other one could have stopped. */
