@@ -110,7 +110,7 @@ function dataElsewhere(snapshot: Snapshot, task: Task, volume: string): readonly
   )
     return [];
   const others = all.filter(({ claim }) => made === undefined || claim.service !== name);
-  // The writer's own cause says if it has left its data.
+  // A writer that has left its data has its own cause.
   if (others.some(isHere)) return [];
   const wasHere = ({ claim }: PlacedClaim) =>
     claim.left?.some(({ nodeID }) => nodeID === task.nodeID);

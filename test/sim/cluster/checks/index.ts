@@ -10,6 +10,7 @@ import { convergence } from "./convergence.ts";
 import { endlessWrites } from "./endless-writes.ts";
 import { floatingHolders } from "./floating.ts";
 import { jobRuns } from "./job-runs.ts";
+import { noSilentLoss, oneLocalWriter } from "./local-volumes.ts";
 import { moves } from "./moves.ts";
 import { singleWriter } from "./single-writer.ts";
 import { oneRunForEachTime, startOrder } from "./timing.ts";
@@ -19,6 +20,8 @@ export const CHECKS: readonly ((cluster: Cluster) => Check)[] = [
   uniqueness,
   connections,
   singleWriter,
+  oneLocalWriter,
+  noSilentLoss,
   moves,
   canaries,
   floatingHolders,

@@ -68,7 +68,7 @@ export function oneLocalWriter(cluster: Cluster): Check {
   };
 }
 
-/** A slot that runs on a copy without its data has a cause that says so. */
+/** A slot that runs on a copy without its data has a warning. */
 export function noSilentLoss(cluster: Cluster): Check {
   const { world } = cluster;
   /** By slot and volume, the copies that have its data. */
