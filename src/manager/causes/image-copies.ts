@@ -52,6 +52,7 @@ export function imageCauses({ spec, previousSpec, imageProblems = {} }: Service)
       problem: `no node has an archive of ${image}, so a prune can remove its last copy`,
       fix: "Make room on the disk of /var/lib/weft. The nodes' logs have the reason.",
     };
-    return cause({ kind: "image", severity: "warning", ...{ lost, unarchived }[problem] });
+    const texts = problem === "lost" ? lost : unarchived;
+    return cause({ kind: "image", severity: "warning", ...texts });
   });
 }
