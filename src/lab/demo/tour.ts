@@ -6,6 +6,7 @@ import { messageOf } from "../../base/errors.ts";
 import type { Host } from "../host.ts";
 import { Lab } from "../lab.ts";
 import { until } from "../until.ts";
+import { showClosedPort } from "./closed-port.ts";
 import { Requests, type Sample, table, tally } from "./requests.ts";
 import type { Screen } from "./screen.ts";
 
@@ -28,7 +29,7 @@ export async function runTour(screen: Screen, signal: AbortSignal): Promise<Tour
   screen.note(
     "They are network namespaces on one LAN. Each has its own Docker Engine. A client is on the LAN too.",
   );
-  const lab = await Lab.create({ hosts: HOSTS, clients: 1, images: ["nginx"] });
+  const lab = await Lab.create({ hosts: HOSTS, clients: 1, images: ["nginx", "busybox"] });
   const tour = new Tour(lab, screen, signal);
   for (const host of lab.hosts) screen.right(`${host.name} at ${host.ip}, Docker Engine runs`);
   const steps = [
@@ -39,6 +40,7 @@ export async function runTour(screen: Screen, signal: AbortSignal): Promise<Tour
     () => tour.killTask(),
     () => tour.killDaemon(),
     () => tour.changeService(),
+    () => tour.closedPort(),
   ];
   for (const step of steps) {
     signal.throwIfAborted();
@@ -176,6 +178,11 @@ class Tour {
     this.#screen.note(`The client sends requests to port ${SECOND_PORT}.`);
     this.#check(await this.#watch(SECOND_PORT, 3_000), { failures: 0, tasks: 5 });
     await this.#type(this.#manager, ["service", "ls"]);
+  }
+
+  async closedPort(): Promise<void> {
+    const fault = await showClosedPort(this.#manager, this.#screen);
+    if (fault !== undefined) this.fail(fault);
   }
 
   get #manager(): Host {
