@@ -78,6 +78,18 @@ Further differences:
 | a node returns or joins | running tasks stay | the same, unless you [rebalance](SCHEDULING.md#rebalancing) |
 | \`--ip-range\` of an IPv6 subnet | is kept | is ignored, because [the IPv4 address decides](NETWORKS.md#create-and-use-a-network) |
 
+## Where Weft is more open
+
+A test sends the packets of [the table of who reaches what](FIREWALL.md#who-reaches-what) in Weft, and compares them with a recording of Docker Swarm. Only these arrive in Weft and not in Docker Swarm:
+
+| Destination | From | Reason |
+| --- | --- | --- |
+| A host name at a node | LAN; Node; Plain container; Task, same network; Task, other network | Docker Swarm has no host names |
+| A service's virtual IP | Task, same network | Weft balances every protocol, so a ping reaches a task |
+| A task's ingress address, at a target port of the mesh or of a host name | Node | The proxy needs the tasks of other nodes, and monitors can use them. In Docker Swarm a node reaches only its own tasks |
+| A task's ingress address, by ping | Node | The same |
+| The inside of the tunnel, by packets to port 4789 | Node | Members trust each other's tunnel packets. Docker Swarm dropped those of the test's node, but accepted those that its containers had forged |
+
 ## Versions of clients
 
 Clients see the API version of their node's Docker Engine. Managers may have different Engines.

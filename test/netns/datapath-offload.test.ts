@@ -45,8 +45,7 @@ function noOffload(): string | false {
   return !isLinuxSince(6, 1) && "needs Linux 6.1";
 }
 const AT_LINKS = join(import.meta.dirname, "datapath/offload-at-links.ts");
-const AT_H1 =
-  "docker0 weft_client\neth0 weft_client\nweft0 weft_out\nweft0 weft_tunnel\nwva1 weft_task";
+const AT_H1 = "eth0 weft_client\nweft0 weft_out\nweft0 weft_tunnel\nwva1 weft_task";
 
 describe("an established connection", { skip: whyNot() || noOffload() }, () => {
   let lab: Lab;
@@ -256,7 +255,6 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
     const address = H1;
     assert.match(await client.ask({ protocol: "tcp", address, port: REMOTE }), /^b2 /);
     assert.deepEqual((await host.audit()).sort(), [
-      "link docker0 had lost its program of flow offload",
       "link eth0 had lost its program of flow offload",
       "link weft0 had lost its program of flow offload",
       "link wva1 had lost its program of flow offload",

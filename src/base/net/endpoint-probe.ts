@@ -10,7 +10,7 @@ export interface EndpointProbe {
 }
 
 /** No service publishes this port, so no task sees the probe. The task's kernel answers with a reset. */
-const PROBE_PORT = 1;
+export const PROBE_PORT = 1;
 export const PROBE_TIMEOUT_MS = 400;
 /** All at once, because a lost SYN is repeated only after a second. */
 const PROBE_TRIES = 2;

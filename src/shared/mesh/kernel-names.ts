@@ -21,6 +21,14 @@ export const TASK_GATEWAY = "169.254.1.1";
 /** The same for IPv6. The kernel does not use a link-local address as a source on other links. */
 export const TASK_GATEWAY6 = "fe80::1";
 
+/** The user of HAProxy's package. The rules recognize the proxy's connections by it. */
+export const PROXY_USER = "haproxy";
+/**
+ * The source of other clients at a host name's port, if theirs would be in the ingress subnet. It is the dummy address of
+ * RFC 7600, which no host has.
+ */
+export const NOT_A_PROXY = "192.0.0.8";
+
 /** Protocol number of Weft's routes, by which they are recognized. It is free in /etc/iproute2/rt_protos. */
 export const ROUTE_PROTOCOL = 147;
 /** The device for addresses of the mesh without a task. The rules answer such packets. */

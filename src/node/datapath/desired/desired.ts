@@ -5,6 +5,7 @@
 
 import type { Table } from "../../../kernel/nft/ruleset.ts";
 import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
+import { tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
 import { desiredNetwork, meshMTU } from "./desired-network.ts";
 import type { HostFacts } from "./host-facts.ts";
 import type { EndpointState, KernelState } from "./kernel-state.ts";
@@ -28,6 +29,8 @@ export function desired(
     isRouter: !facts.isOurForwarding4,
     isRouter6: view.subnet6 === undefined || !facts.isOurForwarding6,
     innerBridges: facts.innerBridges,
+    proxyUID: facts.proxyUID,
+    tunnelAddress: facts.localAddress === undefined ? tunnelAddressOf(view.self) : undefined,
     filtersPaths: facts.filtersPaths,
     filtersPaths6: facts.filtersPaths6,
     dropsInput6: facts.dropsInput6,

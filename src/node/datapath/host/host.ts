@@ -21,6 +21,7 @@ import { type MeshView } from "../desired/mesh-view.ts";
 import type { NetworkState } from "../desired/network-state.ts";
 import type { HostFirewalls } from "../firewalls/host-firewalls.ts";
 import { addressBehindNAT } from "./local-address.ts";
+import { readProxyUID } from "./proxy-user.ts";
 import type { NetworkReading } from "./read-network.ts";
 import type { HostSettings } from "./settings.ts";
 
@@ -129,6 +130,7 @@ export class Host {
     const others = [...holders.values()].filter(({ link }) => link !== LINK);
     return {
       ...defined({ localAddress }),
+      proxyUID: await readProxyUID(),
       uplinkMTU,
       narrowestMTU: Math.min(uplinkMTU, ...others.map(({ mtu }) => mtu)),
       links,

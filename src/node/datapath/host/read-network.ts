@@ -18,6 +18,7 @@ import { BRIDGE_PREFIX } from "../../../shared/mesh/overlay-links.ts";
 import type { NetworkState, TaskLink, VxlanLink } from "../desired/network-state.ts";
 import { routeKey, ruleKey, tunnelOf } from "../desired/network-state.ts";
 import { isOwnRule } from "../desired/reply-routes.ts";
+import { isEngineBridge } from "../desired/rules/engine-bridges.ts";
 import { markRulesOf } from "./mark-rules.ts";
 
 /** The network state without the settings, which are files. */
@@ -30,7 +31,10 @@ export interface NetworkReading {
   readonly holders: ReadonlyMap<string, AddressHolder>;
   /** Addresses by link, without the tasks' links. */
   readonly addresses: ReadonlyMap<string, readonly string[]>;
-  /** Ethernet links by which clients may arrive: those with addresses, except Weft's own. */
+  /**
+   * Ethernet links by which clients may arrive: those with addresses, except Weft's own. The Engine's bridges are left out
+   * too, because only the rules recognize a container's forged tunnel packet.
+   */
   readonly outer: ReadonlySet<string>;
   readonly bridges: ReadonlySet<string>;
   /**
@@ -99,7 +103,12 @@ function isTaskLink({ name }: Link): boolean {
 }
 
 function isOuter(link: AddressedLink): boolean {
-  return link.isEthernet && link.name !== LINK && givenAddressesOf(link).length > 0;
+  return (
+    link.isEthernet &&
+    link.name !== LINK &&
+    !isEngineBridge(link.name) &&
+    givenAddressesOf(link).length > 0
+  );
 }
 
 function taskLink({ up, addresses }: AddressedLink): TaskLink {

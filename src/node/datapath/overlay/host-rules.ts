@@ -7,6 +7,7 @@ import { byFamily } from "../../../base/net/ip-address.ts";
 import type { Chain, ElementSet, Ruleset } from "../../../kernel/nft/ruleset.ts";
 import { baseChain, chain, setOf } from "../../../kernel/nft/ruleset.ts";
 import { BRIDGE_PREFIX } from "../../../shared/mesh/overlay-links.ts";
+import { FOR_THIS_HOST, onlyAtTunnel } from "../desired/rules/chain-parts.ts";
 import { PRIORITY } from "../desired/rules/priorities.ts";
 import type { LocalNetwork, OverlayHost } from "./desired-links.ts";
 
@@ -34,7 +35,7 @@ export function hostRules(host: OverlayHost, networks: readonly LocalNetwork[]):
   const ofTunnel = `udp dport ${dataPathPort} @th,96,24 @vnis`;
   const prerouting = [`${ofTunnel} jump from_tunnel`, `iifname ${BRIDGES} notrack`];
   const chains: [string, Chain][] = [
-    ["from_tunnel", chain(fromTunnel())],
+    ["from_tunnel", chain(fromTunnel(host))],
     // With br_netfilter, frames between containers of one bridge pass this hook.
     ["raw_prerouting", baseChain("filter", "prerouting", PRIORITY.raw, prerouting)],
     ["raw_output", baseChain("filter", "output", PRIORITY.raw, [`${ofTunnel} notrack`])],
@@ -49,11 +50,12 @@ export function hostRules(host: OverlayHost, networks: readonly LocalNetwork[]):
  * a network. Other programs may use other VNIs. A member's packet needs one lookup. Conntrack ignores it, since the
  * containers track the connections inside.
  */
-function fromTunnel(): string[] {
+function fromTunnel({ tunnelAddress, localAddress }: OverlayHost): string[] {
   return [
+    ...onlyAtTunnel(localAddress === undefined ? tunnelAddress : undefined),
     "ip saddr @members notrack accept",
     "ip6 saddr @members6 notrack accept",
-    "fib daddr type local drop",
+    `${FOR_THIS_HOST} drop`,
     "ip daddr @members drop",
     "ip6 daddr @members6 drop",
   ];

@@ -234,9 +234,9 @@ describe("a plan", () => {
     );
     const changed = services.with(77, makeService(1077, { endpoints: [makeEndpoint()] }));
     const small = plan(stateOf(makeView({ services })), stateOf(makeView({ services: changed })));
-    // An endpoint, a hairpin element and a route are removed and added. One flow is forgotten, and one endpoint is
-    // gone.
-    assert.equal(sizeOf(small), 8);
+    // An endpoint, a hairpin element, a target and a route are removed and added. One flow is forgotten, and one
+    // endpoint is gone.
+    assert.equal(sizeOf(small), 10);
   });
 
   const DRAINS = [

@@ -173,6 +173,7 @@ function isSameService(a: MeshService, b: MeshService): boolean {
     a.awaited === b.awaited &&
     sameValue(a.balance, b.balance) &&
     sameValue(a.ports, b.ports) &&
+    a.http?.port === b.http?.port &&
     sameValue(a.endpoints, b.endpoints)
   );
 }

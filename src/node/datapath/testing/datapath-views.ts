@@ -77,6 +77,7 @@ export function makeFacts(view: MeshView): HostFacts {
     isOurForwarding6: true,
     isOurForwarding4: false,
     innerBridges: ["docker0"],
+    proxyUID: 104,
     filtersPaths6: true,
     dropsInput6: true,
     interfaces: new Map([
@@ -148,6 +149,7 @@ const anyService = fc.record({
     { arbitrary: fc.constant(undefined), weight: 2 },
     { arbitrary: anyBalance, weight: 1 },
   ),
+  httpPort: fc.constantFrom(undefined, 80, 81),
   serviceID: fc.constant("s"),
   serviceName: fc.constant("s"),
   ports: fc.uniqueArray(anyPort, { maxLength: 3, selector: keyOfPort }),
@@ -187,9 +189,12 @@ export const anyView: fc.Arbitrary<MeshView> = fc
   })
   .map(({ services, hostPorts, peers, reserved, links, ...tunnel }) => {
     const seen = new Set<string>();
-    const distinct = services.map(({ balance, ...service }, index) => ({
+    const distinct = services.map(({ balance, httpPort, ...service }, index) => ({
       ...service,
       ...(balance && { balance }),
+      ...(httpPort && {
+        http: { hosts: ["a.test"], port: httpPort, tls: "off" } as const,
+      }),
       serviceID: `s${index}`,
       ports: service.ports.filter(
         (port) => !seen.has(keyOfPort(port)) && seen.add(keyOfPort(port)),

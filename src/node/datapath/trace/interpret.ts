@@ -130,8 +130,9 @@ const STATEMENTS: readonly Statement[] = [
   [/^delete @late/, () => "next"],
   [/^ct state untracked\b/, () => "next"],
   [
-    /^ip6? saddr \. rt ip6? nexthop @(\w+)/,
-    ({ table, packet }, [set]) => matches(has(table, set, `${packet.source} . ${packet.nextHop}`)),
+    /^ip6? ([sd])addr \. rt ip6? nexthop @(\w+)/,
+    ({ table, packet: { source, destination, nextHop } }, [which, set]) =>
+      matches(has(table, set, `${which === "s" ? source : destination} . ${nextHop}`)),
   ],
   [/^rt ip6 nexthop (\S+)/, ({ packet }, [nextHop]) => matches(packet.nextHop === nextHop)],
   [
@@ -140,10 +141,24 @@ const STATEMENTS: readonly Statement[] = [
       matches(has(table, set, `${packet.source} . ${packet.destination}`)),
   ],
   [
-    /^ip6? daddr \. ip6? daddr != @(\w+)/,
-    ({ table, packet: { destination } }, [set]) =>
-      matches(!has(table, set, `${destination} . ${destination}`)),
+    /^ip6? daddr \. ip6? daddr (!= )?@(\w+)/,
+    ({ table, packet: { destination } }, [not, set]) =>
+      matches(has(table, set, `${destination} . ${destination}`) === (not === undefined)),
   ],
+  [
+    /^ip6? daddr \. meta l4proto \. th dport @(\w+)/,
+    ({ table, packet }, [set]) =>
+      matches(has(table, set, `${packet.destination} . ${portOf(packet)}`)),
+  ],
+  [
+    /^ip daddr \. tcp dport @(\w+)/,
+    ({ table, packet: { destination, protocol, port } }, [set]) =>
+      matches(protocol === "tcp" && has(table, set, `${destination} . ${port}`)),
+  ],
+  [/^tcp dport (\d+)/, ({ packet }, [port]) => matches(portOf(packet) === `tcp . ${port}`)],
+  // Simulated clients use their own address, and none is the proxy.
+  [/^fib saddr \. iif oif missing\b/, () => "next"],
+  [/^meta skuid \d+/, () => "next"],
   [
     /^ip6? ([sd])addr (!= )?([\da-f.:/]+)/,
     ({ packet }, [which, not, cidr = ""]) => {
@@ -208,7 +223,7 @@ const STATEMENTS: readonly Statement[] = [
     /^ct direction (original|reply)\b/,
     ({ packet }, [direction]) => matches(packet.direction === direction),
   ],
-  [/^ct state new\b/, ({ packet }) => matches(packet.direction === "original")],
+  [/^ct state new(,invalid)?\b/, ({ packet }) => matches(packet.direction === "original")],
   [/^ct state established,related\b/, ({ packet }) => matches(packet.direction === "reply")],
   [/^ct state established\b/, ({ packet }) => matches(packet.direction === "reply")],
   // Assured means that packets have followed the answer. Only the first packets are simulated.

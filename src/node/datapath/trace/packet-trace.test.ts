@@ -111,6 +111,21 @@ const CELLS: readonly (readonly [name: string, probe: Probe, outcome: Outcome])[
     { kind: "dropped", at: "n2", in: "forward" },
   ],
   [
+    "a task straight to another task's target port",
+    probe({ host: "n1", link: "wv8" }, TASK_1.address, TASK_2.address, 80),
+    { kind: "dropped", at: "n1", in: "forward" },
+  ],
+  [
+    "a host straight to the target port of another node's task",
+    probe({ process: "n1" }, OVERLAY_1, TASK_2.address, 80),
+    task("n2", TASK_2.address, OVERLAY_1, "n1"),
+  ],
+  [
+    "a host straight to another port of that task",
+    probe({ process: "n1" }, OVERLAY_1, TASK_2.address, 5432),
+    { kind: "refused", at: "n1" },
+  ],
+  [
     "to a task that is no more",
     probe(outside("n1"), CLIENT, "10.255.0.77", 80),
     { kind: "refused", at: "n1" },
@@ -126,6 +141,21 @@ describe("the way of a packet", () => {
   for (const [name, one, outcome] of CELLS) {
     it(name, () => assert.deepEqual(trace(mesh(), one).outcome, outcome));
   }
+
+  it("has no source in the ingress subnet at the port of a host name", () => {
+    const http = { hosts: ["shop.test"], port: 80, tls: "off" } as const;
+    const hosts = mesh([makeService(ON_2, { endpoints: [makeEndpoint(TASK_2)], http })]);
+    const hidden = task("n2", TASK_2.address, "192.0.0.8", "n1");
+    for (const one of [
+      probe({ process: "n1" }, "127.0.0.1", "127.0.0.1", ON_2),
+      probe(outside("n1"), H2, H1, ON_2),
+      probe({ host: "n1", link: "wv8" }, TASK_1.address, H1, ON_2),
+      probe({ process: "n1" }, OVERLAY_1, TASK_2.address, 80),
+    ])
+      assert.deepEqual(trace(hosts, one).outcome, hidden);
+    const client = trace(hosts, probe(outside("n1"), CLIENT, H1, ON_2)).outcome;
+    assert.deepEqual(client, task("n2", TASK_2.address, CLIENT, "n1"));
+  });
 
   it("is described step by step", () => {
     assert.deepEqual(trace(mesh(), probe(outside("n1"), H2, H1, ON_2)).steps, [

@@ -61,6 +61,7 @@ export const TRIAL_FACTS: HostFacts = {
   isOurForwarding4: true,
   isOurForwarding6: true,
   innerBridges: [],
+  proxyUID: 0,
   filtersPaths6: true,
   dropsInput6: true,
   interfaces: new Map(),

@@ -2,6 +2,7 @@
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import type { Entry, OpenPhase } from "../../../kernel/conntrack/entries.ts";
 import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
+import { NOT_A_PROXY } from "../../../shared/mesh/kernel-names.ts";
 import {
   ingressOf,
   type Mesh,
@@ -66,7 +67,7 @@ export function listOfZone(
   const holder = mesh.nodes.find(({ index }) => index === from);
   // The holder's own processes, and the clients that appear as the holder.
   const unknown = new Set(
-    holder && [...holder.addresses, inFamily(mesh, holder.overlayAddress, address)],
+    holder && [...holder.addresses, inFamily(mesh, holder.overlayAddress, address), NOT_A_PROXY],
   );
   const flows = openEntries(entries, from).flatMap((entry): MovingFlow[] => {
     const { id, protocol, phase, client, target } = entry;

@@ -1,5 +1,6 @@
 /** Matches that several chains use, and what all chains depend on. */
 
+import { isOfIPv6 } from "../../../../base/net/ip-address.ts";
 import type { Family } from "../../../../kernel/nft/family.ts";
 import type { Chain } from "../../../../kernel/nft/ruleset.ts";
 import { beginsWithout } from "../../../../kernel/nft/sctp-chunks.ts";
@@ -15,6 +16,8 @@ export interface RulesetInit {
   readonly isRouter6: boolean;
   /** Bridges of containers and virtual machines. */
   readonly innerBridges: readonly string[];
+  /** Undefined on a host without HAProxy. */
+  readonly proxyUID: number | undefined;
   /** Whether the kernel filters IPv4 packets by reverse path. */
   readonly filtersPaths: boolean;
   /** Whether the host's firewall does it for IPv6. */
@@ -23,6 +26,8 @@ export interface RulesetInit {
   readonly dropsInput6: boolean;
   /** The MTU of the tunnel and of the tasks' links. Undefined if the host has a link with a smaller one. */
   readonly mtu?: number;
+  /** The only address at which tunnel packets arrive. Undefined behind NAT, where the router chooses it. */
+  readonly tunnelAddress: string | undefined;
   /** Whether a reader exists for logged packets. */
   readonly keepsUnanswered: boolean;
 }
@@ -36,6 +41,25 @@ export const KNOWN = "ct state established,related accept";
 export function ofTunnel({ dataPathPort, vni }: Topology): string {
   return `udp dport ${dataPathPort} @th,96,24 ${vni}`;
 }
+
+/** The kernel's VXLAN also takes packets from broadcasts and groups. */
+export const FOR_THIS_HOST = "fib daddr type { local, broadcast, multicast, anycast }";
+
+/**
+ * Drops tunnel packets for the host's other addresses. Containers leave a member with that member's address, and their
+ * node keeps them only from the tunnels' addresses.
+ */
+export function onlyAtTunnel(address: string | undefined): string[] {
+  if (address === undefined) return [];
+  return [`${isOfIPv6(address) ? "ip6" : "ip"} daddr != ${address} ${FOR_THIS_HOST} drop`];
+}
+
+/** Matches the packets of all Weft's tunnels. Lower VNIs belong to other programs. */
+export function ofAnyTunnel({ dataPathPort }: Topology): string {
+  return `udp dport ${dataPathPort} @th,96,24 >= ${VNI_FIRST}`;
+}
+
+const VNI_FIRST = 4_096;
 
 /**
  * route_localnet admits 127.0.0.0/8 on these links (CVE-2020-8558). Only conntrack may produce such addresses. So no
@@ -74,6 +98,11 @@ export function besidePublished({ reservesTooWidely }: Topology): string[] {
 /** Matches packets for tasks. */
 export function toTasks({ subnet, subnet6 }: Topology): string[] {
   return [`ip daddr ${subnet}`, ...(subnet6 === undefined ? [] : [`ip6 daddr ${subnet6}`])];
+}
+
+/** Matches packets that have a source in the ingress network. */
+export function fromTasks(view: Topology): string[] {
+  return toTasks(view).map((match) => match.replace("daddr", "saddr"));
 }
 
 export function leavesMesh(): string {

@@ -9,12 +9,15 @@ import type { MeshView, Topology } from "../mesh-view.ts";
 import type { NextHops } from "../reachable-endpoints.ts";
 import type { RulesetInit } from "./chain-parts.ts";
 import { fixedSets, serviceSets } from "./desired-sets.ts";
+import { forgedSourceChains } from "./forged-sources.ts";
 import { guardChains } from "./guard-chains.ts";
 import { inputChains } from "./input-chains.ts";
 import { markChains } from "./mark-chains.ts";
 import { natChains } from "./nat-chains.ts";
+import { proxySourceChain } from "./proxy-source.ts";
 import { rawChains } from "./raw-chains.ts";
 import { FIXED_PORT_CHAINS, servedPorts } from "./served-ports.ts";
+import { taskAccessChains } from "./task-access.ts";
 import { refusalChains } from "./task-refusals.ts";
 
 /** The rules that no service changes. */
@@ -22,12 +25,15 @@ export function fixedRules(view: Topology, init: RulesetInit): Table {
   return {
     sets: new Map(fixedSets(view)),
     chains: new Map([
-      ...rawChains(view),
+      ...rawChains(view, init),
       ...refusalChains(),
       ...markChains(view, init),
       ...natChains(view),
+      proxySourceChain(view, init),
       ...inputChains(view, init),
       ...guardChains(view, init),
+      ...taskAccessChains(init),
+      ...forgedSourceChains(view, init),
       ...FIXED_PORT_CHAINS,
     ]),
   };

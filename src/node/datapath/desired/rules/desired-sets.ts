@@ -15,6 +15,7 @@ import {
 } from "../../../../shared/mesh/mesh.ts";
 import type { MeshView, Topology } from "../mesh-view.ts";
 import { endpointsByAddress } from "../reachable-endpoints.ts";
+import { targetPorts } from "../target-ports.ts";
 import { recentRefusals, timeoutObject } from "./balance.ts";
 import { LATE_ANSWER_SETS } from "./late-answers.ts";
 import { zoneMap } from "./raw-chains.ts";
@@ -23,12 +24,15 @@ const REFUSALS_MAX = 65_535;
 
 /** The sets that follow services and their endpoints, by name. */
 export function serviceSets(view: MeshView): [string, ElementSet][] {
+  const { targets, proxied } = targetPorts(view);
   return [
     ["reserved_ports", setOf("type inet_proto . inet_service", reservedKeys(view))],
     ["awaited", setOf("type inet_proto . inet_service", awaitedKeys(view))],
     ...accessSets(view),
     ...bothFamilies("hairpin", ["ipv4_addr", "ipv4_addr"], hairpins(view)),
     ...bothFamilies("draining", ["ipv4_addr"], endpointAddresses(view, isDraining)),
+    ...bothFamilies("targets", ["ipv4_addr", "inet_proto", "inet_service"], targets),
+    ["proxied", setOf("type ipv4_addr . inet_service", proxied)],
   ];
 }
 

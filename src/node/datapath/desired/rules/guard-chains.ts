@@ -11,6 +11,7 @@ import {
   leavesMesh,
   limited,
   type NamedChain,
+  ofAnyTunnel,
   type RulesetInit,
   toTasks,
 } from "./chain-parts.ts";
@@ -23,7 +24,6 @@ export function guardChains(view: Topology, init: RulesetInit): readonly NamedCh
     ["guard_forward", baseChain("filter", "forward", PRIORITY.filter, guardForward(view, init))],
     ["in_our_name", chain(IN_OUR_NAME)],
     ["no_router", chain(noRouter(init.innerBridges))],
-    ["into_mesh", chain(intoMesh())],
     ["opening", chain(opening(view, init))],
     ["guard_output", baseChain("filter", "output", PRIORITY.filter, guardOutput(view))],
     ["no_detour", chain(intoEither("drop"))],
@@ -43,20 +43,18 @@ function guardForward(view: Topology, { isRouter, isRouter6 }: RulesetInit): str
     'ct status assured oif != "lo" accept',
     `meta l4proto sctp iifname "${TASK_LINKS}" ct direction reply jump sctp_of_task`,
     `oif != "lo" ${KNOWN}`,
-    `udp dport ${view.dataPathPort} @th,96,24 >= ${VNI_FIRST} jump in_our_name`,
+    `${ofAnyTunnel(view)} jump in_our_name`,
     TO_LATE_ANSWER,
     // Frames between containers of one overlay network. Other networks may use the same addresses.
     `iifname "${BRIDGE_PREFIX}*" oifname "${BRIDGE_PREFIX}*" accept`,
     `oifname "${LINK}" jump into_mesh`,
     `oifname "${TASK_LINKS}" jump into_mesh`,
     ...toTasks(view).map((destination) => `${destination} jump gone`),
+    `iifname "${TASK_LINKS}" ct state new,invalid jump out_of_mesh`,
     ...(isRouter ? [] : ["meta nfproto ipv4 jump no_router"]),
     ...(isRouter6 ? [] : ["meta nfproto ipv6 jump no_router"]),
   ];
 }
-
-/** Lower VNIs belong to other programs. */
-const VNI_FIRST = 4_096;
 
 /**
  * Packets of containers leave with the host's address, which members trust. So this host forwards tunnel packets to
@@ -83,16 +81,6 @@ function noRouter(innerBridges: readonly string[]): string[] {
     ["iifname", "oifname"].map((side) => `${side} "${name}" return`),
   );
   return [...rules, "drop"];
-}
-
-function intoMesh(): string[] {
-  return [
-    "ct state established,related accept",
-    "ct status dnat accept",
-    `iifname "${LINK}" accept`,
-    `iifname "${TASK_LINKS}" accept`,
-    "drop",
-  ];
 }
 
 /**
@@ -138,6 +126,7 @@ function guardOutput(view: Topology): string[] {
   return [
     "meta l4proto udp ct state untracked accept",
     "ct status dnat jump dnat_output",
+    `ct state new ct status & dnat == 0 oifname "${LINK}" jump to_other_node`,
     ...toTasks(view).map((to) => `${to} ${leavesMesh()} oif != "lo" jump gone`),
     // Conntrack confirms packets to the host itself before they arrive, and the client's next SYN would not be
     // forwarded either.

@@ -17,6 +17,7 @@ import {
 } from "./chain-parts.ts";
 import { END_LATE_ANSWERS } from "./late-answers.ts";
 import { PRIORITY } from "./priorities.ts";
+import { TO_PROXIED } from "./proxy-source.ts";
 
 export function natChains(view: Topology): readonly NamedChain[] {
   return [
@@ -96,6 +97,7 @@ function sourceChains(view: Topology): readonly NamedChain[] {
     FORGET_CHOICE,
     ...END_LATE_ANSWERS,
     ...(subnet6 === undefined ? [] : ["meta nfproto ipv6 goto nat_postrouting6"]),
+    TO_PROXIED,
     // A member's own address would return to it through the tunnel as a local source.
     `oifname "${LINK}" ip saddr . rt ip nexthop @own_hosts ${asThisNode}`,
     "ip saddr 127.0.0.0/8 goto from_loopback",

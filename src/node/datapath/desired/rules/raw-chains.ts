@@ -5,17 +5,24 @@ import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
 import { macOf } from "../../../../shared/mesh/overlay-links.ts";
 import type { Topology } from "../mesh-view.ts";
 import { PORT_UNREACHABLE } from "./balance.ts";
-import { type NamedChain, ofTunnel } from "./chain-parts.ts";
+import {
+  FOR_THIS_HOST,
+  type NamedChain,
+  ofAnyTunnel,
+  ofTunnel,
+  onlyAtTunnel,
+  type RulesetInit,
+} from "./chain-parts.ts";
 import { LATE_ANSWER, PASS_BY } from "./late-answers.ts";
 import { PRIORITY } from "./priorities.ts";
 import { TASK_REFUSAL } from "./task-refusals.ts";
 
-export function rawChains(view: Topology): readonly NamedChain[] {
+export function rawChains(view: Topology, init: RulesetInit): readonly NamedChain[] {
   return [
     ["raw_prerouting", baseChain("filter", "prerouting", PRIORITY.raw, rawPrerouting())],
     ["raw_output", baseChain("filter", "output", PRIORITY.raw, [`${ofTunnel(view)} notrack`])],
     ["not_tcp", chain(notTCP(view))],
-    ["from_member", chain(fromMember())],
+    ["from_member", chain(fromMember(init))],
     ["late_answer", chain(LATE_ANSWER)],
     ...zoneChains(view),
   ];
@@ -56,6 +63,7 @@ function rawPrerouting(): string[] {
 /** "w*" covers the mesh's links in one comparison. An uplink with such a name costs one more lookup. */
 function notTCP(view: Topology): string[] {
   return [
+    `${ofAnyTunnel(view)} jump claims_member`,
     `${ofTunnel(view)} jump from_member`,
     ...PASS_BY.map((rule) => `iifname "w*" ${rule}`),
     ...PORT_UNREACHABLE.map((message) => `${message} iifname "${TASK_LINKS}" drop`),
@@ -67,10 +75,11 @@ function notTCP(view: Topology): string[] {
  * packets have flows of their own. The address lookup is the most expensive rule. It comes last, so members' packets
  * never reach it.
  */
-function fromMember(): string[] {
+function fromMember({ tunnelAddress }: RulesetInit): string[] {
   return [
+    ...onlyAtTunnel(tunnelAddress),
     "ip saddr @peers notrack accept",
     "ip6 saddr @peers6 notrack accept",
-    "fib daddr type local drop",
+    `${FOR_THIS_HOST} drop`,
   ];
 }
