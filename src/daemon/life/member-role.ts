@@ -215,6 +215,7 @@ export class MemberRole implements Startable {
 
   /** Resolves when the agent works. The session begins when the Engine has described this host. */
   async start(): Promise<void> {
+    await this.#flows.start();
     await this.floating.start();
     await this.#agent.start();
     this.#gossip.setKeys(await this.#gossipKeys.read());

@@ -6,7 +6,7 @@ import { lanAddress } from "../../../src/lab/lan.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { moveFloating } from "../../support/floating-move.ts";
-import { broken, flowsTo, KEPT_SERVER, type KeptClients } from "../../support/kept/kept-clients.ts";
+import { broken, flowsTo, type KeptClients } from "../../support/kept/kept-clients.ts";
 import {
   createKeptService,
   FLOATING,
@@ -20,8 +20,6 @@ import { Swarm } from "../../support/swarm.ts";
 
 const skip = (await labUnavailable()) ?? false;
 const ADDRESSES = [FLOATING, lanAddress(50).ipv6];
-/** The port of a program on the host itself. */
-const OWN_PORT = 7443;
 /** The environment of a daemon under systemd, with a `systemctl` of the test. */
 const BY_SYSTEMD = { PATH: "/opt:/usr/sbin:/usr/bin:/sbin:/bin", NOTIFY_SOCKET: "/run/nobody" };
 const SYSTEMD_STOPS =
@@ -38,12 +36,8 @@ describe("connections to a floating address", { skip }, () => {
   });
   after(() => swarm[Symbol.asyncDispose]());
 
-  test("a planned move loses no connection and no request, not even those of the holder's own programs", async () => {
+  test("a planned move loses no connection and no request", async () => {
     await moveTo(swarm.host(2));
-    await swarm.host(2).spawn([process.execPath, KEPT_SERVER, `${OWN_PORT}`, "own"]);
-    const listed = () => swarm.host(2).execOk(["ss", "-Hltn", `sport = ${OWN_PORT}`]);
-    await until(listed, { what: "the host's program to listen" });
-    await clients.open(flowsTo(ADDRESSES, OWN_PORT, 1, ["talks", "idle", "listens"]));
     await openTo(swarm.hosts);
     await losesNoRequest(async () => {
       await moveTo(swarm.host(3));
@@ -63,7 +57,7 @@ describe("connections to a floating address", { skip }, () => {
     });
     await swarm.docker("node", "update", "--availability", "active", drained.name);
     await swarm.forwarding(SERVICE);
-    await survive(["own"]);
+    await survive();
   });
 
   test("a shutdown of the holder loses no request, and no connection to the other nodes' tasks", async () => {

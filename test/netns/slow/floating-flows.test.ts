@@ -8,6 +8,9 @@ import { FloatingLab, PORT } from "../floating/floating-lab.ts";
 import { FLOATING } from "../floating/moves.ts";
 
 const OWN_PORT = 443;
+const TABLES_OF_0_3_0 = `
+  table arp weft_keep_c0a86332 { chain questions { type filter hook input priority 0; }; }
+  table ip weft_pass_c0a86332 { chain pass_on { type filter hook prerouting priority -170; }; }`;
 const TASK_OF = { h1: "a1", h2: "b1", h3: "c1" } as const;
 
 for (const hook of ["newest", "none"] as const) {
@@ -101,24 +104,13 @@ for (const hook of ["newest", "none"] as const) {
       await survive();
     });
 
-    it("keeps connections that end on an earlier holder, and the LAN does not notice its address", async () => {
-      for (const host of hosts) await floating.serveOn(host, OWN_PORT);
-      const open = async () => {
-        const reports = await clients.open(
-          flowsTo(FLOATING, OWN_PORT, 2, ["talks", "idle", "listens"]),
-        );
-        assert.deepEqual(new Set(reports.map(({ task }) => task)), new Set([hosts[0].name]));
-      };
-      for (const next of [1, 2, 1]) {
-        await open();
-        await move(next);
-        await survive();
-        for (const host of hosts) await host.run("ip", "neighbour", "flush", "dev", "eth0");
-        await survive();
-        await floating.moves.onClient("ip", "neighbour", "flush", "dev", "eth0");
-        await survive();
-      }
-      await open();
+    it("resets a connection that ends on the old holder, which keeps no copy of the address", async () => {
+      const [from] = hosts;
+      await floating.serveOn(from, OWN_PORT);
+      await clients.open(flowsTo(FLOATING, OWN_PORT, 1, ["idle"]));
+      await move(1);
+      assert.equal(broken(await clients.check([])).length, FLOATING.length);
+      assert.doesNotMatch(await from.run("ip", "-o", "address"), /[.:]50\//);
     });
 
     it("moves thousands of connections", async () => {
@@ -128,7 +120,9 @@ for (const hook of ["newest", "none"] as const) {
       await failOver();
     });
 
-    it("leaves nothing behind after a reset", async () => {
+    it("leaves nothing behind after a reset, not even the copy on lo of version 0.3.0", async () => {
+      await hosts[1].run("nft", TABLES_OF_0_3_0);
+      await hosts[1].run("ip", "address", "add", `${FLOATING[0]}/32`, "dev", "lo", "scope", "host");
       for (const host of hosts) {
         assert.match(await host.run("nft", "list", "tables"), /weft_move_/);
         await host.handover({ step: "reset" });

@@ -63,15 +63,12 @@ describe("the tables for a floating address's connections", { skip: whyNot() }, 
         ...rules.flowAdditions(address, [
           { ...tuples, id: 1, isStrict: true, zone: 0, protocol: "tcp", phase: "established" },
         ]),
-        rules.passTable(address),
-        ...rules.stayingAdditions(address, [{ client: end, port: 443, via: address }]),
-        rules.keepTable(address, address),
       ];
     });
     const script = 'for each; do nft "$each"; done; nft list tables';
     const start = [...(await withOldestNftables()), "unshare", "--net"];
     const tables = await runOk([...start, "sh", "-ec", script, "sh", ...transactions]);
-    assert.equal(tables.match(/weft_/g)?.length, 6);
+    assert.equal(tables.match(/weft_/g)?.length, 2);
   });
 });
 

@@ -12,6 +12,8 @@ export interface Move {
 
 /** All waits are bounded. A failure costs connections and is logged, but it never keeps an address from moving. */
 export interface FlowHandover {
+  /** Removes what the moves of earlier daemons have left. */
+  start(): Promise<void>;
   /**
    * Runs on the new holder, and calls `hold` once. `hold` adds the address, announces it, and sends the claim. Rejects
    * only if `hold` rejects. Resolves when the connections have moved, which may be seconds after `hold`.
@@ -40,6 +42,7 @@ export interface FlowPeers {
 
 /** For hosts without a kernel, as in the simulation. */
 export const NO_HANDOVER: FlowHandover = {
+  start: async () => {},
   takeOver: (_move, hold) => hold(),
   release: (_address, drop) => drop(),
   stop: async () => {},

@@ -31,8 +31,14 @@ export class HostHandover implements FlowHandover {
     this.#components = components;
     this.#peers = peers;
     this.#tables = new HandoverTables(components);
-    this.#oldHolder = new OldHolder({ tables: this.#tables, mesh: peers.mesh, clock, log });
+    this.#oldHolder = new OldHolder({ mesh: peers.mesh, clock, log });
     peers.serve((payload) => this.#serve(payload));
+  }
+
+  async start(): Promise<void> {
+    await this.reset().catch((error: unknown) => {
+      this.#components.log.warn("cannot remove the rules of an earlier daemon's moves", { error });
+    });
   }
 
   async stop(): Promise<void> {
@@ -47,10 +53,7 @@ export class HostHandover implements FlowHandover {
 
   async takeOver(taken: Move, hold: () => Promise<void>): Promise<void> {
     const { address } = taken;
-    const work = this.#takeOver(taken, async () => {
-      await hold();
-      await this.#tables.endKeeping(address).catch((error: unknown) => this.#warn(address, error));
-    });
+    const work = this.#takeOver(taken, hold);
     const settled = Promise.allSettled([work]);
     this.#arriving.set(address, settled);
     await settled;
@@ -104,7 +107,7 @@ export class HostHandover implements FlowHandover {
       case "close":
         return await this.#oldHolder.close(here, ticket);
       case "list-zone":
-        return { flows: await listZone(here), staying: [] };
+        return { flows: await listZone(here) };
       case "prepare":
         await prepare(here, flows);
         return EMPTY_ANSWER;

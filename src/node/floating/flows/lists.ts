@@ -10,7 +10,7 @@ import {
   type MeshService,
   targetPortOf,
 } from "../../../shared/mesh/mesh.ts";
-import { FLOWS_MAX, type Handover, type MovingFlow, type StayingConnection } from "./messages.ts";
+import { FLOWS_MAX, type Handover, type MovingFlow } from "./messages.ts";
 
 export interface Target {
   readonly service: MeshService;
@@ -27,30 +27,28 @@ export function targetsOf(mesh: Mesh, floating: string): ReadonlyMap<string, Tar
   return targets;
 }
 
-/**
- * The old holder's flows to the address. Those to endpoints move. Other TCP connections stay: those of its own processes,
- * its host-mode ports and its containers. `via`: its own address on that LAN, if it has one.
- */
+/** The old holder's flows to endpoints through the address. Those of its own processes do not move. */
 export function listOfHolder(
   entries: readonly Entry[],
   mesh: Mesh,
   { address, from }: Handover,
-  via: string | undefined,
-): { flows: MovingFlow[]; staying: StayingConnection[] } {
+): MovingFlow[] {
   const targets = targetsOf(mesh, address);
+  const own = new Set([
+    address,
+    ...(mesh.nodes.find(({ index }) => index === from)?.addresses ?? []),
+  ]);
   const flows: MovingFlow[] = [];
-  const staying: StayingConnection[] = [];
   for (const entry of openEntries(entries, 0)) {
     const { id, protocol, phase, client, server, replyTo, target } = entry;
-    if (server.address !== address || client.address === address) continue;
+    if (server.address !== address || own.has(client.address)) continue;
     const { port } = server;
     const nodeIndex = targets.get(target.address)?.endpoint.nodeIndex;
     // A task's node keeps a changed port to itself. After the next holder's death, it has to know the client's own.
     const source = nodeIndex === from && replyTo.address === client.address ? client : replyTo;
     if (nodeIndex !== undefined) flows.push({ id, protocol, phase, client, port, source, target });
-    else if (protocol === "tcp" && via !== undefined) staying.push({ client, port, via });
   }
-  return { flows: limited(flows), staying: staying.slice(0, FLOWS_MAX) };
+  return limited(flows);
 }
 
 /**

@@ -27,11 +27,7 @@ const flow: MovingFlow = {
 const request: Request = { kind: "prepare", handover, flows: [flow] };
 
 test("a request and an answer arrive as they were sent", async () => {
-  const answer = {
-    flows: [flow],
-    staying: [{ client, port: 443, via: "192.168.99.100" }],
-    ticket: 5,
-  };
+  const answer = { flows: [flow], ticket: 5 };
   assert.deepEqual(await decodeRequest(await encode(request)), request);
   assert.deepEqual(await decodeAnswer(await encode(answer), handover.address), answer);
 });
@@ -52,12 +48,14 @@ test("values that cannot be part of a rule are refused", async () => {
   await assert.rejects(decodeRequest(Buffer.from("{}")), /header/);
 });
 
-test("flows and connections of the other address family are left out", async () => {
-  const answer = { flows: [flow], staying: [{ client, port: 443, via: "fd99::1" }] };
-  assert.deepEqual(await decodeAnswer(await encode(answer), "fd99::50"), {
-    flows: [],
-    staying: [],
-  });
+test("flows of the other address family are left out", async () => {
+  assert.deepEqual(await decodeAnswer(await encode({ flows: [flow] }), "fd99::50"), { flows: [] });
+});
+
+test("an answer of version 0.3.0 gives its flows", async () => {
+  const answer = { flows: [flow], staying: [{ client, port: 443, via: "192.168.99.100" }] };
+  const decoded = await decodeAnswer(gzipSync(JSON.stringify(answer)), handover.address);
+  assert.deepEqual(decoded, { flows: [flow] });
 });
 
 test("a full list of unrelated IPv6 clients fits into a message of the gossip", async () => {
@@ -77,6 +75,6 @@ test("a full list of unrelated IPv6 clients fits into a message of the gossip", 
       target: { address: `fd5a:9c3e:71b2::${below(99)}`, port: 80 },
     };
   });
-  const { length } = await encode({ flows, staying: [] });
+  const { length } = await encode({ flows });
   assert.ok(length * share < STREAM_BYTES_MAX, `${length * share} bytes`);
 });

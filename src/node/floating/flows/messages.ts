@@ -43,9 +43,6 @@ const FLOW = v.object({
   target: ENDPOINT,
 });
 
-/** A TCP connection that ends on an earlier holder, which has the address `via` on the same LAN. */
-const STAYING = v.object({ client: ENDPOINT, port: PORT, via: ADDRESS });
-
 /** README.md has their order. */
 const REQUEST = v.object({
   kind: v.picklist(["list", "list-zone", "prepare", "close", "move", "end"]),
@@ -57,17 +54,15 @@ const REQUEST = v.object({
 
 const ANSWER = v.object({
   flows: v.optional(listOf(FLOW), []),
-  staying: v.optional(listOf(STAYING), []),
   ticket: v.optional(ID),
 });
 
 export type Handover = v.InferOutput<typeof HANDOVER>;
 export type MovingFlow = v.InferOutput<typeof FLOW>;
-export type StayingConnection = v.InferOutput<typeof STAYING>;
 export type Request = v.InferOutput<typeof REQUEST>;
 export type Answer = v.InferOutput<typeof ANSWER>;
 
-export const EMPTY_ANSWER: Answer = { flows: [], staying: [] };
+export const EMPTY_ANSWER: Answer = { flows: [] };
 
 export async function encode(message: Request | Answer): Promise<Buffer> {
   return await promisify(gzip)(JSON.stringify(message), { level: 1 });
@@ -82,10 +77,7 @@ export async function decodeRequest(bytes: Buffer): Promise<Request> {
 /** Rejects for an invalid answer. `address`: the floating address. */
 export async function decodeAnswer(bytes: Buffer, address: string): Promise<Answer> {
   const answer = v.parse(ANSWER, await jsonOf(bytes), { abortEarly: true });
-  const staying = answer.staying.filter(({ client, via }) =>
-    areInFamily([client.address, via], address),
-  );
-  return { ...answer, flows: flowsInFamily(answer.flows, address), staying };
+  return { ...answer, flows: flowsInFamily(answer.flows, address) };
 }
 
 async function jsonOf(bytes: Buffer): Promise<unknown> {

@@ -50,8 +50,7 @@ export class NewHolder {
       if (first !== undefined) await this.#ask(from, "end", [], first.ticket);
     }
     const moved = [...this.#inserted.values()].reduce((sum, { length }) => sum + length, 0);
-    const staying = this.#here.tables.passed(address).length;
-    this.#components.log.info("flows have followed the address", { address, moved, staying });
+    this.#components.log.info("flows have followed the address", { address, moved });
   }
 
   /** New clients are waiting, so the address comes first. No node waits for another one's list. */
@@ -75,7 +74,7 @@ export class NewHolder {
   /** Both holders forward the known flows before the address moves. Only those that begin meanwhile may stall. */
   async #asPlanned(first: Answer, hold: () => Promise<void>): Promise<void> {
     await this.#guard([GUARD_TCP]);
-    await this.#adopt(first);
+    await this.#adopt(first.flows);
     try {
       await hold();
     } catch (error) {
@@ -83,16 +82,14 @@ export class NewHolder {
       throw error;
     }
     const { from } = this.#here.handover;
-    const { flows, staying } = (await this.#ask(from, "close", [], first.ticket)) ?? EMPTY_ANSWER;
+    const { flows } = (await this.#ask(from, "close", [], first.ticket)) ?? EMPTY_ANSWER;
     const known = new Set(first.flows.map(keyOf));
-    await this.#adopt({ flows: flows.filter((flow) => !known.has(keyOf(flow))), staying });
+    await this.#adopt(flows.filter((flow) => !known.has(keyOf(flow))));
     await Promise.all([...this.#inserted.keys()].map((node) => this.#move(node)));
   }
 
   /** A task's node has to be prepared before this node sends it a packet. */
-  async #adopt({ flows, staying }: Answer): Promise<void> {
-    const { handover, tables } = this.#here;
-    await this.#attempt(() => tables.pass(handover.address, staying));
+  async #adopt(flows: readonly MovingFlow[]): Promise<void> {
     if (flows.length === 0) return;
     const entries = this.#entries();
     await Promise.all(
@@ -123,7 +120,7 @@ export class NewHolder {
 
   /** The old holder keeps the address. Only the flows to this node's own tasks have changed their way. */
   async #giveBack(): Promise<void> {
-    const { handover, self, tables } = this.#here;
+    const { handover, self } = this.#here;
     const back = { ...handover, from: handover.to, to: handover.from };
     await this.#attempt(async () => {
       const listed = await listEntries(handover.address);
@@ -134,7 +131,6 @@ export class NewHolder {
           .map((entry) => ({ remove: [entry] }));
         await replaceEntries<Replacement>(node === self.index ? entries.rezoning(flows) : removals);
       }
-      await tables.endPassing(handover.address);
     });
   }
 

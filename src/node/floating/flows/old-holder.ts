@@ -1,10 +1,8 @@
 /** The part of a living holder that gives an address up. */
 import { randomInt } from "node:crypto";
-import { networkInterfaces } from "node:os";
 import { type Clock, type Timer, within } from "../../../base/clock.ts";
 import { ForbiddenError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
-import { isWithin } from "../../../base/net/ip-address.ts";
 import {
   listEntries,
   relaxEntries,
@@ -12,9 +10,8 @@ import {
 } from "../../../kernel/conntrack/entry-table.ts";
 import type { Mesh } from "../../../shared/mesh/mesh.ts";
 import { listOfHolder, targetsOf } from "./lists.ts";
-import { type Answer, FLOWS_MAX } from "./messages.ts";
+import type { Answer, MovingFlow } from "./messages.ts";
 import type { HandoverHere } from "./own-tasks.ts";
-import type { HandoverTables } from "./tables.ts";
 
 /** The address is dropped after this time if the new holder has not asked for the last list. */
 const CLOSE_WAIT_MS = 3_000;
@@ -26,7 +23,6 @@ const FORGET_MS = 15_000;
 const CLOSED_S = 30;
 
 export interface OldHolderComponents {
-  readonly tables: HandoverTables;
   readonly mesh: () => Mesh | undefined;
   readonly clock: Clock;
   readonly log: Logger;
@@ -61,8 +57,7 @@ export class OldHolder {
       ended: Promise.withResolvers(),
     };
     this.#begun.set(here.handover.address, begun);
-    const { flows, staying } = await this.#listed(here);
-    return { flows, staying, ticket };
+    return { flows: await this.#listed(here), ticket };
   }
 
   /** Accepts no more connections, so this list is complete. */
@@ -71,10 +66,7 @@ export class OldHolder {
     const { closed } = this.#begunWith(address, ticket);
     try {
       await here.tables.assign(here.handover, "closed", [`tcp timeout ${CLOSED_S}s`]);
-      const { flows, staying, via } = await this.#listed(here);
-      if (via !== undefined && staying.some((one) => one.via === via))
-        await this.#keep(address, via);
-      return { flows, staying };
+      return { flows: await this.#listed(here) };
     } finally {
       closed.resolve();
     }
@@ -106,7 +98,7 @@ export class OldHolder {
 
   /** Deletes the entries of a released address, which would be outdated when the node holds it again. Never rejects. */
   async forget(address: string): Promise<void> {
-    const { tables, log } = this.#components;
+    const { log } = this.#components;
     const mesh = this.#components.mesh();
     if (!this.keepEntries(address) || mesh === undefined) return;
     try {
@@ -115,29 +107,17 @@ export class OldHolder {
         ({ server, target }) => server.address === address && targets.has(target.address),
       );
       await replaceEntries(moved.map((entry) => ({ remove: [entry] })));
-      await tables.endPassing(address);
     } catch (error) {
       log.warn("cannot forget the flows of a released address", { address, error });
     }
   }
 
-  async #listed({ handover, mesh, tables }: HandoverHere) {
+  async #listed({ handover, mesh }: HandoverHere): Promise<MovingFlow[]> {
     const { address } = handover;
-    const via = ownAddressBeside(address);
     const entries = (await listEntries(address)).filter(({ server }) => server.address === address);
     // During the move, a flow's requests and replies may take different holders.
     await relaxEntries(entries.filter(({ phase }) => phase !== "closed"));
-    const { flows, staying } = listOfHolder(entries, mesh, handover, via);
-    // Later ones replace earlier ones with the same ports.
-    return { flows, staying: [...tables.passed(address), ...staying].slice(-FLOWS_MAX), via };
-  }
-
-  /** A failure must not cost the flows that move. */
-  async #keep(address: string, via: string): Promise<void> {
-    const { tables, log } = this.#components;
-    await tables.keep(address, via).catch((error: unknown) => {
-      log.warn("connections that end on this node are lost", { address, error });
-    });
+    return listOfHolder(entries, mesh, handover);
   }
 
   #begunWith(address: string, ticket: number | undefined): Begun {
@@ -146,12 +126,4 @@ export class OldHolder {
       throw new ForbiddenError(`no move of ${address} has this ticket`);
     return begun;
   }
-}
-
-/** This host's own address in the floating address's subnet. Undefined while that link is down. */
-function ownAddressBeside(floating: string): string | undefined {
-  return Object.values(networkInterfaces())
-    .flatMap((addresses) => addresses ?? [])
-    .find(({ address, cidr }) => address !== floating && cidr !== null && isWithin(floating, cidr))
-    ?.address;
 }
