@@ -51,6 +51,8 @@ export function singleWriter(cluster: Cluster): Check {
 
 function dataOf({ service, config }: Program): string | undefined {
   const kind = kindOf(service);
-  if (kind === "db") return `the data of ${service}`;
+  // A service that is created anew is another one. local-volumes.ts checks that it waits for the volume.
+  if (kind === "db")
+    return `the data of ${service} (${config.labels["com.docker.swarm.service.id"]})`;
   return kind === "ledger" ? config.mounts[0]?.target : undefined;
 }
