@@ -74,6 +74,7 @@ Further differences:
 | \`docker service update --publish-add\` of a further port | replaces the tasks | keeps them, so there is no update status |
 | an image that is on the manager and in no registry | each node needs its own | [is pinned, and copied to the nodes](CONTAINERS.md#images-without-a-registry) |
 | a task with a writable mount ends, or its node is down | its successor starts on any node | it [stays with its data](SERVICES.md#when-a-node-is-away) |
+| a new task has a named volume | starts on any node, at once | [returns to the volume's node](VOLUMES.md), and waits for a stopping writer |
 | the node that clients connect to dies | its address is gone | the same, unless the service has a [floating address](FLOATING.md) |
 | a node returns or joins | running tasks stay | the same, unless you [rebalance](SCHEDULING.md#rebalancing) |
 | \`--ip-range\` of an IPv6 subnet | is kept | is ignored, because [the IPv4 address decides](NETWORKS.md#create-and-use-a-network) |

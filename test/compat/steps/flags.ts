@@ -37,7 +37,7 @@ export const FLAGS: readonly Step[] = [
     ...["--init", "--cap-add", "NET_ADMIN", "--cap-drop", "CHOWN", "--read-only", "--tty"],
     ...["--sysctl", "net.ipv4.ip_unprivileged_port_start=80", "--ulimit", "nofile=100:200"],
     ...["--mount", "type=tmpfs,dst=/t,tmpfs-size=1m,tmpfs-mode=1770"],
-    ...["--mount", "type=volume,src=kept,dst=/v,volume-label=a=b,volume-nocopy"],
+    ...["--mount", "type=volume,src=kept,dst=/v,readonly,volume-label=a=b,volume-nocopy"],
     ...["--mount", "type=bind,src=/tmp,dst=/b,readonly,bind-propagation=rprivate"],
     ...["--container-label", "c=d", "--label", "e=f", "--publish"],
     ...["mode=host,target=80,published=8079,protocol=udp", "busybox", "echo $(hostname) $WHERE"],
@@ -81,6 +81,8 @@ export const FLAGS: readonly Step[] = [
     "{{json .Spec.TaskTemplate.ContainerSpec.Command}} {{json .PreviousSpec.TaskTemplate.ContainerSpec.Command}}",
   ]),
   step("service rm flags"),
+  step(`${RUN} --name twice --update-order start-first --mount src=kept,dst=/v busybox`),
+  step("service rm twice"),
 ];
 
 export const TEMPLATES: readonly Step[] = [
