@@ -89,6 +89,7 @@ const LONGEST_FIRST = [
   "test/e2e/extended/services.test.ts",
   // It may have to build root file systems too.
   "test/netns/slow/proxy-releases.test.ts",
+  "test/netns/slow/floating-flows.test.ts",
   ...[
     "floating",
     "images",
@@ -107,7 +108,6 @@ const LONGEST_FIRST = [
     "lost-managers",
     "manager-upgrade",
   ].map((name) => `test/e2e/slow/${name}.test.ts`),
-  "test/netns/slow/floating-flows.test.ts",
   // The pool "processes" gets little CPU time beside the files above. Its costliest file would then near its time limit.
   ".weft-lab/modules/dispatcher.test.ts",
   ".weft-lab/modules/agent.test.ts",
