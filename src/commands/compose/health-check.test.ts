@@ -22,6 +22,9 @@ describe("a check of the service's own name", () => {
     "nc -z logs 80",
     "pg_isready -h logs -U logs",
     "mysqladmin status --host=logs",
+    "mysqladmin ping -hlogs -uroot",
+    "probe -host=logs",
+    ["curl http://$", "{UNSET:-logs}/"].join(""),
     "mongosh --eval \"rs.initiate({members: [{host: 'logs'}]})\"",
     "bash -c ':> /dev/tcp/logs/80'",
     "probe -target=logs:50051",
@@ -61,6 +64,12 @@ describe("a check of the service's own name", () => {
     }
     assert.equal(named(checking("curl shop-logs-1")).hostname, "shop-logs-1");
     assert.deepEqual(named(checking("curl sink && curl logs", names)).lost, ["logs.healthcheck"]);
+  });
+
+  it("may have its network's name as a domain", () => {
+    const logs = checking("curl http://logs.shop_default/", { networks: { default: null } });
+    const { at } = converted({ logs }, { networks: { default: { name: "shop_default" } } });
+    assert.equal(at("services/logs/hostname"), "logs.shop_default");
   });
 
   it("never replaces the file's hostname", () => {

@@ -22,6 +22,8 @@ const BEFORE_OTHER =
 /** The rest of a URL's user, as in `//postgres:password@db`. */
 const AFTER_USER = /^(?::[^\s/,@]*)?@/;
 const PORT = /^:\d/;
+/** A shell's variable, in braces with an optional default, or bare. */
+const VARIABLE = /\$(?:\{(\w+)(?::?[-=]([^{}]*)|:[^{}]*)?\}|(\w+))/g;
 
 /** The kernel's limit. */
 const HOSTNAME_LENGTH_MAX = 64;
@@ -37,6 +39,8 @@ function wordsOf(text: string): readonly Word[] {
   return [...text.matchAll(WORD)].flatMap(({ 0: word, index }) => {
     const before = text.slice(Math.max(0, index - CONTEXT_LENGTH), index);
     const after = text.slice(index + word.length, index + word.length + CONTEXT_LENGTH);
+    // An option may be joined to its value, as in `mysqladmin -hdb`.
+    if (word.startsWith("-h")) return [{ name: word.slice(2).toLowerCase(), isHost: true }];
     if (BEFORE_OTHER.test(before) || AFTER_USER.test(after)) return [];
     const isHost = PORT.test(after) || BEFORE_HOST.some((pattern) => pattern.test(before));
     return isHost || index > 0 ? [{ name: word.toLowerCase(), isHost }] : [];
@@ -53,12 +57,10 @@ function wordsOfCheck(service: Section): readonly Word[] {
   if (check.flag("disable") === true) return [];
   const variables = service.mapping("environment") ?? {};
   const [, ...command] = check.texts("test") ?? [];
-  const expanded = command
-    .join(" ")
-    .replaceAll(/\$(?:\{(\w+)(?:[-:][^{}]*)?\}|(\w+))/g, (all, a, b) => {
-      const value = variables[String(a ?? b)];
-      return typeof value === "string" ? value : all;
-    });
+  const expanded = command.join(" ").replaceAll(VARIABLE, (all, braced, fallback, bare) => {
+    const value = variables[String(braced ?? bare)];
+    return typeof value === "string" ? value : String(fallback ?? all);
+  });
   return wordsOf(expanded);
 }
 
@@ -88,7 +90,11 @@ export function namesOfService(project: Project, key: string): ReadonlySet<strin
   );
   const container = service.text("container_name") ?? `${project.name}-${key}-1`;
   const names = [key, container, service.text("hostname") ?? key, ...aliases];
-  return new Set(names.map((name) => name.toLowerCase()));
+  const full = [...service.named("networks").keys()].flatMap((network) => {
+    const domain = project.networks.get(network)?.text("name");
+    return domain === undefined ? [] : names.map((name) => `${name}.${domain}`);
+  });
+  return new Set([...names, ...full].map((name) => name.toLowerCase()));
 }
 
 /** A service that uses its own name gets it as its host name, which /etc/hosts resolves to the task itself. */

@@ -51,6 +51,18 @@ it("services that may start apart are listed, until they name one node", () => {
   assert.deepEqual(lostOf({ x, y: using("b", pinned), z: using("a b", pinned) }), []);
 });
 
+it("a platform counts as a constraint", () => {
+  const x = { ...using("a"), platform: "linux/arm64" };
+  assert.deepEqual(lostOf({ x, y: using("a") }), ["x.volumes", "y.volumes"]);
+  assert.deepEqual(lostOf({ x, y: x }), []);
+});
+
+it("a global service shares a local volume only with other global ones", () => {
+  const global = using("a", { mode: "global" });
+  assert.deepEqual(lostOf({ x: using("a"), y: global }), ["x.volumes", "y.volumes"]);
+  assert.deepEqual(lostOf({ x: global, y: global }), []);
+});
+
 it("replicas share a local volume only on one node", () => {
   assert.deepEqual(lostOf({ x: using("a", { replicas: 2 }) }), ["x.volumes"]);
   assert.deepEqual(lostOf({ x: { ...using("a", on("node.labels.a==b")), scale: 2 } }), [

@@ -22,15 +22,18 @@ export function isLocal(volume: Section): boolean {
 
 /** Keeps a task from starting without its data, which never happens in Compose. */
 export function volumeLabels(project: Project, service: Section): Labels {
-  return volumesOf(project, service).size > 0 ? { [VOLUMES_LABEL]: "stay" } : {};
+  const stays = !isGlobal(service) && volumesOf(project, service).size > 0;
+  return stays ? { [VOLUMES_LABEL]: "stay" } : {};
+}
+
+function isGlobal(service: Section): boolean {
+  return service.section("deploy").text("mode")?.startsWith("global") === true;
 }
 
 /** Empty if the file itself says how the service treats its nodes' volumes. */
 function volumesOf({ volumes }: Project, service: Section): ReadonlySet<string> {
-  const deploy = service.section("deploy");
-  const labels = deploy.mapping("labels") ?? {};
-  const isGlobal = deploy.text("mode")?.startsWith("global") === true;
-  if (isGlobal || VOLUMES_LABEL in labels || labels[FAILOVER_LABEL] === "0") return new Set();
+  const labels = service.section("deploy").mapping("labels") ?? {};
+  if (VOLUMES_LABEL in labels || labels[FAILOVER_LABEL] === "0") return new Set();
   const names = service.list("volumes").flatMap((mount) => {
     const key = mount.text("type") === "volume" ? mount.text("source") : undefined;
     const volume = volumes.get(key ?? "");
@@ -72,11 +75,14 @@ function groupsOf(users: readonly User[]): readonly (readonly User[])[] {
 
 /** Tasks are placed one by one, and each follows the volumes that exist by then. */
 function problemOf(group: readonly User[]): string | undefined {
+  const globals = group.filter(({ service }) => isGlobal(service));
+  if (globals.length === group.length) return undefined;
   const constraints = group.map(({ service }) => constraintsOf(service));
   const isAlike = new Set(constraints).size === 1;
   if (isAlike && ONE_NODE.test(constraints[0] ?? "")) return undefined;
   const names = group.map(({ key }) => key).join(", ");
   const fix = `Give ${names} ${CONSTRAINT}, or use a volume that all nodes share, as with NFS`;
+  if (globals.length > 0) return `A global service gets another volume on each node. ${fix}`;
   if (group.some(({ service }) => replicasOf(service) > 1 && writes(service))) {
     return `Replicas on different nodes get different volumes. ${fix}`;
   }
@@ -97,5 +103,8 @@ function writes(service: Section): boolean {
 function constraintsOf(service: Section): string {
   const given = service.section("deploy").section("placement").texts("constraints") ?? [];
   const all = given.map((constraint) => constraint.replaceAll(" ", ""));
-  return all.find((constraint) => ONE_NODE.test(constraint)) ?? all.toSorted().join();
+  return (
+    all.find((constraint) => ONE_NODE.test(constraint)) ??
+    [...all.toSorted(), service.text("platform")].join()
+  );
 }
