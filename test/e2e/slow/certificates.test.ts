@@ -137,7 +137,9 @@ describe("certificates of host names", { skip }, () => {
 
   it("the worker's disk and the logs have no key", async () => {
     const worker = swarm.host(2);
-    const found = await worker.execOk(["grep", "-rl", "PRIVATE KEY", "/var/lib/weft"]);
+    // The archive of nginx' image has these words in OpenSSL's library.
+    const grep = ["grep", "-rl", "--exclude-dir=images", "PRIVATE KEY", "/var/lib/weft"];
+    const found = await worker.execOk(grep);
     assert.equal(found.trim(), "/var/lib/weft/certificates/swarm-node.key");
     const logs = swarm.hosts.map((host) => host.daemonLog());
     assert.match(logs.join(), /certificate issued/);

@@ -168,8 +168,7 @@ describe("the choice of a task", { skip }, () => {
     await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
     const host = swarm.host(3);
     await host.replaceDaemon(previous.program);
-    await swarm.allReady();
-    assert.deepEqual(await slotsThrough(host, 8081), slots);
+    await untilSlotsThrough(host);
     await using second = await EarlierVersion.extract(SECOND_RELEASE);
     await host.replaceDaemon(second.program);
     const isClean = async () =>
@@ -182,8 +181,7 @@ describe("the choice of a task", { skip }, () => {
     const { stdout } = await weft(swarm.manager, "why", "app_shop");
     assert.match(stdout, /Weft on n3 is too old for label weft.balance.sticky/);
     await host.replaceDaemon(join(REPOSITORY, "bin/weft"));
-    await swarm.allReady();
-    assert.deepEqual(await slotsThrough(host, 8081), slots);
+    await untilSlotsThrough(host);
   });
 
   it("the clients of a dead node's task move, and return to its slot", async () => {
@@ -196,10 +194,12 @@ describe("the choice of a task", { skip }, () => {
       return running.length === 3 && running.every(({ host }) => host !== dead);
     };
     await until(isMoved, { what: "the task's replacement", ...WAIT });
-    for (const host of alive) {
-      const isBack = async () =>
-        (await slotsAmong(await swarm.running("app_shop"), host, 8081)).join() === slots.join();
-      await until(isBack, { what: `the clients' slots through ${host.name}`, ...WAIT });
-    }
+    for (const host of alive) await untilSlotsThrough(host);
   });
+
+  async function untilSlotsThrough(host: Host): Promise<void> {
+    const isBack = async () =>
+      (await slotsAmong(await swarm.running("app_shop"), host, 8081)).join() === slots.join();
+    await until(isBack, { what: `the clients' slots through ${host.name}`, ...WAIT });
+  }
 });
