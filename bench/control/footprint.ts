@@ -5,8 +5,8 @@ import { parseSchedstat } from "../cpu.ts";
 
 /** Matches the command lines of the Engine's daemons, but not of containers' shims. */
 const ENGINE = /^(\S*\/)?(dockerd|containerd)( |$)/;
-/** The same for Weft's daemon, its keeper and their monitors. */
-const WEFT = /\/main\.(js|ts) (daemon|keeper)\b|^(nft|ip) .*\bmonitor\b/;
+/** The same for Weft's daemon and its keeper. */
+const WEFT = /\/main\.(js|ts) (daemon|keeper)\b/;
 
 export interface Usage {
   readonly proportionalBytes: number;

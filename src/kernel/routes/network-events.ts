@@ -1,10 +1,7 @@
 /** Receives the kernel's events about links, addresses, routes, rules, neighbours and settings in this process' namespace. */
-import { constants } from "node:os";
 import { type Message, messagesIn } from "../netlink/message.ts";
-import { bindNetlinkSocket, NETLINK_ROUTE, openNetlinkSocket } from "../netlink/netlink-socket.ts";
-import koffi from "../system/koffi.ts";
-import { CallError, libc } from "../system/libc.ts";
-import { MSG_DONTWAIT, SOL_SOCKET } from "../system/sockets.ts";
+import { NETLINK_ROUTE } from "../netlink/netlink-socket.ts";
+import { type EventGroups, type Subscription, subscribe } from "../netlink/subscription.ts";
 import {
   decodeAddress,
   decodeEntry,
@@ -57,63 +54,34 @@ export interface NetworkListener {
   readonly onGap: () => void;
 }
 
-/** RTNLGRP_LINK and NEIGH, then IFADDR, ROUTE, RULE and NETCONF of IPv4 and IPv6. */
-const GROUPS = [1, 3, 5, 7, 8, 24, 9, 11, 19, 25].reduce((all, one) => all | (1 << (one - 1)), 0);
-const SO_RCVBUFFORCE = 33;
-/** Room for some thousand unread events. A user namespace may not ask for it, and keeps the default. */
-const WAITING_BYTES = 4 * 1_024 * 1_024;
-const EVENT_BYTES = 32_768;
-/** Further events are read in the next turn of the event loop. */
-const EVENTS_AT_ONCE = 256;
+const NETWORK: EventGroups = {
+  what: "the network",
+  protocol: NETLINK_ROUTE,
+  // RTNLGRP_LINK and NEIGH, then IFADDR, ROUTE, RULE and NETCONF of IPv4 and IPv6.
+  groups: [1, 3, 5, 7, 8, 24, 9, 11, 19, 25],
+  // Some thousand events.
+  waitingBytes: 4 * 1_024 * 1_024,
+};
 
 /** Listens when it returns. */
-export function watchNetwork({ onEvent, onGap }: NetworkListener): { close(): void } {
-  const fd = subscribe();
-  const buffer = Buffer.alloc(EVENT_BYTES);
-  let names = listNames();
-  let isClosed = false;
-  const receive = () => {
-    for (let read = 0; read < EVENTS_AT_ONCE && !isClosed; read++) {
-      const length = libc().recv(fd, buffer, MSG_DONTWAIT);
-      if (length === -constants.errno.ENOBUFS) return recover();
-      if (length < 0) return;
-      for (const message of messagesIn(buffer.subarray(0, length))) {
-        const event = eventOf(buffer, message, names);
+export function watchNetwork({ onEvent, onGap }: NetworkListener): Subscription {
+  const subscription = subscribe(NETWORK, {
+    onDatagram(bytes) {
+      for (const message of messagesIn(bytes)) {
+        const event = eventOf(bytes, message, names);
         if (event?.kind === "link" && event.isDeleted) names.delete(event.link.index);
         else if (event?.kind === "link") names.set(event.link.index, event.link.name);
         if (event !== undefined) onEvent(event);
       }
-    }
-  };
-  const recover = () => {
-    // Until the buffer is empty, the kernel drops further events without another error.
-    while (libc().recv(fd, buffer, MSG_DONTWAIT) > 0);
-    names = listNames();
-    onGap();
-  };
-  const onReadable = () => {
-    // libuv stops polling a socket that has an error.
-    poll.start({ readable: true }, onReadable);
-    receive();
-  };
-  const poll = koffi.node.poll(fd, { readable: true }, onReadable);
-  return {
-    close() {
-      if (isClosed) return;
-      isClosed = true;
-      poll.close();
-      libc().close(fd);
     },
-  };
-}
-
-function subscribe(): number {
-  const fd = openNetlinkSocket(libc(), NETLINK_ROUTE);
-  libc().setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, WAITING_BYTES);
-  const bound = bindNetlinkSocket(libc(), fd, 0, GROUPS);
-  if (bound === 0) return fd;
-  libc().close(fd);
-  throw new CallError("the kernel does not report changes of the network", bound);
+    onGap() {
+      names = listNames();
+      onGap();
+    },
+  });
+  // After the subscription, so that no new link is missed.
+  let names = listNames();
+  return subscription;
 }
 
 /** Events have only a link's index, and the link may be gone when they are read. */

@@ -8,7 +8,7 @@ import type { Logger } from "../../../src/base/logger.ts";
 import { type Audited, Auditor } from "../../../src/node/datapath/audit/auditor.ts";
 
 /** The auditor's timers that may lead to an audit. */
-const DUE = ["datapath events", "datapath drift", "monitor listens", "monitor"];
+const DUE = ["datapath events", "datapath drift"];
 /** The auditor is at rest if nothing was due at this many polls in a row. A process that waits for a core makes none. */
 const REST_POLLS = 10;
 const POLL_MS = 20;
@@ -42,7 +42,7 @@ export class QuietAuditor extends Auditor {
   /** Resolves when no audit runs or is due, with the number of audits so far. */
   async rest(): Promise<number> {
     const activity = this.#activity;
-    // A jump of the clock would end the wait for the last line of a transaction.
+    // A jump of the clock would end the wait for the last event of a transaction.
     if (activity.stoppedAt !== undefined)
       activity.behindMs = systemClock.monotonic() - activity.stoppedAt;
     activity.stoppedAt = undefined;
@@ -80,10 +80,8 @@ function watchedClock(activity: Activity): Clock {
     monotonic: () => activity.stoppedAt ?? systemClock.monotonic() - activity.behindMs,
     timer(name, delayMs, callback) {
       if (name === "datapath audit") return { cancel() {} };
-      // A new monitor needs real time until it listens.
-      const hurry = () => (name === "monitor listens" ? undefined : fire());
       const cancel = () => {
-        due.delete(hurry);
+        due.delete(fire);
         timer.cancel();
       };
       const fire = () => {
@@ -91,7 +89,7 @@ function watchedClock(activity: Activity): Clock {
         callback();
       };
       const timer = systemClock.timer(name, delayMs, fire);
-      if (DUE.includes(name)) due.add(hurry);
+      if (DUE.includes(name)) due.add(fire);
       return { cancel };
     },
   };

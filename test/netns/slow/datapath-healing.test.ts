@@ -1,6 +1,6 @@
 /** The datapath repairs rare kinds of damage too, and its watch costs little. */
 import assert from "node:assert/strict";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
 import { until } from "../../../src/lab/until.ts";
 import { makeEndpoint, makeService } from "../../../src/node/datapath/testing/datapath-views.ts";
@@ -128,7 +128,7 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
       await Promise.all([host.apply(remoteOnly), host.run(...damage.split(" ")), host.apply(base)]);
       await untilSound();
     }
-    // The flush has made `nft monitor` forget a set. Its replacement causes audits, and so do a new host's addresses.
+    // A new host's addresses cause audits.
     const isQuiet = async () => (await host.auditsOf(start)) + (await host.auditsOf(end)) === 0;
     await until(isQuiet, { what: "a start and an end without an audit" });
   });
@@ -198,16 +198,12 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
     }
   });
 
-  it("restarts a killed monitor", async () => {
-    // The last damage may have ended the monitor. At rest, its successor runs.
-    await host.rest();
-    const [first = assert.fail("no monitor")] = monitorsOf(host.daemonPid);
-    process.kill(first, "SIGKILL");
-    await until(async () => monitorsOf(host.daemonPid).some((pid) => pid !== first), {
-      what: "a new monitor",
-    });
-    await host.run("nft", "flush", "chain", "inet", "weft", "nat_output");
+  it("is not audited for another program's block list, and repairs a reload with one", async () => {
+    const load = (text: string) => inNamespace(host.namespace, ["nft", "-f", "-"], text);
+    assert.equal(await host.auditsOf(() => load(BLOCK_LIST)), 0);
+    await load(`flush set ip blocks banned\ndelete table inet weft\n${BLOCK_LIST}`);
     await untilSound();
+    await load("delete table ip blocks");
   });
 
   it("needs little processor time during many changes by other programs", async () => {
@@ -239,6 +235,8 @@ describe("a damaged mesh", { skip: whyNot() }, () => {
   });
 });
 
+const BLOCKED = Array.from({ length: 20_000 }, (_, n) => `198.18.${n >> 8}.${n & 255}`);
+const BLOCK_LIST = `table ip blocks { set banned { type ipv4_addr; elements = { ${BLOCKED.join(", ")} }; }; }\n`;
 const STORM_ROUNDS = 30;
 const STORM_LINKS = Array.from({ length: 5 }, (_, index) => [
   `link add storm${index} type veth peer name mrots${index}`,
@@ -256,37 +254,11 @@ ${"add rule ip storm forward ip saddr 10.99.0.1 counter\n".repeat(20)}delete tab
 `;
 const FIGHT_MS = 4_000;
 
-/** Process IDs of a daemon's monitors. */
-function monitorsOf(daemon: number): number[] {
-  return childrenOf(daemon).filter((pid) => commandOf(pid).includes("monitor"));
-}
-
-function childrenOf(pid: number): number[] {
-  const lists = readdirSync(`/proc/${pid}/task`).map((task) =>
-    readFileSync(`/proc/${pid}/task/${task}/children`, "utf8"),
-  );
-  return lists.join(" ").trim().split(/\s+/).filter(Boolean).map(Number);
-}
-
-function commandOf(pid: number): string {
-  try {
-    return readFileSync(`/proc/${pid}/cmdline`, "utf8");
-  } catch {
-    return ""; // ended meanwhile
-  }
-}
-
-/** Processor time of a daemon, its finished tools and its monitors. */
+/** Processor time of a daemon and its finished tools. */
 function cpuSecondsOf(daemon: number): number {
-  const fields = [daemon, ...monitorsOf(daemon)].flatMap((pid) => {
-    const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-    return stat
-      .slice(stat.lastIndexOf(")") + 2)
-      .split(" ")
-      .slice(11, 15)
-      .map(Number);
-  });
-  return fields.reduce((sum, ticks) => sum + ticks, 0) / TICKS_PER_SECOND;
+  const stat = readFileSync(`/proc/${daemon}/stat`, "utf8");
+  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+  return fields.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks), 0) / TICKS_PER_SECOND;
 }
 
 /** USER_HZ, which is the same on all Linux systems with Node.js. */

@@ -51,7 +51,7 @@ changes.rule = await start();
 const datapath = open();
 changes.repaired = (await datapath.apply(view)).changes > 0;
 const clock = new FakeClock();
-const auditor = new Auditor({ datapath, clock, log: silentLogger }, { monitor: ["sleep", "infinity"], watchNetwork: () => ({ close() {} }) });
+const auditor = new Auditor({ datapath, clock, log: silentLogger }, { watchNft: () => ({ close() {} }), watchNetwork: () => ({ close() {} }) });
 const audit = datapath.audit.bind(datapath);
 const nextAudit = async (afterMs) => {
   const { promise, resolve } = Promise.withResolvers();

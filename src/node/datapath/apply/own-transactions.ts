@@ -3,7 +3,7 @@ import type { HostNft } from "../../../kernel/nft/nft.ts";
 /** The events of earlier transactions have long been compared. One that has not causes an audit. */
 const GENERATIONS_KEPT = 64;
 
-/** Recognizes this process' transactions in the output of `nft monitor`, by the kernel's number of each. */
+/** Recognizes this process' transactions among nftables' events, by the kernel's number of each. */
 export class OwnTransactions {
   /** The given one, which notes the number of each transaction. */
   readonly nft: HostNft;

@@ -2,19 +2,11 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { silentLogger } from "../../../base/logger.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
+import type { NftListener } from "../../../kernel/nft/nft-events.ts";
 import type { NetworkEvent, NetworkListener } from "../../../kernel/routes/network-events.ts";
 import type { Drift } from "../plan/drifts.ts";
 import { Auditor } from "./auditor.ts";
 import { type KernelEvent, SETTLE_MS } from "./kernel-events.ts";
-
-/** A monitor that prints these lines and then waits to be killed. */
-const printing = (...lines: string[]) => [
-  "sh",
-  "-c",
-  'printf "%s\\n" "$@"; exec sleep infinity',
-  "sh",
-  ...lines,
-];
 
 const routeIsGone = (device: string): NetworkEvent => ({
   kind: "route",
@@ -25,16 +17,14 @@ const routeIsGone = (device: string): NetworkEvent => ({
 });
 
 interface AuditorInput {
-  readonly monitor?: readonly string[];
   /** Duration of an audit. */
   readonly tookMs?: number;
 }
 
-function started({ monitor = printing(), tookMs = 0 }: AuditorInput = {}) {
+function started({ tookMs = 0 }: AuditorInput = {}) {
   const clock = new FakeClock();
   const startedAt = clock.monotonic();
   const audits: number[] = [];
-  const firstAudit = Promise.withResolvers<void>();
   const compared: KernelEvent[] = [];
   const datapath = {
     isContradicted: true,
@@ -50,7 +40,6 @@ function started({ monitor = printing(), tookMs = 0 }: AuditorInput = {}) {
     },
     async audit() {
       audits.push(clock.monotonic() - startedAt);
-      firstAudit.resolve();
       await datapath.duringAudit();
       clock.advance(tookMs);
       return datapath.repairs;
@@ -61,7 +50,12 @@ function started({ monitor = printing(), tookMs = 0 }: AuditorInput = {}) {
     listener = given;
     return { close() {} };
   };
-  const auditor = new Auditor({ datapath, clock, log: silentLogger }, { monitor, watchNetwork });
+  let nftListener: NftListener | undefined;
+  const watchNft = (given: NftListener) => {
+    nftListener = given;
+    return { close() {} };
+  };
+  const auditor = new Auditor({ datapath, clock, log: silentLogger }, { watchNft, watchNetwork });
   auditor.start();
   const network = listener ?? assert.fail("the auditor does not listen");
   /** Moves the clock in steps, and lets the auditor finish its work after each. */
@@ -74,10 +68,10 @@ function started({ monitor = printing(), tookMs = 0 }: AuditorInput = {}) {
   return {
     clock,
     audits,
-    firstAudit: firstAudit.promise,
     compared,
     datapath,
     network,
+    nft: nftListener ?? assert.fail("the auditor does not listen to nftables"),
     pass,
     [Symbol.asyncDispose]: () => auditor.stop(),
   };
@@ -90,21 +84,20 @@ async function turns(): Promise<void> {
 
 describe("the auditor", () => {
   it("audits at once when one of Weft's tables is deleted", async () => {
-    await using rig = started({ monitor: printing("delete table inet weft") });
+    await using rig = started();
     rig.datapath.isContradicted = false;
-    await rig.firstAudit;
+    rig.nft.onEvent({ kind: "table", table: "inet weft", isDeleted: true });
+    await turns();
     assert.deepEqual(rig.audits, [0]);
   });
 
   it("compares each transaction that changes Weft's rules, by its generation", async () => {
-    const monitor = printing(
-      "add element inet other blocked { 10.0.0.1 }",
-      "# new generation 8 by process 20 (nft)",
-      "delete chain inet weft nat_output",
-      "# new generation 9 by process 21 (nft)",
-    );
-    await using rig = started({ monitor });
-    await rig.firstAudit;
+    await using rig = started();
+    rig.nft.onEvent({ kind: "object", table: "inet other" });
+    rig.nft.onEvent({ kind: "generation", generation: 8 });
+    rig.nft.onEvent({ kind: "chain", table: "inet weft", chain: "nat_output" });
+    rig.nft.onEvent({ kind: "generation", generation: 9 });
+    await turns();
     assert.deepEqual(rig.compared, [{ kind: "rules", generation: 9 }]);
   });
 
@@ -157,7 +150,7 @@ describe("the auditor", () => {
   it("polls settings without events, and repeats repairs that do not last less often", async () => {
     await using rig = started();
     await rig.pass(2_000, 200);
-    assert.equal(rig.audits.length, 1, "only the audit after the monitor's start");
+    assert.equal(rig.audits.length, 1, "only the first audit");
     rig.datapath.drifted = true;
     rig.datapath.repairs = [{ text: "x was 0 instead of 1" }];
     await rig.pass(1_000, 200);
@@ -182,15 +175,14 @@ describe("the auditor", () => {
     }
   });
 
-  it("restarts a monitor with a growing delay, and audits for missed events", async () => {
-    await using rig = started({ monitor: ["/nonexistent/nft"] });
-    for (const delayMs of [250, 500, 1_000]) {
-      while (!rig.clock.pending().includes("monitor")) await turns();
+  it("audits after lost events of nftables as soon as after a lost table", async () => {
+    await using rig = started({ tookMs: 40 });
+    for (let gaps = 0; gaps < 2; gaps++) {
+      rig.nft.onGap();
       await turns();
-      const before = rig.audits.length;
-      await rig.pass(delayMs);
-      assert.ok(rig.audits.length > before);
     }
+    await rig.pass(100, 20);
+    assert.deepEqual(rig.audits, [0, 120]);
   });
 
   it("leaves no timer when it stops", async () => {

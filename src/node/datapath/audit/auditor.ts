@@ -6,10 +6,12 @@ import { type Clock, type Timer } from "../../../base/clock.ts";
 import { messageOf } from "../../../base/errors.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
+import type { Subscription } from "../../../kernel/netlink/subscription.ts";
+import type { NftEvent } from "../../../kernel/nft/decode-events.ts";
+import { watchNft } from "../../../kernel/nft/nft-events.ts";
 import { type NetworkEvent, watchNetwork } from "../../../kernel/routes/network-events.ts";
 import type { Drift } from "../plan/drifts.ts";
-import { type KernelEvent, PendingEvents, parseRulesLine } from "./kernel-events.ts";
-import { Monitor } from "./monitor.ts";
+import { effectOf, type KernelEvent, PendingEvents } from "./kernel-events.ts";
 import { ScheduledLoop } from "./scheduled-loop.ts";
 
 /** The part of a datapath that the auditor uses. */
@@ -31,11 +33,12 @@ export interface AuditorComponents {
 }
 
 export interface AuditorInit {
-  /** A command that prints a line for each change of nftables. */
-  readonly monitor?: readonly string[];
+  readonly watchNft?: typeof watchNft;
   readonly watchNetwork?: typeof watchNetwork;
 }
 
+/** The first audit finds what has changed before the auditor listened. It waits until the daemon has started. */
+const FIRST_AUDIT_MS = 1_000;
 /** Interval of regular audits. They find changes without events. */
 const INTERVAL_MS = 30_000;
 /** Beside thousands of services, the interval is this many times an audit's duration, up to the maximum. */
@@ -58,17 +61,18 @@ const PAUSE_FACTOR_MIN = 2;
 /** More pending events cause an audit, which covers them all. */
 const EVENTS_MAX = 10_000;
 
-/** A lost table, any other event, or a polled setting. */
+/** A table that may be lost, any other event, or a polled setting. */
 type Cause = "lost" | "changed" | "polled";
 
 export class Auditor implements Startable {
   readonly #components: AuditorComponents;
   readonly #watchNetwork: typeof watchNetwork;
-  readonly #monitor: Monitor;
+  readonly #watchNft: typeof watchNft;
   readonly #events = new PendingEvents();
   readonly #audits: ScheduledLoop;
   readonly #comparisons: ScheduledLoop;
-  #network: { close(): void } | undefined;
+  #network: Subscription | undefined;
+  #rules: Subscription | undefined;
   #interval: Timer | undefined;
   #settings: Timer | undefined;
   /** Duration of the last audits. */
@@ -83,21 +87,13 @@ export class Auditor implements Startable {
   #failure: string | undefined;
 
   constructor(components: AuditorComponents, init: AuditorInit = {}) {
-    const { clock, log } = components;
+    const { clock } = components;
     this.#components = components;
     this.#watchNetwork = init.watchNetwork ?? watchNetwork;
+    this.#watchNft = init.watchNft ?? watchNft;
     const onError = (error: unknown) => this.#onFailure(error);
     this.#audits = new ScheduledLoop(clock, "datapath drift", () => this.#audit(), onError);
     this.#comparisons = new ScheduledLoop(clock, "datapath events", () => this.#compare(), onError);
-    this.#monitor = new Monitor(
-      {
-        clock,
-        log,
-        onLine: (line) => this.#onRulesLine(line),
-        onGap: () => this.#request("changed"),
-      },
-      init.monitor ?? ["nft", "monitor"],
-    );
   }
 
   start(): void {
@@ -109,16 +105,22 @@ export class Auditor implements Startable {
       },
     });
     this.#components.datapath.noteLinkEvent();
-    this.#monitor.start();
+    this.#rules = this.#watchNft({
+      onEvent: (event) => this.#onNftEvent(event),
+      // A firewall's reload may flush the ruleset and fill large sets in one transaction.
+      onGap: () => this.#request("lost"),
+    });
+    this.#audits.runAt(this.#components.clock.monotonic() + FIRST_AUDIT_MS);
     this.#planInterval();
     this.#planSettings();
   }
 
   async stop(): Promise<void> {
     this.#network?.close();
+    this.#rules?.close();
     this.#interval?.cancel();
     this.#settings?.cancel();
-    await Promise.all([this.#monitor.stop(), this.#comparisons.stop(), this.#audits.stop()]);
+    await Promise.all([this.#comparisons.stop(), this.#audits.stop()]);
   }
 
   #onNetworkEvent(event: NetworkEvent): void {
@@ -128,14 +130,15 @@ export class Auditor implements Startable {
     else this.#comparisons.runAt(this.#events.add(event, clock.monotonic()));
   }
 
-  #onRulesLine(text: string): void {
-    const line = parseRulesLine(text);
-    if (line === undefined) return;
-    const now = this.#components.clock.monotonic();
-    if (line.kind === "generation")
-      this.#comparisons.runAt(this.#events.addGeneration(line.generation, now));
-    else if (line.kind === "changed") this.#comparisons.runAt(this.#events.addRuleChange(now));
-    else this.#request(line.kind === "lost" ? "lost" : "changed");
+  #onNftEvent(event: NftEvent): void {
+    const { clock } = this.#components;
+    if (event.kind === "generation") {
+      this.#comparisons.runAt(this.#events.addGeneration(event.generation, clock.monotonic()));
+      return;
+    }
+    const effect = effectOf(event);
+    if (effect === "lost") this.#request("lost");
+    if (effect === "changed") this.#comparisons.runAt(this.#events.addRuleChange(clock.monotonic()));
   }
 
   async #compare(): Promise<void> {

@@ -1,34 +1,42 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import type { NftChange } from "../../../kernel/nft/decode-events.ts";
 import type { NetworkEvent } from "../../../kernel/routes/network-events.ts";
-import { PendingEvents, parseRulesLine, type RulesLine, SETTLE_MS } from "./kernel-events.ts";
+import { effectOf, PendingEvents, SETTLE_MS } from "./kernel-events.ts";
 
-const RULES: readonly (readonly [string, RulesLine["kind"] | undefined])[] = [
-  ["delete table inet weft", "lost"],
-  ["delete table inet weft2", undefined],
-  ["delete element inet weft reserved_ports { tcp . 80 }", "changed"],
-  ["add element inet weft peers { 192.168.99.200 }", "changed"],
-  ["delete chain inet weft nat_prerouting", "changed"],
-  ["insert rule ip filter DOCKER-USER counter packets 0 bytes 0 return", "changed"],
-  [
-    "add chain ip filter FORWARD { type filter hook forward priority filter; policy drop; }",
-    "changed",
-  ],
-  ["delete table inet firewalld", "changed"],
-  ["delete table inet weft_overlay", "lost"],
-  ["delete element inet weft_overlay vnis { 4097 }", "changed"],
-  ["insert rule ip6 filter DOCKER-USER return", "changed"],
+const tableOf = (table: string, isDeleted: boolean) => ({ kind: "table", table, isDeleted }) as const;
+const chainOf = (table: string, chain: string) => ({ kind: "chain", table, chain }) as const;
+const objectOf = (table: string) => ({ kind: "object", table }) as const;
+
+const CHANGES: readonly (readonly [NftChange, ReturnType<typeof effectOf>])[] = [
+  [tableOf("inet weft", true), "lost"],
+  [tableOf("inet weft_overlay", true), "lost"],
+  // It may have become dormant.
+  [tableOf("inet weft", false), "changed"],
+  [tableOf("inet weft2", true), undefined],
+  [tableOf("ip weft", true), undefined],
+  [objectOf("inet weft"), "changed"],
+  [objectOf("inet weft_overlay"), "changed"],
+  [chainOf("inet weft", "nat_prerouting"), "changed"],
+  [chainOf("ip filter", "FORWARD"), "changed"],
+  [chainOf("ip filter", "WEFT-FORWARD"), "changed"],
+  [chainOf("ip6 filter", "INPUT"), "changed"],
+  [chainOf("ip6 filter", "DOCKER-USER"), "changed"],
   // Engine 28 has made a new bridge.
-  ['add rule ip filter DOCKER-BRIDGE oifname "br-1f" counter jump DOCKER', "changed"],
-  ["add rule inet firewalld filter_INPUT drop", undefined],
-  ["# ERROR: We lost some netlink events!", "gap"],
-  ["# new generation 9 by process 28411 (nft)", "generation"],
-  ["add rule ip nat DOCKER iifname != docker0 tcp dport 80 dnat to 172.17.0.2:80", undefined],
-  ["add element inet user blocked { 10.0.0.1 }", undefined],
+  [chainOf("ip filter", "DOCKER-BRIDGE"), "changed"],
+  [chainOf("ip filter", "f2b-sshd"), undefined],
+  [chainOf("ip nat", "DOCKER-OUTPUT"), undefined],
+  [tableOf("inet firewalld", true), "changed"],
+  [tableOf("inet firewalld", false), "changed"],
+  [chainOf("inet firewalld", "filter_INPUT"), undefined],
+  [objectOf("ip crowdsec"), undefined],
 ];
 
-describe("a line of nft monitor", () => {
-  for (const [line, kind] of RULES) it(line, () => assert.equal(parseRulesLine(line)?.kind, kind));
+describe("a change of nftables", () => {
+  for (const [change, effect] of CHANGES) {
+    it(`${Object.values(change).join(", ")}: ${effect ?? "ignored"}`, () =>
+      assert.equal(effectOf(change), effect));
+  }
 });
 
 describe("pending events", () => {
@@ -66,7 +74,7 @@ describe("pending events", () => {
     assert.deepEqual(dueOf(lost, address), [lost, address]);
   });
 
-  it("keep a transaction whose last line does not come", () => {
+  it("keep a transaction whose last event does not come", () => {
     const pending = new PendingEvents();
     pending.addRuleChange(0);
     assert.deepEqual(pending.takeDue(0), []);

@@ -1,11 +1,12 @@
 /** Collects the kernel's events until they are due for a comparison with the applied state. Pure. */
 import { unreachable } from "../../../base/assert.ts";
+import type { NftChange } from "../../../kernel/nft/decode-events.ts";
 import type { NetworkEvent } from "../../../kernel/routes/network-events.ts";
 import { LINK, TABLE, TASK_LINK_PREFIX } from "../../../shared/mesh/kernel-names.ts";
 import { BRIDGE_PREFIX, isOverlayLink, PORT_PREFIX } from "../../../shared/mesh/overlay-links.ts";
 import { OVERLAY_TABLE } from "../overlay/host-rules.ts";
 
-/** A transaction of nftables that has changed Weft's rules. Its generation is undefined until its last line has come. */
+/** A transaction of nftables that has changed Weft's rules. Its generation is undefined until its last event has come. */
 export interface RulesEvent {
   readonly kind: "rules";
   readonly generation: number | undefined;
@@ -42,12 +43,12 @@ export class PendingEvents {
     return this.#set(keyOf(event), event, mayBeUnfinished(event) ? now + SETTLE_MS : now);
   }
 
-  /** A line of a transaction concerns Weft. If the transaction's last line never comes, it counts as another program's. */
+  /** A change in a transaction concerns Weft. If the transaction's last event never comes, it counts as another program's. */
   addRuleChange(now: number): number {
     return this.#set("rules", { kind: "rules", generation: undefined }, now + SETTLE_MS);
   }
 
-  /** The transaction of the last lines has ended. */
+  /** The transaction of the last changes has ended. */
   addGeneration(generation: number, now: number): number {
     if (!this.#events.delete("rules")) return Infinity;
     return this.#set(`rules ${generation}`, { kind: "rules", generation }, now);
@@ -117,29 +118,21 @@ function keyOf(event: NetworkEvent): string {
   }
 }
 
+const OWN_TABLES: ReadonlySet<string> = new Set([TABLE, OVERLAY_TABLE]);
+/** The tables of iptables-nft, and their chains that contain Weft's rules or have to accept its packets. */
+const FILTER_TABLES: ReadonlySet<string> = new Set(["ip filter", "ip6 filter"]);
+const FILTER_CHAINS = /^(DOCKER-.+|WEFT-FORWARD|FORWARD|INPUT)$/;
+const FIREWALLD_TABLE = "inet firewalld";
+
 /**
  * - `lost`: a whole table of Weft's is gone, and packets are misrouted.
- * - `changed`: a transaction has changed Weft's rules, or rules that have to accept its packets.
- * - `generation`: the last line of a transaction.
- * - `gap`: the kernel's buffer was full, and events are lost.
+ * - `changed`: Weft's rules have changed, or rules that have to accept its packets.
+ * - undefined: the change does not concern Weft.
  */
-export type RulesLine =
-  | { readonly kind: "lost" | "changed" | "gap" }
-  | { readonly kind: "generation"; readonly generation: number };
-
-const TABLES = [TABLE, OVERLAY_TABLE];
-const TABLE_IS_GONE: ReadonlySet<string> = new Set(TABLES.map((table) => `delete table ${table}`));
-const OWN_TABLES = new RegExp(` (${TABLES.join("|")})( |$)`);
-/** Chains and tables of other programs that contain Weft's rules, or have to accept its packets. */
-const OTHERS =
-  / ip6? filter (DOCKER-[\w-]+|WEFT-FORWARD|FORWARD|INPUT)\b|^(add|delete) table inet firewalld\b/;
-
-/** Reads a line of `nft monitor`. Undefined if it does not concern Weft. */
-export function parseRulesLine(line: string): RulesLine | undefined {
-  const text = line.trim();
-  if (TABLE_IS_GONE.has(text)) return { kind: "lost" };
-  if (text.startsWith("# ERROR")) return { kind: "gap" };
-  const generation = /^# new generation (\d+)/.exec(text)?.[1];
-  if (generation !== undefined) return { kind: "generation", generation: Number(generation) };
-  return OWN_TABLES.test(text) || OTHERS.test(text) ? { kind: "changed" } : undefined;
+export function effectOf(change: NftChange): "lost" | "changed" | undefined {
+  const { kind, table } = change;
+  if (OWN_TABLES.has(table)) return kind === "table" && change.isDeleted ? "lost" : "changed";
+  if (kind === "table") return table === FIREWALLD_TABLE ? "changed" : undefined;
+  const isOfFilter = kind === "chain" && FILTER_TABLES.has(table) && FILTER_CHAINS.test(change.chain);
+  return isOfFilter ? "changed" : undefined;
 }
