@@ -8,6 +8,6 @@ import {
 } from "../../src/node/datapath/host/key-namespace.ts";
 
 await ensureKeyNamespace();
-const kernel = openKeyKernel(nftIn(undefined));
+const kernel = openKeyKernel(nftIn(undefined), () => 1_500);
 await kernel.deleteDevice(1).catch((error: unknown) => process.stdout.write(messageOf(error)));
 await removeKeyNamespace();

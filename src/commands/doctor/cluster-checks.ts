@@ -208,7 +208,7 @@ function drift({ hasTable, tunnelUp, tunnelMTU, uplinkMTU, local }: MeshFacts): 
     findings.push(
       fail(
         "kernel state",
-        `${LINK} has MTU ${tunnelMTU}, too much for the uplink's ${uplinkMTU}`,
+        `${LINK} has MTU ${tunnelMTU}, too much for the ${uplinkMTU} of the routes to the other nodes`,
         fix,
       ),
     );
@@ -271,7 +271,7 @@ function peer(
     return fail(
       about,
       `an MTU black hole: small packets pass, those of ${tunnelMTU} bytes in the tunnel (${uplinkMTU} outside) are lost ${where}`,
-      "set the uplink's MTU to what the path allows (ip link set DEV mtu 1400, on all nodes; Weft follows), or repair the switch or VPN between the hosts",
+      "set the MTU of the uplink or of the route to what the path allows (ip link set DEV mtu 1400, on all nodes; Weft follows), or repair the switch or VPN between the hosts",
     );
   }
   if (underlaySmall && isReceived) {

@@ -88,7 +88,7 @@ export interface MeshFacts {
   readonly tunnelMTU: number;
   /** The tunnel's UDP port, which `docker swarm init --data-path-port` sets. */
   readonly tunnelPort: number;
-  /** Undefined when no link of the host has that source address. */
+  /** The smallest MTU of the routes to the peers. Undefined when no link of the host has that source address. */
   readonly uplinkMTU: number | undefined;
   readonly tunnelUp: boolean;
   readonly hasTable: boolean;

@@ -9,6 +9,7 @@ import {
   hostNetwork,
   type LinkState,
   sourceTowards,
+  UplinkMTU,
 } from "../../node/datapath/index.ts";
 import { LINK, TABLE, TABLE_LISTING, TABLE_NAME } from "../../shared/mesh/kernel-names.ts";
 import { macOf } from "../../shared/mesh/overlay-links.ts";
@@ -21,12 +22,15 @@ export async function probeMesh(
   run: RunTool,
   canPing: boolean,
 ): Promise<MeshFacts | undefined> {
-  const { state, holders } = decodeNetwork(await hostNetwork.list());
+  const host = decodeNetwork(await hostNetwork.list());
+  const { state, holders } = host;
   const link = state.links.get(LINK);
   if (link === undefined) return undefined;
   // An encrypted tunnel has the address that peers know, also behind NAT.
   const local = (link.encrypted && (await sourceTowards(link.local))) ?? link.local;
-  const uplinkMTU = holders.get(local)?.mtu;
+  const peers = peersOf(state);
+  const destinations = peers.map(({ underlay }) => underlay);
+  const uplinkMTU = new UplinkMTU().measure({ source: local, destinations, port: link.port }, host);
   const sizes = { tunnel: link.mtu, uplink: uplinkMTU ?? link.mtu };
   return {
     subnets: [...new Set(Array.from(state.rules.values(), ({ from }) => from))],
@@ -38,7 +42,7 @@ export async function probeMesh(
     tunnelUp: link.up,
     hasTable: await hasTable(nft),
     placeless: await portsWithoutAddress(nft, [...holders.keys()]),
-    peers: canPing ? await probeEach(peersOf(state), (peer) => probePeer(run, peer, sizes)) : [],
+    peers: canPing ? await probeEach(peers, (peer) => probePeer(run, peer, sizes)) : [],
   };
 }
 

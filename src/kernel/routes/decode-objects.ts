@@ -1,6 +1,6 @@
 /** Decodes the bodies of rtnetlink's messages. Listings and events have the same ones. Pure. */
 import { addressOfBytes, isOfIPv6 } from "../../base/net/ip-address.ts";
-import { find, readU16, readU32, type Span } from "../netlink/message.ts";
+import { aligned, find, readU16, readU32, type Span } from "../netlink/message.ts";
 import { AF_INET6 } from "../system/sockets.ts";
 import type {
   ForwardingEntry,
@@ -17,7 +17,16 @@ import * as rt from "./rtnetlink.ts";
 /** Names by the kernel's index. */
 export type LinkNames = ReadonlyMap<number, string>;
 
+/** The exits of a route or of a next hop object: links by their indexes, or other next hop objects. */
+export interface Exits {
+  readonly indexes: readonly number[];
+  readonly nextHopIDs: readonly number[];
+}
+
+/** The size of struct rtnexthop and of struct nexthop_grp. */
+const HOP_BYTES = 8;
 const ARPHRD_ETHER = 1;
+const RTN_UNICAST = 1;
 const FIB_RULE_INVERT = 2;
 const NETCONFA_IFINDEX = 1;
 /** The indexes −1 and −2, without sign. */
@@ -89,8 +98,38 @@ export function decodeRoute(bytes: Buffer, body: Span, names: LinkNames): Route 
   const device = names.get(numberIn(bytes, find(bytes, attributes, rt.RTA_OIF))) ?? "";
   const via = addressIn(bytes, find(bytes, attributes, rt.RTA_GATEWAY));
   if (via === undefined) return { table, destination, device };
-  const mtu = numberIn(bytes, find(bytes, find(bytes, attributes, rt.RTA_METRICS), rt.RTAX_MTU));
-  return mtu === 0 ? { table, destination, device, via } : { table, destination, device, via, mtu };
+  const mtu = routeMTUIn(bytes, attributes);
+  return mtu === undefined
+    ? { table, destination, device, via }
+    : { table, destination, device, via, mtu };
+}
+
+/** Undefined unless the route is one to another host. */
+export function decodeRouteExits(
+  bytes: Buffer,
+  body: Span,
+): (Exits & { readonly mtu: number | undefined }) | undefined {
+  if (bytes[body.at + 7] !== RTN_UNICAST) return undefined;
+  const attributes = attributesOf("route", body);
+  const indexes = numbersIn(bytes, find(bytes, attributes, rt.RTA_OIF));
+  const { at: first = 0, end = 0 } = find(bytes, attributes, rt.RTA_MULTIPATH) ?? {};
+  // Each struct rtnexthop begins with its length, which includes its own attributes.
+  for (
+    let at = first;
+    at + HOP_BYTES <= end;
+    at += aligned(Math.max(readU16(bytes, at), HOP_BYTES))
+  )
+    indexes.push(readU32(bytes, at + 4));
+  const nextHopIDs = numbersIn(bytes, find(bytes, attributes, rt.RTA_NH_ID));
+  return { indexes, nextHopIDs, mtu: routeMTUIn(bytes, attributes) };
+}
+
+export function decodeNextHop(bytes: Buffer, body: Span): Exits {
+  const attributes = attributesOf("nexthop", body);
+  return {
+    indexes: numbersIn(bytes, find(bytes, attributes, rt.NHA_OIF)),
+    nextHopIDs: numbersIn(bytes, find(bytes, attributes, rt.NHA_GROUP), HOP_BYTES),
+  };
 }
 
 export function decodeRule(bytes: Buffer, body: Span): ListedRule {
@@ -156,6 +195,11 @@ function destinationOf(bytes: Buffer, body: Span): string {
   return length === (isOfIPv6(address) ? 128 : 32) ? address : `${address}/${length}`;
 }
 
+function routeMTUIn(bytes: Buffer, attributes: Span): number | undefined {
+  const metrics = find(bytes, attributes, rt.RTA_METRICS);
+  return numberIn(bytes, find(bytes, metrics, rt.RTAX_MTU)) || undefined;
+}
+
 function vxlanIn(bytes: Buffer, data: Span | undefined): Vxlan {
   const port = find(bytes, data, rt.IFLA_VXLAN_PORT);
   const local = find(bytes, data, rt.IFLA_VXLAN_LOCAL) ?? find(bytes, data, rt.IFLA_VXLAN_LOCAL6);
@@ -182,6 +226,13 @@ function flagIn(bytes: Buffer, value: Span | undefined): boolean {
 /** 0 if it is missing. */
 function numberIn(bytes: Buffer, value: Span | undefined): number {
   return value === undefined ? 0 : readU32(bytes, value.at);
+}
+
+/** The number at the start of each item in an array. Empty if it is missing. */
+function numbersIn(bytes: Buffer, value: Span | undefined, itemBytes = 4): number[] {
+  const { at = 0, end = 0 } = value ?? {};
+  const length = Math.floor((end - at) / itemBytes);
+  return Array.from({ length }, (_, index) => readU32(bytes, at + index * itemBytes));
 }
 
 /** Removes the final zero. */

@@ -9,6 +9,7 @@ import {
   type Acknowledgement,
   acknowledgementOf,
   hostU32,
+  NLM_F_ACK,
   NLM_F_DUMP,
   request,
   type Span,
@@ -31,6 +32,9 @@ const NETLINK_EXT_ACK = 11;
 const RTEXT_FILTER_SKIP_STATS = 1 << 3;
 /** The kernel lacks the address family. The list is empty. */
 const UNSUPPORTED = [constants.errno.EAFNOSUPPORT, constants.errno.EOPNOTSUPP];
+const { EACCES, EAGAIN, EHOSTUNREACH, EINVAL, ENETUNREACH, ENODEV, ENOENT } = constants.errno;
+/** The errors for a missing link, next hop or route, and for routes of the types unreachable, blackhole, prohibit and throw. */
+const ABSENT = [ENODEV, ENOENT, ENETUNREACH, EHOSTUNREACH, EINVAL, EACCES, EAGAIN];
 
 /** This process' sockets have port IDs of one block. Other programs have their process ID, or a negative number. */
 const PORTS = 0x1_0000;
@@ -77,6 +81,15 @@ export class RtnetlinkSocket implements Disposable {
       const isAsked = (body: Span) => family === AF_UNSPEC || familyOf(bytes, body) === family;
       yield { entries: bodies.filter(isAsked).map((body) => [bytes, body]), isInterrupted };
     }
+  }
+
+  /** One object. `body`: the structure and the attributes that select it. Undefined if there is none. */
+  get(object: ObjectName, body: readonly Buffer[]): Entry | undefined {
+    // The acknowledgement ends the answer, as the last part ends a list.
+    const message = request(OBJECTS[object].type + RTM_GET, NLM_F_ACK, 0, body);
+    const asked = { message, what: `the kernel's ${object}`, emptyErrnos: ABSENT };
+    const parts = [...dump(this.#fd, asked)];
+    return parts.flatMap(({ bytes, bodies }) => bodies.map((one): Entry => [bytes, one]))[0];
   }
 
   /** Each request has its index in the array as sequence number. The kernel continues after a refused one. */

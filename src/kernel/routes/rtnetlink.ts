@@ -1,4 +1,4 @@
-/** Constants of rtnetlink, from linux/rtnetlink.h, if_link.h, if_addr.h, neighbour.h, fib_rules.h and netconf.h. */
+/** Constants of rtnetlink, from linux/rtnetlink.h, if_link.h, if_addr.h, neighbour.h, fib_rules.h, netconf.h and nexthop.h. */
 
 /** The type of each object's RTM_NEW message, and the size of the structure before the attributes. */
 export const OBJECTS = {
@@ -8,6 +8,7 @@ export const OBJECTS = {
   neighbour: { type: 28, structureBytes: 12 },
   rule: { type: 32, structureBytes: 12 },
   netconf: { type: 80, structureBytes: 4 },
+  nexthop: { type: 104, structureBytes: 8 },
 } as const;
 export type ObjectName = keyof typeof OBJECTS;
 /** Added to the type of RTM_NEW. */
@@ -48,12 +49,21 @@ export const IFA_LOCAL = 2;
 
 export const RT_TABLE_MAIN = 254;
 export const RTA_DST = 1;
+export const RTA_SRC = 2;
 export const RTA_OIF = 4;
 export const RTA_GATEWAY = 5;
 export const RTA_METRICS = 8;
+export const RTA_MULTIPATH = 9;
 export const RTA_TABLE = 15;
+export const RTA_IP_PROTO = 27;
+export const RTA_DPORT = 29;
+export const RTA_NH_ID = 30;
 export const RTAX_LOCK = 1;
 export const RTAX_MTU = 2;
+
+export const NHA_ID = 1;
+export const NHA_GROUP = 2;
+export const NHA_OIF = 5;
 
 export const FRA_SRC = 2;
 export const FRA_PRIORITY = 6;

@@ -60,7 +60,7 @@ export interface NodeFacts {
   readonly proxyProblems: readonly ProxyProblem[];
   /** The mesh has IPv6 on this host. Undefined until the kernel has a mesh. */
   readonly ipv6: boolean | undefined;
-  /** The MTU of the link that the tunnels use. */
+  /** The smallest MTU of the routes to the peers. */
   readonly uplinkMTU: number;
   /** Addresses of local tasks that the kernel routes to. */
   readonly reachable: ReadonlySet<string>;

@@ -38,7 +38,7 @@ export interface AppliedReport {
   readonly revision: number;
   /** Number of executed commands. 0 if the kernel had the state already. */
   readonly changes: number;
-  /** MTU of the link that the tunnels use, or the smaller one that it had when a running task started. */
+  /** The smallest MTU of the routes to the peers, or the smaller one from when a running task started. */
   readonly uplinkMTU: number;
   /** Whether the mesh has IPv6 on this host. */
   readonly ipv6: boolean;
@@ -243,13 +243,15 @@ export class Datapath {
   }
 
   async #applyOnce(view: MeshView): Promise<AppliedReport> {
-    const { host, known, log, offload, overlays } = this.#parts;
+    const { encryption, host, known, log, offload, overlays } = this.#parts;
     const { revision } = view;
     const facts = await this.#kernel.factsForApply(view);
     const on = { view, facts };
+    const isOtherMTU = facts.uplinkMTU !== known.appliedFacts?.uplinkMTU;
     const { before, after } = known.changeTo(on);
     const changing = plan(before, after);
     await this.#kernel.execute(changing, on, after);
+    if (isOtherMTU) await encryption.followMTU();
     offload.attach(on);
     const changes = sizeOf(changing) + (await overlays.apply(view, facts.localAddress));
     if (changes > 0) log.debug("applied", { revision, changes });

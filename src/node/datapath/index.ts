@@ -31,6 +31,7 @@ export { hostNetwork } from "./host/host-network.ts";
 export { hostHasIPv6 } from "./host/ipv6-host.ts";
 export { sourceTowards } from "./host/local-address.ts";
 export { decodeNetwork, type LinkState } from "./host/read-network.ts";
+export { UplinkMTU } from "./host/uplink-mtu.ts";
 export { loadOffload } from "./offload/offload.ts";
 export { openDatapath } from "./open-datapath.ts";
 export type { ConnectionState } from "./requests/connection-state.ts";

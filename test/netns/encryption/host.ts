@@ -37,7 +37,7 @@ const VNI = 4_098;
 const byteOf = (host: number) => 10 + host;
 
 const tunnels = new EncryptedTunnels({
-  kernel: openKeyKernel(nftIn(undefined)),
+  kernel: openKeyKernel(nftIn(undefined), () => 1_500),
   clock: systemClock,
   log: silentLogger,
 });

@@ -21,7 +21,8 @@ const watcher = watchNft({ onEvent: (event) => events.push(event), onGap: () => 
 async function step(...lines: readonly string[]): Promise<readonly NftEvent[]> {
   nft(...lines);
   const generation = socket.generation();
-  const isEnd = (event?: NftEvent) => event?.kind === "generation" && event.generation === generation;
+  const isEnd = (event?: NftEvent) =>
+    event?.kind === "generation" && event.generation === generation;
   await until(() => isEnd(events.at(-1)), { what: "the transaction's end", intervalMs: 5 });
   return events.splice(0).slice(0, -1);
 }

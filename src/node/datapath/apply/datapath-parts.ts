@@ -130,7 +130,8 @@ export function datapathParts(components: DatapathComponents, init: DatapathInit
     fastPath,
     noteChange: () => turns.noteChange(),
   });
-  return {
+  const keys = openKeyKernel(nft, () => parts.known.appliedFacts?.uplinkMTU);
+  const parts: DatapathParts = {
     log,
     clock,
     meters,
@@ -146,6 +147,7 @@ export function datapathParts(components: DatapathComponents, init: DatapathInit
     sandboxes,
     known: new KnownState(mark),
     offload: new MeshOffload({ offload: components.offload, host, meters }),
-    encryption: new EncryptedTunnels({ kernel: openKeyKernel(nft), clock, log }),
+    encryption: new EncryptedTunnels({ kernel: keys, clock, log }),
   };
+  return parts;
 }

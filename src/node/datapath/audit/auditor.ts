@@ -138,7 +138,8 @@ export class Auditor implements Startable {
     }
     const effect = effectOf(event);
     if (effect === "lost") this.#request("lost");
-    if (effect === "changed") this.#comparisons.runAt(this.#events.addRuleChange(clock.monotonic()));
+    if (effect === "changed")
+      this.#comparisons.runAt(this.#events.addRuleChange(clock.monotonic()));
   }
 
   async #compare(): Promise<void> {

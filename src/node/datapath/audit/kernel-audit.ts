@@ -57,7 +57,7 @@ export class KernelAudit {
 
   /** Needs a turn. After a failed change nothing counts as applied. */
   isContradictedBy(events: readonly KernelEvent[], uplink: Uplink): boolean {
-    const { known, overlays, transactions } = this.#parts;
+    const { host, known, overlays, transactions } = this.#parts;
     const { view } = this.#mesh();
     if (view === undefined) return false;
     const applied = {
@@ -67,9 +67,12 @@ export class KernelAudit {
       uplink,
       readSetting: readSysctl,
     };
-    return events.some((event) =>
+    const isContradicted = events.some((event) =>
       event.kind === "rules" ? !transactions.has(event.generation) : contradicts(event, applied),
     );
+    if (isContradicted || known.appliedFacts === undefined) return isContradicted;
+    const ofNetwork = events.filter((event) => event.kind !== "rules");
+    return host.isOtherMTU(ofNetwork, known.appliedFacts.uplinkMTU);
   }
 
   /** Returns the repaired differences. */

@@ -4,7 +4,8 @@ import type { NftChange } from "../../../kernel/nft/decode-events.ts";
 import type { NetworkEvent } from "../../../kernel/routes/network-events.ts";
 import { effectOf, PendingEvents, SETTLE_MS } from "./kernel-events.ts";
 
-const tableOf = (table: string, isDeleted: boolean) => ({ kind: "table", table, isDeleted }) as const;
+const tableOf = (table: string, isDeleted: boolean) =>
+  ({ kind: "table", table, isDeleted }) as const;
 const chainOf = (table: string, chain: string) => ({ kind: "chain", table, chain }) as const;
 const objectOf = (table: string) => ({ kind: "object", table }) as const;
 

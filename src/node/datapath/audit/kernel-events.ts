@@ -133,6 +133,7 @@ export function effectOf(change: NftChange): "lost" | "changed" | undefined {
   const { kind, table } = change;
   if (OWN_TABLES.has(table)) return kind === "table" && change.isDeleted ? "lost" : "changed";
   if (kind === "table") return table === FIREWALLD_TABLE ? "changed" : undefined;
-  const isOfFilter = kind === "chain" && FILTER_TABLES.has(table) && FILTER_CHAINS.test(change.chain);
+  const isOfFilter =
+    kind === "chain" && FILTER_TABLES.has(table) && FILTER_CHAINS.test(change.chain);
   return isOfFilter ? "changed" : undefined;
 }

@@ -4,7 +4,7 @@ import type { InterfaceAddresses } from "./publish-interfaces.ts";
 export interface HostFacts {
   /** The address from which the tunnels send. Absent unless the node is behind NAT. */
   readonly localAddress?: string;
-  /** MTU of the device with the address from which the tunnels send. */
+  /** The smallest MTU of the routes to the peers. */
   readonly uplinkMTU: number;
   /** The smallest MTU of the host's links with addresses. */
   readonly narrowestMTU: number;

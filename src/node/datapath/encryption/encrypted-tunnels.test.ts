@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { mock, test } from "node:test";
 import * as fc from "fast-check";
 import { silentLogger } from "../../../base/logger.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
@@ -118,4 +118,18 @@ test("no order of events loses a packet", async () => {
       await cluster.settle();
     }),
   );
+});
+
+test("a change of the MTU reaches the devices only after keys were applied", async () => {
+  const [address = ""] = ADDRESSES;
+  const kernel = new FakeKeyNetwork(() => 0).kernel(address);
+  // Reading creates the namespace, and fits the devices.
+  const read = mock.method(kernel, "read");
+  const tunnels = new EncryptedTunnels({ kernel, clock: new FakeClock(), log: silentLogger });
+  await tunnels.followMTU();
+  assert.equal(read.mock.callCount(), 0);
+  await tunnels.apply({ generation: 1, address, port: 4789, others: [] });
+  read.mock.resetCalls();
+  await tunnels.followMTU();
+  assert.equal(read.mock.callCount(), 1);
 });

@@ -95,6 +95,14 @@ export class EncryptedTunnels {
     });
   }
 
+  /** Fits the devices to the uplink's MTU, as each `apply` and audit does. */
+  followMTU(): Promise<void> {
+    return this.#changes.run(async () => {
+      if (this.#view !== undefined && this.#applied !== undefined)
+        await this.#kernel.read(this.#view.address);
+    });
+  }
+
   /** Calls back when an audit finds other keys than the last `apply`. */
   watch(onChange: () => void): void {
     this.#onChange = onChange;

@@ -15,10 +15,10 @@ import type { AddressedLink, Link } from "../../../kernel/routes/network-objects
 import { inNetworkNamespace, OWN_NAMESPACE } from "../../../kernel/system/netns.ts";
 import type { PeerChange, WireGuardDevice } from "../../../kernel/wireguard/wireguard-messages.ts";
 import { WireGuardSocket } from "../../../kernel/wireguard/wireguard-socket.ts";
+import { MTU_ETHERNET } from "../../../shared/cluster/network-constants.ts";
 import { ROUTE_PROTOCOL } from "../../../shared/mesh/kernel-names.ts";
 import { encryptionOverhead, keyNamespacePath } from "../desired/encrypted-underlay.ts";
 import { ensureKeyNamespace, hasKeyNamespace, removeKeyNamespace } from "../host/key-namespace.ts";
-import { sourceTowards } from "../host/local-address.ts";
 import type { Drift } from "../plan/drifts.ts";
 import { driftsOf } from "../plan/drifts.ts";
 import { SHARED_PORT_TABLE, sharedPortRules } from "./shared-port.ts";
@@ -57,9 +57,9 @@ const PORT_MAX = 65_535;
 /** Attempts to find a port that no other program has. */
 const PORTS_TRIED_MAX = 16;
 const PRIVATE_KEY_BYTES = 32;
-const MTU_DEFAULT = 1_500;
 
-export function openKeyKernel(nft: Nft): KeyKernel {
+/** `uplinkMTU`: undefined until the first mesh is applied. Existing devices keep their MTU meanwhile. */
+export function openKeyKernel(nft: Nft, uplinkMTU: () => number | undefined): KeyKernel {
   return {
     async keys() {
       const isOurs = hasKeyNamespace();
@@ -81,7 +81,7 @@ export function openKeyKernel(nft: Nft): KeyKernel {
       await change([
         ...found.links.filter(isUnfinished).map(({ name }) => deletionOf(name)),
         ...addressChanges(links, address),
-        ...mtuChanges(links, await deviceMTU(address)),
+        ...mtuChanges(links, address, uplinkMTU()),
       ]);
       // A node may send with its old key while this one sends with the new key.
       inNetworkNamespace(keyNamespacePath(), allowBothDevices);
@@ -100,7 +100,7 @@ export function openKeyKernel(nft: Nft): KeyKernel {
 
     async addDevice(generation, address) {
       const name = deviceOf(generation);
-      const mtu = await deviceMTU(address);
+      const mtu = (uplinkMTU() ?? MTU_ETHERNET) - encryptionOverhead(address);
       await change([
         { kind: "link.add", name, type: { kind: "wireguard" }, underlay: OWN_NAMESPACE },
       ]);
@@ -180,7 +180,13 @@ function addressChanges(
   ];
 }
 
-function mtuChanges(links: readonly Link[], mtu: number): readonly NetworkChange[] {
+function mtuChanges(
+  links: readonly Link[],
+  address: string,
+  uplinkMTU: number | undefined,
+): readonly NetworkChange[] {
+  if (uplinkMTU === undefined) return [];
+  const mtu = uplinkMTU - encryptionOverhead(address);
   return links
     .filter((link) => generationOf(link.name) !== undefined && link.mtu !== mtu)
     .map(({ name }) => ({ kind: "link.set", name, mtu }));
@@ -200,14 +206,6 @@ function deletionOf(name: string): NetworkChange {
 
 function change(changes: readonly NetworkChange[]): Promise<void> {
   return changeNetwork(changes, keyNamespacePath());
-}
-
-/** The MTU of the link with this address, less the overhead. Behind NAT, that of the link which leads to the address. */
-async function deviceMTU(address: string): Promise<number> {
-  const own = (await sourceTowards(address)) ?? address;
-  const links = await listLinks();
-  const uplink = links.find(({ addresses }) => addresses.map(withoutPrefixLength).includes(own));
-  return (uplink?.mtu ?? MTU_DEFAULT) - encryptionOverhead(address);
 }
 
 /** Strict reverse-path filtering would accept packets only from the device that this node sends to. */

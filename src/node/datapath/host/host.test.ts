@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { createLogger } from "../../../base/logger.ts";
+import { desired } from "../desired/desired.ts";
 import { makeFacts, makeView } from "../testing/datapath-views.ts";
 import { Host, type HostComponents } from "./host.ts";
 
@@ -30,4 +31,17 @@ it("logs a problem of the host once, and its end", () => {
     `level=warn msg="a problem of this host affects the mesh" problem="${problem}"\n`,
     `level=info msg="a problem of this host is solved" problem="${problem}"\n`,
   ]);
+});
+
+it("keeps the tunnel's MTU while no link has its address, also with encryption", async () => {
+  const host = new Host({
+    settings: { readIPv6: async () => ({}) },
+    firewalls: {},
+    mayForward: () => true,
+    isForwardingLeft: () => false,
+  } as unknown as HostComponents);
+  for (const view of [makeView(), makeView({ encrypted: true })]) {
+    const { network } = desired(view, { ...makeFacts(view), uplinkMTU: 1400 });
+    assert.equal((await host.facts(view, network, new Set(), new Set())).uplinkMTU, 1400);
+  }
 });

@@ -4,11 +4,13 @@ import { defined } from "../../../base/data/defined.ts";
 import { SystemError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { isLink } from "../../../kernel/routes/links.ts";
+import type { NetworkEvent } from "../../../kernel/routes/network-events.ts";
 import { readSysctl } from "../../../kernel/system/sysctl.ts";
 import { IPV6_MTU_MIN } from "../../../shared/mesh/ipv6.ts";
 import { LINK, vxlanOverhead } from "../../../shared/mesh/kernel-names.ts";
 import { tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
 import { meshMTU } from "../desired/desired-network.ts";
+import { encryptionOverhead } from "../desired/encrypted-underlay.ts";
 import type { HostFacts } from "../desired/host-facts.ts";
 import {
   SYSCTL_COUNT_FLOWS,
@@ -18,12 +20,13 @@ import {
   SYSCTL_SCTP_CLOSED,
 } from "../desired/host-facts.ts";
 import { type MeshView } from "../desired/mesh-view.ts";
-import type { NetworkState } from "../desired/network-state.ts";
+import type { NetworkState, VxlanLink } from "../desired/network-state.ts";
 import type { HostFirewalls } from "../firewalls/host-firewalls.ts";
 import { addressBehindNAT } from "./local-address.ts";
 import { readProxyUID } from "./proxy-user.ts";
 import type { NetworkReading } from "./read-network.ts";
 import type { HostSettings } from "./settings.ts";
+import { UplinkMTU } from "./uplink-mtu.ts";
 
 const FORWARDING_WAITS =
   "IPv4 forwarding is left off until the Docker Engine is up: then the Engine turns it on and drops what is not meant to be forwarded";
@@ -53,6 +56,7 @@ type HostReading = Pick<
 
 export class Host {
   readonly #components: HostComponents;
+  readonly #uplinkMTU = new UplinkMTU();
   #read: HostReading = {
     holders: new Map(),
     addresses: new Map(),
@@ -104,6 +108,11 @@ export class Host {
     return this.#read.holders.get(address)?.link;
   }
 
+  /** Whether the events have given the routes to the peers another MTU than this one. */
+  isOtherMTU(events: readonly NetworkEvent[], uplinkMTU: number): boolean {
+    return (this.#uplinkMTU.measureAfter(events, this.#read) ?? uplinkMTU) !== uplinkMTU;
+  }
+
   /**
    * If the tunnel's address is missing for a while, as with a new lease, the last known MTU is used. `published`:
    * interfaces that the view names.
@@ -120,9 +129,10 @@ export class Host {
     const tunnel = network.links.get(LINK);
     const localAddress = await addressBehindNAT(view, (one) => holders.has(one));
     const address = localAddress ?? tunnelAddressOf(view.self);
+    const destinations = view.peers.map(tunnelAddressOf);
+    const question = { source: address, destinations, port: view.dataPathPort };
     const uplinkMTU =
-      holders.get(address)?.mtu ??
-      (tunnel === undefined ? undefined : tunnel.mtu + vxlanOverhead(address));
+      this.#uplinkMTU.measure(question, this.#read) ?? (tunnel && outerMTU(tunnel, address));
     if (uplinkMTU === undefined) throw new SystemError(noHolder(view));
     const hasIPv6 = view.subnet6 !== undefined;
     const { isEnabled, ...ipv6 } = await settings.readIPv6(isLink, hasIPv6, innerBridges);
@@ -183,6 +193,11 @@ export class Host {
     this.#hostProblems = hostProblems;
     return hostProblems;
   }
+}
+
+/** The uplink's MTU for which the tunnel was made. */
+function outerMTU({ mtu, encrypted }: VxlanLink, address: string): number {
+  return mtu + vxlanOverhead(address) + (encrypted === true ? encryptionOverhead(address) : 0);
 }
 
 function noHolder(view: MeshView): string {

@@ -51,6 +51,8 @@ export interface NetworkReading {
 export interface AddressHolder {
   readonly link: string;
   readonly mtu: number;
+  /** The link only has addresses, and no packet of another host passes it. */
+  readonly leadsNowhere?: true;
 }
 
 export function decodeNetwork(listing: NetworkListing): NetworkReading {
@@ -128,11 +130,21 @@ function givenAddressesOf(link: AddressedLink | undefined): readonly string[] {
   return link?.addresses.filter((address) => !address.startsWith("fe80:")) ?? [];
 }
 
+/** Whether it is `lo` or a dummy link. */
+export function leadsNowhere({ name, kind }: Link): boolean {
+  return name === "lo" || kind === "dummy";
+}
+
 function holdersOf(links: readonly AddressedLink[]): Map<string, AddressHolder> {
+  const masters = new Set(links.map(({ master }) => master));
   return new Map(
-    links.flatMap(({ name, mtu, addresses }) =>
-      addresses.map((address) => [withoutPrefixLength(address), { link: name, mtu }] as const),
-    ),
+    links.flatMap((link) => {
+      const { name, kind, mtu, addresses } = link;
+      // A bridge without ports serves as a dummy link too.
+      const isEnd = leadsNowhere(link) || (kind === "bridge" && !masters.has(name));
+      const holder: AddressHolder = { link: name, mtu, ...(isEnd && { leadsNowhere: true }) };
+      return addresses.map((address) => [withoutPrefixLength(address), holder] as const);
+    }),
   );
 }
 
