@@ -8,8 +8,8 @@ import { onceForEach } from "../../base/data/memo.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { Serial } from "../../base/serial.ts";
-import { portKey } from "../../shared/mesh/mesh.ts";
 import type { KeeperClient, KeeperEvent, PortRequest, PortResult } from "../keeper/protocol.ts";
+import { reservationKey } from "../keeper/protocol.ts";
 import { Backoff } from "./backoff.ts";
 import type { FactsOf } from "./facts.ts";
 import type { NameSet } from "./mesh/answered-names.ts";
@@ -117,9 +117,7 @@ export class KeeperLink implements Startable {
   }
 
   #setResults(portResults: readonly PortResult[]): void {
-    const byKey = new Map(
-      portResults.map((result) => [portKey(result.protocol, result.port), result]),
-    );
+    const byKey = new Map(portResults.map((result) => [reservationKey(result), result]));
     this.#components.facts.set("portResults", byKey);
   }
 }
@@ -133,7 +131,7 @@ export const reservedKeys = onceForEach(
 /** Sorted keys. Most lists are the same object as before. */
 const requestText = onceForEach((ports: readonly PortRequest[]) =>
   ports
-    .map(({ protocol, port, boundTo = [] }) => [portKey(protocol, port), ...boundTo].join())
+    .map((port) => [reservationKey(port), ...(port.boundTo ?? [])].join())
     .sort()
     .join(" "),
 );

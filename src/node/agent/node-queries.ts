@@ -3,7 +3,7 @@
 import { defined } from "../../base/data/defined.ts";
 import type { MetricFamily } from "../../base/metrics/metrics.ts";
 import type { KernelMesh, KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
-import { ingressOf } from "../../shared/mesh/mesh.ts";
+import { ingressOf, keyOfSharer, sharerKey } from "../../shared/mesh/mesh.ts";
 import type { OwnKernel } from "../../shared/mesh/own-kernel.ts";
 import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts";
 import { kernelTraffic } from "../datapath/index.ts";
@@ -85,11 +85,11 @@ export class NodeQueries {
   async trace(packet: TraceQuestion): Promise<HostTrace> {
     const { facts, datapath } = this.#components;
     const trace = await datapath.trace(packet);
-    const problem = facts.now.portProblems.find(
-      ({ protocol, publishedPort }) =>
-        protocol === packet.protocol && publishedPort === packet.port,
-    );
-    if (problem === undefined) return trace;
+    const { service, others } = trace.port;
+    const key = sharerKey(packet.protocol, packet.port, service?.sharer);
+    const problem = facts.now.portProblems.find((one) => keyOfSharer(one) === key);
+    const isNobodys = service === undefined && others !== undefined;
+    if (problem === undefined || isNobodys) return trace;
     return { ...trace, port: { ...trace.port, problem: problem.reason } };
   }
 }

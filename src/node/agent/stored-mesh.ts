@@ -2,6 +2,7 @@
 import { defined, present } from "../../base/data/defined.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import {
+  hasSharedPort,
   INGRESS,
   type IngressConfig,
   ingressOf,
@@ -25,6 +26,8 @@ interface StoredService extends Omit<MeshService, "endpoints" | "ports"> {
   /** Versions before 0.3.0 leave it out in overlay networks. */
   readonly ports?: MeshService["ports"];
   readonly endpoints: readonly StoredEndpoint[];
+  /** For a service with a shared port, in place of its own fields. Versions up to 0.3.0 must not read these. */
+  readonly sharing?: Pick<MeshService, "ports" | "floating">;
 }
 
 export interface StoredMesh {
@@ -62,8 +65,8 @@ export function meshOfStored({ revision, nodes, network, services, networks }: S
   return { revision, nodes, networks: [{ ...ingress, ...published }, ...overlays] };
 }
 
-function serviceOfStored(service: StoredService): MeshService {
-  return { ports: [], ...service, endpoints: service.endpoints.map(endpointOfStored) };
+function serviceOfStored({ sharing, ...service }: StoredService): MeshService {
+  return { ports: [], ...service, ...sharing, endpoints: service.endpoints.map(endpointOfStored) };
 }
 
 function endpointOfStored(stored: StoredEndpoint): MeshEndpoint {
@@ -80,10 +83,17 @@ export function storedMeshText(mesh: Mesh): string {
   const head = JSON.stringify({ revision: mesh.revision, ...defined({ network }) });
   const lists = Object.entries({
     nodes: mesh.nodes.map(textOf),
-    services: services.map(textOf),
+    services: services.map(serviceText),
     networks: overlaysOf(mesh).map(textOf),
   }).map(([list, texts]) => `"${list}":[${texts.join(",")}]`);
   return `${head.slice(0, -1)},${lists.join(",")}}`;
 }
 
 const textOf = onceForEach((part: object) => JSON.stringify(part));
+
+const serviceText = onceForEach((service: MeshService) => {
+  if (!hasSharedPort(service)) return JSON.stringify(service);
+  const { ports, floating, ...rest } = service;
+  const own = ports.filter(({ sharer }) => sharer === undefined);
+  return JSON.stringify({ ...rest, ports: own, sharing: { ports, floating } });
+});

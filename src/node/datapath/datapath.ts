@@ -91,6 +91,7 @@ export class Datapath {
     return await turns.take(async () => {
       this.#view = view;
       this.#watchPublished(view);
+      this.#parts.flows?.follow(view);
       if (known.network === undefined) await this.#kernel.readBack();
       if (!firewalls.isRepaired) await this.#kernel.repairFirewalls();
       const report = await this.#applyWithRetry(view);

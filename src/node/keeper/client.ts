@@ -205,8 +205,11 @@ function decodePortResult(value: unknown): PortResult {
   const object = objectOf(value, "a port");
   const protocol = PORT_PROTOCOLS.find((one) => one === object["protocol"]) ?? "tcp";
   const port = Number(object["port"]);
-  const { boundTo } = object;
-  const limit = boundTo === undefined ? {} : { boundTo: textsOf(boundTo, "boundTo") };
+  const { boundTo, sharer } = object;
+  const limit = {
+    ...(boundTo === undefined ? {} : { boundTo: textsOf(boundTo, "boundTo") }),
+    ...(sharer === undefined ? {} : { sharer: Number(sharer) }),
+  };
   if (object["state"] === "held") return { protocol, port, ...limit, state: "held" };
   return { protocol, port, ...limit, state: "busy", reason: stringField(object, "reason") };
 }

@@ -28,6 +28,7 @@ import {
   textsOf,
 } from "./decode-state.ts";
 import type { KeeperEndpoint, PortRequest } from "./protocol.ts";
+import { reservationKey } from "./protocol.ts";
 
 /** A network that the Engine created through the plugin. */
 export interface KeeperNetwork {
@@ -117,12 +118,16 @@ export function decodePorts(object: JSONObject): readonly PortRequest[] {
 }
 
 export function decodePort(value: unknown): PortRequest {
-  const { protocol, port, boundTo } = objectOf(value, "a port");
+  const { protocol, port, boundTo, sharer } = objectOf(value, "a port");
   const known = PORT_PROTOCOLS.find((one) => one === protocol);
   if (known === undefined) throw new InvalidParameterError(`unknown protocol ${String(protocol)}`);
   const request = { protocol: known, port: integerIn(port, "port", 1, 65_535) };
   if (boundTo === undefined) return request;
-  return { ...request, boundTo: textsOf(boundTo, "boundTo").map(checkedNetworkOrInterface) };
+  return {
+    ...request,
+    boundTo: textsOf(boundTo, "boundTo").map(checkedNetworkOrInterface),
+    ...(sharer === undefined ? {} : { sharer: integerIn(sharer, "sharer", 1, 65_535) }),
+  };
 }
 
 /** An interface, an address or a network. */
@@ -134,9 +139,11 @@ function checkedNetworkOrInterface(word: string): string {
 }
 
 function inOrder(ports: readonly PortRequest[]): readonly PortRequest[] {
-  const byKey = new Map(ports.map((port) => [`${port.protocol}/${port.port}`, port]));
+  const byKey = new Map(ports.map((port) => [reservationKey(port), port]));
+  // A keeper up to 0.3.0 takes the last entry of a port, and its daemon knows only the service without a number.
   return [...byKey.values()].sort(
-    (a, b) => a.port - b.port || a.protocol.localeCompare(b.protocol),
+    (a, b) =>
+      a.port - b.port || a.protocol.localeCompare(b.protocol) || (b.sharer ?? 0) - (a.sharer ?? 0),
   );
 }
 

@@ -5,6 +5,7 @@
  */
 
 import type { PortProtocol } from "../../shared/cluster/objects/ports.ts";
+import { sharerKey } from "../../shared/mesh/mesh.ts";
 import type { NameSetChange } from "./dns/name-sets.ts";
 
 export const KEEPER_SOCKET = "/run/weft/keeper.sock";
@@ -33,6 +34,13 @@ export interface PortRequest {
    * ignore it, and leave it out of their answer.
    */
   readonly boundTo?: readonly string[];
+  /** From 1, for further services of the port. Each is reserved or busy on its own. Keepers up to 0.3.0 ignore it. */
+  readonly sharer?: number;
+}
+
+/** As "tcp/8080", or "udp/53#2" for a further service of the port. */
+export function reservationKey({ protocol, port, sharer }: PortRequest): string {
+  return sharerKey(protocol, port, sharer);
 }
 
 /**

@@ -21,6 +21,8 @@ const FEATURES = {
   // An earlier version gives all tasks equal shares. It runs the service's tasks all the same.
   balancing: { title: "near tasks, sticky clients and canaries", isNeededBy: () => false },
   "floating-addresses": { title: "floating addresses", isNeededBy: () => false },
+  // An earlier version does not get the ports that have a `sharer`.
+  "shared-ports": { title: "one port for several services", isNeededBy: () => false },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 export type NodeFeature = keyof typeof FEATURES;

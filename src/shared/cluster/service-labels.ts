@@ -137,7 +137,7 @@ export const SERVICE_LABELS: readonly ServiceLabel[] = [
     name: "weft.publish.address[.PORT]",
     value: "NETWORK|INTERFACE,…",
     example: "eth1,10.0.0.0/8",
-    help: "host addresses at which the published ports are answered; 0.0.0.0 is every address",
+    help: "host addresses at which the published ports are answered; 0.0.0.0 is every address. Services with different addresses may publish the same port",
     default: "`--publish-default-address` of each node, else every address",
   },
   {

@@ -31,6 +31,8 @@ export interface KernelMesh {
 export interface KernelPort {
   readonly protocol: MeshProtocol;
   readonly publishedPort: number;
+  /** As in `MeshPort`, but absent for 0. */
+  readonly sharer?: number;
   readonly live: readonly string[];
   /** The share of each of these, from 0 to 1. Absent if they are equal. */
   readonly shares?: readonly number[];
@@ -46,6 +48,7 @@ export interface KernelTraffic {
 export interface EndpointSum {
   readonly protocol: MeshProtocol;
   readonly publishedPort: number;
+  readonly sharer?: number;
   readonly taskID: string;
   readonly connections: number;
   /** Bytes from clients. */

@@ -15,6 +15,7 @@ import { type HttpRoute, isRouteHost, isRoutePath } from "../cluster/http-labels
 import { isMTU, VNI_MAX, VNI_MIN } from "../cluster/network-constants.ts";
 import { PORT_PROTOCOLS } from "../cluster/objects/ports.ts";
 import { parseNetworks, parseNetworksAndInterfaces } from "../cluster/publish-labels.ts";
+import { SHARERS_MAX } from "../cluster/shared-ports.ts";
 import {
   type EndpointState,
   isPortKey,
@@ -202,6 +203,7 @@ const PORT_CHECKS: { readonly [Key in keyof MeshPort]-?: (value: MeshPort[Key]) 
   allowedSources: (networks) => isParsed(parseNetworks, networks),
   boundTo: (networks) => isParsed(parseNetworksAndInterfaces, networks),
   leaving: () => true,
+  sharer: (sharer) => sharer === undefined || isWithin(sharer, SHARERS_MAX - 1),
 };
 
 /** With one invalid network the whole port is left out. Without that network, it might accept every client. */

@@ -196,6 +196,11 @@ export interface MeshPort extends PublishAccess {
    * nodes still forward through the mesh.
    */
   readonly leaving?: true;
+  /**
+   * The service's number among those that publish this port at different addresses. Managers send one of them without a
+   * number, and the node gives it 0.
+   */
+  readonly sharer?: number;
 }
 
 /** A live task's host-mode port as its node published it. */
@@ -291,6 +296,30 @@ export function keyOfPort({
   publishedPort,
 }: Pick<MeshPort, "protocol" | "publishedPort">): string {
   return portKey(protocol, publishedPort);
+}
+
+/** The key of one service of a port, as "udp/53#2". The first one has the port's own key. */
+export function sharerKey(protocol: string, port: number | undefined, sharer = 0): string {
+  return sharer === 0 ? `${protocol}/${port}` : `${protocol}/${port}#${sharer}`;
+}
+
+export function keyOfSharer(port: {
+  readonly protocol: string;
+  readonly publishedPort?: number;
+  readonly sharer?: number;
+}): string {
+  return sharerKey(port.protocol, port.publishedPort, port.sharer);
+}
+
+/** From "udp/53#2" to "udp/53". */
+export function withoutSharer(key: string): string {
+  const end = key.indexOf("#");
+  return end === -1 ? key : key.slice(0, end);
+}
+
+/** Whether a port of the service has a number. Versions up to 0.3.0 must not get these ports. */
+export function hasSharedPort({ ports }: Pick<MeshService, "ports">): boolean {
+  return ports.some(({ sharer }) => sharer !== undefined);
 }
 
 /**

@@ -83,9 +83,13 @@ export interface TracedPort {
   readonly held: boolean;
   /** Whether the kernel forwards the port to an endpoint. For IPv6 also whether the keeper can proxy it. */
   readonly answered: boolean;
+  /** For a shared port: the services that have it at other addresses than the packet's destination. */
+  readonly others?: readonly { readonly name: string; readonly boundTo: readonly string[] }[];
   readonly service?: {
     readonly id: string;
     readonly name: string;
+    /** As in `MeshPort`. */
+    readonly sharer?: number;
     readonly allowedSources?: readonly string[];
     readonly boundTo?: readonly string[];
     /** The addresses at which the port is answered, with interfaces resolved. Absent without a named interface. */

@@ -11,7 +11,7 @@ export interface HistoryStep {
 }
 
 export interface CarriedByPort {
-  /** As "tcp/8080". */
+  /** As "tcp/8080", or "udp/53#2" for a further service of the port. */
   readonly port: string;
   readonly connections: number;
   /** In both directions. */

@@ -126,7 +126,8 @@ const NODE: Required<MeshNode> = {
   publishDefault: ["eth1"],
   interfaces: [{ name: "eth1", addresses: ["10.1.0.2"] }],
 };
-const PORT: Required<MeshPort> = {
+/** A port that leaves the mesh is not shared. */
+const PORT: Required<Omit<MeshPort, "sharer">> = {
   protocol: "udp",
   publishedPort: 53,
   targetPort: 5353,

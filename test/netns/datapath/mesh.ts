@@ -4,6 +4,8 @@ import type { HostPort, MeshView } from "../../../src/node/datapath/desired/mesh
 import { PORT_PROTOCOLS } from "../../../src/shared/cluster/objects.ts";
 import { ipv6Of } from "../../../src/shared/mesh/ipv6.ts";
 import {
+  hasSharedPort,
+  keyOfSharer,
   type MeshBalance,
   type MeshEndpoint,
   type MeshNode,
@@ -92,6 +94,14 @@ export class Mesh {
     this.services.set(port, { ...service, ports });
   }
 
+  /** Makes the service that was published at `port` one of several at the port `shared`. */
+  share(port: number, shared: number, own: Pick<MeshPort, "sharer" | "boundTo">): void {
+    const service = this.services.get(port);
+    if (service === undefined) throw new Error(`port ${port} is not published`);
+    const ports = service.ports.map((one) => ({ ...one, ...own, publishedPort: shared }));
+    this.services.set(port, { ...service, ports });
+  }
+
   /** Sets how nodes choose among a port's tasks. */
   balance(port: number, balance: MeshBalance, canary?: string): void {
     const service = this.services.get(port);
@@ -144,7 +154,8 @@ export class Mesh {
         address6: ipv6Of(SUBNET6, SUBNET, task.address),
         link: linkOf(task),
       })),
-      reservedPorts: new Set(ports.map((port) => portKey(port.protocol, port.publishedPort))),
+      reservedPorts: new Set(ports.map(keyOfSharer)),
+      ...(services.some(hasSharedPort) ? { sharesPorts: true } : {}),
     };
   }
 

@@ -30,7 +30,7 @@ describe("the kernel gets the whole mesh", { skip: whyNot() }, () => {
     await assertApplied(["unshare", "--user", "--map-root-user"], makeView({ services }));
   });
 
-  it("from nftables 0.9.8, with networks of any size, a sticky service and a canary", async () => {
+  it("from nftables 0.9.8, with networks of any size, a sticky service, a canary and a shared port", async () => {
     const allowedSources = [
       "10.0.0.0/8",
       "2001:db8::/33",
@@ -46,6 +46,18 @@ describe("the kernel gets the whole mesh", { skip: whyNot() }, () => {
       makeService(80, { ports }),
       makeService(81, { endpoints, balance: { sticky: true } }),
       makeService(82, { endpoints, balance: { canaryPercent: 100 } }),
+      ...[
+        ["10.1.0.0/16", "fd01::/33"],
+        ["127.0.0.1", "fd02::1", "fd03::/48"],
+      ].map((boundTo, sharer) =>
+        makeService(83 + sharer, {
+          ports: [
+            { ...port, publishedPort: 83, sharer, boundTo, ...(sharer && { allowedSources }) },
+          ],
+          endpoints,
+          balance: { sticky: true },
+        }),
+      ),
     ];
     const view = makeView({ services });
     await assertApplied(await withOldestNftables(), view);

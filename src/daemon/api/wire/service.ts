@@ -54,17 +54,24 @@ const texts = list(text);
 
 // ---- Endpoints -------------------------------------------------------------------------------
 
-export const portConfig: Codec<PortConfig> = struct<PortConfig>("swarm.PortConfig", {
-  name: unlessEmpty("Name", text),
-  protocol: required("Protocol", oneOf("swarm.PortConfigProtocol", ["tcp", "udp", "sctp"]), "tcp"),
-  targetPort: omittedWhenEmpty("TargetPort", uint32, 0),
-  publishedPort: unlessEmpty("PublishedPort", uint32),
-  publishMode: required(
-    "PublishMode",
-    oneOf("swarm.PortConfigPublishMode", ["ingress", "host"]),
-    "ingress",
-  ),
-});
+export const portConfig: Codec<PortConfig> = struct<Omit<PortConfig, "sharer">>(
+  "swarm.PortConfig",
+  {
+    name: unlessEmpty("Name", text),
+    protocol: required(
+      "Protocol",
+      oneOf("swarm.PortConfigProtocol", ["tcp", "udp", "sctp"]),
+      "tcp",
+    ),
+    targetPort: omittedWhenEmpty("TargetPort", uint32, 0),
+    publishedPort: unlessEmpty("PublishedPort", uint32),
+    publishMode: required(
+      "PublishMode",
+      oneOf("swarm.PortConfigPublishMode", ["ingress", "host"]),
+      "ingress",
+    ),
+  },
+);
 
 export const endpointSpec: Codec<EndpointSpec> = struct<EndpointSpec>("swarm.EndpointSpec", {
   mode: required(

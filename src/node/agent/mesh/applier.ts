@@ -11,7 +11,7 @@ import type { Logger } from "../../../base/logger.ts";
 import { MTU_ETHERNET } from "../../../shared/cluster/network-constants.ts";
 import type { PortProblem } from "../../../shared/cluster/objects.ts";
 import type { KernelMesh } from "../../../shared/mesh/kernel-mesh.ts";
-import { type Mesh, portKey } from "../../../shared/mesh/mesh.ts";
+import type { Mesh } from "../../../shared/mesh/mesh.ts";
 import type { HostTrace, TraceQuestion } from "../../../shared/mesh/trace-result.ts";
 import type { HistoryStep } from "../../../shared/mesh/traffic-history.ts";
 import type {
@@ -21,7 +21,7 @@ import type {
   NodeNAT,
   PortTraffic,
 } from "../../datapath/index.ts";
-import type { KeeperEndpoint, PortRequest } from "../../keeper/protocol.ts";
+import { type KeeperEndpoint, type PortRequest, reservationKey } from "../../keeper/protocol.ts";
 import type { FactsOf } from "../facts.ts";
 import { type KeeperLink, reservedKeys } from "../keeper-link.ts";
 import type { TunnelEncryption } from "../node-encryption.ts";
@@ -185,14 +185,11 @@ export class MeshApplier {
   /** Keys of new TCP ports that no process of the host has. */
   async #freePorts(): Promise<readonly string[]> {
     const { facts, ports, listening } = this.#components;
-    const isNew = ({ protocol, port }: PortRequest) =>
-      !facts.now.portResults.has(portKey(protocol, port));
+    const isNew = (port: PortRequest) => !facts.now.portResults.has(reservationKey(port));
     const wanted = ports.wanted().filter((port) => port.protocol === "tcp" && isNew(port));
     const taken = wanted.length === 0 ? undefined : await listening();
     if (taken === undefined) return [];
-    return wanted
-      .filter(({ port }) => !taken.has(port))
-      .map(({ protocol, port }) => portKey(protocol, port));
+    return wanted.filter(({ port }) => !taken.has(port)).map(reservationKey);
   }
 
   /** Resolves with false if this node is not in the mesh. `free`: ports that get rules before they are reserved. */

@@ -5,6 +5,7 @@ import { defined } from "../../../base/data/defined.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
 import type { PortProblem } from "../../../shared/cluster/objects.ts";
 import {
+  hasSharedPort,
   ingressOf,
   keyOfPort,
   type Mesh,
@@ -27,6 +28,7 @@ import type { KeeperEndpoint } from "../../keeper/protocol.ts";
 import { limitOf } from "./answered-at.ts";
 import { atFloatingAddresses } from "./floating-ports.ts";
 import { endpointsOnNode, onNode } from "./on-node.ts";
+import { withSharers } from "./port-sharers.ts";
 
 export interface MeshFacts {
   readonly nodeID: string;
@@ -54,6 +56,16 @@ export function meshView(facts: MeshFacts): MeshView | undefined {
   const localLinks = localLinksOf(facts.endpoints);
   const linked = new Set(localLinks.map(({ address }) => address));
   const hostPorts = hostPortsBeside(services, facts.hostPorts);
+  const published = withSharers(
+    services
+      .map(withoutStarting)
+      .filter(
+        ({ ports, endpoints, http }) => ports.length + endpoints.length > 0 || http !== undefined,
+      )
+      .map((service) => withoutLeft(service, hostPorts))
+      .map((service) => withoutGone(service, self.index, linked))
+      .map(atFloatingAddresses(publishDefault)),
+  );
   return {
     revision: mesh.revision,
     self,
@@ -65,15 +77,8 @@ export function meshView(facts: MeshFacts): MeshView | undefined {
     vni,
     dataPathPort,
     ...defined({ subnet6, mtu, encrypted }),
-    services: services
-      .map(withoutStarting)
-      .filter(
-        ({ ports, endpoints, http }) => ports.length + endpoints.length > 0 || http !== undefined,
-      )
-      .map((service) => withoutLeft(service, hostPorts))
-      .map((service) => withoutGone(service, self.index, linked))
-      .map(atFloatingAddresses(publishDefault))
-      .map(boundServices(publishDefault)),
+    services: published.map(boundServices(publishDefault)),
+    ...(published.some(hasSharedPort) ? { sharesPorts: true } : {}),
     networks: overlaysOf(mesh),
     hostPorts: boundPorts(hostPorts, publishDefault),
     localLinks,
@@ -168,8 +173,8 @@ export function meshPortsOf(
   mesh: Mesh,
   publishDefault: readonly string[] = [],
 ): readonly MeshPort[] {
-  const widened = atFloatingAddresses(publishDefault);
-  return ingressOf(mesh).services.flatMap((service) => widened(service).ports);
+  const widened = ingressOf(mesh).services.map(atFloatingAddresses(publishDefault));
+  return withSharers(widened).flatMap(({ ports }) => ports);
 }
 
 /** The same service gives the same result, since the node's default does not change while it runs. */

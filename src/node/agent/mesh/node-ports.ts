@@ -4,6 +4,7 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
+import { defined } from "../../../base/data/defined.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
 import { ConflictError, InvalidParameterError } from "../../../base/errors.ts";
 import { type Random, randomBelow } from "../../../base/random.ts";
@@ -12,7 +13,7 @@ import type { PortConfig, PortProblem, Task } from "../../../shared/cluster/obje
 import { type PublishAccess, publishAccess } from "../../../shared/cluster/publish-labels.ts";
 import { keyOfPort, type MeshPort, portKey } from "../../../shared/mesh/mesh.ts";
 import type { HostPort } from "../../datapath/index.ts";
-import type { PortRequest, PortResult } from "../../keeper/protocol.ts";
+import { type PortRequest, type PortResult, reservationKey } from "../../keeper/protocol.ts";
 import { type FactsOf, type PortClaim, readinessOf, statusOf } from "../facts.ts";
 import type { KeeperLink, PortResults } from "../keeper-link.ts";
 import { hostPortsOf, taskAddress } from "../tasks/container-config.ts";
@@ -75,7 +76,7 @@ export class NodePorts {
     const known = this.#wanted;
     if (known?.mesh === source.mesh && known.host === source.host) return known.list;
     const mesh = this.#meshPorts.map((port) => this.#limited(requestOf(port), port));
-    const list = unique([...mesh, ...host]);
+    const list = united(mesh, host);
     this.#wanted = { ...source, list };
     return list;
   }
@@ -87,8 +88,8 @@ export class NodePorts {
 
   /** Whether the keeper has a port at all addresses, although it is limited to some. */
   reservesTooWidely(): boolean {
-    return limitedOf(this.wanted()).some(({ protocol, port }) => {
-      const result = this.#resultOf(protocol, port);
+    return limitedOf(this.wanted()).some((port) => {
+      const result = this.#resultOf(port);
       return result?.state === "held" && result.boundTo === undefined;
     });
   }
@@ -97,7 +98,7 @@ export class NodePorts {
   reserve(): Promise<PortResults> {
     return this.#link.reservePorts(() => {
       const wanted = this.wanted();
-      return wanted === this.#applied ? wanted : unique([...wanted, ...this.#applied]);
+      return wanted === this.#applied ? wanted : united(wanted, this.#applied);
     });
   }
 
@@ -110,9 +111,8 @@ export class NodePorts {
     await this.#link.reservePorts(() => {
       const wanted = this.wanted();
       if (wanted === applied) return wanted;
-      const isRequested = ({ protocol, port }: PortRequest) =>
-        this.#resultOf(protocol, port) !== undefined;
-      return unique([...wanted.filter(isRequested), ...applied]);
+      const isRequested = (port: PortRequest) => this.#resultOf(port) !== undefined;
+      return united(wanted.filter(isRequested), applied);
     });
   }
 
@@ -197,11 +197,11 @@ export class NodePorts {
   problems(): readonly PortProblem[] {
     return conflictsIn(this.#facts.now.portResults).size === 0
       ? []
-      : this.#meshPorts.flatMap(({ protocol, publishedPort }) => {
-          const result = this.#resultOf(protocol, publishedPort);
-          return result?.state === "busy"
-            ? [{ protocol, publishedPort, reason: result.reason }]
-            : [];
+      : this.#meshPorts.flatMap((port) => {
+          const result = this.#resultOf(requestOf(port));
+          if (result?.state !== "busy") return [];
+          const { protocol, port: publishedPort, sharer, reason } = result;
+          return [{ protocol, publishedPort, reason, ...defined({ sharer }) }];
         });
   }
 
@@ -271,13 +271,13 @@ export class NodePorts {
   }
 
   #conflictOf({ protocol, publishedPort = 0 }: PortConfig): ConflictError {
-    const result = this.#resultOf(protocol, publishedPort);
+    const result = this.#resultOf({ protocol, port: publishedPort });
     const reason = result?.state === "busy" ? result.reason : "address already in use";
     return new ConflictError(`port ${publishedPort}/${protocol}: ${reason}`);
   }
 
-  #resultOf(protocol: string, port: number): PortResult | undefined {
-    return this.#facts.now.portResults.get(portKey(protocol, port));
+  #resultOf(port: PortRequest): PortResult | undefined {
+    return this.#facts.now.portResults.get(reservationKey(port));
   }
 
   #setClaim(taskID: string, claim: PortClaim | undefined): void {
@@ -301,8 +301,9 @@ const limitedOf = onceForEach((ports: readonly PortRequest[]) =>
 function requestOf({
   protocol,
   publishedPort = 0,
-}: Pick<PortConfig, "protocol" | "publishedPort">): PortRequest {
-  return { protocol, port: publishedPort };
+  sharer = 0,
+}: Pick<PortConfig, "protocol" | "publishedPort" | "sharer">): PortRequest {
+  return { protocol, port: publishedPort, ...(sharer === 0 ? {} : { sharer }) };
 }
 
 function keyOf({ protocol, port }: PortRequest): string {
@@ -319,11 +320,17 @@ function samePort(a: MeshPort, b: MeshPort | undefined): boolean {
     (a.protocol === b?.protocol &&
       a.publishedPort === b.publishedPort &&
       a.leaving === b.leaving &&
+      a.sharer === b.sharer &&
       a.boundTo?.join() === b.boundTo?.join())
   );
 }
 
-/** The first request for a port counts. */
-function unique(ports: readonly PortRequest[]): readonly PortRequest[] {
-  return [...Map.groupBy(ports, keyOf).values()].flatMap((same) => same.slice(0, 1));
+/** `others` count only for further ports. A service whose number has changed would otherwise block its own addresses. */
+function united(
+  first: readonly PortRequest[],
+  others: readonly PortRequest[],
+): readonly PortRequest[] {
+  const keys = new Set(first.map(keyOf));
+  const ports = [...first, ...others.filter((port) => !keys.has(keyOf(port)))];
+  return [...Map.groupBy(ports, reservationKey).values()].flatMap((same) => same.slice(0, 1));
 }

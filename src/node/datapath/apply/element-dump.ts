@@ -49,6 +49,8 @@ interface Layout {
 
 const PORTS: Layout = { key: [protocol, port] };
 const GROUPS: Layout = { key: [port], value: [choice] };
+const PORT_NETWORKS6: Layout = { key: [protocol, port, ipv6] };
+const SHARED_BUCKETS: Layout = { key: [protocol, choice], value: [choice] };
 /** The sets that may be large, and most others, by name. */
 const LAYOUTS: Readonly<Record<string, Layout>> = {
   reserved_ports: PORTS,
@@ -62,8 +64,8 @@ const LAYOUTS: Readonly<Record<string, Layout>> = {
   own_hosts6: { key: [ipv6, ipv6] },
   draining: { key: [ipv4] },
   draining6: { key: [ipv6] },
-  allowed6: { key: [protocol, port, ipv6] },
-  bound_to6: { key: [protocol, port, ipv6] },
+  allowed6: PORT_NETWORKS6,
+  bound_to6: PORT_NETWORKS6,
   services: PORTS,
   services6: PORTS,
   hairpin: { key: [ipv4, ipv4] },
@@ -84,6 +86,15 @@ const LAYOUTS: Readonly<Record<string, Layout>> = {
   udp_groups: GROUPS,
   tcp_groups6: GROUPS,
   udp_groups6: GROUPS,
+  shared_ports: PORTS,
+  shared_buckets: SHARED_BUCKETS,
+  shared_buckets6: SHARED_BUCKETS,
+  shared_allowed6: { key: [protocol, port, ipv6, ipv6] },
+  shared_awaited6: PORT_NETWORKS6,
+  shared_relayed6: PORT_NETWORKS6,
+  shared_services6: PORT_NETWORKS6,
+  sharers6: PORT_NETWORKS6,
+  shared_groups6: { ...PORT_NETWORKS6, value: [choice] },
 };
 
 /** Values by key, in the spelling of `decode.ts`. */
@@ -139,6 +150,18 @@ export class DumpedElements implements ReadonlyMap<string, string> {
   }
 }
 
+/** The sets with IPv6 networks in their keys. */
+export const IPV6_NETWORK_SETS: readonly string[] = [
+  "allowed6",
+  "bound_to6",
+  "shared_allowed6",
+  "shared_awaited6",
+  "shared_relayed6",
+  "shared_services6",
+  "sharers6",
+  "shared_groups6",
+];
+
 /** Whether this module can read the set. */
 export function isDumped(set: string): boolean {
   return LAYOUTS[set] !== undefined;
@@ -174,7 +197,7 @@ function decodeElement(part: Buffer, element: Span, { key, value }: Layout): [st
   const [first, last] = [NFTA_SET_ELEM_KEY, NFTA_SET_ELEM_KEY_END].map((type) =>
     find(part, find(part, element, type), NFTA_DATA_VALUE),
   );
-  const keyText = textOf(part, first, key) + prefixLengthOf(part, first, last);
+  const keyText = textOf(part, first, key, last);
   if (data === undefined) return [keyText, ""];
   if (value !== undefined) return [keyText, textOf(part, find(part, data, NFTA_DATA_VALUE), value)];
   const chain = find(part, find(part, data, NFTA_DATA_VERDICT), NFTA_VERDICT_CHAIN);
@@ -184,21 +207,23 @@ function decodeElement(part: Buffer, element: Span, { key, value }: Layout): [st
   ];
 }
 
-/** As "/48" for a key that ends with an IPv6 network. Empty for a single value. */
-function prefixLengthOf(part: Buffer, first: Span | undefined, last: Span | undefined): string {
-  if (first === undefined || last === undefined) return "";
+/** As "/48" for the network between the values at these two offsets. Empty for a single value. */
+function prefixLengthOf(part: Buffer, first: number, last: number, { bytes }: Part): string {
   let hostBits = 0;
-  for (let back = 1; back <= ipv6.bytes; back++)
-    hostBits += 32 - Math.clz32(part.readUInt8(first.end - back) ^ part.readUInt8(last.end - back));
-  return hostBits === 0 ? "" : `/${ipv6.bytes * 8 - hostBits}`;
+  for (let at = 0; at < bytes; at++)
+    hostBits += 32 - Math.clz32(part.readUInt8(first + at) ^ part.readUInt8(last + at));
+  return hostBits === 0 ? "" : `/${bytes * 8 - hostBits}`;
 }
 
-function textOf(part: Buffer, span: Span | undefined, parts: readonly Part[]): string {
-  let at = span?.at ?? 0;
+/** `last`: the end of an interval that begins with `span`. */
+function textOf(part: Buffer, span: Span | undefined, parts: readonly Part[], last?: Span): string {
+  const start = span?.at ?? 0;
+  let at = start;
   let text = "";
   for (const one of parts) {
     if (text !== "") text += " . ";
     text += one.text(part, at);
+    if (last !== undefined) text += prefixLengthOf(part, at, last.at + at - start, one);
     at = aligned(at + one.bytes);
   }
   return text;

@@ -28,7 +28,7 @@ import { BUCKETS_MAP } from "../desired/rules/sticky-ports.ts";
 import { hostNetwork } from "../host/host-network.ts";
 import { isUplinkName } from "../host/ipv6-host.ts";
 import { decodeNetwork, type NetworkReading } from "../host/read-network.ts";
-import { dumpElements } from "./element-dump.ts";
+import { dumpElements, IPV6_NETWORK_SETS } from "./element-dump.ts";
 import { readLargeTable } from "./large-table.ts";
 
 /** One of these is large in a large table. */
@@ -82,7 +82,7 @@ async function readMainTable(nft: HostNft): Promise<Table | undefined> {
 /** Asks the kernel for the sets of IPv6 networks, because nftables 0.9.8 lists each shorter prefix as /64. */
 async function withIPv6Networks(table: Table): Promise<Table> {
   const sets = new Map(table.sets);
-  for (const name of ["allowed6", "bound_to6"]) {
+  for (const name of IPV6_NETWORK_SETS) {
     const set = sets.get(name);
     if (set !== undefined && set.elements.size > 0)
       sets.set(name, { ...set, elements: await dumpElements(TABLE_NAME, name) });

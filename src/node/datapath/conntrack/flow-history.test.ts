@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { KEPT_MS } from "../../../kernel/conntrack/closed-connections.ts";
 import { HISTORY_STEP_MS } from "../../../shared/mesh/traffic-history.ts";
+import { makeEndpoint, makeService, makeView } from "../testing/datapath-views.ts";
 import type { FlowCount } from "./flow-counts.ts";
 import { FlowHistory } from "./flow-history.ts";
 
@@ -43,4 +44,18 @@ test("steps of more than 15 minutes ago are gone, also when nothing has come sin
   const kept = 60 - KEPT_MS / HISTORY_STEP_MS;
   assert.equal(history.steps(199 * HISTORY_STEP_MS, []).length, kept);
   assert.deepEqual(history.steps(500 * HISTORY_STEP_MS, []), []);
+});
+
+test("the services of a shared port have their own sums, also for a task that has ended", () => {
+  const history = new FlowHistory();
+  const ports = [{ protocol: "tcp", publishedPort: 53, targetPort: 53, sharer: 2 }] as const;
+  for (const endpoints of [[makeEndpoint({ address: "10.255.0.4" })], []])
+    history.follow(makeView({ services: [makeService(53, { ports, endpoints })] }));
+  for (const address of ["10.255.0.3", "10.255.0.4"])
+    history.add(count(`tcp 53 ${address}`), KEPT_MS);
+  const [step] = history.steps(KEPT_MS, []);
+  assert.deepEqual(
+    step?.ports.map(({ port }) => port),
+    ["tcp/53", "tcp/53#2"],
+  );
 });

@@ -2,9 +2,11 @@
  * Counts the traffic of published ports and endpoints from conntrack's counters. Packets are not delayed: the kernel
  * updates two numbers per flow, and reports each flow once at its end.
  */
+
 import { type Clock, type Timer } from "../../../base/clock.ts";
 import { Serial } from "../../../base/serial.ts";
 import type { HistoryStep } from "../../../shared/mesh/traffic-history.ts";
+import type { MeshView } from "../desired/mesh-view.ts";
 import type { FlowCount } from "./flow-counts.ts";
 import { FlowHistory } from "./flow-history.ts";
 import { FlowLedger, type FlowTotals } from "./flow-ledger.ts";
@@ -71,6 +73,11 @@ export class FlowMeter {
   /** By `flowKey`. Reads one list at a time. */
   totals(): Promise<ReadonlyMap<string, FlowTotals>> {
     return this.#listings.run(() => this.#totals());
+  }
+
+  /** Lets the history tell the services of a shared port apart. */
+  follow(view: MeshView): void {
+    this.#history.follow(view);
   }
 
   /** These endpoints are gone. Unread events about their flows are dropped. */

@@ -80,7 +80,7 @@ export interface MeshView {
   readonly overlayLinks: readonly OverlayLink[];
   /**
    * Keys of the published ports that the keeper has reserved. The mesh answers no other port, because a process of the
-   * host may use it.
+   * host may use it. Each service of a shared port has a key of its own (`keyOfSharer`).
    */
   readonly reservedPorts: ReadonlySet<string>;
   /**
@@ -88,6 +88,8 @@ export interface MeshView {
    * refuse clients at the other addresses.
    */
   readonly reservesTooWidely?: true;
+  /** Whether any port has a `sharer`. The rules for such ports exist only then. */
+  readonly sharesPorts?: true;
 }
 
 /** The part of a view that no service or task changes: the nodes, the subnets and the tunnel. */

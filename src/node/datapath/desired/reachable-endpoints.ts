@@ -2,6 +2,7 @@
 
 import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
 import {
+  keyOfSharer,
   type MeshEndpoint,
   type MeshNode,
   type MeshPort,
@@ -180,6 +181,6 @@ function hostEndpoint(view: MeshView, port: HostPort): MeshEndpoint {
   };
 }
 
-function isReserved(view: MeshView, port: MeshPort): boolean {
-  return view.reservedPorts.has(portKey(port.protocol, port.publishedPort));
+export function isReserved(view: MeshView, port: MeshPort): boolean {
+  return view.reservedPorts.has(keyOfSharer(port));
 }

@@ -63,6 +63,8 @@ export function startsEncrypting({ additions }: Pick<Plan, "additions">): boolea
 }
 
 function isWaitOver(actual: KernelState, desired: KernelState): boolean {
-  const awaited = elementsOf(desired, "awaited");
-  return [...elementsOf(actual, "awaited").keys()].some((port) => !awaited.has(port));
+  return ["awaited", "shared_awaited", "shared_awaited6"].some((set) => {
+    const awaited = elementsOf(desired, set);
+    return [...elementsOf(actual, set).keys()].some((port) => !awaited.has(port));
+  });
 }

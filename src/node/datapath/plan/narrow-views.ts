@@ -5,7 +5,12 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
-import { keyOfPort, type MeshService } from "../../../shared/mesh/mesh.ts";
+import {
+  keyOfPort,
+  keyOfSharer,
+  type MeshService,
+  withoutSharer,
+} from "../../../shared/mesh/mesh.ts";
 import type { HostFacts } from "../desired/host-facts.ts";
 import { isSameTopology, type MeshView } from "../desired/mesh-view.ts";
 import { answeredPorts, NextHops } from "../desired/reachable-endpoints.ts";
@@ -37,7 +42,7 @@ export function narrow(
   const changes = changesBetween(before.view, after.view, index);
   const reserved = difference(before.view.reservedPorts, after.view.reservedPorts);
   const changed = new Set(changes.flatMap(({ was, is }) => was?.serviceID ?? is?.serviceID ?? []));
-  for (const key of reserved) for (const id of index.ports.of(key)) changed.add(id);
+  for (const key of reserved) for (const id of index.ports.of(withoutSharer(key))) changed.add(id);
   for (const address of changedLinks(before, after))
     for (const id of index.addresses.of(address)) changed.add(id);
   // Tasks with host ports are also endpoints of services, which know whether they drain.
@@ -148,7 +153,7 @@ function portsOf(
 ): Set<string> {
   const ports = new Set(reserved);
   for (const view of views) for (const port of view.hostPorts) ports.add(keyOfPort(port));
-  for (const service of services) for (const port of service.ports) ports.add(keyOfPort(port));
+  for (const service of services) for (const port of service.ports) ports.add(keyOfSharer(port));
   return ports;
 }
 

@@ -3,12 +3,13 @@
 import * as fc from "fast-check";
 import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
 import {
+  hasSharedPort,
   keyOfPort,
+  keyOfSharer,
   type MeshBalance,
   type MeshEndpoint,
   type MeshNode,
   type MeshService,
-  portKey,
 } from "../../../shared/mesh/mesh.ts";
 import type { HostFacts } from "../desired/host-facts.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
@@ -58,7 +59,8 @@ export function makeView(overrides: Partial<MeshView> = {}): MeshView {
     hostPorts: [],
     localLinks: [],
     overlayLinks: [],
-    reservedPorts: new Set(ports.map((port) => portKey(port.protocol, port.publishedPort))),
+    reservedPorts: new Set(ports.map(keyOfSharer)),
+    ...(services.some(hasSharedPort) ? { sharesPorts: true } : {}),
     ...overrides,
   };
 }

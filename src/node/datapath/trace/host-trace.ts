@@ -22,6 +22,7 @@ import { type KernelState } from "../desired/kernel-state.ts";
 import type { LocalLink, MeshView } from "../desired/mesh-view.ts";
 import { addressesAt, type InterfaceAddresses } from "../desired/publish-interfaces.ts";
 import { type TracedHost, trace } from "./packet-trace.ts";
+import { isAskedFor, sharedPortFacts } from "./shared-port-facts.ts";
 
 export interface HostFactsForTrace {
   readonly view: MeshView;
@@ -101,17 +102,19 @@ function probeOf({ self, localLinks }: MeshView, question: TraceQuestion): Probe
 function tracedPort(
   { view, interfaces }: HostFactsForTrace,
   table: Table | undefined,
-  { protocol, port, destination }: TraceQuestion,
+  question: TraceQuestion,
 ): TracedPort {
+  const { protocol, port, destination } = question;
   const has = (set: string) => table?.sets.get(set)?.elements.has(`${protocol} . ${port}`) === true;
   const facts = {
     held: has("reserved_ports"),
     answered: has(isOfIPv6(destination) ? "answered" : "services"),
+    ...sharedPortFacts(view, table, question),
   };
   for (const { serviceID, serviceName, ports, endpoints, awaited, balance } of view.services) {
-    const found = ports.find((one) => one.protocol === protocol && one.publishedPort === port);
+    const found = ports.find((one) => isAskedFor(one, question));
     if (found === undefined) continue;
-    const { allowedSources, boundTo } = found;
+    const { allowedSources, boundTo, sharer } = found;
     const count = (state: MeshEndpoint["state"]) =>
       endpoints.filter((endpoint) => endpoint.state === state && endpoint.silent !== true).length;
     const hidden = endpoints.filter(({ silent }) => silent === true).length;
@@ -121,6 +124,7 @@ function tracedPort(
       live: count("live"),
       draining: count("draining"),
       ...(hidden === 0 ? {} : { hidden }),
+      ...defined({ sharer }),
       ...defined({ awaited, allowedSources, boundTo, balance: balance && withoutZones(balance) }),
       ...(boundTo?.some(isLinkName) === true
         ? { answeredAt: addressesAt(boundTo, interfaces) }

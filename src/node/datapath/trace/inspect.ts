@@ -2,19 +2,22 @@
 
 import { RESET_MS } from "../../../kernel/conntrack/closed-connections.ts";
 import type { TrackedFlow } from "../../../kernel/conntrack/tracked-flows.ts";
+import type { Table } from "../../../kernel/nft/ruleset.ts";
 import { PORT_PROTOCOLS } from "../../../shared/cluster/objects/ports.ts";
 import type { KernelMesh, KernelPort, KernelTraffic } from "../../../shared/mesh/kernel-mesh.ts";
 import { TABLE } from "../../../shared/mesh/kernel-names.ts";
-import type { MeshProtocol } from "../../../shared/mesh/mesh.ts";
+import { sharerKey } from "../../../shared/mesh/mesh.ts";
 import { type KernelState } from "../desired/kernel-state.ts";
-import { endpointsMap } from "../desired/rules/served-ports.ts";
-import { sharesIn } from "./kernel-shares.ts";
+import { choiceOf, endpointsMap, FIRST_CHOICE, priorityOf } from "../desired/rules/balance.ts";
+import { CHOICES_PER_SHARER } from "../desired/rules/shared-chains.ts";
+import { forwardedPorts } from "./kernel-shares.ts";
 import type { PortTraffic } from "./port-traffic.ts";
 
 export function kernelTraffic({ ports }: PortTraffic): KernelTraffic {
-  const endpoints = ports.map(({ protocol, publishedPort, taskID, totals }) => {
+  const endpoints = ports.map(({ protocol, publishedPort, sharer, taskID, totals }) => {
     const { connections, receivedBytes, sentBytes } = totals;
-    return { protocol, publishedPort, taskID, connections, receivedBytes, sentBytes };
+    const sum = { protocol, publishedPort, taskID, connections, receivedBytes, sentBytes };
+    return sharer === undefined ? sum : { ...sum, sharer };
   });
   return { endpoints };
 }
@@ -36,26 +39,35 @@ export function kernelMesh(
 function portsOf({ ruleset }: KernelState): readonly KernelPort[] {
   const table = ruleset.get(TABLE);
   if (table === undefined) return [];
-  const sharesAt = sharesIn(table);
-  const live = new Map<string, Map<string, number>>();
-  for (const protocol of PORT_PROTOCOLS) {
-    for (const [key, target] of table.sets.get(endpointsMap(protocol))?.elements ?? []) {
-      const [[port, choice = ""], [address = ""]] = [key.split(" . "), target.split(" . ")];
-      const share = sharesAt(protocol, Number(port)).get(choice) ?? 0;
-      const shares = live.get(`${protocol} . ${port}`) ?? new Map<string, number>();
-      live.set(`${protocol} . ${port}`, shares.set(address, share + (shares.get(address) ?? 0)));
-    }
-  }
-  return [...(table.sets.get("services")?.elements.keys() ?? [])].map((key) => {
-    const [protocol, port] = key.split(" . ");
-    const shares = [...(live.get(key)?.values() ?? [])];
+  const endpoints = endpointsIn(table);
+  return Array.from(forwardedPorts(table), ({ protocol, publishedPort, sharer, shares: all }) => {
+    const live = new Map<string, number>();
+    for (const [choice, address] of endpoints.get(sharerKey(protocol, publishedPort, sharer)) ?? [])
+      live.set(address, (all.get(choice) ?? 0) + (live.get(address) ?? 0));
+    const shares = [...live.values()];
     return {
-      protocol: protocol as MeshProtocol,
-      publishedPort: Number(port),
-      live: [...(live.get(key)?.keys() ?? [])],
+      protocol,
+      publishedPort,
+      ...(sharer === 0 ? {} : { sharer }),
+      live: [...live.keys()],
       ...(shares.every((share) => share === shares[0]) ? {} : { shares }),
     };
   });
+}
+
+/** By `sharerKey`: the endpoints' addresses by their number, as "9338:0". */
+function endpointsIn({ sets }: Table): ReadonlyMap<string, ReadonlyMap<string, string>> {
+  const found = new Map<string, Map<string, string>>();
+  for (const protocol of PORT_PROTOCOLS) {
+    for (const [key, target] of sets.get(endpointsMap(protocol))?.elements ?? []) {
+      const [[port, choice = ""], [address = ""]] = [key.split(" . "), target.split(" . ")];
+      const number = priorityOf(choice) - FIRST_CHOICE;
+      const service = sharerKey(protocol, Number(port), Math.floor(number / CHOICES_PER_SHARER));
+      const own = found.get(service) ?? new Map<string, string>();
+      found.set(service, own.set(choiceOf(number % CHOICES_PER_SHARER), address));
+    }
+  }
+  return found;
 }
 
 /**

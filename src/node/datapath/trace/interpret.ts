@@ -185,6 +185,30 @@ const STATEMENTS: readonly Statement[] = [
       return matches(!networks.some((key) => isWithin(address, key.slice(head.length))));
     },
   ],
+  [
+    /^(?:ip protocol|ip6 nexthdr) \. th dport \. (ip6?) daddr (?:\. ip6? saddr )?(vmap )?@(\w+)/,
+    (walk, [family, isMap, set]) => {
+      const isNew = walk.packet.direction === "original";
+      const key = isNew ? keyAtAddress(walk, set, family === "ip6" ? "ip6" : "ip") : undefined;
+      if (key === undefined) return "next";
+      return isMap === undefined ? "continue" : goToVerdict(walk, set, key);
+    },
+  ],
+  [
+    /^meta priority set (?:ip protocol|ip6 nexthdr) \. th dport \. (ip6?) daddr map @(\w+)/,
+    (walk, [family, map]) =>
+      setPriority(walk, map, keyAtAddress(walk, map, family === "ip6" ? "ip6" : "ip") ?? ""),
+  ],
+  [
+    /^meta priority set meta l4proto \. meta priority map @(\w+)/,
+    (walk, [map]) =>
+      setPriority(walk, map, `${walk.packet.protocol} . ${classOf(walk.packet.priority)}`),
+  ],
+  [
+    /^meta priority set meta priority & (\w+:\w+) \| (\w+:\w+)/,
+    ({ packet }, [mask = "", bits = ""]) =>
+      change(packet, { priority: ((packet.priority & priorityOf(mask)) | priorityOf(bits)) >>> 0 }),
+  ],
   [/^meta l4proto \. th dport vmap @(\w+)/, (walk, [set]) => goToService(walk, set)],
   [/^ether saddr vmap @(\w+)/, (walk, [map]) => goToVerdict(walk, map, walk.packet.etherSource)],
   [
@@ -269,10 +293,8 @@ const STATEMENTS: readonly Statement[] = [
   ],
   [
     /^meta priority set (?:(meta priority)|\w+ dport) map @(\w+)/,
-    ({ table, packet }, [isPriority, map]) => {
-      const found = lookUp(table, map, isPriority ? classOf(packet.priority) : `${packet.port}`);
-      return found === undefined ? "next" : change(packet, { priority: priorityOf(found) });
-    },
+    (walk, [isPriority, map]) =>
+      setPriority(walk, map, isPriority ? classOf(walk.packet.priority) : `${walk.packet.port}`),
   ],
   // Queues are not simulated.
   [/^meta priority \S+ meta priority set none/, () => "continue"],
@@ -291,8 +313,9 @@ const STATEMENTS: readonly Statement[] = [
   [/^log group \d+/, () => "continue"],
   [/^tcp option maxseg size set rt mtu/, () => "continue"],
   [
-    /^dnat ip6? addr \. port to (?:tcp|udp|sctp) dport \. meta priority map @(\w+)/,
-    ({ table, packet }, [map]) => {
+    /^dnat ip6? addr \. port to (tcp|udp|sctp) dport \. meta priority map @(\w+)/,
+    ({ table, packet }, [protocol, map]) => {
+      if (packet.protocol !== protocol) return "next";
       const target = lookUp(table, map, `${packet.port} . ${classOf(packet.priority)}`);
       if (target === undefined) return "next";
       const [destination = "", port] = target.split(" . ");
@@ -314,6 +337,22 @@ function translateSource(packet: Packet, source: string): Step {
     change(packet, { source, isSNATed: true });
   }
   return "accept";
+}
+
+function setPriority({ table, packet }: Walk, map: string | undefined, key: string): Step {
+  const found = lookUp(table, map, key);
+  return found === undefined ? "next" : change(packet, { priority: priorityOf(found) });
+}
+
+/** The key with the packet's port, a network of its destination, and one of its source if the set has those. */
+function keyAtAddress({ table, packet }: Walk, set: string | undefined, family: "ip" | "ip6") {
+  if (!isOfFamily(packet, family)) return undefined;
+  const head = `${portOf(packet)} . `;
+  return keysOf(table, set).find((key) => {
+    if (!key.startsWith(head)) return false;
+    const [to = "", from = packet.source] = key.slice(head.length).split(" . ");
+    return isWithin(packet.destination, to) && isWithin(packet.source, from);
+  });
 }
 
 function goToService(walk: Walk, map: string | undefined): Step {

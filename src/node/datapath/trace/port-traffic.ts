@@ -13,7 +13,7 @@ export interface PortTraffic {
 }
 
 /** Traffic between this node's clients and one endpoint of a port. */
-export interface EndpointTraffic extends Pick<MeshPort, "protocol" | "publishedPort"> {
+export interface EndpointTraffic extends Pick<MeshPort, "protocol" | "publishedPort" | "sharer"> {
   /** Undefined for host-mode ports. */
   readonly serviceName?: string;
   readonly taskID: string;
@@ -27,7 +27,7 @@ export function portTraffic(
 ): readonly EndpointTraffic[] {
   const found: EndpointTraffic[] = [];
   const add = (
-    { protocol, publishedPort }: MeshPort,
+    { protocol, publishedPort, sharer = 0 }: MeshPort,
     { taskID, address }: { readonly taskID: string; readonly address: string },
     named: { readonly serviceName?: string } = {},
   ) => {
@@ -36,7 +36,8 @@ export function portTraffic(
     );
     const [first, ...others] = sums;
     if (first === undefined) return;
-    found.push({ protocol, publishedPort, ...named, taskID, totals: others.reduce(sum, first) });
+    const port = { protocol, publishedPort, ...(sharer === 0 ? {} : { sharer }) };
+    found.push({ ...port, ...named, taskID, totals: others.reduce(sum, first) });
   };
   for (const port of view.hostPorts) add(port, port);
   for (const { serviceName, ports, endpoints } of view.services) {

@@ -32,6 +32,12 @@ class FakeHost implements Binder {
     ) {
       throw Object.assign(new Error("bind"), { code: "EADDRINUSE" });
     }
+    if (
+      [...this.sockets].some(
+        (own) => own.port === port && (own.address === address || own.address === EVERYWHERE),
+      )
+    )
+      throw Object.assign(new Error("bind"), { code: "EADDRINUSE" });
     return this.#open(port, address);
   }
   adopt({ port }: PortRequest): BoundSocket {
@@ -171,4 +177,21 @@ test("10,000 UDP ports fit into 20,000 files, and further ports leave files for 
   const last = (await reserver.reserve(range(20_000))).at(-1);
   assert.match(last?.state === "busy" ? last.reason : "", /^too many open files: raise/);
   assert.equal(host.sockets.size, 20_000 - 4_096);
+});
+
+test("the services of one port are reserved or busy on their own, and may exchange addresses", async () => {
+  const { host, reserver } = setUp();
+  const at = (address: string, sharer?: number) => ({
+    ...tcp(53),
+    boundTo: [address],
+    ...(sharer && { sharer }),
+  });
+  const states = async (...requests: PortRequest[]) =>
+    (await reserver.reserve(requests)).map(({ sharer = 0, state }) => `${sharer} ${state}`).sort();
+  await reserver.reserve([tcp(53)]);
+  assert.deepEqual(await states(at("fd00::1", 1), at("127.0.0.1")), ["0 held", "1 held"]);
+  assert.deepEqual(await states(at("127.0.0.1", 1), at("fd00::1")), ["0 held", "1 held"]);
+  host.taken.add(53);
+  assert.deepEqual(await states(at("127.0.0.53", 2), at("127.0.0.1")), ["0 held", "2 busy"]);
+  assert.deepEqual(host.boundAt, ["127.0.0.1"]);
 });

@@ -9,7 +9,7 @@ import type { Logger } from "../../../base/logger.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { Serial } from "../../../base/serial.ts";
 import { shortList } from "../../../base/text/short-list.ts";
-import type { PortRequest, PortResult } from "../protocol.ts";
+import { reservationKey as keyOf, type PortRequest, type PortResult } from "../protocol.ts";
 import { ANY_IPV4, EVERYWHERE, type PortSocket } from "./binder.ts";
 import { addressesIn, type HostAddress } from "./host-addresses.ts";
 import { Reservation, type ReservationComponents } from "./reservation.ts";
@@ -131,6 +131,7 @@ export class PortReserver {
       await entry.bound?.close();
     }
     await this.#followHost();
+    await this.#releaseMoved(wanted);
     let udpPorts = 0;
     for (const [key, request] of wanted) {
       const isSeparate = request.protocol === "udp" && ++udpPorts <= SEPARATE_PORTS_MAX;
@@ -143,6 +144,17 @@ export class PortReserver {
     if (!isDeepStrictEqual(before, results)) this.#report(before, results);
     this.#planTimers(results);
     return results;
+  }
+
+  /** Releases the addresses that ports give up, because another service of the same port may get them in this pass. */
+  async #releaseMoved(wanted: ReadonlyMap<string, PortRequest>): Promise<void> {
+    if (this.#isShared) return;
+    for (const [key, { request, bound }] of this.#entries) {
+      const boundTo = wanted.get(key)?.boundTo;
+      if (boundTo === undefined || isDeepStrictEqual(boundTo, request.boundTo)) continue;
+      const staying = addressesIn(boundTo, this.#host);
+      await bound?.moveTo(bound.addresses.filter((address) => staying.includes(address)));
+    }
   }
 
   /** A port is reserved at all of its addresses, or at none. */
@@ -256,10 +268,6 @@ export class PortReserver {
 function followsHost({ request, bound }: Entry): boolean {
   if (request.boundTo !== undefined) return true;
   return request.protocol === "udp" && bound?.addresses.includes(EVERYWHERE) === false;
-}
-
-function keyOf({ protocol, port }: PortRequest): string {
-  return `${protocol}/${port}`;
 }
 
 /** Each begins with the text of the system's own tools. */

@@ -126,6 +126,8 @@ export interface NodeDescription {
 export interface PortProblem {
   readonly protocol: PortProtocol;
   readonly publishedPort: number;
+  /** As in the `PortConfig` of the service that is concerned. */
+  readonly sharer?: number;
   /** For example "address already in use" or "no interface eth1". */
   readonly reason: string;
 }

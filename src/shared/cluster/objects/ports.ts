@@ -11,6 +11,11 @@ export interface PortConfig {
   /** Absent in a spec without a requested port. In `endpoint.ports` the allocator has set it. */
   readonly publishedPort?: number;
   readonly publishMode: PublishMode;
+  /**
+   * Only in `endpoint.ports`: the service's number among those that publish this port at different addresses, from 1.
+   * One of them may have none.
+   */
+  readonly sharer?: number;
 }
 
 export interface EndpointSpec {

@@ -42,6 +42,7 @@ const balance = v.object({
 const service = v.object({
   id: text,
   name: text,
+  sharer: v.exactOptional(v.number()),
   live: v.number(),
   draining: v.number(),
   hidden: v.exactOptional(v.number()),
@@ -57,6 +58,7 @@ const answer = v.object({
   port: v.object({
     held: v.boolean(),
     answered: v.boolean(),
+    others: v.exactOptional(v.array(v.object({ name: text, boundTo: texts }))),
     service: v.exactOptional(service),
     problem: v.exactOptional(text),
   }),

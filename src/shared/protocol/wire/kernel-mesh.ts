@@ -6,11 +6,15 @@ import { STATUS_CLASSES } from "../../mesh/route-counts.ts";
 import { decodeJson, dictionary, protocol, text, texts } from "./json.ts";
 
 const shares = v.exactOptional(v.array(v.number()));
-const ports = v.array(v.object({ protocol, publishedPort: v.number(), live: texts, shares }));
+const sharer = v.exactOptional(v.number());
+const ports = v.array(
+  v.object({ protocol, publishedPort: v.number(), sharer, live: texts, shares }),
+);
 const sums = v.array(
   v.object({
     protocol,
     publishedPort: v.number(),
+    sharer,
     taskID: text,
     connections: v.number(),
     receivedBytes: v.number(),

@@ -46,3 +46,22 @@ test("SCTP ports arrive, also in the fields in which a manager of 0.2.0 sends th
   }
   assert.deepEqual(decodeNetwork(message).services.put, [service]);
 });
+
+test("a shared port and its floating address travel in fields that 0.3.0 ignores", () => {
+  const own = { protocol: "tcp", publishedPort: 90, targetPort: 80 } as const;
+  const service: MeshService = {
+    serviceID: "s",
+    serviceName: "dns",
+    ports: [own, { ...own, publishedPort: 53, boundTo: ["10.0.0.1"], sharer: 2 }],
+    floating: ["10.0.0.1"],
+    endpoints: [],
+  };
+  const delta = { services: { put: [service], remove: [] }, containers: NONE };
+  const message = fromBinary(
+    MeshSchema,
+    toBinary(MeshSchema, create(MeshSchema, encodeNetwork(delta))),
+  );
+  assert.deepEqual(decodeNetwork(message).services.put, [service]);
+  const [{ ports, floating } = assert.fail()] = message.putServices;
+  assert.deepEqual([ports.map(({ publishedPort }) => publishedPort), floating], [[90], []]);
+});

@@ -9,6 +9,7 @@ import { present } from "../../../base/data/defined.ts";
 import {
   addressesOf,
   type EndpointState,
+  hasSharedPort,
   INGRESS,
   type MeshBalance,
   type MeshEndpoint,
@@ -120,7 +121,8 @@ function decodeConfig(message: Either<MeshMessage, OverlayMessage>): NetworkConf
 
 function encodeService(service: MeshService) {
   const { serviceID: serviceId, serviceName, aliases = [], virtualIPs = [] } = service;
-  const { ports, published = [], endpoints, interrupted = false } = service;
+  const { ports, published = [], endpoints, interrupted = false, floating = [] } = service;
+  const isSharing = hasSharedPort(service);
   return {
     serviceId,
     serviceName,
@@ -128,8 +130,12 @@ function encodeService(service: MeshService) {
     endpoints: endpoints.map(encodeEndpoint),
     aliases: [...aliases],
     virtualIps: [...virtualIPs],
-    floating: [...(service.floating ?? [])],
-    ports: ports.filter(({ leaving }) => leaving !== true).map(encodePort),
+    floating: isSharing ? [] : [...floating],
+    sharedFloating: isSharing ? [...floating] : [],
+    ports: ports
+      .filter((port) => port.leaving !== true && port.sharer === undefined)
+      .map(encodePort),
+    sharedPorts: ports.filter(({ sharer }) => sharer !== undefined).map(encodePort),
     leavingPorts: ports.filter(({ leaving }) => leaving === true).map(encodePort),
     published: published.map(encodePublishedTask),
     keptFromProxy: [...(service.keptFromProxy ?? [])],
@@ -156,12 +162,13 @@ function decodeService(message: Either<IngressServiceMessage, OverlayServiceMess
   const { serviceId: serviceID, serviceName, interrupted, endpoints } = message;
   const { ports = [], leavingPorts = [], published = [], aliases, virtualIps } = message;
   const { sctpPorts = [], sctpLeavingPorts = [], sctpPublished = [] } = message;
+  const { sharedPorts = [], floating = [], sharedFloating = [] } = message;
   return {
     serviceID,
     serviceName,
     endpoints: endpoints.map(decodeEndpoint),
     ports: [
-      ...[...ports, ...sctpPorts].map((port) => decodePort(port, false)),
+      ...[...ports, ...sctpPorts, ...sharedPorts].map((port) => decodePort(port, false)),
       ...[...leavingPorts, ...sctpLeavingPorts].map((port) => decodePort(port, true)),
     ],
     ...present({
@@ -172,7 +179,7 @@ function decodeService(message: Either<IngressServiceMessage, OverlayServiceMess
     ...present({ keptFromProxy: message.keptFromProxy }),
     ...present({ http: message.http && decodeRoute(message.http) }),
     ...present({ balance: message.balance && decodeBalance(message.balance) }),
-    ...present({ floating: message.floating }),
+    ...present({ floating: [...floating, ...sharedFloating] }),
   };
 }
 
@@ -227,12 +234,13 @@ function decodeEndpoint(
  * message, because the service has a separate list for these ports.
  */
 function encodePort({ allowedSources = [], boundTo = [], ...port }: MeshPort) {
-  const { protocol, publishedPort, targetPort, leaving } = port;
+  const { protocol, publishedPort, targetPort, leaving, sharer } = port;
   return {
     protocol,
     publishedPort,
     targetPort,
     leaving,
+    sharer,
     allowedSources: [...allowedSources],
     boundTo: [...boundTo],
   } satisfies Record<keyof MeshPort, unknown>;
@@ -247,6 +255,7 @@ function decodePort(message: MeshPortMessage, leaving: boolean): MeshPort {
     allowedSources,
     boundTo,
     leaving,
+    sharer: message.sharer,
   } satisfies Record<keyof MeshPort, unknown>;
   return { protocol, publishedPort, targetPort, ...present(limits) };
 }

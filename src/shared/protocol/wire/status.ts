@@ -130,6 +130,7 @@ export function decodePortProblems(message: PortProblemsMessage): readonly PortP
   return message.problems.slice(0, PORT_PROBLEMS_MAX).map((problem) => ({
     protocol: decodeProtocol(problem.protocol),
     publishedPort: decodePortNumber(problem.publishedPort),
+    ...(problem.sharer === undefined ? {} : { sharer: problem.sharer }),
     reason: plainLine(problem.reason, TEXT_LENGTH_MAX),
   }));
 }

@@ -86,8 +86,17 @@ export function toChosen({ family, key, map, hasPorts }: Balance): string[] {
   return [forward, `meta priority set ${choiceOf(0)} ${forward}`];
 }
 
-/** Removes the choice from a packet, before a queue of the host could take it for a priority. */
-export const FORGET_CHOICE = `meta priority ${choiceOf(0)}-${choiceOf(0xffff)} meta priority set none`;
+/** Removes a choice up to this number from a packet, before a queue of the host could take it for a priority. */
+export function forgetChoice(last: number): string {
+  return `meta priority ${choiceOf(0)}-${choiceOf(last)} meta priority set none`;
+}
+
+export const FORGET_CHOICE = forgetChoice(0xffff);
+
+/** The name of the map from a published port and a choice to an endpoint. */
+export function endpointsMap(protocol: string, family: Family = "ip"): string {
+  return `${protocol}_choices${suffixOf(family)}`;
+}
 
 /** The type of the endpoints' map. The arguments are types of nftables, as `inet_service`. */
 export function endpointsType(key: string, target: string): string {

@@ -79,9 +79,19 @@ export function limited(ports: string): string {
  * with IPv6 extension headers counts as outside.
  */
 export function outside(family: Family, address: "saddr" | "daddr", networks: string): string {
-  const protocol = family === "ip" ? "ip protocol" : "ip6 nexthdr";
-  return `${protocol} . th dport . ${family} ${address} != @${networks}`;
+  return `${portAndAddress(family, address)} != @${networks}`;
 }
+
+/** The key of a set of ports with networks. */
+export function portAndAddress(family: Family, address: "saddr" | "daddr"): string {
+  return `${family === "ip" ? "ip protocol" : "ip6 nexthdr"} . th dport . ${family} ${address}`;
+}
+
+/** Answers like a port that no process has. */
+export const REFUSAL: readonly string[] = [
+  "meta l4proto tcp reject with tcp reset",
+  "reject with icmpx type port-unreachable",
+];
 
 /**
  * Accepts packets for a limited port at the host's other addresses, where another process may listen. A packet with IPv6

@@ -17,6 +17,7 @@ import { natChains } from "./nat-chains.ts";
 import { proxySourceChain } from "./proxy-source.ts";
 import { rawChains } from "./raw-chains.ts";
 import { FIXED_PORT_CHAINS, servedPorts } from "./served-ports.ts";
+import { sharedChains } from "./shared-chains.ts";
 import { taskAccessChains } from "./task-access.ts";
 import { refusalChains } from "./task-refusals.ts";
 
@@ -35,6 +36,7 @@ export function fixedRules(view: Topology, init: RulesetInit): Table {
       ...taskAccessChains(init),
       ...forgedSourceChains(view, init),
       ...FIXED_PORT_CHAINS,
+      ...(view.sharesPorts === true ? sharedChains() : []),
     ]),
   };
 }

@@ -12,13 +12,15 @@ import {
   type MeshEndpoint,
   type MeshPort,
   tunnelAddressOf,
+  withoutSharer,
 } from "../../../../shared/mesh/mesh.ts";
 import type { MeshView, Topology } from "../mesh-view.ts";
-import { endpointsByAddress } from "../reachable-endpoints.ts";
+import { endpointsByAddress, isReserved } from "../reachable-endpoints.ts";
 import { targetPorts } from "../target-ports.ts";
 import { recentRefusals, timeoutObject } from "./balance.ts";
 import { LATE_ANSWER_SETS } from "./late-answers.ts";
 import { zoneMap } from "./raw-chains.ts";
+import { sharedPortSets } from "./shared-sets.ts";
 
 const REFUSALS_MAX = 65_535;
 
@@ -29,6 +31,7 @@ export function serviceSets(view: MeshView): [string, ElementSet][] {
     ["reserved_ports", setOf("type inet_proto . inet_service", reservedKeys(view))],
     ["awaited", setOf("type inet_proto . inet_service", awaitedKeys(view))],
     ...accessSets(view),
+    ...(view.sharesPorts === true ? sharedPortSets(view) : []),
     ...bothFamilies("hairpin", ["ipv4_addr", "ipv4_addr"], hairpins(view)),
     ...bothFamilies("draining", ["ipv4_addr"], endpointAddresses(view, isDraining)),
     ...bothFamilies("targets", ["ipv4_addr", "inet_proto", "inet_service"], targets),
@@ -62,7 +65,7 @@ function refusals(family: Family): ElementSet {
  */
 function accessSets(view: MeshView): [string, ElementSet][] {
   const ports = [...view.hostPorts, ...view.services.flatMap((service) => service.ports)].filter(
-    (port) => view.reservedPorts.has(keyOfPort(port)),
+    (port) => isReserved(view, port),
   );
   const pair = (
     limited: string,
@@ -93,14 +96,19 @@ function accessSets(view: MeshView): [string, ElementSet][] {
     ];
   };
   return [
-    ...pair("restricted", "allowed", (port) => port.allowedSources),
+    ...pair("restricted", "allowed", (port) => (isOwn(port) ? port.allowedSources : undefined)),
     ...pair("bound", "bound_to", (port) => port.boundTo),
   ];
 }
 
 /** `reservedPorts` has keys such as "tcp/8080". */
 function reservedKeys(view: MeshView): string[] {
-  return [...view.reservedPorts].map((key) => key.replace("/", " . "));
+  return [...view.reservedPorts].map((key) => withoutSharer(key).replace("/", " . "));
+}
+
+/** The clients and the waits of a shared port depend on the address, and are in shared-sets.ts. */
+function isOwn({ sharer }: MeshPort): boolean {
+  return sharer === undefined;
 }
 
 /** Only reserved ports. A process of the host may use any other. */
@@ -110,7 +118,7 @@ function awaitedKeys({ hostPorts, services, reservedPorts }: MeshView): string[]
     ...services.flatMap((service) => (service.awaited === true ? service.ports : [])),
   ];
   return ports
-    .filter((port) => reservedPorts.has(keyOfPort(port)))
+    .filter((port) => isOwn(port) && reservedPorts.has(keyOfPort(port)))
     .map(({ protocol, publishedPort }) => `${protocol} . ${publishedPort}`);
 }
 

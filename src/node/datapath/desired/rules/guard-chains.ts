@@ -121,6 +121,8 @@ function opening({ subnet, subnet6 }: Topology, { mtu }: RulesetInit): string[] 
   ];
 }
 
+const NOT_FORWARDED = 'oif "lo" meta l4proto { tcp, sctp } ct state new ct status & dnat == 0';
+
 /** The first rule handles the tunnel's packets, which are most of the output. */
 function guardOutput(view: Topology): string[] {
   return [
@@ -130,7 +132,8 @@ function guardOutput(view: Topology): string[] {
     ...toTasks(view).map((to) => `${to} ${leavesMesh()} oif != "lo" jump gone`),
     // Conntrack confirms packets to the host itself before they arrive, and the client's next SYN would not be
     // forwarded either.
-    `oif "lo" meta l4proto { tcp, sctp } ct state new ct status & dnat == 0 ${limited("awaited")} goto unanswered`,
+    `${NOT_FORWARDED} ${limited("awaited")} goto unanswered`,
+    ...(view.sharesPorts === true ? [`${NOT_FORWARDED} jump shared_wait`] : []),
     // The kernel sends a redirect if a packet leaves by the link by which it came. Here that is intended.
     "icmp type redirect jump no_detour",
     "icmpv6 type nd-redirect jump no_detour",

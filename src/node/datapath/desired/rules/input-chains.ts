@@ -10,9 +10,11 @@ import {
   type NamedChain,
   NO_LOOPBACK,
   outside,
+  REFUSAL,
   type RulesetInit,
 } from "./chain-parts.ts";
 import { PRIORITY } from "./priorities.ts";
+import { IS_SHARED } from "./shared-chains.ts";
 
 export function inputChains(view: Topology, init: RulesetInit): readonly NamedChain[] {
   return [
@@ -43,6 +45,7 @@ function refuseInput(view: Topology): string[] {
     KNOWN,
     ...NO_LOOPBACK,
     ...besidePublished(view),
+    ...(view.sharesPorts === true ? [`ct state new ${IS_SHARED} goto shared_input`] : []),
     `meta l4proto sctp ct state new ${limited("awaited")} goto unanswered`,
     // The host's own SCTP refuses clients, because the keeper does not listen.
     "meta l4proto sctp accept",
@@ -53,11 +56,7 @@ function refuseInput(view: Topology): string[] {
 }
 
 /** Clients of a starting task are not refused. */
-const REFUSE = [
-  `${limited("awaited")} goto unanswered`,
-  "meta l4proto tcp reject with tcp reset",
-  "reject with icmpx type port-unreachable",
-];
+const REFUSE = [`${limited("awaited")} goto unanswered`, ...REFUSAL];
 
 /**
  * Drops the packet. Clients retransmit within a second, and logged packets are repeated as soon as a task serves

@@ -3,10 +3,11 @@
 import { FAMILIES, suffixOf } from "../../../../kernel/nft/family.ts";
 import { baseChain, chain } from "../../../../kernel/nft/ruleset.ts";
 import { beginsWith } from "../../../../kernel/nft/sctp-chunks.ts";
+import { SHARERS_MAX } from "../../../../shared/cluster/shared-ports.ts";
 import { ipv6Of } from "../../../../shared/mesh/ipv6.ts";
 import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
 import type { Topology } from "../mesh-view.ts";
-import { FORGET_CHOICE, setTimeouts } from "./balance.ts";
+import { FORGET_CHOICE, forgetChoice, setTimeouts } from "./balance.ts";
 import {
   intoEither,
   leavesMesh,
@@ -18,6 +19,7 @@ import {
 import { END_LATE_ANSWERS } from "./late-answers.ts";
 import { PRIORITY } from "./priorities.ts";
 import { TO_PROXIED } from "./proxy-source.ts";
+import { CHOICES_PER_SHARER, IS_SHARED } from "./shared-chains.ts";
 
 export function natChains(view: Topology): readonly NamedChain[] {
   return [
@@ -30,6 +32,7 @@ export function natChains(view: Topology): readonly NamedChain[] {
         ...FORBIDDEN_ADDRESS,
         ...FORBIDDEN_CLIENT,
         ...TO_SERVICE,
+        ...toShared(view, "shared_client"),
       ]),
     ],
     ["no_loopback", chain(FROM_EITHER.map((link) => `${link} drop`))],
@@ -37,7 +40,11 @@ export function natChains(view: Topology): readonly NamedChain[] {
     ["from_entry", chain(fromEntry(view))],
     [
       "nat_output",
-      baseChain("nat", "output", PRIORITY.dstnat, [...FORBIDDEN_ADDRESS, ...TO_SERVICE]),
+      baseChain("nat", "output", PRIORITY.dstnat, [
+        ...FORBIDDEN_ADDRESS,
+        ...TO_SERVICE,
+        ...toShared(view, "by_address"),
+      ]),
     ],
     ...sourceChains(view),
   ];
@@ -67,10 +74,20 @@ const FORBIDDEN_ADDRESS = [
 ];
 
 /** The kernel cannot translate ::1 and does not forward packets from link-local addresses. The keeper relays those. */
-const TO_SERVICE = [
-  "meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @services",
-  `meta nfproto ipv6 fib daddr type local ip6 saddr != fe80::/10 ip6 daddr != { ::1, fe80::/10 } meta l4proto . th dport vmap @services6`,
-];
+const FORWARDABLE = {
+  ip: "meta nfproto ipv4 fib daddr type local",
+  ip6: "meta nfproto ipv6 fib daddr type local ip6 saddr != fe80::/10 ip6 daddr != { ::1, fe80::/10 }",
+};
+
+const TO_SERVICE = FAMILIES.map(
+  (family) => `${FORWARDABLE[family]} meta l4proto . th dport vmap @services${suffixOf(family)}`,
+);
+
+/** These rules come last, so the packets of other published ports never pass them. */
+function toShared({ sharesPorts }: Topology, next: string): string[] {
+  if (sharesPorts !== true) return [];
+  return FAMILIES.map((ip) => `${IS_SHARED} ${FORWARDABLE[ip]} goto ${next}${suffixOf(ip)}`);
+}
 
 /**
  * New flows that another node forwarded here. `accept_local` admits the host's own addresses as sources on the tunnel's
@@ -94,7 +111,7 @@ function sourceChains(view: Topology): readonly NamedChain[] {
   const { self, subnet, subnet6 } = view;
   const asThisNode = `snat ip to ${self.overlayAddress}`;
   const rules = [
-    FORGET_CHOICE,
+    view.sharesPorts === true ? forgetChoice(SHARERS_MAX * CHOICES_PER_SHARER - 1) : FORGET_CHOICE,
     ...END_LATE_ANSWERS,
     ...(subnet6 === undefined ? [] : ["meta nfproto ipv6 goto nat_postrouting6"]),
     TO_PROXIED,

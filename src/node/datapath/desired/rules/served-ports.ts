@@ -12,7 +12,12 @@ import {
 } from "../../../../kernel/nft/ruleset.ts";
 import { PORT_PROTOCOLS } from "../../../../shared/cluster/objects/ports.ts";
 import { TABLE } from "../../../../shared/mesh/kernel-names.ts";
-import type { MeshPort, MeshProtocol, MeshService } from "../../../../shared/mesh/mesh.ts";
+import {
+  hasSharedPort,
+  type MeshPort,
+  type MeshProtocol,
+  type MeshService,
+} from "../../../../shared/mesh/mesh.ts";
 import type { TaskChoice } from "../../../../shared/mesh/task-choice.ts";
 import type { MeshView } from "../mesh-view.ts";
 import type { NextHops } from "../reachable-endpoints.ts";
@@ -22,11 +27,14 @@ import {
   type Chooser,
   choiceOf,
   chooserName,
+  endpointsMap,
   endpointsType,
   oneOf,
   setTimeouts,
   toChosen,
 } from "./balance.ts";
+import { CHOICES_PER_SHARER, CHOSEN, sharedByClient } from "./shared-chains.ts";
+import { relayedSet, SharedTargets } from "./shared-sets.ts";
 import { BUCKETS_MAP, byClient, StickyPorts, stickyNumber } from "./sticky-ports.ts";
 
 /**
@@ -37,6 +45,7 @@ import { BUCKETS_MAP, byClient, StickyPorts, stickyNumber } from "./sticky-ports
 export function servedPorts(view: MeshView, hops: NextHops): Table {
   const chains = new Map<string, Chain>();
   const answered: string[] = [];
+  const shared: MeshPort[] = [];
   let hasSCTP = false;
   const { index } = view.self;
   const sticky = new StickyPorts();
@@ -47,6 +56,7 @@ export function servedPorts(view: MeshView, hops: NextHops): Table {
   for (const { port, targets, targets6, choice, choice6 } of answeredPorts(view, hops)) {
     answered.push(`${port.protocol} . ${port.publishedPort}`);
     if (port.protocol === "sctp") hasSCTP = true;
+    if (port.sharer !== undefined) shared.push(port);
     targetsOf.ip.add(port, targets, choice);
     if (targets6.length > 0) targetsOf.ip6.add(port, targets6, choice6);
   }
@@ -55,6 +65,9 @@ export function servedPorts(view: MeshView, hops: NextHops): Table {
     ...targetsOf.ip.sets(),
     ...targetsOf.ip6.sets(),
     ...sticky.sets(),
+    ...(view.sharesPorts === true
+      ? [...targetsOf.ip.shared.sets(), ...targetsOf.ip6.shared.sets(), relayedSet(shared)]
+      : []),
   ]);
   for (const [name, kept] of hasSCTP ? SCTP_CHAINS_KEPT : []) chains.set(name, kept);
   return { chains, sets };
@@ -62,17 +75,18 @@ export function servedPorts(view: MeshView, hops: NextHops): Table {
 
 /** Names of the shared chains and maps that exist only while a port like this one is answered. One name stands for all of SCTP's. */
 export function optionalChainsOf({
-  port: { protocol },
+  port: { protocol, sharer },
   targets,
   targets6,
   choice,
   choice6,
 }: AnsweredPort): string[] {
+  const isShared = sharer !== undefined;
   const optional = (way: Way, family: Family) =>
-    isKept(way) ? [] : [chainOf(protocol, way, family)];
+    isKept(way) && !isShared ? [] : [chainOf(protocol, way, family, isShared)];
   return [
     ...(protocol === "sctp" ? [forwarderOf(protocol, "ip")] : []),
-    ...(choice?.sticky === true ? [BUCKETS_MAP] : []),
+    ...(choice?.sticky === true && !isShared ? [BUCKETS_MAP] : []),
     ...optional(wayOf(targets, choice), "ip"),
     ...(targets6.length > 0 ? optional(wayOf(targets6, choice6), "ip6") : []),
   ];
@@ -80,7 +94,7 @@ export function optionalChainsOf({
 
 /** False if no port of the service can have such a chain. Cheap. */
 export function mayHaveOptionalChains({ ports, endpoints, balance }: MeshService): boolean {
-  if (balance !== undefined) return true;
+  if (balance !== undefined || hasSharedPort({ ports })) return true;
   return endpoints.length > KEPT_CHAINS || ports.some(({ protocol }) => protocol === "sctp");
 }
 
@@ -117,6 +131,7 @@ type Targets = ReadonlyMap<string, { readonly port: number; readonly address: st
 
 /** Collects the targets of all ports for one address family. */
 class PortTargets {
+  readonly shared: SharedTargets;
   readonly #family: Family;
   readonly #nodeIndex: number;
   readonly #chains: Map<string, Chain>;
@@ -129,6 +144,7 @@ class PortTargets {
   };
 
   constructor(family: Family, nodeIndex: number, chains: Map<string, Chain>, sticky: StickyPorts) {
+    this.shared = new SharedTargets(family);
     this.#family = family;
     this.#nodeIndex = nodeIndex;
     this.#chains = chains;
@@ -136,12 +152,15 @@ class PortTargets {
   }
 
   add(port: MeshPort, targets: readonly string[], choice: TaskChoice | undefined): void {
-    const { protocol, publishedPort } = port;
+    const { protocol, publishedPort, sharer } = port;
+    const isShared = sharer !== undefined;
     const way = wayOf(targets, choice);
-    const name = chainOf(protocol, way, this.#family);
-    this.#verdicts.push([`${protocol} . ${publishedPort}`, `goto ${name}`]);
+    const name = chainOf(protocol, way, this.#family, isShared);
+    if (isShared) this.shared.add(port, name);
+    else this.#verdicts.push([`${protocol} . ${publishedPort}`, `goto ${name}`]);
+    const first = (sharer ?? 0) * CHOICES_PER_SHARER;
     const add = (number: number, target: string) =>
-      this.#endpoints[protocol].set(`${publishedPort} . ${choiceOf(number)}`, target);
+      this.#endpoints[protocol].set(`${publishedPort} . ${choiceOf(first + number)}`, target);
     if (way !== "by_client") {
       const used = targets.slice(0, way.count).sort();
       used.forEach((target, at) => add((at + this.#nodeIndex - 1) % way.count, target));
@@ -150,10 +169,11 @@ class PortTargets {
       targets.forEach((target, at) => add(stickyNumber(choice, at), target));
       // No slot has this number, on which `toChosen` falls back.
       add(0, targets[0] ?? "");
-      this.#sticky.add(port, this.#family, choice);
+      if (isShared) this.shared.addSticky(port, choice);
+      else this.#sticky.add(port, this.#family, choice);
     }
-    if (!isKept(way) && !this.#chains.has(name))
-      this.#chains.set(name, chooser(protocol, way, this.#family));
+    if ((isShared || !isKept(way)) && !this.#chains.has(name))
+      this.#chains.set(name, (isShared ? sharedChooser : chooser)(protocol, way, this.#family));
   }
 
   /** Addresses and ports, which are the values of the endpoints' map. */
@@ -189,13 +209,14 @@ function isKept(way: Way): boolean {
   return way !== "by_client" && way.count <= KEPT_CHAINS && way.canaryPercent === undefined;
 }
 
-function chainOf(protocol: MeshProtocol, way: Way, family: Family): string {
-  return `${protocol}${suffixOf(family)}_${way === "by_client" ? way : chooserName(way)}`;
+function chainOf(protocol: MeshProtocol, way: Way, family: Family, isShared = false): string {
+  const name = way === "by_client" ? way : chooserName(way);
+  return `${protocol}${suffixOf(family)}${isShared ? "_shared" : ""}_${name}`;
 }
 
-/** The name of the map from a published port and a choice to an endpoint. */
-export function endpointsMap(protocol: MeshProtocol, family: Family = "ip"): string {
-  return `${protocol}_choices${suffixOf(family)}`;
+function sharedChooser(protocol: MeshProtocol, way: Way, family: Family): Chain {
+  if (way === "by_client") return chain(sharedByClient(family));
+  return chain(oneOf(balanceOf(protocol, family), way, CHOSEN));
 }
 
 function chooser(protocol: MeshProtocol, way: Way, family: Family): Chain {

@@ -6,7 +6,7 @@
  * then the number of the bucket's endpoint. nftables cannot combine two computed values, so one rule sets each bit.
  */
 import { FAMILIES, type Family, suffixOf } from "../../../../kernel/nft/family.ts";
-import { type ElementSet, mapOf, type Table } from "../../../../kernel/nft/ruleset.ts";
+import { type ElementSet, mapOf } from "../../../../kernel/nft/ruleset.ts";
 import { PORT_PROTOCOLS } from "../../../../shared/cluster/objects/ports.ts";
 import type { MeshPort, MeshProtocol } from "../../../../shared/mesh/mesh.ts";
 import { slotOf, type TaskChoice } from "../../../../shared/mesh/task-choice.ts";
@@ -25,13 +25,18 @@ export function groupsMap(protocol: MeshProtocol, family: Family): string {
 export function byClient(protocol: MeshProtocol, family: Family, next: string): string[] {
   return [
     `meta priority set ${protocol} dport map @${groupsMap(protocol, family)}`,
-    ...BUCKET_SEEDS.map(
-      (seed, bit) =>
-        `jhash ${family} saddr mod 2 seed 0x${seed.toString(16)} == 1 meta priority set meta priority | ${classOf(1 << bit)}`,
-    ),
+    ...bucketBits(family),
     `meta priority set meta priority map @${BUCKETS_MAP}`,
     `goto ${next}`,
   ];
+}
+
+/** Adds the client's bucket to the group in the packet's priority. */
+export function bucketBits(family: Family): string[] {
+  return BUCKET_SEEDS.map(
+    (seed, bit) =>
+      `jhash ${family} saddr mod 2 seed 0x${seed.toString(16)} == 1 meta priority set meta priority | ${classOf(1 << bit)}`,
+  );
 }
 
 /**
@@ -86,11 +91,13 @@ function groupNamedAfter({ protocol, publishedPort }: MeshPort, family: Family):
 }
 
 /** For a group in a table that was read back: the share of its buckets by endpoint number, as "9338:0". */
-export function bucketShares({ sets }: Table, group: string): ReadonlyMap<string, number> {
-  const buckets = sets.get(BUCKETS_MAP)?.elements;
+export function bucketShares(
+  group: string,
+  choiceIn: (bucket: string) => string | undefined,
+): ReadonlyMap<string, number> {
   const shares = new Map<string, number>();
   for (let bucket = 0; bucket < BUCKETS; bucket++) {
-    const choice = buckets?.get(classOf(priorityOf(group) + bucket)) ?? choiceOf(0);
+    const choice = choiceIn(classOf(priorityOf(group) + bucket)) ?? choiceOf(0);
     shares.set(choice, (shares.get(choice) ?? 0) + 1 / BUCKETS);
   }
   return shares;
