@@ -55,7 +55,7 @@ class Cluster {
     for (const { endpoint } of this.store.view().list("service")) {
       for (const port of endpoint?.ports ?? []) {
         const key = portKey(port, port.publishedPort);
-        assert.equal(kept.holderOf(key), read.holderOf(key));
+        assert.deepEqual(new Set(kept.holdersOf(key)), new Set(read.holdersOf(key)));
         assert.equal(kept.isAvoided(key), read.isAvoided(key));
       }
     }
@@ -650,4 +650,30 @@ test("a route needs the ingress network, and only a task without it is replaced"
   const replaced = [0, undefined, true];
   assert.deepEqual(await route("80", 2, "after"), [replaced, [1, 80, false]]);
   assert.deepEqual(await route("8000", 3), [replaced, [1, 8000, false]]);
+});
+
+test("services of one port keep their numbers until one is left, and an overlap gets no port", async () => {
+  const cluster = new Cluster();
+  const limited = (id: string, address: string, more: readonly PortConfig[] = []) => {
+    const { spec } = makeService({ name: id, ports: [makePort(), ...more] });
+    const stored = cluster.store.view().get("service", id) ?? makeService({ id });
+    return { ...stored, spec: { ...spec, labels: { "weft.publish.address": address } } };
+  };
+  const numbers = (snapshot: Snapshot) =>
+    snapshot
+      .list("service")
+      .map(({ id, endpoint }) => `${id} ${endpoint?.ports[0]?.sharer ?? 0}`)
+      .sort();
+  await cluster.change((tx) => tx.put("network", makeNetwork()));
+  for (const [at, id] of ["a", "b", "c"].entries())
+    await cluster.change((tx) => tx.put("service", limited(id, `10.0.0.${at}`)));
+  assert.deepEqual(numbers(cluster.store.view()), ["a 0", "b 1", "c 2"]);
+  await cluster.change((tx) => tx.put("service", limited("d", "10.0.0.2/31")));
+  assert.equal(cluster.ports("d"), undefined);
+  assert.match(cluster.plan?.problems.join() ?? "", /already in use by service 'c'/);
+  await cluster.change((tx) => ["a", "d"].forEach((id) => tx.delete("service", id)));
+  const wider = limited("c", "10.0.0.2", [makePort({ publishedPort: 9090 })]);
+  assert.deepEqual(numbers(await cluster.change((tx) => tx.put("service", wider))), ["b 1", "c 2"]);
+  await cluster.change(() => {});
+  assert.deepEqual(numbers(await cluster.change((tx) => tx.delete("service", "b"))), ["c 0"]);
 });

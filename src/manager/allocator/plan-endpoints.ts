@@ -43,7 +43,8 @@ export function planEndpoints(
     const isChanged = backlog.openServices.get(service.id) === true;
     examined.set(service.id, "allocated");
     const result = orRefusal((): EndpointResult => {
-      if (endpoint === undefined || !isEndpointCurrent(snapshot, service)) {
+      const isCurrent = isEndpointCurrent(snapshot, service) && !ports.hasNeedlessNumber(service);
+      if (endpoint === undefined || !isCurrent) {
         return allocateEndpoint(snapshot, service, pools, ports);
       }
       examined.set(service.id, "current");

@@ -1,6 +1,6 @@
 /**
  * Allocates published ports in ingress mode: the requested port, else the service's previous one, else the next one of
- * the dynamic range. Host-mode ports belong to nodes and stay as they are.
+ * the dynamic range. Services that share a port get a number each. Host-mode ports belong to nodes and stay as they are.
  */
 
 import { PORT_MAX } from "../../base/net/host-port.ts";
@@ -11,8 +11,9 @@ import {
   type PortProtocol,
   type Service,
 } from "../../shared/cluster/objects.ts";
+import { areApart, portAddresses, SHARERS_MAX } from "../../shared/cluster/shared-ports.ts";
 import type { Snapshot } from "../store/store.ts";
-import { isIngress, portKey, type UsageView } from "./usage.ts";
+import { type Holder, isIngress, portKey, type UsageView } from "./usage.ts";
 
 const DYNAMIC_PORTS = DYNAMIC_PORT_LAST - DYNAMIC_PORT_FIRST + 1;
 
@@ -23,11 +24,11 @@ type PortsResult =
   | { readonly kind: "ports"; readonly ports: readonly PortConfig[] }
   | { readonly kind: "refused"; readonly reason: string };
 
-/** The service of each port in the cluster, during one pass. */
+/** The services of each port in the cluster, during one pass. */
 export class PortSpace {
   readonly #usage: UsageView;
-  /** Changes of this pass. Undefined for a released port. */
-  readonly #changed = new Map<string, Service | undefined>();
+  /** Changes of this pass. */
+  readonly #changed = new Map<string, readonly Holder[]>();
   #cursors: PortCursors;
 
   /** Without cursors the search continues above the ports in use. */
@@ -40,38 +41,69 @@ export class PortSpace {
     return this.#cursors;
   }
 
+  /** Whether the service has a number for a port that it does not share any more. */
+  hasNeedlessNumber(service: Service): boolean {
+    return (service.endpoint?.ports ?? []).some(
+      (port) => port.sharer !== undefined && this.#othersAt(port, service).length === 0,
+    );
+  }
+
   /** Allocates the service's ports in the order of its spec, and releases those that it no longer needs. */
   allocate(service: Service): PortsResult {
     const wanted = service.spec.endpointSpec?.ports ?? [];
     const refusal = this.#conflict(service, wanted);
     if (refusal !== undefined) return { kind: "refused", reason: refusal };
     const old = service.endpoint?.ports.filter(isIngress) ?? [];
-    for (const port of old) this.#changed.set(portKey(port, port.publishedPort), undefined);
-    for (const port of wanted) {
-      if (isIngress(port) && port.publishedPort !== undefined) {
-        this.#changed.set(portKey(port, port.publishedPort), service);
-      }
-    }
+    const numbers = new Map(old.map((port) => [keyOf(port), port.sharer ?? 0]));
+    for (const port of old) this.#release(port, service);
+    const named = wanted.map((port) =>
+      isIngress(port) && port.publishedPort !== undefined
+        ? this.#take(this.#numbered(port, service, numbers.get(keyOf(port))), service)
+        : port,
+    );
     const ports: PortConfig[] = [];
-    for (const port of wanted) {
-      const publishedPort = isIngress(port)
-        ? (port.publishedPort ?? this.#kept(port, old, service) ?? this.#next(port, service))
-        : port.publishedPort;
-      if (isIngress(port) && publishedPort === undefined) {
-        for (const each of old) this.#changed.set(portKey(each, each.publishedPort), service);
+    for (const port of named) {
+      const isDynamic = isIngress(port) && port.publishedPort === undefined;
+      const given = isDynamic
+        ? (this.#kept(port, old, service) ?? this.#next(port, service))
+        : port;
+      if (given === undefined) {
+        for (const each of old) this.#take(each, service);
         const range = `${DYNAMIC_PORT_FIRST}-${DYNAMIC_PORT_LAST}/${port.protocol}`;
         return {
           kind: "refused",
           reason: `no port is free to publish: all of ${range} are in use`,
         };
       }
-      ports.push(publishedPort === undefined ? port : { ...port, publishedPort });
+      ports.push(given);
     }
     return { kind: "ports", ports };
   }
 
-  #holderOf(key: string): Service | undefined {
-    return this.#changed.has(key) ? this.#changed.get(key) : this.#usage.holderOf(key);
+  #holdersOf(key: string): readonly Holder[] {
+    return this.#changed.get(key) ?? this.#usage.holdersOf(key);
+  }
+
+  #othersAt(port: PortConfig, { id }: Service): readonly Holder[] {
+    return this.#holdersOf(keyOf(port)).filter(({ service }) => service.id !== id);
+  }
+
+  #take(port: PortConfig, service: Service): PortConfig {
+    const holder = { service, sharer: port.sharer ?? 0 };
+    this.#changed.set(keyOf(port), [...this.#othersAt(port, service), holder]);
+    return port;
+  }
+
+  #release(port: PortConfig, service: Service): void {
+    this.#changed.set(keyOf(port), this.#othersAt(port, service));
+  }
+
+  /** A service keeps its number while it shares the port, because the nodes' rules and reservations have it. */
+  #numbered(port: PortConfig, service: Service, before: number | undefined): PortConfig {
+    const taken = new Set(this.#othersAt(port, service).map(({ sharer }) => sharer));
+    let sharer = taken.size === 0 ? 0 : (before ?? 0);
+    while (taken.has(sharer)) sharer += 1;
+    return sharer === 0 ? port : { ...port, sharer };
   }
 
   #conflict(service: Service, wanted: readonly PortConfig[]): string | undefined {
@@ -81,39 +113,48 @@ export class PortSpace {
       return `cannot publish ${publishedPort}:${targetPort}/${protocol}: ports are 1 to ${PORT_MAX}`;
     }
     for (const port of wanted.filter(isIngress)) {
-      const holder = this.#holderOf(portKey(port, port.publishedPort));
-      if (port.publishedPort === undefined || holder === undefined || holder.id === service.id) {
-        continue;
-      }
-      return `port '${port.publishedPort}' is already in use by service '${holder.spec.name}' (${holder.id}) as an ingress port`;
+      const { publishedPort } = port;
+      if (publishedPort === undefined) continue;
+      const addressesOf = ({ spec }: Service) => portAddresses(spec.labels, publishedPort);
+      const others = this.#othersAt(port, service).map((holder) => holder.service);
+      const isFull = others.length >= SHARERS_MAX;
+      const holder = others.find(
+        (other) => isFull || !areApart(addressesOf(service), addressesOf(other)),
+      );
+      if (holder === undefined) continue;
+      return `port '${publishedPort}' is already in use by service '${holder.spec.name}' (${holder.id}) as an ingress port`;
     }
     return undefined;
   }
 
   /** The previous port of the same target, if it is free. An update must not change it. */
-  #kept(port: PortConfig, old: readonly PortConfig[], service: Service): number | undefined {
-    const kept = old.find(
+  #kept(port: PortConfig, old: readonly PortConfig[], service: Service): PortConfig | undefined {
+    const publishedPort = old.find(
       (each) =>
         each.protocol === port.protocol &&
         each.targetPort === port.targetPort &&
-        this.#holderOf(portKey(each, each.publishedPort)) === undefined,
-    );
-    if (kept !== undefined) this.#changed.set(portKey(kept, kept.publishedPort), service);
-    return kept?.publishedPort;
+        this.#holdersOf(keyOf(each)).length === 0,
+    )?.publishedPort;
+    return publishedPort === undefined
+      ? undefined
+      : this.#take({ ...port, publishedPort }, service);
   }
 
-  #next(port: PortConfig, service: Service): number | undefined {
+  #next(port: PortConfig, service: Service): PortConfig | undefined {
     const last = this.#cursors[port.protocol] ?? DYNAMIC_PORT_LAST;
     for (let i = 1; i <= DYNAMIC_PORTS; i++) {
       const candidate = DYNAMIC_PORT_FIRST + ((last - DYNAMIC_PORT_FIRST + i) % DYNAMIC_PORTS);
       const key = portKey(port, candidate);
-      if (this.#holderOf(key) !== undefined || this.#usage.isAvoided(key)) continue;
-      this.#changed.set(key, service);
+      if (this.#holdersOf(key).length > 0 || this.#usage.isAvoided(key)) continue;
       this.#cursors = { ...this.#cursors, [port.protocol]: candidate };
-      return candidate;
+      return this.#take({ ...port, publishedPort: candidate }, service);
     }
     return undefined;
   }
+}
+
+function keyOf(port: PortConfig): string {
+  return portKey(port, port.publishedPort);
 }
 
 /** An absent published port is chosen later. */

@@ -30,9 +30,16 @@ export type UsedAddresses = ReadonlyMap<number, number>;
 interface Uses {
   readonly addresses?: readonly (readonly [networkID: string, address: number])[];
   /** Ports in ingress mode that the service has. */
-  readonly ports?: readonly string[];
+  readonly ports?: readonly PortConfig[];
   /** Ports that must not be chosen for a service without a requested port. */
   readonly avoided?: readonly string[];
+}
+
+/** A service that has a port in ingress mode. */
+export interface Holder {
+  readonly service: Service;
+  /** 0 if its port has no `sharer`. */
+  readonly sharer: number;
 }
 
 /** The record as plans read it. */
@@ -40,7 +47,7 @@ export type UsageView = Omit<Usage, "follow" | "followInParts" | "advance">;
 
 export class Usage {
   readonly #addresses = new Map<string, Map<number, number>>();
-  readonly #holders = new Map<string, Service>();
+  readonly #holders = new Map<string, readonly Holder[]>();
   readonly #avoided = new Map<string, number>();
   /** The errors of objects that cannot be read, by ID. Such an object counts as using nothing. */
   readonly #unreadable = new Map<string, string>();
@@ -84,8 +91,8 @@ export class Usage {
     return this.#addresses.get(networkID) ?? new Map();
   }
 
-  holderOf(port: string): Service | undefined {
-    return this.#holders.get(port);
+  holdersOf(port: string): readonly Holder[] {
+    return this.#holders.get(port) ?? [];
   }
 
   isAvoided(port: string): boolean {
@@ -135,7 +142,13 @@ export class Usage {
       if (old !== undefined) this.#release(old, () => usesOfService(old));
       if (value === undefined) continue;
       const uses = this.#hold("service", value, () => usesOfService(value));
-      for (const port of uses.ports ?? []) this.#holders.set(port, value);
+      for (const port of uses.ports ?? []) {
+        const key = portKey(port, port.publishedPort);
+        this.#holders.set(key, [
+          ...this.holdersOf(key),
+          { service: value, sharer: port.sharer ?? 0 },
+        ]);
+      }
     }
     return changes.length > 0;
   }
@@ -203,9 +216,16 @@ export class Usage {
       decrease(this.#addresses.get(networkID) ?? new Map<number, number>(), address);
     }
     for (const port of avoided) decrease(this.#avoided, port);
-    for (const port of ports) {
-      if (this.#holders.get(port)?.id === id) this.#holders.delete(port);
-    }
+    for (const port of ports) this.#releasePort(portKey(port, port.publishedPort), id);
+  }
+
+  /** The last service of a shared port is examined again, and gives up its number. */
+  #releasePort(key: string, serviceID: string): void {
+    const others = this.holdersOf(key).filter(({ service }) => service.id !== serviceID);
+    const [first] = others;
+    if (first === undefined) this.#holders.delete(key);
+    else this.#holders.set(key, others);
+    if (others.length === 1 && first?.sharer) this.#backlog.openService(first.service.id);
   }
 }
 
@@ -237,7 +257,7 @@ function usesOfService({ endpoint, spec }: Service): Uses {
     addresses: (endpoint?.virtualIPs ?? []).flatMap(({ networkID, addr }) =>
       addressesIn(networkID, [addr]),
     ),
-    ports: ports.map((port) => portKey(port, port.publishedPort)),
+    ports,
     avoided: requested.map((port) => portKey(port, port.publishedPort)),
   };
 }

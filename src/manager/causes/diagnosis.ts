@@ -27,6 +27,7 @@ import { type Progress, progressOf } from "./progress.ts";
 import { routeCauses } from "./route-causes.ts";
 import { runCauses } from "./run-causes.ts";
 import { scheduleCauses } from "./schedule-causes.ts";
+import { sharedPortCauses } from "./shared-port-causes.ts";
 import { type Subject, subjectOf } from "./subject.ts";
 import { updateCauses } from "./update-causes.ts";
 import { volumeCauses } from "./volume-causes.ts";
@@ -92,6 +93,7 @@ function causesOf(subject: Subject, { condition }: Progress): Cause[] {
   return [
     ...ofTasks,
     ...portCauses(subject),
+    ...sharedPortCauses(subject),
     ...routeCauses(subject),
     ...unboundCauses(subject),
     ...floatingCauses(subject),

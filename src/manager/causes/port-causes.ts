@@ -1,7 +1,9 @@
 /** Published ports that some nodes do not answer. */
+
 import { onceForEach } from "../../base/data/memo.ts";
 import type { Node, PortConfig } from "../../shared/cluster/objects.ts";
 import { portsText } from "../../shared/cluster/port-texts.ts";
+import { keyOfSharer } from "../../shared/mesh/mesh.ts";
 import { type Cause, cause } from "./cause.ts";
 import type { Subject } from "./subject.ts";
 import { namesOf } from "./words.ts";
@@ -13,10 +15,10 @@ const problemsByPort = onceForEach((nodes: readonly Node[]) => {
   const byPort = new Map<string, Map<string, Node[]>>();
   for (const node of nodes) {
     for (const problem of node.portProblems ?? []) {
-      const reasons = byPort.get(portKey(problem)) ?? new Map<string, Node[]>();
+      const reasons = byPort.get(keyOfSharer(problem)) ?? new Map<string, Node[]>();
       const alike = reasons.get(problem.reason) ?? [];
       alike.push(node);
-      byPort.set(portKey(problem), reasons.set(problem.reason, alike));
+      byPort.set(keyOfSharer(problem), reasons.set(problem.reason, alike));
     }
   }
   return byPort;
@@ -26,11 +28,13 @@ const problemsByPort = onceForEach((nodes: readonly Node[]) => {
 export function portCauses({ snapshot, service }: Subject): readonly Cause[] {
   const byPort = problemsByPort(snapshot.list("node"));
   if (byPort.size === 0) return [];
-  const found = (service.endpoint?.ports ?? [])
-    .filter(isInMesh)
-    .flatMap((port) =>
-      Array.from(byPort.get(portKey(port)) ?? [], ([reason, nodes]) => ({ port, reason, nodes })),
-    );
+  const found = (service.endpoint?.ports ?? []).filter(isInMesh).flatMap((port) =>
+    Array.from(byPort.get(keyOfSharer(port)) ?? [], ([reason, nodes]) => ({
+      port,
+      reason,
+      nodes,
+    })),
+  );
   const groups = Map.groupBy(found, ({ reason, nodes }) => `${reason} on ${namesOf(nodes)}`);
   return Array.from(groups, ([text, group]) => {
     const ports = group.map(({ port }) => port);

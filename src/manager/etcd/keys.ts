@@ -9,9 +9,11 @@
  *
  * Objects and secrets are encrypted with the managers' keys.
  */
+
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { isLaterKind, type StoredObject, type Write } from "../store/driver.ts";
 import type { Change, Kind, Revision, StoreEvent } from "../store/store.ts";
+import { objectOfStored, storedText } from "../store/stored-form.ts";
 import type { ValueCodec } from "../store/value-codec.ts";
 import {
   Compare_CompareResult,
@@ -66,9 +68,9 @@ export function putSecret(name: string, value: string, codec: ValueCodec): Opera
   return put(key, codec.seal(value, key));
 }
 
-export function putObject({ kind, object }: StoredObject, codec: ValueCodec): Operation {
-  const key = keyOfObject(kind, object.id);
-  return put(key, codec.seal(JSON.stringify(object), key));
+export function putObject(stored: StoredObject, codec: ValueCodec): Operation {
+  const key = keyOfObject(stored.kind, stored.object.id);
+  return put(key, codec.seal(storedText(stored), key));
 }
 
 function keyOfObject(kind: string, id: string): string {
@@ -121,7 +123,7 @@ export function objectOf(kv: KeyValue, codec: ValueCodec): StoredObject {
   const name = textOf(kv.key);
   const [, , kind] = name.split("/");
   // Only `putObject` writes these values.
-  return { kind, object: JSON.parse(codec.open(textOf(kv.value), name)) } as StoredObject;
+  return objectOfStored(kind, JSON.parse(codec.open(textOf(kv.value), name)));
 }
 
 export function secretOf(kv: KeyValue, codec: ValueCodec): readonly [name: string, value: string] {

@@ -2,6 +2,7 @@
  * The driver for one manager, with node:sqlite in WAL mode and synchronous FULL. A commit that has returned survives a
  * crash of the process and the machine. The file is locked, so there is no other writer.
  */
+
 import { join } from "node:path";
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { setImmediate } from "node:timers/promises";
@@ -12,6 +13,7 @@ import { isDamage, openError, StoreDamagedError, writeError } from "./sqlite-err
 import { markEncrypted, openStoreFile } from "./sqlite-file.ts";
 import type { Revision, StoreEvent } from "./store.ts";
 import type { StoreSuccessor } from "./store-copy.ts";
+import { objectOfStored, storedText } from "./stored-form.ts";
 import { PLAIN_VALUES, type ValueCodec } from "./value-codec.ts";
 
 /** Damaged objects that an error names. It counts the others. */
@@ -176,8 +178,9 @@ export class SqliteDriver implements StoreSuccessor {
     }
   }
 
-  #put({ kind, object }: StoredObject): void {
-    const text = this.#sealed(JSON.stringify(object), `${kind}/${object.id}`);
+  #put(stored: StoredObject): void {
+    const { kind, object } = stored;
+    const text = this.#sealed(storedText(stored), `${kind}/${object.id}`);
     this.#objects.put(kind, object.id, text);
   }
 
@@ -240,7 +243,7 @@ export function parsedObject(
     const object: unknown = JSON.parse(codec.open(String(row["json"]), name));
     const isObject = object !== null && typeof object === "object" && "id" in object;
     if (!isObject || object.id !== row["id"]) return undefined;
-    return { kind: row["kind"], object } as StoredObject;
+    return objectOfStored(row["kind"], object);
   } catch {
     return undefined;
   }

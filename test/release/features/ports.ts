@@ -39,6 +39,20 @@ export const PORTS: Features = {
     await n1.shows("weft floating ls", /(?: n1 +n2 +web[^]*){2}/);
   },
 
+  async "two services share a port at different addresses"(cluster) {
+    const owners = [
+      ["inner", cluster.n1],
+      ["outer", cluster.n2],
+    ] as const;
+    for (const [name, { ip }] of owners)
+      await cluster.create(
+        name,
+        `-p 8080:80 --hostname ${name} --label weft.publish.address=${ip} nginx`,
+      );
+    for (const [name, { ip }] of owners)
+      assert.ok((await cluster.get(`http://${ip}:8080/`)).includes(`task ${name}\n`));
+  },
+
   async "a port in host mode answers at its task's node"(cluster) {
     const port = "published=8080,target=80,mode=host";
     await cluster.create("web", `-p ${port} --constraint node.hostname==n2 nginx`);

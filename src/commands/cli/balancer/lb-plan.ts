@@ -1,6 +1,9 @@
 /** Collects what a load balancer's configuration needs from the daemon's answers. Pure. */
+
 import { InvalidParameterError } from "../../../base/errors.ts";
-import { canonicalAddress, isOfIPv6 } from "../../../base/net/ip-address.ts";
+import { canonicalAddress, isOfIPv6, isWithin } from "../../../base/net/ip-address.ts";
+import type { Labels } from "../../../shared/cluster/objects.ts";
+import { namesItsAddresses, portAddresses } from "../../../shared/cluster/shared-ports.ts";
 import { UsageError } from "../usage-error.ts";
 import { configWordOf, isConfigWord } from "./lb-words.ts";
 
@@ -30,7 +33,7 @@ export interface BalancerPlan {
   readonly way: BalancerWay;
   readonly http: boolean;
   readonly ports: readonly BalancedPort[];
-  /** All nodes, also those without a task: the mesh answers on each. */
+  /** All nodes at which the mesh answers, also those without a task. */
   readonly servers: readonly BalancerServer[];
   /** Whether nodes have IPv6 addresses. Then the balancer listens on IPv6 too, and looks up IPv6 addresses. */
   readonly ipv6: boolean;
@@ -51,7 +54,7 @@ export interface BalancerOptions {
 
 /** The used fields of `GET /services/NAME`. */
 export interface ServiceAnswer {
-  readonly Spec: { readonly Name: string };
+  readonly Spec: { readonly Name: string; readonly Labels?: Labels | null };
   readonly Endpoint?: { readonly Ports?: readonly PortAnswer[] | null };
 }
 
@@ -99,7 +102,7 @@ export function balancerPlan(
   if (used.length === 0) {
     throw new UsageError(`service ${Name} publishes only in host mode: use --way names`);
   }
-  const servers = serversOf(nodes);
+  const servers = way === "mesh" ? answering(serversOf(nodes), service, used) : serversOf(nodes);
   return {
     service: Name,
     way,
@@ -111,6 +114,31 @@ export function balancerPlan(
     zone: options.zone,
     slots: options.slots,
   };
+}
+
+/**
+ * The nodes whose address is within the service's `weft.publish.address`, or else its floating addresses. Another
+ * service may have the same port at the others.
+ */
+function answering(
+  nodes: readonly BalancerServer[],
+  { Spec }: ServiceAnswer,
+  ports: readonly PortAnswer[],
+): readonly BalancerServer[] {
+  const limits = ports
+    .map(({ PublishedPort = 0 }) => portAddresses(Spec.Labels ?? {}, PublishedPort))
+    .filter(namesItsAddresses);
+  const within = nodes.filter(({ address }) =>
+    limits.every(({ boundTo = [] }) => boundTo.some((network) => isWithin(address, network))),
+  );
+  const [limit] = limits;
+  if (within.length > 0 || limit === undefined) return within;
+  const { floating = [] } = limit;
+  if (floating.length > 0)
+    return floating.map((address, at) => ({ name: `floating-${at + 1}`, address }));
+  throw new InvalidParameterError(
+    `service ${Spec.Name} is not answered at the address of any node: add these to its label weft.publish.address, or give it a floating address`,
+  );
 }
 
 function portOf({ Protocol, TargetPort, PublishedPort }: PortAnswer): BalancedPort {

@@ -57,6 +57,23 @@ test("every node is a server of the mesh, with a unique name", () => {
   assert.equal(planOf([random]).way, "names");
 });
 
+test("a service with addresses of its own is balanced only to those", () => {
+  const addressesOf = (Labels: Record<string, string>) =>
+    balancerPlan(
+      { Spec: { Name: "dns", Labels }, Endpoint: { Ports: [dns] } },
+      NODES,
+      OPTIONS,
+    ).servers.map(({ address }) => address);
+  const elsewhere = { "weft.publish.address": "192.168.99.50" };
+  assert.deepEqual(addressesOf({ "weft.publish.address": "192.168.99.102/31" }), [
+    "192.168.99.102",
+  ]);
+  assert.deepEqual(addressesOf({ ...elsewhere, "weft.publish.floating": "192.168.99.50" }), [
+    "192.168.99.50",
+  ]);
+  assert.throws(() => addressesOf(elsewhere), /not answered at the address of any node/);
+});
+
 /** Hostnames that a worker can choose for itself. */
 const HOSTNAMES = [
   "x 10.6.6.6:80 check #",

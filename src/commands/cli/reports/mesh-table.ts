@@ -1,5 +1,6 @@
 /** Formats the daemon's answer for `weft mesh`. Pure. */
 
+import { withPort } from "../../../base/net/host-port.ts";
 import { isLinkName } from "../../../base/net/link-name.ts";
 import type {
   KernelState,
@@ -144,8 +145,8 @@ function endpointCell(
 
 function isUnanswered(port: MeshPortAnswer, { Unanswered = [] }: MeshNodeAnswer): boolean {
   return Unanswered.some(
-    ({ Protocol, PublishedPort }) =>
-      Protocol === port.Protocol && PublishedPort === port.PublishedPort,
+    ({ Protocol, PublishedPort, Sharer }) =>
+      Protocol === port.Protocol && PublishedPort === port.PublishedPort && Sharer === port.Sharer,
   );
 }
 
@@ -154,8 +155,11 @@ function lagOf({ Answered, Revision }: MeshNodeAnswer, revision: number): string
   return Revision === revision ? "up to date" : `at revision ${Revision} of ${revision}`;
 }
 
-function nameOf({ Protocol, PublishedPort, TargetPort }: MeshPortAnswer): string {
-  return `${PublishedPort}->${TargetPort}/${Protocol}`;
+/** A shared port begins with its first address, as in `docker ps`. */
+function nameOf({ Protocol, PublishedPort, TargetPort, Addresses = [] }: MeshPortAnswer): string {
+  const [address, ...more] = Addresses;
+  const published = address === undefined ? PublishedPort : withPort(address, PublishedPort);
+  return `${published}->${TargetPort}/${Protocol}${more.length === 0 ? "" : ` (+${more.length})`}`;
 }
 
 /** Pads the cells, so that columns line up. */

@@ -1,4 +1,5 @@
 /** For each published port: which node sends new connections to which task, as the kernels have it. */
+
 import { useEffect, useState } from "preact/hooks";
 import type {
   MeshAnswer,
@@ -10,6 +11,7 @@ import type { UIService, UIState } from "../ui-state.ts";
 import { askServer } from "./ask-server.ts";
 import { inOrder, rateText } from "./format.ts";
 import type { TraceRequest } from "./packet-trace.tsx";
+import { portKeyOf } from "./service-list.ts";
 import { useShortened } from "./shortened.tsx";
 import { TrafficChart } from "./traffic-chart.tsx";
 
@@ -119,7 +121,8 @@ function PortFlow({ port, samples, state, onTrace, isOneOfSeveral }: PortFlowPro
   const hostOf = ({ NodeID }: MeshEndpointAnswer) => state.nodes[NodeID]?.Hostname ?? NodeID;
   const request = (client: string, to: string): TraceRequest => ({
     client,
-    to,
+    // A node's own address may lead to another service of a shared port.
+    to: port.Addresses?.find((one) => !one.includes("/")) ?? to,
     port: PublishedPort,
     protocol: Protocol,
   });
@@ -182,7 +185,7 @@ function PortFlow({ port, samples, state, onTrace, isOneOfSeveral }: PortFlowPro
           steps={state.steps}
           now={state.at}
           field={0}
-          ports={[`${Protocol}/${PublishedPort}`]}
+          ports={[portKeyOf(port)]}
           format={rateText}
           label={`Connections per second to ${PublishedPort}/${Protocol}`}
         />

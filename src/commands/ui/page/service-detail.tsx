@@ -56,7 +56,7 @@ function Facts({ service }: Pick<ServiceDetailProps, "service">) {
   const { Mode, Summary, Restarts, Image, Ports, Routes = [], Floating = [], Update } = service;
   const ports = Ports.map(
     (port) =>
-      `${port.PublishedPort} → ${port.TargetPort}/${port.Protocol}${port.Mode === "host" ? " (host)" : ""}`,
+      `${port.PublishedPort} → ${port.TargetPort}/${port.Protocol}${port.Mode === "host" ? " (host)" : ""}${port.Addresses ? ` at ${port.Addresses.join(" and ")}` : ""}`,
   );
   const facts = {
     Tasks: [Summary, Mode, Restarts > 0 && countText(Restarts, "restart")]

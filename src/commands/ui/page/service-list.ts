@@ -32,9 +32,9 @@ export function isUpdating({ Update }: UIService): boolean {
   return Update?.State === "updating" || Update?.State === "rollback_started";
 }
 
-/** "tcp/8080", the key of what a port carries. */
-export function portKeyOf(port: UIService["Ports"][number]): string {
-  return `${port.Protocol}/${port.PublishedPort}`;
+/** The key of what a port carries: "tcp/8080", or "udp/53#2" for a further service of the port. */
+export function portKeyOf(port: Omit<UIService["Ports"][number], "Mode">): string {
+  return `${port.Protocol}/${port.PublishedPort}${port.Sharer === undefined ? "" : `#${port.Sharer}`}`;
 }
 
 /** The series of a service's traffic. A request counts as a connection. */

@@ -17,7 +17,6 @@ import { httpRouteOf } from "../../../shared/cluster/http-labels.ts";
 import {
   isJob,
   type NetworkAttachmentConfig,
-  type PortConfig,
   type Service,
   type ServiceSpec,
   type Task,
@@ -38,9 +37,9 @@ import { checkFloatingAddresses } from "./floating-addresses.ts";
 import { withHostNetwork } from "./host-network.ts";
 import { pinAfter, withPin } from "./image-pins.ts";
 import { firstJobStatus, nextJobStatus } from "./job-status.ts";
+import { checkPorts } from "./port-conflicts.ts";
 import { checkProxyPorts, checkRoute } from "./route-conflicts.ts";
 import { isNamedLike } from "./service-names.ts";
-import { publishedPorts } from "./spec.ts";
 import { checkTLSSecret } from "./tls-secret.ts";
 
 export interface ServiceWrite {
@@ -216,9 +215,10 @@ function checkAgainstCluster(
   self: ServiceID | undefined,
 ): void {
   checkIngress(snapshot, spec);
-  checkPorts(snapshot, spec, self);
   const stored = self && snapshot.get("service", self);
-  checkRoute(snapshot, spec, stored, (other) => mayRollBack(snapshot, other));
+  const mayReturn = (other: Service) => mayRollBack(snapshot, other);
+  checkPorts(snapshot, spec, stored, mayReturn);
+  checkRoute(snapshot, spec, stored, mayReturn);
   checkProxyPorts(snapshot, spec, stored);
   checkTLSSecret(snapshot, spec, stored);
   checkFloatingAddresses(snapshot, spec, stored?.spec);
@@ -281,47 +281,6 @@ function checkIngress(snapshot: Snapshot, spec: ServiceSpec): void {
     "FailedPrecondition",
     "service needs ingress network, but no ingress network is present",
   );
-}
-
-/**
- * Refuses a port that another service publishes. Two services may publish the same port in host mode, because the
- * scheduler places their tasks on different nodes.
- */
-function checkPorts(snapshot: Snapshot, spec: ServiceSpec, self: ServiceID | undefined): void {
-  const wanted = new Map(publishedPorts(spec.endpointSpec).map((port) => [keyOf(port), port]));
-  if (wanted.size === 0) return;
-  for (const other of snapshot.list("service")) {
-    if (other.id === self) continue;
-    for (const taken of portsOf(other)) {
-      const port = wanted.get(keyOf(taken));
-      if (port === undefined || (isHostMode(port) && isHostMode(taken))) continue;
-      const how = isHostMode(taken) ? "a host-published port" : "an ingress port";
-      throw rpcError(
-        "InvalidArgument",
-        `port '${port.publishedPort}' is already in use by service '${other.spec.name}' (${other.id}) as ${how}`,
-      );
-    }
-  }
-}
-
-function keyOf({ protocol, publishedPort }: PortConfig): string {
-  return `${protocol}/${publishedPort}`;
-}
-
-function isHostMode({ publishMode }: PortConfig): boolean {
-  return publishMode === "host";
-}
-
-/** The published ports of a service: those that its spec names, and those that the allocator chose for the others. */
-function portsOf({ spec, endpoint }: Service): readonly PortConfig[] {
-  const targetOf = ({ protocol, targetPort }: PortConfig) => `${protocol}/${targetPort}`;
-  const unnamed = new Set(
-    (spec.endpointSpec?.ports ?? [])
-      .filter(({ publishedPort }) => publishedPort === undefined)
-      .map(targetOf),
-  );
-  const chosen = (endpoint?.ports ?? []).filter((port) => unnamed.has(targetOf(port)));
-  return [...publishedPorts(spec.endpointSpec), ...chosen];
 }
 
 /** The default mode is one replica. The default of a job is one run. */

@@ -35,6 +35,8 @@ export interface MeshNodeAnswer {
 export interface UnansweredPort {
   readonly Protocol: string;
   readonly PublishedPort: number;
+  /** That of the port that is concerned. */
+  readonly Sharer?: number;
   /** As "address already in use", or "no interface eth1". */
   readonly Reason: string;
 }
@@ -53,6 +55,10 @@ export interface MeshPortAnswer {
   readonly Protocol: string;
   readonly PublishedPort: number;
   readonly TargetPort: number;
+  /** For a port that several services share: this service's addresses and networks. */
+  readonly Addresses?: readonly string[];
+  /** The service's number among those. One of them may have none. */
+  readonly Sharer?: number;
   readonly Endpoints: readonly MeshEndpointAnswer[];
 }
 

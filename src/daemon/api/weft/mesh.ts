@@ -7,8 +7,10 @@ import { present } from "../../../base/data/defined.ts";
 import { balanceNotes } from "../../../shared/mesh/balance-text.ts";
 import type { EndpointSum, KernelMesh } from "../../../shared/mesh/kernel-mesh.ts";
 import {
+  hasSharedPort,
   ingressOf,
   keyOfPort,
+  keyOfSharer,
   type MeshEndpoint,
   type MeshPort,
   type MeshService,
@@ -52,9 +54,10 @@ export function meshAnswer(
     const kernel = kernels.get(nodeID);
     const node = knownNodes.get(nodeID);
     const unanswered = (node?.portProblems ?? []).map(
-      ({ publishedPort, protocol, reason }): UnansweredPort => ({
+      ({ publishedPort, protocol, sharer, reason }): UnansweredPort => ({
         Protocol: protocol,
         PublishedPort: publishedPort,
+        ...present({ Sharer: sharer }),
         Reason: reason,
       }),
     );
@@ -70,9 +73,13 @@ export function meshAnswer(
   const nodeIDs = new Map(mesh.nodes.map(({ index, nodeID }) => [index, nodeID]));
   const indexed = new Map([...kernels].map(([nodeID, kernel]) => [nodeID, indexOf(kernel)]));
   const slots = new Map(known.tasks.map(({ id, slot }) => [id, slot]));
+  const numbered = ingressOf(mesh)
+    .services.filter(hasSharedPort)
+    .flatMap(({ ports }) => ports);
+  const shared = new Set(numbered.filter(({ sharer }) => sharer !== undefined).map(keyOfPort));
   const services = ingressOf(mesh)
     .services.filter((service) => serviceID === undefined || service.serviceID === serviceID)
-    .map((service) => serviceAnswer(service, { known, slots, kernels: indexed, nodeIDs }));
+    .map((service) => serviceAnswer(service, { known, slots, kernels: indexed, nodeIDs, shared }));
   return { Revision: mesh.revision, Nodes: nodes, Services: services };
 }
 
@@ -81,11 +88,13 @@ interface Facts {
   readonly slots: ReadonlyMap<string, number | undefined>;
   readonly kernels: ReadonlyMap<string, KernelIndex>;
   readonly nodeIDs: ReadonlyMap<number, string>;
+  /** Keys of the ports that several services have. */
+  readonly shared: ReadonlySet<string>;
 }
 
 /** Indexes a kernel's state by port, for quick access to each endpoint. */
 interface KernelIndex {
-  /** The shares of live endpoints from 0 to 1, by `portKey` and address. */
+  /** The shares of live endpoints from 0 to 1, by `keyOfSharer` and address. */
   readonly live: ReadonlyMap<string, ReadonlyMap<string, number>>;
   readonly routed: ReadonlySet<string>;
   readonly connections: ReadonlyMap<string, number>;
@@ -102,8 +111,8 @@ function indexOf({ ports, routed, connections, traffic }: KernelMesh): KernelInd
       ]),
     ),
     live: new Map(
-      ports.map(({ protocol, publishedPort, live, shares }) => [
-        portKey(protocol, publishedPort),
+      ports.map(({ live, shares, ...port }) => [
+        keyOfSharer(port),
         new Map(live.map((address, at) => [address, shares?.[at] ?? 1 / live.length])),
       ]),
     ),
@@ -121,6 +130,12 @@ function serviceAnswer(service: MeshService, facts: Facts): MeshServiceAnswer {
       Protocol: port.protocol,
       PublishedPort: port.publishedPort,
       TargetPort: port.targetPort,
+      ...(facts.shared.has(keyOfPort(port))
+        ? present({
+            Addresses: [...new Set([...(service.floating ?? []), ...(port.boundTo ?? [])])],
+            Sharer: port.sharer,
+          })
+        : {}),
       Endpoints: service.endpoints
         .filter((endpoint) => targetPortOf(endpoint, port) !== undefined)
         .map((endpoint) => endpointAnswer(service, endpoint, port, facts)),
@@ -141,7 +156,7 @@ function endpointAnswer(
     const Connections = kernel.connections.get(endpoint.address) ?? 0;
     const key = `${portKey(port.protocol, port.publishedPort)} ${endpoint.taskID}`;
     const carried = kernel.carried.get(key);
-    const share = balance && kernel.live.get(keyOfPort(port))?.get(endpoint.address);
+    const share = balance && kernel.live.get(keyOfSharer(port))?.get(endpoint.address);
     const answer: MeshKernelAnswer = {
       State: stateIn(kernel, endpoint, port),
       ...(share === undefined ? {} : { Percent: Math.round(share * 10_000) / 100 }),
@@ -168,7 +183,7 @@ function stateIn(
   endpoint: MeshEndpoint,
   port: MeshPort,
 ): KernelState {
-  const here = live.get(portKey(port.protocol, port.publishedPort));
+  const here = live.get(keyOfSharer(port));
   if (here?.has(endpoint.address) === true) return "live";
   // A node also keeps the route to an endpoint that it cannot reach, while the managers want it live.
   return endpoint.state === "draining" && routed.has(endpoint.address) ? "draining" : "hidden";

@@ -84,6 +84,10 @@ export interface OverviewPort {
   readonly Protocol: string;
   readonly PublishedPort: number;
   readonly TargetPort: number;
+  /** The service's number among those that share the port. The key of its traffic is then as "udp/53#2". */
+  readonly Sharer?: number;
+  /** The value of `weft.publish.address` for the port. */
+  readonly Addresses?: readonly string[];
   readonly Mode: string;
 }
 

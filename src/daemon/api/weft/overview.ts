@@ -17,9 +17,11 @@ import {
   type Task,
 } from "../../../shared/cluster/objects.ts";
 import { publishedPorts } from "../../../shared/cluster/predefined-networks.ts";
+import { publishAccess } from "../../../shared/cluster/publish-labels.ts";
 import { stackOf } from "../../../shared/cluster/start-order.ts";
 import { isDownWith } from "../../../shared/cluster/task-lifecycle.ts";
 import type { KernelMesh } from "../../../shared/mesh/kernel-mesh.ts";
+import { keyOfSharer } from "../../../shared/mesh/mesh.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
 import { requireLeaderForMember } from "../request/manager.ts";
 import { statusOfService } from "../services/service-view.ts";
@@ -146,11 +148,15 @@ function serviceOf(service: Service, snapshot: Snapshot, diagnosis: Diagnosis): 
     Causes: diagnosis.causes.map(encodeCause),
     Restarts: diagnosis.restarts,
     ...(job && { Job: { Completed: job.completed, Failed: job.failed, Total: job.total } }),
-    Ports: ports.map(({ protocol, publishedPort, targetPort, publishMode }) => ({
+    Ports: ports.map(({ protocol, publishedPort, targetPort, publishMode, sharer }) => ({
       Protocol: protocol,
       PublishedPort: publishedPort ?? 0,
       TargetPort: targetPort,
       Mode: publishMode,
+      ...defined({
+        Sharer: sharer,
+        Addresses: publishAccess(spec.labels, publishedPort ?? 0).boundTo,
+      }),
     })),
     ...defined({ Routes: route && routeNames(route).slice(0, ROUTES_SHOWN) }),
     ...(updateStatus === undefined
@@ -186,8 +192,8 @@ type Sums = Record<string, [number, number]>;
 
 function sumsByPort(endpoints: NonNullable<KernelMesh["traffic"]>["endpoints"]): Sums {
   const sums: Sums = {};
-  for (const { protocol, publishedPort, connections, receivedBytes, sentBytes } of endpoints) {
-    add(sums, `${protocol}/${publishedPort}`, connections, receivedBytes + sentBytes);
+  for (const { connections, receivedBytes, sentBytes, ...port } of endpoints) {
+    add(sums, keyOfSharer(port), connections, receivedBytes + sentBytes);
   }
   return sums;
 }

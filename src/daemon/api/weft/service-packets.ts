@@ -1,5 +1,5 @@
 /** Chooses the packets with which `/weft/trace` examines a service: one for each published port. Pure. */
-import { isIPv6 } from "node:net";
+import { isIP, isIPv6 } from "node:net";
 import { isWithin } from "../../../base/net/ip-address.ts";
 import { isLinkName } from "../../../base/net/link-name.ts";
 import { EVERY_ADDRESS } from "../../../shared/cluster/publish-labels.ts";
@@ -9,6 +9,7 @@ import {
   type Mesh,
   type MeshNode,
   type MeshPort,
+  type MeshService,
 } from "../../../shared/mesh/mesh.ts";
 
 /**
@@ -33,7 +34,10 @@ export function servicePackets(
     const own = { port: String(port.publishedPort), protocol: port.protocol };
     if (Object.entries(own).some(([key, value]) => (asked.get(key) ?? value) !== value)) return [];
     const client = asked.get("client") ?? node.nodeID;
-    const to = answeringAddress(node, port, client) ?? node.nodeID;
+    const to =
+      answeringAddress(node, port, client) ??
+      addressElsewhere(mesh, service, port, client) ??
+      node.nodeID;
     return new URLSearchParams({ ...Object.fromEntries(asked), ...own, client, to });
   });
 }
@@ -53,6 +57,21 @@ function answeringAddress(
   const usable =
     client === nodeID ? [...all, ...LOOPBACK] : all.filter((one) => isIPv6(one) === isIPv6(client));
   return usable.find((address) => networks.some((network) => isWithin(address, network)));
+}
+
+/** The entry node's own addresses may lead to another service of the same port. */
+function addressElsewhere(
+  { nodes }: Mesh,
+  service: MeshService | undefined,
+  port: Pick<MeshPort, "boundTo">,
+  client: string,
+): string | undefined {
+  if (port.boundTo === undefined || port.boundTo.includes(EVERY_ADDRESS)) return undefined;
+  const floating = service?.floating?.find(
+    (one) => !isIP(client) || isIPv6(one) === isIPv6(client),
+  );
+  const up = nodes.filter(({ down }) => down !== true);
+  return floating ?? up.map((node) => answeringAddress(node, port, client)).find(Boolean);
 }
 
 const LOOPBACK = ["127.0.0.1", "::1"];

@@ -18,7 +18,11 @@ export function portNotes(port: TracedPort, asked: TraceQuestion, hostname: stri
     ? `${hostname} has reserved ${name}`
     : `${hostname} has not reserved ${name}`;
   const reserved = problem === undefined ? reservation : `${reservation}: ${problem}`;
-  if (service === undefined) return [reserved, `no service publishes ${name} in the mesh`];
+  const others = (port.others ?? []).map(
+    (other) => `service ${other.name} has the same port at ${other.boundTo.join(", ")}`,
+  );
+  const where = port.others === undefined ? "in the mesh" : `at ${asked.destination}`;
+  if (service === undefined) return [reserved, `no service publishes ${name} ${where}`, ...others];
   const { allowedSources, boundTo } = service;
   return [
     reserved,
@@ -26,6 +30,7 @@ export function portNotes(port: TracedPort, asked: TraceQuestion, hostname: stri
     ...balanceNotes(service.balance),
     ...(allowedSources === undefined ? [] : [`allowed clients: ${allowedSources.join(", ")}`]),
     ...(boundTo === undefined ? [] : [`answers at ${answeredText(boundTo, service.answeredAt)}`]),
+    ...others,
   ];
 }
 
@@ -111,7 +116,8 @@ function whyProcess(port: TracedPort, asked: TraceQuestion, hostname: string) {
   if (service !== undefined) {
     return `${hostname}'s own processes get the packet, because Weft has not reserved the port there`;
   }
-  return `${hostname}'s own processes get the packet, because no service publishes ${name}`;
+  const where = port.others === undefined ? "" : ` at ${asked.destination}`;
+  return `${hostname}'s own processes get the packet, because no service publishes ${name}${where}`;
 }
 
 /** As "addresses in 10.0.0.0/8, and those of interface eth1 (now 192.168.9.1)". */

@@ -36,15 +36,21 @@ export function meshPorts(
   return (
     routed
       .flatMap((port): MeshPort[] => {
-        const { protocol, publishedPort, targetPort } = port;
+        const { protocol, publishedPort, targetPort, sharer } = port;
         if (publishedPort === undefined) return [];
         const leaving = isIngress(port) ? {} : { leaving: true as const };
         const access = publishAccess(labels, publishedPort);
-        return [{ protocol, publishedPort, targetPort, ...access, ...leaving }];
+        return [
+          { protocol, publishedPort, targetPort, ...access, ...leaving, ...defined({ sharer }) },
+        ];
       })
       // The order in which nodes decode them (shared/protocol/wire/mesh.ts).
-      .sort((a, b) => Number(a.leaving ?? false) - Number(b.leaving ?? false))
+      .sort((a, b) => rankOf(a) - rankOf(b))
   );
+}
+
+function rankOf({ leaving, sharer }: MeshPort): number {
+  return leaving === true ? 2 : Number(sharer !== undefined);
 }
 
 /**
