@@ -1,4 +1,5 @@
 /** Decodes the bodies of rtnetlink's messages. Listings and events have the same ones. Pure. */
+import { defined } from "../../base/data/defined.ts";
 import { addressOfBytes, isOfIPv6 } from "../../base/net/ip-address.ts";
 import { aligned, find, readU16, readU32, type Span } from "../netlink/message.ts";
 import { AF_INET6 } from "../system/sockets.ts";
@@ -6,6 +7,7 @@ import type {
   ForwardingEntry,
   Link,
   LinkAddress,
+  ListedAddress,
   ListedRule,
   Neighbour,
   PortFlags,
@@ -28,6 +30,7 @@ const HOP_BYTES = 8;
 const ARPHRD_ETHER = 1;
 const RTN_UNICAST = 1;
 const FIB_RULE_INVERT = 2;
+const IFA_F = { secondary: 0x01, deprecated: 0x20, tentative: 0x40 };
 const NETCONFA_IFINDEX = 1;
 /** The indexes −1 and −2, without sign. */
 const NETCONF_GROUPS: LinkNames = new Map([
@@ -83,6 +86,21 @@ export function decodeAddress(bytes: Buffer, body: Span, names: LinkNames): Link
   return {
     device: deviceOf(bytes, body, names),
     address: `${addressIn(bytes, local)}/${bytes[body.at + 1]}`,
+  };
+}
+
+export function decodeListedAddress(bytes: Buffer, body: Span, names: LinkNames): ListedAddress {
+  const own = decodeAddress(bytes, body, names);
+  const peer = addressIn(bytes, find(bytes, attributesOf("address", body), rt.IFA_ADDRESS));
+  const flags = bytes.readUInt8(body.at + 2);
+  const scope = (["link", "host"] as const).find(
+    (name) => rt.ADDRESS_SCOPES[name] === bytes.readUInt8(body.at + 3),
+  );
+  return {
+    ...own,
+    ...defined({ peer: own.address.startsWith(`${peer}/`) ? undefined : peer, scope }),
+    isSecondary: (flags & IFA_F.secondary) !== 0,
+    isPreferred: (flags & (IFA_F.deprecated | IFA_F.tentative)) === 0,
   };
 }
 

@@ -19,6 +19,7 @@ import type {
   LinkAddition,
   LinkProperties,
   LinkType,
+  LocalRouteChange,
   NeighbourChange,
   NetlinkChange,
   RouteMatch,
@@ -33,11 +34,13 @@ const NLM_F_REPLACE = 0x100;
 const NLM_F_EXCL = 0x200;
 const NLM_F_CREATE = 0x400;
 const IFA_F_NODAD = 2;
-const ADDRESS_SCOPES = { link: 253, host: 254 } as const;
 const IFA_CACHEINFO = 6;
 /** In a deletion, it matches routes of any scope. */
 const RT_SCOPE_NOWHERE = 255;
 const RTN_UNICAST = 1;
+const RTN_LOCAL = 2;
+const RTA_PREFSRC = 7;
+const RTA_EXPIRES = 23;
 const RTNH_F_ONLINK = 4;
 const FR_ACT_TO_TBL = 1;
 const NTF_SELF = 2;
@@ -86,6 +89,9 @@ function bodyOf(change: NetlinkChange, indexOf: IndexOf): Body {
     case "address.replace":
     case "address.delete":
       return addressBody(change, indexOf(change.device));
+    case "local-route.replace":
+    case "local-route.delete":
+      return localRouteBody(change, indexOf);
     case "route.replace":
       return routeBody(change.route, [change.protocol, 0, RTN_UNICAST], indexOf);
     case "route.delete":
@@ -169,17 +175,17 @@ function portInfo(learning: boolean, flood: boolean | undefined): Buffer {
 }
 
 /** struct ifaddrmsg. */
-function addressBody({ address, scope, lifetimeS }: AddressChange, index: number): Body {
+function addressBody({ address, peer, scope, lifetimeS }: AddressChange, index: number): Body {
   const { family, bytes, length } = prefixOf(address);
   const structure = Buffer.alloc(rt.OBJECTS.address.structureBytes);
   const flags = family === AF_INET6 ? IFA_F_NODAD : 0;
-  structure.set([family, length, flags, scope === undefined ? 0 : ADDRESS_SCOPES[scope]]);
+  structure.set([family, length, flags, scope === undefined ? 0 : rt.ADDRESS_SCOPES[scope]]);
   writeU32(structure, index, 4);
   return [
     "address",
     structure,
     attribute(rt.IFA_LOCAL, bytes),
-    attribute(rt.IFA_ADDRESS, bytes),
+    attribute(rt.IFA_ADDRESS, peer === undefined ? bytes : prefixOf(peer).bytes),
     ...ifDefined(lifetimeS, lifetime),
   ];
 }
@@ -213,6 +219,16 @@ function routeBody(
     ...ifDefined(via, (hop) => attribute(rt.RTA_GATEWAY, prefixOf(hop).bytes)),
     ...ifDefined(device, (name) => hostU32(rt.RTA_OIF, indexOf(name))),
     ...ifDefined(isNew ? mtu : undefined, lockedMTU),
+  ];
+}
+
+function localRouteBody(change: LocalRouteChange, indexOf: IndexOf): Body {
+  const { device, address, protocol, source, lifetimeS } = change;
+  const route = { table: String(rt.RT_TABLE_LOCAL), destination: address, device };
+  return [
+    ...routeBody(route, [protocol, rt.ADDRESS_SCOPES.host, RTN_LOCAL], indexOf),
+    ...ifDefined(source, (own) => attribute(RTA_PREFSRC, prefixOf(own).bytes)),
+    ...ifDefined(lifetimeS, (seconds) => hostU32(RTA_EXPIRES, seconds)),
   ];
 }
 

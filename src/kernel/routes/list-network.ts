@@ -6,6 +6,7 @@ import {
   decodeAddress,
   decodeEntry,
   decodeLink,
+  decodeListedAddress,
   decodeNeighbour,
   decodeRoute,
   decodeRule,
@@ -13,7 +14,7 @@ import {
   type LinkNames,
   protocolOfRoute,
 } from "./decode-objects.ts";
-import type { AddressedLink, NetworkListing, Route } from "./network-objects.ts";
+import type { AddressedLink, ListedAddress, NetworkListing, Route } from "./network-objects.ts";
 import { AF_BRIDGE, AF_UNSPEC, type ObjectName } from "./rtnetlink.ts";
 import { type Entry, RtnetlinkSocket } from "./rtnetlink-socket.ts";
 
@@ -38,6 +39,14 @@ export async function listNetwork(protocol: number, namespace?: string): Promise
 export async function listLinks(namespace?: string): Promise<readonly AddressedLink[]> {
   using socket = new RtnetlinkSocket(namespace);
   return (await linksOf(socket)).links;
+}
+
+export async function listAddresses(): Promise<readonly ListedAddress[]> {
+  using socket = new RtnetlinkSocket(undefined);
+  const names: LinkNames = new Map(
+    await list(socket, "link", [AF_UNSPEC], new Map(), indexAndName),
+  );
+  return await list(socket, "address", IP_FAMILIES, names, decodeListedAddress);
 }
 
 /** The routes of all protocols and tables. */

@@ -23,6 +23,7 @@ export type NetlinkChange =
       readonly flood?: boolean;
     }
   | AddressChange
+  | LocalRouteChange
   | { readonly kind: "route.replace"; readonly route: Route; readonly protocol: number }
   /** Without a device, it deletes the route by any device. */
   | { readonly kind: "route.delete"; readonly route: RouteMatch; readonly protocol: number }
@@ -60,7 +61,20 @@ export type LinkType =
 export interface AddressChange extends LinkAddress {
   readonly kind: "address.replace" | "address.delete";
   readonly scope?: "link" | "host";
+  /** The prefix length then belongs to the peer. */
+  readonly peer?: string;
   /** The kernel removes the address after this time, and does not choose an IPv6 one as a source. For good when absent. */
+  readonly lifetimeS?: number;
+}
+
+/** The route that delivers the packets for an IPv6 address to the host itself. A deletion matches the protocol. */
+export interface LocalRouteChange {
+  readonly kind: "local-route.replace" | "local-route.delete";
+  readonly device: string;
+  readonly address: string;
+  readonly protocol: number;
+  /** The source of the host's own packets to the address. */
+  readonly source?: string;
   readonly lifetimeS?: number;
 }
 

@@ -44,6 +44,17 @@ export interface LinkAddress {
   readonly address: string;
 }
 
+export interface ListedAddress extends LinkAddress {
+  /** The prefix length belongs to the peer, if there is one. */
+  readonly peer?: string;
+  /** Absent for a wider one. */
+  readonly scope?: "link" | "host";
+  /** An earlier IPv4 address of the link has the same subnet, or an IPv6 address is temporary. */
+  readonly isSecondary: boolean;
+  /** Neither deprecated nor tentative. */
+  readonly isPreferred: boolean;
+}
+
 export interface Route {
   /** "main" or a number. */
   readonly table: string;

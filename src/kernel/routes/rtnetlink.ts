@@ -44,10 +44,12 @@ export const IFLA_BRPORT_LEARNING = 8;
 export const IFLA_BRPORT_UNICAST_FLOOD = 9;
 export const VETH_INFO_PEER = 1;
 
+export const ADDRESS_SCOPES = { link: 253, host: 254 } as const;
 export const IFA_ADDRESS = 1;
 export const IFA_LOCAL = 2;
 
 export const RT_TABLE_MAIN = 254;
+export const RT_TABLE_LOCAL = 255;
 export const RTA_DST = 1;
 export const RTA_SRC = 2;
 export const RTA_OIF = 4;

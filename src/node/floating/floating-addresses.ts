@@ -236,7 +236,7 @@ export class FloatingAddresses implements Startable, FloatingAccess {
       election,
       isWanted: this.#elections.wanted.has(address),
       mac,
-      isOnHost: this.#holdings.links.some((link) => hasAddress(link, address)),
+      isOnHost: this.#holdings.isOnHost(address),
       returns: this.#elections.returns,
     };
   }

@@ -1,7 +1,7 @@
 /** The floating addresses that this host has. The keeper holds them, so that they stay while the daemon restarts. */
 import { Serial } from "../../base/serial.ts";
 import type { HeldAddress, KeeperClient } from "../keeper/protocol.ts";
-import { hasAddress, type LAN, type LANLink } from "./lan.ts";
+import { hasAddress, type LAN, type LANLink, withoutHeld } from "./lan.ts";
 
 export interface HoldingsComponents {
   readonly keeper: Pick<KeeperClient, "heldAddresses" | "holdAddresses">;
@@ -21,6 +21,7 @@ export class Holdings {
   #isUnsent = false;
   #isRestored = false;
   #links: readonly LANLink[] = [];
+  #ownLinks: readonly LANLink[] = [];
 
   constructor(components: HoldingsComponents) {
     this.#components = components;
@@ -31,9 +32,14 @@ export class Holdings {
     return this.#held.size > 0 || this.#isUnsent;
   }
 
-  /** The interfaces as they were read last. */
+  /** The interfaces as they were read last, with the host's own addresses. */
   get links(): readonly LANLink[] {
-    return this.#links;
+    return this.#ownLinks;
+  }
+
+  /** Whether an interface has the address, from whatever source. */
+  isOnHost(address: string): boolean {
+    return this.#links.some((link) => hasAddress(link, address));
   }
 
   /** The node's claims. */
@@ -56,12 +62,12 @@ export class Holdings {
 
   readLinks(): void {
     this.#links = this.#components.lan.links();
+    this.#ownLinks = this.#links.map((link) => withoutHeld(link, (one) => this.#held.has(one)));
   }
 
   /** The addresses that the node claims, although the host does not have them. */
   get lost(): readonly string[] {
-    const isOnHost = (address: string) => this.#links.some((link) => hasAddress(link, address));
-    return [...this.terms.keys()].filter((address) => !isOnHost(address));
+    return [...this.terms.keys()].filter((address) => !this.isOnHost(address));
   }
 
   /** The node claims the address after `announce`. Until then the last holder keeps it. */

@@ -1,12 +1,12 @@
 /** The host's LANs, as floating addresses need them. */
-import { isOfIPv6 } from "../../base/net/ip-address.ts";
+import { isOfIPv6, isWithin, withoutPrefixLength } from "../../base/net/ip-address.ts";
 import { isHostOf } from "../../shared/cluster/floating-label.ts";
 
 /** An interface that is up and has a carrier. */
 export interface LANLink {
   readonly name: string;
   readonly mac: string;
-  /** With their prefix lengths. */
+  /** With their prefix lengths, primary ones first. */
   readonly addresses: readonly string[];
 }
 
@@ -34,4 +34,18 @@ export function subnetsFor(address: string, { mac, addresses }: LANLink): readon
 
 export function hasAddress({ addresses }: LANLink, address: string): boolean {
   return addresses.some((own) => own.startsWith(`${address}/`));
+}
+
+/**
+ * The link without the floating addresses that the host holds. One of them precedes its subnet's other addresses only if
+ * Linux has promoted it. That subnet is left out too, so that the node gives the address up at once.
+ */
+export function withoutHeld(link: LANLink, isHeld: (address: string) => boolean): LANLink {
+  const held: string[] = [];
+  const addresses = link.addresses.filter((one) => {
+    const bare = withoutPrefixLength(one);
+    if (isHeld(bare)) held.push(one);
+    return !held.some((subnet) => isWithin(bare, subnet));
+  });
+  return { ...link, addresses };
 }

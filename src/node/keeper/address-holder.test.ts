@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -46,6 +46,16 @@ test("the next keeper continues with an address, and a keeper that stops removes
   assert.deepEqual([second.held, has()], [[HELD], true]);
   await second.stop({ handedOver: false });
   assert.deepEqual([has(), existsSync(path)], [false, false]);
+});
+
+test("a keeper continues with the addresses of version 0.3.0", async (t) => {
+  const { kernel, has, start, pass, path } = setUp(t);
+  writeFileSync(path, JSON.stringify({ addresses: [HELD] }));
+  kernel.expiresAt = Number.POSITIVE_INFINITY;
+  const holder = await start();
+  await pass(45);
+  assert.deepEqual([holder.held, has()], [[HELD], true]);
+  assert.deepEqual(Object.keys(JSON.parse(readFileSync(path, "utf8"))), ["held"]);
 });
 
 test("an address that has expired does not return, because another node may hold it", async (t) => {

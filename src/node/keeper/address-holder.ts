@@ -2,22 +2,17 @@
  * Holds the floating addresses that the daemon has taken. Each has a lifetime that the keeper renews. So an address
  * expires when the keeper is gone, or is replaced by a version that does not know it.
  */
-import { rmSync } from "node:fs";
 import { connect } from "node:net";
 import { isDeepStrictEqual } from "node:util";
 import type { Clock, Timer } from "../../base/clock.ts";
-import { writeFileAtomic } from "../../base/disk/files.ts";
 import type { Logger } from "../../base/logger.ts";
-import { isOfIPv6 } from "../../base/net/ip-address.ts";
 import { Serial } from "../../base/serial.ts";
-import { changeNetwork, removeFromNetwork } from "../../kernel/routes/change-network.ts";
-import { listLinks } from "../../kernel/routes/list-network.ts";
 import { GOSSIP_PORT } from "../../shared/mesh/gossip-limits.ts";
-import { readHeldFile } from "./held-file.ts";
+import { addAddress, hasAddress, removeAddress } from "./address-on-link.ts";
+import { readHeldFile, writeHeldFile } from "./held-file.ts";
 import { type HeldAddress, HOLDER_AWAY_MS_MAX } from "./protocol.ts";
 
-const LIFETIME_S = 30;
-/** So the keeper may stall for 20 s. */
+/** An address lives for 30 s, so the keeper may stall for 20 s. */
 const RENEW_MS = 10_000;
 /** A successor's daemon that has not accepted a connection after this time counts as away. */
 const CONNECT_MS_MAX = 1_000;
@@ -60,7 +55,7 @@ export class AddressHolder {
   /** Continues with the addresses of the last keeper. */
   async start(): Promise<void> {
     const { path, clock } = this.#components;
-    this.#held = readHeldFile(path);
+    this.#save(readHeldFile(path));
     this.#askedAt = clock.monotonic();
     await this.#serial.run(() => this.#renew());
   }
@@ -119,8 +114,7 @@ export class AddressHolder {
   #save(held: readonly HeldAddress[]): void {
     const { path } = this.#components;
     if (isDeepStrictEqual(held, this.#held)) return;
-    if (held.length === 0) rmSync(path, { force: true });
-    else writeFileAtomic(path, JSON.stringify({ addresses: held }));
+    writeHeldFile(path, held);
     this.#held = held;
   }
 
@@ -133,21 +127,10 @@ export class AddressHolder {
   }
 }
 
-/** Without a subnet, the host does not choose the address as its source. */
-function onLink({ address, link }: HeldAddress) {
-  return { device: link, address: `${address}/${isOfIPv6(address) ? 128 : 32}` };
-}
-
 const KERNEL: AddressHost = {
-  add(held) {
-    return changeNetwork([{ kind: "address.replace", ...onLink(held), lifetimeS: LIFETIME_S }]);
-  },
-  remove: (held) => removeFromNetwork([{ kind: "address.delete", ...onLink(held) }]),
-  async has(held) {
-    const { device, address } = onLink(held);
-    const links = await listLinks();
-    return links.some(({ name, addresses }) => name === device && addresses.includes(address));
-  },
+  add: addAddress,
+  remove: removeAddress,
+  has: hasAddress,
   isDaemonAt: (host) =>
     new Promise((resolve) => {
       const socket = connect({ host, port: GOSSIP_PORT, timeout: CONNECT_MS_MAX });

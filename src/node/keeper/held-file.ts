@@ -1,6 +1,7 @@
 /** The floating addresses that the keeper holds, as JSON. Its file is in memory, because they end with the boot. */
+import { rmSync } from "node:fs";
 import { type NetworkInterfaceInfo, networkInterfaces } from "node:os";
-import { readIfPresent } from "../../base/disk/files.ts";
+import { readIfPresent, writeFileAtomic } from "../../base/disk/files.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
 import { canonicalAddress } from "../../base/net/ip-address.ts";
 import {
@@ -29,10 +30,20 @@ export function decodeHeldAddresses(body: JSONObject): readonly HeldAddress[] {
 /** An unreadable file lists nothing, and its addresses expire. */
 export function readHeldFile(path: string): readonly HeldAddress[] {
   try {
-    return decodeHeldAddresses(parseObject(readIfPresent(path) ?? "", path));
+    const file = parseObject(readIfPresent(path) ?? "", path);
+    return decodeHeldAddresses({ addresses: file["held"] ?? file["addresses"] });
   } catch {
     return [];
   }
+}
+
+/**
+ * A keeper of 0.3.0 calls the list `addresses`, and must not continue with this one. It would renew an IPv6 address
+ * without its route. So the addresses expire after a downgrade, and a node takes them again.
+ */
+export function writeHeldFile(path: string, held: readonly HeldAddress[]): void {
+  if (held.length === 0) rmSync(path, { force: true });
+  else writeFileAtomic(path, JSON.stringify({ held }));
 }
 
 /** The host's interfaces without floating addresses. Nothing may advertise those, or take them for the node's own. */
