@@ -36,7 +36,7 @@ async function holderAt(host: Host, address: string, living: readonly Host[]): P
   const alive = Members.filter(({ State }) => State === "alive");
   for (const { name } of living) {
     const isReady = [alive, [Holder, ...Standby]].every((nodes) =>
-      nodes.some(({ Hostname }) => Hostname === name),
+      nodes.some((node) => node.Hostname === name && !("Unserved" in node)),
     );
     assert.ok(isReady, `${name} does not stand by, as ${host.name} sees it`);
   }

@@ -30,6 +30,7 @@ import {
 import { ManagerSearch } from "../../node/agent/session/manager-search.ts";
 import { SECRETS_DIRECTORY } from "../../node/agent/tasks/task-files.ts";
 import { PeerDiagnosis } from "../../node/agent/tunnel/peer-diagnosis.ts";
+import { tunnelAnswers } from "../../node/agent/tunnel/tunnel-probe.ts";
 import type { Datapath, NodeNAT } from "../../node/datapath/index.ts";
 import { FloatingAddresses } from "../../node/floating/floating-addresses.ts";
 import {
@@ -39,6 +40,7 @@ import {
 } from "../../node/floating/flows/handover.ts";
 import { HostLAN } from "../../node/floating/host-lan.ts";
 import type { LAN } from "../../node/floating/lan.ts";
+import type { TunnelProbe } from "../../node/floating/obstacle-watch.ts";
 import type { FloatingProgram } from "../../node/floating/user-program.ts";
 import type { KeeperClient } from "../../node/keeper/protocol.ts";
 import type { HttpProxy } from "../../node/proxy/proxy.ts";
@@ -77,6 +79,8 @@ export interface MemberComponents {
   readonly openFlows?: (peers: FlowPeers) => FlowHandover;
   /** The real host's when absent. */
   readonly lan?: LAN;
+  /** The real host's when absent. */
+  readonly tunnelProbe?: TunnelProbe;
   /** Assigns a floating address to this host in a cloud. */
   readonly floatingProgram?: FloatingProgram | undefined;
   readonly clock: Clock;
@@ -172,6 +176,7 @@ export class MemberRole implements Startable {
       gossip: this.#gossip.floating,
       lan: components.lan ?? new HostLAN(clock),
       flows: this.#flows,
+      tunnelProbe: components.tunnelProbe ?? ((node, signal) => tunnelAnswers(node, clock, signal)),
       program: components.floatingProgram,
     });
     this.#gossipKeys = new GossipKeysFile({ nodeID, path: GOSSIP_KEYS_FILE, log });

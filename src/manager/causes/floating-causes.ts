@@ -1,4 +1,4 @@
-/** Floating addresses that no node can hold, or that something else uses too. */
+/** Floating addresses that no node can hold or serve, or that something else uses too. */
 import { onceForEach } from "../../base/data/memo.ts";
 import { FLOATING_LABEL, floatingAddressesOf } from "../../shared/cluster/floating-label.ts";
 import { hasFeature } from "../../shared/cluster/node-features.ts";
@@ -29,7 +29,11 @@ export function floatingCauses({ snapshot, service }: Subject): readonly Cause[]
     // Each node reports a new address within a moment.
     const isComplete = reports.length > 0 && reports.length === nodeCount;
     if (isComplete && reports.every(({ link }) => link === undefined)) return noLAN(address);
-    return [...otherUsers(address, reports), ...failures(address, reports)];
+    return [
+      ...otherUsers(address, reports),
+      ...failures(address, reports),
+      ...obstacles(address, reports),
+    ];
   });
 }
 
@@ -69,6 +73,28 @@ function failures(address: string, reports: readonly Report[]): readonly Cause[]
         severity: isHeld ? "warning" : "failing",
         problem: `${namesOf(nodes)} cannot hold the floating address ${address}: ${problem}`,
         fix: "Correct that on the node. It tries again by itself.",
+        nodeIDs: nodes.map(({ id }) => id),
+      });
+    },
+  );
+}
+
+/** The fault itself has a cause of its own, with its severity and its fix. */
+function obstacles(address: string, reports: readonly Report[]): readonly Cause[] {
+  const unfit = reports.filter(({ obstacle }) => obstacle !== undefined);
+  return Array.from(
+    Map.groupBy(unfit, ({ obstacle }) => obstacle),
+    ([obstacle, group]) => {
+      const nodes = group.map(({ node }) => node);
+      const names = namesOf(nodes);
+      const state = group.some(isHolder)
+        ? `is not fully served by ${names}`
+        : `passes over ${names}`;
+      return cause({
+        kind: "floating-address",
+        severity: "warning",
+        problem: `the floating address ${address} ${state}: ${obstacle}`,
+        fix: "Correct that on the node. The address goes to the node that serves most of its ports.",
         nodeIDs: nodes.map(({ id }) => id),
       });
     },

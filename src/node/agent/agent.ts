@@ -96,7 +96,7 @@ export interface AgentComponents {
   /** The nodes' announcements. Without it, only managers know of other nodes. */
   readonly gossip?: AgentGossip;
   /** Follows the mesh that the kernel has. Absent in tests. */
-  readonly floating?: Pick<FloatingAddresses, "setMesh" | "onStatus">;
+  readonly floating?: Pick<FloatingAddresses, "setMesh" | "setLocal" | "onStatus">;
   /** Reads tasks' processes; from /proc when absent. */
   readonly processes?: TaskProcessReader;
   /** Finds idle connections of tasks; in the kernel when absent. */
@@ -245,6 +245,10 @@ export class Agent implements Startable, SessionHandler {
     facts.watch(["description"], () => this.#described.resolve());
     const { floating } = components;
     facts.watch(["applied"], () => facts.now.applied && floating?.setMesh(facts.now.applied.mesh));
+    facts.watch(["applied", "portProblems", "proxyProblems"], () => {
+      const { applied, portProblems, proxyProblems } = facts.now;
+      if (applied) floating?.setLocal({ view: applied.view, portProblems, proxyProblems });
+    });
     floating?.onStatus((statuses) => table.of("FloatingAddresses").set("floating", statuses));
     gossip?.onOverrides(() => this.#facts.set("announced", gossip.overrides()));
   }

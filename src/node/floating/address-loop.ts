@@ -12,7 +12,9 @@ import { hasMAC } from "./election.ts";
 import type { FlowHandover } from "./flows/handover.ts";
 import {
   type Action,
+  afterCount,
   afterProbe,
+  askedSuccessor,
   INITIAL_STATE,
   PROBE_MS,
   type Situation,
@@ -42,6 +44,7 @@ export interface AddressLoopComponents {
   /** Undefined until the kernel has the mesh. */
   readonly situation: (address: string) => Situation | undefined;
   readonly linkFor: (address: string) => LANLink | undefined;
+  readonly reachesHalf: () => Promise<boolean>;
   /** The status or the readiness may have changed. */
   readonly onChange: () => void;
   readonly onTaken: () => void;
@@ -95,6 +98,11 @@ export class AddressLoop {
     return this.#components.clock.monotonic() - at < FAILED_MS;
   }
 
+  /** The index of a node that serves more of the address' ports, and should take it. */
+  get successor(): number | undefined {
+    return askedSuccessor(this.#state, this.#components.clock.monotonic());
+  }
+
   get status(): FloatingStatus {
     const { holdings, linkFor } = this.#components;
     const address = this.#address;
@@ -140,6 +148,8 @@ export class AddressLoop {
         return await this.#probe(link);
       case "probe-hosts":
         return await this.#probeHosts(action.hosts);
+      case "count":
+        return await this.#count();
       case "take":
         return await this.#take(link, action);
       case "set-term":
@@ -175,6 +185,12 @@ export class AddressLoop {
     const answers = asked.filter((_, at) => results[at]);
     const probe = { now: clock.monotonic(), tookMs: PROBE_TIMEOUT_MS };
     this.#state = afterProbe(this.#state, answers, probe);
+  }
+
+  async #count(): Promise<void> {
+    const { reachesHalf, clock } = this.#components;
+    const isHalf = await reachesHalf();
+    this.#state = afterCount(this.#state, isHalf, clock.monotonic());
   }
 
   /** Resolves when the node holds the address. The connections may follow later. */

@@ -3,6 +3,8 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { FLOATING_ADDRESSES_MAX } from "../../shared/cluster/floating-label.ts";
 import { EndpointBook } from "../gossip/endpoint-book.ts";
+import { Fields } from "../gossip/messages.ts";
+import { PackedReader } from "../gossip/msgpack.ts";
 import { decodeClaims, encodeClaims, type NodeClaims } from "./claims.ts";
 
 const CLAIMS: NodeClaims = {
@@ -13,6 +15,7 @@ const CLAIMS: NodeClaims = {
   ]),
   moves: [{ address: "192.168.99.50", from: 1, to: 2 }],
   failed: ["192.168.99.51"],
+  obstacles: new Map([["fd00:99::50", { ports: 2, isTotal: true, reason: "no proxy" }]]),
   isReady: true,
   isLeaving: false,
   hasProgram: true,
@@ -33,6 +36,18 @@ test("a node's claims on all IPv4 addresses fit into a packet", () => {
   const all = Array.from({ length: FLOATING_ADDRESSES_MAX }, (_, at) => `10.0.0.${at}`);
   const terms = new Map(all.map((address) => [address, 100]));
   assert.ok(new EndpointBook("n1", 1).setClaims(encodeClaims({ ...CLAIMS, terms })));
+});
+
+test("a node of 0.3.0 finds an address with an obstacle among the failed ones, and reports no obstacles", () => {
+  assert.equal(Fields.read(new PackedReader(encodeClaims(CLAIMS))).list("Failed", 9).length, 2);
+  const { obstacles: _, ...earlier } = CLAIMS;
+  assert.deepEqual(decodeClaims(encodeClaims(earlier)), earlier);
+});
+
+test("the reason of an obstacle arrives as one short line", () => {
+  const obstacle = { ports: 1, isTotal: false, reason: `a\n${"b".repeat(999)}` };
+  const bytes = encodeClaims({ ...CLAIMS, obstacles: new Map([["10.0.0.1", obstacle]]) });
+  assert.equal(decodeClaims(bytes)?.obstacles?.get("10.0.0.1")?.reason, `a ${"b".repeat(158)}`);
 });
 
 test("damaged claims are ignored or valid", () => {

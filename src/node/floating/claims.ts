@@ -5,8 +5,10 @@
 
 import { addressBytes, addressOfBytes } from "../../base/net/ip-address.ts";
 import { macBytes, macText } from "../../base/net/mac-address.ts";
+import { plainLine } from "../../base/text/plain-text.ts";
 import { Fields } from "../gossip/messages.ts";
 import { DecodeError, type Packed, PackedReader, packFields } from "../gossip/msgpack.ts";
+import type { Obstacle } from "./obstacles.ts";
 
 export interface NodeClaims {
   /** The node's own addresses in the subnets of floating ones. */
@@ -17,6 +19,8 @@ export interface NodeClaims {
   readonly moves: readonly RequestedMove[];
   /** Addresses that it has just failed to take. Other candidates try first. */
   readonly failed: readonly string[];
+  /** By address. Absent for a node of 0.3.0, which does not report them. */
+  readonly obstacles?: ReadonlyMap<string, Obstacle>;
   /** Whether the node can take addresses. */
   readonly isReady: boolean;
   /** Its host shuts down, or it leaves the cluster. */
@@ -40,21 +44,34 @@ export interface RequestedMove {
 
 /** A longer list makes the claims invalid. It is above the number of floating addresses. */
 const LIST_LENGTH_MAX = 512;
+/** A reason is cut here, so that those of all addresses fit into an announcement. */
+const REASON_BYTES_MAX = 160;
 const MAC_BYTES = 6;
 export const TERM_MAX = 2 ** 32 - 1;
 
-export function encodeClaims({ links, terms, moves, failed, ...flags }: NodeClaims): Buffer {
+export function encodeClaims(claims: NodeClaims): Buffer {
+  const { links, terms, moves, failed, obstacles, ...flags } = claims;
   const bytesOf = (address: string) => addressBytes(address) ?? Buffer.alloc(0);
   return packFields({
-    Failed: failed.map(bytesOf),
+    // Nodes of 0.3.0 pass a candidate over only for this list. They must agree with the others on the next holder.
+    Failed: [...new Set([...failed, ...(obstacles?.keys() ?? [])])].map(bytesOf),
     Leaving: flags.isLeaving,
     Links: links.map(({ address, mac }) => {
       const [own = "", length] = address.split("/");
       return [bytesOf(own), Number(length), macBytes(mac)];
     }),
     Moves: moves.map(({ address, from, to }) => [bytesOf(address), from, to]),
+    Obstacles:
+      obstacles &&
+      Array.from(obstacles, ([address, { ports, isTotal, reason }]) => [
+        bytesOf(address),
+        ports,
+        isTotal,
+        Buffer.from(reason).subarray(0, REASON_BYTES_MAX),
+      ]),
     Program: flags.hasProgram,
     Ready: flags.isReady,
+    Retrying: obstacles && failed.map(bytesOf),
     Terms: Array.from(terms, ([address, term]) => [bytesOf(address), term]),
   });
 }
@@ -64,6 +81,7 @@ export function decodeClaims(bytes: Buffer): NodeClaims | undefined {
   try {
     const fields = Fields.read(new PackedReader(bytes));
     const rows = (name: string) => fields.list(name, LIST_LENGTH_MAX).map(rowOf);
+    const hasObstacles = fields.has("Obstacles");
     return {
       links: rows("Links").map(linkOf),
       terms: new Map(rows("Terms").map(([address, term]) => [addressOf(address), countOf(term)])),
@@ -72,7 +90,8 @@ export function decodeClaims(bytes: Buffer): NodeClaims | undefined {
         from: countOf(from),
         to: countOf(to),
       })),
-      failed: fields.list("Failed", LIST_LENGTH_MAX).map(addressOf),
+      failed: fields.list(hasObstacles ? "Retrying" : "Failed", LIST_LENGTH_MAX).map(addressOf),
+      ...(hasObstacles && { obstacles: new Map(rows("Obstacles").map(obstacleOf)) }),
       isReady: fields.flag("Ready"),
       isLeaving: fields.flag("Leaving"),
       hasProgram: fields.flag("Program"),
@@ -90,6 +109,12 @@ function linkOf([own, length, mac]: readonly Packed[]): ClaimedLink {
     throw new DecodeError("a link is invalid");
   }
   return { address: `${address}/${countOf(length)}`, mac: macText(mac) };
+}
+
+function obstacleOf([address, ports, isTotal, text]: readonly Packed[]): [string, Obstacle] {
+  if (!(text instanceof Uint8Array)) throw new DecodeError("an obstacle is invalid");
+  const reason = plainLine(Buffer.from(text).toString(), REASON_BYTES_MAX);
+  return [addressOf(address), { ports: countOf(ports), isTotal: isTotal === true, reason }];
 }
 
 function rowOf(packed: Packed): readonly Packed[] {

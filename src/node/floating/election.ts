@@ -4,6 +4,7 @@ import { isHostOf } from "../../shared/cluster/floating-label.ts";
 import type { MeshNode } from "../../shared/mesh/mesh.ts";
 import type { MemberState } from "../gossip/messages.ts";
 import type { NodeClaims, RequestedMove } from "./claims.ts";
+import type { Obstacle } from "./obstacles.ts";
 
 /** A node of the mesh, as the gossip knows it. A node is always alive to itself. */
 export interface Member {
@@ -20,18 +21,21 @@ export interface Contender extends Member {
   readonly term: number | undefined;
   /** Whether it can receive packets for the address. */
   readonly isOnLAN: boolean;
+  readonly obstacle: Obstacle | undefined;
 }
 
 export interface Election {
-  /** All members, in the order in which they would take the address. */
+  /** All members, in the order in which they would take the address without obstacles. */
   readonly contenders: readonly Contender[];
   /** The living members that claim the address, the best claim first. */
   readonly claimants: readonly Contender[];
   /** The living members that can take the address, the next holder first. */
   readonly candidates: readonly Contender[];
+  /** The same with suspected members, for decisions that outlast a suspicion. */
+  readonly possible: readonly Contender[];
   /** The moves of this address that living members ask for. */
   readonly moves: readonly RequestedMove[];
-  /** Whether half of the nodes live, as far as this node can tell. */
+  /** Whether half of the nodes live, according to the gossip. */
   readonly reachesHalf: boolean;
 }
 
@@ -45,26 +49,31 @@ export function orderFor(address: string, nodes: readonly MeshNode[]): readonly 
     .map(({ nodeID }) => nodeID);
 }
 
-/** `members` are in the order of `orderFor`. Drained nodes come last. */
+/** `members` are in the order of `orderFor`. Candidates with fewer unserved ports come first, and among equals the drained ones last. */
 export function electionOf(address: string, members: readonly Member[]): Election {
   const contenders = members
     .map((member): Contender => {
-      const { terms, links = [], hasProgram = false } = member.claims ?? {};
+      const { terms, obstacles, links = [], hasProgram = false } = member.claims ?? {};
       const isOnLAN = hasProgram || links.some((link) => isHostOf(address, link.address));
-      return { ...member, term: terms?.get(address), isOnLAN };
+      return { ...member, term: terms?.get(address), isOnLAN, obstacle: obstacles?.get(address) };
     })
     .sort((a, b) => Number(isDrained(a)) - Number(isDrained(b)));
   const living = contenders.filter(({ state }) => state === "alive");
-  return {
-    contenders,
-    claimants: byClaim(living),
-    candidates: living.filter(
+  const possible = contenders
+    .filter(({ state }) => state === "alive" || state === "suspect")
+    .filter(
       ({ isOnLAN, claims }) =>
         isOnLAN &&
         claims?.isReady === true &&
         !claims.isLeaving &&
         !claims.failed.includes(address),
-    ),
+    )
+    .sort((a, b) => unserved(a) - unserved(b));
+  return {
+    contenders,
+    claimants: byClaim(living),
+    candidates: possible.filter(({ state }) => state === "alive"),
+    possible,
     moves: living.flatMap(
       ({ claims }) => claims?.moves.filter((move) => move.address === address) ?? [],
     ),
@@ -92,8 +101,20 @@ export function plannedSuccessor({
   );
   if (requested !== undefined) return requested;
   const [next] = others;
-  const isRelieved = next !== undefined && isDrained(holder) && !isDrained(next);
-  return isRelieved || holder.claims?.isLeaving === true || !holder.isOnLAN ? next : undefined;
+  if (holder.claims?.isLeaving === true || !holder.isOnLAN) return next;
+  if (!isDrained(holder)) return undefined;
+  return others.find((other) => !isDrained(other) && unserved(other) <= unserved(holder));
+}
+
+/** The candidates that serve more ports than the holder, the best first. One of 0.3.0 counts if it cannot serve fewer. */
+export function betterThan(holder: Contender, { candidates }: Election): readonly Contender[] {
+  const better = candidates.filter((other) => unserved(other) < unserved(holder));
+  const known = better.filter(({ claims }) => claims?.obstacles !== undefined);
+  return known.length === 0 && holder.obstacle?.isTotal === true ? better : known;
+}
+
+function unserved({ obstacle }: Contender): number {
+  return obstacle?.ports ?? 0;
 }
 
 export function hasMAC({ claims }: Member, mac: string): boolean {

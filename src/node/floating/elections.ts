@@ -10,6 +10,8 @@ import { type Election, electionOf, type Member, orderFor } from "./election.ts"
 export interface FloatingGossip {
   isRunning(): boolean;
   stateOf(nodeID: string): MemberState | undefined;
+  /** Whether the node's daemon answers a ping now, whatever its state. Never rejects. */
+  answers(nodeID: string): Promise<boolean>;
   /** The same object until the node announces anything else. */
   claimsOf(nodeID: string): Buffer | undefined;
   setClaims(claims: Buffer | undefined): void;

@@ -19,9 +19,12 @@ import type { NodeClaims, RequestedMove } from "./claims.ts";
 import { byClaim } from "./election.ts";
 import { Elections, type FloatingGossip } from "./elections.ts";
 import type { FlowHandover } from "./flows/handover.ts";
+import { reachesHalf } from "./head-count.ts";
 import type { Situation } from "./holder-step.ts";
 import { Holdings } from "./holdings.ts";
 import { hasAddress, type LAN, type LANLink, subnetsFor } from "./lan.ts";
+import { type LocalState, ObstacleWatch, type TunnelProbe } from "./obstacle-watch.ts";
+import type { Obstacle } from "./obstacles.ts";
 import { type FloatingProgram, PROGRAM_MS_MAX } from "./user-program.ts";
 
 /** The node notices a lost carrier after this time at most. */
@@ -43,6 +46,7 @@ export interface FloatingComponents {
   readonly gossip: FloatingGossip;
   readonly lan: LAN;
   readonly flows: FlowHandover;
+  readonly tunnelProbe: TunnelProbe;
   readonly program?: FloatingProgram | undefined;
 }
 
@@ -50,6 +54,7 @@ export class FloatingAddresses implements Startable, FloatingAccess {
   readonly #components: FloatingComponents;
   readonly #holdings: Holdings;
   readonly #elections: Elections;
+  readonly #watch: ObstacleWatch;
   readonly #loops = new Map<string, AddressLoop>();
   readonly #poll: Reconciler;
   readonly #events = new EventEmitter<{ change: []; status: [readonly FloatingStatus[]] }>();
@@ -70,6 +75,11 @@ export class FloatingAddresses implements Startable, FloatingAccess {
       successorsOf: (address) => this.#successorsOf(address),
       onChange: () => this.#publish(),
     });
+    this.#watch = new ObstacleWatch({
+      ...components,
+      isAlive: (peer) => gossip.stateOf(peer) === "alive",
+      onChange: () => this.#publish(),
+    });
     this.#poll = new Reconciler({
       clock,
       pass: () => this.#pass(),
@@ -88,6 +98,7 @@ export class FloatingAddresses implements Startable, FloatingAccess {
 
   /** The keeper continues to hold the addresses. */
   async stop(): Promise<void> {
+    await this.#watch.stop();
     await this.#poll.stop();
     this.#timer?.cancel();
     await Promise.all(Array.from(this.#loops.values(), (loop) => loop.stop()));
@@ -97,6 +108,11 @@ export class FloatingAddresses implements Startable, FloatingAccess {
   /** Sets the mesh that the kernel has. */
   setMesh(mesh: Mesh): void {
     if (this.#elections.setMesh(mesh)) this.#poll.markDirty();
+  }
+
+  /** Sets what this node serves. Call it after `setMesh`. */
+  setLocal(state: LocalState): void {
+    if (this.#elections.wanted.size > 0 || this.#loops.size > 0) this.#watch.set(state);
   }
 
   onStatus(callback: (statuses: readonly FloatingStatus[]) => void): void {
@@ -133,6 +149,9 @@ export class FloatingAddresses implements Startable, FloatingAccess {
         address,
         serviceNames,
         candidates: candidates.map(({ node }) => node.nodeID),
+        obstacles: candidates.flatMap(({ node: { nodeID }, obstacle }) =>
+          obstacle === undefined ? [] : { nodeID, ports: obstacle.ports, reason: obstacle.reason },
+        ),
         ...defined({ holder: holder?.node.nodeID }),
       };
     });
@@ -218,6 +237,7 @@ export class FloatingAddresses implements Startable, FloatingAccess {
       hostProbe: tcpEndpointProbe,
       situation: () => this.#situation(address),
       linkFor: () => this.#linkFor(address),
+      reachesHalf: () => reachesHalf(this.#components, this.#elections.of(address)),
       onChange: () => this.#publish(),
       onTaken: () => this.#taken.add(),
     };
@@ -255,14 +275,17 @@ export class FloatingAddresses implements Startable, FloatingAccess {
   #successorsOf(address: string): readonly string[] {
     return this.#elections
       .of(address)
-      .candidates.filter(({ node }) => node.nodeID !== this.#components.nodeID)
+      .possible.filter(({ node }) => node.nodeID !== this.#components.nodeID)
       .slice(0, SUCCESSORS_MAX)
       .map(({ node }) => node.underlayAddress);
   }
 
   #publish(): void {
     this.#elections.setOwn(this.#ownClaims());
-    const statuses = Array.from(this.#loops.values(), ({ status }) => status);
+    const statuses = Array.from(this.#loops.values(), ({ status }) => ({
+      ...status,
+      ...defined({ obstacle: this.#obstacleOf(status.address)?.reason }),
+    }));
     if (!isDeepStrictEqual(statuses, this.#statuses)) {
       this.#statuses = statuses;
       this.#events.emit("status", statuses);
@@ -283,12 +306,32 @@ export class FloatingAddresses implements Startable, FloatingAccess {
         return Array.from(own, (address) => ({ address, mac: link.mac }));
       }),
       terms,
-      moves: [...this.#moves],
+      moves: [...this.#moves, ...this.#movesToBetterNodes()],
       failed: [...this.#loops].flatMap(([address, loop]) => (loop.hasJustFailed ? address : [])),
+      obstacles: new Map(
+        [...this.#loops.keys()].flatMap((address) => {
+          const obstacle = this.#obstacleOf(address);
+          return obstacle === undefined ? [] : [[address, obstacle] as const];
+        }),
+      ),
       isReady: this.#elections.self !== undefined && isInformed,
       isLeaving: this.#isLeaving,
       hasProgram: program !== undefined && links.length > 0,
     };
+  }
+
+  /** It matters only on a node that could hold the address. */
+  #obstacleOf(address: string): Obstacle | undefined {
+    const obstacle = this.#watch.obstacles.get(address);
+    return obstacle && this.#linkFor(address) && obstacle;
+  }
+
+  /** The holder alone decides on these, and asks as a user would. So nodes of 0.3.0 follow too. */
+  #movesToBetterNodes(): readonly RequestedMove[] {
+    const from = this.#elections.self?.index;
+    return [...this.#loops].flatMap(([address, { successor: to }]) =>
+      from === undefined || to === undefined ? [] : { address, from, to },
+    );
   }
 
   #wake(): void {

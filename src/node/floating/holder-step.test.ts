@@ -3,10 +3,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { HOLDER_AWAY_MS_MAX } from "../keeper/protocol.ts";
 import type { NodeClaims } from "./claims.ts";
-import { type Contender, electionOf, type Member } from "./election.ts";
+import { type Contender, electionOf, type Member, plannedSuccessor } from "./election.ts";
 import {
   type Action,
+  afterCount,
   afterProbe,
+  askedSuccessor,
   type HolderState,
   INITIAL_STATE,
   PROBE_MS,
@@ -42,7 +44,7 @@ function member(
   return { node, state, claims: state === undefined ? undefined : claims };
 }
 
-/** Runs a node until it takes or releases the address or changes its term, for two minutes at most. `answers` reply to each probe. */
+/** Runs a node until it takes or releases the address or changes its term, for two minutes at most. `answers` reply to each probe, and the nodes that are not dead to each count. */
 function run(index: number, members: readonly Member[], answers: readonly string[] = []) {
   const election = electionOf(ADDRESS, members);
   const self = election.contenders.find(({ node }) => node.index === index) as Contender;
@@ -53,6 +55,9 @@ function run(index: number, members: readonly Member[], answers: readonly string
     const action: Action = next.action;
     state = next.state;
     if (["take", "release", "set-term"].includes(action.kind)) return { ...action, at: now };
+    const living = members.filter((one) => one.state === "alive" || one.state === "suspect");
+    if (action.kind === "count")
+      state = afterCount(state, living.length * 2 >= members.length, now);
     if (action.kind === "wait") now += action.ms ?? Number.POSITIVE_INFINITY;
     if (action.kind !== "probe" && action.kind !== "probe-hosts") continue;
     now += PROBE_MS;
@@ -72,7 +77,7 @@ test("nodes that do not gossip take a free address at different times, so the la
   assert.deepEqual(times, [500, 800, 1_100]);
 });
 
-test("of two holders that do not gossip, the higher MAC address gives way seconds earlier", () => {
+test("of two holders that do not gossip, the higher MAC address gives way earlier", () => {
   const higher = run(
     2,
     [member(1, "dead"), member(2, "alive", { term: 1 }), member(3, "alive")],
@@ -84,7 +89,7 @@ test("of two holders that do not gossip, the higher MAC address gives way second
     [macOf(2)],
   );
   assert.deepEqual([higher?.kind, lower?.kind], ["release", "release"]);
-  assert.ok((lower?.at ?? 0) - (higher?.at ?? 0) >= 3_000);
+  assert.ok((lower?.at ?? 0) - (higher?.at ?? 0) >= 1_000);
 });
 
 test("a holder keeps its address while a living member still answers for it", () => {
@@ -93,9 +98,69 @@ test("a holder keeps its address while a living member still answers for it", ()
   assert.equal(run(2, members, [macOf(1)])?.at, PROBE_MS);
 });
 
-test("a holder loses its term only after it has been cut off for ten seconds", () => {
-  const members = [member(1, "alive", { term: 2 }), member(2, "dead"), member(3, "suspect")];
-  assert.deepEqual(run(1, members), { kind: "set-term", term: 0, at: 10_000 });
+test("of two holders that do not gossip yet, the worse claim ends first, whatever the MAC addresses", () => {
+  const yieldsAt = (term: number, rival: { term?: number }, index: 1 | 2) => {
+    const members = [
+      member(index, "alive", { term }),
+      member(3 - index, "dead", rival),
+      member(3, "alive"),
+    ];
+    return run(index, members, [macOf(3 - index)])?.at ?? Number.NaN;
+  };
+  // The second one may notice the conflict 5 s later.
+  assert.ok(yieldsAt(0, { term: 4 }, 1) + 5_000 < yieldsAt(4, {}, 2));
+  assert.ok(yieldsAt(4, {}, 1) + 5_000 < yieldsAt(5, { term: 4 }, 2));
+});
+
+test("a holder loses its term only after it has been cut off for ten seconds, and gains one likewise", () => {
+  const holding = (term: number, state: Member["state"]) =>
+    run(1, [member(1, "alive", { term }), member(2, "dead"), member(3, state)]);
+  const changes = [holding(2, "dead"), holding(0, "suspect")];
+  assert.deepEqual(
+    changes.map((one) => one?.kind === "set-term" && one.term),
+    [0, 1],
+  );
+  assert.ok(changes.every((one) => one !== undefined && one.at >= 10_000 && one.at < 16_000));
+  assert.equal(holding(2, "suspect"), undefined);
+});
+
+test("a node that suspects the others still takes a vacant address with a term, if they answer", () => {
+  const taken = run(1, [member(1, "alive"), member(2, "suspect"), member(3, "dead", { term: 4 })]);
+  assert.equal(taken?.kind === "take" && taken.term, 5);
+});
+
+const unserved = (ports: number, isTotal = false) => ({
+  obstacles: new Map(ports === 0 ? [] : [[ADDRESS, { ports, isTotal, reason: "" }]]),
+});
+
+test("a holder asks the best node, and one of 0.3.0 only if it serves nothing itself", () => {
+  const asked = (own: Partial<NodeClaims>, ...others: Partial<NodeClaims>[]) => {
+    const members = [{ ...own, term: 1 }, ...others].map((one, at) => member(at + 1, "alive", one));
+    const election = electionOf(ADDRESS, members);
+    const facts = { isWanted: true, mac: macOf(1), isOnHost: true, now: 0, returns: 0 };
+    const { state } = step(INITIAL_STATE, {
+      ...facts,
+      election,
+      self: election.contenders[0] as Contender,
+    });
+    assert.equal(askedSuccessor(state, 4_999), undefined);
+    return askedSuccessor(state, 5_000);
+  };
+  assert.equal(asked(unserved(3), unserved(2), unserved(1)), 3);
+  assert.equal(asked(unserved(1), unserved(1), unserved(2)), undefined);
+  assert.equal(asked(unserved(1), {}), undefined);
+  assert.equal(asked(unserved(1, true), {}), 2);
+  assert.equal(asked(unserved(1, true), {}, unserved(0)), 3);
+});
+
+test("a holder that shuts down passes its address even to a node that serves less", () => {
+  const holder = member(1, "alive", { term: 1, isLeaving: true });
+  const election = electionOf(ADDRESS, [
+    holder,
+    member(2, "alive", unserved(2)),
+    member(3, "alive", unserved(1)),
+  ]);
+  assert.equal(plannedSuccessor(election)?.node.index, 3);
 });
 
 test("the second candidate takes an address that the first one leaves vacant", () => {
@@ -112,7 +177,11 @@ test("a living holder that has no claims any more is not asked for its flows", (
     const facts = { isWanted: true, mac: macOf(1), isOnHost: false, now: 0, returns: 0 };
     return step(state, { ...facts, election, self: election.contenders[0] as Contender });
   };
-  const silent = { ...stepWith(INITIAL_STATE, holder).state, silentMs: 1_000 };
+  const silent = {
+    ...stepWith(INITIAL_STATE, holder).state,
+    silentMs: 1_000,
+    reach: { isHalf: true, at: 0, since: 0 },
+  };
   const take = { kind: "take", term: 2, from: 2 };
   assert.deepEqual(stepWith(silent, member(2, "alive")).action, { ...take, isPlanned: true });
   const { action } = stepWith(silent, { ...holder, claims: undefined });

@@ -4,7 +4,14 @@
  */
 import { HOLDER_AWAY_MS_MAX } from "../keeper/protocol.ts";
 import { TERM_MAX } from "./claims.ts";
-import { byClaim, type Contender, type Election, hasMAC, plannedSuccessor } from "./election.ts";
+import {
+  betterThan,
+  byClaim,
+  type Contender,
+  type Election,
+  hasMAC,
+  plannedSuccessor,
+} from "./election.ts";
 
 /** One probe waits so long for answers. */
 export const PROBE_MS = 100;
@@ -26,10 +33,14 @@ const ANNOUNCE_MS = 5_000;
 const BURST = { count: 4, intervalMs: 500 };
 /** A better claim that the LAN does not confirm may be that of a host which has rebooted. It counts after this time. */
 const UNCONFIRMED_MS = 2_000;
-/** A holder gives way to a machine that the gossip cannot reach. The holder with the higher MAC address does so first. */
-const YIELD_MS = { higher: 2_000, lower: 6_000 };
-/** A holder's term changes after the holder has reached, or has not reached, half of the nodes for this time. */
+/** A holder gives way to a machine that the gossip cannot reach. The one with the lower MAC address waits longer. */
+const YIELD_MS = { first: 2_000, forLower: 1_500 };
+/** Added for each step by which its claim seems better. The other holder may notice the conflict one announcement later. */
+const YIELD_STEP_MS = ANNOUNCE_MS + 2_000;
+/** A holder's term changes after its counts have found, or have not found, half of the nodes for this time. */
 const SETTLED_MS = 10_000;
+/** A holder passes the address to a node that has served more ports for this time. By then a common fault shows on both. */
+const BETTER_MS = 5_000;
 
 export interface Situation {
   readonly now: number;
@@ -57,14 +68,24 @@ export interface HolderState {
   readonly answeredSince: number | undefined;
   /** The sum of the unanswered probes in a row. A stall of the process adds nothing. */
   readonly silentMs: number;
+  /** The result of the last count of the nodes, its time, and since when counts have that result. */
+  readonly reach: Reach | undefined;
   /** The other fields concern a holder. */
   readonly announcedAt: number;
   readonly burst: number;
   readonly returns: number;
   readonly hasRival: boolean;
   readonly outbidSince: number | undefined;
-  /** Whether it reaches half of the nodes, and since when that is so. */
-  readonly reach: { readonly isHalf: boolean; readonly since: number } | undefined;
+  /** Since when a machine answers that is no living member. */
+  readonly strangerSince: number | undefined;
+  /** The index of a candidate that serves more ports. */
+  readonly better: { readonly index: number; readonly since: number } | undefined;
+}
+
+interface Reach {
+  readonly isHalf: boolean;
+  readonly at: number;
+  readonly since: number;
 }
 
 export type Action =
@@ -73,6 +94,8 @@ export type Action =
   | { readonly kind: "probe" }
   /** In a cloud, the network answers for every address. So the node asks whether the hosts of possible holders live. */
   | { readonly kind: "probe-hosts"; readonly hosts: readonly string[] }
+  /** Asks the nodes, to find out whether this one reaches half of them. */
+  | { readonly kind: "count" }
   | {
       readonly kind: "take";
       readonly term: number;
@@ -102,6 +125,8 @@ export const INITIAL_STATE: HolderState = {
   hasRival: false,
   outbidSince: undefined,
   reach: undefined,
+  strangerSince: undefined,
+  better: undefined,
 };
 
 export function step(before: HolderState, situation: Situation): Step {
@@ -130,7 +155,20 @@ export function afterProbe(
     : { ...state, answers, askedAt: now, answeredSince: state.answeredSince ?? now, silentMs: 0 };
 }
 
-function standBy(state: HolderState, situation: Situation): Step {
+export function afterCount(state: HolderState, isHalf: boolean, now: number): HolderState {
+  const since = state.reach?.isHalf === isHalf ? state.reach.since : now;
+  return { ...state, reach: { isHalf, at: now, since } };
+}
+
+/** The index of the node that this holder asks to take the address. */
+export function askedSuccessor({ better }: HolderState, now: number): number | undefined {
+  return better !== undefined && now - better.since >= BETTER_MS ? better.index : undefined;
+}
+
+function standBy(before: HolderState, situation: Situation): Step {
+  // A count is valid only between two unanswered probes. Otherwise it may be from before a partition, or from after it.
+  const reach = before.silentMs === 0 ? undefined : before.reach;
+  const state = { ...before, reach, better: undefined };
   const { self, election, isWanted, isOnHost, now, returns } = situation;
   const idle: Step = { state: { ...state, ...UNASKED }, action: { kind: "wait" } };
   const place = election.candidates.indexOf(self);
@@ -146,9 +184,10 @@ function standBy(state: HolderState, situation: Situation): Step {
     return plannedSuccessor(election) === self ? take(nextTerm(state)) : idle;
   }
   if (place >= CANDIDATES_PROBING) return idle;
+  if (state.silentMs > 0 && reach === undefined) return { state, action: { kind: "count" } };
   if (state.silentMs >= silenceNeeded(situation, last)) {
     // A node that was cut off must not win against the real holder when it returns.
-    return take(election.reachesHalf ? nextTerm(state) : 0);
+    return take(reach?.isHalf === true ? nextTerm(state) : 0);
   }
   const pauseMs = state.answers.length === 0 ? 0 : state.askedAt + ANSWERED_PAUSE_MS - now;
   if (pauseMs > 0) return { state, action: { kind: "wait", ms: pauseMs } };
@@ -182,40 +221,57 @@ function hold(before: HolderState, situation: Situation): Step {
   const hasRival = election.claimants.length > 1;
   // The neighbours may have learned another holder's MAC address.
   const isContested = returns !== before.returns || hasRival !== before.hasRival;
-  const isHalf = election.reachesHalf;
-  const reach = before.reach?.isHalf === isHalf ? before.reach : { isHalf, since: now };
+  const stranger = strangerOf(before, election);
+  const isInDoubt = !hasRival && (self.term === 0 || !election.reachesHalf);
   const state = {
     ...before,
     ...(isContested ? { burst: BURST.count, announcedAt: NEVER } : {}),
     returns,
     hasRival,
     outbidSince: undefined,
-    reach,
+    reach: isInDoubt ? before.reach : undefined,
+    strangerSince: stranger === undefined ? undefined : (before.strangerSince ?? now),
+    better: hasRival ? undefined : betterCandidate(before, situation),
   };
-  const stranger = strangerOf(state, election);
-  const yieldMs = mac > (stranger ?? "") ? YIELD_MS.higher : YIELD_MS.lower;
-  if (stranger !== undefined && state.askedAt - (state.answeredSince ?? now) >= yieldMs) {
+  const strangeMs = state.askedAt - (state.strangerSince ?? now);
+  if (stranger !== undefined && strangeMs >= yieldMs(situation, stranger)) {
     return release(state, `${stranger} has it too`);
   }
-  // A node that returns spreads its suspicions, and the others refute them a moment later.
-  const isSettled = !hasRival && now - reach.since >= SETTLED_MS;
-  const term = isSettled ? settledTerm(state, situation) : self.term;
-  if (term !== undefined && term !== self.term)
-    return { state, action: { kind: "set-term", term } };
-  return self.claims?.hasProgram === true ? repeatProgram(state) : defend(state, now);
+  const term = settledTerm(state, self.term ?? 0);
+  if (term !== self.term) return { state, action: { kind: "set-term", term } };
+  const isCountDue = isInDoubt && now - (state.reach?.at ?? NEVER) >= ANNOUNCE_MS;
+  const next = self.claims?.hasProgram === true ? repeatProgram(state) : defend(state, now);
+  return isCountDue && next.action.kind === "wait" ? { state, action: { kind: "count" } } : next;
 }
 
 /** A holder that is cut off has the term 0, so that it gives way to the holder of the other side. */
-function settledTerm(state: HolderState, { self, election }: Situation) {
-  if (election.reachesHalf) return self.term === 0 ? nextTerm(state) : self.term;
-  // After a start, the gossip has not met the others yet.
-  const hasLostMembers = election.contenders.some((other) => other.state === "dead");
-  return hasLostMembers ? 0 : self.term;
+function settledTerm(state: HolderState, term: number): number {
+  const { reach, answers } = state;
+  if (reach === undefined || reach.at - reach.since < SETTLED_MS) return term;
+  if (!reach.isHalf) return 0;
+  return term === 0 && answers.length === 0 ? nextTerm(state) : term;
+}
+
+/** After a partition the LAN may show the other holder before the gossip does. The worse claim has to end first. */
+function yieldMs({ self, election, mac = "" }: Situation, stranger: string): number {
+  const rival = election.contenders.find((other) => hasMAC(other, stranger));
+  const { term = 0 } = self;
+  const isBetter = rival?.term !== undefined && rival.term < term;
+  const steps = rival === undefined || term === 0 ? 0 : 1 + Number(isBetter);
+  return YIELD_MS.first + steps * YIELD_STEP_MS + (mac < stranger ? YIELD_MS.forLower : 0);
+}
+
+/** The choice stays as long as that node is better. */
+function betterCandidate({ better }: HolderState, { self, election, now }: Situation) {
+  const indexes = betterThan(self, election).map(({ node }) => node.index);
+  if (better !== undefined && indexes.includes(better.index)) return better;
+  const [index] = indexes;
+  return index === undefined ? undefined : { index, since: now };
 }
 
 function giveWay(before: HolderState, { self, now }: Situation, best: Contender): Step {
   const { outbidSince = now } = before;
-  const state = { ...before, outbidSince, hasRival: true };
+  const state = { ...before, outbidSince, hasRival: true, better: undefined };
   const isConfirmed =
     self.claims?.hasProgram === true ||
     state.answers.some((mac) => hasMAC(best, mac)) ||
@@ -239,7 +295,7 @@ function defend(state: HolderState, now: number): Step {
 
 /** The user's program runs again only after a change, because another node may have run its own. */
 function repeatProgram(state: HolderState): Step {
-  if (state.burst === 0) return { state, action: { kind: "wait", ms: SETTLED_MS } };
+  if (state.burst === 0) return { state, action: { kind: "wait", ms: ANNOUNCE_MS } };
   return { state: { ...state, burst: 0 }, action: { kind: "announce" } };
 }
 

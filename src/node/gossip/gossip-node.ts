@@ -233,6 +233,15 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
     return answer.payload;
   }
 
+  /** Whether the member answers a ping over TCP. The result does not change its state. Never rejects. */
+  async answers(node: string): Promise<boolean> {
+    const member = this.member(node);
+    if (member === undefined) return false;
+    const ping = { kind: "ping", sequence: 0, node } as const;
+    const answer = await this.#ask(member.address, ping).catch(() => undefined);
+    return answer?.kind === "ack";
+  }
+
   #isAlive(host: string): boolean {
     return this.#isAt(host, ({ state }) => state === "alive");
   }

@@ -6,7 +6,16 @@ export interface FloatingAddressReport {
   readonly holder?: string;
   /** IDs of the nodes that can hold the address, the next holder first. */
   readonly candidates: readonly string[];
+  /** The candidates that do not serve all ports of the services. */
+  readonly obstacles: readonly ObstacleReport[];
   readonly serviceNames: readonly string[];
+}
+
+export interface ObstacleReport {
+  readonly nodeID: string;
+  /** The number of unserved ports. */
+  readonly ports: number;
+  readonly reason: string;
 }
 
 /** A node's part in the floating addresses, for its API. */

@@ -29,6 +29,9 @@ services:
       placement: { constraints: [node.role == manager] }
 `;
 
+const CLOSED_TUNNEL =
+  "table inet closed { chain input { type filter hook input priority 0; udp dport 4789 drop; }; }";
+
 /** The words of the manual's command that begins with this text. */
 function example(beginning: string): string[] {
   const [line = ""] = MANUAL.slice(MANUAL.indexOf(`    ${beginning}`)).split("\n", 1);
@@ -46,7 +49,7 @@ describe("a floating address", { skip }, () => {
   async function holders(address: string): Promise<Host[]> {
     const up = swarm.hosts.filter(({ isUp }) => isUp);
     const shown = await Promise.all(up.map((host) => host.execOk(["ip", "addr", "show", "eth0"])));
-    return up.filter((_, at) => shown[at]?.includes(` ${address}/`));
+    return up.filter((_, at) => shown[at]?.split(/[ /]/).includes(address));
   }
 
   /** Waits until one host has the address, and the manager's daemon knows that. */
@@ -125,6 +128,29 @@ describe("a floating address", { skip }, () => {
     assert.match(trace, new RegExp(`${name} holds the floating address[^]*served: task web`));
   });
 
+  it("is never the source of its holder's programs", async () => {
+    const n2 = swarm.host(2);
+    for (const address of [IPV4, IPV6]) {
+      await moveTo(n2, address);
+      const way = () => n2.execOk(["ip", "route", "get", address]);
+      const isOwn = async () => /^local .* src (?!\S*[.:]50 )/.test(await way());
+      await until(isOwn, { what: `the host's own source for ${address}` });
+    }
+    for (const host of [IPV4, `[${IPV6}]`]) await untilAnswered(n2, `http://${host}:8081/`);
+  });
+
+  it("leaves a node whose tunnel is closed, and says why", async () => {
+    const n2 = swarm.host(2);
+    await moveTo(n2);
+    await n2.execOk(["nft", CLOSED_TUNNEL]);
+    await holder(IPV4, (one) => one !== n2);
+    await answered();
+    await whySays(/192.168.99.50 passes over n2: its tunnel reaches no task of/);
+    await lists(/^192.168.99.50 passes over n2: its tunnel/m);
+    await n2.execOk(["nft", "delete table inet closed"]);
+    await answered(`http://${n2.ip}/`);
+  });
+
   it("stays at restarts of the daemon and the keeper, and is never the node's own", async () => {
     const n2 = swarm.host(2);
     await moveTo(n2);
@@ -184,10 +210,17 @@ describe("a floating address", { skip }, () => {
     await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
     await using second = await EarlierVersion.extract(SECOND_RELEASE);
     const n2 = swarm.host(2);
-    await moveTo(n2);
+    for (const address of [IPV4, IPV6]) await moveTo(n2, address);
     const logged = n2.daemonLog().length;
     await n2.replaceDaemon(previous.program);
     await swarm.allReady();
+    // The earlier keeper lets the address expire, and a node takes it again.
+    const isTakenAgain = async () => {
+      const kept = await Promise.all(swarm.hosts.map((host) => askKeeper(host, "/addresses")));
+      return [IPV4, IPV6].every((address) => kept.join().includes(`"${address}"`));
+    };
+    await until(isTakenAgain, { what: "the addresses to be taken again", timeoutMs: 180_000 });
+    await answered(`http://[${IPV6}]:8081/`);
     for (const host of [swarm.host(3), n2]) {
       await moveTo(host);
       await answered();

@@ -19,6 +19,7 @@ import { Kernel } from "./edges/kernel.ts";
 import { SimLAN } from "./edges/lan.ts";
 import { remote } from "./edges/remote.ts";
 import { plugins, STORAGE_PLUGINS, serveStorage } from "./edges/storage.ts";
+import { tunnelProbe } from "./edges/tunnel.ts";
 import { installEtcd } from "./etcd/program.ts";
 import * as net from "./platform/net.ts";
 import type { Host } from "./world/host.ts";
@@ -124,13 +125,16 @@ export class SimNode {
     return services;
   }
 
-  #proxyOfDaemon(): HttpProxy {
+  #proxyOfDaemon(daemon: SimProcess): HttpProxy {
+    const running = this.proxy;
     const proxy = remote(this.proxy, () => this.services);
     return {
       apply: (view) => proxy.apply(view),
       remove: () => proxy.remove(),
-      problems: [],
-      onProblems: () => () => {},
+      get problems() {
+        return running.problems;
+      },
+      onProblems: (listener) => running.onProblems(() => daemon.post(0, listener)),
       counts: async () => new Map(),
       stop: async () => {},
     };
@@ -150,7 +154,8 @@ export class SimNode {
         keeper: remote(this.keeper, () => this.services),
         datapath: this.kernel as unknown as Datapath,
         lan: this.lan,
-        openProxy: () => this.#proxyOfDaemon(),
+        tunnelProbe,
+        openProxy: () => this.#proxyOfDaemon(process),
         ensureKeeper: async () => {},
         checkHost: async () => {},
       },

@@ -3,8 +3,9 @@ import type { Random } from "../../../src/base/random.ts";
 import { servedPorts } from "./checks/convergence.ts";
 import { hostDies, taskDies } from "./checks/limits.ts";
 import { type Cluster, CommandError } from "./cluster.ts";
-import type { Fault } from "./faults/fault.ts";
-import { resetConnections } from "./faults/networks.ts";
+import { type Fault, victim } from "./faults/fault.ts";
+import { isolate, resetConnections } from "./faults/networks.ts";
+import { addFloatingAddress } from "./operations/floating.ts";
 import { NotApplicable, type Operation } from "./operations/operation.ts";
 import { between, chance, duration, fork, pickByWeight } from "./world/chance.ts";
 
@@ -46,6 +47,24 @@ export const ROUNDS: readonly Round[] = [
   },
   { name: "a host dies", weight: 1, play: hostDies },
   { name: "a task dies", weight: 0.5, play: taskDies },
+  {
+    name: "hosts are cut off for seconds",
+    weight: 1,
+    async prepare(cluster, random) {
+      const operation = { name: "float", weight: 1, run: addFloatingAddress };
+      await attempt(cluster, () => operateOnce(cluster, random, [operation]));
+    },
+    async play(cluster, random) {
+      for (let left = between(random, 2, 4); left > 0; left--) {
+        await cluster.world.sleep(between(random, 5_000, 10_000));
+        const { host } = victim(cluster, random);
+        cluster.note(`FAULT: ${host.name} is cut off`);
+        const end = isolate(cluster, host);
+        await cluster.world.sleep(duration(random, 2_000, 15_000));
+        end();
+      }
+    },
+  },
 ];
 
 /** The time between two operations, and between two faults. Mostly the cluster is still busy with the last one. */

@@ -17,4 +17,6 @@ export interface FloatingAddressAnswer {
 export interface FloatingNodeAnswer {
   readonly ID: string;
   readonly Hostname: string;
+  /** Present if the node does not serve all ports of the services. A node that serves more comes first. */
+  readonly Unserved?: { readonly Ports: number; readonly Reason: string };
 }

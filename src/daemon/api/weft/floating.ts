@@ -1,4 +1,5 @@
 /** `/weft/floating` shows and moves floating addresses. Every member answers from its gossip, also without a manager. */
+import { defined } from "../../../base/data/defined.ts";
 import { ConflictError, NotFoundError, UnavailableError } from "../../../base/errors.ts";
 import { canonicalAddress } from "../../../base/net/ip-address.ts";
 import { findAmong } from "../../../manager/store/queries/finders.ts";
@@ -6,7 +7,11 @@ import type { FloatingAccess } from "../../../shared/mesh/floating-report.ts";
 import type { GossipReport } from "../../../shared/mesh/gossip-report.ts";
 import type { NodeBackend } from "../request/backend.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
-import type { FloatingAddressAnswer, FloatingAnswer } from "./floating-answer.ts";
+import type {
+  FloatingAddressAnswer,
+  FloatingAnswer,
+  FloatingNodeAnswer,
+} from "./floating-answer.ts";
 
 export async function listFloating({ context: { backend } }: ApiCall): Promise<Answer> {
   accessOf(backend);
@@ -25,9 +30,9 @@ export async function postFloatingMove({ context: { backend }, query }: ApiCall)
   const members = (backend.gossip()?.members ?? []).map((one) => ({ ...one, id: one.nodeID }));
   const node = findAmong("node", members, query.get("node") ?? "", ({ hostname }) => [hostname]);
   if (found.Holder?.ID === node.id) return { status: 200, body: {} };
-  const obstacle = obstacleOf(backend, found, node.id);
+  const refusal = refusalOf(backend, found, node.id);
   const what = `${found.Address} cannot move to ${node.hostname}`;
-  if (obstacle !== undefined) throw new ConflictError(`${what}: ${obstacle}`);
+  if (refusal !== undefined) throw new ConflictError(`${what}: ${refusal}`);
   if (await access.move(found.Address, node.id)) return { status: 200, body: {} };
   throw new UnavailableError(`${what}: the node has not taken it in time. Its log has the reason`);
 }
@@ -42,16 +47,25 @@ export function floatingAddresses(
   );
   if (reports.length === 0) return [];
   const hostnames = new Map(backend.gossip()?.members.map((one) => [one.nodeID, one.hostname]));
-  const named = (ID: string) => ({ ID, Hostname: hostnames.get(ID) || ID });
-  return reports.map(({ address, holder, candidates, serviceNames }) => ({
-    Address: address,
-    ...(holder === undefined ? {} : { Holder: named(holder) }),
-    Standby: candidates.filter((nodeID) => nodeID !== holder).map(named),
-    Services: serviceNames.toSorted(),
-  }));
+  return reports.map(({ address, holder, candidates, obstacles, serviceNames }) => {
+    const unserved = new Map(
+      obstacles.map(({ nodeID, ports, reason }) => [nodeID, { Ports: ports, Reason: reason }]),
+    );
+    const named = (ID: string): FloatingNodeAnswer => ({
+      ID,
+      Hostname: hostnames.get(ID) || ID,
+      ...defined({ Unserved: unserved.get(ID) }),
+    });
+    return {
+      Address: address,
+      ...(holder === undefined ? {} : { Holder: named(holder) }),
+      Standby: candidates.filter((nodeID) => nodeID !== holder).map(named),
+      Services: serviceNames.toSorted(),
+    };
+  });
 }
 
-function obstacleOf(
+function refusalOf(
   backend: NodeBackend,
   { Holder, Standby }: FloatingAddressAnswer,
   nodeID: string,
@@ -62,8 +76,13 @@ function obstacleOf(
   if (backend.gossip()?.members.some(isAway) === true) {
     return `the daemon of its holder ${Holder.Hostname} does not answer`;
   }
-  if (!Standby.some(({ ID }) => ID === nodeID)) {
+  const target = Standby.find(({ ID }) => ID === nodeID);
+  if (target === undefined) {
     return "a holder needs an interface in its subnet, and a running daemon of Weft 0.3.0 or newer";
+  }
+  const { Ports = 0, Reason } = target.Unserved ?? {};
+  if ([Holder, ...Standby].some(({ Unserved }) => (Unserved?.Ports ?? 0) < Ports)) {
+    return `the node would pass it on to one that serves more ports (${Reason})`;
   }
   const node = backend.ownKernel()?.mesh.nodes.find((one) => one.nodeID === nodeID);
   return node?.drained === true ? "the node is drained, and would pass it on" : undefined;

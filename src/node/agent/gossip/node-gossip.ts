@@ -152,6 +152,7 @@ export class NodeGossip implements AgentGossip {
     return {
       isRunning: () => this.#member.node !== undefined,
       stateOf: (nodeID) => this.#stateOf(nodeID),
+      answers: async (nodeID) => (await this.#member.node?.answers(nodeID)) === true,
       claimsOf: (nodeID) => this.#book.claimsOf(nodeID),
       setClaims: (claims) => this.#announce(this.#book.setClaims(claims)),
       watch: (callback) => {

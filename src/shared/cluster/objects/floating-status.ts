@@ -9,4 +9,6 @@ export interface FloatingStatus {
   readonly usedBy?: string;
   /** Why the node has failed to take or announce the address. */
   readonly problem?: string;
+  /** Why the node does not serve all ports of the address' services. */
+  readonly obstacle?: string;
 }

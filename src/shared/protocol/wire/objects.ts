@@ -93,6 +93,7 @@ const floatingStatuses = v.pipe(
       link: v.exactOptional(text),
       term: v.exactOptional(v.number()),
       usedBy: v.exactOptional(text),
+      obstacle: v.exactOptional(text),
       problem: v.exactOptional(text),
     }),
   ),

@@ -19,7 +19,7 @@ function addressesOf({ kernel }: SimNode): readonly string[] {
 }
 
 /** Whether the node's daemon and keeper can act. */
-function isAwake({ host, daemon, weft, services, keeper }: SimNode): boolean {
+export function isAwake({ host, daemon, weft, services, keeper }: SimNode): boolean {
   const isRunning = host.isRunning && weft !== undefined && daemon?.isPaused === false;
   return isRunning && !services.isPaused && keeper.isAvailable;
 }

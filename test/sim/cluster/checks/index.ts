@@ -9,6 +9,7 @@ import { connections } from "./connections.ts";
 import { convergence } from "./convergence.ts";
 import { endlessWrites } from "./endless-writes.ts";
 import { floatingHolders } from "./floating.ts";
+import { floatingReturns } from "./floating-return.ts";
 import { jobRuns } from "./job-runs.ts";
 import { noSilentLoss, oneLocalWriter } from "./local-volumes.ts";
 import { moves } from "./moves.ts";
@@ -25,6 +26,7 @@ export const CHECKS: readonly ((cluster: Cluster) => Check)[] = [
   moves,
   canaries,
   floatingHolders,
+  floatingReturns,
   startOrder,
   oneRunForEachTime,
   jobRuns,

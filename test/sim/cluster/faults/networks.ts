@@ -24,6 +24,16 @@ export function resetConnections(cluster: Cluster, random: Random): Disposable {
   return { [Symbol.dispose]: () => void (network.resetShare = 0) };
 }
 
+/** Cuts the host off from all others. Returns the function that ends this. */
+export function isolate({ world: { network }, nodes }: Cluster, host: Host): () => void {
+  const ends = nodes
+    .filter((other) => other.host !== host)
+    .flatMap((other) => [network.cut(host, other.host), network.cut(other.host, host)]);
+  return () => {
+    for (const end of ends) end();
+  };
+}
+
 function linkFault(
   name: string,
   weight: number,

@@ -1,4 +1,5 @@
 /** The label `weft.publish.floating`, and `weft floating move`. */
+import type { Random } from "../../../../src/base/random.ts";
 import type { FloatingAnswer } from "../../../../src/daemon/api/weft/floating-answer.ts";
 import { FLOATING_LABEL } from "../../../../src/shared/cluster/floating-label.ts";
 import type { Cluster } from "../cluster.ts";
@@ -18,23 +19,25 @@ export function moveAddress(cluster: Cluster, from: SimNode, address: string, to
   return cluster.ask(from, "POST", `/weft/floating/move?address=${address}&node=${to}`);
 }
 
+export async function addFloatingAddress(cluster: Cluster, random: Random): Promise<void> {
+  const names = (cluster.objects?.list("service") ?? []).map(({ spec }) => spec.name);
+  const published = names.filter((name) => ["web", "edge"].includes(kindOf(name)));
+  const name = pick(random, published);
+  if (name === undefined) throw new NotApplicable("no service has a port in the mesh");
+  const address = floatingAddress(cluster, pick(random, [1, 2]));
+  cluster.note(`docker service update --label-add ${FLOATING_LABEL}=${address} ${name}`);
+  await update<ServiceSpec>(cluster, random, `/services/${name}`, (spec) => ({
+    ...spec,
+    Labels: { ...spec.Labels, [FLOATING_LABEL]: address },
+  }));
+}
+
 export const FLOATING_OPERATIONS: readonly Operation[] = [
   {
     name: "give a service a floating address",
     weight: 2,
     keepsServing: true,
-    async run(cluster, random) {
-      const names = (cluster.objects?.list("service") ?? []).map(({ spec }) => spec.name);
-      const published = names.filter((name) => ["web", "edge"].includes(kindOf(name)));
-      const name = pick(random, published);
-      if (name === undefined) throw new NotApplicable("no service has a port in the mesh");
-      const address = floatingAddress(cluster, pick(random, [1, 2]));
-      cluster.note(`docker service update --label-add ${FLOATING_LABEL}=${address} ${name}`);
-      await update<ServiceSpec>(cluster, random, `/services/${name}`, (spec) => ({
-        ...spec,
-        Labels: { ...spec.Labels, [FLOATING_LABEL]: address },
-      }));
-    },
+    run: addFloatingAddress,
   },
   {
     name: "move a floating address",

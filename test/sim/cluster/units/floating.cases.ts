@@ -1,23 +1,27 @@
 /** A floating address in whole clusters: when it moves, how fast, and when it stays. */
 import assert from "node:assert/strict";
+import { describeFloating } from "../../../../src/commands/cli/reports/floating-table.ts";
 import type { FloatingAnswer } from "../../../../src/daemon/api/weft/floating-answer.ts";
 import type { WhyAnswer } from "../../../../src/daemon/api/weft/why-answer.ts";
 import { FLOATING_LABEL } from "../../../../src/shared/cluster/floating-label.ts";
 import { holdersOf } from "../checks/floating.ts";
+import { closedTunnels } from "../edges/tunnel.ts";
+import { isolate } from "../faults/networks.ts";
 import type { SimNode } from "../node.ts";
 import { floatingAddress, moveAddress } from "../operations/floating.ts";
 import { setAvailability } from "../operations/nodes.ts";
+import { update } from "../operations/operation.ts";
 import { create } from "../operations/services.ts";
-import { webSpec } from "../operations/specs.ts";
+import { type ServiceSpec, webSpec } from "../operations/specs.ts";
 import type { Stage } from "../run.ts";
 import { scenario } from "../scenario.ts";
 
 const WATCH_MS = 10;
 
 /** Creates a service with a floating address, and watches who holds it. */
-async function float({ cluster, random }: Stage) {
+async function float({ cluster, random }: Stage, spec: ServiceSpec = webSpec(1)) {
   const address = floatingAddress(cluster);
-  await create(cluster, random, { ...webSpec(1), Labels: { [FLOATING_LABEL]: address } });
+  await create(cluster, random, { ...spec, Labels: { ...spec.Labels, [FLOATING_LABEL]: address } });
   const holders = () => holdersOf(cluster, address);
   /** The holders over this time, without repetitions: as "n1", "n1 n2" or "". */
   async function watch(ms: number): Promise<string[]> {
@@ -44,14 +48,16 @@ async function float({ cluster, random }: Stage) {
   return { address, watch, holder, others, passedOn };
 }
 
-function isolate({ cluster }: Stage, { host }: SimNode): () => void {
-  const { network } = cluster.world;
-  const ends = cluster.nodes
-    .filter((other) => other.host !== host)
-    .flatMap((other) => [network.cut(host, other.host), network.cut(other.host, host)]);
-  return () => {
-    for (const end of ends) end();
-  };
+/** The problems that `weft why` shows for all services. */
+async function problems({ cluster }: Stage): Promise<string> {
+  const why = await cluster.ask<WhyAnswer>(cluster.leader as SimNode, "GET", "/weft/why");
+  return why.Services.flatMap(({ Causes }) => Causes.map(({ Problem }) => Problem)).join("\n");
+}
+
+async function listing({ cluster }: Stage, node: SimNode): Promise<string> {
+  return describeFloating(await cluster.ask<FloatingAnswer>(node, "GET", "/weft/floating")).join(
+    "\n",
+  );
 }
 
 scenario(
@@ -116,7 +122,7 @@ scenario(
     await watch(3_000);
     for (const cutOff of [holder, () => others()[0]]) {
       const node = cutOff() as SimNode;
-      const end = isolate(stage, node);
+      const end = isolate(cluster, node.host);
       await cluster.world.sleep(8_000);
       const [kept, ...more] = holdersOf(cluster, address).filter((one) => one !== node);
       assert.deepEqual([holdersOf(cluster, address).length, more], [2, []]);
@@ -137,13 +143,137 @@ scenario(
     await watch(3_000);
     for (let cutMs = 3_000; cutMs <= 6_000; cutMs += 500) {
       const away = holder();
-      const end = isolate(stage, away);
+      const end = isolate(cluster, away.host);
       await cluster.world.sleep(cutMs);
       const kept = holdersOf(cluster, address).find((one) => one !== away);
       end();
       assert.deepEqual((await watch(5_000)).slice(1), [kept?.name], `after ${cutMs} ms`);
     }
     await stage.converge();
+  },
+);
+
+scenario(
+  "a standby node that was cut off for seconds does not take a floating address away",
+  { nodes: 10, managers: 1 },
+  async (stage) => {
+    const { cluster } = stage;
+    const { address, watch, holder } = await float(stage);
+    await watch(4_000);
+    const first = holder();
+    for (const heldMs of [200, 1_000, 3_000]) {
+      const { Addresses } = await cluster.ask<FloatingAnswer>(first, "GET", "/weft/floating");
+      const next = cluster.nodes.find(({ nodeID }) => nodeID === Addresses[0]?.Standby[0]?.ID);
+      const end = isolate(cluster, (next as SimNode).host);
+      const problem = () => (holdersOf(cluster, address).length === 2 ? undefined : "not taken");
+      assert.equal(await cluster.until(30_000, problem), undefined);
+      await cluster.world.sleep(heldMs);
+      end();
+      assert.deepEqual((await watch(8_000)).slice(1), [first.name], `after ${heldMs} ms`);
+    }
+    await stage.converge();
+  },
+);
+
+scenario(
+  "a floating address leaves a node whose port another program has, and stays while all nodes have that fault",
+  { nodes: 3, managers: 1 },
+  async (stage) => {
+    const { cluster, random } = stage;
+    const Ports = ["tcp", "udp"].map((Protocol) => ({
+      TargetPort: 80,
+      PublishedPort: 53,
+      Protocol,
+    }));
+    const { address, watch, holder, others } = await float(stage, {
+      ...webSpec(1),
+      EndpointSpec: { Ports },
+    });
+    const setBusy = ({ services, keeper }: SimNode, port: string, isBusy = true) =>
+      services.post(0, () => keeper.setBusy(port, isBusy));
+    await watch(3_000);
+    const [first, [second, third]] = [holder(), others() as [SimNode, SimNode]];
+    for (const node of [first, second, third]) {
+      setBusy(node, "tcp/53");
+      assert.deepEqual(await watch(2_000), [first.name]);
+    }
+    assert.deepEqual(await watch(10_000), [first.name]);
+    assert.match(await problems(stage), /is not fully served by .*: port 53\/tcp: address already/);
+    for (const node of [first, second]) setBusy(node, "udp/53");
+    const seen = await watch(15_000);
+    assert.deepEqual([seen.length, seen.includes(""), holder()], [3, false, third]);
+    for (const node of cluster.nodes) setBusy(node, "tcp/53", false);
+    await watch(1_000);
+    for (const text of [await problems(stage), await listing(stage, second)])
+      assert.match(text, /passes over n\d(,| and) n\d: port 53\/udp: address already in use/);
+    await assert.rejects(moveAddress(cluster, third, address, first.name), /serves more ports/);
+    await setAvailability(cluster, random, third, "drain");
+    assert.deepEqual(await watch(10_000), [third.name]);
+    setBusy(second, "udp/53", false);
+    assert.equal((await watch(3_000)).at(-1), second.name);
+    setBusy(first, "udp/53", false);
+    assert.deepEqual(await watch(10_000), [second.name]);
+    assert.doesNotMatch(await problems(stage), /floating/);
+  },
+);
+
+scenario(
+  "a floating address leaves a node whose tunnel is closed, but not for a service without a task",
+  { nodes: 3, managers: 1 },
+  async (stage) => {
+    const { cluster, random } = stage;
+    const spec = webSpec(0);
+    const TaskTemplate = {
+      ...spec.TaskTemplate,
+      Placement: { Constraints: ["node.hostname==n1"] },
+    };
+    const { address, watch, holder } = await float(stage, { ...spec, TaskTemplate });
+    const [n1, n2, n3] = cluster.nodes as [SimNode, SimNode, SimNode];
+    await watch(3_000);
+    await moveAddress(cluster, n1, address, n2.name);
+    closedTunnels.add(n2.host);
+    assert.deepEqual(await watch(15_000), [n2.name]);
+    await update<ServiceSpec>(cluster, random, "/services/web1", (before) => ({
+      ...before,
+      Mode: { Replicated: { Replicas: 1 } },
+    }));
+    assert.equal((await watch(15_000)).length, 3);
+    assert.match(await problems(stage), /passes over n2: its tunnel reaches no task of web1/);
+    await moveAddress(cluster, n1, address, n3.name);
+    // The only node that could serve is none of the candidates.
+    n1.lan.hasCarrier = false;
+    closedTunnels.delete(n2.host);
+    for (const change of ["add", "delete", "add"] as const) {
+      closedTunnels[change](n1.host);
+      assert.deepEqual(await watch(12_500), [n3.name]);
+    }
+    await n2.stopDaemon();
+    n2.startDaemon();
+    assert.deepEqual(await watch(15_000), [n3.name]);
+    n1.lan.hasCarrier = true;
+    await watch(10_000);
+    assert.equal(holder(), n1);
+  },
+);
+
+scenario(
+  "a floating address of a host name avoids the nodes whose proxy does not serve it",
+  { nodes: 3, managers: 1 },
+  async (stage) => {
+    const Labels = { "weft.http.host": "a.test", "weft.http.tls": "off" };
+    const { watch, holder, others } = await float(stage, { ...webSpec(1), Labels });
+    await watch(3_000);
+    const [first, [second, third]] = [holder(), others() as [SimNode, SimNode]];
+    first.proxy.setProblems([{ kind: "port-conflict", port: 443 }]);
+    second.proxy.setProblems([{ kind: "port-conflict", port: 80 }]);
+    assert.deepEqual(await watch(10_000), [first.name]);
+    first.proxy.setProblems([{ kind: "missing" }]);
+    assert.equal((await watch(10_000)).length, 3);
+    assert.equal(holder(), third);
+    assert.match(await listing(stage, third), /passes over n\d: its proxy does not run/);
+    third.powerOff();
+    await watch(4_000);
+    assert.match(await listing(stage, holder()), /is not fully served by/);
   },
 );
 
@@ -155,15 +285,11 @@ scenario(
     const { lan } = cluster.addNode();
     lan.foreign.add(floatingAddress(cluster));
     const { watch, holder, others } = await float(stage);
-    const problems = async () => {
-      const why = await cluster.ask<WhyAnswer>(cluster.leader as SimNode, "GET", "/weft/why");
-      return why.Services.flatMap(({ Causes }) => Causes.map(({ Problem }) => Problem)).join();
-    };
     assert.deepEqual(await watch(10_000), [""]);
-    assert.match(await problems(), new RegExp(`in use by another machine, .* ${lan.mac}$`));
+    assert.match(await problems(stage), new RegExp(`in use by another machine, .* ${lan.mac}$`));
     lan.foreign.clear();
     assert.deepEqual(await watch(3_000), ["", holder().name]);
-    assert.equal(await problems(), "");
+    assert.equal(await problems(stage), "");
     const [first, second] = [holder(), others()[0]];
     first.lan.hasCarrier = false;
     assert.equal((await watch(3_000)).at(-1), second?.name);

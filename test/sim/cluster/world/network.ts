@@ -66,6 +66,11 @@ export class Network {
     return true;
   }
 
+  /** Whether packets and connections pass without any fault. */
+  isSound(from: Host, to: Host): boolean {
+    return this.resetShare === 0 && [...this.#faultsOf(from, to)].length === 0;
+  }
+
   /** The longest time that faults add to a packet. */
   delayMs(from: Host, to: Host): number {
     return [...this.#faultsOf(from, to)].reduce((sum, { delayMs = 0 }) => sum + delayMs, 0);
