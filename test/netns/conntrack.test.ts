@@ -45,12 +45,14 @@ add6("tcp", "2001:db8:51::9", "fd12::aff:9", "UNSET", ["--state", "SYN_SENT"]);
 add6("udp", "2001:db8:51::a", "2001:db8::1", "UNSET");
 add6("udp", "2001:db8:51::b", "fd12::aff:8", "SEEN_REPLY");
 const left = () => [...run("conntrack", "-L").matchAll(/src=(?:198\\.51\\.100\\.|2001:db8:51::)(\\w)/g)].map((m) => m[1]).sort().join("");
-const [flowsAWalk, lists, listed] = process.argv.slice(1);
+const [flowsAWalk, lists, review] = process.argv.slice(1);
 const conntrack = await openConntrack(undefined, Number(flowsAWalk));
-if (listed !== undefined) {
-  const clients = (flows) => flows.map(({ client }) => client.address.at(-1)).sort().join("");
-  const flows = await Promise.all(JSON.parse(listed).map((addresses) => conntrack.flows(addresses, 9)));
-  console.log(JSON.stringify(flows.map(clients)));
+if (review !== undefined) {
+  const { ports, verdicts } = JSON.parse(review);
+  const scope = ports === undefined ? "all" : { ports: new Set(ports) };
+  await conntrack.reviewUDP(scope, ({ client }) => verdicts[client.address.at(-1)] ?? "keep");
+  const retired = run("conntrack", "-L").split("\\n").filter((line) => line.includes("zone-orig="));
+  console.log(JSON.stringify([left(), retired.map((line) => /src=\\S*(\\w) /.exec(line)[1]).sort().join("")]));
   await conntrack.close();
   process.exit(0);
 }
@@ -86,23 +88,16 @@ function toldBy(...args: readonly string[]): unknown {
 describe("conntrack in process", { skip: whyNot() }, () => {
   it("deletes only matching entries", () => {
     const left = leftAfter([
-      [{ kind: "udp-to", address: "10.255.0.9" }],
       [{ kind: "half-open-to", address: "10.255.0.9" }],
-      [{ kind: "unforwarded-udp", port: 53, family: 4 }],
+      [{ kind: "unforwarded-to", address: "192.0.2.1" }],
       [{ kind: "all-to", address: "10.255.0.9" }],
       [{ kind: "all-to", address: "10.255.0.77" }],
-      [{ kind: "udp-to", address: "fd12::aff:9" }],
       [{ kind: "half-open-to", address: "fd12::aff:9" }],
-      [{ kind: "unforwarded-udp", port: 53, family: 6 }],
-      [{ kind: "forwarded-udp", port: 54, family: 4 }],
-      [{ kind: "forwarded-udp", port: 53, family: 4 }],
       [{ kind: "all-to", address: "fd12::aff:8" }],
     ]);
-    // Clients by the last part of their address. 198.51.100.2 stays, because its flow has NAT. 198.51.100.0 stays,
-    // because its flow is only forwarded by this host.
+    // Clients by the last part of their address.
     assert.deepEqual(left, [
-      ...["0123456789ab", "023456789ab", "02456789ab", "0245789ab", "025789ab", "025789ab"],
-      ...["02579ab", "0257ab", "0257b", "0257b", "057b", "057"],
+      ...["0123456789ab", "012456789ab", "0124589ab", "02589ab", "02589ab", "0258ab", "0258a"],
     ]);
   });
 
@@ -121,28 +116,23 @@ describe("conntrack in process", { skip: whyNot() }, () => {
   it("deletes several kinds of IPv6 flows at once, and no others", () => {
     const left = leftAfter([
       [
-        { kind: "udp-to", address: "fd12::aff:8" },
         { kind: "half-open-to", address: "fd12::aff:8" },
         { kind: "half-open-to", address: "fd12::aff:9" },
         { kind: "half-open-to", address: "10.255.0.8" },
       ],
       [
         { kind: "all-to", address: "fd12::aff:9" },
-        { kind: "udp-to", address: "2001:db8::1" },
+        { kind: "half-open-to", address: "2001:db8::1" },
       ],
     ]);
-    assert.deepEqual(left, ["0123456789ab", "01234678a", "0123467a"]);
+    assert.deepEqual(left, ["0123456789ab", "01234678ab", "0123467ab"]);
   });
 
-  it("lists the UDP flows that were forwarded to these addresses, IPv4 and IPv6", () => {
-    const lists = [
-      ["10.255.0.9"],
-      ["fd12::aff:8"],
-      ["10.255.0.8", "fd12::aff:9"],
-      [],
-      ["192.0.2.1"],
-    ];
-    assert.deepEqual(toldBy("[]", JSON.stringify(lists)), ["1", "b", "28", "", ""]);
+  it("deletes and retires the UDP entries that a review rejects, IPv4 and IPv6", () => {
+    const verdicts = { 1: "retire", 4: "delete", 6: "delete", a: "delete", b: "retire" };
+    // The last port is that of the replies' destination.
+    for (const ports of [undefined, [53], [1000]])
+      assert.deepEqual(toldBy("[]", JSON.stringify({ ports, verdicts })), ["012345789b", "1b"]);
   });
 });
 

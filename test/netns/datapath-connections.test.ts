@@ -291,6 +291,25 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
     });
   }
 
+  it("over UDP gets the late answers of two tasks that it leaves at once", async () => {
+    const port = HELD + 4;
+    const publish = async (...tasks: string[]) => {
+      mesh.publish(port, tasks);
+      repoint(port, HELD_PORT);
+      await mesh.apply();
+    };
+    await publish("a1");
+    const ask = { protocol: "udp", address: H1, port, deadlineMs: 60_000 } as const;
+    const answers = client.call({ call: "askTwice", name: "twice", ...ask });
+    await until(async () => (await heldFlows(port, "IPv4")) === 1, { what: "the first datagram" });
+    await publish("a1:draining", "b2");
+    await client.call({ call: "sayAgain", name: "twice" });
+    await mesh.place("a1").call({ call: "answerHeld", datagrams: 1 });
+    await publish("a1:draining", "b2:draining", "c3");
+    await mesh.place("b2").call({ call: "answerHeld", datagrams: 1 });
+    assert.deepEqual(await answers, ["a1 late", "b2 late"]);
+  });
+
   it("over UDP is answered if it reuses the client port of a forgotten flow", async () => {
     // The forgotten flow came through the same node, or through the task's own node.
     const flows = [

@@ -6,9 +6,10 @@
  *
  * - none: there is no query.
  * - few: one list, and deletions by entry.
- * - many: one filtered deletion for each address.
+ * - many: one filtered deletion for each address, or filtered lists for each UDP port.
  */
 
+import { constants } from "node:os";
 import { SystemError } from "../../base/errors.ts";
 import { byFamily } from "../../base/net/ip-address.ts";
 import { Serial } from "../../base/serial.ts";
@@ -20,7 +21,7 @@ import { type Libc, libc } from "../system/libc.ts";
 import { inNetworkNamespace, type Within } from "../system/netns.ts";
 import type { TransportProtocol } from "../system/sockets.ts";
 import { AF_INET6, MSG_DONTWAIT } from "../system/sockets.ts";
-import { allTo, type Conntrack, type Forget } from "./conntrack.ts";
+import { allTo, type Conntrack, type Forget, type UDPScope, type UDPVerdict } from "./conntrack.ts";
 import {
   AF_UNSPEC,
   candidatesMessage,
@@ -36,6 +37,7 @@ import {
   listTranslatedMessage,
   matcherOf,
 } from "./ctnetlink-messages.ts";
+import type { Entry } from "./entries.ts";
 import {
   type DecodeFlow,
   type Flow,
@@ -47,6 +49,14 @@ import {
 } from "./listed-flows.ts";
 import { questionOf } from "./question.ts";
 import { type TrackedFlow, type TrackedProtocol, trackedFlowOf } from "./tracked-flows.ts";
+import {
+  answersKey,
+  listsOfScope,
+  type MessageOf,
+  messagesAfterClash,
+  messagesOfVerdict,
+  udpEntryOf,
+} from "./udp-review.ts";
 
 /** The kernel fills a buffer up to this size. */
 const LIST_BYTES = 32_768;
@@ -56,12 +66,12 @@ const LIST_BYTES = 32_768;
  */
 const WAKE_MAX = 10_000;
 /**
- * Deletions sent in one call. All answers must fit into the socket's buffer. Each call yields the processor, and on a
+ * Changes sent in one call. All answers must fit into the socket's buffer. Each call yields the processor, and on a
  * busy host it takes long to get it back.
  */
-const DELETIONS_MAX = 32;
+const CHANGES_MAX = 32;
 const FLOWS_A_WALK = 4_000;
-const ENOENT = 2;
+const { EEXIST, ENOENT, ENOMEM } = constants.errno;
 const NO_CONNTRACK =
   "the kernel's conntrack does not answer through netlink. Run 'modprobe nf_conntrack_netlink' as root; for a container, on its host";
 
@@ -150,11 +160,22 @@ class ConntrackSocket implements Conntrack {
     return open.length;
   }
 
-  async flows(addresses: readonly string[], max: number): Promise<readonly Flow[]> {
-    if (addresses.length === 0) return [];
-    return await this.#requests.run(async () =>
-      this.#flowsTo("udp", addresses, max, await this.#count()),
-    );
+  async reviewUDP(scope: UDPScope, verdictOn: (flow: Flow) => UDPVerdict): Promise<void> {
+    await this.#requests.run(async () => {
+      const changes = new Map<string, { entry: Entry; messages: readonly MessageOf[] }>();
+      for (const listOf of this.#listsFor(scope, await this.#count())) {
+        for await (const part of this.#parts(listOf(this.#nextSequence()), udpEntryOf)) {
+          for (const entry of part) {
+            const messages = messagesOfVerdict(entry, verdictOn(entry));
+            if (messages.length > 0) changes.set(answersKey(entry), { entry, messages });
+          }
+        }
+      }
+      // An entry may have ended since the list, a new one may be in the way, or the table may be full.
+      const expected = [ENOENT, EEXIST, ENOMEM];
+      const clashed = await this.#change([...changes.values()], (one) => one.messages, expected);
+      await this.#change(clashed, ({ entry }) => messagesAfterClash(entry), expected);
+    });
   }
 
   async list(protocols: readonly TrackedProtocol[]): Promise<TrackedFlow[]> {
@@ -169,6 +190,13 @@ class ConntrackSocket implements Conntrack {
   async close(): Promise<void> {
     await this.#requests.idle();
     this.#libc.close(this.#fd);
+  }
+
+  /** `count`: number of flows in the namespace. */
+  #listsFor(scope: UDPScope, count: number): readonly MessageOf[] {
+    if (count === 0) return [];
+    const ways = [listsOfScope(scope), listsOfScope("all")];
+    return ways.find(({ length }) => count > this.#flowsAWalk * length) ?? [listEverythingMessage];
   }
 
   /**
@@ -291,7 +319,7 @@ class ConntrackSocket implements Conntrack {
     return isFiltering;
   }
 
-  async #deleteListed(forget: readonly Forget[], listOf: ListOf): Promise<void> {
+  async #deleteListed(forget: readonly Forget[], listOf: MessageOf): Promise<void> {
     const isForgotten = matcherOf(forget);
     const list = listOf(this.#nextSequence());
     const flows: ListedFlow[] = [];
@@ -300,38 +328,50 @@ class ConntrackSocket implements Conntrack {
     await this.#delete(flows, flowDeletionMessage, [ENOENT]);
   }
 
-  /** Sends many messages in one call. The kernel answers each. */
   async #delete<T>(
     all: readonly T[],
     messageOf: (one: T, sequence: number) => Buffer,
     expected: readonly number[],
   ): Promise<void> {
-    for (let done = 0; done < all.length; done += DELETIONS_MAX) {
-      const part = all.slice(done, done + DELETIONS_MAX);
-      const sequences = part.map(() => this.#nextSequence());
-      const messages = part.map((one, index) => messageOf(one, sequences[index] ?? 0));
-      await this.#send(Buffer.concat(messages));
+    await this.#change(all, (one) => [(sequence) => messageOf(one, sequence)], expected);
+  }
+
+  /** Sends many changes in one call, each with all its messages. Returns those with another entry in their way. */
+  async #change<T>(
+    all: readonly T[],
+    messagesOf: (one: T) => readonly MessageOf[],
+    expected: readonly number[],
+  ): Promise<readonly T[]> {
+    const clashed: T[] = [];
+    for (let done = 0; done < all.length; done += CHANGES_MAX) {
+      const part = all
+        .slice(done, done + CHANGES_MAX)
+        .flatMap((one) =>
+          messagesOf(one).map((messageOf) => ({ one, messageOf, sequence: this.#nextSequence() })),
+        );
+      await this.#send(Buffer.concat(part.map(({ messageOf, sequence }) => messageOf(sequence))));
+      const sequences = part.map(({ sequence }) => sequence);
       const errnos = errnosOf(this.#libc, this.#fd, sequences);
       const errno = errnos.find((each) => each !== 0 && !expected.includes(each));
       if (errno !== undefined)
-        throw new SystemError(`conntrack entries cannot be deleted: errno ${errno}`);
+        throw new SystemError(`conntrack entries cannot be changed: errno ${errno}`);
+      clashed.push(...part.filter((_, at) => errnos[at] === EEXIST).map(({ one }) => one));
     }
+    return clashed;
   }
 }
-
-type ListOf = (sequence: number) => Buffer;
 
 /**
  * Lists that contain all flows to these addresses: one for each IPv4 address, and one for all IPv6 flows, because the
  * kernel cannot filter those.
  */
-function listsOf(protocol: TransportProtocol, addresses: readonly string[]): readonly ListOf[] {
+function listsOf(protocol: TransportProtocol, addresses: readonly string[]): readonly MessageOf[] {
   const { ipv4, ipv6 } = byFamily(addresses);
   const lists = ipv4.map(
-    (address): ListOf =>
+    (address): MessageOf =>
       (sequence) =>
         listMessage(protocol, address, sequence),
   );
-  const all6: ListOf = (sequence) => listAllMessage6(protocol, sequence);
+  const all6: MessageOf = (sequence) => listAllMessage6(protocol, sequence);
   return ipv6.length > 0 ? [...lists, all6] : lists;
 }

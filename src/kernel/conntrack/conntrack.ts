@@ -1,7 +1,7 @@
 /** The interface to conntrack, and the kinds of entries that it deletes. */
 import type { Flow } from "./listed-flows.ts";
 
-/** Deletes and lists conntrack entries. */
+/** Deletes conntrack entries. */
 export interface Conntrack {
   /** Resolves when the kernel has deleted all matching entries. */
   forget(forget: readonly Forget[]): Promise<void>;
@@ -11,25 +11,35 @@ export interface Conntrack {
    * Resolves with the number of woken clients.
    */
   release(addresses: readonly string[]): Promise<number>;
-  /** UDP flows that were forwarded to these targets, up to `max`. */
-  flows(addresses: readonly string[], max: number): Promise<readonly Flow[]>;
+  /** Resolves when the kernel has carried out the verdict on each UDP entry of the scope. */
+  reviewUDP(scope: UDPScope, verdictOn: (flow: Flow) => UDPVerdict): Promise<void>;
   close(): Promise<void>;
 }
 
+/** The entries that a review has to see. It may see more. */
+export type UDPScope =
+  | "all"
+  /** Entries with a translated source, and those in which either direction is addressed to one of the ports. */
+  | { readonly ports: ReadonlySet<number> };
+
+/**
+ * A retired entry takes no more requests, so the client's next datagram begins a new flow. It still translates the
+ * answers that are on their way.
+ */
+export type UDPVerdict = "keep" | "retire" | "delete";
+
+/** This bit is set in the zone of a retired entry's requests. No packet gets such a zone, and answers have none. */
+export const RETIRED_ZONES = 0x8000;
+
 export type Forget =
-  | { readonly kind: "udp-to"; readonly address: string }
   | { readonly kind: "half-open-to"; readonly address: string }
   /** The same for SCTP. */
   | { readonly kind: "half-open-sctp-to"; readonly address: string }
   | { readonly kind: "all-to"; readonly address: string }
   /** Flows to this address without DNAT. */
   | { readonly kind: "unforwarded-to"; readonly address: string }
-  /** UDP flows to this port without DNAT, or with it, and refused SCTP clients, which often keep their port. */
-  | {
-      readonly kind: "unforwarded-udp" | "forwarded-udp" | "unforwarded-sctp";
-      readonly port: number;
-      readonly family: 4 | 6;
-    };
+  /** Refused SCTP clients, which often keep their port. */
+  | { readonly kind: "unforwarded-sctp"; readonly port: number; readonly family: 4 | 6 };
 
 /**
  * All entries to these addresses. A client that connects again from the same port would otherwise reach the old target.

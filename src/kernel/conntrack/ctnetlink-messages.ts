@@ -35,7 +35,6 @@ import {
   IPCTNL_MSG_CT_GET_STATS,
   IPPROTO_SCTP,
   IPPROTO_TCP,
-  IPPROTO_UDP,
   IPS_ASSURED,
   IPS_DST_NAT,
   IPS_SEEN_REPLY,
@@ -43,13 +42,13 @@ import {
   PROTOCOL_NUMBERS,
 } from "./ctnetlink.ts";
 import type { ListedFlow } from "./listed-flows.ts";
-import { ownAddresses } from "./own-addresses.ts";
+import { hostAddresses, isOwnAmong } from "./own-addresses.ts";
 
 export const AF_UNSPEC = 0;
 /** Parts of a tuple that the filter compares. */
 const BY_SOURCE = 1 << 0;
-const BY_PROTOCOL = 1 << 3;
-const BY_DESTINATION_PORT = 1 << 5;
+export const BY_PROTOCOL = 1 << 3;
+export const BY_DESTINATION_PORT = 1 << 5;
 
 /**
  * The kernel's filter by an IPv6 address is inverted (at least from Linux 5.8 to 6.18): it matches every other address.
@@ -93,7 +92,7 @@ export function candidatesMessage(
 
 /** Whether a listed entry matches any of these. */
 export function matcherOf(forget: readonly Forget[]): (flow: ListedFlow) => boolean {
-  const isOwn = ownAddresses();
+  const isOwn = isOwnAmong(hostAddresses());
   const kindsOf = new Map<string, Forget["kind"][]>();
   for (const one of forget) {
     const key = "address" in one ? one.address : `${familyOf(one)} ${one.port}`;
@@ -109,7 +108,7 @@ export function matcherOf(forget: readonly Forget[]): (flow: ListedFlow) => bool
 
 /** Whether only flows to the host's own addresses are meant. */
 export function isByOwnPort(kind: Forget["kind"]): boolean {
-  return kind === "unforwarded-udp" || kind === "unforwarded-sctp";
+  return kind === "unforwarded-sctp";
 }
 
 /** Ignores address and port. */
@@ -126,19 +125,19 @@ export function countMessage(sequence: number): Buffer {
   return message(IPCTNL_MSG_CT_GET_STATS, 0, sequence, [], AF_UNSPEC);
 }
 
-/** Lists entries that this node has forwarded to the IPv4 address. For UDP, unanswered ones too. */
+/** Lists entries that this node has forwarded to the IPv4 address. */
 export function listMessage(
   protocol: TransportProtocol,
   address: string,
   sequence: number,
 ): Buffer {
-  const attributes = [...repliesFrom(address, protocolOf(protocol)), ...translatedStatus(protocol)];
+  const attributes = [...repliesFrom(address, protocolOf(protocol)), ...ANSWERED];
   return message(IPCTNL_MSG_CT_GET, NLM_F_DUMP, sequence, attributes, AF_INET);
 }
 
 /** The same for all IPv6 addresses. */
 export function listAllMessage6(protocol: TransportProtocol, sequence: number): Buffer {
-  const attributes = [...repliesOf(protocolOf(protocol)), ...translatedStatus(protocol)];
+  const attributes = [...repliesOf(protocolOf(protocol)), ...ANSWERED];
   return message(IPCTNL_MSG_CT_GET, NLM_F_DUMP, sequence, attributes, AF_INET6);
 }
 
@@ -157,7 +156,7 @@ function attributesOf(forget: Forget): readonly Buffer[] {
     protocol,
     status: [value, mask],
   } = TRAITS[forget.kind];
-  if ("port" in forget) return [...sentTo(forget.port, protocol), ...status(value, mask)];
+  if ("port" in forget) return [...sctpSentTo(forget.port), ...status(value, mask)];
   const ofProtocol = protocol === undefined ? [] : [u8(CTA_PROTO_NUM, protocol)];
   return [...repliesFrom(forget.address, ofProtocol), ...(mask === 0 ? [] : status(value, mask))];
 }
@@ -172,7 +171,6 @@ interface Traits {
 /** Properties of each kind besides address and port. */
 const TRAITS: Readonly<Record<Forget["kind"], Traits>> = {
   "all-to": { status: [0, 0], hasDNAT: false },
-  "udp-to": { protocol: IPPROTO_UDP, status: [IPS_DST_NAT, IPS_DST_NAT], hasDNAT: true },
   "half-open-to": {
     protocol: IPPROTO_TCP,
     status: [IPS_DST_NAT, IPS_DST_NAT | IPS_SEEN_REPLY],
@@ -184,23 +182,18 @@ const TRAITS: Readonly<Record<Forget["kind"], Traits>> = {
     hasDNAT: true,
   },
   "unforwarded-to": { status: [0, IPS_DST_NAT], hasDNAT: false },
-  "unforwarded-udp": { protocol: IPPROTO_UDP, status: [0, IPS_DST_NAT], hasDNAT: false },
   "unforwarded-sctp": {
     protocol: IPPROTO_SCTP,
     status: [0, IPS_DST_NAT | IPS_ASSURED],
     hasDNAT: false,
   },
-  "forwarded-udp": { protocol: IPPROTO_UDP, status: [IPS_DST_NAT, IPS_DST_NAT], hasDNAT: true },
 };
 
 function protocolOf(protocol: TransportProtocol): readonly Buffer[] {
   return [u8(CTA_PROTO_NUM, PROTOCOL_NUMBERS[protocol])];
 }
 
-function translatedStatus(protocol: TransportProtocol): readonly Buffer[] {
-  const wanted = protocol === "udp" ? IPS_DST_NAT : IPS_DST_NAT | IPS_SEEN_REPLY;
-  return status(wanted, wanted);
-}
+const ANSWERED = status(IPS_DST_NAT | IPS_SEEN_REPLY, IPS_DST_NAT | IPS_SEEN_REPLY);
 
 function familyOf(forget: Forget): number {
   return "port" in forget && forget.family === 6 ? AF_INET6 : AF_INET;
@@ -226,21 +219,21 @@ function repliesOf(protocol: readonly Buffer[]): readonly Buffer[] {
   ];
 }
 
-function sentTo(port: number, protocol = IPPROTO_UDP): readonly Buffer[] {
-  const destination = Buffer.alloc(2);
-  destination.writeUInt16BE(port);
+/** The destination port in a filter's tuple. */
+export function portAttribute(port: number): Buffer {
+  return attribute(CTA_PROTO_DST_PORT, Buffer.of(port >> 8, port & 0xff));
+}
+
+function sctpSentTo(port: number): readonly Buffer[] {
   return [
     nested(CTA_TUPLE_ORIG, [
-      nested(CTA_TUPLE_PROTO, [
-        u8(CTA_PROTO_NUM, protocol),
-        attribute(CTA_PROTO_DST_PORT, destination),
-      ]),
+      nested(CTA_TUPLE_PROTO, [u8(CTA_PROTO_NUM, IPPROTO_SCTP), portAttribute(port)]),
     ]),
     nested(CTA_FILTER, [hostU32(CTA_FILTER_ORIG_FLAGS, BY_PROTOCOL | BY_DESTINATION_PORT)]),
   ];
 }
 
 /** Only DNAT by this node counts. If another node forwarded a flow, that node moves it. */
-function status(value: number, mask: number): readonly Buffer[] {
+export function status(value: number, mask: number): readonly Buffer[] {
   return [networkU32(CTA_STATUS, value), networkU32(CTA_STATUS_MASK, mask)];
 }

@@ -34,6 +34,7 @@ export const CTA_FILTER = 25;
 export const CTA_STATUS_MASK = 26;
 export const CTA_TUPLE_IP = 1;
 export const CTA_TUPLE_PROTO = 2;
+export const CTA_TUPLE_ZONE = 3;
 export const CTA_IP_V4_SRC = 1;
 export const CTA_IP_V4_DST = 2;
 export const CTA_IP_V6_SRC = 3;
@@ -63,6 +64,7 @@ export const IP_DESTINATION = [CTA_IP_V4_DST, CTA_IP_V6_DST] as const;
 export const IPS_SEEN_REPLY = 1 << 1;
 /** For SCTP: the association exists. */
 export const IPS_ASSURED = 1 << 2;
+export const IPS_SRC_NAT = 1 << 4;
 export const IPS_DST_NAT = 1 << 5;
 
 /** struct nfgenmsg. */

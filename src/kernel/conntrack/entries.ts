@@ -32,9 +32,11 @@ export interface NewEntry extends Omit<Flow, "tag"> {
   readonly zone: number;
   readonly phase: OpenPhase;
   readonly timeoutS: number;
+  /** Packets do not renew the timeout. */
+  readonly isTimeoutFixed?: true;
 }
 
-export interface Entry extends Omit<NewEntry, "phase" | "timeoutS"> {
+export interface Entry extends Omit<NewEntry, "phase" | "timeoutS" | "isTimeoutFixed"> {
   /** Differs from that of an earlier connection with the same addresses and ports. */
   readonly id: number;
   readonly phase: OpenPhase | "closed";
@@ -48,13 +50,13 @@ const NLM_F_CREATE = 0x400;
 const CTA_NAT_SRC = 6;
 const CTA_NAT_DST = 13;
 const CTA_ZONE = 18;
-const CTA_TUPLE_ZONE = 3;
 const CTA_NAT_V4_MINIP = 1;
 const CTA_NAT_PROTO = 3;
 const CTA_NAT_V6_MINIP = 4;
 const CTA_PROTONAT_PORT_MIN = 1;
 const CTA_PROTOINFO_TCP_FLAGS_ORIGINAL = 4;
 const IPS_CONFIRMED = 1 << 3;
+const IPS_FIXED_TIMEOUT = 1 << 10;
 const IP_CT_TCP_FLAG_BE_LIBERAL = 0x08;
 /** One attribute for each direction, with a byte of flags and their mask. */
 const TCP_FLAGS = [CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, ct.CTA_PROTOINFO_TCP_FLAGS_REPLY];
@@ -89,7 +91,7 @@ export function entryOf(bytes: Buffer, flow: Span): Entry[] {
     {
       protocol: isTCP ? "tcp" : "udp",
       id: number(flow, ct.CTA_ID),
-      zone: number(original, CTA_TUPLE_ZONE),
+      zone: number(original, ct.CTA_TUPLE_ZONE),
       client: request.from,
       server: request.to,
       target: reply.from,
@@ -107,23 +109,27 @@ export function entryOf(bytes: Buffer, flow: Span): Entry[] {
 export function insertionMessage(entry: NewEntry, sequence: number): Buffer {
   const { protocol, client, server, zone } = entry;
   const original = tupleOf(protocol, client, server);
+  const fixed = entry.isTimeoutFixed ? IPS_FIXED_TIMEOUT : 0;
   const attributes = [
-    nested(ct.CTA_TUPLE_ORIG, zone === 0 ? original : [...original, u16(CTA_TUPLE_ZONE, zone)]),
+    nested(ct.CTA_TUPLE_ORIG, zone === 0 ? original : [...original, u16(ct.CTA_TUPLE_ZONE, zone)]),
     nested(ct.CTA_TUPLE_REPLY, tupleOf(protocol, server, client)),
     translation(CTA_NAT_DST, entry.target),
     translation(CTA_NAT_SRC, entry.replyTo),
     networkU32(ct.CTA_TIMEOUT, entry.timeoutS),
-    networkU32(ct.CTA_STATUS, IPS_CONFIRMED | ct.IPS_SEEN_REPLY | ct.IPS_ASSURED),
+    networkU32(ct.CTA_STATUS, IPS_CONFIRMED | ct.IPS_SEEN_REPLY | ct.IPS_ASSURED | fixed),
     ...(protocol === "tcp" ? [tcpInfo([stateOf(entry.phase), ...LIBERAL])] : []),
   ];
   const flags = NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL;
   return ct.message(IPCTNL_MSG_CT_NEW, flags, sequence, attributes, familyOf(client.address));
 }
 
-/** Deletes the entry, unless another one has taken its place. */
-export function removalMessage({ protocol, target, replyTo, id }: Entry, sequence: number): Buffer {
+/** Deletes the entry, unless another one has taken its place. Without an ID, it deletes any entry of these answers. */
+export function removalMessage(
+  { protocol, target, replyTo, id }: Omit<Entry, "id"> & { readonly id: number | undefined },
+  sequence: number,
+): Buffer {
   const reply = nested(ct.CTA_TUPLE_REPLY, tupleOf(protocol, target, replyTo));
-  const attributes = [reply, networkU32(ct.CTA_ID, id)];
+  const attributes = id === undefined ? [reply] : [reply, networkU32(ct.CTA_ID, id)];
   const family = familyOf(target.address);
   return ct.message(ct.IPCTNL_MSG_CT_DELETE, NLM_F_ACK, sequence, attributes, family);
 }

@@ -3,9 +3,12 @@ import { networkInterfaces } from "node:os";
 
 export type IsOwn = (address: string) => boolean;
 
-/** Uses the present addresses. */
-export function ownAddresses(): IsOwn {
+/** The present addresses of the host's links. */
+export function hostAddresses(): ReadonlySet<string> {
   const infos = Object.values(networkInterfaces()).flatMap((of = []) => of);
-  const own = new Set(infos.map(({ address }) => address));
+  return new Set(infos.map(({ address }) => address));
+}
+
+export function isOwnAmong(own: ReadonlySet<string>): IsOwn {
   return (address) => own.has(address) || address.startsWith("127.");
 }

@@ -4,6 +4,7 @@ import type { Endpoint } from "../packets/raw-packet.ts";
 import type { TransportProtocol } from "../system/sockets.ts";
 import * as ct from "./ctnetlink.ts";
 import type { DecodeFlow } from "./listed-flows.ts";
+import { isRetired } from "./udp-review.ts";
 
 export type TrackedProtocol = TransportProtocol | "icmp";
 
@@ -35,7 +36,7 @@ const SCTP_STATES = [
   ..."SHUTDOWN_ACK_SENT HEARTBEAT_SENT HEARTBEAT_ACKED".split(" "),
 ];
 
-/** Leaves out flows of other protocols. */
+/** Leaves out flows of other protocols, and retired entries. */
 export function trackedFlowOf(protocols: readonly TrackedProtocol[]): DecodeFlow<TrackedFlow> {
   const wanted = protocols.map((protocol) => NUMBERS[protocol]);
   return (bytes, flow) => {
@@ -43,7 +44,7 @@ export function trackedFlowOf(protocols: readonly TrackedProtocol[]): DecodeFlow
       uintOf(bytes, find(bytes, within, type));
     const original = find(bytes, flow, ct.CTA_TUPLE_ORIG);
     const ports = find(bytes, original, ct.CTA_TUPLE_PROTO);
-    if (!wanted.includes(number(ports, ct.CTA_PROTO_NUM))) return [];
+    if (!wanted.includes(number(ports, ct.CTA_PROTO_NUM)) || isRetired(bytes, flow)) return [];
     const status = number(flow, ct.CTA_STATUS);
     const reply = find(bytes, flow, ct.CTA_TUPLE_REPLY);
     return [

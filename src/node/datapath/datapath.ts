@@ -117,6 +117,7 @@ export class Datapath {
       await nft.run(OPEN_GATE);
       this.#isOpen = false;
       known.forget();
+      this.#parts.udp.distrust();
       this.#view = undefined;
     });
   }
@@ -142,9 +143,13 @@ export class Datapath {
     return this.#audit.haveSettingsDrifted();
   }
 
-  /** Whether any of the kernel's events contradicts the applied state. Waits for a running change. */
+  /**
+   * Whether any of the kernel's events contradicts the applied state. Waits for a running change. UDP flows follow the
+   * host's addresses at once, because a floating address causes no audit.
+   */
   async isContradictedBy(events: readonly KernelEvent[]): Promise<boolean> {
     return await this.#parts.turns.take(async () => {
+      await this.#parts.udp.noteAddresses(events.filter((event) => event.kind === "address"));
       const { uplink } = this;
       return uplink !== undefined && this.#audit.isContradictedBy(events, uplink);
     });

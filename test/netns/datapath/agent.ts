@@ -9,6 +9,7 @@ import { connect, createServer, type Socket } from "node:net";
 import { createInterface } from "node:readline";
 import type { Turn } from "../fast-path/conversations.ts";
 import type { Association } from "./sctp.ts";
+import type { StreamCall } from "./streams.ts";
 
 export interface Ask {
   readonly protocol: "tcp" | "udp" | "sctp";
@@ -65,6 +66,7 @@ export type AgentCall =
   | { readonly call: "turn"; readonly turn: Turn }
   /** Makes two tun links that lead to each other. */
   | { readonly call: "joinTuns"; readonly links: readonly [string, string] }
+  | ({ readonly call: "streams" } & StreamCall)
   /** The number of served datagrams. */
   | { readonly call: "served" }
   /** Sends datagrams without waiting for answers. */
@@ -176,6 +178,8 @@ async function perform(request: AgentCall): Promise<unknown> {
       return await (await import("../fast-path/conversations.ts")).takeTurn(request.turn);
     case "joinTuns":
       return (await import("../fast-path/tun.ts")).joinTuns(...request.links);
+    case "streams":
+      return await (await import("./streams.ts")).perform(request);
     case "served":
       return served;
     case "send":

@@ -5,6 +5,7 @@ import { systemClock } from "../../../base/clock.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { Meters } from "../../../base/metrics/meters.ts";
 import type { Conntrack } from "../../../kernel/conntrack/conntrack.ts";
+import { hostAddresses } from "../../../kernel/conntrack/own-addresses.ts";
 import type { HostNft } from "../../../kernel/nft/nft.ts";
 import { linkIndexes } from "../../../kernel/routes/links.ts";
 import { runTool } from "../../../kernel/system/run.ts";
@@ -27,6 +28,7 @@ import { KernelExecutor } from "./kernel-executor.ts";
 import { KnownState } from "./known-state.ts";
 import { OwnTransactions } from "./own-transactions.ts";
 import { Turns } from "./turns.ts";
+import { UDPFlows } from "./udp-flows.ts";
 
 export interface DatapathComponents {
   readonly log: Logger;
@@ -74,6 +76,7 @@ export interface DatapathParts {
   readonly firewalls: HostFirewalls;
   readonly host: Host;
   readonly executor: KernelExecutor;
+  readonly udp: UDPFlows;
   readonly offload: MeshOffload;
   readonly overlays: OverlayDatapath;
   readonly sandboxes: Sandboxes;
@@ -145,6 +148,7 @@ export function datapathParts(components: DatapathComponents, init: DatapathInit
     executor,
     overlays,
     sandboxes,
+    udp: new UDPFlows({ conntrack, addresses: hostAddresses, log }),
     known: new KnownState(mark),
     offload: new MeshOffload({ offload: components.offload, host, meters }),
     encryption: new EncryptedTunnels({ kernel: keys, clock, log }),

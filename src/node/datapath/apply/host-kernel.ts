@@ -85,7 +85,8 @@ export class HostKernel {
 
   /** Resolves when the kernel has the whole plan, and with it the view. `after`: the state that was planned. */
   async execute(changing: Plan, on: ViewOnHost, after: KernelState): Promise<void> {
-    const { executor, known, offload, turns } = this.#parts;
+    const { executor, known, offload, turns, udp } = this.#parts;
+    if (known.applied === undefined && changing.transaction.length > 0) udp.distrust();
     // The kernel's state is unknown until all commands are done.
     known.forget();
     if (!isEmpty(changing) || executor.hasPending) {
@@ -93,7 +94,9 @@ export class HostKernel {
       // The programs send packets of established connections around the tunnel's device, unencrypted. They are attached
       // again for an encrypted mesh.
       if (startsEncrypting(changing)) offload.detach(on.view);
-      await executor.execute(changing);
+      await executor.execute(changing, () => udp.follow(on));
+    } else {
+      await udp.follow(on);
     }
     known.noteApplied(on, after);
   }

@@ -16,13 +16,12 @@ const NOTHING: Plan = {
   transaction: [],
   removals: [],
   forget: [],
-  late: [],
   gone: [],
   isWaitOver: false,
 };
 const DEAD: Forget = { kind: "half-open-to", address: "10.255.0.9" };
 const GONE: Pick<Plan, "forget" | "gone"> = { forget: [DEAD], gone: [DEAD.address] };
-const DRAINING: Forget = { kind: "udp-to", address: "10.255.0.8" };
+const DRAINING: Forget = { kind: "half-open-sctp-to", address: "10.255.0.8" };
 const ROUTE = { table: "main", destination: "10.255.0.9", device: "wv1" };
 
 /** Records the steps in order. `fails`: whether the kernel refuses all changes. */
@@ -56,7 +55,7 @@ function executor() {
       ended.push(...addresses.map(flowTo));
       return 0;
     },
-    flows: async () => [],
+    reviewUDP: async () => {},
     close: async () => {},
   };
   const made = new KernelExecutor({
@@ -83,7 +82,7 @@ it("deletes flows to a removed endpoint before its route, and wakes its clients 
   const removals: Plan["removals"] = [{ kind: "route.delete", route: ROUTE }];
   await kernel.execute({ ...NOTHING, ...GONE, removals, forget: [DRAINING, DEAD] });
   assert.equal(done.length, 3, done.join("\n"));
-  assert.equal(done[0], "forget udp-to 10.255.0.8, half-open-to 10.255.0.9");
+  assert.equal(done[0], "forget half-open-sctp-to 10.255.0.8, half-open-to 10.255.0.9");
   assert.match(done[1] ?? "", /route\.delete.*10\.255\.0\.9/);
   assert.equal(done[2], "release 10.255.0.9");
   assert.equal(kernel.hasPending, false);
@@ -116,7 +115,7 @@ it("executes the deletions of a failed plan with the next one", async () => {
   done.length = 0;
   await kernel.execute({ ...NOTHING, forget: [DRAINING] });
   assert.deepEqual(done, [
-    "forget half-open-to 10.255.0.9, udp-to 10.255.0.8",
+    "forget half-open-to 10.255.0.9, half-open-sctp-to 10.255.0.8",
     "release 10.255.0.9",
   ]);
   assert.equal(kernel.hasPending, false);

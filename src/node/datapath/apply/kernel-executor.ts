@@ -11,7 +11,6 @@ import type { FlowMeter } from "../conntrack/flow-meter.ts";
 import type { HostNetwork } from "../host/host-network.ts";
 import type { HostSettings } from "../host/settings.ts";
 import type { Plan } from "../plan/kernel-plan.ts";
-import { LATE_FLOWS_MAX, lateAnswersTransaction } from "../plan/late-flows.ts";
 import { changesOf, type NetworkCommand } from "../plan/network-command.ts";
 import type { Unanswered } from "../unanswered/unanswered.ts";
 
@@ -48,8 +47,8 @@ export class KernelExecutor {
     return forget.length + gone.length > 0 || isWaitOver;
   }
 
-  /** Resolves when the kernel has the whole plan. */
-  async execute(plan: Plan): Promise<void> {
+  /** Resolves when the kernel has the whole plan. `afterRules` runs as soon as new flows get the new rules. */
+  async execute(plan: Plan, afterRules?: () => Promise<void>): Promise<void> {
     const { clock, meters, network, settings } = this.#components;
     const startedAt = clock.monotonic();
     const forget = eachOnce([...this.#pending.forget, ...plan.forget]);
@@ -63,8 +62,8 @@ export class KernelExecutor {
     await settings.remember(plan.additions);
     await network.change(plan.additions.flatMap(changesOf));
     for (const part of newChainsFirst(plan.transaction)) await commit(this.#components.nft, part);
-    await this.#expectLateAnswers(plan);
     await this.#forget(forget);
+    await afterRules?.();
     await network.remove(plan.removals.flatMap(changesOf));
     // Packets that passed the old rules may have started flows until now. From here on they find no route.
     await this.#release(gone);
@@ -88,19 +87,6 @@ export class KernelExecutor {
       await this.#components.conntrack.forget(forget);
     } catch (error) {
       this.#components.log.warn("cannot delete conntrack entries", { error });
-    }
-  }
-
-  /** Must run before the flows are forgotten. A client repeats a request whose answer is lost. */
-  async #expectLateAnswers({ late }: Plan): Promise<void> {
-    if (late.length === 0) return;
-    const { conntrack, log, nft } = this.#components;
-    try {
-      const flows = await conntrack.flows(late, LATE_FLOWS_MAX);
-      const transaction = lateAnswersTransaction(flows);
-      if (transaction !== "") await nft.run(transaction);
-    } catch (error) {
-      log.warn("late answers of moved UDP flows may be lost", { error });
     }
   }
 

@@ -116,6 +116,7 @@ export class KernelAudit {
     const { repairs, damage, wanted } = this.#compare(reading, on);
     const drifts = [...driftsOf(damage), ...(await this.#kernel.repairFirewalls())];
     await this.#kernel.execute(repairs, on, wanted);
+    await this.#parts.udp.checkAddresses();
     // The rules may have been deleted, and a new keeper may have closed the gate in the meantime.
     if (drifts.length > 0) await nft.run(OPEN_GATE);
     drifts.push(...offload.repair(on));

@@ -29,6 +29,7 @@ import {
   IPS_DST_NAT,
   IPS_SEEN_REPLY,
 } from "../../../kernel/conntrack/ctnetlink.ts";
+import { isRetired } from "../../../kernel/conntrack/udp-review.ts";
 import { find, type Span, uintOf } from "../../../kernel/netlink/message.ts";
 import type { MeshProtocol } from "../../../shared/mesh/mesh.ts";
 
@@ -63,7 +64,7 @@ export interface FlowCounts {
   readonly isLast: boolean;
 }
 
-/** Leaves out flows without DNAT. */
+/** Leaves out flows without DNAT, and retired entries, whose flow has been counted. */
 export function flowCountsOf(messages: Buffer): FlowCounts {
   const counts: FlowCount[] = [];
   let isLast = false;
@@ -80,7 +81,7 @@ export function flowCountsOf(messages: Buffer): FlowCounts {
 
 function flowCount(bytes: Buffer, flow: Span): FlowCount | undefined {
   const status = uintOf(bytes, find(bytes, flow, CTA_STATUS));
-  if ((status & IPS_DST_NAT) === 0) return undefined;
+  if ((status & IPS_DST_NAT) === 0 || isRetired(bytes, flow)) return undefined;
   const asked = find(bytes, find(bytes, flow, CTA_TUPLE_ORIG), CTA_TUPLE_PROTO);
   const protocol = PROTOCOLS[uintOf(bytes, find(bytes, asked, CTA_PROTO_NUM))];
   const port = uintOf(bytes, find(bytes, asked, CTA_PROTO_DST_PORT));

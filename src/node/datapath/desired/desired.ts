@@ -81,7 +81,7 @@ function endpointStates(view: MeshView, hops: NextHops): KernelState["endpoints"
 }
 
 /** The view with the addresses of named interfaces, and without IPv6 if the host has none. */
-function onHost(meshView: MeshView, facts: HostFacts): MeshView {
+export function onHost(meshView: MeshView, facts: HostFacts): MeshView {
   const view = atAddresses(meshView, facts.interfaces);
   return facts.ipv6 ? view : withoutIPv6(view);
 }

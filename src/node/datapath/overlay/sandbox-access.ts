@@ -35,7 +35,7 @@ function closedLater(conntrack: Conntrack, clock: Clock): Conntrack {
   return {
     forget: (forget) => conntrack.forget(forget),
     release: (addresses) => conntrack.release(addresses),
-    flows: (addresses, max) => conntrack.flows(addresses, max),
+    reviewUDP: (scope, verdictOn) => conntrack.reviewUDP(scope, verdictOn),
     close: async () => {
       clock.timer("conntrack socket", CLOSE_AFTER_MS, () => void conntrack.close());
     },

@@ -31,13 +31,8 @@ export function endpointsOf(
 }
 
 export interface ChangedFlows {
-  /**
-   * UDP flows to draining endpoints, and flows to a virtual IP that began before its rules. For a removed virtual IP,
-   * everything except TCP connections, because other flows have no end.
-   */
+  /** Flows to a virtual IP that began before its rules, and half-open connections of a removed virtual IP. */
   readonly forget: readonly Forget[];
-  /** Endpoints that may still answer some of these flows. */
-  readonly draining: readonly string[];
   readonly gone: readonly string[];
 }
 
@@ -49,21 +44,39 @@ export function changedFlows(
   const away = addresses.filter((address) => !after.endpoints.has(address));
   const kept = endpointsOfKept(before, after.rules);
   const gone = away.filter((address) => kept.has(address));
-  const draining = addresses.filter(
-    (address) =>
-      after.endpoints.get(address) === "draining" && before.endpoints.get(address) === "live",
-  );
-  const forget: Forget[] = draining.map((address) => ({ kind: "udp-to", address }));
-  for (const address of away.filter((one) => !kept.has(one))) {
-    forget.push({ kind: "udp-to", address }, { kind: "half-open-to", address });
-  }
+  const forget = away
+    .filter((address) => !kept.has(address))
+    .map((address): Forget => ({ kind: "half-open-to", address }));
   const known = new Set(knownOf(before.rules));
   for (const address of knownOf(after.rules)) {
     if (!known.has(address)) forget.push({ kind: "unforwarded-to", address });
   }
   // IPv4 comes first, so that a refused IPv6 deletion does not prevent it.
   const { ipv4, ipv6 } = byFamily(forget, (one) => ("address" in one ? one.address : ""));
-  return { forget: [...ipv4, ...ipv6], draining, gone };
+  return { forget: [...ipv4, ...ipv6], gone };
+}
+
+/** The live endpoints of each virtual IP. */
+export type LiveEndpoints = ReadonlyMap<string, ReadonlySet<string>>;
+
+/**
+ * The state for a review of the container's UDP flows, with the removed virtual IPs. Undefined if no flow can have lost its
+ * reason. `reviewed`: the virtual IPs of the last change, if it is known. `before`: the rules that were found.
+ */
+export function udpReviewOf(
+  reviewed: readonly VirtualIP[] | undefined,
+  before: Ruleset,
+  wanted: readonly VirtualIP[],
+): LiveEndpoints | undefined {
+  const removed = [...knownOf(before), ...(reviewed ?? []).map(({ address }) => address)];
+  const now = new Map([
+    ...removed.map((address) => [address, new Set<string>()] as const),
+    ...wanted.map(({ address, live }) => [address, new Set(live)] as const),
+  ]);
+  const keepsFlows = reviewed?.every(({ address, live }) =>
+    live.every((endpoint) => now.get(address)?.has(endpoint)),
+  );
+  return keepsFlows === true ? undefined : now;
 }
 
 /**

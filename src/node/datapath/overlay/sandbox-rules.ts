@@ -26,12 +26,6 @@ import {
 import { LOG_UNANSWERED } from "../desired/rules/chain-parts.ts";
 import { PRIORITY } from "../desired/rules/priorities.ts";
 import { ANSWER_MARK } from "../tasks/task-answers.ts";
-import {
-  END_LATE_ANSWERS,
-  FROM_VIRTUAL_IP,
-  INTO_OWN_ZONE,
-  LATE_ANSWERS,
-} from "./sandbox-late-answers.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
 
 export const SANDBOX_TABLE = "inet weft_vip";
@@ -45,7 +39,7 @@ export function sandboxRules(
   found: Ruleset,
   keepsUnanswered = false,
 ): Ruleset {
-  const sets: (readonly [string, ElementSet])[] = [...LATE_ANSWERS];
+  const sets: (readonly [string, ElementSet])[] = [];
   const unanswered = chain([...(keepsUnanswered ? LOG_UNANSWERED : []), "drop"]);
   const chains: [string, Chain][] = [["unanswered", unanswered], ...BASE_CHAINS];
   for (const family of FAMILIES) {
@@ -120,15 +114,12 @@ const USUAL_OUTPUT = [
 ];
 
 const BASE_CHAINS: readonly [string, Chain][] = [
-  ["late_prerouting", baseChain("filter", "prerouting", PRIORITY.raw, INTO_OWN_ZONE)],
-  ["late_input", baseChain("nat", "input", PRIORITY.srcnat, FROM_VIRTUAL_IP)],
   [
     "nat_output",
     baseChain("nat", "output", PRIORITY.dstnat, [
       NOT_TO_ITSELF,
       TO_MESH_CLIENT,
       ...FAMILIES.map(toOneOf),
-      ...END_LATE_ANSWERS,
     ]),
   ],
   [

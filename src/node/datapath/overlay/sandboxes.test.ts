@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { silentLogger } from "../../../base/logger.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
-import { type Forget } from "../../../kernel/conntrack/conntrack.ts";
+import type { Conntrack, Forget } from "../../../kernel/conntrack/conntrack.ts";
 import type { Flow } from "../../../kernel/conntrack/listed-flows.ts";
 import { Sandboxes } from "./sandboxes.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
@@ -26,8 +26,8 @@ class Namespaces {
   readonly forgotten: Forget[] = [];
   /** Removed endpoints, as reported to conntrack. */
   readonly released: string[] = [];
-  /** Flows in conntrack. */
-  flows: readonly Flow[] = [];
+  /** The rule of each review of UDP flows. */
+  readonly reviews: Parameters<Conntrack["reviewUDP"]>[1][] = [];
   /** Calls about kept packets. */
   readonly unanswered: string[] = [];
   /** Number of transactions that will be refused. */
@@ -46,8 +46,8 @@ class Namespaces {
     });
     const conntrack = async () => ({
       forget: async (forget: readonly Forget[]) => void this.forgotten.push(...forget),
-      flows: async (addresses: readonly string[]) =>
-        this.flows.filter(({ target }) => addresses.includes(target.address)),
+      reviewUDP: async (...[, verdictOn]: Parameters<Conntrack["reviewUDP"]>) =>
+        void this.reviews.push(verdictOn),
       release: async (addresses: readonly string[]) => this.released.push(...addresses),
       close: async () => {},
     });
@@ -136,21 +136,21 @@ describe("containers' virtual IPs", () => {
     assert.deepEqual(namespaces.changed, [PATH]);
   });
 
-  it("need deletions of flows to draining and removed endpoints, and of earlier flows", async () => {
+  it("need deletions of flows to removed endpoints, and of earlier flows", async () => {
     const namespaces = new Namespaces();
     await namespaces.apply(virtualIP(["10.0.1.11", "10.0.1.12"]), PATH);
     assert.deepEqual(namespaces.forgotten.splice(0), [
       { kind: "unforwarded-to", address: "10.0.1.2" },
     ]);
     await namespaces.apply(virtualIP(["10.0.1.11"], ["10.0.1.12"]), PATH);
-    assert.deepEqual(namespaces.forgotten.splice(0), [{ kind: "udp-to", address: "10.0.1.12" }]);
+    assert.deepEqual(namespaces.forgotten.splice(0), []);
     assert.deepEqual(namespaces.released, [], "who drains still serves");
     await namespaces.apply(virtualIP([]), PATH);
     assert.deepEqual(namespaces.released, ["10.0.1.12", "10.0.1.11"]);
     assert.deepEqual(namespaces.forgotten, []);
   });
 
-  it("may be removed without ending TCP connections, but other flows are deleted", async () => {
+  it("may be removed without ending TCP connections, but half-open ones are deleted", async () => {
     const namespaces = new Namespaces();
     const other = { address: "10.0.1.3", live: ["10.0.1.13"], draining: ["10.0.1.14"] };
     await namespaces.apply([...virtualIP(["10.0.1.11"], ["10.0.1.12"]), other], PATH);
@@ -158,7 +158,6 @@ describe("containers' virtual IPs", () => {
     await namespaces.apply([{ ...other, draining: [] }], PATH);
     assert.deepEqual(namespaces.released, ["10.0.1.14"]);
     const left = ["10.0.1.12", "10.0.1.11"].flatMap((address): Forget[] => [
-      { kind: "udp-to", address },
       { kind: "half-open-to", address },
     ]);
     assert.deepEqual(namespaces.forgotten, left);
@@ -166,36 +165,36 @@ describe("containers' virtual IPs", () => {
     assert.deepEqual(namespaces.released, ["10.0.1.14"]);
   });
 
-  for (const [family, virtualIPAddress, map, one, two, of] of [
-    ["IPv4", "10.0.1.2", "late_answers", "10.0.1.11", "10.0.1.12", "10.0.1.50"],
-    ["IPv6", "fd00:1::2", "late_answers6", "fd00:1::b", "fd00:1::c", "fd00:1::32"],
-  ] as const) {
-    it(`are the source of late answers of forgotten ${family} flows, except to removed endpoints`, async () => {
-      const namespaces = new Namespaces();
-      const client = { address: of, port: 40_000 };
-      const flowTo = (address: string): Flow => ({
-        client,
-        replyTo: client,
-        server: { address: virtualIPAddress, port: 53 },
-        target: { address, port: 53 },
-      });
-      const list = (...[live, draining = []]: Parameters<typeof virtualIP>) =>
-        virtualIP(live, draining).map((each) => ({ ...each, address: virtualIPAddress }));
-      namespaces.flows = [flowTo(one), flowTo(two)];
-      await namespaces.apply(list([one, two]), PATH);
-      namespaces.transactions.splice(0);
-      await namespaces.apply(list([one], [two]), PATH);
-      const element = `${two} . 53 . ${of} . 40000 : ${virtualIPAddress}`;
-      const added = namespaces.transactions.at(-1)?.split("\n");
-      assert.equal(added?.[1], `add element inet weft_vip ${map} { ${element} }`);
-      namespaces.transactions.splice(0);
-      await namespaces.apply(list([one]), PATH);
-      assert.doesNotMatch(
-        namespaces.transactions.join(""),
-        /add element inet weft_vip late_answers/,
-      );
+  it("have their UDP flows reviewed when an endpoint stops being live, and only then", async () => {
+    const namespaces = new Namespaces();
+    const [one, two, client] = ["10.0.1.11", "10.0.1.12", { address: "10.0.1.50", port: 4000 }];
+    const flow = (server: string, target: string): Flow => ({
+      client,
+      replyTo: client,
+      server: { address: server, port: 53 },
+      target: { address: target, port: 53 },
     });
-  }
+    const flows = [
+      flow("10.0.1.2", one),
+      flow("10.0.1.2", two),
+      flow(two, two),
+      flow("127.0.0.11", "127.0.0.1"),
+    ];
+    const verdictsAfter = async (list: readonly VirtualIP[]) => {
+      await namespaces.apply(list, PATH);
+      return namespaces.reviews.splice(0).flatMap((verdictOn) => flows.map(verdictOn));
+    };
+    await verdictsAfter(virtualIP([one]));
+    assert.deepEqual(await verdictsAfter(virtualIP([one, two])), []);
+    const other = { address: "10.0.1.3", live: [two], draining: [] };
+    assert.deepEqual(await verdictsAfter([...virtualIP([one]), other]), [
+      "keep",
+      "retire",
+      "keep",
+      "keep",
+    ]);
+    assert.deepEqual(await verdictsAfter([other]), ["retire", "retire", "keep", "keep"]);
+  });
 
   it("are read back and written again after a failure, and one container does not delay others", async () => {
     const namespaces = new Namespaces();

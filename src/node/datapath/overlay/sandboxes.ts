@@ -9,20 +9,21 @@ import { messageOf } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { commit } from "../../../kernel/nft/commit.ts";
 import { decodeTable } from "../../../kernel/nft/decode.ts";
-import type { Nft } from "../../../kernel/nft/nft.ts";
 import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
 import type { NftTransaction } from "../../../kernel/nft/transaction.ts";
 import type { Drift } from "../plan/drifts.ts";
 import { driftsOf } from "../plan/drifts.ts";
+import { verdictInContainer } from "../plan/udp-verdict.ts";
 import type { SandboxAccess } from "./sandbox-access.ts";
 import {
   type ActualRules,
   type ChangedFlows,
   changedFlows,
   endpointsOf,
+  type LiveEndpoints,
   NO_RULES,
+  udpReviewOf,
 } from "./sandbox-flows.ts";
-import { SANDBOX_LATE_FLOWS_MAX, sandboxLateAnswers } from "./sandbox-late-answers.ts";
 import {
   awaitedOf,
   reachedOf,
@@ -53,6 +54,8 @@ interface Sandbox {
   wanted: readonly VirtualIP[];
   /** Undefined when the state must be read back. */
   actual: ActualRules | undefined;
+  /** The virtual IPs that all UDP flows agree with. Undefined before the first change. */
+  reviewed: readonly VirtualIP[] | undefined;
   /** Whether the namespace was missing at first. Then it has nothing of Weft's yet. */
   isNew: boolean;
   readAt: number;
@@ -130,6 +133,7 @@ export class Sandboxes {
       path,
       wanted,
       actual,
+      reviewed: undefined,
       isNew: false,
       readAt,
       turn,
@@ -139,6 +143,7 @@ export class Sandboxes {
     this.#sandboxes.set(path, sandbox);
     if (!this.#isThere(sandbox)) {
       sandbox.isNew = true;
+      sandbox.reviewed = [];
       sandbox.wait = this.#components.access.whenThere(path, () => {
         sandbox.wait = undefined;
         void this.#apply(sandbox);
@@ -232,7 +237,12 @@ export class Sandboxes {
     sandbox.actual = undefined;
     const nft = this.#components.access.nft(sandbox.path);
     for (const step of steps) await commit(nft, step);
-    await this.#forget(sandbox, nft, changedFlows(actual, { rules, endpoints }));
+    const flows = changedFlows(actual, { rules, endpoints });
+    // A new daemon that finds its rules unchanged makes the kernel walk no table.
+    const isUnchanged = steps.every(({ length }) => length === 0);
+    sandbox.reviewed ??= isUnchanged ? wanted : undefined;
+    const review = udpReviewOf(sandbox.reviewed, actual.rules, wanted);
+    if (await this.#forget(sandbox, flows, review)) sandbox.reviewed = wanted;
     const isServed = awaitedOf(actual.rules).some((address) => !awaited.includes(address));
     // After a change that failed halfway, the rules may already be complete.
     if (isServed || awaited.length === 0) this.#askAgain(sandbox, awaited.length > 0);
@@ -279,26 +289,27 @@ export class Sandboxes {
     return { virtualIPs: undefined, rules, endpoints };
   }
 
-  /** A failure is not fatal: the old connection only takes longer to end. */
+  /** Returns whether it has succeeded. A failure is not fatal: a connection ends later, and an audit repeats the review. */
   async #forget(
     { path }: Sandbox,
-    nft: Pick<Nft, "run">,
-    { forget, draining, gone }: ChangedFlows,
-  ): Promise<void> {
-    if (forget.length + gone.length === 0) return;
+    { forget, gone }: ChangedFlows,
+    live: LiveEndpoints | undefined,
+  ): Promise<boolean> {
+    if (forget.length + gone.length === 0 && live === undefined) return true;
     try {
       const conntrack = await this.#components.access.conntrack(path);
       try {
-        const flows = await conntrack.flows(draining, SANDBOX_LATE_FLOWS_MAX);
-        const transaction = sandboxLateAnswers(SANDBOX_TABLE, flows);
-        if (transaction !== "") await nft.run(transaction);
+        if (live !== undefined)
+          await conntrack.reviewUDP("all", (flow) => verdictInContainer(flow, live));
         await conntrack.forget(forget);
         await conntrack.release(gone);
       } finally {
         await conntrack.close();
       }
+      return true;
     } catch (error) {
       this.#components.log.warn("cannot delete conntrack entries of a container", { path, error });
+      return false;
     }
   }
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import * as fc from "fast-check";
-import type { MeshEndpoint, MeshPort, MeshProtocol } from "../../../shared/mesh/mesh.ts";
+import type { MeshEndpoint } from "../../../shared/mesh/mesh.ts";
 import { desired } from "../desired/desired.ts";
 import { EMPTY_STATE, type KernelState } from "../desired/kernel-state.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
@@ -237,84 +237,6 @@ describe("a plan", () => {
     // An endpoint, a hairpin element, a target and a route are removed and added. One flow is forgotten, and one
     // endpoint is gone.
     assert.equal(sizeOf(small), 10);
-  });
-
-  const DRAINS = [
-    ["draining", "live", []],
-    ["live", "draining", [{ kind: "udp-to", address: "10.255.0.9" }]],
-    ["draining", "draining", []],
-  ] as const;
-  for (const [before, now, expected] of DRAINS) {
-    it(`makes ${expected.length} deletions for a UDP endpoint that changes from ${before} to ${now}, and none for TCP`, () => {
-      const view = (state: "live" | "draining", protocol: MeshProtocol) => {
-        const ports = [{ protocol, publishedPort: 8080, targetPort: 80 }];
-        const other = makeEndpoint({ taskID: "t2", address: "10.255.0.10" });
-        const endpoints = [makeEndpoint({ state }), other];
-        return makeView({ services: [makeService(8080, { ports, endpoints })] });
-      };
-      const forgetOf = (protocol: MeshProtocol) =>
-        plan(stateOf(view(before, protocol)), stateOf(view(now, protocol))).forget;
-      assert.deepEqual(forgetOf("udp"), expected);
-      assert.deepEqual(forgetOf("tcp"), []);
-    });
-  }
-
-  it("deletes unforwarded flows of a UDP port with its first endpoint", () => {
-    const service = (endpoints: ReturnType<typeof makeEndpoint>[]) =>
-      makeService(53, {
-        ports: [{ protocol: "udp", publishedPort: 53, targetPort: 53 }],
-        endpoints,
-      });
-    const none = stateOf(makeView({ services: [service([])] }));
-    const one = stateOf(makeView({ services: [service([makeEndpoint()])] }));
-    assert.deepEqual(plan(none, one).forget, [{ kind: "unforwarded-udp", port: 53, family: 4 }]);
-  });
-
-  it("deletes flows of a UDP port that is no longer forwarded to a running task", () => {
-    const udp = (publishedPort: number, targetPort: number) =>
-      ({ protocol: "udp", publishedPort, targetPort }) as const;
-    const web = (...ports: ReturnType<typeof udp>[]) => makeService(53, { ports });
-    const other = makeService(54, {
-      ports: [udp(53, 53)],
-      endpoints: [makeEndpoint({ taskID: "t2", address: "10.255.0.10" })],
-    });
-    const before = stateOf(makeView({ services: [web(udp(53, 53), udp(80, 80))] }));
-    const expected = [4, 6].map((family) => ({ kind: "forwarded-udp", port: 53, family }));
-    for (const [what, services] of [
-      ["unpublished", [web(udp(80, 80))]],
-      ["another service's", [web(udp(80, 80)), other]],
-      ["forwarded to another port", [web(udp(53, 54), udp(80, 80))]],
-    ] as const) {
-      const { forget, late } = plan(before, stateOf(makeView({ services })));
-      assert.deepEqual(forget, expected, what);
-      assert.deepEqual(late, ["10.255.0.9"], "what was asked before is answered");
-    }
-  });
-
-  it("deletes flows of a UDP port if its limits become narrower, and only then", () => {
-    const limited = (limits: Pick<MeshPort, "allowedSources" | "boundTo">) => {
-      const ports = (["udp", "tcp"] as const).map((protocol) => {
-        return { protocol, publishedPort: 53, targetPort: 53, ...limits };
-      });
-      return stateOf(makeView({ services: [makeService(53, { ports })] }));
-    };
-    const [all, wide, narrow] = [{}, ["10.0.0.0/8", "fd07::/64"], ["10.0.0.0/8"]] as const;
-    const forgotten = [
-      ...[4, 6].map((family) => ({ kind: "forwarded-udp", port: 53, family })),
-      { kind: "unforwarded-udp", port: 53, family: 6 },
-    ];
-    for (const limit of ["allowedSources", "boundTo"]) {
-      const [open, wider, narrower] = [all, { [limit]: wide }, { [limit]: narrow }].map(limited);
-      assert(open !== undefined && wider !== undefined && narrower !== undefined);
-      for (const [before, now] of [
-        [open, wider],
-        [wider, narrower],
-      ] as const) {
-        assert.deepEqual(plan(before, now).forget, forgotten, limit);
-        assert.deepEqual(plan(before, now).late, ["10.255.0.9"], limit);
-        assert.deepEqual([plan(now, before).forget, plan(now, before).late], [[], []], limit);
-      }
-    }
   });
 
   it("deletes all flows to a removed node", () => {

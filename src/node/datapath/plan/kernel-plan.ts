@@ -9,7 +9,6 @@ import type { NftTransaction } from "../../../kernel/nft/transaction.ts";
 import { LINK } from "../../../shared/mesh/kernel-names.ts";
 import { elementsOf, type KernelState } from "../desired/kernel-state.ts";
 import { planForget, planGone } from "./forget.ts";
-import { planLateAnswers } from "./late-flows.ts";
 import type { NetworkCommand } from "./network-command.ts";
 import { planNetwork } from "./network-plan.ts";
 
@@ -17,8 +16,6 @@ import { planNetwork } from "./network-plan.ts";
 export interface Plan {
   readonly additions: readonly NetworkCommand[];
   readonly transaction: NftTransaction;
-  /** Addresses of tasks that may still answer datagrams of forgotten flows. */
-  readonly late: readonly string[];
   readonly forget: readonly Forget[];
   readonly removals: readonly NetworkCommand[];
   /** Endpoints that no longer exist. */
@@ -30,12 +27,10 @@ export interface Plan {
 /** The changes from `actual` to `desired`. Empty if they are equal. */
 export function plan(actual: KernelState, desired: KernelState): Plan {
   const { additions, removals } = planNetwork(actual.network, desired.network);
-  const forget = planForget(actual, desired);
   return {
     additions,
     transaction: planTransaction(actual.ruleset, desired.ruleset),
-    late: planLateAnswers(actual, desired, forget),
-    forget,
+    forget: planForget(actual, desired),
     removals,
     gone: planGone(actual, desired),
     isWaitOver: isWaitOver(actual, desired),

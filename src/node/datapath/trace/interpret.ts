@@ -125,9 +125,7 @@ const STATEMENTS: readonly Statement[] = [
     ({ packet }, [which, not, name = ""]) =>
       matches(isNamed(which === "i" ? packet.iif : packet.oif, name) === (not === undefined)),
   ],
-  // Late answers are not simulated.
-  [/^ip6? saddr \. udp sport \. ip6? daddr \. udp dport @/, () => "next"],
-  [/^delete @late/, () => "next"],
+  // Simulated packets are tracked.
   [/^ct state untracked\b/, () => "next"],
   [
     /^ip6? ([sd])addr \. rt ip6? nexthop @(\w+)/,

@@ -18,7 +18,6 @@ import type { MeshView, Topology } from "../mesh-view.ts";
 import { endpointsByAddress, isReserved } from "../reachable-endpoints.ts";
 import { targetPorts } from "../target-ports.ts";
 import { recentRefusals, timeoutObject } from "./balance.ts";
-import { LATE_ANSWER_SETS } from "./late-answers.ts";
 import { zoneMap } from "./raw-chains.ts";
 import { sharedPortSets } from "./shared-sets.ts";
 
@@ -50,7 +49,6 @@ export function fixedSets(view: Topology): [string, ElementSet][] {
       `refusals${suffixOf(family)}`,
       refusals(family),
     ]),
-    ...LATE_ANSWER_SETS,
   ];
 }
 

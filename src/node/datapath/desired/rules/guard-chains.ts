@@ -15,7 +15,6 @@ import {
   type RulesetInit,
   toTasks,
 } from "./chain-parts.ts";
-import { TO_LATE_ANSWER } from "./late-answers.ts";
 import { PRIORITY } from "./priorities.ts";
 
 export function guardChains(view: Topology, init: RulesetInit): readonly NamedChain[] {
@@ -44,12 +43,13 @@ function guardForward(view: Topology, { isRouter, isRouter6 }: RulesetInit): str
     `meta l4proto sctp iifname "${TASK_LINKS}" ct direction reply jump sctp_of_task`,
     `oif != "lo" ${KNOWN}`,
     `${ofAnyTunnel(view)} jump in_our_name`,
-    TO_LATE_ANSWER,
     // Frames between containers of one overlay network. Other networks may use the same addresses.
     `iifname "${BRIDGE_PREFIX}*" oifname "${BRIDGE_PREFIX}*" accept`,
     `oifname "${LINK}" jump into_mesh`,
     `oifname "${TASK_LINKS}" jump into_mesh`,
     ...toTasks(view).map((destination) => `${destination} jump gone`),
+    // An answer of another node's task without an entry. Masqueraded, it would bind the client to that task.
+    `meta l4proto udp iifname "${LINK}" ct state new ct status & dnat == 0 drop`,
     `iifname "${TASK_LINKS}" ct state new,invalid jump out_of_mesh`,
     ...(isRouter ? [] : ["meta nfproto ipv4 jump no_router"]),
     ...(isRouter6 ? [] : ["meta nfproto ipv6 jump no_router"]),

@@ -66,7 +66,7 @@ function unanswered({ keepsUnanswered }: RulesetInit): string[] {
   return [...(keepsUnanswered ? LOG_UNANSWERED : []), "drop"];
 }
 
-/** Accepts the tunnel's packets, late answers, and packets that other programs exempt from conntrack. */
+/** Accepts the tunnel's packets, and packets that other programs exempt from conntrack. */
 function passedBy({ dataPathPort }: Topology): string[] {
-  return [`udp dport ${dataPathPort} accept`, ...NO_LOOPBACK, "meta l4proto udp jump late_answer"];
+  return [`udp dport ${dataPathPort} accept`, ...NO_LOOPBACK];
 }

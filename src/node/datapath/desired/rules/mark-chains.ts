@@ -1,5 +1,6 @@
 /** Chains that send replies back through the node that has forwarded the request, by a mark. */
 
+import { RETIRED_ZONES } from "../../../../kernel/conntrack/conntrack.ts";
 import type { Family } from "../../../../kernel/nft/family.ts";
 import type { Chain } from "../../../../kernel/nft/ruleset.ts";
 import { baseChain, chain } from "../../../../kernel/nft/ruleset.ts";
@@ -62,7 +63,12 @@ function markReply(mark: MarkLayout): string[] {
     const inMark = hex((1 << (bit + mark.shift)) >>> 0);
     return `ct original zone & ${inZone} == ${inZone} meta mark set meta mark | ${inMark}`;
   });
-  return [`meta mark set meta mark & ${hex(mark.others)} | ${hex(mark.flag)}`, ...bits];
+  return [
+    // This node is the entry node of a retired UDP flow.
+    `ct original zone & ${RETIRED_ZONES} == ${RETIRED_ZONES} return`,
+    `meta mark set meta mark & ${hex(mark.others)} | ${hex(mark.flag)}`,
+    ...bits,
+  ];
 }
 
 function afterRouting({ flag }: MarkLayout): string[] {

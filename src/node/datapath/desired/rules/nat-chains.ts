@@ -16,7 +16,6 @@ import {
   NO_LOOPBACK,
   outside,
 } from "./chain-parts.ts";
-import { END_LATE_ANSWERS } from "./late-answers.ts";
 import { PRIORITY } from "./priorities.ts";
 import { TO_PROXIED } from "./proxy-source.ts";
 import { CHOICES_PER_SHARER, IS_SHARED } from "./shared-chains.ts";
@@ -112,7 +111,6 @@ function sourceChains(view: Topology): readonly NamedChain[] {
   const asThisNode = `snat ip to ${self.overlayAddress}`;
   const rules = [
     view.sharesPorts === true ? forgetChoice(SHARERS_MAX * CHOICES_PER_SHARER - 1) : FORGET_CHOICE,
-    ...END_LATE_ANSWERS,
     ...(subnet6 === undefined ? [] : ["meta nfproto ipv6 goto nat_postrouting6"]),
     TO_PROXIED,
     // A member's own address would return to it through the tunnel as a local source.

@@ -13,7 +13,6 @@ import {
   onlyAtTunnel,
   type RulesetInit,
 } from "./chain-parts.ts";
-import { LATE_ANSWER, PASS_BY } from "./late-answers.ts";
 import { PRIORITY } from "./priorities.ts";
 import { TASK_REFUSAL } from "./task-refusals.ts";
 
@@ -23,7 +22,6 @@ export function rawChains(view: Topology, init: RulesetInit): readonly NamedChai
     ["raw_output", baseChain("filter", "output", PRIORITY.raw, [`${ofTunnel(view)} notrack`])],
     ["not_tcp", chain(notTCP(view))],
     ["from_member", chain(fromMember(init))],
-    ["late_answer", chain(LATE_ANSWER)],
     ...zoneChains(view),
   ];
 }
@@ -60,12 +58,10 @@ function rawPrerouting(): string[] {
   ];
 }
 
-/** "w*" covers the mesh's links in one comparison. An uplink with such a name costs one more lookup. */
 function notTCP(view: Topology): string[] {
   return [
     `${ofAnyTunnel(view)} jump claims_member`,
     `${ofTunnel(view)} jump from_member`,
-    ...PASS_BY.map((rule) => `iifname "w*" ${rule}`),
     ...PORT_UNREACHABLE.map((message) => `${message} iifname "${TASK_LINKS}" drop`),
   ];
 }

@@ -30,7 +30,6 @@ const DISPENSABLE = [
 /** Rules that the mesh hardly misses, with the effect of their absence. Ordinary hosts lack some of them for good. */
 const MINOR: readonly (readonly [rule: RegExp, effect: string])[] = [
   [/ led_tcp6?$|ct timeout set/, "forwarded connections have the host's timeouts in conntrack"],
-  [/ late_answer /, "a UDP answer is lost if its task begins to drain while it is on its way"],
   [/ log group /, "clients that wait for a starting task have to retransmit"],
   [/ ct event set /, "conntrack reports more events than Weft needs"],
 ];

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { TABLE } from "../../../../shared/mesh/kernel-names.ts";
 import type { MeshBalance, MeshEndpoint, MeshService } from "../../../../shared/mesh/mesh.ts";
-import { plan } from "../../plan/kernel-plan.ts";
+import { changedPorts, meshUDP } from "../../plan/udp-state.ts";
 import { makeEndpoint, makeFacts, makeService, makeView } from "../../testing/datapath-views.ts";
 import { hostTrace } from "../../trace/host-trace.ts";
 import { kernelMesh } from "../../trace/inspect.ts";
@@ -53,13 +53,14 @@ describe("a port with near tasks", () => {
 
   it("keeps the UDP flows of far tasks, until these drain", () => {
     const ports = [{ protocol: "udp", publishedPort: 53, targetPort: 53 }] as const;
-    const among = (...endpoints: MeshEndpoint[]) =>
-      stateOf(serviceWith(EAST, { ports, endpoints }));
+    const among = (...endpoints: MeshEndpoint[]) => {
+      const view = makeView({ services: [serviceWith(EAST, { ports, endpoints })] });
+      return meshUDP({ view, facts: makeFacts(view) });
+    };
     const both = among(inSlot(1, 2), inSlot(2, 3));
-    assert.deepEqual(plan(among(inSlot(2, 3)), both).forget, []);
-    assert.deepEqual(plan(both, among(inSlot(1, 2), inSlot(2, 3, { state: "draining" }))).forget, [
-      { kind: "udp-to", address: "10.255.0.12" },
-    ]);
+    const draining = among(inSlot(1, 2), inSlot(2, 3, { state: "draining" }));
+    assert.deepEqual([...changedPorts(among(inSlot(2, 3)), both)], []);
+    assert.deepEqual([...changedPorts(both, draining)], [53]);
   });
 });
 

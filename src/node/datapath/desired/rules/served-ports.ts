@@ -98,36 +98,12 @@ export function mayHaveOptionalChains({ ports, endpoints, balance }: MeshService
   return endpoints.length > KEPT_CHAINS || ports.some(({ protocol }) => protocol === "sctp");
 }
 
-/** Target addresses of UDP ports in a ruleset, IPv4 and IPv6. */
-export function udpServers(rules: Ruleset): ReadonlySet<string> {
-  return new Set(Array.from(udpTargets(rules).values(), ({ address }) => address));
-}
-
-/** The same for SCTP. */
+/** Target addresses of SCTP ports in a ruleset, IPv4 and IPv6. */
 export function sctpServers(rules: Ruleset): ReadonlySet<string> {
-  return new Set(Array.from(targetsIn("sctp", rules, FAMILIES).values(), ({ address }) => address));
+  const sets = FAMILIES.map((family) => rules.get(TABLE)?.sets.get(endpointsMap("sctp", family)));
+  const targets = sets.flatMap((set) => [...(set?.elements.values() ?? [])]);
+  return new Set(targets.map((target) => target.split(" . ")[0] ?? target));
 }
-
-/** Targets of UDP ports in a ruleset, by port and address. */
-export function udpTargets(rules: Ruleset, families: readonly Family[] = FAMILIES): Targets {
-  return targetsIn("udp", rules, families);
-}
-
-function targetsIn(protocol: MeshProtocol, rules: Ruleset, families: readonly Family[]): Targets {
-  const sets = families.map((family) => rules.get(TABLE)?.sets.get(endpointsMap(protocol, family)));
-  return new Map(
-    sets.flatMap((set) =>
-      Array.from(set?.elements ?? [], ([key, target]) => {
-        const [port = ""] = key.split(" . ");
-        const [address = ""] = target.split(" . ");
-        return [`${port} ${target}`, { port: Number(port), address }] as const;
-      }),
-    ),
-  );
-}
-
-/** By port and target, as "53 10.255.0.9 . 53". */
-type Targets = ReadonlyMap<string, { readonly port: number; readonly address: string }>;
 
 /** Collects the targets of all ports for one address family. */
 class PortTargets {

@@ -30,8 +30,6 @@ const INTO_MESH = [
     (ip) =>
       `${FROM_TASK} ${limited("reserved_ports")} ${ip} daddr . rt ${ip} nexthop @own_hosts${suffixOf(ip)} accept`,
   ),
-  // A late answer to a task, whose source is this host's address again.
-  "ct state untracked fib saddr type local accept",
   "drop",
 ];
 
