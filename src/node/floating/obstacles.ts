@@ -2,7 +2,7 @@
 import { unreachable } from "../../base/assert.ts";
 import { portsOfRoute } from "../../shared/cluster/http-labels.ts";
 import type { PortProblem, ProxyProblem } from "../../shared/cluster/objects.ts";
-import { keyOfPort, type MeshService } from "../../shared/mesh/mesh.ts";
+import { keyOfSharer, type MeshService } from "../../shared/mesh/mesh.ts";
 
 /** The part of an address' ports that a node does not serve. */
 export interface Obstacle {
@@ -28,14 +28,14 @@ export function obstaclesOf(
   services: readonly MeshService[],
   findings: Findings,
 ): ReadonlyMap<string, Obstacle> {
-  const conflicts = new Map(findings.portProblems.map((one) => [keyOfPort(one), one.reason]));
+  const conflicts = new Map(findings.portProblems.map((one) => [keyOfSharer(one), one.reason]));
   const ports = services.flatMap((service) => {
     const { serviceName, floating = [], http } = service;
     const tunnel = findings.isOutOfReach(service)
       ? `its tunnel reaches no task of ${serviceName}`
       : undefined;
     const ofMesh = service.ports.map((port) => {
-      const conflict = conflicts.get(keyOfPort(port));
+      const conflict = conflicts.get(keyOfSharer(port));
       return conflict && `port ${port.publishedPort}/${port.protocol}: ${conflict}`;
     });
     const ofProxy = (http === undefined ? [] : portsOfRoute(http)).map((port) =>
