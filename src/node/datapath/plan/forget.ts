@@ -43,7 +43,7 @@ function newlyAnswered(actual: KernelState, desired: KernelState): Forget[] {
     const before = elementsOf(actual, name);
     for (const key of elementsOf(desired, name).keys()) {
       if (before.has(key)) continue;
-      const port = Number(key.slice(key.lastIndexOf(" ") + 1));
+      const port = Number(key.split(" . ")[1]);
       if (key.startsWith(SCTP_PORT)) forget.push({ kind: "unforwarded-sctp", port, family });
     }
   }
@@ -54,4 +54,6 @@ const SCTP_PORT = "sctp . ";
 const SERVICES = [
   ["services", 4],
   ["services6", 6],
+  ["shared_services", 4],
+  ["shared_services6", 6],
 ] as const;

@@ -207,3 +207,11 @@ test("the kernel's report and a trace name each service with its own tasks", () 
     [undefined, false, 3],
   ]);
 });
+
+test("refused SCTP clients are forgotten when their service of a shared port gets a task", () => {
+  const withTasks = (tasks: number) =>
+    stateOf(viewOf([sharing(0, 1, { protocol: "sctp" }), sharing(1, tasks, { protocol: "sctp" })]));
+  assert.deepEqual(plan(withTasks(0), withTasks(1)).forget, [
+    { kind: "unforwarded-sctp", port: 53, family: 4 },
+  ]);
+});
