@@ -20,11 +20,8 @@ import { buildEarlierPackage, buildPackage, EARLIER } from "./debian-packages.ts
 import { BALANCING } from "./features/balancing.ts";
 import { CERTIFICATES } from "./features/certificates.ts";
 import { COMPOSE_FILES } from "./features/compose.ts";
-
 import { FLOATING_CONNECTIONS } from "./features/floating-connections.ts";
-
 import { HTTP } from "./features/http.ts";
-
 import { NETWORKS } from "./features/networks.ts";
 import { OPERATIONS } from "./features/operations.ts";
 import { PORTS } from "./features/ports.ts";
