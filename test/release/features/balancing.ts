@@ -8,8 +8,12 @@ const GLOBAL = "-p 8080:80 --mode global nginx";
 export const BALANCING: Features = {
   async "each node prefers its own task"(cluster) {
     await cluster.create("web", `--label weft.balance.prefer=node ${GLOBAL}`);
-    await cluster.n1.shows("weft mesh web", /n1 +live +live 100%.* live 0%/);
-    await cluster.n1.shows("weft mesh web", /n2 +live +live 0%.* live 100%/);
+    // The columns of the nodes are in the order of their IDs.
+    for (const pattern of [
+      /WANTED +(\w+) [^]*\1 +live +live 100% +live 0%/,
+      /(\w+)\n[^]*\1 +live +live 0% +live 100%/,
+    ])
+      await cluster.n1.shows("weft mesh web", pattern);
   },
 
   async "a sticky client reaches one task through both nodes"(cluster) {
