@@ -71,7 +71,7 @@ import {
 import { postReconnect } from "./weft/reconnect.ts";
 import { getStats } from "./weft/stats.ts";
 import { tracePacket } from "./weft/trace.ts";
-import { listLocalVolumes, postVolumeForget } from "./weft/volumes.ts";
+import { listLocalVolumes, postVolumeForget, postVolumeReturn } from "./weft/volumes.ts";
 import { getWhy } from "./weft/why.ts";
 
 export const API_ROUTES: readonly ApiRoute[] = [
@@ -305,6 +305,12 @@ export const API_ROUTES: readonly ApiRoute[] = [
     "/weft/volumes/forget",
     postVolumeForget,
     "gives up the copy of the volume in `volume` on the node in `node`, and deletes no file",
+  ),
+  change(
+    "POST",
+    "/weft/volumes/return",
+    postVolumeReturn,
+    "moves the tasks that have left the volume in `volume` on the node in `node` back to it",
   ),
   weft("GET", "/weft/encryption", inspectEncryption, "lists this node's encrypted tunnels"),
   change(

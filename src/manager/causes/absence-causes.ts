@@ -1,5 +1,6 @@
 /** Tasks whose node is away. */
 import { awaitsDaemon, awaitsNode, failoverOf, isOriginal } from "../../shared/cluster/failover.ts";
+import { staysWithVolumes } from "../../shared/cluster/local-volumes.ts";
 import {
   isJob,
   isTerminal,
@@ -7,8 +8,9 @@ import {
   type Service,
   type Task,
 } from "../../shared/cluster/objects.ts";
-import { FAILOVER_LABEL } from "../../shared/cluster/service-labels.ts";
+import { FAILOVER_LABEL, VOLUMES_LABEL } from "../../shared/cluster/service-labels.ts";
 import { isAwayWith, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { hasClaimOn } from "../store/queries/volume-claims.ts";
 import { type Cause, cause } from "./cause.ts";
 import { returnFix } from "./node-causes.ts";
 import { concerning, isGlobal, nodeOf, type Subject } from "./subject.ts";
@@ -47,7 +49,9 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
 function wayOut(service: Service): string {
   const { spec } = service;
   if (isGlobal(service)) return "";
-  const waiver = " A drained or removed node is not waited for.";
+  const waiver = staysWithVolumes(spec.labels)
+    ? " A removed node is not waited for."
+    : " A drained or removed node is not waited for.";
   if (!isJob(spec) || spec.taskTemplate.restartPolicy?.condition !== "none") return waiver;
   return `${waiver} With --restart-condition none, only 'docker service update --force ${spec.name}' or its schedule runs the job elsewhere.`;
 }
@@ -57,7 +61,8 @@ function waitOf(task: Task, node: Node): string {
   if (isOriginal(task, node)) return "its node has the data: the task returns with it";
   if (awaitsNode(task, node) && awaitsDaemon(task, node))
     return "the job waits for its node's daemon to report its result";
-  return awaitsNode(task, node)
-    ? `${FAILOVER_LABEL}=${failoverOf(task)}: the task waits for its node`
-    : "its node does not answer";
+  if (!awaitsNode(task, node)) return "its node does not answer";
+  const stays = staysWithVolumes(task.serviceAnnotations.labels) && hasClaimOn(node, task);
+  const label = stays ? `${VOLUMES_LABEL}=stay` : `${FAILOVER_LABEL}=${failoverOf(task)}`;
+  return `${label}: the task waits for its node`;
 }

@@ -30,7 +30,7 @@ import { scheduleCauses } from "./schedule-causes.ts";
 import { sharedPortCauses } from "./shared-port-causes.ts";
 import { type Subject, subjectOf } from "./subject.ts";
 import { updateCauses } from "./update-causes.ts";
-import { volumeCauses } from "./volume-causes.ts";
+import { twoWriterCauses, volumeCauses } from "./volume-causes.ts";
 import { unplannable, waitingCauses } from "./waiting-causes.ts";
 
 export interface Diagnosis extends Omit<Progress, "condition"> {
@@ -103,6 +103,7 @@ function causesOf(subject: Subject, { condition }: Progress): Cause[] {
     ...updateCauses(subject),
     ...payloadCauses(subject),
     ...labelCauses(service),
+    ...twoWriterCauses(service),
     ...balanceCauses(subject),
   ];
 }

@@ -64,7 +64,7 @@ test("replicas have no warning until one runs on another one's copy", async () =
   await scale(cluster, "db", 2);
   assert.deepEqual(problems(cluster), []);
   await cluster.changeNode("n2", { availability: "drain" });
-  assert.deepEqual(problems(cluster), [`${WITHOUT} n2`]);
+  assert.deepEqual(problems(cluster), [`${WITHOUT} n2, and the task writes to the copy of db.1`]);
 });
 
 for (const [what, mount] of Object.entries({ reader: READ_ONLY, writer: DATA })) {

@@ -5,24 +5,27 @@ import { followedVolumesOf, staysWithVolumes } from "../../shared/cluster/local-
 import {
   isTaskStateAtLeast,
   type Node,
+  type Service,
   type Task,
   type VolumePlace,
 } from "../../shared/cluster/objects.ts";
 import { SCHEDULE_LABEL } from "../../shared/cluster/schedule.ts";
 import { VOLUMES_LABEL } from "../../shared/cluster/service-labels.ts";
 import { isAwayWith, isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { twoWriterWarnings } from "../../shared/cluster/two-writers.ts";
 import { stoppingWritersBefore } from "../orchestrator/volume-guard.ts";
 import { unavailability } from "../scheduler/filters.ts";
 import { AWAITS_HOME } from "../scheduler/plan-schedule.ts";
 import { VolumeHomes } from "../scheduler/volume-homes.ts";
+import { dataElsewhere } from "../store/queries/data-elsewhere.ts";
 import {
-  claimKeyOf,
+  claimantOf,
   claimsMadeBy,
-  type PlacedClaim,
+  claimsOn,
   placedClaims,
 } from "../store/queries/volume-claims.ts";
 import type { Snapshot } from "../store/store.ts";
-import type { Cause } from "./cause.ts";
+import { type Cause, cause } from "./cause.ts";
 import { merged, nodeOf, type Subject, type Verdict } from "./subject.ts";
 import { namesOf, slotName, someOf } from "./words.ts";
 
@@ -60,6 +63,12 @@ function awaitingHome(snapshot: Snapshot, task: Task): Verdict | undefined {
   };
 }
 
+/** The warnings of an update, whose progress in Docker's CLI shows no errors of running tasks. */
+export function dataWarnings(snapshot: Snapshot, { id }: Service): readonly string[] {
+  const tasks = snapshot.tasksOfService(id).filter(isWanted);
+  return merged(tasks, (task) => withoutData(snapshot, task)).map(({ problem }) => problem);
+}
+
 /** Includes a scheduled job's last run, which may be over within seconds. */
 function withoutData(snapshot: Snapshot, task: Task): Verdict | undefined {
   if (followedVolumesOf(task).length === 0) return undefined;
@@ -69,67 +78,68 @@ function withoutData(snapshot: Snapshot, task: Task): Verdict | undefined {
   if (isOver(task) && task.serviceAnnotations.labels[SCHEDULE_LABEL] === undefined)
     return undefined;
   for (const { name: volume } of followedVolumesOf(task)) {
-    const places = dataElsewhere(snapshot, task, volume);
+    const places = dataElsewhere(snapshot, claimsIn(snapshot), task, volume);
     const [first] = places;
     if (first === undefined) continue;
-    const isRemoved = ({ nodeID }: VolumePlace) => snapshot.get("node", nodeID) === undefined;
     const where = someOf(
-      places.map((it) => (isRemoved(it) ? `the removed node ${it.name}` : it.name)),
+      places.map((it) =>
+        snapshot.get("node", it.nodeID) === undefined ? `the removed node ${it.name}` : it.name,
+      ),
     );
-    const back = isRemoved(first)
-      ? "Restore the volume from that host or from a backup."
-      : `To return to the data, add the constraint node.id==${first.nodeID} while ${first.name} is active. Writes made meanwhile stay behind.`;
+    const problem = places.every(({ isUnknown }) => isUnknown === true)
+      ? `the task may run without its data: volume ${volume} also exists on ${where}`
+      : `the task runs without its data: volume ${volume} has it on ${where}`;
     return {
       kind: "data-elsewhere",
       severity: "warning",
-      problem: `the task runs without its data: volume ${volume} has it on ${where}`,
-      fix: `${back} To continue with the present copy, run 'weft volume forget ${volume} ${first.name}'.`,
+      problem: `${problem}${otherReplicaText(node, task, volume)}`,
+      fix: `${wayBack(snapshot, task, volume, first)}${wayOn(snapshot, volume, first)}`,
     };
   }
   return undefined;
 }
 
-/** The other nodes with the data that the task should have. */
-function dataElsewhere(snapshot: Snapshot, task: Task, volume: string): readonly VolumePlace[] {
-  const { byKey, byVolume } = claimsIn(snapshot);
-  const isHere = ({ place }: PlacedClaim) => place.nodeID === task.nodeID;
-  const made = claimsMadeBy(task).find((claim) => claim.volume === volume);
-  const own = made && byKey.get(claimKeyOf(made));
-  if (own !== undefined && !isHere(own)) {
-    const { left = [] } = own.claim;
-    const back = left.findIndex(({ nodeID }) => nodeID === task.nodeID);
-    return back === -1 ? [...left, own.place] : left.slice(0, back);
-  }
-  if (own?.claim.left !== undefined) return own.claim.left;
-  const { name } = task.serviceAnnotations;
-  const all = byVolume.get(volume) ?? [];
-  // Replicas of a writer have copies of their own.
-  if (
-    made !== undefined &&
-    all.some(({ claim }) => claim.service === name && claim.slot !== task.slot)
-  )
-    return [];
-  const others = all.filter(({ claim }) => made === undefined || claim.service !== name);
-  // A writer that has left its data has its own cause.
-  if (others.some(isHere)) return [];
-  const wasHere = ({ claim }: PlacedClaim) =>
-    claim.left?.some(({ nodeID }) => nodeID === task.nodeID);
-  if (isOver(task) && others.some(wasHere)) return [];
-  // A constraint shows that the user means another volume of the same name.
-  const isAllowed = ({ nodeID }: VolumePlace) => {
-    const node = snapshot.get("node", nodeID);
-    return node === undefined || meetsExpressions(task.spec.placement?.constraints, node);
-  };
-  return others.map(({ place }) => place).filter(isAllowed);
+const claimsIn = onceForEach(placedClaims);
+
+/** Each node has one copy, so a moved replica may get that of another one. */
+function otherReplicaText(node: Node, task: Task, volume: string): string {
+  const own = claimsMadeBy(task).find((claim) => claim.volume === volume);
+  const other = claimsOn(node)
+    .get(volume)
+    ?.find(({ service, slot }) => service === own?.service && slot !== own.slot);
+  return other === undefined ? "" : `, and the task writes to the copy of ${claimantOf(other)}`;
 }
 
-const claimsIn = onceForEach((snapshot: Snapshot) => {
-  const claims = placedClaims(snapshot);
-  return {
-    byKey: new Map(claims.map((each) => [claimKeyOf(each.claim), each])),
-    byVolume: Map.groupBy(claims, ({ claim }) => claim.volume),
-  };
-});
+function wayBack(snapshot: Snapshot, task: Task, volume: string, place: VolumePlace): string {
+  const node = snapshot.get("node", place.nodeID);
+  if (node === undefined) return "Restore the volume from that host or from a backup.";
+  const { placement } = snapshot.get("service", task.serviceID)?.spec.taskTemplate ?? task.spec;
+  const condition = meetsExpressions(placement?.constraints, node)
+    ? `${place.name} is ready and active`
+    : `no constraint excludes ${place.name}`;
+  const way =
+    task.jobIteration === undefined
+      ? `To return to the data, run 'weft volume return ${volume} ${place.name}' when ${condition}.`
+      : `The next run returns to the data when ${condition}.`;
+  return `${way} Writes made meanwhile stay behind.`;
+}
+
+/** A copy that another task uses cannot be given up. */
+function wayOn(snapshot: Snapshot, volume: string, place: VolumePlace): string {
+  const isReady = snapshot.get("node", place.nodeID)?.status.state === "ready";
+  const isUser = (task: Task) =>
+    !isOver(task) && isWanted(task) && followedVolumesOf(task).some(({ name }) => name === volume);
+  if (isReady && snapshot.tasksOfNode(place.nodeID).some(isUser)) return "";
+  return ` To continue with the present copy, run 'weft volume forget ${volume} ${place.name}'.`;
+}
+
+/** `docker stack deploy` prints a service's warnings only when it updates it. Until then this one is a cause. */
+export function twoWriterCauses({ spec, previousSpec }: Service): readonly Cause[] {
+  if (previousSpec !== undefined) return [];
+  return twoWriterWarnings(spec).map(({ problem, fix }) =>
+    cause({ kind: "volume", severity: "warning", problem, fix }),
+  );
+}
 
 /** The wait for the slot's own predecessor is part of every update. */
 function awaitingWriter(snapshot: Snapshot, task: Task): Verdict | undefined {

@@ -8,6 +8,7 @@ import type { Task } from "../../shared/cluster/objects.ts";
 import { putClaims } from "../store/queries/volume-claim-writes.ts";
 import { claimsMadeBy } from "../store/queries/volume-claims.ts";
 import type { Change, Store } from "../store/store.ts";
+import { hasJobWritten } from "./job-claims.ts";
 import { isWriting, planClaims } from "./plan-claims.ts";
 
 export interface ClaimKeeperComponents {
@@ -20,12 +21,17 @@ export class ClaimKeeper implements Startable {
   readonly #store: Store;
   readonly #reconciler: Reconciler;
   #unsubscribe = () => {};
+  /** The first pass finds the tasks of an earlier version, whose users know which copy they run on. */
+  #isFirst = true;
 
   constructor({ store, clock, log }: ClaimKeeperComponents) {
     this.#store = store;
     this.#reconciler = new Reconciler({
       clock,
-      pass: () => store.update((tx) => putClaims(tx, planClaims(tx))),
+      pass: async () => {
+        await store.update((tx) => putClaims(tx, planClaims(tx, { isFirst: this.#isFirst })));
+        this.#isFirst = false;
+      },
       onError: (error) => log.error("cannot record where volumes are", { error: messageOf(error) }),
     });
   }
@@ -46,6 +52,7 @@ export class ClaimKeeper implements Startable {
 function concerns(change: Change): boolean {
   if (change.kind === "node") return true;
   if (change.kind !== "task" || change.action !== "update") return false;
-  const isClaiming = (task: Task) => claimsMadeBy(task).length > 0 && isWriting(task);
+  const isClaiming = (task: Task) =>
+    (claimsMadeBy(task).length > 0 && isWriting(task)) || hasJobWritten(task);
   return isClaiming(change.object) !== isClaiming(change.old);
 }

@@ -76,6 +76,7 @@ function isOnEveryNode({ global, globalJob }: ServiceMode): boolean {
  */
 export function hasMoved(task: Task, old: Task): boolean {
   if (task.desiredState !== old.desiredState) return true;
+  if (task.orchestration?.isDismissed !== old.orchestration?.isDismissed) return true;
   if (isRefused(task) !== isRefused(old) || isPrepared(task) !== isPrepared(old)) return true;
   const { state, unhealthy, fullNetworks, findings } = task.status;
   if (!sameValue(fullNetworks, old.status.fullNetworks)) return true;

@@ -1,34 +1,49 @@
 /** Decides which node has each slot's data, from the running tasks and the nodes' lists of volumes. Pure. */
 import { onceForEach } from "../../base/data/memo.ts";
-import { hasVolume } from "../../shared/cluster/local-volumes.ts";
-import type { Service, Task, VolumePlace } from "../../shared/cluster/objects.ts";
-import { isDownWith, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { meetsExpressions } from "../../shared/cluster/constraints.ts";
+import { followedVolumesOf, hasVolume } from "../../shared/cluster/local-volumes.ts";
+import {
+  isTaskStateAtLeast,
+  type Node,
+  type Service,
+  type Task,
+  type VolumeClaim,
+  type VolumePlace,
+} from "../../shared/cluster/objects.ts";
+import { hasLeft, isDownWith, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { withLeft } from "../store/queries/volume-claim-writes.ts";
 import {
   claimKeyOf,
   claimsMadeBy,
+  JOB_SLOT,
   type PlacedClaim,
   placedClaims,
   placeOf,
 } from "../store/queries/volume-claims.ts";
 import type { Snapshot } from "../store/store.ts";
+import { latestJobCopies } from "./job-claims.ts";
 import { isRunning } from "./slots.ts";
 
-/** A task that was given up runs on a node that may not have returned. */
+/** A task that was given up runs on a node that may not have returned. A dismissed one is about to stop. */
 export function isWriting(task: Task): boolean {
-  return isRunning(task) && isWanted(task) && task.orchestration?.isGivenUp !== true;
+  const { isGivenUp, isDismissed } = task.orchestration ?? {};
+  return isRunning(task) && isWanted(task) && isGivenUp !== true && isDismissed !== true;
 }
 
 /** All claims as they should be. A claim ends with its volume, and outlives its service. */
-export function planClaims(snapshot: Snapshot): readonly PlacedClaim[] {
+export function planClaims(
+  snapshot: Snapshot,
+  { isFirst }: { readonly isFirst: boolean },
+): readonly PlacedClaim[] {
   const exists = (volume: string, { nodeID }: VolumePlace) => {
     const node = snapshot.get("node", nodeID);
     return node === undefined || hasVolume(node, volume) !== false;
   };
   const writers = writersOf(snapshot).filter(({ claim, place }) => exists(claim.volume, place));
   const replicas = replicasByName(snapshot.list("service"));
-  const kept = withoutSucceeded(placedClaims(snapshot), writers, replicas).filter(
-    ({ claim, place }) => exists(claim.volume, place),
+  const known = placedClaims(snapshot).map((each) => onRejoinedHosts(snapshot, each));
+  const kept = withoutSucceeded(known, writers, replicas).filter(({ claim, place }) =>
+    exists(claim.volume, place),
   );
   const claims = new Map(kept.map((each) => [claimKeyOf(each.claim), each]));
   const taken = new Set(
@@ -37,19 +52,76 @@ export function planClaims(snapshot: Snapshot): readonly PlacedClaim[] {
   for (const [key, ofSlot] of Map.groupBy(writers, ({ claim }) => claimKeyOf(claim))) {
     const [writer] = ofSlot as [PlacedClaim];
     const held = claims.get(key);
-    if (held === undefined) claims.set(key, writer);
+    if (held === undefined) claims.set(key, isFirst ? writer : withPassedOver(snapshot, writer));
     else if (ofSlot.some(({ place }) => place.nodeID === held.place.nodeID)) continue;
     // A replica that was moved to another replica's copy keeps its claim, and returns with the next update.
     else if (!taken.has(replicaCopyOf(writer))) claims.set(key, movedTo(writer.place, held));
   }
-  return Array.from(claims.values(), ({ claim, place }) => ({
+  for (const each of latestJobCopies(snapshot)) {
+    const key = claimKeyOf(each.claim);
+    if (!claims.has(key) && exists(each.claim.volume, each.place)) claims.set(key, each);
+  }
+  const all = withoutFollowingJobs([...claims.values()]);
+  const claimed = new Set(all.map(copyOf));
+  const isLeft = (claim: VolumeClaim, place: VolumePlace) =>
+    exists(claim.volume, place) &&
+    !(place.isUnknown === true && claimed.has(copyOf({ claim, place })));
+  return all.map(({ claim, place }) => ({
     claim: withLeft(
       claim,
-      claim.left?.filter((each) => exists(claim.volume, each)),
+      claim.left?.filter((each) => isLeft(claim, each)),
     ),
     place,
   }));
 }
+
+/** A job follows the replicas that write its volume. */
+function withoutFollowingJobs(claims: readonly PlacedClaim[]): readonly PlacedClaim[] {
+  const isOfReplica = ({ claim }: PlacedClaim) => claim.slot !== JOB_SLOT;
+  const ofReplicas = new Set(claims.filter(isOfReplica).map(({ claim }) => claim.volume));
+  return claims.filter((each) => isOfReplica(each) || !ofReplicas.has(each.claim.volume));
+}
+
+/** A replica's first claim remembers the other copies that it could have taken, unless it has joined a known one. */
+function withPassedOver(snapshot: Snapshot, { claim, place }: PlacedClaim): PlacedClaim {
+  const { volume, service } = claim;
+  const isClaimed = (node: Node | undefined) =>
+    node?.volumeClaims?.some((other) => other.volume === volume && other.service !== service);
+  if (isClaimed(snapshot.get("node", place.nodeID)) === true) return { claim, place };
+  const task = claimingAmong(snapshot.tasksOfNode(place.nodeID)).find(
+    ({ serviceAnnotations }) => serviceAnnotations.name === service,
+  );
+  const others = snapshot
+    .list("node")
+    .filter((node) => node.id !== place.nodeID && hasVolume(node, volume) === true)
+    .filter((node) => meetsExpressions(task?.spec.placement?.constraints, node))
+    .map((node) => ({ ...placeOf(node), isUnknown: true as const }));
+  return { claim: withLeft(claim, others), place };
+}
+
+/** A host that leaves and joins again is another node. It has the same copy if it lists one that no task has made. */
+function onRejoinedHosts(snapshot: Snapshot, { claim, place }: PlacedClaim): PlacedClaim {
+  const hasMade = (task: Task) =>
+    isTaskStateAtLeast(task.status.state, "preparing") &&
+    followedVolumesOf(task).some(({ name }) => name === claim.volume);
+  const present = (old: VolumePlace): VolumePlace => {
+    const node = snapshot.get("node", old.nodeID);
+    if (node !== undefined && !hasLeft(node)) return old;
+    const again = nodesByName(snapshot.list("node"))
+      .get(old.name)
+      ?.find((each) => hasVolume(each, claim.volume) === true);
+    if (again === undefined || snapshot.tasksOfNode(again.id).some(hasMade)) return old;
+    return { ...old, nodeID: again.id };
+  };
+  return { claim: withLeft(claim, claim.left?.map(present)), place: present(place) };
+}
+
+const nodesByName = onceForEach((nodes: readonly Node[]) =>
+  Map.groupBy(
+    nodes.filter((node) => !hasLeft(node)),
+    (node) => placeOf(node).name,
+  ),
+);
 
 function writersOf(snapshot: Snapshot): readonly PlacedClaim[] {
   return snapshot.list("node").flatMap((node) =>

@@ -1,6 +1,7 @@
 /** Replicated services: as many slots as the spec has replicas, on any node. */
 import type { Task } from "../../shared/cluster/objects.ts";
 import { isDownWith } from "../../shared/cluster/task-lifecycle.ts";
+import { claimKeyOf, claimKeysOn, claimsMadeBy } from "../store/queries/volume-claims.ts";
 import { mayStay } from "./constraint-enforcer.ts";
 import { atAbsentHome, atHomeOf, isRefusedAtHome, isWaiting } from "./failover.ts";
 import { isSettled } from "./restart.ts";
@@ -22,6 +23,7 @@ export function replicatedRules(context: ServiceContext): PlacementRules {
   return {
     mustLeave: (task) => {
       if (task.nodeID === undefined || isWaiting(context, task)) return false;
+      if (task.orchestration?.isDismissed === true) return true;
       const { nodeID } = task;
       const node = nodes.get(nodeID);
       if (node === undefined || isDownWith(task, node)) return true;
@@ -38,7 +40,7 @@ export const scaleStep: StepInParts = function* (context, tasks) {
   const slots = slotsOf(tasks);
   const live = slots.filter((slot) => slot.wanted.length > 0 || isSettled(slot, context.service));
   if (live.length === slots.length && live.length === replicas) return tasks;
-  const kept = live.length > replicas ? bestBalanced(context, live).slice(0, replicas) : live;
+  const kept = live.length > replicas ? byWorth(context, live).slice(0, replicas) : live;
   const missing = missingSlots(kept, replicas - kept.length);
   // Tasks from before the service shrank.
   const waiting = new Map(
@@ -70,9 +72,23 @@ function missingSlots(slots: readonly Slot[], count: number): readonly number[] 
 }
 
 /**
- * Sorts slots by how worth keeping they are when a service shrinks. Serving slots come first, and among them each
- * node's first one, then each node's second, for a balanced rest. Slots without a node, or with a replacement in
- * progress, come last.
+ * Sorts slots by how worth keeping they are when a service shrinks. Slots with data in a local volume come first, by
+ * their numbers, even if they do not serve at present.
+ */
+function byWorth(context: ServiceContext, slots: readonly Slot[]): readonly Slot[] {
+  const claimed = new Set([...context.nodes.values()].flatMap((node) => [...claimKeysOn(node)]));
+  const hasData = ({ tasks }: Slot) =>
+    tasks.flatMap(claimsMadeBy).some((claim) => claimed.has(claimKeyOf(claim)));
+  const others = slots.filter((slot) => !hasData(slot));
+  return [
+    ...slots.filter(hasData).sort((a, b) => (numberOf(a) ?? 0) - (numberOf(b) ?? 0)),
+    ...bestBalanced(context, others),
+  ];
+}
+
+/**
+ * Serving slots come first, and among them each node's first one, then each node's second, for a balanced rest. Slots
+ * without a node, or with a replacement in progress, come last.
  */
 function bestBalanced({ nodes }: ServiceContext, slots: readonly Slot[]): readonly Slot[] {
   const serves = ({ wanted }: Slot) => wanted.some((task) => isServing(task, nodes));

@@ -14,11 +14,12 @@ import {
   claimsMadeBy,
   claimsOn,
   hasClaimOn,
+  JOB_SLOT,
 } from "../store/queries/volume-claims.ts";
 import type { Snapshot } from "../store/store.ts";
 
 /** The reasons to choose a node's copy of one volume. Each outweighs the later ones of all volumes of a task. */
-const WEIGHTS = { ownClaim: 1e9, otherClaim: 1e6, otherUser: 1e3, exists: 1 };
+const WEIGHTS = { ownClaim: 1e9, otherClaim: 1e6, jobClaim: 1e4, otherUser: 1e2, exists: 1 };
 
 /** The users of volumes during one pass, with the tasks placed in it. */
 export class VolumeHomes {
@@ -77,8 +78,10 @@ export class VolumeHomes {
       (user) =>
         user.serviceID !== task.serviceID && (exists !== false || user.status.state !== "running"),
     );
+    const isOfJob = claims.every(({ slot }) => slot === JOB_SLOT);
+    const claimWeight = isOfJob ? WEIGHTS.jobClaim : WEIGHTS.otherClaim;
     return (
-      (claims.length > 0 ? WEIGHTS.otherClaim : 0) +
+      (claims.length > 0 ? claimWeight : 0) +
       (isUsed ? WEIGHTS.otherUser : 0) +
       (exists === true ? WEIGHTS.exists : 0)
     );

@@ -86,9 +86,9 @@ export function awaitsDaemon({ jobIteration, status }: Task, node: Node | undefi
 
 /** Whether the task's wait is over, and it takes its slot back when its node returns with the data. */
 export function isOriginal(task: Task, node: Node | undefined): boolean {
-  const { isGivenUp, isAtHome } = task.orchestration ?? {};
+  const { isGivenUp, isAtHome, isDismissed } = task.orchestration ?? {};
   if (isGivenUp !== true || isAtHome !== true || task.jobIteration !== undefined) return false;
-  return isWanted(task) && isExpected(node) && hasLocalData(task.spec);
+  return isDismissed !== true && isWanted(task) && isExpected(node) && hasLocalData(task.spec);
 }
 
 /** Users declare a node as gone by draining or removing it. */

@@ -79,6 +79,17 @@ test("a database stays with its volume, has one writer, and reports a move", {
   assert.match(await swarm.ps("shop_db"), /without its data/);
   await inside(await database(), "touch /data/go");
 
+  await swarm.docker("node", "update", "--availability", "active", "n2");
+  await shows(/run 'weft volume return shop_data n2'/, "why", "shop_db");
+  assert.equal((await weft(n1, "volume", "return", "shop_data", "n2")).stderr, "");
+  await shows(/n1 +-\nshop_data +n2 +shop_db\.1\n/, "volume", "ls");
+  const returned = await database();
+  assert.equal(returned.host, n2);
+  await inside(returned, "touch /data/go");
+  await swarm.docker("node", "update", "--availability", "drain", "n2");
+  await shows(/left behind by shop_db\.1/, "volume", "ls");
+  await inside(await database(), "touch /data/go");
+
   await n2.engineOk(["container", "prune", "--force"]);
   await n2.engineOk(["volume", "rm", "shop_data"]);
   await shows(/^VOLUME.*\nshop_data +n1 +shop_db\.1\n$/, "volume", "ls");

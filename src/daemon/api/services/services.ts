@@ -4,6 +4,7 @@ import { defined } from "../../../base/data/defined.ts";
 import { ForbiddenError, InvalidParameterError, SystemError } from "../../../base/errors.ts";
 import { systemRandom } from "../../../base/random.ts";
 import { balanceWarnings } from "../../../manager/causes/balance-causes.ts";
+import { dataWarnings } from "../../../manager/causes/volume-causes.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { httpRouteOf, publicPortOf } from "../../../shared/cluster/http-labels.ts";
@@ -11,6 +12,7 @@ import { refuseNewMistakes, serviceLabelMistakes } from "../../../shared/cluster
 import type { Node, Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
 import { publishLabelWarnings } from "../../../shared/cluster/publish-labels.ts";
+import { twoWriterWarnings } from "../../../shared/cluster/two-writers.ts";
 import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
 import { leftBehindWarnings } from "../payloads/payload-users.ts";
 import {
@@ -39,7 +41,6 @@ import {
   updateService,
 } from "./service-writes.ts";
 import { validateServiceSpec } from "./spec.ts";
-import { volumeWarnings } from "./volume-warnings.ts";
 
 const FILTERS = ["name", "id", "label", "mode", "runtime"];
 
@@ -110,9 +111,14 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
     if (rollback) rollBackService(tx, update);
     else updateService(tx, { ...update, spec, foundImage: attachedImage(call) });
     const service = findService(tx, reference);
-    return [...leftBehindWarnings(tx, service), ...canaryWarnings(service)];
+    return { service, warnings: [...leftBehindWarnings(tx, service), ...canaryWarnings(service)] };
   });
-  const warnings = [...(warningsOf(spec, store.view().list("node")) ?? []), ...ofUpdate];
+  const snapshot = store.view();
+  const warnings = [
+    ...(warningsOf(spec, snapshot.list("node")) ?? []),
+    ...ofUpdate.warnings,
+    ...dataWarnings(snapshot, ofUpdate.service),
+  ];
   return { status: 200, body: { Warnings: warnings.length === 0 ? null : warnings } };
 }
 
@@ -165,7 +171,7 @@ function warningsOf(spec: ServiceSpec, nodes: readonly Node[]): readonly string[
     ...serviceLabelMistakes(spec),
     ...balanceWarnings(spec, nodes),
     ...hostNetworkWarnings(spec),
-    ...volumeWarnings(spec),
+    ...twoWriterWarnings(spec).map(({ problem, fix }) => `${problem}. ${fix}`),
     ...oldEngineWarnings(spec, nodes),
     ...(lacksMemoryLimit(spec) ? [NO_MEMORY_LIMIT] : []),
   ];

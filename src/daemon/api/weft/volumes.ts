@@ -1,8 +1,8 @@
 /** `/weft/volumes`: the nodes' local volumes. Docker's own `/volumes` lists those of one Engine. */
 import { ConflictError, NotFoundError } from "../../../base/errors.ts";
 import { nodeName, slotName } from "../../../manager/causes/words.ts";
-import { putClaims, withLeft } from "../../../manager/store/queries/volume-claim-writes.ts";
-import { placedClaims, placeOf } from "../../../manager/store/queries/volume-claims.ts";
+import { forgetCopies, returnToCopy } from "../../../manager/orchestrator/volume-choices.ts";
+import { claimantOf, placedClaims, placeOf } from "../../../manager/store/queries/volume-claims.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
 import { hasVolume, isLocalVolume } from "../../../shared/cluster/local-volumes.ts";
 import type { Node, Task, VolumePlace } from "../../../shared/cluster/objects.ts";
@@ -50,8 +50,8 @@ function mentionsIn(snapshot: Snapshot): readonly Mention[] {
     return [...listed, ...used];
   });
   const ofClaims = placedClaims(snapshot).flatMap(({ claim, place }) => {
-    const { volume, service, slot, left = [] } = claim;
-    const replica = `${service}.${slot}`;
+    const { volume, left = [] } = claim;
+    const replica = claimantOf(claim);
     const leftOnes = left.map((each) => ({ volume, place: each, leftBy: replica }));
     return [{ volume, place, keptFor: replica }, ...leftOnes];
   });
@@ -89,14 +89,9 @@ export async function postVolumeForget({ context, query }: ApiCall): Promise<Ans
   return { status: 200, body: {} };
 }
 
-/** Ends the claims on one copy, and the warnings about it. A host that has joined again has two nodes of one name. */
+/** Ends the claims on one copy, and the warnings about it. */
 function forget(tx: Transaction, volume: string, node: string): void {
-  const named = mentionsIn(tx).filter(
-    (it) => it.volume === volume && [it.place.name, it.place.nodeID].includes(node),
-  );
-  if (named.length === 0) {
-    throw new NotFoundError(`no node '${node}' has a volume '${volume}': see 'weft volume ls'`);
-  }
+  const named = mentionsOf(tx, volume, node);
   const isUsed = (nodeID: string) =>
     tx.get("node", nodeID)?.status.state === "ready" &&
     named.some(({ place, user }) => place.nodeID === nodeID && user !== undefined);
@@ -104,10 +99,29 @@ function forget(tx: Transaction, volume: string, node: string): void {
   if (unused.size === 0) {
     throw new ConflictError(`a task uses volume ${volume} on ${node}: name the copy to give up`);
   }
-  const isKept = ({ nodeID }: VolumePlace) => !unused.has(nodeID);
-  const claims = placedClaims(tx).flatMap(({ claim, place }) => {
-    if (claim.volume !== volume) return { claim, place };
-    return isKept(place) ? { claim: withLeft(claim, claim.left?.filter(isKept)), place } : [];
+  forgetCopies(tx, volume, unused);
+}
+
+export async function postVolumeReturn({ context, query }: ApiCall): Promise<Answer> {
+  const { store } = requireManager(context);
+  const volume = query.get("volume") ?? "";
+  await store.update((tx) => {
+    const name = query.get("node") ?? "";
+    const nodes = mentionsOf(tx, volume, name).flatMap(
+      (it) => tx.get("node", it.place.nodeID) ?? [],
+    );
+    const node = nodes.find(({ status }) => status.state === "ready") ?? nodes[0];
+    if (node === undefined) throw new ConflictError(`${name} was removed: let it join again`);
+    returnToCopy(tx, volume, node);
   });
-  putClaims(tx, claims);
+  return { status: 200, body: {} };
+}
+
+/** A host that has joined again has two nodes of one name. */
+function mentionsOf(snapshot: Snapshot, volume: string, node: string): readonly Mention[] {
+  const named = mentionsIn(snapshot).filter(
+    (it) => it.volume === volume && [it.place.name, it.place.nodeID].includes(node),
+  );
+  if (named.length > 0) return named;
+  throw new NotFoundError(`no node '${node}' has a volume '${volume}': see 'weft volume ls'`);
 }

@@ -94,8 +94,9 @@ export class SimulatedCluster {
   }
 
   /** Simulates a restart of the manager's daemon. Only the store remains. */
-  async restart(): Promise<void> {
+  async restart(meanwhile?: () => Promise<unknown>): Promise<void> {
     await this.#loops.stop();
+    await meanwhile?.();
     this.#loops = this.#start();
     await this.settle();
   }

@@ -10,6 +10,9 @@ export interface PlacedClaim {
   readonly place: VolumePlace;
 }
 
+/** The slot in a job's claim. Those of replicas begin with 1. */
+export const JOB_SLOT = 0;
+
 /** All claims, also those on removed nodes. */
 export function placedClaims(snapshot: Snapshot): readonly PlacedClaim[] {
   const ofNodes = snapshot.list("node").flatMap((node) => {
@@ -28,7 +31,12 @@ export function claimKeyOf({ volume, service, slot }: VolumeClaim): string {
   return `${service}.${slot} ${volume}`;
 }
 
-/** The claims that the task makes when it runs. Jobs and readers make none, and go where the writers are. */
+/** As "db.1", or the job's name. */
+export function claimantOf({ service, slot }: VolumeClaim): string {
+  return slot === JOB_SLOT ? service : `${service}.${slot}`;
+}
+
+/** The claims that a replica's task makes when it runs. Jobs and readers go where the writers are. */
 export function claimsMadeBy(task: Task): readonly VolumeClaim[] {
   const { slot, jobIteration } = task;
   if (slot === undefined || jobIteration !== undefined) return [];

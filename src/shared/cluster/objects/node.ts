@@ -150,6 +150,8 @@ export interface NodeStatus {
 export interface VolumePlace {
   readonly nodeID: NodeID;
   readonly name: string;
+  /** The copy was there before the replica's first start. It may have the data, or be empty. */
+  readonly isUnknown?: true;
 }
 
 /** The record that a replica has its data in a node's copy of a local volume. */
@@ -157,6 +159,7 @@ export interface VolumeClaim {
   readonly volume: string;
   /** By name, which a stack keeps when it is removed and deployed again. */
   readonly service: string;
+  /** 0 for a job. */
   readonly slot: number;
   /** The copies that the replica had to leave, oldest first. */
   readonly left?: readonly VolumePlace[];

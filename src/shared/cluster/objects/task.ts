@@ -105,6 +105,8 @@ export interface Orchestration {
   readonly isAtHome?: true;
   /** The node has been away for the task's `weft.failover.after`. Another task may take the slot. */
   readonly isGivenUp?: true;
+  /** A user has chosen another copy of the task's volume. The task leaves its node. Written by the API. */
+  readonly isDismissed?: true;
   /** No node had room for the task that this one replaces. The update does not wait for it. */
   readonly isExcused?: true;
   /** The predecessor was interrupted. This task starts without a delay, since clients wait for it. */

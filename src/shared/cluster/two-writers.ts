@@ -1,12 +1,14 @@
-/** The deploy's warning about two tasks on one local volume. */
-import { shortList } from "../../../base/text/short-list.ts";
-import { followsVolumes, isLocalVolume } from "../../../shared/cluster/local-volumes.ts";
-import { isJob, type ServiceSpec } from "../../../shared/cluster/objects.ts";
+/** The warning about an order of updates that runs two tasks on one local volume. */
+import { shortList } from "../../base/text/short-list.ts";
+import { followsVolumes, isLocalVolume } from "./local-volumes.ts";
+import { isJob, type ServiceSpec } from "./objects.ts";
 
 /** Volumes that the warning names. It only counts the others. */
 const NAMED_MAX = 3;
 
-export function volumeWarnings(spec: ServiceSpec): readonly string[] {
+export function twoWriterWarnings(
+  spec: ServiceSpec,
+): readonly { readonly problem: string; readonly fix: string }[] {
   const { labels, taskTemplate, updateConfig, rollbackConfig } = spec;
   if (isJob(spec) || !followsVolumes(labels)) return [];
   const shared = (taskTemplate.containerSpec.mounts ?? [])
@@ -18,7 +20,6 @@ export function volumeWarnings(spec: ServiceSpec): readonly string[] {
     .map(([step]) => step);
   if (shared.length === 0 || steps.length === 0) return [];
   const volumes = shortList(shared, ", ", NAMED_MAX);
-  return [
-    `with the ${steps.join(" and ")} order start-first, the old and the new task write to volume ${volumes} at the same time, which damages a database: use stop-first, unless the program allows two writers`,
-  ];
+  const problem = `with the ${steps.join(" and ")} order start-first, the old and the new task write to volume ${volumes} at the same time, which damages a database`;
+  return [{ problem, fix: "Use stop-first, unless the program allows two writers." }];
 }

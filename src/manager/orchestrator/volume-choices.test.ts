@@ -1,0 +1,219 @@
+/** Each test makes a task run without its data, and follows the advice of `weft why`. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { diagnoser } from "../causes/diagnosis.ts";
+import { dataWarnings } from "../causes/volume-causes.ts";
+import { SimulatedCluster } from "./testing/simulated-cluster.ts";
+import {
+  claims,
+  DATA,
+  database,
+  deploy,
+  listVolumes,
+  READ_ONLY,
+  removeNode,
+  STAY,
+  scale,
+  update,
+} from "./testing/volume-clusters.ts";
+import { forgetCopies, returnToCopy } from "./volume-choices.ts";
+
+function causes(cluster: SimulatedCluster, id = "db") {
+  const snapshot = cluster.store.view();
+  const service = snapshot.get("service", id) ?? assert.fail();
+  return diagnoser(snapshot, cluster.clock.now())(service).causes;
+}
+
+const places = (cluster: SimulatedCluster, id = "db") =>
+  cluster.running(id).map(({ nodeID }) => nodeID);
+
+async function follow(cluster: SimulatedCluster, verb: "return" | "forget", id = "db") {
+  const advice = causes(cluster, id).map(({ fix }) => fix);
+  const [, volume = "", node = ""] =
+    new RegExp(`'weft volume ${verb} (\\S+) (\\S+)'`).exec(advice.join()) ??
+    assert.fail(advice.join());
+  await cluster.store.update((tx) =>
+    verb === "forget"
+      ? forgetCopies(tx, volume, new Set([node]))
+      : returnToCopy(tx, volume, tx.get("node", node) ?? assert.fail()),
+  );
+  await cluster.settle();
+}
+
+async function drainForAMoment(cluster: SimulatedCluster, node: string) {
+  await cluster.changeNode(node, { availability: "drain" });
+  await cluster.changeNode(node, { availability: "active" });
+}
+
+test("a task returns with all its volumes and its reader, also with the label stay", async () => {
+  await using cluster = await database({}, [DATA, { ...DATA, source: "log", target: "/log" }]);
+  await deploy(cluster, "web", {}, [READ_ONLY]);
+  await drainForAMoment(cluster, "n1");
+  await cluster.updateService("db", (spec) => ({ ...spec, labels: STAY }));
+  await follow(cluster, "return");
+  assert.deepEqual([places(cluster), places(cluster, "web")], [["n1"], ["n1"]]);
+  assert.deepEqual([claims(cluster), causes(cluster)], [["data db.1 n1", "log db.1 n1"], []]);
+});
+
+for (const source of ["data", "data-{{.Task.Slot}}"]) {
+  test(`one replica returns to its copy of ${source}, and the others continue`, async () => {
+    await using cluster = await database({}, [{ ...DATA, source }], ["n1", "n2", "n3"]);
+    await scale(cluster, "db", 3);
+    const others = () => cluster.running("db").filter(({ slot }) => slot !== 2);
+    const before = others();
+    await drainForAMoment(cluster, "n2");
+    await follow(cluster, "return");
+    assert.deepEqual(
+      [places(cluster), others(), causes(cluster)],
+      [["n1", "n2", "n3"], before, []],
+    );
+  });
+}
+
+test("no task stops for a node that would not take it", async () => {
+  await using cluster = await database();
+  await cluster.changeNode("n1", { availability: "drain" });
+  const before = cluster.running("db");
+  await assert.rejects(follow(cluster, "return"), /n1 takes no tasks/);
+  assert.deepEqual(cluster.running("db"), before);
+  await cluster.changeNode("n1", { availability: "active" });
+  const placement = { constraints: ["node.id!=n1"] };
+  await cluster.updateService("db", (spec) => ({
+    ...spec,
+    taskTemplate: { ...spec.taskTemplate, placement },
+  }));
+  await cluster.settle();
+  assert.match(causes(cluster)[0]?.fix ?? "", /when no constraint excludes n1/);
+  await assert.rejects(follow(cluster, "return"), /a constraint of db excludes n1/);
+});
+
+test("a reader joins its writer, whose copy it cannot give up", async () => {
+  await using cluster = await database();
+  await cluster.changeNode("n1", { availability: "pause" });
+  await deploy(cluster, "web", {}, [READ_ONLY]);
+  await cluster.advance(30_000);
+  await cluster.changeNode("n1", { availability: "active" });
+  assert.doesNotMatch(causes(cluster, "web")[0]?.fix ?? "forget", /forget/);
+  await follow(cluster, "return", "web");
+  assert.deepEqual(places(cluster, "web"), ["n1"]);
+});
+
+test("a forgotten copy does not take the slot back when its node returns", async () => {
+  await using cluster = await database();
+  await cluster.changeNode("n1", { state: "down" });
+  await cluster.advance(30_000);
+  await follow(cluster, "forget");
+  await cluster.changeNode("n1", { state: "ready" });
+  assert.deepEqual(
+    [places(cluster), claims(cluster), causes(cluster)],
+    [["n2"], ["data db.1 n2"], []],
+  );
+});
+
+test("an update warns of the missing data", async () => {
+  await using cluster = await database();
+  await drainForAMoment(cluster, "n1");
+  const snapshot = cluster.store.view();
+  assert.deepEqual(dataWarnings(snapshot, snapshot.get("service", "db") ?? assert.fail()), [
+    "the task runs without its data: volume data has it on n1",
+  ]);
+});
+
+test("a volume from before the service is not passed over silently", async () => {
+  await using cluster = await SimulatedCluster.of(["n1", "n2"]);
+  await listVolumes(cluster, { n1: ["data"], n2: ["data"] });
+  await deploy(cluster, "db");
+  assert.deepEqual(
+    causes(cluster).map(({ problem }) => problem),
+    ["the task may run without its data: volume data also exists on n2"],
+  );
+  await follow(cluster, "return");
+  assert.deepEqual([places(cluster), causes(cluster)], [["n2"], []]);
+});
+
+test("replicas that take all earlier copies, and tasks of an earlier version, get no warning", async () => {
+  await using cluster = await SimulatedCluster.of(["n1", "n2"]);
+  await listVolumes(cluster, { n1: ["data"], n2: ["data"] });
+  await deploy(cluster, "db");
+  await scale(cluster, "db", 2);
+  assert.deepEqual(causes(cluster), []);
+  await scale(cluster, "db", 1);
+  await cluster.restart(() =>
+    cluster.store.update((tx) => {
+      for (const { volumeClaims: _, ...node } of tx.list("node")) tx.put("node", node);
+    }),
+  );
+  assert.deepEqual([claims(cluster), causes(cluster)], [["data db.1 n1"], []]);
+});
+
+for (const [what, isKept] of [
+  ["its copy", true],
+  ["an empty disk", false],
+] as const) {
+  test(`a host that joins again with ${what} ${isKept ? "has" : "lacks"} the data`, async () => {
+    await using cluster = await database({}, [DATA], ["n1", "n2", "n3"]);
+    await scale(cluster, "db", 0);
+    await removeNode(cluster, "n1");
+    await cluster.changeNode("n2", { availability: "drain" });
+    await cluster.store.update((tx) => {
+      const node = tx.get("node", "n3") ?? assert.fail();
+      tx.put("node", { ...node, spec: { ...node.spec, name: "n1" } });
+    });
+    await listVolumes(cluster, { n3: isKept ? ["data"] : [] });
+    await scale(cluster, "db", 1);
+    await listVolumes(cluster, { n3: ["data"] });
+    assert.deepEqual([places(cluster), causes(cluster).length], [["n3"], isKept ? 0 : 1]);
+  });
+}
+
+test("a service that shrinks keeps its first replica, also while that restarts", async () => {
+  await using cluster = await database();
+  await scale(cluster, "db", 2);
+  await cluster.endTask(cluster.running("db")[0]?.id ?? "", "failed");
+  await scale(cluster, "db", 1);
+  await cluster.advance(60_000);
+  assert.deepEqual(places(cluster), ["n1"]);
+});
+
+test("a job's run without its own volume is reported, and the next one returns", async () => {
+  await using cluster = await SimulatedCluster.of(["n1", "n2"]);
+  const mode = { replicatedJob: { maxConcurrent: 1, totalCompletions: 1 } };
+  await deploy(cluster, "cron", { mode });
+  const runAgain = async () => {
+    await cluster.endTask(cluster.running("cron")[0]?.id ?? "", "complete");
+    await cluster.advance(1_000);
+    await cluster.store.update((tx) => {
+      const job = tx.get("service", "cron") ?? assert.fail();
+      const jobIteration = (job.jobStatus?.jobIteration ?? 0) + 1;
+      tx.put("service", { ...job, jobStatus: { jobIteration, lastExecution: job.createdAt } });
+    });
+    await cluster.settle();
+  };
+  await cluster.changeNode("n1", { availability: "pause" });
+  await runAgain();
+  await cluster.advance(30_000);
+  assert.match(causes(cluster, "cron")[0]?.problem ?? "", /without its data.* on n1/);
+  await cluster.changeNode("n1", { availability: "active" });
+  await cluster.createService({
+    id: "load",
+    replicas: 5,
+    task: { placement: { constraints: ["node.id==n1"] } },
+  });
+  await runAgain();
+  assert.deepEqual([places(cluster, "cron"), causes(cluster, "cron")], [["n1"], []]);
+});
+
+test("start-first with a volume is a cause until an update has printed it", async () => {
+  await using cluster = await database({ updateConfig: { parallelism: 1, order: "start-first" } });
+  assert.match(causes(cluster)[0]?.problem ?? "", /start-first/);
+  await update(cluster, "db");
+  assert.deepEqual(causes(cluster), []);
+});
+
+test("a task that stays names that label while its node is down", async () => {
+  await using cluster = await database({ labels: STAY });
+  await cluster.changeNode("n1", { state: "down" });
+  const { problem, fix } = causes(cluster)[0] ?? assert.fail();
+  assert.match(problem, /^weft.volumes=stay: the task waits/);
+  assert.doesNotMatch(fix, /drained/);
+});

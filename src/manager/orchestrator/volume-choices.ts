@@ -1,0 +1,89 @@
+/** A user's choice between the copies of a local volume: `weft volume return` and `weft volume forget`. */
+import { ConflictError, NotFoundError } from "../../base/errors.ts";
+import { meetsExpressions } from "../../shared/cluster/constraints.ts";
+import { isOriginal } from "../../shared/cluster/failover.ts";
+import { followedVolumesOf } from "../../shared/cluster/local-volumes.ts";
+import type { Node, Service, Task, VolumePlace } from "../../shared/cluster/objects.ts";
+import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { unavailability } from "../scheduler/filters.ts";
+import { dataElsewhere } from "../store/queries/data-elsewhere.ts";
+import { putClaims, withLeft } from "../store/queries/volume-claim-writes.ts";
+import {
+  claimKeyOf,
+  claimsMadeBy,
+  type PlacedClaim,
+  placedClaims,
+  placeOf,
+} from "../store/queries/volume-claims.ts";
+import type { Transaction } from "../store/store.ts";
+
+/** Moves the tasks that lack this copy's data to its node. Other replicas stay, and jobs follow with their next run. */
+export function returnToCopy(tx: Transaction, volume: string, node: Node): void {
+  const place = placeOf(node);
+  const isThere = ({ nodeID }: VolumePlace) => nodeID === node.id;
+  const users = tx.list("task").filter((task) => isUser(task, volume));
+  const lacking = (claims: readonly PlacedClaim[]) =>
+    users.filter((task) => dataElsewhere(tx, claims, task, volume).some(isThere));
+  const before = placedClaims(tx);
+  const ofLacking = new Set(lacking(before).flatMap(claimsMadeBy).map(claimKeyOf));
+  // A task's other volumes return with it.
+  const returns = ({ claim }: PlacedClaim) =>
+    claim.volume === volume
+      ? claim.left?.some(isThere) === true || ofLacking.has(claimKeyOf(claim))
+      : claim.left?.some(isThere) === true && ofLacking.has(claimKeyOf({ ...claim, volume }));
+  const claims = before.map((each) =>
+    returns(each) ? { claim: withLeft(each.claim), place } : each,
+  );
+  const moving = lacking(claims);
+  if (moving.length === 0 && !before.some(returns)) {
+    throw new NotFoundError(
+      `no task has left volume ${volume} on ${place.name}: see 'weft volume ls'`,
+    );
+  }
+  for (const task of moving) checkTakes(node, tx.get("service", task.serviceID));
+  putClaims(tx, claims);
+  for (const task of moving) dismiss(tx, task);
+}
+
+/** Ends the claims on these nodes' copies. A task on an absent one of them no longer takes its slot back. */
+export function forgetCopies(tx: Transaction, volume: string, nodeIDs: ReadonlySet<string>): void {
+  const isKept = ({ nodeID }: VolumePlace) => !nodeIDs.has(nodeID);
+  const claims = placedClaims(tx).flatMap(({ claim, place }) => {
+    if (claim.volume !== volume) return { claim, place };
+    return isKept(place) ? { claim: withLeft(claim, claim.left?.filter(isKept)), place } : [];
+  });
+  putClaims(tx, claims);
+  for (const nodeID of nodeIDs) {
+    for (const task of tx.tasksOfNode(nodeID)) {
+      if (isOriginal(task, tx.get("node", nodeID)) && follows(task, volume)) dismiss(tx, task);
+    }
+  }
+}
+
+function isUser(task: Task, volume: string): boolean {
+  const isPlaced = task.nodeID !== undefined && isWanted(task) && !isOver(task);
+  return isPlaced && task.jobIteration === undefined && follows(task, volume);
+}
+
+function follows(task: Task, volume: string): boolean {
+  return followedVolumesOf(task).some(({ name }) => name === volume);
+}
+
+/** The task would stop for nothing if the node refused its successor. */
+function checkTakes(node: Node, service: Service | undefined): void {
+  const { name } = placeOf(node);
+  if (unavailability(node) !== undefined) {
+    throw new ConflictError(
+      `${name} takes no tasks: it has to be ready and active in 'docker node ls'`,
+    );
+  }
+  if (!meetsExpressions(service?.spec.taskTemplate.placement?.constraints, node)) {
+    throw new ConflictError(
+      `a constraint of ${service?.spec.name} excludes ${name}: remove it with 'docker service update --constraint-rm'`,
+    );
+  }
+}
+
+function dismiss(tx: Transaction, task: Task): void {
+  tx.put("task", { ...task, orchestration: { ...task.orchestration, isDismissed: true } });
+}

@@ -1,0 +1,51 @@
+/** Finds the copies of a local volume that have the data which a task lacks. */
+import { onceForEach } from "../../../base/data/memo.ts";
+import { meetsExpressions } from "../../../shared/cluster/constraints.ts";
+import type { Task, VolumePlace } from "../../../shared/cluster/objects.ts";
+import { isOver } from "../../../shared/cluster/task-lifecycle.ts";
+import type { Snapshot } from "../store.ts";
+import { claimKeyOf, claimsMadeBy, type PlacedClaim } from "./volume-claims.ts";
+
+const indexOf = onceForEach((claims: readonly PlacedClaim[]) => ({
+  byKey: new Map(claims.map((each) => [claimKeyOf(each.claim), each])),
+  byVolume: Map.groupBy(claims, ({ claim }) => claim.volume),
+}));
+
+/** The other nodes with the data that the task should have, the oldest copy first. */
+export function dataElsewhere(
+  snapshot: Snapshot,
+  claims: readonly PlacedClaim[],
+  task: Task,
+  volume: string,
+): readonly VolumePlace[] {
+  const { byKey, byVolume } = indexOf(claims);
+  const isHere = ({ place }: PlacedClaim) => place.nodeID === task.nodeID;
+  const made = claimsMadeBy(task).find((claim) => claim.volume === volume);
+  const own = made && byKey.get(claimKeyOf(made));
+  if (own !== undefined && !isHere(own)) {
+    const { left = [] } = own.claim;
+    const back = left.findIndex(({ nodeID }) => nodeID === task.nodeID);
+    return back === -1 ? [...left, own.place] : left.slice(0, back);
+  }
+  if (own?.claim.left !== undefined) return own.claim.left;
+  const { name } = task.serviceAnnotations;
+  const all = byVolume.get(volume) ?? [];
+  // Replicas of a writer have copies of their own.
+  if (
+    made !== undefined &&
+    all.some(({ claim }) => claim.service === name && claim.slot !== task.slot)
+  )
+    return [];
+  const others = all.filter(({ claim }) => made === undefined || claim.service !== name);
+  // A writer that has left its data has its own cause.
+  if (others.some(isHere)) return [];
+  const wasHere = ({ claim }: PlacedClaim) =>
+    claim.left?.some(({ nodeID }) => nodeID === task.nodeID);
+  if (isOver(task) && others.some(wasHere)) return [];
+  // A constraint shows that the user means another volume of the same name.
+  const isAllowed = ({ nodeID }: VolumePlace) => {
+    const node = snapshot.get("node", nodeID);
+    return node === undefined || meetsExpressions(task.spec.placement?.constraints, node);
+  };
+  return others.map(({ place }) => place).filter(isAllowed);
+}
