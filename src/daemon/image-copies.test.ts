@@ -91,14 +91,26 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
   }
   async function passLeaderTime(ms: number): Promise<void> {
     leaderClock.advance(ms);
-    await until(() => !broker.holders.isIncomplete);
+    await until(() => {
+      // A stored problem changes the service, which brings another list.
+      if (leaderClock.pending().includes("images-list")) leaderClock.advance(50);
+      return !broker.holders.isIncomplete;
+    });
   }
-  /** Skips the pauses before the leader's plans too. Its clock stands while it waits for a holder, or only for a check. */
+  /** The leader's time passes also while it waits for a holder that fails. */
+  async function passUntil(isDone: () => boolean): Promise<void> {
+    while (!isDone()) {
+      await passLeaderTime(1_000);
+      await setImmediate(undefined, { signal: t.signal });
+    }
+  }
+  /** Skips the pauses before the leader's plans too. Its clock stands while it waits for a node, or only for a check. */
   async function settle(isDone: () => boolean): Promise<void> {
     await until(() => {
       const timers = leaderClock.pending().filter((name) => name !== "images-check");
       const isPlanning = timers.length > 0 && timers.every((name) => name.startsWith("images-"));
-      if (isPlanning) leaderClock.advance(500);
+      const awaitsAnswer = broker.holders.isIncomplete && !timers.includes("images-list");
+      if (isPlanning && !awaitsAnswer) leaderClock.advance(500);
       return isDone();
     });
   }
@@ -145,6 +157,7 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     start,
     until,
     passLeaderTime,
+    passUntil,
     settle,
     leaderClock,
     nodes,
@@ -332,26 +345,25 @@ test("a mark beside a tag of the user is removed, and the image stays", async (t
 test("another node writes the second archive if the first choice cannot", async (t) => {
   const { n1, passLeaderTime, settle, broker, archivers } = await cluster(t, "n3");
   n1.load = () => Promise.reject(new Error("no space left on device"));
-  await settle(() => broker.holders.isKeeper("n1", IMAGE.id));
+  await settle(() => broker.holders.isKeeper("n1", IMAGE.id) && archivers() === "n3");
   while (!broker.holders.isKeeper("n2", IMAGE.id)) await passLeaderTime(10_000);
   await settle(() => archivers() === "n2 n3");
 });
 
 test("an image without an archive is reported, then its loss at once, until it is back", async (t) => {
-  const { n2, n3, problems, passLeaderTime, settle, broker, until } = await cluster(t, "n3");
+  const { n2, n3, problems, passUntil, broker, until } = await cluster(t, "n3");
   n3.save = () => Promise.reject(new Error("input/output error"));
-  while (problems().length === 0) await passLeaderTime(60_000);
+  await passUntil(() => problems().length > 0);
   const unarchived = "no node has an archive of the image app, so a prune can remove its last copy";
   assert.deepEqual(problems(), [unarchived]);
 
   n3.prune();
   await until(() => broker.holders.of(IMAGE.id).length === 0);
-  await settle(() => problems()[0] !== unarchived);
+  await passUntil(() => problems()[0] !== unarchived);
   assert.deepEqual(problems(), ["no reachable node has the image app, which new tasks need"]);
 
   n2.all.add(IMAGE.id);
-  await passLeaderTime(60_000);
-  await settle(() => problems().length === 0);
+  await passUntil(() => problems().length === 0);
 });
 
 test("an image is not called lost while a node has yet to answer", async (t) => {
