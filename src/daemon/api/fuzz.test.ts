@@ -254,6 +254,7 @@ const WITHOUT_BODY = [
   "/weft/gossip/rotate-key",
   "/weft/floating/move",
   "/weft/volumes/forget",
+  "/weft/volumes/return",
   "/weft/encryption/rotate-keys",
   "/weft/acme/disable",
   "/weft/acme/retry",
