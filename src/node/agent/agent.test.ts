@@ -549,6 +549,31 @@ describe("published ports of the mesh", () => {
     assert.deepEqual(new Set(early), new Set(["tcp/8080"]), "somebody else has that");
   });
 
+  it("keep their rules when the last service of a shared port gives up its number", async () => {
+    const node = await makeNode().start();
+    node.listening = new Set();
+    const meshWith = (revision: number, number: { sharer?: number }) =>
+      mapServices(makeMesh(revision), (service) => ({
+        ...service,
+        ports: (["tcp", "udp"] as const).map((protocol) => ({
+          protocol,
+          publishedPort: 53,
+          targetPort: 53,
+          boundTo: ["192.168.99.51"],
+          ...number,
+        })),
+      }));
+    node.agent.onMesh(meshWith(1, { sharer: 1 }));
+    await node.settle();
+    node.datapath.views.length = 0;
+    node.agent.onMesh(meshWith(2, {}));
+    await node.settle();
+    const forwarded = node.datapath.views.map(({ reservedPorts }) =>
+      ["tcp/53", "udp/53"].every((key) => reservedPorts.has(key)),
+    );
+    assert.deepEqual(new Set(forwarded), new Set([true]));
+  });
+
   it("that are new take two applies, and a task's link takes one", async () => {
     const node = await makeNode().start();
     node.listening = new Set();

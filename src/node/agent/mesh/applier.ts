@@ -45,7 +45,7 @@ const FAILURES_TOLERATED = 10;
 export interface MeshApplied {
   /** Whether the mesh has IPv6 on this host. */
   readonly ipv6: boolean;
-  /** The MTU of the link that the tunnels use. */
+  /** The smallest MTU of the routes to the other nodes. */
   readonly uplinkMTU?: number;
   /** Addresses of the interfaces to which services limit their ports. */
   readonly interfaces?: InterfaceAddresses;
@@ -200,13 +200,14 @@ export class MeshApplier {
     const overrides = overridesIn(facts.now);
     const corrected = this.#awaited.mark(correctedMesh(mesh, overrides), mesh, overrides);
     const reserved = reservedKeys(portResults);
+    const early = [...free, ...ports.renumbered()];
     this.#hostPorts = ports.hostPorts();
     const view = meshView({
       nodeID,
       mesh: corrected,
       hostPorts: this.#hostPorts,
       endpoints,
-      reservedPorts: free.length === 0 ? reserved : new Set([...reserved, ...free]),
+      reservedPorts: early.length === 0 ? reserved : new Set([...reserved, ...early]),
       reservesTooWidely: ports.reservesTooWidely(),
       publishDefault,
       tunnelFault,

@@ -94,6 +94,16 @@ export class NodePorts {
     });
   }
 
+  /** Keys of ports that the keeper holds only under their service's previous number. They keep their rules meanwhile. */
+  renumbered(): readonly string[] {
+    const unknown = limitedOf(this.wanted()).filter((port) => this.#resultOf(port) === undefined);
+    if (unknown.length === 0) return [];
+    const placeOf = (port: PortRequest) => `${keyOf(port)} ${port.boundTo?.join()}`;
+    const results = [...this.#facts.now.portResults.values()];
+    const held = new Set(results.filter(({ state }) => state === "held").map(placeOf));
+    return unknown.filter((port) => held.has(placeOf(port))).map(reservationKey);
+  }
+
   /** Reserves the wanted ports, and those that the kernel may still forward. */
   reserve(): Promise<PortResults> {
     return this.#link.reservePorts(() => {
