@@ -35,7 +35,7 @@ export interface MeshNode {
   readonly underlayAddress: string;
   /** The address for VXLAN packets. `underlayAddress` when absent. */
   readonly tunnelAddress?: string;
-  /** The MTU of the link that the node's tunnels use. Ethernet's when absent. */
+  /** The smallest MTU of the routes to the other nodes. Ethernet's when absent. */
   readonly uplinkMTU?: number;
   /** The node's address in the ingress network. */
   readonly overlayAddress: string;

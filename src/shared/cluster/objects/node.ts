@@ -86,7 +86,7 @@ export interface NodeDescription {
    * addresses.
    */
   readonly publishDefault?: readonly string[];
-  /** The MTU of the link that the node's tunnels use. Absent for Ethernet's 1500, and from earlier versions. */
+  /** The smallest MTU of the routes to the other nodes. Absent for Ethernet's 1500, and from earlier versions. */
   readonly uplinkMTU?: number;
   readonly tlsInfo?: TLSInfo;
   /** These three are absent only from nodes of 0.1.0. Managers of 0.2.0 need them. */

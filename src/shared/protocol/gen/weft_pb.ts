@@ -1691,7 +1691,7 @@ export type MeshNode = Message<"weft.v1.MeshNode"> & {
   interfaces: MeshInterface[];
 
   /**
-   * The MTU of the link that its tunnels use. Absent for 1500.
+   * The smallest MTU of its routes to the other nodes. Absent for 1500.
    *
    * @generated from field: optional uint32 uplink_mtu = 14;
    */
