@@ -11,6 +11,7 @@ import { Machine } from "./machine.ts";
 import { PATIENCE } from "./patience.ts";
 import { NetworkOf, type Place } from "./place.ts";
 import { lastLines, type RunOptions, type RunResult, type Service } from "./process.ts";
+import { SocketUnit } from "./socket-unit.ts";
 import { traced } from "./trace.ts";
 import { underUnit } from "./under-unit.ts";
 import { answersPing, unixHttp } from "./unix-http.ts";
@@ -31,6 +32,8 @@ export interface DaemonOptions {
   /** The arguments of `weft daemon`; none by default. */
   readonly flags?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
+  /** Whether the daemon gets its socket as from weft.socket. Otherwise each start makes a new one. */
+  readonly hasSocketUnit?: boolean;
 }
 
 export interface RestartOptions {
@@ -49,6 +52,7 @@ export class Host extends Machine {
   #containerd: Service | undefined;
   #daemon: Service | undefined;
   #daemonOptions: DaemonOptions = {};
+  readonly #socketUnit = new SocketUnit(this);
 
   /** Weft's socket as seen from outside: `docker -H unix://…` works from the real machine. */
   get weftSocket(): string {
@@ -189,7 +193,8 @@ export class Host extends Machine {
     this.#daemonOptions = options;
     await traced(`${this.name}: daemon up`, async () => {
       const { program = join(REPOSITORY, "bin/weft"), flags = [] } = options;
-      const argv = await underUnit(this, "weft.service", [program, "daemon", ...flags]);
+      const own = await underUnit(this, "weft.service", [program, "daemon", ...flags]);
+      const argv = options.hasSocketUnit === true ? await this.#socketUnit.passedTo(own) : own;
       const daemon = await this.spawn(argv, { name: "daemon", env: options.env ?? {} });
       this.#daemon = daemon;
       await answering("weft daemon", daemon, this.weftSocket, DAEMON_START_MS);
@@ -199,6 +204,17 @@ export class Host extends Machine {
   /** Stops the daemon and resolves with its exit status. The keeper keeps running. */
   async stopDaemon(): Promise<number> {
     return this.killDaemon("SIGTERM");
+  }
+
+  /** Stops the daemon as `systemctl stop weft` does, which may stop its socket too. */
+  async stopUnit(): Promise<void> {
+    await this.stopDaemon();
+    await this.#socketUnit.serviceHasStopped();
+  }
+
+  /** Starts the daemon with the options of its last start. */
+  async startUnit(): Promise<void> {
+    await this.startDaemon(this.#daemonOptions);
   }
 
   /** Sends a signal to the daemon alone, and resolves with its exit status. */
