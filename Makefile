@@ -78,7 +78,8 @@ hosts: ## tests on hosts of other Debian releases, before a release of Weft: REL
 kernel: setup ## tests on the kernels of Debian 11, 12 and 13, emulated: KERNELS=trixie FILES='test/kernel/cluster.test.ts' (root)
 	@KERNELS='$(KERNELS)' test/kernel/run.sh $(FILES)
 
-soak: setup ## operations under load, and what clients lost: make soak SOAK='--minutes 10 --seed 7' (root)
+soak: ## a year in an operator's life, and what clients lost: make soak SOAK='--minutes 10 --seed 7' (root)
+	@scripts/setup.sh soak
 	@node --disable-warning=ExperimentalWarning test/soak/main.ts $(SOAK)
 
 chaos: setup ## three or five managers under faults, and which writes they lost: make chaos CHAOS='--minutes 10 --seed 7' (root)

@@ -4,6 +4,7 @@
 #   setup.sh test     the same, and the packages that only tests need
 #   setup.sh slow     the same, and those of the slow tests
 #   setup.sh release  the same, and those of the release check
+#   setup.sh soak     the same, and those of the soak
 #   setup.sh bench    the same, and the benchmark's programs
 #   setup.sh deps     npm packages only (needs no root)
 # A fresh Debian 12 or 13 with git and make is enough. The script installs only what is missing. It neither starts nor
@@ -36,6 +37,7 @@ grep -qs "^VERSION_CODENAME=bookworm$" /etc/os-release ||
   test="$test clang-14:clang-14 llvm-strip-14:llvm-14 /usr/include/bpf/bpf_helpers.h:libbpf-dev"
 slow="keepalived:keepalived chromium:chromium promtool:promtool|prometheus h2load:nghttp2-client serf:serf npm:npm
   pg_ctlcluster:postgresql restic:restic"
+soak="pg_ctlcluster:postgresql restic:restic"
 release="rpmbuild:rpm"
 bench="keepalived:keepalived wrk:wrk iperf3:iperf3 dnsperf:dnsperf caddy:caddy h2load:nghttp2-client $stream
   /usr/lib/python3/dist-packages/requests/__init__.py:python3-requests /usr/share/nodejs/ws/package.json:node-ws"
@@ -46,9 +48,10 @@ main() {
     test) need_root; install_packages "$required $test $(npm_package)"; install_docker_cli ;;
     slow) need_root; install_packages "$required $test $slow"; install_docker_cli; install_compose ;;
     release) need_root; install_packages "$required $test $slow $release"; install_docker_cli; install_compose ;;
+    soak) need_root; install_packages "$required $soak $(npm_package)"; install_docker_cli; install_proxies ;;
     bench) need_root; install_packages "$required $bench $(npm_package)"; install_proxies ;;
     deps) install_modules; install_node; return ;;
-    *) fail "unknown argument $1; it takes none, 'test', 'slow', 'release', 'bench' or 'deps'" ;;
+    *) fail "unknown argument $1; it takes none, 'test', 'slow', 'release', 'soak', 'bench' or 'deps'" ;;
   esac
   install_etcd
   install_modules
@@ -194,10 +197,10 @@ install_compose() {
     say "It could not be installed: $without"
 }
 
-# The benchmark compares Weft's proxy with these. Debian has no Traefik, and an old Caddy.
+# The benchmark compares Weft's proxy with these, and the soak runs Traefik. Debian has no Traefik, and an old Caddy.
 proxy_versions="traefik==3.7.1 caddy==2.11.2"
 install_proxies() {
-  local prefix=$PWD/.weft-lab/proxies without="the benchmark's part https cannot run"
+  local prefix=$PWD/.weft-lab/proxies without="the soak's stacks and the benchmark's part https cannot run"
   [ "$(cat "$prefix/versions" 2>/dev/null)" != "$proxy_versions" ] || return 0
   command -v micromamba >/dev/null || { say "micromamba is not installed: $without"; return; }
   say "Installing Traefik and Caddy from conda-forge"

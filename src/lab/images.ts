@@ -88,7 +88,7 @@ exec /usr/sbin/dnsmasq --keep-in-foreground --user=root --group=root --pid-file=
 const POSTGRES_VERSION = existsSync("/usr/lib/postgresql")
   ? Math.max(...readdirSync("/usr/lib/postgresql").map(Number))
   : 0;
-const POSTGRES = `/usr/lib/postgresql/${POSTGRES_VERSION}`;
+export const POSTGRES = `/usr/lib/postgresql/${POSTGRES_VERSION}`;
 const POSTGRES_FILES = [
   ..."initdb pg_dump pg_isready pg_restore postgres psql".split(" ").map((name) => `bin/${name}`),
   "lib/dict_snowball.so",

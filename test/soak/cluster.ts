@@ -1,7 +1,10 @@
 /** The cluster under test: three hosts, and a service for each kind of load. */
+import { join } from "node:path";
 import { withPort } from "../../src/base/net/host-port.ts";
+import { REPOSITORY } from "../../src/lab/directories.ts";
 import { LabError } from "../../src/lab/errors.ts";
 import type { Host } from "../../src/lab/host.ts";
+import type { ImageName } from "../../src/lab/images.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import type { Place } from "../../src/lab/place.ts";
 import { unixHttp } from "../../src/lab/unix-http.ts";
@@ -26,6 +29,15 @@ const CALLER = "caller";
 
 /** The image for updates of the web service: the same program with another name. */
 export const NEXT_IMAGE = "nginx:next";
+
+/** The command of this repository's version. */
+export const PRESENT = join(REPOSITORY, "bin/weft");
+/** A daemon asks `systemctl` whether its host shuts down. A program in this directory gives the answer. */
+export const OWN_PROGRAMS = "/opt";
+const BY_SYSTEMD = {
+  PATH: `${OWN_PROGRAMS}:/usr/sbin:/usr/bin:/sbin:/bin`,
+  NOTIFY_SOCKET: "/run/nobody",
+};
 
 const HOSTS = 3;
 /** Client ports. With so few of them, ports are reused as often as with a hundred times as many clients. */
@@ -88,13 +100,26 @@ interface ApiTask {
 const ENDED = new Set(["complete", "shutdown", "failed", "rejected", "remove", "orphaned"]);
 const UNDER_WAY = new Set(["updating", "rollback_started"]);
 
+export interface ClusterInit {
+  readonly ipv6?: boolean;
+  /** The version under test; this repository's by default. */
+  readonly program?: string;
+  /** Images beside those of the services. */
+  readonly images?: readonly ImageName[];
+  /** Whether the daemons run as under systemd: their socket outlives a restart, and they notice a shutdown. */
+  readonly isUnderSystemd?: boolean;
+}
+
 export class SoakCluster implements AsyncDisposable {
   readonly lab: Lab;
   readonly services: readonly ServiceName[];
+  /** The command of the version under test. */
+  readonly program: string;
   #newer: Promise<NewerVersions> | undefined;
 
-  private constructor(lab: Lab, services: readonly ServiceName[]) {
+  private constructor(lab: Lab, services: readonly ServiceName[], program: string) {
     this.lab = lab;
+    this.program = program;
     this.services = services;
   }
 
@@ -102,13 +127,18 @@ export class SoakCluster implements AsyncDisposable {
   static async create(
     replicas: number,
     services: readonly ServiceName[] = SERVICES,
-    { ipv6 = false } = {},
+    {
+      ipv6 = false,
+      program = PRESENT,
+      images: more = [],
+      isUnderSystemd = false,
+    }: ClusterInit = {},
   ): Promise<SoakCluster> {
-    const images = ["nginx", "busybox", "dns-cache"] as const;
+    const images = ["nginx", "busybox", "dns-cache", ...more] as const;
     const lab = await Lab.create({ hosts: HOSTS, clients: 1, images, ipv6 });
-    const cluster = new SoakCluster(lab, services);
+    const cluster = new SoakCluster(lab, services, program);
     try {
-      await cluster.#form();
+      await cluster.#form(isUnderSystemd);
       await cluster.#serve(replicas);
       return cluster;
     } catch (error) {
@@ -136,7 +166,7 @@ export class SoakCluster implements AsyncDisposable {
     return this.docker("service", "update", "--detach", ...args, service);
   }
 
-  /** Resolves when all tasks run where they should, and no surplus task is left. */
+  /** Resolves when all tasks of `services` run where they should, and no surplus task is left. */
   async settled(): Promise<void> {
     const look = async () => {
       const [services, tasks, nodes] = await Promise.all([
@@ -150,7 +180,8 @@ export class SoakCluster implements AsyncDisposable {
         nodes.flatMap(({ ID, Status }) => (Status.State === "down" ? [ID] : [])),
       );
       const alive = tasks.filter(({ NodeID = "" }) => !dead.has(NodeID));
-      for (const service of services) refuseUnsettled(service, alive, nodes);
+      const own = services.filter(({ Spec }) => this.services.some((name) => name === Spec.Name));
+      for (const service of own) refuseUnsettled(service, alive, nodes);
       return true;
     };
     await until(look, {
@@ -209,19 +240,21 @@ export class SoakCluster implements AsyncDisposable {
     return JSON.parse(body) as Answer;
   }
 
-  async #form(): Promise<void> {
+  async #form(isUnderSystemd: boolean): Promise<void> {
     const ports = `net.ipv4.ip_local_port_range=${CLIENT_PORTS}`;
     // Ports of connections that the client closed are free after a second instead of a minute.
     const settings = [ports, "net.ipv4.tcp_tw_reuse=1"];
     await this.lab.client().execOk(["sysctl", "-qw", ...settings]);
     const [first, ...others] = this.lab.hosts as [Host, ...Host[]];
     const tags = this.lab.hosts.map((host) => host.engineOk(["tag", "nginx:latest", NEXT_IMAGE]));
-    await Promise.all([...tags, ...this.lab.hosts.map((host) => host.startDaemon())]);
+    const unit = isUnderSystemd ? { env: BY_SYSTEMD, hasSocketUnit: true } : {};
+    const start = (host: Host) => host.startDaemon({ program: this.program, ...unit });
+    await Promise.all([...tags, ...this.lab.hosts.map(start)]);
     const address = this.lab.lan.ipv6 ? first.ipv6 : first.ip;
     await this.docker("swarm", "init", "--advertise-addr", address);
     const token = (await this.docker("swarm", "join-token", "-q", "worker")).trim();
-    const join = ["swarm", "join", "--token", token, withPort(address, 2377)];
-    await Promise.all(others.map((host) => host.dockerOk(join)));
+    const joins = ["swarm", "join", "--token", token, withPort(address, 2377)];
+    await Promise.all(others.map((host) => host.dockerOk(joins)));
   }
 
   async #serve(replicas: number): Promise<void> {

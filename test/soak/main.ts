@@ -1,57 +1,69 @@
 /**
- * `make soak`, or `node test/soak/main.ts --minutes 10 --seed 7 --json result.json`: runs random operations from
- * a seed under load. Fails when a planned operation lost a request. With `--ipv6` the hosts use IPv6 between
- * them, and clients use both addresses of each host.
+ * `make soak`, or `node test/soak/main.ts --minutes 10 --seed 7`: runs random operations from a seed. Fails when a
+ * planned operation lost a request, or a check found a fault. docs/HACKING.md has the options.
  */
 import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { seededRandom } from "../../src/base/testing/seeded-random.ts";
-import { SERVICES, SoakCluster } from "./cluster.ts";
-import { drawnOperations } from "./operations.ts";
-import { describeResult, describeTotals, type OperationResult, totalsOf } from "./report.ts";
-import { runOperations } from "./run.ts";
+import { describeTotals, type SoakResult, totalsOf } from "./report.ts";
+import { PARTS, soak } from "./soak.ts";
 
-const REPLICAS = 3;
+const USAGE = `usage: node test/soak/main.ts [--minutes N] [--operations N] [--seed N] [--part ${PARTS.join("|")}]
+  [--only REGEXP] [--commit COMMIT] [--patience SECONDS] [--ipv6] [--json FILE]\n`;
 
 const { values } = parseArgs({
   options: {
     minutes: { type: "string", default: "10" },
+    operations: { type: "string", default: "Infinity" },
     seed: { type: "string", default: String(Date.now() % 1_000_000) },
+    part: { type: "string", default: "all" },
+    only: { type: "string", default: "" },
+    commit: { type: "string" },
+    patience: { type: "string", default: "90" },
     ipv6: { type: "boolean", default: false },
     json: { type: "string" },
   },
 });
 const say = (lines: readonly string[]) => void process.stdout.write(`${lines.join("\n")}\n`);
 
+const { ipv6, commit } = values;
 const minutes = Number(values.minutes);
+const operations = Number(values.operations);
 const seed = Number(values.seed);
-if (!(minutes > 0) || !Number.isInteger(seed)) {
-  process.stderr.write(
-    "usage: node test/soak/main.ts [--minutes N] [--seed N] [--ipv6] [--json FILE]\n",
-  );
+const patienceMs = Number(values.patience) * 1_000;
+const part = PARTS.find((name) => name === values.part);
+if (
+  !(minutes > 0 && operations >= 0 && patienceMs > 0) ||
+  !Number.isInteger(seed) ||
+  part === undefined
+) {
+  process.stderr.write(USAGE);
   process.exit(2);
 }
-say([`seed ${seed}, ${minutes} minutes: three hosts under ten loads`]);
-await using cluster = await SoakCluster.create(REPLICAS, SERVICES, { ipv6: values.ipv6 });
-const operations = drawnOperations(seededRandom(seed));
-const results = await runOperations(
-  cluster,
-  operations,
-  (result) => say(describeResult(result)),
-  AbortSignal.timeout(minutes * 60_000),
+say([`seed ${seed}, ${minutes} minutes, ${commit ?? "this version"} on three hosts`]);
+const only = new RegExp(values.only);
+const results = await soak(
+  { seed, part, ipv6, commit, only, minutes, operations, patienceMs },
+  say,
 );
-say(["", ...describeTotals(results)]);
+const found = results.flatMap((result) => result.faults);
+const faults = found.filter(({ isKnown }) => isKnown !== true);
+say([
+  "",
+  ...(part === "stacks" ? [] : describeTotals(results)),
+  `faults: ${faults.length}, and ${found.length - faults.length} known`,
+]);
 if (values.json !== undefined) writeFileSync(values.json, `${jsonOf(results)}\n`);
 const planned = results.filter(({ operation }) => operation.planned);
-process.exitCode = totalsOf(planned).failed === 0 ? 0 : 1;
+process.exitCode = totalsOf(planned).failed === 0 && faults.length === 0 ? 0 : 1;
 
-function jsonOf(all: readonly OperationResult[]): string {
-  const operations = all.map(({ operation, tookMs, startedAt, spans }) => ({
+function jsonOf(all: readonly SoakResult[]): string {
+  const entries = all.map(({ operation, tookMs, startedAt, spans, faults }) => ({
     name: operation.name,
     planned: operation.planned,
     startedAt,
     tookMs,
     loads: Object.fromEntries(spans),
+    faults,
   }));
-  return JSON.stringify({ seed, minutes, operations }, undefined, 2);
+  return JSON.stringify({ seed, minutes, operations: entries }, undefined, 2);
 }

@@ -1,5 +1,6 @@
 /** Prints the results of a soak, as text or JSON. */
 
+import type { Fault } from "./checks/fault.ts";
 import { LOADS, type LoadName, type LoadSpan } from "./loads.ts";
 import type { Operation } from "./operations.ts";
 
@@ -10,12 +11,33 @@ export interface OperationResult {
   readonly spans: ReadonlyMap<LoadName, LoadSpan>;
 }
 
+export interface SoakResult extends OperationResult {
+  readonly faults: readonly Fault[];
+}
+
+/** Faults shown of those with the same symptom. A dead service fails dozens of checks. */
+const ALIKE_SHOWN_MAX = 3;
+
+export function describeFaults(faults: readonly Fault[]): string[] {
+  const groups = Map.groupBy(faults, ({ service = "", seen }) => `${service} ${seen}`);
+  return [...groups.values()].flatMap((alike) => {
+    const shown = alike.slice(0, ALIKE_SHOWN_MAX);
+    const lines = shown.map(
+      ({ expected, seen, isKnown }) =>
+        `  ${isKnown === true ? "known" : "FAULT"}  expected: ${expected}. Seen: ${seen}`,
+    );
+    const rest = alike.length - shown.length;
+    return rest > 0 ? [...lines, `         … and ${rest} more`] : lines;
+  });
+}
+
 /** One line for each operation, and one for each load that lost or delayed requests. */
 export function describeResult({ operation, tookMs, startedAt, spans }: OperationResult): string[] {
   const all = [...spans.values()];
   const sum = (key: "sent" | "failed" | "delayed" | "retried") =>
     all.reduce((total, span) => total + span[key], 0);
   const seconds = (tookMs / 1_000).toFixed(1).padStart(5);
+  if (spans.size === 0) return [`${seconds} s  ${operation.name}`];
   const head = [
     `${seconds} s  ${operation.name.padEnd(44)}`,
     `${String(sum("sent")).padStart(6)} sent`,

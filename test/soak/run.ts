@@ -1,26 +1,8 @@
-/** Runs operations one after the other under load, and reports what the clients saw. */
+/** Runs an operation under load, and reports what the clients saw. */
 import type { SoakCluster } from "./cluster.ts";
-import { Loads } from "./loads.ts";
+import type { Loads } from "./loads.ts";
 import type { Operation } from "./operations.ts";
 import type { OperationResult } from "./report.ts";
-
-/** Stops early when the signal aborts, and returns the results so far. */
-export async function runOperations(
-  cluster: SoakCluster,
-  operations: Iterable<Operation>,
-  onResult: (result: OperationResult) => void,
-  signal?: AbortSignal,
-): Promise<OperationResult[]> {
-  const results: OperationResult[] = [];
-  await using loads = await Loads.start(cluster);
-  for (const operation of operations) {
-    if (signal?.aborted === true) break;
-    const result = await runOne(cluster, loads, operation);
-    results.push(result);
-    onResult(result);
-  }
-  return results;
-}
 
 /** Runs one operation, until every load has made enough requests after it. */
 export async function runOne(

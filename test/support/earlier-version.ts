@@ -33,6 +33,11 @@ export class EarlierVersion implements AsyncDisposable {
     }
   }
 
+  /** The text of a file in this commit. */
+  static async read(commit: string, path: string): Promise<string> {
+    return (await execute("git", ["-C", REPOSITORY, "show", `${commit}:${path}`])).stdout;
+  }
+
   static async extract(commit: string): Promise<EarlierVersion> {
     const directory = await mkdtemp(join(tmpdir(), "weft-earlier-"));
     const archive = join(directory, "archive.tar");

@@ -1,0 +1,10 @@
+/** Something that a check has found wrong. */
+export interface Fault {
+  /** The expectation that failed. It stays the same for as long as the fault lasts. */
+  readonly expected: string;
+  readonly seen: string;
+  /** The service that `weft why` must not call healthy meanwhile. */
+  readonly service?: string;
+  /** Whether known.ts lists it. It then does not fail the soak. */
+  readonly isKnown?: boolean;
+}

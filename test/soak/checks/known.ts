@@ -1,0 +1,28 @@
+/**
+ * Faults of the product that are not fixed yet. Each excuses one symptom of one check in one operation. The operation
+ * then removes the cause, so all other checks stay in force. The soak fails when a listed fault has gone.
+ */
+import type { Fault } from "./fault.ts";
+
+export type KnownFault = Pick<Fault, "expected" | "seen">;
+
+/** `systemctl stop weft` removes the socket's file, and a container keeps the dead one. */
+export const DEAD_SOCKET: KnownFault = {
+  expected: "Traefik's mounted socket answers",
+  seen: "ECONNREFUSED",
+};
+
+/** No node reports its free space. */
+export const UNNOTICED_DISK: KnownFault = {
+  expected: "weft why names the full disk",
+  seen: "no problem",
+};
+
+/** Marks the known fault among the findings of its check. */
+export function despite(known: KnownFault, faults: readonly Fault[]): readonly Fault[] {
+  if (faults.length === 0) {
+    return [{ expected: "checks/known.ts lists no fixed fault", seen: known.expected }];
+  }
+  const isIt = ({ expected, seen }: Fault) => expected === known.expected && seen === known.seen;
+  return faults.map((fault) => (isIt(fault) ? { ...fault, isKnown: true } : fault));
+}

@@ -1,0 +1,55 @@
+/** Sends requests from the clients, and compares their outcomes with what the manual promises. */
+import type { Outcome, Request } from "../programs/client.ts";
+import type { Client } from "./clients.ts";
+import type { Fault } from "./fault.ts";
+
+/** The time for an answer on a busy machine. */
+export const ANSWER_MS = 4_000;
+/** The time after which silence counts as no answer, where none may come. */
+export const SILENCE_MS = 1_500;
+
+export interface Probe {
+  readonly service: string;
+  readonly client: Client;
+  readonly request: Request;
+  /** Text that the answer must have. Undefined if no answer may come. */
+  readonly answer: string | undefined;
+}
+
+export interface Probed extends Probe {
+  readonly outcome: Outcome;
+}
+
+/** Makes all requests at once. */
+export async function send(probes: readonly Probe[]): Promise<readonly Probed[]> {
+  const calls = [...Map.groupBy(probes, ({ client }) => client)].map(async ([client, own]) => {
+    const outcomes = await client.call({ requests: own.map(({ request }) => request) });
+    return own.map((probe, index) => ({ ...probe, outcome: outcomes[index] as Outcome }));
+  });
+  return (await Promise.all(calls)).flat();
+}
+
+export function faultsOf(probed: readonly Probed[]): readonly Fault[] {
+  return probed.flatMap(({ service, client, request, answer, outcome }) => {
+    const seen = outcome.kind === "answer" ? outcome.body.trim() : outcome.error;
+    const way = `${client.name} at ${describeRequest(request)}`;
+    if (answer === undefined) {
+      return outcome.kind === "answer"
+        ? [{ expected: `${service} is closed for ${way}`, seen }]
+        : [];
+    }
+    const isRight = outcome.kind === "answer" && outcome.body.includes(answer);
+    return isRight ? [] : [{ expected: `${service} answers ${way}`, seen, service }];
+  });
+}
+
+export function describeRequest(request: Request): string {
+  const { address, port, localAddress } = request;
+  const from = localAddress === undefined ? "" : ` from ${localAddress}`;
+  if (request.kind === "udp") {
+    return `udp://${address}:${port}${from}${request.localPort === undefined ? "" : " as the task's peer"}`;
+  }
+  const { certificate, path = "/", host } = request;
+  const url = `${certificate === undefined ? "http" : "https"}://${address}:${port}${path}`;
+  return `${url}${host === undefined ? "" : ` for ${host}`}${from}`;
+}

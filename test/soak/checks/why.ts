@@ -1,0 +1,33 @@
+/** Compares `weft why` with the checks: it has to call a service healthy if and only if they pass. */
+import type { WhyAnswer } from "../../../src/daemon/api/weft/why-answer.ts";
+import type { Host } from "../../../src/lab/host.ts";
+import { get } from "../../support/get.ts";
+import type { Fault } from "./fault.ts";
+
+/** The answer that the command prints. Its start would cost more than all checks. */
+export async function askWhy({ weftSocket }: Host): Promise<WhyAnswer> {
+  return (await get(weftSocket, "/weft/why")) as WhyAnswer;
+}
+
+/** The names of the services that are starting or being updated. */
+export function underWay({ Services }: WhyAnswer): readonly string[] {
+  const busy = Services.filter(
+    ({ Condition }) => Condition === "starting" || Condition === "updating",
+  );
+  return busy.map(({ Name }) => Name);
+}
+
+/** `failing` are the services whose checks fail. Only the services of stacks have checks. */
+export function disagreements(why: WhyAnswer, failing: ReadonlySet<string>): readonly Fault[] {
+  const busy = underWay(why);
+  return why.Services.filter(({ Name }) => Name.includes("_")).flatMap(
+    ({ Name, Condition, Summary, Causes }) => {
+      const seen = [`${Condition}: ${Summary}`, ...Causes.map(({ Problem }) => Problem)].join("; ");
+      if (busy.includes(Name)) return [{ expected: `${Name} settles`, seen }];
+      if (Causes.length > 0 === failing.has(Name)) return [];
+      return [
+        { expected: `weft why calls ${Name} ${failing.has(Name) ? "unhealthy" : "healthy"}`, seen },
+      ];
+    },
+  );
+}

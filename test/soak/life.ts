@@ -1,0 +1,170 @@
+/** The stacks on the cluster, with their checks. After each operation it waits until they pass, or records faults. */
+import { setTimeout as pause } from "node:timers/promises";
+import { messageOf } from "../../src/base/errors.ts";
+import type { Random } from "../../src/base/random.ts";
+import { Checks } from "./checks/checks.ts";
+import type { Fault } from "./checks/fault.ts";
+import { despite, type KnownFault } from "./checks/known.ts";
+import type { Probe } from "./checks/probes.ts";
+import { doubleRuns } from "./checks/runs.ts";
+import { askWhy, disagreements, underWay } from "./checks/why.ts";
+import type { SoakCluster } from "./cluster.ts";
+import type { Operation } from "./operations.ts";
+import type { Features } from "./stacks/features.ts";
+import { Stacks } from "./stacks/stacks.ts";
+
+export const LIFE_IMAGES = ["node", "postgres"] as const;
+
+export interface LifeInit {
+  /** Draws the services and their labels. */
+  readonly random: Random;
+  /** The time for the checks to pass, once no service is starting or being updated. */
+  readonly patienceMs: number;
+  readonly features: Features;
+}
+
+/** Something that the operator has broken on purpose. */
+export interface Damage {
+  readonly isExcused: (probe: Probe) => boolean;
+  /** `weft why` has to report a problem of these services. */
+  readonly services: readonly string[];
+}
+
+const NO_DAMAGE: Damage = { isExcused: () => false, services: [] };
+/** A known fault is looked at for this time, in case it has been fixed. */
+const KNOWN_MS = 20_000;
+const PAUSE_MS = 1_000;
+/** Starts and updates may take this many times the patience. */
+const SETTLING_FACTOR = 4;
+
+export class Life implements Disposable {
+  readonly cluster: SoakCluster;
+  readonly stacks: Stacks;
+  readonly checks: Checks;
+  readonly #patienceMs: number;
+  readonly #found: Fault[] = [];
+  /** The expectations that have failed and still do. Each is reported once, and not waited for again. */
+  #open = new Set<string>();
+  readonly #doubled = new Set<string>();
+
+  private constructor(cluster: SoakCluster, stacks: Stacks, checks: Checks, patienceMs: number) {
+    this.cluster = cluster;
+    this.stacks = stacks;
+    this.checks = checks;
+    this.#patienceMs = patienceMs;
+  }
+
+  /** Deploys nothing. */
+  static async prepare(cluster: SoakCluster, init: LifeInit): Promise<Life> {
+    const stacks = await Stacks.prepare(cluster, init.random, init.features);
+    return new Life(cluster, stacks, await Checks.start(cluster.lab, stacks), init.patienceMs);
+  }
+
+  /** The operation, followed by all checks. Its failure is a fault too. */
+  checked(operation: Operation): Operation {
+    const run = async (cluster: SoakCluster) => {
+      const kept = operation.planned ? await this.checks.keepConnections() : undefined;
+      try {
+        await operation.run(cluster);
+      } catch (error) {
+        this.record([{ expected: "the operation succeeds", seen: messageOf(error) }]);
+      }
+      await this.settled();
+      this.record((await kept?.()) ?? []);
+      await this.stacks.renameSite();
+      await this.check();
+    };
+    return { ...operation, run };
+  }
+
+  /** The faults since the last call. */
+  takeFaults(): readonly Fault[] {
+    const doubled = doubleRuns(this.checks.reports).filter(
+      ({ expected }) => !this.#doubled.has(expected),
+    );
+    for (const { expected } of doubled) this.#doubled.add(expected);
+    return [...this.#found.splice(0), ...doubled];
+  }
+
+  record(faults: readonly Fault[]): void {
+    this.#found.push(...faults);
+  }
+
+  /** Records the faults that outlast the patience, and this further time. */
+  async expect(look: () => Promise<readonly Fault[]>, furtherMs = 0): Promise<void> {
+    this.record(await lasting(look, this.#patienceMs + furtherMs));
+  }
+
+  /** Like `expect`, for a check that finds a known fault. */
+  async expectDespite(known: KnownFault, look: () => Promise<readonly Fault[]>): Promise<void> {
+    this.record(despite(known, await lasting(look, Math.min(this.#patienceMs, KNOWN_MS))));
+  }
+
+  /** Promotes canaries, and waits until no service is starting or being updated. `check` reports one that still is. */
+  async settled(): Promise<void> {
+    await lasting(
+      async () => {
+        const busy = underWay(await askWhy(this.cluster.manager));
+        const canaries = this.stacks.apps.filter(({ labels }) => "weft.update.canary" in labels);
+        for (const { name } of canaries) if (busy.includes(name)) await this.stacks.promote(name);
+        return busy.map((name) => ({ expected: `${name} settles`, seen: "" }));
+      },
+      SETTLING_FACTOR * this.#patienceMs,
+      this.#open,
+    );
+  }
+
+  /** Records the new faults. Then repairs what it can, so that they hide no later ones. */
+  async check(damage = NO_DAMAGE): Promise<void> {
+    const look = () => lasting(() => this.#faults(damage), this.#patienceMs, this.#open);
+    const faults = await look();
+    const fresh = faults.filter(({ expected }) => !this.#open.has(expected));
+    this.record(fresh);
+    this.#open = new Set(faults.map(({ expected }) => expected));
+    if (fresh.some(({ service }) => service !== undefined)) await this.#repair(fresh);
+  }
+
+  [Symbol.dispose](): void {
+    this.stacks[Symbol.dispose]();
+  }
+
+  async #faults(damage: Damage): Promise<readonly Fault[]> {
+    await this.settled();
+    const faults = await this.checks.faults(damage.isExcused);
+    const failing = new Set([
+      ...damage.services,
+      ...faults.flatMap(({ service }) => service ?? []),
+    ]);
+    return [...faults, ...disagreements(await askWhy(this.cluster.manager), failing)];
+  }
+
+  /** Begins new flows, and replaces the tasks of Traefik and its site. A new run of a job would count as a second one. */
+  async #repair(faults: readonly Fault[]): Promise<void> {
+    await this.checks.rows.acceptLoss();
+    await this.checks.closeFlows();
+    const isEdge = (service: string) => service.startsWith("edge_");
+    for (const service of new Set(faults.flatMap(({ service }) => service ?? []).filter(isEdge))) {
+      await this.stacks.update(service, "--force");
+    }
+    await this.settled();
+    const left = await lasting(() => this.#faults(NO_DAMAGE), this.#patienceMs, this.#open);
+    this.#open = new Set(left.map(({ expected }) => expected));
+  }
+}
+
+/** Looks until only `known` faults are left, or the time is over. Returns the last ones. */
+async function lasting(
+  look: () => Promise<readonly Fault[]>,
+  limitMs: number,
+  known: ReadonlySet<string> = new Set(),
+): Promise<readonly Fault[]> {
+  const deadline = performance.now() + limitMs;
+  for (;;) {
+    const isLast = performance.now() >= deadline;
+    const faults = await look().catch((error: unknown) => [
+      { expected: "the checks can run", seen: messageOf(error) },
+    ]);
+    if (isLast || faults.every(({ expected }) => known.has(expected))) return faults;
+    await pause(PAUSE_MS);
+  }
+}

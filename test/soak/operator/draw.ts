@@ -1,0 +1,45 @@
+/** Draws the operator's operations. */
+import type { Random } from "../../../src/base/random.ts";
+import { between, pick } from "../../sim/cluster/world/chance.ts";
+import type { Life } from "../life.ts";
+import { drainNode, killDaemon, type Operation, restartEngine } from "../operations.ts";
+import { deploy, deployDuringMigration, prune, removeAndDeploy, tryStack } from "./deploys.ts";
+import { changeVersion, fillDisk, losePower, reboot, stopAndStart } from "./hosts.ts";
+import { cut, cutHolder, cutMigration, moveAddresses, takePort } from "./network.ts";
+
+/** An endless sequence of rounds, each with every kind of operation. `neighbour` is another version's command. */
+export function* operatorsOperations(
+  random: Random,
+  life: Life,
+  neighbour: string,
+): Generator<Operation> {
+  const { lab, services } = life.cluster;
+  const host = () => lab.host(between(random, 1, 3));
+  // Some loads run in a container on the manager, and would end with it.
+  const mortal = () => lab.host(between(random, services.includes("inner") ? 2 : 1, 3));
+  const apps = () => pick(random, ["shop", "blog"] as const);
+  for (;;) {
+    const round = [
+      ...(["shop", "blog", "data", "edge"] as const).map((stack) => deploy(life, stack)),
+      ...(["data", "edge", apps()] as const).map((stack) => removeAndDeploy(life, stack)),
+      tryStack(life),
+      deployDuringMigration(life),
+      prune(life),
+      drainNode(between(random, 1, 3)),
+      killDaemon(between(random, 1, 3)),
+      restartEngine(between(random, 2, 3)),
+      ...[lab.host(1), lab.host(between(random, 2, 3))].map((one) => stopAndStart(life, one)),
+      changeVersion(life, neighbour),
+      reboot(life, mortal()),
+      losePower(life, mortal()),
+      fillDisk(life, lab.host(between(random, 2, 3))),
+      cut(life, host()),
+      cutMigration(life),
+      cutHolder(life),
+      moveAddresses(life, host()),
+      takePort(life, host()),
+    ];
+    const places = round.map((operation) => ({ operation, place: random.next() }));
+    yield* places.sort((a, b) => a.place - b.place).map(({ operation }) => operation);
+  }
+}

@@ -1,0 +1,101 @@
+/** What happens to the hosts' network, addresses and ports. */
+import { setTimeout as pause } from "node:timers/promises";
+import type { Host } from "../../../src/lab/host.ts";
+import { until } from "../../../src/lab/until.ts";
+import { floatingOf } from "../checks/app-probes.ts";
+import { holdersOf } from "../checks/kernels.ts";
+import type { Life } from "../life.ts";
+import type { Operation } from "../operations.ts";
+import { beginLongMigration, planned } from "./deploys.ts";
+import { allReady, unplanned } from "./hosts.ts";
+
+/** Long enough for the others to declare a node dead. */
+const CUT_MS = 6_000;
+
+export function cut(life: Life, host: Host): Operation {
+  return unplanned(`cut ${host.name} off for a moment`, () => cutOff(life, host));
+}
+
+export function cutMigration(life: Life): Operation {
+  return unplanned("cut off the node of a running migration", async () => {
+    await beginLongMigration(life);
+    const filter = ["--filter", "label=com.docker.swarm.service.name=data_migrate"];
+    for (const host of life.cluster.lab.hosts) {
+      if ((await host.engineOk(["ps", "--quiet", ...filter])) !== "")
+        return await cutOff(life, host);
+    }
+  });
+}
+
+/** Connections to the next holder have to survive the return of the first one. */
+export function cutHolder(life: Life): Operation {
+  return unplanned("cut off the holder of a floating address", async () => {
+    const [address] = floatingAddresses(life);
+    const [holder] =
+      address === undefined ? [] : (await holdersOf(life.cluster.lab.hosts))(address);
+    if (holder === undefined) return;
+    await holder.loss(100);
+    await pause(CUT_MS);
+    const kept = await life.checks.keepConnections(address);
+    await holder.loss(0);
+    await allReady(life);
+    await life.check();
+    life.record(await kept());
+  });
+}
+
+export function moveAddresses(life: Life, to: Host): Operation {
+  return planned(`move the floating addresses to ${to.name}`, async () => {
+    for (const address of floatingAddresses(life)) {
+      await until(async () => (await move(life, address, to)) === 0, {
+        what: `${address} to move`,
+      });
+    }
+  });
+}
+
+/** A program takes a port while its stack is removed. The other nodes and the floating address have to serve. */
+export function takePort(life: Life, host: Host): Operation {
+  return planned(`a program on ${host.name} takes a port of blog`, async () => {
+    const { stacks } = life;
+    const { name, port, floating } = stacks.apps.find(({ stack }) => stack === "blog") ?? {};
+    if (name === undefined || floating === undefined) return;
+    await stacks.remove("blog");
+    const isFree = async () => (await host.execOk(["ss", "-Hlnt", `sport = :${port}`])) === "";
+    await until(isFree, { what: `port ${port} of ${host.name} to be free` });
+    const program = await host.spawn(["busybox", "nc", "-ll", "-p", `${port}`, "-e", "true"]);
+    try {
+      await stacks.deploy("blog");
+      await life.settled();
+      // Weft should refuse this, or undo it.
+      await move(life, floating, host);
+      const isHeld = stacks.apps.some(
+        (app) => app.name === name && app.labels["weft.hold"] === "true",
+      );
+      if (isHeld) return;
+      await life.check({
+        isExcused: ({ request }) => request.address === host.ip && request.port === port,
+        services: [name],
+      });
+    } finally {
+      await program.end();
+    }
+  });
+}
+
+async function cutOff(life: Life, host: Host): Promise<void> {
+  await host.loss(100);
+  await pause(CUT_MS);
+  await host.loss(0);
+  await allReady(life);
+}
+
+function floatingAddresses({ stacks }: Life): readonly string[] {
+  const running = stacks.apps.filter(({ labels }) => labels["weft.hold"] !== "true");
+  return running.flatMap((app) => floatingOf(app) ?? []);
+}
+
+/** Resolves with the command's exit status. */
+async function move({ cluster }: Life, address: string, to: Host): Promise<number> {
+  return (await to.exec([cluster.program, "floating", "move", address, to.name])).code;
+}

@@ -1,0 +1,97 @@
+/** One soak from its seed: the cluster, the stacks, and operations with their results. */
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { seededRandom } from "../../src/base/testing/seeded-random.ts";
+import { REPOSITORY } from "../../src/lab/directories.ts";
+import { LabError } from "../../src/lab/errors.ts";
+import { chance, fork } from "../sim/cluster/world/chance.ts";
+import { EarlierVersion, PREVIOUS_RELEASE } from "../support/earlier-version.ts";
+import { PRESENT, SERVICES, SoakCluster } from "./cluster.ts";
+import { LIFE_IMAGES, Life } from "./life.ts";
+import { Loads } from "./loads.ts";
+import { drawnOperations, type Operation } from "./operations.ts";
+import { deployAll } from "./operator/deploys.ts";
+import { operatorsOperations } from "./operator/draw.ts";
+import { describeFaults, describeResult, type SoakResult } from "./report.ts";
+import { runOne } from "./run.ts";
+import { ALL_FEATURES, featuresOf } from "./stacks/features.ts";
+
+/** `services` are those under load, whose lost requests are counted. `stacks` are the drawn ones, with their checks. */
+export const PARTS = ["all", "services", "stacks"] as const;
+
+export interface SoakInit {
+  readonly seed: number;
+  readonly part: (typeof PARTS)[number];
+  readonly ipv6: boolean;
+  /** The version under test, in place of this one. */
+  readonly commit: string | undefined;
+  /** Selects operations by their names. */
+  readonly only: RegExp;
+  /** No operation begins after this time, or this number of them. */
+  readonly minutes: number;
+  readonly operations: number;
+  readonly patienceMs: number;
+}
+
+const REPLICAS = 3;
+/** The soak gives up when this many operations in a row are not selected. */
+const SKIPPED_MAX = 10_000;
+
+export async function soak(
+  init: SoakInit,
+  say: (lines: readonly string[]) => void,
+): Promise<readonly SoakResult[]> {
+  const { seed, part, ipv6, commit, patienceMs } = init;
+  await using release = await EarlierVersion.extract(commit ?? PREVIOUS_RELEASE);
+  const [program, neighbour] =
+    commit === undefined ? [PRESENT, release.program] : [release.program, PRESENT];
+  const [hasStacks, hasServices] = [part !== "services", part !== "stacks"];
+  const hosts = { ipv6, program, images: hasStacks ? LIFE_IMAGES : [], isUnderSystemd: true };
+  await using cluster = await SoakCluster.create(REPLICAS, hasServices ? SERVICES : [], hosts);
+  const random = seededRandom(seed);
+  const features = commit === undefined ? ALL_FEATURES : await featuresOf(commit);
+  const lifeInit = { random: fork(random), patienceMs, features };
+  using life = hasStacks ? await Life.prepare(cluster, lifeInit) : undefined;
+  await using loads = await Loads.start(cluster);
+  const results: SoakResult[] = [];
+  const run = async (operation: Operation) => {
+    const result = await runOne(cluster, loads, life?.checked(operation) ?? operation);
+    const faults = life?.takeFaults() ?? [];
+    results.push({ ...result, faults });
+    say([...describeResult(result), ...describeFaults(faults)]);
+    if (life === undefined || faults.every(({ isKnown }) => isKnown)) return;
+    const notes = [
+      ...life.stacks.describe(),
+      `the daemons' logs are in ${saveLogs(cluster, seed)}`,
+    ];
+    say(notes.map((line) => `         ${line}`));
+  };
+  if (life !== undefined) await run(deployAll(life));
+
+  const ofServices = drawnOperations(fork(random));
+  const ofStacks = life && operatorsOperations(fork(random), life, neighbour);
+  const draw = (): Operation => {
+    for (let skipped = 0; skipped < SKIPPED_MAX; skipped++) {
+      const source =
+        ofStacks === undefined || (hasServices && chance(random, 0.5)) ? ofServices : ofStacks;
+      const operation = source.next().value as Operation;
+      // That upgrade would end the test of the earlier version.
+      if (commit !== undefined && operation.name.startsWith("upgrade")) continue;
+      if (init.only.test(operation.name)) return operation;
+    }
+    throw new LabError(`no operation's name matches ${init.only}`);
+  };
+  const over = AbortSignal.timeout(init.minutes * 60_000);
+  for (let count = 0; count < init.operations && !over.aborted; count++) await run(draw());
+  if (life !== undefined) say([`${life.checks.rows.count} committed rows`]);
+  return results;
+}
+
+/** The lab removes its own files at the end. Returns the directory. */
+function saveLogs({ lab }: SoakCluster, seed: number): string {
+  const directory = join(REPOSITORY, ".weft-lab", `soak-${seed}`);
+  mkdirSync(directory, { recursive: true });
+  for (const host of lab.hosts)
+    writeFileSync(join(directory, `${host.name}.log`), host.daemonLog());
+  return directory;
+}

@@ -1,0 +1,20 @@
+/** What the version under test can do. The stacks leave out everything else. */
+import { EarlierVersion } from "../../support/earlier-version.ts";
+
+export interface Features {
+  readonly hasLabel: (label: string) => boolean;
+  /** Whether services can publish one port at different addresses. */
+  readonly sharesPorts: boolean;
+}
+
+export const ALL_FEATURES: Features = { hasLabel: () => true, sharesPorts: true };
+
+/** Reads them from the version's manual. */
+export async function featuresOf(commit: string): Promise<Features> {
+  const labels = await EarlierVersion.read(commit, "docs/CONFIGURATION.md");
+  const limits = await EarlierVersion.read(commit, "docs/LIMITS.md");
+  return {
+    hasLabel: (label) => labels.includes(`\`${label}`),
+    sharesPorts: limits.includes("share a port"),
+  };
+}
