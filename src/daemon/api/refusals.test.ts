@@ -5,6 +5,11 @@ import { test } from "node:test";
 import { playCases, type Refusal } from "./recorded/play.ts";
 import { LoopbackApi } from "./testing/loopback-api.ts";
 
+/** Weft describes a syntax error in JSON in other words than Go. */
+function withoutWording(refusal: Refusal, syntaxError: RegExp): Refusal {
+  return { ...refusal, message: refusal.message.replace(syntaxError, "a syntax error") };
+}
+
 test("Weft refuses the same requests as a real Engine, and they change nothing", async () => {
   const recorded = JSON.parse(
     readFileSync(new URL("recorded/refusals.json", import.meta.url), "utf8"),
@@ -14,7 +19,10 @@ test("Weft refuses the same requests as a real Engine, and they change nothing",
   engine.answers.set("GET /networks/zzz", [404, '{"message":"network zzz not found"}']);
   const played = await playCases(host);
   assert.equal(played.length, recorded.length, "record the cases again");
-  for (const [index, expected] of recorded.entries()) assert.deepEqual(played[index], expected);
+  assert.deepEqual(
+    played.map((refusal) => withoutWording(refusal, /^invalid JSON: \w.*/s)),
+    recorded.map((refusal) => withoutWording(refusal, /^(invalid character '.*|unexpected EOF)$/s)),
+  );
   const names = backend.store
     .view()
     .list("service")

@@ -18,7 +18,7 @@ import { statusOf } from "../../../base/net/http-status.ts";
 import { Agent, request as httpRequest, STATUS_CODES } from "../../../base/net/node-http.ts";
 import { expectsContinue, MAX_HEADER_BYTES, sendError } from "../request/http.ts";
 import { type HostAddress, parseHost } from "../server/address.ts";
-import { parseJson } from "../wire/go-json.ts";
+import { parseJson } from "../wire/parse-json.ts";
 
 /** The largest answer that Weft reads itself. A larger one is an error. */
 const MAX_ENGINE_ANSWER_BYTES = 64 * 1024 * 1024;

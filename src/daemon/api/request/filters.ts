@@ -2,7 +2,7 @@
 import { runInNewContext } from "node:vm";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import type { Labels } from "../../../shared/cluster/objects.ts";
-import { parseJson } from "../wire/go-json.ts";
+import { parseJson } from "../wire/parse-json.ts";
 
 /** A filter's regular expressions are refused after this time. Go's take linear time, and JavaScript's may never end. */
 const MATCHING_MS_MAX = 1_000;

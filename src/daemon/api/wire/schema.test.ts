@@ -5,7 +5,6 @@ import { InvalidParameterError, WeftError } from "../../../base/errors.ts";
 import type { ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { makeClusterSpec } from "../../../shared/cluster/testing/factories.ts";
 import { clusterSpec } from "./cluster.ts";
-import { describeSyntaxError } from "./go-json.ts";
 import { nodeSpec } from "./node.ts";
 import { decodeText, decodeValue } from "./schema.ts";
 import { serviceSpec } from "./service.ts";
@@ -182,20 +181,16 @@ describe("the wire schema", () => {
     );
   });
 
-  it("describes the error in any invalid JSON, however deep", () => {
-    fc.assert(
-      fc.property(fc.string(), (text) => {
-        try {
-          JSON.parse(text);
-        } catch {
-          assert.match(
-            describeSyntaxError(text),
-            /^(invalid character '.*' |unexpected EOF$|unexpected content|got EOF)/s,
-          );
-        }
-      }),
-    );
-    assert.equal(describeSyntaxError("[".repeat(500_000)), "unexpected EOF");
+  it("names the cause of invalid JSON, however deep, and does not quote the text", () => {
+    for (const [text, message] of [
+      ['{"Name":', "invalid JSON: Unexpected end of JSON input"],
+      ['{"a":1,}', /^invalid JSON: Expected .* at position 7/],
+      ['{"Data":hunter2}', "invalid JSON: Unexpected token 'h'"],
+      [`{"Name":"${"a".repeat(50)}","Data":hunter2}`, "invalid JSON: Unexpected token 'h'"],
+      ["undefined", "invalid JSON: Unexpected value"],
+    ] as const) {
+      assert.throws(() => decodeText(serviceSpec, text), { message });
+    }
     assert.throws(() => decodeText(serviceSpec, '{"Mode":'.repeat(100_000)), InvalidParameterError);
   });
 });

@@ -4,7 +4,7 @@
  * types.
  */
 import { InvalidParameterError } from "../../../base/errors.ts";
-import { parseJson } from "./go-json.ts";
+import { parseJson } from "./parse-json.ts";
 
 /** The position of a value, for errors: the innermost Go struct, and the path of fields. */
 export interface At {
