@@ -11,7 +11,7 @@ const execute = promisify(execFile);
 
 /** Version 0.1.0. This one reads its files, but does not work with it. */
 export const FIRST_RELEASE = "39ba123";
-/** Version 0.2.0, for the code that serves only its nodes. */
+/** Version 0.2.0. This one reads its files, but opens no session with it. */
 export const SECOND_RELEASE = "6144e7a";
 /** Version 0.3.0, the release before this one. */
 export const PREVIOUS_RELEASE = "2c57c053";

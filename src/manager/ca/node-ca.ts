@@ -5,12 +5,7 @@
 
 import { isIP } from "node:net";
 import type { Clock } from "../../base/clock.ts";
-import {
-  ForbiddenError,
-  InvalidParameterError,
-  NotImplementedError,
-  UnauthorizedError,
-} from "../../base/errors.ts";
+import { ForbiddenError, InvalidParameterError, UnauthorizedError } from "../../base/errors.ts";
 import { derivedID, type NodeID } from "../../base/ids.ts";
 import type { Logger } from "../../base/logger.ts";
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
@@ -24,7 +19,7 @@ import {
   type NodeRole,
 } from "../../shared/cluster/objects.ts";
 import { subnetsOverlap } from "../../shared/cluster/subnet-overlap.ts";
-import { FIRST_VERSION_NODE } from "../../shared/protocol/first-version.ts";
+import { refuseOldRelease } from "../../shared/protocol/old-releases.ts";
 import {
   type AnnouncedAddresses,
   dataPathAddrOf,
@@ -104,7 +99,8 @@ export class NodeCA {
   async #join(asked: CertificateAsked, caller: Caller): Promise<CertificateIssued> {
     const cluster = theCluster(this.#store.view());
     const role = roleOfToken(cluster, asked.token);
-    if (asked.managerPort === 0) throw new NotImplementedError(FIRST_VERSION_NODE);
+    // Only 0.1.0 names no port. A request for a certificate has no version.
+    if (asked.managerPort === 0) refuseOldRelease("node", "");
     if (role === "manager") await this.#prepare?.();
     const availability = decodeAvailability(asked.availability);
     refuseOverlap(asked.hostRoutes, this.#store.view());

@@ -392,22 +392,18 @@ test("of several reports that a node sends after it was declared down, the last 
   await eventually("stored", () => node()?.status.state === "ready");
 });
 
-for (const [version, shown] of [
-  ["0.1.0", "0.2.0"],
-  ["0.3.0", "0.3.0"],
-] as const) {
-  test(`a node that reports the version "${version}" runs ${shown}, also after a report`, async () => {
-    await using cluster = await LoopbackCluster.start();
-    const { identity, say } = await speaker(cluster);
-    const described = () => cluster.store.view().get("node", identity.nodeID)?.description;
-    say({ case: "hello", value: { description: encodeDescription(describeHost("n1")), version } });
-    assert.equal((await eventually("described", described)).version, shown);
-    const description = encodeDescription(describeHost("renamed"));
-    say({ case: "report", value: { sequence: 1, description } });
-    await eventually("renamed", () => described()?.hostname === "renamed");
-    assert.equal(described()?.version, shown);
-  });
-}
+test("a node keeps the version of its hello after a report", async () => {
+  await using cluster = await LoopbackCluster.start();
+  const { identity, say } = await speaker(cluster);
+  const described = () => cluster.store.view().get("node", identity.nodeID)?.description;
+  const version = "0.3.0";
+  say({ case: "hello", value: { description: encodeDescription(describeHost("n1")), version } });
+  assert.equal((await eventually("described", described)).version, version);
+  const description = encodeDescription(describeHost("renamed"));
+  say({ case: "report", value: { sequence: 1, description } });
+  await eventually("renamed", () => described()?.hostname === "renamed");
+  assert.equal(described()?.version, version);
+});
 
 test("a node that has announced its leave is gone, whatever it still reports", async () => {
   await using cluster = await LoopbackCluster.start();

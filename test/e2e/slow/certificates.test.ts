@@ -10,7 +10,7 @@ import type { Host } from "../../../src/lab/host.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { DAY_MS, TestAuthority } from "../../../src/manager/acme/testing/test-authority.ts";
-import { EarlierVersion, PREVIOUS_RELEASE, SECOND_RELEASE } from "../../support/earlier-version.ts";
+import { EarlierVersion, PREVIOUS_RELEASE } from "../../support/earlier-version.ts";
 import { type Pebble, startPebble } from "../../support/pebble.ts";
 import { Swarm } from "../../support/swarm.ts";
 
@@ -29,7 +29,7 @@ const [SHOP, LATE, WIKI] = ["shop.example.com", "late.example.com", "wiki.exampl
 const CREATE = `docker service create -d --name shop --label weft.http.host=${SHOP},${LATE} --label weft.http.port=80 nginx`;
 
 const skip =
-  (await labUnavailable()) ?? (await EarlierVersion.unavailable(SECOND_RELEASE)) ?? false;
+  (await labUnavailable()) ?? (await EarlierVersion.unavailable(PREVIOUS_RELEASE)) ?? false;
 
 /** Each test continues with the state of the one before. */
 describe("certificates of host names", { skip }, () => {
@@ -167,16 +167,12 @@ describe("certificates of host names", { skip }, () => {
     assert.equal(issued(), 2);
   });
 
-  it("a manager of the previous release serves the certificates, and one of 0.2.0 keeps them", async () => {
+  it("a manager of the previous release serves the certificates, and keeps them", async () => {
     await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
     await swarm.manager.replaceDaemon(previous.program);
     await swarm.allReady();
     await served(SHOP, first);
     assert.equal(await sh("docker secret ls -q"), "");
-    await using second = await EarlierVersion.extract(SECOND_RELEASE);
-    await swarm.manager.replaceDaemon(second.program);
-    await swarm.allReady();
-    assert.match(await sh("docker secret ls --format {{.Name}}"), /^~acme~account$/m);
     // It writes the whole store again.
     await swarm.manager.dockerOk(["swarm", "update", "--autolock=true"], { cli: DEBIAN_CLI });
     await swarm.manager.dockerOk(["swarm", "update", "--autolock=false"], { cli: DEBIAN_CLI });

@@ -4,10 +4,10 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
-import { DEBIAN_CLI, DOCKER_CLIS } from "../../../src/lab/docker-clis.ts";
+import { DOCKER_CLIS } from "../../../src/lab/docker-clis.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
-import { EarlierVersion, PREVIOUS_RELEASE, SECOND_RELEASE } from "../../support/earlier-version.ts";
+import { EarlierVersion, PREVIOUS_RELEASE } from "../../support/earlier-version.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 
 const PAGE = readFileSync(join(REPOSITORY, "docs/CONTAINERS.md"), "utf8");
@@ -33,7 +33,7 @@ services:
 `;
 
 const skip =
-  (await labUnavailable()) ?? (await EarlierVersion.unavailable(SECOND_RELEASE)) ?? false;
+  (await labUnavailable()) ?? (await EarlierVersion.unavailable(PREVIOUS_RELEASE)) ?? false;
 
 /** Each test continues with the state of the one before. */
 describe("changed configs and secrets", { skip }, () => {
@@ -143,18 +143,11 @@ describe("changed configs and secrets", { skip }, () => {
     assert.notEqual(await reading("other", "Sale", "first key"), task);
   }
 
-  it("earlier releases list each name once, and give new tasks an old version", async () => {
+  it("the previous release lists each name once, and gives new tasks an old version", async () => {
     await sh("docker service rollback -d other");
     await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
     await returnTo(previous);
     assert.equal(await sh("docker secret ls --format {{.Name}}"), "shop_key\n");
-    await using second = await EarlierVersion.extract(SECOND_RELEASE);
-    await returnTo(second);
-    assert.match(await sh("docker secret ls --format {{.Name}}"), /^shop_key\nshop_key~\w+\n$/);
-    assert.equal(await sh("docker secret inspect -f {{.Spec.Name}} shop_key"), "shop_key\n");
-    const scale = ["service", "scale", "-d", "other=2"];
-    const { stderr } = await swarm.manager.docker(scale, { cli: DEBIAN_CLI });
-    assert.match(stderr, /secret not found: shop_key/);
     for (const host of swarm.hosts) await host.replaceDaemon(WEFT);
     await swarm.allReady();
   });

@@ -10,7 +10,7 @@ import { httpGet, tryGet, untilAnswered } from "../../../src/lab/http-get.ts";
 import { startLoad } from "../../../src/lab/load.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
-import { EarlierVersion, PREVIOUS_RELEASE, SECOND_RELEASE } from "../../support/earlier-version.ts";
+import { EarlierVersion, PREVIOUS_RELEASE } from "../../support/earlier-version.ts";
 import { moveFloating } from "../../support/floating-move.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 
@@ -39,7 +39,7 @@ function example(beginning: string): string[] {
 }
 
 const skip =
-  (await labUnavailable()) ?? (await EarlierVersion.unavailable(SECOND_RELEASE)) ?? false;
+  (await labUnavailable()) ?? (await EarlierVersion.unavailable(PREVIOUS_RELEASE)) ?? false;
 
 describe("a floating address", { skip }, () => {
   let swarm: Swarm;
@@ -206,9 +206,8 @@ describe("a floating address", { skip }, () => {
     await n2.startDaemon();
   });
 
-  it("moves from and to a node of the previous release, and leaves one of 0.2.0, which ignores the claims", async () => {
+  it("moves from and to a node of the previous release", async () => {
     await using previous = await EarlierVersion.extract(PREVIOUS_RELEASE);
-    await using second = await EarlierVersion.extract(SECOND_RELEASE);
     const n2 = swarm.host(2);
     for (const address of [IPV4, IPV6]) await moveTo(n2, address);
     const logged = n2.daemonLog().length;
@@ -225,11 +224,9 @@ describe("a floating address", { skip }, () => {
       await moveTo(host);
       await answered();
     }
-    await n2.replaceDaemon(second.program);
-    await holder(IPV4, (one) => one !== n2);
-    await answered();
     await httpGet(swarm.client(), `http://${n2.ip}/`);
     assert.doesNotMatch(n2.daemonLog().slice(logged), /decoded|exchange of gossip/);
+    await moveTo(swarm.host(3));
     await n2.replaceDaemon(WEFT);
   });
 

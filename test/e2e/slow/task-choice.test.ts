@@ -7,7 +7,7 @@ import { REPOSITORY } from "../../../src/lab/directories.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
-import { EarlierVersion, PREVIOUS_RELEASE, SECOND_RELEASE } from "../../support/earlier-version.ts";
+import { EarlierVersion, PREVIOUS_RELEASE } from "../../support/earlier-version.ts";
 import { unharmed } from "../../support/load.ts";
 import { probe } from "../../support/probing.ts";
 import { type RunningTask, Swarm, weft } from "../../support/swarm.ts";
@@ -27,7 +27,7 @@ function exampleOf(section: string): string {
 const nameOf = ({ containerID }: RunningTask) => containerID.slice(0, 12);
 
 const skip =
-  (await labUnavailable()) ?? (await EarlierVersion.unavailable(SECOND_RELEASE)) ?? false;
+  (await labUnavailable()) ?? (await EarlierVersion.unavailable(PREVIOUS_RELEASE)) ?? false;
 
 /** Each test continues with the state of the one before. */
 describe("the choice of a task", { skip }, () => {
@@ -159,7 +159,7 @@ describe("the choice of a task", { skip }, () => {
     });
   }
 
-  it("a node of the previous release keeps the slots, and one of 0.2.0 gives equal shares and is named", async () => {
+  it("a node of the previous release keeps the slots", async () => {
     const sleep = ["--stop-signal", "SIGKILL", "busybox", "sleep", "100000"];
     const there = ["--network", "app_default", "--constraint", "node.hostname==n3"];
     const [client = assert.fail()] = await swarm.create("client", ...there, ...sleep);
@@ -169,17 +169,6 @@ describe("the choice of a task", { skip }, () => {
     const host = swarm.host(3);
     await host.replaceDaemon(previous.program);
     await untilSlotsThrough(host);
-    await using second = await EarlierVersion.extract(SECOND_RELEASE);
-    await host.replaceDaemon(second.program);
-    const isClean = async () =>
-      !/by_client|buckets|_groups/.test(await host.execOk(["nft", "list", "ruleset"]));
-    await until(isClean, { what: "the rules of 0.2.0", ...WAIT });
-    await swarm.meshApplied();
-    const tasks = (await swarm.running("app_shop")).map(nameOf);
-    assert.deepEqual(new Set(await answersOf(host, 8081, 60)), new Set(tasks));
-    assert.ok((await virtualIPAnswers(client)).size > 1);
-    const { stdout } = await weft(swarm.manager, "why", "app_shop");
-    assert.match(stdout, /Weft on n3 is too old for label weft.balance.sticky/);
     await host.replaceDaemon(join(REPOSITORY, "bin/weft"));
     await untilSlotsThrough(host);
   });

@@ -6,12 +6,7 @@
 import type { Duplex } from "node:stream";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { Clock } from "../../../base/clock.ts";
-import {
-  messageOf,
-  NotImplementedError,
-  UnavailableError,
-  type WeftError,
-} from "../../../base/errors.ts";
+import { messageOf, UnavailableError, type WeftError } from "../../../base/errors.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { Meters } from "../../../base/metrics/meters.ts";
@@ -31,7 +26,6 @@ import type {
   TaskAccess,
   TaskStatusUpdate,
 } from "../../../shared/protocol/assignment.ts";
-import { FIRST_VERSION_MANAGER } from "../../../shared/protocol/first-version.ts";
 import type {
   AgentFrameSchema,
   ManagerFrame,
@@ -40,6 +34,7 @@ import type {
 } from "../../../shared/protocol/gen/weft_pb.ts";
 import type { ImageHandler } from "../../../shared/protocol/image-transfer.ts";
 import { decodeRole } from "../../../shared/protocol/inbox.ts";
+import { refuseOldRelease } from "../../../shared/protocol/old-releases.ts";
 import { isTrustError } from "../../../shared/protocol/rpc.ts";
 import { encodeDescription } from "../../../shared/protocol/wire/objects.ts";
 import { AttachQuestions } from "./attach-questions.ts";
@@ -461,7 +456,7 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
   }
 
   #onWelcome(connection: ManagerConnection, welcome: Welcome): void {
-    if (welcome.version === "") throw new NotImplementedError(FIRST_VERSION_MANAGER);
+    refuseOldRelease("manager", welcome.version);
     connection.isWelcomed = true;
     connection.version = `Weft ${welcome.version}`;
     this.#certificateProblem = undefined;

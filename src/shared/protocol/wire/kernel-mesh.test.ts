@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { KernelMesh } from "../../mesh/kernel-mesh.ts";
 import { decodeKernelMesh } from "./kernel-mesh.ts";
 
-test("a report has its SCTP ports, also from a node of 0.2.0, which sends them apart", () => {
+test("a report has its SCTP ports", () => {
   const tcp = { protocol: "tcp", publishedPort: 80, live: ["10.255.0.9"] } as const;
   const sum = { taskID: "t1", connections: 1, receivedBytes: 2, sentBytes: 3 };
   const mesh: KernelMesh = {
@@ -20,10 +20,4 @@ test("a report has its SCTP ports, also from a node of 0.2.0, which sends them a
   };
   const decode = (sent: object) => decodeKernelMesh(Buffer.from(JSON.stringify(sent)));
   assert.deepEqual(decode(mesh), mesh);
-  const [first, ...sctpEndpoints] = mesh.traffic?.endpoints ?? [];
-  const traffic = { endpoints: [first], sctpEndpoints };
-  assert.deepEqual(
-    decode({ ...mesh, ports: [tcp], sctpPorts: mesh.ports.slice(1), traffic }),
-    mesh,
-  );
 });

@@ -31,11 +31,9 @@ const routeCounts = v.object({
   latencies: v.array(v.number()),
 });
 
-/** Nodes of 0.2.0 send SCTP ports in lists of their own. */
 const report = v.object({
   revision: v.number(),
   ports,
-  sctpPorts: v.optional(ports, []),
   routed: texts,
   connections: dictionary(v.number()),
   publishDefault: v.exactOptional(texts),
@@ -43,7 +41,6 @@ const report = v.object({
   traffic: v.exactOptional(
     v.object({
       endpoints: sums,
-      sctpEndpoints: v.optional(sums, []),
       history: v.exactOptional(v.array(step)),
     }),
   ),
@@ -51,9 +48,5 @@ const report = v.object({
 
 /** Throws an InvalidParameterError for an invalid report. */
 export function decodeKernelMesh(bytes: Uint8Array): KernelMesh {
-  const { sctpPorts, traffic, ...mesh } = decodeJson(report, bytes);
-  mesh.ports = [...mesh.ports, ...sctpPorts];
-  if (traffic === undefined) return mesh;
-  const { endpoints, sctpEndpoints, ...rest } = traffic;
-  return { ...mesh, traffic: { ...rest, endpoints: [...endpoints, ...sctpEndpoints] } };
+  return decodeJson(report, bytes);
 }

@@ -7,7 +7,7 @@ import { decodeNetwork, encodeNetwork } from "./mesh.ts";
 
 const NONE = { put: [], remove: [] };
 
-test("SCTP ports arrive, also in the fields in which a manager of 0.2.0 sends them", () => {
+test("SCTP ports arrive", () => {
   const port = { publishedPort: 90, targetPort: 80 };
   const [tcp, sctp] = [
     { protocol: "tcp", ...port },
@@ -35,15 +35,6 @@ test("SCTP ports arrive, also in the fields in which a manager of 0.2.0 sends th
   const delta = { services: { put: [service], remove: [] }, containers: NONE };
   const bytes = toBinary(MeshSchema, create(MeshSchema, encodeNetwork(delta)));
   const message = fromBinary(MeshSchema, bytes);
-  assert.deepEqual(decodeNetwork(message).services.put, [service]);
-  const [sent = assert.fail()] = message.putServices;
-  sent.sctpPorts = sent.ports.splice(1);
-  sent.sctpLeavingPorts = sent.leavingPorts.splice(1);
-  sent.sctpPublished = sent.published.splice(1);
-  for (const endpoint of sent.endpoints) {
-    endpoint.sctpIpv6Ports = endpoint.ipv6Ports.splice(1);
-    endpoint.sctpPortTargets = endpoint.portTargets.splice(1);
-  }
   assert.deepEqual(decodeNetwork(message).services.put, [service]);
 });
 

@@ -161,18 +161,17 @@ function encodePublishedTask({ taskID: taskId, boundTo = [], ...task }: Publishe
 function decodeService(message: Either<IngressServiceMessage, OverlayServiceMessage>): MeshService {
   const { serviceId: serviceID, serviceName, interrupted, endpoints } = message;
   const { ports = [], leavingPorts = [], published = [], aliases, virtualIps } = message;
-  const { sctpPorts = [], sctpLeavingPorts = [], sctpPublished = [] } = message;
   const { sharedPorts = [], floating = [], sharedFloating = [] } = message;
   return {
     serviceID,
     serviceName,
     endpoints: endpoints.map(decodeEndpoint),
     ports: [
-      ...[...ports, ...sctpPorts, ...sharedPorts].map((port) => decodePort(port, false)),
-      ...[...leavingPorts, ...sctpLeavingPorts].map((port) => decodePort(port, true)),
+      ...[...ports, ...sharedPorts].map((port) => decodePort(port, false)),
+      ...leavingPorts.map((port) => decodePort(port, true)),
     ],
     ...present({
-      published: [...published, ...sctpPublished].map(decodePublishedTask),
+      published: published.map(decodePublishedTask),
       interrupted,
     }),
     ...present({ aliases, virtualIPs: virtualIps }),
@@ -214,7 +213,7 @@ function decodeEndpoint(
     ipv6Ports = [],
     portTargets = [],
   } = message;
-  const { sctpIpv6Ports = [], sctpPortTargets = [], begun } = message;
+  const { begun } = message;
   const [address = "", ...addresses6] = message.addresses ?? [message.address ?? ""];
   const flagged = message.starting ? "starting" : message.draining ? "draining" : "live";
   return {
@@ -222,9 +221,9 @@ function decodeEndpoint(
     address,
     nodeIndex,
     state: (message.state ?? flagged) as EndpointState,
-    ...present({ addresses6, taskName, aliases, ipv6Ports: [...ipv6Ports, ...sctpIpv6Ports] }),
+    ...present({ addresses6, taskName, aliases, ipv6Ports }),
     ...present({ httpPort: message.httpPort || undefined }),
-    ...present({ begun, portTargets: [...portTargets, ...sctpPortTargets] }),
+    ...present({ begun, portTargets }),
     ...present({ slot: message.slot, canary: message.canary }),
   };
 }
