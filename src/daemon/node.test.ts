@@ -95,9 +95,9 @@ test("a member that could not continue does not join another cluster, because it
   const node = new WeftNode(components as unknown as NodeComponents, { dataDir });
   const nowhere = { listenAddr: "", advertiseAddr: "", dataPathAddr: "", availability: "active" };
   const request = { ...nowhere, forceNewCluster: false } as InitRequest;
-  await assert.rejects(node.init(request), /could not continue/);
-  await assert.rejects(node.join(nowhere as JoinRequest), /could not continue/);
-  await assert.rejects(node.leave(true), /could not continue/);
+  await assert.rejects(node.life.init(request), /could not continue/);
+  await assert.rejects(node.life.join(nowhere as JoinRequest), /could not continue/);
+  await assert.rejects(node.life.leave(true), /could not continue/);
 });
 
 /** This host has this address and no other. */

@@ -1,6 +1,5 @@
 /**
- * The API's backend on this host. It answers from the running components, and passes changes of the node itself to
- * NodeLife.
+ * The API's backend on this host. It answers from the running components, and `life` changes the node itself.
  */
 
 import type { IncomingMessage } from "node:http";
@@ -12,24 +11,16 @@ import { connectToManager, sendRequest, VIEW_PROTOCOL } from "../manager/etcd/ma
 import { SwarmLockedError } from "../manager/store/store-keys.ts";
 import { invalidityMessage } from "../shared/certificates/node-certificates.ts";
 import { NotLeaderError } from "../shared/cluster/not-leader.ts";
-import type { Network, PortConfig } from "../shared/cluster/objects.ts";
-import type { FloatingAccess } from "../shared/mesh/floating-report.ts";
-import type { GossipReport } from "../shared/mesh/gossip-report.ts";
-import type { OwnKernel } from "../shared/mesh/own-kernel.ts";
-import type { EncryptionReport } from "../shared/mesh/tunnel-peers.ts";
-import type { AssignedAttachment, AttachmentRequest } from "../shared/protocol/assignment.ts";
+import type { Network } from "../shared/cluster/objects.ts";
 import type {
   BackupRequest,
-  InitRequest,
-  JoinRequest,
   LeaderRequest,
   LocalAddress,
   LocalNodeStatus,
   ManagerBackend,
-  NetworkPeer,
+  MemberBackend,
   NodeBackend,
   Prerequisite,
-  ReconnectRequest,
 } from "./api/request/backend.ts";
 import { NO_MEMBER, type NodeComponents, NodeLife } from "./life/node-life.ts";
 import type { NodeInit, RunningNode } from "./life/running-node.ts";
@@ -39,27 +30,27 @@ export class WeftNode implements NodeBackend, Startable {
   readonly electionMs: number | undefined;
   readonly #components: NodeComponents;
   readonly #dataDir: string;
-  readonly #life: NodeLife;
+  readonly life: NodeLife;
   #managerAsked = 0;
 
   constructor(components: NodeComponents, init: NodeInit) {
     this.#components = components;
     this.#dataDir = init.dataDir;
     this.electionMs = init.electionMs;
-    this.#life = new NodeLife(components, init);
+    this.life = new NodeLife(components, init);
   }
 
   get #running(): RunningNode | undefined {
-    return this.#life.running;
+    return this.life.running;
   }
 
   /** Starts the node with the role that it had before the daemon ended. */
   start(): Promise<void> {
-    return this.#life.start();
+    return this.life.start();
   }
 
   stop(): Promise<void> {
-    return this.#life.stop();
+    return this.life.stop();
   }
 
   /** Hands the leadership to another manager before this daemon ends. */
@@ -72,32 +63,11 @@ export class WeftNode implements NodeBackend, Startable {
     await this.#running?.member.endTasks();
   }
 
-  init(request: InitRequest): Promise<string> {
-    return this.#life.init(request);
-  }
-
-  join(request: JoinRequest): Promise<void> {
-    return this.#life.join(request);
-  }
-
-  unlock(unlockKey: string): Promise<void> {
-    return this.#life.unlock(unlockKey);
-  }
-
-  reconnect(request: ReconnectRequest): Promise<void> {
-    return this.#life.reconnect(request);
-  }
-
-  leave(force: boolean): Promise<void> {
-    return this.#life.leave(force);
-  }
-
   status(): LocalNodeStatus {
     const running = this.#running;
-    const { isJoining, restartingID } = this.#life;
+    const { isJoining, restartingID } = this.life;
     const outside = isJoining || restartingID !== undefined ? "pending" : "inactive";
-    const error =
-      this.#life.problem || this.#expiry() || (running?.member.certificateProblem ?? "");
+    const error = this.life.problem || this.#expiry() || (running?.member.certificateProblem ?? "");
     const nodeID = running?.state.nodeID ?? restartingID ?? "";
     if (running?.isLocked === true && error === "") {
       return {
@@ -135,6 +105,10 @@ export class WeftNode implements NodeBackend, Startable {
     return invalidityMessage(running.certificates, this.#components.clock.now(), running.manager);
   }
 
+  member(): MemberBackend | undefined {
+    return this.#running?.member;
+  }
+
   manager(): ManagerBackend | undefined {
     return this.#running?.manager?.backend;
   }
@@ -145,10 +119,6 @@ export class WeftNode implements NodeBackend, Startable {
     const { sendBackup } = await import("./recovery/backup.ts");
     const { clock } = this.#components;
     await sendBackup({ dataDir: this.#dataDir, manager, state, clock }, request);
-  }
-
-  settled(): Promise<void> {
-    return this.#life.settled();
   }
 
   async refresh(needs: Prerequisite): Promise<void> {
@@ -162,7 +132,7 @@ export class WeftNode implements NodeBackend, Startable {
 
   async askLeader(request: LeaderRequest): Promise<IncomingMessage> {
     const running = this.#running;
-    if (this.#life.restartingID !== undefined) throw new NotLeaderError();
+    if (this.life.restartingID !== undefined) throw new NotLeaderError();
     if (running === undefined) throw new UnavailableError(NO_MEMBER);
     if (running.manager !== undefined) return await running.manager.askLeader(request);
     // A manager that does not lead refuses the request, so the next attempt goes to another one.
@@ -189,7 +159,7 @@ export class WeftNode implements NodeBackend, Startable {
       gauge(
         "weft_member",
         "Whether this node is part of a cluster.",
-        Number(this.#running !== undefined || this.#life.restartingID !== undefined),
+        Number(this.#running !== undefined || this.life.restartingID !== undefined),
       ),
       ...(this.#components.meters?.families() ?? []),
       ...((await this.#running?.member.metrics()) ?? []),
@@ -197,51 +167,7 @@ export class WeftNode implements NodeBackend, Startable {
     ];
   }
 
-  attach(request: AttachmentRequest): Promise<AssignedAttachment> {
-    const attachments = this.#running?.member.attachments;
-    if (attachments === undefined) {
-      return Promise.reject(new UnavailableError("this node is not part of a swarm"));
-    }
-    return attachments.attach(request);
-  }
-
-  settle(attachmentID: string): void {
-    this.#running?.member.attachments.settle(attachmentID);
-  }
-
-  localNetwork(reference: string): string | undefined {
-    return this.#running?.member.attachments.localName(reference);
-  }
-
   networks(): readonly Network[] {
     return this.manager()?.store.view().list("network") ?? this.#running?.member.networks ?? [];
-  }
-
-  peersIn(network: Network): readonly NetworkPeer[] {
-    return this.#running?.member.peersIn(network) ?? [];
-  }
-
-  hostPorts(taskID: string): readonly PortConfig[] {
-    return this.#running?.member.hostPorts(taskID) ?? [];
-  }
-
-  hidesIngress(taskID: string): boolean {
-    return this.#running?.member.hidesIngress(taskID) ?? false;
-  }
-
-  async encryption(): Promise<EncryptionReport | undefined> {
-    return await this.#running?.member.encryption();
-  }
-
-  ownKernel(): OwnKernel | undefined {
-    return this.#running?.member.ownKernel();
-  }
-
-  floating(): FloatingAccess | undefined {
-    return this.#running?.member.floating;
-  }
-
-  gossip(): GossipReport | undefined {
-    return this.#running?.member.gossip();
   }
 }

@@ -15,7 +15,6 @@ import { elsewhere, hostOf } from "../../base/net/host-port.ts";
 import type { Random } from "../../base/random.ts";
 import { connectToManager } from "../../manager/etcd/manager-link.ts";
 import { Agent } from "../../node/agent/agent.ts";
-import type { NodeAttachments } from "../../node/agent/attachments.ts";
 import { gossipFamilies } from "../../node/agent/gossip/gossip-metrics.ts";
 import { GOSSIP_KEYS_FILE, GossipKeysFile } from "../../node/agent/gossip/keys-file.ts";
 import { NodeGossip } from "../../node/agent/gossip/node-gossip.ts";
@@ -48,14 +47,11 @@ import type { ImageStore } from "../../node/runtime/image-store.ts";
 import type { Runtime } from "../../node/runtime/runtime.ts";
 import { CertificateRenewer } from "../../shared/certificates/certificate-renewer.ts";
 import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
-import type { Network, NodeRole, PortConfig } from "../../shared/cluster/objects.ts";
+import type { Network, NodeRole } from "../../shared/cluster/objects.ts";
 import type { GossipReport } from "../../shared/mesh/gossip-report.ts";
-import type { OwnKernel } from "../../shared/mesh/own-kernel.ts";
-import type { EncryptionReport } from "../../shared/mesh/tunnel-peers.ts";
 import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type { TaskAccess } from "../../shared/protocol/assignment.ts";
 import { IMAGE_PROTOCOL } from "../../shared/protocol/image-transfer.ts";
-import type { NetworkPeer } from "../api/request/backend.ts";
 import { certificateFamilies } from "../certificate-metrics.ts";
 import { rememberedManagers } from "./node-state.ts";
 
@@ -126,7 +122,7 @@ export interface MemberInit {
 export class MemberRole implements Startable {
   readonly #components: MemberComponents;
   readonly #init: MemberInit;
-  readonly #agent: Agent;
+  readonly agent: Agent;
   readonly #images: NodeImages | undefined;
   readonly #gossip: NodeGossip;
   readonly #flows: FlowHandover;
@@ -184,12 +180,12 @@ export class MemberRole implements Startable {
       clock,
       gossip: this.#gossip,
       onProblems: (problems) => this.#session?.reportPeerProblems(problems),
-      onTunnel: (isFaulty) => this.#agent.setTunnelFault(isFaulty),
+      onTunnel: (isFaulty) => this.agent.setTunnelFault(isFaulty),
     });
     const { imageStore: store } = components;
     const archives = new ImageArchives(join(init.dataDir, "agent", "images"));
     this.#images = store && new NodeImages({ store, archives, clock, log: log.child("images") });
-    this.#agent = new Agent(
+    this.agent = new Agent(
       {
         ...components,
         gossip: this.#gossip,
@@ -222,23 +218,23 @@ export class MemberRole implements Startable {
   async start(): Promise<void> {
     await this.#flows.start();
     await this.floating.start();
-    await this.#agent.start();
+    await this.agent.start();
     this.#gossip.setKeys(await this.#gossipKeys.read());
     this.#diagnosis.start();
     if (this.#init.isLocked === true) return;
     this.#renewer.start();
-    void this.#agent.description().then((description) => {
+    void this.agent.description().then((description) => {
       if (this.#stopped) return;
       const { serveTask } = this.#init;
       this.#session = new AgentSession(
         {
           certificates: this.#init.certificates,
-          handler: this.#agent,
+          handler: this.agent,
           images: this.#images,
           access: serveTask && {
-            containerOf: (taskID) => this.#agent.containerOf(taskID),
+            containerOf: (taskID) => this.agent.containerOf(taskID),
             serve: serveTask,
-            usage: () => this.#agent.usage(),
+            usage: () => this.agent.usage(),
           },
           clock: this.#components.clock,
           random: this.#components.random,
@@ -282,8 +278,8 @@ export class MemberRole implements Startable {
           },
         },
       );
-      this.#agent.setReporter(this.#session);
-      this.#agent.attachments.setClient(this.#session);
+      this.agent.setReporter(this.#session);
+      this.agent.attachments.setClient(this.#session);
       this.#session.start();
       this.#search.start();
     });
@@ -345,14 +341,14 @@ export class MemberRole implements Startable {
       () => this.#flows.stop(),
       () => this.#gossip.stop(),
       () => this.#renewer.stop(),
-      () => this.#agent.stop(),
+      () => this.agent.stop(),
     ]);
   }
 
   /** The host shuts down: its addresses move and its tasks end while this node can still report it. */
   async endTasks(): Promise<void> {
     await this.floating.passOn();
-    await this.#agent.endTasks();
+    await this.agent.endTasks();
   }
 
   /** This node's metrics as a member. */
@@ -363,7 +359,7 @@ export class MemberRole implements Startable {
       ...certificateFamilies(this.#init.certificates),
       ...gossipFamilies(this.gossip()),
       ...this.floating.metrics(),
-      ...(await this.#agent.metrics()),
+      ...(await this.agent.queries.metrics()),
     ];
   }
 
@@ -377,48 +373,9 @@ export class MemberRole implements Startable {
     return this.#gossip.goneTasks(nodeID);
   }
 
-  /** The address at which the others reach this node. Undefined until a manager has sent it. */
-  get address(): string | undefined {
-    return this.#agent.address;
-  }
-
   /** The cluster's networks that this node shows, as the managers sent them last. */
   get networks(): readonly Network[] {
     return this.#networks;
-  }
-
-  /** The nodes with containers in the network. A node that does not gossip is shown with its ID. */
-  peersIn(network: Network): readonly NetworkPeer[] {
-    const hostnames = new Map(
-      this.#gossip.report().members.map(({ nodeID, hostname }) => [nodeID, hostname]),
-    );
-    return this.#agent.nodesIn(network).map(({ nodeID, underlayAddress: address }) => ({
-      hostname: hostnames.get(nodeID) ?? nodeID,
-      address,
-    }));
-  }
-
-  /** Attachments of users' own containers to the cluster's networks. */
-  get attachments(): NodeAttachments {
-    return this.#agent.attachments;
-  }
-
-  /** Ports in host mode that a task of this node has now. */
-  hostPorts(taskID: string): readonly PortConfig[] {
-    return this.#agent.hostPorts(taskID);
-  }
-
-  hidesIngress(taskID: string): boolean {
-    return this.#agent.hidesIngress(taskID);
-  }
-
-  ownKernel(): OwnKernel | undefined {
-    return this.#agent.ownKernel();
-  }
-
-  /** This node's part in encrypted networks. */
-  encryption(): Promise<EncryptionReport> {
-    return this.#agent.encryption();
   }
 
   /** The state of the gossip, and the problems between this node and its peers. */
@@ -441,7 +398,7 @@ export class MemberRole implements Startable {
     await this.#gossip.leave();
     await this.#session?.leave();
     await this.#gossipKeys.forget();
-    await this.#agent.clear();
+    await this.agent.clear();
     await this.#images?.clear();
     await this.stop();
     await this.#flows.reset();

@@ -84,10 +84,10 @@ test("a member stays one while its components restart, and requests wait for the
   t.after(() => node.stop());
   await node.start();
   const { nodeID } = node.status();
-  const unlocking = node.unlock(unlockKey);
+  const unlocking = node.life.unlock(unlockKey);
   while (node.status().state === "locked") await setImmediate();
   assert.deepEqual([node.status().state, node.status().nodeID], ["pending", nodeID]);
-  const waiting = node.settled().then(() => node.status().state);
+  const waiting = node.life.settled().then(() => node.status().state);
   await unlocking;
   clock.advance(25);
   assert.equal(await waiting, "active");

@@ -149,13 +149,13 @@ export class RunningNode {
   /** The address in `docker info`: the advertised one, else the one that the managers see. */
   get address(): string {
     const advertised = this.#followAddress();
-    return advertised === "" ? (this.member.address ?? "") : advertised;
+    return advertised === "" ? (this.member.agent.address ?? "") : advertised;
   }
 
   /** The cause and the fix if a change of addresses keeps this node from working. Otherwise empty. */
   get addressProblem(): string {
-    const { hasSession, address: knownAt } = this.member;
-    return addressProblem(this.state, { hasSession, knownAt });
+    const { hasSession, agent } = this.member;
+    return addressProblem(this.state, { hasSession, knownAt: agent.address });
   }
 
   /** Returns the advertised address. The session calls this for each change of the host's addresses. */

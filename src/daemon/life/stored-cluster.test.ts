@@ -36,7 +36,7 @@ test("swarm init and join refuse a data directory with a cluster but no node.jso
   const checkHost = async () => {};
   const node = new WeftNode({ ...components, checkHost } as unknown as NodeComponents, { dataDir });
   const refusal = { name: "ConflictError", message: /node\.json is missing.*force-new-cluster/ };
-  await assert.rejects(node.init(REQUEST), refusal);
+  await assert.rejects(node.life.init(REQUEST), refusal);
   const { listenAddr, advertiseAddr, dataPathAddr, availability } = REQUEST;
   const join: JoinRequest = {
     listenAddr,
@@ -46,7 +46,7 @@ test("swarm init and join refuse a data directory with a cluster but no node.jso
     joinToken: "",
     remoteAddrs: ["127.0.0.1:1"],
   };
-  await assert.rejects(node.join(join), refusal);
+  await assert.rejects(node.life.join(join), refusal);
   assert.deepEqual(await configs(), ["kept"]);
 });
 

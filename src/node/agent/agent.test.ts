@@ -383,7 +383,7 @@ describe("a daemon that is started again", () => {
     assert.deepEqual(node.operations, []);
     assert.equal(node.phaseOf("t1"), "running");
     assert.deepEqual(node.reporter.statesOf("t1"), ["running"]);
-    assert.equal(node.agent.appliedRevision, 7);
+    assert.equal(node.agent.facts.now.applied?.revision, 7);
     assert.equal(node.agent.address, "192.168.99.101");
     assert.equal(node.datapath.last?.services[0]?.endpoints.length, 1);
   });
@@ -612,7 +612,7 @@ describe("published ports of the mesh", () => {
     await node.settle();
     node.agent.onMesh(makeMesh(2, [8080, 9090], ["t1"]));
     await node.settle();
-    assert.equal(node.agent.appliedRevision, 2);
+    assert.equal(node.agent.facts.now.applied?.revision, 2);
     assert.deepEqual([...(node.datapath.last?.reservedPorts ?? [])], ["tcp/8080"]);
     assert.equal(node.datapath.last?.services[0]?.endpoints.length, 1);
     node.keeper.setAvailable(true);
@@ -630,7 +630,7 @@ describe("published ports of the mesh", () => {
     await node.settle();
     node.agent.onMesh(withOverlays({ ...makeMesh(2), networks: [] }, lan));
     await node.settle();
-    assert.equal(node.agent.appliedRevision, 2);
+    assert.equal(node.agent.facts.now.applied?.revision, 2);
     assert.deepEqual(node.datapath.last?.networks, [lan]);
     await node.agent.stop();
     const again = await makeNode().start();

@@ -11,21 +11,12 @@ import { removeMemoryDirectory } from "../../base/disk/memory-directory.ts";
 import { type Startable, stopAll } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Meters } from "../../base/metrics/meters.ts";
-import type { MetricFamily } from "../../base/metrics/metrics.ts";
 import type { Random } from "../../base/random.ts";
-import { hidesIngress } from "../../shared/cluster/network-properties.ts";
-import type {
-  Network,
-  NodeDescription,
-  NodeRole,
-  PortConfig,
-} from "../../shared/cluster/objects.ts";
+import type { NodeDescription, NodeRole } from "../../shared/cluster/objects.ts";
 import type { KernelMesh, KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
-import { endpointsOf, type Mesh, type MeshNode, withTunnelOf } from "../../shared/mesh/mesh.ts";
+import { type Mesh, withTunnelOf } from "../../shared/mesh/mesh.ts";
 import { MeshValidator } from "../../shared/mesh/mesh-validation.ts";
-import type { OwnKernel } from "../../shared/mesh/own-kernel.ts";
 import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts";
-import type { EncryptionReport } from "../../shared/mesh/tunnel-peers.ts";
 import { NO_PLUGINS, type Plugins } from "../../shared/plugins/plugins.ts";
 import type {
   LogSubscription,
@@ -140,7 +131,6 @@ export class Agent implements Startable, SessionHandler {
   readonly #facts: FactsOf<"Agent">;
   readonly #gossip: AgentGossip | undefined;
   readonly #link: KeeperLink;
-  readonly #ports: NodePorts;
   readonly #files: TaskFiles;
   readonly #applier: MeshApplier;
   readonly #proxy: ProxyLink;
@@ -153,16 +143,17 @@ export class Agent implements Startable, SessionHandler {
   readonly #links: LinkWatch;
   readonly #devices: DeviceWatch;
   readonly #describer: NodeDescriber;
-  readonly #encryptor: NodeEncryptor;
+  readonly encryptor: NodeEncryptor;
   readonly #memory: MemoryFiles;
   readonly #volumes: NodeVolumes;
   readonly #logs: TaskLogs;
-  readonly #queries: NodeQueries;
+  readonly queries: NodeQueries;
   readonly #departure: NodeDeparture;
   readonly #mask = new SecretMask();
   readonly #validator = new MeshValidator();
   readonly #described = Promise.withResolvers<void>();
   #leaving = false;
+  readonly facts: FactReader;
   /** Users' own containers in the cluster's networks. */
   readonly attachments: NodeAttachments;
 
@@ -178,14 +169,14 @@ export class Agent implements Startable, SessionHandler {
       facts: table.of(part),
     });
     this.#facts = table.of("Agent");
+    this.facts = facts;
     this.#init = init;
     this.#gossip = gossip;
     this.#clock = clock;
     this.#log = log;
     this.#link = new KeeperLink(sharedWith("KeeperLink"));
     const link = this.#link;
-    this.#ports = new NodePorts({ ...sharedWith("NodePorts"), link });
-    const ports = this.#ports;
+    const ports = new NodePorts({ ...sharedWith("NodePorts"), link });
     this.#files = new TaskFiles({ ...shared, directory: init.secretsDir });
     this.#volumes = new NodeVolumes(
       { ...sharedWith("NodeVolumes"), plugins: components.plugins ?? NO_PLUGINS },
@@ -228,7 +219,7 @@ export class Agent implements Startable, SessionHandler {
       ...sharedWith("NodeDescriber"),
       hostname: init.hostname,
     });
-    this.#encryptor = new NodeEncryptor({
+    this.encryptor = new NodeEncryptor({
       ...sharedWith("NodeEncryptor"),
       tunnels: datapath.encryption,
     });
@@ -240,7 +231,7 @@ export class Agent implements Startable, SessionHandler {
       path: join(init.dataDir, "agent", "memory.json"),
     });
     this.#logs = new TaskLogs({ nodeID, runtime, worker });
-    this.#queries = new NodeQueries({ ...shared, datapath, proxy: this.#proxy, ports });
+    this.queries = new NodeQueries({ ...shared, datapath, proxy: this.#proxy, ports });
     this.#departure = new NodeDeparture({ ...shared, link, applier, worker, silent: this.#silent });
     facts.watch(["description"], () => this.#described.resolve());
     const { floating } = components;
@@ -276,7 +267,7 @@ export class Agent implements Startable, SessionHandler {
   async stop(): Promise<void> {
     await stopAll([
       () => this.#announcement?.stop(),
-      () => this.#encryptor.stop(),
+      () => this.encryptor.stop(),
       () => this.#devices.stop(),
       () => this.#describer.stop(),
       () => this.#surviving.stop(),
@@ -324,11 +315,6 @@ export class Agent implements Startable, SessionHandler {
     return this.#facts.now.description as NodeDescription;
   }
 
-  /** The present host-mode ports of a local task. */
-  hostPorts(taskID: string): readonly PortConfig[] {
-    return this.#ports.of(taskID);
-  }
-
   /** The container of a task that is assigned to this node. */
   containerOf(taskID: string): string | undefined {
     const isAssigned = this.#facts.now.tasks.get(taskID)?.isAssigned === true;
@@ -343,43 +329,10 @@ export class Agent implements Startable, SessionHandler {
     );
   }
 
-  /** Whether users see a local task without the ingress network. */
-  hidesIngress(taskID: string): boolean {
-    const local = this.#facts.now.tasks.get(taskID);
-    return local !== undefined && hidesIngress(local.task);
-  }
-
   /** The address at which other nodes reach this one. Undefined until managers have sent the mesh. */
   get address(): string | undefined {
     const { nodeID } = this.#init;
     return this.#facts.now.mesh?.nodes.find((node) => node.nodeID === nodeID)?.underlayAddress;
-  }
-
-  /** The nodes with endpoints in a network that this node takes part in. All nodes for the ingress network. */
-  nodesIn({ id, spec }: Network): readonly MeshNode[] {
-    const { mesh } = this.#facts.now;
-    const nodes = mesh?.nodes ?? [];
-    if (spec.ingress) return nodes;
-    const network = mesh?.networks.find(({ networkID }) => networkID === id);
-    const indices = new Set(network && endpointsOf(network).map(({ nodeIndex }) => nodeIndex));
-    return nodes.filter(({ index }) => indices.has(index));
-  }
-
-  /** The endpoint revision in this node's kernel. */
-  get appliedRevision(): number | undefined {
-    return this.#facts.now.applied?.revision;
-  }
-
-  ownKernel(): OwnKernel | undefined {
-    return this.#queries.ownKernel();
-  }
-
-  encryption(): Promise<EncryptionReport> {
-    return this.#encryptor.report();
-  }
-
-  metrics(): Promise<readonly MetricFamily[]> {
-    return this.#queries.metrics();
   }
 
   // ---- SessionHandler --------------------------------------------------------------------------
@@ -418,11 +371,11 @@ export class Agent implements Startable, SessionHandler {
   }
 
   onInspect(question: KernelQuestion): Promise<KernelMesh> {
-    return this.#queries.inspect(question);
+    return this.queries.inspect(question);
   }
 
   onTrace(packet: TraceQuestion): Promise<HostTrace> {
-    return this.#queries.trace(packet);
+    return this.queries.trace(packet);
   }
 
   onRemoved(reason: string): void {
@@ -440,7 +393,7 @@ export class Agent implements Startable, SessionHandler {
     await this.#proxy.idle();
     await this.#networks.idle();
     await this.#volumes.idle();
-    await this.#encryptor.idle();
+    await this.encryptor.idle();
     await this.attachments.idle();
     await this.#memory.idle();
     await this.#files.idle();

@@ -125,7 +125,7 @@ describe("the agent on a real host", { skip }, () => {
     const before = await startedAt();
     await agent.stop();
     await startAgent();
-    await until(() => agent.appliedRevision === 1, { what: "the latest mesh" });
+    await until(() => agent.facts.now.applied?.revision === 1, { what: "the latest mesh" });
     assign(task("t1"), task("t2"));
     await until(async () => (await keeper.links()).length === 2, { what: "t3 to go" });
     assert.deepEqual(reporter.statesOf("t1"), ["running"]);

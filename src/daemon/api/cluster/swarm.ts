@@ -61,7 +61,10 @@ export async function postSwarmInit(call: ApiCall): Promise<Answer> {
   const autoLockManagers =
     request.autoLockManagers === true || spec.encryptionConfig.autoLockManagers;
   const complete = { ...spec, encryptionConfig: { autoLockManagers } };
-  return { status: 200, body: await call.context.backend.init({ ...request, spec: complete }) };
+  return {
+    status: 200,
+    body: await call.context.backend.life.init({ ...request, spec: complete }),
+  };
 }
 
 function prefixLengthOf(pool: string): number {
@@ -97,7 +100,7 @@ export async function postSwarmJoin(call: ApiCall): Promise<Answer> {
   if (request.remoteAddrs.length === 0) {
     throw new InvalidParameterError("at least 1 RemoteAddr is required to join");
   }
-  await call.context.backend.join(request);
+  await call.context.backend.life.join(request);
   return { status: 200 };
 }
 
@@ -111,7 +114,7 @@ export async function postSwarmLeave(call: ApiCall): Promise<Answer> {
   if (!force && controlAvailable) {
     throw new UnavailableError(leaveWarning(backend.manager()?.store.view(), nodeID));
   }
-  await backend.leave(force);
+  await backend.life.leave(force);
   return { status: 200 };
 }
 
@@ -158,7 +161,7 @@ export async function postSwarmUnlock(call: ApiCall): Promise<Answer> {
     requireManager(call.context);
     throw new ConflictError("swarm is not locked");
   }
-  await backend.unlock(unlockKey);
+  await backend.life.unlock(unlockKey);
   return { status: 200 };
 }
 

@@ -60,7 +60,8 @@ export async function postContainer(call: ApiCall): Promise<Answer> {
     const path = `${url.pathname}${url.search}`;
     return await forwarded(call, "POST", path, withAttachments(given, attachments));
   } finally {
-    for (const { attachmentID } of attachments.values()) call.context.backend.settle(attachmentID);
+    for (const { attachmentID } of attachments.values())
+      call.context.backend.member()?.agent.attachments.settle(attachmentID);
   }
 }
 
@@ -85,7 +86,7 @@ export async function connectNetwork(call: ApiCall): Promise<Answer> {
     const EndpointConfig = endpointConfig(given.EndpointConfig, attachment);
     return await forwarded(call, "POST", path, { ...given.raw, EndpointConfig });
   } finally {
-    call.context.backend.settle(attachment.attachmentID);
+    call.context.backend.member()?.agent.attachments.settle(attachment.attachmentID);
   }
 }
 
@@ -108,7 +109,7 @@ export async function disconnectNetwork(call: ApiCall): Promise<Answer> {
   if (local === undefined) return await passOn(call, { body });
   const path = `/networks/${encodeURIComponent(local)}/disconnect`;
   const answer = await forwarded(call, "POST", path, jsonOf({ body }));
-  call.context.backend.settle("");
+  call.context.backend.member()?.agent.attachments.settle("");
   return answer;
 }
 
@@ -133,7 +134,7 @@ async function attach(
     ...(address === "" ? {} : { address }),
   };
   try {
-    return await (address === "" ? call.context.backend.attach(request) : insist(call, request));
+    return await (address === "" ? attachmentsOf(call).attach(request) : insist(call, request));
   } catch (error) {
     if (error instanceof NotFoundError) return undefined;
     if (!(error instanceof WeftError) || error instanceof UnavailableError) throw error;
@@ -143,15 +144,21 @@ async function attach(
   }
 }
 
+function attachmentsOf({ context }: ApiCall) {
+  const member = context.backend.member();
+  if (member === undefined) throw new UnavailableError("this node is not part of a swarm");
+  return member.agent.attachments;
+}
+
 /** Nodes report a removed container with a delay, so a conflict over its address is retried for some time. */
 async function insist(call: ApiCall, request: AttachmentRequest): Promise<AssignedAttachment> {
   const { backend, clock } = call.context;
   for (let waitedMs = 0; ; waitedMs += DETACH_POLL_MS) {
     try {
-      return await backend.attach(request);
+      return await attachmentsOf(call).attach(request);
     } catch (error) {
       if (!(error instanceof ConflictError) || waitedMs >= DETACH_MS_MAX) throw error;
-      backend.settle("");
+      backend.member()?.agent.attachments.settle("");
       await delay(clock, "detach", DETACH_POLL_MS, call.signal);
     }
   }
@@ -172,7 +179,7 @@ async function clusterNetworksOf(call: ApiCall, given: CreateRequest): Promise<r
  * Engine's own networks.
  */
 async function localNetwork(call: ApiCall, reference: string): Promise<string | undefined> {
-  const name = call.context.backend.localNetwork(reference);
+  const name = call.context.backend.member()?.agent.attachments.localName(reference);
   if (name === undefined || name === reference) return name;
   return (await engineNetwork(call, reference)).isMissing ? name : undefined;
 }

@@ -2,6 +2,8 @@
 
 import { isRecord, type Json, recordOf } from "../../../base/data/decode.ts";
 import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
+import { hidesIngress } from "../../../shared/cluster/network-properties.ts";
+import type { PortConfig } from "../../../shared/cluster/objects.ts";
 import { decodeContainer, decodeContainerRows } from "../../../shared/docker/engine-objects.ts";
 import { jsonOf } from "../engine/engine.ts";
 import { type Answer, type ApiCall, passOn } from "../request/call.ts";
@@ -10,7 +12,7 @@ import { localValues, PlaceholderNetworks } from "./placeholder-networks.ts";
 import { describedWithPorts, listedWithPorts } from "./task-ports.ts";
 
 export async function listContainers(call: ApiCall): Promise<Answer> {
-  const { backend, images } = call.context;
+  const { images } = call.context;
   const tasks = tasksWanted(call.query);
   const path = withLocalNetworks(call);
   const url = tasks === true ? withTaskLabel(path) : path;
@@ -27,10 +29,10 @@ export async function listContainers(call: ApiCall): Promise<Answer> {
         const isExposed = row.State === "running" && ingress in row.NetworkSettings.Networks;
         const exposed = isExposed ? await images.of(row.ImageID, call.signal) : [];
         const task = listedWithPorts(listed, row, {
-          published: backend.hostPorts(taskID),
+          published: hostPortsOf(call, taskID),
           exposed,
         });
-        return backend.hidesIngress(taskID) ? without(ingress, task) : task;
+        return isWithoutIngress(call, taskID) ? without(ingress, task) : task;
       }),
     );
     const isSame =
@@ -60,7 +62,6 @@ function withTaskLabel(path: string): string {
 }
 
 export async function inspectContainer(call: ApiCall): Promise<Answer> {
-  const { backend } = call.context;
   const ingress = ingressOf(call);
   return await rewritten(call, call.url, async (value, placeholders) => {
     if (!isRecord(value)) return value;
@@ -70,9 +71,21 @@ export async function inspectContainer(call: ApiCall): Promise<Answer> {
     if (taskID === undefined) return described;
     const isExposed = container.State.Running && ingress in container.NetworkSettings.Networks;
     const exposed = isExposed ? Object.keys(container.Config.ExposedPorts) : [];
-    const task = describedWithPorts(described, { published: backend.hostPorts(taskID), exposed });
-    return backend.hidesIngress(taskID) ? without(ingress, task) : task;
+    const task = describedWithPorts(described, { published: hostPortsOf(call, taskID), exposed });
+    return isWithoutIngress(call, taskID) ? without(ingress, task) : task;
   });
+}
+
+/** The host-mode ports that a task of this node has now. */
+function hostPortsOf({ context }: ApiCall, taskID: string): readonly PortConfig[] {
+  const claim = context.backend.member()?.agent.facts.now.claims.get(taskID);
+  return claim?.granted === true ? claim.ports : [];
+}
+
+/** Whether users see a task of this node without the ingress network. */
+function isWithoutIngress({ context }: ApiCall, taskID: string): boolean {
+  const local = context.backend.member()?.agent.facts.now.tasks.get(taskID);
+  return local !== undefined && hidesIngress(local.task);
 }
 
 /** The name of the ingress network. The Engine does not list the exposed ports of its containers. */
@@ -92,7 +105,7 @@ function without(network: string, container: Json): Json {
 export async function renameContainer(call: ApiCall): Promise<Answer> {
   const { backend, engine } = call.context;
   await engine.forward(call.request, call.response, call.url);
-  backend.settle("");
+  backend.member()?.agent.attachments.settle("");
   return undefined;
 }
 

@@ -10,7 +10,8 @@ import { addressNumber } from "../../../shared/cluster/cidr.ts";
 import type { Attachment, Network, Node, Service, Task } from "../../../shared/cluster/objects.ts";
 import { isOver } from "../../../shared/cluster/task-lifecycle.ts";
 import { taskName } from "../../../shared/cluster/task-names.ts";
-import type { NetworkPeer } from "../request/backend.ts";
+import { endpointsOf } from "../../../shared/mesh/mesh.ts";
+import type { MemberBackend, NetworkPeer } from "../request/backend.ts";
 
 /** Docker's `Peers`. Absent if there are none. */
 export function encodePeers(peers: readonly NetworkPeer[]) {
@@ -32,6 +33,24 @@ export function peersInStore(snapshot: Snapshot, network: Network): readonly Net
       ? []
       : [{ hostname: node.description?.hostname ?? node.id, address: node.status.addr }];
   });
+}
+
+/** The same from a worker's mesh. A node that does not gossip is shown with its ID. */
+export function peersInMesh(
+  member: MemberBackend | undefined,
+  { id, spec }: Network,
+): readonly NetworkPeer[] {
+  const mesh = member?.agent.facts.now.mesh;
+  if (member === undefined || mesh === undefined) return [];
+  const network = mesh.networks.find(({ networkID }) => networkID === id);
+  const indices = new Set(network && endpointsOf(network).map(({ nodeIndex }) => nodeIndex));
+  const hostnames = new Map(member.gossip().members.map((one) => [one.nodeID, one.hostname]));
+  return mesh.nodes
+    .filter(({ index }) => spec.ingress || indices.has(index))
+    .map(({ nodeID, underlayAddress: address }) => ({
+      hostname: hostnames.get(nodeID) ?? nodeID,
+      address,
+    }));
 }
 
 /** Docker's `Services`. An absent address is "", since newer clients parse each one. */

@@ -395,7 +395,15 @@ describe("networks of the cluster", () => {
     const here = { Name: "lan", Driver: "weft", Containers: { c1: { Name: "web.1.x" } } };
     api.engine.answers.set("GET /networks/lan", [200, JSON.stringify(here)]);
     api.backend.part = "worker";
-    api.backend.peers = [{ hostname: "n2", address: "192.168.99.101" }];
+    const networkID = api.backend.networks().find(({ spec }) => spec.name === "lan")?.id;
+    api.backend.mesh = {
+      revision: 1,
+      nodes: [
+        { index: 1, nodeID: "n1n1n1n1n1n1n1n1n1n1n1n1n", underlayAddress: "192.168.99.100" },
+        { index: 2, nodeID: "n2n2n2n2n2n2n2n2n2n2n2n2n", underlayAddress: "192.168.99.101" },
+      ],
+      networks: [{ networkID, services: [{ endpoints: [{ nodeIndex: 2 }] }], containers: [] }],
+    } as unknown as typeof api.backend.mesh;
     const [, answer] = await send("GET", "/networks/lan");
     assert.deepEqual(answer["Peers"], [{ Name: "n2", IP: "192.168.99.101" }]);
   });
@@ -442,7 +450,7 @@ describe("networks of the cluster", () => {
       for (const attachment of attachments) tx.put("attachment", attachment);
     });
     // The node reports the removal when it looks at its containers.
-    api.backend.settle = () => {
+    api.backend.attachments.settle = () => {
       void api.backend.store.update((tx) => tx.delete("attachment", "removed"));
     };
     const [, pruned] = await send("POST", "/networks/prune");

@@ -38,7 +38,13 @@ import { encodeNetwork } from "../wire/network.ts";
 import { networkCreateRequest } from "../wire/network-create.ts";
 import { decodeValue } from "../wire/schema.ts";
 import { untilDetached, untilRemovalsReported } from "./detaching.ts";
-import { encodePeers, networkServices, networkStatus, peersInStore } from "./details.ts";
+import {
+  encodePeers,
+  networkServices,
+  networkStatus,
+  peersInMesh,
+  peersInStore,
+} from "./details.ts";
 import { withoutGateway } from "./gateway-network.ts";
 import { networkUsers } from "./network-users.ts";
 import { createNetwork, nameTaken, removeNetwork, validateNetwork } from "./network-writes.ts";
@@ -108,7 +114,9 @@ async function describe(call: ApiCall, network: Network): Promise<unknown> {
     // Like Docker, only a node that takes part in an overlay network lists the nodes.
     ...(!isLocal(network) && (isHere || isVerbose)
       ? encodePeers(
-          snapshot === undefined ? backend.peersIn(network) : peersInStore(snapshot, network),
+          snapshot === undefined
+            ? peersInMesh(backend.member(), network)
+            : peersInStore(snapshot, network),
         )
       : {}),
     ...(snapshot !== undefined && isVerbose

@@ -3,7 +3,12 @@ import assert from "node:assert/strict";
 import { beforeEach, describe, it } from "node:test";
 import { recordOf } from "../../../base/data/decode.ts";
 import type { NetworkID } from "../../../base/ids.ts";
-import { makeNetwork, makeOverlay, makePort } from "../../../shared/cluster/testing/factories.ts";
+import {
+  makeNetwork,
+  makeOverlay,
+  makePort,
+  makeTask,
+} from "../../../shared/cluster/testing/factories.ts";
 import { ask } from "../testing/fake-engine-api.ts";
 import { testApi } from "../testing/test-api.ts";
 
@@ -140,7 +145,7 @@ describe("a task's container", () => {
     ];
     assert.deepEqual(await shown(), [[row], described]);
     const port = makePort({ publishMode: "host", targetPort: 80, publishedPort: 8443 });
-    api.backend.portsOfTasks.set("t1", [port]);
+    api.backend.claims.set("t1", { ports: [port], granted: true });
     const Ports = ["0.0.0.0", "::"].map((IP) => ({
       IP,
       PrivatePort: 80,
@@ -176,9 +181,10 @@ describe("a task's container in the ingress network", () => {
     Object.keys((recordOf(container)["NetworkSettings"] as { Networks: Json }).Networks);
 
   it("is shown with the ports that its image exposes", async () => {
-    api.backend.portsOfTasks.set("t1", [
-      makePort({ publishMode: "host", targetPort: 443, publishedPort: 8443 }),
-    ]);
+    api.backend.claims.set("t1", {
+      granted: true,
+      ports: [makePort({ publishMode: "host", targetPort: 443, publishedPort: 8443 })],
+    });
     const [row, described] = await shown({ ingress });
     const published = ["0.0.0.0", "::"].map((IP) => ({
       IP,
@@ -197,7 +203,9 @@ describe("a task's container in the ingress network", () => {
     for (const container of await shown({ ingress, lan })) {
       assert.deepEqual(networksOf(container), ["ingress", "lan"]);
     }
-    api.backend.withoutIngress.add("t1");
+    const ports = [makePort({ publishMode: "host" })];
+    const endpoint = { spec: { mode: "vip" as const, ports }, ports, virtualIPs: [] };
+    api.backend.tasks.set("t1", { task: makeTask({ endpoint }) });
     for (const container of await shown({ ingress, lan })) {
       assert.deepEqual(networksOf(container), ["lan"]);
     }

@@ -11,10 +11,12 @@ import type {
   NodeAvailability,
   NodeRole,
   PortConfig,
+  Task,
 } from "../../../shared/cluster/objects.ts";
 import type { FloatingAccess } from "../../../shared/mesh/floating-report.ts";
 import type { GossipReport } from "../../../shared/mesh/gossip-report.ts";
 import type { KernelQuestion } from "../../../shared/mesh/kernel-mesh.ts";
+import type { Mesh } from "../../../shared/mesh/mesh.ts";
 import type { OwnKernel } from "../../../shared/mesh/own-kernel.ts";
 import type { TraceQuestion } from "../../../shared/mesh/trace-result.ts";
 import type { EncryptionReport } from "../../../shared/mesh/tunnel-peers.ts";
@@ -158,24 +160,10 @@ export interface BackupRequest {
   readonly send: (archive: AsyncIterable<Uint8Array>, isCurrent: boolean) => Promise<void>;
 }
 
-export interface NodeBackend {
-  /** The managers' election timeout. Absent for the default. */
-  readonly electionMs?: number | undefined;
-  status(): LocalNodeStatus;
-  /** Lists the host's interfaces, which is slow beside many containers. So it is no part of `status`. */
-  address(): LocalAddress;
-  /** Sends the whole cluster as a compressed archive. */
-  backup(request: BackupRequest): Promise<void>;
-  /** Resolves when this manager's store is as new as the cluster, or most managers are away. */
-  refresh(needs: Prerequisite): Promise<void>;
+/** Changes what this node is. */
+export interface LifeBackend {
   /** Resolves when this node is not changing its role or restarting its components, or that takes too long. */
   settled(): Promise<void>;
-  /** Resolves when this manager's store has this revision. */
-  caughtUp(revision: number): Promise<void>;
-  /** Sends a request to the leader. Rejects with NotLeaderError where the leader cannot have got it. */
-  askLeader(request: LeaderRequest): Promise<IncomingMessage>;
-  /** Opens a connection to the container of a task on any node, for one HTTP request. Only a manager may. */
-  reachTask(taskID: string): Duplex;
   /** Creates a cluster with this node as its manager. Resolves with the node's ID. */
   init(request: InitRequest): Promise<string>;
   join(request: JoinRequest): Promise<void>;
@@ -184,7 +172,10 @@ export interface NodeBackend {
   reconnect(request: ReconnectRequest): Promise<void>;
   /** Starts a manager that is locked. */
   unlock(unlockKey: string): Promise<void>;
-  manager(): ManagerBackend | undefined;
+}
+
+/** Users' own containers in the cluster's networks. */
+export interface AttachmentsBackend {
   /**
    * Reserves an address for a container of this node in a network of the cluster. Its network exists on the Engine
    * afterwards.
@@ -196,21 +187,54 @@ export interface NodeBackend {
    * The Engine's name for a network of the cluster. Undefined for any other network, and for one that this node does
    * not have.
    */
-  localNetwork(reference: string): string | undefined;
+  localName(reference: string): string | undefined;
+}
+
+/** The fields of the agent's table of facts that the API reads. */
+export interface MemberFacts {
+  readonly mesh: Mesh | undefined;
+  /** This node's tasks, by ID. */
+  readonly tasks: ReadonlyMap<string, { readonly task: Task }>;
+  /** Their host-mode ports, including those that Weft chose. */
+  readonly claims: ReadonlyMap<
+    string,
+    { readonly ports: readonly PortConfig[]; readonly granted: boolean }
+  >;
+}
+
+/** The parts that every node of a cluster has. */
+export interface MemberBackend {
+  readonly agent: {
+    readonly facts: { readonly now: MemberFacts };
+    readonly attachments: AttachmentsBackend;
+    readonly encryptor: { report(): Promise<EncryptionReport> };
+    /** `ownKernel` is undefined until this node has a mesh. */
+    readonly queries: { ownKernel(): OwnKernel | undefined };
+  };
+  readonly floating: FloatingAccess;
+  gossip(): GossipReport;
+}
+
+export interface NodeBackend {
+  /** The managers' election timeout. Absent for the default. */
+  readonly electionMs?: number | undefined;
+  status(): LocalNodeStatus;
+  /** Lists the host's interfaces, which is slow beside many containers. So it is no part of `status`. */
+  address(): LocalAddress;
+  /** Sends the whole cluster as a compressed archive. */
+  backup(request: BackupRequest): Promise<void>;
+  /** Resolves when this manager's store is as new as the cluster, or most managers are away. */
+  refresh(needs: Prerequisite): Promise<void>;
+  /** Resolves when this manager's store has this revision. */
+  caughtUp(revision: number): Promise<void>;
+  /** Sends a request to the leader. Rejects with NotLeaderError where the leader cannot have got it. */
+  askLeader(request: LeaderRequest): Promise<IncomingMessage>;
+  /** Opens a connection to the container of a task on any node, for one HTTP request. Only a manager may. */
+  reachTask(taskID: string): Duplex;
+  readonly life: LifeBackend;
+  manager(): ManagerBackend | undefined;
+  /** Undefined outside a cluster. */
+  member(): MemberBackend | undefined;
   /** All networks on a manager. On a worker, the networks that its containers are in. */
   networks(): readonly Network[];
-  /** The nodes with containers in a network that this node takes part in. All nodes for the ingress network. */
-  peersIn(network: Network): readonly NetworkPeer[];
-  /** The host-mode ports of a running task, including those that Weft chose. */
-  hostPorts(taskID: string): readonly PortConfig[];
-  /** Whether a task of this node publishes ports in host mode only, and is shown without the ingress network. */
-  hidesIngress(taskID: string): boolean;
-  /** Undefined outside a cluster, and until this node has a mesh. */
-  ownKernel(): OwnKernel | undefined;
-  /** The state of this node's gossip. Undefined outside a cluster. */
-  gossip(): GossipReport | undefined;
-  /** This node's part in the floating addresses. Undefined outside a cluster. */
-  floating(): FloatingAccess | undefined;
-  /** This node's part in encrypted networks. Undefined outside a cluster. */
-  encryption(): Promise<EncryptionReport | undefined>;
 }

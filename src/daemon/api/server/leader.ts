@@ -40,7 +40,7 @@ export async function answerByLeader(
   const mayWait = !isForwarded && needs !== "nothing";
   if (isForwarded) reportProgress(call);
   else if (prepare !== undefined) await prepare(call);
-  if (mayWait) await backend.settled();
+  if (mayWait) await backend.life.settled();
   try {
     // This daemon is stopping, or has just started.
     if (isForwarded && backend.manager() === undefined) throw new NotLeaderError();
@@ -49,7 +49,7 @@ export async function answerByLeader(
     if (mayWait) {
       await backend.refresh(needs);
       // The newest state may have this manager's demotion.
-      await backend.settled();
+      await backend.life.settled();
       warnIfOutdated(call);
     }
     const answer = await handle(call);

@@ -105,7 +105,7 @@ test("a worker shows the cluster as its manager does", () =>
 test("a server that stops answers the requests in progress", () =>
   relayedTo("manager", async (send, manager) => {
     const [asked, answered] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-    manager.backend.leave = async () => {
+    manager.backend.life.leave = async () => {
       asked.resolve();
       await answered.promise;
     };

@@ -15,43 +15,12 @@ import { silentLogger } from "../../../base/logger.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { pacedClock } from "../../../base/testing/paced-clock.ts";
 import { Engine } from "../engine/engine.ts";
-import type { NodeBackend } from "../request/backend.ts";
 import { ask, type FakeEngine, startFakeEngine } from "../testing/fake-engine-api.ts";
+import { FakeBackend } from "../testing/fake-manager.ts";
 import { ApiServer } from "./server.ts";
 
-const outsider: NodeBackend = {
-  status: () => ({
-    state: "inactive",
-    nodeID: "",
-    controlAvailable: false,
-    error: "",
-    remoteManagers: [],
-  }),
-  address: () => ({ nodeAddr: "", problem: "" }),
-  manager: () => undefined,
-  networks: () => [],
-  peersIn: () => [],
-  hostPorts: () => [],
-  hidesIngress: () => false,
-  gossip: () => undefined,
-  ownKernel: () => undefined,
-  encryption: async () => undefined,
-  floating: () => undefined,
-  attach: () => assert.fail(),
-  settle: () => {},
-  settled: async () => {},
-  refresh: async () => {},
-  caughtUp: async () => {},
-  reachTask: () => assert.fail("a node outside a cluster relays nothing"),
-  askLeader: () => assert.fail("nobody asked the leader"),
-  backup: () => assert.fail("nobody asked for a backup"),
-  localNetwork: () => undefined,
-  init: () => assert.fail("nobody asked for a cluster"),
-  join: () => assert.fail("nobody asked to join"),
-  leave: () => assert.fail("nobody asked to leave"),
-  unlock: () => assert.fail("nobody asked to unlock"),
-  reconnect: () => assert.fail("nobody asked to reconnect"),
-};
+const outsider = new FakeBackend();
+outsider.part = "outside";
 
 let engine: FakeEngine;
 let server: ApiServer;

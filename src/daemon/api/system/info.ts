@@ -33,7 +33,7 @@ export async function getInfo(call: ApiCall): Promise<Answer> {
   });
   if (answer.status !== 200 || typeof answer.body !== "object") return answer;
   // The role may have begun to change while the Engine answered.
-  await backend.settled();
+  await backend.life.settled();
   const swarm = encodeSwarm(backend);
   // As in Docker, the section's warnings follow the Engine's. The CLI prints only that list.
   const warnings = [...decodeInfo(answer.body).Warnings, ...(swarm.Warnings ?? [])];

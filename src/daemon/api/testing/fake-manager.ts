@@ -7,9 +7,8 @@ import { findNetwork } from "../../../manager/store/queries/finders.ts";
 import type { Store } from "../../../manager/store/store.ts";
 import { createMemoryStore } from "../../../manager/store/testing/memory-store.ts";
 import { NotLeaderError } from "../../../shared/cluster/not-leader.ts";
-import type { Network, PortConfig } from "../../../shared/cluster/objects.ts";
+import type { Network, PortConfig, Task } from "../../../shared/cluster/objects.ts";
 import { makeCluster, makeNetwork, makeNode } from "../../../shared/cluster/testing/factories.ts";
-import type { FloatingAccess } from "../../../shared/mesh/floating-report.ts";
 import type { GossipReport } from "../../../shared/mesh/gossip-report.ts";
 import type { Mesh } from "../../../shared/mesh/mesh.ts";
 import type { OwnKernel } from "../../../shared/mesh/own-kernel.ts";
@@ -24,11 +23,13 @@ import type {
   TaskLogMessage,
 } from "../../../shared/protocol/assignment.ts";
 import type {
+  AttachmentsBackend,
   LeaderRequest,
+  LifeBackend,
   LocalAddress,
   LocalNodeStatus,
   ManagerBackend,
-  NetworkPeer,
+  MemberBackend,
   NodeBackend,
 } from "../request/backend.ts";
 
@@ -151,8 +152,6 @@ export class FakeBackend implements NodeBackend {
     };
   }
 
-  async settled(): Promise<void> {}
-
   async refresh(): Promise<void> {}
 
   async caughtUp(): Promise<void> {}
@@ -173,46 +172,24 @@ export class FakeBackend implements NodeBackend {
     return this.part === "outside" ? [] : this.store.view().list("network");
   }
 
-  /** A worker's peers in a network. */
-  peers: readonly NetworkPeer[] = [];
-
-  peersIn(): readonly NetworkPeer[] {
-    return this.peers;
-  }
-
-  /** By task. */
-  readonly portsOfTasks = new Map<string, readonly PortConfig[]>();
-
-  hostPorts(taskID: string): readonly PortConfig[] {
-    return this.portsOfTasks.get(taskID) ?? [];
-  }
-
-  /** IDs of tasks. */
-  readonly withoutIngress = new Set<string>();
-
-  hidesIngress(taskID: string): boolean {
-    return this.withoutIngress.has(taskID);
-  }
-
+  readonly claims = new Map<string, { ports: readonly PortConfig[]; granted: boolean }>();
+  readonly tasks = new Map<string, { task: Task }>();
   /** Tests set it. */
   own: OwnKernel | undefined;
 
-  ownKernel(): OwnKernel | undefined {
-    return this.own;
-  }
-
-  gossip(): GossipReport | undefined {
-    return this.part === "outside" ? undefined : GOSSIP;
-  }
-
-  floatingAccess: FloatingAccess = { list: () => [], move: async () => false };
-
-  floating(): FloatingAccess | undefined {
-    return this.part === "outside" ? undefined : this.floatingAccess;
-  }
-
-  async encryption(): Promise<EncryptionReport | undefined> {
-    return this.part === "outside" ? undefined : ENCRYPTION;
+  member(): MemberBackend | undefined {
+    if (this.part === "outside") return undefined;
+    const { mesh, tasks, claims, attachments } = this;
+    return {
+      agent: {
+        facts: { now: { mesh, tasks, claims } },
+        attachments,
+        encryptor: { report: async () => ENCRYPTION },
+        queries: { ownKernel: () => this.own },
+      },
+      floating: { list: () => [], move: async () => false },
+      gossip: () => GOSSIP,
+    };
   }
 
   /** Addresses of other containers. `settle("")` frees them. */
@@ -220,7 +197,7 @@ export class FakeBackend implements NodeBackend {
   /** The IPv6 address of each attached container. None by default. */
   attachedIPv6: readonly string[] = [];
 
-  async attach(request: AttachmentRequest): Promise<AssignedAttachment> {
+  async #attach(request: AttachmentRequest): Promise<AssignedAttachment> {
     await this.#record(`attach ${JSON.stringify(request)}`);
     if (this.taken.has(request.address ?? "")) throw new ConflictError("address is in use");
     const network = findNetwork(this.store.view(), request.network);
@@ -234,40 +211,37 @@ export class FakeBackend implements NodeBackend {
     return { attachmentID: "a1", networkID: network.id, networkName, addresses };
   }
 
-  settle(attachmentID: string): void {
-    this.calls.push(`settle ${attachmentID}`);
-    if (attachmentID === "") this.taken.clear();
-  }
+  readonly attachments: AttachmentsBackend = {
+    attach: (request) => this.#attach(request),
+    settle: (attachmentID) => {
+      this.calls.push(`settle ${attachmentID}`);
+      if (attachmentID === "") this.taken.clear();
+    },
+    localName: (reference) => {
+      const networks = this.store.view().list("network");
+      const found = networks.find(({ id, spec }) => id === reference || spec.name === reference);
+      return (found ?? networks.find(({ id }) => id.startsWith(reference)))?.spec.name;
+    },
+  };
 
-  localNetwork(reference: string): string | undefined {
-    const networks = this.store.view().list("network");
-    const found = networks.find(({ id, spec }) => id === reference || spec.name === reference);
-    return (found ?? networks.find(({ id }) => id.startsWith(reference)))?.spec.name;
-  }
-
-  async init(request: Parameters<NodeBackend["init"]>[0]): Promise<string> {
-    await this.#record(`init ${JSON.stringify(request)}`);
-    this.part = "manager";
-    return NODE_ID;
-  }
-
-  async join(request: Parameters<NodeBackend["join"]>[0]): Promise<void> {
-    await this.#record(`join ${JSON.stringify(request)}`);
-    this.part = "worker";
-  }
-
-  async unlock(unlockKey: string): Promise<void> {
-    await this.#record(`unlock ${unlockKey}`);
-  }
-
-  async reconnect({ manager }: { readonly manager: string }): Promise<void> {
-    await this.#record(`reconnect ${manager}`);
-  }
-
-  async leave(force: boolean): Promise<void> {
-    await this.#record(`leave ${force}`);
-    this.part = "outside";
-  }
+  readonly life: LifeBackend = {
+    settled: async () => {},
+    init: async (request) => {
+      await this.#record(`init ${JSON.stringify(request)}`);
+      this.part = "manager";
+      return NODE_ID;
+    },
+    join: async (request) => {
+      await this.#record(`join ${JSON.stringify(request)}`);
+      this.part = "worker";
+    },
+    unlock: (unlockKey) => this.#record(`unlock ${unlockKey}`),
+    reconnect: ({ manager }) => this.#record(`reconnect ${manager}`),
+    leave: async (force) => {
+      await this.#record(`leave ${force}`);
+      this.part = "outside";
+    },
+  };
 
   async #record(call: string): Promise<void> {
     this.calls.push(call);

@@ -30,10 +30,10 @@ export interface EncryptedPeerAnswer {
 
 export async function inspectEncryption(call: ApiCall): Promise<Answer> {
   const { backend } = call.context;
-  const report = await backend.encryption();
+  const report = await backend.member()?.agent.encryptor.report();
   if (report === undefined) throw new UnavailableError("This node is not part of a swarm");
   const hostnames = new Map(
-    (backend.gossip()?.members ?? []).map(({ nodeID, hostname }) => [nodeID, hostname]),
+    (backend.member()?.gossip().members ?? []).map(({ nodeID, hostname }) => [nodeID, hostname]),
   );
   const body: EncryptionAnswer = {
     Generation: report.generation,

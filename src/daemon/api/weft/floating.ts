@@ -27,7 +27,10 @@ export async function postFloatingMove({ context: { backend }, query }: ApiCall)
   if (found === undefined) {
     throw new NotFoundError(`no service has the floating address '${typed}'`);
   }
-  const members = (backend.gossip()?.members ?? []).map((one) => ({ ...one, id: one.nodeID }));
+  const members = (backend.member()?.gossip().members ?? []).map((one) => ({
+    ...one,
+    id: one.nodeID,
+  }));
   const node = findAmong("node", members, query.get("node") ?? "", ({ hostname }) => [hostname]);
   if (found.Holder?.ID === node.id) return { status: 200, body: {} };
   const refusal = refusalOf(backend, found, node.id);
@@ -42,11 +45,16 @@ export function floatingAddresses(
   backend: NodeBackend,
   serviceName?: string,
 ): readonly FloatingAddressAnswer[] {
-  const reports = (backend.floating()?.list() ?? []).filter(
+  const reports = (backend.member()?.floating.list() ?? []).filter(
     ({ serviceNames }) => serviceName === undefined || serviceNames.includes(serviceName),
   );
   if (reports.length === 0) return [];
-  const hostnames = new Map(backend.gossip()?.members.map((one) => [one.nodeID, one.hostname]));
+  const hostnames = new Map(
+    backend
+      .member()
+      ?.gossip()
+      .members.map((one) => [one.nodeID, one.hostname]),
+  );
   return reports.map(({ address, holder, candidates, obstacles, serviceNames }) => {
     const unserved = new Map(
       obstacles.map(({ nodeID, ports, reason }) => [nodeID, { Ports: ports, Reason: reason }]),
@@ -73,7 +81,7 @@ function refusalOf(
   if (Holder === undefined) return "no node holds it. 'weft why' on a manager has the reason";
   const isAway = ({ nodeID: id, state }: GossipReport["members"][number]) =>
     id === Holder.ID && state !== "alive";
-  if (backend.gossip()?.members.some(isAway) === true) {
+  if (backend.member()?.gossip().members.some(isAway) === true) {
     return `the daemon of its holder ${Holder.Hostname} does not answer`;
   }
   const target = Standby.find(({ ID }) => ID === nodeID);
@@ -84,12 +92,15 @@ function refusalOf(
   if ([Holder, ...Standby].some(({ Unserved }) => (Unserved?.Ports ?? 0) < Ports)) {
     return `the node would pass it on to one that serves more ports (${Reason})`;
   }
-  const node = backend.ownKernel()?.mesh.nodes.find((one) => one.nodeID === nodeID);
+  const node = backend
+    .member()
+    ?.agent.queries.ownKernel()
+    ?.mesh.nodes.find((one) => one.nodeID === nodeID);
   return node?.drained === true ? "the node is drained, and would pass it on" : undefined;
 }
 
 function accessOf(backend: NodeBackend): FloatingAccess {
-  const access = backend.floating();
+  const access = backend.member()?.floating;
   if (access === undefined) throw new UnavailableError("This node is not part of a swarm");
   return access;
 }

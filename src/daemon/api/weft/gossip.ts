@@ -62,7 +62,7 @@ export interface GossipMemberAnswer {
 }
 
 export function inspectGossip(call: ApiCall): Answer {
-  const report = call.context.backend.gossip();
+  const report = call.context.backend.member()?.gossip();
   if (report === undefined) throw new UnavailableError("This node is not part of a swarm");
   return { status: 200, body: gossipAnswer(report) };
 }

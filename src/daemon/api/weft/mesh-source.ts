@@ -72,7 +72,7 @@ export function knownInStore(snapshot: Snapshot, nowMs: number): KnownCluster {
 }
 
 function localSource(backend: NodeBackend): MeshSource {
-  const own = backend.ownKernel();
+  const own = backend.member()?.agent.queries.ownKernel();
   if (own === undefined)
     throw new UnavailableError("this node has received no mesh from a manager");
   const { nodeID: self } = backend.status();
@@ -89,7 +89,12 @@ function localSource(backend: NodeBackend): MeshSource {
 
 function knownInMesh({ mesh, tasks, portProblems }: OwnKernel, backend: NodeBackend): KnownCluster {
   const { nodeID: self } = backend.status();
-  const hostnames = new Map(backend.gossip()?.members.map((one) => [one.nodeID, one.hostname]));
+  const hostnames = new Map(
+    backend
+      .member()
+      ?.gossip()
+      .members.map((one) => [one.nodeID, one.hostname]),
+  );
   const nodes = mesh.nodes.map(({ nodeID, underlayAddress, overlayAddress, addresses }) => ({
     id: nodeID,
     status: { addr: underlayAddress },

@@ -10,6 +10,6 @@ export async function postReconnect(call: ApiCall): Promise<Answer> {
       "name a manager's address, a new address of this node, or a join token",
     );
   }
-  await call.context.backend.reconnect(request);
+  await call.context.backend.life.reconnect(request);
   return { status: 200, body: {} };
 }

@@ -170,7 +170,7 @@ test("the proxy's counts are metrics, and reach the managers", async () => {
   const requests = { "1xx": 0, "2xx": 7, "3xx": 0, "4xx": 0, "5xx": 1, other: 0 };
   const counts = { requests, latencies: [5, 0, 2] };
   node.proxy.counted.set("shop", counts);
-  const families = parseMetrics(metricsPage(await node.agent.metrics()));
+  const families = parseMetrics(metricsPage(await node.agent.queries.metrics()));
   const samples = new Map([...families.values()].flatMap((family) => [...family.samples]));
   const bucket = (le: string) =>
     samples.get(`weft_http_response_duration_seconds_bucket{service="web",le="${le}"}`);

@@ -164,12 +164,6 @@ export class NodePorts {
     }
   }
 
-  /** The task's ports. None until the keeper has reserved them. */
-  of(taskID: string): readonly PortConfig[] {
-    const claim = this.#claims.get(taskID);
-    return claim?.granted === true ? claim.ports : [];
-  }
-
   /** The keeper releases the ports after the kernel has removed their rules. */
   release(taskID: string): void {
     if (this.#claims.has(taskID)) this.#setClaim(taskID, undefined);

@@ -50,7 +50,10 @@ function nodeProblem(cluster: Cluster, node: SimNode): string | undefined {
   if (state !== "active" || error !== "") return `${node.name} is ${state} ${error}`;
   const { status } = cluster.objectOf(node) ?? {};
   if (status?.state !== "ready") return `for the leader ${node.name} is ${status?.state}`;
-  const alive = node.weft?.gossip()?.members.filter((member) => member.state === "alive").length;
+  const alive = node.weft
+    ?.member()
+    ?.gossip()
+    .members.filter((member) => member.state === "alive").length;
   return alive === cluster.nodes.length ? undefined : `${node.name} gossips with ${alive} members`;
 }
 
