@@ -1,4 +1,4 @@
-/** Derives from a drawn service's labels who reaches it where, and who does not. */
+/** Derives from a drawn service's labels which clients reach it at which addresses. */
 import type { Host } from "../../../src/lab/host.ts";
 import type { FlowRequest, HttpRequest } from "../programs/client.ts";
 import { STRANGER } from "../stacks/places.ts";
@@ -41,7 +41,7 @@ function entrances(
   return floating === undefined ? nodes : [...nodes, [floating, true]];
 }
 
-function isAtNodes({ labels, floating }: DeployedApp): boolean {
+export function isAtNodes({ labels, floating }: DeployedApp): boolean {
   return labels["weft.publish.address"] !== floating;
 }
 

@@ -1,4 +1,4 @@
-/** Judges what the jobs and the database have told programs/recorder.ts. */
+/** Judges the events that the jobs and the database have reported to programs/recorder.ts. */
 import type { Fault } from "./fault.ts";
 
 export interface Report {

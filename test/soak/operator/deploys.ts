@@ -1,4 +1,4 @@
-/** What an operator does with stacks and images. */
+/** Operations on stacks and images. */
 import { until } from "../../../src/lab/until.ts";
 import { markKernels } from "../checks/kernels.ts";
 import type { Life } from "../life.ts";

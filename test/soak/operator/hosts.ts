@@ -1,4 +1,4 @@
-/** What an operator does with hosts, and what happens to them. */
+/** Operations on hosts, and their failures. */
 import { writeFileSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import type { Host } from "../../../src/lab/host.ts";

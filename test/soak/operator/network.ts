@@ -1,8 +1,8 @@
-/** What happens to the hosts' network, addresses and ports. */
+/** Operations on the hosts' network, addresses and ports. */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Host } from "../../../src/lab/host.ts";
 import { until } from "../../../src/lab/until.ts";
-import { floatingOf } from "../checks/app-probes.ts";
+import { floatingOf, isAtNodes } from "../checks/app-probes.ts";
 import { holdersOf } from "../checks/kernels.ts";
 import type { Life } from "../life.ts";
 import type { Operation } from "../operations.ts";
@@ -69,13 +69,12 @@ export function takePort(life: Life, host: Host): Operation {
       await life.settled();
       // Weft should refuse this, or undo it.
       await move(life, floating, host);
-      const isHeld = stacks.apps.some(
-        (app) => app.name === name && app.labels["weft.hold"] === "true",
-      );
-      if (isHeld) return;
+      const app = stacks.apps.find((one) => one.name === name);
+      if (app === undefined || app.labels["weft.hold"] === "true") return;
       await life.check({
         isExcused: ({ request }) => request.address === host.ip && request.port === port,
-        services: [name],
+        // A service that answers only at its floating address loses no client.
+        services: isAtNodes(app) ? [name] : [],
       });
     } finally {
       await program.end();

@@ -1,5 +1,5 @@
 /**
- * The program of the drawn services. It answers HTTP and UDP at one port, and says who it is. It also listens at a port
+ * The program of the drawn services. It answers HTTP and UDP at one port, with its name and version. It also listens at a port
  * that is never published. Like a site-to-site VPN, it sends to a peer before the peer does.
  */
 import { createSocket } from "node:dgram";

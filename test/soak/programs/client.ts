@@ -88,7 +88,7 @@ async function overHttp(request: HttpRequest, signal: AbortSignal): Promise<Outc
   const { address, port, path, host, certificate, localAddress, keptAs } = request;
   const agent = keptAs === undefined ? false : agentOf(keptAs);
   const headers = host === undefined ? {} : { host };
-  // getaddrinfo has few threads, and names that nobody answers would occupy them all.
+  // getaddrinfo has few threads, and unanswered names would occupy them all.
   const [ip] =
     isIP(address) === 0
       ? await new Resolver({ timeout: request.timeoutMs, tries: 1 }).resolve4(address)

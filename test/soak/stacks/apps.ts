@@ -9,7 +9,7 @@ import { DOMAIN, ZONES } from "./places.ts";
 export const APP_STACKS = ["shop", "blog", "trial"] as const;
 export type AppStack = (typeof APP_STACKS)[number];
 
-/** What stays the same in every deploy of a service. */
+/** The properties that a service keeps in every deploy. */
 export interface App {
   readonly stack: AppStack;
   /** The name in the stack file. */

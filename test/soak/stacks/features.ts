@@ -1,4 +1,4 @@
-/** What the version under test can do. The stacks leave out everything else. */
+/** The features of the version under test. The stacks leave out everything else. */
 import { EarlierVersion } from "../../support/earlier-version.ts";
 
 export interface Features {

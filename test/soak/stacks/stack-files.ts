@@ -107,7 +107,8 @@ function dataStack({ version, draws, directory, migrationSeconds }: Deploy): Sta
     volumes: ["rows:/var/lib/postgresql/data"],
     ports: [`${DATABASE_PORT}:5432`],
     stop_signal: "SIGTERM",
-    stop_grace_period: "60s",
+    // The writer never pauses, so a drain without its label takes this long too.
+    stop_grace_period: "20s",
     deploy: { labels: draws.database(), update_config: QUICKLY, restart_policy: RESTART },
   };
   const migrate = {
@@ -178,7 +179,7 @@ function edgeStack({ draws }: Deploy): StackFile {
   return { version: FORMAT, services: { traefik, site }, networks: { default: external(FRONT) } };
 }
 
-/** A command that tells programs/recorder.ts of an event. checks/runs.ts reads them. */
+/** A command that reports an event to programs/recorder.ts. checks/runs.ts reads them. */
 function record(work: string, event: string): string {
   const url = `http://${CLIENT}:${RECORDER_PORT}/${work}/$VERSION/$OWN_ID/${event}`;
   return `timeout 5 wget -q -O /dev/null ${url}`;
