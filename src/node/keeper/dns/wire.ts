@@ -10,7 +10,6 @@ import {
   RECURSION_DESIRED,
   TRUNCATED_RESPONSE,
 } from "dns-packet";
-import type { OrderedAnswer } from "./answer-memo.ts";
 import type { AnswerRecord, Lookup, Question } from "./lookup.ts";
 import { isDomainName } from "./name-sets.ts";
 
@@ -100,40 +99,16 @@ function questionOf({ questions = [] }: Packet): Partial<Query> {
   return { question: { name, type } };
 }
 
-/** An encoded answer, and whether records were left out. */
-export interface EncodedLookup extends OrderedAnswer {
-  readonly isCut: boolean;
-}
-
 /**
  * Encodes the answer in at most `bytesMax` bytes. Records that do not fit are left out, and the answer is marked
  * as truncated.
  */
-export function encodeLookup(query: Query, lookup: Lookup, bytesMax: number): EncodedLookup {
-  if (lookup.kind === "foreign") return plain(encodeRefusal(query, "REFUSED"));
-  if (lookup.kind === "nothing") return plain(encodeRefusal(query, "NXDOMAIN"));
+export function encodeLookup(query: Query, lookup: Lookup, bytesMax: number): Buffer {
+  if (lookup.kind === "foreign") return encodeRefusal(query, "REFUSED");
+  if (lookup.kind === "nothing") return encodeRefusal(query, "NXDOMAIN");
   const answers = lookup.answers.map(recordOf);
   const whole = packetOf(query, "NOERROR", answers, lookup.additionals.map(recordOf));
-  if (encodingLength(whole) > bytesMax) {
-    return { ...plain(encode(truncated(query, answers, bytesMax))), isCut: true };
-  }
-  return { ...plain(encode(whole)), bounds: boundsOf(query, answers) };
-}
-
-function plain(bytes: Buffer): EncodedLookup {
-  return { bytes, bounds: [], isCut: false };
-}
-
-/** Names are not compressed, so a record's length does not depend on the records before it. */
-function boundsOf({ question }: Query, answers: readonly Answer[]): readonly number[] {
-  if (answers.length < 2) return [];
-  let end = encodingLength({ questions: question === undefined ? [] : [questionRecord(question)] });
-  const bounds = [end];
-  for (const answer of answers) {
-    end += encodingLength({ answers: [answer] }) - QUERY_BYTES_MIN;
-    bounds.push(end);
-  }
-  return bounds;
+  return encode(encodingLength(whole) > bytesMax ? truncated(query, answers, bytesMax) : whole);
 }
 
 export function encodeRefusal(query: Query, code: ResponseCode): Buffer {

@@ -20,8 +20,6 @@ import { Responder } from "./responder.ts";
 
 /** Interval between attempts to listen at an address that is missing or in use. */
 const RETRY_MS = 2_000;
-/** These clients may ask for all services. The answers take some megabytes. */
-const ANSWERS_MAX = 16_384;
 
 export interface ZoneServersComponents {
   readonly names: NameStore;
@@ -41,7 +39,7 @@ export class ZoneServers implements Startable {
     this.#components = components;
     const { random } = components;
     const scope = () => ({ sets: this.#zones, zone: true });
-    this.#responder = new Responder({ scope, random, answersMax: ANSWERS_MAX });
+    this.#responder = new Responder({ scope, random });
     this.#loop = new Reconciler({
       pass: () => this.#pass(),
       onError: (error) => this.#logOnce(error),
