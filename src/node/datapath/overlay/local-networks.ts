@@ -4,6 +4,7 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
+import { sameValue } from "../../../shared/cluster/same-value.ts";
 import type { OverlayNetwork } from "../../../shared/mesh/mesh.ts";
 import type { MeshView, OverlayLink } from "../desired/mesh-view.ts";
 import type { LocalNetwork } from "./desired-links.ts";
@@ -47,7 +48,7 @@ export class LocalNetworks {
 
 function isAsKnown({ links, made }: Known, present: LocalNetwork): boolean {
   const wasWhole = links.length === made.links.length;
-  return wasWhole && made.network === present.network && sameLinks(links, present.links);
+  return wasWhole && made.network === present.network && sameValue(links, present.links);
 }
 
 function withExistingLinks(
@@ -59,12 +60,4 @@ function withExistingLinks(
   const made = { ...present, links: links.filter(({ link }) => isThere(link)) };
   const isSame = before !== undefined && isDeepStrictEqual(before.made, made);
   return { links, made: isSame ? before.made : made };
-}
-
-function sameLinks(a: readonly OverlayLink[], b: readonly OverlayLink[]): boolean {
-  return a.length === b.length && a.every((one, at) => sameLink(one, b[at]));
-}
-
-function sameLink(a: OverlayLink, b: OverlayLink | undefined): boolean {
-  return a === b || (a.link === b?.link && a.address === b.address && a.sandbox === b.sandbox);
 }

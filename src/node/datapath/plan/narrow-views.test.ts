@@ -156,6 +156,18 @@ test("only the changed service is left", () => {
   assert.equal(after.reservedPorts.size, 1);
 });
 
+test("a service is left if any field of it or of its task's link has changed", () => {
+  const link = { address: "10.255.1.7", link: "wv7" };
+  const from = makeView({ services, localLinks: [link] });
+  const future = { futureField: true };
+  const changes = [
+    { services: services.map((one, at) => (at === 7 ? { ...one, ...future } : one)) },
+    { localLinks: [{ ...link, ...future }] },
+  ];
+  for (const change of changes)
+    assert.deepEqual(narrowed(from, { ...from, ...change }).before.services, [services[7]]);
+});
+
 test("a chain that others are in stays when a service leaves it", () => {
   // More endpoints than the permanent chains have.
   const many = (count: number) =>

@@ -1,6 +1,7 @@
 /**
  * Removes services from two views that are equal in both. The plan between the narrow views is the same as between the
  * whole ones, and its cost depends on the changed services, not on all ten thousand.
+ * Objects are compared as a whole, so a new field needs no line here.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -70,7 +71,7 @@ function isSameHost(a: HostFacts, b: HostFacts): boolean {
   return isDeepStrictEqual(a, { ...b, links: a.links });
 }
 
-/** Services that were added, removed or changed. */
+/** Services that were added, removed or changed in any field. */
 function changesBetween(
   before: MeshView,
   after: MeshView,
@@ -80,16 +81,16 @@ function changesBetween(
   index.follow(before.services);
   return index
     .follow(after.services)
-    .filter(({ was, is }) => was === undefined || is === undefined || !isSameService(was, is));
+    .filter(({ was, is }) => !sameValue(was, is));
 }
 
-/** Addresses of local tasks whose link was added, removed or replaced. */
+/** Addresses of local tasks whose link was added, removed or changed in any field. */
 function changedLinks(before: ViewOnHost, after: ViewOnHost): Set<string> {
   const linksOf = ({ view, facts }: ViewOnHost) =>
     new Set(
       view.localLinks
         .filter(({ link }) => facts.links.has(link))
-        .map(({ address, address6 = "", link }) => `${address} ${link} ${address6}`),
+        .map((link) => `${link.address} ${JSON.stringify(link)}`),
     );
   const changed = difference(linksOf(before), linksOf(after));
   return new Set([...changed].map((link) => link.slice(0, link.indexOf(" "))));
@@ -170,17 +171,6 @@ function only(
 ): MeshView {
   const reservedPorts = new Set([...ports].filter((key) => view.reservedPorts.has(key)));
   return { ...view, services, reservedPorts };
-}
-
-/** Compares everything that the kernel gets of a service. */
-function isSameService(a: MeshService, b: MeshService): boolean {
-  return (
-    a.awaited === b.awaited &&
-    sameValue(a.balance, b.balance) &&
-    sameValue(a.ports, b.ports) &&
-    a.http?.port === b.http?.port &&
-    sameValue(a.endpoints, b.endpoints)
-  );
 }
 
 /** Elements that only one of the sets has. */
