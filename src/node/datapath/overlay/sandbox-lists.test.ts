@@ -54,6 +54,23 @@ describe("virtual IPs of containers", () => {
     assert.equal(again.get(sandboxOf(12)), after.get(sandboxOf(12)));
   });
 
+  it("stay the same objects while another service of their network changes", () => {
+    const lists = new SandboxLists();
+    const listWith = (byte: number) => {
+      const services = [
+        makeService(["10.0.1.2"], [makeEndpoint(21, 2)]),
+        makeService(["10.0.1.3"], [makeEndpoint(byte, 2)]),
+      ];
+      const networks = [local(makeNetwork(4_097, { services }), 11)];
+      return lists.update({ host: PLACE, local: networks }).get(sandboxOf(11)) ?? [];
+    };
+    const before = listWith(22);
+    assert.deepEqual(
+      listWith(23).map((one) => before.includes(one)),
+      [true, false],
+    );
+  });
+
   it("exclude removed nodes, and networks that the container has left", () => {
     const lists = new SandboxLists();
     const one = network(4_097, [21], 11);

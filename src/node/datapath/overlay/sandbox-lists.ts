@@ -1,6 +1,7 @@
 /**
  * The virtual IPs of each container. A container with unchanged networks keeps the same list object, and nothing is
- * computed for it. A container on several networks has one list for all of them.
+ * computed for it. An unchanged virtual IP stays the same object too. A container on several networks has one list for
+ * all of them.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { LocalNetwork, OverlayHost } from "./desired-links.ts";
@@ -93,8 +94,7 @@ export class SandboxLists {
     const key = networks.map(({ vni }) => vni).join(" ");
     const of = networks.map((network) => this.#listOf(host, network));
     for (const known of [joined.get(key), this.#joined.get(sandbox)]) {
-      const isSame = known?.of.length === of.length && known.of.every((one, at) => one === of[at]);
-      if (!isSame) continue;
+      if (known === undefined || !isSameList(known.of, of)) continue;
       joined.set(key, known);
       return known;
     }
@@ -107,8 +107,22 @@ export class SandboxLists {
     const known = this.#ofNetwork.get(network.vni);
     if (known?.network === network && known.host === host) return known.list;
     const found = virtualIPsOf(host, network);
-    const list = known !== undefined && isDeepStrictEqual(known.list, found) ? known.list : found;
+    const list = known === undefined ? found : withKnownObjects(known.list, found);
     this.#ofNetwork.set(network.vni, { network, host, list });
     return list;
   }
+}
+
+/** Returns `known` if nothing has changed. */
+function withKnownObjects(known: List, found: List): List {
+  const byAddress = new Map(known.map((one) => [one.address, one]));
+  const list = found.map((one) => {
+    const was = byAddress.get(one.address);
+    return was !== undefined && isDeepStrictEqual(was, one) ? was : one;
+  });
+  return isSameList(known, list) ? known : list;
+}
+
+function isSameList<T>(a: readonly T[], b: readonly T[]): boolean {
+  return a.length === b.length && a.every((one, at) => one === b[at]);
 }

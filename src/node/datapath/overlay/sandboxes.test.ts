@@ -33,6 +33,7 @@ class Namespaces {
   /** Number of transactions that will be refused. */
   refusals = 0;
   listing: unknown;
+  onReview = (): unknown => undefined;
   readonly clock = new FakeClock();
   readonly sandboxes: Sandboxes;
 
@@ -46,8 +47,10 @@ class Namespaces {
     });
     const conntrack = async () => ({
       forget: async (forget: readonly Forget[]) => void this.forgotten.push(...forget),
-      reviewUDP: async (...[, verdictOn]: Parameters<Conntrack["reviewUDP"]>) =>
-        void this.reviews.push(verdictOn),
+      reviewUDP: async (...[, verdictOn]: Parameters<Conntrack["reviewUDP"]>) => {
+        this.reviews.push(verdictOn);
+        this.onReview();
+      },
       release: async (addresses: readonly string[]) => this.released.push(...addresses),
       close: async () => {},
     });
@@ -194,6 +197,20 @@ describe("containers' virtual IPs", () => {
       "keep",
     ]);
     assert.deepEqual(await verdictsAfter([other]), ["retire", "retire", "keep", "keep"]);
+  });
+
+  it("change in all containers before the UDP flows of a draining endpoint are reviewed", async () => {
+    const namespaces = new Namespaces();
+    const paths = Array.from({ length: 30 }, (_, at) => `${OTHER}${at}`);
+    for (const path of paths) namespaces.there.add(path);
+    await namespaces.apply(virtualIP(["10.0.1.11"]), ...paths);
+    namespaces.transactions.splice(0);
+    const changedAtReview: number[] = [];
+    namespaces.onReview = () => changedAtReview.push(namespaces.changed.length);
+    await namespaces.apply(virtualIP([], ["10.0.1.11"]), ...paths);
+    assert.equal(changedAtReview.length, paths.length);
+    // The last eight transactions may still run.
+    assert.ok(Math.min(...changedAtReview) >= paths.length - 8, changedAtReview.join());
   });
 
   it("are read back and written again after a failure, and one container does not delay others", async () => {

@@ -9,7 +9,6 @@ import { messageOf } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { commit } from "../../../kernel/nft/commit.ts";
 import { decodeTable } from "../../../kernel/nft/decode.ts";
-import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
 import type { NftTransaction } from "../../../kernel/nft/transaction.ts";
 import type { Drift } from "../plan/drifts.ts";
 import { driftsOf } from "../plan/drifts.ts";
@@ -18,20 +17,19 @@ import type { SandboxAccess } from "./sandbox-access.ts";
 import {
   type ActualRules,
   type ChangedFlows,
-  changedFlows,
   endpointsOf,
   type LiveEndpoints,
   NO_RULES,
   udpReviewOf,
 } from "./sandbox-flows.ts";
 import {
-  awaitedOf,
-  reachedOf,
-  SANDBOX_TABLE,
-  sandboxRules,
-  withNewChains,
-} from "./sandbox-rules.ts";
-import { asSeenFrom, type VirtualIP } from "./virtual-ips.ts";
+  type AppliedRules,
+  planSandbox,
+  planSandboxSince,
+  type SandboxPlan,
+} from "./sandbox-plan.ts";
+import { awaitedOf, reachedOf, SANDBOX_TABLE } from "./sandbox-rules.ts";
+import type { VirtualIP } from "./virtual-ips.ts";
 
 /** Number of namespaces that are changed at the same time. */
 const AT_ONCE_MAX = 8;
@@ -53,7 +51,7 @@ interface Sandbox {
   readonly path: string;
   wanted: readonly VirtualIP[];
   /** Undefined when the state must be read back. */
-  actual: ActualRules | undefined;
+  actual: AppliedRules | undefined;
   /** The virtual IPs that all UDP flows agree with. Undefined before the first change. */
   reviewed: readonly VirtualIP[] | undefined;
   /** Whether the namespace was missing at first. Then it has nothing of Weft's yet. */
@@ -183,10 +181,9 @@ export class Sandboxes {
   async #audit(sandbox: Sandbox): Promise<readonly Drift[]> {
     let drifts: readonly Drift[] = [];
     await this.#inTurn(sandbox, async () => {
-      const endpoints = sandbox.actual?.endpoints;
       const found = await this.#read(sandbox);
-      sandbox.actual = { ...found, endpoints: endpoints ?? found.endpoints };
-      drifts = await this.#change(sandbox, sandbox.wanted);
+      const endpoints = sandbox.actual ? endpointsOf(sandbox.actual.virtualIPs) : found.endpoints;
+      drifts = await this.#change(sandbox, sandbox.wanted, { ...found, endpoints });
     });
     return drifts;
   }
@@ -225,30 +222,41 @@ export class Sandboxes {
     return this.#sandboxes.get(sandbox.path) === sandbox && this.#isThere(sandbox);
   }
 
-  async #change(sandbox: Sandbox, wanted: readonly VirtualIP[]): Promise<readonly Drift[]> {
-    const actual = sandbox.actual ?? (sandbox.isNew ? NO_RULES : await this.#read(sandbox));
-    const { keepsUnanswered } = this.#components;
-    const rules = sandboxRules(asSeenFrom(sandbox.path, wanted), actual.rules, keepsUnanswered);
-    const awaited = awaitedOf(rules);
+  /** `found`: the state that an audit has read. */
+  async #change(
+    sandbox: Sandbox,
+    wanted: readonly VirtualIP[],
+    found?: ActualRules,
+  ): Promise<readonly Drift[]> {
+    const { before, after, steps, flows } = await this.#plan(sandbox, wanted, found);
+    const awaited = awaitedOf(after);
     if (awaited.length > 0) this.#keepUnanswered(sandbox);
-    const endpoints = endpointsOf(wanted);
-    const prepared = withNewChains(actual.rules, rules);
-    const steps = [planTransaction(actual.rules, prepared), planTransaction(prepared, rules)];
     sandbox.actual = undefined;
     const nft = this.#components.access.nft(sandbox.path);
     for (const step of steps) await commit(nft, step);
-    const flows = changedFlows(actual, { rules, endpoints });
     // A new daemon that finds its rules unchanged makes the kernel walk no table.
     const isUnchanged = steps.every(({ length }) => length === 0);
     sandbox.reviewed ??= isUnchanged ? wanted : undefined;
-    const review = udpReviewOf(sandbox.reviewed, actual.rules, wanted);
+    const review = udpReviewOf(sandbox.reviewed, before, wanted);
     if (await this.#forget(sandbox, flows, review)) sandbox.reviewed = wanted;
-    const isServed = awaitedOf(actual.rules).some((address) => !awaited.includes(address));
+    const isServed = awaitedOf(before).some((address) => !awaited.includes(address));
     // After a change that failed halfway, the rules may already be complete.
     if (isServed || awaited.length === 0) this.#askAgain(sandbox, awaited.length > 0);
-    sandbox.actual = { virtualIPs: wanted, rules, endpoints };
+    sandbox.actual = { virtualIPs: wanted, rules: after };
     sandbox.isNew = false;
     return driftsIn(sandbox.path, steps.flat());
+  }
+
+  async #plan(
+    sandbox: Sandbox,
+    wanted: readonly VirtualIP[],
+    found: ActualRules | undefined,
+  ): Promise<SandboxPlan> {
+    const { path, actual, isNew } = sandbox;
+    const facts = { path, keepsUnanswered: this.#components.keepsUnanswered };
+    if (found !== undefined) return planSandbox(facts, found, wanted);
+    if (actual !== undefined) return planSandboxSince(facts, actual, wanted);
+    return planSandbox(facts, isNew ? NO_RULES : await this.#read(sandbox), wanted);
   }
 
   /** Must run before the rules drop packets. Clients whose packets are not kept retransmit on their own. */
@@ -291,11 +299,19 @@ export class Sandboxes {
 
   /** Returns whether it has succeeded. A failure is not fatal: a connection ends later, and an audit repeats the review. */
   async #forget(
-    { path }: Sandbox,
+    sandbox: Sandbox,
     { forget, gone }: ChangedFlows,
     live: LiveEndpoints | undefined,
   ): Promise<boolean> {
-    if (forget.length + gone.length === 0 && live === undefined) return true;
+    if (forget.length + gone.length === 0) {
+      if (live === undefined) return true;
+      // The review walks the kernel's table, so the other containers get their rules first. Deletions cannot wait,
+      // because the new rules refuse the packets of those flows.
+      this.#leave();
+      await this.#enter();
+      if (!this.#isLive(sandbox)) return false;
+    }
+    const { path } = sandbox;
     try {
       const conntrack = await this.#components.access.conntrack(path);
       try {

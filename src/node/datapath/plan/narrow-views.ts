@@ -79,9 +79,7 @@ function changesBetween(
 ): readonly ServiceChange[] {
   // Another view may have been indexed since.
   index.follow(before.services);
-  return index
-    .follow(after.services)
-    .filter(({ was, is }) => !sameValue(was, is));
+  return index.follow(after.services).filter(({ was, is }) => !sameValue(was, is));
 }
 
 /** Addresses of local tasks whose link was added, removed or changed in any field. */
