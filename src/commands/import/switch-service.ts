@@ -3,10 +3,10 @@
 import { delay } from "../../base/clock.ts";
 import type { Json } from "../../base/data/decode.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
-import { decodeValue } from "../../daemon/api/wire/schema.ts";
-import { serviceSpec } from "../../daemon/api/wire/service.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { keepsData } from "../../shared/cluster/failover.ts";
+import { decodeValue } from "../../shared/cluster/objects/schema.ts";
+import { serviceSpec } from "../../shared/cluster/objects.ts";
 import { HOLD_LABEL, type Hold } from "../../shared/cluster/service-labels.ts";
 import {
   decodeServiceSpec,

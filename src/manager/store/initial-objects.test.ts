@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ClusterID, NetworkID } from "../../base/ids.ts";
-import { DEFAULT_CLUSTER_SPEC, initialObjects, uniqueLocalSubnet } from "./initial-objects.ts";
+import { DEFAULT_CLUSTER_SPEC } from "../../shared/cluster/objects.ts";
+import { initialObjects, uniqueLocalSubnet } from "./initial-objects.ts";
 
 function subnetFor(pool: readonly string[], hostRoutes: readonly string[]): string | undefined {
   const { network } = initialObjects({

@@ -34,27 +34,6 @@ export function isDefaultPool(pools: readonly string[]): boolean {
 /** Used if the host's routes cover the default pool and the user named none. */
 const FALLBACK_POOLS = ["172.16.0.0/12", "192.168.0.0/16"];
 
-const SECOND = 1_000_000_000;
-const DAY = 24 * 60 * 60 * SECOND;
-
-/** The defaults of `docker swarm init`. Durations are in nanoseconds. */
-export const DEFAULT_CLUSTER_SPEC: ClusterSpec = {
-  name: "default",
-  labels: {},
-  orchestration: { taskHistoryRetentionLimit: 5 },
-  raft: {
-    snapshotInterval: 10_000,
-    keepOldSnapshots: 0,
-    logEntriesForSlowFollowers: 500,
-    electionTick: 10,
-    heartbeatTick: 1,
-  },
-  dispatcher: { heartbeatPeriod: 5 * SECOND },
-  caConfig: { nodeCertExpiry: 90 * DAY },
-  taskDefaults: {},
-  encryptionConfig: { autoLockManagers: false },
-};
-
 export interface InitialObjectsRequest {
   readonly clusterID: ClusterID;
   readonly networkID: NetworkID;

@@ -6,13 +6,14 @@
  * writes a new version.
  */
 
-export type * from "./objects/cluster.ts";
+export * from "./objects/cluster.ts";
 export * from "./objects/container-spec.ts";
 export type * from "./objects/meta.ts";
 export type * from "./objects/network.ts";
 export * from "./objects/node.ts";
 export * from "./objects/payload.ts";
 export * from "./objects/ports.ts";
+export type * from "./objects/privileges.ts";
 export type * from "./objects/proxy-problem.ts";
 export type * from "./objects/rebalancing.ts";
 export * from "./objects/service.ts";

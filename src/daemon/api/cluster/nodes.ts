@@ -6,7 +6,7 @@ import { putClaims } from "../../../manager/store/queries/volume-claim-writes.ts
 import { placedClaims } from "../../../manager/store/queries/volume-claims.ts";
 import type { Transaction } from "../../../manager/store/store.ts";
 import { misplacedLabels, refuseNewMistakes } from "../../../shared/cluster/label-mistakes.ts";
-import type { Node, NodeSpec } from "../../../shared/cluster/objects.ts";
+import { type Node, type NodeSpec, nodeSpec } from "../../../shared/cluster/objects.ts";
 import {
   type Answer,
   type ApiCall,
@@ -21,7 +21,7 @@ import { checkDefinitionSize } from "../request/limits.ts";
 import { requireManager } from "../request/manager.ts";
 import { checkSequence } from "../request/sequence.ts";
 import { asKnown } from "../server/outdated.ts";
-import { encodeNode, nodeSpec } from "../wire/node.ts";
+import { encodeNode } from "../wire/node.ts";
 import { checkDemotion } from "./manager-quorum.ts";
 
 const FILTERS = ["id", "label", "name", "node.label", "role", "membership"];

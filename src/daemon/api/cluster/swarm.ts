@@ -12,7 +12,7 @@ import { SUBNET_SIZE } from "../../../manager/store/initial-objects.ts";
 import { findCluster } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { parseCidr } from "../../../shared/cluster/cidr.ts";
-import type { Cluster, ClusterSpec } from "../../../shared/cluster/objects.ts";
+import { type Cluster, type ClusterSpec, clusterSpec } from "../../../shared/cluster/objects.ts";
 import type { InitRequest } from "../request/backend.ts";
 import {
   type Answer,
@@ -26,7 +26,7 @@ import { rpcError } from "../request/errors.ts";
 import { checkDefinitionSize } from "../request/limits.ts";
 import { requireLeader, requireManager } from "../request/manager.ts";
 import { checkSequence } from "../request/sequence.ts";
-import { clusterSpec, encodeCluster, separateSigningMaterial } from "../wire/cluster.ts";
+import { encodeCluster, separateSigningMaterial } from "../wire/cluster.ts";
 import { initRequest, joinRequest, unlockRequest } from "../wire/swarm-requests.ts";
 import { leaveWarning } from "./manager-quorum.ts";
 

@@ -15,6 +15,7 @@ import { findNetworkAmong } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot, Store } from "../../../manager/store/store.ts";
 import { isLocal } from "../../../shared/cluster/network-properties.ts";
 import { NotLeaderError } from "../../../shared/cluster/not-leader.ts";
+import { decodeValue } from "../../../shared/cluster/objects/schema.ts";
 import type { Network } from "../../../shared/cluster/objects.ts";
 import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
 import {
@@ -36,7 +37,6 @@ import { requireManager } from "../request/manager.ts";
 import { askLeader, isFromManager } from "../server/leader.ts";
 import { encodeNetwork } from "../wire/network.ts";
 import { networkCreateRequest } from "../wire/network-create.ts";
-import { decodeValue } from "../wire/schema.ts";
 import { untilDetached, untilRemovalsReported } from "./detaching.ts";
 import {
   encodePeers,

@@ -22,6 +22,7 @@ import {
   tlsUsersOf,
 } from "../../../manager/store/queries/route-certificates.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
+import { base64Length } from "../../../shared/cluster/objects/base64.ts";
 import {
   type ContainerSpec,
   PAYLOAD_BYTES_MAX,
@@ -33,7 +34,6 @@ import { checkPayloadTemplate } from "../../../shared/cluster/payload-template.t
 import { rpcError } from "../request/errors.ts";
 import { checkDefinitionSize, checkObjectCount } from "../request/limits.ts";
 import { checkSequence } from "../request/sequence.ts";
-import { base64Length } from "../wire/base64.ts";
 
 const MAX_NAME_LENGTH = 64;
 const NAME = /^[a-zA-Z0-9](?:[-_.a-zA-Z0-9]*[a-zA-Z0-9])?$/;

@@ -2,13 +2,20 @@
 import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
 import { findPayload } from "../../../manager/store/queries/finders.ts";
 import { isListed, payloadName } from "../../../manager/store/queries/payload-versions.ts";
-import type { Config, Payload, PayloadKind, Secret } from "../../../shared/cluster/objects.ts";
+import {
+  type Config,
+  configSpec,
+  type Payload,
+  type PayloadKind,
+  type Secret,
+  secretSpec,
+} from "../../../shared/cluster/objects.ts";
 import { type Answer, type Handler, param, readRequest } from "../request/call.ts";
 import { rpcError } from "../request/errors.ts";
 import { parseFilters } from "../request/filters.ts";
 import { requireManager } from "../request/manager.ts";
 import type { SetPayloadAnswer } from "../weft/set-payload-answer.ts";
-import { configSpec, encodeConfig, encodeSecret, secretSpec } from "../wire/payload.ts";
+import { encodeConfig, encodeSecret } from "../wire/payload.ts";
 import { updateUsers } from "./payload-users.ts";
 import {
   createPayload,

@@ -4,11 +4,12 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Clock } from "../../../base/clock.ts";
 import { InvalidParameterError, type WeftError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
+import type { Codec } from "../../../shared/cluster/objects/schema.ts";
 import type { Engine, ForwardOptions } from "../engine/engine.ts";
 import type { ImageLookups } from "../engine/image-lookups.ts";
 import type { ImagePorts } from "../engine/image-ports.ts";
 import type { ClusterEvents } from "../system/cluster-events.ts";
-import { type Codec, decodeText } from "../wire/schema.ts";
+import { decodeText } from "../wire/parse-json.ts";
 import type { NodeBackend, Prerequisite } from "./backend.ts";
 import { readBody, sendError } from "./http.ts";
 

@@ -16,6 +16,7 @@ import {
   type PinnedImage,
   type Service,
   type ServiceSpec,
+  serviceSpec,
   type Task,
 } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
@@ -24,7 +25,6 @@ import { isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
 import { isOver } from "../../../shared/cluster/task-lifecycle.ts";
 import { type FoundImage, foundIn, isFromRegistry } from "../engine/image-lookups.ts";
 import { type ApiCall, readRequest } from "../request/call.ts";
-import { serviceSpec } from "../wire/service.ts";
 
 /** The header that carries the image to the leader. */
 const IMAGE_HEADER = "x-weft-image";

@@ -4,11 +4,14 @@ import { NANOSECONDS_PER_MILLISECOND } from "../../../base/text/duration.ts";
 import { localNetworks } from "../../../manager/store/queries/service-networks.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import {
+  endpoint,
   isJob,
   type JobStatus,
   type Service,
   type ServiceSpec,
+  serviceSpec,
   type TaskState,
+  updateStatus,
 } from "../../../shared/cluster/objects.ts";
 import { publishedPorts } from "../../../shared/cluster/predefined-networks.ts";
 import {
@@ -18,7 +21,6 @@ import {
 } from "../../../shared/cluster/service-defaults.ts";
 import { isAwayWith } from "../../../shared/cluster/task-lifecycle.ts";
 import { encodeIteration, encodeMeta } from "../wire/meta.ts";
-import { endpoint, serviceSpec, updateStatus } from "../wire/service.ts";
 import { shownUpdateStatus } from "./job-status.ts";
 
 const DEFAULT_STOP_GRACE_PERIOD = DEFAULT_STOP_GRACE_MS * NANOSECONDS_PER_MILLISECOND;

@@ -9,7 +9,12 @@ import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { httpRouteOf, publicPortOf } from "../../../shared/cluster/http-labels.ts";
 import { refuseNewMistakes, serviceLabelMistakes } from "../../../shared/cluster/label-mistakes.ts";
-import type { Node, Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
+import {
+  type Node,
+  type Service,
+  type ServiceSpec,
+  serviceSpec,
+} from "../../../shared/cluster/objects.ts";
 import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
 import { publishLabelWarnings } from "../../../shared/cluster/publish-labels.ts";
 import { twoWriterWarnings } from "../../../shared/cluster/two-writers.ts";
@@ -27,7 +32,6 @@ import {
 import { parseFilters } from "../request/filters.ts";
 import { requireManager } from "../request/manager.ts";
 import { knowsClusterVolumes } from "../volumes/volumes.ts";
-import { serviceSpec } from "../wire/service.ts";
 import { canaryWarnings } from "./canary-writes.ts";
 import { hostNetworkWarnings, withTaskNetworks } from "./host-network.ts";
 import { attachedImage, withPin } from "./image-pins.ts";

@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { ServiceSpec } from "../../../shared/cluster/objects.ts";
+import { decodeValue } from "../../../shared/cluster/objects/schema.ts";
+import { type ServiceSpec, serviceSpec } from "../../../shared/cluster/objects.ts";
 import { makeService } from "../../../shared/cluster/testing/factories.ts";
-import { decodeValue } from "../wire/schema.ts";
-import { serviceSpec } from "../wire/service.ts";
 import { validateServiceSpec } from "./spec.ts";
 
 const { spec } = makeService({ id: "s1", name: "web" });

@@ -6,16 +6,17 @@
 import { InvalidParameterError, SystemError } from "../../../base/errors.ts";
 import { NANOSECONDS_PER_MILLISECOND } from "../../../base/text/duration.ts";
 import { parseConstraints } from "../../../shared/cluster/constraints.ts";
-import type {
-  ContainerSpec,
-  EndpointSpec,
-  HealthConfig,
-  Labels,
-  PortConfig,
-  Resources,
-  ServiceSpec,
-  TaskSpec,
-  UpdateConfig,
+import {
+  type ContainerSpec,
+  type EndpointSpec,
+  type HealthConfig,
+  type Labels,
+  NO_CONTAINER,
+  type PortConfig,
+  type Resources,
+  type ServiceSpec,
+  type TaskSpec,
+  type UpdateConfig,
 } from "../../../shared/cluster/objects.ts";
 import { checkScheduleUse } from "../../../shared/cluster/schedule.ts";
 import { validateServiceLabels } from "../../../shared/cluster/service-labels.ts";
@@ -23,7 +24,6 @@ import { checkTemplates } from "../../../shared/cluster/template.ts";
 import { validateReferences } from "../payloads/payload-writes.ts";
 import { rpcError } from "../request/errors.ts";
 import { checkDefinitionSize, checkPortCount } from "../request/limits.ts";
-import { NO_CONTAINER } from "../wire/service.ts";
 import { isImageReference } from "./image-reference.ts";
 import { checkName } from "./service-names.ts";
 

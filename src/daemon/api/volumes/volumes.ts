@@ -9,6 +9,7 @@ import { newID, type VolumeID } from "../../../base/ids.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import { findPayload, findVolume } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
+import { decodeValue } from "../../../shared/cluster/objects/schema.ts";
 import {
   VOLUME_AVAILABILITIES,
   type Volume,
@@ -32,7 +33,6 @@ import { checkDefinitionSize, checkObjectCount } from "../request/limits.ts";
 import { requireManager } from "../request/manager.ts";
 import { checkSequence } from "../request/sequence.ts";
 import { isFromManager } from "../server/leader.ts";
-import { decodeValue } from "../wire/schema.ts";
 import {
   encodeVolume,
   type VolumeCreateRequest,

@@ -21,9 +21,15 @@ import {
   servedIn,
 } from "../../../manager/store/queries/route-certificates.ts";
 import { certificatesIn } from "../../../shared/certificates/pem.ts";
+import {
+  flag,
+  required,
+  structOf,
+  text,
+  unlessEmpty,
+} from "../../../shared/cluster/objects/schema.ts";
 import { type Answer, type ApiCall, readRequest } from "../request/call.ts";
 import { requireLeader, requireManager } from "../request/manager.ts";
-import { flag, required, struct, text, unlessEmpty } from "../wire/schema.ts";
 import type { AcmeAnswer, AcmeEnabledAnswer, CertificateAnswer } from "./acme-answer.ts";
 
 /** Without the characters that would change the meaning of a `mailto:` URL. */
@@ -39,7 +45,7 @@ interface EnableRequest {
   readonly agree: boolean;
 }
 
-const enableRequest = struct<EnableRequest>("weft.AcmeEnableRequest", {
+const enableRequest = structOf<EnableRequest>("weft.AcmeEnableRequest", {
   email: required("Email", text, ""),
   directory: required("Directory", text, ""),
   roots: unlessEmpty("Roots", text),

@@ -1,37 +1,17 @@
 /** Nodes as Docker's JSON has them (api/types/swarm/node.go). */
 
-import { InvalidParameterError } from "../../../base/errors.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import {
-  NODE_AVAILABILITIES,
   type Node,
   type NodeCSIInfo,
   type NodeDescription,
-  type NodeSpec,
+  nodeSpec,
+  resources,
+  topology,
 } from "../../../shared/cluster/objects.ts";
 import { byReason } from "../../../shared/cluster/port-texts.ts";
-
 import { encodeMeta } from "./meta.ts";
-import {
-  type Codec,
-  type Field,
-  labels,
-  required,
-  struct,
-  text,
-  textOf,
-  unlessEmpty,
-} from "./schema.ts";
-import { resources } from "./service.ts";
 import { encodeNodeTlsInfo } from "./trust-root.ts";
-import { topology } from "./volume.ts";
-
-export const nodeSpec: Codec<NodeSpec> = struct<NodeSpec>("swarm.NodeSpec", {
-  name: unlessEmpty("Name", text),
-  labels: required("Labels", labels, {}),
-  role: mandatory("Role", "swarm.NodeRole", ["worker", "manager"]),
-  availability: mandatory("Availability", "swarm.NodeAvailability", NODE_AVAILABILITIES),
-});
 
 export function encodeNode(node: Node) {
   const message = statusMessage(node);
@@ -97,23 +77,5 @@ function encodeCSIInfo({ pluginName, nodeID, ...info }: NodeCSIInfo) {
     ...(accessibleTopology === undefined
       ? {}
       : { AccessibleTopology: topology.encode(accessibleTopology) }),
-  };
-}
-
-/** A node's spec must be complete. An absent field is an error here. */
-function mandatory<const Word extends string>(
-  wire: string,
-  goType: string,
-  words: readonly Word[],
-): Field<Word> {
-  return {
-    wire,
-    write: (word) => word,
-    read(value, at) {
-      const given = textOf(goType).decode(value, at);
-      const word = words.find((candidate) => candidate === given.toLowerCase());
-      if (word === undefined) throw new InvalidParameterError(`invalid ${wire}: "${given}"`);
-      return word;
-    },
   };
 }

@@ -1,5 +1,6 @@
 /** Parses the JSON of a request. */
 import { InvalidParameterError } from "../../../base/errors.ts";
+import { type Codec, decodeValue, text } from "../../../shared/cluster/objects/schema.ts";
 
 /** Some errors of `JSON.parse` end with the text around the mistake, which may be part of a secret. */
 const QUOTED_TEXT = /(^|, )(\.\.\.)?".*is not valid JSON$/s;
@@ -14,4 +15,9 @@ export function parseJson(text: string): unknown {
     const cause = error.message.replace(QUOTED_TEXT, "") || "Unexpected value";
     throw new InvalidParameterError(`invalid JSON: ${cause}`);
   }
+}
+
+/** Decodes a request's body. */
+export function decodeText<T>(codec: Codec<T>, text: string): T {
+  return decodeValue(codec, parseJson(text));
 }

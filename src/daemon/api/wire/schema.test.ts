@@ -2,12 +2,15 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import fc from "fast-check";
 import { InvalidParameterError, WeftError } from "../../../base/errors.ts";
-import type { ServiceSpec } from "../../../shared/cluster/objects.ts";
+import { decodeValue } from "../../../shared/cluster/objects/schema.ts";
+import {
+  clusterSpec,
+  nodeSpec,
+  type ServiceSpec,
+  serviceSpec,
+} from "../../../shared/cluster/objects.ts";
 import { makeClusterSpec } from "../../../shared/cluster/testing/factories.ts";
-import { clusterSpec } from "./cluster.ts";
-import { nodeSpec } from "./node.ts";
-import { decodeText, decodeValue } from "./schema.ts";
-import { serviceSpec } from "./service.ts";
+import { decodeText } from "./parse-json.ts";
 
 const word = fc.stringMatching(/^[a-z][a-z0-9.-]{0,10}$/);
 const words = fc.array(word, { minLength: 1, maxLength: 3 });

@@ -1,21 +1,22 @@
 /** The requests of `swarm init` and `swarm join` (api/types/swarm/swarm.go). */
-import { DEFAULT_CLUSTER_SPEC } from "../../../manager/store/initial-objects.ts";
-import { NODE_AVAILABILITIES } from "../../../shared/cluster/objects.ts";
-import type { InitRequest, JoinRequest, ReconnectRequest } from "../request/backend.ts";
-import { clusterSpec } from "./cluster.ts";
+
 import {
-  type Codec,
   flag,
-  list,
   oneOf,
   required,
   struct,
+  structOf,
   text,
+  texts,
   uint32,
   unlessEmpty,
-} from "./schema.ts";
-
-const texts = list(text);
+} from "../../../shared/cluster/objects/schema.ts";
+import {
+  clusterSpec,
+  DEFAULT_CLUSTER_SPEC,
+  NODE_AVAILABILITIES,
+} from "../../../shared/cluster/objects.ts";
+import type { InitRequest, JoinRequest, ReconnectRequest } from "../request/backend.ts";
 
 const availability = required(
   "Availability",
@@ -23,7 +24,7 @@ const availability = required(
   "active",
 );
 
-export const initRequest: Codec<InitRequest> = struct<InitRequest>("swarm.InitRequest", {
+export const initRequest = structOf<InitRequest>("swarm.InitRequest", {
   listenAddr: required("ListenAddr", text, ""),
   advertiseAddr: required("AdvertiseAddr", text, ""),
   dataPathAddr: required("DataPathAddr", text, ""),
@@ -38,21 +39,18 @@ export const initRequest: Codec<InitRequest> = struct<InitRequest>("swarm.InitRe
   autoLockManagers: required("AutoLockManagers", flag, false),
 });
 
-export const unlockRequest: Codec<{ readonly unlockKey: string }> = struct<{
-  readonly unlockKey: string;
-}>("swarm.UnlockRequest", { unlockKey: required("UnlockKey", text, "") });
+export const unlockRequest = struct("swarm.UnlockRequest", {
+  unlockKey: required("UnlockKey", text, ""),
+});
 
-export const reconnectRequest: Codec<ReconnectRequest> = struct<ReconnectRequest>(
-  "weft.ReconnectRequest",
-  {
-    manager: required("Manager", text, ""),
-    advertiseAddr: required("AdvertiseAddr", text, ""),
-    dataPathAddr: required("DataPathAddr", text, ""),
-    token: required("Token", text, ""),
-  },
-);
+export const reconnectRequest = structOf<ReconnectRequest>("weft.ReconnectRequest", {
+  manager: required("Manager", text, ""),
+  advertiseAddr: required("AdvertiseAddr", text, ""),
+  dataPathAddr: required("DataPathAddr", text, ""),
+  token: required("Token", text, ""),
+});
 
-export const joinRequest: Codec<JoinRequest> = struct<JoinRequest>("swarm.JoinRequest", {
+export const joinRequest = structOf<JoinRequest>("swarm.JoinRequest", {
   listenAddr: required("ListenAddr", text, ""),
   advertiseAddr: required("AdvertiseAddr", text, ""),
   dataPathAddr: required("DataPathAddr", text, ""),

@@ -4,18 +4,6 @@ import type { Snapshot } from "../../../manager/store/store.ts";
 import { awaitsNode } from "../../../shared/cluster/failover.ts";
 import { hidesIngress, isLocal } from "../../../shared/cluster/network-properties.ts";
 import {
-  type ContainerStatus,
-  isTerminal,
-  type Network,
-  type NetworkAttachment,
-  type Task,
-  type TaskSpec,
-  type TaskState,
-  type TaskStatus,
-} from "../../../shared/cluster/objects.ts";
-import { isAwayWith, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
-import { encodeIteration, encodeMeta } from "./meta.ts";
-import {
   type Codec,
   int,
   list,
@@ -23,13 +11,28 @@ import {
   optional,
   required,
   struct,
+  structOf,
   text,
   textOf,
   unlessEmpty,
-} from "./schema.ts";
-import { genericResources, portConfig, taskSpec } from "./service.ts";
+} from "../../../shared/cluster/objects/schema.ts";
+import {
+  type ContainerStatus,
+  genericResources,
+  isTerminal,
+  type Network,
+  type NetworkAttachment,
+  portConfig,
+  type Task,
+  type TaskSpec,
+  type TaskState,
+  type TaskStatus,
+  taskSpec,
+} from "../../../shared/cluster/objects.ts";
+import { isAwayWith, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { encodeIteration, encodeMeta } from "./meta.ts";
 
-const containerStatus: Codec<ContainerStatus> = struct<ContainerStatus>("swarm.ContainerStatus", {
+const containerStatus = structOf<ContainerStatus>("swarm.ContainerStatus", {
   containerID: required("ContainerID", text, ""),
   pid: required("PID", int, 0),
   exitCode: required("ExitCode", int, 0),
@@ -48,7 +51,7 @@ type ShownStatus = Omit<
   | "findings"
 >;
 
-const taskStatus: Codec<ShownStatus> = struct<ShownStatus>("swarm.TaskStatus", {
+const taskStatus = structOf<ShownStatus>("swarm.TaskStatus", {
   timestamp: required("Timestamp", text, ""),
   state: required("State", textOf("swarm.TaskState") as Codec<TaskStatus["state"]>, "new"),
   message: omittedWhenEmpty("Message", text, ""),
@@ -56,7 +59,7 @@ const taskStatus: Codec<ShownStatus> = struct<ShownStatus>("swarm.TaskStatus", {
   containerStatus: optional("ContainerStatus", containerStatus),
   portStatus: required(
     "PortStatus",
-    struct<NonNullable<TaskStatus["portStatus"]>>("swarm.PortStatus", {
+    struct("swarm.PortStatus", {
       ports: omittedWhenEmpty("Ports", list(portConfig), []),
     }),
     { ports: [] },

@@ -1,40 +1,139 @@
 /** The cluster's settings, root certificate and join tokens. */
 import type { ClusterID } from "../../../base/ids.ts";
-import type { Labels, ObjectMeta } from "./meta.ts";
+import type { ObjectMeta } from "./meta.ts";
 import type { VolumeClaim, VolumePlace } from "./node.ts";
 import type { Rebalancing } from "./rebalancing.ts";
+import {
+  type Decoded,
+  duration,
+  flag,
+  int,
+  int64,
+  labels,
+  list,
+  oneOf,
+  optional,
+  required,
+  requiredNonZero,
+  struct,
+  text,
+  uint64,
+  unlessEmpty,
+} from "./schema.ts";
+import { logDriver } from "./service.ts";
+
+const SECOND = 1_000_000_000;
+const DAY = 24 * 60 * 60 * SECOND;
+
+/** The defaults of `docker swarm init`. Durations are in nanoseconds. */
+export const DEFAULT_CLUSTER_SPEC = {
+  name: "default",
+  labels: {},
+  orchestration: { taskHistoryRetentionLimit: 5 },
+  raft: {
+    snapshotInterval: 10_000,
+    keepOldSnapshots: 0,
+    logEntriesForSlowFollowers: 500,
+    electionTick: 10,
+    heartbeatTick: 1,
+  },
+  dispatcher: { heartbeatPeriod: 5 * SECOND },
+  caConfig: { nodeCertExpiry: 90 * DAY },
+  taskDefaults: {},
+  encryptionConfig: { autoLockManagers: false },
+};
+
+const taskDefaults = struct("swarm.TaskDefaults", { logDriver: optional("LogDriver", logDriver) });
+
+const orchestration = struct("swarm.OrchestrationConfig", {
+  taskHistoryRetentionLimit: required(
+    "TaskHistoryRetentionLimit",
+    int64,
+    DEFAULT_CLUSTER_SPEC.orchestration.taskHistoryRetentionLimit,
+  ),
+});
+
+/** Fills in missing fields with Docker's defaults. */
+const raft = struct("swarm.RaftConfig", {
+  snapshotInterval: requiredNonZero(
+    "SnapshotInterval",
+    uint64,
+    DEFAULT_CLUSTER_SPEC.raft.snapshotInterval,
+  ),
+  keepOldSnapshots: required("KeepOldSnapshots", uint64, 0),
+  logEntriesForSlowFollowers: requiredNonZero(
+    "LogEntriesForSlowFollowers",
+    uint64,
+    DEFAULT_CLUSTER_SPEC.raft.logEntriesForSlowFollowers,
+  ),
+  electionTick: requiredNonZero("ElectionTick", int, DEFAULT_CLUSTER_SPEC.raft.electionTick),
+  heartbeatTick: requiredNonZero("HeartbeatTick", int, DEFAULT_CLUSTER_SPEC.raft.heartbeatTick),
+});
+
+const dispatcher = struct("swarm.DispatcherConfig", {
+  /** Nanoseconds. */
+  heartbeatPeriod: requiredNonZero(
+    "HeartbeatPeriod",
+    duration,
+    DEFAULT_CLUSTER_SPEC.dispatcher.heartbeatPeriod,
+  ),
+});
 
 /** A server that signs nodes' certificates in place of the managers. */
-export interface ExternalCASpec {
-  readonly protocol: "cfssl";
-  readonly url: string;
-  readonly options?: Labels;
+const externalCA = struct("swarm.ExternalCA", {
+  protocol: required(
+    "Protocol",
+    oneOf("swarm.ExternalCAProtocol", ["cfssl"], (word) => `invalid protocol: "${word}"`),
+    "cfssl",
+  ),
+  url: required("URL", text, ""),
+  options: unlessEmpty("Options", labels),
   /** The root for which it signs, in PEM. The cluster's present one when absent. */
-  readonly caCert?: string;
-}
+  caCert: unlessEmpty("CACert", text),
+});
+export type ExternalCASpec = Decoded<typeof externalCA>;
 
-export interface ClusterSpec {
-  readonly name: string;
-  readonly labels: Labels;
-  readonly orchestration: { readonly taskHistoryRetentionLimit: number };
-  readonly raft: {
-    readonly snapshotInterval: number;
-    readonly keepOldSnapshots: number;
-    readonly logEntriesForSlowFollowers: number;
-    readonly electionTick: number;
-    readonly heartbeatTick: number;
-  };
+const caConfig = struct("swarm.CAConfig", {
   /** Nanoseconds. */
-  readonly dispatcher: { readonly heartbeatPeriod: number };
-  readonly caConfig: {
-    /** Nanoseconds. */
-    readonly nodeCertExpiry: number;
-    /** `swarm ca --rotate` increases it, which requests another root. */
-    readonly forceRotate?: number;
-    readonly externalCAs?: readonly ExternalCASpec[];
-  };
-  readonly taskDefaults: Readonly<Record<string, unknown>>;
-  readonly encryptionConfig: { readonly autoLockManagers: boolean };
+  nodeCertExpiry: requiredNonZero(
+    "NodeCertExpiry",
+    duration,
+    DEFAULT_CLUSTER_SPEC.caConfig.nodeCertExpiry,
+  ),
+  externalCAs: unlessEmpty("ExternalCAs", list(externalCA)),
+  signingCACert: unlessEmpty("SigningCACert", text),
+  signingCAKey: unlessEmpty("SigningCAKey", text),
+  /** `swarm ca --rotate` increases it, which requests another root. */
+  forceRotate: unlessEmpty("ForceRotate", uint64),
+});
+
+const encryptionConfig = struct("swarm.EncryptionConfig", {
+  autoLockManagers: required("AutoLockManagers", flag, false),
+});
+
+/** A decoded spec may contain the user's own root. `separateSigningMaterial` removes it. */
+export const clusterSpec = struct("swarm.Spec", {
+  name: requiredNonZero("Name", text, DEFAULT_CLUSTER_SPEC.name),
+  labels: required("Labels", labels, {}),
+  orchestration: required("Orchestration", orchestration, DEFAULT_CLUSTER_SPEC.orchestration),
+  raft: required("Raft", raft, DEFAULT_CLUSTER_SPEC.raft),
+  dispatcher: required("Dispatcher", dispatcher, DEFAULT_CLUSTER_SPEC.dispatcher),
+  caConfig: required("CAConfig", caConfig, DEFAULT_CLUSTER_SPEC.caConfig),
+  taskDefaults: required("TaskDefaults", taskDefaults, {}),
+  encryptionConfig: required(
+    "EncryptionConfig",
+    encryptionConfig,
+    DEFAULT_CLUSTER_SPEC.encryptionConfig,
+  ),
+});
+
+export type RequestedClusterSpec = Decoded<typeof clusterSpec>;
+
+/** The user's own root in PEM. It is read from a request, but never shown or stored in a spec. */
+export type SigningMaterial = Pick<Decoded<typeof caConfig>, "signingCACert" | "signingCAKey">;
+
+export interface ClusterSpec extends Omit<RequestedClusterSpec, "caConfig"> {
+  readonly caConfig: Omit<Decoded<typeof caConfig>, keyof SigningMaterial>;
 }
 
 /** The next root during a rotation, in PEM. The private key is stored with the present root's. */

@@ -1,122 +1,194 @@
 /** The specification of a task's container. */
+
+import { isIP } from "node:net";
 import type { ConfigID, SecretID } from "../../../base/ids.ts";
-import type { Labels } from "./meta.ts";
+import { privileges } from "./privileges.ts";
+import {
+  type Codec,
+  type Decoded,
+  defaulted,
+  duration,
+  flag,
+  int,
+  int64,
+  labels,
+  list,
+  marker,
+  named,
+  omittedWhenEmpty,
+  oneOf,
+  optional,
+  required,
+  roundedInt64,
+  struct,
+  text,
+  textOf,
+  texts,
+  uint32,
+  unlessEmpty,
+} from "./schema.ts";
 
 /** The propagation of bind mounts that name none. */
 export const DEFAULT_PROPAGATION = "rprivate";
 
-export interface Mount {
-  readonly type: "bind" | "volume" | "tmpfs" | "npipe" | "image" | "cluster";
-  readonly source?: string;
-  readonly target: string;
-  readonly readOnly?: boolean;
-  readonly consistency?: string;
-  readonly bindOptions?: Readonly<Record<string, unknown>>;
-  readonly volumeOptions?: Readonly<Record<string, unknown>>;
-  readonly imageOptions?: Readonly<Record<string, unknown>>;
-  readonly tmpfsOptions?: Readonly<Record<string, unknown>>;
-}
+const bindOptions = struct("mount.BindOptions", {
+  propagation: defaulted(
+    "Propagation",
+    oneOf(
+      "mount.Propagation",
+      [DEFAULT_PROPAGATION, "private", "rshared", "shared", "rslave", "slave"],
+      (word) => `invalid MountPropagation: "${word}"`,
+    ),
+    DEFAULT_PROPAGATION,
+  ),
+  nonRecursive: unlessEmpty("NonRecursive", flag),
+  createMountpoint: unlessEmpty("CreateMountpoint", flag),
+  readOnlyNonRecursive: unlessEmpty("ReadOnlyNonRecursive", flag),
+  readOnlyForceRecursive: unlessEmpty("ReadOnlyForceRecursive", flag),
+});
+
+const volumeOptions = struct("mount.VolumeOptions", {
+  noCopy: unlessEmpty("NoCopy", flag),
+  labels: unlessEmpty("Labels", labels),
+  subpath: unlessEmpty("Subpath", text),
+  driverConfig: optional(
+    "DriverConfig",
+    struct("mount.Driver", {
+      name: unlessEmpty("Name", text),
+      options: unlessEmpty("Options", labels),
+    }),
+  ),
+});
+
+const imageOptions = struct("mount.ImageOptions", {
+  subpath: unlessEmpty("Subpath", text),
+});
+
+const tmpfsOptions = struct("mount.TmpfsOptions", {
+  sizeBytes: unlessEmpty("SizeBytes", int64),
+  mode: unlessEmpty("Mode", uint32),
+  options: unlessEmpty("Options", list(texts)),
+});
+
+const mount = struct("mount.Mount", {
+  type: required(
+    "Type",
+    oneOf(
+      "mount.Type",
+      ["bind", "volume", "tmpfs", "npipe", "image", "cluster"],
+      (word) => `invalid MountType: "${word}"`,
+    ),
+    "bind",
+  ),
+  source: unlessEmpty("Source", text),
+  target: omittedWhenEmpty("Target", text, ""),
+  readOnly: unlessEmpty("ReadOnly", flag),
+  consistency: unlessEmpty("Consistency", textOf("mount.Consistency")),
+  bindOptions: optional("BindOptions", bindOptions),
+  volumeOptions: optional("VolumeOptions", volumeOptions),
+  imageOptions: optional("ImageOptions", imageOptions),
+  tmpfsOptions: optional("TmpfsOptions", tmpfsOptions),
+});
+export type Mount = Decoded<typeof mount>;
 
 /** Durations in nanoseconds. */
-export interface HealthConfig {
-  readonly test?: readonly string[];
-  readonly interval?: number;
-  readonly timeout?: number;
-  readonly retries?: number;
-  readonly startPeriod?: number;
-  readonly startInterval?: number;
-}
+const healthConfig = struct("container.HealthConfig", {
+  test: unlessEmpty("Test", texts),
+  interval: unlessEmpty("Interval", duration),
+  timeout: unlessEmpty("Timeout", duration),
+  startPeriod: unlessEmpty("StartPeriod", duration),
+  startInterval: unlessEmpty("StartInterval", duration),
+  retries: unlessEmpty("Retries", int),
+});
+export type HealthConfig = Decoded<typeof healthConfig>;
 
-export interface Ulimit {
-  readonly name: string;
-  readonly soft: number;
-  readonly hard: number;
-}
+/** A service with a wrong name server is accepted, and its tasks are rejected. Newer clients cannot list it unless that is left out. */
+const ipAddresses: Codec<readonly string[]> = {
+  ...texts,
+  encode: (values) => values.filter((value) => isIP(value) !== 0),
+};
 
-export interface DNSConfig {
-  readonly nameservers?: readonly string[];
-  readonly search?: readonly string[];
-  readonly options?: readonly string[];
-}
+const dnsConfig = struct("swarm.DNSConfig", {
+  nameservers: unlessEmpty("Nameservers", ipAddresses),
+  search: unlessEmpty("Search", texts),
+  options: unlessEmpty("Options", texts),
+});
+export type DNSConfig = Decoded<typeof dnsConfig>;
+
+const ulimit = struct("units.Ulimit", {
+  name: required("Name", text, ""),
+  hard: required("Hard", roundedInt64("int64"), 0),
+  soft: required("Soft", roundedInt64("int64"), 0),
+});
+export type Ulimit = Decoded<typeof ulimit>;
 
 /** The path, owner and mode of a secret or config in a container. */
-export interface FileTarget {
-  /** A path. A relative one is below /run/secrets for a secret, and below / for a config. */
-  readonly name: string;
-  /** A number as text. */
-  readonly uid: string;
-  readonly gid: string;
-  /** Permission bits. */
-  readonly mode: number;
+function fileTarget(goType: string) {
+  return struct(goType, {
+    /** A path. A relative one is below /run/secrets for a secret, and below / for a config. */
+    name: required("Name", text, ""),
+    /** A number as text. */
+    uid: required("UID", text, ""),
+    gid: required("GID", text, ""),
+    /** Permission bits. */
+    mode: required("Mode", uint32, 0),
+  });
 }
+export type FileTarget = Decoded<ReturnType<typeof fileTarget>>;
 
-export interface SecretReference {
-  readonly secretID: SecretID;
-  readonly secretName: string;
-  readonly file?: FileTarget;
-}
+export const secretReference = struct("swarm.SecretReference", {
+  file: optional("File", fileTarget("swarm.SecretReferenceFileTarget")),
+  secretID: named<SecretID>("SecretID"),
+  secretName: required("SecretName", text, ""),
+});
+export type SecretReference = Decoded<typeof secretReference>;
 
-export interface ConfigReference {
-  readonly configID: ConfigID;
-  readonly configName: string;
-  readonly file?: FileTarget;
+export const configReference = struct("swarm.ConfigReference", {
+  file: optional("File", fileTarget("swarm.ConfigReferenceFileTarget")),
+  configID: named<ConfigID>("ConfigID"),
+  configName: required("ConfigName", text, ""),
   /** Set in place of `file` if the Engine itself reads the config. */
-  readonly runtime?: Readonly<Record<string, never>>;
-}
+  runtime: optional("Runtime", marker("swarm.ConfigReferenceRuntimeTarget")),
+});
+export type ConfigReference = Decoded<typeof configReference>;
 
-export interface ContainerSpec {
-  readonly image: string;
-  readonly labels?: Labels;
-  readonly command?: readonly string[];
-  readonly args?: readonly string[];
-  readonly hostname?: string;
-  readonly env?: readonly string[];
-  readonly dir?: string;
-  readonly user?: string;
-  readonly groups?: readonly string[];
-  readonly stopSignal?: string;
-  readonly tty?: boolean;
-  readonly openStdin?: boolean;
-  readonly readOnly?: boolean;
-  readonly mounts?: readonly Mount[];
-  readonly secrets?: readonly SecretReference[];
-  readonly configs?: readonly ConfigReference[];
+export const containerSpec = struct("swarm.ContainerSpec", {
+  image: omittedWhenEmpty("Image", text, ""),
+  labels: unlessEmpty("Labels", labels),
+  command: unlessEmpty("Command", texts),
+  args: unlessEmpty("Args", texts),
+  hostname: unlessEmpty("Hostname", text),
+  env: unlessEmpty("Env", texts),
+  dir: unlessEmpty("Dir", text),
+  user: unlessEmpty("User", text),
+  groups: unlessEmpty("Groups", texts),
+  stopSignal: unlessEmpty("StopSignal", text),
+  tty: unlessEmpty("TTY", flag),
+  openStdin: unlessEmpty("OpenStdin", flag),
+  readOnly: unlessEmpty("ReadOnly", flag),
+  init: optional("Init", flag),
+  mounts: unlessEmpty("Mounts", list(mount)),
+  secrets: unlessEmpty("Secrets", list(secretReference)),
+  configs: unlessEmpty("Configs", list(configReference)),
   /** Nanoseconds, by default 10 s. */
-  readonly stopGracePeriod?: number;
-  readonly healthcheck?: HealthConfig;
-  readonly hosts?: readonly string[];
-  readonly dnsConfig?: DNSConfig;
-  readonly init?: boolean;
-  readonly isolation?: string;
-  readonly sysctls?: Labels;
-  readonly capabilityAdd?: readonly string[];
-  readonly capabilityDrop?: readonly string[];
-  readonly ulimits?: readonly Ulimit[];
-  readonly privileges?: Privileges;
+  stopGracePeriod: optional("StopGracePeriod", duration),
+  healthcheck: optional("Healthcheck", healthConfig),
+  hosts: unlessEmpty("Hosts", texts),
+  dnsConfig: optional("DNSConfig", dnsConfig),
+  isolation: defaulted(
+    "Isolation",
+    oneOf("container.Isolation", ["default", "process", "hyperv"]),
+    "default",
+  ),
+  sysctls: unlessEmpty("Sysctls", labels),
+  capabilityAdd: unlessEmpty("CapabilityAdd", texts),
+  capabilityDrop: unlessEmpty("CapabilityDrop", texts),
+  ulimits: unlessEmpty("Ulimits", list(ulimit)),
+  privileges: optional("Privileges", privileges),
   /** From -1000 to 1000, by default 0. */
-  readonly oomScoreAdj?: number;
-}
+  oomScoreAdj: unlessEmpty("OomScoreAdj", int64),
+});
+export type ContainerSpec = Decoded<typeof containerSpec>;
 
-/** A container's security options. The runtime's defaults apply to absent ones. */
-export interface Privileges {
-  /** For Windows containers: where their credentials are. One field is set. The Engine rejects tasks with it on Linux. */
-  readonly credentialSpec?: {
-    readonly config?: string;
-    readonly file?: string;
-    readonly registry?: string;
-  };
-  readonly seLinuxContext?: {
-    readonly disable?: boolean;
-    readonly user?: string;
-    readonly role?: string;
-    readonly type?: string;
-    readonly level?: string;
-  };
-  readonly seccomp?: {
-    readonly mode?: "default" | "unconfined" | "custom";
-    /** JSON in base64, for mode custom. */
-    readonly profile?: string;
-  };
-  readonly appArmor?: { readonly mode?: "default" | "disabled" };
-  readonly noNewPrivileges?: boolean;
-}
+/** A task template without a container is possible on the wire; the API refuses it as Docker does. */
+export const NO_CONTAINER: ContainerSpec = { image: "" };

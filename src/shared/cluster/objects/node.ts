@@ -1,37 +1,73 @@
 /** A node: its specification, its own description, and its status. */
 
+import { InvalidParameterError } from "../../../base/errors.ts";
 import type { NodeID } from "../../../base/ids.ts";
 import type { FloatingStatus } from "./floating-status.ts";
 import type { Labels, ObjectMeta } from "./meta.ts";
 import type { PortProtocol } from "./ports.ts";
 import type { ProxyProblem } from "./proxy-problem.ts";
+import {
+  type Decoded,
+  type Field,
+  int64,
+  labels,
+  list,
+  omittedWhenEmpty,
+  optional,
+  required,
+  struct,
+  text,
+  textOf,
+  unlessEmpty,
+} from "./schema.ts";
 import type { Topology } from "./volume.ts";
 
 export const NODE_AVAILABILITIES = ["active", "pause", "drain"] as const;
 export type NodeAvailability = (typeof NODE_AVAILABILITIES)[number];
 export type NodeState = "unknown" | "down" | "ready" | "disconnected";
-export type NodeRole = "worker" | "manager";
+export type NodeRole = NodeSpec["role"];
 
-export interface NodeSpec {
-  readonly name?: string;
-  readonly labels: Labels;
-  readonly role: NodeRole;
-  readonly availability: NodeAvailability;
-}
+export const nodeSpec = struct("swarm.NodeSpec", {
+  name: unlessEmpty("Name", text),
+  labels: required("Labels", labels, {}),
+  role: mandatory("Role", "swarm.NodeRole", ["worker", "manager"]),
+  availability: mandatory("Availability", "swarm.NodeAvailability", NODE_AVAILABILITIES),
+});
+export type NodeSpec = Decoded<typeof nodeSpec>;
 
 /** A resource that users define, such as GPUs: a number of equal ones, or one with a name. One field is set. */
-export interface GenericResource {
-  readonly discreteResourceSpec?: { readonly kind: string; readonly value: number };
-  readonly namedResourceSpec?: { readonly kind: string; readonly value: string };
-}
+const genericResource = struct("swarm.GenericResource", {
+  namedResourceSpec: optional(
+    "NamedResourceSpec",
+    struct("swarm.NamedGenericResource", {
+      kind: omittedWhenEmpty("Kind", text, ""),
+      value: omittedWhenEmpty("Value", text, ""),
+    }),
+  ),
+  discreteResourceSpec: optional(
+    "DiscreteResourceSpec",
+    struct("swarm.DiscreteGenericResource", {
+      kind: omittedWhenEmpty("Kind", text, ""),
+      value: omittedWhenEmpty("Value", int64, 0),
+    }),
+  ),
+});
+export type GenericResource = Decoded<typeof genericResource>;
 
-export interface Resources {
-  readonly nanoCPUs?: number;
-  readonly memoryBytes?: number;
-  readonly pids?: number;
-  /** Offered by a node, or reserved by a task. */
-  readonly genericResources?: readonly GenericResource[];
-}
+/** Offered by a node, or reserved by a task. */
+export const genericResources = unlessEmpty("GenericResources", list(genericResource));
+
+const amounts = {
+  nanoCPUs: unlessEmpty("NanoCPUs", int64),
+  memoryBytes: unlessEmpty("MemoryBytes", int64),
+  pids: unlessEmpty("Pids", int64),
+};
+
+/** A resource of a node, or of a service's reservation. */
+export const resources = struct("swarm.Resources", { ...amounts, genericResources });
+export type Resources = Decoded<typeof resources>;
+
+export const limits = struct("swarm.Limit", amounts);
 
 /** The roots that a node trusts, and the issuer of its certificate. */
 export interface TLSInfo {
@@ -191,4 +227,22 @@ export interface Node extends ObjectMeta {
   readonly index?: number;
   /** The node's own address in the ingress network, without prefix length. Written by the allocator. */
   readonly ingressAddress?: string;
+}
+
+/** A node's spec must be complete. An absent field is an error here. */
+function mandatory<const Word extends string>(
+  wire: string,
+  goType: string,
+  words: readonly Word[],
+): Field<Word> {
+  return {
+    wire,
+    write: (word) => word,
+    read(value, at) {
+      const given = textOf(goType).decode(value, at);
+      const word = words.find((candidate) => candidate === given.toLowerCase());
+      if (word === undefined) throw new InvalidParameterError(`invalid ${wire}: "${given}"`);
+      return word;
+    },
+  };
 }

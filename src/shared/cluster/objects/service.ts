@@ -1,39 +1,97 @@
 /** A service: the specification of its tasks, their number and placement, and its updates. */
 import type { NetworkID, ServiceID, TaskID } from "../../../base/ids.ts";
-import type { ContainerSpec } from "./container-spec.ts";
-import type { Labels, ObjectMeta, Version } from "./meta.ts";
-import type { Resources } from "./node.ts";
-import type { EndpointSpec, PortConfig } from "./ports.ts";
+import { containerSpec, NO_CONTAINER } from "./container-spec.ts";
+import type { ObjectMeta, Version } from "./meta.ts";
+import { limits, resources } from "./node.ts";
+import { endpointSpec, portConfig } from "./ports.ts";
+import {
+  counter,
+  type Decoded,
+  defaulted,
+  duration,
+  float32,
+  hidden,
+  int64,
+  labels,
+  list,
+  marker,
+  named,
+  omittedWhenEmpty,
+  oneOf,
+  optional,
+  required,
+  struct,
+  text,
+  textOf,
+  texts,
+  uint64,
+  unlessEmpty,
+} from "./schema.ts";
+
+const resourceRequirements = struct("swarm.ResourceRequirements", {
+  limits: optional("Limits", limits),
+  reservations: optional("Reservations", resources),
+  /** Swap space in addition to the memory limit, -1 for no limit. If absent, as much as the memory limit. */
+  swapBytes: optional("SwapBytes", int64),
+  /** 0 to 100. The host's value if absent or -1. */
+  memorySwappiness: optional("MemorySwappiness", int64),
+});
+export type ResourceRequirements = Decoded<typeof resourceRequirements>;
 
 /** Durations in nanoseconds. The defaults for absent fields are Docker's: any, 5 s, no limit. */
-export interface RestartPolicy {
-  readonly condition?: "none" | "on-failure" | "any";
-  readonly delay?: number;
-  readonly maxAttempts?: number;
-  readonly window?: number;
-}
+const restartPolicy = struct("swarm.RestartPolicy", {
+  condition: defaulted(
+    "Condition",
+    oneOf(
+      "swarm.RestartPolicyCondition",
+      ["any", "none", "on-failure"],
+      (word) => `invalid RestartCondition: "${word}"`,
+    ),
+    "any",
+  ),
+  delay: optional("Delay", duration),
+  maxAttempts: defaulted("MaxAttempts", uint64, 0),
+  window: optional("Window", duration),
+});
+export type RestartPolicy = Decoded<typeof restartPolicy>;
 
-export interface Placement {
-  readonly constraints?: readonly string[];
-  readonly preferences?: readonly { readonly spread: { readonly spreadDescriptor: string } }[];
-  readonly maxReplicas?: number;
-  readonly platforms?: readonly { readonly architecture?: string; readonly os?: string }[];
-}
+const preference = struct("swarm.PlacementPreference", {
+  spread: required(
+    "Spread",
+    struct("swarm.SpreadOver", {
+      spreadDescriptor: required("SpreadDescriptor", text, ""),
+    }),
+    { spreadDescriptor: "" },
+  ),
+});
 
-export interface NetworkAttachmentConfig {
-  readonly target: string;
-  readonly aliases?: readonly string[];
-  readonly driverOpts?: Labels;
-}
+const placement = struct("swarm.Placement", {
+  constraints: unlessEmpty("Constraints", texts),
+  preferences: unlessEmpty("Preferences", list(preference)),
+  maxReplicas: unlessEmpty("MaxReplicas", uint64),
+  platforms: unlessEmpty(
+    "Platforms",
+    list(
+      struct("swarm.Platform", {
+        architecture: unlessEmpty("Architecture", text),
+        os: unlessEmpty("OS", text),
+      }),
+    ),
+  ),
+});
+export type Placement = Decoded<typeof placement>;
 
-export interface ResourceRequirements {
-  readonly limits?: Resources;
-  readonly reservations?: Resources;
-  /** Swap space in addition to the memory limit, -1 for no limit. If absent, as much as the memory limit. */
-  readonly swapBytes?: number;
-  /** 0 to 100. The host's value if absent or -1. */
-  readonly memorySwappiness?: number;
-}
+const networkAttachment = struct("swarm.NetworkAttachmentConfig", {
+  target: omittedWhenEmpty("Target", text, ""),
+  aliases: unlessEmpty("Aliases", texts),
+  driverOpts: unlessEmpty("DriverOpts", labels),
+});
+export type NetworkAttachmentConfig = Decoded<typeof networkAttachment>;
+
+export const logDriver = struct("swarm.Driver", {
+  name: unlessEmpty("Name", text),
+  options: unlessEmpty("Options", labels),
+});
 
 /** An image of a manager's Engine, which nodes copy from each other. */
 export interface PinnedImage {
@@ -50,44 +108,67 @@ export interface PinnedImage {
 /** `lost`: no reachable node has the image. `unarchived`: a prune can remove its last copy. */
 export type ImageProblem = "lost" | "unarchived";
 
-export interface TaskSpec {
-  readonly containerSpec: ContainerSpec;
-  /** The image that tasks run if no registry has `containerSpec.image`. The API does not show it. */
-  readonly pinnedImage?: PinnedImage;
-  readonly resources?: ResourceRequirements;
-  readonly restartPolicy?: RestartPolicy;
-  readonly placement?: Placement;
-  readonly networks?: readonly NetworkAttachmentConfig[];
-  readonly logDriver?: { readonly name?: string; readonly options?: Labels };
+export const taskSpec = struct("swarm.TaskSpec", {
+  containerSpec: required("ContainerSpec", containerSpec, NO_CONTAINER),
+  resources: optional("Resources", resourceRequirements),
+  restartPolicy: optional("RestartPolicy", restartPolicy),
+  placement: optional("Placement", placement),
+  networks: unlessEmpty("Networks", list(networkAttachment)),
+  logDriver: optional("LogDriver", logDriver),
   /** `service update --force` increases it. */
-  readonly forceUpdate: number;
-  readonly runtime?: string;
+  forceUpdate: required("ForceUpdate", counter, 0),
+  runtime: defaulted("Runtime", textOf("swarm.RuntimeType"), "container"),
   /** Only in requests, which are refused: the Engine plugin that the service would install. */
-  readonly pluginSpec?: Readonly<Record<string, never>>;
-}
+  pluginSpec: optional("PluginSpec", marker("runtime.PluginSpec")),
+  /** The image that tasks run if no registry has `containerSpec.image`. The API does not show it. */
+  pinnedImage: hidden<PinnedImage>(),
+});
+export type TaskSpec = Decoded<typeof taskSpec>;
 
 /** Durations in nanoseconds. Docker's defaults apply to absent fields. */
-export interface UpdateConfig {
-  readonly parallelism: number;
-  readonly delay?: number;
-  readonly failureAction?: "pause" | "continue" | "rollback";
-  readonly monitor?: number;
-  readonly maxFailureRatio?: number;
-  readonly order?: "stop-first" | "start-first";
-}
+const updateConfig = struct("swarm.UpdateConfig", {
+  parallelism: required("Parallelism", uint64, 0),
+  delay: unlessEmpty("Delay", duration),
+  failureAction: defaulted(
+    "FailureAction",
+    oneOf(
+      "string",
+      ["pause", "continue", "rollback"],
+      (word) => `unrecognized update failure action ${word}`,
+    ),
+    "pause",
+  ),
+  monitor: unlessEmpty("Monitor", duration),
+  maxFailureRatio: defaulted("MaxFailureRatio", float32, 0),
+  order: defaulted(
+    "Order",
+    oneOf("string", ["stop-first", "start-first"], (word) => `unrecognized update order ${word}`),
+    "stop-first",
+  ),
+});
+export type UpdateConfig = Decoded<typeof updateConfig>;
 
 /** Exactly one field is set. */
-export interface ServiceMode {
-  readonly replicated?: { readonly replicas: number };
-  readonly global?: Readonly<Record<string, never>>;
-  readonly replicatedJob?: {
-    /** Tasks at a time, by default 1. */
-    readonly maxConcurrent?: number;
-    /** Tasks in total, by default as many as `maxConcurrent`. */
-    readonly totalCompletions?: number;
-  };
-  readonly globalJob?: Readonly<Record<string, never>>;
-}
+const serviceMode = struct("swarm.ServiceMode", {
+  replicated: optional(
+    "Replicated",
+    struct("swarm.ReplicatedService", {
+      replicas: required("Replicas", uint64, 1),
+    }),
+  ),
+  global: optional("Global", marker("swarm.GlobalService")),
+  replicatedJob: optional(
+    "ReplicatedJob",
+    struct("swarm.ReplicatedJob", {
+      /** Tasks at a time, by default 1. */
+      maxConcurrent: optional("MaxConcurrent", uint64),
+      /** Tasks in total, by default as many as `maxConcurrent`. */
+      totalCompletions: optional("TotalCompletions", uint64),
+    }),
+  ),
+  globalJob: optional("GlobalJob", marker("swarm.GlobalJob")),
+});
+export type ServiceMode = Decoded<typeof serviceMode>;
 
 /** The state of a job. Written by the API together with the spec, and by the orchestrator for a schedule. */
 export interface JobStatus {
@@ -123,31 +204,37 @@ export function isJob({ mode }: Pick<ServiceSpec, "mode">): boolean {
   return mode.replicatedJob !== undefined || mode.globalJob !== undefined;
 }
 
-export interface ServiceSpec {
-  readonly name: string;
-  readonly labels: Labels;
-  readonly taskTemplate: TaskSpec;
-  readonly mode: ServiceMode;
-  readonly updateConfig?: UpdateConfig;
-  readonly rollbackConfig?: UpdateConfig;
-  readonly networks?: readonly NetworkAttachmentConfig[];
-  readonly endpointSpec?: EndpointSpec;
-}
+export const serviceSpec = struct("swarm.ServiceSpec", {
+  name: required("Name", text, ""),
+  labels: required("Labels", labels, {}),
+  taskTemplate: required("TaskTemplate", taskSpec, {
+    containerSpec: NO_CONTAINER,
+    forceUpdate: 0,
+  }),
+  mode: required("Mode", serviceMode, {}),
+  updateConfig: optional("UpdateConfig", updateConfig),
+  rollbackConfig: optional("RollbackConfig", updateConfig),
+  networks: unlessEmpty("Networks", list(networkAttachment)),
+  endpointSpec: optional("EndpointSpec", endpointSpec),
+});
+export type ServiceSpec = Decoded<typeof serviceSpec>;
 
-export interface VirtualIP {
-  readonly networkID: NetworkID;
+const virtualIP = struct("swarm.EndpointVirtualIP", {
+  networkID: named<NetworkID>("NetworkID"),
   /** With prefix length, as "10.255.0.7/16". */
-  readonly addr: string;
-}
+  addr: omittedWhenEmpty("Addr", text, ""),
+});
+export type VirtualIP = Decoded<typeof virtualIP>;
 
 /** The ports and virtual IPs for `spec.endpointSpec`. */
-export interface Endpoint {
-  readonly spec: EndpointSpec;
-  readonly ports: readonly PortConfig[];
-  readonly virtualIPs: readonly VirtualIP[];
+export const endpoint = struct("swarm.Endpoint", {
+  spec: required("Spec", endpointSpec, { mode: "vip", ports: [] }),
+  ports: omittedWhenEmpty("Ports", list(portConfig), []),
+  virtualIPs: omittedWhenEmpty("VirtualIPs", list(virtualIP), []),
   /** The tasks' port for `weft.http.host`. A task that an update is about to replace keeps its own. */
-  readonly httpPort?: number;
-}
+  httpPort: hidden<number>(),
+});
+export type Endpoint = Decoded<typeof endpoint>;
 
 export const UPDATE_STATES = [
   "updating",
@@ -158,16 +245,21 @@ export const UPDATE_STATES = [
   "rollback_completed",
 ] as const;
 
-export interface UpdateStatus {
-  readonly state: (typeof UPDATE_STATES)[number];
-  readonly startedAt?: string;
-  readonly completedAt?: string;
-  readonly message: string;
+export const updateStatus = struct("swarm.UpdateStatus", {
+  state: required(
+    "State",
+    oneOf("swarm.UpdateState", UPDATE_STATES, (word) => `invalid update state: "${word}"`),
+    "updating",
+  ),
+  startedAt: unlessEmpty("StartedAt", text),
+  completedAt: unlessEmpty("CompletedAt", text),
+  message: omittedWhenEmpty("Message", text, ""),
   /** Failed replacements in this update. Not shown to users. */
-  readonly failedTasks?: readonly TaskID[];
+  failedTasks: hidden<readonly TaskID[]>(),
   /** Why the update is rolled back, if Docker's text does not say that. It follows the message at the end as well. */
-  readonly cause?: string;
-}
+  cause: hidden<string>(),
+});
+export type UpdateStatus = Decoded<typeof updateStatus>;
 
 /** Whether an update or a rollback is replacing tasks. */
 export function isUnderWay(status: UpdateStatus | undefined): boolean {

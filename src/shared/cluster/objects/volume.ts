@@ -1,55 +1,105 @@
 /** Cluster volumes: storage that a CSI plugin provides to tasks on several nodes. */
 import type { NodeID, SecretID, VolumeID } from "../../../base/ids.ts";
 import type { Labels, ObjectMeta } from "./meta.ts";
+import {
+  type Codec,
+  type Decoded,
+  hidden,
+  int64,
+  labels,
+  list,
+  marker,
+  named,
+  oneOf,
+  optional,
+  required,
+  struct,
+  text,
+  textOf,
+  unlessEmpty,
+} from "./schema.ts";
 
 /** Regions, zones and the like, each with its value, as a plugin names them. */
-export interface Topology {
-  readonly segments?: Labels;
-}
+export const topology = struct("volume.Topology", {
+  segments: unlessEmpty("Segments", labels),
+});
+export type Topology = Decoded<typeof topology>;
 
-export interface VolumeAccessMode {
-  readonly scope: "single" | "multi";
-  readonly sharing: "none" | "readonly" | "onewriter" | "all";
+const accessMode = struct("volume.AccessMode", {
+  scope: required("Scope", oneOf("volume.Scope", ["single", "multi"]), "single"),
+  sharing: required(
+    "Sharing",
+    oneOf("volume.SharingMode", ["none", "readonly", "onewriter", "all"]),
+    "none",
+  ),
   /** One of the two is set. */
-  readonly mountVolume?: { readonly fsType?: string; readonly mountFlags?: readonly string[] };
-  readonly blockVolume?: Readonly<Record<string, never>>;
-}
+  mountVolume: optional(
+    "MountVolume",
+    struct("volume.TypeMount", {
+      fsType: unlessEmpty("FsType", text),
+      mountFlags: unlessEmpty("MountFlags", list(text)),
+    }),
+  ),
+  blockVolume: optional("BlockVolume", marker("volume.TypeBlock")),
+});
+export type VolumeAccessMode = Decoded<typeof accessMode>;
 
 export const VOLUME_AVAILABILITIES = ["active", "pause", "drain"] as const;
 
-export interface VolumeSecret {
+const secret = struct("volume.Secret", {
   /** The plugin's name for it. */
-  readonly key: string;
-  readonly secret: SecretID;
-}
+  key: required("Key", text, ""),
+  secret: named<SecretID>("Secret"),
+});
+export type VolumeSecret = Decoded<typeof secret>;
 
-export interface VolumeSpec {
+export const clusterVolumeSpec = struct("volume.ClusterVolumeSpec", {
+  /** Tasks that mount `group:NAME` get any volume with this group. */
+  group: unlessEmpty("Group", text),
+  accessMode: optional("AccessMode", accessMode),
+  accessibilityRequirements: unlessEmpty(
+    "AccessibilityRequirements",
+    struct("volume.TopologyRequirement", {
+      requisite: unlessEmpty("Requisite", list(topology)),
+      preferred: unlessEmpty("Preferred", list(topology)),
+    }),
+  ),
+  capacityRange: unlessEmpty(
+    "CapacityRange",
+    struct("volume.CapacityRange", {
+      requiredBytes: unlessEmpty("RequiredBytes", int64),
+      limitBytes: unlessEmpty("LimitBytes", int64),
+    }),
+  ),
+  secrets: unlessEmpty("Secrets", list(secret)),
+  /** `pause`: no new tasks. `drain`: its tasks end as well. */
+  availability: required(
+    "Availability",
+    oneOf("volume.Availability", VOLUME_AVAILABILITIES),
+    "active",
+  ),
+});
+/** The access mode of a request may be missing, which is an error of its own. */
+export type ClusterVolumeSpec = Decoded<typeof clusterVolumeSpec>;
+
+export interface VolumeSpec extends ClusterVolumeSpec {
   readonly name: string;
   readonly labels: Labels;
   /** The name of a CSI plugin, and parameters for it. */
   readonly driver: { readonly name: string; readonly options: Labels };
-  /** Tasks that mount `group:NAME` get any volume with this group. */
-  readonly group?: string;
   readonly accessMode: VolumeAccessMode;
-  readonly accessibilityRequirements?: {
-    readonly requisite?: readonly Topology[];
-    readonly preferred?: readonly Topology[];
-  };
-  readonly capacityRange?: { readonly requiredBytes?: number; readonly limitBytes?: number };
-  readonly secrets?: readonly VolumeSecret[];
-  /** `pause`: no new tasks. `drain`: its tasks end as well. */
-  readonly availability: (typeof VOLUME_AVAILABILITIES)[number];
 }
 
 /** The volume as its plugin created it. */
-export interface VolumeInfo {
-  readonly volumeID: string;
-  readonly capacityBytes?: number;
+export const volumeInfo = struct("volume.Info", {
+  capacityBytes: unlessEmpty("CapacityBytes", int64),
   /** For all later calls to the plugin. */
-  readonly volumeContext?: Labels;
+  volumeContext: unlessEmpty("VolumeContext", labels),
+  volumeID: required("VolumeID", text, ""),
   /** Empty if all nodes can reach the volume. */
-  readonly accessibleTopology?: readonly Topology[];
-}
+  accessibleTopology: unlessEmpty("AccessibleTopology", list(topology)),
+});
+export type VolumeInfo = Decoded<typeof volumeInfo>;
 
 /**
  * - pending-publish: the plugin has not made the volume available to the node yet.
@@ -63,14 +113,15 @@ export type PublishState =
   | "pending-node-unpublish"
   | "pending-controller-unpublish";
 
-export interface PublishStatus {
-  readonly nodeID: NodeID;
-  readonly state: PublishState;
-  /** The plugin's own ID of the node, which is needed after the node's removal. Versions before 0.3.0 store none. */
-  readonly pluginNodeID?: string;
+export const publishStatus = struct("volume.PublishStatus", {
+  nodeID: named<NodeID>("NodeID"),
+  state: required("State", textOf("volume.PublishState") as Codec<PublishState>, "pending-publish"),
   /** From the plugin, for the node. */
-  readonly publishContext?: Labels;
-}
+  publishContext: unlessEmpty("PublishContext", labels),
+  /** The plugin's own ID of the node, which is needed after the node's removal. Versions before 0.3.0 store none. */
+  pluginNodeID: hidden<string>(),
+});
+export type PublishStatus = Decoded<typeof publishStatus>;
 
 export interface Volume extends ObjectMeta {
   readonly id: VolumeID;

@@ -9,26 +9,26 @@ import {
   type TaskID,
   type VolumeID,
 } from "../../../base/ids.ts";
-import { DEFAULT_CLUSTER_SPEC } from "../../../manager/store/initial-objects.ts";
 import { NODE_FEATURES } from "../node-features.ts";
-import type {
-  Attachment,
-  Cluster,
-  ClusterSpec,
-  Config,
-  Network,
-  Node,
-  NodeAvailability,
-  NodeDescription,
-  NodeState,
-  PortConfig,
-  Service,
-  ServiceSpec,
-  Task,
-  TaskSpec,
-  TaskState,
-  Volume,
-  VolumeSpec,
+import {
+  type Attachment,
+  type Cluster,
+  type ClusterSpec,
+  type Config,
+  DEFAULT_CLUSTER_SPEC,
+  type Network,
+  type Node,
+  type NodeAvailability,
+  type NodeDescription,
+  type NodeState,
+  type PortConfig,
+  type Service,
+  type ServiceSpec,
+  type Task,
+  type TaskSpec,
+  type TaskState,
+  type Volume,
+  type VolumeSpec,
 } from "../objects.ts";
 
 const EPOCH = "2023-11-14T22:13:20.000Z";

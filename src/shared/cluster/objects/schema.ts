@@ -1,10 +1,12 @@
 /**
  * Maps Docker's JSON to the cluster's objects and back. One codec per type defines names, types, defaults and omitted
- * fields. Decoding follows Go: names in any case, unknown names ignored, null like absent, and Go's errors for wrong
- * types.
+ * fields, and `Decoded` derives the type from it. Decoding follows Go: names in any case, unknown names ignored, null
+ * like absent, and Go's errors for wrong types.
  */
+
+import { isRecord } from "../../../base/data/decode.ts";
+import type { Defined } from "../../../base/data/defined.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
-import { parseJson } from "./parse-json.ts";
 
 /** The position of a value, for errors: the innermost Go struct, and the path of fields. */
 export interface At {
@@ -19,21 +21,23 @@ export interface Codec<T> {
   encode(value: T): unknown;
 }
 
-/** A field of a struct. `read` gets undefined for an absent field, and `write` returns undefined to omit it. */
+export type Decoded<Of> = Of extends Codec<infer T> ? T : never;
+
+/**
+ * A field of a struct. It is optional if `T` includes undefined. `read` gets undefined for an absent field, and `write`
+ * returns undefined to omit it.
+ */
 export interface Field<T> {
   readonly wire: string;
-  read(value: unknown, at: At): T | undefined;
+  read(value: unknown, at: At): T;
   write(value: T | undefined): unknown;
 }
 
-type FieldsOf<T> = { readonly [K in keyof T]-?: Field<NonNullable<T[K]>> };
+type Fields = Readonly<Record<string, Field<unknown>>>;
+type Values<Of extends Fields> = Defined<{ [Key in keyof Of]: ReturnType<Of[Key]["read"]> }>;
+type Flat<T> = { readonly [Key in keyof T]: T[Key] };
 
 const ROOT: At = { struct: "", path: [] };
-
-/** Decodes a request's body. */
-export function decodeText<T>(codec: Codec<T>, text: string): T {
-  return codec.decode(parseJson(text), ROOT);
-}
 
 /** Decodes parsed JSON. */
 export function decodeValue<T>(codec: Codec<T>, value: unknown): T {
@@ -131,11 +135,12 @@ export function dictionary<T>(item: Codec<T>): Codec<Readonly<Record<string, T>>
   };
 }
 
+export const texts: Codec<readonly string[]> = list(text);
 export const labels: Codec<Readonly<Record<string, string>>> = dictionary(text);
 
 /** An object with known fields, in the order in which they are written. */
-export function struct<T extends object>(goType: string, fields: FieldsOf<T>): Codec<T> {
-  const entries = Object.entries(fields) as [string, Field<unknown>][];
+export function struct<Of extends Fields>(goType: string, fields: Of): Codec<Flat<Values<Of>>> {
+  const entries = Object.entries(fields);
   const name = goType.slice(goType.lastIndexOf(".") + 1);
   return {
     goType,
@@ -158,15 +163,30 @@ export function struct<T extends object>(goType: string, fields: FieldsOf<T>): C
         const inner = { struct: name, path: [...at.path, field.wire] };
         return [key, field.read(given.get(field.wire.toLowerCase()), inner)] as const;
       });
-      return Object.fromEntries(read.filter(([, entry]) => entry !== undefined)) as T;
+      return Object.fromEntries(read.filter(([, entry]) => entry !== undefined)) as Flat<
+        Values<Of>
+      >;
     },
   };
+}
+
+/** A struct for a type that has its own declaration. The compiler demands each of its fields. */
+export function structOf<T extends object>(
+  goType: string,
+  fields: { readonly [Key in keyof Required<T>]: Field<T[Key]> },
+): Codec<T> {
+  return struct<Fields>(goType, fields) as Codec<T>;
+}
+
+/** A struct without fields. Only its presence counts. */
+export function marker(goType: string): Codec<Readonly<Record<string, never>>> {
+  return struct(goType, {});
 }
 
 // ---- Fields ----------------------------------------------------------------------------------
 
 /** A field that always has a value. `fallback` replaces an absent one. */
-export function required<T>(wire: string, codec: Codec<T>, fallback: T): Field<T> {
+export function required<T>(wire: string, codec: Codec<T>, fallback: NoInfer<T>): Field<T> {
   return {
     wire,
     read: (value, at) => (isAbsent(value) ? fallback : codec.decode(value, at)),
@@ -178,20 +198,20 @@ export function required<T>(wire: string, codec: Codec<T>, fallback: T): Field<T
 export function requiredNonZero<T extends number | string>(
   wire: string,
   codec: Codec<T>,
-  fallback: T,
+  fallback: NoInfer<T>,
 ): Field<T> {
   const field = required(wire, codec, fallback);
   return { ...field, read: (value, at) => field.read(value, at) || fallback };
 }
 
 /** Like `required`, but an empty value is omitted from the JSON (Go's omitempty). */
-export function omittedWhenEmpty<T>(wire: string, codec: Codec<T>, fallback: T): Field<T> {
+export function omittedWhenEmpty<T>(wire: string, codec: Codec<T>, fallback: NoInfer<T>): Field<T> {
   const field = required(wire, codec, fallback);
   return { ...field, write: (value) => nonEmpty(field.write(value)) };
 }
 
 /** An optional field. An empty value differs from an absent one (Go's pointers). */
-export function optional<T>(wire: string, codec: Codec<T>): Field<T> {
+export function optional<T>(wire: string, codec: Codec<T>): Field<T | undefined> {
   return {
     wire,
     read: (value, at) => (isAbsent(value) ? undefined : codec.decode(value, at)),
@@ -200,7 +220,7 @@ export function optional<T>(wire: string, codec: Codec<T>): Field<T> {
 }
 
 /** An optional field for which empty means absent. */
-export function unlessEmpty<T>(wire: string, codec: Codec<T>): Field<T> {
+export function unlessEmpty<T>(wire: string, codec: Codec<T>): Field<T | undefined> {
   const field = optional(wire, codec);
   return {
     wire,
@@ -213,8 +233,8 @@ export function unlessEmpty<T>(wire: string, codec: Codec<T>): Field<T> {
 export function defaulted<T extends string | number | boolean>(
   wire: string,
   codec: Codec<T>,
-  standard: T,
-): Field<T> {
+  standard: NoInfer<T>,
+): Field<T | undefined> {
   const field = required(wire, codec, standard);
   return {
     ...field,
@@ -223,6 +243,16 @@ export function defaulted<T extends string | number | boolean>(
       return read === standard ? undefined : read;
     },
   };
+}
+
+/** An optional field of Weft's own. Docker's JSON neither sets nor shows it. */
+export function hidden<T>(): Field<T | undefined> {
+  return { wire: "", read: () => undefined, write: () => undefined };
+}
+
+/** A field that always has an ID, or another text of a narrower type. The text is not checked. */
+export function named<T extends string>(wire: string, goType = "string"): Field<T> {
+  return required(wire, textOf(goType) as Codec<T>, "" as T);
 }
 
 // ---- Helpers ---------------------------------------------------------------------------------
@@ -278,10 +308,6 @@ function mapValues<A, B>(
 
 function isAbsent(value: unknown): boolean {
   return value === undefined || value === null;
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 /** Whether the value is Go's zero value. An empty struct counts as one. */
