@@ -2,7 +2,9 @@
  * A ruleset as data. The desired, the actual and the fake ruleset have the same form. A rule's ID is a digest of its
  * text and stored as the rule's comment, because nft may print the text in another form.
  */
+
 import { hash } from "node:crypto";
+import { sameFields } from "../../base/data/every-field.ts";
 
 export interface BaseChain {
   readonly type: "filter" | "nat";
@@ -79,14 +81,12 @@ export function mapOf(
   return { type, kind: "map", elements: entries instanceof Map ? entries : new Map(entries) };
 }
 
-export function sameBase(a: BaseChain | undefined, b: BaseChain | undefined): boolean {
-  return (
-    a?.type === b?.type &&
-    a?.hook === b?.hook &&
-    a?.priority === b?.priority &&
-    a?.drops === b?.drops
-  );
-}
+export const sameBase = sameFields<BaseChain>({
+  type: "compared",
+  hook: "compared",
+  priority: "compared",
+  drops: "compared",
+});
 
 export function sameRules(a: readonly Rule[], b: readonly Rule[]): boolean {
   return a.length === b.length && a.every((one, index) => one.id === b[index]?.id);

@@ -2,6 +2,7 @@
  * Computes the changes between two states of the overlay networks' links, in two parts: additions for before names and
  * virtual IPs change, and removals for after it. Pure.
  */
+import { sameFields } from "../../../base/data/every-field.ts";
 import { differing } from "../plan/difference.ts";
 import { hasMoved } from "../plan/network-plan.ts";
 import type { OverlayCommand } from "./overlay-command.ts";
@@ -116,9 +117,12 @@ function ports(actual: OverlayState, desired: OverlayState): OverlayCommand[] {
   });
 }
 
-function samePort(a: BridgePort, b: BridgePort): boolean {
-  return a.bridge === b.bridge && a.learning === b.learning && a.flood === b.flood && a.up === b.up;
-}
+const samePort = sameFields<BridgePort>({
+  bridge: "compared",
+  learning: "compared",
+  flood: "compared",
+  up: "compared",
+});
 
 function sysctls(actual: OverlayState, desired: OverlayState): OverlayCommand[] {
   return differing(desired.sysctls, actual.sysctls).map(([path, value]) => ({

@@ -4,6 +4,7 @@
  */
 
 import { defined } from "../../../base/data/defined.ts";
+import { sameFields } from "../../../base/data/every-field.ts";
 import type { RoutingRule } from "../../../kernel/routes/network-objects.ts";
 import type { NetworkState, TaskLink, VxlanLink } from "../desired/network-state.ts";
 import { EMPTY_NETWORK } from "../desired/network-state.ts";
@@ -196,6 +197,10 @@ function removeRules(actual: NetworkState, desired: NetworkState): NetworkComman
   return surplus(actual.rules, desired.rules).map(([, rule]) => ({ kind: "rule.delete", rule }));
 }
 
-function sameRule(a: RoutingRule, b: RoutingRule): boolean {
-  return a.from === b.from && a.mark === b.mark && a.mask === b.mask && a.table === b.table;
-}
+const sameRule = sameFields<RoutingRule>({
+  from: "compared",
+  mark: "compared",
+  mask: "compared",
+  table: "compared",
+  priority: "ignored",
+});

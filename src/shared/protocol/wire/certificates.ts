@@ -2,6 +2,7 @@
 
 import { create } from "@bufbuild/protobuf";
 import { defined } from "../../../base/data/defined.ts";
+import { whole } from "../../../base/data/every-field.ts";
 import { applyDelta, diffKeyed } from "../../mesh/keyed-delta.ts";
 import { chunksOf } from "../chunks.ts";
 import { type Certificates, CertificatesSchema } from "../gen/weft_pb.ts";
@@ -30,7 +31,7 @@ export function encodeCertificates(
       complete: before === undefined && index === 0,
       more: index < chunks.length - 1,
       thumbprint: after.thumbprint ?? "",
-      put: chunk.map(({ id, hosts, pem }) => ({ id, hosts: [...hosts], pem })),
+      put: chunk.map((one) => ({ ...one, hosts: [...one.hosts] })),
       remove: index === 0 ? [...remove] : [],
     }),
   );
@@ -44,7 +45,7 @@ export function decodeCertificates(
   const known = message.complete ? NONE : (before?.certificates ?? NONE);
   const put = message.put
     .filter(({ id }) => ID.test(id))
-    .map(({ id, hosts, pem }): HostCertificate => ({ id, hosts, pem }));
+    .map(({ id, hosts, pem }) => whole<HostCertificate>()({ id, hosts, pem }));
   const thumbprint = THUMBPRINT.test(message.thumbprint) ? message.thumbprint : undefined;
   return {
     ...defined({ thumbprint }),

@@ -1,7 +1,9 @@
 /** A node's findings about a task on the wire. Decoding drops an invalid finding, so that the task's state still arrives. */
+
 import { isIP } from "node:net";
 import { create } from "@bufbuild/protobuf";
 import { defined } from "../../../base/data/defined.ts";
+import { whole } from "../../../base/data/every-field.ts";
 import { PORT_MAX } from "../../../base/net/host-port.ts";
 import { plainLine } from "../../../base/text/plain-text.ts";
 import {
@@ -46,35 +48,37 @@ export function decodeFindings(message: TaskFindingsMessage): TaskFindings {
   const lines = logLines
     .slice(-FINDING_LIMITS.logLines)
     .map((line) => plainLine(line, FINDING_LIMITS.lineLength));
-  return defined({
-    listening: listening && decodeListening(listening),
-    outOfMemory: outOfMemory || undefined,
-    failedCheck: failedCheck && {
-      exitCode: failedCheck.exitCode,
-      output: plainLine(failedCheck.output, FINDING_LIMITS.outputLength),
-    },
-    logLines: lines.length === 0 ? undefined : lines,
-    imageCopy: imageCopy && {
-      receivedBytes: Number(imageCopy.receivedBytes),
-      sizeBytes: Number(imageCopy.sizeBytes),
-    },
-    missing: MISSING_KINDS.find((known) => known === missing),
-  });
+  return whole<TaskFindings>()(
+    defined({
+      listening: listening && decodeListening(listening),
+      outOfMemory: outOfMemory || undefined,
+      failedCheck: failedCheck && {
+        exitCode: failedCheck.exitCode,
+        output: plainLine(failedCheck.output, FINDING_LIMITS.outputLength),
+      },
+      logLines: lines.length === 0 ? undefined : lines,
+      imageCopy: imageCopy && {
+        receivedBytes: Number(imageCopy.receivedBytes),
+        sizeBytes: Number(imageCopy.sizeBytes),
+      },
+      missing: MISSING_KINDS.find((known) => known === missing),
+    }),
+  );
 }
 
 function decodeListening({ served, unserved, instead, afterMs }: ListeningMessage): Listening {
-  return {
+  return whole<Listening>()({
     served: served.slice(0, FINDING_LIMITS.ranges).flatMap(decodeRange),
     unserved: unserved.slice(0, FINDING_LIMITS.ranges).flatMap(decodeRange),
     instead: instead.slice(0, FINDING_LIMITS.listeners).flatMap(decodeListener),
     ...defined({ afterMs }),
-  };
+  });
 }
 
 function decodeRange({ protocol: name, first, last }: PortRangeMessage): readonly PortRange[] {
   const protocol = PORT_PROTOCOLS.find((known) => known === name);
   const isRange = isPort(first) && isPort(last) && first <= last;
-  return protocol !== undefined && isRange ? [{ protocol, first, last }] : [];
+  return protocol !== undefined && isRange ? [whole<PortRange>()({ protocol, first, last })] : [];
 }
 
 function decodeListener({ protocol: name, port, onlyAt }: ListenerMessage): readonly Listener[] {
@@ -82,7 +86,7 @@ function decodeListener({ protocol: name, port, onlyAt }: ListenerMessage): read
   // `isIP` accepts a zone of any length.
   const isAddress = onlyAt === undefined || (isIP(onlyAt) !== 0 && !onlyAt.includes("%"));
   const isValid = protocol !== undefined && isPort(port) && isAddress;
-  return isValid ? [{ protocol, port, ...defined({ onlyAt }) }] : [];
+  return isValid ? [whole<Listener>()({ protocol, port, ...defined({ onlyAt }) })] : [];
 }
 
 function isPort(port: number): boolean {

@@ -1,5 +1,7 @@
 /** A question about a packet, and the node's answer. Both sides check what they decode. */
+
 import * as v from "valibot";
+import { whole } from "../../../base/data/every-field.ts";
 import type { HostTrace, TraceQuestion } from "../../mesh/trace-result.ts";
 import { decodeJson, protocol, text, texts } from "./json.ts";
 
@@ -72,10 +74,10 @@ const answer = v.object({
 
 /** Throws an InvalidParameterError for an invalid question. */
 export function decodeTraceQuestion(bytes: Uint8Array): TraceQuestion {
-  return decodeJson(question, bytes);
+  return whole<TraceQuestion>()(decodeJson(question, bytes));
 }
 
 /** Throws an InvalidParameterError for an invalid answer. */
 export function decodeHostTrace(bytes: Uint8Array): HostTrace {
-  return decodeJson(answer, bytes);
+  return whole<HostTrace>()(decodeJson(answer, bytes));
 }

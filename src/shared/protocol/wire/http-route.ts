@@ -2,11 +2,14 @@
 
 import * as v from "valibot";
 import { present } from "../../../base/data/defined.ts";
+import { noOtherField, whole } from "../../../base/data/every-field.ts";
 import type { HttpRoute } from "../../cluster/http-labels.ts";
 import type { HttpRoute as HttpRouteMessage } from "../gen/weft_pb.ts";
 import { text, texts } from "./json.ts";
 
-export function encodeRoute({ hosts, path = "", port, tls, allow = [], boundTo = [] }: HttpRoute) {
+export function encodeRoute(route: HttpRoute) {
+  const { hosts, path = "", port, tls, allow = [], boundTo = [], ...rest } = route;
+  noOtherField(rest);
   return {
     hosts: [...hosts],
     path,
@@ -21,7 +24,7 @@ export function encodeRoute({ hosts, path = "", port, tls, allow = [], boundTo =
 export function decodeRoute(message: HttpRouteMessage): HttpRoute {
   const { hosts, path, port, tlsOff, tlsSecret: secret, allow, boundTo } = message;
   const tls = tlsOff ? "off" : secret === "" ? "auto" : { secret };
-  return { hosts, port, tls, ...present({ path, allow, boundTo }) };
+  return whole<HttpRoute>()({ hosts, port, tls, ...present({ path, allow, boundTo }) });
 }
 
 const proxyProblem = v.variant("kind", [

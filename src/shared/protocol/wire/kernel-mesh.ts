@@ -1,6 +1,7 @@
 /** A node's report about its kernel. A member may run other code, so decoding checks it. */
 
 import * as v from "valibot";
+import { whole } from "../../../base/data/every-field.ts";
 import type { KernelMesh } from "../../mesh/kernel-mesh.ts";
 import { STATUS_CLASSES } from "../../mesh/route-counts.ts";
 import { decodeJson, dictionary, protocol, text, texts } from "./json.ts";
@@ -48,5 +49,5 @@ const report = v.object({
 
 /** Throws an InvalidParameterError for an invalid report. */
 export function decodeKernelMesh(bytes: Uint8Array): KernelMesh {
-  return decodeJson(report, bytes);
+  return whole<KernelMesh>()(decodeJson(report, bytes));
 }

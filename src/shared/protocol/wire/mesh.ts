@@ -6,6 +6,7 @@
  */
 
 import { present } from "../../../base/data/defined.ts";
+import { noOtherField, whole } from "../../../base/data/every-field.ts";
 import {
   addressesOf,
   type EndpointState,
@@ -66,14 +67,14 @@ export function decodeNode(message: MeshNodeMessage): MeshNode {
     name: one.name,
     addresses: one.addresses,
   }));
-  return {
+  return whole<MeshNode>()({
     nodeID,
     index,
     underlayAddress,
     overlayAddress,
     addresses,
     ...present({ tunnelAddress, uplinkMTU, publishDefault, interfaces, down, drained }),
-  };
+  });
 }
 
 export function encodeNetwork({ config, services, containers }: NetworkDelta) {
@@ -112,16 +113,30 @@ function decodeConfig(message: Either<MeshMessage, OverlayMessage>): NetworkConf
   const common = { name, vni, ...present({ mtu, encrypted }) };
   if ("subnets" in network) {
     const { subnets, internal } = network;
-    return { kind: "overlay", networkID: networkID ?? "", ...common, subnets, internal };
+    return whole<Extract<NetworkConfig, { kind: "overlay" }>>()({
+      kind: "overlay",
+      networkID: networkID ?? "",
+      ...common,
+      subnets,
+      internal,
+    });
   }
   const { subnet, subnet6, dataPathPort } = network;
   const subnets = [subnet, ...(subnet6 === "" ? [] : [subnet6])];
-  return { kind: "ingress", networkID: INGRESS, ...common, subnets, dataPathPort };
+  return whole<Omit<Extract<NetworkConfig, { kind: "ingress" }>, "removed">>()({
+    kind: "ingress",
+    networkID: INGRESS,
+    ...common,
+    subnets,
+    dataPathPort,
+  });
 }
 
 function encodeService(service: MeshService) {
-  const { serviceID: serviceId, serviceName, aliases = [], virtualIPs = [] } = service;
-  const { ports, published = [], endpoints, interrupted = false, floating = [] } = service;
+  const { serviceID: serviceId, serviceName, aliases = [], virtualIPs = [], ...others } = service;
+  const { ports, published = [], endpoints, interrupted = false, floating = [], ...more } = others;
+  const { keptFromProxy = [], http, balance, ...rest } = more;
+  noOtherField(rest);
   const isSharing = hasSharedPort(service);
   return {
     serviceId,
@@ -138,9 +153,8 @@ function encodeService(service: MeshService) {
     sharedPorts: ports.filter(({ sharer }) => sharer !== undefined).map(encodePort),
     leavingPorts: ports.filter(({ leaving }) => leaving === true).map(encodePort),
     published: published.map(encodePublishedTask),
-    keptFromProxy: [...(service.keptFromProxy ?? [])],
-    ...present({ http: service.http && encodeRoute(service.http) }),
-    ...present({ balance: service.balance && encodeBalance(service.balance) }),
+    keptFromProxy: [...keptFromProxy],
+    ...present({ http: http && encodeRoute(http), balance: balance && encodeBalance(balance) }),
   };
 }
 
@@ -151,7 +165,7 @@ function encodeBalance({ zones = [], ...balance }: MeshBalance) {
 function decodeBalance(message: MeshBalanceMessage): MeshBalance {
   const { prefer, sticky, canaryPercent } = message;
   const zones = message.zones.map(({ nodeIndexes }) => nodeIndexes);
-  return present({ prefer, zones, sticky, canaryPercent });
+  return whole<MeshBalance>()(present({ prefer, zones, sticky, canaryPercent }));
 }
 
 function encodePublishedTask({ taskID: taskId, boundTo = [], ...task }: PublishedTask) {
@@ -162,7 +176,7 @@ function decodeService(message: Either<IngressServiceMessage, OverlayServiceMess
   const { serviceId: serviceID, serviceName, interrupted, endpoints } = message;
   const { ports = [], leavingPorts = [], published = [], aliases, virtualIps } = message;
   const { sharedPorts = [], floating = [], sharedFloating = [] } = message;
-  return {
+  return whole<MeshService>()({
     serviceID,
     serviceName,
     endpoints: endpoints.map(decodeEndpoint),
@@ -179,11 +193,22 @@ function decodeService(message: Either<IngressServiceMessage, OverlayServiceMess
     ...present({ http: message.http && decodeRoute(message.http) }),
     ...present({ balance: message.balance && decodeBalance(message.balance) }),
     ...present({ floating: [...floating, ...sharedFloating] }),
-  };
+  });
 }
 
 function encodeEndpoint(endpoint: MeshEndpoint) {
-  const { taskID: taskId, taskName = "", aliases = [], address, nodeIndex, state } = endpoint;
+  const {
+    taskID: taskId,
+    taskName = "",
+    aliases = [],
+    address,
+    nodeIndex,
+    state,
+    ...others
+  } = endpoint;
+  const { addresses6: _addresses6, begun, ipv6Ports = [], portTargets = [], ...more } = others;
+  const { httpPort = 0, slot, canary, ...rest } = more;
+  noOtherField(rest);
   return {
     taskId,
     taskName,
@@ -194,11 +219,11 @@ function encodeEndpoint(endpoint: MeshEndpoint) {
     draining: state === "draining",
     starting: state === "starting",
     aliases: [...aliases],
-    begun: endpoint.begun === true,
-    ipv6Ports: [...(endpoint.ipv6Ports ?? [])],
-    portTargets: [...(endpoint.portTargets ?? [])],
-    httpPort: endpoint.httpPort ?? 0,
-    ...present({ slot: endpoint.slot, canary: endpoint.canary }),
+    begun: begun === true,
+    ipv6Ports: [...ipv6Ports],
+    portTargets: [...portTargets],
+    httpPort,
+    ...present({ slot, canary }),
   };
 }
 
@@ -216,7 +241,7 @@ function decodeEndpoint(
   const { begun } = message;
   const [address = "", ...addresses6] = message.addresses ?? [message.address ?? ""];
   const flagged = message.starting ? "starting" : message.draining ? "draining" : "live";
-  return {
+  return whole<MeshEndpoint>()({
     taskID,
     address,
     nodeIndex,
@@ -225,7 +250,7 @@ function decodeEndpoint(
     ...present({ httpPort: message.httpPort || undefined }),
     ...present({ begun, portTargets }),
     ...present({ slot: message.slot, canary: message.canary }),
-  };
+  });
 }
 
 /**
@@ -262,5 +287,12 @@ function decodePort(message: MeshPortMessage, leaving: boolean): MeshPort {
 function decodePublishedTask(message: PublishedTaskMessage): PublishedTask {
   const { taskId: taskID, publishedPort, targetPort, nodeIndex, boundTo } = message;
   const protocol = message.protocol as MeshProtocol;
-  return { taskID, protocol, publishedPort, targetPort, nodeIndex, ...present({ boundTo }) };
+  return whole<PublishedTask>()({
+    taskID,
+    protocol,
+    publishedPort,
+    targetPort,
+    nodeIndex,
+    ...present({ boundTo }),
+  });
 }

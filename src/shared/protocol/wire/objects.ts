@@ -3,6 +3,7 @@
 import { create } from "@bufbuild/protobuf";
 import * as v from "valibot";
 import { defined } from "../../../base/data/defined.ts";
+import { noOtherField, whole } from "../../../base/data/every-field.ts";
 import { canonicalAddress } from "../../../base/net/ip-address.ts";
 import { isLinkName } from "../../../base/net/link-name.ts";
 import { FLOATING_ADDRESSES_MAX } from "../../cluster/floating-label.ts";
@@ -172,11 +173,14 @@ export function encodeDescription(description: NodeDescription): Uint8Array {
 export function decodeDescription(bytes: Uint8Array): NodeDescription {
   if (bytes.length > DESCRIPTION_BYTES_MAX) throw malformed("it is too long");
   const { uplinkMTU, ...description } = decodeJson(nodeDescription, bytes);
-  return isMTU(uplinkMTU) ? { ...description, uplinkMTU } : description;
+  const mtu = defined({ uplinkMTU: isMTU(uplinkMTU) ? uplinkMTU : undefined });
+  // The version comes from the node's hello.
+  return whole<Omit<NodeDescription, "version">>()({ ...description, ...mtu });
 }
 
 export function encodeAssignment(assignment: TaskAssignment): Assignment {
-  const { task, registryAuth, isLast, volumes = [] } = assignment;
+  const { task, registryAuth, isLast, volumes = [], ...rest } = assignment;
+  noOtherField(rest);
   return create(AssignmentSchema, {
     task: Buffer.from(JSON.stringify(task)),
     volumes: volumes.map((volume) => Buffer.from(JSON.stringify(volume))),
@@ -188,12 +192,12 @@ export function encodeAssignment(assignment: TaskAssignment): Assignment {
 export function decodeAssignment(message: Assignment): TaskAssignment {
   const task = checkJson(taskFields, message.task) as Task;
   const { registryAuth, last, volumes } = message;
-  return {
+  return whole<TaskAssignment>()({
     task,
     ...defined({ registryAuth }),
     ...(last ? { isLast: true } : {}),
     ...(volumes.length === 0 ? {} : { volumes: volumes.map(decodeVolume) }),
-  };
+  });
 }
 
 function decodeVolume(bytes: Uint8Array): VolumeAssignment {
@@ -224,7 +228,7 @@ export function encodeSubscription(subscription: LogSubscription): SubscribeLogs
 
 export function decodeSubscription(message: SubscribeLogs): LogSubscription {
   const { tail, since, until } = message;
-  return {
+  return whole<LogSubscription>()({
     id: message.subscriptionId,
     taskIDs: message.taskIds,
     stdout: message.stdout,
@@ -233,7 +237,7 @@ export function decodeSubscription(message: SubscribeLogs): LogSubscription {
     ...(tail === undefined ? {} : { tail }),
     ...(since === undefined ? {} : { since }),
     ...(until === undefined ? {} : { until }),
-  };
+  });
 }
 
 export function encodeLogLine(message: TaskLogMessage): LogLine {
@@ -252,12 +256,12 @@ export function encodeLogLine(message: TaskLogMessage): LogLine {
  */
 export function decodeLogLine(line: LogLine, nodeID: string): TaskLogMessage {
   if (/\s/.test(line.details)) throw malformed("details of a log line");
-  return {
+  return whole<TaskLogMessage>()({
     taskID: line.taskId,
     nodeID,
     stream: line.stderr ? "stderr" : "stdout",
     timestamp: decodeTime(line.timestamp),
     ...(line.details === "" ? {} : { details: line.details }),
     data: Buffer.from(line.data),
-  };
+  });
 }

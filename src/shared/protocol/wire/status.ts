@@ -2,12 +2,16 @@
  * The nodes' reports on the wire. A member with a valid certificate may run other code, so decoding checks shape, range and
  * state.
  */
+
 import { isIP } from "node:net";
 import { create } from "@bufbuild/protobuf";
+import { defined, present } from "../../../base/data/defined.ts";
+import { whole } from "../../../base/data/every-field.ts";
 import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
 import { PORT_MAX } from "../../../base/net/host-port.ts";
 import { plainLine } from "../../../base/text/plain-text.ts";
 import {
+  type ContainerStatus,
   isTaskStateAtLeast,
   PORT_PROTOCOLS,
   type PortConfig,
@@ -46,62 +50,55 @@ const DETAIL_LENGTH_MAX = 256;
 /** Longer times and container IDs are refused, since the store keeps them. */
 const WORD_LENGTH_MAX = 128;
 
-export function encodeStatus(update: TaskStatusUpdate): TaskStatusReport {
-  const { status } = update;
-  const container = status.containerStatus;
+/** Without the fields that only managers set. */
+type ReportedStatus = Omit<TaskStatus, "fullNetworks" | "ipv6PortsSCTP">;
+
+export function encodeStatus({ taskID, status }: TaskStatusUpdate): TaskStatusReport {
+  const {
+    containerStatus,
+    portStatus,
+    ipv6Ports = [],
+    findings,
+    ...others
+  }: ReportedStatus = status;
   return create(TaskStatusReportSchema, {
-    taskId: update.taskID,
-    timestamp: status.timestamp,
-    state: status.state,
-    message: status.message,
-    ...(status.err === undefined ? {} : { err: status.err }),
-    ...(container === undefined
-      ? {}
-      : {
-          container: {
-            ...(container.containerID === undefined ? {} : { containerId: container.containerID }),
-            ...(container.pid === undefined ? {} : { pid: container.pid }),
-            ...(container.exitCode === undefined ? {} : { exitCode: container.exitCode }),
-          },
-        }),
-    ...(status.portStatus === undefined
-      ? {}
-      : { ports: { ports: status.portStatus.ports.map((port) => ({ ...port })) } }),
-    ...(status.unhealthy === true ? { unhealthy: true } : {}),
-    ...(status.renewed === true ? { renewed: true } : {}),
-    ...(status.interrupted === true ? { interrupted: true } : {}),
-    ...(status.unchecked === true ? { unchecked: true } : {}),
-    ipv6Ports: [...(status.ipv6Ports ?? [])],
-    ...(status.findings === undefined ? {} : { findings: encodeFindings(status.findings) }),
+    ...others,
+    taskId: taskID,
+    ipv6Ports: [...ipv6Ports],
+    ...defined({
+      container: containerStatus && encodeContainer(containerStatus),
+      ports: portStatus && { ports: portStatus.ports.map((port) => ({ ...port })) },
+      findings: findings && encodeFindings(findings),
+    }),
   });
 }
 
+function encodeContainer({ containerID: containerId, ...others }: ContainerStatus) {
+  return { ...others, ...defined({ containerId }) };
+}
+
 export function decodeStatus(message: TaskStatusReport): TaskStatusUpdate {
-  const { container, ports } = message;
-  const status: TaskStatus = {
+  const { err, container, ports, unhealthy, renewed, interrupted, unchecked, findings } = message;
+  // At most one entry for each port.
+  const ipv6Ports = message.ipv6Ports.slice(0, PORT_PROBLEMS_MAX).filter(isPortKey);
+  const status = whole<ReportedStatus>()({
     timestamp: decodeTime(message.timestamp),
     state: decodeReportedState(message.state),
     message: plainLine(message.message, TEXT_LENGTH_MAX),
-    ...(message.err === undefined ? {} : { err: plainLine(message.err, TEXT_LENGTH_MAX) }),
-    ...(container === undefined
-      ? {}
-      : {
-          containerStatus: {
-            ...(container.containerId === undefined
-              ? {}
-              : { containerID: decodeContainerID(container.containerId) }),
-            ...(container.pid === undefined ? {} : { pid: container.pid }),
-            ...(container.exitCode === undefined ? {} : { exitCode: container.exitCode }),
-          },
+    ...defined({
+      err: err && plainLine(err, TEXT_LENGTH_MAX),
+      containerStatus:
+        container &&
+        defined({
+          containerID: container.containerId && decodeContainerID(container.containerId),
+          pid: container.pid,
+          exitCode: container.exitCode,
         }),
-    ...(ports === undefined ? {} : { portStatus: { ports: ports.ports.map(decodePort) } }),
-    ...(message.unhealthy ? { unhealthy: true } : {}),
-    ...(message.renewed ? { renewed: true } : {}),
-    ...(message.interrupted ? { interrupted: true } : {}),
-    ...(message.unchecked ? { unchecked: true } : {}),
-    ...ipv6Ports(message.ipv6Ports),
-    ...(message.findings === undefined ? {} : { findings: decodeFindings(message.findings) }),
-  };
+      portStatus: ports && { ports: ports.ports.map(decodePort) },
+    }),
+    ...present({ unhealthy, renewed, interrupted, unchecked, ipv6Ports }),
+    ...defined({ findings: findings && decodeFindings(findings) }),
+  });
   return { taskID: message.taskId, status };
 }
 
@@ -127,17 +124,19 @@ export function encodePortProblems(problems: readonly PortProblem[]): PortProble
 }
 
 export function decodePortProblems(message: PortProblemsMessage): readonly PortProblem[] {
-  return message.problems.slice(0, PORT_PROBLEMS_MAX).map((problem) => ({
-    protocol: decodeProtocol(problem.protocol),
-    publishedPort: decodePortNumber(problem.publishedPort),
-    ...(problem.sharer === undefined ? {} : { sharer: problem.sharer }),
-    reason: plainLine(problem.reason, TEXT_LENGTH_MAX),
-  }));
+  return message.problems.slice(0, PORT_PROBLEMS_MAX).map((problem) =>
+    whole<PortProblem>()({
+      protocol: decodeProtocol(problem.protocol),
+      publishedPort: decodePortNumber(problem.publishedPort),
+      ...(problem.sharer === undefined ? {} : { sharer: problem.sharer }),
+      reason: plainLine(problem.reason, TEXT_LENGTH_MAX),
+    }),
+  );
 }
 
 export function encodePeerProblems(problems: readonly PeerProblem[]): PeerProblemsMessage {
   return create(PeerProblemsSchema, {
-    problems: problems.map(({ kind, peer, detail = "" }) => ({ kind, peer, detail })),
+    problems: problems.map((problem) => ({ ...problem })),
   });
 }
 
@@ -149,7 +148,7 @@ export function decodePeerProblems(message: PeerProblemsMessage): readonly PeerP
     // The detail is the address of a second host with the node's certificate.
     if (known === "name" && isIP(detail) === 0) return [];
     const text = plainLine(detail, DETAIL_LENGTH_MAX);
-    return [{ kind: known, peer, ...(text === "" ? {} : { detail: text }) }];
+    return [whole<PeerProblem>()({ kind: known, peer, ...present({ detail: text }) })];
   });
 }
 
@@ -182,19 +181,13 @@ function quoted(text: string): string {
   return `"${text.slice(0, WORD_LENGTH_MAX)}"`;
 }
 
-/** At most one entry for each port. */
-function ipv6Ports(keys: readonly string[]): Pick<TaskStatus, "ipv6Ports"> {
-  const sound = keys.slice(0, PORT_PROBLEMS_MAX).filter(isPortKey);
-  return sound.length === 0 ? {} : { ipv6Ports: sound };
-}
-
 function decodeContainerID(text: string): string {
   if (text.length > WORD_LENGTH_MAX) throw new InvalidParameterError("invalid container id");
   return text;
 }
 
 function decodePort(port: PublishedPortMessage): PortConfig {
-  return {
+  return whole<Omit<PortConfig, "sharer">>()({
     ...(port.name === undefined ? {} : { name: port.name }),
     protocol: decodeProtocol(port.protocol),
     targetPort: decodePortNumber(port.targetPort),
@@ -202,7 +195,7 @@ function decodePort(port: PublishedPortMessage): PortConfig {
       ? {}
       : { publishedPort: decodePortNumber(port.publishedPort) }),
     publishMode: port.publishMode === "host" ? "host" : "ingress",
-  };
+  });
 }
 
 function decodeProtocol(text: string): PortProtocol {
