@@ -1,62 +1,64 @@
 /** Decodes a table from nft's JSON listing (libnftables-json(5)) into the form that plans compare. */
+import * as v from "valibot";
 import { SystemError } from "../../base/errors.ts";
-import type { JsonObject } from "../system/tool-json.ts";
-import { isObject, numberOf, objectOf, objectsOf, stringOf } from "../system/tool-json.ts";
+import {
+  decodeListing,
+  isTimed,
+  type ListedChain,
+  type ListedObject,
+  type ListedRule,
+  type ListedSet,
+} from "./listing.ts";
 import type { BaseChain, Chain, ElementSet, Rule, Table } from "./ruleset.ts";
 
 /** A rule without a comment is not Weft's, and equals none of Weft's. */
 const FOREIGN_RULE: Rule = { id: "", text: "" };
 
+/** The forms of a key or value that are objects. An element with a counter or comment has the wrapper `elem`. */
+const compound = v.union([
+  v.object({ concat: v.array(v.unknown()) }),
+  v.object({ prefix: v.object({ addr: v.string(), len: v.number() }) }),
+  v.object({ goto: v.object({ target: v.string() }) }),
+  v.object({ elem: v.object({ val: v.unknown() }) }),
+]);
+
 export function decodeTable(listing: unknown): Table {
+  return tableOf(decodeListing(listing));
+}
+
+export function tableOf(objects: readonly ListedObject[]): Table {
   const chains = new Map<string, Chain>();
   const sets = new Map<string, ElementSet>();
-  const objects = isObject(listing) ? listing["nftables"] : listing;
-  for (const object of objectsOf(objects, "nft's listing")) {
-    const chain = objectOf(object, "chain");
-    const set = objectOf(object, "set");
-    const map = objectOf(object, "map");
-    const timeout = objectOf(object, "ct timeout");
-    const rule = objectOf(object, "rule");
-    if (chain !== undefined) chains.set(nameOf(chain), decodeChain(chain));
-    else if (set !== undefined) sets.set(nameOf(set), decodeSet(set, "set"));
-    else if (map !== undefined) sets.set(nameOf(map), decodeSet(map, "map"));
-    else if (timeout !== undefined) sets.set(nameOf(timeout), decodeSet(timeout, "ct timeout"));
+  for (const { chain, set, map, "ct timeout": timeout, rule } of objects) {
+    if (chain !== undefined) chains.set(chain.name, decodeChain(chain));
+    else if (set !== undefined) sets.set(set.name, decodeSet(set, "set"));
+    else if (map !== undefined) sets.set(map.name, decodeSet(map, "map"));
+    else if (timeout !== undefined) sets.set(timeout.name, decodeSet(timeout, "ct timeout"));
     else if (rule !== undefined) addRule(chains, rule);
   }
   return { chains, sets };
 }
 
-function nameOf(object: JsonObject): string {
-  return stringOf(object, "name") ?? "";
-}
-
-function decodeChain(chain: JsonObject): Chain {
-  const hook = stringOf(chain, "hook");
+function decodeChain({ type, hook, prio = 0, policy }: ListedChain): Chain {
   if (hook === undefined) return { rules: [] };
   const base = {
-    type: stringOf(chain, "type") as BaseChain["type"],
+    type: type as BaseChain["type"],
     hook: hook as BaseChain["hook"],
-    priority: numberOf(chain, "prio") ?? 0,
-    ...(stringOf(chain, "policy") === "drop" ? { drops: true as const } : {}),
+    priority: prio,
+    ...(policy === "drop" ? { drops: true as const } : {}),
   };
   return { base, rules: [] };
 }
 
-function addRule(chains: Map<string, Chain>, rule: JsonObject): void {
-  const name = stringOf(rule, "chain") ?? "";
+function addRule(chains: Map<string, Chain>, { chain: name, comment: id }: ListedRule): void {
   const chain = chains.get(name) ?? { rules: [] };
-  const id = stringOf(rule, "comment");
   const read = id === undefined ? FOREIGN_RULE : { id, text: "" };
   chains.set(name, { ...chain, rules: [...chain.rules, read] });
 }
 
-function decodeSet(set: JsonObject, kind: ElementSet["kind"]): ElementSet {
-  // Packets add the elements of a set with a timeout, so they are not compared.
-  const flags = set["flags"];
-  const isTimed = Array.isArray(flags) && flags.includes("timeout");
-  const listed = isTimed ? [] : set["elem"];
+function decodeSet(set: ListedSet, kind: ElementSet["kind"]): ElementSet {
   const elements = new Map<string, string>();
-  for (const element of Array.isArray(listed) ? listed : []) {
+  for (const element of isTimed(set) ? [] : set.elem) {
     if (kind === "set") elements.set(spell(element), "");
     else if (Array.isArray(element)) elements.set(spell(element[0]), spell(element[1]));
   }
@@ -66,16 +68,9 @@ function decodeSet(set: JsonObject, kind: ElementSet["kind"]): ElementSet {
 /** A key or value in Weft's spelling: "tcp . 8080", "10.255.0.9", "2", "goto tcp_8080". */
 function spell(value: unknown): string {
   if (typeof value === "string" || typeof value === "number") return `${value}`;
-  if (isObject(value)) {
-    const concat = value["concat"];
-    if (Array.isArray(concat)) return concat.map(spell).join(" . ");
-    const prefix = objectOf(value, "prefix");
-    if (prefix !== undefined) return `${stringOf(prefix, "addr")}/${numberOf(prefix, "len")}`;
-    const goto = objectOf(value, "goto");
-    if (goto !== undefined) return `goto ${stringOf(goto, "target")}`;
-    // An element with a counter or comment has a wrapper.
-    const element = objectOf(value, "elem");
-    if (element !== undefined) return spell(element["val"]);
-  }
-  throw new SystemError(`cannot read nft's listing: ${JSON.stringify(value)}`);
+  const { success, output } = v.safeParse(compound, value);
+  if (!success) throw new SystemError(`cannot read nft's listing: ${JSON.stringify(value)}`);
+  if ("concat" in output) return output.concat.map(spell).join(" . ");
+  if ("prefix" in output) return `${output.prefix.addr}/${output.prefix.len}`;
+  return "goto" in output ? `goto ${output.goto.target}` : spell(output.elem.val);
 }

@@ -1,9 +1,9 @@
 /** Reads Weft's main table when it has many elements: its outline from nftables, and the elements from the kernel. */
 
-import { decodeTable } from "../../../kernel/nft/decode.ts";
+import { decodeTable, tableOf } from "../../../kernel/nft/decode.ts";
+import { decodeListing, isTimed } from "../../../kernel/nft/listing.ts";
 import type { HostNft, Nft } from "../../../kernel/nft/nft.ts";
 import type { ElementSet, Table } from "../../../kernel/nft/ruleset.ts";
-import { isObject, objectOf, objectsOf, stringOf } from "../../../kernel/system/tool-json.ts";
 import { dumpElements, isDumped } from "./element-dump.ts";
 
 /** A smaller table is read faster with one listing. */
@@ -19,14 +19,17 @@ export async function readLargeTable(
 ): Promise<Table | undefined> {
   const first = await dumpElements(table, largest);
   if (first.size < sizeMin) return undefined;
-  const outline = await nft.outline(FAMILY);
-  const objects = isObject(outline) ? outline["nftables"] : outline;
-  const own = objectsOf(objects, "nft's listing").filter((object) =>
-    Object.values(object).some((one) => isObject(one) && stringOf(one, "table") === table),
+  const own = decodeListing(await nft.outline(FAMILY)).filter((object) =>
+    Object.values(object).some((one) => one?.table === table),
   );
   if (own.length === 0) return undefined;
-  const { chains, sets } = decodeTable(own);
-  const timed = new Set(own.filter(isTimed).map((object) => nameOf(object)));
+  const { chains, sets } = tableOf(own);
+  const timed = new Set(
+    own
+      .flatMap(({ set, map }) => set ?? map ?? [])
+      .filter(isTimed)
+      .map(({ name }) => name),
+  );
   const filled = new Map<string, ElementSet>();
   for (const [name, set] of sets) {
     if (set.kind === "ct timeout" || timed.has(name)) filled.set(name, set);
@@ -41,14 +44,4 @@ export async function readLargeTable(
 async function listed(nft: Nft, table: string, name: string, set: ElementSet): Promise<ElementSet> {
   const listing = await nft.list(`${set.kind} ${FAMILY} ${table} ${name}`);
   return (listing === undefined ? undefined : decodeTable(listing).sets.get(name)) ?? set;
-}
-
-/** Packets add the elements of such a set, so they are not compared. */
-function isTimed(object: Readonly<Record<string, unknown>>): boolean {
-  const flags = (objectOf(object, "set") ?? objectOf(object, "map"))?.["flags"];
-  return Array.isArray(flags) && flags.includes("timeout");
-}
-
-function nameOf(object: Readonly<Record<string, unknown>>): string {
-  return stringOf(objectOf(object, "set") ?? objectOf(object, "map") ?? {}, "name") ?? "";
 }

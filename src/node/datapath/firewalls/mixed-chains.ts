@@ -2,45 +2,45 @@
  * Reads chains of iptables' table from nft's listing. Pure. iptables still changes a chain that has a rule from nft, such
  * as `ct state new reject`, but refuses to list it.
  */
-import {
-  isObject,
-  type JsonObject,
-  objectOf,
-  objectsOf,
-  stringOf,
-} from "../../../kernel/system/tool-json.ts";
+import * as v from "valibot";
+import { isRecord, recordOf } from "../../../base/data/decode.ts";
+import { decodeListing } from "../../../kernel/nft/listing.ts";
 
 /** Stands for each part of a rule that Weft's own rules do not have. */
 const OTHER = "-m other";
-const LINK_FLAGS: Readonly<Record<string, string>> = { iifname: "-i", oifname: "-o" };
+const LINK_FLAGS = { iifname: "-i", oifname: "-o" };
 const VERDICTS = ["accept", "drop", "return", "reject"];
+const jump = v.object({ jump: v.object({ target: v.string() }) });
+const linkMatch = v.object({
+  match: v.object({
+    op: v.literal("=="),
+    left: v.object({ meta: v.object({ key: v.picklist(["iifname", "oifname"]) }) }),
+    right: v.string(),
+  }),
+});
 
 /** Links and targets are as in `iptables -S`. */
 export function chainsOfListing(listing: unknown): ReadonlyMap<string, FilterChain> {
-  const items = objectsOf(isObject(listing) ? listing["nftables"] : [], "the table filter");
-  const all = (kind: string) => items.map((item) => item[kind]).filter(isObject);
+  const objects = isRecord(listing) ? decodeListing(listing) : [];
   const chains = new Map<string, { drops: boolean; rules: string[] }>();
-  for (const chain of all("chain")) {
-    const drops = stringOf(chain, "policy") === "drop";
-    chains.set(stringOf(chain, "name") ?? "", { drops, rules: [] });
+  for (const { name, policy } of objects.flatMap(({ chain }) => chain ?? [])) {
+    chains.set(name, { drops: policy === "drop", rules: [] });
   }
-  for (const rule of all("rule")) {
-    const words = objectsOf(rule["expr"], "a rule").flatMap(wordsOf);
-    chains.get(stringOf(rule, "chain") ?? "")?.rules.push(words.join(" "));
+  for (const { chain, expr } of objects.flatMap(({ rule }) => rule ?? [])) {
+    chains.get(chain)?.rules.push(expr.flatMap(wordsOf).join(" "));
   }
   return chains;
 }
 
-function wordsOf(statement: JsonObject): string[] {
-  if ("counter" in statement) return [];
-  const verdict = VERDICTS.find((name) => name in statement)?.toUpperCase();
-  const target = verdict ?? stringOf(objectOf(statement, "jump") ?? {}, "target");
-  if (target !== undefined) return [`-j ${target}`];
-  const match = objectOf(statement, "match") ?? {};
-  const key = stringOf(objectOf(objectOf(match, "left") ?? {}, "meta") ?? {}, "key");
-  const [flag, link] = [LINK_FLAGS[key ?? ""], stringOf(match, "right")];
-  if (flag === undefined || link === undefined || stringOf(match, "op") !== "==") return [OTHER];
-  return [`${flag} ${link.replace(/\*$/, "+")}`];
+function wordsOf(statement: unknown): string[] {
+  const names = Object.keys(recordOf(statement));
+  if (names.includes("counter")) return [];
+  const verdict = VERDICTS.find((name) => names.includes(name));
+  if (verdict !== undefined) return [`-j ${verdict.toUpperCase()}`];
+  if (v.is(jump, statement)) return [`-j ${statement.jump.target}`];
+  if (!v.is(linkMatch, statement)) return [OTHER];
+  const { left, right } = statement.match;
+  return [`${LINK_FLAGS[left.meta.key]} ${right.replace(/\*$/, "+")}`];
 }
 
 export interface FilterChain {

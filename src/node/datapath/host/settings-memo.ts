@@ -2,10 +2,11 @@
  * Stores the original values of host settings that Weft changes, for a reset. The file survives restarts of the daemon
  * but not of the host.
  */
+
 import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
+import { recordOf } from "../../../base/data/decode.ts";
 import { type FileFormat, formatFields, readFormatted } from "../../../base/disk/file-format.ts";
-import { isObject } from "../../../kernel/system/tool-json.ts";
 
 const FORMAT: FileFormat = { current: 1, since: "0.1.0", migrations: [] };
 
@@ -60,7 +61,7 @@ function decode(path: string, text: string): Map<string, string> {
   } catch {
     return new Map();
   }
-  const entries = isObject(found) ? Object.entries(found) : [];
+  const entries = Object.entries(recordOf(found));
   return new Map(
     entries.filter((entry): entry is [string, string] => typeof entry[1] === "string"),
   );
