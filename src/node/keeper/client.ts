@@ -3,26 +3,19 @@
 import type { IncomingMessage } from "node:http";
 import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
-import { defined } from "../../base/data/defined.ts";
+import * as v from "valibot";
+import { type Json } from "../../base/data/decode.ts";
+import { whole } from "../../base/data/every-field.ts";
 import { errorOfCode, SystemError, UnavailableError, type WeftError } from "../../base/errors.ts";
 import { request as httpRequest } from "../../base/net/node-http.ts";
-import { PORT_PROTOCOLS } from "../../shared/cluster/objects/ports.ts";
-import {
-  BODY_BYTES_MAX,
-  type JSONObject,
-  listOf,
-  objectOf,
-  optionalString,
-  parseObject,
-  stringField,
-  textsOf,
-} from "./decode-state.ts";
 import type { NameSetChange } from "./dns/name-sets.ts";
 import { decodeHeldAddresses } from "./held-file.ts";
+import { BODY_BYTES_MAX } from "./http-body.ts";
+import { decode, list, object, optionalText, parseObject, text } from "./json-fields.ts";
+import { ENDPOINT_FIELDS, PORT_FIELDS } from "./keeper-state.ts";
 import type {
   HeldAddress,
   KeeperClient,
-  KeeperEndpoint,
   KeeperEvent,
   KeeperStatus,
   PortRequest,
@@ -70,7 +63,7 @@ export class HTTPKeeperClient implements KeeperClient {
 
   async reservePorts(ports: readonly PortRequest[]): Promise<readonly PortResult[]> {
     const answer = await this.#call({ method: "PUT", path: "/ports", body: { ports } });
-    return listOf(answer["ports"], "ports").map(decodePortResult);
+    return decode(portResults, answer["ports"], "ports");
   }
 
   async changeNames(change: NameSetChange): Promise<void> {
@@ -134,7 +127,7 @@ export class HTTPKeeperClient implements KeeperClient {
     }
   }
 
-  async #call(call: Call, timeoutMs = CALL_TIMEOUT_MS): Promise<JSONObject> {
+  async #call(call: Call, timeoutMs = CALL_TIMEOUT_MS): Promise<Json> {
     const signal = AbortSignal.timeout(timeoutMs);
     const response = await this.#open({ ...call, signal });
     return parseObject(await textOf(response), "the keeper's answer");
@@ -172,60 +165,38 @@ async function textOf(response: IncomingMessage): Promise<string> {
   return text;
 }
 
-function refusal(text: string): WeftError {
-  const body = parseObject(text, "the keeper's answer");
-  return errorOfCode(optionalString(body, "code") ?? "", stringField(body, "message"));
+const portResults = list(
+  v.union(
+    [
+      object({ ...PORT_FIELDS, state: v.literal("held") }),
+      object({ ...PORT_FIELDS, state: v.literal("busy"), reason: text }),
+    ],
+    "is not a held or busy port",
+  ),
+);
+const endpoints = list(object(ENDPOINT_FIELDS));
+const keeperStatus = object({
+  version: text,
+  pid: v.number("is not a number"),
+  networkNamespace: text,
+  dataDir: text,
+  ports: portResults,
+  endpoints,
+});
+const keeperError = object({ code: optionalText, message: text });
+
+function refusal(answer: string): WeftError {
+  const { code = "", message } = decode(keeperError, parseObject(answer, "the keeper's answer"));
+  return errorOfCode(code, message);
 }
 
-function decodeStatus(object: JSONObject): KeeperStatus {
-  return {
-    version: stringField(object, "version"),
-    pid: Number(object["pid"]),
-    networkNamespace: stringField(object, "networkNamespace"),
-    dataDir: stringField(object, "dataDir"),
-    ports: listOf(object["ports"], "ports").map(decodePortResult),
-    endpoints: listOf(object["endpoints"], "endpoints").map(decodeEndpoint),
-  };
+function decodeStatus(answer: Json): KeeperStatus {
+  return whole<KeeperStatus>()(decode(keeperStatus, answer));
 }
 
-function decodeEvent(object: JSONObject): KeeperEvent {
-  switch (object["kind"]) {
-    case "ports":
-      return { kind: "ports", ports: listOf(object["ports"], "ports").map(decodePortResult) };
-    case "endpoints": {
-      const endpoints = listOf(object["endpoints"], "endpoints").map(decodeEndpoint);
-      return { kind: "endpoints", endpoints };
-    }
-    default:
-      throw new SystemError(`the keeper sent an event of kind ${String(object["kind"])}`);
-  }
-}
-
-function decodePortResult(value: unknown): PortResult {
-  const object = objectOf(value, "a port");
-  const protocol = PORT_PROTOCOLS.find((one) => one === object["protocol"]) ?? "tcp";
-  const port = Number(object["port"]);
-  const { boundTo, sharer } = object;
-  const limit = {
-    ...(boundTo === undefined ? {} : { boundTo: textsOf(boundTo, "boundTo") }),
-    ...(sharer === undefined ? {} : { sharer: Number(sharer) }),
-  };
-  if (object["state"] === "held") return { protocol, port, ...limit, state: "held" };
-  return { protocol, port, ...limit, state: "busy", reason: stringField(object, "reason") };
-}
-
-function decodeEndpoint(value: unknown): KeeperEndpoint {
-  const object = objectOf(value, "an endpoint");
-  return {
-    networkID: stringField(object, "networkID"),
-    endpointID: stringField(object, "endpointID"),
-    address: stringField(object, "address"),
-    link: stringField(object, "link"),
-    state: object["state"] === "joined" ? "joined" : "created",
-    ...defined({
-      addressIPv6: optionalString(object, "addressIPv6"),
-      vni: object["vni"] === undefined ? undefined : Number(object["vni"]),
-      sandboxKey: optionalString(object, "sandboxKey"),
-    }),
-  };
+function decodeEvent(event: Json): KeeperEvent {
+  const { kind } = event;
+  if (kind === "ports") return { kind, ports: decode(portResults, event[kind], kind) };
+  if (kind === "endpoints") return { kind, endpoints: decode(endpoints, event[kind], kind) };
+  throw new SystemError(`the keeper sent an event of kind ${String(kind)}`);
 }

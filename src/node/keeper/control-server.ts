@@ -1,14 +1,16 @@
 /** The keeper's server for the daemon: HTTP with JSON on a unix socket. protocol.ts describes the calls. */
+
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
+import { type Json } from "../../base/data/decode.ts";
 import { InvalidParameterError, NotFoundError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { statusOf } from "../../base/net/http-status.ts";
 import { createServer } from "../../base/net/node-http.ts";
 import type { AddressHolder } from "./address-holder.ts";
-import { type JSONObject, listOf, parseObject, stringField, textsOf } from "./decode-state.ts";
 import { decodeNameSetChange, type NameSetChange, nameSetID } from "./dns/name-sets.ts";
 import { decodeHeldAddresses } from "./held-file.ts";
 import { errorBody, readBody, sendJSON } from "./http-body.ts";
+import { anyText, decode, list, parseObject, text } from "./json-fields.ts";
 import { decodePorts } from "./keeper-state.ts";
 import type { KeeperEvent, KeeperStatus, PortRequest, PortResult } from "./protocol.ts";
 import type { SignalLog } from "./signal-log.ts";
@@ -35,7 +37,7 @@ export interface ControlServerComponents {
   readonly stop: () => void;
 }
 
-type Handler = (body: JSONObject, response: ServerResponse) => Promise<void> | void;
+type Handler = (body: Json, response: ServerResponse) => Promise<void> | void;
 
 export class ControlServer {
   readonly server: Server;
@@ -51,15 +53,17 @@ export class ControlServer {
       sendJSON(response, 200, {});
     },
     "PUT /name-sets": async (body, response) => {
-      await this.#components.keepNames(textsOf(body["sets"], "sets").map(nameSetID));
+      await this.#components.keepNames(decode(list(anyText), body["sets"], "sets").map(nameSetID));
       sendJSON(response, 200, {});
     },
     "POST /expected-stop": (body, response) => {
-      this.#components.expectStop(stringField(body, "sandboxKey"));
+      this.#components.expectStop(decode(text, body["sandboxKey"], "sandboxKey"));
       sendJSON(response, 200, {});
     },
     "POST /signals": async (body, response) => {
-      const signals = await this.#components.signals.follow(stringField(body, "engineSocket"));
+      const signals = await this.#components.signals.follow(
+        decode(text, body["engineSocket"], "engineSocket"),
+      );
       sendJSON(response, 200, { signals });
     },
     "GET /addresses": (_body, response) =>
@@ -121,12 +125,12 @@ export class ControlServer {
 /** No command of Weft has more arguments. */
 const ARGUMENTS_MAX = 64;
 
-function decodeCommand(body: JSONObject): readonly string[] {
-  const command = listOf(body["command"], "command");
+function decodeCommand(body: Json): readonly string[] {
+  const command = decode(list(anyText), body["command"], "command");
   if (command.length === 0 || command.length > ARGUMENTS_MAX) {
     throw new InvalidParameterError("command is empty or too long");
   }
-  return textsOf(command, "command");
+  return command;
 }
 
 function lineOf(event: KeeperEvent): string {

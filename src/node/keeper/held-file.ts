@@ -1,30 +1,32 @@
 /** The floating addresses that the keeper holds, as JSON. Its file is in memory, because they end with the boot. */
+
 import { rmSync } from "node:fs";
 import { type NetworkInterfaceInfo, networkInterfaces } from "node:os";
+import * as v from "valibot";
+import { type Json } from "../../base/data/decode.ts";
+import { whole } from "../../base/data/every-field.ts";
 import { readIfPresent, writeFileAtomic } from "../../base/disk/files.ts";
-import { InvalidParameterError } from "../../base/errors.ts";
 import { canonicalAddress } from "../../base/net/ip-address.ts";
-import {
-  integerIn,
-  type JSONObject,
-  listOf,
-  objectOf,
-  parseObject,
-  stringField,
-  textsOf,
-} from "./decode-state.ts";
+import { decode, integer, list, object, parseObject, text, textThatIs } from "./json-fields.ts";
 import { HELD_FILE, type HeldAddress } from "./protocol.ts";
 
-export function decodeHeldAddresses(body: JSONObject): readonly HeldAddress[] {
-  return listOf(body["addresses"], "addresses").map((value) => {
-    const object = objectOf(value, "a floating address");
-    return {
-      address: checked(stringField(object, "address")),
-      link: stringField(object, "link"),
-      term: integerIn(object["term"], "term", 0, Number.MAX_SAFE_INTEGER),
-      successors: textsOf(object["successors"], "successors").map(checked),
-    };
-  });
+const address = v.pipe(
+  textThatIs("an address", (given) => canonicalAddress(given) !== undefined),
+  v.transform((given) => canonicalAddress(given) ?? given),
+);
+const heldList = object({
+  addresses: list(
+    object({
+      address,
+      link: text,
+      term: integer(0, Number.MAX_SAFE_INTEGER),
+      successors: list(address),
+    }),
+  ),
+});
+
+export function decodeHeldAddresses(body: Json): readonly HeldAddress[] {
+  return whole<readonly HeldAddress[]>()(decode(heldList, body).addresses);
 }
 
 /** An unreadable file lists nothing, and its addresses expire. */
@@ -57,10 +59,4 @@ export function ownInterfaces(): NodeJS.Dict<NetworkInterfaceInfo[]> {
       all.filter(({ address }) => !held.has(address)),
     ]),
   );
-}
-
-function checked(text: string): string {
-  const address = canonicalAddress(text);
-  if (address === undefined) throw new InvalidParameterError(`${text} is not an address`);
-  return address;
 }

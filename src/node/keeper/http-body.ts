@@ -1,7 +1,9 @@
 /** Shared by the keeper's two HTTP servers: limited bodies, JSON answers, and errors with their status. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type ErrorCode, InvalidParameterError, messageOf, WeftError } from "../../base/errors.ts";
-import { BODY_BYTES_MAX } from "./decode-state.ts";
+
+/** Bodies are small. A longer one is refused before it is stored. */
+export const BODY_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Reads the whole body. A body above the limit is refused. */
 export async function readBody(stream: IncomingMessage): Promise<string> {

@@ -9,11 +9,13 @@
  *     ── over ─────▶      (the old one has released the lock and accepts no more calls)
  *     ◀──── up ─────      (both unix sockets belong to the new one)
  */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import type { Socket } from "node:dgram";
 import type { Server } from "node:net";
+import { type Json } from "../../base/data/decode.ts";
 import { SystemError } from "../../base/errors.ts";
-import { type JSONObject, objectOf } from "./decode-state.ts";
+import { anyObject, decode } from "./json-fields.ts";
 import { decodePort } from "./keeper-state.ts";
 import type { PortSocket } from "./ports/binder.ts";
 import type { ReservedSocket } from "./ports/port-reserver.ts";
@@ -73,7 +75,7 @@ export class Successor {
     });
   }
 
-  #step(kind: "ready" | "up"): Promise<JSONObject> {
+  #step(kind: "ready" | "up"): Promise<Json> {
     const child = this.#child;
     return new Promise((resolve, reject) => {
       const fail = (why: string) => {
@@ -82,7 +84,7 @@ export class Successor {
         reject(new SystemError(`the new keeper did not take over: ${why}`));
       };
       const onMessage = (message: unknown) => {
-        const object = objectOf(message, "a message");
+        const object = decode(anyObject, message, "a message");
         if (object["kind"] !== kind) return;
         settle();
         resolve(object);
@@ -123,7 +125,7 @@ export class Predecessor {
         reject(new SystemError("the old keeper exited before the handover was complete"));
       process.once("disconnect", gone);
       process.on("message", (message: unknown, socket: unknown) => {
-        const object = objectOf(message, "a message");
+        const object = decode(anyObject, message, "a message");
         if (object["kind"] === "port") {
           adopt({ request: decodePort(object), socket: socket as PortSocket });
         } else if (object["kind"] === "over") {

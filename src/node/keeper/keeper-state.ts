@@ -3,30 +3,36 @@
  * or the daemon.
  */
 
-import { defined } from "../../base/data/defined.ts";
+import * as v from "valibot";
+import { type Json } from "../../base/data/decode.ts";
+import { whole } from "../../base/data/every-field.ts";
 import {
   type FileFormat,
   formatFields,
   NewerFormatError,
   readFormatted,
 } from "../../base/disk/file-format.ts";
-import { InvalidParameterError } from "../../base/errors.ts";
 import { addressBytes } from "../../base/net/ip-address.ts";
 import { isLinkName } from "../../base/net/link-name.ts";
 import { MTU_MAX, MTU_MIN, VNI_MAX, VNI_MIN } from "../../shared/cluster/network-constants.ts";
 import { PORT_PROTOCOLS } from "../../shared/cluster/objects/ports.ts";
 import {
-  addressIPv6Of,
-  addressOf,
-  integerIn,
-  type JSONObject,
-  listOf,
-  objectOf,
-  optionalString,
+  addressIPv4,
+  addressIPv6,
+  anyText,
+  decode,
+  flag,
+  integer,
+  list,
+  object,
+  oneOf,
+  optionalList,
+  optionalText,
   parseObject,
-  stringField,
-  textsOf,
-} from "./decode-state.ts";
+  text,
+  textThatIs,
+  unlessEmpty,
+} from "./json-fields.ts";
 import type { KeeperEndpoint, PortRequest } from "./protocol.ts";
 import { reservationKey } from "./protocol.ts";
 
@@ -67,6 +73,36 @@ export const EMPTY_STATE: KeeperState = { networks: new Map(), endpoints: new Ma
 /** Format 2 adds overlay networks. Format 1 is a part of it. */
 const FORMAT: FileFormat = { current: 2, since: "0.1.0", migrations: [(content) => content] };
 
+const vni = v.exactOptional(integer(VNI_MIN, VNI_MAX));
+
+const network = object({
+  networkID: text,
+  mtu: v.exactOptional(integer(MTU_MIN, MTU_MAX)),
+  encryptionOverhead: v.exactOptional(integer(0, MTU_MAX)),
+  vni,
+  subnets: optionalList(anyText),
+});
+
+export const ENDPOINT_FIELDS = {
+  networkID: text,
+  endpointID: text,
+  address: addressIPv4,
+  addressIPv6: unlessEmpty(addressIPv6),
+  link: text,
+  vni,
+  sandboxKey: optionalText,
+  state: oneOf(["created", "joined"]),
+};
+const endpoint = object({ ...ENDPOINT_FIELDS, gateway: flag, interfacePrefix: optionalText });
+
+export const PORT_FIELDS = {
+  protocol: oneOf(PORT_PROTOCOLS),
+  port: integer(1, 65_535),
+  boundTo: optionalList(textThatIs("an interface or a network", isNetworkOrInterface)),
+  sharer: v.exactOptional(integer(1, 65_535)),
+};
+const portRequest = object(PORT_FIELDS);
+
 export function encodeState(state: KeeperState): string {
   const { ports } = state;
   const networks = [...state.networks.values()];
@@ -83,11 +119,11 @@ export function decodeState(
   path: string,
   onSkipped: (error: unknown) => void,
 ): KeeperState {
-  const object = contentOf(text, path, onSkipped);
-  const readable = <T>(name: string, decode: (value: unknown) => T): readonly T[] =>
-    listOf(object[name], name).flatMap((value) => {
+  const content = contentOf(text, path, onSkipped);
+  const readable = <T>(name: string, decodeOne: (value: unknown) => T): readonly T[] =>
+    decode(list(v.unknown()), content[name], name).flatMap((value) => {
       try {
-        return [decode(value)];
+        return [decodeOne(value)];
       } catch (error) {
         onSkipped(error);
         return [];
@@ -102,7 +138,7 @@ export function decodeState(
   };
 }
 
-function contentOf(text: string, path: string, onSkipped: (error: unknown) => void): JSONObject {
+function contentOf(text: string, path: string, onSkipped: (error: unknown) => void): Json {
   try {
     return readFormatted(path, text, FORMAT);
   } catch (error) {
@@ -113,29 +149,22 @@ function contentOf(text: string, path: string, onSkipped: (error: unknown) => vo
 }
 
 /** Decodes the `ports` of a request or of the state, without duplicates and in a stable order. */
-export function decodePorts(object: JSONObject): readonly PortRequest[] {
-  return inOrder(listOf(object["ports"], "ports").map(decodePort));
+export function decodePorts(body: Json): readonly PortRequest[] {
+  return inOrder(decode(list(v.unknown()), body["ports"], "ports").map(decodePort));
 }
 
+/** Only a port with `boundTo` can be shared. */
 export function decodePort(value: unknown): PortRequest {
-  const { protocol, port, boundTo, sharer } = objectOf(value, "a port");
-  const known = PORT_PROTOCOLS.find((one) => one === protocol);
-  if (known === undefined) throw new InvalidParameterError(`unknown protocol ${String(protocol)}`);
-  const request = { protocol: known, port: integerIn(port, "port", 1, 65_535) };
-  if (boundTo === undefined) return request;
-  return {
-    ...request,
-    boundTo: textsOf(boundTo, "boundTo").map(checkedNetworkOrInterface),
-    ...(sharer === undefined ? {} : { sharer: integerIn(sharer, "sharer", 1, 65_535) }),
-  };
+  const request = whole<PortRequest>()(decode(portRequest, value, "a port"));
+  const { sharer: _sharer, ...unshared } = request;
+  return request.boundTo === undefined ? unshared : request;
 }
 
 /** An interface, an address or a network. */
-function checkedNetworkOrInterface(word: string): string {
+function isNetworkOrInterface(word: string): boolean {
   const [, address = "", length = "0"] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(word) ?? [];
   const bytes = addressBytes(address);
-  if (isLinkName(word) || (bytes !== undefined && Number(length) <= bytes.length * 8)) return word;
-  throw new InvalidParameterError(`${word} is neither an interface nor a network`);
+  return isLinkName(word) || (bytes !== undefined && Number(length) <= bytes.length * 8);
 }
 
 function inOrder(ports: readonly PortRequest[]): readonly PortRequest[] {
@@ -148,37 +177,9 @@ function inOrder(ports: readonly PortRequest[]): readonly PortRequest[] {
 }
 
 function decodeNetwork(value: unknown): KeeperNetwork {
-  const object = objectOf(value, "a network");
-  const { mtu, vni, subnets, encryptionOverhead: overhead } = object;
-  return {
-    networkID: stringField(object, "networkID"),
-    ...(mtu === undefined ? {} : { mtu: integerIn(mtu, "mtu", MTU_MIN, MTU_MAX) }),
-    ...(overhead === undefined
-      ? {}
-      : { encryptionOverhead: integerIn(overhead, "encryptionOverhead", 0, MTU_MAX) }),
-    ...(vni === undefined ? {} : { vni: integerIn(vni, "vni", VNI_MIN, VNI_MAX) }),
-    ...(subnets === undefined ? {} : { subnets: textsOf(subnets, "subnets") }),
-  };
+  return whole<KeeperNetwork>()(decode(network, value, "a network"));
 }
 
 function decodeEndpoint(value: unknown): EndpointRecord {
-  const object = objectOf(value, "an endpoint");
-  const state = object["state"];
-  if (state !== "created" && state !== "joined") {
-    throw new InvalidParameterError(`unknown endpoint state ${String(state)}`);
-  }
-  const sandboxKey = optionalString(object, "sandboxKey");
-  const addressIPv6 = optionalString(object, "addressIPv6");
-  const { vni } = object;
-  return {
-    networkID: stringField(object, "networkID"),
-    endpointID: stringField(object, "endpointID"),
-    address: addressOf(stringField(object, "address")),
-    link: stringField(object, "link"),
-    state,
-    gateway: object["gateway"] === true,
-    ...defined({ sandboxKey, interfacePrefix: optionalString(object, "interfacePrefix") }),
-    ...(addressIPv6 === undefined ? {} : { addressIPv6: addressIPv6Of(addressIPv6) }),
-    ...(vni === undefined ? {} : { vni: integerIn(vni, "vni", VNI_MIN, VNI_MAX) }),
-  };
+  return whole<EndpointRecord>()(decode(endpoint, value, "an endpoint"));
 }

@@ -2,9 +2,12 @@
  * Records the signals that the Engine sends to tasks, also while no daemon runs. A server that exits with 0 at its stop
  * signal looks like a finished program afterwards, and the Engine forgets its events when it stops.
  */
+
 import type { IncomingMessage } from "node:http";
 import { createInterface } from "node:readline";
 import type { Clock } from "../../base/clock.ts";
+import { type Json } from "../../base/data/decode.ts";
+import { whole } from "../../base/data/every-field.ts";
 import { type FileFormat, formatFields, readFormatted } from "../../base/disk/file-format.ts";
 import { readIfPresent, replaceFile } from "../../base/disk/files.ts";
 import { UnavailableError } from "../../base/errors.ts";
@@ -14,17 +17,24 @@ import { engineSocketOf } from "../../base/net/engine-socket.ts";
 import { request } from "../../base/net/node-http.ts";
 import { TASK_LABEL } from "../../shared/cluster/engine-labels.ts";
 import {
-  type JSONObject,
-  listOf,
-  objectOf,
-  optionalObject,
-  optionalString,
+  decode,
+  list,
+  object,
+  objectOrEmpty,
+  optionalText,
   parseObject,
-  stringField,
-} from "./decode-state.ts";
+  text,
+} from "./json-fields.ts";
 import type { TaskSignal } from "./protocol.ts";
 
 const FORMAT: FileFormat = { current: 1, since: "0.4.0", migrations: [] };
+
+const signalList = object({ signals: list(object({ taskID: text, signal: text })) });
+const engineEvent = object({
+  Actor: objectOrEmpty({
+    Attributes: objectOrEmpty({ [TASK_LABEL]: optionalText, signal: optionalText }),
+  }),
+});
 /** An entry ends with its container. If such events were missed, the oldest entries are dropped at this bound. */
 const SIGNALS_MAX = 5_000;
 /** The wait for the events that the Engine still has. */
@@ -111,10 +121,8 @@ export class SignalLog {
     }
   }
 
-  #note(event: JSONObject): void {
-    const attributes = optionalObject(optionalObject(event, "Actor"), "Attributes");
-    const taskID = optionalString(attributes, TASK_LABEL);
-    const signal = optionalString(attributes, "signal");
+  #note(event: Json): void {
+    const { [TASK_LABEL]: taskID, signal } = decode(engineEvent, event).Actor.Attributes;
     const own = this.#signals.filter((each) => each.taskID === taskID);
     if (event["Action"] === "destroy") {
       if (own.length > 0) this.#set(this.#signals.filter((each) => each.taskID !== taskID));
@@ -130,11 +138,8 @@ export class SignalLog {
   }
 }
 
-export function decodeSignals(body: JSONObject): readonly TaskSignal[] {
-  return listOf(body["signals"], "signals").map((value) => {
-    const object = objectOf(value, "a signal");
-    return { taskID: stringField(object, "taskID"), signal: stringField(object, "signal") };
-  });
+export function decodeSignals(body: Json): readonly TaskSignal[] {
+  return decode(signalList, body).signals.map((one) => whole<TaskSignal>()(one));
 }
 
 function opened(socketPath: string, path: string, signal: AbortSignal): Promise<IncomingMessage> {

@@ -10,10 +10,10 @@ import type {
   OverlayNetwork,
 } from "../../../shared/mesh/mesh.ts";
 import { makeIngress } from "../../../shared/mesh/testing/mesh-parts.ts";
-import { BODY_BYTES_MAX } from "../../keeper/decode-state.ts";
 import { lookUp } from "../../keeper/dns/lookup.ts";
 import { NameIndex } from "../../keeper/dns/name-index.ts";
 import { decodeGroup } from "../../keeper/dns/name-sets.ts";
+import { BODY_BYTES_MAX } from "../../keeper/http-body.ts";
 import { type NameSet, networkNames, zoneNames } from "./answered-names.ts";
 import { correctedMesh } from "./corrected-mesh.ts";
 

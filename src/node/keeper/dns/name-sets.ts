@@ -5,17 +5,23 @@
  */
 
 import { isIP } from "node:net";
-import { defined } from "../../../base/data/defined.ts";
+import * as v from "valibot";
+import { type Json } from "../../../base/data/decode.ts";
+import { whole } from "../../../base/data/every-field.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import {
-  integerIn,
-  type JSONObject,
-  listOf,
-  objectOf,
-  optionalString,
-  stringField,
-  textsOf,
-} from "../decode-state.ts";
+  anyText,
+  decode,
+  integer,
+  list,
+  object,
+  optionalFlag,
+  optionalList,
+  optionalText,
+  text,
+  textThatIs,
+  unlessEmpty,
+} from "../json-fields.ts";
 
 /** A port of a host. The host is a name in the same set. */
 export interface NamedPort {
@@ -77,20 +83,37 @@ export function networkSetID(vni: number): string {
 /** Maximum length of a domain name (RFC 1035 §2.3.4). */
 const NAME_CHARACTERS_MAX = 253;
 
-export function decodeNameSetChange(object: JSONObject): NameSetChange {
-  const base = optionalString(object, "base");
-  const { listen } = object;
-  return {
-    set: nameSetID(stringField(object, "set")),
-    suffix: nameOf(object["suffix"]),
-    subnets: textsOf(object["subnets"], "subnets").map(subnetOf),
-    revision: stringField(object, "revision"),
-    put: listOf(object["put"], "put").map(decodeGroup),
-    remove: textsOf(object["remove"], "remove"),
-    ...(listen === undefined ? {} : { listen: textsOf(listen, "listen").map(listenerText) }),
-    ...defined({ base }),
-    ...(object["more"] === true ? { more: true } : {}),
-  };
+const name = v.pipe(textThatIs("a valid DNS name", isDomainName), v.toLowerCase());
+const addresses = optionalList(textThatIs("an IP address", (given) => isIP(given) !== 0));
+const listener = textThatIs(
+  "an address and port such as 127.0.0.1:9353",
+  (given) => parseListener(given) !== undefined,
+);
+
+const entry = object({
+  names: list(name),
+  addresses,
+  peers: addresses,
+  hosts: optionalList(name),
+  ports: optionalList(object({ host: name, port: integer(1, 65_535) })),
+  reverse: unlessEmpty(name),
+  idle: optionalFlag,
+});
+const group = object({ id: text, entries: list(entry) });
+const change = object({
+  set: v.pipe(text, v.transform(nameSetID)),
+  suffix: name,
+  subnets: list(textThatIs("a subnet", isSubnet)),
+  revision: text,
+  put: list(group),
+  remove: list(anyText),
+  listen: optionalList(listener),
+  base: optionalText,
+  more: optionalFlag,
+});
+
+export function decodeNameSetChange(body: Json): NameSetChange {
+  return whole<NameSetChange>()(decode(change, body));
 }
 
 /** A listen address and port. */
@@ -108,11 +131,6 @@ export function parseListener(text: string): Listener | undefined {
   return isIP(address) === family && port >= 1 && port <= 65_535 ? { address, port } : undefined;
 }
 
-function listenerText(text: string): string {
-  if (parseListener(text) !== undefined) return text;
-  throw new InvalidParameterError(`${text} is not an address and port such as 127.0.0.1:9353`);
-}
-
 /** Set IDs are used as file names. */
 export function nameSetID(text: string): string {
   if (/^[a-z0-9][a-z0-9-]{0,63}$/.test(text)) return text;
@@ -120,29 +138,7 @@ export function nameSetID(text: string): string {
 }
 
 export function decodeGroup(value: unknown): NameGroup {
-  const object = objectOf(value, "a group of names");
-  const entries = listOf(object["entries"], "entries").map(decodeEntry);
-  return { id: stringField(object, "id"), entries };
-}
-
-function decodeEntry(value: unknown): NameEntry {
-  const object = objectOf(value, "an entry");
-  const { addresses, peers, hosts, ports } = object;
-  const reverse = optionalString(object, "reverse");
-  return {
-    names: listOf(object["names"], "names").map(nameOf),
-    ...(addresses === undefined ? {} : { addresses: listOf(addresses, "addresses").map(ipOf) }),
-    ...(peers === undefined ? {} : { peers: listOf(peers, "peers").map(ipOf) }),
-    ...(hosts === undefined ? {} : { hosts: listOf(hosts, "hosts").map(nameOf) }),
-    ...(ports === undefined ? {} : { ports: listOf(ports, "ports").map(decodePort) }),
-    ...(reverse === undefined ? {} : { reverse: nameOf(reverse) }),
-    ...(object["idle"] === true ? { idle: true } : {}),
-  };
-}
-
-function decodePort(value: unknown): NamedPort {
-  const object = objectOf(value, "a port");
-  return { host: nameOf(object["host"]), port: integerIn(object["port"], "port", 1, 65_535) };
+  return decode(group, value, "a group of names");
 }
 
 /** Whether a DNS message can contain this name: printable characters, labels of 1 to 63 characters. */
@@ -153,19 +149,8 @@ export function isDomainName(text: string): boolean {
   );
 }
 
-function nameOf(value: unknown): string {
-  if (typeof value === "string" && isDomainName(value)) return value.toLowerCase();
-  throw new InvalidParameterError(`${String(value)} is not a valid DNS name`);
-}
-
-function ipOf(value: unknown): string {
-  if (typeof value === "string" && isIP(value) !== 0) return value;
-  throw new InvalidParameterError(`${String(value)} is not an IP address`);
-}
-
-function subnetOf(text: string): string {
+function isSubnet(text: string): boolean {
   const [address = "", length = ""] = text.split("/");
   const bits = isIP(address) === 6 ? 128 : 32;
-  if (isIP(address) !== 0 && /^\d{1,3}$/.test(length) && Number(length) <= bits) return text;
-  throw new InvalidParameterError(`${text} is not a subnet`);
+  return isIP(address) !== 0 && /^\d{1,3}$/.test(length) && Number(length) <= bits;
 }

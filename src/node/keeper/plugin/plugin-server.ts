@@ -3,8 +3,8 @@ import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import { messageOf } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { createServer, request as httpRequest } from "../../../base/net/node-http.ts";
-import { parseObject } from "../decode-state.ts";
 import { readBody, sendJSON } from "../http-body.ts";
+import { parseObject } from "../json-fields.ts";
 import { HandedOverError } from "../state-keeper.ts";
 import { decodeRequest, type PluginRequest } from "./requests.ts";
 

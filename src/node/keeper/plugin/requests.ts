@@ -3,9 +3,11 @@
  * (moby/libnetwork docs/remote.md and docs/ipam.md).
  */
 
+import { isIP } from "node:net";
+import * as v from "valibot";
+import { type Json } from "../../../base/data/decode.ts";
 import { defined } from "../../../base/data/defined.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
-import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import {
   MTU_MAX,
   MTU_MIN,
@@ -21,16 +23,21 @@ import {
   VNI_OPTION,
 } from "../../../shared/plugins/network-plugin.ts";
 import {
-  addressIPv6Of,
-  addressOf,
-  integerIn,
-  type JSONObject,
-  listOf,
-  objectOf,
-  optionalObject,
-  optionalString,
-  stringField,
-} from "../decode-state.ts";
+  address,
+  addressIPv4,
+  addressIPv6,
+  decode,
+  flag,
+  integer,
+  list,
+  object,
+  objectOrEmpty,
+  oneOf,
+  optionalText,
+  text,
+  textThatIs,
+  unlessEmpty,
+} from "../json-fields.ts";
 import { ADDRESS_SPACE } from "./ipam.ts";
 
 export type PluginRequest =
@@ -82,28 +89,75 @@ const GENERIC_OPTIONS = "com.docker.network.generic";
 const ADDRESS_TYPE_OPTION = "RequestAddressType";
 const GATEWAY_TYPE = "com.docker.network.gateway";
 
+/** Validated because link names are derived from it. */
+const EndpointID = textThatIs("an ID of the Engine", (id) => /^[0-9a-f]{12,64}$/.test(id));
+/** Absent for a routed network. */
+const kind = unlessEmpty(oneOf([KIND_OVERLAY]));
+const pools = list(
+  object({ AddressSpace: v.optional(v.unknown()), Pool: v.optional(v.unknown()) }),
+);
+
+const ofNetwork = object({ NetworkID: text });
+const ofEndpoint = object({ EndpointID });
+const join = object({ EndpointID, SandboxKey: text });
+const newNetwork = object({
+  NetworkID: text,
+  Options: objectOrEmpty({
+    [GENERIC_OPTIONS]: objectOrEmpty({
+      [KIND_OPTION]: kind,
+      [MTU_OPTION]: unlessEmpty(numberOption(MTU_MIN, MTU_MAX)),
+      [OVERHEAD_OPTION]: unlessEmpty(numberOption(0, MTU_MAX)),
+      [VNI_OPTION]: v.optional(v.unknown()),
+    }),
+  }),
+  IPv4Data: pools,
+  IPv6Data: pools,
+});
+const newEndpoint = object({
+  NetworkID: text,
+  EndpointID,
+  Interface: objectOrEmpty({
+    Address: addressIPv4,
+    AddressIPv6: unlessEmpty(addressIPv6),
+    MacAddress: optionalText,
+  }),
+  Options: objectOrEmpty({ [INTERFACE_OPTION]: optionalText }),
+});
+const newPool = object({
+  V6: flag,
+  Pool: optionalText,
+  Options: objectOrEmpty({ [KIND_OPTION]: kind }),
+});
+const newAddress = object({
+  PoolID: text,
+  Address: unlessEmpty(address("an IP address", (given) => isIP(given) !== 0)),
+  Options: objectOrEmpty({ [ADDRESS_TYPE_OPTION]: optionalText }),
+});
+
 const acknowledge = (): PluginRequest => ({ kind: "acknowledge" });
 
-const DECODERS: Readonly<Record<string, (body: JSONObject) => PluginRequest>> = {
+const DECODERS: Readonly<Record<string, (body: Json) => PluginRequest>> = {
   "/Plugin.Activate": () => ({ kind: "activate" }),
   "/NetworkDriver.GetCapabilities": () => ({ kind: "network.capabilities" }),
   "/NetworkDriver.CreateNetwork": createNetwork,
   "/NetworkDriver.DeleteNetwork": (body) => ({
     kind: "network.delete",
-    networkID: stringField(body, "NetworkID"),
+    networkID: decode(ofNetwork, body).NetworkID,
   }),
   "/NetworkDriver.CreateEndpoint": createEndpoint,
   "/NetworkDriver.EndpointOperInfo": () => ({ kind: "endpoint.info" }),
   "/NetworkDriver.DeleteEndpoint": (body) => ({
     kind: "endpoint.delete",
-    endpointID: endpointField(body),
+    endpointID: decode(ofEndpoint, body).EndpointID,
   }),
-  "/NetworkDriver.Join": (body) => ({
-    kind: "endpoint.join",
-    endpointID: endpointField(body),
-    sandboxKey: stringField(body, "SandboxKey"),
+  "/NetworkDriver.Join": (body) => {
+    const { EndpointID: endpointID, SandboxKey: sandboxKey } = decode(join, body);
+    return { kind: "endpoint.join", endpointID, sandboxKey };
+  },
+  "/NetworkDriver.Leave": (body) => ({
+    kind: "endpoint.leave",
+    endpointID: decode(ofEndpoint, body).EndpointID,
   }),
-  "/NetworkDriver.Leave": (body) => ({ kind: "endpoint.leave", endpointID: endpointField(body) }),
   "/NetworkDriver.DiscoverNew": acknowledge,
   "/NetworkDriver.DiscoverDelete": acknowledge,
   "/NetworkDriver.ProgramExternalConnectivity": acknowledge,
@@ -117,98 +171,61 @@ const DECODERS: Readonly<Record<string, (body: JSONObject) => PluginRequest>> = 
 };
 
 /** Undefined for a path that Weft does not support. */
-export function decodeRequest(path: string, body: JSONObject): PluginRequest | undefined {
+export function decodeRequest(path: string, body: Json): PluginRequest | undefined {
   return Object.hasOwn(DECODERS, path) ? DECODERS[path]?.(body) : undefined;
 }
 
-function createNetwork(body: JSONObject): PluginRequest {
-  const networkID = stringField(body, "NetworkID");
-  const options = optionalObject(body, "Options");
-  const generic = optionalObject(options, GENERIC_OPTIONS);
-  const isOverlay = kindOf(generic) === KIND_OVERLAY;
-  const pools = (family: string) =>
-    listOf(body[family], family).map((entry) => objectOf(entry, family));
-  const ipv4 = pools("IPv4Data");
+function createNetwork(body: Json): PluginRequest {
+  const { NetworkID, Options, IPv4Data, IPv6Data } = decode(newNetwork, body);
   // Another IPAM driver would assign other addresses than the managers.
-  if ([...ipv4, ...pools("IPv6Data")].some((pool) => pool["AddressSpace"] !== ADDRESS_SPACE)) {
+  if ([...IPv4Data, ...IPv6Data].some(({ AddressSpace }) => AddressSpace !== ADDRESS_SPACE)) {
     throw new InvalidParameterError(
       "a network of Weft needs Weft's own IPAM driver: create it with --ipam-driver weft",
     );
   }
-  const mtu = optionalString(generic, MTU_OPTION);
-  const overhead = optionalString(generic, OVERHEAD_OPTION);
-  return {
+  const options = Options[GENERIC_OPTIONS];
+  const network = {
     kind: "network.create",
-    networkID,
-    ...(mtu === undefined ? {} : { mtu: numberOption(MTU_OPTION, mtu, MTU_MIN, MTU_MAX) }),
-    ...(overhead === undefined
-      ? {}
-      : { encryptionOverhead: numberOption(OVERHEAD_OPTION, overhead, 0, MTU_MAX) }),
-    ...(isOverlay ? { vni: vniOption(generic) } : {}),
-    ...(isOverlay && ipv4.length > 1
-      ? { subnets: ipv4.map((pool) => stringField(pool, "Pool")) }
-      : {}),
-  };
+    networkID: NetworkID,
+    ...defined({ mtu: options[MTU_OPTION], encryptionOverhead: options[OVERHEAD_OPTION] }),
+  } as const;
+  if (options[KIND_OPTION] !== KIND_OVERLAY) return network;
+  const vni = decode(numberOption(VNI_MIN, VNI_MAX), options[VNI_OPTION], `option ${VNI_OPTION}`);
+  if (IPv4Data.length <= 1) return { ...network, vni };
+  return { ...network, vni, subnets: IPv4Data.map(({ Pool }) => decode(text, Pool, "Pool")) };
 }
 
-function vniOption(generic: JSONObject): number {
-  return numberOption(VNI_OPTION, stringField(generic, VNI_OPTION), VNI_MIN, VNI_MAX);
+function numberOption(least: number, most: number) {
+  return v.pipe(
+    text,
+    v.transform((given): unknown => Number(given)),
+    integer(least, most),
+  );
 }
 
-function numberOption(option: string, text: string, least: number, most: number): number {
-  return integerIn(Number(text), `option ${option}`, least, most);
-}
-
-/** Undefined for a routed network. */
-function kindOf(options: JSONObject): typeof KIND_OVERLAY | undefined {
-  const kind = optionalString(options, KIND_OPTION);
-  if (kind === undefined || kind === KIND_OVERLAY) return kind;
-  throw new InvalidParameterError(`option ${KIND_OPTION} is ${kind} and not ${KIND_OVERLAY}`);
-}
-
-function createEndpoint(body: JSONObject): PluginRequest {
-  const given = optionalObject(body, "Interface");
-  const addressIPv6 = optionalString(given, "AddressIPv6");
-  const interfacePrefix = optionalString(optionalObject(body, "Options"), INTERFACE_OPTION);
+function createEndpoint(body: Json): PluginRequest {
+  const { Interface, Options, ...ids } = decode(newEndpoint, body);
   return {
     kind: "endpoint.create",
-    networkID: stringField(body, "NetworkID"),
-    endpointID: endpointField(body),
-    address: addressOf(stringField(given, "Address")),
-    ...(addressIPv6 === undefined ? {} : { addressIPv6: addressIPv6Of(addressIPv6) }),
-    ...defined({ macAddress: optionalString(given, "MacAddress"), interfacePrefix }),
+    networkID: ids.NetworkID,
+    endpointID: ids.EndpointID,
+    address: Interface.Address,
+    ...defined({
+      addressIPv6: Interface.AddressIPv6,
+      macAddress: Interface.MacAddress,
+      interfacePrefix: Options[INTERFACE_OPTION],
+    }),
   };
 }
 
-/** Validated because link names are derived from it. */
-function endpointField(body: JSONObject): string {
-  const endpointID = stringField(body, "EndpointID");
-  if (!/^[0-9a-f]{12,64}$/.test(endpointID)) {
-    throw new InvalidParameterError(`EndpointID ${endpointID} is not an ID of the Engine`);
-  }
-  return endpointID;
+function requestPool(body: Json): PluginRequest {
+  const { V6, Pool, Options } = decode(newPool, body);
+  const bridged = Options[KIND_OPTION] === KIND_OVERLAY;
+  return { kind: "pool.request", v6: V6, bridged, ...defined({ pool: Pool }) };
 }
 
-function anyAddressOf(text: string): string {
-  return isOfIPv6(text) ? addressIPv6Of(text) : addressOf(text);
-}
-
-function requestPool(body: JSONObject): PluginRequest {
-  return {
-    kind: "pool.request",
-    v6: body["V6"] === true,
-    bridged: kindOf(optionalObject(body, "Options")) === KIND_OVERLAY,
-    ...defined({ pool: optionalString(body, "Pool") }),
-  };
-}
-
-function requestAddress(body: JSONObject): PluginRequest {
-  const address = optionalString(body, "Address");
-  const type = optionalString(optionalObject(body, "Options"), ADDRESS_TYPE_OPTION);
-  return {
-    kind: "address.request",
-    poolID: stringField(body, "PoolID"),
-    gateway: type === GATEWAY_TYPE,
-    ...(address === undefined ? {} : { address: anyAddressOf(address) }),
-  };
+function requestAddress(body: Json): PluginRequest {
+  const { PoolID, Address, Options } = decode(newAddress, body);
+  const gateway = Options[ADDRESS_TYPE_OPTION] === GATEWAY_TYPE;
+  return { kind: "address.request", poolID: PoolID, gateway, ...defined({ address: Address }) };
 }
