@@ -20,8 +20,13 @@ export type Dropped<T, Made> = T extends string
 
 type Unless<Names> = [Names] extends [never] ? unknown : { readonly dropped: Names };
 
-/** For a decoder: `whole<Port>()(made)` returns `made`, and compiles only if its type has every field of `Port`. */
-export function whole<T>(): <Made extends T>(made: Made & NoInfer<Unless<Dropped<T, Made>>>) => T {
+/**
+ * For a decoder: `whole<Port>()(made)` returns `made`, and compiles only if its type has every field of `Port`.
+ * `Unsent` names the fields that no message has.
+ */
+export function whole<T, Unsent = never>(): <Made extends T>(
+  made: Made & NoInfer<Unless<Exclude<Dropped<T, Made>, Unsent>>>,
+) => T {
   return (made) => made;
 }
 

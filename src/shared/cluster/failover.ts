@@ -40,8 +40,12 @@ function hasLocalData({ containerSpec }: TaskSpec): boolean {
 }
 
 /** Whether all nodes reach the volume's storage: it has a plugin, or a network address as with NFS. */
-export function isShared({ volumeOptions }: Pick<Mount, "volumeOptions">): boolean {
-  const { name, options } = (volumeOptions?.["driverConfig"] ?? {}) as DriverConfig;
+export function isShared({
+  volumeOptions,
+}: {
+  readonly volumeOptions?: { readonly driverConfig?: object };
+}): boolean {
+  const { name, options } = (volumeOptions?.driverConfig ?? {}) as DriverConfig;
   const { o = "", device = "" } = options ?? {};
   const isRemote = o.includes("addr=") || device.includes(":/") || device.startsWith("//");
   return isRemote || (name !== undefined && name !== "" && name !== "local");

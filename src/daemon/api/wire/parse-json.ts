@@ -1,6 +1,6 @@
 /** Parses the JSON of a request. */
 import { InvalidParameterError } from "../../../base/errors.ts";
-import { type Codec, decodeValue, text } from "../../../shared/cluster/objects/schema.ts";
+import { type Codec, decodeValue } from "../../../shared/cluster/objects/schema.ts";
 
 /** Some errors of `JSON.parse` end with the text around the mistake, which may be part of a secret. */
 const QUOTED_TEXT = /(^|, )(\.\.\.)?".*is not valid JSON$/s;

@@ -76,7 +76,10 @@ describe("a task's container", () => {
   it("is what Linux does for the isolation process, and none for hyperv", () => {
     const isolated = (isolation: string) =>
       makeTask("t1", {
-        spec: { containerSpec: { image: "nginx:latest", isolation }, forceUpdate: 0 },
+        spec: {
+          containerSpec: { image: "nginx:latest", isolation: isolation as "default" },
+          forceUpdate: 0,
+        },
       });
     assert.deepEqual(configOf(isolated("process")), configOf(makeTask("t1")));
     assert.throws(() => configOf(isolated("hyperv")), /invalid isolation 'hyperv' on linux$/);

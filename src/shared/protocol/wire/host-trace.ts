@@ -79,5 +79,7 @@ export function decodeTraceQuestion(bytes: Uint8Array): TraceQuestion {
 
 /** Throws an InvalidParameterError for an invalid answer. */
 export function decodeHostTrace(bytes: Uint8Array): HostTrace {
-  return whole<HostTrace>()(decodeJson(answer, bytes));
+  const trace = decodeJson(answer, bytes);
+  // A packet that leaves by the tunnel never comes from a process.
+  return whole<HostTrace, "process">()(trace);
 }

@@ -132,7 +132,11 @@ function decodeConfig(message: Either<MeshMessage, OverlayMessage>): NetworkConf
   });
 }
 
-function encodeService(service: MeshService) {
+/** Without the fields that only the node sets. */
+type SentService = Omit<MeshService, "awaited">;
+type SentEndpoint = Omit<MeshEndpoint, "silent">;
+
+function encodeService(service: SentService) {
   const { serviceID: serviceId, serviceName, aliases = [], virtualIPs = [], ...others } = service;
   const { ports, published = [], endpoints, interrupted = false, floating = [], ...more } = others;
   const { keptFromProxy = [], http, balance, ...rest } = more;
@@ -176,7 +180,7 @@ function decodeService(message: Either<IngressServiceMessage, OverlayServiceMess
   const { serviceId: serviceID, serviceName, interrupted, endpoints } = message;
   const { ports = [], leavingPorts = [], published = [], aliases, virtualIps } = message;
   const { sharedPorts = [], floating = [], sharedFloating = [] } = message;
-  return whole<MeshService>()({
+  return whole<SentService>()({
     serviceID,
     serviceName,
     endpoints: endpoints.map(decodeEndpoint),
@@ -196,7 +200,7 @@ function decodeService(message: Either<IngressServiceMessage, OverlayServiceMess
   });
 }
 
-function encodeEndpoint(endpoint: MeshEndpoint) {
+function encodeEndpoint(endpoint: SentEndpoint) {
   const {
     taskID: taskId,
     taskName = "",
@@ -241,7 +245,7 @@ function decodeEndpoint(
   const { begun } = message;
   const [address = "", ...addresses6] = message.addresses ?? [message.address ?? ""];
   const flagged = message.starting ? "starting" : message.draining ? "draining" : "live";
-  return whole<MeshEndpoint>()({
+  return whole<SentEndpoint>()({
     taskID,
     address,
     nodeIndex,
