@@ -9,7 +9,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { cleanUpAtExit } from "../../src/lab/exit.ts";
 import { Lab } from "../../src/lab/lab.ts";
 import type { Machine } from "../../src/lab/machine.ts";
-import { DRAIN_IDLE_LABEL, DRAIN_TIMEOUT_LABEL } from "../../src/shared/cluster/service-labels.ts";
+import { LABELS } from "../../src/shared/cluster/labels/label-table.ts";
 import { Cluster } from "../control/cluster.ts";
 import type { Progress } from "../progress.ts";
 import { startBalancer } from "./balancers.ts";
@@ -34,7 +34,12 @@ const AFTER_MS = 1_000;
 const POLL_MS = 50;
 const WAIT_MS = 120_000;
 /** Without the second label, Weft would still ask clients to close while the Engine delivers the signal. */
-const AT_ONCE = ["--label", `${DRAIN_TIMEOUT_LABEL}=0`, "--label", `${DRAIN_IDLE_LABEL}=none`];
+const AT_ONCE = [
+  "--label",
+  `${LABELS.drainTimeout.name}=0`,
+  "--label",
+  `${LABELS.drainIdle.name}=none`,
+];
 
 export interface Update extends Readonly<Record<Distance, Counts>> {
   /** From the command until only new tasks run. */

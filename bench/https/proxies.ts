@@ -6,7 +6,7 @@ import { REPOSITORY } from "../../src/lab/directories.ts";
 import { LabError } from "../../src/lab/errors.ts";
 import { runOk } from "../../src/lab/process.ts";
 import { unixHttp } from "../../src/lab/unix-http.ts";
-import { HOST_LABEL, PORT_LABEL, TLS_LABEL } from "../../src/shared/cluster/http-labels.ts";
+import { LABELS } from "../../src/shared/cluster/labels/label-table.ts";
 import type { Cluster } from "../control/cluster.ts";
 import { MOUNT, PORT } from "../drains/servers/task.ts";
 
@@ -51,9 +51,9 @@ async function weft(stage: Stage): Promise<Proxy> {
   writeFileSync(join(directory, "both.pem"), Buffer.concat(pem));
   await docker(stage, "secret", "create", SECRET, join(directory, "both.pem"));
   const labelsOf = (hosts: readonly string[]) => ({
-    [HOST_LABEL]: hosts.join(),
-    [PORT_LABEL]: `${PORT}`,
-    [TLS_LABEL]: SECRET,
+    [LABELS.httpHost.name]: hosts.join(),
+    [LABELS.httpPort.name]: `${PORT}`,
+    [LABELS.httpTLS.name]: SECRET,
   });
   return {
     title: "Weft",

@@ -8,7 +8,16 @@ export function lettersOf(word: string): string {
 
 /** Whether at most this many typos lead from one word to the other. Two exchanged letters count as one. */
 export function isWithinTypos(typos: number, a: string, b: string): boolean {
-  return Math.abs(a.length - b.length) <= typos && editDistance(a, b).steps <= typos;
+  if (Math.abs(a.length - b.length) > typos) return false;
+  // A typo brings one new letter at most. That test spares most words the distance, which is slow.
+  return lacking(a, b) <= typos && lacking(b, a) <= typos && editDistance(a, b).steps <= typos;
+}
+
+/** The number of the word's letters that the other word does not have. */
+function lacking(word: string, other: string): number {
+  let count = 0;
+  for (let at = 0; at < word.length; at += 1) if (!other.includes(word.charAt(at))) count += 1;
+  return count;
 }
 
 /** The choice with the fewest typos, or else the only one that begins or ends with the word. */

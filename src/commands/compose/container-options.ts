@@ -1,5 +1,6 @@
 /** The keys of a service that become the labels `weft.container.*`. */
-import { containerLabelMistakes } from "../../shared/cluster/container-labels.ts";
+import { containerLabelMistakes } from "../../shared/cluster/labels/label-mistakes.ts";
+import { CONTAINER_PREFIX } from "../../shared/cluster/labels/label-table.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
 import type { Section } from "./section.ts";
 
@@ -17,7 +18,7 @@ export function containerLabels(service: Section, targets: readonly string[]): L
   const mounts = targets.map((target) => ({ type: "volume" as const, target }));
   const labels: Record<string, string> = {};
   for (const { label, value, from, key } of optionsOf(service)) {
-    const name = `weft.container.${label}`;
+    const name = `${CONTAINER_PREFIX}${label}`;
     const [mistake] = /\s/.test(value)
       ? [`${name} cannot have a space in a value. Use a name without one`]
       : containerLabelMistakes({ labels: { ...labels, [name]: value }, mounts });

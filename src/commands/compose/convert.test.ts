@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import type { Json } from "../../base/data/decode.ts";
 import { containerOptionsOf } from "../../shared/cluster/container-labels.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
-import { validateServiceLabels } from "../../shared/cluster/service-labels.ts";
+import { checkLabels } from "../../shared/cluster/testing/label-checks.ts";
 import { convertProject, payloadVariables } from "./convert.ts";
 import { parseProject } from "./escapes.ts";
 import { formatRemarks } from "./remark-text.ts";
@@ -267,7 +267,7 @@ describe("start order and restarts", () => {
     const { at, lost } = converted({ db: {}, web });
     assert.deepEqual(lost, ["web.depends_on.db.required", "web.depends_on.db.restart"]);
     assert.deepEqual(at("services/web/deploy/labels"), { "weft.after": "other_db,db" });
-    validateServiceLabels(at("services/web/deploy/labels") as Labels);
+    checkLabels(at("services/web/deploy/labels") as Labels);
   });
 });
 

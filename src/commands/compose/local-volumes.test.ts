@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { Json } from "../../base/data/decode.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
-import { validateServiceLabels } from "../../shared/cluster/service-labels.ts";
+import { checkLabels } from "../../shared/cluster/testing/label-checks.ts";
 import { converted } from "./testing/conversion.ts";
 
 const volumes = {
@@ -26,7 +26,7 @@ it("a service stays with its local volume, unless the file says otherwise", () =
   for (const source of ["a", "outer", "slots"]) {
     assert.deepEqual(labelsOf(using(source)), { "weft.volumes": "stay" });
   }
-  validateServiceLabels(labelsOf(using("a")) as Labels);
+  checkLabels(labelsOf(using("a")) as Labels);
   assert.equal(labelsOf(using("nfs")), undefined);
   assert.equal(labelsOf(using("a", { mode: "global" })), undefined);
   assert.equal(labelsOf({ volumes: [{ type: "volume", target: "/a" }] }), undefined);

@@ -1,7 +1,7 @@
 /** Named volumes. Compose has one of each, and a cluster has one on every node where a task has mounted it. Pure. */
 import { isShared } from "../../shared/cluster/failover.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
-import { FAILOVER_LABEL, VOLUMES_LABEL } from "../../shared/cluster/service-labels.ts";
 import { type Project, replicasOf } from "./project.ts";
 import type { Section } from "./section.ts";
 
@@ -23,7 +23,7 @@ export function isLocal(volume: Section): boolean {
 /** Keeps a task from starting without its data, which never happens in Compose. */
 export function volumeLabels(project: Project, service: Section): Labels {
   const stays = !isGlobal(service) && volumesOf(project, service).size > 0;
-  return stays ? { [VOLUMES_LABEL]: "stay" } : {};
+  return stays ? { [LABELS.volumes.name]: "stay" } : {};
 }
 
 function isGlobal(service: Section): boolean {
@@ -32,8 +32,8 @@ function isGlobal(service: Section): boolean {
 
 /** Empty if the file itself says how the service treats its nodes' volumes. */
 function volumesOf({ volumes }: Project, service: Section): ReadonlySet<string> {
-  const labels = service.section("deploy").mapping("labels") ?? {};
-  if (VOLUMES_LABEL in labels || labels[FAILOVER_LABEL] === "0") return new Set();
+  const labels = service.section("deploy").labels();
+  if (LABELS.volumes.isSet(labels) || LABELS.failover.of(labels)?.ms === 0) return new Set();
   const names = service.list("volumes").flatMap((mount) => {
     const key = mount.text("type") === "volume" ? mount.text("source") : undefined;
     const volume = volumes.get(key ?? "");

@@ -1,7 +1,7 @@
 /** A service's `volumes` and `tmpfs`, and the project's volumes. */
 import type { Json } from "../../base/data/decode.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
-import { parseSize } from "../../shared/cluster/container-values.ts";
+import { parseSize } from "../../shared/cluster/labels/container-values.ts";
 import type { DockerCli } from "./docker-cli.ts";
 import { asTemplate, withTemplates } from "./escapes.ts";
 import { isLocal } from "./local-volumes.ts";

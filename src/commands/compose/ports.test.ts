@@ -3,12 +3,10 @@ import { it } from "node:test";
 import fc from "fast-check";
 import type { Json } from "../../base/data/decode.ts";
 import { isWithin } from "../../base/net/ip-address.ts";
+import { EVERY_ADDRESS } from "../../shared/cluster/labels/address-values.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
-import {
-  EVERY_ADDRESS,
-  publishAccess,
-  validatePublishLabels,
-} from "../../shared/cluster/publish-labels.ts";
+import { publishAccess } from "../../shared/cluster/publish-labels.ts";
+import { checkLabels } from "../../shared/cluster/testing/label-checks.ts";
 import { converted } from "./testing/conversion.ts";
 
 const HTTP = { target: 80, published: "8080", protocol: "tcp", mode: "ingress" };
@@ -79,7 +77,7 @@ it("no port is open wider than in the file, and a narrower one is listed", () =>
     `${address} ${Number.parseInt(String(number), 10)}:${port.target}/${port.protocol}`;
   const property = fc.property(fc.array(entry, { maxLength: 5 }), (entries) => {
     const { ports, labels, lost } = published(entries);
-    validatePublishLabels(labels);
+    checkLabels(labels);
     const asked = entries.flatMap((port) =>
       HOST.filter((address) => admits(port.host_ip, address)).map((address) =>
         nameOf(port, port.published, address),

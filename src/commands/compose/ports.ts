@@ -1,12 +1,13 @@
 /** A service's ports. A host address becomes the label `weft.publish.address`. No port is open wider than in the file. */
 import { isIP } from "node:net";
 import type { Json } from "../../base/data/decode.ts";
+import { EVERY_ADDRESS } from "../../shared/cluster/labels/address-values.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
-import { EVERY_ADDRESS } from "../../shared/cluster/publish-labels.ts";
 import { NEEDLESS } from "./advice.ts";
 import { compact, type Section } from "./section.ts";
 
-const LABEL = "weft.publish.address";
+const LABEL = LABELS.publishAddress.name;
 /** In the label, 0.0.0.0 and 0.0.0.0/0 include IPv6. In Docker, 0.0.0.0 does not. */
 const EVERY_IPV4_ADDRESS = "0.0.0.0/1,128.0.0.0/1";
 const SHARED = "Its addresses would apply to another port too. Give each its own published number";

@@ -58,6 +58,13 @@ export class Section {
     return this.read(key, isRecord);
   }
 
+  labels(): Readonly<Record<string, string>> {
+    const entries = Object.entries(this.mapping("labels") ?? {});
+    return Object.fromEntries(
+      entries.map(([key, value]) => [key, isScalar(value) ? `${value}` : ""]),
+    );
+  }
+
   /** The keys that are the same in a stack. */
   copy(...keys: readonly string[]): Json {
     this.skip(...keys);

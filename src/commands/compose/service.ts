@@ -1,7 +1,8 @@
 /** One service of a Compose project, as a service of a stack. */
 import { isRecord, type Json, recordOf } from "../../base/data/decode.ts";
+import { plainOf } from "../../shared/cluster/labels/label.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
-import { AFTER_LABEL } from "../../shared/cluster/start-order.ts";
 import { adviceFor } from "./advice.ts";
 import { containerLabels } from "./container-options.ts";
 import { deployOf, isJob } from "./deploy.ts";
@@ -71,7 +72,7 @@ export function serviceOf(project: Project, service: Section, init: ServiceInit)
       labels: withOwnLabels(service.section("deploy"), {
         ...labels,
         ...volumeLabels(project, service),
-        ...(after.length > 0 && { [AFTER_LABEL]: after.join() }),
+        ...(after.length > 0 && { [LABELS.after.name]: after.join() }),
       }),
     }),
   });
@@ -156,13 +157,15 @@ function publishedOf(service: Section, { attachments, takenPorts }: ServiceInit)
 
 /** A label that is made from keys wins, so that none opens a port wider than its address. */
 function withOwnLabels(parent: Section, made: Labels): Json {
-  const own = parent.mapping("labels") ?? {};
+  const own = parent.labels();
   for (const [name, value] of Object.entries(made)) {
-    if (!Object.hasOwn(own, name) || own[name] === value || name === AFTER_LABEL) continue;
+    // The made list has the names of the file's own.
+    const isMerged = name === LABELS.after.name && LABELS.after.of(own).length > 0;
+    if (isMerged || ["", value].includes(plainOf(own[name] ?? ""))) continue;
     parent.lose(
       `labels.${name}`,
       `Other keys set it to "${value}". Remove the label, or those keys`,
     );
   }
-  return { ...own, ...made };
+  return { ...parent.mapping("labels"), ...made };
 }

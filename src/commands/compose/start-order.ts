@@ -1,6 +1,5 @@
 /** `depends_on` becomes the label `weft.after`, which has no conditions: the kind of the awaited service decides. */
-import { stringOf } from "../../base/data/decode.ts";
-import { AFTER_LABEL, namesAfter } from "../../shared/cluster/start-order.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { hasCheck } from "./health-check.ts";
 import { type Project, stackName } from "./project.ts";
 import type { Section } from "./section.ts";
@@ -20,8 +19,7 @@ export function awaitedOf({ services }: Project, key: string): Awaited {
 
 /** With the names of the file's own label. */
 export function namesToAwait(project: Project, service: Section): readonly string[] {
-  const label = stringOf(service.section("deploy").mapping("labels")?.[AFTER_LABEL]) ?? "";
-  const own = namesAfter({ labels: { [AFTER_LABEL]: label } });
+  const own = LABELS.after.of(service.section("deploy").labels());
   return [...new Set([...own, ...dependenciesOf(project, service)])];
 }
 

@@ -1,6 +1,7 @@
 /** Judges the facts about the HTTP proxy. Only services with host names need it, so no finding is a failure. Pure. */
 import { HAPROXY_OLDEST } from "../../node/proxy/haproxy-program.ts";
-import { HOST_LABEL, HTTP_PORT, HTTPS_PORT } from "../../shared/cluster/http-labels.ts";
+import { HTTP_PORT, HTTPS_PORT } from "../../shared/cluster/http-labels.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { type Finding, ok, warn } from "./finding.ts";
 import type { ProxyFacts } from "./probe-proxy.ts";
 
@@ -31,7 +32,7 @@ function programFinding(program: ProxyFacts["program"], usesDnf: boolean): Findi
     warn(
       "proxy",
       `${problem}, so this node serves no host names`,
-      `nothing, unless a service has the label ${HOST_LABEL}. Then ${fix}`,
+      `nothing, unless a service has the label ${LABELS.httpHost.name}. Then ${fix}`,
     );
   switch (program.kind) {
     case "found":

@@ -4,7 +4,7 @@
  */
 
 import type { Json } from "../../base/data/decode.ts";
-import { HOLD_LABEL } from "../../shared/cluster/service-labels.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { SwarmService, SwarmServiceSpec } from "../../shared/docker/swarm-objects.ts";
 import { hostnameOf, hostsByName, type SwarmSnapshot } from "./swarm-snapshot.ts";
 
@@ -28,7 +28,7 @@ export function copiedService(
     ...(home === undefined ? [] : [`node.hostname==${home}`]),
   ];
   const ports = withAssignedPorts(service);
-  const labels = { ...old.Labels, ...(isHeld ? { [HOLD_LABEL]: "true" } : {}) };
+  const labels = { ...old.Labels, ...(isHeld ? { [LABELS.hold.name]: "true" } : {}) };
   const { Networks: _, ...rest } = old.raw;
   const spec = {
     ...rest,

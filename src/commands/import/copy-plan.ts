@@ -7,6 +7,10 @@ import { validateServiceSpec } from "../../daemon/api/services/spec.ts";
 import { networkCreateRequest } from "../../daemon/api/wire/network-create.ts";
 import { decodeValue } from "../../shared/cluster/objects/schema.ts";
 import { serviceSpec } from "../../shared/cluster/objects.ts";
+import {
+  refuseNewMistakes,
+  serviceLabelMistakes,
+} from "../../shared/cluster/labels/label-mistakes.ts";
 import type { DockerNetwork } from "../../shared/docker/engine-objects.ts";
 import {
   decodeServiceSpec,
@@ -132,9 +136,11 @@ function serviceRow(
   isHeld: boolean,
 ): CopyRow {
   const { spec, notes } = copiedService(service, swarm, isHeld);
-  const made = row("service", service.ID, spec, existing, notes, () =>
-    validateServiceSpec(decodeValue(serviceSpec, spec)),
-  );
+  const made = row("service", service.ID, spec, existing, notes, () => {
+    const decoded = decodeValue(serviceSpec, spec);
+    refuseNewMistakes(serviceLabelMistakes(decoded));
+    validateServiceSpec(decoded);
+  });
   const here = existing.service.get(made.name);
   if (here === undefined) return made;
   const networks = new Map([...existing.network.values()].map(({ Id, Name }) => [Id, Name]));

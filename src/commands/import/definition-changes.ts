@@ -1,5 +1,7 @@
 /** Compares a copied definition with the one in Weft, so that a repeated copy names what has changed since. Pure. */
+
 import { isRecord, type Json } from "../../base/data/decode.ts";
+import { PREFIX } from "../../shared/cluster/labels/label-table.ts";
 import type { SwarmServiceSpec } from "../../shared/docker/swarm-objects.ts";
 
 /** Parts that a message names. It counts the others. */
@@ -47,7 +49,7 @@ export function comparable(spec: SwarmServiceSpec, networks: ReadonlyMap<string,
   return {
     ...spec.raw,
     Labels: Object.fromEntries(
-      Object.entries(spec.Labels).filter(([label]) => !label.startsWith("weft.")),
+      Object.entries(spec.Labels).filter(([label]) => !label.startsWith(PREFIX)),
     ),
     TaskTemplate: {
       ...task,

@@ -7,7 +7,7 @@ import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { keepsData } from "../../shared/cluster/failover.ts";
 import { decodeValue } from "../../shared/cluster/objects/schema.ts";
 import { serviceSpec } from "../../shared/cluster/objects.ts";
-import { HOLD_LABEL, type Hold } from "../../shared/cluster/service-labels.ts";
+import { LABELS, type Setting } from "../../shared/cluster/labels/label-table.ts";
 import {
   decodeServiceSpec,
   type SwarmService,
@@ -219,13 +219,16 @@ async function prepare(name: string, init: SwitchInit): Promise<void> {
 
 /** Whether the service has not been started in Weft. */
 export function isHeld({ Spec }: SwarmService): boolean {
-  return (Spec.Labels[HOLD_LABEL] ?? "false") !== "false";
+  return LABELS.hold.of(Spec.Labels) !== "false";
 }
 
-function hold(weft: EngineClient, name: string, value: Hold): Promise<void> {
+function hold(weft: EngineClient, name: string, value: Setting<"hold">): Promise<void> {
   return editService(weft, name, (spec) => {
-    const { [HOLD_LABEL]: _, ...labels } = spec.Labels;
-    return { ...spec.raw, Labels: value === "false" ? labels : { ...labels, [HOLD_LABEL]: value } };
+    const { [LABELS.hold.name]: _, ...labels } = spec.Labels;
+    return {
+      ...spec.raw,
+      Labels: value === "false" ? labels : { ...labels, [LABELS.hold.name]: value },
+    };
   });
 }
 

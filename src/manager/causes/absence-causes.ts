@@ -1,5 +1,6 @@
 /** Tasks whose node is away. */
 import { awaitsDaemon, awaitsNode, failoverOf, isOriginal } from "../../shared/cluster/failover.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { staysWithVolumes } from "../../shared/cluster/local-volumes.ts";
 import {
   isJob,
@@ -8,7 +9,6 @@ import {
   type Service,
   type Task,
 } from "../../shared/cluster/objects.ts";
-import { FAILOVER_LABEL, VOLUMES_LABEL } from "../../shared/cluster/service-labels.ts";
 import { isAwayWith, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { hasClaimOn } from "../store/queries/volume-claims.ts";
 import { type Cause, cause } from "./cause.ts";
@@ -63,6 +63,8 @@ function waitOf(task: Task, node: Node): string {
     return "the job waits for its node's daemon to report its result";
   if (!awaitsNode(task, node)) return "its node does not answer";
   const stays = staysWithVolumes(task.serviceAnnotations.labels) && hasClaimOn(node, task);
-  const label = stays ? `${VOLUMES_LABEL}=stay` : `${FAILOVER_LABEL}=${failoverOf(task)}`;
+  const label = stays
+    ? `${LABELS.volumes.name}=stay`
+    : `${LABELS.failover.name}=${failoverOf(task).text}`;
   return `${label}: the task waits for its node`;
 }

@@ -1,15 +1,9 @@
 /** Ways to choose a task that do not have the effect that their user expects. */
 import { onceForEach } from "../../base/data/memo.ts";
-import {
-  balanceLabelsOf,
-  OWN_NODE,
-  PREFER_LABEL,
-  preferredValueOf,
-  STICKY_LABEL,
-} from "../../shared/cluster/balance-labels.ts";
+import { balanceLabelsOf, preferredValueOf } from "../../shared/cluster/balance-labels.ts";
 import { canaryPercentOf } from "../../shared/cluster/canary.ts";
-import { floatingAddressesOf } from "../../shared/cluster/floating-label.ts";
-import { HOST_LABEL } from "../../shared/cluster/http-labels.ts";
+import { OWN_NODE } from "../../shared/cluster/labels/balance-values.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { hasFeature } from "../../shared/cluster/node-features.ts";
 import type { Node, ServiceSpec } from "../../shared/cluster/objects.ts";
 import { isOnHostNetwork, isPredefined } from "../../shared/cluster/predefined-networks.ts";
@@ -30,12 +24,14 @@ export function balanceWarnings(spec: ServiceSpec, nodes: readonly Node[]): read
 
 function causesOf(spec: ServiceSpec, nodes: readonly Node[], hasCanary: boolean): Cause[] {
   const { prefer, sticky } = balanceLabelsOf(spec.labels);
-  const label = sticky ? STICKY_LABEL : prefer && PREFER_LABEL;
+  const label = sticky ? LABELS.sticky.name : prefer && LABELS.prefer.name;
   const rules = [...(label ? [`label ${label}`] : []), ...(hasCanary ? [CANARY_SHARE] : [])];
   if (rules.length === 0) return [];
   const paths = pathsOf(spec);
   // A preference holds by itself for a host-mode port, which leads to the node's own task.
-  const bypassed = rules.filter((rule) => rule !== `label ${PREFER_LABEL}` || !paths.isBalanced);
+  const bypassed = rules.filter(
+    (rule) => rule !== `label ${LABELS.prefer.name}` || !paths.isBalanced,
+  );
   const bypasses = bypassed.flatMap((rule) => bypassCauses(rule, paths));
   if (!paths.isBalanced) return bypasses;
   return [...bypasses, ...preferenceCauses(prefer, spec, nodes), ...oldNodeCauses(rules, nodes)];
@@ -58,7 +54,7 @@ function pathsOf({ endpointSpec, taskTemplate, labels }: ServiceSpec): Paths {
   const { ports = [], mode } = endpointSpec ?? {};
   const hasNetwork = (taskTemplate.networks ?? []).some(({ target }) => !isPredefined(target));
   const hostPorts = ports.filter(({ publishMode }) => publishMode === "host");
-  const isInMesh = ports.length > hostPorts.length || labels[HOST_LABEL] !== undefined;
+  const isInMesh = ports.length > hostPorts.length || LABELS.httpHost.isSet(labels);
   return {
     isBalanced: isInMesh || (hasNetwork && mode !== "dnsrr"),
     hasHostPorts: hostPorts.length > 0,
@@ -90,11 +86,14 @@ function preferenceCauses(
   nodes: readonly Node[],
 ): Cause[] {
   if (prefer === OWN_NODE) {
-    const [address] = floatingAddressesOf(labels);
+    const [address] = LABELS.floating.of(labels);
     if (address === undefined) return [];
-    const problem = `label ${PREFER_LABEL}=node sends all clients of the floating address ${address} to the tasks of the one node that holds it`;
+    const problem = `label ${LABELS.prefer.name}=node sends all clients of the floating address ${address} to the tasks of the one node that holds it`;
     return [
-      warning(problem, `Remove the label ${PREFER_LABEL}, so that all tasks share these clients.`),
+      warning(
+        problem,
+        `Remove the label ${LABELS.prefer.name}, so that all tasks share these clients.`,
+      ),
     ];
   }
   if (prefer === undefined || nodes.some((node) => preferredValueOf(prefer, node) !== ""))
@@ -103,8 +102,8 @@ function preferenceCauses(
   const how = prefer.startsWith("engine.")
     ? `Add the label ${key} to the configuration of each Docker Engine`
     : `Run 'docker node update --label-add ${key}=VALUE NODE' for each node`;
-  const problem = `label ${PREFER_LABEL} has no effect, because no node has the label ${key}`;
-  return [warning(problem, `${how}. For a node's own tasks, write ${PREFER_LABEL}=node.`)];
+  const problem = `label ${LABELS.prefer.name} has no effect, because no node has the label ${key}`;
+  return [warning(problem, `${how}. For a node's own tasks, write ${LABELS.prefer.name}=node.`)];
 }
 
 const oldNodesOf = onceForEach((nodes: readonly Node[]) =>

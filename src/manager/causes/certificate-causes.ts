@@ -1,7 +1,8 @@
 /** Host names that lack a valid certificate, or soon will. */
 import { plainLine } from "../../base/text/plain-text.ts";
 import { namesIn } from "../../shared/certificates/server-certificate.ts";
-import { httpRouteOf, TLS_LABEL } from "../../shared/cluster/http-labels.ts";
+import { httpRouteOf } from "../../shared/cluster/http-labels.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { acmeAccountIn, type Failure, type HostRecord } from "../store/queries/acme-records.ts";
 import {
   type HostState,
@@ -65,7 +66,7 @@ const FAILURES: Readonly<Record<Failure["kind"], readonly [reason: string, fix: 
   limit: ["the issuer's rate limit is reached", "Weft tries again when the issuer allows it."],
   refused: [
     "the issuer refused the order",
-    `Correct the name, or name a secret with your own certificate in ${TLS_LABEL}. ${RETRY}`,
+    `Correct the name, or name a secret with your own certificate in ${LABELS.httpTLS.name}. ${RETRY}`,
   ],
 };
 
@@ -117,7 +118,7 @@ export function certificateProblem(
       return {
         ...missing,
         reason: "Weft orders none for a wildcard or an IP address",
-        fix: `Name a secret with your own certificate in ${TLS_LABEL}, or list each name.`,
+        fix: `Name a secret with your own certificate in ${LABELS.httpTLS.name}, or list each name.`,
       };
     case "other-names": {
       const names = namesIn(host.found).map((name) => plainLine(name, NAME_LENGTH_MAX));
@@ -178,7 +179,7 @@ function orderProblem(
       severity: state === EXPIRED ? "failing" : "warning",
       state,
       reason: "ACME is not enabled",
-      fix: `${ENABLE}, or set ${TLS_LABEL} to off or to a secret with your own certificate.`,
+      fix: `${ENABLE}, or set ${LABELS.httpTLS.name} to off or to a secret with your own certificate.`,
     };
   }
   if (attempt?.failure !== undefined) {

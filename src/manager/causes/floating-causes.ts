@@ -1,6 +1,6 @@
 /** Floating addresses that no node can hold or serve, or that something else uses too. */
 import { onceForEach } from "../../base/data/memo.ts";
-import { FLOATING_LABEL, floatingAddressesOf } from "../../shared/cluster/floating-label.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { hasFeature } from "../../shared/cluster/node-features.ts";
 import type { FloatingStatus } from "../../shared/cluster/objects/floating-status.ts";
 import type { Node } from "../../shared/cluster/objects.ts";
@@ -23,7 +23,7 @@ const reportsOf = onceForEach((nodes: readonly Node[]) => {
 });
 
 export function floatingCauses({ snapshot, service }: Subject): readonly Cause[] {
-  return floatingAddressesOf(service.spec.labels).flatMap((address) => {
+  return LABELS.floating.of(service.spec.labels).flatMap((address) => {
     const { nodeCount, byAddress } = reportsOf(snapshot.list("node"));
     const reports = byAddress.get(address) ?? [];
     // Each node reports a new address within a moment.
@@ -42,7 +42,7 @@ function noLAN(address: string): Cause {
     kind: "floating-address",
     severity: "failing",
     problem: `no node holds the floating address ${address}: none has an interface in its subnet`,
-    fix: `Name a free address of the nodes' LAN in the label ${FLOATING_LABEL}. A holder needs Weft 0.3.0 or newer, and in a cloud the option --floating-program.`,
+    fix: `Name a free address of the nodes' LAN in the label ${LABELS.floating.name}. A holder needs Weft 0.3.0 or newer, and in a cloud the option --floating-program.`,
   });
 }
 
@@ -56,7 +56,7 @@ function otherUsers(address: string, reports: readonly Report[]): readonly Cause
       kind: "floating-address",
       severity: "failing",
       problem: `the floating address ${address} is in use by another machine, with the MAC address ${found.usedBy}`,
-      fix: `Remove the address from that machine and from the range of the DHCP server, or name another one in the label ${FLOATING_LABEL}.`,
+      fix: `Remove the address from that machine and from the range of the DHCP server, or name another one in the label ${LABELS.floating.name}.`,
     }),
   ];
 }

@@ -3,9 +3,9 @@
 import { onceForEach } from "../../base/data/memo.ts";
 import { isWithin } from "../../base/net/ip-address.ts";
 import { isLinkName } from "../../base/net/link-name.ts";
-import { floatingAddressesOf } from "../../shared/cluster/floating-label.ts";
 import { httpRouteOf, publicPortOf } from "../../shared/cluster/http-labels.ts";
-import { serviceLabelMistakes } from "../../shared/cluster/label-mistakes.ts";
+import { serviceLabelMistakes } from "../../shared/cluster/labels/label-mistakes.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { Node, Service } from "../../shared/cluster/objects.ts";
 import { portsText } from "../../shared/cluster/port-texts.ts";
 import { publishAccess } from "../../shared/cluster/publish-labels.ts";
@@ -24,7 +24,7 @@ const addressesOf = onceForEach((nodes: readonly Node[]) => [
 /** Ports that a label binds to networks in which no node has an address. Nodes report missing interfaces themselves. */
 export function unboundCauses({ snapshot, service }: Subject): readonly Cause[] {
   // Its ports are answered at these addresses in any case.
-  if (floatingAddressesOf(service.spec.labels).length > 0) return [];
+  if (LABELS.floating.of(service.spec.labels).length > 0) return [];
   const route = httpRouteOf(service.spec);
   const ofRoute = route ? [{ protocol: "tcp", publishedPort: publicPortOf(route) } as const] : [];
   const groups = Map.groupBy(

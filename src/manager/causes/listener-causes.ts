@@ -1,5 +1,5 @@
 /** Published ports that lead to a port on which the task's program does not listen. */
-import { PORT_LABEL } from "../../shared/cluster/http-labels.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type {
   Listener,
   Listening,
@@ -61,12 +61,12 @@ function routeFixOf(
   if (port === undefined || ports.some(({ targetPort }) => targetPort === port)) return undefined;
   const isUnserved = listening.unserved.some((range) => includes(range, "tcp", port));
   if (!isUnserved || hiddenListeners(listening).length > 0) return undefined;
-  const general = `Name the port on which the program listens in the label ${PORT_LABEL}.`;
+  const general = `Name the port on which the program listens in the label ${LABELS.httpPort.name}.`;
   const [only, ...more] = reachable(listening).filter(({ protocol }) => protocol === "tcp");
   if (only === undefined)
     return `${general} If the program only starts slowly, give it a health check.`;
   if (more.length > 0) return general;
-  return `${general} Run 'docker service update --label-add ${PORT_LABEL}=${only.port} ${serviceAnnotations.name}'.`;
+  return `${general} Run 'docker service update --label-add ${LABELS.httpPort.name}=${only.port} ${serviceAnnotations.name}'.`;
 }
 
 function fixOf(listening: Listening, ports: readonly PortConfig[], name: string): string {

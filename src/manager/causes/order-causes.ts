@@ -1,14 +1,15 @@
 /** New tasks and updates that wait for the services in `weft.after`. */
 import { closest } from "../../base/text/typos.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, type ServiceSpec } from "../../shared/cluster/objects.ts";
-import { AFTER_LABEL, stackOf } from "../../shared/cluster/start-order.ts";
+import { stackOf } from "../../shared/cluster/start-order.ts";
 import { heldTasks, type Unmet, unmetDependencies } from "../orchestrator/dependencies.ts";
 import { type Cause, cause } from "./cause.ts";
 import { concerning, type Subject } from "./subject.ts";
 
 export function orderCauses(subject: Subject): readonly Cause[] {
   const { snapshot, service } = subject;
-  if (service.spec.labels[AFTER_LABEL] === undefined) return [];
+  if (!LABELS.after.isSet(service.spec.labels)) return [];
   const held = heldTasks(snapshot, service);
   if (held === undefined) return [];
   return unmetDependencies(snapshot, service.spec).map((unmet) => {
@@ -28,7 +29,7 @@ function wordsOf(subject: Subject, unmet: Unmet): { awaited: string; fix: string
     const meant = closest(unmet.name, otherNames(subject));
     return {
       awaited: `${unmet.name}, which does not exist${meant === undefined ? "" : ` (did you mean ${meant}?)`}`,
-      fix: `Create that service, or correct the label ${AFTER_LABEL}.`,
+      fix: `Create that service, or correct the label ${LABELS.after.name}.`,
     };
   }
   const { spec } = unmet.service;

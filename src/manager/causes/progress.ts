@@ -1,7 +1,7 @@
 /** How far a service is, apart from what is wrong with it. */
 
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, isUnderWay, type Task } from "../../shared/cluster/objects.ts";
-import { HOLD_LABEL } from "../../shared/cluster/service-labels.ts";
 import { isCanary } from "../orchestrator/canary-step.ts";
 import { isSettled } from "../orchestrator/restart.ts";
 import { hasFailed, isPeriodic } from "../orchestrator/restart-counts.ts";
@@ -31,9 +31,12 @@ export interface Progress {
 
 export function progressOf(subject: Subject): Progress {
   const { spec } = subject.service;
-  const hold = spec.labels[HOLD_LABEL];
+  const hold = LABELS.hold.of(spec.labels);
   if (hold === "true" || hold === "prepared") {
-    return { condition: "held", summary: `the label ${HOLD_LABEL}=${hold} lets no task start` };
+    return {
+      condition: "held",
+      summary: `the label ${LABELS.hold.name}=${hold} lets no task start`,
+    };
   }
   if (spec.mode.replicated?.replicas === 0) {
     return { condition: "stopped", summary: "it is scaled to 0 replicas" };

@@ -1,14 +1,13 @@
 /** Host names of a service that some or all nodes do not serve. */
 import { onceForEach } from "../../base/data/memo.ts";
 import {
-  HOST_LABEL,
   type HttpRoute,
   httpRouteOf,
-  PATH_LABEL,
   portsOfRoute,
   portsTakenFromProxy,
   routeNames,
 } from "../../shared/cluster/http-labels.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { hasFeature } from "../../shared/cluster/node-features.ts";
 import type { Node, ProxyProblem, Service } from "../../shared/cluster/objects.ts";
 import { type Cause, cause } from "./cause.ts";
@@ -48,7 +47,7 @@ function takenPorts({ snapshot }: Subject, route: HttpRoute): readonly Cause[] {
       kind: "port-conflict",
       severity: "failing",
       problem: `port ${port}/tcp of the proxy is published by service ${someOf(names)}`,
-      fix: `Stop publishing that port, and give that service a label ${HOST_LABEL} if it needs one. The proxy then takes the port.`,
+      fix: `Stop publishing that port, and give that service a label ${LABELS.httpHost.name} if it needs one. The proxy then takes the port.`,
       ports: [`tcp/${port}`],
     });
   });
@@ -77,7 +76,7 @@ function takenNames({ snapshot, service }: Subject, route: HttpRoute): readonly 
           kind: "label",
           severity: "failing",
           problem: `service ${owner.spec.name} gets the requests for ${someOf(names)}`,
-          fix: `Remove the name from one of the labels ${HOST_LABEL}, or give one service another ${PATH_LABEL}.`,
+          fix: `Remove the name from one of the labels ${LABELS.httpHost.name}, or give one service another ${LABELS.httpPath.name}.`,
         }),
   );
 }

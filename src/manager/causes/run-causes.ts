@@ -1,7 +1,7 @@
 /** A job's run that waits for an earlier one. */
 import { awaitsNode, failoverOf } from "../../shared/cluster/failover.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, type Node, type Task } from "../../shared/cluster/objects.ts";
-import { FAILOVER_LABEL } from "../../shared/cluster/service-labels.ts";
 import { isAwayWith, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { earlierRuns } from "../orchestrator/earlier-runs.ts";
 import { isBetweenRuns } from "../orchestrator/scheduled-runs.ts";
@@ -47,7 +47,9 @@ export function runCauses(subject: Subject): readonly Cause[] {
 
 function wordsOf({ service }: Subject, task: Task, node: Node): { state: string; fix: string } {
   if (node.status.state !== "ready") {
-    const limit = isAwayWith(task, node) ? ` (${FAILOVER_LABEL}=${failoverOf(task)})` : "";
+    const limit = isAwayWith(task, node)
+      ? ` (${LABELS.failover.name}=${failoverOf(task).text})`
+      : "";
     return {
       state: `whose node cannot report its end${limit}`,
       fix: `${returnFix(node)} A drained or removed node is not waited for.`,

@@ -1,10 +1,8 @@
 /** The runs of a job with a schedule: the last and the next one, and a time that was skipped. */
-import {
-  DEADLINE_LABEL,
-  OVERLAP_LABEL,
-  scheduleOf,
-  timeText,
-} from "../../shared/cluster/schedule.ts";
+
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
+import { timeText } from "../../shared/cluster/labels/schedule-values.ts";
+import { scheduleOf } from "../../shared/cluster/schedule.ts";
 import { type Cause, cause } from "./cause.ts";
 import type { Subject } from "./subject.ts";
 
@@ -22,11 +20,11 @@ export function runsText({ service: { jobStatus, spec }, nowMs }: Subject): stri
 const SKIPPED = {
   overlap: {
     problem: "the last scheduled run was skipped, because an earlier one had not ended",
-    fix: `Give the job more time between its runs, or change ${OVERLAP_LABEL}. A failing task is tried again without end unless --restart-max-attempts is set.`,
+    fix: `Give the job more time between its runs, or change ${LABELS.scheduleOverlap.name}. A failing task is tried again without end unless --restart-max-attempts is set.`,
   },
   late: {
     problem: "the last scheduled run was missed, because no manager led or its clock was set",
-    fix: `Run the job with 'docker service update --force'. A longer ${DEADLINE_LABEL} makes up such runs.`,
+    fix: `Run the job with 'docker service update --force'. A longer ${LABELS.scheduleDeadline.name} makes up such runs.`,
   },
 } as const;
 

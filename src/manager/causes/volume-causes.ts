@@ -1,6 +1,7 @@
 /** Tasks that run without the data of their local volumes, or wait for it. */
 import { onceForEach } from "../../base/data/memo.ts";
 import { meetsExpressions } from "../../shared/cluster/constraints.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { followedVolumesOf, staysWithVolumes } from "../../shared/cluster/local-volumes.ts";
 import {
   isTaskStateAtLeast,
@@ -9,8 +10,6 @@ import {
   type Task,
   type VolumePlace,
 } from "../../shared/cluster/objects.ts";
-import { SCHEDULE_LABEL } from "../../shared/cluster/schedule.ts";
-import { VOLUMES_LABEL } from "../../shared/cluster/service-labels.ts";
 import { isAwayWith, isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { twoWriterWarnings } from "../../shared/cluster/two-writers.ts";
 import { stoppingWritersBefore } from "../orchestrator/volume-guard.ts";
@@ -53,8 +52,8 @@ function awaitingHome(snapshot: Snapshot, task: Task): Verdict | undefined {
   const { name, labels } = task.serviceAnnotations;
   const volumes = someOf(followedVolumesOf(task).map((volume) => volume.name));
   const later = staysWithVolumes(labels)
-    ? `To start it elsewhere without its data, remove that node, or run 'docker service update --label-rm ${VOLUMES_LABEL} ${name}'.`
-    : `After its wait it starts elsewhere without its data, unless the service has the label ${VOLUMES_LABEL}=stay.`;
+    ? `To start it elsewhere without its data, remove that node, or run 'docker service update --label-rm ${LABELS.volumes.name} ${name}'.`
+    : `After its wait it starts elsewhere without its data, unless the service has the label ${LABELS.volumes.name}=stay.`;
   return {
     kind: "volume",
     severity: "failing",
@@ -75,8 +74,7 @@ function withoutData(snapshot: Snapshot, task: Task): Verdict | undefined {
   const node = nodeOf(snapshot, task);
   if (node === undefined || isAwayWith(task, node)) return undefined;
   if (!isTaskStateAtLeast(task.status.state, "assigned")) return undefined;
-  if (isOver(task) && task.serviceAnnotations.labels[SCHEDULE_LABEL] === undefined)
-    return undefined;
+  if (isOver(task) && !LABELS.schedule.isSet(task.serviceAnnotations.labels)) return undefined;
   for (const { name: volume } of followedVolumesOf(task)) {
     const places = dataElsewhere(snapshot, claimsIn(snapshot), task, volume);
     const [first] = places;

@@ -1,6 +1,5 @@
 /** Copies a service's labels for Weft to its tasks. They apply at once and replace no task. */
-import { sameValue } from "../../shared/cluster/same-value.ts";
-import { withServiceLabels } from "../../shared/cluster/service-labels.ts";
+import { withServiceLabels } from "../../shared/cluster/labels/label-copies.ts";
 import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import type { StepInParts } from "./service-context.ts";
 import { changedTasks } from "./slots.ts";
@@ -10,6 +9,6 @@ export const annotateStep: StepInParts = ({ service }, tasks) =>
     if (isOver(task) && !isWanted(task)) return task;
     const { serviceAnnotations } = task;
     const labels = withServiceLabels(serviceAnnotations.labels, service.spec.labels);
-    if (sameValue(labels, serviceAnnotations.labels)) return task;
+    if (labels === serviceAnnotations.labels) return task;
     return { ...task, serviceAnnotations: { ...serviceAnnotations, labels } };
   });

@@ -4,8 +4,8 @@
  */
 import type { InParts } from "../../base/in-parts.ts";
 import { type CanaryWait, canaryPercentOf, canaryWaitOf } from "../../shared/cluster/canary.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isTerminal, type Service, type Task } from "../../shared/cluster/objects.ts";
-import { HOLD_LABEL } from "../../shared/cluster/service-labels.ts";
 import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { isOverdue, noteAwaitedPorts, portsToAwait } from "./awaited-ports.ts";
 import { isWaiting } from "./failover.ts";
@@ -114,7 +114,7 @@ function mayContinue(context: ServiceContext, task: Task, { mustLeave }: Placeme
 }
 
 function hasTasks({ spec }: Service): boolean {
-  return spec.mode.replicated?.replicas !== 0 && spec.labels[HOLD_LABEL] !== "prepared";
+  return spec.mode.replicated?.replicas !== 0 && LABELS.hold.of(spec.labels) !== "prepared";
 }
 
 /** `known` are the canaries before this plan has stopped any. */

@@ -2,9 +2,11 @@
  * Keeps the start order of `weft.after`. A deferred task stays pending without reserving anything that its dependencies
  * may need. An update replaces no task meanwhile, so the old ones keep serving.
  */
+
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { Service, Task } from "../../shared/cluster/objects.ts";
 import { isScheduled } from "../../shared/cluster/schedule.ts";
-import { namesAfter, serviceMeant, stackOf } from "../../shared/cluster/start-order.ts";
+import { serviceMeant, stackOf } from "../../shared/cluster/start-order.ts";
 import { isDeferred, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import type { Snapshot } from "../store/store.ts";
 import { isOfPresentSpec, unmetDependencies } from "./dependencies.ts";
@@ -17,7 +19,7 @@ const STACK_QUIET_MS = 5_000;
 
 /** Whether the service's new tasks and its update have to wait. */
 export function mustWait(snapshot: Snapshot, service: Service, deadlines: Deadlines): boolean {
-  if (namesAfter(service.spec).length === 0 || isRollingBack(service)) return false;
+  if (LABELS.after.of(service.spec.labels).length === 0 || isRollingBack(service)) return false;
   if (unmetDependencies(snapshot, service.spec).length > 0) return true;
   return mayBeDeploying(snapshot, service, deadlines);
 }
@@ -38,7 +40,8 @@ function mayBeDeploying(snapshot: Snapshot, service: Service, deadlines: Deadlin
   const isOlder = (name: string) =>
     (serviceMeant(services, spec, name)?.specVersion.index ?? 0) < specVersion.index;
   // A deployment begins no run of a scheduled job.
-  if (stack === undefined || isScheduled(spec) || !namesAfter(spec).some(isOlder)) return false;
+  if (stack === undefined || isScheduled(spec) || !LABELS.after.of(spec.labels).some(isOlder))
+    return false;
   const hasBegun = (task: Task) =>
     isWanted(task) && !isDeferred(task) && isOfPresentSpec(snapshot, service, task);
   if (snapshot.tasksOfService(id).some(hasBegun)) return false;

@@ -1,7 +1,8 @@
 /** Decides whether the services that `weft.after` names are ready. Pure. */
 import { onceForEach } from "../../base/data/memo.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, type Service, type ServiceSpec, type Task } from "../../shared/cluster/objects.ts";
-import { fullNames, namesAfter, serviceMeant } from "../../shared/cluster/start-order.ts";
+import { fullNames, serviceMeant } from "../../shared/cluster/start-order.ts";
 import { isTaskDirty } from "../../shared/cluster/task-dirty.ts";
 import { isAwayWith, isDeferred, isUsable, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -14,7 +15,7 @@ export type Unmet =
   | { readonly kind: "not-running" | "incomplete" | "failed"; readonly service: Service };
 
 export function unmetDependencies(snapshot: Snapshot, spec: ServiceSpec): readonly Unmet[] {
-  return namesAfter(spec).flatMap((name): Unmet | readonly Unmet[] => {
+  return LABELS.after.of(spec.labels).flatMap((name): Unmet | readonly Unmet[] => {
     const service = serviceMeant(snapshot.list("service"), spec, name);
     if (service === undefined) return { kind: "missing", name };
     const kind = stateOf(snapshot, service);
@@ -76,9 +77,9 @@ const dependentsByName = onceForEach((services: readonly Service[]) =>
   Map.groupBy(
     services.flatMap(({ id, spec }) =>
       // A damaged service has no spec.
-      spec?.labels === undefined
-        ? []
-        : namesAfter(spec).flatMap((name) => fullNames(spec, name).map((full) => ({ id, full }))),
+      LABELS.after
+        .of(spec?.labels)
+        .flatMap((name) => fullNames(spec, name).map((full) => ({ id, full }))),
     ),
     ({ full }) => full,
   ),

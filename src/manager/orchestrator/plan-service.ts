@@ -2,8 +2,8 @@
 
 import { atOnce, type InParts } from "../../base/in-parts.ts";
 import { type CanaryWait, canaryWaitOf } from "../../shared/cluster/canary.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, type Node, type Service, type Task } from "../../shared/cluster/objects.ts";
-import { HOLD_LABEL } from "../../shared/cluster/service-labels.ts";
 import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { weightOf } from "../store/batches.ts";
 import { findCluster } from "../store/queries/finders.ts";
@@ -54,7 +54,7 @@ export function planService(snapshot: Snapshot, init: PlanServiceInit): ServiceP
 export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<ServicePlan> {
   const before = snapshot.tasksOfService(init.serviceID);
   const service = snapshot.get("service", init.serviceID);
-  const hold = service?.spec.labels[HOLD_LABEL];
+  const hold = LABELS.hold.of(service?.spec.labels);
   const isPrepared = hold === "prepared";
   if (service === undefined || hold === "true" || (isPrepared && isJob(service.spec))) {
     return { tasks: removed(before) };
@@ -104,7 +104,7 @@ function* planTasks(
     : { tasks: retired, service };
   yield;
   const promoted =
-    service.spec.labels[HOLD_LABEL] === "prepared"
+    LABELS.hold.of(service.spec.labels) === "prepared"
       ? heldBack(context, updated.tasks)
       : promoteStep(context, updated.tasks, rules);
   yield;

@@ -4,8 +4,9 @@
  *
  * Nothing of this is stored. For a new leader all nodes have just become available, so it catches up on every service.
  */
+
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { Node, Service } from "../../shared/cluster/objects.ts";
-import { REBALANCE_LABEL } from "../../shared/cluster/service-labels.ts";
 import { unavailability } from "../scheduler/filters.ts";
 import type { Snapshot } from "../store/store.ts";
 import { isUpdating } from "./staying.ts";
@@ -35,7 +36,7 @@ export class AutoSchedule {
 
   /** `service` is undefined after its removal. */
   noteService(id: string, service: Service | undefined): void {
-    if (service?.spec?.labels?.[REBALANCE_LABEL] !== "auto") {
+    if (LABELS.rebalance.of(service?.spec?.labels) !== "auto") {
       this.#labelled.delete(id);
       this.#due.delete(id);
     } else if (!this.#labelled.has(id)) {

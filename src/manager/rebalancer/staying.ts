@@ -1,17 +1,12 @@
 /** Which tasks a rebalancing must leave where they are. */
 import { defined } from "../../base/data/defined.ts";
-import { parseDuration } from "../../base/text/duration.ts";
 import { containerOptionsOf } from "../../shared/cluster/container-labels.ts";
 import { keepsData } from "../../shared/cluster/failover.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { followsVolumes, isLocalVolume } from "../../shared/cluster/local-volumes.ts";
 import { isJob, type Service, type Task } from "../../shared/cluster/objects.ts";
 import { isOneShot } from "../../shared/cluster/one-shot.ts";
 import { isOnHostNetwork } from "../../shared/cluster/predefined-networks.ts";
-import {
-  FAILOVER_LABEL,
-  HOLD_LABEL,
-  REBALANCE_LABEL,
-} from "../../shared/cluster/service-labels.ts";
 import { isTaskDirty } from "../../shared/cluster/task-dirty.ts";
 import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { isWell } from "../orchestrator/slots.ts";
@@ -23,11 +18,12 @@ export function whyServiceStays(service: Service): string | undefined {
   if (service.problem !== undefined) return service.problem;
   const { spec, endpoint } = service;
   const { labels, taskTemplate, endpointSpec } = spec;
-  const { [FAILOVER_LABEL]: wait = "0", [HOLD_LABEL]: hold = "false" } = labels;
+  const [wait, hold] = [LABELS.failover.of(labels), LABELS.hold.of(labels)];
   if (isJob(spec)) return "it is a job";
   if (spec.mode.global !== undefined) return "it is a global service";
-  if (labels[REBALANCE_LABEL] === "never") return `it has the label ${REBALANCE_LABEL}=never`;
-  if (hold !== "false") return `it has the label ${HOLD_LABEL}=${hold}`;
+  if (LABELS.rebalance.of(labels) === "never")
+    return `it has the label ${LABELS.rebalance.name}=never`;
+  if (hold !== "false") return `it has the label ${LABELS.hold.name}=${hold}`;
   if (keepsData(taskTemplate)) return "it has a writable mount";
   if (taskTemplate.containerSpec.mounts?.some(({ type }) => type === "cluster") === true)
     return "it has a cluster volume";
@@ -39,13 +35,10 @@ export function whyServiceStays(service: Service): string | undefined {
   if (endpointSpec?.ports.some(({ publishMode }) => publishMode === "host") === true)
     return "it has a host-mode port";
   if (isOnHostNetwork(taskTemplate)) return "it uses its host's network";
-  if (parseDuration(wait) !== 0)
-    return `it has the label ${FAILOVER_LABEL}=${wait}, so a task must not run twice`;
+  if (wait !== undefined && wait.ms > 0)
+    return `it has the label ${LABELS.failover.name}=${wait.text}, so a task must not run twice`;
   if (taskTemplate.restartPolicy?.condition === "none") return "its restart condition is none";
-  if (
-    labels[FAILOVER_LABEL] === undefined &&
-    isOneShot({ spec: taskTemplate, ...defined({ endpoint }) })
-  )
+  if (wait === undefined && isOneShot({ spec: taskTemplate, ...defined({ endpoint }) }))
     return "it has the restart condition on-failure and no port or health check, so it may be a job";
   return isUpdating(service) ? "its update is not complete" : undefined;
 }

@@ -1,9 +1,8 @@
 /** How long a pending task waits for the nodes with its volumes, before it starts elsewhere without its data. */
-import { parseDuration } from "../../base/text/duration.ts";
 import { DEFAULT_WAIT, failoverMsOf } from "../../shared/cluster/failover.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { staysWithVolumes } from "../../shared/cluster/local-volumes.ts";
 import type { Node, Task } from "../../shared/cluster/objects.ts";
-import { FAILOVER_LABEL } from "../../shared/cluster/service-labels.ts";
 import { stopMsMaxOf } from "../../shared/cluster/stop-times.ts";
 import { hasLeft, isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -22,8 +21,7 @@ export function homeWaitMsOf(snapshot: Snapshot, task: Task, homes: readonly Nod
     .reduce((longest, other) => Math.max(longest, stopMsMaxOf(other)), 0);
   // The orchestrator has waited before it moved the slot.
   if (task.orchestration?.origin === "move" && failoverMsOf(task) > 0) return stopMs;
-  const waitMs = parseDuration(labels[FAILOVER_LABEL] ?? DEFAULT_WAIT);
-  return Math.max(stopMs, waitMs ?? Number.POSITIVE_INFINITY);
+  return Math.max(stopMs, (LABELS.failover.of(labels) ?? DEFAULT_WAIT).ms);
 }
 
 /** The waits of pending tasks, by the monotonic clock. Each leader measures them anew. */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { FLOATING_ADDRESSES_MAX } from "../../shared/cluster/floating-label.ts";
+import { FLOATING_ADDRESSES_MAX } from "../../shared/cluster/labels/floating-values.ts";
 import { EndpointBook } from "../gossip/endpoint-book.ts";
 import { Fields } from "../gossip/messages.ts";
 import { PackedReader } from "../gossip/msgpack.ts";

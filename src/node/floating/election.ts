@@ -1,6 +1,6 @@
 /** The holder of one address and its successors. Nodes with the same knowledge get the same result. Pure. */
 import { createHash } from "node:crypto";
-import { isHostOf } from "../../shared/cluster/floating-label.ts";
+import { isHostOf } from "../../shared/cluster/labels/floating-values.ts";
 import type { MeshNode } from "../../shared/mesh/mesh.ts";
 import type { MemberState } from "../gossip/messages.ts";
 import type { NodeClaims, RequestedMove } from "./claims.ts";

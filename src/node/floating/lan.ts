@@ -1,6 +1,6 @@
 /** The host's LANs, as floating addresses need them. */
 import { isOfIPv6, isWithin, withoutPrefixLength } from "../../base/net/ip-address.ts";
-import { isHostOf } from "../../shared/cluster/floating-label.ts";
+import { isHostOf } from "../../shared/cluster/labels/floating-values.ts";
 
 /** An interface that is up and has a carrier. */
 export interface LANLink {

@@ -9,7 +9,7 @@ import { onceForEach } from "../../base/data/memo.ts";
 import { readIfPresent } from "../../base/disk/files.ts";
 import { ensureInMemory } from "../../base/disk/memory-directory.ts";
 import { certificatesIn } from "../../shared/certificates/pem.ts";
-import { isRouteHost } from "../../shared/cluster/http-labels.ts";
+import { isRouteHost } from "../../shared/cluster/labels/http-values.ts";
 import { BUFFER_BYTES } from "./haproxy-config.ts";
 import { write } from "./memory-file.ts";
 import type { ProxyCertificate, ProxyProblem, ProxyTLS } from "./proxy.ts";

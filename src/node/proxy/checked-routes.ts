@@ -2,7 +2,7 @@
 import { isIPv4 } from "node:net";
 import { PORT_MAX } from "../../base/net/host-port.ts";
 import { addressBytes } from "../../base/net/ip-address.ts";
-import { isRouteHost, isRoutePath } from "../../shared/cluster/http-labels.ts";
+import { isRouteHost, isRoutePath } from "../../shared/cluster/labels/http-values.ts";
 import type { ProxyProblem, ProxyRoute, ProxyServer } from "./proxy.ts";
 
 export interface CheckedRoutes {

@@ -1,6 +1,6 @@
 /** The maps and servers that one HAProxy process should have: a pure function of the routes and of what it has. */
 import { createHash } from "node:crypto";
-import { canonicalPath } from "../../shared/cluster/http-labels.ts";
+import { canonicalPath } from "../../shared/cluster/labels/http-values.ts";
 import { isNetwork, networkKeys } from "./checked-routes.ts";
 import { BACKEND_KINDS, FLAGS, MAPS, type MapName, type ServerLine } from "./haproxy-config.ts";
 import { nestedRoutes } from "./nested-routes.ts";

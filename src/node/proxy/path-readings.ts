@@ -5,7 +5,7 @@
  * The script does not try each combination. It marks the segments that some reading drops, and then asks whether any choice
  * of those reaches another route. Its time is linear in the path's length.
  */
-import { PATH_LENGTH_MAX } from "../../shared/cluster/http-labels.ts";
+import { PATH_LENGTH_MAX } from "../../shared/cluster/labels/http-values.ts";
 import { ASCII_OF, NESTED } from "./nested-routes.ts";
 
 /** A regular expression for the paths that need the script. Only the case of letters is in doubt in all others. */

@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import {
-  balanceLabelMistakes,
-  balanceLabelsOf,
-  PREFER_LABEL,
-  STICKY_LABEL,
-} from "./balance-labels.ts";
+import { balanceLabelsOf } from "./balance-labels.ts";
+import { serviceLabelMistakes } from "./labels/label-mistakes.ts";
+import { LABELS } from "./labels/label-table.ts";
+import type { Labels } from "./objects.ts";
+import { specWithLabels } from "./testing/label-checks.ts";
+
+const mistakesOf = (labels: Labels) => serviceLabelMistakes(specWithLabels(labels));
 
 test("values are accepted as users type them", () => {
   const preferences = {
@@ -18,29 +19,33 @@ test("values are accepted as users type them", () => {
   };
   for (const [prefer, values] of Object.entries(preferences)) {
     for (const value of values) {
-      assert.deepEqual(balanceLabelsOf({ [PREFER_LABEL]: value }), { prefer });
-      assert.deepEqual(balanceLabelMistakes({ [PREFER_LABEL]: value }), []);
+      assert.deepEqual(balanceLabelsOf({ [LABELS.prefer.name]: value }), { prefer });
+      assert.deepEqual(mistakesOf({ [LABELS.prefer.name]: value }), []);
     }
   }
-  const labels = { [STICKY_LABEL]: "'Client'", [PREFER_LABEL]: "none" };
+  const labels = { [LABELS.sticky.name]: "'Client'", [LABELS.prefer.name]: "none" };
   assert.deepEqual(balanceLabelsOf(labels), { sticky: true });
-  assert.deepEqual(balanceLabelMistakes(labels), []);
+  assert.deepEqual(mistakesOf(labels), []);
 });
 
 test("a wrong value has no effect, and its mistake has an example", () => {
   const wrong = [
-    [PREFER_LABEL, "zone=east", /"zone=east" is neither node nor .* weft.balance.prefer=zone$/],
-    [PREFER_LABEL, "node,zone", /the key of one node label/],
-    [STICKY_LABEL, "cookie", /"cookie" .* write weft.balance.sticky=client$/],
+    [
+      LABELS.prefer.name,
+      "zone=east",
+      /"zone=east" is neither node nor .* weft.balance.prefer=zone$/,
+    ],
+    [LABELS.prefer.name, "node,zone", /the key of one node label/],
+    [LABELS.sticky.name, "cookie", /"cookie" .* write weft.balance.sticky=client$/],
   ] as const;
   for (const [key, value, text] of wrong) {
     assert.deepEqual(balanceLabelsOf({ [key]: value }), {});
-    assert.match(balanceLabelMistakes({ [key]: value }).join(), text);
+    assert.match(mistakesOf({ [key]: value }).join(), text);
   }
 });
 
 test("a preference contradicts sticky clients, which win in a stored service", () => {
-  const labels = { [PREFER_LABEL]: "node", [STICKY_LABEL]: "client" };
-  assert.match(balanceLabelMistakes(labels).join(), /contradict each other/);
+  const labels = { [LABELS.prefer.name]: "node", [LABELS.sticky.name]: "client" };
+  assert.match(mistakesOf(labels).join(), /contradict each other/);
   assert.deepEqual(balanceLabelsOf(labels), { sticky: true });
 });

@@ -1,13 +1,14 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import fc from "fast-check";
+import { type ContainerOptions, containerOptionsOf } from "./container-labels.ts";
+import { plainOf } from "./labels/label.ts";
 import {
-  CONTAINER_LABELS,
-  type ContainerOptions,
   containerLabelMistakes,
-  containerOptionsOf,
-} from "./container-labels.ts";
-import { misplacedLabels, serviceLabelMistakes } from "./label-mistakes.ts";
+  misplacedLabels,
+  serviceLabelMistakes,
+} from "./labels/label-mistakes.ts";
+import { labelsOn } from "./labels/label-table.ts";
 import { makeService } from "./testing/factories.ts";
 
 const labelled = (option: string, value: string) => ({
@@ -121,7 +122,7 @@ describe("a container label", () => {
   }
 
   it("has a valid example", () => {
-    for (const { name, example } of CONTAINER_LABELS) {
+    for (const { name, example } of labelsOn("container")) {
       assert.ok(containerOptionsOf({ labels: { [name]: example } }), name);
     }
   });
@@ -160,10 +161,10 @@ describe("a container label", () => {
     ];
     const values = fc.array(fc.constantFrom(...parts)).map((some) => some.join(""));
     fc.assert(
-      fc.property(fc.constantFrom(...CONTAINER_LABELS), values, ({ name }, value) => {
+      fc.property(fc.constantFrom(...labelsOn("container")), values, ({ name }, value) => {
         const container = { labels: { [name]: value } };
         const isRead = containerOptionsOf(container) !== undefined;
-        const isDefault = /^[\s0]*$/.test(value);
+        const isDefault = /^[\s0]*$/.test(plainOf(value));
         assert.ok(isDefault || isRead !== containerLabelMistakes(container).length > 0);
       }),
       { numRuns: 1_000 },

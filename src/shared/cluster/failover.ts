@@ -1,5 +1,6 @@
 /** Which tasks wait for an absent node, and which have their data there (docs/decisions/0018). */
-import { parseDuration } from "../../base/text/duration.ts";
+import type { Wait } from "./labels/basic-values.ts";
+import { LABELS } from "./labels/label-table.ts";
 import {
   isTaskStateAtLeast,
   isTerminal,
@@ -9,11 +10,11 @@ import {
   type TaskSpec,
 } from "./objects.ts";
 import { isOneShot } from "./one-shot.ts";
-import { FAILOVER_LABEL } from "./service-labels.ts";
 import { hasLeft, isOver, isUnattended, isWanted } from "./task-lifecycle.ts";
 
 /** The wait of a task that must not run twice. It outlasts the restart of a switch or of a Docker Engine. */
-export const DEFAULT_WAIT = "30s";
+export const DEFAULT_WAIT: Wait = { ms: 30_000, text: "30s" };
+const NO_WAIT: Wait = { ms: 0, text: "0" };
 
 const STORING_TYPES: ReadonlySet<Mount["type"]> = new Set(["volume", "bind", "cluster"]);
 /** Managers cannot see a node's files, so they recognize a socket by its name. */
@@ -57,22 +58,22 @@ interface DriverConfig {
 }
 
 /** The task's `weft.failover.after`, or its default. A global service's task is never replaced elsewhere. */
-export function failoverOf(task: Task): string {
+export function failoverOf(task: Task): Wait {
   const { serviceAnnotations, spec, slot, status } = task;
-  if (slot === undefined) return "0";
+  if (slot === undefined) return NO_WAIT;
   const mustWait = keepsData(spec) || (isOneShot(task) && !isTerminal(status.state));
-  return serviceAnnotations.labels[FAILOVER_LABEL] ?? (mustWait ? DEFAULT_WAIT : "0");
+  return LABELS.failover.of(serviceAnnotations.labels) ?? (mustWait ? DEFAULT_WAIT : NO_WAIT);
 }
 
 /** Whether the task's successors belong on its node. A one-shot task only waits, and may be tried again anywhere. */
 export function makesHome(task: Task): boolean {
-  const hasLabel = task.serviceAnnotations.labels[FAILOVER_LABEL] !== undefined;
+  const hasLabel = LABELS.failover.isSet(task.serviceAnnotations.labels);
   return keepsData(task.spec) || (hasLabel && failoverMsOf(task) > 0);
 }
 
 /** How long the task waits for an absent node. Infinite for `never`. */
 export function failoverMsOf(task: Task): number {
-  return parseDuration(failoverOf(task)) ?? Number.POSITIVE_INFINITY;
+  return failoverOf(task).ms;
 }
 
 /** Whether the node cannot stop or start the task at present, and no other task may take its slot. */

@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { httpLabelMistakes, httpRouteOf, isRouteHost, isRoutePath } from "./http-labels.ts";
-import { meantLabel } from "./label-mistakes.ts";
+import { httpRouteOf } from "./http-labels.ts";
+import { isRouteHost, isRoutePath } from "./labels/http-values.ts";
+import { serviceLabelMistakes } from "./labels/label-mistakes.ts";
+import { meantLabel } from "./labels/misspelled-keys.ts";
 import type { Labels, PortProtocol, ServiceSpec } from "./objects.ts";
 
 function specWith(labels: Labels, ...targets: readonly [PortProtocol, number][]): ServiceSpec {
@@ -17,12 +19,12 @@ const SHOP = { "weft.http.host": "shop.example.com", "weft.http.port": "80" };
 const routeWith = (key: string, value: string) =>
   httpRouteOf(specWith({ ...SHOP, [`weft.http.${key}`]: value }));
 const mistakeWith = (key: string, value: string) =>
-  httpLabelMistakes(specWith({ ...SHOP, [`weft.http.${key}`]: value })).join();
+  serviceLabelMistakes(specWith({ ...SHOP, [`weft.http.${key}`]: value })).join();
 
 test("a host name and a port are a route with an automatic certificate", () => {
   const route = { hosts: ["shop.example.com"], port: 80, tls: "auto" };
   assert.deepEqual(httpRouteOf(specWith(SHOP)), route);
-  assert.deepEqual(httpLabelMistakes(specWith(SHOP)), []);
+  assert.deepEqual(serviceLabelMistakes(specWith(SHOP)), []);
 });
 
 test("host names are read as users type them", () => {
@@ -81,11 +83,11 @@ test("the port may be left out if the service has one TCP target", () => {
   const labels = { "weft.http.host": "shop.example.com" };
   const one = specWith(labels, ["tcp", 8000], ["tcp", 8000], ["udp", 53]);
   assert.equal(httpRouteOf(one)?.port, 8000);
-  assert.match(httpLabelMistakes(specWith(labels)).join(), /no TCP port.*weft\.http\.port=80$/);
+  assert.match(serviceLabelMistakes(specWith(labels)).join(), /no TCP port.*weft\.http\.port=80$/);
   const two = specWith(labels, ["tcp", 8000], ["tcp", 9000]);
-  assert.match(httpLabelMistakes(two).join(), /several TCP ports.*weft\.http\.port=8000$/);
+  assert.match(serviceLabelMistakes(two).join(), /several TCP ports.*weft\.http\.port=8000$/);
   assert.equal(routeWith("port", '"8080/tcp"')?.port, 8080);
-  for (const port of ["0", "65536", "http", "80:8080", "53/udp", ""]) {
+  for (const port of ["0", "65536", "http", "80:8080", "53/udp"]) {
     assert.match(mistakeWith("port", port), /is not the port/, port);
   }
 });
@@ -108,10 +110,10 @@ test("a route has the limits of the port that serves it", () => {
 });
 
 test("labels that cannot have an effect are mistakes", () => {
-  assert.match(httpLabelMistakes(specWith({ "weft.http.port": "80" })).join(), /without weft/);
+  assert.match(serviceLabelMistakes(specWith({ "weft.http.port": "80" })).join(), /without weft/);
   const spec = specWith(SHOP);
   const taskTemplate = { ...spec.taskTemplate, networks: [{ target: "host" }] };
-  assert.match(httpLabelMistakes({ ...spec, taskTemplate }).join(), /in the network host/);
+  assert.match(serviceLabelMistakes({ ...spec, taskTemplate }).join(), /in the network host/);
 });
 
 test("each label stands for itself, although their names are close", () => {

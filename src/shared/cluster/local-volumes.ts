@@ -1,9 +1,8 @@
 /** The named volumes that exist separately on each node, and the tasks that follow them (docs/VOLUMES.md). */
 import { onceForEach } from "../../base/data/memo.ts";
-import { parseDuration } from "../../base/text/duration.ts";
 import { isShared } from "./failover.ts";
+import { LABELS } from "./labels/label-table.ts";
 import type { Labels, Mount, Node, Task } from "./objects.ts";
-import { FAILOVER_LABEL, VOLUMES_LABEL } from "./service-labels.ts";
 import { expandText } from "./template.ts";
 
 export interface LocalVolume {
@@ -30,12 +29,12 @@ export function sourceOf(task: Task, { source = "" }: Mount): string {
 
 /** Whether the service's tasks wait for the node with their volumes without a limit. */
 export function staysWithVolumes(labels: Labels): boolean {
-  return labels[VOLUMES_LABEL] === "stay";
+  return LABELS.volumes.of(labels) === "stay";
 }
 
 /** A service without a wait for its node declares its volumes as caches. */
 export function followsVolumes(labels: Labels): boolean {
-  return staysWithVolumes(labels) || parseDuration(labels[FAILOVER_LABEL] ?? "") !== 0;
+  return staysWithVolumes(labels) || LABELS.failover.of(labels)?.ms !== 0;
 }
 
 const NONE: readonly LocalVolume[] = [];

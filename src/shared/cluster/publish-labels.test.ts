@@ -1,11 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import {
-  parseNetworks,
-  parseNetworksAndInterfaces,
-  publishAccess,
-  validatePublishLabels,
-} from "./publish-labels.ts";
+import { parseNetworks, parseNetworksAndInterfaces } from "./labels/address-values.ts";
+import { publishAccess } from "./publish-labels.ts";
+import { checkLabels } from "./testing/label-checks.ts";
 
 describe("labels for access to a port", () => {
   it("apply to one port, or to all ports without a label of their own", () => {
@@ -15,7 +12,7 @@ describe("labels for access to a port", () => {
       "weft.publish.address.8080": "192.168.99.100",
       other: "x",
     };
-    validatePublishLabels(labels);
+    checkLabels(labels);
     assert.deepEqual(publishAccess(labels, 8080), {
       allowedSources: ["192.168.99.0/24", "10.1.2.3"],
       boundTo: ["192.168.99.100"],
@@ -37,18 +34,18 @@ describe("labels for access to a port", () => {
     assert.deepEqual(publishAccess(labels, 1), { allowedSources });
   });
 
-  it("have the syntax of a node's default, whose errors name its option", () => {
-    assert.deepEqual(parseNetworks("--x", "10.0.0.1,10.0.0.0/8"), ["10.0.0.0/8"]);
-    assert.throws(() => parseNetworks("--x", "eth0"), { message: /^--x: "eth0" is neither/ });
+  it("have the syntax of a node's default", () => {
+    assert.deepEqual(parseNetworks("10.0.0.1,10.0.0.0/8"), ["10.0.0.0/8"]);
+    assert.throws(() => parseNetworks("eth0"), { message: /^"eth0" is neither/ });
   });
 
   it("can name interfaces after networks", () => {
     const labels = { "weft.publish.address": "eth0.100, br-1f, 10.0.0.7/8,eth0.100, fd00::7" };
-    validatePublishLabels(labels);
+    checkLabels(labels);
     const boundTo = ["10.0.0.0/8", "fd00::7", "eth0.100", "br-1f"];
     assert.deepEqual(publishAccess(labels, 80), { boundTo });
-    assert.deepEqual(parseNetworksAndInterfaces("--x", boundTo.join()), boundTo);
-    assert.deepEqual(parseNetworksAndInterfaces("--x", "lo"), ["lo"]);
+    assert.deepEqual(parseNetworksAndInterfaces(boundTo.join()), boundTo);
+    assert.deepEqual(parseNetworksAndInterfaces("lo"), ["lo"]);
   });
 
   it("take Docker's wildcard addresses for all addresses of the host", () => {
@@ -58,11 +55,11 @@ describe("labels for access to a port", () => {
   });
 
   for (const [key, value, expected] of [
-    ["weft.publish.alow", "10.0.0.0/8", /unknown label weft\.publish\.alow/],
-    ["weft.publish.allow.0", "10.0.0.0/8", /unknown label/],
-    ["weft.publish.allow.08080", "10.0.0.0/8", /unknown label/],
+    ["weft.publish.alow", "10.0.0.0/8", /write weft\.publish\.allow$/],
+    ["weft.publish.allow.0", "10.0.0.0/8", /write weft\.publish\.allow$/],
+    ["weft.publish.allow.08080", "10.0.0.0/8", /write weft\.publish\.allow\.8080$/],
     ["weft.publish.allow.70000", "10.0.0.0/8", /unknown label/],
-    ["weft.publish.allow", "", /is empty: remove it/],
+    ["weft.publish.allow", "", /is empty: .* remove it/],
     ["weft.publish.allow.80", "eth0", /"eth0" is neither an address nor a network/],
     ["weft.publish.address.80", "192.168.99", /"192\.168\.99" is neither .*, nor an interface/],
     ["weft.publish.address.80", "eth0,", /empty entry: remove the extra comma/],
@@ -77,7 +74,7 @@ describe("labels for access to a port", () => {
     ["weft.publish.allow", Array.from({ length: 300 }, () => "1.1.1.1").join(), /more than 256/],
   ] as const) {
     it(`are refused when wrong: ${key}=${value.slice(0, 20)}`, () => {
-      assert.throws(() => validatePublishLabels({ [key]: value }), { message: expected });
+      assert.throws(() => checkLabels({ [key]: value }), { message: expected });
     });
   }
 });

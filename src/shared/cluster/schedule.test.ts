@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { scheduleOf, timeText } from "./schedule.ts";
+import { timeText } from "./labels/schedule-values.ts";
+import { scheduleOf } from "./schedule.ts";
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as fc from "fast-check";
 import { isWithin, withoutPrefixLength } from "../../base/net/ip-address.ts";
-import { parseNetworks } from "./publish-labels.ts";
+import { parseNetworks } from "./labels/address-values.ts";
 import { areApart } from "./shared-ports.ts";
 
 const anyNetwork = fc.oneof(
@@ -12,7 +12,7 @@ const anyNetwork = fc.oneof(
 );
 const anyLimit = fc
   .array(anyNetwork, { minLength: 1, maxLength: 3 })
-  .map((networks) => parseNetworks("networks", networks.join()));
+  .map((networks) => parseNetworks(networks.join()));
 
 test("two limits are apart if no network of one begins within the other", () => {
   const beginsIn = (some: readonly string[], others: readonly string[]) =>

@@ -5,9 +5,10 @@
 import { onceForEach } from "../../base/data/memo.ts";
 import { addressBytes } from "../../base/net/ip-address.ts";
 import { isLinkName } from "../../base/net/link-name.ts";
-import { floatingAddressesOf } from "./floating-label.ts";
+import { EVERY_ADDRESS } from "./labels/address-values.ts";
+import { LABELS } from "./labels/label-table.ts";
 import type { Labels } from "./objects.ts";
-import { EVERY_ADDRESS, publishAccess } from "./publish-labels.ts";
+import { publishAccess } from "./publish-labels.ts";
 
 /** Services at one port. The kernel's rules have six bits for a service's number, and the API refuses further ones. */
 export const SHARERS_MAX = 64;
@@ -20,7 +21,7 @@ export interface PortAddresses {
 
 export function portAddresses(labels: Labels, publishedPort: number): PortAddresses {
   const { boundTo } = publishAccess(labels, publishedPort);
-  return { boundTo, floating: floatingAddressesOf(labels) };
+  return { boundTo, floating: LABELS.floating.of(labels) };
 }
 
 /** A node's default and an interface stand for other addresses on each node, so they may overlap with any. */

@@ -1,30 +1,13 @@
 /** The label `weft.after`: the services that a service names, and cycles among them. Pure. */
 import { onceForEach } from "../../base/data/memo.ts";
+import { LABELS } from "./labels/label-table.ts";
 import type { Service, ServiceSpec } from "./objects.ts";
-
-export const AFTER_LABEL = "weft.after";
 
 /** `docker stack deploy` sets it on each service. */
 const STACK_LABEL = "com.docker.stack.namespace";
 
-/** The characters and the length of a service's name. */
-const NAME = /^[a-z0-9][\w-]{0,62}$/i;
-
 export function stackOf({ labels }: ServiceSpec): string | undefined {
   return labels[STACK_LABEL];
-}
-
-/** The names in the label, as the user has written them. */
-export function namesAfter({ labels }: Pick<ServiceSpec, "labels">): readonly string[] {
-  const names = labels[AFTER_LABEL]?.split(",").map((name) => name.trim());
-  return names === undefined ? [] : [...new Set(names.filter((name) => name !== ""))];
-}
-
-/** Undefined for a valid value of the label. */
-export function afterProblem(value: string): string | undefined {
-  return namesAfter({ labels: { [AFTER_LABEL]: value } }).every((name) => NAME.test(name))
-    ? undefined
-    : "is not a list of services: expected names with commas between them, for example db,migrate";
 }
 
 /** The full names that a name in the label may stand for, in lower case. The stack's own service comes first. */
@@ -59,7 +42,7 @@ export function cycleThrough(
   // The loop also visits the entries that it adds.
   const paths = new Map([[written, [written.name]]]);
   for (const [spec, path] of paths) {
-    for (const name of namesAfter(spec)) {
+    for (const name of LABELS.after.of(spec.labels)) {
       const [next] = fullNames(spec, name).flatMap((each) => specs.get(each) ?? []);
       if (next === written) return [...path, written.name];
       if (next !== undefined && !paths.has(next)) paths.set(next, [...path, next.name]);

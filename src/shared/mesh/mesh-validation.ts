@@ -10,11 +10,12 @@ import { defined } from "../../base/data/defined.ts";
 import { PORT_MAX } from "../../base/net/host-port.ts";
 import { contains, formatCidr, parseCidr } from "../cluster/cidr.ts";
 import { formatCidr6, parseCidr6, reachableAddress } from "../cluster/cidr6.ts";
-import { isFloatingAddress } from "../cluster/floating-label.ts";
-import { type HttpRoute, isRouteHost, isRoutePath } from "../cluster/http-labels.ts";
+import type { HttpRoute } from "../cluster/http-labels.ts";
+import { parseNetworks, parseNetworksAndInterfaces } from "../cluster/labels/address-values.ts";
+import { isFloatingAddress } from "../cluster/labels/floating-values.ts";
+import { isRouteHost, isRoutePath } from "../cluster/labels/http-values.ts";
 import { isMTU, VNI_MAX, VNI_MIN } from "../cluster/network-constants.ts";
 import { PORT_PROTOCOLS } from "../cluster/objects/ports.ts";
-import { parseNetworks, parseNetworksAndInterfaces } from "../cluster/publish-labels.ts";
 import { SHARERS_MAX } from "../cluster/shared-ports.ts";
 import {
   type EndpointState,
@@ -307,7 +308,7 @@ function isExactNetwork(value: string, isFirst: boolean): boolean {
 function isParsed(parse: typeof parseNetworks, values: readonly string[] = []): boolean {
   if (values.length === 0) return true;
   try {
-    return isDeepStrictEqual(parse("networks", values.join()), values);
+    return isDeepStrictEqual(parse(values.join()), values);
   } catch {
     return false;
   }

@@ -3,7 +3,7 @@
  * virtual IPs and every report of shares use it. Pure, so all nodes agree without talking.
  */
 import { defined } from "../../base/data/defined.ts";
-import { OWN_NODE } from "../cluster/balance-labels.ts";
+import { OWN_NODE } from "../cluster/labels/balance-values.ts";
 import type { MeshBalance, MeshEndpoint } from "./mesh.ts";
 
 /** The fields of an endpoint that decide. */

@@ -1,11 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { seededRandom } from "../../../src/base/testing/seeded-random.ts";
-import { CONTAINER_LABELS } from "../../../src/shared/cluster/container-labels.ts";
-import {
-  SERVICE_LABELS,
-  validateServiceLabels,
-} from "../../../src/shared/cluster/service-labels.ts";
+import { labelAt, labelsOn } from "../../../src/shared/cluster/labels/label-table.ts";
 import { drawApps } from "../stacks/apps.ts";
 import { ALL_FEATURES } from "../stacks/features.ts";
 import { LabelDraws } from "../stacks/labels.ts";
@@ -19,16 +15,18 @@ test("the soak draws every label of the product", () => {
   const drawn = new Set(
     services.flatMap(({ labels, deploy }) => Object.keys({ ...labels, ...deploy.labels })),
   );
-  const names = [...SERVICE_LABELS, ...CONTAINER_LABELS].map(({ name }) =>
-    name.replace("[.PORT]", ""),
-  );
+  const names = [...labelsOn("service"), ...labelsOn("container")].map(({ name }) => name);
   const missing = names.filter((name) => !drawn.has(name));
   assert.deepEqual(missing, [], "add these labels to test/soak/stacks/labels.ts");
 });
 
 test("the product accepts every drawn value of a service label", () => {
-  for (const { deploy } of services)
-    assert.doesNotThrow(() => validateServiceLabels(deploy.labels));
+  for (const { deploy } of services) {
+    for (const key of Object.keys(deploy.labels).filter((one) => one.startsWith("weft."))) {
+      const reading = labelAt(key)?.readingOf(deploy.labels, key);
+      assert.ok(reading !== undefined && reading.problem === undefined, key);
+    }
+  }
 });
 
 function servicesOf(seed: number): readonly ServiceEntry[] {

@@ -1,12 +1,11 @@
 /** docs/CONFIGURATION.md, generated from the tables of options, commands and labels. `npm run docs` writes it. */
 
-import { CONTAINER_LABELS } from "../../../shared/cluster/container-labels.ts";
 import {
   NETWORK_ID_LABEL,
   NETWORK_LABEL,
   TASK_LABEL,
 } from "../../../shared/cluster/engine-labels.ts";
-import { SERVICE_LABELS } from "../../../shared/cluster/service-labels.ts";
+import { labelsOn } from "../../../shared/cluster/labels/label-table.ts";
 import type { NamedCommand } from "../command.ts";
 import { DEFAULT_CONFIG_FILE } from "../options/common-options.ts";
 import { DAEMON_OPTIONS } from "../options/daemon-options.ts";
@@ -49,6 +48,18 @@ ${table(
   commands.map(([name, { summary }]) => [code(`weft ${name}`), summary]),
 )}
 
+## Values of labels
+
+Blanks and one pair of quotes around a value do not count, so \`- weft.drain.timeout="2m"\` works in a stack file.
+An empty value, as from an unset variable, is the same as no label. Only ${labelsOn("service")
+    .flatMap(({ name, restricts }) => (restricts ? code(name) : []))
+    .join(" and ")} refuse it, because their port would be open to all.
+\`docker service inspect\` may show a value without its quotes, and leave out an empty label.
+
+A wrong value is refused. If an earlier version has stored it, the service can be updated, and \`weft why\` warns of it.
+Such a label counts as absent, except where that is unsafe. A wrong limit closes its port to other hosts, and a wrong \`weft.http.*\` gives no route.
+A wrong \`weft.schedule\` starts no run, and a wrong \`weft.failover.after\` means \`never\`.
+
 ## Service labels
 
 Set them with \`--label\` at \`docker service create\`, with \`--label-add\` at \`docker service update\`, or under \`deploy.labels\` in a stack file.
@@ -60,12 +71,12 @@ A service that already has such a label can be updated, with a warning. Other la
 
 ${table(
   ["Label", "Value", "Example", "Default", "Meaning"],
-  SERVICE_LABELS.map(({ name, value, example, help, default: otherwise }) => [
-    code(name),
-    code(value),
-    code(example),
-    otherwise,
-    help,
+  labelsOn("service").map((label) => [
+    code(label.perPort ? `${label.name}[.PORT]` : label.name),
+    code(label.syntax),
+    code(label.example),
+    label.defaultText ?? (typeof label.default === "string" ? label.default : "none"),
+    label.help,
   ]),
 )}
 
@@ -78,9 +89,9 @@ Set them with \`--container-label\`, or under \`labels\` beside \`deploy\` in a 
 
 ${table(
   ["Label", "Value", "Example", "Meaning"],
-  CONTAINER_LABELS.map(({ name, value, example, help }) => [
+  labelsOn("container").map(({ name, syntax, example, help }) => [
     code(name),
-    code(value),
+    code(syntax),
     code(example),
     help,
   ]),

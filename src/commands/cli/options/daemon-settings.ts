@@ -10,7 +10,7 @@ import type { DaemonOptions } from "../../../daemon/daemon.ts";
 import { parseElectionTimeout } from "../../../manager/etcd/elections.ts";
 import { isDomainName, parseListener } from "../../../node/keeper/dns/name-sets.ts";
 import { parseGenericResources } from "../../../shared/cluster/generic-resources.ts";
-import { parseHostAddresses } from "../../../shared/cluster/publish-labels.ts";
+import { parseHostAddresses } from "../../../shared/cluster/labels/address-values.ts";
 import { UsageError } from "../usage-error.ts";
 import { logLevelOf } from "./common-options.ts";
 import { DAEMON_OPTIONS, readHostOptions } from "./daemon-options.ts";
@@ -64,7 +64,11 @@ function publishDefaultOf(
 ): readonly string[] {
   const { "publish-default-address": networks } = options;
   if (networks.length === 0) return [];
-  return asUsage(() => parseHostAddresses("--publish-default-address", networks.join(",")));
+  try {
+    return parseHostAddresses(networks.join(","));
+  } catch (cause) {
+    throw new UsageError(`--publish-default-address: ${messageOf(cause)}`, { cause });
+  }
 }
 
 function zoneOf(

@@ -20,7 +20,10 @@ import {
   subnetsOf,
 } from "../../../manager/store/queries/network-numbers.ts";
 import type { Transaction } from "../../../manager/store/store.ts";
-import { misplacedLabels, refuseNewMistakes } from "../../../shared/cluster/label-mistakes.ts";
+import {
+  misplacedLabels,
+  refuseNewMistakes,
+} from "../../../shared/cluster/labels/label-mistakes.ts";
 import {
   INGRESS_VNI,
   MTU_MAX,

@@ -4,7 +4,8 @@ import { describe, test } from "node:test";
 import { diagnoser } from "../../../manager/causes/diagnosis.ts";
 import { SimulatedCluster } from "../../../manager/orchestrator/testing/simulated-cluster.ts";
 import { holdersOf } from "../../../manager/store/queries/payload-versions.ts";
-import { CANARY_LABEL, canaryPercentOf, registryAuthFor } from "../../../shared/cluster/canary.ts";
+import { canaryPercentOf, registryAuthFor } from "../../../shared/cluster/canary.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Payload, ServiceSpec, Task, TaskSpec } from "../../../shared/cluster/objects.ts";
 import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
 import { testApi } from "../testing/test-api.ts";
@@ -36,7 +37,7 @@ async function web(
     registryAuth: "for v1",
     task: { containerSpec: { image: "v1" }, ...task },
     spec: {
-      labels: { [CANARY_LABEL]: "5%" },
+      labels: { [LABELS.canary.name]: "5%" },
       endpointSpec: { mode: "vip", ports: [PORT] },
       ...replicas(3),
       ...spec,
@@ -120,7 +121,7 @@ test("further changes keep the stable version as the target of a rollback", asyn
   await it.cluster.advance(1_000);
   await it.update({});
   assert.deepEqual([it.ids(), it.service().updateStatus], [waiting, updateStatus]);
-  await it.update({ labels: { [CANARY_LABEL]: "50%" } });
+  await it.update({ labels: { [LABELS.canary.name]: "50%" } });
   assert.deepEqual([it.ids(), it.serving()], [waiting, `${V1} v2@50`]);
   await it.setImage("v3");
   assert.equal(it.serving(), `${V1} v3@50`);
@@ -265,7 +266,7 @@ test("an update with a canary cannot change the ports", async () => {
   const endpointSpec = { mode: "vip", ports: [{ ...PORT, targetPort: 81 }] } as const;
   await assert.rejects(it.setImage("v2", { endpointSpec }), /must have the same ports/);
   const routed = (port: string) => ({
-    labels: { [CANARY_LABEL]: "5%", "weft.http.host": "example.com", "weft.http.port": port },
+    labels: { [LABELS.canary.name]: "5%", "weft.http.host": "example.com", "weft.http.port": port },
   });
   await it.update({ endpointSpec, ...routed("80") });
   await assert.rejects(it.setImage("v2", routed("81")), /must have the same ports/);
@@ -300,9 +301,13 @@ describe("the API", () => {
     const Mounts = [{ Type: "volume", Source: "data", Target: "/data" }];
     const withData = { TaskTemplate: { ContainerSpec: { ...ContainerSpec, Mounts } } };
     const Ports = [{ TargetPort: 80, PublishedPort: 80, PublishMode: "host" }];
-    const base = { Name: "web", Labels: { [CANARY_LABEL]: "5%" }, TaskTemplate: { ContainerSpec } };
+    const base = {
+      Name: "web",
+      Labels: { [LABELS.canary.name]: "5%" },
+      TaskTemplate: { ContainerSpec },
+    };
     for (const [changes, expected] of [
-      [{ Labels: { [CANARY_LABEL]: "1" } }, /is not a share of new connections.*5%/],
+      [{ Labels: { [LABELS.canary.name]: "1" } }, /is not a share of new connections.*5%/],
       [{ Labels: { "weft.update.canery": "5%" } }, /write weft\.update\.canary/],
       [{ Mode: { ReplicatedJob: {} } }, /no effect on a job/],
       [{ Mode: { Global: {} }, EndpointSpec: { Ports } }, /second task on a node/],

@@ -3,9 +3,10 @@ import { ConflictError, InvalidParameterError } from "../../../base/errors.ts";
 import { isCanary } from "../../../manager/orchestrator/canary-step.ts";
 import { isWell } from "../../../manager/orchestrator/slots.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
-import { CANARY_LABEL, canaryWaitOf } from "../../../shared/cluster/canary.ts";
-import { canaryMistakes } from "../../../shared/cluster/canary-mistakes.ts";
+import { canaryWaitOf } from "../../../shared/cluster/canary.ts";
 import { httpRouteOf } from "../../../shared/cluster/http-labels.ts";
+import { canaryObstacleOf } from "../../../shared/cluster/labels/label-rules.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Service, ServiceSpec, Task } from "../../../shared/cluster/objects.ts";
 import { isSameTemplate, isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
 import { isAwayWith, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
@@ -19,7 +20,8 @@ export function withCanary(snapshot: Snapshot, before: Service, updated: Service
   const { spec, specVersion } = updated;
   const { stableSpec = before.spec, stableVersion = before.specVersion } = wait ?? {};
   const service = wait === undefined ? updated : withPrevious(updated, before);
-  if (spec.labels[CANARY_LABEL] === undefined || canaryMistakes(spec).length > 0) return service;
+  if (LABELS.canary.of(spec.labels) === undefined || canaryObstacleOf(spec) !== undefined)
+    return service;
   if (isSameTemplate(stableSpec.taskTemplate, spec.taskTemplate)) return service;
   if (wait === undefined && !replacesTasks(snapshot, updated)) return service;
   checkSamePorts(stableSpec, spec);
@@ -53,7 +55,7 @@ function checkSamePorts(stable: ServiceSpec, spec: ServiceSpec): void {
   const isSameHttpPort = before === undefined || after === undefined || before === after;
   if (isSameHttpPort && portsOf(stable) === portsOf(spec)) return;
   throw new InvalidParameterError(
-    `label ${CANARY_LABEL}: the canary and the old tasks must have the same ports. Change the ports in an update of their own while no canary waits, or remove the label`,
+    `label ${LABELS.canary.name}: the canary and the old tasks must have the same ports. Change the ports in an update of their own while no canary waits, or remove the label`,
   );
 }
 
@@ -81,7 +83,7 @@ export function promoteCanary(tx: Transaction, service: Service, isForced: boole
   if (canaryWaitOf(service) === undefined) {
     const reason =
       updateStatus === undefined
-        ? `a canary needs the label ${CANARY_LABEL}, and an update that replaces tasks`
+        ? `a canary needs the label ${LABELS.canary.name}, and an update that replaces tasks`
         : updateStatus.message;
     throw new ConflictError(`service ${name} has no canary that waits: ${reason}`);
   }

@@ -10,8 +10,8 @@ import {
   unmetDependencies,
 } from "../../../manager/orchestrator/dependencies.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Service, UpdateStatus } from "../../../shared/cluster/objects.ts";
-import { namesAfter } from "../../../shared/cluster/start-order.ts";
 
 /** Undefined unless the service has failed for those that start after it, or waits for such a service. */
 export function failedOrderStatus(snapshot: Snapshot, service: Service): UpdateStatus | undefined {
@@ -34,7 +34,7 @@ function failedBefore(
   service: Service,
   seen: Set<string>,
 ): Service | undefined {
-  if (seen.has(service.id) || namesAfter(service.spec).length === 0) return undefined;
+  if (seen.has(service.id) || LABELS.after.of(service.spec.labels).length === 0) return undefined;
   seen.add(service.id);
   if (heldTasks(snapshot, service) === undefined) return undefined;
   for (const unmet of unmetDependencies(snapshot, service.spec)) {

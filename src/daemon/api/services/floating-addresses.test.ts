@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createMemoryStore } from "../../../manager/store/testing/memory-store.ts";
-import { FLOATING_ADDRESSES_MAX, FLOATING_LABEL } from "../../../shared/cluster/floating-label.ts";
+import { FLOATING_ADDRESSES_MAX } from "../../../shared/cluster/labels/floating-values.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { ServiceSpec } from "../../../shared/cluster/objects.ts";
 import {
   makeNetwork,
@@ -12,7 +13,7 @@ import {
 import { checkFloatingAddresses } from "./floating-addresses.ts";
 
 function specWith(address: string, ports = [makePort()]): ServiceSpec {
-  return { ...makeService({ ports }).spec, labels: { [FLOATING_LABEL]: address } };
+  return { ...makeService({ ports }).spec, labels: { [LABELS.floating.name]: address } };
 }
 
 test("a floating address needs a port in the mesh, must be free, and stays updatable", async () => {

@@ -4,12 +4,8 @@ import { InvalidParameterError } from "../../../base/errors.ts";
 import { isWithin } from "../../../base/net/ip-address.ts";
 import { findIngressNetwork } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import {
-  FLOATING_ADDRESSES_MAX,
-  FLOATING_LABEL,
-  floatingAddressesOf,
-} from "../../../shared/cluster/floating-label.ts";
-import { HOST_LABEL } from "../../../shared/cluster/http-labels.ts";
+import { FLOATING_ADDRESSES_MAX } from "../../../shared/cluster/labels/floating-values.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { hasLeft } from "../../../shared/cluster/task-lifecycle.ts";
 
@@ -19,14 +15,14 @@ export function checkFloatingAddresses(
   spec: ServiceSpec,
   stored: ServiceSpec | undefined,
 ): void {
-  const addresses = floatingAddressesOf(spec.labels);
+  const addresses = LABELS.floating.of(spec.labels);
   if (addresses.length === 0) return;
   if (!isReachedThroughMesh(spec)) {
     throw invalid(
       "the service publishes no port in the routing mesh: add one, as with --publish 80:80, or remove the label",
     );
   }
-  const known = floatingAddressesOf(stored?.labels ?? {});
+  const known = LABELS.floating.of(stored?.labels ?? {});
   const added = addresses.filter((address) => !known.includes(address));
   for (const address of added) checkFree(snapshot, address);
   if (added.length > 0) checkCount(snapshot, added);
@@ -34,7 +30,7 @@ export function checkFloatingAddresses(
 
 function isReachedThroughMesh({ endpointSpec, labels }: ServiceSpec): boolean {
   const hasPort = endpointSpec?.ports.some(({ publishMode }) => publishMode === "ingress") === true;
-  return hasPort || labels[HOST_LABEL] !== undefined;
+  return hasPort || LABELS.httpHost.isSet(labels);
 }
 
 function checkFree(snapshot: Snapshot, address: string): void {
@@ -57,7 +53,7 @@ function checkFree(snapshot: Snapshot, address: string): void {
 }
 
 function checkCount(snapshot: Snapshot, added: readonly string[]): void {
-  const used = snapshot.list("service").flatMap(({ spec }) => floatingAddressesOf(spec.labels));
+  const used = snapshot.list("service").flatMap(({ spec }) => LABELS.floating.of(spec.labels));
   if (new Set([...used, ...added]).size <= FLOATING_ADDRESSES_MAX) return;
   throw invalid(
     `a cluster has ${FLOATING_ADDRESSES_MAX} floating addresses at most: let services share one`,
@@ -65,5 +61,5 @@ function checkCount(snapshot: Snapshot, added: readonly string[]): void {
 }
 
 function invalid(problem: string): InvalidParameterError {
-  return new InvalidParameterError(`label ${FLOATING_LABEL}: ${problem}`);
+  return new InvalidParameterError(`label ${LABELS.floating.name}: ${problem}`);
 }

@@ -1,5 +1,6 @@
 /** Decides whether a write of a job runs it, and what Docker's CLI waits for afterwards. Pure. */
 import type { Snapshot } from "../../../manager/store/store.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import {
   isJob,
   isTerminal,
@@ -8,8 +9,7 @@ import {
   type ServiceSpec,
   type UpdateStatus,
 } from "../../../shared/cluster/objects.ts";
-import { isScheduled, SCHEDULE_LABEL, ZONE_LABEL } from "../../../shared/cluster/schedule.ts";
-import { HOLD_LABEL } from "../../../shared/cluster/service-labels.ts";
+import { isScheduled } from "../../../shared/cluster/schedule.ts";
 import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
 import { failedOrderStatus } from "./failed-order.ts";
 
@@ -38,8 +38,8 @@ export function nextJobStatus(
   if (!isScheduled(spec)) return again;
 
   // Other times, and the end of a hold, count from now. Nothing is made up for them.
-  const keepsTimes = [SCHEDULE_LABEL, ZONE_LABEL, HOLD_LABEL].every(
-    (key) => spec.labels[key] === before.labels[key],
+  const keepsTimes = [LABELS.schedule, LABELS.scheduleZone, LABELS.hold].every(
+    (label) => label.of(spec.labels) === label.of(before.labels),
   );
   const known = keepsTimes ? jobStatus.schedule : undefined;
   const handledUntil = known?.handledUntil ?? now;

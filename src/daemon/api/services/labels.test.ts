@@ -38,11 +38,37 @@ const MISTAKES: readonly (readonly [service: Labels, containers: Labels, message
     `label weft.publish.allow has no effect on containers: set it ${ON_THE_SERVICE}`,
   ],
   [
+    { "weft.publish.allow": "" },
+    {},
+    "label weft.publish.allow: the value is empty: name an address or a network, or remove it",
+  ],
+  [{ "weft.hold": "yes" }, {}, 'label weft.hold: "yes" is none of true, prepared, false'],
+  [
     {},
     { weft_hold: "true" },
     `label weft_hold has no effect on containers: set weft.hold ${ON_THE_SERVICE}`,
   ],
 ];
+
+it("quotes and empty values are stored in a form that 0.3.0 reads, and as typed if it reads that", async () => {
+  const kept = { "weft.balance.sticky": '"client"', "weft.after": "", team: '"a"' };
+  const typed = { "weft.hold": '"true"', "weft.publish.allow": "'10.0.0.1'", "weft.schedule": "" };
+  const ofContainers = { "weft.container.pid": '"host"', "weft.container.ipc": "" };
+  const spec = specWith({ ...kept, ...typed }, ofContainers);
+  await post("/services/create", spec);
+  const created = (await get("/services/web"))["Spec"];
+  assert.deepEqual(created?.["Labels"], {
+    ...kept,
+    "weft.hold": "true",
+    "weft.publish.allow": "10.0.0.1",
+  });
+  assert.deepEqual(created?.["TaskTemplate"]?.["ContainerSpec"]?.["Labels"], {
+    ...ofContainers,
+    "weft.container.pid": "host",
+  });
+  await post(await updatePath("/services/web"), spec);
+  assert.deepEqual((await get("/services/web"))["Spec"], created);
+});
 
 for (const [labels, ofContainers, message] of MISTAKES) {
   describe(`the labels ${JSON.stringify([labels, ofContainers])}`, () => {

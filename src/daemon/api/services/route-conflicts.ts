@@ -2,13 +2,12 @@
 import { InvalidParameterError } from "../../../base/errors.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import {
-  HOST_LABEL,
   httpRouteOf,
-  PATH_LABEL,
   portsOfRoute,
   portsTakenFromProxy,
   routeNames,
 } from "../../../shared/cluster/http-labels.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { rpcError } from "../request/errors.ts";
 
@@ -30,13 +29,13 @@ export function checkRoute(
     const taken = namesOf(other.spec).find((name) => wanted.has(name));
     if (taken !== undefined) {
       throw new InvalidParameterError(
-        `label ${HOST_LABEL}: ${taken} is already in use by ${user}. Remove it there first, or give one of them another ${PATH_LABEL}`,
+        `label ${LABELS.httpHost.name}: ${taken} is already in use by ${user}. Remove it there first, or give one of them another ${LABELS.httpPath.name}`,
       );
     }
     const earlier = namesOf(other.previousSpec).find((name) => wanted.has(name));
     if (earlier !== undefined && mayRollBack(other)) {
       throw new InvalidParameterError(
-        `label ${HOST_LABEL}: ${earlier} returns to ${user} if its update is rolled back. Try again when that update has ended`,
+        `label ${LABELS.httpHost.name}: ${earlier} returns to ${user} if its update is rolled back. Try again when that update has ended`,
       );
     }
   }
@@ -55,7 +54,7 @@ export function checkProxyPorts(
     if (user === undefined) continue;
     throw rpcError(
       "InvalidArgument",
-      `port '${port}' is already in use by the proxy for the label ${HOST_LABEL} of service '${user.name}'. A service with that label needs no published port`,
+      `port '${port}' is already in use by the proxy for the label ${LABELS.httpHost.name} of service '${user.name}'. A service with that label needs no published port`,
     );
   }
 }

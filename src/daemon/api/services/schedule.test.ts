@@ -4,12 +4,15 @@ import { test } from "node:test";
 import { diagnoser } from "../../../manager/causes/diagnosis.ts";
 import { SimulatedCluster } from "../../../manager/orchestrator/testing/simulated-cluster.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
+import {
+  refuseNewMistakes,
+  serviceLabelMistakes,
+} from "../../../shared/cluster/labels/label-mistakes.ts";
 import type { Labels, ServiceMode, ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { makeNode, makeService } from "../../../shared/cluster/testing/factories.ts";
 import { scheduleFamilies } from "../../manager/schedule-metrics.ts";
 import { encodeService } from "./service-view.ts";
 import { createService, rollBackService, updateService } from "./service-writes.ts";
-import { validateServiceSpec } from "./spec.ts";
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
@@ -257,23 +260,22 @@ test("a run that ends after the next one has begun is a success too", async () =
 });
 
 test("a wrong schedule is refused with its cause", () => {
+  const check = (spec: ServiceSpec) => refuseNewMistakes(serviceLabelMistakes(spec));
   for (const [labels, message] of [
     [{ "weft.schedule": "0 3 * *" }, /not have five fields.* "0 3 \* \* \*"/],
     [{ "weft.schedule": "0 0 3 * * *" }, /not have five fields/],
-    [{ "weft.schedule": "" }, /not have five fields/],
     [{ "weft.schedule": "61 * * * *" }, /minute: 61/],
     [{ "weft.schedule": "0 0 30 2 *" }, /no such day/],
     [{ "weft.schedule": "@reboot" }, /is not a schedule/],
     [{ "weft.schedule": "2030-01-01T03:00:00" }, /is not a schedule/],
     [{ ...HOURLY, "weft.schedule.zone": "Berlin" }, /not a time zone.*Europe\/Berlin/],
-    [{ ...HOURLY, "weft.schedule.zone": "" }, /not a time zone/],
     [{ ...HOURLY, "weft.schedule.overlap": "Skip" }, /Did you mean 'skip'/],
     [{ ...HOURLY, "weft.schedule.deadline": "0" }, /at least 10s/],
     [{ "weft.schedule.zone": "UTC" }, /no effect without weft.schedule/],
   ] as const) {
-    assert.throws(() => validateServiceSpec(specOf(labels)), { message });
+    assert.throws(() => check(specOf(labels)), { message });
   }
-  assert.throws(() => validateServiceSpec(specOf(HOURLY, { global: {} })), /only a job/);
+  assert.throws(() => check(specOf(HOURLY, { global: {} })), /only a job/);
   for (const value of ["@daily", "0 0 29 2 *", " */5 8-18 * * MON-FRI "])
-    validateServiceSpec(specOf({ "weft.schedule": value }));
+    check(specOf({ "weft.schedule": value }));
 });

@@ -14,6 +14,7 @@ import {
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
 import { canaryWaitOf } from "../../../shared/cluster/canary.ts";
 import { httpRouteOf } from "../../../shared/cluster/http-labels.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import {
   isJob,
   type NetworkAttachmentConfig,
@@ -24,7 +25,7 @@ import {
 } from "../../../shared/cluster/objects.ts";
 import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
-import { AFTER_LABEL, cycleThrough } from "../../../shared/cluster/start-order.ts";
+import { cycleThrough } from "../../../shared/cluster/start-order.ts";
 import { isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
 import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
 import type { FoundImage } from "../engine/image-lookups.ts";
@@ -227,11 +228,11 @@ function checkAgainstCluster(
 }
 
 function checkOrder(snapshot: Snapshot, spec: ServiceSpec): void {
-  if (spec.labels[AFTER_LABEL] === undefined) return;
+  if (!LABELS.after.isSet(spec.labels)) return;
   const cycle = cycleThrough(snapshot.list("service"), spec);
   if (cycle === undefined) return;
   throw new InvalidParameterError(
-    `label ${AFTER_LABEL}: the order has a cycle: ${cycle.join(" after ")}. Remove one of these names from its label first`,
+    `label ${LABELS.after.name}: the order has a cycle: ${cycle.join(" after ")}. Remove one of these names from its label first`,
   );
 }
 

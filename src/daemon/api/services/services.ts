@@ -8,13 +8,17 @@ import { dataWarnings } from "../../../manager/causes/volume-causes.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { httpRouteOf, publicPortOf } from "../../../shared/cluster/http-labels.ts";
-import { refuseNewMistakes, serviceLabelMistakes } from "../../../shared/cluster/label-mistakes.ts";
 import {
   type Node,
   type Service,
   type ServiceSpec,
   serviceSpec,
 } from "../../../shared/cluster/objects.ts";
+import { withStoredLabels } from "../../../shared/cluster/labels/label-copies.ts";
+import {
+  refuseNewMistakes,
+  serviceLabelMistakes,
+} from "../../../shared/cluster/labels/label-mistakes.ts";
 import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
 import { publishLabelWarnings } from "../../../shared/cluster/publish-labels.ts";
 import { twoWriterWarnings } from "../../../shared/cluster/two-writers.ts";
@@ -77,7 +81,7 @@ export function inspectService(call: ApiCall): Answer {
 }
 
 export async function postService(call: ApiCall): Promise<Answer> {
-  const given = withTaskNetworks(await readRequest(call, serviceSpec));
+  const given = await readSpec(call);
   checkMountTypes(call, given);
   refuseNewMistakes(serviceLabelMistakes(given));
   if (lacksMemoryLimit(given)) throw new InvalidParameterError(NO_MEMORY_LIMIT);
@@ -99,7 +103,7 @@ export async function postService(call: ApiCall): Promise<Answer> {
 }
 
 export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
-  const spec = withTaskNetworks(await readRequest(call, serviceSpec));
+  const spec = await readSpec(call);
   checkMountTypes(call, spec);
   const version = versionParam(call.query, "service");
   const { store } = requireManager(call.context);
@@ -124,6 +128,10 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
     ...dataWarnings(snapshot, ofUpdate.service),
   ];
   return { status: 200, body: { Warnings: warnings.length === 0 ? null : warnings } };
+}
+
+async function readSpec(call: ApiCall): Promise<ServiceSpec> {
+  return withStoredLabels(withTaskNetworks(await readRequest(call, serviceSpec)));
 }
 
 /** Refuses wrong labels that the update adds. A client that rolls back by itself sends the previous spec. */

@@ -1,5 +1,5 @@
 /**
- * Checks a service's spec without the rest of the cluster. Pure. Checks, order and texts are SwarmKit's
+ * Checks a service's spec without its labels and the rest of the cluster. Pure. Checks, order and texts are SwarmKit's
  * (manager/controlapi/service.go). A refused service stops the rest of its stack. So a value that Docker accepts is
  * accepted here, and the service's tasks show why they cannot run.
  */
@@ -18,8 +18,6 @@ import {
   type TaskSpec,
   type UpdateConfig,
 } from "../../../shared/cluster/objects.ts";
-import { checkScheduleUse } from "../../../shared/cluster/schedule.ts";
-import { validateServiceLabels } from "../../../shared/cluster/service-labels.ts";
 import { checkTemplates } from "../../../shared/cluster/template.ts";
 import { validateReferences } from "../payloads/payload-writes.ts";
 import { rpcError } from "../request/errors.ts";
@@ -43,8 +41,6 @@ export function validateServiceSpec(spec: ServiceSpec): void {
   validateMode(spec.mode);
   checkName(spec.name);
   checkDefinitionSize(`service ${spec.name}`, [spec.labels, spec.taskTemplate]);
-  validateServiceLabels(spec.labels);
-  checkScheduleUse(spec);
   checkPortCount(spec.endpointSpec?.ports ?? [], spec.labels);
   validateTask(spec.taskTemplate, spec.labels);
   if (spec.updateConfig !== undefined) validateUpdate(spec.updateConfig);

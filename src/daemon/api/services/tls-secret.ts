@@ -6,7 +6,8 @@ import {
   tlsSecretOf,
 } from "../../../manager/store/queries/route-certificates.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import { httpRouteOf, TLS_LABEL } from "../../../shared/cluster/http-labels.ts";
+import { httpRouteOf } from "../../../shared/cluster/http-labels.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 
@@ -22,11 +23,11 @@ export function checkTLSSecret(
   const secret = tlsSecretOf(snapshot, { ...stored, spec });
   if (secret === undefined) {
     throw new InvalidParameterError(
-      `label ${TLS_LABEL}: the secret ${tls.secret} does not exist. Create it first, or write auto or off`,
+      `label ${LABELS.httpTLS.name}: the secret ${tls.secret} does not exist. Create it first, or write auto or off`,
     );
   }
   const found = certificateInSecret(secret.spec);
   if (typeof found !== "string") return;
   const { reason, fix } = secretFaultText(secret.spec.name, found);
-  throw new InvalidParameterError(`label ${TLS_LABEL}: ${reason}. ${fix}`);
+  throw new InvalidParameterError(`label ${LABELS.httpTLS.name}: ${reason}. ${fix}`);
 }

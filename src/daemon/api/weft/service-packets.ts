@@ -2,7 +2,7 @@
 import { isIP, isIPv6 } from "node:net";
 import { isWithin } from "../../../base/net/ip-address.ts";
 import { isLinkName } from "../../../base/net/link-name.ts";
-import { EVERY_ADDRESS } from "../../../shared/cluster/publish-labels.ts";
+import { EVERY_ADDRESS } from "../../../shared/cluster/labels/address-values.ts";
 import {
   ingressOf,
   keyOfPort,

@@ -1,13 +1,9 @@
 /** How nodes choose among a service's tasks, from its labels and its canary. Pure. */
 import { present } from "../../../base/data/defined.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
-import {
-  balanceLabelsOf,
-  OWN_NODE,
-  PREFER_LABEL,
-  preferredValueOf,
-} from "../../../shared/cluster/balance-labels.ts";
+import { balanceLabelsOf, preferredValueOf } from "../../../shared/cluster/balance-labels.ts";
 import { canaryPercentOf } from "../../../shared/cluster/canary.ts";
+import { OWN_NODE } from "../../../shared/cluster/labels/balance-values.ts";
 import type { Labels, Node, Service, Task } from "../../../shared/cluster/objects.ts";
 import { isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
 import type { MeshBalance, MeshEndpoint, MeshService } from "../../../shared/mesh/mesh.ts";
@@ -44,8 +40,7 @@ export function servicesWithZones(snapshot: Snapshot): readonly string[] {
 const withZones = onceForEach((services: readonly Service[]) =>
   services
     // A damaged service may have no spec.
-    .filter(({ spec }) => spec?.labels?.[PREFER_LABEL] !== undefined)
-    .filter(({ spec }) => isNodeLabel(balanceLabelsOf(spec.labels).prefer))
+    .filter(({ spec }) => isNodeLabel(balanceLabelsOf(spec?.labels ?? {}).prefer))
     .map(({ id }) => id),
 );
 

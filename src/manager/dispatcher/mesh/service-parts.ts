@@ -2,8 +2,8 @@
 
 import { present } from "../../../base/data/defined.ts";
 import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
-import { floatingAddressesOf } from "../../../shared/cluster/floating-label.ts";
 import { httpRouteOf, portsTakenFromProxy } from "../../../shared/cluster/http-labels.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import {
   type Node,
   portsOverIPv6,
@@ -51,7 +51,7 @@ export function serviceParts(
   const published = publishedTasks(snapshot, tasks, labels, facts);
   const http = service && httpRouteOf(service.spec);
   const keptFromProxy = service && hostPortsOfProxy(service);
-  const floating = floatingAddressesOf(labels);
+  const floating = LABELS.floating.of(labels);
   const parts = new Map<string, MeshService & { readonly endpoints: MeshEndpoint[] }>();
   const partIn = (networkID: string) => {
     const known = parts.get(networkID);

@@ -8,7 +8,8 @@ import {
   readServerCertificate,
   type ServerCertificate,
 } from "../../../shared/certificates/server-certificate.ts";
-import { HOST_LABEL, httpRouteOf } from "../../../shared/cluster/http-labels.ts";
+import { httpRouteOf } from "../../../shared/cluster/http-labels.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { PayloadSpec, Secret, Service } from "../../../shared/cluster/objects.ts";
 import { fullNames } from "../../../shared/cluster/start-order.ts";
 import type { Change, Snapshot } from "../store.ts";
@@ -91,7 +92,7 @@ export function concernsCertificates(change: Change): boolean {
 
 /** A damaged service may lack its spec or its labels. */
 export function hasHosts({ spec }: Service): boolean {
-  return spec?.labels?.[HOST_LABEL] !== undefined;
+  return LABELS.httpHost.isSet(spec?.labels);
 }
 
 function secretNameOf({ spec }: Service): string | undefined {

@@ -1,7 +1,7 @@
 /** The addresses at which a node answers a port, as other nodes can tell. Names lead there. Pure. */
 
 import { isWithin } from "../../../base/net/ip-address.ts";
-import { EVERY_ADDRESS } from "../../../shared/cluster/publish-labels.ts";
+import { EVERY_ADDRESS } from "../../../shared/cluster/labels/address-values.ts";
 import type { MeshNode } from "../../../shared/mesh/mesh.ts";
 import { addressesAt } from "../../datapath/index.ts";
 

@@ -8,9 +8,9 @@ import {
   containerOptionsOf,
 } from "../../../shared/cluster/container-labels.ts";
 import { resourceVariables } from "../../../shared/cluster/generic-resources.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Labels, Mount, PortConfig, Task } from "../../../shared/cluster/objects.ts";
 import { isOnHostNetwork } from "../../../shared/cluster/predefined-networks.ts";
-import { DOCKER_SOCKET_LABEL } from "../../../shared/cluster/service-labels.ts";
 import { stopGraceMsOf } from "../../../shared/cluster/stop-times.ts";
 import { targetPortsOf } from "../../../shared/cluster/target-ports.ts";
 import { taskName } from "../../../shared/cluster/task-names.ts";
@@ -106,7 +106,9 @@ export function containerConfigOf(
       memorySwappiness: task.spec.resources?.memorySwappiness,
       logDriver: task.spec.logDriver,
     }),
-    ...(task.serviceAnnotations.labels[DOCKER_SOCKET_LABEL] === "engine" && { engineSocket: true }),
+    ...(LABELS.dockerSocket.of(task.serviceAnnotations.labels) === "engine" && {
+      engineSocket: true,
+    }),
     ...(isOnHostNetwork(task.spec) ? { hostNetwork: true } : {}),
     ...(networks.length === 0 ? {} : { networks }),
   };

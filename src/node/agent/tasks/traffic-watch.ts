@@ -6,7 +6,7 @@
 import { type Clock, delay } from "../../../base/clock.ts";
 import { addressBytes } from "../../../base/net/ip-address.ts";
 import type { PortConfig, PortProtocol, Task } from "../../../shared/cluster/objects.ts";
-import type { IdleRule } from "../../../shared/cluster/service-labels.ts";
+import type { IdleRule } from "../../../shared/cluster/stop-times.ts";
 import type { FactReader } from "../facts.ts";
 import { isAnswered } from "./connection-use.ts";
 import { isOnOverlay, taskAddress, taskAddress6 } from "./container-config.ts";

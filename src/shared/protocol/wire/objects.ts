@@ -6,11 +6,11 @@ import { defined } from "../../../base/data/defined.ts";
 import { noOtherField, whole } from "../../../base/data/every-field.ts";
 import { canonicalAddress } from "../../../base/net/ip-address.ts";
 import { isLinkName } from "../../../base/net/link-name.ts";
-import { FLOATING_ADDRESSES_MAX } from "../../cluster/floating-label.ts";
+import { parseNetworksAndInterfaces } from "../../cluster/labels/address-values.ts";
+import { FLOATING_ADDRESSES_MAX } from "../../cluster/labels/floating-values.ts";
 import { isMTU } from "../../cluster/network-constants.ts";
 import type { Network, NodeDescription, Task } from "../../cluster/objects.ts";
 import { TASK_STATES } from "../../cluster/objects.ts";
-import { parseNetworksAndInterfaces } from "../../cluster/publish-labels.ts";
 import type {
   LogSubscription,
   TaskAssignment,
@@ -69,7 +69,7 @@ const interfaces = v.pipe(
 );
 const places = v.pipe(
   texts,
-  v.transform((all) => parseNetworksAndInterfaces("publishDefault", all.join())),
+  v.transform((all) => parseNetworksAndInterfaces(all.join())),
 );
 
 const generation = v.pipe(amount, v.maxValue(GENERATION_MAX));

@@ -1,6 +1,6 @@
 /** Updates with `weft.update.canary`. The label stays, so the service's later updates have a canary too. */
 import type { Random } from "../../../../src/base/random.ts";
-import { CANARY_LABEL } from "../../../../src/shared/cluster/canary.ts";
+import { LABELS } from "../../../../src/shared/cluster/labels/label-table.ts";
 import type { Cluster } from "../cluster.ts";
 import { chance, pick } from "../world/chance.ts";
 import { anyManager, type Operation, update } from "./operation.ts";
@@ -13,10 +13,10 @@ export const CANARY: Operation = {
   async run(cluster, random) {
     const name = anyService(cluster, random, ["web", "edge"]);
     const share = pick(random, ["0%", "5%", "50%", "100%"] as const);
-    cluster.note(`docker service update --label-add ${CANARY_LABEL}=${share} ${name}`);
+    cluster.note(`docker service update --label-add ${LABELS.canary.name}=${share} ${name}`);
     await update<ServiceSpec>(cluster, random, `/services/${name}`, (spec) => ({
       ...spec,
-      Labels: { ...spec.Labels, [CANARY_LABEL]: share },
+      Labels: { ...spec.Labels, [LABELS.canary.name]: share },
     }));
     await setImage(cluster, random, name, pick(random, GOOD_IMAGES));
     await cluster.world.sleep(random.next() * 15_000);

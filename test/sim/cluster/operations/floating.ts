@@ -1,7 +1,7 @@
 /** The label `weft.publish.floating`, and `weft floating move`. */
 import type { Random } from "../../../../src/base/random.ts";
 import type { FloatingAnswer } from "../../../../src/daemon/api/weft/floating-answer.ts";
-import { FLOATING_LABEL } from "../../../../src/shared/cluster/floating-label.ts";
+import { LABELS } from "../../../../src/shared/cluster/labels/label-table.ts";
 import type { Cluster } from "../cluster.ts";
 import type { SimNode } from "../node.ts";
 import { pick } from "../world/chance.ts";
@@ -25,10 +25,10 @@ export async function addFloatingAddress(cluster: Cluster, random: Random): Prom
   const name = pick(random, published);
   if (name === undefined) throw new NotApplicable("no service has a port in the mesh");
   const address = floatingAddress(cluster, pick(random, [1, 2]));
-  cluster.note(`docker service update --label-add ${FLOATING_LABEL}=${address} ${name}`);
+  cluster.note(`docker service update --label-add ${LABELS.floating.name}=${address} ${name}`);
   await update<ServiceSpec>(cluster, random, `/services/${name}`, (spec) => ({
     ...spec,
-    Labels: { ...spec.Labels, [FLOATING_LABEL]: address },
+    Labels: { ...spec.Labels, [LABELS.floating.name]: address },
   }));
 }
 

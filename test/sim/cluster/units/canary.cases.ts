@@ -1,6 +1,6 @@
 /** Updates with a canary in whole clusters, while clients connect. */
 import assert from "node:assert/strict";
-import { CANARY_LABEL } from "../../../../src/shared/cluster/canary.ts";
+import { LABELS } from "../../../../src/shared/cluster/labels/label-table.ts";
 import { servedPorts } from "../checks/convergence.ts";
 import type { SimNode } from "../node.ts";
 import { promote } from "../operations/canary.ts";
@@ -14,7 +14,7 @@ scenario(
   { nodes: 3, managers: 3 },
   async ({ cluster, random, converge }) => {
     const images = () => cluster.programs.map(({ config }) => config.image).sort();
-    await create(cluster, random, { ...webSpec(2), Labels: { [CANARY_LABEL]: "50%" } });
+    await create(cluster, random, { ...webSpec(2), Labels: { [LABELS.canary.name]: "50%" } });
     await converge();
     const ports = servedPorts(cluster);
     cluster.calm = { entries: new Set(cluster.nodes), ports, uninterrupted: "web1" };

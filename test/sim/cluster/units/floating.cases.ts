@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describeFloating } from "../../../../src/commands/cli/reports/floating-table.ts";
 import type { FloatingAnswer } from "../../../../src/daemon/api/weft/floating-answer.ts";
 import type { WhyAnswer } from "../../../../src/daemon/api/weft/why-answer.ts";
-import { FLOATING_LABEL } from "../../../../src/shared/cluster/floating-label.ts";
+import { LABELS } from "../../../../src/shared/cluster/labels/label-table.ts";
 import { holdersOf } from "../checks/floating.ts";
 import { closedTunnels } from "../edges/tunnel.ts";
 import { isolate } from "../faults/networks.ts";
@@ -21,7 +21,10 @@ const WATCH_MS = 10;
 /** Creates a service with a floating address, and watches who holds it. */
 async function float({ cluster, random }: Stage, spec: ServiceSpec = webSpec(1)) {
   const address = floatingAddress(cluster);
-  await create(cluster, random, { ...spec, Labels: { ...spec.Labels, [FLOATING_LABEL]: address } });
+  await create(cluster, random, {
+    ...spec,
+    Labels: { ...spec.Labels, [LABELS.floating.name]: address },
+  });
   const holders = () => holdersOf(cluster, address);
   /** The holders over this time, without repetitions: as "n1", "n1 n2" or "". */
   async function watch(ms: number): Promise<string[]> {

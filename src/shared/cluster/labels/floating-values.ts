@@ -1,14 +1,11 @@
-/**
- * The service label that names addresses which one living node of their LAN holds. Pure.
- *
- *     weft.publish.floating=192.168.99.50,fd00:99::50
- */
-import { onceForEach } from "../../base/data/memo.ts";
-import { InvalidParameterError } from "../../base/errors.ts";
-import { addressBytes, canonicalAddress, isOfIPv6, isWithin } from "../../base/net/ip-address.ts";
-import type { Labels } from "./objects.ts";
-
-export const FLOATING_LABEL = "weft.publish.floating";
+/** The addresses of `weft.publish.floating`, which one living node of their LAN holds. Pure. */
+import { InvalidParameterError } from "../../../base/errors.ts";
+import {
+  addressBytes,
+  canonicalAddress,
+  isOfIPv6,
+  isWithin,
+} from "../../../base/net/ip-address.ts";
 
 /** Different floating addresses in a cluster. One node's claims on so many IPv4 ones fit into a packet of the gossip. */
 export const FLOATING_ADDRESSES_MAX = 128;
@@ -31,23 +28,13 @@ const UNUSABLE: readonly (readonly [network: string, what: string])[] = [
 /** The canonical addresses of the label's value, IPv4 first. Throws an error for an invalid value. */
 export function parseFloatingAddresses(value: string): readonly string[] {
   const words = value.split(/[\s,;"'[\]]/).filter((word) => word !== "");
-  if (words.length === 0) throw invalid(`the value is empty: ${EXAMPLE}`);
+  if (words.length === 0) throw new InvalidParameterError(`the value is empty: ${EXAMPLE}`);
   const addresses = [...new Set(words.map(parseAddress))];
   if (new Set(addresses.map(isOfIPv6)).size < addresses.length) {
-    throw invalid("a service has one IPv4 and one IPv6 address at most");
+    throw new InvalidParameterError("a service has one IPv4 and one IPv6 address at most");
   }
   return addresses.toSorted((a, b) => Number(isOfIPv6(a)) - Number(isOfIPv6(b)));
 }
-
-/** A service's floating addresses. A stored label that is invalid names none. */
-export const floatingAddressesOf = onceForEach((labels: Labels): readonly string[] => {
-  const value = labels[FLOATING_LABEL];
-  try {
-    return value === undefined ? [] : parseFloatingAddresses(value);
-  } catch {
-    return [];
-  }
-});
 
 /** Whether the text is an address that the label accepts, in its canonical form. */
 export function isFloatingAddress(text: string): boolean {
@@ -73,18 +60,14 @@ function parseAddress(word: string): string {
     length === undefined ||
     (/^\d{1,3}$/.test(length) && Number(length) <= (isOfIPv6(address ?? "") ? 128 : 32));
   if (address === undefined || !isLength || rest.length > 0) {
-    throw invalid(`"${word}" is not an address: ${EXAMPLE}`);
+    throw new InvalidParameterError(`"${word}" is not an address: ${EXAMPLE}`);
   }
   const isNetwork = length !== undefined && !isHostOf(address, `${address}/${length}`);
   const what = unusableAs(address) ?? (isNetwork ? "the address of a whole network" : undefined);
-  if (what !== undefined) throw invalid(`${word} is ${what}: ${EXAMPLE}`);
+  if (what !== undefined) throw new InvalidParameterError(`${word} is ${what}: ${EXAMPLE}`);
   return address;
 }
 
 function unusableAs(address: string): string | undefined {
   return UNUSABLE.find(([network]) => isWithin(address, network))?.[1];
-}
-
-function invalid(problem: string): InvalidParameterError {
-  return new InvalidParameterError(`label ${FLOATING_LABEL}: ${problem}`);
 }

@@ -1,15 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { InvalidParameterError } from "../../base/errors.ts";
-import {
-  FLOATING_LABEL,
-  floatingAddressesOf,
-  isFloatingAddress,
-  parseFloatingAddresses,
-} from "./floating-label.ts";
-import { meantLabel } from "./label-mistakes.ts";
-import { validateServiceLabels } from "./service-labels.ts";
+import { InvalidParameterError } from "../../../base/errors.ts";
+import { checkLabels } from "../testing/label-checks.ts";
+import { isFloatingAddress, parseFloatingAddresses } from "./floating-values.ts";
+import { LABELS } from "./label-table.ts";
+import { meantLabel } from "./misspelled-keys.ts";
 
 test("the label accepts addresses as users type them", () => {
   for (const [value, addresses] of [
@@ -19,14 +15,14 @@ test("the label accepts addresses as users type them", () => {
     ["10.0.1.0/16", ["10.0.1.0"]],
     ["[FD00:99:0::50] 192.168.99.50/32", ["192.168.99.50", "fd00:99::50"]],
   ] as const) {
-    validateServiceLabels({ [FLOATING_LABEL]: value });
-    assert.deepEqual(floatingAddressesOf({ [FLOATING_LABEL]: value }), addresses);
+    checkLabels({ [LABELS.floating.name]: value });
+    assert.deepEqual(LABELS.floating.of({ [LABELS.floating.name]: value }), addresses);
   }
 });
 
 test("the label refuses what no node can hold, and a stored one names no address", () => {
   for (const [value, problem] of [
-    ["", /is empty/],
+    [",", /is empty/],
     ["true", /"true" is not an address: expected/],
     ["192.168.99.50:80", /is not an address/],
     ["192.168.99.50/33", /is not an address/],
@@ -38,14 +34,14 @@ test("the label refuses what no node can hold, and a stored one names no address
     ["fe80::1", /link-local/],
     ["10.0.0.1,10.0.0.2", /one IPv4 and one IPv6 address at most/],
   ] as const) {
-    assert.throws(() => validateServiceLabels({ [FLOATING_LABEL]: value }), problem);
-    assert.deepEqual(floatingAddressesOf({ [FLOATING_LABEL]: value }), []);
+    assert.throws(() => checkLabels({ [LABELS.floating.name]: value }), problem);
+    assert.deepEqual(LABELS.floating.of({ [LABELS.floating.name]: value }), []);
   }
 });
 
 test("a misspelled label is recognized", () => {
-  assert.equal(meantLabel("weft.publish.floting"), FLOATING_LABEL);
-  assert.equal(meantLabel("weft.publish.floating-ip"), FLOATING_LABEL);
+  assert.equal(meantLabel("weft.publish.floting"), LABELS.floating.name);
+  assert.equal(meantLabel("weft.publish.floating-ip"), LABELS.floating.name);
 });
 
 test("any value gives addresses that nodes accept, or an error for the user", () => {

@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { meantLabel, misplacedLabels } from "./label-mistakes.ts";
-import { SERVICE_LABELS } from "./service-labels.ts";
+import { misplacedLabels } from "./label-mistakes.ts";
+import { labelsOn } from "./label-table.ts";
+import { meantLabel } from "./misspelled-keys.ts";
 
 describe("a label's key", () => {
-  for (const { name } of SERVICE_LABELS) {
-    const label = name.replace("[.PORT]", ".8080");
+  for (const { name, perPort } of labelsOn("service")) {
+    const label = perPort ? `${name}.8080` : name;
     it(`stands for ${label} in any letter case and with any separator`, () => {
       const separated = [".", "_", "-", "/", " ", ":", "", ". "].map((by) =>
         label.replaceAll(".", by),

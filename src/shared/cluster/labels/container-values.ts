@@ -2,8 +2,9 @@
  * Reads the values of `docker run`'s options, in the forms of Docker's CLI. Each parser throws an InvalidParameterError
  * that says what is wrong with its value. Pure.
  */
-import { InvalidParameterError } from "../../base/errors.ts";
-import type { Labels } from "./objects.ts";
+import { InvalidParameterError } from "../../../base/errors.ts";
+import type { Labels } from "../objects.ts";
+import { wrong } from "./basic-values.ts";
 
 export type Device =
   | {
@@ -31,6 +32,11 @@ const SIZE = /^(\d{1,20}(?:\.\d{1,20})?) ?(?:b|([kmgtp])(?:i?b)?)?$/i;
 const TRUE = ["true", "1", "t", "T", "TRUE", "True"];
 const FALSE = ["false", "0", "f", "F", "FALSE", "False"];
 const GPU_KEYS = ["count", "device", "driver", "capabilities", "options"];
+
+/** Accepts blanks and an empty text, so the API stores them as typed. Another text would replace the tasks. */
+export function option<Value>(parse: (text: string) => Value): (text: string) => Value | undefined {
+  return (text) => (text.trim() === "" ? undefined : parse(text.trim()));
+}
 
 /** White space separates values, because a value may contain commas. */
 export function valuesOf(text: string): readonly string[] {
@@ -177,8 +183,4 @@ export function parseNamespace(text: string, modes: readonly string[]): string {
 
 function withCommas(text: string): InvalidParameterError {
   return wrong(text, "has a comma. Separate values with spaces");
-}
-
-function wrong(text: string, problem: string): InvalidParameterError {
-  return new InvalidParameterError(`${JSON.stringify(text)} ${problem}`);
 }

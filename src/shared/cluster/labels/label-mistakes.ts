@@ -1,0 +1,114 @@
+/** Finds labels that are wrong, misspelled or on the wrong object. Each mistake is one sentence with its fix. Pure. */
+import { onceForEach } from "../../../base/data/memo.ts";
+import { InvalidParameterError } from "../../../base/errors.ts";
+import { suggestion } from "../../../base/text/typos.ts";
+import type { Labels, ServiceSpec } from "../objects.ts";
+import { plainOf } from "./label.ts";
+import { CONTAINER_RULES, type Container, type Rules, SERVICE_RULES } from "./label-rules.ts";
+import { CONTAINER_PREFIX, LABELS, labelAt, labelsOn, PREFIX } from "./label-table.ts";
+import { meantContainerLabel, meantLabel } from "./misspelled-keys.ts";
+
+/** Those of the service's own labels, then those of its containers'. */
+export const serviceLabelMistakes = onceForEach((spec: ServiceSpec): readonly string[] => [
+  ...Object.keys(spec.labels).flatMap((key) => serviceMistake(spec, key) ?? []),
+  ...containerLabelMistakes(spec.taskTemplate.containerSpec, spec.labels),
+]);
+
+/** Containers may have copies of their service's labels. */
+export function containerLabelMistakes(
+  container: Container,
+  ofService: Labels = {},
+): readonly string[] {
+  return Object.entries(container.labels ?? {}).flatMap(([key, text]) => {
+    const isHarmless = Object.hasOwn(ofService, key) || plainOf(text) === "";
+    const misplaced = isHarmless ? undefined : misplacedServiceLabel("containers", key);
+    return misplaced ?? containerMistake(container, key) ?? [];
+  });
+}
+
+/** Networks and nodes have no labels for Weft. */
+export function misplacedLabels(place: "networks" | "nodes", labels: Labels): readonly string[] {
+  return Object.keys(labels).flatMap(
+    (key) => misplacedServiceLabel(place, key) ?? misplacedContainerLabel(place, key) ?? [],
+  );
+}
+
+/**
+ * Refuses a mistake, unless the stored object has it already and must stay usable. A warning would not do: Docker's CLI
+ * prints none for nodes, networks, and new services of a stack.
+ */
+export function refuseNewMistakes(
+  mistakes: readonly string[],
+  stored: readonly string[] = [],
+): void {
+  const known = new Set(stored);
+  const mistake = mistakes.find((one) => !known.has(one));
+  if (mistake !== undefined) throw new InvalidParameterError(mistake);
+}
+
+function serviceMistake(spec: ServiceSpec, key: string): string | undefined {
+  if (labelAt(key)?.place === "service") return useMistake(spec, key, SERVICE_RULES);
+  const meant = meantLabel(key) ?? key;
+  if (meant !== key) return `label ${shown(key)} has no effect: write ${meant}`;
+  const misplaced = misplacedContainerLabel("services", key);
+  if (misplaced !== undefined || !key.startsWith(PREFIX)) return misplaced;
+  const names = labelsOn("service").map(({ name, perPort }) => (perPort ? `${name}[.PORT]` : name));
+  return `unknown label ${key}: the labels that begin with ${PREFIX} are ${names.join(", ")}`;
+}
+
+function containerMistake(container: Container, key: string): string | undefined {
+  if (labelAt(key)?.place === "container") {
+    const mistake = useMistake(container, key, CONTAINER_RULES);
+    return mistake && `container ${mistake}`;
+  }
+  const meant = meantContainerLabel(key);
+  if (meant !== undefined)
+    return `container label ${JSON.stringify(key)} has no effect: write ${meant}`;
+  if (!key.startsWith(CONTAINER_PREFIX)) return undefined;
+  const options = labelsOn("container").map(({ name }) => name.slice(CONTAINER_PREFIX.length));
+  const near = suggestion(key.slice(CONTAINER_PREFIX.length), options);
+  return `unknown container label ${key}: ${CONTAINER_PREFIX} is followed by one of ${options.join(", ")}${near}`;
+}
+
+/** A label in its right place has a wrong value, or does not fit the rest of its object. */
+function useMistake<Owner extends { readonly labels?: Labels | undefined }>(
+  owner: Owner,
+  key: string,
+  rules: Rules<Owner>,
+): string | undefined {
+  const label = labelAt(key);
+  const reading = label?.readingOf(owner.labels, key);
+  if (label === undefined || reading?.isSet !== true) return undefined;
+  if (reading.problem !== undefined) {
+    // The parsers of Docker's options say only what is wrong.
+    const example = label.place === "container" ? `. Example: ${label.example}` : "";
+    return `label ${key}: ${reading.problem}${example}`;
+  }
+  const needed = labelAt(label.needs ?? "");
+  if (needed !== undefined && !needed.isSet(owner.labels)) {
+    return `label ${key} has no effect without ${needed.name}: remove it, or add for example ${needed.name}="${needed.example}"`;
+  }
+  return rules.get(label)?.(owner, key, reading.stored ?? "");
+}
+
+function misplacedContainerLabel(place: string, key: string): string | undefined {
+  const meant = meantContainerLabel(key);
+  if (meant === undefined) return undefined;
+  const fix = `set ${meant === key ? "it" : meant} on the service's containers, with --container-label or under labels beside deploy in a stack file`;
+  return `label ${shown(key)} has no effect on ${place}: ${fix}`;
+}
+
+function misplacedServiceLabel(place: string, key: string): string | undefined {
+  const isForPorts = place === "containers" && key.startsWith(`${PREFIX}publish.`);
+  const meant = meantLabel(key) ?? (isForPorts ? key : undefined);
+  if (meant === undefined) return undefined;
+  const fix = `set ${meant === key ? "it" : meant} on the service, with --label or under deploy.labels in a stack file`;
+  const isDefault = place === "nodes" && meant === LABELS.publishAddress.name;
+  const other = isDefault ? ", or start that node's daemon with --publish-default-address" : "";
+  return `label ${shown(key)} has no effect on ${place}: ${fix}${other}`;
+}
+
+/** Quotes make spaces visible. */
+function shown(key: string): string {
+  return /^[\w./-]+$/.test(key) ? key : JSON.stringify(key);
+}

@@ -1,0 +1,13 @@
+/** Labels as the API checks them. */
+import { refuseNewMistakes, serviceLabelMistakes } from "../labels/label-mistakes.ts";
+import type { Labels, ServiceSpec } from "../objects.ts";
+import { makeService } from "./factories.ts";
+
+export function specWithLabels(labels: Labels): ServiceSpec {
+  return { ...makeService({}).spec, labels };
+}
+
+/** Throws the API's error for a new service with these labels. */
+export function checkLabels(labels: Labels): void {
+  refuseNewMistakes(serviceLabelMistakes(specWithLabels(labels)));
+}
