@@ -16,7 +16,8 @@ const ORDERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
   "src/kernel": [
     ["system"],
     ["netlink", "packets"],
-    ["bpf", "conntrack", "nft", "routes", "sockets", "wireguard"],
+    ["routes"],
+    ["bpf", "conntrack", "nft", "sockets", "wireguard"],
   ],
   "src/shared": [["cluster", "docker"], ["mesh"], ["protocol"], ["certificates", "plugins"]],
   "src/manager": [
@@ -56,6 +57,10 @@ const FORBIDDEN: readonly (readonly [from: string, to: string])[] = [
 const PURE = ["src/node/datapath/desired", "src/node/datapath/plan"];
 const KERNEL_DATA =
   /\/(?:network-(?:objects|change)|conntrack|jhash|listed-flows|nft|nft-plan|family|refusals|ruleset|sctp-chunks|transaction)\.ts$/;
+
+/** Other code may hold a `Subscription` that src/kernel has opened. */
+const KERNEL_INSIDES =
+  /^src\/kernel\/(?:netlink\/(?!subscription)|system\/koffi|routes\/rtnetlink|conntrack\/ctnetlink\.)/;
 
 const ROOT = join(import.meta.dirname, "..");
 const PROJECTS = [".", "src/commands/ui/page"];
@@ -124,6 +129,14 @@ describe("the product's imports", () => {
     const isPure = (file: string) => PURE.some((folder) => isIn(file, folder));
     assert.deepEqual(
       broken((from, to) => isPure(from) && isIn(to, "src/kernel") && !KERNEL_DATA.test(to)),
+      [],
+    );
+  });
+
+  it("leave netlink's messages and the C libraries to src/kernel", () => {
+    const isUser = (file: string) => !isIn(file, "src/kernel") && !isIn(file, "src/lab");
+    assert.deepEqual(
+      broken((from, to) => isUser(from) && KERNEL_INSIDES.test(to)),
       [],
     );
   });

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -8,6 +7,8 @@ import { silentLogger } from "../base/logger.ts";
 import { systemRandom } from "../base/random.ts";
 import { FakeClock } from "../base/testing/fake-clock.ts";
 import { pacedClock } from "../base/testing/paced-clock.ts";
+import { makeLink } from "../kernel/routes/testing/host-objects.ts";
+import { thisHost } from "../kernel/routes/this-host.ts";
 import type { InitRequest, JoinRequest } from "./api/request/backend.ts";
 import type { NodeComponents } from "./life/node-life.ts";
 import { type NodeState, NodeStateFile } from "./life/node-state.ts";
@@ -102,10 +103,5 @@ test("a member that could not continue does not join another cluster, because it
 
 /** This host has this address and no other. */
 function moveTo(t: TestContext, address: string): void {
-  t.mock.method(os, "networkInterfaces", () => ({ eth1: [{ address, family: "IPv4" }] }));
-  syncBuiltinESMExports();
-  t.after(() => {
-    t.mock.restoreAll();
-    syncBuiltinESMExports();
-  });
+  t.mock.method(thisHost, "links", () => [makeLink("eth1", `${address}/24`)]);
 }

@@ -9,8 +9,7 @@ import { whyNot } from "./datapath/lab.ts";
 
 const CONNTRACK = new URL("../../src/kernel/conntrack/conntrack-socket.ts", import.meta.url)
   .pathname;
-const SOURCE = new URL("../../src/node/datapath/conntrack/flow-source.ts", import.meta.url)
-  .pathname;
+const SOURCE = new URL("../../src/kernel/conntrack/flow-source.ts", import.meta.url).pathname;
 
 /**
  * Runs in a namespace of its own. Makes flows, executes one list of deletions after the other, and prints the remaining

@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
-import type { NetworkInterfaceInfo } from "node:os";
 import { test } from "node:test";
+import { type InterfaceAddress, type Interfaces } from "../../node/keeper/own-interfaces.ts";
 import {
   addressNow,
   dataPathAddrNow,
-  type Interfaces,
   interfaceOf,
   listenAddrFor,
   listenAddrNow,
@@ -15,20 +14,12 @@ import {
   withDefaultPort,
 } from "./addresses.ts";
 
-function ipv4(address: string, internal = false): NetworkInterfaceInfo {
-  return {
-    address,
-    netmask: "255.255.255.0",
-    family: "IPv4",
-    mac: "00:00:00:00:00:00",
-    internal,
-    cidr: `${address}/24`,
-  };
+function ipv4(address: string, isLoopback = false): InterfaceAddress {
+  return { address, family: "IPv4", isLoopback, cidr: `${address}/24` };
 }
 
-function ipv6(address: string): NetworkInterfaceInfo {
-  const scopeid = address.startsWith("fe80:") ? 2 : 0;
-  return { ...ipv4(""), address, netmask: "ffff:ffff:ffff:ffff::", family: "IPv6", scopeid };
+function ipv6(address: string): InterfaceAddress {
+  return { address, family: "IPv6", isLoopback: false, cidr: `${address}/64` };
 }
 
 const lo = [ipv4("127.0.0.1", true)];

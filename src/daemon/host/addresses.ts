@@ -3,17 +3,16 @@
  * without a port. Otherwise the only candidate is used. Pure. The errors have the texts of Docker's daemon (moby:
  * daemon/cluster/listen_addr.go).
  */
+
 import { isIP, isIPv6 } from "node:net";
-import type { NetworkInterfaceInfo } from "node:os";
 import { InvalidParameterError } from "../../base/errors.ts";
 import { withPort } from "../../base/net/host-port.ts";
 import { isWithin } from "../../base/net/ip-address.ts";
+import { type InterfaceAddress, type Interfaces } from "../../node/keeper/own-interfaces.ts";
 import { reachableAddress } from "../../shared/cluster/cidr6.ts";
 import type { NodeState } from "../life/node-state.ts";
 
 export const DEFAULT_MANAGER_PORT = 2377;
-
-export type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
 
 export interface HostPort {
   readonly host: string;
@@ -128,7 +127,7 @@ function refuseAddressless(name: string): never {
 function onlyOf(
   name: string,
   family: "IPv4" | "IPv6",
-  infos: readonly NetworkInterfaceInfo[],
+  infos: readonly InterfaceAddress[],
 ): string | undefined {
   const [first, second] = addressesOf(family, infos);
   if (second !== undefined)
@@ -210,10 +209,7 @@ function isUniqueLocal(address: string): boolean {
 }
 
 /** The addresses of the interface with this name. Inherited properties of the object are no interfaces. */
-function infosOf(
-  name: string,
-  interfaces: Interfaces,
-): readonly NetworkInterfaceInfo[] | undefined {
+function infosOf(name: string, interfaces: Interfaces): readonly InterfaceAddress[] | undefined {
   return Object.hasOwn(interfaces, name) ? interfaces[name] : undefined;
 }
 
@@ -259,11 +255,8 @@ function isVirtual(name: string): boolean {
 }
 
 /** Addresses that other hosts can reach. Link-local ones are left out. */
-export function addressesOf(
-  family: "IPv4" | "IPv6",
-  infos: readonly NetworkInterfaceInfo[],
-): string[] {
+export function addressesOf(family: "IPv4" | "IPv6", infos: readonly InterfaceAddress[]): string[] {
   return infos
-    .filter((info) => info.family === family && !info.internal)
+    .filter((info) => info.family === family && !info.isLoopback)
     .flatMap(({ address }) => reachableAddress(address) ?? []);
 }

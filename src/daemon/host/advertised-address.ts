@@ -1,9 +1,9 @@
 /** This node's addresses, by its host's present interfaces. */
-import { existsSync } from "node:fs";
+
 import { defined } from "../../base/data/defined.ts";
 import { withPort } from "../../base/net/host-port.ts";
 import type { NodeNAT } from "../../node/datapath/index.ts";
-import { ownInterfaces } from "../../node/keeper/held-file.ts";
+import { ownInterfaces } from "../../node/keeper/own-interfaces.ts";
 import type { NodeState } from "../life/node-state.ts";
 import {
   DEFAULT_MANAGER_PORT,
@@ -12,11 +12,6 @@ import {
   parseHostPort,
   resolveAddress,
 } from "./addresses.ts";
-
-/** Whether an interface is a hardware device. */
-export function isHardware(link: string): boolean {
-  return existsSync(`/sys/class/net/${link}/device`);
-}
 
 /**
  * The address fields of a node's state. The tunnels' address is left out if it equals the node's main address, so that

@@ -1,64 +1,44 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import {
-  listsDefaultRoute,
-  parseResolvers,
-  parseRouteTable,
-  parseRouteTable6,
-} from "./host-routes.ts";
+import { makeRoute } from "../../kernel/routes/testing/host-objects.ts";
+import { hasDefaultRoute, networksOf, parseResolvers } from "./host-routes.ts";
 
-const TABLE = `Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT
-eth0\t00000000\t0163A8C0\t0003\t0\t0\t0\t00000000\t0\t0\t0
-docker0\t000011AC\t00000000\t0001\t0\t0\t0\t0000FFFF\t0\t0\t0
-eth0\t0063A8C0\t00000000\t0001\t0\t0\t0\t00FFFFFF\t0\t0\t0
-wv0123456789ab\t0500FF0A\t00000000\t0005\t0\t0\t0\tFFFFFFFF\t0\t0\t0
-`;
-
-test("networks are read off the kernel's table, without the default route and Weft's own", () => {
-  assert.deepEqual(parseRouteTable(TABLE), ["172.17.0.0/16", "192.168.99.0/24"]);
+test("the host's networks are those of its routes, without the default route and Weft's own", () => {
+  const routes = [
+    makeRoute("0.0.0.0/0", "eth0"),
+    makeRoute("172.17.0.0/16", "docker0"),
+    makeRoute("192.168.99.0/24", "eth0"),
+    makeRoute("10.9.0.0/16"),
+    makeRoute("10.255.0.5/32", "wv0123456789ab"),
+  ];
+  assert.deepEqual(networksOf(routes), ["172.17.0.0/16", "192.168.99.0/24", "10.9.0.0/16"]);
 });
 
 test("the two halves of all addresses are a VPN's default route and take nothing", () => {
-  const half = (destination: string) => `tun0\t${destination}\t0\t1\t0\t0\t0\t00000080\t0\t0\t0\n`;
-  assert.deepEqual(parseRouteTable(`Iface\n${half("00000000")}${half("00000080")}`), []);
+  const halves = [makeRoute("0.0.0.0/1", "tun0"), makeRoute("128.0.0.0/1", "tun0")];
+  assert.deepEqual(networksOf(halves), []);
 });
 
-test("a host without routes has none", () => {
-  assert.deepEqual(parseRouteTable("Iface\tDestination\n"), []);
-});
-
-/** A line of IPv6's table. */
-const line = (destination: string, length: string, flags: string, device: string) => {
-  const none = "00000000000000000000000000000000 00";
-  const counters = "00000000000000000000000000000000 00000100 00000001 00000000";
-  return `${destination.padEnd(32, "0")} ${length} ${none} ${counters} ${flags} ${device.padStart(8)}\n`;
-};
-
-test("networks of IPv6 are read likewise, without what is of a link, of the host itself or of everybody", () => {
-  const table = [
-    line("20010db800990000", "40", "00000001", "eth0"),
-    line("20010db800990000", "40", "00000003", "eth0"),
-    line("fd77", "10", "00000001", "br-1f"),
-    line("20010db8009900000000000000000064", "80", "80200001", "eth0"),
-    line("fe80", "40", "00000001", "eth0"),
-    line("ff00", "08", "00000001", "eth0"),
-    line("fd00", "08", "00000001", "wg0"),
-    line("2000", "03", "00000001", "wg0"),
-    line("", "00", "00000003", "eth0"),
-    line("fd5a9c3e71b20000", "40", "00000001", "weft0"),
-    line("20010db800ff0000", "30", "00000001", "lo"),
+test("IPv6 networks leave out link-local, multicast, rejected and very wide prefixes", () => {
+  const routes = [
+    makeRoute("2001:db8:99::/64", "eth0"),
+    makeRoute("fd77::/16", "br-1f"),
+    makeRoute("fe80::/64", "eth0"),
+    makeRoute("ff02::/16", "eth0"),
+    makeRoute("fd00::/8", "wg0"),
+    makeRoute("2000::/3", "wg0"),
+    makeRoute("::/0", "eth0"),
+    makeRoute("fd5a:9c3e:71b2::/64", "weft0"),
+    makeRoute("2001:db8:ff::/48"),
   ];
-  assert.deepEqual(parseRouteTable6(table.join("")), ["2001:db8:99::/64", "fd77::/16"]);
-  assert.deepEqual(parseRouteTable6(""), []);
+  assert.deepEqual(networksOf(routes), ["2001:db8:99::/64", "fd77::/16"]);
 });
 
 test("a default route of either family leads out, one that refuses or is the tunnel's does not", () => {
-  const [heading = "", ipv4 = "", ...others] = TABLE.split("\n");
-  const withoutIPv4 = [heading, ...others].join("\n");
-  const none = `${line("fe80", "40", "1", "eth0")}${line("", "00", "200200", "lo")}${line("", "00", "3", "weft0")}`;
-  assert.equal(listsDefaultRoute(`${heading}\n${ipv4}\n`, ""), true);
-  assert.equal(listsDefaultRoute(withoutIPv4, none), false);
-  assert.equal(listsDefaultRoute(withoutIPv4, `${none}${line("", "00", "3", "eth0")}`), true);
+  const none = [makeRoute("10.0.0.0/8", "eth0"), makeRoute("::/0"), makeRoute("::/0", "weft0")];
+  assert.equal(hasDefaultRoute(none), false);
+  assert.equal(hasDefaultRoute([...none, makeRoute("0.0.0.0/0", "eth0")]), true);
+  assert.equal(hasDefaultRoute([...none, makeRoute("::/0", "eth0")]), true);
 });
 
 test("resolvers of IPv4 are read off resolv.conf", () => {

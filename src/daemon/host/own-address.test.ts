@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import type { NetworkInterfaceInfo } from "node:os";
 import { test } from "node:test";
 import { hostOf, withPort } from "../../base/net/host-port.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
+import { type InterfaceAddress } from "../../node/keeper/own-interfaces.ts";
 import type { NodeState } from "../life/node-state.ts";
 import { OwnAddress } from "./own-address.ts";
 
@@ -14,7 +14,7 @@ const plain = (cidr: string) => cidr.split("/")[0] ?? "";
 /** A manager that was made with the first of these addresses. */
 function hostWith(first: readonly string[], learned: readonly string[] = []) {
   const clock = new FakeClock();
-  let eth0: NetworkInterfaceInfo[] = [];
+  let eth0: InterfaceAddress[] = [];
   const marks = { passing: new Set<string>(), learned: new Set(learned.map(plain)) };
   const read = () => ({ interfaces: { eth0 }, ...marks });
   let own = new OwnAddress(clock, read);
@@ -35,7 +35,7 @@ function hostWith(first: readonly string[], learned: readonly string[] = []) {
     has(...cidrs: readonly string[]): string {
       eth0 = cidrs.map((cidr) => {
         const family = cidr.includes(":") ? "IPv6" : "IPv4";
-        return { address: plain(cidr), cidr, family, internal: false } as NetworkInterfaceInfo;
+        return { address: plain(cidr), cidr, family, isLoopback: false };
       });
       host.state = own.follow(host.state);
       return hostOf(host.state.advertiseAddr);

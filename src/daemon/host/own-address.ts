@@ -3,14 +3,19 @@
  * between hosts and must not become the node's own. The kernel does not mark it, so two signs identify it. It has been
  * beside the node's address. Or it has a host's prefix (/32, /128) and the node's address has a network's.
  */
-import type { NetworkInterfaceInfo } from "node:os";
+
 import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "../../base/clock.ts";
 import { elsewhere, hostOf } from "../../base/net/host-port.ts";
-import { ownInterfaces } from "../../node/keeper/held-file.ts";
+import { thisHost } from "../../kernel/routes/this-host.ts";
+import {
+  type InterfaceAddress,
+  type Interfaces,
+  ownInterfaces,
+} from "../../node/keeper/own-interfaces.ts";
 import type { NodeState } from "../life/node-state.ts";
-import { addressesOf, addressNow, type Interfaces, ownManagerAddr } from "./addresses.ts";
-import { type IPv6Marks, readIPv6Marks } from "./passing-addresses.ts";
+import { addressesOf, addressNow, ownManagerAddr } from "./addresses.ts";
+import { type IPv6Marks, marksOf } from "./passing-addresses.ts";
 
 /** An address that is added this shortly before the node's own is removed replaces it. */
 const OVERLAP_MS_MAX = 30_000;
@@ -22,7 +27,7 @@ export interface HostAddresses extends IPv6Marks {
 }
 
 function readHostAddresses(): HostAddresses {
-  return { interfaces: ownInterfaces(), ...readIPv6Marks() };
+  return { interfaces: ownInterfaces(), ...marksOf(thisHost.addresses("IPv6")) };
 }
 
 export class OwnAddress {
@@ -70,7 +75,7 @@ function followed(state: NodeState, host: HostAddresses, recent: ReadonlySet<str
   const before = hostOf(state.advertiseAddr);
   const infos = host.interfaces[name] ?? [];
   const successorWithout = (floating: readonly string[]) => {
-    const mayBeOwn = (info: NetworkInterfaceInfo) =>
+    const mayBeOwn = (info: InterfaceAddress) =>
       info.address === before ||
       (!floating.includes(info.address) && (advertiseHasNetwork !== true || hasNetwork(info)));
     const interfaces = { ...host.interfaces, [name]: infos.filter(mayBeOwn) };
@@ -92,6 +97,6 @@ function followed(state: NodeState, host: HostAddresses, recent: ReadonlySet<str
   };
 }
 
-function hasNetwork({ family, cidr }: NetworkInterfaceInfo): boolean {
-  return cidr?.endsWith(family === "IPv4" ? "/32" : "/128") !== true;
+function hasNetwork({ family, cidr }: InterfaceAddress): boolean {
+  return !cidr.endsWith(family === "IPv4" ? "/32" : "/128");
 }

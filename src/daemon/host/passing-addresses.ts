@@ -2,17 +2,8 @@
  * Finds the host's IPv6 addresses that will disappear. A deprecated address (RFC 4862 §5.5.4) has a prefix that the
  * router has replaced, and works for some two hours more. A temporary address (RFC 8981) changes every day for privacy.
  */
-import { readFileSync } from "node:fs";
-import { ipv6OfDigits } from "../../base/net/ip-address.ts";
-
-/** Flags of linux/if_addr.h. */
-const TEMPORARY = 0x01;
-const DEPRECATED = 0x20;
-/**
- * A permanent address was set by hand and stays. Administrators may mark it as deprecated, so that programs do not
- * choose it.
- */
-const PERMANENT = 0x80;
+import { withoutPrefixLength } from "../../base/net/ip-address.ts";
+import type { ListedAddress } from "../../kernel/routes/network-objects.ts";
 
 export interface IPv6Marks {
   /** The addresses that will disappear. */
@@ -21,23 +12,11 @@ export interface IPv6Marks {
   readonly learned: ReadonlySet<string>;
 }
 
-/** Parses /proc/net/if_inet6: address, interface number, prefix length, scope, flags and interface name. */
-export function marksIn(table: string): IPv6Marks {
-  const marks = { passing: new Set<string>(), learned: new Set<string>() };
-  for (const line of table.split("\n")) {
-    const [digits = "", , , , flags] = line.trim().split(/\s+/);
-    const bits = flags === undefined ? PERMANENT : Number.parseInt(flags, 16);
-    if ((bits & PERMANENT) !== 0) continue;
-    marks.learned.add(ipv6OfDigits(digits));
-    if ((bits & (TEMPORARY | DEPRECATED)) !== 0) marks.passing.add(ipv6OfDigits(digits));
-  }
-  return marks;
-}
-
-export function readIPv6Marks(): IPv6Marks {
-  try {
-    return marksIn(readFileSync("/proc/net/if_inet6", "utf8"));
-  } catch {
-    return marksIn(""); // this kernel has no IPv6
-  }
+/** A permanent address was set by hand and stays. Administrators may mark it as deprecated, so that programs avoid it. */
+export function marksOf(ipv6: readonly ListedAddress[]): IPv6Marks {
+  const learned = ipv6.filter(({ isPermanent }) => !isPermanent);
+  const passing = learned.filter(({ isSecondary, isDeprecated }) => isSecondary || isDeprecated);
+  const plain = (found: typeof ipv6) =>
+    new Set(found.map(({ address }) => withoutPrefixLength(address)));
+  return { passing: plain(passing), learned: plain(learned) };
 }

@@ -7,7 +7,7 @@ import type { Startable } from "../../base/lifecycle.ts";
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
 import { SwarmLockedError } from "../../manager/store/store-keys.ts";
 import { hostAddresses } from "../../node/agent/node-describer.ts";
-import { ownInterfaces } from "../../node/keeper/held-file.ts";
+import { ownInterfaces } from "../../node/keeper/own-interfaces.ts";
 import { joinCluster, keepJoinKey } from "../../shared/certificates/join.ts";
 import type { InitRequest, JoinRequest, ReconnectRequest } from "../api/request/backend.ts";
 import { DEFAULT_MANAGER_PORT, parseHostPort } from "../host/addresses.ts";

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import type { NetworkInterfaceInfo } from "node:os";
 import { test } from "node:test";
+import { type InterfaceAddress } from "../../node/keeper/own-interfaces.ts";
 import { addressProblem } from "../host/advertised-address.ts";
 import type { NodeState } from "./node-state.ts";
 import { withAddresses } from "./reconnect.ts";
 
-const interfaces = { eth0: [{ address: "192.0.2.9", family: "IPv4" } as NetworkInterfaceInfo] };
+const interfaces = { eth0: [{ address: "192.0.2.9", family: "IPv4" } as InterfaceAddress] };
 const STATE: NodeState = {
   nodeID: "n",
   role: "manager",

@@ -1,10 +1,11 @@
 /** `weft reconnect`: gives a node the addresses or the join token that it needs to reach its cluster again. */
+
 import { isIP } from "node:net";
 import { InvalidParameterError, UnavailableError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { withPort } from "../../base/net/host-port.ts";
 import { SwarmLockedError } from "../../manager/store/store-keys.ts";
-import { ownInterfaces } from "../../node/keeper/held-file.ts";
+import { ownInterfaces } from "../../node/keeper/own-interfaces.ts";
 import { managerAt } from "../../shared/certificates/client.ts";
 import type { ReconnectRequest } from "../api/request/backend.ts";
 import {

@@ -1,6 +1,8 @@
 /** A node's state as a request for `swarm init` or `swarm join` defines it, on the present interfaces. */
+
 import { withPort } from "../../base/net/host-port.ts";
-import { ownInterfaces } from "../../node/keeper/held-file.ts";
+import { isHardware } from "../../kernel/routes/links.ts";
+import { ownInterfaces } from "../../node/keeper/own-interfaces.ts";
 import type { InitRequest, JoinRequest } from "../api/request/backend.ts";
 import {
   dataPathAddrNow,
@@ -12,7 +14,7 @@ import {
   resolveListenAddr,
   withDefaultPort,
 } from "../host/addresses.ts";
-import { addressFieldsOf, isHardware, joinAddress } from "../host/advertised-address.ts";
+import { addressFieldsOf, joinAddress } from "../host/advertised-address.ts";
 import { advertisedHost } from "../host/own-address.ts";
 import type { NodeState } from "./node-state.ts";
 

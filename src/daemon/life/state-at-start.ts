@@ -1,8 +1,9 @@
 /** Adapts a node's state to changes of its host since the last start, such as new addresses. */
+
 import { isDeepStrictEqual } from "node:util";
 import { ConflictError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
-import { ownInterfaces } from "../../node/keeper/held-file.ts";
+import { ownInterfaces } from "../../node/keeper/own-interfaces.ts";
 import { managerAt } from "../../shared/certificates/client.ts";
 import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import {

@@ -2,8 +2,9 @@
  * The same hooks on kernels before Linux 6.6: a filter in the queueing discipline `clsact`. Weft has one slot there and
  * leaves other programs' filters alone. An empty `clsact` stays behind, because others may use it too.
  */
+
 import { constants } from "node:os";
-import { writeU32 } from "../netlink/message.ts";
+import { writeU32 } from "../system/byte-order.ts";
 import koffi from "../system/koffi.ts";
 import { done, LIBRARY } from "./bpf-object.ts";
 import { type Direction, type Order, type ProgramHook, u32At } from "./program-hook.ts";

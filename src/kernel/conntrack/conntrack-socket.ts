@@ -20,10 +20,9 @@ import { abortOf } from "../packets/sctp-packet.ts";
 import { type Libc, libc } from "../system/libc.ts";
 import { inNetworkNamespace, type Within } from "../system/netns.ts";
 import type { TransportProtocol } from "../system/sockets.ts";
-import { AF_INET6, MSG_DONTWAIT } from "../system/sockets.ts";
+import { AF_INET6, AF_UNSPEC, MSG_DONTWAIT } from "../system/sockets.ts";
 import { allTo, type Conntrack, type Forget, type UDPScope, type UDPVerdict } from "./conntrack.ts";
 import {
-  AF_UNSPEC,
   candidatesMessage,
   countMessage,
   deletionMessage,

@@ -14,7 +14,7 @@ import {
   u8,
 } from "../netlink/message.ts";
 import type { TransportProtocol } from "../system/sockets.ts";
-import { AF_INET, AF_INET6 } from "../system/sockets.ts";
+import { AF_INET, AF_INET6, AF_UNSPEC, IPPROTO_SCTP, IPPROTO_TCP } from "../system/sockets.ts";
 import { type Forget } from "./conntrack.ts";
 import {
   CTA_FILTER,
@@ -33,8 +33,6 @@ import {
   IPCTNL_MSG_CT_DELETE,
   IPCTNL_MSG_CT_GET,
   IPCTNL_MSG_CT_GET_STATS,
-  IPPROTO_SCTP,
-  IPPROTO_TCP,
   IPS_ASSURED,
   IPS_DST_NAT,
   IPS_SEEN_REPLY,
@@ -44,7 +42,6 @@ import {
 import type { ListedFlow } from "./listed-flows.ts";
 import { hostAddresses, isOwnAmong } from "./own-addresses.ts";
 
-export const AF_UNSPEC = 0;
 /** Parts of a tuple that the filter compares. */
 const BY_SOURCE = 1 << 0;
 export const BY_PROTOCOL = 1 << 3;

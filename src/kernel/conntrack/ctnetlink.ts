@@ -6,16 +6,13 @@
 import { addressOfBytes } from "../../base/net/ip-address.ts";
 import { find, messagesIn, request, type Span } from "../netlink/message.ts";
 import type { TransportProtocol } from "../system/sockets.ts";
+import { IPPROTO_SCTP, IPPROTO_TCP, IPPROTO_UDP } from "../system/sockets.ts";
 
 const NFNL_SUBSYS_CTNETLINK = 1;
 export const IPCTNL_MSG_CT_GET = 1;
 export const IPCTNL_MSG_CT_DELETE = 2;
 export const IPCTNL_MSG_CT_GET_STATS = 5;
 
-export const IPPROTO_ICMP = 1;
-export const IPPROTO_TCP = 6;
-export const IPPROTO_UDP = 17;
-export const IPPROTO_SCTP = 132;
 export const PROTOCOL_NUMBERS: Readonly<Record<TransportProtocol, number>> = {
   tcp: IPPROTO_TCP,
   udp: IPPROTO_UDP,

@@ -1,9 +1,13 @@
 /** Conntrack's entries of TCP and UDP as a whole: decodes them from a list, and encodes their insertion. Pure. */
+
+import { IPPROTO_TCP, IPPROTO_UDP } from "../system/sockets.ts";
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
 import {
   attribute,
   find,
   NLM_F_ACK,
+  NLM_F_CREATE,
+  NLM_F_EXCL,
   nested,
   networkU32,
   type Span,
@@ -45,8 +49,6 @@ export interface Entry extends Omit<NewEntry, "phase" | "timeoutS" | "isTimeoutF
 }
 
 const IPCTNL_MSG_CT_NEW = 0;
-const NLM_F_EXCL = 0x200;
-const NLM_F_CREATE = 0x400;
 const CTA_NAT_SRC = 6;
 const CTA_NAT_DST = 13;
 const CTA_ZONE = 18;
@@ -73,8 +75,8 @@ export function entryOf(bytes: Buffer, flow: Span): Entry[] {
     uintOf(bytes, find(bytes, within, type));
   const original = find(bytes, flow, ct.CTA_TUPLE_ORIG);
   const protocol = number(find(bytes, original, ct.CTA_TUPLE_PROTO), ct.CTA_PROTO_NUM);
-  const isTCP = protocol === ct.IPPROTO_TCP;
-  if ((!isTCP && protocol !== ct.IPPROTO_UDP) || number(flow, CTA_ZONE) !== 0) return [];
+  const isTCP = protocol === IPPROTO_TCP;
+  if ((!isTCP && protocol !== IPPROTO_UDP) || number(flow, CTA_ZONE) !== 0) return [];
   const request = endpointsOf(bytes, original);
   const reply = endpointsOf(bytes, find(bytes, flow, ct.CTA_TUPLE_REPLY));
   if (request === undefined || reply === undefined) return [];

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { addressBytes } from "../../base/net/ip-address.ts";
 import { attribute, nested, networkU32, u8 } from "../netlink/message.ts";
-import { AF_INET, AF_INET6 } from "../system/sockets.ts";
+import { AF_INET, AF_INET6, IPPROTO_TCP, IPPROTO_UDP } from "../system/sockets.ts";
 import {
   CTA_ID,
   CTA_IP_V4_DST,
@@ -21,8 +21,6 @@ import {
   CTA_TUPLE_ORIG,
   CTA_TUPLE_PROTO,
   CTA_TUPLE_REPLY,
-  IPPROTO_TCP,
-  IPPROTO_UDP,
   IPS_ASSURED,
   IPS_DST_NAT,
   message,

@@ -1,12 +1,12 @@
 /** Recognizes this host's own addresses. */
-import { networkInterfaces } from "node:os";
+import { withoutPrefixLength } from "../../base/net/ip-address.ts";
+import { thisHost } from "../routes/this-host.ts";
 
 export type IsOwn = (address: string) => boolean;
 
 /** The present addresses of the host's links. */
 export function hostAddresses(): ReadonlySet<string> {
-  const infos = Object.values(networkInterfaces()).flatMap((of = []) => of);
-  return new Set(infos.map(({ address }) => address));
+  return new Set(thisHost.addresses().map(({ address }) => withoutPrefixLength(address)));
 }
 
 export function isOwnAmong(own: ReadonlySet<string>): IsOwn {

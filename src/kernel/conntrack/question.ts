@@ -4,11 +4,12 @@
  * client accepts the reset that the rules answer with. Conntrack has no flow that begins with such a packet, and passes
  * it on unchanged. Pure.
  */
+
 import { bytesOf, type RawPacket, rawPacketOf, transportChecksum } from "../packets/raw-packet.ts";
+import { IPPROTO_TCP } from "../system/sockets.ts";
 import type { Flow } from "./listed-flows.ts";
 
 const TCP_HEADER_BYTES = 20;
-const IPPROTO_TCP = 6;
 const DATA_OFFSET = (TCP_HEADER_BYTES / 4) << 4;
 const SYN_ACK = 0x12;
 

@@ -1,4 +1,5 @@
 /** Decodes conntrack's entries for reports and diagnoses. Pure. */
+import { IPPROTO_ICMP } from "../system/sockets.ts";
 import { find, type Span, uintOf } from "../netlink/message.ts";
 import type { Endpoint } from "../packets/raw-packet.ts";
 import type { TransportProtocol } from "../system/sockets.ts";
@@ -24,7 +25,7 @@ export interface TrackedFlow {
   readonly isPing: boolean;
 }
 
-const NUMBERS = { ...ct.PROTOCOL_NUMBERS, icmp: ct.IPPROTO_ICMP };
+const NUMBERS = { ...ct.PROTOCOL_NUMBERS, icmp: IPPROTO_ICMP };
 const ICMP_ECHO = 8;
 /** enum tcp_conntrack and enum sctp_conntrack. */
 const TCP_STATES =

@@ -1,4 +1,5 @@
 /** Messages that list UDP entries for a review, and that carry out its verdicts. Pure. */
+import { IPPROTO_UDP } from "../system/sockets.ts";
 import { crc32 } from "node:zlib";
 import { find, hostU32, NLM_F_DUMP, nested, type Span, u8, uintOf } from "../netlink/message.ts";
 import { AF_INET, AF_INET6 } from "../system/sockets.ts";
@@ -37,7 +38,7 @@ export function listsOfScope(scope: UDPScope): readonly MessageOf[] {
 /** Leaves out other protocols before their addresses are decoded. */
 export function udpEntryOf(bytes: Buffer, flow: Span): Entry[] {
   const ports = find(bytes, find(bytes, flow, ct.CTA_TUPLE_ORIG), ct.CTA_TUPLE_PROTO);
-  if (uintOf(bytes, find(bytes, ports, ct.CTA_PROTO_NUM)) !== ct.IPPROTO_UDP) return [];
+  if (uintOf(bytes, find(bytes, ports, ct.CTA_PROTO_NUM)) !== IPPROTO_UDP) return [];
   return entryOf(bytes, flow);
 }
 
@@ -81,7 +82,7 @@ function addressedTo(direction: "original" | "reply", port?: number): readonly B
   const ports = port === undefined ? [] : [portAttribute(port)];
   const compared = BY_PROTOCOL | (port === undefined ? 0 : BY_DESTINATION_PORT);
   return [
-    nested(tuple, [nested(ct.CTA_TUPLE_PROTO, [u8(ct.CTA_PROTO_NUM, ct.IPPROTO_UDP), ...ports])]),
+    nested(tuple, [nested(ct.CTA_TUPLE_PROTO, [u8(ct.CTA_PROTO_NUM, IPPROTO_UDP), ...ports])]),
     nested(ct.CTA_FILTER, [hostU32(flags, compared)]),
   ];
 }

@@ -1,7 +1,8 @@
 /** Asks for a list with NLM_F_DUMP, and reads its parts. A socket can be used again only after the last part. */
+import { readU32 } from "../system/byte-order.ts";
 import { CallError, libc } from "../system/libc.ts";
 import { MSG_DONTWAIT } from "../system/sockets.ts";
-import { messagesIn, readU32, type Span } from "./message.ts";
+import { messagesIn, type Span } from "./message.ts";
 
 /** The kernel fills a buffer up to this size. */
 const PART_BYTES = 32_768;

@@ -2,13 +2,16 @@
  * Encodes and decodes netlink messages: a header, a structure of the kernel's part, and attributes (linux/netlink.h).
  * Pure.
  */
-import { endianness } from "node:os";
+import { readU16, readU32, writeU16, writeU32 } from "../system/byte-order.ts";
 
 const NLMSG_ERROR = 2;
 const NLMSG_DONE = 3;
 const NLM_F_REQUEST = 1;
 export const NLM_F_ACK = 4;
 export const NLM_F_DUMP = 0x300;
+export const NLM_F_REPLACE = 0x100;
+export const NLM_F_EXCL = 0x200;
+export const NLM_F_CREATE = 0x400;
 const NLM_F_DUMP_INTR = 0x10;
 const NLA_F_NESTED = 0x8000;
 const NLMSGERR_ATTR_MSG = 1;
@@ -18,7 +21,6 @@ const ATTRIBUTE_HEADER_BYTES = 4;
 const ALIGNMENT = 4;
 /** Removes the flags for nesting and byte order. */
 const TYPE_MASK = 0x3fff;
-const LITTLE_ENDIAN = endianness() === "LE";
 
 /** `body`: the structure and the attributes. */
 export function request(
@@ -122,7 +124,7 @@ export function* messagesIn(bytes: Buffer): Generator<Message> {
 export function errnoOf(answer: Buffer, sequence: number): number | undefined {
   if (answer.length < HEADER_BYTES + 4 || readU16(answer, 4) !== NLMSG_ERROR) return undefined;
   if (readU32(answer, 8) !== sequence) return undefined;
-  return -(LITTLE_ENDIAN ? answer.readInt32LE(HEADER_BYTES) : answer.readInt32BE(HEADER_BYTES));
+  return -(readU32(answer, HEADER_BYTES) | 0);
 }
 
 export interface Acknowledgement {
@@ -181,27 +183,4 @@ export function uintOf(bytes: Buffer, span: Span | undefined): number {
 /** Where the next message or attribute begins. */
 export function aligned(at: number): number {
   return Math.ceil(at / ALIGNMENT) * ALIGNMENT;
-}
-
-export function writeU16(into: Buffer, value: number, at: number): void {
-  if (LITTLE_ENDIAN) into.writeUInt16LE(value, at);
-  else into.writeUInt16BE(value, at);
-}
-
-export function writeU32(into: Buffer, value: number, at: number): void {
-  if (LITTLE_ENDIAN) into.writeUInt32LE(value, at);
-  else into.writeUInt32BE(value, at);
-}
-
-export function readU16(from: Buffer, at: number): number {
-  return LITTLE_ENDIAN ? from.readUInt16LE(at) : from.readUInt16BE(at);
-}
-
-export function readU32(from: Buffer, at: number): number {
-  return LITTLE_ENDIAN ? from.readUInt32LE(at) : from.readUInt32BE(at);
-}
-
-/** A number of eight bytes in host byte order. Above 2^53 it is rounded. */
-export function readU64(from: Buffer, at: number): number {
-  return Number(LITTLE_ENDIAN ? from.readBigUInt64LE(at) : from.readBigUInt64BE(at));
 }

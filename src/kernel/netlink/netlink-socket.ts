@@ -2,11 +2,10 @@
 
 import { constants } from "node:os";
 import { SystemError } from "../../base/errors.ts";
+import { writeU16, writeU32 } from "../system/byte-order.ts";
 import { CallError, type Libc } from "../system/libc.ts";
-import { SOCK_CLOEXEC, SOCK_RAW } from "../system/sockets.ts";
-import { writeU16, writeU32 } from "./message.ts";
+import { AF_NETLINK, SOCK_CLOEXEC, SOCK_RAW } from "../system/sockets.ts";
 
-export const AF_NETLINK = 16;
 export const SOL_NETLINK = 270;
 export const NETLINK_ROUTE = 0;
 export const NETLINK_SOCK_DIAG = 4;

@@ -1,8 +1,9 @@
 /** Receives the kernel's events of some netlink groups, in this process' network namespace. */
+
 import { constants } from "node:os";
 import koffi from "../system/koffi.ts";
 import { CallError, libc } from "../system/libc.ts";
-import { MSG_DONTWAIT, SOL_SOCKET } from "../system/sockets.ts";
+import { MSG_DONTWAIT, SO_RCVBUFFORCE, SOL_SOCKET } from "../system/sockets.ts";
 import { bindNetlinkSocket, openNetlinkSocket } from "./netlink-socket.ts";
 
 export interface EventGroups {
@@ -26,7 +27,6 @@ export interface Subscription {
   close(): void;
 }
 
-const SO_RCVBUFFORCE = 33;
 const DATAGRAM_BYTES = 32_768;
 /** Further datagrams are read in the next turn of the event loop. */
 const DATAGRAMS_AT_ONCE = 256;

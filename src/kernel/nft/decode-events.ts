@@ -1,5 +1,7 @@
 /** Decodes what nftables' events are about (linux/netfilter/nf_tables.h). It skips their content. Pure. */
+
 import { find, type Message, messagesIn, type Span } from "../netlink/message.ts";
+import { NFNL_SUBSYS_NFTABLES } from "./nfnetlink.ts";
 
 export type NftEvent =
   | NftChange
@@ -17,7 +19,6 @@ export type NftChange = {
   | { readonly kind: "object" }
 );
 
-const NFNL_SUBSYS_NFTABLES = 10;
 const NFT_MSG_NEWTABLE = 0;
 const NFT_MSG_NEWGEN = 15;
 /** struct nfgenmsg, which begins with the family. */

@@ -1,11 +1,12 @@
 /** Asks nftables in this process' network namespace for single numbers (linux/netfilter/nf_tables.h). */
+
 import { SystemError } from "../../base/errors.ts";
 import { answerTo } from "../netlink/answers.ts";
 import { attribute, find, messagesIn, request } from "../netlink/message.ts";
 import { NETLINK_NETFILTER, openNetlinkSocket } from "../netlink/netlink-socket.ts";
 import { CallError, libc } from "../system/libc.ts";
+import { NFNL_SUBSYS_NFTABLES, NFPROTO_INET } from "./nfnetlink.ts";
 
-const NFNL_SUBSYS_NFTABLES = 10;
 const NFT_MSG_GETTABLE = 1;
 const NFT_MSG_GETGEN = 16;
 const NFTA_GEN_ID = 1;
@@ -13,7 +14,6 @@ const NFTA_TABLE_NAME = 1;
 const NFTA_TABLE_FLAGS = 2;
 const NFT_TABLE_F_DORMANT = 1;
 const NFPROTO_UNSPEC = 0;
-const NFPROTO_INET = 1;
 /** struct nfgenmsg. */
 const GENERIC_BYTES = 4;
 

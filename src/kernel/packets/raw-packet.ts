@@ -1,4 +1,5 @@
 /** Sends packets with self-made headers, whose source may be another host. */
+
 import { assert } from "../../base/assert.ts";
 import { addressBytes } from "../../base/net/ip-address.ts";
 import { CallError, type Libc } from "../system/libc.ts";
@@ -6,13 +7,13 @@ import type { Within } from "../system/netns.ts";
 import {
   AF_INET,
   AF_INET6,
+  IPPROTO_RAW,
   MSG_DONTWAIT,
   SOCK_CLOEXEC,
   SOCK_RAW,
   socketAddress,
 } from "../system/sockets.ts";
 
-const IPPROTO_RAW = 255;
 const IP_HEADER_BYTES = 20;
 const IP6_HEADER_BYTES = 40;
 const VERSION6 = 0x60;

@@ -1,9 +1,9 @@
 /** SCTP packets (RFC 9260). Pure. */
+import { IPPROTO_SCTP } from "../system/sockets.ts";
 import { type Endpoint, type RawPacket, rawPacketOf } from "./raw-packet.ts";
 
 export const SCTP_CHECKSUM_AT = 8;
 export const SCTP_HEADER_BYTES = 12;
-const IPPROTO_SCTP = 132;
 const CHUNK_HEADER_BYTES = 4;
 const ABORT = 6;
 

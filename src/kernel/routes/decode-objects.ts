@@ -1,10 +1,13 @@
 /** Decodes the bodies of rtnetlink's messages. Listings and events have the same ones. Pure. */
+
 import { defined } from "../../base/data/defined.ts";
 import { addressOfBytes, isOfIPv6 } from "../../base/net/ip-address.ts";
-import { aligned, find, readU16, readU32, type Span } from "../netlink/message.ts";
+import { aligned, find, type Span } from "../netlink/message.ts";
+import { readU16, readU32 } from "../system/byte-order.ts";
 import { AF_INET6 } from "../system/sockets.ts";
 import type {
   ForwardingEntry,
+  HostRoute,
   Link,
   LinkAddress,
   ListedAddress,
@@ -12,12 +15,13 @@ import type {
   Neighbour,
   PortFlags,
   Route,
+  RunningLink,
   Vxlan,
 } from "./network-objects.ts";
 import * as rt from "./rtnetlink.ts";
 
 /** Names by the kernel's index. */
-export type LinkNames = ReadonlyMap<number, string>;
+export type LinkNames = Pick<ReadonlyMap<number, string>, "get">;
 
 /** The exits of a route or of a next hop object: links by their indexes, or other next hop objects. */
 export interface Exits {
@@ -28,9 +32,8 @@ export interface Exits {
 /** The size of struct rtnexthop and of struct nexthop_grp. */
 const HOP_BYTES = 8;
 const ARPHRD_ETHER = 1;
-const RTN_UNICAST = 1;
 const FIB_RULE_INVERT = 2;
-const IFA_F = { secondary: 0x01, deprecated: 0x20, tentative: 0x40 };
+const IFA_F = { secondary: 0x01, deprecated: 0x20, tentative: 0x40, permanent: 0x80 };
 const NETCONFA_IFINDEX = 1;
 /** The indexes −1 and −2, without sign. */
 const NETCONF_GROUPS: LinkNames = new Map([
@@ -68,6 +71,23 @@ export function decodeLink(bytes: Buffer, body: Span, names: LinkNames): Link {
   };
 }
 
+/** Undefined unless the link is up and has a carrier. */
+export function decodeRunningLink(
+  bytes: Buffer,
+  body: Span,
+): Omit<RunningLink, "addresses"> | undefined {
+  const flags = readU32(bytes, body.at + 8);
+  if ((~flags & (rt.IFF_UP | rt.IFF_RUNNING)) !== 0) return undefined;
+  const [index, name] = indexAndName(bytes, body);
+  return {
+    index,
+    name,
+    mac: macIn(bytes, find(bytes, attributesOf("link", body), rt.IFLA_ADDRESS)) ?? "",
+    isEthernet: readU16(bytes, body.at + 2) === ARPHRD_ETHER,
+    isLoopback: (flags & rt.IFF_LOOPBACK) !== 0,
+  };
+}
+
 /** For a link's message of the family AF_BRIDGE. Undefined for the bridge itself. */
 export function decodePortFlags(bytes: Buffer, body: Span): PortFlags | undefined {
   const flags = find(bytes, attributesOf("link", body), rt.IFLA_PROTINFO);
@@ -91,7 +111,8 @@ export function decodeAddress(bytes: Buffer, body: Span, names: LinkNames): Link
 
 export function decodeListedAddress(bytes: Buffer, body: Span, names: LinkNames): ListedAddress {
   const own = decodeAddress(bytes, body, names);
-  const peer = addressIn(bytes, find(bytes, attributesOf("address", body), rt.IFA_ADDRESS));
+  const attributes = attributesOf("address", body);
+  const peer = addressIn(bytes, find(bytes, attributes, rt.IFA_ADDRESS));
   const flags = bytes.readUInt8(body.at + 2);
   const scope = (["link", "host"] as const).find(
     (name) => rt.ADDRESS_SCOPES[name] === bytes.readUInt8(body.at + 3),
@@ -100,7 +121,10 @@ export function decodeListedAddress(bytes: Buffer, body: Span, names: LinkNames)
     ...own,
     ...defined({ peer: own.address.startsWith(`${peer}/`) ? undefined : peer, scope }),
     isSecondary: (flags & IFA_F.secondary) !== 0,
-    isPreferred: (flags & (IFA_F.deprecated | IFA_F.tentative)) === 0,
+    isDeprecated: (flags & IFA_F.deprecated) !== 0,
+    isTentative: (flags & IFA_F.tentative) !== 0,
+    isPermanent: (flags & IFA_F.permanent) !== 0,
+    label: textIn(bytes, find(bytes, attributes, rt.IFA_LABEL)) ?? own.device,
   };
 }
 
@@ -122,12 +146,32 @@ export function decodeRoute(bytes: Buffer, body: Span, names: LinkNames): Route 
     : { table, destination, device, via, mtu };
 }
 
+/** Undefined for the routes to the host's own addresses, for IPv4 outside the main table, and for cached path MTUs. */
+export function decodeHostRoute(
+  bytes: Buffer,
+  body: Span,
+  names: LinkNames,
+): HostRoute | undefined {
+  const isIPv6 = familyOf(bytes, body) === AF_INET6;
+  const table = bytes[body.at + 4];
+  if (isIPv6 ? table === rt.RT_TABLE_LOCAL : table !== rt.RT_TABLE_MAIN) return undefined;
+  if ((readU32(bytes, body.at + 8) & rt.RTM_F_CLONED) !== 0) return undefined;
+  const network = addressIn(bytes, find(bytes, attributesOf("route", body), rt.RTA_DST));
+  const exits = decodeRouteExits(bytes, body);
+  return {
+    network: network ?? (isIPv6 ? "::" : "0.0.0.0"),
+    prefixLength: bytes.readUInt8(body.at + 1),
+    isUnicast: exits !== undefined,
+    devices: exits?.indexes.flatMap((index) => names.get(index) ?? []) ?? [],
+  };
+}
+
 /** Undefined unless the route is one to another host. */
 export function decodeRouteExits(
   bytes: Buffer,
   body: Span,
 ): (Exits & { readonly mtu: number | undefined }) | undefined {
-  if (bytes[body.at + 7] !== RTN_UNICAST) return undefined;
+  if (bytes[body.at + 7] !== rt.RTN_UNICAST) return undefined;
   const attributes = attributesOf("route", body);
   const indexes = numbersIn(bytes, find(bytes, attributes, rt.RTA_OIF));
   const { at: first = 0, end = 0 } = find(bytes, attributes, rt.RTA_MULTIPATH) ?? {};

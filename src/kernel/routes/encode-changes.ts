@@ -1,4 +1,5 @@
 /** Encodes changes as rtnetlink's requests. Pure. */
+
 import { assert, unreachable } from "../../base/assert.ts";
 import { addressBytes, isOfIPv6 } from "../../base/net/ip-address.ts";
 import { macBytes } from "../../base/net/mac-address.ts";
@@ -6,13 +7,15 @@ import {
   attribute,
   hostU32,
   NLM_F_ACK,
+  NLM_F_CREATE,
+  NLM_F_EXCL,
+  NLM_F_REPLACE,
   nested,
   request,
   u8,
-  writeU16,
-  writeU32,
 } from "../netlink/message.ts";
-import { AF_INET, AF_INET6 } from "../system/sockets.ts";
+import { writeU16, writeU32 } from "../system/byte-order.ts";
+import { AF_BRIDGE, AF_INET, AF_INET6 } from "../system/sockets.ts";
 import type {
   AddressChange,
   EntryChange,
@@ -30,14 +33,10 @@ import * as rt from "./rtnetlink.ts";
 /** The kernel's index of a link. Throws if the link does not exist. */
 export type IndexOf = (link: string) => number;
 
-const NLM_F_REPLACE = 0x100;
-const NLM_F_EXCL = 0x200;
-const NLM_F_CREATE = 0x400;
 const IFA_F_NODAD = 2;
 const IFA_CACHEINFO = 6;
 /** In a deletion, it matches routes of any scope. */
 const RT_SCOPE_NOWHERE = 255;
-const RTN_UNICAST = 1;
 const RTN_LOCAL = 2;
 const RTA_PREFSRC = 7;
 const RTA_EXPIRES = 23;
@@ -93,7 +92,7 @@ function bodyOf(change: NetlinkChange, indexOf: IndexOf): Body {
     case "local-route.delete":
       return localRouteBody(change, indexOf);
     case "route.replace":
-      return routeBody(change.route, [change.protocol, 0, RTN_UNICAST], indexOf);
+      return routeBody(change.route, [change.protocol, 0, rt.RTN_UNICAST], indexOf);
     case "route.delete":
       return routeBody(change.route, [change.protocol, RT_SCOPE_NOWHERE, 0], indexOf);
     case "rule.add":
@@ -210,7 +209,7 @@ function routeBody(
   const structure = Buffer.alloc(rt.OBJECTS.route.structureBytes);
   structure.set([family, length, 0, 0, 0, ...traits]);
   writeU32(structure, via === undefined ? 0 : RTNH_F_ONLINK, 8);
-  const isNew = traits[2] === RTN_UNICAST;
+  const isNew = traits[2] === rt.RTN_UNICAST;
   return [
     "route",
     structure,
@@ -267,8 +266,8 @@ function entryBody({ mac, to }: EntryChange, index: number): Body {
   return [
     "neighbour",
     to === undefined
-      ? neighbourStructure(rt.AF_BRIDGE, index, rt.NUD_NOARP, NTF_MASTER)
-      : neighbourStructure(rt.AF_BRIDGE, index, rt.NUD_PERMANENT, NTF_SELF),
+      ? neighbourStructure(AF_BRIDGE, index, rt.NUD_NOARP, NTF_MASTER)
+      : neighbourStructure(AF_BRIDGE, index, rt.NUD_PERMANENT, NTF_SELF),
     attribute(rt.NDA_LLADDR, macBytes(mac)),
     ...ifDefined(to, (remote) => attribute(rt.NDA_DST, prefixOf(remote).bytes)),
   ];

@@ -1,8 +1,10 @@
 /** Asks the kernel which routes UDP packets take, in this process' network namespace. No packet is sent. */
+
 import { assert } from "../../base/assert.ts";
 import { addressBytes, isOfIPv6 } from "../../base/net/ip-address.ts";
-import { attribute, hostU32, u8, writeU32 } from "../netlink/message.ts";
-import { AF_INET, AF_INET6 } from "../system/sockets.ts";
+import { attribute, hostU32, u8 } from "../netlink/message.ts";
+import { writeU32 } from "../system/byte-order.ts";
+import { AF_INET, AF_INET6, IPPROTO_UDP } from "../system/sockets.ts";
 import { decodeLink, decodeNextHop, decodeRouteExits, type Exits } from "./decode-objects.ts";
 import type { Link } from "./network-objects.ts";
 import * as rt from "./rtnetlink.ts";
@@ -24,7 +26,6 @@ export interface FoundRoute {
 
 /** Asks for the table's entry. The usual answer has one next hop only, and the cached MTU of the path. */
 const RTM_F_FIB_MATCH = 0x2000;
-const IPPROTO_UDP = 17;
 
 /** By destination. Those without a route to another host are left out. */
 export function findRoutes(question: RouteQuestion): ReadonlyMap<string, FoundRoute> {

@@ -1,12 +1,12 @@
 /** Lists the objects of a network namespace. `namespace` is its file, and absent for that of this process. */
+
 import { setImmediate } from "node:timers/promises";
 import type { Span } from "../netlink/message.ts";
-import { AF_INET, AF_INET6 } from "../system/sockets.ts";
+import { AF_BRIDGE, AF_UNSPEC } from "../system/sockets.ts";
 import {
   decodeAddress,
   decodeEntry,
   decodeLink,
-  decodeListedAddress,
   decodeNeighbour,
   decodeRoute,
   decodeRule,
@@ -14,13 +14,9 @@ import {
   type LinkNames,
   protocolOfRoute,
 } from "./decode-objects.ts";
-import type { AddressedLink, ListedAddress, NetworkListing, Route } from "./network-objects.ts";
-import { AF_BRIDGE, AF_UNSPEC, type ObjectName } from "./rtnetlink.ts";
-import { type Entry, RtnetlinkSocket } from "./rtnetlink-socket.ts";
-
-/** If a list changes while it is read, it is read up to this many times. The last reading may lack entries. */
-const TRIES = 3;
-const IP_FAMILIES = [AF_INET, AF_INET6];
+import type { AddressedLink, NetworkListing, Route } from "./network-objects.ts";
+import { type ObjectName } from "./rtnetlink.ts";
+import { type Entry, IP_FAMILIES, RtnetlinkSocket, TRIES } from "./rtnetlink-socket.ts";
 
 /** `protocol`: the number of the routes to list. */
 export async function listNetwork(protocol: number, namespace?: string): Promise<NetworkListing> {
@@ -39,14 +35,6 @@ export async function listNetwork(protocol: number, namespace?: string): Promise
 export async function listLinks(namespace?: string): Promise<readonly AddressedLink[]> {
   using socket = new RtnetlinkSocket(namespace);
   return (await linksOf(socket)).links;
-}
-
-export async function listAddresses(): Promise<readonly ListedAddress[]> {
-  using socket = new RtnetlinkSocket(undefined);
-  const names: LinkNames = new Map(
-    await list(socket, "link", [AF_UNSPEC], new Map(), indexAndName),
-  );
-  return await list(socket, "address", IP_FAMILIES, names, decodeListedAddress);
 }
 
 /** The routes of all protocols and tables. */

@@ -1,7 +1,9 @@
 /** Receives the kernel's events about links, addresses, routes, rules, neighbours and settings in this process' namespace. */
+
 import { type Message, messagesIn } from "../netlink/message.ts";
 import { NETLINK_ROUTE } from "../netlink/netlink-socket.ts";
 import { type EventGroups, type Subscription, subscribe } from "../netlink/subscription.ts";
+import { AF_BRIDGE } from "../system/sockets.ts";
 import {
   decodeAddress,
   decodeEntry,
@@ -26,7 +28,7 @@ import type {
   PortFlags,
   Route,
 } from "./network-objects.ts";
-import { AF_BRIDGE, OBJECTS, RTM_DEL } from "./rtnetlink.ts";
+import { OBJECTS, RTM_DEL } from "./rtnetlink.ts";
 import { isOwnPort, RtnetlinkSocket } from "./rtnetlink-socket.ts";
 
 export type NetworkEvent = Subject & {

@@ -51,8 +51,32 @@ export interface ListedAddress extends LinkAddress {
   readonly scope?: "link" | "host";
   /** An earlier IPv4 address of the link has the same subnet, or an IPv6 address is temporary. */
   readonly isSecondary: boolean;
-  /** Neither deprecated nor tentative. */
-  readonly isPreferred: boolean;
+  /** It still works, but programs do not choose it as their source (RFC 4862 §5.5.4). */
+  readonly isDeprecated: boolean;
+  /** It cannot be used, because duplicate address detection is running or has failed. */
+  readonly isTentative: boolean;
+  /** False if it has a lifetime, as one from a router or from DHCP. */
+  readonly isPermanent: boolean;
+  /** An IPv4 address may have a name of its own, such as eth0:1. Otherwise this is the link's name. */
+  readonly label: string;
+}
+
+/** A link that is up and has a carrier. */
+export interface RunningLink extends Pick<Link, "index" | "name" | "mac" | "isEthernet"> {
+  readonly isLoopback: boolean;
+  /** IPv4 comes first, and a primary address before its secondary ones. */
+  readonly addresses: readonly ListedAddress[];
+}
+
+/** A route of any program and any type. */
+export interface HostRoute {
+  /** "0.0.0.0" or "::" in a default route. */
+  readonly network: string;
+  readonly prefixLength: number;
+  /** False for a route that drops or rejects its packets. */
+  readonly isUnicast: boolean;
+  /** The links of its next hops. */
+  readonly devices: readonly string[];
 }
 
 export interface Route {

@@ -22,8 +22,9 @@ import {
 } from "../netlink/netlink-socket.ts";
 import { libc } from "../system/libc.ts";
 import { inNetworkNamespace } from "../system/netns.ts";
+import { AF_INET, AF_INET6, AF_UNSPEC } from "../system/sockets.ts";
 import { familyOf } from "./decode-objects.ts";
-import { AF_UNSPEC, IFLA_EXT_MASK, OBJECTS, type ObjectName, RTM_GET } from "./rtnetlink.ts";
+import { IFLA_EXT_MASK, OBJECTS, type ObjectName, RTM_GET } from "./rtnetlink.ts";
 
 /** Errors come without a copy of the request, and with the kernel's reason. */
 const NETLINK_CAP_ACK = 10;
@@ -35,6 +36,10 @@ const UNSUPPORTED = [constants.errno.EAFNOSUPPORT, constants.errno.EOPNOTSUPP];
 const { EACCES, EAGAIN, EHOSTUNREACH, EINVAL, ENETUNREACH, ENODEV, ENOENT } = constants.errno;
 /** The errors for a missing link, next hop or route, and for routes of the types unreachable, blackhole, prohibit and throw. */
 const ABSENT = [ENODEV, ENOENT, ENETUNREACH, EHOSTUNREACH, EINVAL, EACCES, EAGAIN];
+
+/** If a list changes while it is read, it is read up to this many times. The last reading may lack entries. */
+export const TRIES = 3;
+export const IP_FAMILIES = [AF_INET, AF_INET6];
 
 /** This process' sockets have port IDs of one block. Other programs have their process ID, or a negative number. */
 const PORTS = 0x1_0000;

@@ -15,10 +15,9 @@ export type ObjectName = keyof typeof OBJECTS;
 export const RTM_DEL = 1;
 export const RTM_GET = 2;
 
-export const AF_UNSPEC = 0;
-export const AF_BRIDGE = 7;
-
 export const IFF_UP = 1;
+export const IFF_LOOPBACK = 0x8;
+export const IFF_RUNNING = 0x40;
 export const IFLA_ADDRESS = 1;
 export const IFLA_IFNAME = 3;
 export const IFLA_MTU = 4;
@@ -47,9 +46,12 @@ export const VETH_INFO_PEER = 1;
 export const ADDRESS_SCOPES = { link: 253, host: 254 } as const;
 export const IFA_ADDRESS = 1;
 export const IFA_LOCAL = 2;
+export const IFA_LABEL = 3;
 
 export const RT_TABLE_MAIN = 254;
 export const RT_TABLE_LOCAL = 255;
+export const RTM_F_CLONED = 0x200;
+export const RTN_UNICAST = 1;
 export const RTA_DST = 1;
 export const RTA_SRC = 2;
 export const RTA_OIF = 4;

@@ -1,5 +1,5 @@
 /** Sends and receives ARP or neighbour discovery on one link. */
-import { writeU16, writeU32 } from "../netlink/message.ts";
+
 import {
   ALL_NODES,
   advertisement,
@@ -11,9 +11,13 @@ import {
   solicitation,
   solicitedNodes,
 } from "../packets/neighbour-packets.ts";
+import { writeU16, writeU32 } from "../system/byte-order.ts";
 import { CallError, libc } from "../system/libc.ts";
 import {
   AF_INET6,
+  AF_PACKET,
+  IPPROTO_ICMPV6,
+  IPPROTO_IPV6,
   MSG_DONTWAIT,
   SOCK_CLOEXEC,
   SOCK_DGRAM,
@@ -22,12 +26,9 @@ import {
   socketAddress,
 } from "../system/sockets.ts";
 
-const AF_PACKET = 17;
 const ETH_P_ARP = 0x0806;
 const SOCKADDR_LL_BYTES = 20;
 const SO_BINDTOIFINDEX = 62;
-const IPPROTO_IPV6 = 41;
-const IPPROTO_ICMPV6 = 58;
 const IPV6_MULTICAST_HOPS = 18;
 const IPV6_MULTICAST_LOOP = 19;
 /** Receivers ignore neighbour discovery with any other hop limit. */

@@ -2,21 +2,18 @@
  * Lists the listening TCP sockets of a network namespace through the kernel's socket diagnosis (linux/inet_diag.h).
  * /proc/net/tcp has them too, but reading it walks the connections of the whole host, which takes milliseconds.
  */
+
 import { dump } from "../netlink/dump.ts";
-import { find, NLM_F_DUMP, request, uintOf, writeU32 } from "../netlink/message.ts";
+import { find, NLM_F_DUMP, request, uintOf } from "../netlink/message.ts";
 import { NETLINK_SOCK_DIAG, openNetlinkSocket } from "../netlink/netlink-socket.ts";
+import { writeU32 } from "../system/byte-order.ts";
 import { libc } from "../system/libc.ts";
 import { inNetworkNamespace } from "../system/netns.ts";
-import { AF_INET, AF_INET6 } from "../system/sockets.ts";
+import { AF_INET, AF_INET6, IPPROTO_TCP } from "../system/sockets.ts";
+import { ANSWER_BYTES, REQUEST_BYTES, SOCK_DIAG_BY_FAMILY, STATES_AT } from "./socket-diag.ts";
 
-const SOCK_DIAG_BY_FAMILY = 20;
-const IPPROTO_TCP = 6;
 const TCP_LISTEN = 10;
-/** The size of struct inet_diag_req_v2, and an offset in it. */
-const REQUEST_BYTES = 56;
-const STATES_AT = 4;
-/** The size of struct inet_diag_msg, and offsets in it. */
-const ANSWER_BYTES = 72;
+/** Offsets in struct inet_diag_msg. */
 const PORT_AT = 4;
 const ADDRESS_AT = 8;
 const INET_DIAG_SKV6ONLY = 11;

@@ -10,6 +10,7 @@ import koffi from "./koffi.ts";
 /** For a call that failed without an errno. */
 const { EIO } = constants.errno;
 const F_DUPFD_CLOEXEC = 1_030;
+const IF_NAMESIZE = 16;
 
 /** Calls as in the manual pages. Each length is that of its buffer. */
 export interface Libc {
@@ -33,6 +34,8 @@ export interface Libc {
   readonly clock_getres: (clock: number, into: Buffer) => number;
   /** The index of the link with that name, in the network namespace of this process. */
   readonly if_nametoindex: (name: string) => number;
+  /** The reverse. Undefined for a missing link. */
+  readonly if_indextoname: (index: number) => string | undefined;
   /** Runs on another thread, which keeps the errno. The result is −1 for any error. */
   readonly sendAside: (fd: number, bytes: Buffer, flags: number) => Promise<number>;
   /** The same for receiving. */
@@ -80,6 +83,8 @@ function load(): Libc {
   const poll = answering(found("int poll(void *entries, unsigned long count, int timeout)"));
   const send = found("long send(int fd, const uint8_t *bytes, size_t n, int flags)");
   const recv = found("long recv(int fd, _Out_ uint8_t *into, size_t n, int flags)");
+  const nameOf = library.func("const char *if_indextoname(unsigned int index, void *name)");
+  const linkName = Buffer.alloc(IF_NAMESIZE);
   const [sendNow, recvNow] = [answering(send), answering(recv)];
   return {
     socket: answering(found("int socket(int family, int type, int protocol)")),
@@ -102,6 +107,7 @@ function load(): Libc {
     clock_getres: answering(found("int clock_getres(int clock, void *into)")),
     // The call returns 0 for a missing link.
     if_nametoindex: found("unsigned int if_nametoindex(const char *name)"),
+    if_indextoname: (index) => (nameOf(index, linkName) as string | null) ?? undefined,
     sendAside: (fd, bytes, flags) => aside(send, fd, bytes, bytes.length, flags),
     recvAside: (fd, into, flags) => aside(recv, fd, into, into.length, flags),
   };

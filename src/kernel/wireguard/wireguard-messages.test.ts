@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { attribute, hostU16, messagesIn, nested, request, writeU32 } from "../netlink/message.ts";
+import { attribute, hostU16, messagesIn, nested, request } from "../netlink/message.ts";
+import { writeU32 } from "../system/byte-order.ts";
 import { socketAddress } from "../system/sockets.ts";
 import { changeDevice, readDevice, type WireGuardDevice } from "./wireguard-messages.ts";
 

@@ -2,6 +2,7 @@
  * Encodes and decodes WireGuard's generic netlink messages (linux/wireguard.h, linux/genetlink.h). Keys are 32 bytes in
  * base64, as `wg` shows them. Pure.
  */
+
 import { addressBytes, addressOfBytes } from "../../base/net/ip-address.ts";
 import {
   attribute,
@@ -13,12 +14,11 @@ import {
   NLM_F_ACK,
   NLM_F_DUMP,
   nested,
-  readU16,
-  readU64,
   request,
   type Span,
   u8,
 } from "../netlink/message.ts";
+import { readU16, readU64 } from "../system/byte-order.ts";
 import { AF_INET, AF_INET6, socketAddress } from "../system/sockets.ts";
 
 const GENL_ID_CTRL = 16;

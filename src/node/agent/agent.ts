@@ -31,6 +31,7 @@ import type {
 import type { NodeCertificates } from "../../shared/protocol/host-certificates.ts";
 import type { NodeNAT } from "../datapath/index.ts";
 import type { FloatingAddresses } from "../floating/floating-addresses.ts";
+import { type Interfaces } from "../keeper/own-interfaces.ts";
 import type { KeeperClient } from "../keeper/protocol.ts";
 import type { HttpProxy } from "../proxy/proxy.ts";
 import type { Runtime } from "../runtime/runtime.ts";
@@ -49,7 +50,7 @@ import { MeshApplier, type MeshDatapath } from "./mesh/applier.ts";
 import { listeningPorts } from "./mesh/listening-ports.ts";
 import { NodePorts } from "./mesh/node-ports.ts";
 import { APPLIED_MS_MAX, NodeDeparture } from "./node-departure.ts";
-import { type Interfaces, NodeDescriber } from "./node-describer.ts";
+import { NodeDescriber } from "./node-describer.ts";
 import { NodeEncryptor } from "./node-encryption.ts";
 import { NodeQueries } from "./node-queries.ts";
 import { NodeVolumes } from "./node-volumes.ts";

@@ -3,16 +3,17 @@ import { it } from "node:test";
 import { silentLogger } from "../../base/logger.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
 import type { NodeDescription } from "../../shared/cluster/objects.ts";
+import { type Interfaces } from "../keeper/own-interfaces.ts";
 import { FakeRuntime } from "../runtime/testing/fake-runtime.ts";
 import { FactTable } from "./facts.ts";
-import { hostAddresses, type Interfaces, NodeDescriber } from "./node-describer.ts";
+import { hostAddresses, NodeDescriber } from "./node-describer.ts";
 
-const ipv4 = (address: string, internal = false) =>
-  ({ address, family: "IPv4", internal, netmask: "", mac: "", cidr: null }) as const;
+const ipv4 = (address: string, isLoopback = false) =>
+  ({ address, family: "IPv4", isLoopback, cidr: `${address}/24` }) as const;
 
 const HOST: Interfaces = {
   lo: [ipv4("127.0.0.1", true)],
-  eth0: [ipv4("192.168.99.100"), { ...ipv4("fe80::1"), family: "IPv6", scopeid: 2 }],
+  eth0: [ipv4("192.168.99.100"), { ...ipv4("fe80::1"), family: "IPv6" }],
   docker0: [ipv4("172.17.0.1")],
   weft0: [ipv4("10.0.0.2")],
   wv0123456789ab: [ipv4("10.0.0.3")],

@@ -7,7 +7,7 @@ import type { Logger } from "../../base/logger.ts";
 import { MTU_ETHERNET } from "../../shared/cluster/network-constants.ts";
 import { NODE_FEATURES } from "../../shared/cluster/node-features.ts";
 import type { NodeDescription } from "../../shared/cluster/objects.ts";
-import { ownInterfaces } from "../keeper/held-file.ts";
+import { type Interfaces, ownInterfaces } from "../keeper/own-interfaces.ts";
 import type { Runtime, RuntimeDescription } from "../runtime/runtime.ts";
 import type { FactsOf } from "./facts.ts";
 import { LocalVolumeList } from "./local-volume-list.ts";
@@ -28,8 +28,6 @@ const PLUGINS_POLL_MS = 15_000;
 const ENGINE_RETRY_MS = 5_000;
 /** Weft's own links: the tunnel and the host's ends of tasks' veth pairs. */
 const OWN_LINK = /^(weft|wv)/;
-
-export type Interfaces = ReturnType<typeof ownInterfaces>;
 
 export interface NodeDescriberComponents {
   readonly facts: FactsOf<"NodeDescriber">;
@@ -226,7 +224,7 @@ function hostInterfaces(interfaces: Interfaces): NonNullable<NodeDescription["in
     .map(([name, infos = []]) => ({
       name,
       addresses: infos
-        .filter(({ address, internal }) => !internal && !address.startsWith("fe80:"))
+        .filter(({ address, isLoopback }) => !isLoopback && !address.startsWith("fe80:"))
         .map(({ address }) => address)
         .sort(),
     }))

@@ -1,10 +1,11 @@
 /** The LANs of the real host. */
-import { networkInterfaces } from "node:os";
+
 import { type Clock, delay } from "../../base/clock.ts";
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
 import type { Sighting } from "../../kernel/packets/neighbour-packets.ts";
+import { linkIndex } from "../../kernel/routes/links.ts";
+import { thisHost } from "../../kernel/routes/this-host.ts";
 import { NeighbourSocket } from "../../kernel/sockets/neighbour-socket.ts";
-import { libc } from "../../kernel/system/libc.ts";
 import type { LAN, LANLink } from "./lan.ts";
 
 /** The loopback, the Engine's bridges, and Weft's own links. */
@@ -26,19 +27,12 @@ export class HostLAN implements LAN {
   }
 
   links(): readonly LANLink[] {
-    // An address may have a label such as eth0:1.
-    const all = Object.entries(networkInterfaces()).flatMap(([label, addresses = []]) =>
-      addresses.map((address) => ({ ...address, name: label.split(":")[0] ?? label })),
-    );
-    const outer = all.filter(({ name }) => !INNER_LINK.test(name));
-    return Array.from(
-      Map.groupBy(outer, ({ name }) => name),
-      ([name, addresses]) => ({
-        name,
-        mac: addresses[0]?.mac ?? "",
-        addresses: addresses.flatMap(({ cidr }) => cidr ?? []),
-      }),
-    );
+    const outer = thisHost.links().filter(({ name }) => !INNER_LINK.test(name));
+    return outer.map(({ name, mac, addresses }) => ({
+      name,
+      mac,
+      addresses: addresses.map(({ address }) => address),
+    }));
   }
 
   async probe(link: LANLink, address: string, waitMs: number): Promise<readonly string[]> {
@@ -63,7 +57,7 @@ export class HostLAN implements LAN {
   }
 
   #listenerFor({ name }: LANLink, address: string): Listener {
-    const index = libc().if_nametoindex(name);
+    const index = linkIndex(name);
     const key = `${index} ${isOfIPv6(address)}`;
     const listener = this.#listeners.get(key) ?? {
       socket: new NeighbourSocket(index, isOfIPv6(address)),

@@ -3,14 +3,15 @@
  * a local address that same address, and the socket fails for good when the address leaves. The address' local route has
  * to name another source.
  */
+
 import { constants } from "node:os";
 import { delay, systemClock } from "../../base/clock.ts";
 import { defined } from "../../base/data/defined.ts";
 import { isOfIPv6, isWithin, withoutPrefixLength } from "../../base/net/ip-address.ts";
 import { changeNetwork, removeFromNetwork } from "../../kernel/routes/change-network.ts";
-import { listAddresses } from "../../kernel/routes/list-network.ts";
 import { type NetworkChange, NetworkChangeError } from "../../kernel/routes/network-change.ts";
 import type { ListedAddress } from "../../kernel/routes/network-objects.ts";
+import { thisHost } from "../../kernel/routes/this-host.ts";
 import type { HeldAddress } from "./protocol.ts";
 
 /** The kernel removes an address that is not renewed for this time. */
@@ -28,7 +29,7 @@ export async function addAddress(held: AddressOnLink): Promise<void> {
 
 export async function removeAddress(held: AddressOnLink): Promise<void> {
   const { address, link: device } = held;
-  await removeFromNetwork((await addressesOn(held)).copies.map(deletion));
+  await removeFromNetwork(addressesOn(held).copies.map(deletion));
   if (!isOfIPv6(address)) return;
   // The kernel leaves the prefix route of an address with a lifetime until that ends.
   const prefixRoute = { table: "main", destination: address, device };
@@ -39,7 +40,7 @@ export async function removeAddress(held: AddressOnLink): Promise<void> {
 }
 
 export async function hasAddress(held: AddressOnLink): Promise<boolean> {
-  return (await addressesOn(held)).copies.length > 0;
+  return addressesOn(held).copies.length > 0;
 }
 
 /**
@@ -72,19 +73,19 @@ async function addIPv4(held: AddressOnLink): Promise<void> {
 
 /** When the host loses its own address, Linux may promote the floating one, which is then the source for the whole subnet. */
 async function withoutPromoted(held: AddressOnLink) {
-  const found = await addressesOn(held);
+  const found = addressesOn(held);
   const promoted = found.copies.filter(
     ({ address, isSecondary }) => !isSecondary && !address.endsWith("/32"),
   );
   if (promoted.length === 0) return found;
   await removeFromNetwork(promoted.map(deletion));
-  return await addressesOn(held);
+  return addressesOn(held);
 }
 
 /** IPv6 has no secondary addresses, and no route can precede the kernel's. So one with the same lifetime replaces it. */
 async function addIPv6(held: AddressOnLink): Promise<void> {
   const { address, link: device } = held;
-  const { copies, own } = await addressesOn(held);
+  const { copies, own } = addressesOn(held);
   const global = own.filter(({ scope }) => scope === undefined);
   // For IPv6, the flag "secondary" marks temporary addresses.
   const lasting = global.toSorted((a, b) => Number(a.isSecondary) - Number(b.isSecondary));
@@ -116,12 +117,15 @@ async function deleteKernelRoute({ address, link: device }: AddressOnLink): Prom
 }
 
 /** `own` are the addresses of the same family that can be a source. Floating ones are never preferred. */
-async function addressesOn({ address, link }: AddressOnLink) {
-  const all = (await listAddresses()).filter(
-    (one) => one.device === link && isOfIPv6(one.address) === isOfIPv6(address),
-  );
+function addressesOn({ address, link }: AddressOnLink) {
+  const all = thisHost
+    .addresses()
+    .filter((one) => one.device === link && isOfIPv6(one.address) === isOfIPv6(address));
   const isCopy = (one: ListedAddress) => withoutPrefixLength(one.address) === address;
-  return { copies: all.filter(isCopy), own: all.filter((one) => one.isPreferred && !isCopy(one)) };
+  return {
+    copies: all.filter(isCopy),
+    own: all.filter((one) => !one.isDeprecated && !one.isTentative && !isCopy(one)),
+  };
 }
 
 function deletion({ device, address, peer }: ListedAddress): NetworkChange {

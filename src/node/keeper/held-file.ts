@@ -1,14 +1,13 @@
 /** The floating addresses that the keeper holds, as JSON. Its file is in memory, because they end with the boot. */
 
 import { rmSync } from "node:fs";
-import { type NetworkInterfaceInfo, networkInterfaces } from "node:os";
 import * as v from "valibot";
 import { type Json } from "../../base/data/decode.ts";
 import { whole } from "../../base/data/every-field.ts";
 import { readIfPresent, writeFileAtomic } from "../../base/disk/files.ts";
 import { canonicalAddress } from "../../base/net/ip-address.ts";
 import { decode, integer, list, object, parseObject, text, textThatIs } from "./json-fields.ts";
-import { HELD_FILE, type HeldAddress } from "./protocol.ts";
+import { type HeldAddress } from "./protocol.ts";
 
 const address = v.pipe(
   textThatIs("an address", (given) => canonicalAddress(given) !== undefined),
@@ -46,17 +45,4 @@ export function readHeldFile(path: string): readonly HeldAddress[] {
 export function writeHeldFile(path: string, held: readonly HeldAddress[]): void {
   if (held.length === 0) rmSync(path, { force: true });
   else writeFileAtomic(path, JSON.stringify({ held }));
-}
-
-/** The host's interfaces without floating addresses. Nothing may advertise those, or take them for the node's own. */
-export function ownInterfaces(): NodeJS.Dict<NetworkInterfaceInfo[]> {
-  const interfaces = networkInterfaces();
-  const held = new Set(readHeldFile(HELD_FILE).map(({ address }) => address));
-  if (held.size === 0) return interfaces;
-  return Object.fromEntries(
-    Object.entries(interfaces).map(([name, all = []]) => [
-      name,
-      all.filter(({ address }) => !held.has(address)),
-    ]),
-  );
 }

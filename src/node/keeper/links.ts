@@ -2,10 +2,10 @@
  * The host's ends of the tasks' veth pairs. The Engine moves the other end into the container. The host's end
  * answers for the gateway and carries the route to the task.
  */
-import { existsSync } from "node:fs";
-import { readFile } from "node:fs/promises";
+
 import type { Logger } from "../../base/logger.ts";
 import { changeNetwork, removeFromNetwork } from "../../kernel/routes/change-network.ts";
+import { isLink, linkNames } from "../../kernel/routes/links.ts";
 import type { NetworkChange } from "../../kernel/routes/network-change.ts";
 import type { Route } from "../../kernel/routes/network-objects.ts";
 import { IPV6_MTU_MIN } from "../../shared/mesh/ipv6.ts";
@@ -23,11 +23,6 @@ import { tunnelMTU } from "./uplink.ts";
 
 /** RTPROT_BOOT, the default of `ip`. The datapath would remove a route with its own protocol number. */
 const ROUTE_PROTOCOL = 3;
-
-/** Reads /proc, which shows the current network namespace. /sys shows the one it was mounted in. */
-export function linkExists(link: string): boolean {
-  return existsSync(`/proc/sys/net/ipv4/conf/${link}`);
-}
 
 export async function applyLinkEffect(effect: LinkEffect): Promise<void> {
   if (effect.kind === "link.create") return createLink(effect);
@@ -88,7 +83,7 @@ async function createPort(
   const bridge = bridgeName(vni);
   try {
     await changeNetwork([
-      ...(linkExists(bridge) ? [] : bridgeChanges(bridge)),
+      ...(isLink(bridge) ? [] : bridgeChanges(bridge)),
       ...(await pairChanges(effect)),
       settingChange(noLinkLocal(link)),
       { kind: "link.set", name: link, master: bridge },
@@ -120,8 +115,8 @@ async function pairChanges(
   effect: Exclude<LinkEffect, { kind: "link.delete" }>,
 ): Promise<readonly NetworkChange[]> {
   const { kind, link, peer, addressIPv6, mtu, encryptionOverhead = 0 } = effect;
-  if (linkExists(link) && linkExists(peer)) return [];
-  if (linkExists(link)) await deleteLink(link);
+  if (isLink(link) && isLink(peer)) return [];
+  if (isLink(link)) await deleteLink(link);
   const fitting = mtu ?? (await tunnelMTU()) - encryptionOverhead;
   // The Engine does not start a container whose link refuses its IPv6 address.
   const bytes = addressIPv6 === undefined ? fitting : Math.max(fitting, IPV6_MTU_MIN);
@@ -174,9 +169,9 @@ export async function cleanLinks(
   log: Logger,
 ): Promise<readonly EndpointRecord[]> {
   const known = new Map([...endpoints.values()].map((endpoint) => [endpoint.link, endpoint]));
-  for (const link of await ownLinks()) {
+  for (const link of [...linkNames()].filter((name) => peerOf(name) !== undefined)) {
     if (known.get(link)?.state === "joined") continue;
-    if (linkExists(peerOf(link) ?? "")) {
+    if (isLink(peerOf(link) ?? "")) {
       await deleteLink(link);
       log.info("deleted a link that no container uses", { link });
     } else {
@@ -184,12 +179,6 @@ export async function cleanLinks(
     }
   }
   return [...endpoints.values()].filter(
-    (endpoint) => endpoint.state === "joined" && !linkExists(endpoint.link),
+    (endpoint) => endpoint.state === "joined" && !isLink(endpoint.link),
   );
-}
-
-async function ownLinks(): Promise<readonly string[]> {
-  const table = await readFile("/proc/net/dev", "utf8");
-  const names = table.split("\n").map((line) => line.split(":", 1)[0]?.trim() ?? "");
-  return names.filter((name) => peerOf(name) !== undefined);
 }

@@ -1,26 +1,25 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { makeRoute } from "../../kernel/routes/testing/host-objects.ts";
 import { smallestMTU, uplinks } from "./uplink.ts";
 
-const HEAD =
-  "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n";
-const route = (link: string, destination: string, mask: string) =>
-  `${link}\t${destination}\t00000000\t0001\t0\t0\t0\t${mask}\t0\t0\t0\n`;
-
-test("the uplink is the link of the default route", () => {
-  const table =
-    HEAD + route("eth1", "0063A8C0", "00FFFFFF") + route("eth0", "00000000", "00000000");
-  assert.deepEqual(uplinks(table), ["eth0"]);
+test("the uplinks are the links of the IPv4 default route", () => {
+  const routes = [
+    makeRoute("192.168.99.0/24", "eth1"),
+    makeRoute("0.0.0.0/0", "eth0", "eth2"),
+    makeRoute("::/0", "eth3"),
+  ];
+  assert.deepEqual(uplinks(routes), ["eth0", "eth2"]);
 });
 
 test("without a default route all links to other hosts count, but none to containers", () => {
-  const table =
-    HEAD +
-    route("eth1", "0063A8C0", "00FFFFFF") +
-    route("docker0", "000011AC", "0000FFFF") +
-    route("wv0123456789ab", "0500FF0A", "FFFFFFFF");
-  assert.deepEqual(uplinks(table), ["eth1"]);
-  assert.deepEqual(uplinks(HEAD), []);
+  const routes = [
+    makeRoute("192.168.99.0/24", "eth1"),
+    makeRoute("172.17.0.0/16", "docker0"),
+    makeRoute("10.255.0.5/32", "wv0123456789ab"),
+  ];
+  assert.deepEqual(uplinks(routes), ["eth1"]);
+  assert.deepEqual(uplinks([]), []);
 });
 
 test("the smallest MTU of several uplinks is used, and Ethernet's if it is unknown", () => {

@@ -1,7 +1,8 @@
 /** The MTU for tasks: that of the mesh's tunnel, or derived from the uplink's. */
-import { readFile } from "node:fs/promises";
+import { isOfIPv6 } from "../../base/net/ip-address.ts";
 import { listLinks } from "../../kernel/routes/list-network.ts";
-import type { Link } from "../../kernel/routes/network-objects.ts";
+import type { HostRoute, Link } from "../../kernel/routes/network-objects.ts";
+import { thisHost } from "../../kernel/routes/this-host.ts";
 import { readSysctl } from "../../kernel/system/sysctl.ts";
 import { LINK, VXLAN_OVERHEAD } from "../../shared/mesh/kernel-names.ts";
 
@@ -21,22 +22,15 @@ export async function tunnelMTU(): Promise<number> {
   const links = await listLinks();
   const tunnel = links.find(({ name }) => name === LINK);
   if (tunnel !== undefined) return tunnel.mtu;
-  return smallestMTU(links, uplinks(await readFile("/proc/net/route", "utf8"))) - VXLAN_OVERHEAD;
+  return smallestMTU(links, uplinks(thisHost.routes())) - VXLAN_OVERHEAD;
 }
 
-/**
- * The links with the default route in /proc/net/route. Without one, all links to other hosts that have a route.
- */
-export function uplinks(routes: string): readonly string[] {
-  const rows = routes
-    .split("\n")
-    .slice(1)
-    .map((line) => line.trim().split(/\s+/))
-    .filter((row) => row.length >= 8);
-  const names = (found: readonly string[][]) => [...new Set(found.map((row) => row[0] ?? ""))];
-  const byDefault = rows.filter((row) => row[1] === "00000000" && row[7] === "00000000");
-  if (byDefault.length > 0) return names(byDefault);
-  return names(rows).filter((name) => !INNER_LINK.test(name));
+/** The links of the IPv4 default routes. Without one, all links to other hosts that have an IPv4 route. */
+export function uplinks(routes: readonly HostRoute[]): readonly string[] {
+  const ipv4 = routes.filter(({ network }) => !isOfIPv6(network));
+  const names = (found: typeof routes) => [...new Set(found.flatMap(({ devices }) => devices))];
+  const byDefault = names(ipv4.filter(({ prefixLength }) => prefixLength === 0));
+  return byDefault.length > 0 ? byDefault : names(ipv4).filter((name) => !INNER_LINK.test(name));
 }
 
 /** The smallest MTU of the links with these names. Ethernet's if there is none. */

@@ -1,7 +1,8 @@
 /** Finds the ports that HAProxy can bind. It does not start at all if one of them is taken. */
+
 import { once } from "node:events";
-import { existsSync } from "node:fs";
 import { createServer } from "node:net";
+import { hasIPv6 } from "../../kernel/routes/links.ts";
 import type { ProxyPorts } from "./proxy.ts";
 
 /** `own` are the ports of the running HAProxy. A port that a program has at any address stays with that program. */
@@ -13,11 +14,6 @@ export async function freePorts(wanted: ProxyPorts, own: ProxyPorts): Promise<Pr
     if (own[scheme] === port || (await isFree(port))) ports[scheme] = port;
   }
   return ports;
-}
-
-/** False if the kernel was started without IPv6. */
-export function hasIPv6(): boolean {
-  return existsSync("/proc/net/if_inet6");
 }
 
 async function isFree(port: number): Promise<boolean> {

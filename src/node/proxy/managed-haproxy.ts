@@ -1,13 +1,15 @@
 /** Keeps HAProxy running for a view: adopts, starts, replaces and ends its processes. */
+
 import { isDeepStrictEqual } from "node:util";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { Serial } from "../../base/serial.ts";
+import { hasIPv6 } from "../../kernel/routes/links.ts";
 import { CertificateFiles } from "./certificate-files.ts";
 import { checkedRoutes } from "./checked-routes.ts";
 import { desiredTables, emptyTables, type Routing } from "./desired-tables.ts";
-import { freePorts, hasIPv6 } from "./free-ports.ts";
+import { freePorts } from "./free-ports.ts";
 import { capacityFor, type Sockets } from "./haproxy-config.ts";
 import { HAProxyProcess } from "./haproxy-process.ts";
 import { findHAProxy, type HAProxyProgram } from "./haproxy-program.ts";

@@ -1,8 +1,10 @@
 /** Resets this host's connections to tasks that do not answer. HAProxy has no such command, and no time limit for them. */
+
 import { addressBytes } from "../../base/net/ip-address.ts";
-import { readU32 } from "../../kernel/netlink/message.ts";
+import { resetConnections } from "../../kernel/sockets/tcp-connections.ts";
+import { readU32 } from "../../kernel/system/byte-order.ts";
 import { OWN_NAMESPACE } from "../../kernel/system/netns.ts";
-import { connectionsOf, resetConnections } from "../datapath/index.ts";
+import { connectionsOf } from "../datapath/index.ts";
 import type { ServerLine } from "./haproxy-config.ts";
 
 /** HAProxy sees a failed connection, and repeats its request at another task if that is safe. */

@@ -7,6 +7,7 @@ import { dirname } from "node:path";
 import { createInterface } from "node:readline";
 import { createLogger } from "../../../src/base/logger.ts";
 import { clsactHook } from "../../../src/kernel/bpf/clsact-hook.ts";
+import { openPrograms } from "../../../src/kernel/bpf/programs.ts";
 import { openConntrack } from "../../../src/kernel/conntrack/conntrack-socket.ts";
 import { openNft } from "../../../src/kernel/nft/open-nft.ts";
 import { linkNames } from "../../../src/kernel/routes/links.ts";
@@ -17,7 +18,6 @@ import {
   openOffload,
   removeOffload,
 } from "../../../src/node/datapath/offload/offload.ts";
-import { openPrograms } from "../../../src/node/datapath/offload/programs.ts";
 import { openUnanswered } from "../../../src/node/datapath/unanswered/unanswered.ts";
 import type { HandoverCall } from "../floating/handover-calls.ts";
 import { QuietAuditor } from "./quiet-auditor.ts";

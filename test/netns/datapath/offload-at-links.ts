@@ -1,9 +1,9 @@
 /** Prints the programs of flow offload on this namespace's links. With "remove", it removes them. */
 
+import { programs } from "../../../src/kernel/bpf/programs.ts";
 import { linkNames } from "../../../src/kernel/routes/links.ts";
 import { libc } from "../../../src/kernel/system/libc.ts";
 import { removeOffload } from "../../../src/node/datapath/offload/offload.ts";
-import { programs } from "../../../src/node/datapath/offload/programs.ts";
 
 if (process.argv[2] === "remove") removeOffload(linkNames());
 const found = [...linkNames()].flatMap((link) =>

@@ -2,6 +2,7 @@
  * A task's network namespace with Weft's programs, and its clients. The test holds both ends of each connection, so it
  * decides where segments end, and in which order they are sent.
  */
+
 import { writeFileSync } from "node:fs";
 import { constants } from "node:os";
 import { done } from "../../../src/kernel/bpf/bpf-object.ts";

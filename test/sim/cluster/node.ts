@@ -109,7 +109,7 @@ export class SimNode {
   #boot(): SimProcess {
     const proc = this.host.disk.filesAt("/proc");
     proc.mkdir("/proc/net", { recursive: true });
-    for (const table of ["route", "tcp", "dev"]) proc.writeFile(`/proc/net/${table}`, "heading\n");
+    for (const table of ["tcp", "dev"]) proc.writeFile(`/proc/net/${table}`, "heading\n");
     const services = this.host.spawn("engine", async () => {
       this.engine.setAvailable(true);
       this.engine.listen();

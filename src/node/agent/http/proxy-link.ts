@@ -3,20 +3,20 @@
  * confirms a revision when both have it, because managers then stop the tasks that drain.
  */
 
-import { networkInterfaces } from "node:os";
 import { isDeepStrictEqual } from "node:util";
 import { failHard } from "../../../base/assert.ts";
 import { type Clock, within } from "../../../base/clock.ts";
 import { Reconciler } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
+import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import { isLinkName } from "../../../base/net/link-name.ts";
+import { thisHost } from "../../../kernel/routes/this-host.ts";
 import type { ProxyProblem } from "../../../shared/cluster/objects.ts";
 import type { RouteCounts } from "../../../shared/mesh/route-counts.ts";
 import type { InterfaceAddresses } from "../../datapath/index.ts";
 import type { HttpProxy, ProxyView } from "../../proxy/proxy.ts";
 import type { AppliedMesh, FactsOf } from "../facts.ts";
 import { reservedKeys } from "../keeper-link.ts";
-import type { Interfaces } from "../node-describer.ts";
 import { NO_ROUTES, proxyView, routedServices, routesWithoutAddress } from "./proxy-view.ts";
 
 /** The node confirms a revision after this time although its proxy hangs. A drain still waits for the proxy's connections. */
@@ -31,7 +31,6 @@ export interface ProxyLinkComponents {
   readonly proxy?: HttpProxy | undefined;
   readonly clock: Clock;
   readonly log: Logger;
-  readonly interfaces?: (() => Interfaces) | undefined;
   readonly publishDefault: readonly string[];
 }
 
@@ -132,12 +131,16 @@ export class ProxyLink {
 
   /** Reads them only if a route names one, because the kernel lists all links for that. */
   #interfacesFor({ view }: AppliedMesh): InterfaceAddresses {
-    const { interfaces = networkInterfaces, publishDefault } = this.#components;
+    const { publishDefault } = this.#components;
     const isNamed = routedServices(view).some(({ http }) =>
       (http.boundTo ?? publishDefault).some(isLinkName),
     );
-    const all = Object.entries(isNamed ? interfaces() : {});
-    return new Map(all.map(([name, infos = []]) => [name, infos.map(({ address }) => address)]));
+    return new Map(
+      (isNamed ? thisHost.links() : []).map(({ name, addresses }) => [
+        name,
+        addresses.map(({ address }) => withoutPrefixLength(address)),
+      ]),
+    );
   }
 
   #setProblems(): void {

@@ -4,18 +4,7 @@ import { metricsPage } from "../../../base/metrics/metrics.ts";
 import { parseMetrics } from "../../../base/testing/parse-metrics.ts";
 import { makePort, makeTask } from "../../../shared/cluster/testing/factories.ts";
 import { makeEndpoint, makeService } from "../../datapath/testing/datapath-views.ts";
-import {
-  decodeLinkCounters,
-  type MeshMetricsFacts,
-  type MeteredTask,
-  meshFamilies,
-} from "./endpoint-metrics.ts";
-
-const DEV = `Inter-|   Receive                                                |  Transmit
- face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop fifo colls carrier compressed
-    lo:     100       1    0    0    0     0          0         0      100       1    0    0    0     0       0          0
-wv0aff0009: 5000      50    0    0    0     0          0         0     7000      70    0    0    0     0       0          0
-`;
+import { type MeshMetricsFacts, type MeteredTask, meshFamilies } from "./endpoint-metrics.ts";
 
 function metered(id: string, address: string, connections: number): MeteredTask {
   const ports = [makePort(), makePort({ publishedPort: 53, targetPort: 53, protocol: "udp" })];
@@ -48,7 +37,10 @@ function carried(connections: number, packets: number) {
 const FACTS: MeshMetricsFacts = {
   tasks: [metered("t1", "10.255.0.9", 3), metered("t2", "10.255.0.10", 0)],
   counters: new Map([
-    ["10.255.0.9", decodeLinkCounters(DEV).get("wv0aff0009") ?? assert.fail("no such link")],
+    [
+      "10.255.0.9",
+      { receivedBytes: 5_000, receivedPackets: 50, sentBytes: 7_000, sentPackets: 70 },
+    ],
   ]),
   traffic: {
     ports: [

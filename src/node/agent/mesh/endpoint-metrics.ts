@@ -3,13 +3,13 @@
  * node serves them. For this node's own tasks, their links and sockets do. Series disappear with the endpoints and tasks.
  */
 
-import { readFileSync } from "node:fs";
 import {
   counter,
   gauge,
   type MetricFamily,
   type MetricSample,
 } from "../../../base/metrics/metrics.ts";
+import { type LinkCounters, readLinkCounters } from "../../../kernel/routes/links.ts";
 import type { Task, TaskStatus } from "../../../shared/cluster/objects.ts";
 import { type MeshService, portKey } from "../../../shared/mesh/mesh.ts";
 import type { EndpointTraffic, FlowTotals, PortTraffic } from "../../datapath/index.ts";
@@ -23,14 +23,6 @@ export interface MeteredTask {
   readonly task: Task;
   /** Undefined if the sockets cannot be read. */
   readonly sockets: TaskSockets | undefined;
-}
-
-/** Counters of the host's end of a link. The task has sent what this end receives. */
-export interface LinkCounters {
-  readonly receivedBytes: number;
-  readonly receivedPackets: number;
-  readonly sentBytes: number;
-  readonly sentPackets: number;
 }
 
 export interface MeshMetricsFacts {
@@ -196,32 +188,15 @@ export async function meteredTasks(
   );
 }
 
-/** The links' present counters, by the endpoints' addresses. */
+/** The counters of the host's ends of the links, by the endpoints' addresses. A task has sent what that end receives. */
 export function linkCounters(
   endpoints: readonly Pick<KeeperEndpoint, "address" | "link">[],
 ): ReadonlyMap<string, LinkCounters> {
-  const links = decodeLinkCounters(readFileSync("/proc/net/dev", "latin1"));
+  const links = readLinkCounters();
   return new Map(
     endpoints.flatMap(({ address, link }) => {
       const found = links.get(link);
       return found === undefined ? [] : [[address, found] as const];
     }),
   );
-}
-
-/** The counters of all links, by name, from /proc/net/dev. */
-export function decodeLinkCounters(table: string): ReadonlyMap<string, LinkCounters> {
-  const counters = new Map<string, LinkCounters>();
-  for (const line of table.split("\n").slice(2)) {
-    const [name, rest] = line.split(":");
-    const [receivedBytes, receivedPackets, , , , , , , sentBytes, sentPackets] = (rest ?? "")
-      .trim()
-      .split(/\s+/)
-      .map(Number);
-    if (name === undefined || receivedBytes === undefined || receivedPackets === undefined)
-      continue;
-    if (sentBytes === undefined || sentPackets === undefined) continue;
-    counters.set(name.trim(), { receivedBytes, receivedPackets, sentBytes, sentPackets });
-  }
-  return counters;
 }

@@ -4,6 +4,7 @@ import { existsSync, readlinkSync } from "node:fs";
 import { messageOf } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { nftIn } from "../../../kernel/nft/open-nft.ts";
+import { resetConnections } from "../../../kernel/sockets/tcp-connections.ts";
 import {
   type AnsweringTask,
   answerThroughMesh,
@@ -14,7 +15,6 @@ import {
   followRequests,
   leaveUntracked,
   mayTranslate,
-  resetConnections,
 } from "../../datapath/index.ts";
 import { clientOf } from "./task-sockets.ts";
 

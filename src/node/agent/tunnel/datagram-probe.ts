@@ -5,11 +5,13 @@
  * which UDP allows. If only the second one is refused, checksums are wrong. If neither is, a firewall drops them silently and
  * the test has no result.
  */
+
 import { constants } from "node:os";
 import { type Clock, delay } from "../../../base/clock.ts";
 import { CallError, libc } from "../../../kernel/system/libc.ts";
 import {
   AF_INET,
+  IPPROTO_IP,
   SOCK_CLOEXEC,
   SOCK_DGRAM,
   SOCK_NONBLOCK,
@@ -19,7 +21,6 @@ import {
 
 const SO_NO_CHECK = 11;
 /** Forbids fragmentation (ip(7)). */
-const IPPROTO_IP = 0;
 const IP_MTU_DISCOVER = 10;
 const IP_PMTUDISC_DO = 2;
 /** IPv4 and UDP headers. */

@@ -1,52 +1,19 @@
-/**
- * Decodes the elements of Weft's large sets as the kernel lists them (linux/netfilter/nf_tables.h). libnftables needs
- * twenty times the work and memory for them. They stay in the kernel's form, and become text on use.
- */
-import { addressOfBytes } from "../../../base/net/ip-address.ts";
-import { aligned, find, messagesIn, readU32, type Span } from "../../../kernel/netlink/message.ts";
+/** The layouts of Weft's sets, by which their elements are read from the kernel. */
+
+import {
+  DumpedElements,
+  ipv4,
+  ipv6,
+  type Layout,
+  type Part,
+  port,
+  protocol,
+} from "../../../kernel/nft/dumped-elements.ts";
 import { dumpSet } from "../../../kernel/nft/set-dump.ts";
+import { readU32 } from "../../../kernel/system/byte-order.ts";
 import { classOf } from "../desired/rules/balance.ts";
 
-const NFTA_SET_ELEM_LIST_ELEMENTS = 3;
-const NFTA_LIST_ELEM = 1;
-const NFTA_SET_ELEM_KEY = 1;
-const NFTA_SET_ELEM_DATA = 2;
-const NFTA_SET_ELEM_KEY_END = 10;
-const NFTA_DATA_VALUE = 1;
-const NFTA_DATA_VERDICT = 2;
-const NFTA_VERDICT_CHAIN = 2;
-/** struct nfgenmsg. */
-const GENERIC_BYTES = 4;
-
-const PROTOCOLS: Readonly<Record<number, string>> = { 6: "tcp", 17: "udp", 132: "sctp" };
-
-/** How the kernel has a part of a key or value. Each part begins at a multiple of four bytes. */
-interface Part {
-  readonly bytes: number;
-  readonly text: (bytes: Buffer, at: number) => string;
-}
-
-const protocol: Part = {
-  bytes: 1,
-  text: (bytes, at) => PROTOCOLS[bytes[at] ?? 0] ?? `${bytes[at]}`,
-};
-const port: Part = { bytes: 2, text: (bytes, at) => `${bytes.readUInt16BE(at)}` };
 const choice: Part = { bytes: 4, text: (bytes, at) => classOf(readU32(bytes, at)) };
-const ipv4: Part = {
-  bytes: 4,
-  text: (bytes, at) => `${bytes[at]}.${bytes[at + 1]}.${bytes[at + 2]}.${bytes[at + 3]}`,
-};
-const ipv6: Part = {
-  bytes: 16,
-  text: (bytes, at) => addressOfBytes(bytes.subarray(at, at + 16)) ?? "",
-};
-
-interface Layout {
-  readonly key: readonly Part[];
-  /** A chain's name when absent. */
-  readonly value?: readonly Part[];
-}
-
 const PORTS: Layout = { key: [protocol, port] };
 const GROUPS: Layout = { key: [port], value: [choice] };
 const PORT_NETWORKS6: Layout = { key: [protocol, port, ipv6] };
@@ -97,59 +64,6 @@ const LAYOUTS: Readonly<Record<string, Layout>> = {
   shared_groups6: { ...PORT_NETWORKS6, value: [choice] },
 };
 
-/** Values by key, in the spelling of `decode.ts`. */
-export class DumpedElements implements ReadonlyMap<string, string> {
-  readonly #layout: Layout;
-  readonly #parts: readonly Buffer[];
-  #size: number | undefined;
-  #map: ReadonlyMap<string, string> | undefined;
-
-  /** `parts`: the kernel's answers. */
-  constructor(layout: Layout, parts: readonly Buffer[]) {
-    this.#layout = layout;
-    this.#parts = parts;
-  }
-
-  get size(): number {
-    return (this.#size ??= this.#parts.reduce((sum, part) => sum + countOf(part), 0));
-  }
-
-  /** Keeps nothing in memory. */
-  *entries(): MapIterator<[string, string]> {
-    for (const part of this.#parts) {
-      for (const element of elementsIn(part)) yield decodeElement(part, element, this.#layout);
-    }
-  }
-
-  *keys(): MapIterator<string> {
-    for (const [key] of this.entries()) yield key;
-  }
-
-  *values(): MapIterator<string> {
-    for (const [, value] of this.entries()) yield value;
-  }
-
-  get(key: string): string | undefined {
-    return this.#all.get(key);
-  }
-
-  has(key: string): boolean {
-    return this.#all.has(key);
-  }
-
-  forEach(call: (value: string, key: string, map: ReadonlyMap<string, string>) => void): void {
-    for (const [key, value] of this.entries()) call(value, key, this);
-  }
-
-  [Symbol.iterator](): MapIterator<[string, string]> {
-    return this.entries();
-  }
-
-  get #all(): ReadonlyMap<string, string> {
-    return (this.#map ??= new Map(this.entries()));
-  }
-}
-
 /** The sets with IPv6 networks in their keys. */
 export const IPV6_NETWORK_SETS: readonly string[] = [
   "allowed6",
@@ -170,61 +84,4 @@ export function isDumped(set: string): boolean {
 /** The elements of a set in the table of this name and the family inet. Throws if the kernel does not list them. */
 export async function dumpElements(table: string, set: string): Promise<DumpedElements> {
   return new DumpedElements(LAYOUTS[set] ?? PORTS, await dumpSet(table, set));
-}
-
-function countOf(part: Buffer): number {
-  let count = 0;
-  for (const _element of elementsIn(part)) count += 1;
-  return count;
-}
-
-function* elementsIn(part: Buffer): Generator<Span> {
-  for (const { isLast, body } of messagesIn(part)) {
-    if (isLast) return;
-    const attributes = { at: body.at + GENERIC_BYTES, end: body.end };
-    const list = find(part, attributes, NFTA_SET_ELEM_LIST_ELEMENTS);
-    for (let left = list; left !== undefined; ) {
-      const element = find(part, left, NFTA_LIST_ELEM);
-      if (element === undefined) break;
-      yield element;
-      left = { at: aligned(element.end), end: left.end };
-    }
-  }
-}
-
-function decodeElement(part: Buffer, element: Span, { key, value }: Layout): [string, string] {
-  const data = find(part, element, NFTA_SET_ELEM_DATA);
-  const [first, last] = [NFTA_SET_ELEM_KEY, NFTA_SET_ELEM_KEY_END].map((type) =>
-    find(part, find(part, element, type), NFTA_DATA_VALUE),
-  );
-  const keyText = textOf(part, first, key, last);
-  if (data === undefined) return [keyText, ""];
-  if (value !== undefined) return [keyText, textOf(part, find(part, data, NFTA_DATA_VALUE), value)];
-  const chain = find(part, find(part, data, NFTA_DATA_VERDICT), NFTA_VERDICT_CHAIN);
-  return [
-    keyText,
-    chain === undefined ? "" : `goto ${part.toString("latin1", chain.at, chain.end - 1)}`,
-  ];
-}
-
-/** As "/48" for the network between the values at these two offsets. Empty for a single value. */
-function prefixLengthOf(part: Buffer, first: number, last: number, { bytes }: Part): string {
-  let hostBits = 0;
-  for (let at = 0; at < bytes; at++)
-    hostBits += 32 - Math.clz32(part.readUInt8(first + at) ^ part.readUInt8(last + at));
-  return hostBits === 0 ? "" : `/${bytes * 8 - hostBits}`;
-}
-
-/** `last`: the end of an interval that begins with `span`. */
-function textOf(part: Buffer, span: Span | undefined, parts: readonly Part[], last?: Span): string {
-  const start = span?.at ?? 0;
-  let at = start;
-  let text = "";
-  for (const one of parts) {
-    if (text !== "") text += " . ";
-    text += one.text(part, at);
-    if (last !== undefined) text += prefixLengthOf(part, at, last.at + at - start, one);
-    at = aligned(at + one.bytes);
-  }
-  return text;
 }

@@ -10,7 +10,7 @@ import { dumpElements, isDumped } from "./element-dump.ts";
 const LARGE = 2_000;
 const FAMILY = "inet";
 
-/** Undefined if the table is small or absent, or cannot be read in this way. `largest`: the name of its largest set. */
+/** Undefined if the table is small or absent. `largest`: the name of its largest set. */
 export async function readLargeTable(
   nft: HostNft,
   table: string,

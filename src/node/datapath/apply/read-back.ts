@@ -71,8 +71,7 @@ async function readRuleset(nft: HostNft): Promise<Ruleset> {
 
 async function readMainTable(nft: HostNft): Promise<Table | undefined> {
   for (const largest of LARGEST_SETS) {
-    // After a failure the listing has the same content, and names the reason.
-    const large = await readLargeTable(nft, TABLE_NAME, largest).catch(() => undefined);
+    const large = await readLargeTable(nft, TABLE_NAME, largest);
     if (large !== undefined) return large;
   }
   const table = await readTable(nft, TABLE);

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { KEPT_MS } from "../../../kernel/conntrack/closed-connections.ts";
+import type { FlowCount } from "../../../kernel/conntrack/flow-counts.ts";
 import { HISTORY_STEP_MS } from "../../../shared/mesh/traffic-history.ts";
 import { makeEndpoint, makeService, makeView } from "../testing/datapath-views.ts";
-import type { FlowCount } from "./flow-counts.ts";
 import { FlowHistory } from "./flow-history.ts";
 
 const count = (key: string, change: Partial<FlowCount> = {}): FlowCount => ({

@@ -1,6 +1,7 @@
 /** Traffic of published ports in the last 15 minutes, in steps, for charts. */
 
 import { KEPT_MS } from "../../../kernel/conntrack/closed-connections.ts";
+import { type FlowCount } from "../../../kernel/conntrack/flow-counts.ts";
 import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
 import { hasSharedPort, keyOfPort, sharerKey } from "../../../shared/mesh/mesh.ts";
 import {
@@ -9,7 +10,6 @@ import {
   type HistoryStep,
 } from "../../../shared/mesh/traffic-history.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
-import { type FlowCount } from "./flow-counts.ts";
 
 /** Ports of one step. The history leaves out further ones, but the counters have them. */
 const PORTS_MAX = 1_000;

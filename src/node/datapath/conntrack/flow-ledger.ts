@@ -1,5 +1,5 @@
 /** Sums up the traffic of ended and open flows to counters that only grow. Pure. */
-import type { FlowCount } from "./flow-counts.ts";
+import type { FlowCount } from "../../../kernel/conntrack/flow-counts.ts";
 
 export interface FlowTotals {
   /** Flows with an answer. */

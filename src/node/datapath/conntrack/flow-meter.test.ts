@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import * as fc from "fast-check";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
-import type { FlowCount } from "./flow-counts.ts";
+import type { FlowCount } from "../../../kernel/conntrack/flow-counts.ts";
+import type { EndedFlows, FlowSource } from "../../../kernel/conntrack/flow-source.ts";
 import { FlowLedger } from "./flow-ledger.ts";
 import { FlowMeter } from "./flow-meter.ts";
-import type { EndedFlows, FlowSource } from "./flow-source.ts";
 
 const KEY = "tcp 8080 10.255.0.9";
 

@@ -5,12 +5,12 @@
 
 import { type Clock, type Timer } from "../../../base/clock.ts";
 import { Serial } from "../../../base/serial.ts";
+import type { FlowCount } from "../../../kernel/conntrack/flow-counts.ts";
+import type { FlowSource } from "../../../kernel/conntrack/flow-source.ts";
 import type { HistoryStep } from "../../../shared/mesh/traffic-history.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
-import type { FlowCount } from "./flow-counts.ts";
 import { FlowHistory } from "./flow-history.ts";
 import { FlowLedger, type FlowTotals } from "./flow-ledger.ts";
-import type { FlowSource } from "./flow-source.ts";
 
 /** Interval for reading ended flows. */
 const READ_MS = 1_000;

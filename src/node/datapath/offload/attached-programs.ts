@@ -1,8 +1,8 @@
 /** Keeps Weft's programs at links, for one direction of packets. */
 
 import type { LoadedObject } from "../../../kernel/bpf/bpf-object.ts";
-import { libc } from "../../../kernel/system/libc.ts";
-import type { Program, Programs } from "./programs.ts";
+import type { Program, Programs } from "../../../kernel/bpf/programs.ts";
+import { linkIndex } from "../../../kernel/routes/links.ts";
 
 /** Names of Weft's programs in all versions. */
 export const OURS = /^weft_/;
@@ -30,7 +30,7 @@ export class AttachedPrograms {
   apply(points: ProgramsByLink): void {
     const links = new Map<number, Program>();
     for (const [link, name] of points) {
-      const index = libc().if_nametoindex(link);
+      const index = linkIndex(link);
       // A link may disappear at any time.
       if (index === 0) continue;
       const known = this.#links.get(index);
@@ -48,7 +48,7 @@ export class AttachedPrograms {
     for (const [index, { id }] of this.#links) {
       if (this.#programs.at(index).some((there) => there.id === id)) continue;
       this.#links.delete(index);
-      for (const link of points.keys()) if (libc().if_nametoindex(link) === index) lost.add(link);
+      for (const link of points.keys()) if (linkIndex(link) === index) lost.add(link);
     }
     return [...lost];
   }
@@ -77,7 +77,7 @@ export function attachAlone(kernel: Programs, program: number, link: number): Pr
 /** Removes Weft's programs from these links, also those of other processes. */
 export function removeFrom(kernel: Programs, links: Iterable<string>): void {
   for (const link of links) {
-    const index = libc().if_nametoindex(link);
+    const index = linkIndex(link);
     if (index === 0) continue;
     for (const program of kernel.at(index)) {
       if (OURS.test(program.name)) kernel.detach(program, index);

@@ -4,9 +4,10 @@ import { endianness } from "node:os";
 import { addressBytes, addressOfBytes, isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { macBytes } from "../../../base/net/mac-address.ts";
 import { RESET_MS } from "../../../kernel/conntrack/closed-connections.ts";
+import { type FlowCount, flowKey } from "../../../kernel/conntrack/flow-counts.ts";
+import { AF_INET } from "../../../kernel/system/sockets.ts";
 import { type MeshNode, type MeshProtocol, tunnelAddressOf } from "../../../shared/mesh/mesh.ts";
 import { macOf } from "../../../shared/mesh/overlay-links.ts";
-import { type FlowCount, flowKey } from "../conntrack/flow-counts.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
 
 /** How often conntrack must see a packet of a UDP flow, and of one in its first two seconds. In seconds. */
@@ -139,7 +140,6 @@ export function trafficValueBytes(processors: number): number {
   return processors * CARRIED_WORDS * U64_BYTES;
 }
 
-const AF_INET = 2;
 const PROTOCOLS: Readonly<Record<number, MeshProtocol>> = { 6: "tcp", 17: "udp" };
 
 /** The endpoint's address in a key of the map `traffic`. */

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { beforeEach, describe, test } from "node:test";
 import { silentLogger } from "../../../base/logger.ts";
+import type { Program } from "../../../kernel/bpf/programs.ts";
 import { makeView } from "../testing/datapath-views.ts";
 import { type AttachPoints, NO_ATTACH_POINTS } from "./attach-points.ts";
 import { Offload } from "./offload.ts";
-import type { Program } from "./programs.ts";
 import { FakePrograms } from "./testing/fake-programs.ts";
 
 /** The index of `lo`, which every host has. */

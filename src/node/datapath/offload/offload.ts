@@ -8,10 +8,12 @@ import type { Logger } from "../../../base/logger.ts";
 import type { ReasonCount } from "../../../base/metrics/meters.ts";
 import type { LoadedObject } from "../../../kernel/bpf/bpf-object.ts";
 import { type Direction, u32 } from "../../../kernel/bpf/program-hook.ts";
+import { type Programs, programs } from "../../../kernel/bpf/programs.ts";
+import type { FlowCount } from "../../../kernel/conntrack/flow-counts.ts";
+import { linkIndex } from "../../../kernel/routes/links.ts";
 import { libc } from "../../../kernel/system/libc.ts";
 import { readSysctl } from "../../../kernel/system/sysctl.ts";
 import { LINK } from "../../../shared/mesh/kernel-names.ts";
-import type { FlowCount } from "../conntrack/flow-counts.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
 import type { Drift } from "../plan/drifts.ts";
 import type { AttachPoints } from "./attach-points.ts";
@@ -29,7 +31,6 @@ import {
   TRAFFIC_KEY_BYTES,
   trafficValueBytes,
 } from "./layout.ts";
-import { type Programs, programs } from "./programs.ts";
 import { readReasons } from "./reasons.ts";
 import { WrittenMap } from "./written-map.ts";
 
@@ -154,7 +155,7 @@ export class Offload {
 
   #apply(view: MeshView, points: AttachPoints): void {
     this.#noteMarkRules(points.markRules);
-    this.#tell(view, libc().if_nametoindex(LINK));
+    this.#tell(view, linkIndex(LINK));
     for (const direction of DIRECTIONS) this.#attached[direction].apply(points[direction]);
     this.#writeLinks(points);
   }
@@ -214,7 +215,7 @@ export class Offload {
   #writeLinks({ ingress, bridges }: AttachPoints): void {
     const links = [...ingress]
       .filter(([link]) => !bridges.has(link))
-      .map(([link, program]) => linkOf(libc().if_nametoindex(link), program));
+      .map(([link, program]) => linkOf(linkIndex(link), program));
     this.#maps.links.replace(new Map(links));
   }
 }

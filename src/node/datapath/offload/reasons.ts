@@ -1,8 +1,9 @@
 /** The reasons for which a packet leaves the programs of flow offload, and their counts. */
+
 import type { ReasonCount } from "../../../base/metrics/meters.ts";
-import { readU32, readU64 } from "../../../kernel/netlink/message.ts";
+import type { Programs } from "../../../kernel/bpf/programs.ts";
+import { readU32, readU64 } from "../../../kernel/system/byte-order.ts";
 import { REASONS } from "../../../shared/mesh/offload-reasons.ts";
-import type { Programs } from "./programs.ts";
 
 const NAMES = Object.keys(REASONS);
 const KEY_BYTES = 4;

@@ -1,5 +1,5 @@
 /** A map of the programs that only the daemon writes. It writes only the entries that differ from the last ones. */
-import type { Programs } from "./programs.ts";
+import type { Programs } from "../../../kernel/bpf/programs.ts";
 
 export class WrittenMap {
   readonly #programs: Programs;

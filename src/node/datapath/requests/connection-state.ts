@@ -1,20 +1,7 @@
 /** The state of a task's TCP connection, as its kernel knows it. */
+import { type TCPCounters } from "../../../kernel/sockets/socket-diag.ts";
 
-export interface ConnectionState {
-  /** Bytes from the client so far. */
-  readonly received: number;
-  /** The number of segments with those bytes, modulo 2^32. */
-  readonly receivedSegments: number;
-  /** Bytes to the client that it has acknowledged. */
-  readonly sent: number;
-  /** Bytes that the task has not read. */
-  readonly unreadBytes: number;
-  /** Bytes that the task has written, and the client has not acknowledged. */
-  readonly unsentBytes: number;
-  /** Time since the last data from the client. */
-  readonly receivedMs: number;
-  /** Time since the last data to the client. */
-  readonly sentMs: number;
+export interface ConnectionState extends TCPCounters {
   /** Undefined unless Weft's eBPF programs have seen the task accept the connection, and its first byte. */
   readonly record: ConnectionRecord | undefined;
 }

@@ -1,5 +1,5 @@
 /** Decodes the eBPF programs' record of a connection (record.h). Pure. */
-import { readU32, readU64 } from "../../../kernel/netlink/message.ts";
+import { readU32, readU64 } from "../../../kernel/system/byte-order.ts";
 import type { ConnectionRecord, ConnectionState } from "./connection-state.ts";
 
 const MAGIC = 0x5746_0002;

@@ -2,19 +2,16 @@
  * Attaches the programs of http1.c to all links of a task. They stay attached when the daemon ends, and the next daemon
  * reads their records.
  */
-import { networkInterfaces } from "node:os";
+
 import { gunzipSync } from "node:zlib";
 import { type LoadedObject, loadObject } from "../../../kernel/bpf/bpf-object.ts";
 import { clsactHook } from "../../../kernel/bpf/clsact-hook.ts";
+import { openPrograms, type Programs, programs } from "../../../kernel/bpf/programs.ts";
 import { tcxHook } from "../../../kernel/bpf/tcx-hook.ts";
-import { libc } from "../../../kernel/system/libc.ts";
+import { thisHost } from "../../../kernel/routes/this-host.ts";
 import { inNetworkNamespace } from "../../../kernel/system/netns.ts";
 import { attachAlone } from "../offload/attached-programs.ts";
-import { openPrograms, type Programs, programs } from "../offload/programs.ts";
 import { OBJECT } from "./gen/http1.ts";
-
-/** Loopback and tunnels without Ethernet headers have this address. */
-const NO_MAC = "00:00:00:00:00:00";
 
 let loading: Promise<LoadedObject> | undefined;
 let firstAtEgress: Programs | undefined;
@@ -63,8 +60,7 @@ function has(kernel: Programs, name: string, link: number): boolean {
 
 function atEachLink(namespace: string, work: (link: number) => void): void {
   inNetworkNamespace(namespace, () => {
-    for (const [name, addresses = []] of Object.entries(networkInterfaces())) {
-      if (addresses.some(({ mac }) => mac !== NO_MAC)) work(libc().if_nametoindex(name));
-    }
+    // The programs expect Ethernet headers.
+    for (const { index, isEthernet } of thisHost.links()) if (isEthernet) work(index);
   });
 }

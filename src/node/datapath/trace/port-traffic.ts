@@ -1,8 +1,8 @@
 /** Traffic of published ports by endpoint: sums by address, with the names from the view. Pure. */
 
+import { flowKey } from "../../../kernel/conntrack/flow-counts.ts";
 import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
 import type { MeshPort } from "../../../shared/mesh/mesh.ts";
-import { flowKey } from "../conntrack/flow-counts.ts";
 import type { FlowTotals } from "../conntrack/flow-ledger.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
 

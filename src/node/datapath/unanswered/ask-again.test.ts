@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import fc from "fast-check";
+import type { LoggedPacket } from "../../../kernel/nft/packet-log.ts";
 import { AF_INET, AF_INET6 } from "../../../kernel/system/sockets.ts";
 import { askedAgain } from "./ask-again.ts";
-import type { LoggedPacket } from "./packet-log.ts";
 
 const TCP = 6;
 const UDP = 17;

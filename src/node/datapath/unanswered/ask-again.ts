@@ -1,16 +1,23 @@
 /** Prepares logged packets of waiting clients to be sent again from their original source. Pure. */
+
 import { addressOfBytes } from "../../../base/net/ip-address.ts";
 import { LOOPBACK } from "../../../kernel/bpf/program-hook.ts";
-import { IPPROTO_SCTP, IPPROTO_TCP, IPPROTO_UDP } from "../../../kernel/conntrack/ctnetlink.ts";
+import type { LoggedPacket } from "../../../kernel/nft/packet-log.ts";
 import { type RawPacket, transportChecksum } from "../../../kernel/packets/raw-packet.ts";
 import {
   completeSCTP,
   SCTP_CHECKSUM_AT,
   SCTP_HEADER_BYTES,
 } from "../../../kernel/packets/sctp-packet.ts";
-import { AF_INET, AF_INET6, socketAddress } from "../../../kernel/system/sockets.ts";
+import {
+  AF_INET,
+  AF_INET6,
+  IPPROTO_SCTP,
+  IPPROTO_TCP,
+  IPPROTO_UDP,
+  socketAddress,
+} from "../../../kernel/system/sockets.ts";
 import type { Frame } from "./link-hook.ts";
-import type { LoggedPacket } from "./packet-log.ts";
 
 /** Offset of the checksum and minimum header length, by protocol. */
 const TRANSPORTS: ReadonlyMap<number, { readonly checksumAt: number; readonly bytesMin: number }> =

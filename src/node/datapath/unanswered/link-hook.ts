@@ -5,9 +5,11 @@
  */
 
 import { LOOPBACK } from "../../../kernel/bpf/program-hook.ts";
-import { writeU16, writeU32 } from "../../../kernel/netlink/message.ts";
+import { type Programs, programs } from "../../../kernel/bpf/programs.ts";
+import { writeU16, writeU32 } from "../../../kernel/system/byte-order.ts";
 import { CallError, type Libc } from "../../../kernel/system/libc.ts";
 import {
+  AF_PACKET,
   MSG_DONTWAIT,
   SOCK_CLOEXEC,
   SOCK_RAW,
@@ -15,9 +17,7 @@ import {
 } from "../../../kernel/system/sockets.ts";
 import { OURS } from "../offload/attached-programs.ts";
 import type { Offload } from "../offload/offload.ts";
-import { type Programs, programs } from "../offload/programs.ts";
 
-const AF_PACKET = 17;
 const SOCKADDR_LL_BYTES = 20;
 const SO_MARK = 36;
 

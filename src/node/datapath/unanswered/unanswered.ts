@@ -6,14 +6,14 @@
 
 import type { Logger } from "../../../base/logger.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
+import { PacketLog } from "../../../kernel/nft/packet-log.ts";
 import { sendRawPackets } from "../../../kernel/packets/raw-packet.ts";
 import { type Libc, libc } from "../../../kernel/system/libc.ts";
 import { inNetworkNamespace, type Within } from "../../../kernel/system/netns.ts";
-import { LOG_UNANSWERED } from "../desired/rules/chain-parts.ts";
+import { LOG_GROUP, LOG_UNANSWERED } from "../desired/rules/chain-parts.ts";
 import type { Offload } from "../offload/offload.ts";
 import { askedAgain } from "./ask-again.ts";
 import { LinkHook } from "./link-hook.ts";
-import { PacketLog } from "./packet-log.ts";
 
 /** Adds and removes log rules. The transaction fails if the kernel does not support them. */
 const PROBE = [
@@ -33,7 +33,7 @@ export class Unanswered {
   /** Throws if the kernel does not support it. Without a link hook, only packets of local processes are repeated. */
   constructor(within: Within, linkHook?: LinkHook) {
     this.#within = within;
-    this.#log = new PacketLog(within);
+    this.#log = new PacketLog(within, LOG_GROUP);
     this.#linkHook = linkHook;
   }
 

@@ -3,6 +3,7 @@
  * main thread. The code in between must be synchronous and must not start threads, which would stay in that
  * namespace.
  */
+
 import { constants } from "node:os";
 import { SystemError } from "../../../base/errors.ts";
 import { libnftables, runCommandNow } from "../../../kernel/nft/libnftables.ts";
@@ -10,6 +11,7 @@ import { CallError, libc } from "../../../kernel/system/libc.ts";
 import { inNetworkNamespace } from "../../../kernel/system/netns.ts";
 import {
   AF_INET,
+  SO_REUSEPORT,
   SOCK_CLOEXEC,
   SOCK_DGRAM,
   SOCK_NONBLOCK,
@@ -19,7 +21,6 @@ import {
 } from "../../../kernel/system/sockets.ts";
 
 const SO_REUSEADDR = 2;
-const SO_REUSEPORT = 15;
 const { EADDRINUSE, EINPROGRESS } = constants.errno;
 
 /** An IPv4 address and port. */

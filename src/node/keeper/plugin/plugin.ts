@@ -3,8 +3,9 @@
  * answers.
  */
 
+import { isLink } from "../../../kernel/routes/links.ts";
 import type { KeeperState } from "../keeper-state.ts";
-import { applyLinkEffect, linkExists } from "../links.ts";
+import { applyLinkEffect } from "../links.ts";
 import type { StateKeeper } from "../state-keeper.ts";
 import { handle } from "./driver.ts";
 import type { PluginRequest } from "./requests.ts";
@@ -31,7 +32,7 @@ export class Plugin {
       if (sandboxKey !== undefined) await beforeLeave(sandboxKey);
     }
     const response = await states.change(async (state) => {
-      const result = handle(state, request, { linkExists });
+      const result = handle(state, request, { linkExists: isLink });
       for (const effect of result.effects) await applyLinkEffect(effect);
       return { state: result.state, value: result.response };
     });

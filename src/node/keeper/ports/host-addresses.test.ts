@@ -1,29 +1,28 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { addressesIn, parseAddresses } from "./host-addresses.ts";
+import { makeAddress } from "../../../kernel/routes/testing/host-objects.ts";
+import { addressesIn, usableAddresses } from "./host-addresses.ts";
 
-const LOOPBACK = "00000000000000000000000000000001 01 80 10 80       lo\n";
-const GLOBAL = "fd770000000000000000000000000002 03 40 00 82     eth0\n";
-const TENTATIVE = "fd770000000000000000000000000003 03 40 00 40     eth0\n";
-const DUPLICATE = "fd770000000000000000000000000004 03 40 00 88     eth0\n";
-const LINK_LOCAL = "fe8000000000000090fc84fffe32a096 03 40 20 80     eth0\n";
-const TASK_LINK = "fe80000000000000d8069ffffe696f5d 1c 40 20 80 wv11f19695f7b7\n";
+const LOOPBACK = makeAddress("lo", "::1/128", { scope: "host" });
+const GLOBAL = makeAddress("eth0", "fd77::2/64");
+const TENTATIVE = makeAddress("eth0", "fd77::3/64", { isTentative: true });
+const LINK_LOCAL = makeAddress("eth0", "fe80::90fc:84ff:fe32:a096/64", { scope: "link" });
+const TASK_LINK = makeAddress("wv11f19695f7b7", "fe80::1/64", { scope: "link" });
 
 test("lists the addresses that clients can use", () => {
-  const table = LOOPBACK + GLOBAL + TENTATIVE + DUPLICATE + LINK_LOCAL + TASK_LINK;
+  const table = [LOOPBACK, GLOBAL, TENTATIVE, LINK_LOCAL, TASK_LINK];
   const expected = ["::1", "fd77::2", "fe80::90fc:84ff:fe32:a096%eth0"];
   assert.deepEqual(
-    parseAddresses(table).map(({ address }) => address),
+    usableAddresses(table).map(({ address }) => address),
     expected,
   );
-  assert.deepEqual(parseAddresses(""), []);
 });
 
 test("interfaces and networks select addresses, but no link-local ones", () => {
   const host = [
     { address: "127.0.0.1", link: "lo" },
     { address: "192.168.99.100", link: "eth0" },
-    ...parseAddresses(LOOPBACK + GLOBAL + LINK_LOCAL),
+    ...usableAddresses([LOOPBACK, GLOBAL, LINK_LOCAL]),
   ];
   assert.deepEqual(addressesIn(["192.168.0.0/16", "eth0"], host), ["192.168.99.100", "fd77::2"]);
   assert.deepEqual(addressesIn(["::/0"], host), ["::1", "fd77::2"]);

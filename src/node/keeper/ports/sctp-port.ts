@@ -2,12 +2,15 @@
  * A reserved SCTP port: a bound socket that does not listen, so that the kernel refuses clients without a rule. The next
  * keeper binds the port as well before this one closes it, because Node.js cannot pass such a socket on.
  */
+
 import { constants } from "node:os";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { type Libc, libc } from "../../../kernel/system/libc.ts";
 import {
   AF_INET,
   AF_INET6,
+  IPPROTO_SCTP,
+  SO_REUSEPORT,
   SOCK_CLOEXEC,
   SOCK_STREAM,
   SOL_SOCKET,
@@ -15,8 +18,6 @@ import {
 } from "../../../kernel/system/sockets.ts";
 import type { BoundSocket } from "./binder.ts";
 
-const IPPROTO_SCTP = 132;
-const SO_REUSEPORT = 15;
 const { EADDRINUSE, EACCES, EADDRNOTAVAIL, EAFNOSUPPORT, EPROTONOSUPPORT } = constants.errno;
 /** Missing in Node.js's `os.constants.errno`. */
 const ESOCKTNOSUPPORT = 94;

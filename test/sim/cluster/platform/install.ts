@@ -83,6 +83,9 @@ const KOFFI_SOURCE = `export default new Proxy({}, { get() { throw new Error("no
 /** The ACME library would call a real issuer. */
 const ISSUER_SOURCE = `export { openIssuer } from ${JSON.stringify(import.meta.resolve("../edges/issuer.ts"))};`;
 
+/** The real host is read through the C library. */
+const HOST_SOURCE = `export { thisHost } from ${JSON.stringify(import.meta.resolve("../edges/this-host.ts"))};`;
+
 // Removing the types of the whole product takes as long as several seeds.
 enableCompileCache();
 registerHooks({
@@ -99,6 +102,7 @@ registerHooks({
     if (!url.startsWith(SOURCES)) return next(url, context);
     if (url.endsWith("/koffi.ts")) return made(KOFFI_SOURCE);
     if (url.endsWith("/open-issuer.ts")) return made(ISSUER_SOURCE);
+    if (url.endsWith("/this-host.ts")) return made(HOST_SOURCE);
     noteInstalled();
     const loaded = next(url, context);
     const source = Buffer.from(loaded.source as Uint8Array).toString();

@@ -1,6 +1,6 @@
 /** A kernel in memory that has eBPF programs at links, and their maps. */
 import { SystemError } from "../../../../base/errors.ts";
-import type { Program, Programs } from "../programs.ts";
+import type { Program, Programs } from "../../../../kernel/bpf/programs.ts";
 
 export class FakePrograms implements Programs {
   readonly processors = 1;

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { endianness } from "node:os";
 import { test } from "node:test";
-import { addressBytes } from "../../../base/net/ip-address.ts";
-import { closedMsAgo } from "../../../kernel/conntrack/closed-connections.ts";
+import { addressBytes } from "../../base/net/ip-address.ts";
+import { closedMsAgo } from "./closed-connections.ts";
 import { flowCountsOf } from "./flow-counts.ts";
 
 const IS_LITTLE = endianness() === "LE";

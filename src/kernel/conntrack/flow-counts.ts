@@ -3,7 +3,10 @@
  * connection, so attributes are read in place without copies.
  */
 
-import { closedMsAgo } from "../../../kernel/conntrack/closed-connections.ts";
+import { find, type Span, uintOf } from "../netlink/message.ts";
+import type { TransportProtocol } from "../system/sockets.ts";
+import { TRANSPORT_PROTOCOLS } from "../system/sockets.ts";
+import { closedMsAgo } from "./closed-connections.ts";
 import {
   addressIn,
   answersIn,
@@ -23,15 +26,10 @@ import {
   CTA_TUPLE_PROTO,
   CTA_TUPLE_REPLY,
   IP_SOURCE,
-  IPPROTO_SCTP,
-  IPPROTO_TCP,
-  IPPROTO_UDP,
   IPS_DST_NAT,
   IPS_SEEN_REPLY,
-} from "../../../kernel/conntrack/ctnetlink.ts";
-import { isRetired } from "../../../kernel/conntrack/udp-review.ts";
-import { find, type Span, uintOf } from "../../../kernel/netlink/message.ts";
-import type { MeshProtocol } from "../../../shared/mesh/mesh.ts";
+} from "./ctnetlink.ts";
+import { isRetired } from "./udp-review.ts";
 
 /** Packets and bytes are 0 if the host's conntrack does not count them. */
 export interface FlowCount {
@@ -47,15 +45,9 @@ export interface FlowCount {
 }
 
 /** The original port and the endpoint's address, as "tcp 8080 10.255.0.9". */
-export function flowKey(protocol: MeshProtocol, port: number, address: string): string {
+export function flowKey(protocol: TransportProtocol, port: number, address: string): string {
   return `${protocol} ${port} ${address}`;
 }
-
-const PROTOCOLS: Readonly<Record<number, MeshProtocol>> = {
-  [IPPROTO_TCP]: "tcp",
-  [IPPROTO_UDP]: "udp",
-  [IPPROTO_SCTP]: "sctp",
-};
 
 /** The content of some messages. */
 export interface FlowCounts {
@@ -83,7 +75,7 @@ function flowCount(bytes: Buffer, flow: Span): FlowCount | undefined {
   const status = uintOf(bytes, find(bytes, flow, CTA_STATUS));
   if ((status & IPS_DST_NAT) === 0 || isRetired(bytes, flow)) return undefined;
   const asked = find(bytes, find(bytes, flow, CTA_TUPLE_ORIG), CTA_TUPLE_PROTO);
-  const protocol = PROTOCOLS[uintOf(bytes, find(bytes, asked, CTA_PROTO_NUM))];
+  const protocol = TRANSPORT_PROTOCOLS[uintOf(bytes, find(bytes, asked, CTA_PROTO_NUM))];
   const port = uintOf(bytes, find(bytes, asked, CTA_PROTO_DST_PORT));
   const answering = find(bytes, find(bytes, flow, CTA_TUPLE_REPLY), CTA_TUPLE_IP);
   const address = addressIn(bytes, answering, IP_SOURCE);

@@ -3,12 +3,12 @@
  * without its process, and disappears with the link. All calls are fast, except loading.
  */
 import { constants } from "node:os";
-import { done, LIBRARY, type LoadedObject, loadObject } from "../../../kernel/bpf/bpf-object.ts";
-import { clsactHook } from "../../../kernel/bpf/clsact-hook.ts";
-import { type Direction, type ProgramHook, u32, u32At } from "../../../kernel/bpf/program-hook.ts";
-import { tcxHook } from "../../../kernel/bpf/tcx-hook.ts";
-import koffi from "../../../kernel/system/koffi.ts";
-import { libc } from "../../../kernel/system/libc.ts";
+import koffi from "../system/koffi.ts";
+import { libc } from "../system/libc.ts";
+import { done, LIBRARY, type LoadedObject, loadObject } from "./bpf-object.ts";
+import { clsactHook } from "./clsact-hook.ts";
+import { type Direction, type ProgramHook, u32, u32At } from "./program-hook.ts";
+import { tcxHook } from "./tcx-hook.ts";
 
 /** Size of struct bpf_prog_info up to the name. */
 const INFO_BYTES = 80;

@@ -3,32 +3,22 @@
  * namespace with their state, and closes one. Pure.
  */
 
-import {
-  aligned,
-  attribute,
-  find,
-  readU32,
-  readU64,
-  request,
-  type Span,
-  writeU32,
-} from "../../../kernel/netlink/message.ts";
-import { AF_INET6 } from "../../../kernel/system/sockets.ts";
-import type { ConnectionState } from "./connection-state.ts";
-import { decodeRecord } from "./record.ts";
+import { aligned, attribute, find, request, type Span } from "../netlink/message.ts";
+import { readU32, readU64, writeU32 } from "../system/byte-order.ts";
+import { AF_INET6, IPPROTO_TCP } from "../system/sockets.ts";
 
-const SOCK_DIAG_BY_FAMILY = 20;
+export const SOCK_DIAG_BY_FAMILY = 20;
 const SOCK_DESTROY = 21;
 const INET_DIAG_REQ_SK_BPF_STORAGES = 2;
 const INET_DIAG_INFO = 2;
 const INET_DIAG_SK_BPF_STORAGES = 20;
 const SK_DIAG_BPF_STORAGE = 1;
 const SK_DIAG_BPF_STORAGE_MAP_VALUE = 3;
-const IPPROTO_TCP = 6;
 const TCP_ESTABLISHED = 1;
 
 /** Offsets in struct inet_diag_req_v2 and inet_diag_msg. The socket's identity is equal in both. */
-const REQUEST_BYTES = 56;
+export const REQUEST_BYTES = 56;
+export const STATES_AT = 4;
 const IDENTITY_IN_REQUEST = 8;
 const IDENTITY_IN_ANSWER = 4;
 const IDENTITY_BYTES = 48;
@@ -36,7 +26,7 @@ const IDENTITY_BYTES = 48;
 const REMOTE_ADDRESS_AT = 20;
 const RQUEUE_AT = 56;
 const WQUEUE_AT = 60;
-const ANSWER_BYTES = 72;
+export const ANSWER_BYTES = 72;
 /** Offsets in struct tcp_info. */
 const LAST_DATA_SENT_AT = 44;
 const LAST_DATA_RECEIVED_AT = 52;
@@ -44,13 +34,33 @@ const BYTES_ACKED_AT = 120;
 const BYTES_RECEIVED_AT = 128;
 const DATA_SEGMENTS_RECEIVED_AT = 152;
 
-export interface Connection extends ConnectionState {
+/** The counters of an accepted connection. */
+export interface TCPCounters {
+  /** Bytes from the client so far. */
+  readonly received: number;
+  /** The number of segments with those bytes, modulo 2^32. */
+  readonly receivedSegments: number;
+  /** Bytes to the client that it has acknowledged. */
+  readonly sent: number;
+  /** Bytes that the program has not read. */
+  readonly unreadBytes: number;
+  /** Bytes that the program has written, and the client has not acknowledged. */
+  readonly unsentBytes: number;
+  /** Time since the last data from the client. */
+  readonly receivedMs: number;
+  /** Time since the last data to the client. */
+  readonly sentMs: number;
+}
+
+export interface TCPConnection extends TCPCounters {
   readonly family: number;
   /** The kernel's identity of the socket (struct inet_diag_sockid): ports, addresses, link and cookie. */
   readonly identity: Buffer;
   readonly localPort: number;
   /** Address and port in the format of /proc/net/tcp. */
   readonly remote: string;
+  /** The values that eBPF programs have stored at the socket. */
+  readonly storedValues: readonly Buffer[];
 }
 
 /** Asks for all established connections. */
@@ -59,14 +69,14 @@ export function listMessage(family: number, sequence: number, flags: number): Bu
   body.writeUInt8(family, 0);
   body.writeUInt8(IPPROTO_TCP, 1);
   body.writeUInt8(1 << (INET_DIAG_INFO - 1), 2);
-  body.set(hostWord(1 << TCP_ESTABLISHED), 4);
+  writeU32(body, 1 << TCP_ESTABLISHED, STATES_AT);
   // Without names of maps, the kernel adds the values of all maps.
   const values = attribute(INET_DIAG_REQ_SK_BPF_STORAGES, Buffer.alloc(0));
   return request(SOCK_DIAG_BY_FAMILY, flags, sequence, [body, values]);
 }
 
 /** Asks for the present state of one connection, without its record. */
-export function stateMessage({ family, identity }: Connection, sequence: number): Buffer {
+export function stateMessage({ family, identity }: TCPConnection, sequence: number): Buffer {
   const body = identified(family, identity);
   body.writeUInt8(1 << (INET_DIAG_INFO - 1), 2);
   return request(SOCK_DIAG_BY_FAMILY, 0, sequence, [body]);
@@ -74,7 +84,7 @@ export function stateMessage({ family, identity }: Connection, sequence: number)
 
 /** Asks to reset a connection. The kernel refuses that if it was built without CONFIG_INET_DIAG_DESTROY. */
 export function resetMessage(
-  { family, identity }: Connection,
+  { family, identity }: TCPConnection,
   sequence: number,
   flags: number,
 ): Buffer {
@@ -90,7 +100,7 @@ function identified(family: number, identity: Buffer): Buffer {
 }
 
 /** Decodes the body of an answer. */
-export function connectionIn(bytes: Buffer, { at, end }: Span): Connection {
+export function connectionIn(bytes: Buffer, { at, end }: Span): TCPConnection {
   const attributes = { at: at + ANSWER_BYTES, end };
   const info = find(bytes, attributes, INET_DIAG_INFO);
   const family = bytes.readUInt8(at);
@@ -98,7 +108,6 @@ export function connectionIn(bytes: Buffer, { at, end }: Span): Connection {
   const identity = Buffer.from(bytes.subarray(from, from + IDENTITY_BYTES));
   const received = info === undefined ? 0 : readU64(bytes, info.at + BYTES_RECEIVED_AT);
   const sent = info === undefined ? 0 : readU64(bytes, info.at + BYTES_ACKED_AT);
-  const values = valuesIn(bytes, find(bytes, attributes, INET_DIAG_SK_BPF_STORAGES));
   return {
     family,
     identity,
@@ -111,11 +120,10 @@ export function connectionIn(bytes: Buffer, { at, end }: Span): Connection {
     receivedSegments: info === undefined ? 0 : readU32(bytes, info.at + DATA_SEGMENTS_RECEIVED_AT),
     receivedMs: info === undefined ? 0 : readU32(bytes, info.at + LAST_DATA_RECEIVED_AT),
     sentMs: info === undefined ? 0 : readU32(bytes, info.at + LAST_DATA_SENT_AT),
-    record: values.flatMap((value) => decodeRecord(value, { received, sent }) ?? [])[0],
+    storedValues: valuesIn(bytes, find(bytes, attributes, INET_DIAG_SK_BPF_STORAGES)),
   };
 }
 
-/** The values that eBPF programs have stored at the socket. Other programs than Weft's may have some, too. */
 function valuesIn(bytes: Buffer, storages: Span | undefined): readonly Buffer[] {
   const storage = find(bytes, storages, SK_DIAG_BPF_STORAGE);
   if (storages === undefined || storage === undefined) return [];
@@ -133,10 +141,4 @@ function remoteOf(identity: Buffer, family: number): string {
 
 function hexadecimal(value: number, digits: number): string {
   return value.toString(16).toUpperCase().padStart(digits, "0");
-}
-
-function hostWord(value: number): Buffer {
-  const word = Buffer.alloc(4);
-  writeU32(word, value, 0);
-  return word;
 }

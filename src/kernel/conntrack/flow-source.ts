@@ -1,15 +1,11 @@
 /** Reads open flows and the ends of flows from conntrack. */
+
 import { constants } from "node:os";
-import { SystemError } from "../../../base/errors.ts";
-import { listTranslatedMessage } from "../../../kernel/conntrack/ctnetlink-messages.ts";
-import {
-  AF_NETLINK,
-  NETLINK_NETFILTER,
-  openNetlinkSocket,
-  SOL_NETLINK,
-} from "../../../kernel/netlink/netlink-socket.ts";
-import { CallError, type Libc, libc } from "../../../kernel/system/libc.ts";
-import { MSG_DONTWAIT, SOL_SOCKET } from "../../../kernel/system/sockets.ts";
+import { SystemError } from "../../base/errors.ts";
+import { NETLINK_NETFILTER, openNetlinkSocket, SOL_NETLINK } from "../netlink/netlink-socket.ts";
+import { CallError, type Libc, libc } from "../system/libc.ts";
+import { AF_NETLINK, MSG_DONTWAIT, SO_RCVBUFFORCE, SOL_SOCKET } from "../system/sockets.ts";
+import { listTranslatedMessage } from "./ctnetlink-messages.ts";
 import { type FlowCount, flowCountsOf } from "./flow-counts.ts";
 
 export interface FlowSource {
@@ -30,7 +26,6 @@ export interface EndedFlows {
 
 const NETLINK_ADD_MEMBERSHIP = 1;
 const NFNLGRP_CONNTRACK_DESTROY = 3;
-const SO_RCVBUFFORCE = 33;
 const { ENOBUFS } = constants.errno;
 /** Room for about 6,000 unread events. The kernel drops further ones and reports that. */
 const ENDED_BYTES = 8 * 1_024 * 1_024;

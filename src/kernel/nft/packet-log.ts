@@ -3,8 +3,8 @@
  * (linux/netfilter/nfnetlink_log.h).
  */
 
-import { SystemError } from "../../../base/errors.ts";
-import { errnosOf } from "../../../kernel/netlink/answers.ts";
+import { SystemError } from "../../base/errors.ts";
+import { errnosOf } from "../netlink/answers.ts";
 import {
   attribute,
   find,
@@ -14,16 +14,11 @@ import {
   request,
   u8,
   uintOf,
-} from "../../../kernel/netlink/message.ts";
-import {
-  NETLINK_NETFILTER,
-  openNetlinkSocket,
-  SOL_NETLINK,
-} from "../../../kernel/netlink/netlink-socket.ts";
-import { type Libc, libc } from "../../../kernel/system/libc.ts";
-import type { Within } from "../../../kernel/system/netns.ts";
-import { MSG_DONTWAIT, SOL_SOCKET } from "../../../kernel/system/sockets.ts";
-import { LOG_GROUP } from "../desired/rules/chain-parts.ts";
+} from "../netlink/message.ts";
+import { NETLINK_NETFILTER, openNetlinkSocket, SOL_NETLINK } from "../netlink/netlink-socket.ts";
+import { type Libc, libc } from "../system/libc.ts";
+import type { Within } from "../system/netns.ts";
+import { MSG_DONTWAIT, SO_RCVBUFFORCE, SOL_SOCKET } from "../system/sockets.ts";
 
 const NFNL_SUBSYS_ULOG = 4;
 const NFULNL_MSG_PACKET = 0;
@@ -41,7 +36,6 @@ const NFULA_HWHEADER = 16;
 const HEADER_BYTES = 4;
 
 const NETLINK_NO_ENOBUFS = 5;
-const SO_RCVBUFFORCE = 33;
 /** Buffer for unread packets. The kernel doubles it for its own data. When it is full, packets are not logged. */
 const WAITING_BYTES_MAX = 512 * 1_024;
 /** The longest packet of the kernel. It sends one per message. */
@@ -68,13 +62,13 @@ export class PacketLog {
    * Reads the network namespace in which `within` runs its work. Throws if the kernel does not support it, or if
    * another process reads the group.
    */
-  constructor(within: Within) {
+  constructor(within: Within, group: number) {
     this.#libc = libc();
     this.#fd = within(() => openNetlinkSocket(this.#libc, NETLINK_NETFILTER));
     try {
       this.#libc.setsockopt(this.#fd, SOL_SOCKET, SO_RCVBUFFORCE, WAITING_BYTES_MAX);
       this.#libc.setsockopt(this.#fd, SOL_NETLINK, NETLINK_NO_ENOBUFS, 1);
-      this.#configure([
+      this.#configure(group, [
         [u8(NFULA_CFG_CMD, NFULNL_CFG_CMD_BIND)],
         // Copies whole packets, and sends each at once.
         [attribute(NFULA_CFG_MODE, Buffer.from([0, 0, 0, 0, NFULNL_COPY_PACKET, 0]))],
@@ -113,9 +107,9 @@ export class PacketLog {
     this.#libc.close(this.#fd);
   }
 
-  #configure(steps: readonly (readonly Buffer[])[]): void {
+  #configure(group: number, steps: readonly (readonly Buffer[])[]): void {
     const header = Buffer.alloc(HEADER_BYTES);
-    header.writeUInt16BE(LOG_GROUP, 2);
+    header.writeUInt16BE(group, 2);
     for (const [sequence, attributes] of steps.entries()) {
       const type = (NFNL_SUBSYS_ULOG << 8) | NFULNL_MSG_CONFIG;
       const message = request(type, NLM_F_ACK, sequence, [header, ...attributes]);

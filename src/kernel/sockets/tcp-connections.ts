@@ -1,0 +1,77 @@
+/** Lists the TCP connections of a network namespace, and resets single ones. */
+
+import { answerTo, errnosOf } from "../netlink/answers.ts";
+import { dumpAside } from "../netlink/dump.ts";
+import { errnoOf, messagesIn, NLM_F_ACK, NLM_F_DUMP } from "../netlink/message.ts";
+import { NETLINK_SOCK_DIAG, openNetlinkSocket } from "../netlink/netlink-socket.ts";
+import { libc } from "../system/libc.ts";
+import { inNetworkNamespace } from "../system/netns.ts";
+import { AF_INET, AF_INET6 } from "../system/sockets.ts";
+import {
+  connectionIn,
+  listMessage,
+  resetMessage,
+  stateMessage,
+  type TCPConnection,
+} from "./socket-diag.ts";
+
+/** The established TCP connections of a network namespace. Throws if the kernel does not list them. */
+export async function tcpConnections(namespace: string): Promise<readonly TCPConnection[]> {
+  return await withSocket(namespace, async (fd) => {
+    const found: TCPConnection[] = [];
+    for (const family of [AF_INET, AF_INET6]) found.push(...(await listed(fd, family)));
+    return found;
+  });
+}
+
+/**
+ * Lists the connections on another thread: the kernel goes through those of the whole host, which takes milliseconds.
+ */
+async function listed(fd: number, family: number): Promise<readonly TCPConnection[]> {
+  const asked = { message: listMessage(family, family, NLM_F_DUMP), what: "connections" };
+  const found: TCPConnection[] = [];
+  for await (const { bytes, bodies } of dumpAside(fd, asked)) {
+    found.push(...bodies.map((body) => connectionIn(bytes, body)));
+  }
+  return found;
+}
+
+/**
+ * Resets connections, and returns them without those that have received data since they were listed. Clients notice
+ * it at once. If the kernel cannot reset connections, they stay open.
+ */
+export async function resetConnections<T extends TCPConnection>(
+  namespace: string,
+  connections: readonly T[],
+): Promise<readonly T[]> {
+  return await withSocket(namespace, async (fd) =>
+    connections.filter((connection, sequence) => {
+      // The check and the reset run without a pause. Otherwise the program could read a new request in between, and its
+      // response would be lost.
+      if (receivedBy(fd, connection, sequence) !== connection.received) return false;
+      libc().send(fd, resetMessage(connection, sequence, NLM_F_ACK), 0);
+      errnosOf(libc(), fd, [sequence]);
+      return true;
+    }),
+  );
+}
+
+/** Bytes from the client so far. Undefined if the connection is gone. */
+function receivedBy(fd: number, connection: TCPConnection, sequence: number): number | undefined {
+  libc().send(fd, stateMessage(connection, sequence), 0);
+  const { received } = answerTo(libc(), fd, (answer): Partial<TCPConnection> | undefined => {
+    if (errnoOf(answer, sequence) !== undefined) return {};
+    const [message] = messagesIn(answer);
+    return message === undefined || message.isLast ? undefined : connectionIn(answer, message.body);
+  });
+  return received;
+}
+
+async function withSocket<T>(namespace: string, work: (fd: number) => Promise<T>): Promise<T> {
+  const fd = inNetworkNamespace(namespace, () => openNetlinkSocket(libc(), NETLINK_SOCK_DIAG));
+  try {
+    return await work(fd);
+  } finally {
+    libc().close(fd);
+  }
+}
