@@ -5,12 +5,12 @@ import { messageOf } from "../../base/errors.ts";
 import { validateNetwork } from "../../daemon/api/networks/network-writes.ts";
 import { validateServiceSpec } from "../../daemon/api/services/spec.ts";
 import { networkCreateRequest } from "../../daemon/api/wire/network-create.ts";
-import { decodeValue } from "../../shared/cluster/objects/schema.ts";
-import { serviceSpec } from "../../shared/cluster/objects.ts";
 import {
   refuseNewMistakes,
   serviceLabelMistakes,
 } from "../../shared/cluster/labels/label-mistakes.ts";
+import { decodeValue } from "../../shared/cluster/objects/schema.ts";
+import { serviceSpec } from "../../shared/cluster/objects.ts";
 import type { DockerNetwork } from "../../shared/docker/engine-objects.ts";
 import {
   decodeServiceSpec,

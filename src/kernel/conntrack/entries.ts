@@ -1,6 +1,5 @@
 /** Conntrack's entries of TCP and UDP as a whole: decodes them from a list, and encodes their insertion. Pure. */
 
-import { IPPROTO_TCP, IPPROTO_UDP } from "../system/sockets.ts";
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
 import {
   attribute,
@@ -15,7 +14,7 @@ import {
   uintOf,
 } from "../netlink/message.ts";
 import { bytesOf, type Endpoint } from "../packets/raw-packet.ts";
-import { AF_INET, AF_INET6 } from "../system/sockets.ts";
+import { AF_INET, AF_INET6, IPPROTO_TCP, IPPROTO_UDP } from "../system/sockets.ts";
 import { closedMsAgo } from "./closed-connections.ts";
 import * as ct from "./ctnetlink.ts";
 import { endpointsOf, type Flow } from "./listed-flows.ts";

@@ -1,8 +1,9 @@
 /** Decodes conntrack's entries for reports and diagnoses. Pure. */
-import { IPPROTO_ICMP } from "../system/sockets.ts";
+
 import { find, type Span, uintOf } from "../netlink/message.ts";
 import type { Endpoint } from "../packets/raw-packet.ts";
 import type { TransportProtocol } from "../system/sockets.ts";
+import { IPPROTO_ICMP } from "../system/sockets.ts";
 import * as ct from "./ctnetlink.ts";
 import type { DecodeFlow } from "./listed-flows.ts";
 import { isRetired } from "./udp-review.ts";

@@ -1,8 +1,8 @@
 /** Messages that list UDP entries for a review, and that carry out its verdicts. Pure. */
-import { IPPROTO_UDP } from "../system/sockets.ts";
+
 import { crc32 } from "node:zlib";
 import { find, hostU32, NLM_F_DUMP, nested, type Span, u8, uintOf } from "../netlink/message.ts";
-import { AF_INET, AF_INET6 } from "../system/sockets.ts";
+import { AF_INET, AF_INET6, IPPROTO_UDP } from "../system/sockets.ts";
 import { RETIRED_ZONES, type UDPScope, type UDPVerdict } from "./conntrack.ts";
 import * as ct from "./ctnetlink.ts";
 import { BY_DESTINATION_PORT, BY_PROTOCOL, portAttribute, status } from "./ctnetlink-messages.ts";

@@ -5,11 +5,11 @@ import { findNode } from "../../../manager/store/queries/finders.ts";
 import { putClaims } from "../../../manager/store/queries/volume-claim-writes.ts";
 import { placedClaims } from "../../../manager/store/queries/volume-claims.ts";
 import type { Transaction } from "../../../manager/store/store.ts";
-import { type Node, type NodeSpec, nodeSpec } from "../../../shared/cluster/objects.ts";
 import {
   misplacedLabels,
   refuseNewMistakes,
 } from "../../../shared/cluster/labels/label-mistakes.ts";
+import { type Node, type NodeSpec, nodeSpec } from "../../../shared/cluster/objects.ts";
 import {
   type Answer,
   type ApiCall,

@@ -8,17 +8,17 @@ import { dataWarnings } from "../../../manager/causes/volume-causes.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { httpRouteOf, publicPortOf } from "../../../shared/cluster/http-labels.ts";
+import { withStoredLabels } from "../../../shared/cluster/labels/label-copies.ts";
+import {
+  refuseNewMistakes,
+  serviceLabelMistakes,
+} from "../../../shared/cluster/labels/label-mistakes.ts";
 import {
   type Node,
   type Service,
   type ServiceSpec,
   serviceSpec,
 } from "../../../shared/cluster/objects.ts";
-import { withStoredLabels } from "../../../shared/cluster/labels/label-copies.ts";
-import {
-  refuseNewMistakes,
-  serviceLabelMistakes,
-} from "../../../shared/cluster/labels/label-mistakes.ts";
 import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
 import { publishLabelWarnings } from "../../../shared/cluster/publish-labels.ts";
 import { twoWriterWarnings } from "../../../shared/cluster/two-writers.ts";
