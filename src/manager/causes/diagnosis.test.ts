@@ -494,14 +494,18 @@ it("an automatic rollback is a warning with its reason, and one by the user is n
   assert.match(paused.fix, /docker service rollback web/);
 });
 
-it("a damaged service is a cause, and its tasks can be listed", async () => {
+it("a stored limit that is wrong is a warning with its reason", async () => {
   const service = web({ ports: [makePort()], spec: { labels: { "weft.publish.address": "1.2" } } });
-  const { condition, errorOf } = await examine(service, [{}]);
+  const { condition, problems } = await examine(service, [{}]);
+  assert.equal(condition, "warning");
+  assert.match(problems.join(), /^label weft\.publish\.address: "1\.2" is n/);
+});
+
+it("a damaged service is a cause, and its tasks can be listed", async () => {
+  const damaged = { ...web(), spec: { ...web().spec, labels: undefined } } as unknown as Service;
+  const { condition, errorOf } = await examine(damaged, [{}]);
   assert.equal(condition, "failing");
-  assert.match(
-    errorOf("t0") ?? "",
-    /^the service cannot be examined: label weft\.publish\.address/,
-  );
+  assert.match(errorOf("t0") ?? "", /^the service cannot be examined: /);
 });
 
 it("a failed canary is no cause of its slot after the rollback", async () => {

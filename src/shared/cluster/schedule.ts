@@ -9,7 +9,7 @@ export interface Schedule {
   readonly overlap: Setting<"scheduleOverlap">;
   /** A time that is longer ago is not made up. */
   readonly deadlineMs: number;
-  /** The first time after this one. Infinite if there is none. */
+  /** The first time after this one. Infinite without such a time. */
   readonly nextAfter: (timeMs: number) => number;
 }
 

@@ -1,4 +1,4 @@
-/** Parsers of lists of networks, addresses and interfaces. Each throws an error that says what is wrong. Pure. */
+/** Parsers of lists of networks, addresses and interfaces. Each throws an error with the reason. Pure. */
 import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
 import { byFamily } from "../../../base/net/ip-address.ts";
 import { isLinkName } from "../../../base/net/link-name.ts";

@@ -1,4 +1,4 @@
-/** Parsers of words, durations and lists. Each throws an error that says what is wrong with its text. Pure. */
+/** Parsers of words, durations and lists. Each throws an error with the reason. Pure. */
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { parseDuration } from "../../../base/text/duration.ts";
 

@@ -1,6 +1,6 @@
 /**
  * Reads the values of `docker run`'s options, in the forms of Docker's CLI. Each parser throws an InvalidParameterError
- * that says what is wrong with its value. Pure.
+ * with the reason. Pure.
  */
 import { InvalidParameterError } from "../../../base/errors.ts";
 import type { Labels } from "../objects.ts";

@@ -1,4 +1,4 @@
-/** Parsers of the labels `weft.http.*`. Each throws an error that says what is wrong with its text. Pure. */
+/** Parsers of the labels `weft.http.*`. Each throws an error with the reason. Pure. */
 import { domainToASCII } from "node:url";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { PORT_MAX } from "../../../base/net/host-port.ts";

@@ -8,7 +8,7 @@ import { CONTAINER_RULES, type Container, type Rules, SERVICE_RULES } from "./la
 import { CONTAINER_PREFIX, LABELS, labelAt, labelsOn, PREFIX } from "./label-table.ts";
 import { meantContainerLabel, meantLabel } from "./misspelled-keys.ts";
 
-/** Those of the service's own labels, then those of its containers'. */
+/** The service's own labels come first, then its containers'. */
 export const serviceLabelMistakes = onceForEach((spec: ServiceSpec): readonly string[] => [
   ...Object.keys(spec.labels).flatMap((key) => serviceMistake(spec, key) ?? []),
   ...containerLabelMistakes(spec.taskTemplate.containerSpec, spec.labels),
@@ -80,7 +80,7 @@ function useMistake<Owner extends { readonly labels?: Labels | undefined }>(
   const reading = label?.readingOf(owner.labels, key);
   if (label === undefined || reading?.isSet !== true) return undefined;
   if (reading.problem !== undefined) {
-    // The parsers of Docker's options say only what is wrong.
+    // The errors of Docker's options have no example.
     const example = label.place === "container" ? `. Example: ${label.example}` : "";
     return `label ${key}: ${reading.problem}${example}`;
   }

@@ -1,5 +1,5 @@
 /**
- * What all labels have in common. Blanks and one pair of quotes around a value do not count, and an empty value is no
+ * The rules that all labels share. Blanks and one pair of quotes around a value do not count, and an empty value is no
  * label. A wrong value never throws an error, because an earlier version may have stored it. Pure.
  */
 import { onceForEach } from "../../../base/data/memo.ts";
@@ -17,7 +17,7 @@ export interface LabelDefinition<Value, Default = Value> {
   readonly perPort?: true;
   /** The label without which this one has no effect. */
   readonly needs?: string;
-  /** Throws an error that says what is wrong. It accepts no more than the previous release does: see `Reading.stored`. */
+  /** Throws an error with the reason. It accepts no more than the previous release does: see `Reading.stored`. */
   readonly parse: (text: string) => Value;
   /** The setting without the label. */
   readonly default: Default;
@@ -36,7 +36,7 @@ export interface Reading<Setting> {
   readonly setting: Setting;
   /** False for an empty value. */
   readonly isSet: boolean;
-  /** What is wrong with the value. */
+  /** The reason why the value is wrong. */
   readonly problem?: string;
   /**
    * The text that the API stores, or undefined for no label. It is the typed text unless the parser refuses that, so

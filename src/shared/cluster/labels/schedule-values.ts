@@ -6,7 +6,7 @@ import { parser, wrong } from "./basic-values.ts";
 /** An expression that lists every minute, hour and day is half as long. */
 const EXPRESSION_LENGTH_MAX = 1_000;
 
-/** Gives the first time after another one. Infinite if there is none. */
+/** Gives the first time after another one. Infinite without such a time. */
 export function timesOf(expression: string, timezone: string): (timeMs: number) => number {
   // Without a function to call, croner sets no timer.
   const cron = new Cron(expression, { timezone, mode: "5-part" });
