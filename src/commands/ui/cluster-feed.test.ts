@@ -94,17 +94,6 @@ test("CPU and memory are measured every five seconds while a page is open, and a
   ]);
 });
 
-test("a service of a leader that reports no conditions is unknown, not healthy", async () => {
-  const Services = [{ ID: "old" }, { ID: "new", Condition: "healthy" }] as never;
-  const { promise, resolve } = Promise.withResolvers<FeedMessage>();
-  feedOf(() => ({ Services })).feed.follow(resolve);
-  const message = await promise;
-  assert.ok(message.kind === "state");
-  const { services } = message.state;
-  assert.deepEqual([services["old"]?.Condition, services["old"]?.Causes], ["unknown", []]);
-  assert.equal(services["new"]?.Condition, "healthy");
-});
-
 test("counters that begin anew, and those of a node that is new here, add nothing", () => {
   const before = { n1: { "tcp/80": [5, 50] }, n2: { "tcp/80": [7, 70] } } as const;
   const now = {

@@ -147,16 +147,12 @@ function differing<Name extends "nodes" | "services" | "tasks">(
   return changes === undefined ? {} : { [name]: changes };
 }
 
-/** These stand for the fields that a leader with Weft 0.2.0 does not send. */
-const NO_CAUSES = { Causes: [] } as const;
-const NO_DIAGNOSIS = { ...NO_CAUSES, Condition: "unknown", Summary: "", Restarts: 0 } as const;
-
 function stateOf({ At, Nodes, Services, Tasks, Marks, History = [] }: OverviewAnswer): UIState {
   return {
     at: At,
     openedAt: At,
-    nodes: byID(Nodes.map((node) => ({ ...NO_CAUSES, ...node }))),
-    services: byID(Services.map((service) => ({ ...NO_DIAGNOSIS, ...service }))),
+    nodes: byID(Nodes),
+    services: byID(Services),
     tasks: byID(Tasks),
     marks: Marks,
     steps: History.map((step): TrafficStep => ({ at: step.At, ports: step.Ports })),

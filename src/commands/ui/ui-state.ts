@@ -1,5 +1,4 @@
 /** The state of the page, as the server sends it and the page keeps it. Pure; both sides use this file. */
-import type { Condition } from "../../daemon/api/weft/cause-answer.ts";
 import type {
   OverviewMark,
   OverviewNode,
@@ -21,17 +20,12 @@ export interface TrafficStep {
   readonly ports: ByID<Carried>;
 }
 
-export interface UIService extends Omit<OverviewService, "Condition"> {
-  /** `unknown` while the leader runs Weft 0.2.0, which reports no conditions. */
-  readonly Condition: Condition | "unknown";
-}
-
 export interface UIState {
   readonly at: number;
   /** When the first of the open pages was opened. Requests are counted from then on. */
   readonly openedAt: number;
   readonly nodes: ByID<OverviewNode>;
-  readonly services: ByID<UIService>;
+  readonly services: ByID<OverviewService>;
   readonly tasks: ByID<OverviewTask>;
   readonly marks: readonly OverviewMark[];
   readonly steps: readonly TrafficStep[];
@@ -43,7 +37,7 @@ export interface UIState {
 export interface UIChange {
   readonly at: number;
   readonly nodes?: ByID<OverviewNode | null>;
-  readonly services?: ByID<UIService | null>;
+  readonly services?: ByID<OverviewService | null>;
   readonly tasks?: ByID<OverviewTask | null>;
   readonly marks?: readonly OverviewMark[];
   /** Traffic of the ports since the last change. */

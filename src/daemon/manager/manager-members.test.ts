@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { NotImplementedError, UnavailableError } from "../../base/errors.ts";
+import { UnavailableError } from "../../base/errors.ts";
 import { silentLogger } from "../../base/logger.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
 import type { ReplicatedStore } from "../../manager/etcd/replicated-store.ts";
@@ -41,7 +41,7 @@ test("a manager that copies a large store has more time", async () => {
   assert.equal(await cluster.after(2_000), false);
 });
 
-test("a manager gets no vote before it is ready, unless its version cannot say so", async () => {
+test("a manager gets no vote before it is ready", async () => {
   await using cluster = await ClusterWithLearner.start();
   const isPromotedWith = async (refusal?: Error) => {
     [cluster.refusal, cluster.promotions] = [refusal, 0];
@@ -49,7 +49,6 @@ test("a manager gets no vote before it is ready, unless its version cannot say s
     return cluster.promotions > 0;
   };
   assert.equal(await isPromotedWith(new UnavailableError("not yet")), false);
-  assert.equal(await isPromotedWith(new NotImplementedError("unknown call")), true);
   assert.equal(await isPromotedWith(), true);
 });
 

@@ -3,7 +3,7 @@
  * changes only a node's role, so the next leader can continue if this one is lost.
  */
 import { type Clock, type Timer, within } from "../../base/clock.ts";
-import { messageOf, NotImplementedError } from "../../base/errors.ts";
+import { messageOf } from "../../base/errors.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { ManagerMember } from "../../manager/etcd/membership.ts";
@@ -165,8 +165,7 @@ export class ManagerMembers implements Startable {
     const { others, clock } = this.#components;
     const asking = others.call(nodeID, "ready", {}).then(
       () => true,
-      // Weft 0.2.0 does not know the call.
-      (error: unknown) => error instanceof NotImplementedError,
+      () => false,
     );
     return (await within(clock, READY_MS_MAX, asking)) && (await asking);
   }

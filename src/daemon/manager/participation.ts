@@ -68,7 +68,7 @@ export class Participation implements Startable {
   async #ask(nodeID: string): Promise<void> {
     const { others, clock } = this.#init;
     this.#dueAt.set(nodeID, Number.POSITIVE_INFINITY);
-    // A manager of 0.2.0 does not know this call. Without an answer, only the data from its etcd counts.
+    // Without an answer, only the data from its etcd counts.
     const answer = await others.call(nodeID, "follows", {}).catch(() => undefined);
     const isAbsent = answer?.follows === false;
     if (isAbsent) this.#absent.add(nodeID);

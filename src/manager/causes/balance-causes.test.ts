@@ -5,19 +5,15 @@ import {
   makeNode,
   makePort,
   makeService,
-  makeTask,
   makeTaskSpec,
 } from "../../shared/cluster/testing/factories.ts";
-import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { balanceWarnings } from "./balance-causes.ts";
-import { diagnoser } from "./diagnosis.ts";
 
 const STICKY = { "weft.balance.sticky": "client" };
 const NEAR = { "weft.balance.prefer": "node" };
 const ZONE = { "weft.balance.prefer": "zone" };
 const HOST_PORT = makePort({ publishMode: "host", publishedPort: 81 });
 const IN_OVERLAY = makeTaskSpec({ networks: [{ target: "lan" }] });
-const OLD = makeNode({ hostname: "n2", description: { features: [] } });
 
 function warningsOf(spec: Partial<ServiceSpec>, nodes: readonly Node[] = [makeNode()]): string {
   return balanceWarnings(makeService({ ports: [makePort()], spec }).spec, nodes).join("\n");
@@ -25,7 +21,7 @@ function warningsOf(spec: Partial<ServiceSpec>, nodes: readonly Node[] = [makeNo
 
 test("labels that work get no warning", () => {
   const noPorts = { mode: "vip", ports: [] } as const;
-  assert.equal(warningsOf({}, [OLD]), "");
+  assert.equal(warningsOf({}), "");
   assert.equal(warningsOf({ labels: STICKY }), "");
   assert.equal(warningsOf({ labels: NEAR, endpointSpec: noPorts, taskTemplate: IN_OVERLAY }), "");
   assert.equal(warningsOf({ labels: ZONE }, [makeNode(), makeNode({ labels: { zone: "a" } })]), "");
@@ -48,19 +44,4 @@ test("a preference is questioned with a floating address, and without its node l
   const labels = { ...NEAR, "weft.publish.floating": "192.168.99.50" };
   assert.match(warningsOf({ labels }), /all clients of the floating address 192.168.99.50/);
   assert.match(warningsOf({ labels: ZONE }), /no node has the label zone.*--label-add zone=VALUE/);
-});
-
-test("nodes of an earlier version are named for a label, and for a waiting canary", async () => {
-  assert.match(warningsOf({ labels: STICKY }, [OLD]), /on n2 is too old for label weft.balance.st/);
-  const [store, service] = [createMemoryStore(), makeService({ ports: [makePort()] })];
-  await store.update((tx) => {
-    tx.put("node", OLD);
-    const orchestration = { canaryPercent: 5 };
-    tx.put("task", makeTask({ serviceID: service.id, nodeID: OLD.id, orchestration }));
-  });
-  const { causes } = diagnoser(store.view(), 0)(service);
-  assert.deepEqual(
-    causes.filter(({ kind }) => kind === "old-version").map(({ problem }) => problem),
-    ["Weft on n2 is too old for the canary's share, and gives all tasks equal shares"],
-  );
 });

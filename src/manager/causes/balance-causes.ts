@@ -1,16 +1,12 @@
 /** Ways to choose a task that do not have the effect that their user expects. */
-import { onceForEach } from "../../base/data/memo.ts";
 import { balanceLabelsOf, preferredValueOf } from "../../shared/cluster/balance-labels.ts";
 import { canaryPercentOf } from "../../shared/cluster/canary.ts";
 import { OWN_NODE } from "../../shared/cluster/labels/balance-values.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
-import { hasFeature } from "../../shared/cluster/node-features.ts";
 import type { Node, ServiceSpec } from "../../shared/cluster/objects.ts";
 import { isOnHostNetwork, isPredefined } from "../../shared/cluster/predefined-networks.ts";
-import { hasLeft } from "../../shared/cluster/task-lifecycle.ts";
 import { type Cause, cause } from "./cause.ts";
 import type { Subject } from "./subject.ts";
-import { namesOf } from "./words.ts";
 
 export function balanceCauses({ snapshot, service, wanted }: Subject): readonly Cause[] {
   const hasCanary = wanted.some((task) => canaryPercentOf(task) !== undefined);
@@ -34,7 +30,7 @@ function causesOf(spec: ServiceSpec, nodes: readonly Node[], hasCanary: boolean)
   );
   const bypasses = bypassed.flatMap((rule) => bypassCauses(rule, paths));
   if (!paths.isBalanced) return bypasses;
-  return [...bypasses, ...preferenceCauses(prefer, spec, nodes), ...oldNodeCauses(rules, nodes)];
+  return [...bypasses, ...preferenceCauses(prefer, spec, nodes)];
 }
 
 const CANARY_SHARE = "the canary's share";
@@ -104,24 +100,6 @@ function preferenceCauses(
     : `Run 'docker node update --label-add ${key}=VALUE NODE' for each node`;
   const problem = `label ${LABELS.prefer.name} has no effect, because no node has the label ${key}`;
   return [warning(problem, `${how}. For a node's own tasks, write ${LABELS.prefer.name}=node.`)];
-}
-
-const oldNodesOf = onceForEach((nodes: readonly Node[]) =>
-  nodes.filter((node) => node.description && !hasLeft(node) && !hasFeature(node, "balancing")),
-);
-
-function oldNodeCauses(rules: readonly string[], nodes: readonly Node[]): Cause[] {
-  const old = oldNodesOf(nodes);
-  if (old.length === 0) return [];
-  return [
-    cause({
-      kind: "old-version",
-      severity: "warning",
-      problem: `Weft on ${namesOf(old)} is too old for ${rules.join(" and ")}, and gives all tasks equal shares`,
-      fix: "Upgrade Weft there.",
-      nodeIDs: old.map(({ id }) => id),
-    }),
-  ];
 }
 
 function warning(problem: string, fix: string): Cause {

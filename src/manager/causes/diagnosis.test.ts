@@ -388,17 +388,15 @@ describe("a task without a node", () => {
     assert.match(problems.join(), /the availability is drain on n2/);
   });
 
-  it("names the nodes that lack its device, forbid its options, or do not know them", async () => {
+  it("names the nodes that lack its device or forbid its options", async () => {
     const nodes = [
       makeNode({ hostname: "n1", description: { devices: { "/dev/a": false } } }),
       makeNode({ hostname: "n2", description: { forbidsContainerOptions: true } }),
-      makeNode({ hostname: "n3", description: { features: [] } }),
     ];
     const task = { containerSpec: { image: "a", labels: { "weft.container.devices": "/dev/a" } } };
     const { problems } = await examine(web({ task }), [refused], { nodes });
     assert.match(problems.join(), /the device \/dev\/a is missing on n1/);
     assert.match(problems.join(), /container options are forbidden on n2/);
-    assert.match(problems.join(), /Weft is too old for container options on n3/);
   });
 
   it("is no problem while its predecessor stops and frees the port", async () => {

@@ -1,7 +1,6 @@
 /** Floating addresses that no node can hold or serve, or that something else uses too. */
 import { onceForEach } from "../../base/data/memo.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
-import { hasFeature } from "../../shared/cluster/node-features.ts";
 import type { FloatingStatus } from "../../shared/cluster/objects/floating-status.ts";
 import type { Node } from "../../shared/cluster/objects.ts";
 import { lacksRuntime } from "../../shared/cluster/task-lifecycle.ts";
@@ -13,9 +12,7 @@ type Report = FloatingStatus & { readonly node: Node };
 
 /** One pass over the nodes serves all services. A node without its Engine still holds addresses. */
 const reportsOf = onceForEach((nodes: readonly Node[]) => {
-  const present = nodes
-    .filter((node) => node.status.state !== "down" || lacksRuntime(node))
-    .filter((node) => hasFeature(node, "floating-addresses"));
+  const present = nodes.filter((node) => node.status.state !== "down" || lacksRuntime(node));
   const reports = present.flatMap((node) =>
     (node.description?.floating ?? []).map((status): Report => ({ ...status, node })),
   );

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Node, Task } from "../../shared/cluster/objects.ts";
+import type { Task } from "../../shared/cluster/objects.ts";
 import { makeNode, makeService, makeTask } from "../../shared/cluster/testing/factories.ts";
 import { decodeFindings, encodeFindings } from "../../shared/protocol/wire/findings.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { diagnoser } from "./diagnosis.ts";
 import { taskErrors } from "./task-errors.ts";
 
-async function errorOf(task: Task, node: Node = makeNode()): Promise<string | undefined> {
-  const store = createMemoryStore();
+async function errorOf(task: Task): Promise<string | undefined> {
+  const [store, node] = [createMemoryStore(), makeNode()];
   await store.update((tx) => tx.put("node", node));
   return taskErrors(store.view(), 0)({ ...task, nodeID: node.id });
 }
@@ -30,20 +30,6 @@ test("a service's summary counts the tasks that wait for a copy", async () => {
   await store.update((tx) => tx.put("task", task));
   const { summary } = diagnoser(store.view(), 0)(service);
   assert.equal(summary, "0 of 1 task running, 1 copying the image");
-});
-
-test("a task that an earlier version has rejected names the node", async () => {
-  const pinnedImage = { id: "sha256:a", content: "a", architecture: "amd64" };
-  const task = makeTask({
-    state: "rejected",
-    spec: { pinnedImage },
-    status: { err: "No such image: app" },
-  });
-  assert.equal(await errorOf(task), "No such image: app");
-  assert.equal(
-    await errorOf(task, makeNode({ hostname: "n2", description: { features: [] } })),
-    "No such image: app | Weft on n2 is too old to copy an image from another node",
-  );
 });
 
 test("a stopped service reports its lost image, and that of its rollback", () => {

@@ -3,7 +3,6 @@ import { unreachable } from "../../base/assert.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import { bytesText } from "../../base/text/byte-size.ts";
 import { attributeOf, unmetExpression } from "../../shared/cluster/constraints.ts";
-import { featureTitle } from "../../shared/cluster/node-features.ts";
 import type { Node, Task } from "../../shared/cluster/objects.ts";
 import { hasLeft, isDownWith, isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import type { Slot } from "../orchestrator/slots.ts";
@@ -138,11 +137,6 @@ function wordsOf(obstacle: Obstacle, node: Node): { reason: string; fix: string 
       return {
         reason: `the image for ${obstacle.platforms.join(", ")} does not run`,
         fix: "Build the image for the nodes' platform.",
-      };
-    case "feature":
-      return {
-        reason: `Weft is too old for ${featureTitle(obstacle.feature)}`,
-        fix: "Upgrade Weft on those nodes.",
       };
     case "forbidden-options":
       return {

@@ -56,13 +56,11 @@ test("equal problems of proxies are one cause, and each node has its own", async
     reporting("n1", { kind: "missing" }),
     reporting("n2", { kind: "missing" }),
     reporting("n3", { kind: "port-conflict", port: 80 }),
-    makeNode({ hostname: "n4", description: { features: [] } }),
     makeNode({ state: "down", description: { proxyProblems: [{ kind: "missing" }] } }),
   ];
   assert.deepEqual(await problemsOf([shop()], nodes), [
     "on n1, n2: host names are not served: HAProxy is not installed",
     "on n3: port 80/tcp of the proxy: address already in use",
-    "on n4: host names are not served: this version of Weft has no proxy",
   ]);
   assert.match(nodeCauses(reporting("n1", { kind: "missing" }))[0]?.fix ?? "", /package haproxy/);
 });

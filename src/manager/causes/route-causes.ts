@@ -8,7 +8,6 @@ import {
   routeNames,
 } from "../../shared/cluster/http-labels.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
-import { hasFeature } from "../../shared/cluster/node-features.ts";
 import type { Node, ProxyProblem, Service } from "../../shared/cluster/objects.ts";
 import { type Cause, cause } from "./cause.ts";
 import { proxyCause } from "./proxy-causes.ts";
@@ -23,7 +22,6 @@ export function routeCauses(subject: Subject): readonly Cause[] {
     ...takenNames(subject, route),
     ...unreachableTasks(subject),
     ...reportedProblems(subject, route),
-    ...oldNodes(subject),
   ];
 }
 
@@ -130,22 +128,4 @@ function concerns(problem: ProxyProblem, serviceID: string, route: HttpRoute): b
   if (problem.kind === "port-conflict") return portsOfRoute(route).includes(problem.port);
   if (problem.kind !== "certificate") return true;
   return route.tls !== "off" && problem.hosts.some((host) => route.hosts.includes(host));
-}
-
-const nodesWithoutProxy = onceForEach((nodes: readonly Node[]) =>
-  readyNodes(nodes).filter((node) => !hasFeature(node, "http-routes")),
-);
-
-function oldNodes({ snapshot }: Subject): readonly Cause[] {
-  const nodes = nodesWithoutProxy(snapshot.list("node"));
-  if (nodes.length === 0) return [];
-  return [
-    cause({
-      kind: "old-version",
-      severity: "warning",
-      problem: `on ${namesOf(nodes)}: host names are not served: this version of Weft has no proxy`,
-      fix: "Upgrade Weft there, or send clients to the other nodes.",
-      nodeIDs: nodes.map(({ id }) => id),
-    }),
-  ];
 }

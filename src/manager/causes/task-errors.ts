@@ -8,7 +8,7 @@ import { hasFailed } from "../orchestrator/restart-counts.ts";
 import type { Snapshot } from "../store/store.ts";
 import type { Cause } from "./cause.ts";
 import { diagnoser } from "./diagnosis.ts";
-import { copyProgress, copyRefusal } from "./image-copies.ts";
+import { copyProgress } from "./image-copies.ts";
 import { type Failure, failureOf } from "./task-failure.ts";
 
 /** Docker's texts contain colons and semicolons themselves. */
@@ -30,8 +30,7 @@ export function taskErrors(snapshot: Snapshot, nowMs: number): (task: Task) => s
       .map(({ cause }) => cause);
     const { err } = task.status;
     const added = [...pastFailure(task), ...present].map(textOf).filter((text) => text !== err);
-    const aboutImage = copyProgress(task) ?? copyRefusal(snapshot, task);
-    const texts = [err, aboutImage, ...added].filter((text) => text !== undefined);
+    const texts = [err, copyProgress(task), ...added].filter((text) => text !== undefined);
     return texts.length === 0 ? undefined : shortList(texts, SEPARATOR, SHOWN_MAX + 1);
   };
 }

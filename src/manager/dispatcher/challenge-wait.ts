@@ -1,6 +1,5 @@
 /** The wait until every node answers the ACME issuer's challenge for some names. The issuer may call any node. */
 import { type Clock, delay } from "../../base/clock.ts";
-import { hasFeature } from "../../shared/cluster/node-features.ts";
 import { INGRESS } from "../../shared/mesh/mesh.ts";
 import type { MeshTable } from "../../shared/mesh/mesh-table.ts";
 import { acmeAccountIn } from "../store/queries/acme-records.ts";
@@ -39,7 +38,7 @@ export async function challengesAnswered(
     const thumbprint = acmeAccountIn(snapshot)?.thumbprint;
     const answers = snapshot
       .list("node")
-      .filter((node) => node.status.state === "ready" && hasFeature(node, "http-routes"))
+      .filter((node) => node.status.state === "ready")
       .map(({ id }) => sessions.get(id))
       .map((each) => each && each.confirmed >= revision && each.thumbprint === thumbprint);
     return answers.length > 0 && answers.every(Boolean);

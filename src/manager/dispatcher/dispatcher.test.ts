@@ -417,7 +417,7 @@ test("a node that has announced its leave is gone, whatever it still reports", a
   const description = encodeDescription({ ...describeHost("n1"), addresses: ["192.168.99.102"] });
   say({ case: "report", value: { sequence: 1, description } });
   say({ case: "leave", value: {} });
-  say({ case: "heartbeat", value: {} });
+  say({ case: "heartbeat", value: { clockMs: BigInt(Date.now()) } });
   await eventually("all that these have begun", () => {
     const node = cluster.store.view().get("node", identity.nodeID);
     return node?.description?.addresses[0] === "192.168.99.102";

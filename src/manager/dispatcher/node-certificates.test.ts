@@ -63,10 +63,8 @@ test("orders wait for each ready node's revision and thumbprint, for 30 s at mos
   const [clock, store] = [new FakeClock(), createMemoryStore()];
   await store.update((tx) => {
     putAcmeAccount(tx, account);
-    const description = { features: ["http-routes"] };
-    tx.put("node", makeNode({ id: "new", description }));
-    tx.put("node", makeNode({ id: "down", description, state: "down" }));
-    tx.put("node", makeNode({ id: "old", description: { features: [] } }));
+    tx.put("node", makeNode({ id: "new" }));
+    tx.put("node", makeNode({ id: "down", state: "down" }));
   });
   const waitedS = async (confirmed: number, thumbprint?: string, hosts: string[] = []) => {
     const sessions = new Map([["new", { confirmed, thumbprint }]]);

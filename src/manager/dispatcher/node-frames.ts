@@ -161,9 +161,7 @@ export class NodeFrames {
         await this.#onReport(session, kind.value);
         break;
       case "heartbeat":
-        // Nodes of 0.2.0 send their time with few heartbeats.
-        if (kind.value.clockMs > 0n)
-          diagnosis.noteClock(session.nodeID, Number(kind.value.clockMs));
+        diagnosis.noteClock(session.nodeID, Number(kind.value.clockMs));
         session.answerHeartbeat(heartbeats.answer(session.nodeID));
         break;
       case "resync":

@@ -2,7 +2,7 @@
  * Limits the size of etcd's database. etcd's own quota is off, because its alarm NOSPACE refuses every write: also
  * removals, and the record of a new leader. Weft's limit refuses only users' new objects.
  *
- * The member of a Weft 0.2.0 still raises the alarm, and so does data that it left.
+ * Data that Weft 0.2.0 has left may still have the alarm.
  */
 import { type Clock, type Timer } from "../../base/clock.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
@@ -13,7 +13,7 @@ import type { Change, Kind } from "../store/store.ts";
 import type { EtcdClient } from "./etcd-client.ts";
 import type { StatusResponse } from "./gen/etcd_pb.ts";
 
-/** Members of Weft 0.2.0 raise the alarm at 8 GB. */
+/** etcd advises against more than 8 GB. */
 const QUOTA_BYTES = 6 * 1024 ** 3;
 /** Tasks are still replaced, and nodes can join. */
 const REFUSED_KINDS = new Set<Kind>(["config", "secret", "service", "network", "volume"]);

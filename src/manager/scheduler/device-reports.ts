@@ -1,5 +1,4 @@
 /** The scheduler's wait for the nodes' reports on devices. */
-import { hasFeature } from "../../shared/cluster/node-features.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
 import { devicePathsOf, wantedDevices } from "../store/queries/wanted-devices.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -14,6 +13,5 @@ export function awaitsDeviceReports({ spec, nodeID }: Task, snapshot: Snapshot):
   return snapshot
     .list("node")
     .filter((node) => (nodeID ?? node.id) === node.id && node.status.state === "ready")
-    .filter((node) => hasFeature(node, "container-options"))
     .some(({ description }) => paths.some((path) => description?.devices?.[path] === undefined));
 }

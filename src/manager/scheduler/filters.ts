@@ -9,12 +9,6 @@ import {
   unmetExpression,
 } from "../../shared/cluster/constraints.ts";
 import { containerOptionsOf } from "../../shared/cluster/container-labels.ts";
-import {
-  featuresNeededBy,
-  featureTitle,
-  hasFeature,
-  type NodeFeature,
-} from "../../shared/cluster/node-features.ts";
 import type { Mount, Node, Placement, Task } from "../../shared/cluster/objects.ts";
 import { isSamePlugin } from "../../shared/cluster/plugin-names.ts";
 import { hasEncryption, whyNotEncrypting } from "../store/queries/encryption.ts";
@@ -34,7 +28,6 @@ export type Obstacle =
   | { readonly kind: "encryption" }
   | { readonly kind: "constraint"; readonly expression: string }
   | { readonly kind: "platform"; readonly platforms: readonly string[] }
-  | { readonly kind: "feature"; readonly feature: NodeFeature }
   | { readonly kind: "forbidden-options" }
   | { readonly kind: "device"; readonly path: string }
   | { readonly kind: "host-port"; readonly port: string }
@@ -140,21 +133,6 @@ const platform: FilterFactory = (task) => {
   };
 };
 
-/** A node of an earlier version would ignore what it does not know, and run the task without it. */
-const features: FilterFactory = (task) => {
-  const needed = featuresNeededBy(task);
-  if (needed.length === 0) return undefined;
-  const missing = (node: Node) => needed.filter((feature) => !hasFeature(node, feature));
-  return {
-    accepts: ({ node }) => missing(node).length === 0,
-    obstacles: ({ node }) => missing(node).map((feature) => ({ kind: "feature", feature })),
-    explain: (nodes) => {
-      const titles = [...new Set(nodes.flatMap(missing))].map(featureTitle);
-      return `no support for ${titles.join(" or ")} on ${count(nodes)}`;
-    },
-  };
-};
-
 const allowedOptions: FilterFactory = ({ spec }) => {
   if (containerOptionsOf(spec.containerSpec) === undefined) return undefined;
   return {
@@ -244,7 +222,6 @@ export const FILTERS: readonly FilterFactory[] = [
   encryption,
   constraints,
   platform,
-  features,
   allowedOptions,
   presentDevices,
   hostPort,

@@ -123,12 +123,6 @@ const refusals: readonly (readonly [string, readonly NodeInit[], TaskInit, strin
     "no suitable node (missing plugin on 1 node)",
   ],
   [
-    "a feature that a node of an earlier version lacks",
-    [{ description: { features: [] } }],
-    { spec: { containerSpec: { image: "a", labels: { "weft.container.pid": "host" } } } },
-    "no suitable node (no support for container options on 1 node)",
-  ],
-  [
     "forbidden options, and a missing device",
     [
       { description: { forbidsContainerOptions: true, devices: { "/dev/a": true } } },
@@ -418,7 +412,6 @@ test("tasks with a device wait for each ready node's report, and spread over the
     "n3",
   ]);
   assert.deepEqual(await placedWith({ state: "down" }), ["n2", "n2"]);
-  assert.deepEqual(await placedWith({ description: { features: [] } }), ["n2", "n2"]);
 });
 
 test("after one failure for a GPU, a node is used only if no other is left, whatever the preferences", async () => {

@@ -1,4 +1,4 @@
-/** The mesh in the agent's files. The ingress network is apart from the overlay networks, where Weft 0.2.0 looks for it. */
+/** The mesh in the agent's files. The ingress network is apart from the overlay networks, as in the files of every release. */
 import { defined, present } from "../../base/data/defined.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import {

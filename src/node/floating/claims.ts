@@ -1,6 +1,6 @@
 /**
  * A node's claims on floating addresses. They are a part of the node's announcement in the gossip, so the
- * newest one wins. Nodes of 0.2.0 ignore them.
+ * newest one wins.
  */
 
 import { addressBytes, addressOfBytes } from "../../base/net/ip-address.ts";

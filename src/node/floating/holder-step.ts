@@ -174,7 +174,7 @@ function standBy(before: HolderState, situation: Situation): Step {
   const place = election.candidates.indexOf(self);
   if (!isWanted || isOnHost || place < 0) return idle;
   const last = election.contenders.find(({ node }) => node.index === state.lastHolder);
-  // A node without claims has no flows to list, and one of 0.2.0 does not know the request.
+  // A node without claims has no flows to list.
   const isPlanned = last?.state === "alive" && last.claims !== undefined;
   const take = (term: number): Step => ({
     state: { ...INITIAL_STATE, highestTerm: state.highestTerm, burst: BURST.count, returns },

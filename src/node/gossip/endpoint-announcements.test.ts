@@ -122,7 +122,7 @@ test("announcements survive encoding, and other bytes are a DecodeError", () => 
   }
 });
 
-test("SCTP ports do not change what nodes of 0.2.0 read and compare", () => {
+test("SCTP ports do not change the fields that nodes compare", () => {
   const at = { taskID: "t1", state: "ready", addresses: [] } as const;
   const tcp = { protocol: "tcp", publishedPort: 80, targetPort: 80 } as const;
   const plain = { ...at, ports: [tcp], ipv6Ports: ["tcp/80"] };

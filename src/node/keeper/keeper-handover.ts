@@ -13,7 +13,6 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import type { Socket } from "node:dgram";
 import type { Server } from "node:net";
-import { type Json } from "../../base/data/decode.ts";
 import { SystemError } from "../../base/errors.ts";
 import { anyObject, decode } from "./json-fields.ts";
 import { decodePort } from "./keeper-state.ts";
@@ -29,8 +28,6 @@ const STEP_TIMEOUT_MS = 15_000;
 /** The new keeper, seen from the old one. */
 export class Successor {
   readonly #child: ChildProcess;
-  /** Whether it can reserve a port at single addresses. */
-  knowsAddresses = false;
 
   private constructor(child: ChildProcess) {
     this.#child = child;
@@ -46,7 +43,7 @@ export class Successor {
       stdio: ["ignore", "inherit", "inherit", "ipc"],
     });
     const successor = new Successor(child);
-    successor.knowsAddresses = (await successor.#step("ready"))["knowsAddresses"] === true;
+    await successor.#step("ready");
     return successor;
   }
 
@@ -75,7 +72,7 @@ export class Successor {
     });
   }
 
-  #step(kind: "ready" | "up"): Promise<Json> {
+  #step(kind: "ready" | "up"): Promise<void> {
     const child = this.#child;
     return new Promise((resolve, reject) => {
       const fail = (why: string) => {
@@ -84,10 +81,9 @@ export class Successor {
         reject(new SystemError(`the new keeper did not take over: ${why}`));
       };
       const onMessage = (message: unknown) => {
-        const object = decode(anyObject, message, "a message");
-        if (object["kind"] !== kind) return;
+        if (decode(anyObject, message, "a message")["kind"] !== kind) return;
         settle();
-        resolve(object);
+        resolve();
       };
       const onExit = (code: number | null) => fail(`it ended (exit status ${code})`);
       const onError = (error: Error) => fail(error.message);
@@ -134,6 +130,7 @@ export class Predecessor {
         }
       });
     });
+    // Without the flag, a keeper of 0.3.0 would first reserve every port at all addresses.
     this.#send({ kind: "ready", knowsAddresses: true });
     await over;
   }

@@ -215,7 +215,6 @@ export class Keeper implements Startable {
     this.#handover = "running";
     try {
       const successor = await Successor.start(command);
-      if (!successor.knowsAddresses) await this.#ports.widen();
       await this.#states.handOver(() =>
         this.#ports.frozen(async (reserved) => {
           await successor.pass(reserved);

@@ -29,10 +29,7 @@ export interface HeldAddress {
 export interface PortRequest {
   readonly protocol: PortProtocol;
   readonly port: number;
-  /**
-   * The networks and interfaces at whose addresses the port is reserved. All addresses when absent. Keepers up to 0.2.0
-   * ignore it, and leave it out of their answer.
-   */
+  /** The networks and interfaces at whose addresses the port is reserved. All addresses when absent. */
   readonly boundTo?: readonly string[];
   /** From 1, for further services of the port. Each is reserved or busy on its own. Keepers up to 0.3.0 ignore it. */
   readonly sharer?: number;
@@ -110,17 +107,14 @@ export interface KeeperClient {
   changeNames(change: NameSetChange): Promise<void>;
   /** Removes all other sets of names. */
   keepNames(sets: readonly string[]): Promise<void>;
-  /**
-   * Announces the stop of the container with this sandbox. It then keeps its links until its clients have its last bytes.
-   * Keepers up to 0.2.0 refuse the call.
-   */
+  /** Announces the stop of the container with this sandbox. It then keeps its links until its clients have its last bytes. */
   expectStop(sandboxKey: string): Promise<void>;
   /**
    * Has the keeper record the signals that tasks get, until the Engine stops. Resolves with those of all containers that
    * still exist. Call it only while the Engine runs. Keepers up to 0.3.0 refuse the call.
    */
   followSignals(): Promise<readonly TaskSignal[]>;
-  /** Holds exactly these floating addresses. Keepers up to 0.2.0 refuse both calls. */
+  /** Holds exactly these floating addresses. */
   holdAddresses(addresses: readonly HeldAddress[]): Promise<void>;
   heldAddresses(): Promise<readonly HeldAddress[]>;
   /** Yields the whole state at once, then each change, until the signal aborts or the keeper exits. */

@@ -74,7 +74,7 @@ export interface HostTrace {
   readonly known?: readonly KnownConnection[];
   /** Chains with rules that another version of Weft wrote. Their effect is unknown. */
   readonly unknown: readonly string[];
-  /** The node's packets by the reason for which they left flow offload, without zeros. Version 0.2.0 sends none. */
+  /** The node's packets by the reason for which they left flow offload, without zeros. */
   readonly offload?: readonly ReasonCount[];
 }
 
@@ -96,7 +96,7 @@ export interface TracedPort {
     readonly answeredAt?: readonly string[];
     readonly live: number;
     readonly draining: number;
-    /** Endpoints that do not answer or are out of reach. Absent for none. Version 0.2.0 counts them as draining. */
+    /** Endpoints that do not answer or are out of reach. Absent for none. */
     readonly hidden?: number;
     /** No task serves at the moment, and the next one is starting. */
     readonly awaited?: true;

@@ -30,14 +30,13 @@ function idsOf(received: ReturnType<AssignmentsInbox["receive"]>): string[] | st
   return received.kind === "set" ? received.value.tasks.map(({ task }) => task.id) : received.kind;
 }
 
-test("an encrypted network arrives, also with the VNI 0 of a manager of 0.2.0", () => {
+test("an encrypted network arrives", () => {
   for (const [config, schema] of [
     [makeIngress({ encrypted: true }), MeshSchema],
     [makeOverlay({ encrypted: true }), OverlaySchema],
   ] as const) {
     const { services: _, containers: __, ...rest } = config;
     const message = create(schema, encodeNetwork({ ...NO_CHANGE, config: rest }));
-    Object.assign(message.network ?? assert.fail(), { vni: 0 });
     const received = decodeNetwork({ ...message, networkId: config.networkID }).config;
     assert.deepEqual([received?.vni, received?.encrypted], [config.vni, true]);
   }

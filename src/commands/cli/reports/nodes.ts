@@ -19,7 +19,7 @@ const OPTIONS = {
 export const nodesCommand: Command = {
   summary: "List the cluster's nodes with their versions of Weft",
   description: [
-    "Shows the version of Weft with which each node last connected to the leading manager. Works on every member. The versions are unknown while a manager with 0.2.0 leads.",
+    "Shows the version of Weft with which each node last connected to the leading manager. Works on every member.",
   ],
   options: OPTIONS,
   examples: ["weft nodes", "weft nodes --format json | jq -r '.[].Version' | sort -u"],

@@ -1,5 +1,4 @@
 /** `weft stats` */
-import { messageOf, NotImplementedError } from "../../../base/errors.ts";
 import type { StatsAnswer } from "../../../daemon/api/weft/stats-answer.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
@@ -22,9 +21,6 @@ const OPTIONS = {
     help: "what a line of the table stands for; a task if a service is named, otherwise a service",
   },
 } as const satisfies OptionTable;
-
-/** The answers of a leader with 0.2.0, to a manager and to a worker. */
-const UNKNOWN_PATH = ["page not found", "only a manager can ask this"];
 
 export const statsCommand: Command = {
   summary: "Show the CPU, memory and restarts of services, tasks or nodes",
@@ -52,9 +48,7 @@ export const statsCommand: Command = {
       options.by ?? (service === undefined ? "service" : "task"),
     );
     const query = service === undefined ? "" : `?service=${encodeURIComponent(service)}`;
-    const answer = (await askDaemon(options.host, `/weft/stats${query}`).catch(
-      explain,
-    )) as StatsAnswer;
+    const answer = (await askDaemon(options.host, `/weft/stats${query}`)) as StatsAnswer;
     const text =
       format === "json"
         ? JSON.stringify(answer, undefined, 2)
@@ -63,8 +57,3 @@ export const statsCommand: Command = {
     return 0;
   },
 };
-
-function explain(error: unknown): never {
-  if (!UNKNOWN_PATH.includes(messageOf(error))) throw error;
-  throw new NotImplementedError("the leading manager's version of Weft has no stats: upgrade it");
-}

@@ -6,8 +6,9 @@ import type {
   MeshEndpointAnswer,
   MeshPortAnswer,
 } from "../../../daemon/api/weft/mesh-answer.ts";
+import type { OverviewService } from "../../../daemon/api/weft/overview-answer.ts";
 import { percentText } from "../../../shared/mesh/balance-text.ts";
-import type { UIService, UIState } from "../ui-state.ts";
+import type { UIState } from "../ui-state.ts";
 import { askServer } from "./ask-server.ts";
 import { inOrder, rateText } from "./format.ts";
 import type { TraceRequest } from "./packet-trace.tsx";
@@ -23,7 +24,7 @@ const ENDPOINTS_SHOWN = 12;
 const SYMBOL_OF = { live: "●", draining: "◐", hidden: "·" } as const;
 
 export interface FlowTableProps {
-  readonly service: UIService;
+  readonly service: OverviewService;
   readonly state: UIState;
   readonly onTrace: (request: TraceRequest) => void;
 }

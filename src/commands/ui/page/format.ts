@@ -1,5 +1,5 @@
 /** Numbers and times as the page writes them. Pure. */
-import type { UIService } from "../ui-state.ts";
+import type { OverviewService } from "../../../daemon/api/weft/overview-answer.ts";
 
 const COLLATOR = new Intl.Collator("en", { numeric: true });
 
@@ -58,7 +58,7 @@ export function clockText(time: number | string): string {
 }
 
 /** The part of a service's name that `docker stack deploy` adds, as "shop_". */
-export function stackPrefix({ Name, Stack }: UIService): string {
+export function stackPrefix({ Name, Stack }: OverviewService): string {
   return Stack !== undefined && Name.startsWith(`${Stack}_`) ? `${Stack}_` : "";
 }
 
@@ -68,7 +68,7 @@ export function splitAtCommands(fix: string): readonly string[] {
 }
 
 /** As "shop.example.com, 8080, 53/udp". TCP is the default. */
-export function portsText({ Ports, Routes = [] }: UIService): string {
+export function portsText({ Ports, Routes = [] }: OverviewService): string {
   const ports = Ports.map(({ PublishedPort, Protocol }) =>
     Protocol === "tcp" ? PublishedPort : `${PublishedPort}/${Protocol}`,
   );
@@ -76,7 +76,7 @@ export function portsText({ Ports, Routes = [] }: UIService): string {
 }
 
 /** Running and wanted tasks, or a job's completed and wanted ones. */
-export function tasksText({ Job, Running, Desired }: UIService): string {
+export function tasksText({ Job, Running, Desired }: OverviewService): string {
   return Job === undefined ? `${Running}/${Desired}` : `${Job.Completed}/${Job.Total}`;
 }
 
@@ -86,6 +86,6 @@ export function imageText(image: string): string {
 }
 
 /** An update's message includes its state, as in "update in progress". */
-export function updateText({ State, Message }: NonNullable<UIService["Update"]>): string {
+export function updateText({ State, Message }: NonNullable<OverviewService["Update"]>): string {
   return Message || State.replaceAll("_", " ");
 }

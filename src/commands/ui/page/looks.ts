@@ -1,7 +1,7 @@
 /** How services and tasks are shown. Each has a word, and a tone with a colour and a shape of its own. Pure. */
-import type { OverviewTask } from "../../../daemon/api/weft/overview-answer.ts";
+import type { OverviewService, OverviewTask } from "../../../daemon/api/weft/overview-answer.ts";
 import { HISTORY_STEP_MS } from "../../../shared/mesh/traffic-history.ts";
-import type { Carried, TrafficStep, UIService, UIState } from "../ui-state.ts";
+import type { Carried, TrafficStep, UIState } from "../ui-state.ts";
 import { inOrder } from "./format.ts";
 
 /** The worst first. */
@@ -12,11 +12,10 @@ export function worstFirst(a: Tone, b: Tone): number {
   return TONES.indexOf(a) - TONES.indexOf(b);
 }
 
-const SERVICE_TONES: Readonly<Record<UIService["Condition"], Tone>> = {
+const SERVICE_TONES: Readonly<Record<OverviewService["Condition"], Tone>> = {
   failing: "failing",
   warning: "warning",
   held: "warning",
-  unknown: "unknown",
   starting: "changing",
   updating: "changing",
   healthy: "good",
@@ -25,7 +24,7 @@ const SERVICE_TONES: Readonly<Record<UIService["Condition"], Tone>> = {
   stopped: "idle",
 };
 
-export function toneOfService({ Condition }: UIService): Tone {
+export function toneOfService({ Condition }: OverviewService): Tone {
   // A later version may add a condition.
   return SERVICE_TONES[Condition] ?? "unknown";
 }

@@ -74,21 +74,11 @@ function Page() {
 
 /** Says why the page cannot be trusted. */
 function Notice({ state, outdated }: ClusterView) {
-  if (outdated !== undefined) {
-    return (
-      <p role="alert" class="notice failing">
-        {state !== undefined && (
-          <strong>The page shows the state at {clockText(state.at)}. </strong>
-        )}
-        {outdated}
-      </p>
-    );
-  }
-  const services = Object.values(state?.services ?? {});
-  if (!services.some(({ Condition }) => Condition === "unknown")) return null;
+  if (outdated === undefined) return null;
   return (
-    <p role="alert" class="notice warning">
-      The leader runs an older Weft, which does not report whether services work.
+    <p role="alert" class="notice failing">
+      {state !== undefined && <strong>The page shows the state at {clockText(state.at)}. </strong>}
+      {outdated}
     </p>
   );
 }

@@ -23,7 +23,6 @@ test("all is well only with healthy, completed and stopped services", () => {
     "held",
     "warning",
     "failing",
-    "unknown",
     "of a later version",
   ];
   assert.deepEqual(
@@ -33,7 +32,7 @@ test("all is well only with healthy, completed and stopped services", () => {
       ...Array(2).fill("changing: 1 service changing"),
       ...Array(2).fill("warning: 1 problem"),
       "failing: 1 problem",
-      ...Array(2).fill("unknown: Health unknown"),
+      "unknown: Health unknown",
     ],
   );
 });
@@ -56,7 +55,7 @@ test("failures come before warnings and nodes before services, each in the manag
     aService("a", { Condition: "held", Summary: "the label lets no task start" }),
     aService("b", { Condition: "failing", Causes: [aCause("it crashes")] }),
     aNode("n1", { Causes: [aCause("small MTU", { Severity: "warning" })] }),
-    aNode("n2", { State: "down", Message: "heartbeat failure" }),
+    aNode("n2", { State: "down", Causes: [aCause("heartbeat failure")] }),
     aNode("n3"),
   );
   assert.deepEqual(

@@ -1,7 +1,7 @@
 /** The cluster's problems, and the page's verdict on the whole. The managers word each cause. Pure. */
 import type { CauseAnswer } from "../../../daemon/api/weft/cause-answer.ts";
-import type { OverviewNode } from "../../../daemon/api/weft/overview-answer.ts";
-import type { UIService, UIState } from "../ui-state.ts";
+import type { OverviewNode, OverviewService } from "../../../daemon/api/weft/overview-answer.ts";
+import type { UIState } from "../ui-state.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import { countText, inOrder } from "./format.ts";
 import { newestTaskWithLog, type Tone, toneOfService } from "./looks.ts";
@@ -27,14 +27,10 @@ export function problemsOf(state: UIState): readonly Problem[] {
 
 export function problemsOfNode(node: OverviewNode): readonly Problem[] {
   const subject = { of: "node", id: node.ID, name: node.Hostname, taskID: undefined } as const;
-  if (node.Causes.length > 0) return node.Causes.map((cause) => ({ ...cause, ...subject }));
-  // A leader with Weft 0.2.0 sends only the state and the message.
-  if (node.State === "ready" && node.Message === "") return [];
-  const Severity = node.State === "down" ? "failing" : "warning";
-  return [{ ...subject, Severity, Problem: node.Message || node.State, Fix: "" }];
+  return node.Causes.map((cause) => ({ ...cause, ...subject }));
 }
 
-export function problemsOfService(service: UIService, state: UIState): readonly Problem[] {
+export function problemsOfService(service: OverviewService, state: UIState): readonly Problem[] {
   const subject = { of: "service", id: service.ID, name: service.Name } as const;
   if (service.Causes.length === 0 && hasProblem(service)) {
     const Severity = service.Condition === "failing" ? "failing" : "warning";
@@ -47,7 +43,7 @@ export function problemsOfService(service: UIService, state: UIState): readonly 
   }));
 }
 
-export function hasProblem(service: UIService): boolean {
+export function hasProblem(service: OverviewService): boolean {
   const tone = toneOfService(service);
   return tone === "failing" || tone === "warning";
 }

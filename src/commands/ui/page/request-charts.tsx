@@ -1,6 +1,8 @@
 /** The requests for a service's host names at all nodes. The nodes keep no history of them. */
+
+import type { OverviewService } from "../../../daemon/api/weft/overview-answer.ts";
 import { latencyText, requestKey, statusText } from "../request-counts.ts";
-import type { UIService, UIState } from "../ui-state.ts";
+import type { UIState } from "../ui-state.ts";
 import { rateText } from "./format.ts";
 import { TrafficChart } from "./traffic-chart.tsx";
 
@@ -8,7 +10,7 @@ import { TrafficChart } from "./traffic-chart.tsx";
 const RECENT_MS = 60_000;
 
 export interface RequestChartsProps {
-  readonly service: UIService;
+  readonly service: OverviewService;
   readonly state: UIState;
 }
 

@@ -1,8 +1,8 @@
 /** One service: its problems, its tasks, its traffic, and which node sends clients to which task. */
 
 import { useState } from "preact/hooks";
-import type { OverviewTask } from "../../../daemon/api/weft/overview-answer.ts";
-import type { ClusterUsage, UIService, UIState } from "../ui-state.ts";
+import type { OverviewService, OverviewTask } from "../../../daemon/api/weft/overview-answer.ts";
+import type { ClusterUsage, UIState } from "../ui-state.ts";
 import { FlowTable } from "./flow-table.tsx";
 import { agoText, bytesText, countText, rateText, updateText } from "./format.ts";
 import { endedTasks, tasksOfService, toneOfService } from "./looks.ts";
@@ -19,7 +19,7 @@ import { TrafficChart } from "./traffic-chart.tsx";
 const MARKS_LISTED = 4;
 
 export interface ServiceDetailProps {
-  readonly service: UIService;
+  readonly service: OverviewService;
   readonly state: UIState;
   readonly usage: ClusterUsage;
 }

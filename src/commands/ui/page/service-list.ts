@@ -1,6 +1,8 @@
 /** Which services the page lists, and in which order. Pure. */
+
+import type { OverviewService } from "../../../daemon/api/weft/overview-answer.ts";
 import { requestKey } from "../request-counts.ts";
-import type { Carried, ClusterUsage, UIService, UIState } from "../ui-state.ts";
+import type { Carried, ClusterUsage, UIState } from "../ui-state.ts";
 import { inOrder } from "./format.ts";
 import { isOnMap } from "./looks.ts";
 import { hasProblem } from "./problems.ts";
@@ -25,24 +27,24 @@ export interface ListChoice {
 export interface StackGroup {
   /** Empty for the services without a stack. */
   readonly stack: string;
-  readonly services: readonly UIService[];
+  readonly services: readonly OverviewService[];
 }
 
-export function isUpdating({ Update }: UIService): boolean {
+export function isUpdating({ Update }: OverviewService): boolean {
   return Update?.State === "updating" || Update?.State === "rollback_started";
 }
 
 /** The key of what a port carries: "tcp/8080", or "udp/53#2" for a further service of the port. */
-export function portKeyOf(port: Omit<UIService["Ports"][number], "Mode">): string {
+export function portKeyOf(port: Omit<OverviewService["Ports"][number], "Mode">): string {
   return `${port.Protocol}/${port.PublishedPort}${port.Sharer === undefined ? "" : `#${port.Sharer}`}`;
 }
 
 /** The series of a service's traffic. A request counts as a connection. */
-export function seriesOf({ ID, Ports, Routes }: UIService): readonly string[] {
+export function seriesOf({ ID, Ports, Routes }: OverviewService): readonly string[] {
   return [...Ports.map(portKeyOf), ...(Routes === undefined ? [] : [requestKey(ID)])];
 }
 
-export function rateOf(service: UIService, rates: UIState["rates"]): Carried {
+export function rateOf(service: OverviewService, rates: UIState["rates"]): Carried {
   let [connections, bytes] = [0, 0];
   for (const key of seriesOf(service)) {
     const rate = rates[key] ?? [0, 0];
@@ -76,7 +78,7 @@ export function listedStacks(
   );
 }
 
-type Weight = (service: UIService, state: UIState, usage: ClusterUsage) => number;
+type Weight = (service: OverviewService, state: UIState, usage: ClusterUsage) => number;
 
 const WEIGHTS: Readonly<Record<ListChoice["sort"], Weight>> = {
   name: () => 0,
@@ -98,7 +100,7 @@ export function wordsOf(text: string): readonly string[] {
 }
 
 /** Each word must be a `nodeWord`, or part of the name, the stack, the image, a host name or a port. */
-function foundServices(state: UIState, { text, shown }: ListChoice): readonly UIService[] {
+function foundServices(state: UIState, { text, shown }: ListChoice): readonly OverviewService[] {
   const words = wordsOf(text).map((word) => ({ word, onNode: servicesOnNode(word, state) }));
   return Object.values(state.services).filter((service) => {
     if (shown === "with problems" && !hasProblem(service)) return false;

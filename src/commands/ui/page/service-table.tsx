@@ -1,8 +1,9 @@
 /** The services, grouped by stack. */
 import { memo } from "preact/compat";
 import { useEffect, useRef } from "preact/hooks";
+import type { OverviewService } from "../../../daemon/api/weft/overview-answer.ts";
 import { HISTORY_STEPS } from "../../../shared/mesh/traffic-history.ts";
-import type { ClusterUsage, UIService, UIState } from "../ui-state.ts";
+import type { ClusterUsage, UIState } from "../ui-state.ts";
 import { SPARKLINE_HEIGHT, sparklineOf } from "./chart-points.ts";
 import {
   countText,
@@ -106,7 +107,7 @@ function Stack(props: ServiceTableProps & StackGroup) {
 }
 
 interface ServiceRowProps {
-  readonly service: UIService;
+  readonly service: OverviewService;
   readonly isChosen: boolean;
   readonly cpu: string;
   readonly memory: string;

@@ -1,7 +1,11 @@
 /** Objects of the page's state for tests. They are healthy unless a test changes them. */
 import type { CauseAnswer } from "../../../daemon/api/weft/cause-answer.ts";
-import type { OverviewNode, OverviewTask } from "../../../daemon/api/weft/overview-answer.ts";
-import type { UIService, UIState } from "../ui-state.ts";
+import type {
+  OverviewNode,
+  OverviewService,
+  OverviewTask,
+} from "../../../daemon/api/weft/overview-answer.ts";
+import type { UIState } from "../ui-state.ts";
 
 export function aNode(ID: string, change: Partial<OverviewNode> = {}): OverviewNode {
   return {
@@ -18,7 +22,7 @@ export function aNode(ID: string, change: Partial<OverviewNode> = {}): OverviewN
   };
 }
 
-export function aService(ID: string, change: Partial<UIService> = {}): UIService {
+export function aService(ID: string, change: Partial<OverviewService> = {}): OverviewService {
   return {
     ID,
     Name: ID,
@@ -63,7 +67,7 @@ export function aCause(Problem: string, change: Partial<CauseAnswer> = {}): Caus
 }
 
 export function stateWith(
-  ...objects: readonly (OverviewNode | UIService | OverviewTask)[]
+  ...objects: readonly (OverviewNode | OverviewService | OverviewTask)[]
 ): UIState {
   const byID = <T extends { readonly ID: string }>(all: readonly T[]) =>
     Object.fromEntries(all.map((one) => [one.ID, one]));

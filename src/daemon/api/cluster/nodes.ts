@@ -1,6 +1,6 @@
 /** `/nodes`: the cluster's members. */
 
-import { NotImplementedError, SystemError } from "../../../base/errors.ts";
+import { SystemError } from "../../../base/errors.ts";
 import { findNode } from "../../../manager/store/queries/finders.ts";
 import { putClaims } from "../../../manager/store/queries/volume-claim-writes.ts";
 import { placedClaims } from "../../../manager/store/queries/volume-claims.ts";
@@ -68,17 +68,8 @@ function updateNode(tx: Transaction, reference: string, version: number, spec: N
     misplacedLabels("nodes", spec.labels),
     misplacedLabels("nodes", node.spec.labels),
   );
-  if (node.spec.role !== spec.role) checkRoleChange(tx, node, spec);
+  if (node.spec.role === "manager" && spec.role === "worker") checkDemotion(tx, node);
   tx.putWritten("node", { ...node, spec });
-}
-
-/** Checks a change of the node's role. The leader and the node act on the new role in the store. */
-function checkRoleChange(tx: Transaction, node: Node, spec: NodeSpec): void {
-  if (spec.role === "worker") return checkDemotion(tx, node);
-  if (node.description?.canManage === true) return;
-  throw new NotImplementedError(
-    `node ${node.id} runs a version of Weft that cannot be one of several managers: update it first`,
-  );
 }
 
 function removeNode(tx: Transaction, reference: string, force: boolean): void {

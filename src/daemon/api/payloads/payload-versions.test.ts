@@ -134,7 +134,7 @@ for (const kind of ["secret", "config"] as const) {
       .view()
       .list(kind)
       .map(({ spec }) => spec.name);
-    assert.deepEqual(names.sort(), ["site", `site~${first}`], "0.2.0 finds each name once");
+    assert.deepEqual(names.sort(), ["site", `site~${first}`], "the store has each name once");
   });
 
   test(`a ${kind} is removed with its old versions, unless a service uses one`, async () => {

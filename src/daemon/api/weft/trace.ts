@@ -60,7 +60,7 @@ export interface TraceAnswer {
   /** The state of the port and of its known connections on the entry node. */
   readonly Notes: readonly string[];
   readonly Ways: readonly TracePathAnswer[];
-  /** The counters of flow offload on the nodes of these paths. They cover all traffic. Version 0.2.0 has none. */
+  /** The counters of flow offload on the nodes of these paths. They cover all traffic. */
   readonly Offload?: readonly TraceOffloadAnswer[];
   /** The name of the port's service, and its causes that may concern this port. Absent without a service. */
   readonly Service?: string;

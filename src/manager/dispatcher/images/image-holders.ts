@@ -4,7 +4,6 @@
  */
 import type { Clock, Timer } from "../../../base/clock.ts";
 import type { Logger } from "../../../base/logger.ts";
-import { hasFeature } from "../../../shared/cluster/node-features.ts";
 import type { ImageProblem, PinnedImage } from "../../../shared/cluster/objects.ts";
 import type { HeldImages } from "../../../shared/protocol/gen/weft_pb.ts";
 import type { Store } from "../../store/store.ts";
@@ -89,7 +88,7 @@ export class ImageHolders {
     if (this.#timers.has("list")) return true;
     const nodes = store.view().list("node");
     return nodes.some((node) => {
-      if (node.status.state === "down" || !hasFeature(node, "image-copies")) return false;
+      if (node.status.state === "down") return false;
       const session = sessions.get(node.id);
       const holdings = session && this.#holdings.get(session);
       return holdings === undefined || holdings.answered < holdings.question;
@@ -132,7 +131,6 @@ export class ImageHolders {
     if (isIncomplete && !isCheck) return;
     const nodes = [...sessions.values()]
       .flatMap((session) => this.#holdings.get(session) ?? [])
-      // Nodes of version 0.2.0 never answer.
       .filter(({ answered }) => answered > 0);
     const plans = [...this.#images].map(([id, image]) => {
       const state = { last: this.#plans.get(id), isBeingCopied: isBeingCopied(id) };

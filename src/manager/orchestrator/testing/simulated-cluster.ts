@@ -42,7 +42,7 @@ export class SimulatedCluster {
   readonly store: Store = createMemoryStore({ clock: this.clock });
   /** The final state of tasks with this image. By default they run. */
   readonly fates = new Map<string, TaskState>();
-  /** The sockets of tasks with this image. Other tasks report none, as on nodes of 0.2.0. */
+  /** The sockets of tasks with this image. Other tasks report none. */
   readonly listening = new Map<string, Listening>();
   /** Images that are in no registry. */
   readonly missing = new Set<string>();

@@ -1,6 +1,6 @@
 /**
  * The ACME account, and the state of each name's certificate. Each record is a secret that the API hides, with a name that
- * no user's secret can have. So Weft 0.2.0 encrypts, moves and backs up the records too (decision 29).
+ * no user's secret can have. So they are encrypted, moved and backed up like secrets (decision 29).
  */
 import { onceForEach } from "../../../base/data/memo.ts";
 import { derivedID, type SecretID } from "../../../base/ids.ts";

@@ -28,10 +28,7 @@ export function payloadName({ oldVersionOf, spec }: Payload): string {
   return oldVersionOf ?? spec.name;
 }
 
-/**
- * Managers of 0.2.0 list old versions too, and need each name once. So the stored name gets a suffix that no user's
- * name can have.
- */
+/** The stored name gets a suffix that no user's name can have, so each name exists once in the store. */
 export function asOldVersion<P extends Payload>(payload: P): P {
   const name = payloadName(payload);
   const spec = { ...payload.spec, name: `${name}~${payload.id}` };

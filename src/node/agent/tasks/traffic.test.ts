@@ -236,9 +236,9 @@ describe("a task that publishes a port", () => {
     assert.deepEqual([node.keeper.expectedStops, stateNow()?.state], [["/netns/t1"], "shutdown"]);
   });
 
-  it("is stopped also if the keeper refuses the announcement, as version 0.2.0 does", async () => {
+  it("is stopped also if the announcement to the keeper fails", async () => {
     node.sockets = sockets(["tcp/80"]);
-    node.keeper.expectStop = () => Promise.reject(new Error("the keeper has no such call"));
+    node.keeper.expectStop = () => Promise.reject(new Error("the keeper does not answer"));
     await node.assign(publishing("tcp"));
     await node.assign({ ...publishing("tcp"), desiredState: "shutdown" });
     assert.equal(stateNow()?.state, "shutdown");

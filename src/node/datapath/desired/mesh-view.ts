@@ -84,7 +84,7 @@ export interface MeshView {
    */
   readonly reservedPorts: ReadonlySet<string>;
   /**
-   * The keeper listens at all addresses for a port that is limited to some, as keepers up to 0.2.0 do. The rules then
+   * The keeper listens at all addresses for a port that is limited to some, as for a moment after a handover. The rules then
    * refuse clients at the other addresses.
    */
   readonly reservesTooWidely?: true;

@@ -165,8 +165,6 @@ test("a port of the previous keeper changes its addresses only after that one ha
   await pass(10_000);
   assert.deepEqual(reserver.results(), [{ ...request, state: "held" }]);
   assert.deepEqual(host.boundAt, ["127.0.0.1"]);
-  await reserver.widen();
-  assert.deepEqual(host.boundAt, [EVERYWHERE]);
 });
 
 test("10,000 UDP ports fit into 20,000 files, and further ports leave files for other jobs", async () => {

@@ -106,12 +106,6 @@ export class PortReserver {
     );
   }
 
-  /** Reserves the ports at all addresses, or reports them as busy. Keepers up to 0.2.0 know nothing else. */
-  async widen(): Promise<void> {
-    this.#isShared = false;
-    await this.reserve(this.#wanted.map(({ protocol, port }) => ({ protocol, port })));
-  }
-
   /** Releases all ports and stops trying. */
   async stop(): Promise<void> {
     this.#stopped = true;

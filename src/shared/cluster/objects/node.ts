@@ -125,11 +125,9 @@ export interface NodeDescription {
   /** The smallest MTU of the routes to the other nodes. Absent for Ethernet's 1500, and from earlier versions. */
   readonly uplinkMTU?: number;
   readonly tlsInfo?: TLSInfo;
-  /** These three are absent only from nodes of 0.1.0. Managers of 0.2.0 need them. */
-  readonly tellsRenewed?: true;
+  /** Managers of 0.3.0 promote only a node that reports this. */
   readonly canManage?: true;
-  readonly hasLocalNetworks?: true;
-  /** Names from `NODE_FEATURES` of the node's version. Absent from nodes up to 0.2.0. */
+  /** Names from `NODE_FEATURES` of the node's version. Absent if it last connected with 0.2.0 or earlier. */
   readonly features?: readonly string[];
   /** The daemon runs with `--no-container-options`. */
   readonly forbidsContainerOptions?: true;

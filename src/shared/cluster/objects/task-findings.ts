@@ -1,4 +1,4 @@
-/** A node's findings about one of its tasks. Each finding is optional, and nodes of 0.2.0 report none. */
+/** A node's findings about one of its tasks. Each finding is optional. */
 import type { PortProtocol } from "./ports.ts";
 
 /** The store keeps findings, so longer lists and texts are cut. */

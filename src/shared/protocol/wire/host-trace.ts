@@ -17,11 +17,7 @@ const question = v.object({
   clientPort: v.exactOptional(v.number()),
 });
 
-/** Nodes of version 0.2.0 have the hook `egress` after postrouting. */
-const hook = v.pipe(
-  v.picklist(["prerouting", "input", "forward", "output", "postrouting", "egress"]),
-  v.transform((name) => (name === "egress" ? "postrouting" : name)),
-);
+const hook = v.picklist(["prerouting", "input", "forward", "output", "postrouting"]);
 const probe = v.object({
   ...packet,
   from: v.object({ host: text, link: text, etherSource: text }),

@@ -107,9 +107,8 @@ function encodeConfig({ encrypted, ...config }: NetworkConfig) {
 function decodeConfig(message: Either<MeshMessage, OverlayMessage>): NetworkConfig | undefined {
   const { network, networkRemoved, networkId: networkID } = message;
   if (network === undefined) return networkRemoved ? NO_INGRESS : undefined;
-  const { name, mtu, encryptedVni } = network;
+  const { name, vni, mtu, encryptedVni } = network;
   const encrypted = encryptedVni > 0;
-  const vni = encrypted ? encryptedVni : network.vni;
   const common = { name, vni, ...present({ mtu, encrypted }) };
   if ("subnets" in network) {
     const { subnets, internal } = network;

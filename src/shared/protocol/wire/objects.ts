@@ -124,9 +124,7 @@ const nodeDescription = v.object({
   tlsInfo: v.exactOptional(
     v.object({ trustRoot: v.string(), certIssuerSubject: base64, certIssuerPublicKey: base64 }),
   ),
-  tellsRenewed: v.exactOptional(v.literal(true)),
   canManage: v.exactOptional(v.literal(true)),
-  hasLocalNetworks: v.exactOptional(v.literal(true)),
   features: v.exactOptional(texts),
   forbidsContainerOptions: v.exactOptional(v.literal(true)),
   devices: v.exactOptional(dictionary(v.boolean())),
