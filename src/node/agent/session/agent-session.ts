@@ -1,10 +1,11 @@
 /**
- * The node's end of its session with a manager. It connects and reconnects, and keeps the node's reports until a manager has
- * acknowledged them. ManagerUpdates passes on what the manager sends.
+ * The node's end of its session with a manager. It carries out `session-step.ts`, and keeps the node's reports until a
+ * manager has acknowledged them. ManagerUpdates passes on what the manager sends.
  */
 
 import type { Duplex } from "node:stream";
 import type { MessageInitShape } from "@bufbuild/protobuf";
+import { unreachable } from "../../../base/assert.ts";
 import type { Clock } from "../../../base/clock.ts";
 import { messageOf, UnavailableError, type WeftError } from "../../../base/errors.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
@@ -43,6 +44,7 @@ import { ManagerConnection } from "./manager-connection.ts";
 import { ManagerUpdates, type ManagerUpdatesInit } from "./manager-updates.ts";
 import { encodeReport, SessionOutbox } from "./outbox.ts";
 import { SessionRetry } from "./retry.ts";
+import { type SessionEffect, type SessionEvent, type SessionPhase, step } from "./session-step.ts";
 import { trustMessage } from "./trust-message.ts";
 
 /**
@@ -109,6 +111,12 @@ export interface AgentSessionInit extends ManagerUpdatesInit {
   readonly onConnected?: (isConnected: boolean, addr: string) => void;
 }
 
+/** The address of a connection's manager, and the cause of its end. */
+interface Loss {
+  readonly manager: string;
+  readonly why: string;
+}
+
 export class AgentSession implements Startable, SessionReporter, AttachmentClient {
   readonly #components: AgentSessionComponents;
   readonly #init: AgentSessionInit;
@@ -118,14 +126,16 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
   readonly #outbox = new SessionOutbox();
   readonly #questions: AttachQuestions;
   #description: NodeDescription;
+  #phase: SessionPhase = "stopped";
+  /** Present from the effect "connect" until "close". */
   #connection: ManagerConnection | undefined;
   #flushDue = false;
-  #stopped = true;
   /** Time of the last log message about a missing manager. */
   #lostLoggedAt = Number.NEGATIVE_INFINITY;
   /** When a heartbeat compared the node's address. */
   #addressCheckedAt = Number.NEGATIVE_INFINITY;
-  #onLost: (() => void) | undefined;
+  /** Ends the wait of a leaving node. */
+  #onClosed: (() => void) | undefined;
   /** The last trust problem, with the manager's address. */
   #certificateProblem: { readonly addr: string; readonly text: string } | undefined;
   /** The last one that was logged. */
@@ -139,37 +149,32 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
     this.#addresses = new ManagerAddresses({ ...init, clock: components.clock });
     this.#updates = new ManagerUpdates({ ...components, reportStatus }, init);
     this.#questions = new AttachQuestions(components.clock);
-    this.#retry = new SessionRetry({ ...components, onDue: () => this.#connect() });
+    this.#retry = new SessionRetry({ ...components, onDue: () => this.#feed("due") });
     this.#description = init.description;
   }
 
   start(): void {
-    this.#stopped = false;
     this.#addresses.noteContact();
     this.#unsubscribe = this.#components.certificates.onChanged(() =>
       this.reportDescription(this.#description),
     );
-    this.#connect();
+    this.#feed("start");
   }
 
   /** Closes the session. The node's tasks and membership stay. */
   async stop(): Promise<void> {
-    this.#stopped = true;
     this.#unsubscribe?.();
     this.#retry.cancel();
-    const connection = this.#connection;
-    if (connection !== undefined) this.#close(connection);
+    this.#feed("stop");
   }
 
   /** Reports that this node leaves for good, and stops. Resolves also without an answer. */
   async leave(): Promise<void> {
-    this.#stopped = true;
-    if (this.isOpen) {
+    this.#feed("leave");
+    if (this.#phase === "leaving") {
       const left = Promise.withResolvers<void>();
       const timer = this.#components.clock.timer("leave", LEAVE_MS_MAX, left.resolve);
-      // The manager answers by ending the session.
-      this.#onLost = left.resolve;
-      this.#send({ case: "leave", value: {} });
+      this.#onClosed = left.resolve;
       await left.promise;
       timer.cancel();
     }
@@ -177,7 +182,7 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
   }
 
   get isOpen(): boolean {
-    return this.#connection?.isWelcomed === true;
+    return this.#phase === "open" || this.#phase === "leaving";
   }
 
   /**
@@ -201,14 +206,14 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
   onReturned(host: string, withinMs: number, before = host): void {
     const connection = this.#connection;
     this.#addresses.addMoved(before, host);
-    if (!this.#addresses.has(host) || this.#stopped) return;
-    if (connection?.isWelcomed === true) {
-      if (hostOf(connection.addr) === host) connection.pulse.makeSure();
+    if (!this.#addresses.has(host) || this.#phase === "stopped" || this.#phase === "leaving")
+      return;
+    if (this.#phase === "open") {
+      if (connection && hostOf(connection.addr) === host) connection.pulse.makeSure();
       return;
     }
     this.#retry.resetFailures();
-    const ageMs = this.#components.clock.monotonic() - (connection?.startedAt ?? 0);
-    if (connection !== undefined && ageMs < YOUNG_MS) return;
+    if (connection && this.#components.clock.monotonic() - connection.startedAt < YOUNG_MS) return;
     this.#addresses.tryHost(host);
     this.#retry.retrySoon(withinMs);
   }
@@ -219,7 +224,7 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
     this.#addresses.tryAddress(addr);
     this.#retry.cancel();
     this.#retry.resetFailures();
-    this.#connect();
+    this.#feed("due");
   }
 
   reportStatus(update: TaskStatusUpdate): void {
@@ -292,7 +297,7 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
 
   /** Opens a connection to the container of a task on any node. Only a manager may. */
   reachTask(taskID: string): Duplex {
-    if (this.#connection?.isWelcomed === true) return this.#connection.relays.reach(taskID);
+    if (this.isOpen && this.#connection) return this.#connection.relays.reach(taskID);
     throw new UnavailableError(NO_LEADER_SESSION);
   }
 
@@ -302,10 +307,37 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
 
   // ---- connecting ------------------------------------------------------------------------------
 
+  /** `why` is the cause of a lost connection. */
+  #feed(event: SessionEvent, why = ""): void {
+    const { phase, effects } = step(this.#phase, event);
+    const manager = this.#connection?.addr ?? "";
+    this.#phase = phase;
+    for (const effect of effects) this.#apply(effect, { manager, why });
+  }
+
+  #apply(effect: SessionEffect, loss: Loss): void {
+    switch (effect) {
+      case "connect":
+        return this.#connect();
+      case "close":
+        return this.#close();
+      case "send leave":
+        return this.#send({ case: "leave", value: {} });
+      case "report loss":
+        this.#addresses.noteContact();
+        return this.#init.onConnected?.(false, loss.manager);
+      case "retry after attempt":
+        return this.#retryAfterAttempt(loss);
+      case "retry after session":
+        return this.#retryAfterSession(loss);
+      default:
+        return unreachable(effect);
+    }
+  }
+
   #connect(): void {
     const addr = this.#addresses.next;
-    if (this.#stopped || this.isOpen || addr === undefined) return;
-    if (this.#connection !== undefined) this.#close(this.#connection);
+    if (addr === undefined) return;
     this.#updates.restart();
     this.#outbox.restart();
     const { advertiseAddr, dataPathAddr = "" } = this.#init;
@@ -344,27 +376,28 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
     return trustMessage(addr, error.message, this.#components.certificates.identity.role);
   }
 
-  /** Ends this attempt and plans the next one, unless the node was stopped or removed. */
   #lose(connection: ManagerConnection, why: string): void {
-    if (this.#connection !== connection) return;
-    this.#close(connection);
-    const { clock, log } = this.#components;
-    const { isWelcomed, addr: manager } = connection;
-    if (isWelcomed) {
-      this.#addresses.noteContact();
-      this.#init.onConnected?.(false, manager);
-    }
-    this.#onLost?.();
-    if (!this.#stopped) this.#checkAddressProblem();
+    if (this.#connection === connection) this.#feed("lost", why);
+  }
+
+  #retryAfterAttempt(loss: Loss): void {
+    this.#checkAddressProblem();
+    this.#addresses.tryAnother();
+    const isDue = this.#components.clock.monotonic() - this.#lostLoggedAt >= LOST_AGAIN_MS;
+    this.#logLoss(isDue ? "warn" : "debug", loss, this.#retry.fail());
+  }
+
+  #retryAfterSession(loss: Loss): void {
+    this.#checkAddressProblem();
     // A single manager is mostly back soon. With several, another one leads by then.
-    if (!isWelcomed || this.#addresses.hasOthers) this.#addresses.tryAnother();
-    if (this.#stopped) return;
-    const spreadMs = isWelcomed ? (this.#init.reconnectSpreadMs?.() ?? 0) : 0;
-    const retryMs = Math.round(this.#retry.fail(spreadMs));
-    const now = clock.monotonic();
-    const isDue = isWelcomed || now - this.#lostLoggedAt >= LOST_AGAIN_MS;
-    if (isDue) this.#lostLoggedAt = now;
-    log[isDue ? "warn" : "debug"]("session lost", { manager, why, retryMs });
+    if (this.#addresses.hasOthers) this.#addresses.tryAnother();
+    this.#logLoss("warn", loss, this.#retry.fail(this.#init.reconnectSpreadMs?.()));
+  }
+
+  #logLoss(level: "warn" | "debug", loss: Loss, retryMs: number): void {
+    const { clock, log } = this.#components;
+    if (level === "warn") this.#lostLoggedAt = clock.monotonic();
+    log[level]("session lost", { ...loss, retryMs: Math.round(retryMs) });
   }
 
   /** Logs a new problem. The other managers' addresses may have changed together with this node's. */
@@ -376,10 +409,12 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
     this.#addressProblem = lasting;
   }
 
-  #close(connection: ManagerConnection): void {
+  #close(): void {
+    const connection = this.#connection;
     this.#connection = undefined;
     this.#questions.abandon();
-    connection.close();
+    connection?.close();
+    this.#onClosed?.();
   }
 
   // ---- receiving -------------------------------------------------------------------------------
@@ -402,7 +437,8 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
           this.#setManagers(kind.value, connection.addr);
           break;
         case "removed":
-          this.#onRemoved(connection, kind.value.reason);
+          this.#feed("stop");
+          this.#components.handler.onRemoved(kind.value.reason);
           break;
         case "attached":
           this.#questions.answer(kind.value);
@@ -457,7 +493,7 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
 
   #onWelcome(connection: ManagerConnection, welcome: Welcome): void {
     refuseOldRelease("manager", welcome.version);
-    connection.isWelcomed = true;
+    this.#feed("welcome");
     connection.version = `Weft ${welcome.version}`;
     this.#certificateProblem = undefined;
     this.#init.onConnected?.(true, connection.addr);
@@ -480,12 +516,6 @@ export class AgentSession implements Startable, SessionReporter, AttachmentClien
       foundAt,
     );
     this.#init.onManagers(known, foundAt);
-  }
-
-  #onRemoved(connection: ManagerConnection, reason: string): void {
-    this.#stopped = true;
-    this.#close(connection);
-    this.#components.handler.onRemoved(reason);
   }
 
   // ---- sending ---------------------------------------------------------------------------------

@@ -54,7 +54,6 @@ export class ManagerConnection {
   readonly relays: TaskRelays;
   readonly pulse: SessionPulse;
   readonly startedAt: number;
-  isWelcomed = false;
   /** The manager's version of Weft, for messages. */
   version = "an unknown version";
   /** Fires when the session has lasted. */
