@@ -22,8 +22,7 @@ function view(overrides: Partial<TaskView>): TaskView {
     desired: "running",
     assigned: true,
     container: undefined,
-    failedCheck: false,
-    signalled: false,
+    stopCause: undefined,
     isJob: false,
     cutOff: false,
     unhealthy: false,
@@ -133,7 +132,7 @@ describe("a task's next step", () => {
         desired: "shutdown",
         container: exited(0),
         unhealthy: true,
-        failedCheck: true,
+        stopCause: "failed check",
       },
       { kind: "report", state: "failed", err: `task: non-zero exit (0): ${UNHEALTHY}` },
     ],
@@ -144,7 +143,7 @@ describe("a task's next step", () => {
     ],
     [
       "reports a stop from outside the cluster, also if it ignored the signal",
-      { state: "running", container: exited(137), signalled: true },
+      { state: "running", container: exited(137), stopCause: "signal" },
       {
         kind: "report",
         state: "failed",
@@ -159,7 +158,13 @@ describe("a task's next step", () => {
     ],
     [
       "is not complete if a job has obeyed its stop signal",
-      { state: "running", desired: "shutdown", container: exited(0), isJob: true, signalled: true },
+      {
+        state: "running",
+        desired: "shutdown",
+        container: exited(0),
+        isJob: true,
+        stopCause: "signal",
+      },
       { kind: "report", state: "shutdown", message: "shutdown" },
     ],
     [
@@ -169,12 +174,12 @@ describe("a task's next step", () => {
     ],
     [
       "fails as unhealthy",
-      { state: "running", container: exited(143), failedCheck: true },
+      { state: "running", container: exited(143), stopCause: "failed check" },
       { kind: "report", state: "failed", err: `task: non-zero exit (143): ${UNHEALTHY}` },
     ],
     [
       "fails as unhealthy though it ended well",
-      { state: "running", container: exited(0), failedCheck: true },
+      { state: "running", container: exited(0), stopCause: "failed check" },
       { kind: "report", state: "failed", err: `task: non-zero exit (0): ${UNHEALTHY}` },
     ],
     [
@@ -256,8 +261,7 @@ const views: fc.Arbitrary<TaskView> = fc.record({
   desired: fc.constantFrom<TaskState[]>("ready", "running", "shutdown", "remove", "complete"),
   assigned: fc.boolean(),
   container,
-  failedCheck: fc.boolean(),
-  signalled: fc.boolean(),
+  stopCause: fc.constantFrom(undefined, "signal", "failed check"),
   isJob: fc.boolean(),
   cutOff: fc.boolean(),
   unhealthy: fc.boolean(),
@@ -342,7 +346,7 @@ function obeyed(before: TaskView, step: TaskStep): TaskView {
   if (step.kind !== "stop") return before;
   return {
     ...before,
-    failedCheck: before.failedCheck || step.failedCheck === true,
+    stopCause: step.failedCheck === true ? "failed check" : before.stopCause,
     container: exited(143),
   };
 }

@@ -18,6 +18,12 @@ export const DESTROYED = "dockerexec: container destroyed";
 /** Precedes the runtime's error. */
 export const START_FAILED = "starting container failed: ";
 
+export type StopCause =
+  /** The container got its stop signal, or its host lost power. */
+  | "signal"
+  /** The agent has stopped the container because its health check failed. */
+  | "failed check";
+
 export interface TaskView {
   /** The last reported state. */
   readonly state: TaskState;
@@ -25,10 +31,8 @@ export interface TaskView {
   /** False once no manager assigns the task: nothing of it may be left. */
   readonly assigned: boolean;
   readonly container: ContainerState | undefined;
-  /** The container was stopped because its health check failed. */
-  readonly failedCheck: boolean;
-  /** The container got its stop signal, or its host lost power. */
-  readonly signalled: boolean;
+  /** Undefined while nothing has stopped the container. */
+  readonly stopCause: StopCause | undefined;
   readonly isJob: boolean;
   /** Managers know that the health check fails. */
   readonly unhealthy: boolean;
@@ -80,7 +84,8 @@ export function nextStep(view: TaskView): TaskStep {
     // The task failed before it had to stop, and is replaced as a failed one.
     if (view.unhealthy) return nextWhileRunning(view);
     // A job has finished before the order arrived. Its successor would repeat the work.
-    if (view.isJob && container?.exitCode === 0 && !view.signalled) return ended(view, container);
+    if (view.isJob && container?.exitCode === 0 && view.stopCause === undefined)
+      return ended(view, container);
     return { kind: "report", state: "shutdown", message: "shutdown" };
   }
   if (state === "preparing") {
@@ -133,18 +138,16 @@ function nextWhileRunning(view: TaskView): TaskStep {
 }
 
 /** An unhealthy task must be replaced, also if an earlier daemon has stopped it. */
-function ended(
-  { failedCheck, unhealthy, signalled }: TaskView,
-  container: ContainerState,
-): TaskStep {
+function ended({ stopCause, unhealthy }: TaskView, container: ContainerState): TaskStep {
   const code = container.exitCode ?? 0;
-  const hasFailedCheck = failedCheck || unhealthy;
+  const hasFailedCheck = stopCause === "failed check" || unhealthy;
   const cause = hasFailedCheck ? UNHEALTHY : container.error;
   const err = `task: non-zero exit (${code})${cause === undefined ? "" : `: ${cause}`}`;
   const failed = { kind: "report", state: "failed", err } as const;
   if (hasFailedCheck) return failed;
   // The task's work is not done. With the policy `on-failure` it would otherwise not return after the Engine's next
   // upgrade.
-  if (signalled) return { ...failed, err: code === 0 ? STOPPED : err, interrupted: true };
+  if (stopCause === "signal")
+    return { ...failed, err: code === 0 ? STOPPED : err, interrupted: true };
   return code === 0 ? { kind: "report", state: "complete", message: "finished" } : failed;
 }

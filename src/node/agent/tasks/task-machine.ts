@@ -16,16 +16,21 @@ import {
   type TaskState,
   type TaskStatus,
 } from "../../../shared/cluster/objects.ts";
-import { sameValue } from "../../../shared/cluster/same-value.ts";
-import { targetPortsOf } from "../../../shared/cluster/target-ports.ts";
 import { logFieldsOf } from "../../../shared/cluster/task-names.ts";
-import { mustStop, type TaskAssignment } from "../../../shared/protocol/assignment.ts";
+import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
 import type { KeeperClient } from "../../keeper/protocol.ts";
 import type { ContainerState, Runtime } from "../../runtime/runtime.ts";
 import { Backoff } from "../backoff.ts";
 import type { LocalTask, Readiness } from "../facts.ts";
 import type { NodePorts } from "../mesh/node-ports.ts";
 import type { SecretMask } from "../secret-mask.ts";
+import {
+  type AssignmentEffect,
+  type AssignmentEvent,
+  type AssignmentState,
+  assignmentStep,
+  stateOf,
+} from "./assignment-step.ts";
 import { taskAddress } from "./container-config.ts";
 import {
   ContainerPreparation,
@@ -39,7 +44,7 @@ import { IPv6Discovery } from "./ipv6-discovery.ts";
 import { linksOf } from "./link-watch.ts";
 import { ListeningWait } from "./listening-wait.ts";
 import { isStopSignal, type TaskProcessReader } from "./processes.ts";
-import { nextStep, START_FAILED, type TaskStep } from "./step.ts";
+import { nextStep, START_FAILED, type StopCause, type TaskStep, type TaskView } from "./step.ts";
 import {
   type FindingsChange,
   newerStatus,
@@ -74,6 +79,8 @@ export interface TaskMachineComponents extends ContainerPreparationComponents {
   readonly onDone: () => void;
 }
 
+type Waits = Pick<TaskView, "serving" | "hiding" | "drained">;
+
 export class TaskMachine {
   readonly #components: TaskMachineComponents;
   readonly #runtime: Runtime;
@@ -81,11 +88,9 @@ export class TaskMachine {
   readonly #log: Logger;
   readonly #loop: Reconciler;
   readonly #backoff = new Backoff();
-  /** The error of the last step. Empty after a success. */
-  #fault = "";
-  #retry: Timer | undefined;
-  #assignment: TaskAssignment;
-  #assigned = true;
+  /** The error of the last step, and the timer that repeats the step. Undefined after a success. */
+  #failure: { readonly text: string; readonly retry: Timer } | undefined;
+  #wanted: AssignmentState;
   #status: TaskStatus;
   #containerID: string | undefined;
   /** An earlier daemon has started the container, so it may have connections. */
@@ -99,10 +104,8 @@ export class TaskMachine {
   #mustInspect = true;
   /** Resolved and replaced with each step. */
   #changed = Promise.withResolvers<void>();
-  /** The container was stopped because its health check failed. */
-  #failedCheck = false;
-  /** The container got its stop signal. */
-  #signalled = false;
+  #stopCause: StopCause | undefined;
+  /** When the container got its last signal of any kind. */
   #signalledAt: number | undefined;
   readonly #preparation: ContainerPreparation;
   readonly #listening: ListeningWait;
@@ -128,7 +131,7 @@ export class TaskMachine {
     this.#runtime = runtime;
     this.#clock = clock;
     this.#log = log;
-    this.#assignment = assignment;
+    this.#wanted = stateOf(assignment);
     this.#status = newerStatus(status, statuses[id]);
     this.#containerID = container?.containerID;
     this.#ranBefore = container?.phase === "running";
@@ -162,14 +165,14 @@ export class TaskMachine {
     return {
       task: this.task,
       status: this.#status,
-      isAssigned: this.#assigned,
+      isAssigned: this.assigned,
       readiness: this.#readiness,
       ...defined({ drainingSince: this.#stopping.drainingSince, signalledAt: this.#signalledAt }),
     };
   }
 
   get task(): Task {
-    return this.#assignment.task;
+    return this.#wanted.assignment.task;
   }
 
   get status(): TaskStatus {
@@ -177,7 +180,7 @@ export class TaskMachine {
   }
 
   get isLast(): boolean {
-    return this.#assignment.isLast === true;
+    return this.#wanted.assignment.isLast === true;
   }
 
   get #readiness(): Readiness | undefined {
@@ -191,7 +194,7 @@ export class TaskMachine {
   }
 
   get assigned(): boolean {
-    return this.#assigned;
+    return this.#wanted.phase !== "unassigned";
   }
 
   /** Something may have changed: inspects the container again. */
@@ -209,41 +212,18 @@ export class TaskMachine {
   }
 
   assign(assignment: TaskAssignment): void {
-    const before = this.task;
-    // A manager that has just started may not know yet that the task must stop. The task stops all the same.
-    const mustStillStop = mustStop(before.desiredState) && !mustStop(assignment.task.desiredState);
-    const task = mustStillStop
-      ? { ...assignment.task, desiredState: before.desiredState }
-      : assignment.task;
-    const hasNewTerms =
-      task.desiredState !== before.desiredState ||
-      !this.#assigned ||
-      assignment.isLast !== this.#assignment.isLast;
-    const hasNewPorts = !sameValue(targetPortsOf(task), targetPortsOf(before));
-    this.#assignment = { ...assignment, task };
-    this.#assigned = true;
-    if (mustStop(task.desiredState)) this.#preparing.abort();
-    if (hasNewPorts) {
-      this.#ipv6.repeat();
-      this.#listeners.repeat();
-    }
-    if (task !== before) this.#components.onChange();
-    if (hasNewTerms || hasNewPorts) this.markDirty();
-    else if (!sameValue(task.orchestration?.awaitedPorts, before.orchestration?.awaitedPorts))
-      this.reconsider();
+    this.#feed({ kind: "assigned", assignment });
   }
 
   /** No manager assigns the task any more: its container is stopped and removed. */
   unassign(): void {
-    this.#assigned = false;
-    this.#preparing.abort();
-    this.#components.onChange();
-    this.markDirty();
+    this.#feed({ kind: "unassigned" });
   }
 
   /** The container got a signal. Its source is unknown, and not every signal ends a program. */
   noteSignal(signal: string | undefined): void {
-    if (signal !== undefined) this.#signalled ||= isStopSignal(signal, this.#seen?.stopSignal);
+    if (signal !== undefined && isStopSignal(signal, this.#seen?.stopSignal))
+      this.#stopCause ??= "signal";
     this.#signalledAt = this.#clock.monotonic();
     this.#components.onChange();
   }
@@ -261,7 +241,7 @@ export class TaskMachine {
   /** Ends the task because its host shuts down, while the daemon can still report it. The Engine would end it a moment later. */
   async end(): Promise<void> {
     if (this.#containerID === undefined || this.#status.state !== "running") return;
-    this.#signalled = true;
+    this.#stopCause ??= "signal";
     await this.#runtime.stop(this.#containerID, { graceMs: this.#stopping.graceMs });
     this.markDirty();
     await this.#loop.idle();
@@ -293,57 +273,65 @@ export class TaskMachine {
   /** Stops the machine and leaves the container as it is. */
   async stop(): Promise<void> {
     this.#end.abort();
-    this.#retry?.cancel();
+    this.#failure?.retry.cancel();
     this.#preparing.abort();
     this.#notify();
     await this.#loop.stop();
   }
 
+  #feed(event: AssignmentEvent): void {
+    const { state, effects } = assignmentStep(this.#wanted, event);
+    this.#wanted = state;
+    for (const effect of effects) this.#apply(effect);
+  }
+
+  #apply(effect: AssignmentEffect): void {
+    switch (effect) {
+      case "abort preparation":
+        return this.#preparing.abort();
+      case "check new ports":
+        this.#ipv6.repeat();
+        return this.#listeners.repeat();
+      case "publish":
+        return this.#components.onChange();
+      case "inspect":
+        return this.markDirty();
+      case "reconsider":
+        return this.reconsider();
+      default:
+        return unreachable(effect);
+    }
+  }
+
   async #pass(): Promise<void> {
-    this.#retry?.cancel();
+    this.#failure?.retry.cancel();
     try {
       await this.#advance();
       this.#backoff.reset();
-      this.#fault = "";
+      this.#failure = undefined;
     } catch (error) {
       if (error instanceof AssertionFault) throw error;
       if (this.#end.signal.aborted) return;
       this.#mustInspect = true;
       const delayMs = this.#backoff.next();
-      const fault = messageOf(error);
+      const text = messageOf(error);
       // A repeated error is only a debug message: an Engine may be away for hours, and each task keeps trying.
-      const level = fault === this.#fault ? "debug" : "warn";
+      const level = text === this.#failure?.text ? "debug" : "warn";
       this.#log[level]("a step of a task failed and is repeated", {
         task: this.task.id,
         error,
         delayMs,
       });
-      this.#fault = fault;
-      this.#retry = this.#clock.timer("task-retry", delayMs, () => this.markDirty());
+      const retry = this.#clock.timer("task-retry", delayMs, () => this.markDirty());
+      this.#failure = { text, retry };
     }
   }
 
   async #advance(): Promise<void> {
     let container = this.#mustInspect ? await this.#inspect() : this.#seen;
     while (!this.#end.signal.aborted) {
-      const step = nextStep({
-        state: this.#status.state,
-        desired: this.task.desiredState,
-        assigned: this.#assigned,
-        container,
-        failedCheck: this.#failedCheck,
-        signalled:
-          this.#signalled || (!!container && this.#components.interruptions.has(container)),
-        isJob: this.task.jobIteration !== undefined,
-        cutOff: this.#hasLostLink(),
-        reachable: this.#isReachable(),
-        unhealthy: this.#status.unhealthy === true,
-        serving: this.#listeners.check(container, this.#listening.check(container)),
-        ...this.#stopping.check(container),
-      });
-      this.#ipv6.check(container);
-      this.#output.check(container);
-      if (container?.oomKilled === true) this.noteOutOfMemory();
+      const waits = this.#beginWaits(container);
+      const step = nextStep({ ...this.#view(container), ...waits });
       if (step.kind === "wait") return;
       if (step.kind === "done") {
         this.#releaseResources();
@@ -363,6 +351,31 @@ export class TaskMachine {
     }
   }
 
+  /** Begins the waits and watches that are due, and returns what they allow. */
+  #beginWaits(container: ContainerState | undefined): Waits {
+    const serving = this.#listeners.check(container, this.#listening.check(container));
+    const { hiding, drained } = this.#stopping.check(container);
+    this.#ipv6.check(container);
+    this.#output.check(container);
+    if (container?.oomKilled === true) this.noteOutOfMemory();
+    return { serving, hiding, drained };
+  }
+
+  #view(container: ContainerState | undefined): Omit<TaskView, keyof Waits> {
+    const isInterrupted = container !== undefined && this.#components.interruptions.has(container);
+    return {
+      state: this.#status.state,
+      desired: this.task.desiredState,
+      assigned: this.assigned,
+      container,
+      stopCause: this.#stopCause ?? (isInterrupted ? "signal" : undefined),
+      isJob: this.task.jobIteration !== undefined,
+      cutOff: this.#hasLostLink(),
+      reachable: this.#isReachable(),
+      unhealthy: this.#status.unhealthy === true,
+    };
+  }
+
   /**
    * Does one step with the container. A permanent failure becomes the task's error. A temporary one is thrown, and the
    * step is repeated.
@@ -374,7 +387,7 @@ export class TaskMachine {
       case "start":
         return this.#orReport("failed", () => this.#start());
       case "stop":
-        if (step.failedCheck === true) this.#failedCheck = true;
+        if (step.failedCheck === true) this.#stopCause = "failed check";
         return this.#stop();
       case "remove":
         return this.#remove();
@@ -399,7 +412,7 @@ export class TaskMachine {
   async #prepare(): Promise<void> {
     this.#preparing = new AbortController();
     const { signal } = this.#preparing;
-    const config = await this.#preparation.prepare(this.#assignment, signal);
+    const config = await this.#preparation.prepare(this.#wanted.assignment, signal);
     signal.throwIfAborted();
     // A container whose network was pruned is removed only now: a starting task without a container counts as failed.
     await this.#remove();
@@ -441,7 +454,7 @@ export class TaskMachine {
     const containerID = this.#containerID;
     if (containerID === undefined) return;
     await this.#announceStop();
-    this.#signalled = true;
+    this.#stopCause ??= "signal";
     await this.#runtime.stop(containerID, { graceMs: this.#stopping.graceMs });
     if ((await this.#inspect())?.phase === "running") {
       throw new UnavailableError(`container ${containerID} was stopped and still runs`);
@@ -482,11 +495,11 @@ export class TaskMachine {
   }
 
   #isToStop(): boolean {
-    return !this.#assigned || mustStop(this.task.desiredState);
+    return this.#wanted.phase !== "to run";
   }
 
   #isOver(): boolean {
-    return this.#end.signal.aborted || !this.#assigned || isTerminal(this.#status.state);
+    return this.#end.signal.aborted || !this.assigned || isTerminal(this.#status.state);
   }
 
   #notify(): void {
@@ -533,7 +546,7 @@ export class TaskMachine {
     if (err !== undefined) this.#log.warn("task ended", { ...logFieldsOf(this.task), state, err });
     if (state === "failed") this.#output.noteFailure(container);
     if (isTerminal(state)) this.#releaseResources();
-    const wasSignalled = this.#signalledAt !== undefined || this.#failedCheck;
+    const wasSignalled = this.#signalledAt !== undefined || this.#stopCause === "failed check";
     const isKilled = state === "failed" && this.#memory.explains(container, wasSignalled);
     const found = {
       ...(state === "running" && this.#listeners.findings),
