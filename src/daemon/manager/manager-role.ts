@@ -34,6 +34,7 @@ import { LeaderRole } from "./leader-role.ts";
 import { managerBackend } from "./manager-backend.ts";
 import { isOnlyManager, keepOnlyManager, setManagerAddress } from "./manager-changes.ts";
 import { managerFamilies } from "./manager-metrics.ts";
+import { type ManagerEvent, type ManagerPhase, mayWrite, nextPhase } from "./manager-phase.ts";
 import { ManagerPort, NOT_OPEN } from "./manager-port.ts";
 import { ManagerStore, type ManagerStoreInit } from "./manager-store.ts";
 import { OtherManagers } from "./other-managers.ts";
@@ -50,7 +51,6 @@ const OPEN_MS_MAX = 5_000;
 /** The time that a joining node waits for the move to etcd. It asks again, and its calls end after 5 s. */
 const GROW_MS_MAX = 4_000;
 const COUNTED_POLL_MS = 50;
-const LEADING_POLL_MS = 250;
 
 export interface ManagerComponents {
   readonly clock: Clock;
@@ -92,20 +92,22 @@ export class ManagerRole implements Startable {
   readonly #port: ManagerPort;
   readonly #contact: LeaderContact;
   readonly #whenOpen = Promise.withResolvers<void>();
-  #opened: Opened | undefined;
+  /** Resolved and replaced each time this manager begins to lead. */
+  #whenLeading = Promise.withResolvers<void>();
+  #phase: ManagerPhase<Opened, LeaderRole> = { kind: "opening" };
   #expectedOpenAt: number | undefined;
-  #mayWrite = false;
-  /** Present while this manager leads. */
-  #leader: LeaderRole | undefined;
   #unsubscribe = () => {};
 
   constructor(components: ManagerComponents, init: ManagerInit) {
     this.#components = components;
     this.#init = init;
     this.#store = new ManagerStore(components, init, {
-      onOpen: (store) => this.#startUpkeep(this.#open(store)),
+      onOpen: (store) => {
+        this.#open(store);
+        this.#startUpkeep();
+      },
       onLeading: () => this.#lead(),
-      onFollowing: () => this.#follow(),
+      onFollowing: () => this.#stopLeading({ kind: "deposed" }),
       onMissingKey: () => this.#others.fetchKeys(),
       mayLead: () => this.#succession.mayLead(),
     });
@@ -113,7 +115,7 @@ export class ManagerRole implements Startable {
     this.#contact = new LeaderContact({
       clock: components.clock,
       electionMs: init.electionMs,
-      replica: () => (this.isOpen && !this.#mayWrite ? this.#store.replicated : undefined),
+      replica: () => (this.isOpen && !mayWrite(this.#phase) ? this.#store.replicated : undefined),
     });
     this.#succession = new Succession({
       ...components,
@@ -139,8 +141,8 @@ export class ManagerRole implements Startable {
       clock: components.clock,
       log: components.log,
       store: this.#store,
-      opened: () => this.#opened,
-      leader: () => this.#leader,
+      opened: () => this.#phase.opened,
+      leader: () => this.#phase.leader,
       grow: () => this.#grow(),
     });
   }
@@ -155,12 +157,12 @@ export class ManagerRole implements Startable {
       this.#unsubscribe = this.#store.keys.onChanged(() => this.#onKeys());
       this.#onKeys();
       await this.#certificateCheck.now();
-      if (this.#opened !== undefined) {
+      if (this.isOpen) {
         await this.#dropOtherManagers();
         this.#store.removeEtcd();
         await this.#lead();
         await this.#port.start();
-        this.#startUpkeep(this.#opened);
+        this.#startUpkeep();
       } else {
         await this.#port.start();
         await this.#store.start();
@@ -186,7 +188,7 @@ export class ManagerRole implements Startable {
 
   /** Whether the store can be read. */
   get isOpen(): boolean {
-    return this.#opened !== undefined;
+    return this.#phase.opened !== undefined;
   }
 
   /** Present on one of several managers. */
@@ -203,11 +205,11 @@ export class ManagerRole implements Startable {
 
   /** Undefined until the store can be read. */
   get backend(): ManagerBackend | undefined {
-    return this.#opened?.backend;
+    return this.#phase.opened?.backend;
   }
 
   get store(): Store {
-    if (this.#opened !== undefined) return this.#opened.store;
+    if (this.#phase.opened !== undefined) return this.#phase.opened.store;
     throw new UnavailableError(NOT_OPEN);
   }
 
@@ -227,7 +229,7 @@ export class ManagerRole implements Startable {
     if (this.#succession.problem !== "") return this.#succession.problem;
     const { replicated } = this.#store;
     const { diskProblem } = this;
-    if (replicated === undefined || this.#mayWrite || replicated.leader !== undefined)
+    if (replicated === undefined || mayWrite(this.#phase) || replicated.leader !== undefined)
       return diskProblem;
     // Docker's text blames the other managers, which may be well.
     if (diskProblem !== "") return `this manager reaches no leader, and ${diskProblem}`;
@@ -266,32 +268,39 @@ export class ManagerRole implements Startable {
     return this.#certificateCheck.failure;
   }
 
-  #open(store: DriverStore): Opened {
+  #open(store: DriverStore): void {
     const { clock, log, plugins = NO_PLUGINS } = this.#components;
-    const mayWrite = () => this.#mayWrite;
+    const isWritable = () => mayWrite(this.#phase);
     const prepareForManager = async () => {
       if (await within(clock, GROW_MS_MAX, this.#grow())) return;
       throw new UnavailableError(
         "the cluster's state is still being copied for a second manager: repeat the command",
       );
     };
-    const guarded = new LeaderOnlyStore(store, mayWrite);
-    const leader = () => this.#leader;
+    const guarded = new LeaderOnlyStore(store, isWritable);
+    const leader = () => this.#phase.leader;
     const directory = storeDirectory(this.#init.dataDir);
     const replicated = () => this.#store.replicated;
     const opened = {
       store: guarded,
-      backend: managerBackend({ store: guarded, keys: this.keys, mayWrite, leader, plugins }),
+      backend: managerBackend({
+        store: guarded,
+        keys: this.keys,
+        mayWrite: isWritable,
+        leader,
+        plugins,
+      }),
       nodeCA: new NodeCA({ store, clock, log, prepareForManager }),
       copies: new AutomaticCopies({ store, clock, log }, directory),
       cleaner: new StoreCleaner({ directory, store, keys: this.keys, replicated, clock, log }),
     };
-    this.#opened = opened;
+    this.#phase = nextPhase(this.#phase, { kind: "opened", opened });
     this.#whenOpen.resolve();
-    return opened;
   }
 
-  #startUpkeep({ copies, cleaner }: Opened): void {
+  #startUpkeep(): void {
+    if (this.#phase.opened === undefined) return;
+    const { copies, cleaner } = this.#phase.opened;
     copies.start();
     // The keys may have changed before the store could be read.
     copies.followKeys(this.keys);
@@ -311,8 +320,9 @@ export class ManagerRole implements Startable {
   // ---- leading ---------------------------------------------------------------------------------
 
   async #lead(): Promise<void> {
-    // Users can write before the control loops have started.
-    this.#mayWrite = true;
+    this.#phase = nextPhase(this.#phase, { kind: "elected" });
+    // A move to SQLite can end after the stop.
+    if (this.#phase.kind !== "taking over") return;
     const leader = new LeaderRole({
       ...this.#components,
       store: this.#readable(),
@@ -330,17 +340,19 @@ export class ManagerRole implements Startable {
       await leader.stop();
       throw error;
     }
-    this.#leader = leader;
+    this.#phase = nextPhase(this.#phase, { kind: "leader started", leader });
+    if (this.#phase.leader !== leader) return await leader.stop();
+    this.#whenLeading.resolve();
+    this.#whenLeading = Promise.withResolvers<void>();
     this.#succession.start();
     // Nodes that failed before this manager became the leader, such as the previous leader.
     const failed = this.#store.replicated === undefined ? [] : (this.#init.failedMembers?.() ?? []);
     for (const nodeID of failed) leader.dispatcher.onMembership(nodeID, "dead");
   }
 
-  async #follow(): Promise<void> {
-    const leader = this.#leader;
-    this.#mayWrite = false;
-    this.#leader = undefined;
+  async #stopLeading(event: ManagerEvent<Opened, LeaderRole>): Promise<void> {
+    const { leader } = this.#phase;
+    this.#phase = nextPhase(this.#phase, event);
     await stopAll([() => this.#succession.stop(), () => leader?.stop()]);
   }
 
@@ -353,7 +365,7 @@ export class ManagerRole implements Startable {
   #onKeys(): void {
     const { keys } = this.#store;
     this.#init.certificates.protect(keys.nodeKey);
-    this.#opened?.copies.followKeys(keys);
+    this.#phase.opened?.copies.followKeys(keys);
   }
 
   // ---- several managers ------------------------------------------------------------------------
@@ -361,20 +373,20 @@ export class ManagerRole implements Startable {
   /** Moves the store of the only manager to etcd. */
   async #grow(): Promise<ReplicatedStore> {
     const replicated = await this.#store.grow();
-    this.#leader?.followMembers();
+    this.#phase.leader?.followMembers();
     return replicated;
   }
 
   /** Moves the store back to SQLite when this is the only manager. */
   async #shrink(): Promise<void> {
     try {
-      await this.#leader?.stopMembers();
+      await this.#phase.leader?.stopMembers();
       await this.#store.shrink(() => isOnlyManager(this.store.view()));
-      await this.#leader?.lock.apply();
+      await this.#phase.leader?.lock.apply();
     } catch (error) {
       this.#components.log.warn("the store stays in etcd", { error: messageOf(error) });
     }
-    this.#leader?.followMembers();
+    this.#phase.leader?.followMembers();
   }
 
   async askLeader(request: ManagerRequest): Promise<IncomingMessage> {
@@ -383,7 +395,7 @@ export class ManagerRole implements Startable {
 
   /** Resolves when this manager's copy of the store is up to date, or most managers are unreachable. */
   async refresh(needs: Prerequisite): Promise<void> {
-    if (this.#opened === undefined) {
+    if (!this.isOpen) {
       const { clock } = this.#components;
       this.#expectedOpenAt ??= clock.monotonic() + FIRST_OPEN_MS_MAX;
       // Without a quorum the store never opens, and commands such as `docker ps` must not wait each time.
@@ -420,23 +432,20 @@ export class ManagerRole implements Startable {
     await stopAll([
       () => this.#certificateCheck.stop(),
       () => this.handOver(),
-      () => this.#opened?.cleaner.stop(),
+      () => this.#phase.opened?.cleaner.stop(),
       () => this.#port.endCalls(),
-      () => this.#follow(),
+      () => this.#stopLeading({ kind: "stop" }),
       () => this.#store.stop(),
       () => this.#port.stop(),
-      () => this.#opened?.copies.stop(),
+      () => this.#phase.opened?.copies.stop(),
     ]);
   }
 
   /** Makes this manager the only one. The other managers' nodes become workers. */
   async forgetOthers(): Promise<void> {
     const { nodeID } = this.#init.certificates.identity;
-    const { clock } = this.#components;
-    const until = clock.monotonic() + LEADING_MS_MAX;
-    while (this.#leader === undefined && clock.monotonic() < until) {
-      await delay(clock, "leading", LEADING_POLL_MS);
-    }
+    if (this.#phase.kind !== "leading")
+      await within(this.#components.clock, LEADING_MS_MAX, this.#whenLeading.promise);
     await this.store.update((tx) => keepOnlyManager(tx, nodeID));
   }
 
@@ -448,16 +457,16 @@ export class ManagerRole implements Startable {
 
   /** A change in this node's view of another member. */
   onMembership(nodeID: string, change: "suspected" | "dead"): void {
-    this.#leader?.dispatcher.onMembership(nodeID, change);
+    this.#phase.leader?.dispatcher.onMembership(nodeID, change);
   }
 
   /** This node's metrics as a manager. */
   async metrics(): Promise<readonly MetricFamily[]> {
-    if (this.#opened === undefined) return [];
+    if (!this.isOpen) return [];
     const snapshot = this.store.view();
     return [
-      ...managerFamilies(snapshot, this.#leader?.dispatcher.sessions),
-      ...(this.#leader ? await clusterFamilies(snapshot, this.#components.clock.now()) : []),
+      ...managerFamilies(snapshot, this.#phase.leader?.dispatcher.sessions),
+      ...(this.#phase.leader ? await clusterFamilies(snapshot, this.#components.clock.now()) : []),
     ];
   }
 }

@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
 import { mock } from "node:test";
+import { delay } from "../../../../src/base/clock.ts";
 import { NodeEventHandler } from "../../../../src/daemon/life/node-events.ts";
 import type { KnownManager } from "../../../../src/daemon/life/running-node.ts";
 import { growCluster } from "../../../../src/manager/etcd/testing/test-manager.ts";
 import { withDirectory } from "../../../../src/manager/etcd/testing/with-etcd.ts";
+import { DriverStore } from "../../../../src/manager/store/driver-store.ts";
 import type { Cluster } from "../cluster.ts";
 import { etcdOn } from "../etcd/program.ts";
 import { test } from "../etcd/simulated.ts";
@@ -184,6 +186,44 @@ for (const [role, managers] of [
     },
   );
 }
+
+scenario(
+  "a manager that stops during its return to SQLite does not begin to lead again",
+  { nodes: 2, managers: 2 },
+  async ({ cluster, converge }) => {
+    await converge();
+    const { world } = cluster;
+    const [node = assert.fail(), other = assert.fail()] = cluster.nodes;
+    const manager = node.weft?.life.running?.manager ?? assert.fail();
+    const backend = manager.backend ?? assert.fail();
+    let isCopied = false;
+    // The move ends late, so that etcd's failure and the stop both come before that.
+    const slowMove = mock.method(
+      DriverStore.prototype,
+      "moveTo",
+      async function (
+        this: DriverStore,
+        ...args: Parameters<DriverStore["moveTo"]>
+      ): Promise<void> {
+        slowMove.mock.restore();
+        await this.moveTo(...args);
+        isCopied = true;
+        await delay(currentProcess().clock, "slow move", 15_000);
+      },
+    );
+    await setRole(cluster, node, other, "worker");
+    for (let turn = 0; turn < 600 && !isCopied; turn++) await world.sleep(100);
+    const etcd = etcdOn(node.host) ?? assert.fail();
+    etcd.process.pause();
+    await world.sleep(10_000);
+    etcd.process.resume();
+    assert.deepEqual([isCopied, backend.mayWrite], [true, false]);
+    assert.equal(await node.stopDaemon(), undefined);
+    assert.deepEqual([manager.replicated, backend.mayWrite], [undefined, false]);
+    node.startDaemon();
+    await converge();
+  },
+);
 
 async function setRole(cluster: Cluster, at: SimNode, { nodeID }: SimNode, Role: string) {
   const path = `/nodes/${nodeID}`;
