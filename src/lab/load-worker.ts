@@ -3,6 +3,7 @@
  * JSON ten times a second and at the end, and a line for each incident.
  */
 import { setTimeout as pause } from "node:timers/promises";
+import { defined } from "../base/data/defined.ts";
 import { dnsAsking } from "./load-dns.ts";
 import { httpAsking } from "./load-http.ts";
 import {
@@ -82,7 +83,7 @@ function note(tally: Tally, request: Incident, { error, firstLine }: Outcome): v
   }
   if (error === undefined && !isDelayed) return;
   if (tally.failed + tally.delayed > INCIDENTS_MAX) return;
-  const incident: Incident = { ...request, ...(error === undefined ? {} : { error }) };
+  const incident: Incident = { ...request, ...defined({ error }) };
   process.stdout.write(`${JSON.stringify({ incident })}\n`);
 }
 

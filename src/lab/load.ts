@@ -3,6 +3,7 @@
  * load-worker.ts makes the requests in the place's network. This module starts it and reads its results.
  */
 import { join } from "node:path";
+import { defined } from "../base/data/defined.ts";
 import { REPOSITORY } from "./directories.ts";
 import { LabError } from "./errors.ts";
 import type { Incident, LoadCounts, LoadPlan } from "./load-plan.ts";
@@ -46,7 +47,7 @@ export async function startLoad(from: Place, init: LoadInit): Promise<Load> {
     timeoutMs,
     pauseMs,
     streamMs,
-    ...(nameserver === undefined ? {} : { nameserver }),
+    ...defined({ nameserver }),
   };
   const argv = [...NODE, WORKER];
   const worker = await from.spawn([...argv, JSON.stringify(plan)]);

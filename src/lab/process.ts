@@ -10,6 +10,7 @@ import { constants } from "node:os";
 import { dirname } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { systemClock, within } from "../base/clock.ts";
+import { defined } from "../base/data/defined.ts";
 import { CommandError, LabError } from "./errors.ts";
 import { PATIENCE } from "./patience.ts";
 import { ProgramFiles } from "./program-files.ts";
@@ -167,11 +168,11 @@ export function labEnvironment(
     LANG: "C.UTF-8",
     TERM: process.env["TERM"] ?? "dumb",
     // The lab's own programs are small, so a cache of compiled code saves most of their start.
-    ...(compiled === undefined ? {} : { NODE_COMPILE_CACHE: compiled }),
+    ...defined({ NODE_COMPILE_CACHE: compiled }),
     // Node.js needs options in an emulator (test/kernel/guest.sh).
-    ...(options === undefined ? {} : { NODE_OPTIONS: options }),
+    ...defined({ NODE_OPTIONS: options }),
     // The Engines' garbage collector.
-    ...(collected === undefined ? {} : { GOGC: collected }),
+    ...defined({ GOGC: collected }),
     ...extra,
   };
 }

@@ -7,6 +7,7 @@ import { after, before, test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import fc from "fast-check";
+import { defined } from "../../base/data/defined.ts";
 import { createLogger } from "../../base/logger.ts";
 import { eventually } from "../testing/loopback-cluster.ts";
 import { API_ROUTES } from "./routes.ts";
@@ -195,7 +196,7 @@ async function send(path: string, sent: Request): Promise<number> {
   const answer = await ask(host, urlOf(path, sent), {
     method: "POST",
     headers: { "Content-Type": "application/json" },
-    ...(body === undefined ? {} : { body }),
+    ...defined({ body }),
   });
   assert.deepEqual(faults.splice(0), [], `POST ${path} ${body}`);
   if (answer.status >= 400) {

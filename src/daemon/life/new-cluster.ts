@@ -1,5 +1,6 @@
 /** `swarm init`: a new cluster's store, with this node as its manager. */
 import { rmSync } from "node:fs";
+import { present } from "../../base/data/defined.ts";
 import type { ClusterID, NetworkID, NodeID } from "../../base/ids.ts";
 import { newID } from "../../base/ids.ts";
 import {
@@ -60,7 +61,7 @@ export async function createCluster(
       tx.put("node", {
         id: nodeID,
         spec: { labels: {}, role: "manager", availability: request.availability },
-        status: { state: "unknown", addr, ...(dataPathAddr === "" ? {} : { dataPathAddr }) },
+        status: { state: "unknown", addr, ...present({ dataPathAddr }) },
         managerStatus: { leader: true, reachability: "reachable", addr: request.advertiseAddr },
       });
     });

@@ -3,6 +3,7 @@
  * connection, so attributes are read in place without copies.
  */
 
+import { defined } from "../../base/data/defined.ts";
 import { find, type Span, uintOf } from "../netlink/message.ts";
 import type { TransportProtocol } from "../system/sockets.ts";
 import { TRANSPORT_PROTOCOLS } from "../system/sockets.ts";
@@ -87,7 +88,7 @@ function flowCount(bytes: Buffer, flow: Span): FlowCount | undefined {
   const leftS = uintOf(bytes, find(bytes, flow, CTA_TIMEOUT));
   const endedMsAgo = closedMsAgo({ state, status, leftS });
   return {
-    ...(endedMsAgo === undefined ? {} : { endedMsAgo }),
+    ...defined({ endedMsAgo }),
     key: flowKey(protocol, port, address),
     isAnswered: (status & IPS_SEEN_REPLY) !== 0,
     receivedPackets: uintOf(bytes, find(bytes, received, CTA_COUNTERS_PACKETS)),

@@ -1,5 +1,6 @@
 /** Decodes flows from ctnetlink's answers to a list. Pure. */
 
+import { defined } from "../../base/data/defined.ts";
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
 import { find, type Span, uintOf } from "../netlink/message.ts";
 import type { Endpoint } from "../packets/raw-packet.ts";
@@ -160,7 +161,7 @@ export function openFlowOf(protocol: TransportProtocol): DecodeFlow<Flow> {
         server: request.to,
         target: reply.from,
         replyTo: reply.to,
-        ...(sctp === undefined ? {} : { tag }),
+        ...defined({ tag: sctp && tag }),
       },
     ];
   };

@@ -1,5 +1,6 @@
 /** Decodes a table from nft's JSON listing (libnftables-json(5)) into the form that plans compare. */
 import * as v from "valibot";
+import { present } from "../../base/data/defined.ts";
 import { SystemError } from "../../base/errors.ts";
 import {
   decodeListing,
@@ -45,7 +46,7 @@ function decodeChain({ type, hook, prio = 0, policy }: ListedChain): Chain {
     type: type as BaseChain["type"],
     hook: hook as BaseChain["hook"],
     priority: prio,
-    ...(policy === "drop" ? { drops: true as const } : {}),
+    ...present({ drops: policy === "drop" }),
   };
   return { base, rules: [] };
 }

@@ -1,4 +1,6 @@
 /** Plans the numbers and ingress addresses of nodes. */
+
+import { defined } from "../../base/data/defined.ts";
 import { isWithin, withoutPrefixLength } from "../../base/net/ip-address.ts";
 import type { Node } from "../../shared/cluster/objects.ts";
 import { NODE_INDEX_MAX } from "../../shared/mesh/mesh.ts";
@@ -47,8 +49,7 @@ export function planNodes(
     if (index === node.index && ingressAddress === node.ingressAddress) continue;
     changed.push({
       ...node,
-      ...(index === undefined ? {} : { index }),
-      ...(ingressAddress === undefined ? {} : { ingressAddress }),
+      ...defined({ index, ingressAddress }),
     });
   }
   return { nodes: changed, hasOpenNodes: true };

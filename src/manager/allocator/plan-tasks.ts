@@ -1,6 +1,7 @@
 /** Plans the addresses and ports of tasks. A task that cannot be allocated gets the reason in its status. */
 
 import { assert } from "../../base/assert.ts";
+import { present } from "../../base/data/defined.ts";
 import { CHANGES_PER_PASS, OBJECTS_PER_PASS_MIN } from "../../base/time-budget.ts";
 import type {
   ContainerSpec,
@@ -174,7 +175,7 @@ function allocateTask(
     ...task,
     endpoint: result.endpoint,
     networksAttachments,
-    ...(local.length === 0 ? {} : { localNetworks: local }),
+    ...present({ localNetworks: local }),
     status: { timestamp: now, state: "pending", message: "pending task scheduling" },
   };
 }

@@ -1,4 +1,6 @@
 /** Updates that did not reach their end. */
+
+import { defined } from "../../base/data/defined.ts";
 import { canaryWaitOf } from "../../shared/cluster/canary.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
 import { isCanary } from "../orchestrator/canary-step.ts";
@@ -56,7 +58,7 @@ function rolledBack({ service, slots }: Subject): Cause {
     severity: "warning",
     problem: `the last update was rolled back${reason === undefined ? "" : `: ${reason}`}`,
     fix: "The service runs its earlier version. Update it again with a correction. Any update ends this warning.",
-    ...(failure?.output && { output: failure.output }),
+    ...defined({ output: failure?.output }),
     ...concerning(culprit === undefined ? [] : [culprit]),
   });
 }

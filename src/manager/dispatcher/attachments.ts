@@ -4,6 +4,7 @@
  */
 import { isIPv4 } from "node:net";
 import type { MessageInitShape } from "@bufbuild/protobuf";
+import { present } from "../../base/data/defined.ts";
 import {
   ConflictError,
   ForbiddenError,
@@ -70,7 +71,7 @@ export class Attachments {
           addresses: [],
           containerName: frame.containerName,
           aliases: frame.aliases,
-          ...(frame.address === "" ? {} : { wanted: frame.address }),
+          ...present({ wanted: frame.address }),
         });
       });
       return undefined;

@@ -1,7 +1,7 @@
 /** Selects a node's tasks, and what the node may do with them now. Pure. */
 
 import { isDeepStrictEqual } from "node:util";
-import { defined } from "../../base/data/defined.ts";
+import { defined, present } from "../../base/data/defined.ts";
 import type { TaskID } from "../../base/ids.ts";
 import { registryAuthFor } from "../../shared/cluster/canary.ts";
 import {
@@ -50,8 +50,7 @@ export function assignmentsOfNode(
       assignments.set(task.id, {
         task: desiredState === task.desiredState ? task : { ...task, desiredState },
         ...defined({ registryAuth }),
-        ...(leaving.last.has(task.id) ? { isLast: true } : {}),
-        ...(volumes.length === 0 ? {} : { volumes }),
+        ...present({ isLast: leaving.last.has(task.id), volumes }),
       });
     });
   }

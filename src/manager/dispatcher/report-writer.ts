@@ -6,6 +6,7 @@
 
 import { setImmediate } from "node:timers/promises";
 import { type Clock, delay, type Timer } from "../../base/clock.ts";
+import { defined, present } from "../../base/data/defined.ts";
 import { isTemporary } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import {
@@ -262,8 +263,7 @@ function writeReport(tx: Transaction, report: NodeReport): void {
   if (node !== undefined && (portProblems !== undefined || description !== undefined)) {
     const reported = {
       ...node,
-      ...(portProblems === undefined ? {} : { portProblems }),
-      ...(description === undefined ? {} : { description }),
+      ...defined({ portProblems, description }),
     };
     // The status changes only with the runtime's problem. The node may have left or died since its report.
     const { runtimeProblem } = node.description ?? {};
@@ -300,8 +300,8 @@ function withOwnPorts(task: Task | undefined, update: TaskStatusUpdate): TaskSta
     ...update,
     status: {
       ...status,
-      ...(portStatus === undefined ? {} : { portStatus: { ports } }),
-      ...(served.length === 0 ? {} : { ipv6Ports: served }),
+      ...defined({ portStatus: portStatus && { ports } }),
+      ...present({ ipv6Ports: served }),
     },
   };
 }

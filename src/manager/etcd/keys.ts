@@ -11,6 +11,7 @@
  */
 
 import type { MessageInitShape } from "@bufbuild/protobuf";
+import { defined } from "../../base/data/defined.ts";
 import { isLaterKind, type StoredObject, type Write } from "../store/driver.ts";
 import type { Change, Kind, Revision, StoreEvent } from "../store/store.ts";
 import { objectOfStored, storedText } from "../store/stored-form.ts";
@@ -156,8 +157,7 @@ export function writtenIn(events: readonly Event[], codec: ValueCodec): Written[
       modRevision,
       secrets: under(SECRET_PREFIX).map((kv) => secretOf(kv, codec)),
       changes: () => group.flatMap((event) => writeOf(event, codec)),
-      ...(head === undefined ? {} : { head: headOf(head) }),
-      ...(leader === undefined ? {} : { leader: textOf(leader.value) }),
+      ...defined({ head: head && headOf(head), leader: leader && textOf(leader.value) }),
     };
   });
 }

@@ -2,6 +2,8 @@
  * An update's new task must listen where the old tasks did. Its node keeps it `starting` until then, so it gets no clients
  * and the update waits, as for a health check. This module chooses the ports, and decides when the wait has failed.
  */
+
+import { present } from "../../base/data/defined.ts";
 import type { InParts } from "../../base/in-parts.ts";
 import { millisecondsOf } from "../../base/text/duration.ts";
 import { shortList } from "../../base/text/short-list.ts";
@@ -88,8 +90,7 @@ export function noteAwaitedPorts(
       ...before,
       lackingSince,
       // Its other ports are better than none.
-      ...(!isServed && { mayRun: true }),
-      ...(isWaitOver(context, task, before, lackingSince) && { isOverdue: true }),
+      ...present({ mayRun: !isServed, isOverdue: isWaitOver(context, task, before, lackingSince) }),
     };
     if (sameValue(awaitedPorts, before)) return task;
     return { ...task, orchestration: { ...orchestration, awaitedPorts } };

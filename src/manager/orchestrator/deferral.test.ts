@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { defined } from "../../base/data/defined.ts";
 import type { Labels, ServiceMode, ServiceSpec, Task } from "../../shared/cluster/objects.ts";
 import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { diagnoser } from "../causes/diagnosis.ts";
@@ -21,7 +22,7 @@ interface Init {
 
 async function create(cluster: SimulatedCluster, name: string, init: Init = {}) {
   const { after, mode = { replicated: { replicas: 1 } }, task = {} } = init;
-  const labels = { ...init.labels, ...(after === undefined ? {} : { "weft.after": after }) };
+  const labels = { ...init.labels, ...defined({ "weft.after": after }) };
   const isJob = mode.replicatedJob ?? mode.globalJob;
   const job = isJob && { jobStatus: { jobIteration: 0, lastExecution: "" } };
   await cluster.createService({
@@ -43,7 +44,9 @@ async function setImage(cluster: SimulatedCluster, name: string, image: string) 
       spec: { ...spec, taskTemplate: { ...spec.taskTemplate, containerSpec: { image } } },
       previousSpec: spec,
       specVersion: { index: tx.nextRevision },
-      ...(jobStatus && { jobStatus: { ...jobStatus, jobIteration: jobStatus.jobIteration + 1 } }),
+      ...defined({
+        jobStatus: jobStatus && { ...jobStatus, jobIteration: jobStatus.jobIteration + 1 },
+      }),
     });
   });
   await cluster.settle();

@@ -1,6 +1,7 @@
 /** Two runs of a job do not overlap. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { defined } from "../../base/data/defined.ts";
 import type { ServiceMode, ServiceSpec, Task, TaskSpec } from "../../shared/cluster/objects.ts";
 import { diagnoser } from "../causes/diagnosis.ts";
 import { SimulatedCluster } from "./testing/simulated-cluster.ts";
@@ -25,7 +26,7 @@ function create(cluster: SimulatedCluster, id: string, { mode = ONCE, task = {},
   const jobStatus = {
     jobIteration: 0,
     lastExecution: "",
-    ...(spec?.labels?.["weft.schedule"] !== undefined && { schedule }),
+    ...defined({ schedule: spec?.labels?.["weft.schedule"] === undefined ? undefined : schedule }),
   };
   const job = (mode.replicatedJob ?? mode.globalJob) && { jobStatus };
   return cluster.createService({ id, name: "migrate", task, spec: { ...spec, mode }, ...job });

@@ -4,6 +4,8 @@
  * have not changed in a way that matters to the orchestrator. The next plan starts from what was written, and does the
  * rest.
  */
+
+import { defined } from "../../base/data/defined.ts";
 import { inTurns } from "../../base/in-parts.ts";
 import { CHANGES_PER_PASS } from "../../base/time-budget.ts";
 import type { Node, Service, Task } from "../../shared/cluster/objects.ts";
@@ -159,6 +161,6 @@ function withPlan(current: Task, planned: Task): Task {
     ...rest,
     desiredState,
     serviceAnnotations,
-    ...(orchestration === undefined ? {} : { orchestration }),
+    ...defined({ orchestration }),
   };
 }

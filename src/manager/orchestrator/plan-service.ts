@@ -1,5 +1,6 @@
 /** Plans the tasks of one service from a snapshot. Each step continues with the previous one's result. */
 
+import { defined } from "../../base/data/defined.ts";
 import { atOnce, type InParts } from "../../base/in-parts.ts";
 import { type CanaryWait, canaryWaitOf } from "../../shared/cluster/canary.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
@@ -163,7 +164,7 @@ function planOf(
   return {
     tasks: guarded,
     ...(service === context.service ? {} : { service }),
-    ...(nextMs === undefined ? {} : { nextMs }),
+    ...defined({ nextMs }),
   };
 }
 

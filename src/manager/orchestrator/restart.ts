@@ -4,6 +4,7 @@
  */
 
 import { unreachable } from "../../base/assert.ts";
+import { defined, present } from "../../base/data/defined.ts";
 import type { InParts } from "../../base/in-parts.ts";
 import { millisecondsOf } from "../../base/text/duration.ts";
 import { keepsData } from "../../shared/cluster/failover.ts";
@@ -281,8 +282,8 @@ export function restarted(
       notBefore,
       ...countsAfter(context, task),
       ...keptPorts(task),
-      ...(restarts === undefined ? {} : { restarts }),
-      ...(isAwaited ? { isAwaited } : {}),
+      ...defined({ restarts }),
+      ...present({ isAwaited }),
     },
   });
 }
@@ -328,7 +329,7 @@ export function moved(
       ...(isDelayed
         ? { notBefore: new Date(context.deadlines.nowMs + delayMs).toISOString() }
         : {}),
-      ...(restarts === undefined ? {} : { restarts }),
+      ...defined({ restarts }),
     },
   });
 }

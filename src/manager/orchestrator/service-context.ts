@@ -1,5 +1,6 @@
 /** The data that each step of a plan needs: the service, the nodes, and the time. */
 
+import { defined } from "../../base/data/defined.ts";
 import { type NodeID, newID } from "../../base/ids.ts";
 import type { InParts } from "../../base/in-parts.ts";
 import type {
@@ -103,7 +104,7 @@ export function newTask(
     serviceID: service.id,
     madeAt: nextVersion,
     ...slotOrNode,
-    ...(service.jobStatus === undefined ? {} : { jobIteration: service.jobStatus.jobIteration }),
+    ...defined({ jobIteration: service.jobStatus?.jobIteration }),
     spec: service.spec.taskTemplate,
     specVersion: service.specVersion,
     serviceAnnotations: { name: service.spec.name, labels: service.spec.labels },

@@ -4,7 +4,7 @@
  * after a restart of the daemon.
  */
 
-import { defined } from "../../base/data/defined.ts";
+import { defined, present } from "../../base/data/defined.ts";
 import type { InParts } from "../../base/in-parts.ts";
 import { millisecondsOf } from "../../base/text/duration.ts";
 import { meetsExpressions } from "../../shared/cluster/constraints.ts";
@@ -181,7 +181,7 @@ function rolledBack(
   return {
     ...rest,
     spec: previousSpec,
-    ...(previousRegistryAuth === undefined ? {} : { registryAuth: previousRegistryAuth }),
+    ...defined({ registryAuth: previousRegistryAuth }),
     specVersion: { index: nextVersion },
     updateStatus: {
       state: "rollback_started",
@@ -274,7 +274,7 @@ function replaceSlots(
       orchestration: {
         origin: "update",
         ...awaited,
-        ...(isUnschedulable ? { isExcused: true } : {}),
+        ...present({ isExcused: isUnschedulable }),
       },
     });
     return atHomeOf(returned, replacement);

@@ -1,5 +1,6 @@
 /** Chooses nodes for pending tasks, from a snapshot. */
 
+import { present } from "../../base/data/defined.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import { messageOf } from "../../base/errors.ts";
 import { OBJECTS_PER_PASS_MIN } from "../../base/time-budget.ts";
@@ -249,7 +250,7 @@ function assigned(task: Task, info: NodeInfo, timestamp: string): Task {
   return {
     ...task,
     nodeID: node.id,
-    ...(generic.length === 0 ? {} : { assignedGenericResources: generic }),
+    ...present({ assignedGenericResources: generic }),
     status: { timestamp, state: "assigned", message },
   };
 }

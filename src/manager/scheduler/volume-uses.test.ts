@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { present } from "../../base/data/defined.ts";
 import type { NodeCSIInfo, Task, VolumeAccessMode } from "../../shared/cluster/objects.ts";
 import {
   makeNode,
@@ -43,7 +44,7 @@ async function scheduled(
         type: "cluster",
         source,
         target: "/data",
-        ...(readOnly && { readOnly }),
+        ...present({ readOnly }),
       } as const;
       const id = `t${index + 1}`;
       const node = tx.get("node", on ?? "");

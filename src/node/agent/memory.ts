@@ -100,8 +100,12 @@ export class MemoryFiles {
     return {
       tasks: own.tasks,
       statuses: own.statuses,
-      ...defined({ runtime: own.runtime, drainingSince: own.drainingSince, hidden: mesh?.hidden }),
-      ...(found === undefined ? {} : { mesh: meshOfStored(found) }),
+      ...defined({
+        runtime: own.runtime,
+        drainingSince: own.drainingSince,
+        hidden: mesh?.hidden,
+        mesh: found && meshOfStored(found),
+      }),
     };
   }
 

@@ -1,6 +1,6 @@
 /** Answers questions about this node: its metrics, and what its kernel does. */
 
-import { defined } from "../../base/data/defined.ts";
+import { defined, present } from "../../base/data/defined.ts";
 import type { MetricFamily } from "../../base/metrics/metrics.ts";
 import type { KernelMesh, KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
 import { ingressOf, keyOfSharer, sharerKey } from "../../shared/mesh/mesh.ts";
@@ -73,11 +73,11 @@ export class NodeQueries {
     const revision = facts.now.applied?.revision ?? 0;
     return {
       ...(kernel ?? { revision, ports: [], routed: [], connections: {} }),
-      ...(publishDefault.length === 0 ? {} : { publishDefault }),
-      ...defined({ routes: counts && Object.fromEntries(counts) }),
-      ...(traffic === undefined
-        ? {}
-        : { traffic: { ...kernelTraffic(traffic), ...defined({ history }) } }),
+      ...present({ publishDefault }),
+      ...defined({
+        routes: counts && Object.fromEntries(counts),
+        traffic: traffic && { ...kernelTraffic(traffic), ...defined({ history }) },
+      }),
     };
   }
 

@@ -6,6 +6,7 @@ import { EventEmitter } from "node:events";
 import type { Duplex } from "node:stream";
 import { unreachable } from "../../base/assert.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
+import { present } from "../../base/data/defined.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -491,6 +492,6 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
     this.#problemsLogged.delete(key);
     this.#problemsLogged.set(key, now);
     const reason = error === undefined ? {} : { reason: messageOf(error) };
-    this.#log.warn(message, { ...(place !== "" && { place }), ...reason });
+    this.#log.warn(message, { ...present({ place }), ...reason });
   }
 }

@@ -2,6 +2,7 @@
 import { createSocket, type Socket as UdpSocket } from "node:dgram";
 import { createConnection, createServer, isIPv6, type Server, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import { defined } from "../../base/data/defined.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import { addressBytes, addressOfBytes } from "../../base/net/ip-address.ts";
 import { type Address, addressText } from "./address.ts";
@@ -70,7 +71,7 @@ export class SocketTransport implements Transport {
       const localAddress = isUnspecified(this.#address.host) ? undefined : this.#address.host;
       const socket = createConnection({
         ...to,
-        ...(localAddress !== undefined && { localAddress }),
+        ...defined({ localAddress }),
         signal,
       });
       const fail = (cause: Error) => {

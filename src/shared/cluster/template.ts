@@ -1,4 +1,6 @@
 /** Go templates in a service's environment, mounts and host name, filled in for one task on one node. */
+
+import { defined } from "../../base/data/defined.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
 import { quote } from "./go-template/format.ts";
 import { runTemplate, type TemplateInit } from "./go-template/template.ts";
@@ -110,12 +112,12 @@ function expandSpec(spec: ContainerSpec, expand: Expand): ContainerSpec {
   const { env, mounts, hostname } = spec;
   return {
     ...spec,
-    ...(env && { env: about("env failed", () => env.map((line) => expandVariable(line, expand))) }),
-    ...(mounts && {
-      mounts: about("mounts failed", () => mounts.map((mount) => expandMount(mount, expand))),
-    }),
-    ...(hostname !== undefined && {
-      hostname: about("hostname failed", () => expand(hostname)),
+    ...defined({
+      env: env && about("env failed", () => env.map((line) => expandVariable(line, expand))),
+      mounts:
+        mounts && about("mounts failed", () => mounts.map((mount) => expandMount(mount, expand))),
+      hostname:
+        hostname === undefined ? undefined : about("hostname failed", () => expand(hostname)),
     }),
   };
 }
@@ -142,11 +144,14 @@ function expandMount(mount: Mount, expand: Expand): Mount {
   const { source, target, volumeOptions } = mount;
   return {
     ...mount,
-    ...(source !== undefined && {
-      source: about(`mount source ${quote(source)}`, () => expand(source)),
+    ...defined({
+      source:
+        source === undefined
+          ? undefined
+          : about(`mount source ${quote(source)}`, () => expand(source)),
     }),
     target: about(`mount target ${quote(target)}`, () => expand(target)),
-    ...(volumeOptions && { volumeOptions: expandVolume(volumeOptions, expand) }),
+    ...defined({ volumeOptions: volumeOptions && expandVolume(volumeOptions, expand) }),
   };
 }
 
@@ -156,9 +161,9 @@ function expandVolume(options: NonNullable<Mount["volumeOptions"]>, expand: Expa
   const given = driverConfig?.options;
   return {
     ...options,
-    ...(labels && { labels: about("volume labels", () => expandValues(labels, expand)) }),
-    ...(given && {
-      driverConfig: {
+    ...defined({
+      labels: labels && about("volume labels", () => expandValues(labels, expand)),
+      driverConfig: given && {
         ...driverConfig,
         options: about("volume driver config", () => expandValues(given, expand)),
       },

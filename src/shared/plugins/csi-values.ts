@@ -1,5 +1,6 @@
 /** Converts cluster volumes to the messages of CSI plugins, and back. Pure. */
 import { create } from "@bufbuild/protobuf";
+import { present } from "../../base/data/defined.ts";
 import { SystemError } from "../../base/errors.ts";
 import type { VolumeAccessMode, VolumeInfo } from "../cluster/objects.ts";
 import {
@@ -49,8 +50,6 @@ export function volumeInfoOf(volume: Volume | undefined): VolumeInfo {
     volumeID,
     ...(capacityBytes > 0n ? { capacityBytes: Number(capacityBytes) } : {}),
     ...(Object.keys(volumeContext).length === 0 ? {} : { volumeContext }),
-    ...(accessibleTopology.length === 0
-      ? {}
-      : { accessibleTopology: accessibleTopology.map(({ segments }) => ({ segments })) }),
+    ...present({ accessibleTopology: accessibleTopology.map(({ segments }) => ({ segments })) }),
   };
 }

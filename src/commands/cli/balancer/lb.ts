@@ -1,4 +1,6 @@
 /** `weft lb` */
+
+import { defined } from "../../../base/data/defined.ts";
 import { isDomainName, parseListener } from "../../../node/keeper/dns/name-sets.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
@@ -131,6 +133,6 @@ function balancerOptions({ way, http, dns, zone, slots }: Given): BalancerOption
     resolvers: dns,
     zone,
     slots: count,
-    ...(way === undefined ? {} : { way: choiceOf("way", WAYS, way) }),
+    ...defined({ way: way === undefined ? undefined : choiceOf("way", WAYS, way) }),
   };
 }

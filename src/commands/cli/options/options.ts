@@ -4,6 +4,7 @@
  */
 import { accessSync, constants, statSync } from "node:fs";
 import { parseArgs } from "node:util";
+import { defined } from "../../../base/data/defined.ts";
 import { readUserJson } from "../../../base/disk/user-files.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { closest, lettersOf, suggestion } from "../../../base/text/typos.ts";
@@ -129,7 +130,7 @@ function parseArgsOptions(table: OptionTable) {
       {
         type: spec.kind === "boolean" ? ("boolean" as const) : ("string" as const),
         multiple: spec.kind === "strings",
-        ...(spec.short !== undefined && { short: spec.short }),
+        ...defined({ short: spec.short }),
       },
     ]),
   );

@@ -3,6 +3,7 @@
  * them on this host only. So it keeps them as a driver option, from which `docker inspect` shows them.
  */
 import { type Json, stringsOf } from "../../../base/data/decode.ts";
+import { defined } from "../../../base/data/defined.ts";
 import type { DockerEndpoint } from "../../../shared/docker/engine-objects.ts";
 
 const OPTION = "weft.aliases";
@@ -23,6 +24,6 @@ export function withAliases(endpoint: DockerEndpoint): Json {
     ...endpoint.raw,
     Aliases: [...aliases, ...endpoint.Aliases],
     DriverOpts: Object.keys(options).length === 0 ? null : options,
-    ...(name === undefined ? {} : { DNSNames: [name, ...aliases, ...others] }),
+    ...defined({ DNSNames: name === undefined ? undefined : [name, ...aliases, ...others] }),
   };
 }

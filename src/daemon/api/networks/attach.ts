@@ -7,6 +7,7 @@
 import { isIPv4 } from "node:net";
 import { delay } from "../../../base/clock.ts";
 import { type Json, recordOf } from "../../../base/data/decode.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import {
   ConflictError,
   ForbiddenError,
@@ -131,7 +132,7 @@ async function attach(
     network,
     containerName,
     aliases: [...endpoint.Aliases, ...(hostname === "" ? [] : [hostname])],
-    ...(address === "" ? {} : { address }),
+    ...present({ address }),
   };
   try {
     return await (address === "" ? attachmentsOf(call).attach(request) : insist(call, request));
@@ -244,7 +245,7 @@ function endpointConfig(
     IPAMConfig: {
       ...endpoint.IPAMConfig.raw,
       IPv4Address: addresses[0],
-      ...(ipv6 === undefined ? {} : { IPv6Address: ipv6 }),
+      ...defined({ IPv6Address: ipv6 }),
     },
   };
 }

@@ -3,6 +3,7 @@
  * (manager/controlapi/network.go).
  */
 
+import { present } from "../../../base/data/defined.ts";
 import {
   ConflictError,
   InvalidParameterError,
@@ -126,7 +127,7 @@ function createLocalNetwork(
   const { network: configFrom } = request.configFrom;
   const spec = {
     ...specOf(request, request.options),
-    ...(configFrom === "" ? {} : { configFrom }),
+    ...present({ configFrom }),
   };
   tx.put("network", { id, spec, ipam: { driver: "", config: [] }, vni: 0 });
   return { id, vni: 0 };

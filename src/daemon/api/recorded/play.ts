@@ -1,4 +1,6 @@
 /** Sends the cases to a socket: to an Engine for the record, to Weft in the test. */
+
+import { defined } from "../../../base/data/defined.ts";
 import { ask } from "../testing/fake-engine-api.ts";
 import { CASES, type Case, SETUP } from "./cases.ts";
 
@@ -25,7 +27,7 @@ async function play(host: string, { method, path, body }: Case): Promise<Refusal
   const answer = await ask(host, await resolve(host, path), {
     method,
     headers: body === undefined ? {} : { "Content-Type": "application/json" },
-    ...(text === undefined ? {} : { body: text }),
+    ...defined({ body: text }),
   });
   const said = answer.json as { readonly message?: string } | undefined;
   return {

@@ -15,6 +15,7 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { AssertionFault, failHard } from "../../../base/assert.ts";
 import { type Clock, systemClock, within } from "../../../base/clock.ts";
+import { defined } from "../../../base/data/defined.ts";
 import {
   ForbiddenError,
   NotFoundError,
@@ -111,7 +112,7 @@ export class ApiServer implements Startable {
       events: new ClusterEvents(init.backend, init.clock),
       clock: init.clock,
       log: this.#log,
-      ...(init.metrics === undefined ? {} : { metrics: init.metrics }),
+      ...defined({ metrics: init.metrics }),
     };
     this.#relay = new TaskRelay(this.#context);
     this.#tasks = new TaskServer(this.#context, this.#engineVersion);

@@ -1,4 +1,6 @@
 /** Decides whether an update of a service begins with a canary, and ends the wait. Pure except for the transaction. */
+
+import { defined } from "../../../base/data/defined.ts";
 import { ConflictError, InvalidParameterError } from "../../../base/errors.ts";
 import { isCanary } from "../../../manager/orchestrator/canary-step.ts";
 import { isWell } from "../../../manager/orchestrator/slots.ts";
@@ -37,8 +39,7 @@ function withPrevious(service: Service, { previousSpec, previousRegistryAuth }: 
   const { previousRegistryAuth: _canarys, ...rest } = service;
   return {
     ...rest,
-    ...(previousSpec !== undefined && { previousSpec }),
-    ...(previousRegistryAuth !== undefined && { previousRegistryAuth }),
+    ...defined({ previousSpec, previousRegistryAuth }),
   };
 }
 
@@ -94,7 +95,7 @@ export function promoteCanary(tx: Transaction, service: Service, isForced: boole
     );
   }
   const status = { ...updateStatus, state: "updating", message: "update in progress" } as const;
-  tx.put("service", { ...rest, ...(updateStatus !== undefined && { updateStatus: status }) });
+  tx.put("service", { ...rest, ...defined({ updateStatus: updateStatus && status }) });
 }
 
 function hasServingCanary(snapshot: Snapshot, service: Service): boolean {

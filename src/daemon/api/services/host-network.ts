@@ -2,6 +2,8 @@
  * Services on the host's network. Docker accepts further networks and published ports for them, and then rejects their
  * tasks. Here the tasks run, and the options that cannot apply are replaced.
  */
+
+import { defined } from "../../../base/data/defined.ts";
 import type { PortConfig, ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { isOnHostNetwork, isPredefined } from "../../../shared/cluster/predefined-networks.ts";
 
@@ -26,7 +28,7 @@ export function withHostNetwork(spec: ServiceSpec): ServiceSpec {
   return {
     ...spec,
     taskTemplate: { ...taskTemplate, networks },
-    ...(endpointSpec && { endpointSpec: { ...endpointSpec, ports: [...ports.values()] } }),
+    ...defined({ endpointSpec: endpointSpec && { ...endpointSpec, ports: [...ports.values()] } }),
   };
 }
 

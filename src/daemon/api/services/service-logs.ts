@@ -1,6 +1,7 @@
 /** `/services/{id}/logs` and `/tasks/{id}/logs`: log lines of the tasks, from all nodes. */
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
+import { defined } from "../../../base/data/defined.ts";
 import { SystemError, WeftError } from "../../../base/errors.ts";
 import { newID } from "../../../base/ids.ts";
 import { findService, findTask } from "../../../manager/store/queries/finders.ts";
@@ -176,9 +177,7 @@ function readOptions(query: URLSearchParams): LogOptions {
     stdout,
     stderr,
     follow: boolParam(query, "follow"),
-    ...(tail === undefined ? {} : { tail }),
-    ...(since === undefined ? {} : { since }),
-    ...(until === undefined ? {} : { until }),
+    ...defined({ tail, since, until }),
   };
 }
 

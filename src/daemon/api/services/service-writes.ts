@@ -66,8 +66,7 @@ export function createService(tx: Transaction, write: ServiceWrite): ServiceID {
     id,
     spec,
     specVersion: { index: tx.nextRevision },
-    ...defined({ jobStatus: firstJobStatus(spec, write.now) }),
-    ...(write.registryAuth === undefined ? {} : { registryAuth: write.registryAuth }),
+    ...defined({ jobStatus: firstJobStatus(spec, write.now), registryAuth: write.registryAuth }),
   });
   return id;
 }
@@ -150,8 +149,10 @@ function putReplicas(
   tx.put("service", {
     ...service,
     spec,
-    ...(registryAuth === undefined ? {} : { registryAuth }),
-    ...(previousSpec === undefined ? {} : { previousSpec: { ...previousSpec, mode: spec.mode } }),
+    ...defined({
+      registryAuth,
+      previousSpec: previousSpec && { ...previousSpec, mode: spec.mode },
+    }),
   });
 }
 
@@ -184,7 +185,7 @@ function write(
   known: string | undefined,
 ): Omit<ServiceWrite, "spec"> {
   const credentials = registryAuth ?? known;
-  return { now, ...(credentials === undefined ? {} : { registryAuth: credentials }) };
+  return { now, ...defined({ registryAuth: credentials }) };
 }
 
 function withSpec(
@@ -201,8 +202,7 @@ function withSpec(
     spec,
     previousSpec: service.spec,
     specVersion: { index: tx.nextRevision },
-    ...(registryAuth === undefined ? {} : { registryAuth }),
-    ...(before === undefined ? {} : { previousRegistryAuth: before }),
+    ...defined({ registryAuth, previousRegistryAuth: before }),
     ...(status === undefined || isJob(spec) ? {} : { updateStatus: status }),
     ...defined({
       jobStatus: nextJobStatus(tx, service, { spec, now, isRollback: status !== undefined }),
@@ -247,7 +247,7 @@ function withNetworkIDs(snapshot: Snapshot, spec: ServiceSpec): ServiceSpec {
       taskTemplate.networks === undefined
         ? taskTemplate
         : { ...taskTemplate, networks: resolve(taskTemplate.networks) },
-    ...(networks === undefined ? {} : { networks: resolve(networks) }),
+    ...defined({ networks: networks && resolve(networks) }),
   };
 }
 

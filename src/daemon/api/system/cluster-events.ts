@@ -1,5 +1,6 @@
 /** Turns changes of the store into Docker's events. The last ones are kept for `--since`. */
 import type { Clock } from "../../../base/clock.ts";
+import { defined } from "../../../base/data/defined.ts";
 import { isListed, payloadName } from "../../../manager/store/queries/payload-versions.ts";
 import type { Change, Store } from "../../../manager/store/store.ts";
 import type { Node, PayloadKind, Service } from "../../../shared/cluster/objects.ts";
@@ -161,10 +162,7 @@ function nodeChanges(old: Node | undefined, node: Node): Attributes {
 
 function difference(name: string, before: string | undefined, after: string | undefined) {
   if (before === after) return {};
-  return {
-    ...(after === undefined ? {} : { [`${name}.new`]: after }),
-    ...(before === undefined ? {} : { [`${name}.old`]: before }),
-  };
+  return defined({ [`${name}.new`]: after, [`${name}.old`]: before });
 }
 
 function replicasOf(service: Service): string | undefined {

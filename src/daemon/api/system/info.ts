@@ -1,5 +1,6 @@
 /** `/info`: the Engine's answer, with this cluster's Swarm section. */
 import { hostname } from "node:os";
+import { defined, present } from "../../../base/data/defined.ts";
 import { messageOf, UnavailableError } from "../../../base/errors.ts";
 import { findCluster } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
@@ -94,7 +95,7 @@ function encodeSwarm(backend: NodeBackend) {
     Error: `${status.error} ${problem}`.trim(),
     RemoteManagers: managers.length === 0 ? null : managers,
     ...(snapshot === undefined ? {} : encodeManagersView(snapshot)),
-    ...(warnings.length === 0 ? {} : { Warnings: warnings }),
+    ...present({ Warnings: warnings }),
   };
 }
 
@@ -107,6 +108,6 @@ function encodeManagersView(snapshot: Snapshot) {
   return {
     Nodes: snapshot.list("node").length,
     Managers: countManagers(snapshot),
-    ...(cluster === undefined ? {} : { Cluster: encodeCluster(cluster) }),
+    ...defined({ Cluster: cluster && encodeCluster(cluster) }),
   };
 }

@@ -1,4 +1,6 @@
 /** A running API for tests and benchmarks, with a manager in memory and a fake Engine. */
+
+import { defined } from "../../../base/data/defined.ts";
 import { type Logger, silentLogger } from "../../../base/logger.ts";
 import { pacedClock } from "../../../base/testing/paced-clock.ts";
 import { ApiServer } from "../server/server.ts";
@@ -29,7 +31,7 @@ export class LoopbackApi implements AsyncDisposable {
       backend,
       clock: pacedClock,
       log: init.log ?? silentLogger,
-      ...(init.connectionsMax === undefined ? {} : { connectionsMax: init.connectionsMax }),
+      ...defined({ connectionsMax: init.connectionsMax }),
       version: "0.0.0",
     });
   }

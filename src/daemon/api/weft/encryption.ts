@@ -2,6 +2,8 @@
  * `/weft/encryption` shows this node's encrypted tunnels, on every member. On managers, another path changes all keys.
  * Docker's API has neither path.
  */
+
+import { defined } from "../../../base/data/defined.ts";
 import { UnavailableError } from "../../../base/errors.ts";
 import type { EncryptedPeer } from "../../../shared/mesh/tunnel-peers.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
@@ -43,7 +45,7 @@ export async function inspectEncryption(call: ApiCall): Promise<Answer> {
       Hostname: hostnames.get(peer.nodeID) ?? "",
       Addr: peer.address,
       State: stateOf(peer),
-      ...(peer.generation === undefined ? {} : { Generation: peer.generation }),
+      ...defined({ Generation: peer.generation }),
       ...(peer.handshakeAt === 0
         ? {}
         : { HandshakeAt: new Date(peer.handshakeAt * 1_000).toISOString() }),

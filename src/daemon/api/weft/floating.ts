@@ -66,7 +66,7 @@ export function floatingAddresses(
     });
     return {
       Address: address,
-      ...(holder === undefined ? {} : { Holder: named(holder) }),
+      ...defined({ Holder: holder === undefined ? undefined : named(holder) }),
       Standby: candidates.filter((nodeID) => nodeID !== holder).map(named),
       Services: serviceNames.toSorted(),
     };

@@ -3,6 +3,7 @@
  * a new key. Both paths are Weft's own.
  */
 
+import { defined } from "../../../base/data/defined.ts";
 import { UnavailableError } from "../../../base/errors.ts";
 import type {
   GossipMemberReport,
@@ -113,8 +114,6 @@ function memberAnswer(member: GossipMemberReport): GossipMemberAnswer {
     Hostname: hostname,
     Addr: address,
     State: state,
-    ...(lag === undefined ? {} : { Lag: lag }),
-    ...(agrees === undefined ? {} : { Agrees: agrees }),
-    ...(answeredMsAgo === undefined ? {} : { AnsweredMsAgo: answeredMsAgo }),
+    ...defined({ Lag: lag, Agrees: agrees, AnsweredMsAgo: answeredMsAgo }),
   };
 }

@@ -3,7 +3,7 @@
  * are read for each answer. The path is Weft's own.
  */
 
-import { present } from "../../../base/data/defined.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import { balanceNotes } from "../../../shared/mesh/balance-text.ts";
 import type { EndpointSum, KernelMesh } from "../../../shared/mesh/kernel-mesh.ts";
 import {
@@ -66,8 +66,8 @@ export function meshAnswer(
       Hostname: node?.description?.hostname ?? nodeID,
       Answered: kernel !== undefined,
       Revision: kernel?.revision ?? 0,
-      ...(kernel?.publishDefault === undefined ? {} : { PublishDefault: kernel.publishDefault }),
-      ...(unanswered.length === 0 ? {} : { Unanswered: unanswered }),
+      ...defined({ PublishDefault: kernel?.publishDefault }),
+      ...present({ Unanswered: unanswered }),
     };
   });
   const nodeIDs = new Map(mesh.nodes.map(({ index, nodeID }) => [index, nodeID]));
@@ -140,8 +140,7 @@ function serviceAnswer(service: MeshService, facts: Facts): MeshServiceAnswer {
         .filter((endpoint) => targetPortOf(endpoint, port) !== undefined)
         .map((endpoint) => endpointAnswer(service, endpoint, port, facts)),
     })),
-    ...present({ Balance: balanceNotes(service.balance) }),
-    ...(causes.length === 0 ? {} : { Causes: causes.map(encodeCause) }),
+    ...present({ Balance: balanceNotes(service.balance), Causes: causes.map(encodeCause) }),
   };
 }
 
@@ -159,7 +158,7 @@ function endpointAnswer(
     const share = balance && kernel.live.get(keyOfSharer(port))?.get(endpoint.address);
     const answer: MeshKernelAnswer = {
       State: stateIn(kernel, endpoint, port),
-      ...(share === undefined ? {} : { Percent: Math.round(share * 10_000) / 100 }),
+      ...defined({ Percent: share === undefined ? undefined : Math.round(share * 10_000) / 100 }),
       Connections,
       ...(carried === undefined
         ? {}
@@ -169,7 +168,7 @@ function endpointAnswer(
   });
   return {
     TaskID: endpoint.taskID,
-    ...(slot === undefined ? {} : { Slot: slot }),
+    ...defined({ Slot: slot }),
     ...present({ Canary: endpoint.canary }),
     Address: endpoint.address,
     NodeID: facts.nodeIDs.get(endpoint.nodeIndex) ?? "",

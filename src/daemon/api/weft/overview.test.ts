@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
+import { defined } from "../../../base/data/defined.ts";
 import { createMemoryStore } from "../../../manager/store/testing/memory-store.ts";
 import {
   makeNode,
@@ -26,7 +27,7 @@ const kernel = (traffic?: Partial<KernelTraffic>): KernelMesh => ({
   ports: [],
   routed: [],
   connections: {},
-  ...(traffic === undefined ? {} : { traffic: { endpoints: [], history: [], ...traffic } }),
+  ...defined({ traffic: traffic && { endpoints: [], history: [], ...traffic } }),
 });
 
 it("counts the task of a lost node among those that a global service wants", async () => {

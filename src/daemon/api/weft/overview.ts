@@ -3,7 +3,7 @@
  * environments, labels or logs, so that every member may read it.
  */
 
-import { defined } from "../../../base/data/defined.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import { type Diagnosis, diagnoser } from "../../../manager/causes/diagnosis.ts";
 import { nodeCauses } from "../../../manager/causes/node-causes.ts";
 import { restartsOfTask } from "../../../manager/orchestrator/restart-counts.ts";
@@ -147,7 +147,7 @@ function serviceOf(service: Service, snapshot: Snapshot, diagnosis: Diagnosis): 
     Summary: diagnosis.summary,
     Causes: diagnosis.causes.map(encodeCause),
     Restarts: diagnosis.restarts,
-    ...(job && { Job: { Completed: job.completed, Failed: job.failed, Total: job.total } }),
+    ...defined({ Job: job && { Completed: job.completed, Failed: job.failed, Total: job.total } }),
     Ports: ports.map(({ protocol, publishedPort, targetPort, publishMode, sharer }) => ({
       Protocol: protocol,
       PublishedPort: publishedPort ?? 0,
@@ -158,16 +158,14 @@ function serviceOf(service: Service, snapshot: Snapshot, diagnosis: Diagnosis): 
         Addresses: publishAccess(spec.labels, publishedPort ?? 0).boundTo,
       }),
     })),
-    ...defined({ Routes: route && routeNames(route).slice(0, ROUTES_SHOWN) }),
-    ...(updateStatus === undefined
-      ? {}
-      : {
-          Update: {
-            State: updateStatus.state,
-            Message: updateStatus.message,
-            ...(updateStatus.startedAt === undefined ? {} : { StartedAt: updateStatus.startedAt }),
-          },
-        }),
+    ...defined({
+      Routes: route && routeNames(route).slice(0, ROUTES_SHOWN),
+      Update: updateStatus && {
+        State: updateStatus.state,
+        Message: updateStatus.message,
+        ...defined({ StartedAt: updateStatus.startedAt }),
+      },
+    }),
   };
 }
 
@@ -177,14 +175,14 @@ function taskOf(task: Task, snapshot: Snapshot): OverviewTask {
   return {
     ID: task.id,
     ServiceID: task.serviceID,
-    ...(task.slot === undefined ? {} : { Slot: task.slot }),
+    ...defined({ Slot: task.slot }),
     NodeID: task.nodeID ?? "",
     State: state,
     DesiredState: task.desiredState,
     Since: timestamp,
     Message: err ?? message,
     Restarts: restartsOfTask(task),
-    ...(isLost ? { Lost: true } : {}),
+    ...present({ Lost: isLost }),
   };
 }
 

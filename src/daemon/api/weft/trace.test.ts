@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, describe, it } from "node:test";
+import { present } from "../../../base/data/defined.ts";
 import { desired } from "../../../node/datapath/desired/desired.ts";
 import type { InterfaceAddresses } from "../../../node/datapath/desired/publish-interfaces.ts";
 import * as testing from "../../../node/datapath/testing/datapath-views.ts";
@@ -86,7 +87,7 @@ function traceOn(nodeID: string, question: TraceQuestion): NodeTrace {
     self,
     revision: nodeID === "n2" ? REVISION - 1 : REVISION,
     peers: NODES.filter((node) => node !== self),
-    services: [{ ...service, ports, ...(isAwaited ? { awaited: true } : {}) }],
+    services: [{ ...service, ports, ...present({ awaited: isAwaited }) }],
     localLinks: here.map(({ address }) => ({
       address,
       address6: ipv6Of(testing.SUBNET6, "10.255.0.0/16", address),

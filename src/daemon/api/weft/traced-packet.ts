@@ -1,5 +1,6 @@
 /** The packet that a request to trace names: its client, its destination, and the node that sees it first. */
 import { isIP, isIPv4, isIPv6 } from "node:net";
+import { defined } from "../../../base/data/defined.ts";
 import { InvalidParameterError, NotFoundError } from "../../../base/errors.ts";
 import { PORT_MAX } from "../../../base/net/host-port.ts";
 import { canonicalIPv6, withoutPrefixLength } from "../../../base/net/ip-address.ts";
@@ -57,7 +58,7 @@ function readPacket(known: KnownCluster, query: URLSearchParams, holder?: KnownN
     destination,
     protocol,
     port,
-    ...(clientPort === undefined ? {} : { clientPort }),
+    ...defined({ clientPort }),
   };
   if (sender?.id === entry.id) {
     const source = isIP(client) !== 0 ? client : destination;

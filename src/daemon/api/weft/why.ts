@@ -1,4 +1,6 @@
 /** `/weft/why`: the causes of services and nodes, with lines of logs. Each manager answers from its own copy. */
+
+import { defined } from "../../../base/data/defined.ts";
 import { NotFoundError } from "../../../base/errors.ts";
 import { suggestion } from "../../../base/text/typos.ts";
 import type { Cause } from "../../../manager/causes/cause.ts";
@@ -72,6 +74,6 @@ function whyCause(cause: Cause, snapshot: Snapshot): WhyCause {
     ...(names === ""
       ? {}
       : { Where: nodes.length === 0 ? names : `${names} on ${namesOf(nodes)}` }),
-    ...(output && { Output: { Of: output.of, Lines: output.lines } }),
+    ...defined({ Output: output && { Of: output.of, Lines: output.lines } }),
   };
 }

@@ -1,4 +1,6 @@
 /** The cluster as Docker's JSON has it (api/types/swarm/swarm.go). */
+
+import { defined } from "../../../base/data/defined.ts";
 import { isDefaultPool } from "../../../manager/store/initial-objects.ts";
 import {
   type Cluster,
@@ -16,10 +18,7 @@ export function separateSigningMaterial(spec: RequestedClusterSpec): {
   readonly material: SigningMaterial;
 } {
   const { signingCACert, signingCAKey, ...kept } = spec.caConfig;
-  const material = {
-    ...(signingCACert === undefined ? {} : { signingCACert }),
-    ...(signingCAKey === undefined ? {} : { signingCAKey }),
-  };
+  const material = defined({ signingCACert, signingCAKey });
   return { spec: { ...spec, caConfig: kept }, material };
 }
 

@@ -1,4 +1,6 @@
 /** The cluster's networks as `/networks` lists them (api/types/network.go). */
+
+import { present } from "../../../base/data/defined.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import type { Network } from "../../../shared/cluster/objects.ts";
 import { knowsVersion } from "../request/client-version.ts";
@@ -19,7 +21,7 @@ export function encodeNetwork(network: Network, path: string, containers: unknow
     Created: network.createdAt,
     Scope: "swarm",
     Driver: spec.driver,
-    ...(knowsVersion(path, IPV4_SINCE) ? { EnableIPv4: true } : {}),
+    ...present({ EnableIPv4: knowsVersion(path, IPV4_SINCE) }),
     EnableIPv6: spec.ipv6Enabled,
     IPAM: {
       Driver: ipam.driver,

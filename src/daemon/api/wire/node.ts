@@ -1,5 +1,6 @@
 /** Nodes as Docker's JSON has them (api/types/swarm/node.go). */
 
+import { defined, present } from "../../../base/data/defined.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import {
   type Node,
@@ -21,12 +22,10 @@ export function encodeNode(node: Node) {
     Description: encodeDescription(node.description),
     Status: {
       State: node.status.state,
-      ...(message === "" ? {} : { Message: message }),
+      ...present({ Message: message }),
       Addr: node.status.addr,
     },
-    ...(node.managerStatus === undefined
-      ? {}
-      : { ManagerStatus: encodeManagerStatus(node.managerStatus) }),
+    ...defined({ ManagerStatus: node.managerStatus && encodeManagerStatus(node.managerStatus) }),
   };
 }
 
@@ -43,7 +42,7 @@ export function statusMessage(node: Node): string {
 
 function encodeManagerStatus(status: NonNullable<Node["managerStatus"]>) {
   return {
-    ...(status.leader ? { Leader: true } : {}),
+    ...present({ Leader: status.leader }),
     Reachability: status.reachability,
     Addr: status.addr,
   };
@@ -64,7 +63,7 @@ function encodeDescription(description: NodeDescription | undefined) {
       Plugins: engine.plugins.map(({ type, name }) => ({ Type: type, Name: name })),
     },
     TLSInfo: encodeNodeTlsInfo(description.tlsInfo),
-    ...(csi.length === 0 ? {} : { CSIInfo: csi.map(encodeCSIInfo) }),
+    ...present({ CSIInfo: csi.map(encodeCSIInfo) }),
   };
 }
 
@@ -73,7 +72,7 @@ function encodeCSIInfo({ pluginName, nodeID, ...info }: NodeCSIInfo) {
   return {
     PluginName: pluginName,
     NodeID: nodeID,
-    ...(maxVolumesPerNode === undefined ? {} : { MaxVolumesPerNode: maxVolumesPerNode }),
+    ...defined({ MaxVolumesPerNode: maxVolumesPerNode }),
     ...(accessibleTopology === undefined
       ? {}
       : { AccessibleTopology: topology.encode(accessibleTopology) }),

@@ -1,5 +1,5 @@
 /** Tasks and networks as Docker's JSON has them (api/types/swarm/task.go, network.go). */
-import { defined } from "../../../base/data/defined.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { awaitsNode } from "../../../shared/cluster/failover.ts";
 import { hidesIngress, isLocal } from "../../../shared/cluster/network-properties.ts";
@@ -85,29 +85,24 @@ export function encodeTask(task: Task, snapshot: Snapshot, err = task.status.err
     Spec: encodeSpec(task.spec),
     ServiceID: task.serviceID,
     ...(task.slot ? { Slot: task.slot } : {}),
-    ...(task.nodeID === undefined ? {} : { NodeID: task.nodeID }),
+    ...defined({ NodeID: task.nodeID }),
     Status: taskStatus.encode(err === undefined ? status : { ...status, err }),
     DesiredState: shownDesiredState(task, snapshot),
-    ...(attachments.length === 0
-      ? {}
-      : {
-          NetworksAttachments: attachments.map((attachment) =>
-            encodeAttachment(attachment, snapshot),
-          ),
-        }),
+    ...present({
+      NetworksAttachments: attachments.map((attachment) => encodeAttachment(attachment, snapshot)),
+    }),
     ...(assigned.length === 0 ? {} : { GenericResources: genericResources.write(assigned) }),
-    ...(volumes.length === 0
-      ? {}
-      : {
-          Volumes: volumes.map(({ id, source, target }) => ({
-            ID: id,
-            Source: source,
-            Target: target,
-          })),
-        }),
-    ...(task.jobIteration === undefined
-      ? {}
-      : { JobIteration: encodeIteration(task.jobIteration) }),
+    ...present({
+      Volumes: volumes.map(({ id, source, target }) => ({
+        ID: id,
+        Source: source,
+        Target: target,
+      })),
+    }),
+    ...defined({
+      JobIteration:
+        task.jobIteration === undefined ? undefined : encodeIteration(task.jobIteration),
+    }),
   };
 }
 
@@ -169,10 +164,12 @@ function encodeSwarmNetwork(network: Network) {
       Name: spec.name,
       Labels: spec.labels,
       DriverConfiguration: driverConfiguration(network),
-      ...(spec.ipv6Enabled ? { IPv6Enabled: true } : {}),
-      ...(spec.ingress ? { Ingress: true } : {}),
-      ...(spec.attachable ? { Attachable: true } : {}),
-      ...(spec.internal ? { Internal: true } : {}),
+      ...present({
+        IPv6Enabled: spec.ipv6Enabled,
+        Ingress: spec.ingress,
+        Attachable: spec.attachable,
+        Internal: spec.internal,
+      }),
       IPAMOptions: { Driver: {} },
       Scope: "swarm",
     },
@@ -204,8 +201,7 @@ export function driverOptions(network: Network): Readonly<Record<string, string>
 export function ipamConfigs(network: Network, rangeKey: "IPRange" | "Range") {
   return network.ipam.config.map(({ subnet, ipRange, gateway, auxiliaryAddresses }) => ({
     Subnet: subnet,
-    ...(ipRange === undefined ? {} : { [rangeKey]: ipRange }),
-    ...(gateway === undefined ? {} : { Gateway: gateway }),
+    ...defined({ [rangeKey]: ipRange, Gateway: gateway }),
     ...(auxiliaryAddresses === undefined || rangeKey === "Range"
       ? {}
       : { AuxiliaryAddresses: auxiliaryAddresses }),

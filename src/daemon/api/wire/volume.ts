@@ -1,5 +1,6 @@
 /** Cluster volumes as Docker's JSON has them (api/types/volume: cluster_volume.go). */
 
+import { present } from "../../../base/data/defined.ts";
 import {
   type Decoded,
   labels,
@@ -45,9 +46,7 @@ export function encodeVolume(volume: Volume) {
     ClusterVolume: {
       ...encodeMeta(volume),
       Spec: clusterVolumeSpec.encode(spec),
-      ...(status.length === 0
-        ? {}
-        : { PublishStatus: status.map((each) => publishStatus.encode(each)) }),
+      ...present({ PublishStatus: status.map((each) => publishStatus.encode(each)) }),
       ...(info === undefined ? {} : { Info: volumeInfo.encode(info) }),
     },
     CreatedAt: createdAt,

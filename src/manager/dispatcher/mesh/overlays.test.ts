@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { create, fromBinary } from "@bufbuild/protobuf";
+import { defined } from "../../../base/data/defined.ts";
 import type { NetworkID, TaskID } from "../../../base/ids.ts";
 import { silentLogger } from "../../../base/logger.ts";
 import { pacedClock } from "../../../base/testing/paced-clock.ts";
@@ -251,7 +252,7 @@ test("an attachment for a user's container is granted over the session, sent to 
       network,
       containerName: "mine",
       aliases: ["m"],
-      ...(address === undefined ? {} : { address }),
+      ...defined({ address }),
     });
   await assert.rejects(ask("lan"), /PermissionDenied desc = network lan not manually attachable/);
   await assert.rejects(ask("none"), /network none not found/);

@@ -79,7 +79,6 @@ function statusOf(
   return {
     state,
     addr,
-    ...(dataPathAddr === undefined ? {} : { dataPathAddr }),
-    ...(message === undefined ? {} : { message }),
+    ...defined({ dataPathAddr, message }),
   };
 }

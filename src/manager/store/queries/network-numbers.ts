@@ -4,6 +4,7 @@
  */
 
 import { isIPv4, isIPv6 } from "node:net";
+import { defined } from "../../../base/data/defined.ts";
 import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
 import { byFamily, isOfIPv6 } from "../../../base/net/ip-address.ts";
 import {
@@ -132,7 +133,7 @@ function namedIPv4(config: SubnetsRequest["config"][number]): IPAMConfig {
   }
   return {
     subnet: formatCidr(subnet),
-    ...(ipRange === undefined ? {} : { ipRange: formatCidr(parseCidr(ipRange)) }),
+    ...defined({ ipRange: ipRange === undefined ? undefined : formatCidr(parseCidr(ipRange)) }),
     gateway: gateway ?? formatAddress(subnet.base + 1),
     ...auxiliary(config, (address) => isIPv4(address) && isInside(address)),
   };

@@ -1,5 +1,6 @@
 /** The addresses at which nodes reach each other, and their IP family. */
 import { isIP } from "node:net";
+import { defined } from "../../../base/data/defined.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { reachableAddress } from "../../../shared/cluster/cidr6.ts";
 import type { NodeStatus } from "../../../shared/cluster/objects.ts";
@@ -24,7 +25,7 @@ export interface AnnouncedAddresses {
 export function nodeAddressesOf(announced: AnnouncedAddresses, seenAt: string): NodeAddresses {
   const addr = addressIn(announced.advertiseAddr, "advertised") ?? seenAt;
   const dataPathAddr = addressIn(announced.dataPathAddr, "data path");
-  return { addr, ...(dataPathAddr === undefined ? {} : { dataPathAddr }) };
+  return { addr, ...defined({ dataPathAddr }) };
 }
 
 function addressIn(text: string, what: string): string | undefined {

@@ -97,7 +97,7 @@ const overlayServiceGroups = onceForEach((service: MeshService): readonly NameGr
           names: lower(names),
           addresses: virtualIPs,
           reverse: serviceName.toLowerCase(),
-          ...(live.length === 0 ? { idle: true } : {}),
+          ...present({ idle: live.length === 0 }),
         };
   const tasks = { names: lower(names.map((name) => `tasks.${name}`)), ...found };
   // Stack files often set the service's name as hostname. That name must still resolve to the virtual IP.

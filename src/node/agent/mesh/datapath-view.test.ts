@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
+import { defined } from "../../../base/data/defined.ts";
 import {
   makeMeshEndpoint,
   makeMeshService,
@@ -103,7 +104,7 @@ it("every node holds the ports of all services", () => {
 it("answers ports by the service's setting, or by the node's default", () => {
   const label = (published: number, boundTo?: readonly string[]) => ({
     ...({ protocol: "tcp", publishedPort: published, targetPort: 80 } as const),
-    ...(boundTo === undefined ? {} : { boundTo }),
+    ...defined({ boundTo }),
   });
   const ports = [label(1), label(2, ["10.0.0.0/8"]), label(3, ["0.0.0.0/0"])];
   const hostPorts = [{ ...label(4), taskID: "t1", address: addressOf("t1") }];

@@ -1,7 +1,7 @@
 /** Derives the datapath's input from the mesh and the keeper's endpoints. Pure. */
 
 import { isIP } from "node:net";
-import { defined } from "../../../base/data/defined.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
 import type { PortProblem } from "../../../shared/cluster/objects.ts";
 import {
@@ -71,20 +71,20 @@ export function meshView(facts: MeshFacts): MeshView | undefined {
     self,
     // The managers may know of an address that the host has lost since, or does not have yet after a boot.
     ...(self.addresses.includes(tunnelAddressOf(self)) ? {} : defined({ nat: facts.nat })),
-    ...(facts.tunnelFault === true ? { tunnelFault: true } : {}),
+    ...present({ tunnelFault: facts.tunnelFault }),
     peers: mesh.nodes.filter((node) => node.nodeID !== nodeID && isOfFamily(node, self)),
     subnet,
     vni,
     dataPathPort,
     ...defined({ subnet6, mtu, encrypted }),
     services: published.map(boundServices(publishDefault)),
-    ...(published.some(hasSharedPort) ? { sharesPorts: true } : {}),
+    ...present({ sharesPorts: published.some(hasSharedPort) }),
     networks: overlaysOf(mesh),
     hostPorts: boundPorts(hostPorts, publishDefault),
     localLinks,
     overlayLinks: overlayLinksOf(facts.endpoints),
     reservedPorts: facts.reservedPorts,
-    ...(facts.reservesTooWidely === true ? { reservesTooWidely: true } : {}),
+    ...present({ reservesTooWidely: facts.reservesTooWidely }),
   };
 }
 

@@ -4,7 +4,7 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import { defined } from "../../../base/data/defined.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
 import { ConflictError, InvalidParameterError } from "../../../base/errors.ts";
 import { type Random, randomBelow } from "../../../base/random.ts";
@@ -190,8 +190,7 @@ export class NodePorts {
           protocol: port.protocol,
           publishedPort: port.publishedPort ?? 0,
           targetPort: port.targetPort,
-          ...(serves6(port) ? { ipv6: true } : {}),
-          ...(ready === undefined ? { awaited: true } : {}),
+          ...present({ ipv6: serves6(port), awaited: ready === undefined }),
           ...publishAccess(labels, port.publishedPort ?? 0),
         }));
     });

@@ -2,6 +2,8 @@
  * Reports for the managers: the newest status of each task and the newest value of everything else. Each stays until a
  * manager has acknowledged it, over any number of sessions. Pure.
  */
+
+import { defined } from "../../../base/data/defined.ts";
 import type { NodeDescription, PortProblem } from "../../../shared/cluster/objects.ts";
 import {
   type PeerProblem,
@@ -99,10 +101,12 @@ export function encodeReport(report: OutgoingReport) {
   return {
     sequence,
     statuses: statuses.map(encodeStatus),
-    ...(applied === undefined ? {} : { appliedRevision: BigInt(applied) }),
-    ...(report.thumbprint === undefined ? {} : { thumbprint: report.thumbprint }),
-    ...(portProblems === undefined ? {} : { portProblems: encodePortProblems(portProblems) }),
-    ...(peerProblems === undefined ? {} : { peerProblems: encodePeerProblems(peerProblems) }),
-    ...(description === undefined ? {} : { description: encodeDescription(description) }),
+    ...defined({
+      appliedRevision: applied === undefined ? undefined : BigInt(applied),
+      thumbprint: report.thumbprint,
+      portProblems: portProblems && encodePortProblems(portProblems),
+      peerProblems: peerProblems && encodePeerProblems(peerProblems),
+      description: description && encodeDescription(description),
+    }),
   };
 }

@@ -1,6 +1,6 @@
 /** The container of a task: names and labels as in Docker, with defaults filled in. Pure. */
 
-import { defined } from "../../../base/data/defined.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { isOfIPv6, withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import {
@@ -106,11 +106,11 @@ export function containerConfigOf(
       memorySwappiness: task.spec.resources?.memorySwappiness,
       logDriver: task.spec.logDriver,
     }),
-    ...(LABELS.dockerSocket.of(task.serviceAnnotations.labels) === "engine" && {
-      engineSocket: true,
+    ...present({
+      engineSocket: LABELS.dockerSocket.of(task.serviceAnnotations.labels) === "engine",
+      hostNetwork: isOnHostNetwork(task.spec),
+      networks,
     }),
-    ...(isOnHostNetwork(task.spec) ? { hostNetwork: true } : {}),
-    ...(networks.length === 0 ? {} : { networks }),
   };
 }
 

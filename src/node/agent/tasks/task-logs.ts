@@ -1,4 +1,6 @@
 /** Log lines of this node's tasks for `service logs`. */
+
+import { present } from "../../../base/data/defined.ts";
 import { messageOf, NotFoundError } from "../../../base/errors.ts";
 import type { LogSubscription, TaskLogMessage } from "../../../shared/protocol/assignment.ts";
 import type { LogFrame, Runtime } from "../../runtime/runtime.ts";
@@ -79,5 +81,5 @@ export function splitLine(frame: Uint8Array): {
   if (!/^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/.test(timestamp)) return { data: frame };
   const end = frame.indexOf(SPACE, space + 1);
   const details = Buffer.from(frame.subarray(space + 1, end)).toString("latin1");
-  return { timestamp, ...(details === "" ? {} : { details }), data: frame.subarray(end + 1) };
+  return { timestamp, ...present({ details }), data: frame.subarray(end + 1) };
 }

@@ -52,8 +52,13 @@ export function reported(
     ...kept,
     state,
     message,
-    ...defined({ err, unhealthy, interrupted, unchecked }),
-    ...(container === undefined ? {} : { containerStatus: containerStatusOf(container) }),
+    ...defined({
+      err,
+      unhealthy,
+      interrupted,
+      unchecked,
+      containerStatus: container && containerStatusOf(container),
+    }),
   };
   return withFindings(next, {
     missing: step.err === undefined ? undefined : missingKindOf(step.err),

@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import { delay } from "../../../base/clock.ts";
+import { present } from "../../../base/data/defined.ts";
 import { createLogger } from "../../../base/logger.ts";
 import { Meters } from "../../../base/metrics/meters.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
@@ -174,8 +175,7 @@ export class FakeNode {
     const assignments = tasks.map((task) => ({
       task,
       registryAuth: "c2VjcmV0",
-      ...(this.last.has(task.id) ? { isLast: true as const } : {}),
-      ...(this.volumes.length === 0 ? {} : { volumes: [...this.volumes] }),
+      ...present({ isLast: this.last.has(task.id), volumes: [...this.volumes] }),
     }));
     this.agent.onTasks(assignments, {
       secrets: this.secrets,

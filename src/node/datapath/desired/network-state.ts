@@ -1,5 +1,6 @@
 /** Links, addresses, routes and other network state as data. Desired and actual state have the same form. */
 
+import { present } from "../../../base/data/defined.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import type { Link, Route, RoutingRule } from "../../../kernel/routes/network-objects.ts";
 
@@ -73,5 +74,5 @@ export function routeKey({ table, destination }: Route): string {
 export function tunnelOf({ vxlan, mtu, crossesNamespaces }: Link): Omit<VxlanLink, "mac" | "up"> {
   const { vni = 0, port = 0, local = "", learning = true } = vxlan ?? {};
   // Only the packets of encrypted tunnels pass another network namespace.
-  return { vni, port, local, learning, mtu, ...(crossesNamespaces ? { encrypted: true } : {}) };
+  return { vni, port, local, learning, mtu, ...present({ encrypted: crossesNamespaces }) };
 }

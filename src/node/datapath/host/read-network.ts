@@ -1,4 +1,6 @@
 /** Finds Weft's network state and the host's properties in a listing. Pure. */
+
+import { present } from "../../../base/data/defined.ts";
 import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import type {
   AddressedLink,
@@ -142,7 +144,7 @@ function holdersOf(links: readonly AddressedLink[]): Map<string, AddressHolder> 
       const { name, kind, mtu, addresses } = link;
       // A bridge without ports serves as a dummy link too.
       const isEnd = leadsNowhere(link) || (kind === "bridge" && !masters.has(name));
-      const holder: AddressHolder = { link: name, mtu, ...(isEnd && { leadsNowhere: true }) };
+      const holder: AddressHolder = { link: name, mtu, ...present({ leadsNowhere: isEnd }) };
       return addresses.map((address) => [withoutPrefixLength(address), holder] as const);
     }),
   );

@@ -1,6 +1,7 @@
 /** Views for tests: plain ones with defaults, and random ones for properties. */
 
 import * as fc from "fast-check";
+import { defined, present } from "../../../base/data/defined.ts";
 import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
 import {
   hasSharedPort,
@@ -60,7 +61,7 @@ export function makeView(overrides: Partial<MeshView> = {}): MeshView {
     localLinks: [],
     overlayLinks: [],
     reservedPorts: new Set(ports.map(keyOfSharer)),
-    ...(services.some(hasSharedPort) ? { sharesPorts: true } : {}),
+    ...present({ sharesPorts: services.some(hasSharedPort) }),
     ...overrides,
   };
 }
@@ -110,9 +111,7 @@ const anyEndpoint = fc
   })
   .map(({ ipv6Ports, portTargets, canary, ...endpoint }) => ({
     ...endpoint,
-    ...(canary ? { canary } : {}),
-    ...(ipv6Ports.length === 0 ? {} : { ipv6Ports }),
-    ...(portTargets.length === 0 ? {} : { portTargets }),
+    ...present({ canary, ipv6Ports, portTargets }),
   }));
 
 const anyLimit = fc.option(fc.subarray(["192.168.99.0/24", "10.0.0.0/8", "172.16.0.1"]), {
@@ -135,8 +134,7 @@ const anyPort = fc
   })
   .map(({ allowedSources, boundTo, ...port }) => ({
     ...port,
-    ...(allowedSources === undefined ? {} : { allowedSources }),
-    ...(boundTo === undefined ? {} : { boundTo }),
+    ...defined({ allowedSources, boundTo }),
   }));
 
 const anyBalance = fc.constantFrom<MeshBalance>(
@@ -174,8 +172,7 @@ const anyHostPort = fc
   })
   .map(({ ipv6, awaited, ...port }) => ({
     ...port,
-    ...(ipv6 ? { ipv6 } : {}),
-    ...(awaited ? { awaited } : {}),
+    ...present({ ipv6, awaited }),
   }));
 
 /** Random services, ports, endpoints and nodes. Each port belongs to one service, as the allocator guarantees. */
@@ -193,7 +190,7 @@ export const anyView: fc.Arbitrary<MeshView> = fc
     const seen = new Set<string>();
     const distinct = services.map(({ balance, httpPort, ...service }, index) => ({
       ...service,
-      ...(balance && { balance }),
+      ...defined({ balance }),
       ...(httpPort && {
         http: { hosts: ["a.test"], port: httpPort, tls: "off" } as const,
       }),

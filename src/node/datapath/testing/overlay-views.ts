@@ -2,6 +2,7 @@
 
 import * as fc from "fast-check";
 import { unreachable } from "../../../base/assert.ts";
+import { defined } from "../../../base/data/defined.ts";
 import type { MeshEndpoint, MeshService, OverlayNetwork } from "../../../shared/mesh/mesh.ts";
 import type { LocalNetwork, OverlayHost } from "../overlay/desired-links.ts";
 import type { OverlayCommand } from "../overlay/overlay-command.ts";
@@ -93,7 +94,7 @@ const anyNetwork = fc
   })
   .map(({ vni, mtu, endpoints, isTold }) => {
     const services = [makeService(["10.0.1.2", "fd00:1::2"], endpoints)];
-    const network = makeNetwork(vni, { services, ...(mtu === undefined ? {} : { mtu }) });
+    const network = makeNetwork(vni, { services, ...defined({ mtu }) });
     const here = endpoints.filter(({ nodeIndex }) => nodeIndex === 1);
     const made = local(network, ...here.map(({ taskID }) => Number(taskID.slice(1))));
     return isTold ? made : { ...made, network: undefined };

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as fc from "fast-check";
+import { defined, present } from "../../../base/data/defined.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
 import { isWithin } from "../../../base/net/ip-address.ts";
 import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
@@ -80,8 +81,8 @@ const anySharing = fc
   .map((cases) => {
     const services = cases.map(({ sharer, tasks, balance, isClosed, isAwaited }) => ({
       ...sharing(sharer, tasks, isClosed ? { allowedSources: ["172.16.0.0/12"] } : {}),
-      ...(balance && { balance }),
-      ...(isAwaited && tasks === 0 && { awaited: true as const }),
+      ...defined({ balance }),
+      ...present({ awaited: isAwaited && tasks === 0 }),
     }));
     const reserved = services
       .filter((_, at) => cases[at]?.isReserved)

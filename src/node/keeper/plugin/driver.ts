@@ -5,7 +5,7 @@
  */
 
 import { unreachable } from "../../../base/assert.ts";
-import { defined } from "../../../base/data/defined.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import { ConflictError, InvalidParameterError, NotFoundError } from "../../../base/errors.ts";
 import { isWithin } from "../../../base/net/ip-address.ts";
 import {
@@ -220,7 +220,7 @@ function joinBridge(
     response: {
       InterfaceName: { SrcName: peer, DstPrefix: INTERFACE_PREFIX },
       // All subnets of a network are in one LAN.
-      ...(others.length === 0 ? {} : { StaticRoutes: others.map(onLink) }),
+      ...present({ StaticRoutes: others.map(onLink) }),
     },
     effects: [{ kind: "port.create", link, peer, vni, ...addresses, ...mtuOf(network) }],
   };

@@ -117,7 +117,7 @@ function eventOf({ Type, Action, Actor }: DockerEvent): RuntimeEvent | undefined
   const { [TASK_LABEL]: taskID, signal } = Actor.Attributes;
   const [containerID, kind] = [Actor.ID, kindOf(Action)];
   if (taskID === undefined || containerID === undefined || kind === undefined) return undefined;
-  return { taskID, containerID, kind, ...(signal === undefined ? {} : { signal }) };
+  return { taskID, containerID, kind, ...defined({ signal }) };
 }
 
 function kindOf(action: string): ContainerEvent["kind"] | undefined {

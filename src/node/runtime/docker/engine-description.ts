@@ -1,6 +1,6 @@
 /** Converts the Engine's `GET /info` to the node's description. */
 
-import { defined } from "../../../base/data/defined.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import { mergedResources } from "../../../shared/cluster/generic-resources.ts";
 import type { GenericResource, NodeDescription } from "../../../shared/cluster/objects.ts";
 import {
@@ -40,7 +40,7 @@ export function descriptionOf(
       labels: Object.fromEntries(info.Labels.map(labelOf)),
       plugins: [...pluginsOf(info), ...decodePlugins(managed).flatMap(managedPluginOf)],
     },
-    ...(settingsOf(info).keepsContainers && { keepsContainers: true }),
+    ...present({ keepsContainers: settingsOf(info).keepsContainers }),
   };
 }
 

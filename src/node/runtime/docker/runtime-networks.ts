@@ -5,6 +5,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { type Json, listOf } from "../../../base/data/decode.ts";
+import { defined } from "../../../base/data/defined.ts";
 import {
   ConflictError,
   ForbiddenError,
@@ -259,7 +260,7 @@ function networkBody(network: RuntimeNetwork) {
     Options: driverOptionsOf(network),
     Labels: {
       [NETWORK_LABEL]: name,
-      ...(overlay === undefined ? {} : { [NETWORK_ID_LABEL]: overlay.networkID }),
+      ...defined({ [NETWORK_ID_LABEL]: overlay?.networkID }),
     },
   };
 }
@@ -274,7 +275,7 @@ function localBody(network: LocalNetwork, settings: DockerNetwork) {
     Driver: driver,
     Internal: internal,
     EnableIPv6: ipv6Enabled || settings.EnableIPv6,
-    ...(Driver === undefined ? {} : { IPAM: { Driver, Options, Config } }),
+    ...defined({ IPAM: Driver === undefined ? undefined : { Driver, Options, Config } }),
     Options: { ...settings.Options, ...driverOptions },
     Labels: { ...settings.Labels, ...labels, [NETWORK_LABEL]: name, [NETWORK_ID_LABEL]: id },
   };
@@ -286,8 +287,10 @@ function driverOptionsOf(network: RuntimeNetwork): Readonly<Record<string, strin
     ...(overlay === undefined
       ? {}
       : { [KIND_OPTION]: KIND_OVERLAY, [VNI_OPTION]: String(overlay.vni) }),
-    ...(mtu === undefined ? {} : { [MTU_OPTION]: String(mtu) }),
-    ...(encryptionOverhead === undefined ? {} : { [OVERHEAD_OPTION]: String(encryptionOverhead) }),
+    ...defined({
+      [MTU_OPTION]: mtu === undefined ? undefined : String(mtu),
+      [OVERHEAD_OPTION]: encryptionOverhead === undefined ? undefined : String(encryptionOverhead),
+    }),
   };
 }
 

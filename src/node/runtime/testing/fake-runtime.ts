@@ -2,6 +2,8 @@
  * A runtime in memory that behaves as the Docker Engine does, which runtime-contract.ts checks. Tests control its containers with
  * `exit`, `setHealth` and `setAvailable`.
  */
+
+import { defined, present } from "../../../base/data/defined.ts";
 import {
   ConflictError,
   NotFoundError,
@@ -103,7 +105,7 @@ export class FakeRuntime implements Runtime {
       platform: { architecture: "x86_64", os: "linux" },
       resources: { nanoCPUs: 2_000_000_000, memoryBytes: 2 ** 31 },
       engine: { engineVersion: "fake", labels: {}, plugins: this.plugins },
-      ...(this.#keepsContainers && { keepsContainers: true }),
+      ...present({ keepsContainers: this.#keepsContainers }),
     };
   }
 
@@ -209,7 +211,7 @@ export class FakeRuntime implements Runtime {
       health,
       pid: 4_242,
       sandboxKey: `/netns/${rest.taskID}`,
-      ...(exposedPorts === undefined ? {} : { exposedPorts }),
+      ...defined({ exposedPorts }),
     };
     for (const { stream, text } of program.output ?? []) {
       container.log.push({ stream, data: Buffer.from(text) });
@@ -360,7 +362,7 @@ export class FakeRuntime implements Runtime {
 
   #emit({ state }: FakeContainer, kind: ContainerEvent["kind"], signal?: string): void {
     const { taskID, containerID } = state;
-    this.#events.emit({ taskID, containerID, kind, ...(signal === undefined ? {} : { signal }) });
+    this.#events.emit({ taskID, containerID, kind, ...defined({ signal }) });
   }
 
   #get(containerID: string): FakeContainer {

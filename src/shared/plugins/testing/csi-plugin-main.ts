@@ -3,6 +3,7 @@ import { execFile } from "node:child_process";
 import { mkdir } from "node:fs/promises";
 import { hostname } from "node:os";
 import { promisify } from "node:util";
+import { defined } from "../../../base/data/defined.ts";
 import { FakeCSIPlugin } from "./fake-csi-plugin.ts";
 
 const run = promisify(execFile);
@@ -13,7 +14,7 @@ await FakeCSIPlugin.listen({
   socketPath: "/run/docker/plugins/csi.sock",
   storage: "/storage",
   nodeID,
-  ...(zone === undefined ? {} : { topology: { zone } }),
+  ...defined({ topology: zone === undefined ? undefined : { zone } }),
   mount: async (source, target) => {
     await mkdir(target, { recursive: true });
     const isMounted = await run("mountpoint", ["--quiet", target]).then(

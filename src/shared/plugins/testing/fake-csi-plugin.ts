@@ -10,6 +10,7 @@ import {
   status,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
+import { defined } from "../../../base/data/defined.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { serviceDefinition } from "../../protocol/rpc.ts";
 import {
@@ -134,7 +135,7 @@ export class FakeCSIPlugin implements AsyncDisposable {
       nodeGetInfo: () => ({
         nodeId,
         maxVolumesPerNode: BigInt(maxVolumesPerNode),
-        ...(topology === undefined ? {} : { accessibleTopology: { segments: { ...topology } } }),
+        ...defined({ accessibleTopology: topology && { segments: { ...topology } } }),
       }),
       nodeGetCapabilities: () => {
         const type = NodeServiceCapability_RPC_Type.STAGE_UNSTAGE_VOLUME;

@@ -128,7 +128,7 @@ export function decodePortProblems(message: PortProblemsMessage): readonly PortP
     whole<PortProblem>()({
       protocol: decodeProtocol(problem.protocol),
       publishedPort: decodePortNumber(problem.publishedPort),
-      ...(problem.sharer === undefined ? {} : { sharer: problem.sharer }),
+      ...defined({ sharer: problem.sharer }),
       reason: plainLine(problem.reason, TEXT_LENGTH_MAX),
     }),
   );
@@ -188,12 +188,13 @@ function decodeContainerID(text: string): string {
 
 function decodePort(port: PublishedPortMessage): PortConfig {
   return whole<Omit<PortConfig, "sharer">>()({
-    ...(port.name === undefined ? {} : { name: port.name }),
+    ...defined({ name: port.name }),
     protocol: decodeProtocol(port.protocol),
     targetPort: decodePortNumber(port.targetPort),
-    ...(port.publishedPort === undefined
-      ? {}
-      : { publishedPort: decodePortNumber(port.publishedPort) }),
+    ...defined({
+      publishedPort:
+        port.publishedPort === undefined ? undefined : decodePortNumber(port.publishedPort),
+    }),
     publishMode: port.publishMode === "host" ? "host" : "ingress",
   });
 }
