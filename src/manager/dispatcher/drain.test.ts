@@ -1,12 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { TaskID } from "../../base/ids.ts";
+import { CONFIRMATION_MS_MAX, LAST_TASK_MS_MAX } from "../../shared/mesh/stop-limits.ts";
 import {
-  HOLD_MS_MAX,
   type HoldFacts,
   type Holds,
   heldTasks,
-  LAST_TASK_MS_MAX,
   nextHoldDeadline,
   overdueTasks,
   planHolds,
@@ -53,10 +52,10 @@ test("a dead session is not asked, and without sessions nothing is waited for", 
 
 test("the wait is bounded", () => {
   const first = planHolds(NONE, facts({}));
-  assert.equal(nextHoldDeadline(first, facts({})), 1_000 + HOLD_MS_MAX);
-  const before = planHolds(first, facts({ now: 999 + HOLD_MS_MAX }));
+  assert.equal(nextHoldDeadline(first, facts({})), 1_000 + CONFIRMATION_MS_MAX);
+  const before = planHolds(first, facts({ now: 999 + CONFIRMATION_MS_MAX }));
   assert.equal(heldTasks(before).size, 1);
-  const after = planHolds(before, facts({ now: 1_000 + HOLD_MS_MAX }));
+  const after = planHolds(before, facts({ now: 1_000 + CONFIRMATION_MS_MAX }));
   assert.equal(heldTasks(after).size, 0);
 });
 

@@ -3,23 +3,12 @@
  * new connection there. Until then its assignment still says `running`. Pure.
  */
 import type { TaskID } from "../../base/ids.ts";
-
-/**
- * A task stops after this even without all confirmations, so that no node can block an operation. The time is for living
- * nodes on busy hosts, where an earlier stop would cost requests. Unreachable nodes are not waited for.
- */
-export const HOLD_MS_MAX = 15_000;
+import { CONFIRMATION_MS_MAX, LAST_TASK_MS_MAX } from "../../shared/mesh/stop-limits.ts";
 
 /**
  * A restarted or upgraded daemon has a session again within this. Until then its kernel forwards connections as before.
  */
 export const REJOIN_MS_MAX = 5_000;
-
-/**
- * A service's last task waits this long for nodes without a session. The other nodes hold its clients meanwhile, and
- * refuse them after 15 s without a successor.
- */
-export const LAST_TASK_MS_MAX = 8_000;
 
 export interface Hold {
   /** The first endpoint revision without the task among the live endpoints. */
@@ -54,8 +43,8 @@ export function planHolds(before: Holds, facts: HoldFacts): Holds {
   for (const taskID of facts.stopping) {
     const hold = before.get(taskID) ?? {
       revision: facts.revision,
-      until: facts.now + HOLD_MS_MAX,
-      absentUntil: facts.now + (facts.isLast(taskID) ? LAST_TASK_MS_MAX : HOLD_MS_MAX),
+      until: facts.now + CONFIRMATION_MS_MAX,
+      absentUntil: facts.now + (facts.isLast(taskID) ? LAST_TASK_MS_MAX : CONFIRMATION_MS_MAX),
       released: false,
     };
     const isExpecting = facts.now < Math.min(facts.expectedUntil, hold.absentUntil);

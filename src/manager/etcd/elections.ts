@@ -59,5 +59,8 @@ export class Elections {
   }
 }
 
-/** The leader may have failed after this time without data. Its etcd sends a heartbeat every 100 ms. */
-export const QUIET_MS = 300;
+/** The interval of the heartbeats that the leader's etcd sends. */
+export const HEARTBEAT_MS = 100;
+
+/** The leader may have failed after this time without data. */
+export const QUIET_MS = 3 * HEARTBEAT_MS;

@@ -11,7 +11,7 @@ import { type Clock, delay, type Timer } from "../../base/clock.ts";
 import { messageOf, SystemError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { killChild } from "../../base/process/kill-child.ts";
-import { ELECTION_MS } from "./elections.ts";
+import { ELECTION_MS, HEARTBEAT_MS } from "./elections.ts";
 import { EtcdClient } from "./etcd-client.ts";
 import { hasEtcdData } from "./store-backend-file.ts";
 
@@ -22,8 +22,6 @@ const RETRY_MS_MAX = 10_000;
 const WELL_MS = 10_000;
 const READY_POLL_MS = 25;
 const STATUS_MS = 500;
-/** The interval of the leader's heartbeats. */
-const HEARTBEAT_MS = 100;
 /** The limits of one transaction, which may write a service with thousands of tasks. */
 const OPERATIONS_MAX = 65_536;
 const REQUEST_BYTES_MAX = 64 * 1024 * 1024;

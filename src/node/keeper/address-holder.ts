@@ -8,12 +8,12 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
 import { Serial } from "../../base/serial.ts";
 import { GOSSIP_PORT } from "../../shared/mesh/gossip-limits.ts";
-import { addAddress, hasAddress, removeAddress } from "./address-on-link.ts";
+import { addAddress, hasAddress, LIFETIME_S, removeAddress } from "./address-on-link.ts";
 import { readHeldFile, writeHeldFile } from "./held-file.ts";
 import { type HeldAddress, HOLDER_AWAY_MS_MAX } from "./protocol.ts";
 
-/** An address lives for 30 s, so the keeper may stall for 20 s. */
-const RENEW_MS = 10_000;
+/** The keeper may stall for two thirds of an address' lifetime. */
+const RENEW_MS = (LIFETIME_S * 1_000) / 3;
 /** A successor's daemon that has not accepted a connection after this time counts as away. */
 const CONNECT_MS_MAX = 1_000;
 

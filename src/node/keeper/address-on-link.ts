@@ -15,7 +15,7 @@ import { thisHost } from "../../kernel/routes/this-host.ts";
 import type { HeldAddress } from "./protocol.ts";
 
 /** The kernel removes an address that is not renewed for this time. */
-const LIFETIME_S = 30;
+export const LIFETIME_S = 30;
 /** The kernel adds an IPv6 address' route a moment after the address. If it takes longer, the next renewal deletes it. */
 const ROUTE_WAIT = { tries: 50, pauseMs: 2 };
 const RTPROT = { kernel: 2, static: 4 };

@@ -3,6 +3,7 @@
  * and certificates do. Backends cannot be added at run time, so there is a stock of them, and each service has an index.
  */
 import { join } from "node:path";
+import { ROUTE_AWAITED_MS_MAX } from "../../shared/mesh/stop-limits.ts";
 import { pathReadings, UNUSUAL_PATH } from "./path-readings.ts";
 import { LATENCY_BOUNDS_MS, type ProxyPorts } from "./proxy.ts";
 
@@ -38,8 +39,8 @@ export const BACKEND_KINDS = ["h", "g"] as const;
 export const LATENCY_KEY_FACTOR = 100;
 /** Limits a request's headers, and a command with a certificate. */
 export const BUFFER_BYTES = 32_768;
-/** After this time a request that waits for a task gets 503. */
-const TASK_WAIT_MS = 60_000;
+/** After this time a request that waits for a task gets 503. A working daemon ends the wait earlier. */
+const TASK_WAIT_MS = ROUTE_AWAITED_MS_MAX + 15_000;
 const TASK_POLL_MS = 50;
 
 /** A name or an IP address, with a port. Programs disagree about the host in any other text, such as `a:1@b`. */

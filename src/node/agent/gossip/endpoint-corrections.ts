@@ -19,7 +19,7 @@ import {
 import { DeadEndpoints, type Suspect } from "./dead-endpoints.ts";
 
 /** A new or returned leader waits this long for its nodes. Until it knows their state, each node decides by itself. */
-const KEEP_MS = 20_000;
+const NEW_LEADER_MS = 20_000;
 
 /**
  * The gossip never declares a node dead that died before this daemon started. A node that is still unknown this long
@@ -164,9 +164,9 @@ export class EndpointCorrections {
 
   #keep(): void {
     const { clock } = this.#components;
-    this.#keepUntil = clock.monotonic() + KEEP_MS;
+    this.#keepUntil = clock.monotonic() + NEW_LEADER_MS;
     this.#keepTimer?.cancel();
-    this.#keepTimer = clock.timer("gossip keep", KEEP_MS, () => this.#dead.markDirty());
+    this.#keepTimer = clock.timer("gossip keep", NEW_LEADER_MS, () => this.#dead.markDirty());
   }
 
   /** Whether this node decides which nodes are dead: no manager does, or the manager has just returned. */

@@ -11,13 +11,16 @@ import { parseMetrics } from "../../../base/testing/parse-metrics.ts";
 import type { HttpRoute } from "../../../shared/cluster/http-labels.ts";
 import type { EndpointState, MeshService } from "../../../shared/mesh/mesh.ts";
 import {
+  AWAITED_MS_MAX,
+  LATE_CLIENTS_MS_MAX,
+  ROUTE_AWAITED_MS_MAX,
+} from "../../../shared/mesh/stop-limits.ts";
+import {
   makeMeshEndpoint,
   makeMeshService,
   withIngress,
 } from "../../../shared/mesh/testing/mesh-parts.ts";
 import { decodeKernelMesh } from "../../../shared/protocol/wire/kernel-mesh.ts";
-import { AWAITED_MS_MAX, ROUTE_AWAITED_MS_MAX } from "../mesh/awaited-services.ts";
-import { LATE_CLIENTS_MS_MAX } from "../tasks/stop-step.ts";
 import type { TaskSockets } from "../tasks/task-sockets.ts";
 import { httpConnection, tlsConnection } from "../testing/connection-states.ts";
 import { FakeNode } from "../testing/fake-node.ts";

@@ -2,13 +2,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import type { Mesh, MeshEndpoint, MeshService } from "../../../shared/mesh/mesh.ts";
+import { AWAITED_MS_MAX } from "../../../shared/mesh/stop-limits.ts";
 import {
   makeIngress,
   makeMeshEndpoint,
   makeMeshService,
   makeOverlay,
 } from "../../../shared/mesh/testing/mesh-parts.ts";
-import { AWAITED_MS_MAX, AwaitedServices } from "./awaited-services.ts";
+import { AwaitedServices } from "./awaited-services.ts";
 import { correctedMesh, type EndpointOverride } from "./corrected-mesh.ts";
 
 type States = readonly MeshEndpoint["state"][];

@@ -6,17 +6,8 @@
 import type { Clock, Timer } from "../../../base/clock.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
 import type { Mesh, MeshNetwork, MeshService } from "../../../shared/mesh/mesh.ts";
+import { AWAITED_MS_MAX, ROUTE_AWAITED_MS_MAX } from "../../../shared/mesh/stop-limits.ts";
 import { type EndpointOverrides, stateOf } from "./corrected-mesh.ts";
-
-/**
- * New connections wait this long for the next task. Later it may never serve, and clients that wait cannot try
- * elsewhere. The time covers Docker's grace period of ten seconds: a program that ignores its stop signal is killed
- * after it, and only then the next task starts.
- */
-export const AWAITED_MS_MAX = 15_000;
-
-/** The same for a service with a route. The proxy holds its requests, and its last task may finish long ones first. */
-export const ROUTE_AWAITED_MS_MAX = 45_000;
 
 interface Succession {
   /** Fires at the end of the wait. */

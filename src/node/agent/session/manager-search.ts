@@ -9,7 +9,7 @@ import { type Random, randomBelow } from "../../../base/random.ts";
 import type { RequestChannel } from "../gossip/requests.ts";
 
 /** The pause before each question. Most sessions return sooner. */
-const PAUSE_MS = 5_000;
+const SEARCH_PAUSE_MS = 5_000;
 /** Different addresses that are tried between two sessions. Further ones are ignored, because each delays the others' turn. */
 const HINTS_MAX = 8;
 
@@ -46,7 +46,7 @@ export class ManagerSearch {
   /** The node has no session. */
   start(): void {
     this.#timer?.cancel();
-    this.#timer = this.#components.clock.timer("manager search", PAUSE_MS, () => {
+    this.#timer = this.#components.clock.timer("manager search", SEARCH_PAUSE_MS, () => {
       this.start();
       void this.#ask();
     });

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { PortConfig, TaskStatus } from "../../../shared/cluster/objects.ts";
+import { LATE_CLIENTS_MS_MAX } from "../../../shared/mesh/stop-limits.ts";
 import { makeTask } from "../testing/fakes.ts";
 import {
   HIDING_MS_MAX,
   isDrained,
   isHiding,
   LAST_REQUESTS_MS,
-  LATE_CLIENTS_MS_MAX,
   NOT_STOPPING,
   type StopEvent,
   type StopWorld,

@@ -13,22 +13,20 @@
 import { unreachable } from "../../../base/assert.ts";
 import type { Task, TaskStatus } from "../../../shared/cluster/objects.ts";
 import { drainTimeoutMsOf } from "../../../shared/cluster/stop-times.ts";
+import {
+  CONFIRMATION_MS_MAX,
+  LATE_CLIENTS_MS_MAX,
+  LATE_REQUESTS_MS_MAX,
+} from "../../../shared/mesh/stop-limits.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
 import { hostPortsOf, isReached } from "./container-config.ts";
 
 /** An unhealthy task is stopped after this, even if no manager has confirmed that all nodes have hidden it. */
-export const HIDING_MS_MAX = 15_000;
+export const HIDING_MS_MAX = CONFIRMATION_MS_MAX;
 /** Time for the connections of an unhealthy task. Some of them may hang, and its successor starts only when it has ended. */
 export const UNHEALTHY_DRAIN_MS_MAX = 1_000;
 /** Time for requests that are in progress at the end of the drain timeout. Longer requests are interrupted. */
 export const LAST_REQUESTS_MS = 300;
-/**
- * Time for clients that connected during the renewal. Clients that connect later wait until the task has stopped, and
- * are refused then. Without this limit, one connection could keep them waiting for ever.
- */
-export const LATE_CLIENTS_MS_MAX = 5_000;
-/** The same for a task with a route. The proxies hold later requests, so those in progress can have more time. */
-export const LATE_REQUESTS_MS_MAX = 30_000;
 
 export interface StopState {
   readonly hiding: "none" | "waiting" | "done";

@@ -10,7 +10,7 @@ import { FakeNode } from "../../testing/fake-node.ts";
 import { makeMesh, makeTask } from "../../testing/fakes.ts";
 import { decodeSockets } from "../task-sockets.ts";
 import { SERVING_MS_MAX } from "../traffic-watch.ts";
-import { CHANGES_MAX, CONFIRM_MS, STEADY_MS } from "./listener-watch.ts";
+import { CHANGES_MAX, CONFIRM_MS, STEADY_READ_MS } from "./listener-watch.ts";
 import { FIRST_LOOK_MS } from "./output-watch.ts";
 
 let directory: string;
@@ -61,7 +61,7 @@ describe("a task's target ports", () => {
   it("cost no report of their own while it listens on them", async () => {
     listenOn(80);
     await node.assign(publishing(80));
-    await pass(STEADY_MS, STEADY_MS, CONFIRM_MS);
+    await pass(STEADY_READ_MS, STEADY_READ_MS, CONFIRM_MS);
     const states = ["accepted", "preparing", "ready", "starting", "running"];
     assert.deepEqual(node.reporter.statesOf("t1"), states);
     const listening = { served: [tcp(80)], unserved: [], instead: [], afterMs: 0 };
@@ -96,12 +96,12 @@ describe("a task's target ports", () => {
     listenOn(80);
     await node.assign(publishing(80));
     listenOn();
-    await pass(STEADY_MS);
+    await pass(STEADY_READ_MS);
     listenOn(80);
     await pass(CONFIRM_MS);
     assert.deepEqual(findingsNow()?.listening?.unserved, []);
     listenOn();
-    await pass(STEADY_MS, CONFIRM_MS);
+    await pass(STEADY_READ_MS, CONFIRM_MS);
     assert.deepEqual(findingsNow()?.listening?.unserved, [tcp(80)]);
   });
 
@@ -111,7 +111,7 @@ describe("a task's target ports", () => {
     const before = node.reporter.statuses.length;
     for (let times = 0; times < CHANGES_MAX + 4; times += 1) {
       listenOn(...(times % 2 === 0 ? [] : [80]));
-      await pass(STEADY_MS, CONFIRM_MS);
+      await pass(STEADY_READ_MS, CONFIRM_MS);
     }
     assert.equal(node.reporter.statuses.length - before, CHANGES_MAX);
   });
@@ -129,7 +129,7 @@ describe("a task's target ports", () => {
     it(`keep the time of the start when a wrong one is corrected (daemon's restart: ${restart})`, async () => {
       listenOn(80);
       await node.assign(publishing(81));
-      await pass(SERVING_MS_MAX, STEADY_MS);
+      await pass(SERVING_MS_MAX, STEADY_READ_MS);
       if (restart === "before") await node.restart();
       await node.assign(publishing(80));
       if (restart === "after") await node.restart();
@@ -152,7 +152,7 @@ describe("a task's target ports", () => {
     await node.assign(publishing(80));
     await node.assign();
     const reads = node.socketReads;
-    await pass(STEADY_MS, STEADY_MS);
+    await pass(STEADY_READ_MS, STEADY_READ_MS);
     assert.equal(node.socketReads, reads);
   });
 });
@@ -170,14 +170,14 @@ describe("a task that lacks a port for which an update waits", () => {
 
   it("runs when it listens on that port", async () => {
     listenOn(80, 81);
-    await pass(STEADY_MS);
+    await pass(STEADY_READ_MS);
     assert.equal(statusNow()?.state, "running");
     assert.deepEqual(findingsNow()?.listening?.unserved, []);
   });
 
   it("runs when it listens on that port in place of another", async () => {
     listenOn(80);
-    await pass(STEADY_MS, CONFIRM_MS);
+    await pass(STEADY_READ_MS, CONFIRM_MS);
     assert.equal(statusNow()?.state, "running");
   });
 

@@ -23,7 +23,7 @@ import type { FindingsChange } from "../task-status.ts";
 import { comparePorts } from "./port-comparison.ts";
 
 /** The pause between two checks of a task that listens on all of its target ports. It is also the longest of others. */
-export const STEADY_MS = 30_000;
+export const STEADY_READ_MS = 30_000;
 /** While a port is unserved, the pause is this share of the time since the last change, and PAUSE_MS_MIN at least. */
 const GROWTH = 0.05;
 const PAUSE_MS_MIN = 250;
@@ -133,8 +133,8 @@ export class ListenerWatch {
     const now = this.#components.clock.monotonic();
     if (changes >= CHANGES_MAX && !this.#lacksAwaitedPort()) return RESTLESS_MS;
     // The checks of all healthy tasks fall together, so that they wake an idle daemon only once.
-    if (!this.#listening?.unserved.length) return STEADY_MS - (now % STEADY_MS);
-    return Math.min(STEADY_MS, Math.max(PAUSE_MS_MIN, (now - changedAt) * GROWTH));
+    if (!this.#listening?.unserved.length) return STEADY_READ_MS - (now % STEADY_READ_MS);
+    return Math.min(STEADY_READ_MS, Math.max(PAUSE_MS_MIN, (now - changedAt) * GROWTH));
   }
 
   async #findChange(pid: number, signal: AbortSignal): Promise<Listening | undefined> {
