@@ -382,6 +382,8 @@ describe("a connection through the mesh", { skip: whyNot() }, () => {
   }
 
   it("to a dead host is reset without traffic, and can be opened again from the same port", async () => {
+    // A task ends when no service has it, and earlier tests have published this one.
+    mesh.services.clear();
     mesh.publish(DOOMED, ["c3"]);
     await mesh.apply();
     const entry = lab.host("h1");
