@@ -102,7 +102,9 @@ function datagram(
   request: Buffer,
 ): Promise<string> {
   return new Promise((resolve, reject) => {
-    const socket = createSocket({ type: isIPv6(address) ? "udp6" : "udp4", reuseAddr: true });
+    // With SO_REUSEADDR the kernel may choose the same port for two sockets, and one of them gets both answers.
+    const reuseAddr = localPort !== undefined;
+    const socket = createSocket({ type: isIPv6(address) ? "udp6" : "udp4", reuseAddr });
     open.defer(() => socket.close());
     socket.once("error", reject);
     socket.once("message", (message: Buffer) => resolve(dnsAnswer(message)));
