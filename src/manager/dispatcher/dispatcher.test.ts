@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import { test } from "node:test";
+import { setTimeout } from "node:timers/promises";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { delay } from "../../base/clock.ts";
 import { UnavailableError } from "../../base/errors.ts";
@@ -92,6 +93,30 @@ test("a new node that is removed while its first session opens is refused", asyn
   const agent = await firstSessionBeside(cluster, (tx, { id }) => tx.delete("node", id));
   await eventually("an answer", () => agent.removed !== undefined || agent.session.isOpen);
   assert.equal(agent.session.isOpen, false);
+});
+
+test("a session opens only after the store has the states of the other nodes", async () => {
+  await using cluster = await LoopbackCluster.start();
+  const { store, dispatcher } = cluster;
+  const other = await speaker(cluster);
+  const stateOfOther = () => store.view().get("node", other.identity.nodeID)?.status.state;
+  const description = encodeDescription(describeHost("n1"));
+  other.say({ case: "hello", value: { description, version: VERSION } });
+  const { session } = await cluster.startAgent("n2");
+  await eventually("both", () => session.isOpen && stateOfOther() === "ready");
+  await session.stop();
+  const update = store.update.bind(store);
+  store.update = async (change) => {
+    store.update = update;
+    session.start();
+    // The write takes until the session opens, if it does not wait.
+    for (let turn = 0; turn < 50 && !session.isOpen; turn++) await setTimeout(10);
+    await setTimeout(20);
+    return await update(change);
+  };
+  dispatcher.onMembership(other.identity.nodeID, "dead");
+  const seen = await eventually("the session", () => session.isOpen && stateOfOther());
+  assert.equal(seen, "down");
 });
 
 test("a session that opens while its manager stops leading is ended", async () => {

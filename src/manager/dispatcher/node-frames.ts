@@ -209,7 +209,8 @@ export class NodeFrames {
     const { diagnosis, heartbeats, keys, liveness, log, logs, sessions, store, updates, verdicts } =
       this.#components;
     // Other nodes may have returned together with this one. They must be in the mesh that it gets.
-    if (await liveness.findReturned(session.nodeID)) await verdicts.idle();
+    await liveness.findReturned(session.nodeID);
+    await verdicts.idle();
     if (await this.#isCopy(session)) return;
     if (session.isEnded) return;
     const known = this.#admit(session, accepted);
