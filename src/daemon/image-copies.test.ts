@@ -13,7 +13,7 @@ import { silentLogger as log } from "../base/logger.ts";
 import { FakeClock } from "../base/testing/fake-clock.ts";
 import { diagnoser } from "../manager/causes/diagnosis.ts";
 import { ImageBroker } from "../manager/dispatcher/images/image-broker.ts";
-import type { ImageSession } from "../manager/dispatcher/images/image-holders.ts";
+import type { ImageSession } from "../manager/dispatcher/images/image-providers.ts";
 import { createMemoryStore } from "../manager/store/testing/memory-store.ts";
 import { ImageArchives } from "../node/agent/images/image-archives.ts";
 import { NodeImages } from "../node/agent/images/node-images.ts";
@@ -66,7 +66,7 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
       askImage: (transferID, imageID) => images.send(transferID, imageID),
       keepImages: (question, list) =>
         images.keep(list, (held) =>
-          broker.holders.onAnswer(
+          broker.providers.onAnswer(
             session,
             create(HeldImagesSchema, { question, ...held, canArchive: true }),
           ),
@@ -94,7 +94,7 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     await until(() => {
       // A stored problem changes the service, which brings another list.
       if (leaderClock.pending().includes("images-list")) leaderClock.advance(50);
-      return !broker.holders.isIncomplete;
+      return !broker.providers.isIncomplete;
     });
   }
   /** The leader's time passes also while it waits for a holder that fails. */
@@ -109,7 +109,7 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     await until(() => {
       const timers = leaderClock.pending().filter((name) => name !== "images-check");
       const isPlanning = timers.length > 0 && timers.every((name) => name.startsWith("images-"));
-      const awaitsAnswer = broker.holders.isIncomplete && !timers.includes("images-list");
+      const awaitsAnswer = broker.providers.isIncomplete && !timers.includes("images-list");
       if (isPlanning && !awaitsAnswer) leaderClock.advance(500);
       return isDone();
     });
@@ -144,7 +144,7 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     return (await Promise.all([provided, until(() => isOver)]))[0];
   }
   await store.update((tx) => tx.put("service", service));
-  broker.holders.markDirty();
+  broker.providers.markDirty();
   await passLeaderTime(100);
   return {
     ...stores,
@@ -321,7 +321,7 @@ test("archives and copies go with the service, and the user's image stays", asyn
   await settle(() => archivers() === "n1 n3");
   assert.deepEqual([n1.marked.size, n3.marked.size], [1, 0]);
   await store.update((tx) => tx.delete("service", service.id));
-  broker.holders.markDirty();
+  broker.providers.markDirty();
   await settle(() => filesOf("n1").length + filesOf("n3").length + n1.all.size === 0);
   assert.deepEqual([...n3.all], [IMAGE.id]);
 });
@@ -345,8 +345,8 @@ test("a mark beside a tag of the user is removed, and the image stays", async (t
 test("another node writes the second archive if the first choice cannot", async (t) => {
   const { n1, passLeaderTime, settle, broker, archivers } = await cluster(t, "n3");
   n1.load = () => Promise.reject(new Error("no space left on device"));
-  await settle(() => broker.holders.isKeeper("n1", IMAGE.id) && archivers() === "n3");
-  while (!broker.holders.isKeeper("n2", IMAGE.id)) await passLeaderTime(10_000);
+  await settle(() => broker.providers.isKeeper("n1", IMAGE.id) && archivers() === "n3");
+  while (!broker.providers.isKeeper("n2", IMAGE.id)) await passLeaderTime(10_000);
   await settle(() => archivers() === "n2 n3");
 });
 
@@ -358,7 +358,7 @@ test("an image without an archive is reported, then its loss at once, until it i
   assert.deepEqual(problems(), [unarchived]);
 
   n3.prune();
-  await until(() => broker.holders.of(IMAGE.id).length === 0);
+  await until(() => broker.providers.of(IMAGE.id).length === 0);
   await passUntil(() => problems()[0] !== unarchived);
   assert.deepEqual(problems(), ["no reachable node has the image app, which new tasks need"]);
 

@@ -117,12 +117,12 @@ describe("a host's listing", { skip: whyNot() }, () => {
   });
 
   it("has the host's own properties", () => {
-    const { markRules, outer, bridges, holders, taskMTUs } = decodeNetwork(listing);
+    const { markRules, outer, bridges, owners, taskMTUs } = decodeNetwork(listing);
     assert.deepEqual(markRules, [4400, 4500]);
     assert.deepEqual(outer, new Set(["eth0", "far0"]));
     assert.deepEqual(bridges, new Set(["wb001001"]));
-    assert.deepEqual(holders.get("fd99::100"), { link: "eth0", mtu: 1500 });
-    assert.deepEqual(holders.get("10.9.0.1"), { link: "far0", mtu: 1500 });
+    assert.deepEqual(owners.get("fd99::100"), { link: "eth0", mtu: 1500 });
+    assert.deepEqual(owners.get("10.9.0.1"), { link: "far0", mtu: 1500 });
     assert.deepEqual(new Set(taskMTUs.values()), new Set([1500]));
   });
 

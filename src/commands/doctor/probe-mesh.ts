@@ -23,7 +23,7 @@ export async function probeMesh(
   canPing: boolean,
 ): Promise<MeshFacts | undefined> {
   const host = decodeNetwork(await hostNetwork.list());
-  const { state, holders } = host;
+  const { state, owners } = host;
   const link = state.links.get(LINK);
   if (link === undefined) return undefined;
   // An encrypted tunnel has the address that peers know, also behind NAT.
@@ -35,13 +35,13 @@ export async function probeMesh(
   return {
     subnets: [...new Set(Array.from(state.rules.values(), ({ from }) => from))],
     local,
-    addresses: [...holders.keys()],
+    addresses: [...owners.keys()],
     tunnelMTU: link.mtu,
     tunnelPort: link.port,
     uplinkMTU,
     tunnelUp: link.up,
     hasTable: await hasTable(nft),
-    placeless: await portsWithoutAddress(nft, [...holders.keys()]),
+    placeless: await portsWithoutAddress(nft, [...owners.keys()]),
     peers: canPing ? await probeEach(peers, (peer) => probePeer(run, peer, sizes)) : [],
   };
 }

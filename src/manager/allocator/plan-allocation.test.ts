@@ -55,7 +55,7 @@ class Cluster {
     for (const { endpoint } of this.store.view().list("service")) {
       for (const port of endpoint?.ports ?? []) {
         const key = portKey(port, port.publishedPort);
-        assert.deepEqual(new Set(kept.holdersOf(key)), new Set(read.holdersOf(key)));
+        assert.deepEqual(new Set(kept.publishersOf(key)), new Set(read.publishersOf(key)));
         assert.equal(kept.isAvoided(key), read.isAvoided(key));
       }
     }

@@ -13,7 +13,7 @@ import {
 } from "../../shared/cluster/objects.ts";
 import { areApart, portAddresses, SHARERS_MAX } from "../../shared/cluster/shared-ports.ts";
 import type { Snapshot } from "../store/store.ts";
-import { type Holder, isIngress, portKey, type UsageView } from "./usage.ts";
+import { isIngress, type Publisher, portKey, type UsageView } from "./usage.ts";
 
 const DYNAMIC_PORTS = DYNAMIC_PORT_LAST - DYNAMIC_PORT_FIRST + 1;
 
@@ -28,7 +28,7 @@ type PortsResult =
 export class PortSpace {
   readonly #usage: UsageView;
   /** Changes of this pass. */
-  readonly #changed = new Map<string, readonly Holder[]>();
+  readonly #changed = new Map<string, readonly Publisher[]>();
   #cursors: PortCursors;
 
   /** Without cursors the search continues above the ports in use. */
@@ -80,17 +80,17 @@ export class PortSpace {
     return { kind: "ports", ports };
   }
 
-  #holdersOf(key: string): readonly Holder[] {
-    return this.#changed.get(key) ?? this.#usage.holdersOf(key);
+  #publishersOf(key: string): readonly Publisher[] {
+    return this.#changed.get(key) ?? this.#usage.publishersOf(key);
   }
 
-  #othersAt(port: PortConfig, { id }: Service): readonly Holder[] {
-    return this.#holdersOf(keyOf(port)).filter(({ service }) => service.id !== id);
+  #othersAt(port: PortConfig, { id }: Service): readonly Publisher[] {
+    return this.#publishersOf(keyOf(port)).filter(({ service }) => service.id !== id);
   }
 
   #take(port: PortConfig, service: Service): PortConfig {
-    const holder = { service, sharer: port.sharer ?? 0 };
-    this.#changed.set(keyOf(port), [...this.#othersAt(port, service), holder]);
+    const publisher = { service, sharer: port.sharer ?? 0 };
+    this.#changed.set(keyOf(port), [...this.#othersAt(port, service), publisher]);
     return port;
   }
 
@@ -116,13 +116,13 @@ export class PortSpace {
       const { publishedPort } = port;
       if (publishedPort === undefined) continue;
       const addressesOf = ({ spec }: Service) => portAddresses(spec.labels, publishedPort);
-      const others = this.#othersAt(port, service).map((holder) => holder.service);
+      const others = this.#othersAt(port, service).map((publisher) => publisher.service);
       const isFull = others.length >= SHARERS_MAX;
-      const holder = others.find(
+      const publisher = others.find(
         (other) => isFull || !areApart(addressesOf(service), addressesOf(other)),
       );
-      if (holder === undefined) continue;
-      return `port '${publishedPort}' is already in use by service '${holder.spec.name}' (${holder.id}) as an ingress port`;
+      if (publisher === undefined) continue;
+      return `port '${publishedPort}' is already in use by service '${publisher.spec.name}' (${publisher.id}) as an ingress port`;
     }
     return undefined;
   }
@@ -133,7 +133,7 @@ export class PortSpace {
       (each) =>
         each.protocol === port.protocol &&
         each.targetPort === port.targetPort &&
-        this.#holdersOf(keyOf(each)).length === 0,
+        this.#publishersOf(keyOf(each)).length === 0,
     )?.publishedPort;
     return publishedPort === undefined
       ? undefined
@@ -145,7 +145,7 @@ export class PortSpace {
     for (let i = 1; i <= DYNAMIC_PORTS; i++) {
       const candidate = DYNAMIC_PORT_FIRST + ((last - DYNAMIC_PORT_FIRST + i) % DYNAMIC_PORTS);
       const key = portKey(port, candidate);
-      if (this.#holdersOf(key).length > 0 || this.#usage.isAvoided(key)) continue;
+      if (this.#publishersOf(key).length > 0 || this.#usage.isAvoided(key)) continue;
       this.#cursors = { ...this.#cursors, [port.protocol]: candidate };
       return this.#take({ ...port, publishedPort: candidate }, service);
     }

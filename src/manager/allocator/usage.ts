@@ -36,7 +36,7 @@ interface Uses {
 }
 
 /** A service that has a port in ingress mode. */
-export interface Holder {
+export interface Publisher {
   readonly service: Service;
   /** 0 if its port has no `sharer`. */
   readonly sharer: number;
@@ -47,7 +47,7 @@ export type UsageView = Omit<Usage, "follow" | "followInParts" | "advance">;
 
 export class Usage {
   readonly #addresses = new Map<string, Map<number, number>>();
-  readonly #holders = new Map<string, readonly Holder[]>();
+  readonly #publishers = new Map<string, readonly Publisher[]>();
   readonly #avoided = new Map<string, number>();
   /** The errors of objects that cannot be read, by ID. Such an object counts as using nothing. */
   readonly #unreadable = new Map<string, string>();
@@ -91,8 +91,8 @@ export class Usage {
     return this.#addresses.get(networkID) ?? new Map();
   }
 
-  holdersOf(port: string): readonly Holder[] {
-    return this.#holders.get(port) ?? [];
+  publishersOf(port: string): readonly Publisher[] {
+    return this.#publishers.get(port) ?? [];
   }
 
   isAvoided(port: string): boolean {
@@ -107,7 +107,7 @@ export class Usage {
   }
 
   #clear(): void {
-    const maps = [this.#addresses, this.#holders, this.#avoided, this.#unreadable];
+    const maps = [this.#addresses, this.#publishers, this.#avoided, this.#unreadable];
     for (const map of maps) map.clear();
     this.#backlog = new Backlog();
     this.#seen = undefined;
@@ -141,11 +141,11 @@ export class Usage {
       }
       if (old !== undefined) this.#release(old, () => usesOfService(old));
       if (value === undefined) continue;
-      const uses = this.#hold("service", value, () => usesOfService(value));
+      const uses = this.#record("service", value, () => usesOfService(value));
       for (const port of uses.ports ?? []) {
         const key = portKey(port, port.publishedPort);
-        this.#holders.set(key, [
-          ...this.holdersOf(key),
+        this.#publishers.set(key, [
+          ...this.publishersOf(key),
           { service: value, sharer: port.sharer ?? 0 },
         ]);
       }
@@ -161,7 +161,7 @@ export class Usage {
       if (at % OBJECTS_PER_PART === OBJECTS_PER_PART - 1) yield;
       if (old === undefined || value === undefined || !usesTheSame(old, value)) {
         if (old !== undefined) this.#release(old, () => usesOfTask(old));
-        if (value !== undefined) this.#hold("task", value, () => usesOfTask(value));
+        if (value !== undefined) this.#record("task", value, () => usesOfTask(value));
       }
       hasEnded ||= old !== undefined && !isOver(old) && (value === undefined || isOver(value));
       const id = (value ?? old)?.id ?? "";
@@ -186,13 +186,13 @@ export class Usage {
     for (const [at, { old, value }] of changes.entries()) {
       if (at % OBJECTS_PER_PART === OBJECTS_PER_PART - 1) yield;
       if (old !== undefined) this.#release(old, () => usesOf(old));
-      if (value !== undefined) this.#hold(kind, value, () => usesOf(value));
+      if (value !== undefined) this.#record(kind, value, () => usesOf(value));
     }
     if (kind === "node") this.#backlog.hasOpenNodes ||= changes.length > 0;
     return changes.length > 0;
   }
 
-  #hold(kind: string, { id }: { readonly id: string }, usesOf: () => Uses): Uses {
+  #record(kind: string, { id }: { readonly id: string }, usesOf: () => Uses): Uses {
     let uses: Uses = {};
     try {
       uses = usesOf();
@@ -221,10 +221,10 @@ export class Usage {
 
   /** The last service of a shared port is examined again, and gives up its number. */
   #releasePort(key: string, serviceID: string): void {
-    const others = this.holdersOf(key).filter(({ service }) => service.id !== serviceID);
+    const others = this.publishersOf(key).filter(({ service }) => service.id !== serviceID);
     const [first] = others;
-    if (first === undefined) this.#holders.delete(key);
-    else this.#holders.set(key, others);
+    if (first === undefined) this.#publishers.delete(key);
+    else this.#publishers.set(key, others);
     if (others.length === 1 && first?.sharer) this.#backlog.openService(first.service.id);
   }
 }

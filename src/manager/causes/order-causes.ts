@@ -3,23 +3,23 @@ import { closest } from "../../base/text/typos.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, type ServiceSpec } from "../../shared/cluster/objects.ts";
 import { stackOf } from "../../shared/cluster/start-order.ts";
-import { heldTasks, type Unmet, unmetDependencies } from "../orchestrator/dependencies.ts";
+import { type Unmet, unmetDependencies, waitingTasks } from "../orchestrator/dependencies.ts";
 import { type Cause, cause } from "./cause.ts";
 import { concerning, type Subject } from "./subject.ts";
 
 export function orderCauses(subject: Subject): readonly Cause[] {
   const { snapshot, service } = subject;
   if (!LABELS.after.isSet(service.spec.labels)) return [];
-  const held = heldTasks(snapshot, service);
-  if (held === undefined) return [];
+  const waiting = waitingTasks(snapshot, service);
+  if (waiting === undefined) return [];
   return unmetDependencies(snapshot, service.spec).map((unmet) => {
     const { awaited, fix } = wordsOf(subject, unmet);
     return cause({
       kind: "start-order",
       severity: unmet.kind === "failed" ? "failing" : "warning",
-      problem: `${held.isUpdate ? "the update" : "the task"} waits for ${awaited}`,
+      problem: `${waiting.isUpdate ? "the update" : "the task"} waits for ${awaited}`,
       fix,
-      ...concerning(held.tasks),
+      ...concerning(waiting.tasks),
     });
   });
 }

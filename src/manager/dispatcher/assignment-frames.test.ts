@@ -135,7 +135,7 @@ test("a secret is sent only to nodes whose task may still run", async () => {
   });
   const secretsOf = (nodeID: string) => {
     const snapshot = store.view();
-    const leaving = { held: new Set<never>(), last: new Map<never, never>() };
+    const leaving = { delayed: new Set<never>(), last: new Map<never, never>() };
     return [...payloadsOfNode(snapshot, assignmentsOfNode(snapshot, nodeID, leaving)).secrets];
   };
   assert.deepEqual(secretsOf("n1"), [["s1", "aGk="]]);

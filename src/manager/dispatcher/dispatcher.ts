@@ -314,7 +314,7 @@ export class Dispatcher implements Startable {
       if (isRebalancingProgress(change)) continue;
       this.#updates.markChange(change);
       if (change.kind === "cluster") this.#onCluster(change);
-      if (change.kind === "service") this.images?.holders.markDirty();
+      if (change.kind === "service") this.images?.providers.markDirty();
       if (change.kind !== "node") continue;
       const { object } = change;
       this.#updates.markNode(object.id);

@@ -1,5 +1,5 @@
 /**
- * Holds that keep requests from being lost: a task stops only after every reachable node has confirmed that it forwards no
+ * Delays that keep requests from being lost: a task stops only after every reachable node has confirmed that it forwards no
  * new connection there. Until then its assignment still says `running`. Pure.
  */
 import type { TaskID } from "../../base/ids.ts";
@@ -10,7 +10,7 @@ import { CONFIRMATION_MS_MAX, LAST_TASK_MS_MAX } from "../../shared/mesh/stop-li
  */
 export const REJOIN_MS_MAX = 5_000;
 
-export interface Hold {
+export interface Delay {
   /** The first endpoint revision without the task among the live endpoints. */
   readonly revision: number;
   /** Monotonic milliseconds. */
@@ -21,10 +21,10 @@ export interface Hold {
   readonly released: boolean;
 }
 
-export type Holds = ReadonlyMap<TaskID, Hold>;
+export type Delays = ReadonlyMap<TaskID, Delay>;
 
-export interface HoldFacts {
-  /** Tasks with connections that must stop, or are unhealthy. Holds of other tasks are dropped. */
+export interface DelayFacts {
+  /** Tasks with connections that must stop, or are unhealthy. Delays of other tasks are dropped. */
   readonly stopping: Iterable<TaskID>;
   /** Whether no other task serves the clients of this one. */
   readonly isLast: (taskID: TaskID) => boolean;
@@ -37,41 +37,41 @@ export interface HoldFacts {
   readonly now: number;
 }
 
-export function planHolds(before: Holds, facts: HoldFacts): Holds {
+export function planDelays(before: Delays, facts: DelayFacts): Delays {
   const confirmed = Math.min(...facts.applied);
-  const after = new Map<TaskID, Hold>();
+  const after = new Map<TaskID, Delay>();
   for (const taskID of facts.stopping) {
-    const hold = before.get(taskID) ?? {
+    const delay = before.get(taskID) ?? {
       revision: facts.revision,
       until: facts.now + CONFIRMATION_MS_MAX,
       absentUntil: facts.now + (facts.isLast(taskID) ? LAST_TASK_MS_MAX : CONFIRMATION_MS_MAX),
       released: false,
     };
-    const isExpecting = facts.now < Math.min(facts.expectedUntil, hold.absentUntil);
-    const isConfirmed = !isExpecting && confirmed >= hold.revision;
-    const released = hold.released || isConfirmed || facts.now >= hold.until;
-    after.set(taskID, { ...hold, released });
+    const isExpecting = facts.now < Math.min(facts.expectedUntil, delay.absentUntil);
+    const isConfirmed = !isExpecting && confirmed >= delay.revision;
+    const released = delay.released || isConfirmed || facts.now >= delay.until;
+    after.set(taskID, { ...delay, released });
   }
   return after;
 }
 
 /** Tasks that must not stop yet. */
-export function heldTasks(holds: Holds): ReadonlySet<TaskID> {
-  return new Set([...holds].filter(([, hold]) => !hold.released).map(([taskID]) => taskID));
+export function delayedTasks(delays: Delays): ReadonlySet<TaskID> {
+  return new Set([...delays].filter(([, delay]) => !delay.released).map(([taskID]) => taskID));
 }
 
 /** Tasks that may have got the order to stop. */
-export function releasedTasks(holds: Holds): ReadonlySet<TaskID> {
-  return new Set([...holds].filter(([, hold]) => hold.released).map(([taskID]) => taskID));
+export function releasedTasks(delays: Delays): ReadonlySet<TaskID> {
+  return new Set([...delays].filter(([, delay]) => delay.released).map(([taskID]) => taskID));
 }
 
-/** When a hold ends without an event. Undefined without holds. */
-export function nextHoldDeadline(
-  holds: Holds,
-  { now, expectedUntil }: Pick<HoldFacts, "now" | "expectedUntil">,
+/** When a delay ends without an event. Undefined without delays. */
+export function nextDelayDeadline(
+  delays: Delays,
+  { now, expectedUntil }: Pick<DelayFacts, "now" | "expectedUntil">,
 ): number | undefined {
-  const deadlines = [...holds.values()]
-    .filter((hold) => !hold.released)
+  const deadlines = [...delays.values()]
+    .filter((delay) => !delay.released)
     .map(({ until, absentUntil }) => {
       const absentEnd = Math.min(expectedUntil, absentUntil);
       return now < absentEnd ? absentEnd : until;
@@ -79,9 +79,9 @@ export function nextHoldDeadline(
   return deadlines.length === 0 ? undefined : Math.min(...deadlines);
 }
 
-/** Tasks whose hold has reached its limit. */
-export function overdueTasks(holds: Holds, now: number): readonly TaskID[] {
-  return [...holds]
+/** Tasks whose delay has reached its limit. */
+export function overdueTasks(delays: Delays, now: number): readonly TaskID[] {
+  return [...delays]
     .filter(([, { released, until }]) => !released && now >= until)
     .map(([taskID]) => taskID);
 }

@@ -5,7 +5,7 @@ import { diffKeyed, isEmptyDelta } from "../../shared/mesh/keyed-delta.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { assignmentsOfNode, isSameAssignment, type LeavingTasks } from "./node-assignments.ts";
 
-const NOBODY: LeavingTasks = { held: new Set(), last: new Map() };
+const NOBODY: LeavingTasks = { delayed: new Set(), last: new Map() };
 
 test("a node gets its own tasks from `assigned` on, with registry credentials, and its own reports are not sent back", async () => {
   const store = createMemoryStore();
@@ -26,8 +26,11 @@ test("a node gets its own tasks from `assigned` on, with registry credentials, a
   assert.ok(isEmptyDelta(diffKeyed(first, again, isSameAssignment)));
 
   await store.update((tx) => tx.put("task", { ...running, desiredState: "shutdown" }));
-  const held = assignmentsOfNode(store.view(), "n1", { ...NOBODY, held: new Set([task.id]) });
-  assert.ok(isEmptyDelta(diffKeyed(first, held, isSameAssignment)), "held: nothing has changed");
+  const delayed = assignmentsOfNode(store.view(), "n1", { ...NOBODY, delayed: new Set([task.id]) });
+  assert.ok(
+    isEmptyDelta(diffKeyed(first, delayed, isSameAssignment)),
+    "delayed: nothing has changed",
+  );
   const stopped = assignmentsOfNode(store.view(), "n1", NOBODY);
-  assert.equal(diffKeyed(held, stopped, isSameAssignment).put[0]?.task.desiredState, "shutdown");
+  assert.equal(diffKeyed(delayed, stopped, isSameAssignment).put[0]?.task.desiredState, "shutdown");
 });

@@ -24,7 +24,7 @@ import type { LastTasks } from "./mesh/endpoint-state.ts";
 /** Tasks that must stop and do not know it yet. */
 export interface LeavingTasks {
   /** Some node may still forward connections to them. */
-  readonly held: ReadonlySet<TaskID>;
+  readonly delayed: ReadonlySet<TaskID>;
   /** They are the last ones to serve, and not renewed yet. */
   readonly last: LastTasks;
   /** Reports a task that cannot be read. The node does not get it. */
@@ -58,12 +58,15 @@ export function assignmentsOfNode(
 }
 
 /**
- * An unhealthy task may stop once no node forwards to it. A held task continues if its node has begun to start it, and does
+ * An unhealthy task may stop once no node forwards to it. A delayed task continues if its node has begun to start it, and does
  * not start otherwise.
  */
-function allowedState({ id, desiredState, status }: Task, { held, last }: LeavingTasks): TaskState {
+function allowedState(
+  { id, desiredState, status }: Task,
+  { delayed, last }: LeavingTasks,
+): TaskState {
   if (last.has(id)) return "running";
-  if (held.has(id)) return isTaskStateAtLeast(status.state, "starting") ? "running" : "ready";
+  if (delayed.has(id)) return isTaskStateAtLeast(status.state, "starting") ? "running" : "ready";
   return status.unhealthy === true && !mustStop(desiredState) ? "shutdown" : desiredState;
 }
 

@@ -178,7 +178,7 @@ export class NodeFrames {
         this.#components.usage.onAnswer(session.nodeID, kind.value);
         break;
       case "heldImages":
-        this.#components.images?.holders.onAnswer(session, kind.value);
+        this.#components.images?.providers.onAnswer(session, kind.value);
         break;
       case "gossipKeysInstalled":
         keys.onInstalled(session, kind.value.generation);
@@ -237,7 +237,7 @@ export class NodeFrames {
     session.welcome(node.spec.role, managersIn(snapshot), heartbeats.answer(node.id));
     session.setTrust(trustIn(snapshot));
     keys.sendTo(session);
-    this.#components.images?.holders.markDirty();
+    this.#components.images?.providers.markDirty();
     updates.markNode(node.id);
     updates.markSession(node.id);
     log.info("session open", { nodeID: node.id, addr: addresses.addr, version });

@@ -1,5 +1,5 @@
 /**
- * Keeps each node up to date over its session: first the mesh, then its tasks. A task that must stop is held back until no
+ * Keeps each node up to date over its session: first the mesh, then its tasks. A task that must stop is delayed until no
  * node forwards new connections to it.
  *
  * A pass takes as long as the changes since the last one, and may be repeated at any time.
@@ -19,7 +19,6 @@ import type { Change, Snapshot, Store } from "../store/store.ts";
 import type { Attachments } from "./attachments.ts";
 import { DirtySet, type TakenChanges } from "./dirty-set.ts";
 import { REJOIN_MS_MAX } from "./drain.ts";
-import { DrainHolds } from "./drain-holds.ts";
 import { updateTunnelKeys } from "./encryption/keyed-nodes.ts";
 import type { LastTasks } from "./mesh/endpoint-state.ts";
 import type { Oversized } from "./mesh/frames.ts";
@@ -31,6 +30,7 @@ import { updateCertificates } from "./node-certificates.ts";
 import type { NodeSession } from "./node-session.ts";
 import type { NodeLiveness } from "./nodes/liveness.ts";
 import type { DriverSecrets } from "./secrets/driver-secrets.ts";
+import { StopDelays } from "./stop-delays.ts";
 
 /** Beyond this the list is cleared, and faults that persist are logged again. */
 const FAULTS_MAX = 1_000;
@@ -55,7 +55,7 @@ export interface NodeUpdatesComponents {
 export class NodeUpdates {
   readonly #components: NodeUpdatesComponents;
   readonly #loop: Reconciler;
-  readonly #holds: DrainHolds;
+  readonly #delays: StopDelays;
   readonly #changes = new DirtySet();
   #mesh = NO_CLUSTER_MESH;
   #tunnelKeys: TunnelKeys | undefined;
@@ -75,7 +75,7 @@ export class NodeUpdates {
   constructor(components: NodeUpdatesComponents) {
     const { clock, log } = components;
     this.#components = components;
-    this.#holds = new DrainHolds({ clock, log, onDue: () => this.markDirty() });
+    this.#delays = new StopDelays({ clock, log, onDue: () => this.markDirty() });
     this.#loop = new Reconciler({
       pass: () => this.#pass(),
       onError: (error) => log.error("sessions are not updated", { error }),
@@ -83,7 +83,7 @@ export class NodeUpdates {
   }
 
   async stop(): Promise<void> {
-    this.#holds.stop();
+    this.#delays.stop();
     this.#nodesTimer?.cancel();
     await this.#loop.stop();
   }
@@ -93,7 +93,7 @@ export class NodeUpdates {
     return this.#mesh;
   }
 
-  /** A session has ended, or a hold. */
+  /** A session has ended, or a delay. */
   markDirty(): void {
     this.#loop.markDirty();
   }
@@ -103,7 +103,7 @@ export class NodeUpdates {
    * cause a pass over all sessions after each change of the mesh.
    */
   onConfirmed(): void {
-    if (this.#holds.isHolding) this.markDirty();
+    if (this.#delays.isDelaying) this.markDirty();
   }
 
   markAll(): void {
@@ -138,7 +138,7 @@ export class NodeUpdates {
     const before = this.#mesh;
     const evidence = liveness.evidence();
     const onFault = this.#onFault;
-    const serving = { lost: evidence.lost, released: this.#holds.released, onFault };
+    const serving = { lost: evidence.lost, released: this.#delays.released, onFault };
     const last = updateLast(this.#last, snapshot, serving, changes.mesh);
     if (changes.sessions !== "all") {
       for (const nodeID of nodesBetween(this.#last, last)) changes.sessions.add(nodeID);
@@ -171,11 +171,11 @@ export class NodeUpdates {
         session.syncNetworks(networksShownTo(snapshot, session.overlayIDs));
       }
     }
-    const held = this.#updateHolds(snapshot, changes.sessions);
+    const delayed = this.#updateDelays(snapshot, changes.sessions);
     for (const session of sessions.values()) {
       if (session.isBehind) continue;
       if (changes.sessions !== "all" && !changes.sessions.has(session.nodeID)) continue;
-      const assigned = assignmentsOfNode(snapshot, session.nodeID, { held, last, onFault });
+      const assigned = assignmentsOfNode(snapshot, session.nodeID, { delayed, last, onFault });
       const { tasks, payloads } = driverSecrets.complete(snapshot, session.nodeID, {
         tasks: assigned,
         payloads: payloadsOfNode(snapshot, assigned),
@@ -210,9 +210,9 @@ export class NodeUpdates {
   }
 
   /** The tasks that may not stop yet. Adds the nodes of released tasks to `nodeIDs`. */
-  #updateHolds(snapshot: Snapshot, nodeIDs: Set<string> | "all"): ReadonlySet<TaskID> {
+  #updateDelays(snapshot: Snapshot, nodeIDs: Set<string> | "all"): ReadonlySet<TaskID> {
     const { sessions } = this.#components;
-    const { held, released } = this.#holds.update({
+    const { delayed, released } = this.#delays.update({
       stopping: this.#stopping,
       isLast: (taskID) => snapshot.get("task", taskID)?.status.renewed === true,
       revision: this.#mesh.revision,
@@ -223,7 +223,7 @@ export class NodeUpdates {
       const nodeID = snapshot.get("task", taskID)?.nodeID;
       if (nodeID !== undefined && nodeIDs !== "all") nodeIDs.add(nodeID);
     }
-    return held;
+    return delayed;
   }
 
   /** The time until which members without a session are likely to return. 0 if there are none. */

@@ -8,7 +8,7 @@ import { makeOverlay, makePort, type ServiceInit } from "../../shared/cluster/te
 import { type MeshTable, meshOf } from "../../shared/mesh/mesh-table.ts";
 import { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
 import type { StoreEvent } from "../store/store.ts";
-import { type Holds, heldTasks, planHolds, releasedTasks } from "./drain.ts";
+import { type Delays, delayedTasks, planDelays, releasedTasks } from "./drain.ts";
 import { updateLast } from "./mesh/last-tasks.ts";
 import { NO_CLUSTER_MESH, updateMesh } from "./mesh/mesh-of-store.ts";
 import { stoppingEndpoints } from "./mesh/queries.ts";
@@ -66,9 +66,13 @@ test("a task is stopped once no kernel forwards to it", async () => {
       assert.deepEqual(kernels.missed, []);
       cluster.turnsMax = undefined;
       kernels.late.clear();
-      const { holds } = kernels;
+      const { delays } = kernels;
       await cluster.settle();
-      assert.deepEqual(heldTasks(kernels.holds), new Set(), `held for ever, after ${holds.size}`);
+      assert.deepEqual(
+        delayedTasks(kernels.delays),
+        new Set(),
+        `delayed for ever, after ${delays.size}`,
+      );
     }),
     { numRuns: 40 },
   );
@@ -80,7 +84,7 @@ class Kernels {
   readonly missed: string[] = [];
   /** Nodes that have not applied the newest mesh yet. */
   readonly late = new Set<string>();
-  holds: Holds = new Map();
+  delays: Delays = new Map();
   readonly #cluster: SimulatedCluster;
   readonly #applied = new Map<string, MeshTable>();
   #mesh = NO_CLUSTER_MESH;
@@ -98,10 +102,10 @@ class Kernels {
     const snapshot = store.view();
     const here = snapshot.list("node").filter(({ status }) => status.state === "ready");
     for (const { id } of here) if (!this.late.has(id)) this.#applied.set(id, this.#mesh);
-    const serving = { lost: NO_EVIDENCE.lost, released: releasedTasks(this.holds) };
+    const serving = { lost: NO_EVIDENCE.lost, released: releasedTasks(this.delays) };
     const last = updateLast(new Map(), snapshot, serving, "all");
     this.#mesh = updateMesh(this.#mesh, snapshot, { ...NO_EVIDENCE, last }, "all");
-    this.holds = planHolds(this.holds, {
+    this.delays = planDelays(this.delays, {
       stopping: stoppingEndpoints(snapshot, this.#mesh),
       isLast: () => false,
       revision: this.#mesh.revision,
@@ -109,10 +113,10 @@ class Kernels {
       expectedUntil: 0,
       now: clock.monotonic(),
     });
-    const held = heldTasks(this.holds);
+    const delayed = delayedTasks(this.delays);
     this.#cluster.isLast = ({ id }) => last.has(id);
     const assignments = here.flatMap(({ id }) => [
-      ...assignmentsOfNode(snapshot, id, { held, last }),
+      ...assignmentsOfNode(snapshot, id, { delayed, last }),
     ]);
     this.#sent = new Map(assignments.map(([id, { task }]) => [id, task.desiredState]));
   }

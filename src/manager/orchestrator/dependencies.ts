@@ -29,7 +29,7 @@ export function hasFailedForGood(snapshot: Snapshot, service: Service): boolean 
 }
 
 /** The tasks that are deferred, or whose update has not replaced them yet. Undefined if nothing of the service waits. */
-export function heldTasks(snapshot: Snapshot, service: Service) {
+export function waitingTasks(snapshot: Snapshot, service: Service) {
   const wanted = snapshot.tasksOfService(service.id).filter(isWanted);
   const deferred = wanted.filter(isDeferred);
   const outdated = wanted.filter((task) => !isOfPresentSpec(snapshot, service, task));

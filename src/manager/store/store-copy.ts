@@ -4,7 +4,7 @@ import type { StoreDriver, StoredObject } from "./driver.ts";
 import { type Change, KINDS, type Revision, type Store } from "./store.ts";
 
 /** Changes that may be copied while writers wait. */
-const CHANGES_HELD_MAX = 50;
+const CHANGES_WAITING_MAX = 50;
 /** Each round copies the changes made during the previous one. After this many rounds the writers wait. */
 const ROUNDS_MAX = 10;
 
@@ -35,7 +35,7 @@ export class StoreCopy {
       const objects = snapshot.list(kind).map((object) => ({ kind, object }) as StoredObject);
       await this.#next.copy(objects, []);
     }
-    for (let round = 0; round < ROUNDS_MAX && this.#changes.length > CHANGES_HELD_MAX; round++) {
+    for (let round = 0; round < ROUNDS_MAX && this.#changes.length > CHANGES_WAITING_MAX; round++) {
       await this.#copyChanges();
     }
   }

@@ -6,8 +6,8 @@ import { defined } from "../../../base/data/defined.ts";
 import {
   dependentsOf,
   hasFailedForGood,
-  heldTasks,
   unmetDependencies,
+  waitingTasks,
 } from "../../../manager/orchestrator/dependencies.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
@@ -36,7 +36,7 @@ function failedBefore(
 ): Service | undefined {
   if (seen.has(service.id) || LABELS.after.of(service.spec.labels).length === 0) return undefined;
   seen.add(service.id);
-  if (heldTasks(snapshot, service) === undefined) return undefined;
+  if (waitingTasks(snapshot, service) === undefined) return undefined;
   for (const unmet of unmetDependencies(snapshot, service.spec)) {
     if (unmet.kind === "missing") continue;
     const failed =

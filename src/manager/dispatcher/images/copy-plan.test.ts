@@ -5,14 +5,14 @@ import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { type ArchivePlan, planArchives } from "./copy-plan.ts";
 
 const IMAGE = { id: "sha256:a", content: "a", architecture: "amd64" };
-type State = "lacks" | "holds" | "archived" | "old" | "old holder";
+type State = "lacks" | "has" | "archived" | "old" | "old provider";
 
 /** The nodes that are asked in each of three minutes, if none of them writes an archive. */
 async function askedOf(states: readonly State[], image = IMAGE): Promise<string[]> {
   const store = createMemoryStore();
   const nodes = states.map((state, index) => ({
     nodeID: `n${index + 1}`,
-    held: new Set(state === "lacks" || state === "old" ? [] : [image.id]),
+    loaded: new Set(state === "lacks" || state === "old" ? [] : [image.id]),
     archived: new Set(state === "archived" ? [image.id] : []),
     canArchive: !state.startsWith("old"),
   }));
@@ -25,20 +25,20 @@ async function askedOf(states: readonly State[], image = IMAGE): Promise<string[
 }
 
 test("two archives are enough, however many nodes have the image", async () => {
-  assert.deepEqual(await askedOf(["holds", "archived", "archived"]), ["", "", ""]);
-  assert.equal((await askedOf(["lacks", "holds", "holds", "holds"]))[0], "n2 n3");
+  assert.deepEqual(await askedOf(["has", "archived", "archived"]), ["", "", ""]);
+  assert.equal((await askedOf(["lacks", "has", "has", "has"]))[0], "n2 n3");
 });
 
 test("the nodes take turns until one has written the missing archive", async () => {
-  assert.deepEqual(await askedOf(["archived", "lacks", "holds"]), ["n3", "n2", "n3"]);
+  assert.deepEqual(await askedOf(["archived", "lacks", "has"]), ["n3", "n2", "n3"]);
 });
 
 test("a node of version 0.3.0 is the last choice, and its copy does not spread", async () => {
-  assert.equal((await askedOf(["old holder", "old holder", "lacks", "lacks"]))[0], "n3 n4");
-  assert.deepEqual(await askedOf(["archived", "old", "old holder"]), ["n3", "n3", "n3"]);
+  assert.equal((await askedOf(["old provider", "old provider", "lacks", "lacks"]))[0], "n3 n4");
+  assert.deepEqual(await askedOf(["archived", "old", "old provider"]), ["n3", "n3", "n3"]);
 });
 
-test("only a holder writes the archive of an image for another architecture", async () => {
+test("only a provider writes the archive of an image for another architecture", async () => {
   const image = { ...IMAGE, architecture: "arm64" };
-  assert.deepEqual(await askedOf(["lacks", "holds"], image), ["n2", "n2", "n2"]);
+  assert.deepEqual(await askedOf(["lacks", "has"], image), ["n2", "n2", "n2"]);
 });

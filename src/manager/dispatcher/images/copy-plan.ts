@@ -27,9 +27,9 @@ export function hasTaskWith(snapshot: Snapshot, nodeID: string, imageID: string)
 }
 
 /** A node's answer to the list of images. */
-export interface NodeHoldings {
+export interface NodeImages {
   readonly nodeID: string;
-  readonly held: ReadonlySet<string>;
+  readonly loaded: ReadonlySet<string>;
   readonly archived: ReadonlySet<string>;
   /** Version 0.3.0 keeps only a copy in its Engine. */
   readonly canArchive: boolean;
@@ -44,30 +44,32 @@ export interface ArchivePlan {
 }
 
 export interface ArchivePlanInit {
-  readonly nodes: readonly NodeHoldings[];
+  readonly nodes: readonly NodeImages[];
   /** Undefined for a new image. */
   readonly last: ArchivePlan | undefined;
   readonly isBeingCopied: boolean;
   readonly nowMs: number;
 }
 
-/** A new image's first plan asks only its holders. By the next one its tasks have nodes, which get the image anyway. */
+/** A new image's first plan asks only its providers. By the next one its tasks have nodes, which get the image anyway. */
 export function planArchives(
   snapshot: Snapshot,
   image: PinnedImage,
   { nodes, last, isBeingCopied, nowMs }: ArchivePlanInit,
 ): ArchivePlan {
-  const holders = nodes.filter(({ held }) => held.has(image.id));
-  const missing = ARCHIVES - holders.filter(({ archived }) => archived.has(image.id)).length;
-  if (holders.length === 0 || missing <= 0) return { asked: new Map(), passed: [] };
-  const candidates = candidatesFor(snapshot, image, last === undefined ? holders : nodes);
+  const providers = nodes.filter(({ loaded }) => loaded.has(image.id));
+  const missing = ARCHIVES - providers.filter(({ archived }) => archived.has(image.id)).length;
+  if (providers.length === 0 || missing <= 0) return { asked: new Map(), passed: [] };
+  const candidates = candidatesFor(snapshot, image, last === undefined ? providers : nodes);
   const asked = new Map([...(last?.asked ?? [])].filter(([id]) => candidates.includes(id)));
   const over = [...asked].flatMap(([id, sinceMs]) =>
     nowMs - sinceMs >= TURN_MS && !isBeingCopied ? [id] : [],
   );
   for (const id of over) asked.delete(id);
-  // A holder of version 0.3.0 has done all that it can.
-  const late = over.filter((id) => !holders.some((each) => each.nodeID === id && !each.canArchive));
+  // A provider of version 0.3.0 has done all that it can.
+  const late = over.filter(
+    (id) => !providers.some((each) => each.nodeID === id && !each.canArchive),
+  );
   const earlier = (last?.passed ?? []).filter(
     (id) => candidates.includes(id) && !late.includes(id),
   );
@@ -79,25 +81,25 @@ export function planArchives(
 }
 
 /**
- * The nodes that can add an archive, the best first. A holder needs no transfer, and a node with such a task gets the
+ * The nodes that can add an archive, the best first. A provider needs no transfer, and a node with such a task gets the
  * image anyway. Managers come next, because they may read every image.
  */
 function candidatesFor(
   snapshot: Snapshot,
   image: PinnedImage,
-  nodes: readonly NodeHoldings[],
+  nodes: readonly NodeImages[],
 ): readonly string[] {
-  const rankOf = ({ id, spec, description }: Node, isHolder: boolean) => {
-    if (isHolder) return spec.role === "manager" ? 0 : 1;
+  const rankOf = ({ id, spec, description }: Node, isProvider: boolean) => {
+    if (isProvider) return spec.role === "manager" ? 0 : 1;
     if (architectureOf(description?.platform.architecture ?? "") !== image.architecture) return;
     if (hasTaskWith(snapshot, id, image.id)) return 2;
     if (spec.role === "manager") return 3;
     return spec.availability === "active" ? 4 : 5;
   };
   return nodes
-    .flatMap(({ nodeID, held, archived, canArchive }) => {
+    .flatMap(({ nodeID, loaded, archived, canArchive }) => {
       const node = snapshot.get("node", nodeID);
-      const rank = node && rankOf(node, held.has(image.id));
+      const rank = node && rankOf(node, loaded.has(image.id));
       return rank === undefined || archived.has(image.id) ? [] : { nodeID, rank, canArchive };
     })
     .sort(

@@ -23,7 +23,7 @@ import {
 } from "../../../shared/protocol/image-transfer.ts";
 import type { Store } from "../../store/store.ts";
 import { hasTaskWith } from "./copy-plan.ts";
-import { ImageHolders, type ImageSession } from "./image-holders.ts";
+import { ImageProviders, type ImageSession } from "./image-providers.ts";
 
 /** Transfers at a time, in all and to one node. Further ones wait. An Engine copies each archive to its disk first. */
 const TRANSFERS_MAX = 8;
@@ -55,7 +55,7 @@ interface Transfer {
 }
 
 export class ImageBroker {
-  readonly holders: ImageHolders;
+  readonly providers: ImageProviders;
   readonly #components: ImageBrokerComponents;
   /** It does not listen: its connections arrive on the manager's port. */
   readonly #server: Server;
@@ -65,7 +65,7 @@ export class ImageBroker {
 
   constructor(components: ImageBrokerComponents) {
     this.#components = components;
-    this.holders = new ImageHolders({
+    this.providers = new ImageProviders({
       ...components,
       isBeingCopied: (id) => [...this.#transfers.values()].some(({ imageID }) => imageID === id),
     });
@@ -90,11 +90,11 @@ export class ImageBroker {
   /** Cuts the node's transfers. A host that has lost its power would not close them. */
   sessionClosed(nodeID: string): void {
     for (const [socket, caller] of this.#callers) if (caller === nodeID) socket.destroy();
-    this.holders.markDirty();
+    this.providers.markDirty();
   }
 
   stop(): void {
-    this.holders.stop();
+    this.providers.stop();
     for (const socket of this.#callers.keys()) socket.destroy();
   }
 
@@ -127,7 +127,7 @@ export class ImageBroker {
 
   #authorize(nodeID: string, imageID: string): void {
     if (hasTaskWith(this.#components.store.view(), nodeID, imageID)) return;
-    if (this.holders.isKeeper(nodeID, imageID)) return;
+    if (this.providers.isKeeper(nodeID, imageID)) return;
     throw new ForbiddenError("this node has no task with that image");
   }
 
@@ -140,23 +140,28 @@ export class ImageBroker {
   async #open(transferID: string, transfer: Transfer, attempt: number): Promise<ImageArchive> {
     const { nodeID: leaderID, source } = this.#components;
     const { imageID, receiverID, signal } = transfer;
-    const holders = this.holders.of(imageID).filter(({ nodeID }) => nodeID !== receiverID);
-    const others = holders.filter(({ nodeID }) => nodeID !== leaderID);
+    const providers = this.providers.of(imageID).filter(({ nodeID }) => nodeID !== receiverID);
+    const others = providers.filter(({ nodeID }) => nodeID !== leaderID);
     const turn = attempt % (others.length + 1);
     const own = turn === 0 ? await source.save(imageID, signal).catch(() => undefined) : undefined;
     if (own !== undefined) return own;
     // The leader's node sends its archive as any other. Without one, its turn goes to the last node.
-    const leader = turn === 0 ? holders.find(({ nodeID }) => nodeID === leaderID) : undefined;
-    const holder = leader ?? others.at(turn - 1);
-    if (holder !== undefined) return await this.#ask(holder, transferID, transfer);
-    if (this.holders.isIncomplete) throw new UnavailableError("a node has not reported its images");
+    const leader = turn === 0 ? providers.find(({ nodeID }) => nodeID === leaderID) : undefined;
+    const provider = leader ?? others.at(turn - 1);
+    if (provider !== undefined) return await this.#ask(provider, transferID, transfer);
+    if (this.providers.isIncomplete)
+      throw new UnavailableError("a node has not reported its images");
     throw new NotFoundError("no registry and no reachable node has it");
   }
 
-  async #ask(holder: ImageSession, transferID: string, transfer: Transfer): Promise<ImageArchive> {
+  async #ask(
+    provider: ImageSession,
+    transferID: string,
+    transfer: Transfer,
+  ): Promise<ImageArchive> {
     const { promise, resolve } = Promise.withResolvers<ImageArchive>();
-    transfer.asked = { nodeID: holder.nodeID, resolve };
-    holder.askImage(transferID, transfer.imageID);
+    transfer.asked = { nodeID: provider.nodeID, resolve };
+    provider.askImage(transferID, transfer.imageID);
     if (await within(this.#components.clock, ANSWER_MS_MAX, promise)) return await promise;
     throw new UnavailableError("the node with the image does not answer");
   }

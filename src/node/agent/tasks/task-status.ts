@@ -125,7 +125,7 @@ export function servedKey({ protocol, targetPort }: PortConfig): string {
 }
 
 /** Whether a task in this state has claimed its host-mode ports. */
-export function holdsPorts(task: Task, state: TaskState): boolean {
+export function usesPorts(task: Task, state: TaskState): boolean {
   return (
     hostPortsOf(task).length > 0 && isTaskStateAtLeast(state, "starting") && !isTerminal(state)
   );

@@ -16,7 +16,7 @@ import { Backoff } from "../backoff.ts";
 import type { FactsOf } from "../facts.ts";
 import { Interruptions, type InterruptionsComponents } from "./interruptions.ts";
 import { TaskMachine, type TaskMachineComponents } from "./task-machine.ts";
-import { holdsPorts, newerStatus } from "./task-status.ts";
+import { newerStatus, usesPorts } from "./task-status.ts";
 
 /** After this, the containers are compared with the last list, in case an event was lost. */
 const RESYNC_MS = 30_000;
@@ -253,7 +253,7 @@ export class Worker implements Startable {
   #restorePorts(task: Task): void {
     const { facts, ports } = this.#components;
     const status = newerStatus(task.status, facts.now.last.statuses[task.id]);
-    if (holdsPorts(task, status.state)) ports.restore(task, status.portStatus?.ports ?? []);
+    if (usesPorts(task, status.state)) ports.restore(task, status.portStatus?.ports ?? []);
   }
 
   #reconcile(): void {

@@ -15,9 +15,9 @@ it("logs a problem of the host once, and its end", () => {
   const view = makeView();
   const { underlayAddress: address } = view.self;
   const problem = `no link of this host has ${address}, which is this node's address for its peers`;
-  for (const holders of [new Map(), new Map(), new Map([[address, { link: "eth0", mtu: 1500 }]])]) {
+  for (const owners of [new Map(), new Map(), new Map([[address, { link: "eth0", mtu: 1500 }]])]) {
     host.update({
-      holders,
+      owners,
       addresses: new Map(),
       outer: new Set(),
       bridges: new Set(),

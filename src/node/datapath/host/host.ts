@@ -51,14 +51,14 @@ export interface HostComponents {
 /** The part of the state that concerns the host's other links. */
 type HostReading = Pick<
   NetworkReading,
-  "holders" | "addresses" | "outer" | "bridges" | "innerBridges" | "markRules" | "taskMTUs"
+  "owners" | "addresses" | "outer" | "bridges" | "innerBridges" | "markRules" | "taskMTUs"
 >;
 
 export class Host {
   readonly #components: HostComponents;
   readonly #uplinkMTU = new UplinkMTU();
   #read: HostReading = {
-    holders: new Map(),
+    owners: new Map(),
     addresses: new Map(),
     outer: new Set(),
     bridges: new Set(),
@@ -105,7 +105,7 @@ export class Host {
 
   /** The link with this address. Undefined if none has it. */
   linkWith(address: string): string | undefined {
-    return this.#read.holders.get(address)?.link;
+    return this.#read.owners.get(address)?.link;
   }
 
   /** Whether the events have given the routes to the peers another MTU than this one. */
@@ -125,19 +125,19 @@ export class Host {
   ): Promise<HostFacts> {
     const { settings, firewalls, mayForward, isOffloading, keepsUnanswered, isForwardingLeft } =
       this.#components;
-    const { holders, innerBridges } = this.#read;
+    const { owners, innerBridges } = this.#read;
     const tunnel = network.links.get(LINK);
-    const localAddress = await addressBehindNAT(view, (one) => holders.has(one));
+    const localAddress = await addressBehindNAT(view, (one) => owners.has(one));
     const address = localAddress ?? tunnelAddressOf(view.self);
     const destinations = view.peers.map(tunnelAddressOf);
     const question = { source: address, destinations, port: view.dataPathPort };
     const uplinkMTU =
       this.#uplinkMTU.measure(question, this.#read) ?? (tunnel && outerMTU(tunnel, address));
-    if (uplinkMTU === undefined) throw new SystemError(noHolder(view));
+    if (uplinkMTU === undefined) throw new SystemError(noOwner(view));
     const hasIPv6 = view.subnet6 !== undefined;
     const { isEnabled, ...ipv6 } = await settings.readIPv6(isLink, hasIPv6, innerBridges);
     // The tunnel's own MTU is about to follow the uplink's.
-    const others = [...holders.values()].filter(({ link }) => link !== LINK);
+    const others = [...owners.values()].filter(({ link }) => link !== LINK);
     return {
       ...defined({ localAddress }),
       proxyUID: await readProxyUID(),
@@ -175,7 +175,7 @@ export class Host {
     const { firewalls, log, mayForward } = this.#components;
     const address = facts.localAddress ?? tunnelAddressOf(view.self);
     const hostProblems = [
-      ...(this.#read.holders.has(address) ? [] : [noHolder(view)]),
+      ...(this.#read.owners.has(address) ? [] : [noOwner(view)]),
       ...(facts.forwarding ? [] : [FORWARDING_WAITS]),
       ...(facts.ipv6 || view.subnet6 === undefined ? [] : [NO_IPV6]),
       // An Engine that is starting first sets the policy to DROP, and makes its chain a moment later.
@@ -200,7 +200,7 @@ function outerMTU({ mtu, encrypted }: VxlanLink, address: string): number {
   return mtu + vxlanOverhead(address) + (encrypted === true ? encryptionOverhead(address) : 0);
 }
 
-function noHolder(view: MeshView): string {
+function noOwner(view: MeshView): string {
   const route = view.nat === undefined ? "" : ", and the host has no route to it";
   return `no link of this host has ${tunnelAddressOf(view.self)}, which is this node's address for its peers${route}`;
 }

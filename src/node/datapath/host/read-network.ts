@@ -30,7 +30,7 @@ export interface NetworkReading {
   readonly state: LinkState;
   readonly links: ReadonlySet<string>;
   /** Links by address. */
-  readonly holders: ReadonlyMap<string, AddressHolder>;
+  readonly owners: ReadonlyMap<string, OwningLink>;
   /** Addresses by link, without the tasks' links. */
   readonly addresses: ReadonlyMap<string, readonly string[]>;
   /**
@@ -50,7 +50,7 @@ export interface NetworkReading {
   readonly taskMTUs: ReadonlyMap<string, number>;
 }
 
-export interface AddressHolder {
+export interface OwningLink {
   readonly link: string;
   readonly mtu: number;
   /** The link only has addresses, and no packet of another host passes it. */
@@ -64,7 +64,7 @@ export function decodeNetwork(listing: NetworkListing): NetworkReading {
   return {
     state: stateOf(listing),
     links: new Set(links.map(({ name }) => name)),
-    holders: holdersOf(links),
+    owners: ownersOf(links),
     addresses: new Map(others.map((link) => [link.name, link.addresses.map(withoutPrefixLength)])),
     outer: new Set(others.filter(isOuter).map(({ name }) => name)),
     bridges: new Set(others.filter(({ kind }) => kind === "bridge").map(({ name }) => name)),
@@ -137,15 +137,15 @@ export function leadsNowhere({ name, kind }: Link): boolean {
   return name === "lo" || kind === "dummy";
 }
 
-function holdersOf(links: readonly AddressedLink[]): Map<string, AddressHolder> {
+function ownersOf(links: readonly AddressedLink[]): Map<string, OwningLink> {
   const masters = new Set(links.map(({ master }) => master));
   return new Map(
     links.flatMap((link) => {
       const { name, kind, mtu, addresses } = link;
       // A bridge without ports serves as a dummy link too.
       const isEnd = leadsNowhere(link) || (kind === "bridge" && !masters.has(name));
-      const holder: AddressHolder = { link: name, mtu, ...present({ leadsNowhere: isEnd }) };
-      return addresses.map((address) => [withoutPrefixLength(address), holder] as const);
+      const owner: OwningLink = { link: name, mtu, ...present({ leadsNowhere: isEnd }) };
+      return addresses.map((address) => [withoutPrefixLength(address), owner] as const);
     }),
   );
 }

@@ -15,7 +15,7 @@ import { leadsNowhere, type NetworkReading } from "./read-network.ts";
 /** The kernel's smallest MTU of a path (`net.ipv4.route.min_pmtu`). On a narrower route, the tunnel's packets are fragmented. */
 const ROUTE_MTU_MIN = 552;
 
-type HostLinks = Pick<NetworkReading, "holders" | "outer">;
+type HostLinks = Pick<NetworkReading, "owners" | "outer">;
 
 export interface UplinkKernel {
   readonly findRoutes: typeof findRoutes;
@@ -36,15 +36,15 @@ export class UplinkMTU {
   }
 
   /** Undefined if no link has the source address. */
-  measure(question: RouteQuestion, { holders, outer }: HostLinks): number | undefined {
-    const holder = holders.get(question.source);
-    if (holder === undefined) return undefined;
+  measure(question: RouteQuestion, { owners, outer }: HostLinks): number | undefined {
+    const owner = owners.get(question.source);
+    if (owner === undefined) return undefined;
     const mtus = this.#lookUp(question);
     // The peers' packets arrive on this link. And while a VPN starts, the peers may still have the default route.
-    if (holder.leadsNowhere !== true) return Math.min(holder.mtu, ...mtus);
+    if (owner.leadsNowhere !== true) return Math.min(owner.mtu, ...mtus);
     if (mtus.length > 0) return Math.min(...mtus);
     // The first peer will probably be behind one of these.
-    const others = [...holders.values()].filter((one) => outer.has(one.link) && !one.leadsNowhere);
+    const others = [...owners.values()].filter((one) => outer.has(one.link) && !one.leadsNowhere);
     return others.length === 0 ? MTU_ETHERNET : Math.min(...others.map(({ mtu }) => mtu));
   }
 

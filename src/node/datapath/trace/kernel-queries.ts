@@ -35,11 +35,11 @@ export class KernelQueries {
     if (view === undefined) {
       throw new UnavailableError("this node has not applied the mesh yet");
     }
-    const { state, links, holders } = await this.#read();
+    const { state, links, owners } = await this.#read();
     const facts = await this.#kernel.facts(view, state.network, links);
     const wanted = this.#parts.known.desired({ view, facts });
     const { interfaces } = facts;
-    const found = { view, actual: state, wanted, addresses: [...holders.keys()], interfaces };
+    const found = { view, actual: state, wanted, addresses: [...owners.keys()], interfaces };
     const offload = this.#parts.meters.offloadReasons().filter(({ packets }) => packets > 0);
     const traced = { ...hostTrace(found, question), offload };
     if (question.clientPort === undefined) return traced;

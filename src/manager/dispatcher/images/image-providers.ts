@@ -1,5 +1,5 @@
 /**
- * Knows which nodes have the pinned images, and has two nodes write an archive of each. The holders are not stored:
+ * Knows which nodes have the pinned images, and has two nodes write an archive of each. The providers are not stored:
  * each node gets the list of images with its session, and answers with those that it has.
  */
 import type { Clock, Timer } from "../../../base/clock.ts";
@@ -8,7 +8,7 @@ import type { ImageProblem, PinnedImage } from "../../../shared/cluster/objects.
 import type { HeldImages } from "../../../shared/protocol/gen/weft_pb.ts";
 import type { Store } from "../../store/store.ts";
 import type { NodeSession } from "../node-session.ts";
-import { type ArchivePlan, type NodeHoldings, pinnedImages, planArchives } from "./copy-plan.ts";
+import { type ArchivePlan, type NodeImages, pinnedImages, planArchives } from "./copy-plan.ts";
 import { storeImageProblems } from "./image-problems.ts";
 
 /** Changes within this time share one list. */
@@ -20,7 +20,7 @@ const CHECK_MS = 60_000;
 
 export type ImageSession = Pick<NodeSession, "nodeID" | "keepImages" | "askImage">;
 
-export interface ImageHoldersComponents {
+export interface ImageProvidersComponents {
   readonly store: Pick<Store, "view" | "update">;
   readonly clock: Clock;
   readonly log: Logger;
@@ -28,23 +28,23 @@ export interface ImageHoldersComponents {
   readonly isBeingCopied: (imageID: string) => boolean;
 }
 
-interface Holdings extends NodeHoldings {
+interface Inventory extends NodeImages {
   /** The last list that the node got, and its number. */
   readonly list: string;
   readonly question: number;
   readonly answered: number;
 }
 
-export class ImageHolders {
-  readonly #components: ImageHoldersComponents;
-  readonly #holdings = new WeakMap<ImageSession, Holdings>();
+export class ImageProviders {
+  readonly #components: ImageProvidersComponents;
+  readonly #inventories = new WeakMap<ImageSession, Inventory>();
   readonly #timers = new Map<string, Timer>();
   #images: ReadonlyMap<string, PinnedImage> = new Map();
   /** By the image's ID. */
   #plans: ReadonlyMap<string, ArchivePlan> = new Map();
   #isStopped = false;
 
-  constructor(components: ImageHoldersComponents) {
+  constructor(components: ImageProvidersComponents) {
     this.#components = components;
   }
 
@@ -55,13 +55,13 @@ export class ImageHolders {
   }
 
   onAnswer(session: ImageSession, answer: HeldImages): void {
-    const known = this.#holdings.get(session);
+    const known = this.#inventories.get(session);
     if (known === undefined) return;
     const listed = (ids: readonly string[]) => new Set(ids.filter((id) => this.#images.has(id)));
-    this.#holdings.set(session, {
+    this.#inventories.set(session, {
       ...known,
       answered: answer.question,
-      held: listed(answer.imageIds),
+      loaded: listed(answer.imageIds),
       archived: listed(answer.archivedIds),
       canArchive: answer.canArchive,
     });
@@ -74,7 +74,9 @@ export class ImageHolders {
   /** The sessions of the nodes that have the image. */
   of(imageID: string): readonly ImageSession[] {
     const sessions = [...this.#components.sessions.values()];
-    return sessions.filter((session) => this.#holdings.get(session)?.held.has(imageID) === true);
+    return sessions.filter(
+      (session) => this.#inventories.get(session)?.loaded.has(imageID) === true,
+    );
   }
 
   /** Whether the node was asked for an archive. */
@@ -90,8 +92,8 @@ export class ImageHolders {
     return nodes.some((node) => {
       if (node.status.state === "down") return false;
       const session = sessions.get(node.id);
-      const holdings = session && this.#holdings.get(session);
-      return holdings === undefined || holdings.answered < holdings.question;
+      const inventory = session && this.#inventories.get(session);
+      return inventory === undefined || inventory.answered < inventory.question;
     });
   }
 
@@ -110,10 +112,10 @@ export class ImageHolders {
         isRequired: this.isKeeper(session.nodeID, image.id),
       }));
       const list = images.map(({ id, isRequired }) => `${id}=${isRequired}`).join();
-      const known = this.#holdings.get(session);
+      const known = this.#inventories.get(session);
       if (known?.list === list && !isCheck) continue;
       const question = (known?.question ?? 0) + 1;
-      this.#holdings.set(session, { ...(known ?? unanswered(session)), list, question });
+      this.#inventories.set(session, { ...(known ?? unanswered(session)), list, question });
       session.keepImages(question, images);
     }
     if (this.#images.size > 0) this.#soon("check", CHECK_MS, () => this.#plan(true));
@@ -130,7 +132,7 @@ export class ImageHolders {
     if (isIncomplete) this.#planSoon();
     if (isIncomplete && !isCheck) return;
     const nodes = [...sessions.values()]
-      .flatMap((session) => this.#holdings.get(session) ?? [])
+      .flatMap((session) => this.#inventories.get(session) ?? [])
       .filter(({ answered }) => answered > 0);
     const plans = [...this.#images].map(([id, image]) => {
       const state = { last: this.#plans.get(id), isBeingCopied: isBeingCopied(id) };
@@ -142,12 +144,12 @@ export class ImageHolders {
     this.#sendLists(isCheck);
   }
 
-  #storeProblems(nodes: readonly NodeHoldings[]): void {
+  #storeProblems(nodes: readonly NodeImages[]): void {
     const { store, log } = this.#components;
     const problems = new Map<string, ImageProblem>();
     for (const [id, { passed }] of this.#plans) {
       const isArchived = nodes.some(({ archived }) => archived.has(id));
-      if (!nodes.some(({ held }) => held.has(id))) problems.set(id, "lost");
+      if (!nodes.some(({ loaded }) => loaded.has(id))) problems.set(id, "lost");
       else if (!isArchived && passed.length > 0) problems.set(id, "unarchived");
     }
     storeImageProblems(store, problems).catch((error: unknown) => {
@@ -166,6 +168,6 @@ export class ImageHolders {
   }
 }
 
-function unanswered({ nodeID }: ImageSession): Omit<Holdings, "list" | "question"> {
-  return { nodeID, answered: 0, held: new Set(), archived: new Set(), canArchive: false };
+function unanswered({ nodeID }: ImageSession): Omit<Inventory, "list" | "question"> {
+  return { nodeID, answered: 0, loaded: new Set(), archived: new Set(), canArchive: false };
 }

@@ -14,8 +14,8 @@ import { makeTask } from "../../shared/cluster/testing/factories.ts";
 
 const desiredState = (agent: LoopbackAgent) => agent.tasks[0]?.task.desiredState;
 
-/** A later change that reaches the node first shows that the order to stop is held back, not just late. */
-async function isHeldBack(cluster: LoopbackCluster, agent: LoopbackAgent): Promise<void> {
+/** A later change that reaches the node first shows that the order to stop is delayed, not just late. */
+async function isDelayed(cluster: LoopbackCluster, agent: LoopbackAgent): Promise<void> {
   await cluster.store.update((tx) => {
     tx.put("task", makeTask({ id: "marker", nodeID: agent.nodeID, state: "assigned" }));
   });
@@ -43,7 +43,7 @@ for (const [which, changed] of [
     for (const agent of [one, two]) {
       await eventually("draining", () => endpointState(agent) === "draining");
     }
-    await isHeldBack(cluster, one);
+    await isDelayed(cluster, one);
     two.session.reportApplied(two.mesh?.revision ?? 0);
     await eventually("ordered to stop", () => desiredState(one) === "shutdown");
   });
@@ -151,7 +151,7 @@ test("a manager that has just started waits for the nodes to be back, and for wh
   await cluster.startManager();
   await eventually("a new set", () => one.taskSets > sets);
   await eventually("both back", () => cluster.dispatcher.sessions === 2);
-  await isHeldBack(cluster, one);
+  await isDelayed(cluster, one);
   two.session.reportApplied(two.mesh?.revision ?? 0);
   await eventually("ordered to stop", () => desiredState(one) === "shutdown");
 });
@@ -164,7 +164,7 @@ test("a node whose daemon restarts is waited for", async () => {
   await eventually("gone", () => cluster.dispatcher.sessions === 1);
   await stop(cluster, task);
   await eventually("draining", () => endpointState(one) === "draining");
-  await isHeldBack(cluster, one);
+  await isDelayed(cluster, one);
   const back = cluster.startAgentWith(two.certificates, {});
   await eventually("ordered to stop", () => desiredState(one) === "shutdown");
   assert.equal(endpointState(back), "draining");
