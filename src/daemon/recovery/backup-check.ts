@@ -63,8 +63,8 @@ async function checkFiles(directory: string): Promise<CheckedBackup> {
 function countObjects(directory: string): Counts {
   const database = openStoreFile(storeFile(directory));
   try {
-    const [verdict] = Object.values(database.prepare("PRAGMA quick_check(1)").get() ?? {});
-    if (verdict !== "ok") throw new Error(`its store is damaged: ${String(verdict)}`);
+    const [result] = Object.values(database.prepare("PRAGMA quick_check(1)").get() ?? {});
+    if (result !== "ok") throw new Error(`its store is damaged: ${String(result)}`);
     return new ObjectTables(database).counts();
   } finally {
     database.close();

@@ -55,19 +55,19 @@ export function isGlobal({ spec: { mode } }: Service): boolean {
 }
 
 /** A cause as one task has it. */
-export type Verdict = Omit<Cause, "taskIDs" | "nodeIDs" | "ports">;
+export type TaskCause = Omit<Cause, "taskIDs" | "nodeIDs" | "ports">;
 
 /** One cause for all tasks with the same problem. */
 export function merged(
   tasks: readonly Task[],
-  judge: (task: Task) => Verdict | undefined,
+  judge: (task: Task) => TaskCause | undefined,
 ): readonly Cause[] {
   const judged = tasks.flatMap((task) => {
-    const verdict = judge(task);
-    return verdict === undefined ? [] : [{ task, verdict }];
+    const found = judge(task);
+    return found === undefined ? [] : [{ task, found }];
   });
-  const groups = Map.groupBy(judged, ({ verdict }) => `${verdict.severity} ${verdict.problem}`);
+  const groups = Map.groupBy(judged, ({ found }) => `${found.severity} ${found.problem}`);
   return Array.from(groups.values(), (group) =>
-    cause({ ...(group[0]?.verdict as Verdict), ...concerning(group.map(({ task }) => task)) }),
+    cause({ ...(group[0]?.found as TaskCause), ...concerning(group.map(({ task }) => task)) }),
   );
 }

@@ -25,7 +25,7 @@ import {
 } from "../store/queries/volume-claims.ts";
 import type { Snapshot } from "../store/store.ts";
 import { type Cause, cause } from "./cause.ts";
-import { merged, nodeOf, type Subject, type Verdict } from "./subject.ts";
+import { merged, nodeOf, type Subject, type TaskCause } from "./subject.ts";
 import { namesOf, slotName, someOf } from "./words.ts";
 
 export function volumeCauses({ snapshot, wanted }: Subject): readonly Cause[] {
@@ -36,7 +36,7 @@ export function volumeCauses({ snapshot, wanted }: Subject): readonly Cause[] {
   );
 }
 
-function awaitingHome(snapshot: Snapshot, task: Task): Verdict | undefined {
+function awaitingHome(snapshot: Snapshot, task: Task): TaskCause | undefined {
   if (task.status.err?.startsWith(AWAITS_HOME) !== true) return undefined;
   const [homes] = new VolumeHomes(snapshot).of(task);
   if (homes === undefined) return undefined;
@@ -69,7 +69,7 @@ export function dataWarnings(snapshot: Snapshot, { id }: Service): readonly stri
 }
 
 /** Includes a scheduled job's last run, which may be over within seconds. */
-function withoutData(snapshot: Snapshot, task: Task): Verdict | undefined {
+function withoutData(snapshot: Snapshot, task: Task): TaskCause | undefined {
   if (followedVolumesOf(task).length === 0) return undefined;
   const node = nodeOf(snapshot, task);
   if (node === undefined || isAwayWith(task, node)) return undefined;
@@ -140,7 +140,7 @@ export function twoWriterCauses({ spec, previousSpec }: Service): readonly Cause
 }
 
 /** The wait for the slot's own predecessor is part of every update. */
-function awaitingWriter(snapshot: Snapshot, task: Task): Verdict | undefined {
+function awaitingWriter(snapshot: Snapshot, task: Task): TaskCause | undefined {
   if (task.desiredState !== "ready" || task.status.state !== "ready") return undefined;
   const writer = stoppingWritersBefore(snapshot, task).find(
     (each) => each.task.serviceID !== task.serviceID,

@@ -2,7 +2,7 @@
 import { isTaskStateAtLeast, type Task } from "../../shared/cluster/objects.ts";
 import type { Snapshot } from "../store/store.ts";
 import { type Cause, cause } from "./cause.ts";
-import { merged, type Subject, type Verdict } from "./subject.ts";
+import { merged, type Subject, type TaskCause } from "./subject.ts";
 
 export function waitingCauses({ snapshot, service, wanted }: Subject): readonly Cause[] {
   const causes = merged(wanted, (task) => unallocated(task) ?? withoutVolume(snapshot, task));
@@ -15,7 +15,7 @@ export function unplannable(problem: string): Cause {
   return cause({ kind: "unplannable", severity: "failing", problem, fix });
 }
 
-function unallocated({ status: { state, err, fullNetworks } }: Task): Verdict | undefined {
+function unallocated({ status: { state, err, fullNetworks } }: Task): TaskCause | undefined {
   if (state !== "new" || err === undefined) return undefined;
   const fix =
     fullNetworks === undefined
@@ -24,7 +24,7 @@ function unallocated({ status: { state, err, fullNetworks } }: Task): Verdict | 
   return { kind: "unallocated", severity: "failing", problem: err, fix };
 }
 
-function withoutVolume(snapshot: Snapshot, { volumes = [], status }: Task): Verdict | undefined {
+function withoutVolume(snapshot: Snapshot, { volumes = [], status }: Task): TaskCause | undefined {
   if (isTaskStateAtLeast(status.state, "ready")) return undefined;
   const volume = volumes
     .flatMap(({ id }) => snapshot.get("volume", id) ?? [])

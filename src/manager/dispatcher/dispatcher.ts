@@ -45,10 +45,10 @@ import type { NodeSession } from "./node-session.ts";
 import { NodeUpdates } from "./node-updates.ts";
 import { Heartbeats } from "./nodes/heartbeat.ts";
 import { NodeLiveness } from "./nodes/liveness.ts";
-import type { Verdict } from "./nodes/liveness-step.ts";
+import type { Absence } from "./nodes/liveness-step.ts";
 import { NetworkDiagnosis } from "./nodes/network-diagnosis.ts";
 import { markAllUnknown } from "./nodes/node-writes.ts";
-import { Verdicts } from "./nodes/verdicts.ts";
+import { StateWriter } from "./nodes/state-writer.ts";
 import { RelayBroker, type RelayedCall } from "./relay-broker.ts";
 import { ReportWriter } from "./report-writer.ts";
 import { DriverSecrets } from "./secrets/driver-secrets.ts";
@@ -80,7 +80,7 @@ export class Dispatcher implements Startable {
   readonly #sessions = new Map<string, NodeSession>();
   readonly #heartbeats: Heartbeats;
   readonly #liveness: NodeLiveness;
-  readonly #verdicts: Verdicts;
+  readonly #stateWriter: StateWriter;
   readonly #attachments: Attachments;
   readonly #driverSecrets: DriverSecrets;
   readonly #updates: NodeUpdates;
@@ -105,7 +105,7 @@ export class Dispatcher implements Startable {
     this.#reports = new ReportWriter({ store, clock, log });
     this.#survey = new KernelSurvey(clock);
     this.#diagnosis = new NetworkDiagnosis({ store, clock, log });
-    this.#verdicts = new Verdicts(store, log);
+    this.#stateWriter = new StateWriter(store, log);
     this.#attachments = new Attachments(store);
     this.#logs = new LogBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });
     this.#relays = new RelayBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });
@@ -124,7 +124,7 @@ export class Dispatcher implements Startable {
           ({ nodeId = "" }) => (sessions.get(nodeId)?.applied ?? 0) > 0,
         ),
       isWaitedFor: (nodeID) => isWaitedFor(store.view(), nodeID),
-      onVerdict: (nodeID, verdict) => this.#onVerdict(nodeID, verdict),
+      onAbsence: (nodeID, absence) => this.#onAbsence(nodeID, absence),
       onEvidence: (nodeID) => this.#updates.markNode(nodeID),
       requestHeartbeat: (nodeID) => {
         sessions.get(nodeID)?.answerHeartbeat({ ...this.#heartbeats.answer(nodeID), nextMs: 0 });
@@ -157,7 +157,7 @@ export class Dispatcher implements Startable {
       attachments,
       updates: this.#updates,
       heartbeats: this.#heartbeats,
-      verdicts: this.#verdicts,
+      stateWriter: this.#stateWriter,
       reports: this.#reports,
       diagnosis: this.#diagnosis,
       survey: this.#survey,
@@ -206,7 +206,7 @@ export class Dispatcher implements Startable {
     this.#sessions.clear();
     await this.#updates.stop();
     this.#driverSecrets.stop();
-    await this.#verdicts.stop();
+    await this.#stateWriter.stop();
     await this.#diagnosis.stop();
     await this.#reports.stop();
   }
@@ -296,17 +296,17 @@ export class Dispatcher implements Startable {
     return trace === undefined ? { revision } : { trace: this.#atNewest(nodeID, trace), revision };
   }
 
-  #onVerdict(nodeID: string, verdict: Verdict): void {
+  #onAbsence(nodeID: string, absence: Absence): void {
     // A silent node whose endpoints answer is judged repeatedly. One warning is enough.
     const known = this.#store.view().get("node", nodeID as NodeID)?.status.state;
-    const level = known === verdict.kind ? "debug" : "warn";
+    const level = known === absence.kind ? "debug" : "warn";
     this.#log[level]("node does not answer", {
       nodeID,
-      verdict: verdict.kind,
-      why: verdict.message,
+      verdict: absence.kind,
+      why: absence.message,
     });
     this.#sessions.get(nodeID)?.cut();
-    this.#verdicts.set(nodeID, verdict);
+    this.#stateWriter.set(nodeID, absence);
   }
 
   #onEvent(event: StoreEvent): void {

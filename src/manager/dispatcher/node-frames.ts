@@ -39,7 +39,7 @@ import type { Heartbeats } from "./nodes/heartbeat.ts";
 import type { NodeLiveness } from "./nodes/liveness.ts";
 import type { NetworkDiagnosis } from "./nodes/network-diagnosis.ts";
 import { versionOfNode } from "./nodes/node-version.ts";
-import type { Verdicts } from "./nodes/verdicts.ts";
+import type { StateWriter } from "./nodes/state-writer.ts";
 import type { RelayBroker } from "./relay-broker.ts";
 import type { ReportWriter } from "./report-writer.ts";
 import type { UsageSurvey } from "./usage-survey.ts";
@@ -72,7 +72,7 @@ export interface NodeFramesComponents {
   readonly updates: NodeUpdates;
   readonly liveness: NodeLiveness;
   readonly heartbeats: Heartbeats;
-  readonly verdicts: Verdicts;
+  readonly stateWriter: StateWriter;
   readonly reports: ReportWriter;
   readonly attachments: Attachments;
   readonly diagnosis: NetworkDiagnosis;
@@ -133,7 +133,7 @@ export class NodeFrames {
   }
 
   async #onFrame(session: NodeSession, accepted: AcceptedStream, frame: AgentFrame): Promise<void> {
-    const { liveness, sessions, updates, verdicts } = this.#components;
+    const { liveness, sessions, updates, stateWriter } = this.#components;
     const { kind } = frame;
     if (kind.case === "hello") {
       await this.#onHello(session, accepted, kind.value);
@@ -146,7 +146,7 @@ export class NodeFrames {
     if (session.isBehind) updates.markSession(session.nodeID);
     // Both run at once, because the next frame may have arrived and must not overtake this one.
     await Promise.all([
-      isBack ? verdicts.setReachable(session.nodeID) : undefined,
+      isBack ? stateWriter.setReachable(session.nodeID) : undefined,
       this.#onMessage(session, kind),
     ]);
   }
@@ -206,11 +206,21 @@ export class NodeFrames {
   }
 
   async #onHello(session: NodeSession, accepted: AcceptedStream, hello: Hello): Promise<void> {
-    const { diagnosis, heartbeats, keys, liveness, log, logs, sessions, store, updates, verdicts } =
-      this.#components;
+    const {
+      diagnosis,
+      heartbeats,
+      keys,
+      liveness,
+      log,
+      logs,
+      sessions,
+      store,
+      updates,
+      stateWriter,
+    } = this.#components;
     // Other nodes may have returned together with this one. They must be in the mesh that it gets.
     await liveness.findReturned(session.nodeID);
-    await verdicts.idle();
+    await stateWriter.idle();
     if (await this.#isCopy(session)) return;
     if (session.isEnded) return;
     const known = this.#admit(session, accepted);
@@ -224,7 +234,7 @@ export class NodeFrames {
     // `docker swarm join` ends with the welcome, and the next command may name the node.
     const isNew = known.description === undefined;
     if (isNew) {
-      await verdicts.setReachable(known.id, { addresses, description });
+      await stateWriter.setReachable(known.id, { addresses, description });
       if (session.isEnded) return liveness.closed(session.nodeID);
     }
     // Changes during that write have reached only the open sessions, so the store is read again.
@@ -242,7 +252,7 @@ export class NodeFrames {
     updates.markSession(node.id);
     log.info("session open", { nodeID: node.id, addr: addresses.addr, version });
     diagnosis.noteSession(node.id, accepted.remoteAddress);
-    if (!isNew) await verdicts.setReachable(node.id, { addresses, description });
+    if (!isNew) await stateWriter.setReachable(node.id, { addresses, description });
   }
 
   /** The session's node, if it is a member. Otherwise the session ends. */
@@ -338,15 +348,15 @@ export class NodeFrames {
   }
 
   async #onLeave(session: NodeSession): Promise<void> {
-    const { liveness, log, onGone, verdicts } = this.#components;
+    const { liveness, log, onGone, stateWriter } = this.#components;
     const { nodeID } = session;
     liveness.forget(nodeID);
     // Comes first, so that a late heartbeat does not revive the node.
     this.#forget(session);
     log.info("node leaves", { nodeID });
-    verdicts.set(nodeID, { kind: "down", message: LEFT_MESSAGE });
+    stateWriter.set(nodeID, { kind: "down", message: LEFT_MESSAGE });
     this.#releaseAttachments(nodeID);
-    await verdicts.idle();
+    await stateWriter.idle();
     session.end();
     onGone();
   }

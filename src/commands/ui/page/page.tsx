@@ -10,7 +10,7 @@ import { useKeys } from "./keys.ts";
 import { LogDialog } from "./log-dialog.tsx";
 import { NodeMap } from "./node-map.tsx";
 import { ProblemList } from "./problem-list.tsx";
-import { problemsOf, verdictOf } from "./problems.ts";
+import { healthOf, problemsOf } from "./problems.ts";
 import { linkTo, useRoute } from "./route.ts";
 import { ServiceDetail } from "./service-detail.tsx";
 import { type ListChoice, listedStacks } from "./service-list.ts";
@@ -35,7 +35,7 @@ function Page() {
     <>
       <TopBar
         state={state}
-        verdict={verdictOf(view, problems)}
+        health={healthOf(view, problems)}
         choice={choice}
         onChoice={setChoice}
       />

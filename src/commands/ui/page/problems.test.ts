@@ -3,15 +3,15 @@ import { test } from "node:test";
 import { aCause, aNode, aService, aTask, stateWith } from "../testing/ui-objects.ts";
 import { type FeedMessage, NO_USAGE, type UIState } from "../ui-state.ts";
 import { NO_VIEW, viewAfter } from "./cluster-view.ts";
-import { problemsOf, verdictOf } from "./problems.ts";
+import { healthOf, problemsOf } from "./problems.ts";
 
 function verdictAfter(...messages: readonly FeedMessage[]): string {
   const view = messages.reduce(viewAfter, NO_VIEW);
-  const { tone, text } = verdictOf(view, view.state === undefined ? [] : problemsOf(view.state));
+  const { tone, text } = healthOf(view, view.state === undefined ? [] : problemsOf(view.state));
   return `${tone}: ${text}`;
 }
 
-const verdict = (state: UIState) => verdictAfter({ kind: "state", state });
+const health = (state: UIState) => verdictAfter({ kind: "state", state });
 
 test("all is well only with healthy, completed and stopped services", () => {
   const conditions = [
@@ -26,7 +26,7 @@ test("all is well only with healthy, completed and stopped services", () => {
     "of a later version",
   ];
   assert.deepEqual(
-    conditions.map((Condition) => verdict(stateWith(aService("web", { Condition } as never)))),
+    conditions.map((Condition) => health(stateWith(aService("web", { Condition } as never)))),
     [
       ...Array(3).fill("good: All is well"),
       ...Array(2).fill("changing: 1 service changing"),

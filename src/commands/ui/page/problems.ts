@@ -1,4 +1,4 @@
-/** The cluster's problems, and the page's verdict on the whole. The managers word each cause. Pure. */
+/** The cluster's problems, and its health as a whole. The managers word each cause. Pure. */
 import type { CauseAnswer } from "../../../daemon/api/weft/cause-answer.ts";
 import type { OverviewNode, OverviewService } from "../../../daemon/api/weft/overview-answer.ts";
 import type { UIState } from "../ui-state.ts";
@@ -48,13 +48,13 @@ export function hasProblem(service: OverviewService): boolean {
   return tone === "failing" || tone === "warning";
 }
 
-export interface Verdict {
+export interface Health {
   readonly tone: Tone;
   readonly text: string;
 }
 
 /** All is well only if the state is current, and every service is known to be as it should. */
-export function verdictOf({ state, outdated }: ClusterView, problems: readonly Problem[]): Verdict {
+export function healthOf({ state, outdated }: ClusterView, problems: readonly Problem[]): Health {
   if (state === undefined) {
     return { tone: "unknown", text: outdated === undefined ? "Connecting…" : "No connection" };
   }

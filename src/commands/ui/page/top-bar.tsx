@@ -1,25 +1,25 @@
-/** The verdict on the whole cluster, and the search, filter and order of the list. */
+/** The health of the whole cluster, and the search, filter and order of the list. */
 import { useEffect } from "preact/hooks";
 import type { UIState } from "../ui-state.ts";
 import { countText } from "./format.ts";
-import type { Verdict } from "./problems.ts";
+import type { Health } from "./problems.ts";
 import { type ListChoice, SHOWN, SORTS } from "./service-list.ts";
 import { ToneMark } from "./tone-mark.tsx";
 
 export interface TopBarProps {
   readonly state: UIState | undefined;
-  readonly verdict: Verdict;
+  readonly health: Health;
   readonly choice: ListChoice;
   readonly onChoice: (choice: ListChoice) => void;
 }
 
-export function TopBar({ state, verdict, choice, onChoice }: TopBarProps) {
-  useEffect(() => showInTab(verdict), [verdict.text, verdict.tone]);
+export function TopBar({ state, health, choice, onChoice }: TopBarProps) {
+  useEffect(() => showInTab(health), [health.text, health.tone]);
   return (
     <header class="top">
       <h1>Weft</h1>
-      <p role="status" class={`pill ${verdict.tone}`}>
-        <ToneMark tone={verdict.tone} /> {verdict.text}
+      <p role="status" class={`pill ${health.tone}`}>
+        <ToneMark tone={health.tone} /> {health.text}
       </p>
       {state !== undefined && <small>{summaryOf(state)}</small>}
       <search>
@@ -47,8 +47,8 @@ export function TopBar({ state, verdict, choice, onChoice }: TopBarProps) {
   );
 }
 
-/** The tab's title and icon show the verdict while the page is in the background. */
-function showInTab({ text }: Verdict): void {
+/** The tab's title and icon show the health while the page is in the background. */
+function showInTab({ text }: Health): void {
   document.title = `${text} · Weft`;
   const { color } = getComputedStyle(document.querySelector(".top .pill") ?? document.body);
   const icon = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 8 8"><circle cx="4" cy="4" r="3" fill="${color}"/></svg>`;

@@ -36,7 +36,7 @@ const DEAD_RECONNECT_MS = 2_000;
 const LATE_PERIODS = 1.25;
 const NEVER = Number.POSITIVE_INFINITY;
 
-export type Verdict =
+export type Absence =
   /** The daemon does not answer. `lostTasks` is set after `patienceMs`: see `NodeStatus`. */
   | { readonly kind: "unknown"; readonly message: string; readonly lostTasks?: readonly TaskID[] }
   | { readonly kind: "down"; readonly message: string };
@@ -93,7 +93,7 @@ export type LivenessEffect =
   | { readonly kind: "probe"; readonly startedAt: number }
   /** `lost` or `answering` has changed. */
   | { readonly kind: "evidence" }
-  | { readonly kind: "verdict"; readonly verdict: Verdict }
+  | { readonly kind: "absence"; readonly absence: Absence }
   /** The node is down, and answers again. */
   | { readonly kind: "returned" };
 
@@ -178,7 +178,7 @@ export function step(state: Liveness, event: LivenessEvent, world: LivenessWorld
       return declareDead(state, world.now);
     case "closed":
       if (state.phase !== "alive") return only(state);
-      // Endpoints that do not answer are lost at once. The verdict waits, since most daemons return within the grace period.
+      // Endpoints that do not answer are lost at once. The node's state waits, since most daemons return within the grace period.
       return probe({ ...state, closedAt: world.now }, world.now);
     case "peer connected":
       if (!hasDoubtfulProbes(state)) return only(state);
@@ -203,7 +203,7 @@ function tick(state: Liveness, world: LivenessWorld): LivenessStep {
   if (now >= state.doubtAt) {
     return {
       state: { ...state, doubtAt: NEVER },
-      effects: [{ kind: "verdict", verdict: DOUBTED }],
+      effects: [{ kind: "absence", absence: DOUBTED }],
     };
   }
   if (now < state.probeAt) return only(state);
@@ -267,18 +267,18 @@ function receiveAnswers(
   const { state, effects } = withEvidence(again, answers);
   const isPatienceOver = now - lastFrameAt >= timing.patienceMs;
   if (isThere) {
-    const verdict = isPatienceOver ? { ...UNKNOWN, lostTasks: [...answers.lost].sort() } : UNKNOWN;
+    const absence = isPatienceOver ? { ...UNKNOWN, lostTasks: [...answers.lost].sort() } : UNKNOWN;
     return {
       state: { ...state, phase: "unknown" },
-      effects: [...effects, { kind: "verdict", verdict }],
+      effects: [...effects, { kind: "absence", absence }],
     };
   }
-  // A node without a daemon cannot correct the verdict if only the probes were lost.
+  // A node without a daemon cannot correct its state if only the probes were lost.
   const retryUntil = phase === "unknown" ? now + timing.patienceMs : now;
   const message = isPatienceOver ? FAILURE_WHILE_UNKNOWN : FAILURE;
   return {
     state: { ...state, phase: "down", retryUntil },
-    effects: [...effects, { kind: "verdict", verdict: { kind: "down", message } }],
+    effects: [...effects, { kind: "absence", absence: { kind: "down", message } }],
   };
 }
 
@@ -294,11 +294,11 @@ function only(state: Liveness): LivenessStep {
 /** Docker's texts (swarmkit dispatcher.go). */
 const FAILURE = "heartbeat failure";
 const FAILURE_WHILE_UNKNOWN = 'heartbeat failure for node in "unknown" state';
-export const DOUBTED: Verdict = {
+export const DOUBTED: Absence = {
   kind: "unknown",
   message: 'Node moved to "unknown" state due to leadership change in cluster',
 };
 export const UNKNOWN = {
   kind: "unknown",
   message: "the node's daemon does not answer, its host does",
-} as const satisfies Verdict;
+} as const satisfies Absence;

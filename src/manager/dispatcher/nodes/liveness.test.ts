@@ -13,7 +13,7 @@ const T2 = "t2" as TaskID;
 
 function setUp(init: Partial<Pick<NodeLivenessComponents, "timing">> = {}) {
   const clock = new FakeClock();
-  const verdicts: string[] = [];
+  const absences: string[] = [];
   const world = {
     endpoints: [] as string[],
     /** Addresses of endpoints that are probed elsewhere. */
@@ -29,7 +29,7 @@ function setUp(init: Partial<Pick<NodeLivenessComponents, "timing">> = {}) {
     hasMesh: true,
     isWaitedFor: false,
     gone: [] as string[],
-    /** Of the last verdict. */
+    /** Of the last absence. */
     lostTasks: undefined as readonly string[] | undefined,
   };
   const liveness = new NodeLiveness({
@@ -48,9 +48,9 @@ function setUp(init: Partial<Pick<NodeLivenessComponents, "timing">> = {}) {
     hostAddress: (nodeID) => `host of ${nodeID}`,
     hasMesh: () => world.hasMesh,
     isWaitedFor: () => world.isWaitedFor,
-    onVerdict: (_nodeID, verdict) => {
-      verdicts.push(verdict.kind);
-      world.lostTasks = verdict.kind === "unknown" ? verdict.lostTasks : undefined;
+    onAbsence: (_nodeID, absence) => {
+      absences.push(absence.kind);
+      world.lostTasks = absence.kind === "unknown" ? absence.lostTasks : undefined;
     },
     onEvidence: () => (world.evidence += 1),
     requestHeartbeat: (nodeID) => {
@@ -65,7 +65,7 @@ function setUp(init: Partial<Pick<NodeLivenessComponents, "timing">> = {}) {
       await new Promise((resolve) => setImmediate(resolve));
     }
   };
-  return { clock, liveness, verdicts, world, pass };
+  return { clock, liveness, absences, world, pass };
 }
 
 test("by default a node sends a heartbeat each second and is probed after 2.25 s; the user's setting scales both", () => {
@@ -85,7 +85,7 @@ test("the leading manager's own node sends a tenth of the heartbeats, and stays 
   const heartbeats = new Heartbeats(createMemoryStore(), "n1");
   assert.ok(heartbeats.answer("n2").nextMs <= 1_000);
   assert.ok(heartbeats.answer("n1").nextMs > 7_000);
-  const { liveness, verdicts, pass } = setUp({ timing: (nodeID) => heartbeats.timing(nodeID) });
+  const { liveness, absences, pass } = setUp({ timing: (nodeID) => heartbeats.timing(nodeID) });
   liveness.connected("n1");
   liveness.connected("n2");
   for (let period = 0; period < 5; period++) {
@@ -93,11 +93,11 @@ test("the leading manager's own node sends a tenth of the heartbeats, and stays 
     assert.equal(liveness.isLate("n1"), false, "it gets updates");
     liveness.onFrame("n1");
   }
-  assert.deepEqual(verdicts, ["down"], "n2 alone was silent for too long");
+  assert.deepEqual(absences, ["down"], "n2 alone was silent for too long");
 });
 
 test("a node with heartbeats stays alive, and one without heartbeats and endpoints is down after the grace period", async () => {
-  const { liveness, verdicts, pass } = setUp();
+  const { liveness, absences, pass } = setUp();
   liveness.connected("n1");
   for (let period = 0; period < 20; period++) {
     await pass(1_000);
@@ -105,24 +105,24 @@ test("a node with heartbeats stays alive, and one without heartbeats and endpoin
   }
   assert.equal(liveness.isLate("n1"), false);
   await pass(2_200);
-  assert.deepEqual(verdicts, []);
+  assert.deepEqual(absences, []);
   assert.equal(liveness.isLate("n1"), true);
   await pass(100);
-  assert.deepEqual(verdicts, ["down"]);
+  assert.deepEqual(absences, ["down"]);
   assert.equal(liveness.onFrame("n1"), true, "back again");
 });
 
 test("a dead host is down at the grace though it ran tasks", async () => {
-  const { liveness, verdicts, world, pass } = setUp();
+  const { liveness, absences, world, pass } = setUp();
   world.endpoints = [T1, T2];
   liveness.connected("n1");
   await pass(2_400);
-  assert.deepEqual(verdicts, ["down"]);
+  assert.deepEqual(absences, ["down"]);
   assert.deepEqual(liveness.evidence().answering, new Set());
 });
 
 test("a live host without its daemon is not down for as long as a task answers", async () => {
-  const { liveness, verdicts, world, pass } = setUp();
+  const { liveness, absences, world, pass } = setUp();
   world.endpoints = [T1, T2];
   world.answering = new Set([T1]);
   liveness.connected("n1");
@@ -133,18 +133,18 @@ test("a live host without its daemon is not down for as long as a task answers",
     new Set([T2]),
     "an endpoint without an answer is lost at once",
   );
-  assert.deepEqual(verdicts, []);
+  assert.deepEqual(absences, []);
   await pass(2_300);
-  assert.deepEqual(new Set(verdicts), new Set(["unknown"]));
+  assert.deepEqual(new Set(absences), new Set(["unknown"]));
   await pass(11_000);
-  assert.deepEqual(new Set(verdicts), new Set(["unknown"]));
+  assert.deepEqual(new Set(absences), new Set(["unknown"]));
   assert.equal(world.lostTasks, undefined, "a restarting daemon may still report the task's end");
   await pass(60_000);
-  assert.deepEqual([new Set(verdicts), world.lostTasks], [new Set(["unknown"]), [T2]]);
+  assert.deepEqual([new Set(absences), world.lostTasks], [new Set(["unknown"]), [T2]]);
   assert.deepEqual(liveness.evidence().answering, new Set([T1]));
   world.answering = new Set();
   await pass(1_100);
-  assert.equal(verdicts.at(-1), "down");
+  assert.equal(absences.at(-1), "down");
   assert.deepEqual(liveness.evidence().answering, new Set());
 });
 
@@ -154,80 +154,80 @@ for (const [cutMs, isWaitedFor, state] of [
   [25_000, false, "down"],
 ] as const) {
   test(`a host without its daemon is ${state} after a cut of ${cutMs} ms, if ${isWaitedFor ? "a" : "no"} task waits for it`, async () => {
-    const { liveness, verdicts, world, pass } = setUp();
+    const { liveness, absences, world, pass } = setUp();
     Object.assign(world, { endpoints: [T1], answering: new Set([T1]), isWaitedFor });
     liveness.connected("n1");
     await pass(3_000);
     world.answering = new Set();
     await pass(cutMs);
-    assert.deepEqual(verdicts.splice(0), ["unknown", "down"]);
+    assert.deepEqual(absences.splice(0), ["unknown", "down"]);
     world.answering = new Set([T1]);
     await pass(30_000);
-    assert.deepEqual([...new Set(verdicts)], state === "down" ? [] : [state]);
+    assert.deepEqual([...new Set(absences)], state === "down" ? [] : [state]);
   });
 }
 
 test("after an election a node stays ready for 5 s, and a host that answers is never down", async () => {
-  const { liveness, verdicts, world, pass } = setUp();
+  const { liveness, absences, world, pass } = setUp();
   Object.assign(world, { endpoints: [T1], answering: new Set([T1]) });
   liveness.remember("n1", "ready");
   await pass(4_950);
-  assert.equal(verdicts.length, 0);
+  assert.equal(absences.length, 0);
   await pass(100);
-  assert.deepEqual(verdicts, ["unknown"]);
+  assert.deepEqual(absences, ["unknown"]);
   await pass(30_000);
-  assert.deepEqual([new Set(verdicts), world.lostTasks], [new Set(["unknown"]), []]);
+  assert.deepEqual([new Set(absences), world.lostTasks], [new Set(["unknown"]), []]);
 });
 
 test("after an election a node that the gossip reports as dead is down after 2 s", async () => {
-  const { liveness, verdicts, pass } = setUp();
+  const { liveness, absences, pass } = setUp();
   liveness.remember("n1", "ready");
   liveness.declaredDead("n1");
   await pass(2_050);
-  assert.deepEqual(verdicts, ["down"]);
+  assert.deepEqual(absences, ["down"]);
   await pass(5_000);
-  assert.deepEqual(verdicts, ["down"]);
+  assert.deepEqual(absences, ["down"]);
 });
 
 test("a host that dies while its daemon is away is down with its last endpoint", async () => {
-  const { liveness, verdicts, world, pass } = setUp();
+  const { liveness, absences, world, pass } = setUp();
   world.endpoints = [T1];
   world.answering = new Set([T1]);
   liveness.connected("n1");
   await pass(3_000);
-  assert.deepEqual(verdicts, ["unknown"]);
+  assert.deepEqual(absences, ["unknown"]);
   world.answering = new Set();
   await pass(1_100);
-  assert.equal(verdicts.at(-1), "down");
+  assert.equal(absences.at(-1), "down");
 });
 
 test("after a cut several nodes may return, so the others are probed before they are declared down", async () => {
-  const { liveness, verdicts, world, pass } = setUp();
+  const { liveness, absences, world, pass } = setUp();
   world.endpoints = [T1];
   for (const id of ["n1", "n2", "n3"]) liveness.connected(id);
   await pass(2_400);
-  assert.deepEqual(verdicts.splice(0), ["down", "down", "down"]);
+  assert.deepEqual(absences.splice(0), ["down", "down", "down"]);
   const first = liveness.findReturned("n1");
   await pass(500);
   world.answering = new Set(["host of n2"]);
   await pass(100);
-  assert.deepEqual(verdicts.splice(0), ["unknown", "unknown"]);
+  assert.deepEqual(absences.splice(0), ["unknown", "unknown"]);
   const last = liveness.findReturned("n3");
   await pass(100);
   await Promise.all([first, last]);
-  assert.deepEqual(verdicts.splice(0), ["unknown"]);
+  assert.deepEqual(absences.splice(0), ["unknown"]);
   assert.deepEqual(liveness.evidence().lost, new Set());
   for (const id of ["n1", "n3"]) liveness.connected(id);
   await liveness.findReturned("n1");
   world.answering = new Set();
   await pass(2_400);
-  assert.deepEqual(verdicts.splice(0), ["down", "down"], "n2 has longer to find the way back");
+  assert.deepEqual(absences.splice(0), ["down", "down"], "n2 has longer to find the way back");
   await pass(13_000);
-  assert.deepEqual(verdicts, ["down"]);
+  assert.deepEqual(absences, ["down"]);
 });
 
 test("nodes that died at the same time are declared down again, and earlier dead ones are not probed", async () => {
-  const { liveness, verdicts, world, pass } = setUp();
+  const { liveness, absences, world, pass } = setUp();
   liveness.connected("n1");
   await pass(5_000);
   for (const id of ["n2", "n3"]) liveness.connected(id);
@@ -235,12 +235,12 @@ test("nodes that died at the same time are declared down again, and earlier dead
   const back = liveness.findReturned("n2");
   await pass(2_100);
   await back;
-  assert.deepEqual(verdicts, ["down", "down", "down", "unknown"]);
+  assert.deepEqual(absences, ["down", "down", "down", "unknown"]);
   assert.ok(!world.probed.includes("host of n1"));
 });
 
 test("a daemon that comes back in time was never away", async () => {
-  const { liveness, verdicts, world, pass } = setUp();
+  const { liveness, absences, world, pass } = setUp();
   world.endpoints = [T1];
   liveness.connected("n1");
   liveness.closed("n1");
@@ -249,7 +249,7 @@ test("a daemon that comes back in time was never away", async () => {
   liveness.connected("n1");
   assert.deepEqual(liveness.evidence().lost, new Set());
   await pass(2_000);
-  assert.deepEqual(verdicts, []);
+  assert.deepEqual(absences, []);
 });
 
 test("a daemon that is away may be back soon; while its host answers it is waited for during Docker's grace period", async () => {
@@ -284,7 +284,7 @@ test("a node that has not found the new leader yet is expected for as long as a 
 });
 
 test("members from before a manager's start have time to reconnect", async () => {
-  const { liveness, verdicts, pass } = setUp();
+  const { liveness, absences, pass } = setUp();
   liveness.remember("n1", "awaited");
   liveness.remember("n2", "awaited");
   await pass(5_000);
@@ -293,11 +293,11 @@ test("members from before a manager's start have time to reconnect", async () =>
     await pass(1_000);
     liveness.onFrame("n1");
   }
-  assert.deepEqual(verdicts, ["down"]);
+  assert.deepEqual(absences, ["down"]);
 });
 
 test("endpoints that do not answer get no traffic while a restarted manager waits for their node", async () => {
-  const { liveness, verdicts, world, pass } = setUp();
+  const { liveness, absences, world, pass } = setUp();
   world.endpoints = [T1, T2];
   world.answering = new Set([T1]);
   world.hasMesh = false;
@@ -313,9 +313,9 @@ test("endpoints that do not answer get no traffic while a restarted manager wait
   await pass(1_100);
   assert.deepEqual(liveness.evidence().lost, new Set([T1, T2]));
   liveness.forget("n2");
-  assert.deepEqual(verdicts, [], "it has its time all the same");
+  assert.deepEqual(absences, [], "it has its time all the same");
   await pass(8_000);
-  assert.deepEqual(verdicts, ["down"]);
+  assert.deepEqual(absences, ["down"]);
 });
 
 test("and probes from before another node returned do not count", async () => {
@@ -335,7 +335,7 @@ test("and probes from before another node returned do not count", async () => {
 });
 
 test("a manager that was stalled itself does not blame its nodes", async () => {
-  const { clock, liveness, verdicts, pass } = setUp();
+  const { clock, liveness, absences, pass } = setUp();
   // The loop stands still for ten seconds: what nodes sent meanwhile is still to be read.
   let late = 0;
   const monotonic = clock.monotonic.bind(clock);
@@ -344,37 +344,37 @@ test("a manager that was stalled itself does not blame its nodes", async () => {
   await pass(1_000);
   late = 10_000;
   await pass(1_200);
-  assert.deepEqual(verdicts, []);
+  assert.deepEqual(absences, []);
   liveness.onFrame("n1");
   await pass(2_200);
-  assert.deepEqual(verdicts, []);
+  assert.deepEqual(absences, []);
 });
 
 test("a node that the gossip reports as dead is down at once if its heartbeat is late, whatever its period", async () => {
-  const { liveness, verdicts, world, pass } = setUp();
+  const { liveness, absences, world, pass } = setUp();
   liveness.connected("n1");
   liveness.suspected("n1");
   assert.equal(world.requested, 1);
   await pass(1_500);
-  assert.deepEqual(verdicts, [], "a suspicion alone is no verdict");
+  assert.deepEqual(absences, [], "a suspicion alone is no absence");
   liveness.declaredDead("n1");
   await pass(50);
-  assert.deepEqual(verdicts, ["down"]);
+  assert.deepEqual(absences, ["down"]);
   assert.equal(world.requested, 1);
 });
 
 test("a node that gossip declares dead without suspecting it first has half a second for a heartbeat", async () => {
-  const { liveness, verdicts, pass } = setUp();
+  const { liveness, absences, pass } = setUp();
   liveness.connected("n1");
   liveness.declaredDead("n1");
   await pass(450);
-  assert.deepEqual(verdicts, []);
+  assert.deepEqual(absences, []);
   await pass(100);
-  assert.deepEqual(verdicts, ["down"]);
+  assert.deepEqual(absences, ["down"]);
 });
 
 test("endpoints of a suspected node without a heartbeat are probed before gossip declares it dead", async () => {
-  const { liveness, verdicts, world, pass } = setUp();
+  const { liveness, absences, world, pass } = setUp();
   world.endpoints = [T1];
   liveness.connected("n1");
   liveness.connected("n2");
@@ -386,12 +386,12 @@ test("endpoints of a suspected node without a heartbeat are probed before gossip
   assert.deepEqual(liveness.evidence().lost, new Set(), "a suspicion hides no endpoint");
   liveness.declaredDead("n1");
   await pass(50);
-  assert.deepEqual(verdicts, ["down"]);
+  assert.deepEqual(absences, ["down"]);
   assert.deepEqual(world.probed, [T1], "the answer was there already");
 });
 
 test("a suspected node that sends a heartbeat is not probed, and old answers do not count", async () => {
-  const { liveness, verdicts, world, pass } = setUp();
+  const { liveness, absences, world, pass } = setUp();
   world.endpoints = [T1];
   world.answering = new Set([T1]);
   liveness.connected("n1");
@@ -409,40 +409,40 @@ test("a suspected node that sends a heartbeat is not probed, and old answers do 
   liveness.declaredDead("n1");
   await pass(600);
   assert.deepEqual(world.probed, [T1, T1]);
-  assert.deepEqual(verdicts, ["down"]);
+  assert.deepEqual(absences, ["down"]);
 });
 
 test("a node with heartbeats is alive, whatever the gossip reports; then the usual timeout applies", async () => {
-  const { liveness, verdicts, world, pass } = setUp();
+  const { liveness, absences, world, pass } = setUp();
   liveness.connected("n1");
   world.answers = true;
   liveness.suspected("n1");
   await pass(1_000);
   liveness.declaredDead("n1");
   await pass(2_200);
-  assert.deepEqual(verdicts, []);
+  assert.deepEqual(absences, []);
   await pass(1_200);
-  assert.deepEqual(verdicts, ["down"]);
+  assert.deepEqual(absences, ["down"]);
   liveness.declaredDead("n1");
   liveness.suspected("unknown");
   liveness.declaredDead("unknown");
   await pass(3_000);
-  assert.deepEqual(verdicts, ["down"]);
+  assert.deepEqual(absences, ["down"]);
 });
 
 test("a node that lacks only its daemon is unknown when gossip declares it dead", async () => {
-  const { liveness, verdicts, world, pass } = setUp();
+  const { liveness, absences, world, pass } = setUp();
   world.endpoints = [T1];
   world.answering = new Set([T1]);
   liveness.connected("n1");
   liveness.closed("n1");
   liveness.declaredDead("n1");
   await pass(600);
-  assert.deepEqual(verdicts, ["unknown"]);
+  assert.deepEqual(absences, ["unknown"]);
 });
 
 test("a host is probed once for all its tasks that no other node reaches, and the result counts for all", async () => {
-  const { liveness, verdicts, world, pass } = setUp();
+  const { liveness, absences, world, pass } = setUp();
   world.endpoints = [T1, T2];
   world.addresses = { [T1]: "host", [T2]: "host" };
   world.answering = new Set(["host"]);
@@ -451,23 +451,23 @@ test("a host is probed once for all its tasks that no other node reaches, and th
   await pass(200);
   assert.deepEqual(world.probed, ["host"]);
   await pass(2_500);
-  assert.deepEqual(new Set(verdicts), new Set(["unknown"]));
+  assert.deepEqual(new Set(absences), new Set(["unknown"]));
   assert.deepEqual(liveness.evidence().answering, new Set([T1, T2]));
   world.answering = new Set();
   await pass(1_500);
-  assert.equal(verdicts.at(-1), "down");
+  assert.equal(absences.at(-1), "down");
   assert.deepEqual(liveness.evidence().lost, new Set([T1, T2]));
 });
 
 test("a host does not answer for tasks that its locked daemon announces as gone", async () => {
-  const { liveness, verdicts, world, pass } = setUp();
+  const { liveness, absences, world, pass } = setUp();
   world.endpoints = [T1, T2];
   world.addresses = { [T1]: "host", [T2]: "host" };
   Object.assign(world, { answering: new Set(["host"]), gone: [T2], isWaitedFor: true });
   liveness.connected("n1");
   await pass(16_500);
-  assert.deepEqual([verdicts.at(-1), world.lostTasks], ["unknown", [T2]]);
+  assert.deepEqual([absences.at(-1), world.lostTasks], ["unknown", [T2]]);
   world.gone = [T1, T2];
   await pass(5_000);
-  assert.equal(verdicts.at(-1), "down");
+  assert.equal(absences.at(-1), "down");
 });

@@ -4,6 +4,7 @@ import { type Timer } from "../../../base/clock.ts";
 import type { EndpointEvidence } from "../mesh/endpoint-state.ts";
 import type { HeartbeatTiming } from "./heartbeat.ts";
 import {
+  type Absence,
   afterFrame,
   type Beginning,
   begin,
@@ -17,7 +18,6 @@ import {
   nextDeadline,
   step,
   UNKNOWN,
-  type Verdict,
 } from "./liveness-step.ts";
 import { type ProbeRoundComponents, probeRound } from "./probe-round.ts";
 import { ReturningHosts, type ReturningHostsComponents } from "./returning-hosts.ts";
@@ -30,7 +30,7 @@ export interface NodeLivenessComponents extends ProbeRoundComponents, ReturningH
   readonly hasMesh: () => boolean;
   /** Whether tasks of the node wait for it before they are replaced. */
   readonly isWaitedFor: (nodeID: string) => boolean;
-  readonly onVerdict: (nodeID: string, verdict: Verdict) => void;
+  readonly onAbsence: (nodeID: string, absence: Absence) => void;
   /** The node's endpoints have answered differently than before. */
   readonly onEvidence: (nodeID: string) => void;
   /** Asks a node for a heartbeat, if it has a session. */
@@ -209,8 +209,8 @@ export class NodeLiveness {
         });
       case "evidence":
         return this.#components.onEvidence(nodeID);
-      case "verdict":
-        return this.#components.onVerdict(nodeID, effect.verdict);
+      case "absence":
+        return this.#components.onAbsence(nodeID, effect.absence);
       case "returned":
         this.#probePeers(node);
         return this.#markUnknown(nodeID);
@@ -237,8 +237,8 @@ export class NodeLiveness {
   /** Marks a node that was down as unknown. Its tasks get traffic again, and it has time to reconnect. */
   #markUnknown(nodeID: string): void {
     this.#watch(nodeID, "awaited");
-    const { onVerdict, onEvidence } = this.#components;
-    onVerdict(nodeID, UNKNOWN);
+    const { onAbsence, onEvidence } = this.#components;
+    onAbsence(nodeID, UNKNOWN);
     onEvidence(nodeID);
   }
 }

@@ -10,16 +10,16 @@ import type {
 import { withExpected } from "../../store/queries/expected-nodes.ts";
 import type { NodeAddresses } from "../../store/queries/underlay.ts";
 import type { Store } from "../../store/store.ts";
-import { DOUBTED, type Verdict } from "./liveness-step.ts";
+import { type Absence, DOUBTED } from "./liveness-step.ts";
 
-export async function setNodeState(store: Store, nodeID: string, verdict: Verdict): Promise<void> {
+export async function setNodeState(store: Store, nodeID: string, absence: Absence): Promise<void> {
   await store.update((tx) => {
     const node = tx.get("node", nodeID);
     if (node === undefined) return;
     // The previous leader's list holds until this one has its own.
     const lostTasks =
-      verdict.kind === "unknown" ? (verdict.lostTasks ?? node.status.lostTasks) : undefined;
-    const status = { ...statusOf(node, verdict.kind, verdict.message), ...defined({ lostTasks }) };
+      absence.kind === "unknown" ? (absence.lostTasks ?? node.status.lostTasks) : undefined;
+    const status = { ...statusOf(node, absence.kind, absence.message), ...defined({ lostTasks }) };
     tx.put("node", { ...node, status });
   });
 }

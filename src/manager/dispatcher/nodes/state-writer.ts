@@ -3,12 +3,12 @@ import { isTemporary } from "../../../base/errors.ts";
 import { Reconciler } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { Store } from "../../store/store.ts";
-import type { Verdict } from "./liveness-step.ts";
+import type { Absence } from "./liveness-step.ts";
 import { type NodeReport, setNodeReachable, setNodeState } from "./node-writes.ts";
 
-type Unwritten = Verdict | { readonly kind: "reachable"; readonly report: NodeReport | undefined };
+type Unwritten = Absence | { readonly kind: "reachable"; readonly report: NodeReport | undefined };
 
-export class Verdicts {
+export class StateWriter {
   readonly #store: Store;
   readonly #unwritten = new Map<string, Unwritten>();
   readonly #writer: Reconciler;
@@ -21,12 +21,12 @@ export class Verdicts {
     });
   }
 
-  set(nodeID: string, verdict: Unwritten): void {
-    this.#unwritten.set(nodeID, verdict);
+  set(nodeID: string, state: Unwritten): void {
+    this.#unwritten.set(nodeID, state);
     this.#writer.markDirty();
   }
 
-  /** The node is in touch, which replaces any waiting verdict. Resolves also if the disk is full. */
+  /** The node is in touch, which replaces any waiting state. Resolves also if the disk is full. */
   async setReachable(nodeID: string, report?: NodeReport): Promise<void> {
     this.#unwritten.delete(nodeID);
     try {
@@ -47,10 +47,10 @@ export class Verdicts {
   }
 
   async #write(): Promise<void> {
-    const written = [...this.#unwritten].map(async ([nodeID, verdict]) => {
-      if (verdict.kind === "reachable") await setNodeReachable(this.#store, nodeID, verdict.report);
-      else await setNodeState(this.#store, nodeID, verdict);
-      if (this.#unwritten.get(nodeID) === verdict) this.#unwritten.delete(nodeID);
+    const written = [...this.#unwritten].map(async ([nodeID, state]) => {
+      if (state.kind === "reachable") await setNodeReachable(this.#store, nodeID, state.report);
+      else await setNodeState(this.#store, nodeID, state);
+      if (this.#unwritten.get(nodeID) === state) this.#unwritten.delete(nodeID);
     });
     await Promise.all(written);
   }
