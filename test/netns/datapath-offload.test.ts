@@ -178,17 +178,17 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
   }
 
   // With a fault of the tunnel, the programs find flows as on kernels that cannot search conntrack's zones.
-  for (const [how, ofFamily, tunnelFault, first] of [
+  for (const [how, ofFamily, tunnelBroken, first] of [
     ["over IPv4", (address: string) => address, false, CLIENT_PORT],
     ["over IPv6", lan6, false, CLIENT_PORT],
     ["through the VXLAN device", (address: string) => address, true, CLIENT_PORT + 30],
   ] as const) {
     it(`${how} is not confused with another one that conntrack has given its client's port`, async (t) => {
       const setFault = async (isFaulty: boolean) => {
-        mesh.tunnelFault = isFaulty;
+        mesh.tunnelBroken = isFaulty;
         await mesh.apply();
       };
-      await setFault(tunnelFault);
+      await setFault(tunnelBroken);
       t.after(() => setFault(false));
       const open = async (address: string, from: number) => {
         const kept = { protocol: "tcp", address: ofFamily(address), port: REMOTE, from } as const;
@@ -205,7 +205,7 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
       for (let request = 0; request < BUSY_REQUESTS; request++)
         await client.call({ call: "say", name: `${H1} ${first}` });
       const flow = await flowsOf(lab.host("h2"), "--reply-port-dst", `${given}`);
-      if (isLinuxSince(6, 11) && !tunnelFault) assert.equal(mostPackets(flow), 2, flow);
+      if (isLinuxSince(6, 11) && !tunnelBroken) assert.equal(mostPackets(flow), 2, flow);
       else assert.ok(mostPackets(flow) < BUSY_REQUESTS, flow);
     });
   }
@@ -301,7 +301,7 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
           assert.match(await ask(protocol, 20_000), /^b2 /);
         }
       }
-      mesh.tunnelFault = true;
+      mesh.tunnelBroken = true;
       await mesh.apply();
       for (const protocol of ["tcp", "udp"] as const) {
         assert.match(await ask(protocol, 300), silence);
@@ -310,7 +310,7 @@ describe("an established connection", { skip: whyNot() || noOffload() }, () => {
       await Promise.all(hosts.map(dropNothing));
     }
     assert.equal(await client.call({ call: "say", name }), before);
-    mesh.tunnelFault = false;
+    mesh.tunnelBroken = false;
     await mesh.apply();
     assert.equal(await client.call({ call: "say", name }), before);
     await mesh.place("b2").call({ call: "closeServed" });

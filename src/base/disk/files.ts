@@ -53,7 +53,7 @@ export function toolFailure(path: string, stderr: string): unknown {
 export class WrongFileError extends InvalidParameterError {}
 
 /** The same for paths that cannot be used. */
-const MISTAKES: Readonly<Record<string, string>> = {
+const PROBLEMS: Readonly<Record<string, string>> = {
   EACCES: "permission denied, run the command as root or choose another path",
   EPERM: "the system does not permit it, run the command as root or choose another path",
   EISDIR: "it is a directory, name a file",
@@ -72,7 +72,7 @@ export function fileFailure(verb: "read" | "write" | "use", path: string, error:
   if (refused !== error) return refused;
   // Node.js writes "EBUSY: resource busy or locked, open '/path'".
   const [, text = message] = /^[A-Z]+: (.*), \w+/.exec(message) ?? [];
-  const cause = code === "ENOENT" ? absence(path) : (MISTAKES[code] ?? text);
+  const cause = code === "ENOENT" ? absence(path) : (PROBLEMS[code] ?? text);
   return new WrongFileError(`cannot ${verb} ${path}: ${cause}`, { cause: error });
 }
 

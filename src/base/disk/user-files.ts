@@ -34,7 +34,7 @@ export function readUserFile(path: string): Buffer {
 export function refuseUnreadable(path: string): void {
   try {
     accessSync(path, constants.R_OK);
-    if (statSync(path).isDirectory()) throw fault("EISDIR");
+    if (statSync(path).isDirectory()) throw systemError("EISDIR");
   } catch (error) {
     throw fileFailure("read", path, error);
   }
@@ -107,15 +107,15 @@ function linkedPath(path: string): string {
 
 function refuseUnfit(path: string, isNew: boolean): void {
   const there = statSync(path, { throwIfNoEntry: false });
-  if (path.endsWith("/") || there?.isDirectory() === true) throw fault("EISDIR");
+  if (path.endsWith("/") || there?.isDirectory() === true) throw systemError("EISDIR");
   if (there === undefined) return;
   if (!there.isFile()) {
     throw new WrongFileError(`cannot write ${path}: it is a device or a pipe, name a file`);
   }
-  if (isNew) throw fault("EEXIST");
+  if (isNew) throw systemError("EEXIST");
 }
 
-function fault(code: string): Error {
+function systemError(code: string): Error {
   return Object.assign(new Error(code), { code });
 }
 

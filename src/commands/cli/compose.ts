@@ -11,7 +11,7 @@ import {
 } from "../compose/compose-program.ts";
 import { convertProject, payloadVariables } from "../compose/convert.ts";
 import { formatStack } from "../compose/escapes.ts";
-import { formatRemarks } from "../compose/remark-text.ts";
+import { formatFindings } from "../compose/finding-text.ts";
 import type { Command } from "./command.ts";
 import { type OptionTable, readOptions, splitWords } from "./options/options.ts";
 import { UsageError } from "./usage-error.ts";
@@ -88,13 +88,13 @@ export const composeCommand: Command = {
             path: resolve(directory),
             variables: await readVariables(compose, options, payloadVariables(project)),
           };
-    const { stack, files, remarks } = convertProject(project, {
+    const { stack, files, findings } = convertProject(project, {
       cliVersion,
       stackName: options.stack,
       contentDirectory,
     });
-    process.stderr.write(warnings + formatRemarks(remarks));
-    if (options.strict && remarks.some(({ kind }) => kind === "unconverted")) {
+    process.stderr.write(warnings + formatFindings(findings));
+    if (options.strict && findings.some(({ kind }) => kind === "unconverted")) {
       throw new InvalidParameterError("some keys are not converted, so --strict prints no stack");
     }
     for (const [path, content] of files) await replaceFile(path, content);

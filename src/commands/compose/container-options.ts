@@ -1,5 +1,5 @@
 /** The keys of a service that become the labels `weft.container.*`. */
-import { containerLabelMistakes } from "../../shared/cluster/labels/label-mistakes.ts";
+import { containerLabelProblems } from "../../shared/cluster/labels/label-problems.ts";
 import { CONTAINER_PREFIX } from "../../shared/cluster/labels/label-table.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
 import type { Section } from "./section.ts";
@@ -19,13 +19,13 @@ export function containerLabels(service: Section, targets: readonly string[]): L
   const labels: Record<string, string> = {};
   for (const { label, value, from, key } of optionsOf(service)) {
     const name = `${CONTAINER_PREFIX}${label}`;
-    const [mistake] = /\s/.test(value)
+    const [problem] = /\s/.test(value)
       ? [`${name} cannot have a space in a value. Use a name without one`]
-      : containerLabelMistakes({ labels: { ...labels, [name]: value }, mounts });
-    if (mistake === undefined)
+      : containerLabelProblems({ labels: { ...labels, [name]: value }, mounts });
+    if (problem === undefined)
       labels[name] = labels[name] === undefined ? value : `${labels[name]} ${value}`;
-    else if (key === undefined) from.loseWhole(mistake);
-    else from.lose(key, mistake);
+    else if (key === undefined) from.loseWhole(problem);
+    else from.lose(key, problem);
   }
   return labels;
 }

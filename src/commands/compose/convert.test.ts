@@ -7,7 +7,7 @@ import type { Labels } from "../../shared/cluster/objects.ts";
 import { checkLabels } from "../../shared/cluster/testing/label-checks.ts";
 import { convertProject, payloadVariables } from "./convert.ts";
 import { parseProject } from "./escapes.ts";
-import { formatRemarks } from "./remark-text.ts";
+import { formatFindings } from "./finding-text.ts";
 import { compact } from "./section.ts";
 import { converted, NEWEST, valueAt } from "./testing/conversion.ts";
 
@@ -20,7 +20,7 @@ describe("a recorded project", () => {
   const recorded = new URL("testing/shop/recorded.json", import.meta.url);
   const project = parseProject(readFileSync(recorded, "utf8"));
   const contentDirectory = { path: "/files", variables: { PASSWORD: "hidden" } };
-  const { stack, files, remarks } = convertProject(project, { ...NEWEST, contentDirectory });
+  const { stack, files, findings } = convertProject(project, { ...NEWEST, contentDirectory });
 
   it("becomes a stack", () => {
     assert.deepEqual(valueAt(stack, "services/app-test"), {
@@ -86,7 +86,7 @@ describe("a recorded project", () => {
   });
 
   it("lists what is lost, last and without any value", () => {
-    const text = formatRemarks(remarks);
+    const text = formatFindings(findings);
     assert.match(
       text,
       /\nNot converted:\n(?: .*\n)* {2}services\.app\.test\.cpuset\n {4}A stack [^\n]+\.\n$/,
@@ -104,11 +104,11 @@ describe("keys that a stack lacks", () => {
     use_api_socket userns_mode uts volumes_from`.split(/\s+/);
 
   it("are listed, each with its own advice", () => {
-    const { lost, remarks, at } = converted({
+    const { lost, findings, at } = converted({
       web: Object.fromEntries(keys.map((key) => [key, "x"])),
     });
     assert.deepEqual(lost.toSorted(), keys.map((key) => `web.${key}`).toSorted());
-    assert.doesNotMatch(formatRemarks(remarks), /no such setting/);
+    assert.doesNotMatch(formatFindings(findings), /no such setting/);
     assert.deepEqual(Object.keys(at("services/web") ?? {}), [
       "image",
       "healthcheck",
@@ -358,7 +358,7 @@ describe("other keys", () => {
     assert.deepEqual(lost, ["web.tmpfs"]);
   });
 
-  it("remarks name a mount by its target, and no key that Compose has added", () => {
+  it("findings name a mount by its target, and no key that Compose has added", () => {
     const volumes = [
       { type: "volume", source: "db", target: "/private", bind: { selinux: "Z" }, volume: {} },
       { type: "volume", source: "db", target: "/shared", bind: { selinux: "z" }, volume: {} },
@@ -367,7 +367,7 @@ describe("other keys", () => {
       { type: "bind", source: "/srv", target: "/srv", bind: { selinux: "Z" } },
       { type: "volume", target: "/anonymous" },
     ];
-    const { at, lost, notes, remarks } = converted(
+    const { at, lost, notes, findings } = converted(
       { web: { volumes, restart: "always" } },
       { volumes: { db: { name: "shop_db" } } },
     );
@@ -385,7 +385,7 @@ describe("other keys", () => {
         "volumes.db",
       ]),
     );
-    assert.match(formatRemarks(remarks), /Not converted:\n.*\n.*SELinux option Z.*chcon/);
+    assert.match(formatFindings(findings), /Not converted:\n.*\n.*SELinux option Z.*chcon/);
   });
 
   it("content without a directory or a value is listed, and has to exist", () => {

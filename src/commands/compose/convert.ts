@@ -1,14 +1,14 @@
 /** Turns a project, as `docker compose config` prints it, into a stack file. Pure. */
 import { type Json, recordOf } from "../../base/data/decode.ts";
 import { DockerCli } from "./docker-cli.ts";
-import { remarkOnCopies } from "./local-volumes.ts";
+import { examineCopies } from "./local-volumes.ts";
 import { volumeOf } from "./mounts.ts";
-import { remarkOnName } from "./name-limits.ts";
+import { examineName } from "./name-limits.ts";
 import { attachmentsOf, networkOf } from "./networks.ts";
 import { hostsInUse } from "./one-shots.ts";
 import { type ContentDirectory, PAYLOAD_KINDS, payloadOf } from "./payloads.ts";
 import { checkNames, type Project, stackName } from "./project.ts";
-import { compact, type Remark, Section } from "./section.ts";
+import { compact, type Finding, Section } from "./section.ts";
 import { serviceOf } from "./service.ts";
 
 export interface ConversionInit {
@@ -23,7 +23,7 @@ export interface Conversion {
   readonly stack: Json;
   /** The contents of configs and secrets that the stack reads, by path. */
   readonly files: ReadonlyMap<string, string>;
-  readonly remarks: readonly Remark[];
+  readonly findings: readonly Finding[];
 }
 
 export function convertProject(json: Json, init: ConversionInit): Conversion {
@@ -39,11 +39,11 @@ export function convertProject(json: Json, init: ConversionInit): Conversion {
   checkNames("service", project.services.keys());
   const prefix = init.stackName ?? project.name;
   const { services, added } = servicesOf(project, prefix);
-  remarkOnCopies(project);
+  examineCopies(project);
   checkNames("network", [...project.networks.keys(), ...Object.keys(added)]);
   const networks = [...project.networks].map(([key, from]) => {
     const definition = networkOf(project.name, key, from);
-    remarkOnName(prefix, { kind: "network", key: stackName(key), definition, from });
+    examineName(prefix, { kind: "network", key: stackName(key), definition, from });
     return [stackName(key), definition] as const;
   });
   const files = new Map<string, string>();
@@ -56,7 +56,7 @@ export function convertProject(json: Json, init: ConversionInit): Conversion {
         init.contentDirectory,
       );
       if (file !== undefined) files.set(...file);
-      remarkOnName(prefix, { kind, key, definition, from: payload });
+      examineName(prefix, { kind, key, definition, from: payload });
       return definition;
     });
     return [`${kind}s`, definitions] as const;
@@ -68,7 +68,7 @@ export function convertProject(json: Json, init: ConversionInit): Conversion {
     volumes: mapNamed(root, "volumes", (key, volume) => volumeOf(project.name, key, volume)),
     ...Object.fromEntries(payloads),
   });
-  return { stack, files, remarks: root.remarks() };
+  return { stack, files, findings: root.findings() };
 }
 
 /** The variables whose values are configs or secrets. */
@@ -97,9 +97,9 @@ function servicesOf(
   const services = [...project.services].map(([key, service]) => {
     const attachments = attachmentsOf(project, key, service);
     Object.assign(added, attachments.added);
-    remarkOnName(prefix, { kind: "service", key: stackName(key), definition: {}, from: service });
+    examineName(prefix, { kind: "service", key: stackName(key), definition: {}, from: service });
     for (const [name, network] of Object.entries(attachments.added)) {
-      remarkOnName(prefix, {
+      examineName(prefix, {
         kind: "network",
         key: name,
         definition: recordOf(network),

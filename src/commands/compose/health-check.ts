@@ -23,7 +23,7 @@ export function healthcheckOf(
     return { disable: true };
   }
   if (hasCheck(service)) {
-    remarkOnCircle(project, key, service);
+    examineCircle(project, key, service);
     if (isRestarted) {
       const text =
         "A task gets connections only after its check has passed, and is replaced when the check fails later";
@@ -72,7 +72,7 @@ function startPeriodOf(service: Section, check: Section): Json {
 }
 
 /** Compose lets a check reach a container that is not healthy yet. */
-function remarkOnCircle(project: Project, key: string, service: Section): void {
+function examineCircle(project: Project, key: string, service: Section): void {
   for (const asked of servicesAsked(project, key, service)) {
     const needed = new Set([asked]);
     for (const name of needed) {

@@ -45,7 +45,7 @@ function volumesOf({ volumes }: Project, service: Section): ReadonlySet<string> 
 }
 
 /** Lists the services whose tasks may get different copies of a volume. */
-export function remarkOnCopies(project: Project): void {
+export function examineCopies(project: Project): void {
   const users = [...project.services].map(([key, service]) => {
     // A template gives each task or node a volume of its own on purpose.
     const plain = [...volumesOf(project, service)].filter((name) => !name.includes("{{"));

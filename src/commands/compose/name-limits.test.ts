@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { validatePayload } from "../../daemon/api/payloads/payload-writes.ts";
 import { checkName } from "../../daemon/api/services/service-names.ts";
-import { formatRemarks } from "./remark-text.ts";
+import { formatFindings } from "./finding-text.ts";
 import { converted, NEWEST } from "./testing/conversion.ts";
 
 const KEYS = [...[58, 59, 60].map((length) => "x".repeat(length)), "a_b-c"];
@@ -44,8 +44,8 @@ it("exactly the names that the cluster refuses are listed", () => {
   }
 });
 
-it("the remark names the longest stack that fits, also for a network that the stack adds", () => {
+it("the finding names the longest stack that fits, also for a network that the stack adds", () => {
   const services = { ["x".repeat(50)]: { network_mode: "none" } };
-  assert.match(formatRemarks(converted(services).remarks), /_x+-isolated.*at most 3 characters/);
+  assert.match(formatFindings(converted(services).findings), /_x+-isolated.*at most 3 characters/);
   assert.deepEqual(converted(services, {}, { ...NEWEST, stackName: "abc" }).lost, []);
 });

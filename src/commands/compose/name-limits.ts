@@ -17,7 +17,7 @@ export interface Named {
   readonly from: Section;
 }
 
-export function remarkOnName(stack: string, { kind, key, definition, from }: Named): void {
+export function examineName(stack: string, { kind, key, definition, from }: Named): void {
   const { lengthMax, inner, others } = LIMITS[kind];
   const own = stringOf(definition["name"]);
   const name = own ?? `${stack}_${key}`;

@@ -1,4 +1,4 @@
-/** Remarks on containers that Compose starts once for each `up`. A file does not say whether they are servers. Pure. */
+/** Findings on containers that Compose starts once for each `up`. A file does not say whether they are servers. Pure. */
 import { hasCheck } from "./health-check.ts";
 import { hostsOfProgram, namesOfService } from "./host-names.ts";
 import type { Project } from "./project.ts";
@@ -16,7 +16,7 @@ export function hostsInUse({ services }: Project): ReadonlySet<string> {
 }
 
 /** For a service that is no job. */
-export function remarkOnRestart(
+export function examineRestart(
   project: Project,
   key: string,
   service: Section,

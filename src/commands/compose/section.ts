@@ -5,7 +5,7 @@
 import { isRecord, type Json } from "../../base/data/decode.ts";
 import { type Advice, adviceFor } from "./advice.ts";
 
-export interface Remark extends Advice {
+export interface Finding extends Advice {
   /** As `services.web.cpuset`, or `services.web.volumes[/data]` for an entry of a list. */
   readonly path: string;
 }
@@ -15,7 +15,7 @@ export class Section {
   readonly #path: string;
   readonly #unread: Set<string>;
   readonly #children = new Map<string, Section>();
-  readonly #remarks: Remark[] = [];
+  readonly #findings: Finding[] = [];
 
   constructor(values: Json, path = "") {
     this.#values = new Map(Object.entries(values));
@@ -100,20 +100,20 @@ export class Section {
   }
 
   lose(key: string, text: string): void {
-    this.#remark("unconverted", key, text);
+    this.#addFinding("unconverted", key, text);
   }
 
   note(key: string, text: string): void {
-    this.#remark("note", key, text);
+    this.#addFinding("note", key, text);
   }
 
   /** For keys that the file may lack: Compose adds defaults, and expands short forms such as `data:/data:Z`. */
   loseWhole(text: string): void {
-    this.#remarks.push({ kind: "unconverted", path: this.#path, text });
+    this.#findings.push({ kind: "unconverted", path: this.#path, text });
   }
 
   noteWhole(text: string): void {
-    this.#remarks.push({ kind: "note", path: this.#path, text });
+    this.#findings.push({ kind: "note", path: this.#path, text });
   }
 
   /** Lists the section as a whole, instead of its keys. */
@@ -124,18 +124,18 @@ export class Section {
   }
 
   /** Includes those of the sections below. Extensions (`x-`) mean nothing to Compose either. */
-  remarks(): readonly Remark[] {
+  findings(): readonly Finding[] {
     const unread = [...this.#unread].filter((key) => this.has(key) && !key.startsWith("x-"));
     return [
-      ...this.#remarks,
+      ...this.#findings,
       ...unread.map((key) => ({ ...adviceFor(key), path: this.#pathOf(key) })),
-      ...[...this.#children.values()].flatMap((child) => child.remarks()),
+      ...[...this.#children.values()].flatMap((child) => child.findings()),
     ];
   }
 
-  #remark(kind: Remark["kind"], key: string, text: string): void {
+  #addFinding(kind: Finding["kind"], key: string, text: string): void {
     this.skip(key);
-    this.#remarks.push({ kind, path: this.#pathOf(key), text });
+    this.#findings.push({ kind, path: this.#pathOf(key), text });
   }
 
   #child(key: string, values: Json, path: string): Section {

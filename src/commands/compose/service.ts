@@ -12,7 +12,7 @@ import { hostnameOf } from "./host-names.ts";
 import { volumeLabels } from "./local-volumes.ts";
 import { mountsOf } from "./mounts.ts";
 import type { Attachments } from "./networks.ts";
-import { remarkOnRestart } from "./one-shots.ts";
+import { examineRestart } from "./one-shots.ts";
 import { referencesOf } from "./payloads.ts";
 import { portsOf } from "./ports.ts";
 import { type Project, stackName } from "./project.ts";
@@ -41,14 +41,14 @@ export function serviceOf(project: Project, service: Section, init: ServiceInit)
   const { cli } = project;
   // Links become aliases of the linked service.
   service.skip(...APPLIED, "links");
-  remarkOn(service, key);
+  examine(service, key);
   const volumes = mountsOf(service, cli);
   const targets = volumes.map((mount) => String(mount["target"]));
   const { ports, labels } = publishedOf(service, init);
   const after = namesToAwait(project, service);
   const awaited = awaitedOf(project, key);
   const deploy = deployOf(service, awaited, cli);
-  if (!isJob(service, awaited)) remarkOnRestart(project, key, service, init.hostsInUse);
+  if (!isJob(service, awaited)) examineRestart(project, key, service, init.hostsInUse);
   const isRestarted = recordOf(deploy["restart_policy"])["condition"] !== "none";
   return compact({
     image: imageOf(project, key, service),
@@ -78,7 +78,7 @@ export function serviceOf(project: Project, service: Section, init: ServiceInit)
   });
 }
 
-function remarkOn(service: Section, key: string): void {
+function examine(service: Section, key: string): void {
   if (key !== stackName(key)) {
     service.noteWhole(`The service is named ${stackName(key)}, with the alias ${key}`);
   }

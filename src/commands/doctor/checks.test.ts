@@ -52,7 +52,7 @@ const well: HostFacts = {
   etcdProblem: "",
   isEtcdNamed: false,
   mesh,
-  gossip: { fault: "", peerProblems: [] },
+  gossip: { problem: "", peerProblems: [] },
   encryption: undefined,
   proxy: { program: { kind: "found", path: "/usr/sbin/haproxy", version: "3.0", changedAtMs: 0 } },
   firewallLacks: [],
@@ -187,19 +187,19 @@ const PROBLEMS: readonly (readonly [string, HostFacts, "warn" | "fail", RegExp])
   ["a missing tool", { ...fresh, missingTools: ["nsenter"] }, "fail", /not found: nsenter/],
   [
     "a closed UDP port",
-    { ...well, gossip: { fault: "", peerProblems: [{ kind: "udp", host: "192.168.99.101" }] } },
+    { ...well, gossip: { problem: "", peerProblems: [{ kind: "udp", host: "192.168.99.101" }] } },
     "fail",
     /101 7946\/udp is closed$/,
   ],
   [
     "a node that answers through the tunnel, but not on port 7946",
-    { ...well, gossip: { fault: "", peerProblems: [{ kind: "dead", host: peer.underlay }] } },
+    { ...well, gossip: { problem: "", peerProblems: [{ kind: "dead", host: peer.underlay }] } },
     "warn",
     /does not answer on port 7946/,
   ],
   [
     "a key that others do not have",
-    { ...well, gossip: { fault: "", peerProblems: [{ kind: "key", host: "192.168.99.101" }] } },
+    { ...well, gossip: { problem: "", peerProblems: [{ kind: "key", host: "192.168.99.101" }] } },
     "fail",
     /encrypted with a key/,
   ],
@@ -207,7 +207,7 @@ const PROBLEMS: readonly (readonly [string, HostFacts, "warn" | "fail", RegExp])
     "a tunnel that is open one way",
     {
       ...withPeer({ small: false, full: false }),
-      gossip: { fault: "", peerProblems: [{ kind: "oneway", host: "192.168.99.101" }] },
+      gossip: { problem: "", peerProblems: [{ kind: "oneway", host: "192.168.99.101" }] },
     },
     "fail",
     /from it to this host and not back: 4789\/udp is closed on the way there, or the routes are asym/,
@@ -216,14 +216,14 @@ const PROBLEMS: readonly (readonly [string, HostFacts, "warn" | "fail", RegExp])
     "broken checksum offload",
     {
       ...well,
-      gossip: { fault: "", peerProblems: [{ kind: "checksum", host: "192.168.99.101" }] },
+      gossip: { problem: "", peerProblems: [{ kind: "checksum", host: "192.168.99.101" }] },
     },
     "fail",
     /wrong checksums: pings pass, TCP and UDP do not/,
   ],
   [
     "no gossip",
-    { ...well, gossip: { fault: "the port is taken", peerProblems: [] } },
+    { ...well, gossip: { problem: "the port is taken", peerProblems: [] } },
     "fail",
     /does not gossip: the port is taken/,
   ],
@@ -416,7 +416,7 @@ describe("weft doctor", () => {
   it("names the tunnel port that the cluster uses", () => {
     const closed = { ...mesh, tunnelPort: 7789, peers: [{ ...peer, full: false, small: false }] };
     for (const peerProblems of [[], [{ kind: "oneway", host: peer.underlay }]]) {
-      const findings = findingsOf({ ...well, mesh: closed, gossip: { fault: "", peerProblems } });
+      const findings = findingsOf({ ...well, mesh: closed, gossip: { problem: "", peerProblems } });
       const reported = JSON.stringify(findings.filter(({ level }) => level === "fail"));
       assert.match(reported, /7789\/udp is closed.*open 7789\/udp in/);
       assert.doesNotMatch(reported, /4789/);

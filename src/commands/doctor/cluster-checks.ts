@@ -128,9 +128,9 @@ function checksums({ peerProblems }: GossipFacts): Finding[] {
     );
 }
 
-function gossip({ fault, peerProblems }: GossipFacts, found: MeshFacts | undefined): Finding[] {
+function gossip({ problem, peerProblems }: GossipFacts, found: MeshFacts | undefined): Finding[] {
   const fix = "check that this host reaches a manager, and that no other program uses port 7946";
-  if (fault !== "") return [fail("gossip", `this host does not gossip: ${fault}`, fix)];
+  if (problem !== "") return [fail("gossip", `this host does not gossip: ${problem}`, fix)];
   const findings = peerProblems.flatMap(({ kind, host }) => {
     // A host that answers nothing at all has a finding as a peer.
     if (kind === "dead" && found?.peers.some(({ underlay, small }) => small && underlay === host)) {

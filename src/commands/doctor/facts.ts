@@ -53,7 +53,7 @@ export interface ManagerFacts {
 /** The gossip of this node, as its daemon reports it. */
 export interface GossipFacts {
   /** Why the node does not take part in gossip; empty when it does. */
-  readonly fault: string;
+  readonly problem: string;
   /** The daemon's kinds, and "dead" for a host on which no member answers. */
   readonly peerProblems: readonly { readonly kind: string; readonly host: string }[];
 }

@@ -57,7 +57,7 @@ test("the daemon is found while the Docker Engine is stopped", async (context) =
     { kind: "udp", host: "192.168.99.101" },
     { kind: "dead", host: "fd00::102" },
   ];
-  assert.deepEqual(await readGossip(ask), { fault: "", peerProblems });
+  assert.deepEqual(await readGossip(ask), { problem: "", peerProblems });
   assert.deepEqual(await readNodes(ask), [
     { hostname: "n1", state: "ready", message: "", isManager: true },
   ]);

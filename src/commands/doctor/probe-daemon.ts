@@ -53,7 +53,7 @@ export async function readGossip(ask: AskDaemon): Promise<GossipFacts | undefine
   // A host that has joined again also has a dead member.
   const dead = hostsIn("dead").difference(hostsIn("alive", "suspect"));
   return {
-    fault: Fault,
+    problem: Fault,
     peerProblems: [
       ...Ailments.map(({ Kind, Addr }) => ({ kind: Kind, host: Addr })),
       ...Array.from(dead, (host) => ({ kind: "dead", host })),

@@ -6,9 +6,9 @@ import { validateNetwork } from "../../daemon/api/networks/network-writes.ts";
 import { validateServiceSpec } from "../../daemon/api/services/spec.ts";
 import { networkCreateRequest } from "../../daemon/api/wire/network-create.ts";
 import {
-  refuseNewMistakes,
-  serviceLabelMistakes,
-} from "../../shared/cluster/labels/label-mistakes.ts";
+  refuseNewProblems,
+  serviceLabelProblems,
+} from "../../shared/cluster/labels/label-problems.ts";
 import { decodeValue } from "../../shared/cluster/objects/schema.ts";
 import { serviceSpec } from "../../shared/cluster/objects.ts";
 import type { DockerNetwork } from "../../shared/docker/engine-objects.ts";
@@ -138,7 +138,7 @@ function serviceRow(
   const { spec, notes } = copiedService(service, swarm, isHeld);
   const made = row("service", service.ID, spec, existing, notes, () => {
     const decoded = decodeValue(serviceSpec, spec);
-    refuseNewMistakes(serviceLabelMistakes(decoded));
+    refuseNewProblems(serviceLabelProblems(decoded));
     validateServiceSpec(decoded);
   });
   const here = existing.service.get(made.name);

@@ -180,7 +180,7 @@ export class MemberRole implements Startable {
       clock,
       gossip: this.#gossip,
       onProblems: (problems) => this.#session?.reportPeerProblems(problems),
-      onTunnel: (isFaulty) => this.agent.setTunnelFault(isFaulty),
+      onTunnel: (isBroken) => this.agent.setTunnelBroken(isBroken),
     });
     const { imageStore: store } = components;
     const archives = new ImageArchives(join(init.dataDir, "agent", "images"));

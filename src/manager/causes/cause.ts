@@ -51,7 +51,7 @@ export type Condition =
 export interface Cause {
   readonly kind: CauseKind;
   readonly severity: Severity;
-  /** The fault, written like an error: in lower case, and without a full stop. */
+  /** Written like an error: in lower case, and without a full stop. */
   readonly problem: string;
   /** The advice, in whole sentences. */
   readonly fix: string;

@@ -7,7 +7,7 @@ import { acmeAccountIn, type Failure, type HostRecord } from "../store/queries/a
 import {
   type HostState,
   hostStateOf,
-  type SecretFault,
+  type SecretProblem,
   securedHostsIn,
 } from "../store/queries/route-certificates.ts";
 import { type Cause, cause } from "./cause.ts";
@@ -32,7 +32,7 @@ const ENABLE = "Run 'weft acme enable --email ADDRESS --agree'";
 const RETRY = "Weft tries again by itself, and at once after 'weft acme retry'.";
 const REPLACE = "Then run 'weft secret set', or deploy the stack again.";
 
-const SECRET_FAULTS: Readonly<Record<SecretFault, readonly [reason: string, fix: string]>> = {
+const SECRET_PROBLEMS: Readonly<Record<SecretProblem, readonly [reason: string, fix: string]>> = {
   "not-pem": [
     "is not in the PEM format",
     "Convert it, as with 'openssl pkcs12 -nodes -in FILE' for a .pfx or .p12 file.",
@@ -95,8 +95,8 @@ export function problemText({ state, reason }: CertificateProblem): string {
 }
 
 /** Why a secret cannot serve as a certificate, and the fix. */
-export function secretFaultText(secret: string, fault: SecretFault) {
-  const [reason, fix] = SECRET_FAULTS[fault];
+export function secretProblemText(secret: string, problem: SecretProblem) {
+  const [reason, fix] = SECRET_PROBLEMS[problem];
   return { reason: `the secret ${secret} ${reason}`, fix };
 }
 
@@ -129,14 +129,14 @@ export function certificateProblem(
       };
     }
     case "unusable": {
-      if (host.fault === "missing") {
+      if (host.problem === "missing") {
         return {
           ...missing,
           reason: `the secret ${host.secret} does not exist`,
           fix: `Create it: 'cat fullchain.pem privkey.pem | weft secret set ${host.secret} -'.`,
         };
       }
-      const { reason, fix } = secretFaultText(host.secret, host.fault);
+      const { reason, fix } = secretProblemText(host.secret, host.problem);
       return { ...missing, reason, fix: `${fix} ${REPLACE}` };
     }
     case "secret":

@@ -4,7 +4,7 @@ import { onceForEach } from "../../base/data/memo.ts";
 import { isWithin } from "../../base/net/ip-address.ts";
 import { isLinkName } from "../../base/net/link-name.ts";
 import { httpRouteOf, publicPortOf } from "../../shared/cluster/http-labels.ts";
-import { serviceLabelMistakes } from "../../shared/cluster/labels/label-mistakes.ts";
+import { serviceLabelProblems } from "../../shared/cluster/labels/label-problems.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { Node, Service } from "../../shared/cluster/objects.ts";
 import { portsText } from "../../shared/cluster/port-texts.ts";
@@ -45,9 +45,9 @@ export function unboundCauses({ snapshot, service }: Subject): readonly Cause[] 
   });
 }
 
-/** The API refuses these mistakes, but earlier versions have stored them. Labels change rarely, and are compared once. */
+/** The API refuses these problems, but earlier versions have stored them. Labels change rarely, and are compared once. */
 export const labelCauses = onceForEach(({ spec }: Service): readonly Cause[] =>
-  serviceLabelMistakes(spec).map((problem) => {
+  serviceLabelProblems(spec).map((problem) => {
     const flag = problem.includes("container label ") ? "--container-label" : "--label";
     const fix = `Correct the label with ${flag}-rm and ${flag}-add, or in the stack file.`;
     return cause({ kind: "label", severity: "warning", problem, fix });

@@ -3,7 +3,7 @@
 import type { Node } from "../../shared/cluster/objects.ts";
 import { byReason } from "../../shared/cluster/port-texts.ts";
 import { hasLeft, lacksRuntime } from "../../shared/cluster/task-lifecycle.ts";
-import { isTunnelFault } from "../dispatcher/nodes/network-messages.ts";
+import { isTunnelProblem } from "../dispatcher/nodes/network-messages.ts";
 import { type Cause, cause } from "./cause.ts";
 import { proxyCauses } from "./proxy-causes.ts";
 import { nodeName } from "./words.ts";
@@ -26,7 +26,7 @@ export function nodeCauses(node: Node): readonly Cause[] {
     ),
     ...proxyCauses(node),
     ...networkProblems.map((problem) =>
-      isTunnelFault(problem)
+      isTunnelProblem(problem)
         ? about("closed-tunnel", "failing", problem, `${doctor}. It says how to repair the tunnel.`)
         : about("node-network", "warning", problem, `${doctor}.`),
     ),

@@ -18,7 +18,7 @@ import {
   type VolumeAssignment,
 } from "../../shared/protocol/assignment.ts";
 import type { Snapshot } from "../store/store.ts";
-import { guarded, type OnFault } from "./faults.ts";
+import { guarded, type OnDamage } from "./damaged-objects.ts";
 import type { LastTasks } from "./mesh/endpoint-state.ts";
 
 /** Tasks that must stop and do not know it yet. */
@@ -28,7 +28,7 @@ export interface LeavingTasks {
   /** They are the last ones to serve, and not renewed yet. */
   readonly last: LastTasks;
   /** Reports a task that cannot be read. The node does not get it. */
-  readonly onFault?: OnFault;
+  readonly onDamage?: OnDamage;
 }
 
 /**
@@ -42,7 +42,7 @@ export function assignmentsOfNode(
 ): ReadonlyMap<string, TaskAssignment> {
   const assignments = new Map<string, TaskAssignment>();
   for (const task of snapshot.tasksOfNode(nodeID)) {
-    guarded(leaving.onFault, `task ${task.id}`, undefined, () => {
+    guarded(leaving.onDamage, `task ${task.id}`, undefined, () => {
       if (!isTaskStateAtLeast(task.status.state, "assigned")) return;
       const registryAuth = registryAuthFor(snapshot.get("service", task.serviceID), task);
       const desiredState = allowedState(task, leaving);

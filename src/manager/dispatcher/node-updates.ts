@@ -32,8 +32,8 @@ import type { NodeLiveness } from "./nodes/liveness.ts";
 import type { DriverSecrets } from "./secrets/driver-secrets.ts";
 import { StopDelays } from "./stop-delays.ts";
 
-/** Beyond this the list is cleared, and faults that persist are logged again. */
-const FAULTS_MAX = 1_000;
+/** Beyond this the list is cleared, and problems that persist are logged again. */
+const PROBLEMS_MAX = 1_000;
 /**
  * Each change of the mesh costs a message to every node, and its confirmation. With this many sessions or more, changes
  * of nodes are collected for NODES_MS, multiplied by the number of sessions. Otherwise the cost of a join would grow with
@@ -66,8 +66,8 @@ export class NodeUpdates {
   /** Tasks in the mesh that must stop. */
   #stopping: readonly TaskID[] = [];
   #last: LastTasks = new Map();
-  /** Texts of the faults that are logged, by subject. */
-  readonly #faults = new Map<string, string>();
+  /** Texts of the problems that are logged, by subject. */
+  readonly #problems = new Map<string, string>();
   /** The time of the last change of nodes in the mesh. */
   #nodesAt = Number.NEGATIVE_INFINITY;
   #nodesTimer: Timer | undefined;
@@ -137,14 +137,14 @@ export class NodeUpdates {
     const changes = this.#takeChanges();
     const before = this.#mesh;
     const evidence = liveness.evidence();
-    const onFault = this.#onFault;
-    const serving = { lost: evidence.lost, released: this.#delays.released, onFault };
+    const onDamage = this.#onDamage;
+    const serving = { lost: evidence.lost, released: this.#delays.released, onDamage };
     const last = updateLast(this.#last, snapshot, serving, changes.mesh);
     if (changes.sessions !== "all") {
       for (const nodeID of nodesBetween(this.#last, last)) changes.sessions.add(nodeID);
     }
     this.#last = last;
-    this.#mesh = updateMesh(before, snapshot, { ...evidence, last, onFault }, changes.mesh);
+    this.#mesh = updateMesh(before, snapshot, { ...evidence, last, onDamage }, changes.mesh);
     this.#tunnelKeys = updateTunnelKeys(this.#tunnelKeys, snapshot);
     if (this.#areCertificatesDirty)
       this.#certificates = updateCertificates(this.#certificates, snapshot);
@@ -175,7 +175,7 @@ export class NodeUpdates {
     for (const session of sessions.values()) {
       if (session.isBehind) continue;
       if (changes.sessions !== "all" && !changes.sessions.has(session.nodeID)) continue;
-      const assigned = assignmentsOfNode(snapshot, session.nodeID, { delayed, last, onFault });
+      const assigned = assignmentsOfNode(snapshot, session.nodeID, { delayed, last, onDamage });
       const { tasks, payloads } = driverSecrets.complete(snapshot, session.nodeID, {
         tasks: assigned,
         payloads: payloadsOfNode(snapshot, assigned),
@@ -240,16 +240,16 @@ export class NodeUpdates {
     for (const { name, bytes } of oversized) {
       const advice = "reduce its ports, allowed networks, labels or environment";
       const text = `${bytes} bytes are more than a message to a node may have: ${advice}`;
-      this.#onFault(name, new InvalidParameterError(text));
+      this.#onDamage(name, new InvalidParameterError(text));
     }
   }
 
-  /** Logs each fault once, although every pass finds it again. */
-  readonly #onFault = (subject: string, error: unknown): void => {
+  /** Logs each problem once, although every pass finds it again. */
+  readonly #onDamage = (subject: string, error: unknown): void => {
     const text = messageOf(error);
-    if (this.#faults.get(subject) === text) return;
-    if (this.#faults.size >= FAULTS_MAX) this.#faults.clear();
-    this.#faults.set(subject, text);
+    if (this.#problems.get(subject) === text) return;
+    if (this.#problems.size >= PROBLEMS_MAX) this.#problems.clear();
+    this.#problems.set(subject, text);
     this.#components.log.error(`${subject} is not sent to the nodes`, { error });
   };
 }

@@ -901,11 +901,11 @@ describe("the node", () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
     await node.agent.idle();
-    assert.equal(node.datapath.last?.tunnelFault, undefined);
+    assert.equal(node.datapath.last?.tunnelBroken, undefined);
     for (const isFaulty of [true, false]) {
-      node.agent.setTunnelFault(isFaulty);
+      node.agent.setTunnelBroken(isFaulty);
       await node.agent.idle();
-      assert.equal(node.datapath.last?.tunnelFault === true, isFaulty);
+      assert.equal(node.datapath.last?.tunnelBroken === true, isFaulty);
     }
   });
 

@@ -363,8 +363,8 @@ export class Agent implements Startable, SessionHandler {
   }
 
   /** Sets whether a peer gets no packets through the tunnel. */
-  setTunnelFault(isFaulty: boolean): void {
-    if (isFaulty !== this.#facts.now.tunnelFault) this.#facts.set("tunnelFault", isFaulty);
+  setTunnelBroken(isBroken: boolean): void {
+    if (isBroken !== this.#facts.now.tunnelBroken) this.#facts.set("tunnelBroken", isBroken);
   }
 
   onLogs(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage> {

@@ -75,7 +75,7 @@ export interface NodeFacts {
   /** The certificates of host names, with their keys. Undefined until a session brings them: the daemon stores none. */
   readonly certificates: NodeCertificates | undefined;
   /** Whether a peer gets no packets through the tunnel. */
-  readonly tunnelFault: boolean;
+  readonly tunnelBroken: boolean;
   /** This node's keys. Undefined until the kernel has been asked for them. */
   readonly encryption: NodeEncryption | undefined;
   /** Undefined until the runtime has described itself, or is known to be away. */
@@ -148,7 +148,14 @@ export type FactName = keyof NodeFacts;
 
 /** The facts that each part writes. */
 export interface Writers {
-  Agent: "mesh" | "assigned" | "last" | "announced" | "tunnelKeys" | "tunnelFault" | "certificates";
+  Agent:
+    | "mesh"
+    | "assigned"
+    | "last"
+    | "announced"
+    | "tunnelKeys"
+    | "tunnelBroken"
+    | "certificates";
   Worker: "tasks" | "runtime" | "volumeEvents";
   KeeperLink: "endpoints" | "portResults";
   NodePorts: "claims";
@@ -209,7 +216,7 @@ const NOTHING_KNOWN: NodeFacts = {
   kernelProblems: [],
   tunnelKeys: undefined,
   certificates: undefined,
-  tunnelFault: false,
+  tunnelBroken: false,
   encryption: undefined,
   description: undefined,
   engine: undefined,

@@ -124,7 +124,7 @@ test("a packet's messages survive every combination of layers", () => {
       fc.boolean(),
       (messages, ring, crc) => {
         const packet = encodePacket(messages.map(encodeMessage), { keyring: ring, crc });
-        assert.deepEqual(decodePacket(packet, ring), { messages, faults: [] });
+        assert.deepEqual(decodePacket(packet, ring), { messages, errors: [] });
       },
     ),
     { numRuns: 200 },
@@ -218,7 +218,7 @@ test("decompression bombs, wrong lengths and nested layers are refused", () => {
   }
   const nested = Buffer.from([7, 1, 0, 4, 7, 1, 0, 0]);
   assert.deepEqual(decodePacket(nested, undefined).messages, []);
-  assert.equal(decodePacket(nested, undefined).faults.length, 1);
+  assert.equal(decodePacket(nested, undefined).errors.length, 1);
   const head = packFields({ Join: true, Nodes: 4_000_000_000, UserStateLen: 0 });
   const streams: Readonly<Record<string, Buffer>> = {
     "too many members": Buffer.concat([Buffer.of(6), head]),

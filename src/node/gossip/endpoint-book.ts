@@ -26,7 +26,7 @@ export interface FreshAnnouncements {
 }
 
 /** The result of comparing another member's digest with this book. */
-export interface DigestFinding {
+export interface DigestComparison {
   /** Announcements by that member that have not arrived here. */
   readonly lag: number;
   /** Whether both tables are equal. */
@@ -136,7 +136,7 @@ export class EndpointBook {
   }
 
   /** Compares a member's digest with this book. Undefined if it is not one of ours. */
-  compare(node: string, digest: Buffer): DigestFinding | undefined {
+  compare(node: string, digest: Buffer): DigestComparison | undefined {
     if (digest.length !== DIGEST_BYTES || digest[0] !== DIGEST_MARK) return undefined;
     const [epoch, version] = [digest.readUIntBE(1, 6), digest.readUInt32BE(7)];
     const known = this.#table.get(node);

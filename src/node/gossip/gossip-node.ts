@@ -346,9 +346,9 @@ export class GossipNode extends EventEmitter<GossipEvents> implements Startable 
   #onPacket(from: Address, bytes: Buffer): void {
     this.counters.packetsIn++;
     try {
-      const { messages, faults } = decodePacket(bytes, this.keyring);
+      const { messages, errors } = decodePacket(bytes, this.keyring);
       this.#peerProblems.notePacket(from.host);
-      for (const fault of faults) this.#undecodable(from, fault);
+      for (const error of errors) this.#undecodable(from, error);
       this.#step({ kind: "packet", from, messages });
     } catch (error) {
       this.#undecodable(from, error);

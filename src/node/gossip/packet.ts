@@ -46,7 +46,7 @@ export function encodePacket(messages: readonly Buffer[], { keyring, crc }: Pack
 export interface DecodedPacket {
   readonly messages: readonly Message[];
   /** Errors of messages in a compound that could not be decoded. */
-  readonly faults: readonly DecodeError[];
+  readonly errors: readonly DecodeError[];
 }
 
 /** Throws DecryptionError when no key decrypts the packet, and DecodeError when it contains no valid message. */
@@ -56,18 +56,18 @@ export function decodePacket(bytes: Buffer, keyring: Keyring | undefined): Decod
   if (body[0] === MESSAGE_TYPE.compress) {
     body = decompress(new PackedReader(body, 1), DECOMPRESSED_BYTES_MAX);
   }
-  if (body[0] !== MESSAGE_TYPE.compound) return { messages: [decodeMessage(body)], faults: [] };
+  if (body[0] !== MESSAGE_TYPE.compound) return { messages: [decodeMessage(body)], errors: [] };
   const messages: Message[] = [];
-  const faults: DecodeError[] = [];
+  const errors: DecodeError[] = [];
   for (const part of compoundParts(body)) {
     try {
       messages.push(decodeMessage(part));
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      faults.push(error);
+      errors.push(error);
     }
   }
-  return { messages, faults };
+  return { messages, errors };
 }
 
 /** Compresses a whole message or a whole stream. */

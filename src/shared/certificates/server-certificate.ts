@@ -12,7 +12,7 @@ export interface ServerCertificate {
   readonly notAfterMs: number;
 }
 
-export type PemFault =
+export type PemProblem =
   | "not-pem"
   | "damaged"
   | "no-certificate"
@@ -34,7 +34,7 @@ interface Block {
   readonly body: string;
 }
 
-export function readServerCertificate(text: string): ServerCertificate | PemFault {
+export function readServerCertificate(text: string): ServerCertificate | PemProblem {
   const blocks = blocksIn(text);
   if (blocks.length === 0) return "not-pem";
   const keyBlocks = blocks.filter(({ label }) => label.endsWith("PRIVATE KEY"));
@@ -91,7 +91,7 @@ function pemOf({ label, body }: Block): string {
 function assembled(
   certificates: readonly X509Certificate[],
   keys: readonly KeyObject[],
-): ServerCertificate | PemFault {
+): ServerCertificate | PemProblem {
   // A file may still have the certificate from before a renewal.
   const [pair] = certificates
     .flatMap((leaf) =>

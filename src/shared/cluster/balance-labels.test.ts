@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { balanceLabelsOf } from "./balance-labels.ts";
-import { serviceLabelMistakes } from "./labels/label-mistakes.ts";
+import { serviceLabelProblems } from "./labels/label-problems.ts";
 import { LABELS } from "./labels/label-table.ts";
 import type { Labels } from "./objects.ts";
 import { specWithLabels } from "./testing/label-checks.ts";
 
-const mistakesOf = (labels: Labels) => serviceLabelMistakes(specWithLabels(labels));
+const mistakesOf = (labels: Labels) => serviceLabelProblems(specWithLabels(labels));
 
 test("values are accepted as users type them", () => {
   const preferences = {

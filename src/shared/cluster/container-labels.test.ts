@@ -4,10 +4,10 @@ import fc from "fast-check";
 import { type ContainerOptions, containerOptionsOf } from "./container-labels.ts";
 import { plainOf } from "./labels/label.ts";
 import {
-  containerLabelMistakes,
+  containerLabelProblems,
   misplacedLabels,
-  serviceLabelMistakes,
-} from "./labels/label-mistakes.ts";
+  serviceLabelProblems,
+} from "./labels/label-problems.ts";
 import { labelsOn } from "./labels/label-table.ts";
 import { makeService } from "./testing/factories.ts";
 
@@ -77,7 +77,7 @@ describe("a container label", () => {
   ];
   for (const [option, value, expected] of valid) {
     it(`${option}=${JSON.stringify(value)} is read as docker run reads it`, () => {
-      assert.deepEqual(containerLabelMistakes(labelled(option, value)), []);
+      assert.deepEqual(containerLabelProblems(labelled(option, value)), []);
       assert.deepEqual(containerOptionsOf(labelled(option, value)), expected);
     });
   }
@@ -114,7 +114,7 @@ describe("a container label", () => {
   ];
   for (const [option, value, expected] of wrong) {
     it(`${option}=${value} is a mistake, and has no effect if it is stored`, () => {
-      const mistakes = containerLabelMistakes(labelled(option, value));
+      const mistakes = containerLabelProblems(labelled(option, value));
       assert.equal(mistakes.length, 1);
       assert.match(mistakes.join(), expected);
       assert.equal(containerOptionsOf(labelled(option, value)), undefined);
@@ -130,9 +130,9 @@ describe("a container label", () => {
   it("is a mistake if it sizes a /dev/shm that the Engine does not make", () => {
     const { labels } = labelled("shm-size", "1g");
     const mounts = [{ type: "tmpfs", target: "/dev/shm" }] as const;
-    assert.match(containerLabelMistakes({ labels, mounts }).join(), /a mount at \/dev\/shm/);
+    assert.match(containerLabelProblems({ labels, mounts }).join(), /a mount at \/dev\/shm/);
     const withIPC = (mode: string) =>
-      containerLabelMistakes({ labels: { ...labels, "weft.container.ipc": mode } });
+      containerLabelProblems({ labels: { ...labels, "weft.container.ipc": mode } });
     assert.match(withIPC("host").join(), /no effect with weft\.container\.ipc=host/);
     assert.deepEqual(withIPC("shareable"), []);
   });
@@ -141,12 +141,12 @@ describe("a container label", () => {
     const { spec } = makeService({});
     const labels = { "weft.container.pid": "host", "weft-container-id": "7" };
     assert.match(
-      serviceLabelMistakes({ ...spec, labels }).join(),
+      serviceLabelProblems({ ...spec, labels }).join(),
       /^label weft\.container\.pid has no effect on services: [^,]*, with --container-label[^,]*$/,
     );
     assert.equal(misplacedLabels("nodes", labels).length, 1);
     const taskTemplate = { containerSpec: { image: "a", labels }, forceUpdate: 0 };
-    assert.deepEqual(serviceLabelMistakes({ ...spec, taskTemplate }), []);
+    assert.deepEqual(serviceLabelProblems({ ...spec, taskTemplate }), []);
   });
 
   it("with any value is either read or named as a mistake", () => {
@@ -165,7 +165,7 @@ describe("a container label", () => {
         const container = { labels: { [name]: value } };
         const isRead = containerOptionsOf(container) !== undefined;
         const isDefault = /^[\s0]*$/.test(plainOf(value));
-        assert.ok(isDefault || isRead !== containerLabelMistakes(container).length > 0);
+        assert.ok(isDefault || isRead !== containerLabelProblems(container).length > 0);
       }),
       { numRuns: 1_000 },
     );

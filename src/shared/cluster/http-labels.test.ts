@@ -3,7 +3,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { httpRouteOf } from "./http-labels.ts";
 import { isRouteHost, isRoutePath } from "./labels/http-values.ts";
-import { serviceLabelMistakes } from "./labels/label-mistakes.ts";
+import { serviceLabelProblems } from "./labels/label-problems.ts";
 import { meantLabel } from "./labels/misspelled-keys.ts";
 import type { Labels, PortProtocol, ServiceSpec } from "./objects.ts";
 
@@ -19,12 +19,12 @@ const SHOP = { "weft.http.host": "shop.example.com", "weft.http.port": "80" };
 const routeWith = (key: string, value: string) =>
   httpRouteOf(specWith({ ...SHOP, [`weft.http.${key}`]: value }));
 const mistakeWith = (key: string, value: string) =>
-  serviceLabelMistakes(specWith({ ...SHOP, [`weft.http.${key}`]: value })).join();
+  serviceLabelProblems(specWith({ ...SHOP, [`weft.http.${key}`]: value })).join();
 
 test("a host name and a port are a route with an automatic certificate", () => {
   const route = { hosts: ["shop.example.com"], port: 80, tls: "auto" };
   assert.deepEqual(httpRouteOf(specWith(SHOP)), route);
-  assert.deepEqual(serviceLabelMistakes(specWith(SHOP)), []);
+  assert.deepEqual(serviceLabelProblems(specWith(SHOP)), []);
 });
 
 test("host names are read as users type them", () => {
@@ -83,9 +83,9 @@ test("the port may be left out if the service has one TCP target", () => {
   const labels = { "weft.http.host": "shop.example.com" };
   const one = specWith(labels, ["tcp", 8000], ["tcp", 8000], ["udp", 53]);
   assert.equal(httpRouteOf(one)?.port, 8000);
-  assert.match(serviceLabelMistakes(specWith(labels)).join(), /no TCP port.*weft\.http\.port=80$/);
+  assert.match(serviceLabelProblems(specWith(labels)).join(), /no TCP port.*weft\.http\.port=80$/);
   const two = specWith(labels, ["tcp", 8000], ["tcp", 9000]);
-  assert.match(serviceLabelMistakes(two).join(), /several TCP ports.*weft\.http\.port=8000$/);
+  assert.match(serviceLabelProblems(two).join(), /several TCP ports.*weft\.http\.port=8000$/);
   assert.equal(routeWith("port", '"8080/tcp"')?.port, 8080);
   for (const port of ["0", "65536", "http", "80:8080", "53/udp"]) {
     assert.match(mistakeWith("port", port), /is not the port/, port);
@@ -110,10 +110,10 @@ test("a route has the limits of the port that serves it", () => {
 });
 
 test("labels that cannot have an effect are mistakes", () => {
-  assert.match(serviceLabelMistakes(specWith({ "weft.http.port": "80" })).join(), /without weft/);
+  assert.match(serviceLabelProblems(specWith({ "weft.http.port": "80" })).join(), /without weft/);
   const spec = specWith(SHOP);
   const taskTemplate = { ...spec.taskTemplate, networks: [{ target: "host" }] };
-  assert.match(serviceLabelMistakes({ ...spec, taskTemplate }).join(), /in the network host/);
+  assert.match(serviceLabelProblems({ ...spec, taskTemplate }).join(), /in the network host/);
 });
 
 test("each label stands for itself, although their names are close", () => {

@@ -2,7 +2,7 @@
 
 export interface GossipReport {
   /** Why the node does not take part. Empty if it does. */
-  readonly fault: string;
+  readonly problem: string;
   /** Fingerprints. The first key encrypts, all decrypt. */
   readonly keys: readonly string[];
   readonly counters: GossipCounters;

@@ -37,7 +37,7 @@ export class Mesh {
   /** Hosts that are missing in the others' views. */
   readonly absent = new Set<HostName>();
   /** Whether the hosts believe that a peer gets no packets through the tunnel. */
-  tunnelFault = false;
+  tunnelBroken = false;
   /** Tasks without IPv6. */
   readonly ipv4Only = new Set<string>();
   vni = 4096;
@@ -143,7 +143,7 @@ export class Mesh {
       subnet: SUBNET,
       subnet6: SUBNET6,
       vni: this.vni,
-      ...(this.tunnelFault ? { tunnelFault: true } : {}),
+      ...(this.tunnelBroken ? { tunnelBroken: true } : {}),
       dataPathPort: 4789,
       services,
       networks: [],

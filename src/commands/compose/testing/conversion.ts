@@ -20,14 +20,14 @@ export function converted(
     services: Object.fromEntries(complete),
     ...more,
   };
-  const { stack, files, remarks } = convertProject(project, init);
+  const { stack, files, findings } = convertProject(project, init);
   const pathsOf = (wanted: string) =>
-    remarks
+    findings
       .filter(({ kind }) => kind === wanted)
       .map(({ path }) => path.replace(/^services\./, ""));
   return {
     files,
-    remarks,
+    findings,
     /** The value at a path of the stack, as `services/web/image`. */
     at: (path: string) => valueAt(stack, path),
     lost: pathsOf("unconverted"),

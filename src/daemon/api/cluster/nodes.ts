@@ -7,8 +7,8 @@ import { placedClaims } from "../../../manager/store/queries/volume-claims.ts";
 import type { Transaction } from "../../../manager/store/store.ts";
 import {
   misplacedLabels,
-  refuseNewMistakes,
-} from "../../../shared/cluster/labels/label-mistakes.ts";
+  refuseNewProblems,
+} from "../../../shared/cluster/labels/label-problems.ts";
 import { type Node, type NodeSpec, nodeSpec } from "../../../shared/cluster/objects.ts";
 import {
   type Answer,
@@ -64,7 +64,7 @@ function updateNode(tx: Transaction, reference: string, version: number, spec: N
   const node = findNode(tx, reference);
   checkSequence(node, version);
   checkDefinitionSize(`node ${node.id}`, spec);
-  refuseNewMistakes(
+  refuseNewProblems(
     misplacedLabels("nodes", spec.labels),
     misplacedLabels("nodes", node.spec.labels),
   );

@@ -23,8 +23,8 @@ import {
 import type { Transaction } from "../../../manager/store/store.ts";
 import {
   misplacedLabels,
-  refuseNewMistakes,
-} from "../../../shared/cluster/labels/label-mistakes.ts";
+  refuseNewProblems,
+} from "../../../shared/cluster/labels/label-problems.ts";
 import {
   INGRESS_VNI,
   MTU_MAX,
@@ -50,7 +50,7 @@ export function validateNetwork(request: NetworkCreateRequest): void {
   if (name === "") throw invalid("meta: name must be provided");
   checkName(name);
   checkDefinitionSize(`network ${name}`, request);
-  refuseNewMistakes(misplacedLabels("networks", request.labels));
+  refuseNewProblems(misplacedLabels("networks", request.labels));
   if (request.ingress && request.attachable) {
     throw invalid("ingress network cannot be attachable");
   }

@@ -6,7 +6,7 @@
 import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
 import { newID } from "../../../base/ids.ts";
 import { shortList } from "../../../base/text/short-list.ts";
-import { secretFaultText } from "../../../manager/causes/certificate-causes.ts";
+import { secretProblemText } from "../../../manager/causes/certificate-causes.ts";
 import { isAcmeRecord } from "../../../manager/store/queries/acme-records.ts";
 import { findPayload } from "../../../manager/store/queries/finders.ts";
 import {
@@ -156,7 +156,7 @@ function checkCertificateStays(snapshot: Snapshot, stored: Payload, spec: Payloa
   if (user === undefined || typeof certificateInSecret(stored.spec) === "string") return;
   const found = certificateInSecret(spec);
   if (typeof found !== "string") return;
-  const { reason, fix } = secretFaultText(spec.name, found);
+  const { reason, fix } = secretProblemText(spec.name, found);
   throw rpcError(
     "InvalidArgument",
     `service ${user.spec.name} keeps its certificate, because the new content of ${reason}. ${fix}`,

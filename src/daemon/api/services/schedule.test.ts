@@ -5,9 +5,9 @@ import { diagnoser } from "../../../manager/causes/diagnosis.ts";
 import { SimulatedCluster } from "../../../manager/orchestrator/testing/simulated-cluster.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import {
-  refuseNewMistakes,
-  serviceLabelMistakes,
-} from "../../../shared/cluster/labels/label-mistakes.ts";
+  refuseNewProblems,
+  serviceLabelProblems,
+} from "../../../shared/cluster/labels/label-problems.ts";
 import type { Labels, ServiceMode, ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { makeNode, makeService } from "../../../shared/cluster/testing/factories.ts";
 import { scheduleFamilies } from "../../manager/schedule-metrics.ts";
@@ -260,7 +260,7 @@ test("a run that ends after the next one has begun is a success too", async () =
 });
 
 test("a wrong schedule is refused with its cause", () => {
-  const check = (spec: ServiceSpec) => refuseNewMistakes(serviceLabelMistakes(spec));
+  const check = (spec: ServiceSpec) => refuseNewProblems(serviceLabelProblems(spec));
   for (const [labels, message] of [
     [{ "weft.schedule": "0 3 * *" }, /not have five fields.* "0 3 \* \* \*"/],
     [{ "weft.schedule": "0 0 3 * * *" }, /not have five fields/],

@@ -10,9 +10,9 @@ import type { Snapshot } from "../../../manager/store/store.ts";
 import { httpRouteOf, publicPortOf } from "../../../shared/cluster/http-labels.ts";
 import { withStoredLabels } from "../../../shared/cluster/labels/label-copies.ts";
 import {
-  refuseNewMistakes,
-  serviceLabelMistakes,
-} from "../../../shared/cluster/labels/label-mistakes.ts";
+  refuseNewProblems,
+  serviceLabelProblems,
+} from "../../../shared/cluster/labels/label-problems.ts";
 import {
   type Node,
   type Service,
@@ -83,7 +83,7 @@ export function inspectService(call: ApiCall): Answer {
 export async function postService(call: ApiCall): Promise<Answer> {
   const given = await readSpec(call);
   checkMountTypes(call, given);
-  refuseNewMistakes(serviceLabelMistakes(given));
+  refuseNewProblems(serviceLabelProblems(given));
   if (lacksMemoryLimit(given)) throw new InvalidParameterError(NO_MEMORY_LIMIT);
   const { store } = requireManager(call.context);
   const nodes = store.view().list("node");
@@ -110,7 +110,7 @@ export async function postServiceUpdate(call: ApiCall): Promise<Answer> {
   const rollback = rollbackParam(call.query);
   const registryAuthFrom = registryAuthFromParam(call.query);
   const reference = param(call, "id");
-  refuseAddedMistakes(store.view(), reference, spec);
+  refuseAddedProblems(store.view(), reference, spec);
   validateServiceSpec(spec);
   await checkNetworksSpan(call, spec);
   const now = nowOf(call);
@@ -135,14 +135,14 @@ async function readSpec(call: ApiCall): Promise<ServiceSpec> {
 }
 
 /** Refuses wrong labels that the update adds. A client that rolls back by itself sends the previous spec. */
-function refuseAddedMistakes(snapshot: Snapshot, reference: string, spec: ServiceSpec): void {
-  const mistakes = serviceLabelMistakes(spec);
-  if (mistakes.length === 0) return;
+function refuseAddedProblems(snapshot: Snapshot, reference: string, spec: ServiceSpec): void {
+  const problems = serviceLabelProblems(spec);
+  if (problems.length === 0) return;
   const { spec: stored, previousSpec = stored } = findService(snapshot, reference);
-  refuseNewMistakes(mistakes, [stored, previousSpec].flatMap(serviceLabelMistakes));
+  refuseNewProblems(problems, [stored, previousSpec].flatMap(serviceLabelProblems));
 }
 
-/** Docker's text. A stored service with this mistake can still be updated. */
+/** Docker's text. A stored service with this problem can still be updated. */
 const NO_MEMORY_LIMIT = "memory swap provided, but no memory-limit was set";
 
 /** The Engine limits swap only together with memory. */
@@ -180,7 +180,7 @@ function warningsOf(spec: ServiceSpec, nodes: readonly Node[]): readonly string[
   ]);
   const warnings = [
     ...labelWarnings,
-    ...serviceLabelMistakes(spec),
+    ...serviceLabelProblems(spec),
     ...balanceWarnings(spec, nodes),
     ...hostNetworkWarnings(spec),
     ...twoWriterWarnings(spec).map(({ problem, fix }) => `${problem}. ${fix}`),

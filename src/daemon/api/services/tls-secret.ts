@@ -1,6 +1,6 @@
 /** Checks the secret that an update names in `weft.http.tls`. Pure. */
 import { InvalidParameterError } from "../../../base/errors.ts";
-import { secretFaultText } from "../../../manager/causes/certificate-causes.ts";
+import { secretProblemText } from "../../../manager/causes/certificate-causes.ts";
 import {
   certificateInSecret,
   tlsSecretOf,
@@ -28,6 +28,6 @@ export function checkTLSSecret(
   }
   const found = certificateInSecret(secret.spec);
   if (typeof found !== "string") return;
-  const { reason, fix } = secretFaultText(secret.spec.name, found);
+  const { reason, fix } = secretProblemText(secret.spec.name, found);
   throw new InvalidParameterError(`label ${LABELS.httpTLS.name}: ${reason}. ${fix}`);
 }

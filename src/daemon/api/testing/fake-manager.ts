@@ -55,7 +55,7 @@ const WORKER: LocalNodeStatus = { ...MANAGER, controlAvailable: false };
 
 const ENCRYPTION: EncryptionReport = { generation: 0, problem: "", peers: [] };
 const GOSSIP: GossipReport = {
-  fault: "",
+  problem: "",
   keys: ["0a1b2c3d"],
   counters: {
     packetsIn: 5,

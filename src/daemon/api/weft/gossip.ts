@@ -75,7 +75,7 @@ export async function postGossipKeyRotate(call: ApiCall): Promise<Answer> {
 }
 
 function gossipAnswer({
-  fault,
+  problem,
   keys,
   counters,
   disputed,
@@ -83,7 +83,7 @@ function gossipAnswer({
   peerProblems,
 }: GossipReport): GossipAnswer {
   return {
-    Fault: fault,
+    Fault: problem,
     Keys: keys,
     Counters: {
       PacketsIn: counters.packetsIn,

@@ -8,7 +8,7 @@ import {
   isWanted,
   lacksRuntime,
 } from "../../../shared/cluster/task-lifecycle.ts";
-import type { OnFault } from "../faults.ts";
+import type { OnDamage } from "../damaged-objects.ts";
 
 /** Results of probing the endpoints of nodes whose daemon does not answer. */
 export interface EndpointEvidence {
@@ -22,7 +22,7 @@ export interface EndpointEvidence {
 export interface EndpointFacts extends EndpointEvidence {
   readonly last: LastTasks;
   /** Reports an object that cannot be read. The mesh keeps its last version, or is without it. */
-  readonly onFault?: OnFault;
+  readonly onDamage?: OnDamage;
 }
 
 /**

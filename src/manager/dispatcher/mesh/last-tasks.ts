@@ -8,7 +8,7 @@ import type { TaskID } from "../../../base/ids.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { isDownWith, isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
-import { guarded, type OnFault } from "../faults.ts";
+import { guarded, type OnDamage } from "../damaged-objects.ts";
 import type { EndpointEvidence, LastTasks } from "./endpoint-state.ts";
 import type { MeshChange } from "./mesh-change.ts";
 
@@ -16,7 +16,7 @@ import type { MeshChange } from "./mesh-change.ts";
 export interface ServingFacts extends Pick<EndpointEvidence, "lost"> {
   /** Tasks that may have got the order to stop, and are not called back. */
   readonly released: ReadonlySet<TaskID>;
-  readonly onFault?: OnFault;
+  readonly onDamage?: OnDamage;
 }
 
 export function updateLast(
@@ -33,7 +33,7 @@ export function updateLast(
     ({ serviceID }) => change !== "all" && !serviceIDs.has(serviceID),
   );
   const found = Array.from(serviceIDs, (id) =>
-    guarded(facts.onFault, `service ${id}`, [], () => lastOfService(snapshot, id, facts)),
+    guarded(facts.onDamage, `service ${id}`, [], () => lastOfService(snapshot, id, facts)),
   ).flat();
   return new Map([...kept, ...found].map((task) => [task.id, task]));
 }

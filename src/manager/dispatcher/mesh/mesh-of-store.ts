@@ -24,7 +24,7 @@ import { hasEncryption } from "../../store/queries/encryption.ts";
 import { findCluster, findIngressNetwork } from "../../store/queries/finders.ts";
 import { dataPathAddrOf, dataPathFamily } from "../../store/queries/underlay.ts";
 import type { Snapshot } from "../../store/store.ts";
-import { guarded } from "../faults.ts";
+import { guarded } from "../damaged-objects.ts";
 import type { EndpointFacts } from "./endpoint-state.ts";
 import type { MeshChange } from "./mesh-change.ts";
 import { servicesWithZones } from "./service-balance.ts";
@@ -47,22 +47,22 @@ export function updateMesh(
 ): ClusterMesh {
   const { nodeIDs, networkIDs, serviceIDs } =
     change === "all" ? everythingIn(before, snapshot) : change;
-  const { onFault } = facts;
+  const { onDamage } = facts;
   const draft = new MeshDraft(before);
   const family = dataPathFamily(snapshot);
   for (const id of nodeIDs) {
-    guarded(onFault, `node ${id}`, undefined, () => {
+    guarded(onDamage, `node ${id}`, undefined, () => {
       draft.nodes.set(id, meshNodeOf(snapshot.get("node", id), family));
     });
   }
   for (const id of networkIDs) {
-    guarded(onFault, `network ${snapshot.get("network", id)?.spec?.name ?? id}`, undefined, () => {
+    guarded(onDamage, `network ${snapshot.get("network", id)?.spec?.name ?? id}`, undefined, () => {
       draft.setNetwork(id, configOf(snapshot, id), containersOfNetwork(snapshot, id, facts));
     });
   }
   const withZones = nodeIDs.size > 0 ? servicesWithZones(snapshot) : [];
   for (const id of new Set([...serviceIDs, ...withZones])) {
-    guarded(onFault, `service ${snapshot.get("service", id)?.spec?.name ?? id}`, undefined, () => {
+    guarded(onDamage, `service ${snapshot.get("service", id)?.spec?.name ?? id}`, undefined, () => {
       draft.setService(id, serviceParts(snapshot, id, facts));
     });
   }

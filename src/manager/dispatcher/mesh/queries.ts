@@ -9,7 +9,7 @@ import type { MeshTable } from "../../../shared/mesh/mesh-table.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { attachmentsOfNode } from "../attachment-index.ts";
-import { readableTasksOfNode } from "../faults.ts";
+import { readableTasksOfNode } from "../damaged-objects.ts";
 import type { ProbeTarget } from "../nodes/probe-round.ts";
 import { asEndpoint } from "./endpoint-state.ts";
 

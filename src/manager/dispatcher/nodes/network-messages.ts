@@ -48,7 +48,7 @@ const PAIR_TEXTS: Readonly<Record<PairKind, (others: string, port: number) => st
 const HEARD_OF_DOWN: ReadonlySet<PeerProblemKind> = new Set(["key", "name"]);
 
 /** Whether a stored message says that a tunnel loses packets: all, those of one direction, large ones or damaged ones. */
-export function isTunnelFault(message: string): boolean {
+export function isTunnelProblem(message: string): boolean {
   return message.includes(" tunnel") || message.includes("/udp is closed from ");
 }
 

@@ -4,7 +4,7 @@ import { textOfFile } from "../../../base/disk/user-files.ts";
 import { canonicalAddress } from "../../../base/net/ip-address.ts";
 import {
   isValidFor,
-  type PemFault,
+  type PemProblem,
   readServerCertificate,
   type ServerCertificate,
 } from "../../../shared/certificates/server-certificate.ts";
@@ -17,7 +17,7 @@ import { type HostRecord, hostRecordsIn, type Issued } from "./acme-records.ts";
 import { isCurrent } from "./payload-versions.ts";
 
 /** `indirect`: the secret has a driver or a template, so only a task gets its content. */
-export type SecretFault = PemFault | "indirect";
+export type SecretProblem = PemProblem | "indirect";
 
 export type HostState =
   | { readonly kind: "acme"; readonly record: HostRecord | undefined }
@@ -25,7 +25,11 @@ export type HostState =
   | { readonly kind: "unorderable" }
   | { readonly kind: "secret"; readonly secret: string; readonly certificate: ServerCertificate }
   | { readonly kind: "other-names"; readonly secret: string; readonly found: ServerCertificate }
-  | { readonly kind: "unusable"; readonly secret: string; readonly fault: SecretFault | "missing" };
+  | {
+      readonly kind: "unusable";
+      readonly secret: string;
+      readonly problem: SecretProblem | "missing";
+    };
 
 /** The hosts of all routes with HTTPS, each with the service whose label decides. The same object until a service changes. */
 export function securedHostsIn(snapshot: Snapshot): ReadonlyMap<string, Service> {
@@ -46,10 +50,10 @@ export function hostStateOf(snapshot: Snapshot, host: string, service: Service):
     return { kind: "acme", record: hostRecordsIn(snapshot).get(host) };
   }
   const stored = tlsSecretOf(snapshot, service);
-  if (stored === undefined) return { kind: "unusable", secret: written, fault: "missing" };
+  if (stored === undefined) return { kind: "unusable", secret: written, problem: "missing" };
   const secret = stored.spec.name;
   const found = certificateInSecret(stored.spec);
-  if (typeof found === "string") return { kind: "unusable", secret, fault: found };
+  if (typeof found === "string") return { kind: "unusable", secret, problem: found };
   return isValidFor(found, host)
     ? { kind: "secret", secret, certificate: found }
     : { kind: "other-names", secret, found };
@@ -77,7 +81,7 @@ export function tlsUsersOf(snapshot: Snapshot, secretID: string): readonly Servi
 }
 
 export const certificateInSecret = onceForEach(
-  (spec: PayloadSpec): ServerCertificate | SecretFault => {
+  (spec: PayloadSpec): ServerCertificate | SecretProblem => {
     if (spec.driver !== undefined || spec.templating !== undefined) return "indirect";
     return readServerCertificate(textOfFile(Buffer.from(spec.data, "base64")));
   },

@@ -8,7 +8,7 @@ test("members by state, lag and what was refused", () => {
   const member = { nodeID: "a", hostname: "n1", address: "10.0.0.1:7946" } as const;
   const page = metricsPage(
     gossipFamilies({
-      fault: "",
+      problem: "",
       keys: [],
       peerProblems: [],
       disputed: 1,

@@ -2,7 +2,7 @@
  * Measures how far this node is behind each other one, from the digests in the answers to its pings, and decides when an
  * exchange repairs a difference. Announcements on their way cause short differences, which do not count.
  */
-import type { DigestFinding } from "../../gossip/endpoint-book.ts";
+import type { DigestComparison } from "../../gossip/endpoint-book.ts";
 
 /** A longer difference with one node is repaired by an exchange. */
 const DIFFERS_MS_MAX = 2_000;
@@ -14,7 +14,7 @@ const DIFFERENT_RUNNING_MAX = 8;
 /** The pause between repairs. An exchange has some hundred bytes for each node. */
 const REPAIR_MS = 1_000;
 
-export interface Lag extends DigestFinding {
+export interface Lag extends DigestComparison {
   /** Monotonic milliseconds of the answer. */
   readonly at: number;
   readonly differsSince: number | undefined;
@@ -35,11 +35,11 @@ export class GossipLag {
   }
 
   /** Whether this node should exchange everything with the other one. */
-  note(node: string, finding: DigestFinding, now: number): boolean {
-    const isSame = finding.agrees && finding.lag === 0;
+  note(node: string, comparison: DigestComparison, now: number): boolean {
+    const isSame = comparison.agrees && comparison.lag === 0;
     const before = this.#lags.get(node)?.differsSince;
     const differsSince = isSame ? undefined : (before ?? now);
-    this.#lags.set(node, { ...finding, at: now, differsSince });
+    this.#lags.set(node, { ...comparison, at: now, differsSince });
     this.#running = isSame ? 0 : this.#running + 1;
     if (differsSince === undefined || now - this.#repairedAt < REPAIR_MS) return false;
     const isOld = now - differsSince >= DIFFERS_MS_MAX;

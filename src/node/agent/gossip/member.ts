@@ -52,14 +52,14 @@ export class GossipMember {
   #mesh: Mesh | undefined;
   #formerly: readonly Address[] = [];
   /** Why the node does not gossip. Empty if it does. */
-  #fault = "";
+  #problem = "";
 
   constructor(components: GossipMemberComponents) {
     this.#components = components;
     this.#log = components.log;
     this.#loop = new Reconciler({
       pass: () => this.#pass(),
-      onError: (error) => this.#onFault(messageOf(error)),
+      onError: (error) => this.#onProblem(messageOf(error)),
       retryMs: BIND_RETRY_MS,
     });
   }
@@ -81,8 +81,8 @@ export class GossipMember {
     return this.#node;
   }
 
-  get fault(): string {
-    return this.#fault;
+  get problem(): string {
+    return this.#problem;
   }
 
   setKeys(keys: readonly Uint8Array[]): void {
@@ -132,7 +132,7 @@ export class GossipMember {
     const node = await bind(host)
       .catch(orElse(isOfIPv6(listenHost) === isOfIPv6(host) ? listenHost : host))
       .catch(orElse(isOfIPv6(host) ? "::" : "0.0.0.0"));
-    this.#fault = "";
+    this.#problem = "";
     node.on("change", this.#components.onChange);
     return node;
   }
@@ -157,9 +157,9 @@ export class GossipMember {
   }
 
   /** Logs each reason once. */
-  #onFault(reason: string): void {
-    if (reason !== this.#fault) this.#log.warn("this node does not gossip", { reason });
-    this.#fault = reason;
+  #onProblem(reason: string): void {
+    if (reason !== this.#problem) this.#log.warn("this node does not gossip", { reason });
+    this.#problem = reason;
   }
 }
 

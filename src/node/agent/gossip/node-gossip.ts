@@ -183,10 +183,10 @@ export class NodeGossip implements AgentGossip {
   }
 
   report(): GossipReport {
-    const { node, fault } = this.#member;
+    const { node, problem } = this.#member;
     const now = this.#components.clock.monotonic();
     const { disputed } = this.#endpoints;
-    return gossipReport(node, fault, (nodeID) => this.#lag.of(nodeID), now, disputed);
+    return gossipReport(node, problem, (nodeID) => this.#lag.of(nodeID), now, disputed);
   }
 
   /**
@@ -215,8 +215,8 @@ export class NodeGossip implements AgentGossip {
 
   /** Problems between this node and its peers. For unknown hosts there are only counters. */
   problems(): readonly PeerProblem[] {
-    const { node, fault } = this.#member;
-    if (fault !== "") return [{ kind: "silent", peer: this.#components.nodeID, detail: fault }];
+    const { node, problem } = this.#member;
+    if (problem !== "") return [{ kind: "silent", peer: this.#components.nodeID, detail: problem }];
     // A host that has joined again has the address of its former node.
     const nodes = (this.#mesh?.nodes ?? []).toSorted((a, b) => rank(a) - rank(b));
     const byHost = new Map(nodes.map((each) => [each.underlayAddress, each.nodeID]));

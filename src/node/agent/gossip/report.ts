@@ -14,7 +14,7 @@ const FINGERPRINT_LENGTH = 8;
 
 export function gossipReport(
   node: GossipNode | undefined,
-  fault: string,
+  problem: string,
   lagOf: (nodeID: string) => Lag | undefined,
   now: number,
   disputed: number,
@@ -32,8 +32,10 @@ export function gossipReport(
     };
   });
   return {
-    fault:
-      node === undefined && fault === "" ? "no manager has sent keys and an address yet" : fault,
+    problem:
+      node === undefined && problem === ""
+        ? "no manager has sent keys and an address yet"
+        : problem,
     keys: (node?.keyring?.keys ?? []).map(fingerprint),
     counters: node?.counters ?? NO_COUNTS,
     disputed,

@@ -120,7 +120,7 @@ export class MeshApplier {
       retryMs: RETRY_MS,
     });
     const sources = ["mesh", "announced", "silent", "portResults", "claims"] as const;
-    facts.watch([...sources, "tunnelFault"], () => this.markDirty());
+    facts.watch([...sources, "tunnelBroken"], () => this.markDirty());
     facts.watch(["endpoints"], () => {
       // The Engine creates an endpoint before it joins it, and deletes it after it has left. Neither changes the mesh.
       const joined = facts.now.endpoints?.filter(({ state }) => state === "joined");
@@ -195,7 +195,7 @@ export class MeshApplier {
   /** Resolves with false if this node is not in the mesh. `free`: ports that get rules before they are reserved. */
   async #apply(free: readonly string[] = []): Promise<boolean> {
     const { nodeID, facts, link, ports, datapath, publishDefault, nat } = this.#components;
-    const { mesh, endpoints = [], portResults, tunnelFault } = facts.now;
+    const { mesh, endpoints = [], portResults, tunnelBroken } = facts.now;
     if (mesh === undefined) return false;
     const overrides = overridesIn(facts.now);
     const corrected = this.#awaited.mark(correctedMesh(mesh, overrides), mesh, overrides);
@@ -210,7 +210,7 @@ export class MeshApplier {
       reservedPorts: early.length === 0 ? reserved : new Set([...reserved, ...early]),
       reservesTooWidely: ports.reservesTooWidely(),
       publishDefault,
-      tunnelFault,
+      tunnelBroken,
       nat,
     });
     if (view === undefined) return false;

@@ -41,7 +41,7 @@ export interface MeshFacts {
    * empty for all addresses.
    */
   readonly publishDefault?: readonly string[];
-  readonly tunnelFault?: boolean;
+  readonly tunnelBroken?: boolean;
   readonly reservesTooWidely?: boolean;
   readonly nat?: NodeNAT | undefined;
 }
@@ -71,7 +71,7 @@ export function meshView(facts: MeshFacts): MeshView | undefined {
     self,
     // The managers may know of an address that the host has lost since, or does not have yet after a boot.
     ...(self.addresses.includes(tunnelAddressOf(self)) ? {} : defined({ nat: facts.nat })),
-    ...present({ tunnelFault: facts.tunnelFault }),
+    ...present({ tunnelBroken: facts.tunnelBroken }),
     peers: mesh.nodes.filter((node) => node.nodeID !== nodeID && isOfFamily(node, self)),
     subnet,
     vni,

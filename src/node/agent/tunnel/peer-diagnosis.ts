@@ -17,7 +17,7 @@ export interface PeerDiagnosisComponents {
   readonly gossip: NodeGossip;
   readonly onProblems: (problems: readonly PeerProblem[]) => void;
   /** Whether a peer gets no packets through the tunnel. */
-  readonly onTunnel: (isFaulty: boolean) => void;
+  readonly onTunnel: (isBroken: boolean) => void;
 }
 
 export class PeerDiagnosis implements Startable {

@@ -67,7 +67,7 @@ export interface MeshView {
    * Whether a peer gets no packets through the tunnel. Then all tunnel packets take the VXLAN devices, so that a firewall
    * which blocks some of them blocks whole connections.
    */
-  readonly tunnelFault?: true;
+  readonly tunnelBroken?: true;
   /** UDP port of the VXLAN tunnel. */
   readonly dataPathPort: number;
   /** Services in the ingress network, without starting endpoints. */
@@ -98,7 +98,7 @@ export type Topology = Omit<MeshView, (typeof CHANGING)[number]>;
 /** Every other field of a view belongs to its topology, so a plan cannot overlook a new one. */
 const CHANGING = [
   "revision",
-  "tunnelFault",
+  "tunnelBroken",
   "services",
   "networks",
   "hostPorts",

@@ -44,7 +44,7 @@ describe("values that the daemon shares with its kernel program", { skip }, () =
     const [first] = hostsOf(view);
     assert.deepEqual(first, ["03000000", Buffer.from("0aff0200c0a86365", "hex")]);
     const over6 = { ...view.self, underlayAddress: "2001:db8::1" };
-    const barred = [{ encrypted: true }, { tunnelFault: true }, { self: over6 }] as const;
+    const barred = [{ encrypted: true }, { tunnelBroken: true }, { self: over6 }] as const;
     for (const one of barred) assert.equal(hostsOf({ ...view, ...one }).size, 0);
   });
 

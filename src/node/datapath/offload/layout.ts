@@ -75,9 +75,9 @@ export function hostsOf({
   self,
   peers,
   encrypted,
-  tunnelFault,
-}: Pick<MeshView, "self" | "peers" | "encrypted" | "tunnelFault">): ReadonlyMap<string, Buffer> {
-  if (encrypted === true || tunnelFault === true || underlayOf(self) === undefined)
+  tunnelBroken,
+}: Pick<MeshView, "self" | "peers" | "encrypted" | "tunnelBroken">): ReadonlyMap<string, Buffer> {
+  if (encrypted === true || tunnelBroken === true || underlayOf(self) === undefined)
     return new Map();
   return new Map(
     peers.flatMap((peer) => {

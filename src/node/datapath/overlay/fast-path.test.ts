@@ -113,7 +113,7 @@ describe("the fast path", () => {
     await path.apply({ state: linksOf(4097) });
     const end = tunnelEnd();
     assert.notEqual(Number(`0x${end}`), 0);
-    await path.apply({ bridges: new Set(), state: EMPTY_OVERLAYS, tunnelFault: true });
+    await path.apply({ bridges: new Set(), state: EMPTY_OVERLAYS, tunnelBroken: true });
     assert.equal(Number(`0x${tunnelEnd()}`), 0);
     await path.apply({ bridges: new Set(), state: EMPTY_OVERLAYS });
     assert.equal(tunnelEnd(), end);

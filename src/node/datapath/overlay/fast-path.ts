@@ -31,7 +31,7 @@ export interface FastScope {
   readonly bridges?: ReadonlySet<string>;
   readonly state: OverlayState;
   /** Whether the VXLAN devices have to handle all tunnel packets. */
-  readonly tunnelFault?: boolean;
+  readonly tunnelBroken?: boolean;
 }
 
 /** Without this node's address, the program neither adds nor removes headers. */
@@ -95,13 +95,13 @@ export class FastPath {
 
   async #tryToBring(
     forwarder: FrameForwarder,
-    { bridges, state, tunnelFault = false }: FastScope,
+    { bridges, state, tunnelBroken = false }: FastScope,
   ): Promise<readonly Drift[]> {
     try {
       const indexes = this.#components.indexesOf(state.ports.keys());
       const lost = bridges === undefined ? forwarder.takeLost(indexes) : [];
       this.#end = ownEnd(state, localPorts()) ?? this.#end;
-      const needsDevices = tunnelFault || this.#components.offload?.routesByMark === true;
+      const needsDevices = tunnelBroken || this.#components.offload?.routesByMark === true;
       forwarder.setOwnEnd(needsDevices ? NO_END : this.#end);
       forwarder.apply(fastNetworks(state, indexes), bridges);
       this.#failure = undefined;

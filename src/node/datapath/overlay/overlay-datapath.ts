@@ -173,7 +173,7 @@ export class OverlayDatapath {
   }
 
   async #execute(
-    { tunnelFault }: MeshView,
+    { tunnelBroken }: MeshView,
     wanted: Networks,
     { links, rules, fast }: Difference,
   ): Promise<readonly Drift[]> {
@@ -185,7 +185,7 @@ export class OverlayDatapath {
       await commit(this.#nft, rules);
     }
     // All new links exist and no old ones are removed yet. So the fast path and the bridge lead to the same ports.
-    const drifts = await this.#fastPath.apply({ ...fast, tunnelFault: tunnelFault === true });
+    const drifts = await this.#fastPath.apply({ ...fast, tunnelBroken: tunnelBroken === true });
     await this.#sandboxes.apply(this.#lists.update(wanted));
     if (links.removals.length > 0) {
       this.#noteChange();

@@ -11,7 +11,7 @@ import { scheduleOf } from "../schedule.ts";
 import { checkLabels, specWithLabels } from "../testing/label-checks.ts";
 import type { Label } from "./label.ts";
 import { withServiceLabels } from "./label-copies.ts";
-import { serviceLabelMistakes } from "./label-mistakes.ts";
+import { serviceLabelProblems } from "./label-problems.ts";
 import { LABELS, labelAt } from "./label-table.ts";
 
 const ALL: readonly Label[] = Object.values(LABELS);
@@ -147,7 +147,7 @@ describe("10,000 labels", () => {
     const own = many((n) => `com.example.label.${n}`);
     const labels = { ...own, ...many((n) => `weft.publish.allow.${n + 1}`) };
     const elapsedMs = processorTime();
-    assert.deepEqual(serviceLabelMistakes(specWithLabels(labels)), []);
+    assert.deepEqual(serviceLabelProblems(specWithLabels(labels)), []);
     assert.ok(elapsedMs() < 1_000, `${elapsedMs()} ms`);
   });
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { misplacedLabels } from "./label-mistakes.ts";
+import { misplacedLabels } from "./label-problems.ts";
 import { labelsOn } from "./label-table.ts";
 import { meantLabel } from "./misspelled-keys.ts";
 

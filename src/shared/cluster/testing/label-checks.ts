@@ -1,5 +1,5 @@
 /** Labels as the API checks them. */
-import { refuseNewMistakes, serviceLabelMistakes } from "../labels/label-mistakes.ts";
+import { refuseNewProblems, serviceLabelProblems } from "../labels/label-problems.ts";
 import type { Labels, ServiceSpec } from "../objects.ts";
 import { makeService } from "./factories.ts";
 
@@ -9,5 +9,5 @@ export function specWithLabels(labels: Labels): ServiceSpec {
 
 /** Throws the API's error for a new service with these labels. */
 export function checkLabels(labels: Labels): void {
-  refuseNewMistakes(serviceLabelMistakes(specWithLabels(labels)));
+  refuseNewProblems(serviceLabelProblems(specWithLabels(labels)));
 }

@@ -1,5 +1,5 @@
 /** The list that `weft compose convert` prints on standard error. Pure. */
-import type { Remark } from "./section.ts";
+import type { Finding } from "./section.ts";
 
 const HEADINGS = [
   ["note", "Notes"],
@@ -7,9 +7,9 @@ const HEADINGS = [
 ] as const;
 
 /** Keys with the same text stand together. Unconverted keys come last, next to the prompt. */
-export function formatRemarks(remarks: readonly Remark[]): string {
+export function formatFindings(findings: readonly Finding[]): string {
   return HEADINGS.map(([kind, heading]) => {
-    const wanted = remarks.filter((remark) => remark.kind === kind);
+    const wanted = findings.filter((finding) => finding.kind === kind);
     const entries = [...Map.groupBy(wanted, ({ text }) => text)].map(([text, same]) => {
       const paths = new Set(same.map(({ path }) => `  ${path}\n`));
       return `${[...paths].join("")}    ${text}.\n`;

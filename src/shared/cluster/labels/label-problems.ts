@@ -1,4 +1,4 @@
-/** Finds labels that are wrong, misspelled or on the wrong object. Each mistake is one sentence with its fix. Pure. */
+/** Finds labels that are wrong, misspelled or on the wrong object. Each problem is one sentence with its fix. Pure. */
 import { onceForEach } from "../../../base/data/memo.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { suggestion } from "../../../base/text/typos.ts";
@@ -9,20 +9,20 @@ import { CONTAINER_PREFIX, LABELS, labelAt, labelsOn, PREFIX } from "./label-tab
 import { meantContainerLabel, meantLabel } from "./misspelled-keys.ts";
 
 /** The service's own labels come first, then its containers'. */
-export const serviceLabelMistakes = onceForEach((spec: ServiceSpec): readonly string[] => [
-  ...Object.keys(spec.labels).flatMap((key) => serviceMistake(spec, key) ?? []),
-  ...containerLabelMistakes(spec.taskTemplate.containerSpec, spec.labels),
+export const serviceLabelProblems = onceForEach((spec: ServiceSpec): readonly string[] => [
+  ...Object.keys(spec.labels).flatMap((key) => serviceProblem(spec, key) ?? []),
+  ...containerLabelProblems(spec.taskTemplate.containerSpec, spec.labels),
 ]);
 
 /** Containers may have copies of their service's labels. */
-export function containerLabelMistakes(
+export function containerLabelProblems(
   container: Container,
   ofService: Labels = {},
 ): readonly string[] {
   return Object.entries(container.labels ?? {}).flatMap(([key, text]) => {
     const isHarmless = Object.hasOwn(ofService, key) || plainOf(text) === "";
     const misplaced = isHarmless ? undefined : misplacedServiceLabel("containers", key);
-    return misplaced ?? containerMistake(container, key) ?? [];
+    return misplaced ?? containerProblem(container, key) ?? [];
   });
 }
 
@@ -34,20 +34,20 @@ export function misplacedLabels(place: "networks" | "nodes", labels: Labels): re
 }
 
 /**
- * Refuses a mistake, unless the stored object has it already and must stay usable. A warning would not do: Docker's CLI
+ * Refuses a problem, unless the stored object has it already and must stay usable. A warning would not do: Docker's CLI
  * prints none for nodes, networks, and new services of a stack.
  */
-export function refuseNewMistakes(
-  mistakes: readonly string[],
+export function refuseNewProblems(
+  problems: readonly string[],
   stored: readonly string[] = [],
 ): void {
   const known = new Set(stored);
-  const mistake = mistakes.find((one) => !known.has(one));
-  if (mistake !== undefined) throw new InvalidParameterError(mistake);
+  const problem = problems.find((one) => !known.has(one));
+  if (problem !== undefined) throw new InvalidParameterError(problem);
 }
 
-function serviceMistake(spec: ServiceSpec, key: string): string | undefined {
-  if (labelAt(key)?.place === "service") return useMistake(spec, key, SERVICE_RULES);
+function serviceProblem(spec: ServiceSpec, key: string): string | undefined {
+  if (labelAt(key)?.place === "service") return useProblem(spec, key, SERVICE_RULES);
   const meant = meantLabel(key) ?? key;
   if (meant !== key) return `label ${shown(key)} has no effect: write ${meant}`;
   const misplaced = misplacedContainerLabel("services", key);
@@ -56,10 +56,10 @@ function serviceMistake(spec: ServiceSpec, key: string): string | undefined {
   return `unknown label ${key}: the labels that begin with ${PREFIX} are ${names.join(", ")}`;
 }
 
-function containerMistake(container: Container, key: string): string | undefined {
+function containerProblem(container: Container, key: string): string | undefined {
   if (labelAt(key)?.place === "container") {
-    const mistake = useMistake(container, key, CONTAINER_RULES);
-    return mistake && `container ${mistake}`;
+    const problem = useProblem(container, key, CONTAINER_RULES);
+    return problem && `container ${problem}`;
   }
   const meant = meantContainerLabel(key);
   if (meant !== undefined)
@@ -71,7 +71,7 @@ function containerMistake(container: Container, key: string): string | undefined
 }
 
 /** A label in its right place has a wrong value, or does not fit the rest of its object. */
-function useMistake<Owner extends { readonly labels?: Labels | undefined }>(
+function useProblem<Owner extends { readonly labels?: Labels | undefined }>(
   owner: Owner,
   key: string,
   rules: Rules<Owner>,

@@ -3,11 +3,11 @@ import type { Task } from "../../shared/cluster/objects.ts";
 import type { Snapshot } from "../store/store.ts";
 
 /** `subject` names the object for the log, as "service web". */
-export type OnFault = (subject: string, error: unknown) => void;
+export type OnDamage = (subject: string, error: unknown) => void;
 
-/** The result of `make`, or `fallback` if it throws. Without `onFault` the error goes to the caller. */
+/** The result of `make`, or `fallback` if it throws. Without `onDamage` the error goes to the caller. */
 export function guarded<T>(
-  onFault: OnFault | undefined,
+  onDamage: OnDamage | undefined,
   subject: string,
   fallback: T,
   make: () => T,
@@ -15,8 +15,8 @@ export function guarded<T>(
   try {
     return make();
   } catch (error) {
-    if (onFault === undefined) throw error;
-    onFault(subject, error);
+    if (onDamage === undefined) throw error;
+    onDamage(subject, error);
     return fallback;
   }
 }
