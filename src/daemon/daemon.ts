@@ -184,7 +184,6 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
       serveTask: (connection, containerID) => api.serveTask(connection, containerID),
     },
   );
-  const page = async () => metricsPage(await node.metrics());
   const api = new ApiServer({
     hosts: options.hosts,
     dockerHost: `unix://${options.engineSocket}`,
@@ -193,7 +192,6 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
     clock: systemClock,
     log,
     version: VERSION,
-    metrics: page,
     ...defined({ tls: options.tls }),
   });
   started.defer(() => runtime.close());
@@ -217,6 +215,7 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
     if (!hasSystemdSocket()) dockerSocket.release();
   });
   if (options.metricsAddr !== undefined) {
+    const page = async () => metricsPage(await node.metrics());
     const metrics = new MetricsServer({ ...options.metricsAddr, page, log });
     await metrics.start();
     started.defer(() => metrics.stop());

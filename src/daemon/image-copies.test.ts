@@ -136,7 +136,7 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
       if (!isPulled) init?.onPullFailed?.("denied", machine !== "x86_64");
     };
     const image = new TaskImage(
-      { runtime: { ensureImage }, images: nodes.get(nodeID), log },
+      { runtime: { ensureImage }, images: nodes.get(nodeID) ?? assert.fail(), log },
       { onPullFailed: (reason) => notes.push(reason), onCopy: (copy) => copies.push(copy) },
     );
     let isOver = false;

@@ -161,7 +161,7 @@ export class WeftNode implements NodeBackend, Startable {
         "Whether this node is part of a cluster.",
         Number(this.#running !== undefined || this.life.restartingID !== undefined),
       ),
-      ...(this.#components.meters?.families() ?? []),
+      ...this.#components.meters.families(),
       ...((await this.#running?.member.metrics()) ?? []),
       ...((await this.#running?.manager?.metrics()) ?? []),
     ];

@@ -18,6 +18,7 @@ import { FakeDatapath, FakeKeeper } from "../../node/agent/testing/fakes.ts";
 import type { Datapath } from "../../node/datapath/datapath.ts";
 import { FakeRuntime } from "../../node/runtime/testing/fake-runtime.ts";
 import { makeCluster } from "../../shared/cluster/testing/factories.ts";
+import { fakeHostParts } from "../testing/fake-host.ts";
 import { MemberRole } from "./member-role.ts";
 
 /** The timer of a part that stops before the agent. */
@@ -47,10 +48,10 @@ test("a member whose first part cannot stop stops the others, and reports the fa
   });
   const member = new MemberRole(
     {
+      ...fakeHostParts(),
       clock,
       random: systemRandom,
       log: silentLogger,
-      ensureKeeper: async () => {},
       runtime: new FakeRuntime(),
       keeper: new FakeKeeper(),
       datapath: new FakeDatapath() as unknown as Datapath,

@@ -32,11 +32,7 @@ import { PeerDiagnosis } from "../../node/agent/tunnel/peer-diagnosis.ts";
 import { tunnelAnswers } from "../../node/agent/tunnel/tunnel-probe.ts";
 import type { Datapath, NodeNAT } from "../../node/datapath/index.ts";
 import { FloatingAddresses } from "../../node/floating/floating-addresses.ts";
-import {
-  type FlowHandover,
-  type FlowPeers,
-  NO_HANDOVER,
-} from "../../node/floating/flows/handover.ts";
+import type { FlowHandover, FlowPeers } from "../../node/floating/flows/handover.ts";
 import { HostLAN } from "../../node/floating/host-lan.ts";
 import type { LAN } from "../../node/floating/lan.ts";
 import type { TunnelProbe } from "../../node/floating/obstacle-watch.ts";
@@ -63,16 +59,13 @@ const RETURN_MS = 2;
 
 export interface MemberComponents {
   readonly runtime: Runtime;
-  /** Absent in tests. */
-  readonly imageStore?: ImageStore;
+  readonly imageStore: ImageStore;
   readonly keeper: KeeperClient;
   /** Starts a keeper if none answers. */
   readonly ensureKeeper: () => Promise<void>;
   readonly datapath: Datapath;
-  /** Absent in tests. */
-  readonly openProxy?: () => HttpProxy;
-  /** Absent in tests. */
-  readonly openFlows?: (peers: FlowPeers) => FlowHandover;
+  readonly openProxy: () => HttpProxy;
+  readonly openFlows: (peers: FlowPeers) => FlowHandover;
   /** The real host's when absent. */
   readonly lan?: LAN;
   /** The real host's when absent. */
@@ -82,9 +75,9 @@ export interface MemberComponents {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
-  readonly meters?: Meters;
-  /** Docker's plugins of this host. Absent in tests. */
-  readonly plugins?: Plugins;
+  readonly meters: Meters;
+  /** Docker's plugins of this host. */
+  readonly plugins: Plugins;
 }
 
 export interface MemberInit {
@@ -123,7 +116,7 @@ export class MemberRole implements Startable {
   readonly #components: MemberComponents;
   readonly #init: MemberInit;
   readonly agent: Agent;
-  readonly #images: NodeImages | undefined;
+  readonly #images: NodeImages;
   readonly #gossip: NodeGossip;
   readonly #flows: FlowHandover;
   readonly floating: FloatingAddresses;
@@ -163,7 +156,7 @@ export class MemberRole implements Startable {
       tryManager: (addr) => this.#session?.tryManager(addr),
     });
     const peers = { nodeID, mesh: () => this.#gossip.mesh, ...this.#gossip.requests("flows") };
-    this.#flows = components.openFlows?.(peers) ?? NO_HANDOVER;
+    this.#flows = components.openFlows(peers);
     this.floating = new FloatingAddresses({
       nodeID,
       clock,
@@ -184,14 +177,14 @@ export class MemberRole implements Startable {
     });
     const { imageStore: store } = components;
     const archives = new ImageArchives(join(init.dataDir, "agent", "images"));
-    this.#images = store && new NodeImages({ store, archives, clock, log: log.child("images") });
+    this.#images = new NodeImages({ store, archives, clock, log: log.child("images") });
     this.agent = new Agent(
       {
         ...components,
         gossip: this.#gossip,
         floating: this.floating,
         images: this.#images,
-        proxy: components.openProxy?.(),
+        proxy: components.openProxy(),
       },
       {
         nodeID,
@@ -269,7 +262,7 @@ export class MemberRole implements Startable {
           onConnected: (isConnected, addr) => {
             const connect = () =>
               connectToManager({ addr }, IMAGE_PROTOCOL, this.#init.certificates);
-            this.#images?.setLeader(isConnected ? connect : undefined);
+            this.#images.setLeader(isConnected ? connect : undefined);
             this.#gossip.setConnected(isConnected);
             if (!isConnected) return this.#search.start();
             this.#search.stop();
@@ -335,7 +328,7 @@ export class MemberRole implements Startable {
     await stopAll([
       () => this.#session?.stop(),
       () => this.#search.stop(),
-      () => this.#images?.stop(),
+      () => this.#images.stop(),
       () => this.#diagnosis.stop(),
       () => this.floating.stop(),
       () => this.#flows.stop(),
@@ -399,7 +392,7 @@ export class MemberRole implements Startable {
     await this.#session?.leave();
     await this.#gossipKeys.forget();
     await this.agent.clear();
-    await this.#images?.clear();
+    await this.#images.clear();
     await this.stop();
     await this.#flows.reset();
     await this.#components.datapath.reset();

@@ -11,12 +11,11 @@ import {
 } from "../../manager/ca/cluster-ca.ts";
 import type { DriverStore } from "../../manager/store/driver-store.ts";
 import { initialObjects, uniqueLocalSubnet } from "../../manager/store/initial-objects.ts";
-import { openStore, storeDirectory } from "../../manager/store/open-store.ts";
+import { type OpenStoreInit, openStore, storeDirectory } from "../../manager/store/open-store.ts";
 import { certificatesDirectory } from "../../shared/certificates/join.ts";
 import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import type { InitRequest } from "../api/request/backend.ts";
 import { DEFAULT_MANAGER_PORT, parseHostPort } from "../host/addresses.ts";
-import type { ManagerComponents } from "../manager/manager-role.ts";
 import { isInUse, storedClusterError } from "./stored-cluster.ts";
 
 export interface NewClusterRequest extends InitRequest {
@@ -32,7 +31,7 @@ export interface NewClusterRequest extends InitRequest {
  * Throws ConflictError when the data directory holds a cluster.
  */
 export async function createCluster(
-  components: ManagerComponents,
+  components: Pick<OpenStoreInit, "clock" | "log" | "meters">,
   request: NewClusterRequest,
 ): Promise<{ readonly store: DriverStore; readonly certificates: NodeCertificates }> {
   const { clock } = components;

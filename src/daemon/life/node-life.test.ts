@@ -10,9 +10,11 @@ import { systemRandom } from "../../base/random.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { newUnlockKey } from "../../manager/store/store-keys.ts";
 import { FakeDatapath, FakeKeeper } from "../../node/agent/testing/fakes.ts";
+import type { Datapath } from "../../node/datapath/datapath.ts";
 import { FakeRuntime } from "../../node/runtime/testing/fake-runtime.ts";
 import { makeCluster } from "../../shared/cluster/testing/factories.ts";
 import { WeftNode } from "../node.ts";
+import { fakeHostParts } from "../testing/fake-host.ts";
 import { createCluster } from "./new-cluster.ts";
 import { NodeEventHandler } from "./node-events.ts";
 import { type NodeComponents, NodeLife } from "./node-life.ts";
@@ -135,14 +137,14 @@ async function storedManager(t: TestContext, { isLocked = false } = {}) {
   const runtime = new FakeRuntime();
   runtime.setAvailable(false);
   const components = {
+    ...fakeHostParts(),
     clock,
     random: systemRandom,
     log: silentLogger,
     runtime,
     keeper: new FakeKeeper(),
-    datapath: new FakeDatapath(),
-    ensureKeeper: async () => {},
-  } as unknown as NodeComponents;
+    datapath: new FakeDatapath() as unknown as Datapath,
+  };
   const port = await freePort();
   const addr = `127.0.0.1:${port}`;
   const spec = { ...makeCluster().spec, encryptionConfig: { autoLockManagers: isLocked } };

@@ -19,7 +19,7 @@ import { Rebalancer } from "../../manager/rebalancer/rebalancer.ts";
 import type { DriverStore } from "../../manager/store/driver-store.ts";
 import type { StoreKeys } from "../../manager/store/store-keys.ts";
 import { VolumeController } from "../../manager/volumes/volume-controller.ts";
-import { NO_PLUGINS, type Plugins } from "../../shared/plugins/plugins.ts";
+import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type { ImageSource } from "../../shared/protocol/image-transfer.ts";
 import { readHostRoutes } from "../host/host-routes.ts";
 import { ClusterLock } from "./cluster-lock.ts";
@@ -41,8 +41,8 @@ export interface LeaderComponents {
   /** Called when this manager has been the only one of a replicated store for some time. */
   readonly onAlone: () => void;
   /** Docker's plugins of this host. */
-  readonly plugins?: Plugins | undefined;
-  readonly imageStore?: ImageSource | undefined;
+  readonly plugins: Plugins;
+  readonly imageStore: ImageSource;
   /** IDs of the tasks that a node has announced as gone in the gossip. */
   readonly goneTasks?: ((nodeID: string) => readonly string[]) | undefined;
 }
@@ -70,7 +70,9 @@ export class LeaderRole implements Startable {
       clock,
       log,
       nodeID,
-      ...defined({ plugins, goneTasks, imageStore }),
+      plugins,
+      imageStore,
+      ...defined({ goneTasks }),
       onGone: () => this.gossipKeys.shutOut(),
     });
     this.gossipKeys = new GossipKeys({
@@ -82,7 +84,7 @@ export class LeaderRole implements Startable {
     this.tunnelKeys = new KeyRotation({ store, clock, log });
     this.rootRotator = new RootRotator({ store, clock, log });
     this.#rebalancer = new Rebalancer({ store, clock, log });
-    this.#volumes = new VolumeController({ store, clock, log, plugins: plugins ?? NO_PLUGINS });
+    this.#volumes = new VolumeController({ store, clock, log, plugins });
     this.#orders = new CertificateOrders({
       store,
       clock,

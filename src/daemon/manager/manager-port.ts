@@ -63,7 +63,7 @@ export class ManagerPort implements Startable {
       isMember,
       onApiConnection,
       onImageConnection: (socket, nodeID) =>
-        leader()?.dispatcher.images?.accept(socket, nodeID) ?? false,
+        leader()?.dispatcher.images.accept(socket, nodeID) ?? false,
     });
     this.#server = new ManagerServer(
       {

@@ -19,9 +19,15 @@ import { NodeCertificates } from "../../shared/certificates/node-certificates.ts
 import type { ExternalCASpec } from "../../shared/cluster/objects.ts";
 import { makeCluster } from "../../shared/cluster/testing/factories.ts";
 import { createCluster, type NewClusterRequest } from "../life/new-cluster.ts";
+import { fakeHostParts } from "../testing/fake-host.ts";
 import { ManagerRole } from "./manager-role.ts";
 
-const components = { clock: systemClock, random: systemRandom, log: silentLogger };
+const components = {
+  ...fakeHostParts(),
+  clock: systemClock,
+  random: systemRandom,
+  log: silentLogger,
+};
 const DAY_MS = 86_400_000;
 
 test("a manager whose port is taken says so and leaves nothing running, its store neither", async () => {

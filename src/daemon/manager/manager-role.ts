@@ -22,7 +22,7 @@ import type { Store } from "../../manager/store/store.ts";
 import type { StoreKeys } from "../../manager/store/store-keys.ts";
 import type { ManagerWarning } from "../../shared/cluster/manager-warning.ts";
 import { NO_LEADER_MESSAGE } from "../../shared/cluster/not-leader.ts";
-import { NO_PLUGINS, type Plugins } from "../../shared/plugins/plugins.ts";
+import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type { ImageSource } from "../../shared/protocol/image-transfer.ts";
 import type { ManagerBackend, Outdated, Prerequisite } from "../api/request/backend.ts";
 import { CertificateCheck } from "./certificate-check.ts";
@@ -55,11 +55,11 @@ const COUNTED_POLL_MS = 50;
 export interface ManagerComponents {
   readonly clock: Clock;
   readonly log: Logger;
-  readonly meters?: Meters;
-  /** Docker's plugins of this host. Absent in tests. */
-  readonly plugins?: Plugins;
-  /** The images of this host's Engine. Absent in tests. */
-  readonly imageStore?: ImageSource;
+  readonly meters: Meters;
+  /** Docker's plugins of this host. */
+  readonly plugins: Plugins;
+  /** The images of this host's Engine. */
+  readonly imageStore: ImageSource;
 }
 
 export interface ManagerInit extends ManagerStoreInit {
@@ -269,7 +269,7 @@ export class ManagerRole implements Startable {
   }
 
   #open(store: DriverStore): void {
-    const { clock, log, plugins = NO_PLUGINS } = this.#components;
+    const { clock, log, plugins } = this.#components;
     const isWritable = () => mayWrite(this.#phase);
     const prepareForManager = async () => {
       if (await within(clock, GROW_MS_MAX, this.#grow())) return;

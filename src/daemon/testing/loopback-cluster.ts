@@ -7,6 +7,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Clock } from "../../base/clock.ts";
+import { fakeHostParts } from "./fake-host.ts";
 import { defined } from "../../base/data/defined.ts";
 import { type ClusterID, type NetworkID, type NodeID, newID } from "../../base/ids.ts";
 import { createLogger, type Logger } from "../../base/logger.ts";
@@ -155,6 +156,7 @@ export class LoopbackCluster {
     const { store, certificates, log } = this;
     const clock = this.#init.clock ?? pacedClock;
     const dispatcher = new Dispatcher({
+      ...fakeHostParts(),
       store,
       clock,
       log,

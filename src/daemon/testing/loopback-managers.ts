@@ -20,6 +20,7 @@ import { createCluster } from "../life/new-cluster.ts";
 import type { ManagerBeginning } from "../life/running-node.ts";
 import { callAnyManager } from "../manager/manager-calls.ts";
 import { ManagerRole } from "../manager/manager-role.ts";
+import { fakeHostParts } from "./fake-host.ts";
 
 const components = { clock: systemClock, log: silentLogger };
 
@@ -134,13 +135,16 @@ export class LoopbackManagers implements AsyncDisposable {
     beginning: ManagerBeginning,
   ): Promise<LoopbackManager> {
     const { certificates, dataDir, addr } = node;
-    const role = new ManagerRole(components, {
-      ...beginning,
-      certificates,
-      dataDir,
-      listenAddr: addr,
-      etcdRunDir: `${dataDir}-run`,
-    });
+    const role = new ManagerRole(
+      { ...fakeHostParts(), ...components },
+      {
+        ...beginning,
+        certificates,
+        dataDir,
+        listenAddr: addr,
+        etcdRunDir: `${dataDir}-run`,
+      },
+    );
     const manager = { ...node, role };
     this.all.push(manager);
     await role.start();

@@ -34,6 +34,7 @@ import { encodeDescription } from "../../shared/protocol/wire/objects.ts";
 import { createRootCA } from "../ca/root-ca.ts";
 import type { Store, Transaction } from "../store/store.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
+import { fakeHostParts } from "../../daemon/testing/fake-host.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import type { AcceptedStream } from "./node-frames.ts";
 
@@ -695,6 +696,7 @@ test("a manager whose store is read-only starts nevertheless, with the nodes' st
   const lines: string[] = [];
   const log = createLogger({ write: (line) => void lines.push(line) });
   const dispatcher = new Dispatcher({
+    ...fakeHostParts(),
     store: full,
     clock: new FakeClock(),
     log,

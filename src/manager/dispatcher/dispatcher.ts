@@ -18,7 +18,7 @@ import { hasLeft, lacksRuntime } from "../../shared/cluster/task-lifecycle.ts";
 import type { KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
 import { meshOf } from "../../shared/mesh/mesh-table.ts";
 import type { TraceQuestion } from "../../shared/mesh/trace-result.ts";
-import { NO_PLUGINS, type Plugins } from "../../shared/plugins/plugins.ts";
+import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type {
   LogSubscription,
   MeshSurvey,
@@ -62,9 +62,9 @@ export interface DispatcherComponents {
   readonly nodeID?: string;
   readonly probe?: EndpointProbe;
   /** Docker's plugins of this host. */
-  readonly plugins?: Plugins;
-  /** The images of this host's Engine. Without it, nodes copy no images. */
-  readonly imageStore?: ImageSource;
+  readonly plugins: Plugins;
+  /** The images of this host's Engine. */
+  readonly imageStore: ImageSource;
   /** A node has left the cluster. It knows the gossip's keys, so they must change. */
   readonly onGone?: () => void;
   /** IDs of the tasks that a node has announced as gone in the gossip. */
@@ -72,7 +72,7 @@ export interface DispatcherComponents {
 }
 
 export class Dispatcher implements Startable {
-  readonly images: ImageBroker | undefined;
+  readonly images: ImageBroker;
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #log: Logger;
@@ -96,7 +96,7 @@ export class Dispatcher implements Startable {
 
   constructor(components: DispatcherComponents) {
     const { store, clock, log } = components;
-    const { probe = tcpEndpointProbe, plugins = NO_PLUGINS } = components;
+    const { probe = tcpEndpointProbe, plugins } = components;
     const sessions = this.#sessions;
     this.#store = store;
     this.#clock = clock;
@@ -111,7 +111,7 @@ export class Dispatcher implements Startable {
     this.#relays = new RelayBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });
     this.#usage = new UsageSurvey(clock);
     const { imageStore: source, nodeID: ownID } = components;
-    this.images = source && new ImageBroker({ store, clock, log, sessions, source, nodeID: ownID });
+    this.images = new ImageBroker({ store, clock, log, sessions, source, nodeID: ownID });
     this.#liveness = new NodeLiveness({
       clock,
       probe,
@@ -201,7 +201,7 @@ export class Dispatcher implements Startable {
     this.#unsubscribe?.();
     this.#liveness.stop();
     this.#relays.stop();
-    this.images?.stop();
+    this.images.stop();
     this.#frames.stop();
     this.#sessions.clear();
     await this.#updates.stop();
@@ -314,7 +314,7 @@ export class Dispatcher implements Startable {
       if (isRebalancingProgress(change)) continue;
       this.#updates.markChange(change);
       if (change.kind === "cluster") this.#onCluster(change);
-      if (change.kind === "service") this.images?.providers.markDirty();
+      if (change.kind === "service") this.images.providers.markDirty();
       if (change.kind !== "node") continue;
       const { object } = change;
       this.#updates.markNode(object.id);

@@ -80,7 +80,7 @@ export interface NodeFramesComponents {
   readonly logs: LogBroker;
   readonly relays: RelayBroker;
   readonly usage: UsageSurvey;
-  readonly images: ImageBroker | undefined;
+  readonly images: ImageBroker;
   readonly keys: KeySpread;
   /** A node has left the cluster, or was removed. */
   readonly onGone: () => void;
@@ -178,7 +178,7 @@ export class NodeFrames {
         this.#components.usage.onAnswer(session.nodeID, kind.value);
         break;
       case "heldImages":
-        this.#components.images?.providers.onAnswer(session, kind.value);
+        this.#components.images.providers.onAnswer(session, kind.value);
         break;
       case "gossipKeysInstalled":
         keys.onInstalled(session, kind.value.generation);
@@ -247,7 +247,7 @@ export class NodeFrames {
     session.welcome(node.spec.role, managersIn(snapshot), heartbeats.answer(node.id));
     session.setTrust(trustIn(snapshot));
     keys.sendTo(session);
-    this.#components.images?.providers.markDirty();
+    this.#components.images.providers.markDirty();
     updates.markNode(node.id);
     updates.markSession(node.id);
     log.info("session open", { nodeID: node.id, addr: addresses.addr, version });
@@ -402,7 +402,7 @@ export class NodeFrames {
     diagnosis.closed(session.nodeID);
     attachments.forgetQuestions(session.nodeID);
     logs.sessionClosed(session.nodeID);
-    this.#components.images?.sessionClosed(session.nodeID);
+    this.#components.images.sessionClosed(session.nodeID);
     this.#components.relays.sessionClosed(session.nodeID);
     // Nothing waits for this node's confirmation any more.
     updates.markDirty();

@@ -17,7 +17,7 @@ import type { KernelMesh, KernelQuestion } from "../../shared/mesh/kernel-mesh.t
 import { type Mesh, withTunnelOf } from "../../shared/mesh/mesh.ts";
 import { MeshValidator } from "../../shared/mesh/mesh-validation.ts";
 import type { HostTrace, TraceQuestion } from "../../shared/mesh/trace-result.ts";
-import { NO_PLUGINS, type Plugins } from "../../shared/plugins/plugins.ts";
+import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type {
   LogSubscription,
   Payloads,
@@ -85,23 +85,23 @@ export interface AgentComponents {
   readonly interfaces?: () => Interfaces;
   /** Makes sure that a directory is in memory; mounts a tmpfs if necessary when absent. */
   readonly ensureInMemory?: (directory: string) => Promise<void>;
-  /** The nodes' announcements. Without it, only managers know of other nodes. */
-  readonly gossip?: AgentGossip;
-  /** Follows the mesh that the kernel has. Absent in tests. */
-  readonly floating?: Pick<FloatingAddresses, "setMesh" | "setLocal" | "onStatus">;
+  /** The nodes' announcements. */
+  readonly gossip: AgentGossip;
+  /** Follows the mesh that the kernel has. */
+  readonly floating: Pick<FloatingAddresses, "setMesh" | "setLocal" | "onStatus">;
   /** Reads tasks' processes; from /proc when absent. */
   readonly processes?: TaskProcessReader;
   /** Finds idle connections of tasks; in the kernel when absent. */
   readonly requests?: TaskRequests;
   /** TCP ports that processes of this host listen on; read from the system when absent. */
   readonly listening?: () => Promise<ReadonlySet<number> | undefined>;
-  /** Serves the routes of services. Without it, this node answers none. */
-  readonly proxy?: HttpProxy | undefined;
-  readonly meters?: Meters | undefined;
-  /** Docker's plugins of this host. None when absent. */
-  readonly plugins?: Plugins | undefined;
-  /** Copies images from other nodes. Absent in tests. */
-  readonly images?: NodeImages | undefined;
+  /** Serves the routes of services. */
+  readonly proxy: HttpProxy;
+  readonly meters: Meters;
+  /** Docker's plugins of this host. */
+  readonly plugins: Plugins;
+  /** Copies images from other nodes. */
+  readonly images: Pick<NodeImages, "provide" | "has">;
 }
 
 export interface AgentInit {
@@ -130,7 +130,7 @@ export class Agent implements Startable, SessionHandler {
   readonly #log: Logger;
   readonly #clock: Clock;
   readonly #facts: FactsOf<"Agent">;
-  readonly #gossip: AgentGossip | undefined;
+  readonly #gossip: AgentGossip;
   readonly #link: KeeperLink;
   readonly #files: TaskFiles;
   readonly #applier: MeshApplier;
@@ -138,7 +138,7 @@ export class Agent implements Startable, SessionHandler {
   readonly #silent: SilentTasks;
   readonly #surviving: SurvivingTasks;
   readonly #reports: SessionReports;
-  readonly #announcement: OwnAnnouncement | undefined;
+  readonly #announcement: OwnAnnouncement;
   readonly #worker: Worker;
   readonly #networks: NetworkSweeper;
   readonly #links: LinkWatch;
@@ -179,12 +179,9 @@ export class Agent implements Startable, SessionHandler {
     const link = this.#link;
     const ports = new NodePorts({ ...sharedWith("NodePorts"), link });
     this.#files = new TaskFiles({ ...shared, directory: init.secretsDir });
-    this.#volumes = new NodeVolumes(
-      { ...sharedWith("NodeVolumes"), plugins: components.plugins ?? NO_PLUGINS },
-      join(init.dataDir, "agent"),
-    );
+    this.#volumes = new NodeVolumes(sharedWith("NodeVolumes"), join(init.dataDir, "agent"));
     this.#reports = new SessionReports(facts);
-    this.#announcement = gossip && new OwnAnnouncement({ ...shared, gossip });
+    this.#announcement = new OwnAnnouncement(shared);
     this.#applier = new MeshApplier({
       ...sharedWith("MeshApplier"),
       link,
@@ -236,13 +233,13 @@ export class Agent implements Startable, SessionHandler {
     this.#departure = new NodeDeparture({ ...shared, link, applier, worker, silent: this.#silent });
     facts.watch(["description"], () => this.#described.resolve());
     const { floating } = components;
-    facts.watch(["applied"], () => facts.now.applied && floating?.setMesh(facts.now.applied.mesh));
+    facts.watch(["applied"], () => facts.now.applied && floating.setMesh(facts.now.applied.mesh));
     facts.watch(["applied", "portProblems", "proxyProblems"], () => {
       const { applied, portProblems, proxyProblems } = facts.now;
-      if (applied) floating?.setLocal({ view: applied.view, portProblems, proxyProblems });
+      if (applied) floating.setLocal({ view: applied.view, portProblems, proxyProblems });
     });
-    floating?.onStatus((statuses) => table.of("FloatingAddresses").set("floating", statuses));
-    gossip?.onOverrides(() => this.#facts.set("announced", gossip.overrides()));
+    floating.onStatus((statuses) => table.of("FloatingAddresses").set("floating", statuses));
+    gossip.onOverrides(() => this.#facts.set("announced", gossip.overrides()));
   }
 
   /** Continues with the last daemon's tasks and mesh until a session brings newer ones. */
@@ -255,7 +252,7 @@ export class Agent implements Startable, SessionHandler {
       this.#describer.remember(runtime);
       const tasks = memory.tasks.map((task) => ({ task }));
       this.#facts.set("assigned", { tasks, isCurrent: false });
-      this.#gossip?.restoreHidden(memory.hidden ?? []);
+      this.#gossip.restoreHidden(memory.hidden ?? []);
       if (mesh !== undefined) this.#setMesh(mesh);
     }
     this.#link.start();
@@ -267,7 +264,7 @@ export class Agent implements Startable, SessionHandler {
   /** Containers, kernel and keeper stay as they are. */
   async stop(): Promise<void> {
     await stopAll([
-      () => this.#announcement?.stop(),
+      () => this.#announcement.stop(),
       () => this.encryptor.stop(),
       () => this.#devices.stop(),
       () => this.#describer.stop(),
@@ -418,7 +415,7 @@ export class Agent implements Startable, SessionHandler {
         refused: refused.slice(0, REFUSED_LOGGED_MAX),
       });
     }
-    this.#gossip?.setMesh(mesh);
+    this.#gossip.setMesh(mesh);
     this.#facts.set("mesh", mesh);
   }
 }

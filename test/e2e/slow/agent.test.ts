@@ -11,6 +11,7 @@ import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { Agent } from "../../../src/node/agent/agent.ts";
+import { fakeAgentParts } from "../../../src/node/agent/testing/fake-parts.ts";
 import {
   addressOf,
   FakeDatapath,
@@ -41,6 +42,7 @@ describe("the agent on a real host", { skip }, () => {
     datapath = new FakeDatapath();
     agent = new Agent(
       {
+        ...fakeAgentParts(),
         runtime,
         keeper: keeper.client,
         ensureKeeper: async () => {},

@@ -4,12 +4,12 @@ import { AssertionFault } from "../../../src/base/assert.ts";
 import { within } from "../../../src/base/clock.ts";
 import { makePrivateDirectory } from "../../../src/base/disk/files.ts";
 import { messageOf } from "../../../src/base/errors.ts";
-import { Meters } from "../../../src/base/metrics/meters.ts";
 import { API_SOCKET } from "../../../src/base/net/engine-socket.ts";
 import { VERSION } from "../../../src/base/version.ts";
 import { ApiServer } from "../../../src/daemon/api/server/server.ts";
 import type { NodeState } from "../../../src/daemon/life/node-state.ts";
 import { WeftNode } from "../../../src/daemon/node.ts";
+import { fakeHostParts } from "../../../src/daemon/testing/fake-host.ts";
 import { FakeKeeper } from "../../../src/node/agent/testing/fakes.ts";
 import type { Datapath } from "../../../src/node/datapath/datapath.ts";
 import type { HttpProxy } from "../../../src/node/proxy/proxy.ts";
@@ -145,19 +145,17 @@ export class SimNode {
     const { clock, random, log } = process;
     const weft = new WeftNode(
       {
+        ...fakeHostParts(),
         clock,
         random,
         log,
         plugins,
-        meters: new Meters(),
         runtime: remote(this.engine, () => this.services),
         keeper: remote(this.keeper, () => this.services),
         datapath: this.kernel as unknown as Datapath,
         lan: this.lan,
         tunnelProbe,
         openProxy: () => this.#proxyOfDaemon(process),
-        ensureKeeper: async () => {},
-        checkHost: async () => {},
       },
       { dataDir: DATA_DIR, onApiConnection: (connection, from) => api.adopt(connection, from) },
     );

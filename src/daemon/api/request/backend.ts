@@ -2,6 +2,7 @@
 
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
+import type { MetricFamily } from "../../../base/metrics/metrics.ts";
 import type { RootChange, RotationPlan } from "../../../manager/ca/root-rotation.ts";
 import type { Store } from "../../../manager/store/store.ts";
 import type { ManagerWarning } from "../../../shared/cluster/manager-warning.ts";
@@ -237,4 +238,5 @@ export interface NodeBackend {
   member(): MemberBackend | undefined;
   /** All networks on a manager. On a worker, the networks that its containers are in. */
   networks(): readonly Network[];
+  metrics(): Promise<readonly MetricFamily[]>;
 }

@@ -22,8 +22,6 @@ export interface ApiContext {
   readonly events: ClusterEvents;
   readonly clock: Clock;
   readonly log: Logger;
-  /** The metrics page. Absent in tests. */
-  readonly metrics?: () => Promise<string>;
 }
 
 /** `undefined`: the handler has written the answer itself. */

@@ -15,7 +15,6 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { AssertionFault, failHard } from "../../../base/assert.ts";
 import { type Clock, systemClock, within } from "../../../base/clock.ts";
-import { defined } from "../../../base/data/defined.ts";
 import {
   ForbiddenError,
   NotFoundError,
@@ -38,7 +37,6 @@ import type { ApiContext, ApiRoute } from "../request/call.ts";
 import { MAX_HEADER_BYTES, sendError, sendJson } from "../request/http.ts";
 import { API_ROUTES, isClusterPath, isPassedThrough } from "../routes.ts";
 import { ClusterEvents } from "../system/cluster-events.ts";
-import type { MetricsPage } from "../weft/metrics.ts";
 import { parseListenHost } from "./address.ts";
 import { ChangesInProgress } from "./changes-in-progress.ts";
 import { answerByLeader, isFromManager, refuseForwarded } from "./leader.ts";
@@ -75,7 +73,6 @@ export interface ApiServerInit {
   readonly backend: NodeBackend;
   readonly clock: Clock;
   readonly log: Logger;
-  readonly metrics?: MetricsPage;
   /** Weft's own version. */
   readonly version: string;
   readonly connectionsMax?: number;
@@ -112,7 +109,6 @@ export class ApiServer implements Startable {
       events: new ClusterEvents(init.backend, init.clock),
       clock: init.clock,
       log: this.#log,
-      ...defined({ metrics: init.metrics }),
     };
     this.#relay = new TaskRelay(this.#context);
     this.#tasks = new TaskServer(this.#context, this.#engineVersion);

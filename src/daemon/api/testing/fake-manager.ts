@@ -91,6 +91,7 @@ export class FakeBackend implements NodeBackend {
   mesh: Mesh = { revision: 0, nodes: [], networks: [] };
   /** Docker's plugins of the host. Tests replace them. */
   plugins: Plugins = NO_PLUGINS;
+  metrics: NodeBackend["metrics"] = async () => [];
   readonly calls: string[] = [];
   part: "outside" | "worker" | "manager" = "manager";
 

@@ -6,22 +6,21 @@ import type { Server } from "node:http";
 import { InvalidParameterError, NotFoundError } from "../../../base/errors.ts";
 import type { Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
-import { METRICS_CONTENT_TYPE } from "../../../base/metrics/metrics.ts";
+import { METRICS_CONTENT_TYPE, metricsPage } from "../../../base/metrics/metrics.ts";
 import { createServer } from "../../../base/net/node-http.ts";
 import type { Answer, ApiCall } from "../request/call.ts";
 import { sendError } from "../request/http.ts";
 import { parseTcpAddress, type TcpAddress } from "../server/address.ts";
 import { listenTcp } from "../server/listeners.ts";
 
-export type MetricsPage = () => Promise<string>;
+type MetricsPage = () => Promise<string>;
 
 /** Simultaneous connections for metrics. The kernel's backlog refuses more. */
 const CONNECTIONS_MAX = 16;
 const REQUEST_TIMEOUT_MS = 10_000;
 
 export async function getMetrics({ context, response }: ApiCall): Promise<Answer> {
-  if (context.metrics === undefined) throw new NotFoundError("page not found");
-  const page = await context.metrics();
+  const page = metricsPage(await context.backend.metrics());
   response.writeHead(200, { "Content-Type": METRICS_CONTENT_TYPE });
   response.end(page);
   return undefined;

@@ -28,7 +28,7 @@ const REPORTED_MAX = { problems: 32, hosts: 3, characters: 300 } as const;
 
 export interface ProxyLinkComponents {
   readonly facts: FactsOf<"ProxyLink">;
-  readonly proxy?: HttpProxy | undefined;
+  readonly proxy: HttpProxy;
   readonly clock: Clock;
   readonly log: Logger;
   readonly publishDefault: readonly string[];
@@ -42,7 +42,7 @@ export class ProxyLink {
   /** Resolves when the proxy has that view. */
   #applying = Promise.resolve();
   #placeless: readonly ProxyProblem[] = [];
-  readonly #unsubscribe: (() => void) | undefined;
+  readonly #unsubscribe: () => void;
   /** A service has had a route since this daemon started. Until then, the kernel alone decides about a revision. */
   #isInUse = false;
   #isStopped = false;
@@ -56,19 +56,19 @@ export class ProxyLink {
       clock,
     });
     facts.watch(["applied", "certificates", "portResults", "description"], () => this.#onChange());
-    this.#unsubscribe = proxy?.onProblems(() => this.#setProblems());
+    this.#unsubscribe = proxy.onProblems(() => this.#setProblems());
   }
 
   /** The proxy keeps serving. */
   async stop(): Promise<void> {
     await this.#end();
-    await this.#components.proxy?.stop();
+    await this.#components.proxy.stop();
   }
 
   /** The node leaves the cluster. */
   async remove(): Promise<void> {
     await this.#end();
-    await this.#components.proxy?.remove().catch((error: unknown) => {
+    await this.#components.proxy.remove().catch((error: unknown) => {
       this.#components.log.warn("the proxy is not removed", { error });
     });
   }
@@ -76,7 +76,7 @@ export class ProxyLink {
   /** By service ID. Undefined if the node has no route, or its proxy does not answer. */
   async counts(): Promise<ReadonlyMap<string, RouteCounts> | undefined> {
     const { proxy, clock, log } = this.#components;
-    if (proxy === undefined || (this.#view ?? NO_ROUTES) === NO_ROUTES) return undefined;
+    if ((this.#view ?? NO_ROUTES) === NO_ROUTES) return undefined;
     const counts = proxy.counts().catch((error: unknown) => {
       log.debug("the proxy's counts cannot be read", { error });
       return undefined;
@@ -90,7 +90,7 @@ export class ProxyLink {
 
   #end(): Promise<void> {
     this.#isStopped = true;
-    this.#unsubscribe?.();
+    this.#unsubscribe();
     return this.#loop.stop();
   }
 
@@ -98,10 +98,10 @@ export class ProxyLink {
     const { facts, proxy } = this.#components;
     const { applied } = facts.now;
     if (applied === undefined || this.#isStopped) return;
-    this.#isInUse ||= proxy !== undefined && routedServices(applied.view).length > 0;
+    this.#isInUse ||= routedServices(applied.view).length > 0;
     if (this.#isInUse) return this.#loop.markDirty();
     // The last daemon may have left a proxy.
-    if (this.#view === undefined) void proxy?.apply(NO_ROUTES).catch(failHard);
+    if (this.#view === undefined) void proxy.apply(NO_ROUTES).catch(failHard);
     this.#view = NO_ROUTES;
     facts.set("confirmed", applied);
   }
@@ -109,7 +109,7 @@ export class ProxyLink {
   async #pass(): Promise<void> {
     const { facts, proxy, clock, publishDefault } = this.#components;
     const { applied, certificates, portResults } = facts.now;
-    if (applied === undefined || proxy === undefined) return;
+    if (applied === undefined) return;
     const known = {
       applied,
       certificates,
@@ -145,7 +145,7 @@ export class ProxyLink {
 
   #setProblems(): void {
     const { facts, proxy } = this.#components;
-    const all = [...(proxy?.problems ?? []), ...this.#placeless];
+    const all = [...proxy.problems, ...this.#placeless];
     const problems = all.slice(0, REPORTED_MAX.problems).map(shortened);
     if (!isDeepStrictEqual(problems, facts.now.proxyProblems)) facts.set("proxyProblems", problems);
   }

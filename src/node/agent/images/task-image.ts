@@ -9,8 +9,7 @@ import type { NodeImages } from "./node-images.ts";
 
 export interface TaskImageComponents {
   readonly runtime: Pick<Runtime, "ensureImage">;
-  /** Absent in tests. Tasks then use only registries and the node's own images. */
-  readonly images?: Pick<NodeImages, "provide" | "has"> | undefined;
+  readonly images: Pick<NodeImages, "provide" | "has">;
   readonly log: Logger;
 }
 
@@ -46,7 +45,7 @@ export class TaskImage {
     const { images } = this.#components;
     const { pinnedImage, containerSpec } = assignment.task.spec;
     const name = containerSpec.image;
-    if (pinnedImage === undefined || images === undefined) {
+    if (pinnedImage === undefined) {
       await this.#ensure(assignment, signal, false);
       return name;
     }

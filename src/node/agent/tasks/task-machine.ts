@@ -70,7 +70,7 @@ export interface TaskMachineComponents extends ContainerPreparationComponents {
   readonly mask: Pick<SecretMask, "status">;
   readonly processes: TaskProcessReader;
   readonly clock: Clock;
-  readonly meters?: Meters | undefined;
+  readonly meters: Meters;
   /** Resolves when the kernel has rules for the present facts, or after a bounded time. */
   readonly untilApplied: () => Promise<void>;
   /** `local` has changed. */
@@ -156,7 +156,7 @@ export class TaskMachine {
     this.#stopping = new TaskStop({
       ...waits,
       drainingSince: drainingSince[id],
-      onDrained: (durationMs) => meters?.drain.observe(durationMs),
+      onDrained: (durationMs) => meters.drain.observe(durationMs),
     });
   }
 

@@ -14,6 +14,7 @@ import { type FakeProgram, FakeRuntime } from "../../runtime/testing/fake-runtim
 import { Agent } from "../agent.ts";
 import type { ConnectionKey } from "../tasks/task-requests.ts";
 import type { TaskSockets } from "../tasks/task-sockets.ts";
+import { fakeAgentParts } from "./fake-parts.ts";
 import { addressOf, FakeDatapath, FakeKeeper, FakeReporter } from "./fakes.ts";
 
 /** Enough turns of the event loop for any chain of events. */
@@ -84,6 +85,7 @@ export class FakeNode {
     const { runtime, keeper, datapath, clock, meters } = this;
     return new Agent(
       {
+        ...fakeAgentParts(),
         runtime,
         keeper,
         ensureKeeper: async () => {},

@@ -39,12 +39,3 @@ export interface FlowPeers {
   /** Sets the function that answers the requests of other nodes. */
   readonly serve: (answer: (payload: Buffer) => Promise<Buffer>) => void;
 }
-
-/** For hosts without a kernel, as in the simulation. */
-export const NO_HANDOVER: FlowHandover = {
-  start: async () => {},
-  takeOver: (_move, hold) => hold(),
-  release: (_address, drop) => drop(),
-  stop: async () => {},
-  reset: async () => {},
-};

@@ -6,6 +6,7 @@ import { systemRandom } from "../../../../src/base/random.ts";
 import { createCluster } from "../../../../src/daemon/life/new-cluster.ts";
 import { callAnyManager } from "../../../../src/daemon/manager/manager-calls.ts";
 import { type ManagerInit, ManagerRole } from "../../../../src/daemon/manager/manager-role.ts";
+import { fakeHostParts } from "../../../../src/daemon/testing/fake-host.ts";
 import { until } from "../../../../src/lab/until.ts";
 import { openClusterCA, theCluster } from "../../../../src/manager/ca/cluster-ca.ts";
 import { verifyRequest } from "../../../../src/manager/ca/root-ca.ts";
@@ -26,7 +27,7 @@ test("managers that were off beyond their certificates' end renew them, and have
   withDirectory(async (directory) => {
     const running: ManagerRole[] = [];
     const start = async (init: ManagerInit) => {
-      const manager = new ManagerRole(components, init);
+      const manager = new ManagerRole({ ...fakeHostParts(), ...components }, init);
       running.push(manager);
       await manager.start();
       return manager;

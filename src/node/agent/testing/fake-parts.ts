@@ -1,0 +1,27 @@
+/** The parts of an agent that most tests do not look at. */
+import { Meters } from "../../../base/metrics/meters.ts";
+import { NO_PLUGINS } from "../../../shared/plugins/plugins.ts";
+import { FakeProxy } from "../../proxy/testing/fake-proxy.ts";
+import type { AgentComponents } from "../agent.ts";
+
+/** The node has no peer, no floating address, no plugin, and no copied image. */
+export function fakeAgentParts() {
+  return {
+    meters: new Meters(),
+    plugins: NO_PLUGINS,
+    proxy: new FakeProxy(),
+    gossip: {
+      restoreHidden() {},
+      setMesh() {},
+      setOwn() {},
+      starting: () => new Map(),
+      overrides: () => new Map(),
+      onOverrides() {},
+    },
+    floating: { setMesh() {}, setLocal() {}, onStatus() {} },
+    images: {
+      has: async () => false,
+      provide: () => Promise.reject(new Error("no node has the image")),
+    },
+  } satisfies Partial<AgentComponents>;
+}
