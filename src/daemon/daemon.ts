@@ -197,10 +197,10 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
   started.defer(() => runtime.close());
   started.defer(async () => {
     const leaving = systemClock.timer("engine left", ENGINE_LEFT_MS, () => runtime.close());
-    await node.stop();
+    await node.life.stop();
     leaving.cancel();
   });
-  await node.start();
+  await node.life.start();
   // The auditor does nothing while this node is in no cluster.
   kernel.auditor.start();
   await api.start();

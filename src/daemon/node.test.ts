@@ -30,7 +30,7 @@ test("a node of an earlier version notes at its start which interface its addres
   const node = new WeftNode({ log: silentLogger } as NodeComponents, { dataDir });
   for (const address of ["192.168.99.7", "192.168.99.8"]) {
     moveTo(t, address);
-    await assert.rejects(node.start(), /its certificates .* are missing/);
+    await assert.rejects(node.life.start(), /its certificates .* are missing/);
     // Its tunnels ended there as well, and go where it goes.
     assert.deepEqual(file.read(), { ...state, advertiseInterface: "eth1" });
   }
@@ -53,7 +53,7 @@ test("a node with a store of a later version is refused, and nothing is written"
   writeFileSync(join(dataDir, "store", "engine.json"), JSON.stringify(engine));
   moveTo(t, "192.168.99.7");
   const node = new WeftNode({ log: silentLogger } as NodeComponents, { dataDir });
-  await assert.rejects(node.start(), /engine\.json has format 2, .*install Weft 0\.9\.0/);
+  await assert.rejects(node.life.start(), /engine\.json has format 2, .*install Weft 0\.9\.0/);
   // A start adds the interface of the address.
   assert.deepEqual(file.read(), state);
   assert.deepEqual(readdirSync(dataDir).toSorted(), ["node.json", "store"]);
@@ -75,10 +75,10 @@ test("a copy of a manager that runs does not start beside it, and does in its pl
   const components = { clock: pacedClock, random: systemRandom, log: silentLogger };
   const node = new WeftNode(components as NodeComponents, { dataDir });
   const isCopy = new RegExp(`is a copy of the manager's at ${advertiseAddr}, which runs`);
-  await assert.rejects(node.start(), isCopy);
+  await assert.rejects(node.life.start(), isCopy);
   await cluster.stopManager();
   // It has no cluster in its store, which is as far as it comes here.
-  await assert.rejects(node.start(), /the store in .* has no cluster: run .weft repair/);
+  await assert.rejects(node.life.start(), /the store in .* has no cluster: run .weft repair/);
 });
 
 test("a member that could not continue does not join another cluster, because it would lose its own", async (t) => {

@@ -5,7 +5,6 @@
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { UnavailableError } from "../base/errors.ts";
-import type { Startable } from "../base/lifecycle.ts";
 import { gauge, type MetricFamily } from "../base/metrics/metrics.ts";
 import { connectToManager, sendRequest, VIEW_PROTOCOL } from "../manager/etcd/manager-link.ts";
 import { SwarmLockedError } from "../manager/store/store-keys.ts";
@@ -26,7 +25,7 @@ import { NO_MEMBER, type NodeComponents, NodeLife } from "./life/node-life.ts";
 import type { NodeInit, RunningNode } from "./life/running-node.ts";
 import { processFamilies } from "./process-metrics.ts";
 
-export class WeftNode implements NodeBackend, Startable {
+export class WeftNode implements NodeBackend {
   readonly electionMs: number | undefined;
   readonly #components: NodeComponents;
   readonly #dataDir: string;
@@ -42,15 +41,6 @@ export class WeftNode implements NodeBackend, Startable {
 
   get #running(): RunningNode | undefined {
     return this.life.running;
-  }
-
-  /** Starts the node with the role that it had before the daemon ended. */
-  start(): Promise<void> {
-    return this.life.start();
-  }
-
-  stop(): Promise<void> {
-    return this.life.stop();
   }
 
   /** Hands the leadership to another manager before this daemon ends. */
@@ -84,7 +74,7 @@ export class WeftNode implements NodeBackend, Startable {
       controlAvailable: running?.manager !== undefined,
       error: error || (running?.manager?.problem ?? ""),
       warnings: running?.manager?.warnings ?? [],
-      outdated: running?.manager?.outdated,
+      outdated: running?.manager?.contact.outdated,
       diskProblem: running?.manager?.diskProblem,
       remoteManagers: running?.remoteManagers ?? [],
     };

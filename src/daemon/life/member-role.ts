@@ -123,7 +123,7 @@ export class MemberRole implements Startable {
   readonly #gossipKeys: GossipKeysFile;
   readonly #search: ManagerSearch;
   readonly #diagnosis: PeerDiagnosis;
-  readonly #renewer: CertificateRenewer;
+  readonly renewer: CertificateRenewer;
   #managers: readonly string[];
   #session: AgentSession | undefined;
   #networks: readonly Network[] = [];
@@ -198,7 +198,7 @@ export class MemberRole implements Startable {
         onRole: init.onRole,
       },
     );
-    this.#renewer = new CertificateRenewer({
+    this.renewer = new CertificateRenewer({
       certificates: init.certificates,
       managers: () => this.#managers,
       clock,
@@ -215,7 +215,7 @@ export class MemberRole implements Startable {
     this.#gossip.setKeys(await this.#gossipKeys.read());
     this.#diagnosis.start();
     if (this.#init.isLocked === true) return;
-    this.#renewer.start();
+    this.renewer.start();
     void this.agent.description().then((description) => {
       if (this.#stopped) return;
       const { serveTask } = this.#init;
@@ -246,13 +246,15 @@ export class MemberRole implements Startable {
             this.#managers = rememberedManagers(advertised, [foundAt, ...this.#managers]);
             // Only the leader decides about dead nodes, and it has this node's session.
             const leader = managers.find(({ addr }) => addr === foundAt);
-            this.#gossip.setManagers((leader ? [leader] : managers).map(({ nodeID }) => nodeID));
+            this.#gossip.endpoints.setManagers(
+              (leader ? [leader] : managers).map(({ nodeID }) => nodeID),
+            );
             this.#init.onManagers(managers, foundAt);
           },
           onNetworks: (networks) => {
             this.#networks = networks;
           },
-          onTrust: (trust) => this.#renewer.follow(trust),
+          onTrust: (trust) => this.renewer.follow(trust),
           onGossipKeys: (keys) => {
             this.#gossip.setKeys(keys);
             void this.#gossipKeys.write(keys);
@@ -263,7 +265,7 @@ export class MemberRole implements Startable {
             const connect = () =>
               connectToManager({ addr }, IMAGE_PROTOCOL, this.#init.certificates);
             this.#images.setLeader(isConnected ? connect : undefined);
-            this.#gossip.setConnected(isConnected);
+            this.#gossip.endpoints.setConnected(isConnected);
             if (!isConnected) return this.#search.start();
             this.#search.stop();
             this.#firstSession.resolve();
@@ -271,7 +273,7 @@ export class MemberRole implements Startable {
           },
         },
       );
-      this.agent.setReporter(this.#session);
+      this.agent.reports.setReporter(this.#session);
       this.agent.attachments.setClient(this.#session);
       this.#session.start();
       this.#search.start();
@@ -313,12 +315,7 @@ export class MemberRole implements Startable {
   /** Gets a certificate for this role. */
   async renewCertificate(role: NodeRole): Promise<void> {
     if (this.#init.certificates.identity.role === role) return;
-    await this.#renewer.renew(role);
-  }
-
-  /** Gets a certificate after this node's has expired. */
-  renewWithToken(token: string): Promise<void> {
-    return this.#renewer.renewWithToken(token);
+    await this.renewer.renew(role);
   }
 
   /** Stops the components. Containers, kernel state and keeper stay as they are. */
@@ -333,7 +330,7 @@ export class MemberRole implements Startable {
       () => this.floating.stop(),
       () => this.#flows.stop(),
       () => this.#gossip.stop(),
-      () => this.#renewer.stop(),
+      () => this.renewer.stop(),
       () => this.agent.stop(),
     ]);
   }
@@ -341,7 +338,7 @@ export class MemberRole implements Startable {
   /** The host shuts down: its addresses move and its tasks end while this node can still report it. */
   async endTasks(): Promise<void> {
     await this.floating.passOn();
-    await this.agent.endTasks();
+    await this.agent.departure.endTasks();
   }
 
   /** This node's metrics as a member. */

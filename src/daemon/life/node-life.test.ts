@@ -83,8 +83,8 @@ test("a manager that reports several times that its store is outdated is started
 test("a member stays one while its components restart, and requests wait for them", async (t) => {
   const { components, clock, dataDir, unlockKey } = await storedManager(t, { isLocked: true });
   const node = new WeftNode(components, { dataDir });
-  t.after(() => node.stop());
-  await node.start();
+  t.after(() => node.life.stop());
+  await node.life.start();
   const { nodeID } = node.status();
   const unlocking = node.life.unlock(unlockKey);
   while (node.status().state === "locked") await setImmediate();

@@ -99,6 +99,7 @@ export class NodeLife implements Startable {
     this.#unsettledAt = undefined;
   }
 
+  /** Starts the node with the role that it had before the daemon ended. */
   start(): Promise<void> {
     return this.#runner.start();
   }

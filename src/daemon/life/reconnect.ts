@@ -42,7 +42,8 @@ export async function reconnect(
     runner.running?.manager?.noteManager(manager);
     runner.running?.member.tryManager(manager.addr);
   }
-  if (request.token !== "") await runner.running?.member.renewWithToken(request.token.trim());
+  if (request.token !== "")
+    await runner.running?.member.renewer.renewWithToken(request.token.trim());
 }
 
 async function findManager({ certificates }: RunningNode, named: string): Promise<KnownManager> {

@@ -100,7 +100,7 @@ test("a damaged node.json is reported with the data that each repair deletes", a
   const { dataDir } = await dataDirWithCluster(t);
   writeFileSync(join(dataDir, "node.json"), "{");
   const node = new WeftNode(components as NodeComponents, { dataDir });
-  await assert.rejects(node.start(), {
+  await assert.rejects(node.life.start(), {
     message: /node\.json is damaged.*force-new-cluster.*weft reset --force.*deletes/,
   });
   assert.ok(existsSync(storeDirectory(dataDir)));

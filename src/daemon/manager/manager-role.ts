@@ -24,7 +24,7 @@ import type { ManagerWarning } from "../../shared/cluster/manager-warning.ts";
 import { NO_LEADER_MESSAGE } from "../../shared/cluster/not-leader.ts";
 import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type { ImageSource } from "../../shared/protocol/image-transfer.ts";
-import type { ManagerBackend, Outdated, Prerequisite } from "../api/request/backend.ts";
+import type { ManagerBackend, Prerequisite } from "../api/request/backend.ts";
 import { CertificateCheck } from "./certificate-check.ts";
 import { clusterFamilies } from "./cluster-metrics.ts";
 import { LeaderContact } from "./leader-contact.ts";
@@ -90,7 +90,7 @@ export class ManagerRole implements Startable {
   readonly #certificateCheck: CertificateCheck;
   readonly #succession: Succession;
   readonly #port: ManagerPort;
-  readonly #contact: LeaderContact;
+  readonly contact: LeaderContact;
   readonly #whenOpen = Promise.withResolvers<void>();
   /** Resolved and replaced each time this manager begins to lead. */
   #whenLeading = Promise.withResolvers<void>();
@@ -112,7 +112,7 @@ export class ManagerRole implements Startable {
       mayLead: () => this.#succession.mayLead(),
     });
     this.#others = new OtherManagers(init.certificates, this.#store);
-    this.#contact = new LeaderContact({
+    this.contact = new LeaderContact({
       clock: components.clock,
       electionMs: init.electionMs,
       replica: () => (this.isOpen && !mayWrite(this.#phase) ? this.#store.replicated : undefined),
@@ -252,13 +252,9 @@ export class ManagerRole implements Startable {
     return this.#init.joining !== undefined && !this.isOpen;
   }
 
-  get outdated(): Outdated | undefined {
-    return this.#contact.outdated;
-  }
-
   get warnings(): readonly ManagerWarning[] {
     const { elections, quota } = this.#store.replicated ?? {};
-    return [this.outdated?.warning, quota?.warning, elections?.warning].filter(
+    return [this.contact.outdated?.warning, quota?.warning, elections?.warning].filter(
       (each) => each !== undefined,
     );
   }
@@ -405,7 +401,7 @@ export class ManagerRole implements Startable {
       );
       await within(clock, waitMs, this.#whenOpen.promise);
     }
-    await (needs === "leader" ? this.#contact.refreshAfterElection() : this.#contact.refresh());
+    await (needs === "leader" ? this.contact.refreshAfterElection() : this.contact.refresh());
   }
 
   async caughtUp(revision: number): Promise<void> {

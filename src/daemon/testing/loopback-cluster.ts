@@ -7,7 +7,6 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Clock } from "../../base/clock.ts";
-import { fakeHostParts } from "./fake-host.ts";
 import { defined } from "../../base/data/defined.ts";
 import { type ClusterID, type NetworkID, type NodeID, newID } from "../../base/ids.ts";
 import { createLogger, type Logger } from "../../base/logger.ts";
@@ -49,6 +48,7 @@ import {
   type TaskAssignment,
   type TaskLogMessage,
 } from "../../shared/protocol/assignment.ts";
+import { fakeHostParts } from "./fake-host.ts";
 
 /** The longest wait in a test. */
 const WAIT_MS_MAX = 120_000;

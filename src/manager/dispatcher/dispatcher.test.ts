@@ -11,6 +11,7 @@ import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { pacedClock } from "../../base/testing/paced-clock.ts";
 import { VERSION } from "../../base/version.ts";
 import { CuttableProxy } from "../../daemon/testing/cuttable-proxy.ts";
+import { fakeHostParts } from "../../daemon/testing/fake-host.ts";
 import {
   describeHost,
   eventually,
@@ -34,7 +35,6 @@ import { encodeDescription } from "../../shared/protocol/wire/objects.ts";
 import { createRootCA } from "../ca/root-ca.ts";
 import type { Store, Transaction } from "../store/store.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
-import { fakeHostParts } from "../../daemon/testing/fake-host.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import type { AcceptedStream } from "./node-frames.ts";
 

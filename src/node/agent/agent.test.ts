@@ -65,7 +65,7 @@ describe("a task on its node", () => {
     const node = await makeNode().start();
     node.agent.onMesh(makeMesh(1));
     let hasEnded = false;
-    void node.agent.endTasks().then(() => (hasEnded = true));
+    void node.agent.departure.endTasks().then(() => (hasEnded = true));
     for (let step = 0; step < 100 && !hasEnded; step++) {
       node.clock.advance(100);
       await node.settle();
@@ -87,7 +87,7 @@ describe("a task on its node", () => {
           node.clock.advance(100);
         }
       };
-      void node.agent.endTasks();
+      void node.agent.departure.endTasks();
       await pass(1_000);
       const announced = { state: "running", interrupted: true };
       assert.partialDeepStrictEqual(node.reporter.statuses.at(-1)?.status, announced);

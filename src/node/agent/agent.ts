@@ -22,7 +22,6 @@ import type {
   LogSubscription,
   Payloads,
   SessionHandler,
-  SessionReporter,
   TaskAssignment,
   TaskLogMessage,
   TaskUsage,
@@ -137,7 +136,7 @@ export class Agent implements Startable, SessionHandler {
   readonly #proxy: ProxyLink;
   readonly #silent: SilentTasks;
   readonly #surviving: SurvivingTasks;
-  readonly #reports: SessionReports;
+  readonly reports: SessionReports;
   readonly #announcement: OwnAnnouncement;
   readonly #worker: Worker;
   readonly #networks: NetworkSweeper;
@@ -149,7 +148,7 @@ export class Agent implements Startable, SessionHandler {
   readonly #volumes: NodeVolumes;
   readonly #logs: TaskLogs;
   readonly queries: NodeQueries;
-  readonly #departure: NodeDeparture;
+  readonly departure: NodeDeparture;
   readonly #mask = new SecretMask();
   readonly #validator = new MeshValidator();
   readonly #described = Promise.withResolvers<void>();
@@ -180,7 +179,7 @@ export class Agent implements Startable, SessionHandler {
     const ports = new NodePorts({ ...sharedWith("NodePorts"), link });
     this.#files = new TaskFiles({ ...shared, directory: init.secretsDir });
     this.#volumes = new NodeVolumes(sharedWith("NodeVolumes"), join(init.dataDir, "agent"));
-    this.#reports = new SessionReports(facts);
+    this.reports = new SessionReports(facts);
     this.#announcement = new OwnAnnouncement(shared);
     this.#applier = new MeshApplier({
       ...sharedWith("MeshApplier"),
@@ -230,7 +229,7 @@ export class Agent implements Startable, SessionHandler {
     });
     this.#logs = new TaskLogs({ nodeID, runtime, worker });
     this.queries = new NodeQueries({ ...shared, datapath, proxy: this.#proxy, ports });
-    this.#departure = new NodeDeparture({ ...shared, link, applier, worker, silent: this.#silent });
+    this.departure = new NodeDeparture({ ...shared, link, applier, worker, silent: this.#silent });
     facts.watch(["description"], () => this.#described.resolve());
     const { floating } = components;
     facts.watch(["applied"], () => facts.now.applied && floating.setMesh(facts.now.applied.mesh));
@@ -239,7 +238,7 @@ export class Agent implements Startable, SessionHandler {
       if (applied) floating.setLocal({ view: applied.view, portProblems, proxyProblems });
     });
     floating.onStatus((statuses) => table.of("FloatingAddresses").set("floating", statuses));
-    gossip.onOverrides(() => this.#facts.set("announced", gossip.overrides()));
+    gossip.endpoints.onOverrides(() => this.#facts.set("announced", gossip.endpoints.overrides()));
   }
 
   /** Continues with the last daemon's tasks and mesh until a session brings newer ones. */
@@ -252,7 +251,7 @@ export class Agent implements Startable, SessionHandler {
       this.#describer.remember(runtime);
       const tasks = memory.tasks.map((task) => ({ task }));
       this.#facts.set("assigned", { tasks, isCurrent: false });
-      this.#gossip.restoreHidden(memory.hidden ?? []);
+      this.#gossip.endpoints.restoreHidden(memory.hidden ?? []);
       if (mesh !== undefined) this.#setMesh(mesh);
     }
     this.#link.start();
@@ -282,29 +281,19 @@ export class Agent implements Startable, SessionHandler {
     ]);
   }
 
-  /** Ends all tasks, because the host shuts down. */
-  endTasks(): Promise<void> {
-    return this.#departure.endTasks();
-  }
-
   /** The node leaves the cluster: removes its tasks, networks and files. */
   async clear(): Promise<void> {
     this.#leaving = true;
-    this.#reports.stop();
+    this.reports.stop();
     this.#forgetPeers();
     this.#facts.set("assigned", { tasks: [], isCurrent: true });
-    const isRemoved = await this.#departure.clear();
+    const isRemoved = await this.departure.clear();
     await this.#proxy.remove();
     await this.#files.idle();
     // A plugin that hangs does not keep the node in its cluster.
     await within(this.#clock, UNMOUNTED_MS_MAX, this.#volumes.idle());
     if (isRemoved) await removeMemoryDirectory(this.#init.secretsDir);
     await this.#memory.forget();
-  }
-
-  /** The session for reports. It first gets the node's whole state. */
-  setReporter(reporter: SessionReporter): void {
-    this.#reports.setReporter(reporter);
   }
 
   /** Resolves when the runtime has described itself, or is known to be away. */

@@ -30,6 +30,7 @@ export class SessionReports {
     facts.watch(["ipv6"], () => this.#onIPv6());
   }
 
+  /** Sets the session for reports. It first gets the node's whole state. */
   setReporter(reporter: SessionReporter): void {
     this.#reporter = reporter;
     this.#reportDescription();

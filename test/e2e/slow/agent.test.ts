@@ -62,7 +62,7 @@ describe("the agent on a real host", { skip }, () => {
       },
     );
     await agent.start();
-    agent.setReporter(reporter);
+    agent.reports.setReporter(reporter);
   };
   const assign = (...tasks: Task[]) =>
     agent.onTasks(

@@ -169,7 +169,7 @@ export class SimNode {
     });
     try {
       makePrivateDirectory(DATA_DIR);
-      await weft.start();
+      await weft.life.start();
     } catch (error) {
       if (error instanceof AssertionFault || error instanceof TypeError) throw error;
       process.note(`the daemon cannot start: ${messageOf(error)}`);
@@ -185,7 +185,7 @@ export class SimNode {
       if (isHostStopping) await within(clock, TASKS_ENDED_MS_MAX, weft.endTasks());
       listener.close();
       await api.stop();
-      await weft.stop();
+      await weft.life.stop();
     };
   }
 }

@@ -98,6 +98,7 @@ export class EndpointCorrections {
     this.#managers = nodeIDs;
   }
 
+  /** Continues to hide the tasks that the last daemon has hidden, until they answer. Called before the first mesh. */
   restoreHidden(taskIDs: readonly string[]): void {
     this.#hiddenBefore = taskIDs;
     this.#dead.assumeSilent(taskIDs);
@@ -154,10 +155,12 @@ export class EndpointCorrections {
     return this.#assigned()?.starting ?? new Map();
   }
 
+  /** The nodes' announcements, which are newer than the managers' mesh. */
   overrides(): EndpointOverrides {
     return this.#overrides;
   }
 
+  /** Calls back when `overrides` has changed. */
   onOverrides(callback: () => void): void {
     this.#onOverrides = callback;
   }

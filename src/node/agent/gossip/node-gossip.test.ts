@@ -88,10 +88,10 @@ class Nodes implements AsyncDisposable {
         answers: async (address) => this.answering.has(address) && !this.silentTo(nodeID, address),
       },
     });
-    node.onOverrides(() => this.#wake());
+    node.endpoints.onOverrides(() => this.#wake());
     this.nodes.set(nodeID, node);
-    node.restoreHidden(hidden ?? []);
-    node.setConnected(hidden === undefined);
+    node.endpoints.restoreHidden(hidden ?? []);
+    node.endpoints.setConnected(hidden === undefined);
     node.setKeys(KEYS);
     node.setMesh(assigned);
     return node;
@@ -102,12 +102,14 @@ class Nodes implements AsyncDisposable {
     return node;
   }
   managersAway(): void {
-    for (const node of this.nodes.values()) node.setConnected(false);
+    for (const node of this.nodes.values()) node.endpoints.setConnected(false);
   }
   /** Resolves when every one of these hides exactly these tasks. */
   async hiding(nodeIDs: readonly string[], tasks: readonly string[]): Promise<void> {
     const done = () =>
-      nodeIDs.every((id) => [...this.of(id).overrides().keys()].toSorted().join() === tasks.join());
+      nodeIDs.every(
+        (id) => [...this.of(id).endpoints.overrides().keys()].toSorted().join() === tasks.join(),
+      );
     await this.until(done);
   }
   async until(done: () => boolean): Promise<void> {
@@ -157,18 +159,22 @@ test("without managers, a task that becomes ready is ready on all nodes, until i
   nodes.managersAway();
   nodes.of("n3").setOwn([readyAt("t3", "10.255.0.13")]);
   await nodes.hiding(["n1", "n2", "n3"], ["t3"]);
-  assert.equal(nodes.of("n1").overrides().get("t3")?.state, "ready");
+  assert.equal(nodes.of("n1").endpoints.overrides().get("t3")?.state, "ready");
   // The node stops announcing it after a while. Nodes that received it keep it.
   nodes.of("n3").setOwn(announcedEndpoints({ draining: ["u3"] }));
   await nodes.hiding(["n1", "n2", "n3"], ["t3", "u3"]);
-  assert.equal(nodes.of("n1").overrides().get("t3")?.state, "ready");
+  assert.equal(nodes.of("n1").endpoints.overrides().get("t3")?.state, "ready");
   nodes.of("n3").setOwn(announcedEndpoints({ gone: ["t3"] }));
-  await nodes.until(() => nodes.of("n1").overrides().get("t3")?.state === "gone");
-  assert.equal(nodes.of("n3").overrides().get("t3")?.state, "gone", "here its names must go");
+  await nodes.until(() => nodes.of("n1").endpoints.overrides().get("t3")?.state === "gone");
+  assert.equal(
+    nodes.of("n3").endpoints.overrides().get("t3")?.state,
+    "gone",
+    "here its names must go",
+  );
   nodes.of("n3").setOwn([readyAt("t3", "10.255.0.13")]);
-  await nodes.until(() => nodes.of("n1").overrides().get("t3")?.state === "ready");
+  await nodes.until(() => nodes.of("n1").endpoints.overrides().get("t3")?.state === "ready");
   nodes.of("n1").setMesh(mesh());
-  assert.deepEqual([...nodes.of("n1").overrides()], [], "managers know it to run");
+  assert.deepEqual([...nodes.of("n1").endpoints.overrides()], [], "managers know it to run");
 });
 
 test("no node can create endpoints of others, or its own where managers have not placed them", async () => {
@@ -191,7 +197,7 @@ test("no node can create endpoints of others, or its own where managers have not
   await nodes.hiding(["n2"], ["t1"]);
   nodes.of("n3").setOwn(announcedEndpoints({ gone: ["t1", "t3"] }));
   await nodes.hiding(["n2"], ["t1", "t3"]);
-  assert.equal(nodes.of("n2").overrides().get("t1")?.state, "ready");
+  assert.equal(nodes.of("n2").endpoints.overrides().get("t1")?.state, "ready");
 });
 
 test("no node can hide the endpoints of others", async () => {
@@ -227,10 +233,10 @@ test("a daemon that restarts without managers hides dead nodes' endpoints from i
   for (const node of nodes.nodes.values()) await node.stop();
   nodes.answering.clear();
   const restarted = nodes.start("n1", mesh(), pacedClock, ["t2"]);
-  assert.deepEqual([...restarted.overrides()], [["t2", { state: "gone" }]]);
+  assert.deepEqual([...restarted.endpoints.overrides()], [["t2", { state: "gone" }]]);
   // The third node has died while no daemon ran here.
-  await nodes.until(() => restarted.overrides().size !== 1);
-  assert.deepEqual([...restarted.overrides().keys()], ["t2", "t3"]);
+  await nodes.until(() => restarted.endpoints.overrides().size !== 1);
+  assert.deepEqual([...restarted.endpoints.overrides().keys()], ["t2", "t3"]);
   nodes.answering.add("10.255.0.12");
   await nodes.hiding(["n1"], ["t3"]);
 });
@@ -239,9 +245,9 @@ test("a node's own reports count also with managers, and draining does not overr
   await using nodes = new Nodes();
   nodes.of("n3").setOwn(announcedEndpoints({ draining: ["t3"] }));
   await nodes.hiding(["n1", "n2", "n3"], ["t3"]);
-  assert.deepEqual([...nodes.of("n1").overrides()], [["t3", { state: "draining" }]]);
+  assert.deepEqual([...nodes.of("n1").endpoints.overrides()], [["t3", { state: "draining" }]]);
   nodes.of("n3").setOwn(announcedEndpoints({ gone: ["t3"] }));
-  await nodes.until(() => nodes.of("n1").overrides().get("t3")?.state === "gone");
+  await nodes.until(() => nodes.of("n1").endpoints.overrides().get("t3")?.state === "gone");
 });
 
 test("with a manager, only it decides which nodes are dead; a manager that returns gets time to find out", async () => {
@@ -251,15 +257,15 @@ test("with a manager, only it decides which nodes are dead; a manager that retur
   nodes.of("n3").setOwn([]);
   await nodes.hiding(["n1", "n2"], []);
   nodes.answering.clear();
-  nodes.of("n2").setConnected(false);
+  nodes.of("n2").endpoints.setConnected(false);
   await nodes.of("n3").stop();
   await nodes.hiding(["n2"], ["t3"]);
-  assert.deepEqual([...nodes.of("n1").overrides()], []);
+  assert.deepEqual([...nodes.of("n1").endpoints.overrides()], []);
   await nodes.until(() => nodes.changes.get("n1")?.includes("n3 dead") === true);
-  assert.deepEqual([...nodes.of("n1").overrides()], []);
-  nodes.of("n2").setConnected(true);
+  assert.deepEqual([...nodes.of("n1").endpoints.overrides()], []);
+  nodes.of("n2").endpoints.setConnected(true);
   nodes.of("n2").setMesh(mesh());
-  assert.deepEqual([...nodes.of("n2").overrides().keys()], ["t3"]);
+  assert.deepEqual([...nodes.of("n2").endpoints.overrides().keys()], ["t3"]);
 });
 
 test("a node that has found a new leader before the gossip's verdict hides the dead node's endpoints too", async () => {
@@ -269,7 +275,7 @@ test("a node that has found a new leader before the gossip's verdict hides the d
   nodes.of("n3").setOwn([]);
   await nodes.hiding(["n1", "n2"], []);
   nodes.managersAway();
-  nodes.of("n2").setConnected(true);
+  nodes.of("n2").endpoints.setConnected(true);
   nodes.of("n2").setMesh(mesh());
   nodes.answering.delete("10.255.0.13");
   await nodes.of("n3").stop();
@@ -278,7 +284,7 @@ test("a node that has found a new leader before the gossip's verdict hides the d
 
 test("a manager on a dead node is not waited for", async () => {
   await using nodes = new Nodes();
-  for (const nodeID of ["n1", "n2"]) nodes.of(nodeID).setManagers(["n3"]);
+  for (const nodeID of ["n1", "n2"]) nodes.of(nodeID).endpoints.setManagers(["n3"]);
   nodes.of("n3").setOwn(announcedEndpoints({ gone: ["t3"] })); // all know all
   await nodes.hiding(["n1", "n2"], ["t3"]);
   nodes.of("n3").setOwn([]);
@@ -299,11 +305,11 @@ test("a node that only this one cannot reach gets no traffic from here, unless i
   silent.add("10.255.0.13");
   await nodes.hiding(["n1"], ["t3"]);
   assert.equal(
-    nodes.of("n1").overrides().get("t3")?.state,
+    nodes.of("n1").endpoints.overrides().get("t3")?.state,
     "draining",
     "its connections may go on",
   );
-  assert.deepEqual([...nodes.of("n2").overrides()], []);
+  assert.deepEqual([...nodes.of("n2").endpoints.overrides()], []);
   silent.add("10.255.0.12");
   const alone = mapServices(mesh(), (service) => {
     return { ...service, endpoints: service.endpoints.slice(2) };

@@ -24,9 +24,7 @@ import type { MemberState } from "../../gossip/messages.ts";
 import type { Member, MemberChange } from "../../gossip/swim-state.ts";
 import type { Timings } from "../../gossip/timings.ts";
 import type { Transport } from "../../gossip/transport.ts";
-import type { EndpointOverrides } from "../mesh/corrected-mesh.ts";
 import type { AgentGossip } from "./agent-gossip.ts";
-import { type StartingTask } from "./assigned-endpoints.ts";
 import { EndpointCorrections } from "./endpoint-corrections.ts";
 import { GossipLag } from "./lag.ts";
 import { GossipMember } from "./member.ts";
@@ -57,7 +55,7 @@ export class NodeGossip implements AgentGossip {
   readonly #components: NodeGossipComponents;
   readonly #book: EndpointBook;
   readonly #member: GossipMember;
-  readonly #endpoints: EndpointCorrections;
+  readonly endpoints: EndpointCorrections;
   readonly #requests = new GossipRequests(() => this.#member.node);
   readonly #lag = new GossipLag();
   #mesh: Mesh | undefined;
@@ -88,7 +86,7 @@ export class NodeGossip implements AgentGossip {
       transport,
       timings,
     });
-    this.#endpoints = new EndpointCorrections({
+    this.endpoints = new EndpointCorrections({
       nodeID,
       clock,
       log,
@@ -99,7 +97,7 @@ export class NodeGossip implements AgentGossip {
   }
 
   async stop(): Promise<void> {
-    await stopAll([() => this.#member.stop(), () => this.#endpoints.stop()]);
+    await stopAll([() => this.#member.stop(), () => this.endpoints.stop()]);
   }
 
   /** Announces that this node leaves for good, and stops. */
@@ -112,19 +110,6 @@ export class NodeGossip implements AgentGossip {
     this.#member.setKeys(keys);
   }
 
-  /** Whether there is a session with a manager. */
-  setConnected(isConnected: boolean): void {
-    this.#endpoints.setConnected(isConnected);
-  }
-
-  setManagers(nodeIDs: readonly string[]): void {
-    this.#endpoints.setManagers(nodeIDs);
-  }
-
-  restoreHidden(taskIDs: readonly string[]): void {
-    this.#endpoints.restoreHidden(taskIDs);
-  }
-
   setMesh(mesh: Mesh): void {
     this.#mesh = mesh;
     const nodeIDs = new Set(mesh.nodes.map(({ nodeID }) => nodeID));
@@ -132,19 +117,14 @@ export class NodeGossip implements AgentGossip {
     this.#lag.keep(nodeIDs);
     this.#sendDigest();
     this.#member.setMesh(mesh);
-    this.#endpoints.setMesh(mesh);
-  }
-
-  /** Members that no packet reaches through the tunnel. */
-  setTunnelless(nodeIDs: ReadonlySet<string>): void {
-    this.#endpoints.setTunnelless(nodeIDs);
+    this.endpoints.setMesh(mesh);
   }
 
   setOwn(own: readonly AnnouncedEndpoint[]): void {
     if (isDeepStrictEqual(own, this.#own)) return;
     this.#own = own;
     this.#announce(this.#book.setOwn(own));
-    this.#endpoints.decide();
+    this.endpoints.decide();
   }
 
   /** The gossip as floating addresses use it. */
@@ -185,7 +165,7 @@ export class NodeGossip implements AgentGossip {
   report(): GossipReport {
     const { node, problem } = this.#member;
     const now = this.#components.clock.monotonic();
-    const { disputed } = this.#endpoints;
+    const { disputed } = this.endpoints;
     return gossipReport(node, problem, (nodeID) => this.#lag.of(nodeID), now, disputed);
   }
 
@@ -227,19 +207,6 @@ export class NodeGossip implements AgentGossip {
     });
   }
 
-  /** Endpoints that managers know as starting. */
-  starting(): ReadonlyMap<string, StartingTask> {
-    return this.#endpoints.starting();
-  }
-
-  overrides(): EndpointOverrides {
-    return this.#endpoints.overrides();
-  }
-
-  onOverrides(callback: () => void): void {
-    this.#endpoints.onOverrides(callback);
-  }
-
   /**
    * New announcements are passed on. memberlist leaves that to the application. Most announcements arrive more than once.
    */
@@ -250,11 +217,11 @@ export class NodeGossip implements AgentGossip {
     for (const { key, payload } of fresh) this.#member.node?.broadcast(key, payload);
     this.#sendDigest();
     this.#onClaims?.(false);
-    this.#endpoints.decide();
+    this.endpoints.decide();
   }
 
   #onDigest(node: string, digest: Buffer): void {
-    this.#endpoints.noteAnswer(node, digest.length > 0);
+    this.endpoints.noteAnswer(node, digest.length > 0);
     const finding = this.#book.compare(node, digest);
     if (finding === undefined) return;
     const isDue = this.#lag.note(node, finding, this.#components.clock.monotonic());
@@ -271,8 +238,8 @@ export class NodeGossip implements AgentGossip {
     if (change === "suspected") onMembership?.(node, "suspected");
     if (change === "failed" || change === "left") onMembership?.(node, "dead");
     // The probes of its endpoints have their result already, and the next round may take 400 ms.
-    if (change === "failed") this.#endpoints.decide();
-    this.#endpoints.noteMemberChange();
+    if (change === "failed") this.endpoints.decide();
+    this.endpoints.noteMemberChange();
     this.#onClaims?.(change === "joined");
   }
 

@@ -36,7 +36,7 @@ export class OwnAnnouncement {
       gone,
       silent,
       now: clock.now(),
-      starting: gossip.starting(),
+      starting: gossip.endpoints.starting(),
       tasks: tasks.values(),
     });
     gossip.setOwn(own);

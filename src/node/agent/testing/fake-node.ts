@@ -144,7 +144,7 @@ export class FakeNode {
 
   async start(): Promise<this> {
     await this.agent.start();
-    this.agent.setReporter(this.reporter);
+    this.agent.reports.setReporter(this.reporter);
     await this.settle();
     return this;
   }

@@ -11,12 +11,14 @@ export function fakeAgentParts() {
     plugins: NO_PLUGINS,
     proxy: new FakeProxy(),
     gossip: {
-      restoreHidden() {},
       setMesh() {},
       setOwn() {},
-      starting: () => new Map(),
-      overrides: () => new Map(),
-      onOverrides() {},
+      endpoints: {
+        restoreHidden() {},
+        starting: () => new Map(),
+        overrides: () => new Map(),
+        onOverrides() {},
+      },
     },
     floating: { setMesh() {}, setLocal() {}, onStatus() {} },
     images: {

@@ -34,7 +34,7 @@ export class PeerDiagnosis implements Startable {
       peers: () => gossip.peers(),
       onChange: () => {
         const tunnelless = this.#tunnelless();
-        gossip.setTunnelless(tunnelless);
+        gossip.endpoints.setTunnelless(tunnelless);
         onTunnel(tunnelless.size > 0);
         this.#check();
       },
