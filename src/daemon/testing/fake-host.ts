@@ -3,7 +3,7 @@ import { Meters } from "../../base/metrics/meters.ts";
 import type { FlowHandover } from "../../node/floating/flows/handover.ts";
 import { FakeProxy } from "../../node/proxy/testing/fake-proxy.ts";
 import { FakeImages } from "../../node/runtime/testing/fake-images.ts";
-import { NO_PLUGINS } from "../../shared/plugins/plugins.ts";
+import { NO_PLUGINS } from "../../shared/plugins/testing/no-plugins.ts";
 import type { NodeComponents } from "../life/node-life.ts";
 
 /** Floating addresses move without their connections. */

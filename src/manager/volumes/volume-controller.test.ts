@@ -16,8 +16,9 @@ import {
   type VolumeInit,
 } from "../../shared/cluster/testing/factories.ts";
 import { NodePlugin } from "../../shared/plugins/csi-plugin.ts";
-import { NO_PLUGINS, type Plugins } from "../../shared/plugins/plugins.ts";
+import type { Plugins } from "../../shared/plugins/plugins.ts";
 import { FakeCSIPlugin } from "../../shared/plugins/testing/fake-csi-plugin.ts";
+import { NO_PLUGINS } from "../../shared/plugins/testing/no-plugins.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { VolumeController } from "./volume-controller.ts";
 

@@ -6,8 +6,8 @@ import { type TestContext, test } from "node:test";
 import type { SecretID, VolumeID } from "../../base/ids.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
 import { makeTask, makeVolume } from "../../shared/cluster/testing/factories.ts";
-import { NO_PLUGINS } from "../../shared/plugins/plugins.ts";
 import { FakeCSIPlugin } from "../../shared/plugins/testing/fake-csi-plugin.ts";
+import { NO_PLUGINS } from "../../shared/plugins/testing/no-plugins.ts";
 import type { VolumeAssignment } from "../../shared/protocol/assignment.ts";
 import { FakeNode } from "./testing/fake-node.ts";
 

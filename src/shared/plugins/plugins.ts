@@ -19,12 +19,6 @@ export interface ManagedPlugin {
   hostPath(path: string): string;
 }
 
-/** For a host without plugins. */
-export const NO_PLUGINS: Plugins = {
-  find: (name) => Promise.reject(pluginNotFound(name)),
-  locate: (name) => Promise.reject(pluginNotFound(name)),
-};
-
 export function pluginNotFound(name: string): NotFoundError {
   return new NotFoundError(`plugin ${JSON.stringify(name)} not found`);
 }

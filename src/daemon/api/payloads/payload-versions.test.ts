@@ -5,7 +5,7 @@ import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { diagnoser } from "../../../manager/causes/diagnosis.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { PayloadKind } from "../../../shared/cluster/objects.ts";
-import { NO_PLUGINS } from "../../../shared/plugins/plugins.ts";
+import { NO_PLUGINS } from "../../../shared/plugins/testing/no-plugins.ts";
 import { ClusterEvents } from "../system/cluster-events.ts";
 import { ask } from "../testing/fake-engine-api.ts";
 import { LoopbackApi } from "../testing/loopback-api.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
 import fc from "fast-check";
 import { base64 } from "../../../shared/cluster/objects/base64.ts";
-import { NO_PLUGINS } from "../../../shared/plugins/plugins.ts";
+import { NO_PLUGINS } from "../../../shared/plugins/testing/no-plugins.ts";
 import { ask } from "../testing/fake-engine-api.ts";
 import { FakeBackend } from "../testing/fake-manager.ts";
 import { LoopbackApi } from "../testing/loopback-api.ts";

@@ -14,7 +14,8 @@ import type { Mesh } from "../../../shared/mesh/mesh.ts";
 import type { OwnKernel } from "../../../shared/mesh/own-kernel.ts";
 import type { TraceQuestion } from "../../../shared/mesh/trace-result.ts";
 import type { EncryptionReport } from "../../../shared/mesh/tunnel-peers.ts";
-import { NO_PLUGINS, type Plugins } from "../../../shared/plugins/plugins.ts";
+import type { Plugins } from "../../../shared/plugins/plugins.ts";
+import { NO_PLUGINS } from "../../../shared/plugins/testing/no-plugins.ts";
 import type {
   AssignedAttachment,
   AttachmentRequest,

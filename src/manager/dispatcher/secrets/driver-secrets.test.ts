@@ -5,7 +5,8 @@ import type { NodeID, SecretID } from "../../../base/ids.ts";
 import { eventually, LoopbackCluster } from "../../../daemon/testing/loopback-cluster.ts";
 import type { SecretReference, Task, TaskState } from "../../../shared/cluster/objects.ts";
 import { makeTask, makeTaskSpec } from "../../../shared/cluster/testing/factories.ts";
-import { NO_PLUGINS, type Plugins } from "../../../shared/plugins/plugins.ts";
+import type { Plugins } from "../../../shared/plugins/plugins.ts";
+import { NO_PLUGINS } from "../../../shared/plugins/testing/no-plugins.ts";
 
 const HUSH = "hush-hush";
 const FILE = { name: "key", uid: "0", gid: "0", mode: 0o444 };

@@ -1,6 +1,6 @@
 /** The parts of an agent that most tests do not look at. */
 import { Meters } from "../../../base/metrics/meters.ts";
-import { NO_PLUGINS } from "../../../shared/plugins/plugins.ts";
+import { NO_PLUGINS } from "../../../shared/plugins/testing/no-plugins.ts";
 import { FakeProxy } from "../../proxy/testing/fake-proxy.ts";
 import type { AgentComponents } from "../agent.ts";
 
