@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { defined } from "../../base/data/defined.ts";
 import type { VolumeID } from "../../base/ids.ts";
 import type { Listening, Node, Service, Task, TaskFindings } from "../../shared/cluster/objects.ts";
 import {
@@ -22,7 +23,7 @@ const NODES = ["n1", "n2"].map((id) => makeNode({ id, hostname: id }));
 function web(init: ServiceInit = {}): Service {
   const { ports } = init;
   const endpoint = ports && ({ spec: { mode: "vip", ports }, ports, virtualIPs: [] } as const);
-  return makeService({ id: "s1", name: "web", ...(endpoint && { endpoint }), ...init });
+  return makeService({ id: "s1", name: "web", ...defined({ endpoint }), ...init });
 }
 
 /** Stores the tasks in the order of their age, and examines the service `afterMs` after they were due. */
@@ -40,7 +41,7 @@ async function examine(
     for (const [at, init] of inits.entries()) {
       const defaults = { id: `t${at}`, serviceID: "s1", madeAt: at, spec: spec.taskTemplate };
       const place = init.state === "pending" || init.state === "new" ? {} : { nodeID: "n1" };
-      const task = makeTask({ ...defaults, ...place, ...(endpoint && { endpoint }), ...init });
+      const task = makeTask({ ...defaults, ...place, ...defined({ endpoint }), ...init });
       const { slot: _slot, ...global } = task;
       tx.put("task", spec.mode.global === undefined ? task : global);
     }

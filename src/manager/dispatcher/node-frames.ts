@@ -4,6 +4,7 @@
  */
 
 import { type Clock, within } from "../../base/clock.ts";
+import { defined } from "../../base/data/defined.ts";
 import {
   ConflictError,
   ForbiddenError,
@@ -316,10 +317,10 @@ export class NodeFrames {
     await reports.submit({
       nodeID: session.nodeID,
       ...decodeStatuses(report.statuses),
-      ...(portProblems === undefined ? {} : { portProblems: decodePortProblems(portProblems) }),
-      ...(description === undefined
-        ? {}
-        : { description: { ...decodeDescription(description), version: session.version } }),
+      ...defined({
+        portProblems: portProblems && decodePortProblems(portProblems),
+        description: description && { ...decodeDescription(description), version: session.version },
+      }),
     });
     session.acknowledge(report.sequence);
   }

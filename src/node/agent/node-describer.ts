@@ -1,7 +1,7 @@
 /** This node's description: the runtime's own and the host's addresses. Both are read again at intervals. */
 
 import { type Clock, type Timer } from "../../base/clock.ts";
-import { defined } from "../../base/data/defined.ts";
+import { defined, present } from "../../base/data/defined.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { MTU_ETHERNET } from "../../shared/cluster/network-constants.ts";
@@ -191,18 +191,17 @@ export class NodeDescriber implements Startable {
       hostname,
       addresses: hostAddresses(found),
       interfaces: hostInterfaces(found),
-      ...(publishDefault.length === 0 ? {} : { publishDefault }),
+      ...present({ publishDefault }),
       ...(uplinkMTU === MTU_ETHERNET ? {} : { uplinkMTU }),
       canManage: true,
       features: NODE_FEATURES,
       encryption,
       csi,
-      ...(volumes.length === 0 ? {} : { volumes }),
+      ...present({ volumes }),
       ...(Object.keys(devices).length === 0 ? {} : { devices }),
-      ...(floating.length === 0 ? {} : { floating }),
+      ...present({ floating }),
       ...defined({ runtimeProblem, survivingTasks, localVolumes: this.#localVolumes.names }),
-      ...(kernelProblems.length === 0 ? {} : { kernelProblems }),
-      ...(proxyProblems.length === 0 ? {} : { proxyProblems }),
+      ...present({ kernelProblems, proxyProblems }),
     };
     if (JSON.stringify(next) !== JSON.stringify(description)) facts.set("description", next);
   }

@@ -1,5 +1,6 @@
 /** Adds the number of tasks and the defaults to a stored service. */
 
+import { defined } from "../../../base/data/defined.ts";
 import { NANOSECONDS_PER_MILLISECOND } from "../../../base/text/duration.ts";
 import { localNetworks } from "../../../manager/store/queries/service-networks.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
@@ -32,12 +33,12 @@ export function encodeService(service: Service, snapshot: Snapshot) {
   return {
     ...encodeMeta(service),
     Spec: serviceSpec.encode(service.spec),
-    ...(service.previousSpec === undefined
-      ? {}
-      : { PreviousSpec: serviceSpec.encode(service.previousSpec) }),
+    ...defined({ PreviousSpec: service.previousSpec && serviceSpec.encode(service.previousSpec) }),
     Endpoint: encodeEndpoint(service, snapshot),
-    ...(update === undefined ? {} : { UpdateStatus: updateStatus.encode(update) }),
-    ...(service.jobStatus === undefined ? {} : { JobStatus: encodeJobStatus(service.jobStatus) }),
+    ...defined({
+      UpdateStatus: update && updateStatus.encode(update),
+      JobStatus: service.jobStatus && encodeJobStatus(service.jobStatus),
+    }),
   };
 }
 

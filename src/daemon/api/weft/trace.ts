@@ -171,7 +171,7 @@ class Tracer {
         Service: this.#service.name,
         Causes: this.#causes().map(encodeCause),
       }),
-      ...(this.#source.isLocal && { Local: true }),
+      ...present({ Local: this.#source.isLocal }),
     };
   }
 

@@ -1,6 +1,6 @@
 /** Cluster volumes as Docker's JSON has them (api/types/volume: cluster_volume.go). */
 
-import { present } from "../../../base/data/defined.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import {
   type Decoded,
   labels,
@@ -47,7 +47,7 @@ export function encodeVolume(volume: Volume) {
       ...encodeMeta(volume),
       Spec: clusterVolumeSpec.encode(spec),
       ...present({ PublishStatus: status.map((each) => publishStatus.encode(each)) }),
-      ...(info === undefined ? {} : { Info: volumeInfo.encode(info) }),
+      ...defined({ Info: info && volumeInfo.encode(info) }),
     },
     CreatedAt: createdAt,
     Driver: spec.driver.name,

@@ -1,4 +1,6 @@
 /** Objects for tests, with a default for every field. The program never imports this. */
+
+import { defined } from "../../../base/data/defined.ts";
 import {
   type AttachmentID,
   type ClusterID,
@@ -91,7 +93,7 @@ export function makeService(init: ServiceInit = {}): Service {
       labels: {},
       taskTemplate: makeTaskSpec(task),
       mode: global === true ? { global: {} } : { replicated: { replicas: replicas ?? 1 } },
-      ...(ports === undefined ? {} : { endpointSpec: { mode: "vip", ports } }),
+      ...defined({ endpointSpec: ports && ({ mode: "vip", ports } as const) }),
       ...spec,
     },
     ...rest,
@@ -125,7 +127,7 @@ export function makeTask(init: TaskInit = {}): Task {
     desiredState: "running",
     status: { timestamp: EPOCH, state: state ?? "running", message: "started", ...status },
     networksAttachments: [],
-    ...(nodeID === undefined ? {} : { nodeID: nodeID as NodeID }),
+    ...defined({ nodeID: nodeID === undefined ? undefined : (nodeID as NodeID) }),
     ...rest,
   };
 }

@@ -2,7 +2,7 @@
 
 import { create } from "@bufbuild/protobuf";
 import * as v from "valibot";
-import { defined } from "../../../base/data/defined.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import { noOtherField, whole } from "../../../base/data/every-field.ts";
 import { canonicalAddress } from "../../../base/net/ip-address.ts";
 import { isLinkName } from "../../../base/net/link-name.ts";
@@ -193,8 +193,7 @@ export function decodeAssignment(message: Assignment): TaskAssignment {
   return whole<TaskAssignment>()({
     task,
     ...defined({ registryAuth }),
-    ...(last ? { isLast: true } : {}),
-    ...(volumes.length === 0 ? {} : { volumes: volumes.map(decodeVolume) }),
+    ...present({ isLast: last, volumes: volumes.map(decodeVolume) }),
   });
 }
 
@@ -232,9 +231,7 @@ export function decodeSubscription(message: SubscribeLogs): LogSubscription {
     stdout: message.stdout,
     stderr: message.stderr,
     follow: message.follow,
-    ...(tail === undefined ? {} : { tail }),
-    ...(since === undefined ? {} : { since }),
-    ...(until === undefined ? {} : { until }),
+    ...defined({ tail, since, until }),
   });
 }
 
@@ -259,7 +256,7 @@ export function decodeLogLine(line: LogLine, nodeID: string): TaskLogMessage {
     nodeID,
     stream: line.stderr ? "stderr" : "stdout",
     timestamp: decodeTime(line.timestamp),
-    ...(line.details === "" ? {} : { details: line.details }),
+    ...present({ details: line.details }),
     data: Buffer.from(line.data),
   });
 }
