@@ -6,6 +6,7 @@ import { drawPaths } from "./chart.ts";
 import { benchControl } from "./control/control.ts";
 import { startCPUMeter } from "./cpu.ts";
 import { benchDrains } from "./drains/drains.ts";
+import { benchExec } from "./exec/exec.ts";
 import { benchFailures } from "./failures/failures.ts";
 import { benchFloating } from "./floating/floating.ts";
 import { benchGrowth } from "./growth/growth.ts";
@@ -66,6 +67,7 @@ async function measure(options: Options): Promise<Report> {
   const deploys = has("deploys") ? await benchDeploys(options, progress) : undefined;
   const updates = has("updates") ? await benchUpdates(options, progress) : undefined;
   const images = has("images") ? await benchImages(options, progress) : undefined;
+  const exec = has("exec") ? await benchExec(options, progress) : undefined;
   const drains = has("drains") ? await benchDrains(options, progress) : undefined;
   const https = has("https") ? await benchHttps(options, progress) : undefined;
   const failures = has("failures") ? await benchFailures(options, progress) : undefined;
@@ -90,6 +92,7 @@ async function measure(options: Options): Promise<Report> {
     ...(deploys === undefined ? {} : { deploys }),
     ...(updates === undefined ? {} : { updates }),
     ...(images === undefined ? {} : { images }),
+    ...(exec === undefined ? {} : { exec }),
     ...(drains === undefined ? {} : { drains }),
     ...(https === undefined ? {} : { https }),
     ...(failures === undefined ? {} : { failures }),

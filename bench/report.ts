@@ -4,6 +4,8 @@ import type { ControlReport } from "./control/control.ts";
 import { renderControl } from "./control/table.ts";
 import type { DrainsReport } from "./drains/drains.ts";
 import { renderDrains } from "./drains/table.ts";
+import type { ExecReport } from "./exec/exec.ts";
+import { renderExec } from "./exec/table.ts";
 import type { FailuresReport } from "./failures/failures.ts";
 import { renderFailures } from "./failures/table.ts";
 import type { FloatingReport } from "./floating/floating.ts";
@@ -51,6 +53,7 @@ export interface Report {
   readonly deploys?: DeploysReport;
   readonly updates?: UpdatesReport;
   readonly images?: ImagesReport;
+  readonly exec?: ExecReport;
   readonly drains?: DrainsReport;
   readonly https?: HttpsReport;
   readonly failures?: FailuresReport;
@@ -79,6 +82,7 @@ export function renderParts(report: Report, isShort = false): ReadonlyMap<Part, 
     deploys: report.deploys && renderDeploys(report.deploys),
     updates: report.updates && renderUpdates(report.updates),
     images: report.images && renderImages(report.images),
+    exec: report.exec && renderExec(report.exec),
     drains: report.drains && renderDrains(report.drains, isShort),
     https: report.https && renderHttps(report.https),
     failures: report.failures && renderFailures(report.failures),

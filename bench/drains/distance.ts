@@ -1,15 +1,19 @@
-/** Moves a client of the lab away from the hosts. */
+/** Moves a machine of the lab away from the hosts. */
 import type { Lab } from "../../src/lab/lab.ts";
 import type { Machine } from "../../src/lab/machine.ts";
 import { runOk } from "../../src/lab/process.ts";
 import { until } from "../../src/lab/until.ts";
-import { FAR_MS } from "./rows.ts";
 
 const DELAY_LINE = new URL("delay-line.py", import.meta.url).pathname;
 const PREFIX = "198.51.100";
 
 /** The client leaves the LAN. Its packets then pass a delay line, and the router's machine. */
-export async function moveAway(lab: Lab, client: Machine, router: Machine): Promise<void> {
+export async function moveAway(
+  lab: Lab,
+  client: Machine,
+  router: Machine,
+  roundTripMs: number,
+): Promise<void> {
   const ip = (machine: Machine, ...commands: string[]) =>
     machine.execOk(["ip", "-batch", "-"], { stdin: commands.join("\n") });
   // With its priority, the delay does not grow on a busy machine.
@@ -21,7 +25,7 @@ export async function moveAway(lab: Lab, client: Machine, router: Machine): Prom
     DELAY_LINE,
     "near",
     "far",
-    `${FAR_MS / 2_000}`,
+    `${roundTripMs / 2_000}`,
   ]);
   await until(() => ip(client, "link show far"), { what: "the delay line's links" });
   // The machines do not see each other's processes.
@@ -36,5 +40,7 @@ export async function moveAway(lab: Lab, client: Machine, router: Machine): Prom
     "link set far txqueuelen 10000 up",
   );
   await ip(client, `route add default via ${PREFIX}.1`);
-  for (const host of lab.hosts) await ip(host, `route add ${PREFIX}.0/24 via ${router.ip}`);
+  for (const host of lab.hosts) {
+    if (host !== client) await ip(host, `route add ${PREFIX}.0/24 via ${router.ip}`);
+  }
 }

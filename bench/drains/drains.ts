@@ -15,7 +15,7 @@ import type { Progress } from "../progress.ts";
 import { startBalancer } from "./balancers.ts";
 import { startClients } from "./clients/clients.ts";
 import { moveAway } from "./distance.ts";
-import { type Distance, ROWS, type Row, titleOf } from "./rows.ts";
+import { type Distance, FAR_MS, ROWS, type Row, titleOf } from "./rows.ts";
 import {
   backendCommand,
   prepareServer,
@@ -89,7 +89,7 @@ async function prepare(lab: Lab): Promise<Stage> {
   cleanUpAtExit(() => rmSync(directory, { recursive: true, force: true }));
   await writeServers(directory, cluster.manager.name);
   await near.spawn(backendCommand(directory));
-  await moveAway(lab, far, near);
+  await moveAway(lab, far, near, FAR_MS);
   await cluster.form();
   return { cluster, near, far, directory };
 }

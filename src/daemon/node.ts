@@ -139,7 +139,7 @@ export class WeftNode implements NodeBackend {
 
   reachTask(taskID: string): Duplex {
     if (this.#running === undefined) throw new UnavailableError(NO_MEMBER);
-    return this.#running.member.reachTask(taskID);
+    return this.manager()?.relays?.reach(taskID) ?? this.#running.member.reachTask(taskID);
   }
 
   /** All metrics of this node's roles, including those without a series. */

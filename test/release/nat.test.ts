@@ -41,7 +41,7 @@ describe("a cluster behind 1:1 NAT", { skip: (await labUnavailable()) ?? false }
     await swarm.docker("node", "rm", "--force", "n2");
   });
 
-  it("takes a second manager, and serves published ports and an overlay network", async () => {
+  it("takes a second manager, and serves published ports, an overlay network and exec", async () => {
     await join("manager", "--advertise-addr", second.ip, "--listen-addr", privateOf(second));
     await swarm.allReady();
     await second.dockerOk(["network", "create", "--driver", "overlay", "app"]);
@@ -54,6 +54,8 @@ describe("a cluster behind 1:1 NAT", { skip: (await labUnavailable()) ?? false }
     );
     const wget = ["exec", peer?.containerID ?? "", "timeout", "5", "wget", "-qO-", "http://web/"];
     await until(async () => (await first.engine(wget)).code === 0, { what: "the overlay network" });
+    assert.match(await first.dockerOk(["top", "web.1"]), /nginx/);
+    assert.equal(await second.dockerOk(["exec", "-i", "peer.1", "cat"], { stdin: "n1" }), "n1");
     const { stdout } = await weft(first, "trace", swarm.client().ip, `n1:${PORT}`);
     assert.match(stdout, /served: .* answers through n1/);
   });

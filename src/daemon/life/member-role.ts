@@ -13,7 +13,7 @@ import type { Meters } from "../../base/metrics/meters.ts";
 import { gauge, type MetricFamily } from "../../base/metrics/metrics.ts";
 import { elsewhere, hostOf } from "../../base/net/host-port.ts";
 import type { Random } from "../../base/random.ts";
-import { connectToManager } from "../../manager/etcd/manager-link.ts";
+import { connectForRelay, connectToManager } from "../../manager/etcd/manager-link.ts";
 import { Agent } from "../../node/agent/agent.ts";
 import { gossipFamilies } from "../../node/agent/gossip/gossip-metrics.ts";
 import { GOSSIP_KEYS_FILE, GossipKeysFile } from "../../node/agent/gossip/keys-file.ts";
@@ -225,6 +225,7 @@ export class MemberRole implements Startable {
           handler: this.agent,
           images: this.#images,
           access: serveTask && {
+            connect: (addr) => connectForRelay(addr, this.#init.certificates),
             containerOf: (taskID) => this.agent.containerOf(taskID),
             serve: serveTask,
             usage: () => this.agent.usage(),

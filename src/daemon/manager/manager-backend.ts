@@ -45,6 +45,9 @@ export function managerBackend(init: ManagerBackendInit): ManagerBackend {
     hostRoutes: readHostRoutes,
     surveyMesh: async (what) => await leading().dispatcher.surveyMesh(what),
     surveyUsage: async () => await leading().dispatcher.surveyUsage(),
+    get relays() {
+      return init.leader()?.dispatcher.relays;
+    },
     traceOn: async (nodeID, packet) => await leading().dispatcher.traceOn(nodeID, packet),
     rotateGossipKey: async () => await leading().gossipKeys.rotate(),
     rotateTunnelKeys: async () => await leading().tunnelKeys.rotate(),

@@ -64,6 +64,8 @@ export class ManagerPort implements Startable {
       onApiConnection,
       onImageConnection: (socket, nodeID) =>
         leader()?.dispatcher.images.accept(socket, nodeID) ?? false,
+      onRelayConnection: (socket, identity) =>
+        leader()?.dispatcher.relays.accept(socket, identity) ?? false,
     });
     this.#server = new ManagerServer(
       {
@@ -73,7 +75,6 @@ export class ManagerPort implements Startable {
         dispatcher: {
           accept: (accepted) => this.#accept(accepted),
           publishLogs: (...call) => this.#leading().dispatcher.publishLogs(...call),
-          relay: (...call) => this.#leading().dispatcher.relay(...call),
         },
         nodeCA: {
           rootCertificate: () => this.#nodeCA().rootCertificate(),

@@ -11,6 +11,7 @@ import {
 } from "../../manager/etcd/manager-link.ts";
 import { identityOfSubject, type NodeIdentity } from "../../shared/certificates/identity.ts";
 import { IMAGE_PROTOCOL } from "../../shared/protocol/image-transfer.ts";
+import { RELAY_PROTOCOL } from "../../shared/protocol/relay-frames.ts";
 import { answerCall, type CallHandlers } from "./manager-calls.ts";
 import type { ManagerStore } from "./manager-store.ts";
 
@@ -21,6 +22,8 @@ export interface ManagerProtocolsInit {
   readonly isMember: (identity: NodeIdentity) => boolean;
   /** Takes a connection for the copy of an image. False refuses it. */
   readonly onImageConnection: (connection: TLSSocket, nodeID: string) => boolean;
+  /** Takes a connection from or to a task. False refuses it. */
+  readonly onRelayConnection: (connection: TLSSocket, identity: NodeIdentity) => boolean;
   /** Called with a connection on which another node forwards its clients' requests. */
   readonly onApiConnection?:
     | ((connection: TLSSocket, from: "manager" | "member") => void)
@@ -53,6 +56,8 @@ export function managerProtocols(init: ManagerProtocolsInit): ManagerProtocols {
         role === "manager" && (store.replicated?.accept(socket, nodeID) ?? false),
       [API_PROTOCOL]: (socket, identity) => relay(socket, "manager", isManager(identity)),
       [VIEW_PROTOCOL]: (socket, identity) => relay(socket, "member", isMember(identity)),
+      [RELAY_PROTOCOL]: (socket, identity) =>
+        isMember(identity) && init.onRelayConnection(socket, identity),
       [IMAGE_PROTOCOL]: (socket, identity) =>
         isMember(identity) && init.onImageConnection(socket, identity.nodeID),
       // A node that was demoted or removed while it was away may also call.

@@ -48,6 +48,7 @@ import {
   type TaskAssignment,
   type TaskLogMessage,
 } from "../../shared/protocol/assignment.ts";
+import { RELAY_PROTOCOL } from "../../shared/protocol/relay-frames.ts";
 import { fakeHostParts } from "./fake-host.ts";
 
 /** The longest wait in a test. */
@@ -165,7 +166,13 @@ export class LoopbackCluster {
     });
     const nodeCA = new NodeCA({ store, clock, log });
     const server = new ManagerServer(
-      { dispatcher, nodeCA, certificates, log },
+      {
+        dispatcher,
+        nodeCA,
+        certificates,
+        log,
+        protocols: { [RELAY_PROTOCOL]: (...call) => dispatcher.relays.accept(...call) },
+      },
       { host: "127.0.0.1", port: this.#port },
     );
     await dispatcher.start({ isElected });

@@ -49,7 +49,7 @@ import type { Absence } from "./nodes/liveness-step.ts";
 import { NetworkDiagnosis } from "./nodes/network-diagnosis.ts";
 import { markAllUnknown } from "./nodes/node-writes.ts";
 import { StateWriter } from "./nodes/state-writer.ts";
-import { RelayBroker, type RelayedCall } from "./relay-broker.ts";
+import { RelayBroker } from "./relay-broker.ts";
 import { ReportWriter } from "./report-writer.ts";
 import { DriverSecrets } from "./secrets/driver-secrets.ts";
 import { UsageSurvey } from "./usage-survey.ts";
@@ -73,6 +73,8 @@ export interface DispatcherComponents {
 
 export class Dispatcher implements Startable {
   readonly images: ImageBroker;
+  /** The connections between managers' APIs and the tasks' nodes. */
+  readonly relays: RelayBroker;
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #log: Logger;
@@ -86,7 +88,6 @@ export class Dispatcher implements Startable {
   readonly #updates: NodeUpdates;
   readonly #reports: ReportWriter;
   readonly #logs: LogBroker;
-  readonly #relays: RelayBroker;
   readonly #usage: UsageSurvey;
   readonly #survey: KernelSurvey;
   readonly #diagnosis: NetworkDiagnosis;
@@ -108,7 +109,7 @@ export class Dispatcher implements Startable {
     this.#stateWriter = new StateWriter(store, log);
     this.#attachments = new Attachments(store);
     this.#logs = new LogBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });
-    this.#relays = new RelayBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });
+    this.relays = new RelayBroker({ store, clock, sessionOf: (nodeID) => sessions.get(nodeID) });
     this.#usage = new UsageSurvey(clock);
     const { imageStore: source, nodeID: ownID } = components;
     this.images = new ImageBroker({ store, clock, log, sessions, source, nodeID: ownID });
@@ -162,7 +163,7 @@ export class Dispatcher implements Startable {
       diagnosis: this.#diagnosis,
       survey: this.#survey,
       logs: this.#logs,
-      relays: this.#relays,
+      relays: this.relays,
       usage: this.#usage,
       images: this.images,
       keys: this.#keys,
@@ -200,7 +201,7 @@ export class Dispatcher implements Startable {
   async stop(): Promise<void> {
     this.#unsubscribe?.();
     this.#liveness.stop();
-    this.#relays.stop();
+    this.relays.stop();
     this.images.stop();
     this.#frames.stop();
     this.#sessions.clear();
@@ -241,11 +242,6 @@ export class Dispatcher implements Startable {
   /** Log lines of the tasks, from all nodes that run them. Ends after the last line, or with the signal. */
   logs(subscription: LogSubscription, signal: AbortSignal): AsyncIterable<TaskLogMessage> {
     return this.#logs.logs(subscription, signal);
-  }
-
-  /** Takes one end of a connection between a manager's API and a task's node. */
-  relay(end: "reach" | "serve", identity: NodeIdentity, call: RelayedCall): void {
-    this.#relays[end](identity, call);
   }
 
   /** The CPU and memory of tasks, by node. Nodes without a session are missing. */

@@ -35,11 +35,11 @@ import {
   type PublishLogsResponse,
   PublishLogsResponseSchema,
 } from "../../shared/protocol/gen/weft_pb.ts";
+import { refuseReachTask } from "../../shared/protocol/old-relay.ts";
 import { MESSAGE_BYTES_MAX, serviceDefinition, toGrpcError } from "../../shared/protocol/rpc.ts";
 import type { Caller, NodeCA } from "../ca/node-ca.ts";
 import type { Dispatcher } from "./dispatcher.ts";
 import type { SessionStream } from "./node-session.ts";
-import type { RelayedCall } from "./relay-broker.ts";
 
 /** A join takes a tenth of a second. Longer connections without a certificate are cut. */
 const UNIDENTIFIED_MS_MAX = 30_000;
@@ -68,14 +68,14 @@ const UNIDENTIFIED_GRPC = {
   "grpc.max_receive_message_length": 1024 * 1024,
   "grpc.max_concurrent_streams": 1,
 };
-/** Calls on one connection of a member: its session, logs and relays. Further ones wait. */
+/** Calls on one connection of a member: its session and logs. Further ones wait. */
 const MEMBERS_GRPC = {
   "grpc.max_receive_message_length": MESSAGE_BYTES_MAX,
   "grpc.max_concurrent_streams": 1_024,
 };
 
 export interface ManagerServerComponents {
-  readonly dispatcher: Pick<Dispatcher, "accept" | "publishLogs" | "relay">;
+  readonly dispatcher: Pick<Dispatcher, "accept" | "publishLogs">;
   readonly nodeCA: Pick<NodeCA, "rootCertificate" | "isMember" | "issue">;
   readonly certificates: NodeCertificates;
   readonly log: Logger;
@@ -293,16 +293,8 @@ export class ManagerServer implements Startable {
 
   #dispatcherHandlers() {
     const { dispatcher } = this.#components;
-    const relay = (end: "reach" | "serve") => (call: RelayedCall) => {
-      try {
-        dispatcher.relay(end, memberIdentity(call), call);
-      } catch (error) {
-        call.emit("error", toGrpcError(error));
-      }
-    };
     return {
-      reachTask: relay("reach"),
-      serveTask: relay("serve"),
+      reachTask: refuseReachTask,
       session: (stream: SessionStream) => {
         try {
           const identity = memberIdentity(stream);

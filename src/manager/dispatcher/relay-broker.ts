@@ -1,9 +1,8 @@
 /**
- * Joins a manager's call for a task with a call from the task's node, and passes the frames of one to the other.
+ * Asks a task's node for a connection, and gives it to the leader's own API or joins it with another manager's.
  * A slow reader slows the writer down.
  */
-import type { Readable, Writable } from "node:stream";
-import type { ServerDuplexStream } from "@grpc/grpc-js";
+import type { Duplex } from "node:stream";
 import type { Clock, Timer } from "../../base/clock.ts";
 import {
   ForbiddenError,
@@ -13,25 +12,24 @@ import {
 } from "../../base/errors.ts";
 import { newID } from "../../base/ids.ts";
 import type { NodeIdentity } from "../../shared/certificates/identity.ts";
-import type { RelayFrame } from "../../shared/protocol/gen/weft_pb.ts";
-import { failureFrame } from "../../shared/protocol/relay-stream.ts";
-import { toGrpcError } from "../../shared/protocol/rpc.ts";
-import { memberOf } from "../ca/node-ca.ts";
+import { hasOldRelay, oldRelayError } from "../../shared/protocol/old-relay.ts";
+import { FrameReader } from "../../shared/protocol/relay-frames.ts";
+import { RELAY_OPEN_MS_MAX, RelayStream } from "../../shared/protocol/relay-stream.ts";
 import type { Store } from "../store/store.ts";
 import type { NodeSession } from "./node-session.ts";
 
-export type RelayedCall = ServerDuplexStream<RelayFrame, RelayFrame>;
-
-/** A node that has not opened its call after this time counts as silent, and the client gets an error. */
-const ANSWER_MS_MAX = 5_000;
+/** Relays at a time, in all and to one node. A further request is refused. Each takes up to two of the port's connections. */
+const RELAYS_MAX = 2_000;
+export const RELAYS_PER_NODE_MAX = 700;
+/** Connections of one node beyond those that its relays can need. Further ones are cut. */
+export const SPARE_CONNECTIONS_MAX = 32;
 
 interface Relay {
-  readonly id: string;
-  readonly asking: RelayedCall;
-  readonly session: NodeSession;
+  readonly stream: RelayStream;
+  readonly nodeID: string;
   readonly hostname: string;
-  readonly late: Timer;
-  serving?: RelayedCall;
+  /** Set until the node has connected. */
+  late: Timer | undefined;
 }
 
 export interface RelayBrokerComponents {
@@ -43,110 +41,140 @@ export interface RelayBrokerComponents {
 export class RelayBroker {
   readonly #components: RelayBrokerComponents;
   readonly #relays = new Map<string, Relay>();
+  /** By node. */
+  readonly #connections = new Map<string, Set<Duplex>>();
 
   constructor(components: RelayBrokerComponents) {
     this.#components = components;
   }
 
-  /** Takes a manager's call. Its first frame names the task. */
-  reach(identity: NodeIdentity, call: RelayedCall): void {
-    onOpen(call, (taskID) => {
-      try {
-        this.#requireManager(identity);
-        this.#ask(taskID, call);
-      } catch (error) {
-        fail(call, error);
-      }
-    });
-  }
-
-  /** Takes a node's call. Its first frame names the relay that the node was asked for. */
-  serve({ nodeID }: NodeIdentity, call: RelayedCall): void {
-    onOpen(call, (id) => {
-      const relay = this.#relays.get(id);
-      if (relay?.session.nodeID !== nodeID || relay.serving !== undefined) {
-        call.emit("error", toGrpcError(new ForbiddenError("this node was not asked for that")));
-        return;
-      }
-      relay.late.cancel();
-      relay.serving = call;
-      onOver(call, () => this.#end(relay));
-      pass(relay.asking, call);
-      pass(call, relay.asking);
-    });
-  }
-
-  /** Ends the relays to a node. */
-  sessionClosed(nodeID: string): void {
-    for (const relay of this.#relays.values()) {
-      if (relay.session.nodeID === nodeID) this.#end(relay);
+  /** Opens a connection to the container of a task. */
+  reach(taskID: string): Duplex {
+    const { session, hostname } = this.#nodeOf(taskID);
+    const { nodeID } = session;
+    if (this.#relays.size >= RELAYS_MAX) throw tooMany("the cluster", RELAYS_MAX);
+    if (this.#relaysTo(nodeID).length >= RELAYS_PER_NODE_MAX) {
+      throw tooMany(`node ${hostname}`, RELAYS_PER_NODE_MAX);
     }
+    const id = newID();
+    const stream = new RelayStream("asking", () => nodeError(hostname, "has lost its connection"));
+    const late = this.#components.clock.timer("relay", RELAY_OPEN_MS_MAX, () =>
+      stream.cut(nodeError(hostname, "does not answer")),
+    );
+    this.#relays.set(id, { stream, nodeID, hostname, late });
+    session.askRelay(id, taskID);
+    return stream.once("close", () => {
+      late.cancel();
+      this.#relays.delete(id);
+      // A node that waits for a command to read its input does not notice the closed connection.
+      session.endRelay(id);
+    });
+  }
+
+  /** Takes a connection of a node. False refuses it. */
+  accept(connection: Duplex, identity: NodeIdentity): boolean {
+    const { nodeID } = identity;
+    const { clock, sessionOf } = this.#components;
+    const own = this.#connections.get(nodeID) ?? new Set();
+    const needed = this.#relaysTo(nodeID).length + (this.#isManager(identity) ? RELAYS_MAX : 0);
+    if (sessionOf(nodeID) === undefined || own.size >= needed + SPARE_CONNECTIONS_MAX) return false;
+    this.#connections.set(nodeID, own.add(connection));
+    const unused = clock.timer("relay", RELAY_OPEN_MS_MAX, () => connection.destroy());
+    connection.once("close", () => {
+      unused.cancel();
+      own.delete(connection);
+    });
+    const frames = new FrameReader(connection);
+    const open = () => {
+      const { kind, payload } = frames.next() ?? {};
+      if (kind === undefined) return;
+      connection.off("readable", open);
+      if (kind === "serve" && this.#serve(connection, nodeID, String(payload))) unused.cancel();
+      else if (kind !== "reach") connection.destroy();
+      else if (this.#join(connection, identity, String(payload))) unused.cancel();
+    };
+    connection.on("readable", open);
+    return true;
+  }
+
+  /** Cuts the relays from and to a node. A host that has lost its power would not close them. */
+  sessionClosed(nodeID: string): void {
+    for (const { stream } of this.#relaysTo(nodeID)) stream.cut();
+    for (const connection of this.#connections.get(nodeID) ?? []) connection.destroy();
+    this.#connections.delete(nodeID);
   }
 
   stop(): void {
-    for (const relay of this.#relays.values())
-      this.#end(relay, "cannot be reached while the leader changes");
+    for (const { stream, hostname } of this.#relays.values()) {
+      stream.cut(nodeError(hostname, "cannot be reached while the leader changes"));
+    }
+    for (const nodeID of this.#connections.keys()) this.sessionClosed(nodeID);
+  }
+
+  /** False unless this node was asked for this relay, and has not answered yet. */
+  #serve(connection: Duplex, nodeID: string, relayID: string): boolean {
+    const relay = this.#relays.get(relayID);
+    if (relay?.nodeID !== nodeID || relay.late === undefined) return false;
+    relay.late.cancel();
+    relay.late = undefined;
+    relay.stream.attach(connection);
+    return true;
+  }
+
+  /** Joins another manager's connection with one to the task. False if the manager gets a refusal. */
+  #join(connection: Duplex, identity: NodeIdentity, taskID: string): boolean {
+    const manager = new RelayStream("answering", managerLost).attach(connection);
+    try {
+      if (!this.#isManager(identity)) {
+        throw new ForbiddenError("only a manager can reach tasks on other nodes");
+      }
+      const node = this.reach(taskID).once("error", (error) => manager.destroy(error));
+      connection.once("close", () => node.destroy());
+      manager.pipe(node).pipe(manager);
+      return true;
+    } catch (error) {
+      manager.destroy(error as Error);
+      return false;
+    }
   }
 
   /** A demoted manager's certificate is still valid, so the store must agree. */
-  #requireManager(identity: NodeIdentity): void {
-    const node = memberOf(this.#components.store.view(), identity);
-    if (identity.role === "manager" && node.spec.role === "manager") return;
-    throw new ForbiddenError("only a manager can reach tasks on other nodes");
+  #isManager({ nodeID, role }: NodeIdentity): boolean {
+    const node = this.#components.store.view().get("node", nodeID);
+    return role === "manager" && node?.spec.role === "manager";
   }
 
-  #ask(taskID: string, asking: RelayedCall): void {
-    const { store, clock, sessionOf } = this.#components;
+  #relaysTo(nodeID: string): readonly Relay[] {
+    return [...this.#relays.values()].filter((relay) => relay.nodeID === nodeID);
+  }
+
+  #nodeOf(taskID: string): { readonly session: NodeSession; readonly hostname: string } {
+    const { store, sessionOf } = this.#components;
     const snapshot = store.view();
     const node = snapshot.get("node", snapshot.get("task", taskID)?.nodeID ?? "");
     if (node === undefined) throw new NotFoundError(`task ${taskID} is on no node`);
     const hostname = node.description?.hostname ?? node.id;
     const session = sessionOf(node.id);
     if (session === undefined || session.isEnded) {
-      const state = node.status.state === "down" ? "is down" : "has no session with the managers";
-      throw new UnavailableError(`the task's node ${hostname} ${state}`);
+      const isDown = node.status.state === "down";
+      throw nodeError(hostname, isDown ? "is down" : "has no session with the managers");
     }
+    if (hasOldRelay(session.version)) throw oldRelayError(`the task's node ${hostname}`);
     if (!session.servesTasks) {
-      throw new NotImplementedError(
-        `the task's node ${hostname} runs Weft ${session.version}, which cannot relay: upgrade it, or run the command there`,
-      );
+      throw new NotImplementedError(`the task's node ${hostname} relays no commands`);
     }
-    const late = clock.timer("relay", ANSWER_MS_MAX, () => this.#end(relay, "does not answer"));
-    const relay: Relay = { id: newID(), asking, session, hostname, late };
-    this.#relays.set(relay.id, relay);
-    onOver(asking, () => this.#end(relay));
-    session.askRelay(relay.id, taskID);
-  }
-
-  /** Both callers cancel their calls. The manager ignores the failure if it has the node's whole answer. */
-  #end(relay: Relay, why = "has lost its connection"): void {
-    if (!this.#relays.delete(relay.id)) return;
-    relay.late.cancel();
-    relay.serving?.unpipe().resume();
-    relay.session.endRelay(relay.id);
-    fail(relay.asking, new UnavailableError(`the task's node ${relay.hostname} ${why}`));
+    return { session, hostname };
   }
 }
 
-/** Reads the first frame, and pauses the call. */
-function onOpen(call: RelayedCall, handle: (id: string) => void): void {
-  // A failed call is also cancelled. Without a listener the error would end the process.
-  call.on("error", () => {});
-  call.once("data", ({ kind }: RelayFrame) => {
-    call.pause();
-    handle(kind.case === "open" ? kind.value : "");
-  });
+function nodeError(hostname: string, why: string): UnavailableError {
+  return new UnavailableError(`the task's node ${hostname} ${why}`);
 }
 
-function pass(from: Readable, to: Writable): void {
-  from.pipe(to, { end: false });
+function managerLost(): UnavailableError {
+  return new UnavailableError("the connection between the managers was lost");
 }
 
-function onOver(call: RelayedCall, handle: () => void): void {
-  call.once("cancelled", handle).once("end", handle);
-}
-
-function fail(call: RelayedCall, error: unknown): void {
-  call.unpipe().resume();
-  if (!call.cancelled) call.write(failureFrame(error));
+function tooMany(where: string, max: number): UnavailableError {
+  return new UnavailableError(`${where} has ${max} connections to tasks, which is the maximum`);
 }

@@ -9,6 +9,8 @@ import type {
   CertificateMaterial,
   NodeCertificates,
 } from "../../shared/certificates/node-certificates.ts";
+import { RELAY_PROTOCOL } from "../../shared/protocol/relay-frames.ts";
+import { RELAY_OPEN_MS_MAX } from "../../shared/protocol/relay-stream.ts";
 
 /**
  * ALPN names: for etcd's traffic, for users' requests that the leader answers, for calls between managers, and for read
@@ -46,6 +48,7 @@ export function connectToManager(
   { nodeID, addr }: ManagerAddress,
   protocol: string,
   { material }: Pick<NodeCertificates, "material">,
+  timeoutMs = CONNECT_MS,
 ): Promise<TLSSocket> {
   const socket = connect({
     host: hostOf(addr),
@@ -60,7 +63,7 @@ export function connectToManager(
       socket.destroy();
       reject(new UnavailableError(`the manager at ${addr} ${why}`, { cause }));
     };
-    const timer = setTimeout(() => fail("does not answer"), CONNECT_MS);
+    const timer = setTimeout(() => fail("does not answer"), timeoutMs);
     socket.on("error", (error) => {
       clearTimeout(timer);
       fail(`is not reached: ${messageOf(error)}`, error);
@@ -74,6 +77,14 @@ export function connectToManager(
       else resolve(socket);
     });
   });
+}
+
+/** Connects to the leader for one relay. A distant node, or one with many relays at once, needs more time than a manager. */
+export function connectForRelay(
+  addr: string,
+  certificates: Pick<NodeCertificates, "material">,
+): Promise<TLSSocket> {
+  return connectToManager({ addr }, RELAY_PROTOCOL, certificates, RELAY_OPEN_MS_MAX);
 }
 
 export interface ManagerRequest {

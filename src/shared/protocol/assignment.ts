@@ -146,6 +146,8 @@ export type NodeUsage = readonly TaskUsage[] | "silent" | "unsupported";
 
 /** A node's tasks, as managers may reach them. */
 export interface TaskAccess {
+  /** Opens a connection for one relay to the leader at this address. */
+  connect(addr: string): Promise<Duplex>;
   /** Undefined unless the task is assigned to this node and has a container. */
   containerOf(taskID: string): string | undefined;
   /** Answers the HTTP requests on a connection that may reach only this container. */

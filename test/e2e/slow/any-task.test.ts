@@ -1,5 +1,6 @@
 /** `docker exec`, `logs`, `cp`, `top`, `stats` and `inspect` for tasks on other nodes, and `weft stats`. */
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
 import type { StatsAnswer } from "../../../src/daemon/api/weft/stats-answer.ts";
 import type { Host } from "../../../src/lab/host.ts";
@@ -94,6 +95,12 @@ describe("any task, from a manager", { skip: (await labUnavailable()) ?? false }
     assert.deepEqual([result.code, result.stdout], [5, "y\n"]);
   });
 
+  it("a slow reader gets the whole output of a command that leaves its input unread", async () => {
+    const dump = "dd if=/dev/zero bs=1000000 count=5";
+    const result = await sh(`yes | docker exec -i web.1 ${dump} | dd bs=16 | wc -c`);
+    assert.equal(result.stdout.trim(), "5000000");
+  });
+
   it("cp copies both ways", async () => {
     const { code, stderr } = await sh(
       "cd /tmp && head -c 20000000 /dev/urandom >a && docker cp a web:/ && docker cp web.1:/a b && cmp a b",
@@ -169,15 +176,22 @@ describe("any task, from a manager", { skip: (await labUnavailable()) ?? false }
     assert.match(stdout, /^web\.1 +n3 +[\d.]+% +[\d.]+[KM]iB \/ 64MiB +0$/m);
   });
 
-  it("an exec fails when the task's daemon ends, and so does the next one", async () => {
-    const running = follower.docker(["exec", "web.1", "sleep", "99999"]);
-    await until(async () => (await docker("top", "web.1")).includes("sleep 99999"), {
-      what: "the command to run",
+  it("a dump fails on both managers when the task's daemon ends, and so does the next exec", async () => {
+    const reader = "(head -c 5000000 >/dev/null; touch /tmp/dumps; cat >/dev/null)";
+    const managers = [swarm.manager, follower];
+    const dumps = managers.map((host) =>
+      host.exec(["bash", "-o", "pipefail", "-c", `docker exec web.1 cat /dev/zero | ${reader}`], {
+        env: { DOCKER_HOST: "unix:///run/weft.sock" },
+      }),
+    );
+    await until(() => managers.every((host) => existsSync(host.path("/tmp/dumps"))), {
+      what: "the dumps to run",
     });
     await swarm.host(3).killDaemon();
-    const { code, stderr } = await running;
-    assert.notEqual(code, 0);
-    assert.match(stderr, /node n3 has lost its connection.*may be incomplete/);
+    for (const { code, stderr } of await Promise.all(dumps)) {
+      assert.notEqual(code, 0);
+      assert.match(stderr, /node n3 has lost its connection.*may be incomplete/);
+    }
     assert.match(
       await refused(follower, "exec", "web.1", "true"),
       /node n3 (has no session|is down)/,

@@ -48,6 +48,7 @@ test("a cluster is upgraded and downgraded without a lost request, object or fil
       await swarm.docker("service", "scale", "-d", `later=${host === swarm.manager ? 2 : 1}`);
       await swarm.converged("later");
       await replaceWriter(swarm, writers);
+      await execOnWorker(swarm, host === swarm.manager ? next : undefined);
     }
     const names = ["backend", "db", "later", "password", "settings", "shop", "web"];
     assert.deepEqual(await namesOf(swarm), names);
@@ -97,6 +98,21 @@ async function replaceWriter(swarm: Swarm, writers: string[]): Promise<void> {
     return true;
   };
   await until(hasAll, { what: "the volume to have all names" });
+}
+
+/** A command reaches the worker only if both run one version. `managerAlone` is the program that only the manager runs. */
+async function execOnWorker({ manager }: Swarm, managerAlone: string | undefined): Promise<void> {
+  const old = managerAlone === PRESENT ? "the task's node n2" : "the leading manager";
+  const expected =
+    managerAlone === undefined
+      ? /^reached/
+      : RegExp(`${old} runs Weft 0.3.0, .* finish the upgrade`);
+  const answers = async () => {
+    const { stdout, stderr } = await manager.docker(["exec", "db.1", "echo", "reached"]);
+    assert.match(stdout + stderr, expected);
+    return true;
+  };
+  await until(answers, { what: "the answer of docker exec" });
 }
 
 function nameOf({ containerID }: RunningTask): string {

@@ -9,7 +9,7 @@ import type {
   ServerResponse,
 } from "node:http";
 
-import { connect, type Socket } from "node:net";
+import type { Socket } from "node:net";
 import { type Duplex, type Readable, Transform } from "node:stream";
 import { messageOf, UnavailableError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
@@ -19,6 +19,7 @@ import { Agent, request as httpRequest, STATUS_CODES } from "../../../base/net/n
 import { expectsContinue, MAX_HEADER_BYTES, sendError } from "../request/http.ts";
 import { type HostAddress, parseHost } from "../server/address.ts";
 import { parseJson } from "../wire/parse-json.ts";
+import { UpgradedSocket } from "./upgraded-socket.ts";
 
 /** The largest answer that Weft reads itself. A larger one is an error. */
 const MAX_ENGINE_ANSWER_BYTES = 64 * 1024 * 1024;
@@ -175,8 +176,8 @@ export class Engine {
   #connect(): Socket {
     const address = this.#address;
     return address.kind === "unix"
-      ? connect({ path: engineSocketOf(address.path), allowHalfOpen: true })
-      : connect({ host: address.host, port: address.port, allowHalfOpen: true });
+      ? new UpgradedSocket().connect({ path: engineSocketOf(address.path) })
+      : new UpgradedSocket().connect({ host: address.host, port: address.port });
   }
 
   #track(client: Duplex, engine: Duplex): void {

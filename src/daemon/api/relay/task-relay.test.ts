@@ -1,17 +1,28 @@
 /** A manager's API, a leader and a worker's API with real sessions on loopback. The Engines are fakes. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { connect } from "node:net";
-import type { Duplex } from "node:stream";
+import { connect, type Socket } from "node:net";
+import { type Duplex, PassThrough } from "node:stream";
 import { after, before, mock, test } from "node:test";
 import { create } from "@bufbuild/protobuf";
 import { createLogger } from "../../../base/logger.ts";
 import { NodeSession } from "../../../manager/dispatcher/node-session.ts";
+import {
+  RELAYS_PER_NODE_MAX,
+  SPARE_CONNECTIONS_MAX,
+} from "../../../manager/dispatcher/relay-broker.ts";
+import { connectForRelay } from "../../../manager/etcd/manager-link.ts";
 import { memberCredentials } from "../../../shared/certificates/client.ts";
 import { MANAGER_SERVER_NAME } from "../../../shared/certificates/identity.ts";
+import type { NodeCertificates } from "../../../shared/certificates/node-certificates.ts";
 import { makeService, makeTask } from "../../../shared/cluster/testing/factories.ts";
 import type { TaskAccess } from "../../../shared/protocol/assignment.ts";
-import { Dispatcher, RelayFrameSchema } from "../../../shared/protocol/gen/weft_pb.ts";
+import {
+  Dispatcher,
+  type RelayFrame,
+  RelayFrameSchema,
+} from "../../../shared/protocol/gen/weft_pb.ts";
+import { writeFrame } from "../../../shared/protocol/relay-frames.ts";
 import { RpcClient } from "../../../shared/protocol/rpc.ts";
 import { eventually, type LoopbackAgent, LoopbackCluster } from "../../testing/loopback-cluster.ts";
 import { ask } from "../testing/fake-engine-api.ts";
@@ -25,20 +36,18 @@ const logged: string[] = [];
 let cluster: LoopbackCluster;
 let manager: LoopbackApi;
 let worker: LoopbackApi;
-let agents: Record<"manager" | "worker" | "old", LoopbackAgent>;
+let agents: Record<"manager" | "worker" | "other" | "old", LoopbackAgent>;
+/** The connections that the agents have opened for relays. */
+const opened: { readonly name: string; readonly socket: Socket }[] = [];
 
 before(async () => {
   cluster = await LoopbackCluster.start();
   worker = await LoopbackApi.start({ backend: new FakeBackend() });
   worker.backend.part = "worker";
-  const access: TaskAccess = {
-    containerOf: (taskID) => ({ t1: "c1", t2: "c2" })[taskID],
-    serve: (connection, containerID) => worker.server.serveTask(connection, containerID),
-    usage: async () => [{ taskID: "t1", nanoCPUs: 5, memoryBytes: 2 ** 40 }],
-  };
   agents = {
-    manager: cluster.startAgentWith(await cluster.join("manager", "manager"), {}),
-    worker: cluster.startAgentWith(await cluster.join("worker"), {}, true, access),
+    manager: await startAgent("manager", "manager"),
+    worker: await startAgent("worker", "worker"),
+    other: await startAgent("other", "worker"),
     old: await cluster.startAgent("old"),
   };
   await eventually("sessions", () => Object.values(agents).every(({ session }) => session.isOpen));
@@ -73,17 +82,55 @@ after(async () => {
   for (const part of [manager, worker, cluster]) await part[Symbol.asyncDispose]();
 });
 
+async function startAgent(name: string, role: "manager" | "worker"): Promise<LoopbackAgent> {
+  const certificates = await cluster.join(name, role);
+  const access: TaskAccess = {
+    async connect(addr) {
+      const socket = await connectForRelay(addr, certificates);
+      opened.push({ name, socket });
+      return socket;
+    },
+    containerOf: (taskID) => ({ t1: "c1", t2: "c2" })[taskID],
+    serve: (connection, containerID) => worker.server.serveTask(connection, containerID),
+    usage: async () => [{ taskID: "t1", nanoCPUs: 5, memoryBytes: 2 ** 40 }],
+  };
+  return cluster.startAgentWith(certificates, {}, true, access);
+}
+
+/** Resolves with all that the leader sends on a connection that answers this relay, once the leader has closed it. */
+async function answerRelay(certificates: NodeCertificates, relayID: string): Promise<string> {
+  const socket = await connectForRelay(cluster.addr, certificates);
+  writeFrame(socket, "serve", relayID);
+  let received = "";
+  socket.on("data", (data: Buffer) => (received += String(data)));
+  await closeOf(socket);
+  return received;
+}
+
+function closeOf(stream: Duplex): Promise<unknown> {
+  return new Promise((resolve) => stream.on("error", () => {}).once("close", resolve));
+}
+
+/** A Duplex's `toArray` would close it. */
+async function lengthOf(stream: Duplex): Promise<number> {
+  let length = 0;
+  stream.on("data", (data: Buffer) => (length += data.length)).resume();
+  await once(stream, "end");
+  return length;
+}
+
 async function answerOf(path: string, method = "GET"): Promise<string> {
   const { status, json } = await ask(manager.host, path, { method });
   return `${status} ${typeof json === "string" ? json : String((json as { message: string }).message)}`;
 }
 
 /** Starts an exec, and resolves with both of its ends. */
-async function startExec(): Promise<{ client: Duplex; engine: Duplex }> {
+async function startExec(id = EXEC): Promise<{ client: Duplex; engine: Duplex }> {
+  worker.engine.answers.set(`GET /exec/${id}/json`, [200, '{"ContainerID":"c1"}']);
   const upgraded = once(worker.engine.server, "upgrade");
   const client = connect({ path: manager.host.slice("unix://".length), allowHalfOpen: true });
   client.write(
-    `POST /exec/t1.${EXEC}/start HTTP/1.1\r\nHost: d\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n`,
+    `POST /exec/t1.${id}/start HTTP/1.1\r\nHost: d\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n`,
   );
   const [, engine] = (await upgraded) as [unknown, Duplex];
   engine.write("HTTP/1.1 101 UPGRADED\r\n\r\n");
@@ -136,9 +183,9 @@ test("a task is described with its container, whose large numbers stay exact", a
   assert.match(await answerOf("/containers/t5/json"), /^404 No such container: t5 \(.* is down\)/);
 });
 
-test("an old node, a down node and a task without a container give their cause", async () => {
+test("a node without a relay, a down node and a task without a container give their cause", async () => {
   assert.match(await answerOf("/containers/web.3/top"), /^404 task t3 has no container/);
-  assert.match(await answerOf("/containers/web.4/top"), /^501 .* cannot relay: upgrade it/);
+  assert.match(await answerOf("/containers/web.4/top"), /^501 .* relays no commands/);
   assert.match(await answerOf("/containers/web.5/top"), /^503 the task's node \S+ is down/);
 });
 
@@ -146,7 +193,7 @@ test("the log has an exec's program, without its arguments and environment", asy
   worker.engine.answers.set("POST /containers/c1/exec", [201, `{"Id":"${EXEC}"}`]);
   const body = JSON.stringify({ Env: ["A=hidden"], cmd: ["psql -Whidden", "hidden"] });
   const { json } = await ask(manager.host, "/containers/web.1/exec", { method: "POST", body });
-  assert.deepEqual(json, { Id: `t1.${EXEC}` });
+  assert.match((json as { Id: string }).Id, RegExp(`^t1\\.${EXEC}\\.`));
   assert.equal(worker.engine.seen.at(-1)?.body, body);
   const client = `uid ${process.getuid?.()}, pid ${process.pid}`;
   assert.match(
@@ -166,40 +213,146 @@ test("the node allows only its list of operations, for the task's own container"
   assert.equal((await askT2("/exec/..%2Finfo/json")).status, 404);
 });
 
-test("the leader refuses a worker's request, and an answer that it did not ask for", async () => {
-  const asked = askOver(agents.old.session.reachTask("t1"), "/containers/c1/top", undefined);
-  await assert.rejects(asked, /only a manager can reach tasks/);
-  const credentials = memberCredentials(agents.old.certificates.material);
+test("a worker and a demoted manager reach no task, and no node is asked", async (t) => {
+  const askRelay = t.mock.method(NodeSession.prototype, "askRelay");
+  const refused = ({ session }: LoopbackAgent) =>
+    assert.rejects(
+      askOver(session.reachTask("t1"), "/containers/c1/top", undefined),
+      /only a manager can reach tasks/,
+    );
+  await refused(agents.other);
+  await refused(agents.worker);
+  const demoted = await startAgent("demoted", "manager");
+  await eventually("its session", () => demoted.session.isOpen);
+  await cluster.store.update((tx) => {
+    const node = tx.get("node", demoted.nodeID);
+    if (node) tx.put("node", { ...node, spec: { ...node.spec, role: "worker" } });
+  });
+  await refused(demoted);
+  assert.equal(askRelay.mock.callCount(), 0);
+});
+
+test("only the node that was asked answers a relay, and only once", async (t) => {
+  const askRelay = t.mock.method(NodeSession.prototype, "askRelay", () => {});
+  const waiting = cluster.dispatcher.relays.reach("t1");
+  waiting.write("request");
+  const id = askRelay.mock.calls[0]?.arguments[0] ?? "";
+  assert.equal(await answerRelay(agents.other.certificates, id), "");
+  assert.equal(await answerRelay(agents.manager.certificates, id), "");
+  assert.equal(await answerRelay(agents.worker.certificates, "unknown"), "");
+  const first = await connectForRelay(cluster.addr, agents.worker.certificates);
+  writeFrame(first, "serve", id);
+  await once(first, "data");
+  assert.equal(await answerRelay(agents.worker.certificates, id), "");
+  waiting.destroy();
+  await closeOf(first);
+});
+
+test("a node without a session keeps no connection, and a worker only a few", async () => {
+  const absent = await cluster.join("absent", "manager");
+  assert.equal(cluster.dispatcher.relays.accept(new PassThrough(), absent.identity), false);
+  const { identity } = agents.old.certificates;
+  const connections = Array.from({ length: SPARE_CONNECTIONS_MAX + 3 }, () => new PassThrough());
+  const kept = connections.filter((one) => cluster.dispatcher.relays.accept(one, identity));
+  assert.equal(kept.length, SPARE_CONNECTIONS_MAX);
+  for (const connection of connections) connection.destroy();
+});
+
+test("a node has a maximum of relays, and ended ones make room", async (t) => {
+  const askRelay = t.mock.method(NodeSession.prototype, "askRelay", () => {});
+  const streams: Duplex[] = [];
+  assert.throws(() => {
+    while (streams.length <= RELAYS_PER_NODE_MAX)
+      streams.push(cluster.dispatcher.relays.reach("t1"));
+  }, /has 700 connections to tasks/);
+  assert.match(await answerOf("/containers/web.1/top"), /^503 .* which is the maximum/);
+  askRelay.mock.restore();
+  await Promise.all(streams.map((stream) => closeOf(stream.destroy())));
+  assert.equal(await answerOf("/containers/web.1/top"), "200 c1");
+});
+
+test("a manager of 0.3.0 gets a refusal from the leader", async () => {
+  const credentials = memberCredentials(agents.manager.certificates.material);
   const client = new RpcClient({
     addr: cluster.addr,
     credentials,
     serverName: MANAGER_SERVER_NAME,
   });
-  // The worker does not answer, so its relay stays open for the other node.
-  const askRelay = mock.method(NodeSession.prototype, "askRelay", () => {});
-  const waiting = agents.manager.session.reachTask("t1");
-  const {
-    arguments: [id],
-  } = await eventually("the question", () => askRelay.mock.calls[0]);
-  askRelay.mock.restore();
-  const call = client.duplex(Dispatcher.method.serveTask);
-  call.write(create(RelayFrameSchema, { kind: { case: "open", value: id ?? "" } }));
-  const [error] = await once(call, "error");
-  assert.match(String(error), /this node was not asked/);
-  waiting.destroy();
+  const call = client.duplex(Dispatcher.method.reachTask);
+  call.write(create(RelayFrameSchema, { kind: { case: "open", value: "t1" } }));
+  const [{ kind }] = (await call.toArray()) as [RelayFrame];
   client.close();
+  assert.equal(kind.case, "failure");
+  assert.match(kind.value.message, /^this manager runs Weft 0\.3\.0, .* finish the upgrade/);
+});
+
+test("a large answer ends whole while the command leaves its input unread", async () => {
+  const { client, engine } = await startExec("1".repeat(64));
+  const input = Buffer.alloc(1024 * 1024);
+  const fill = () => {
+    while (client.write(input));
+  };
+  client.on("drain", fill);
+  fill();
+  const bytes = 20_000_000;
+  engine.write(Buffer.alloc(bytes), () => engine.destroy());
+  assert.equal(await lengthOf(client), bytes);
+  client.destroy();
+  assert.equal((await ask(manager.host, `/exec/t1.${"1".repeat(64)}/json`)).status, 200);
+});
+
+for (const [at, name] of ["worker", "manager"].entries()) {
+  for (const [digit, direction] of ["output", "input"].entries()) {
+    test(`an exec fails when the ${name}'s connection is closed within its ${direction}`, async () => {
+      const id = `${at}${digit}`.padEnd(64, "c");
+      const { client, engine } = await startExec(id);
+      const [from, to] = direction === "output" ? [engine, client] : [client, engine];
+      from.on("error", () => {}).write(Buffer.alloc(20_000_000));
+      await once(to, "readable");
+      opened.findLast((one) => one.name === name)?.socket.end();
+      await Promise.all(
+        [client, engine].map(
+          (end) =>
+            new Promise((resolve) => {
+              end
+                .on("error", () => {})
+                .once("end", resolve)
+                .once("close", resolve)
+                .resume();
+            }),
+        ),
+      );
+      for (const end of [client, engine]) end.destroy();
+      assert.match(await answerOf(`/exec/t1.${id}/json`), /^503 .* lost.* incomplete/);
+    });
+  }
+}
+
+test("an exec has no exit code after a restart of its manager's daemon, but on another manager", async () => {
+  const { json } = await ask(manager.host, "/containers/web.1/exec", {
+    method: "POST",
+    body: "{}",
+  });
+  const path = `/exec/${(json as { Id: string }).Id}/json`;
+  assert.equal((await ask(manager.host, path)).status, 200);
+  await using restarted = await LoopbackApi.start({ backend: manager.backend });
+  assert.match((await ask(restarted.host, path)).text, /daemon has restarted.* incomplete/);
+  const status = manager.backend.status();
+  const other = mock.method(manager.backend, "status", () => ({ ...status, nodeID: "other" }));
+  assert.equal((await ask(restarted.host, path)).status, 200);
+  other.mock.restore();
 });
 
 test("an exec's input ends before its output, and a slow reader stops the writer", async () => {
   const { client, engine } = await startExec();
-  const chunk = Buffer.alloc(64 * 1024);
+  const chunk = Buffer.alloc(1024 * 1024);
   let sent = 0;
-  // Each request makes a round trip on the same connections, so an open path would take more data meanwhile.
+  // Each request makes a round trip through the same processes, so an open path would take more data meanwhile.
   for (let idle = 0; idle < 5; idle++) {
     for (; !client.writableNeedDrain; idle = 0) {
       client.write(chunk);
       sent += chunk.length;
-      assert.ok(sent < 32 * 1024 * 1024, "the path buffers without a bound");
+      assert.ok(sent < 200 * 1024 * 1024, "the path buffers without a bound");
     }
     assert.equal(await answerOf("/containers/web.1/top"), "200 c1");
   }

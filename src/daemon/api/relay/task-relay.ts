@@ -6,6 +6,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 import { recordOf } from "../../../base/data/decode.ts";
 import { messageOf, NotFoundError, UnavailableError } from "../../../base/errors.ts";
+import { newID } from "../../../base/ids.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import type { Service, Task } from "../../../shared/cluster/objects.ts";
 import { taskName } from "../../../shared/cluster/task-names.ts";
@@ -25,6 +26,9 @@ const BROKEN_MAX = 10_000;
 /** After this time without the container's description, `docker inspect` shows the service or the task alone. */
 const INSPECT_MS_MAX = 5_000;
 
+/** The characters of a node's ID and of a daemon's run in an exec's ID. */
+const MARK_LENGTH = 8;
+
 interface Exchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
@@ -38,6 +42,8 @@ export class TaskRelay {
   readonly #chosen = new Map<string, string>();
   /** The errors of execs whose connection broke, by ID. The Engine would report them as running, with exit code 0. */
   readonly #broken = new Map<string, Error>();
+  /** Differs after a restart of the daemon, which cuts all execs and forgets `#broken`. */
+  readonly #run = newID().slice(0, MARK_LENGTH);
   /** The clients of running execs. */
   readonly #upgraded = new Set<Duplex>();
 
@@ -82,14 +88,21 @@ export class TaskRelay {
   async #forExec({ request, response, operation }: Exchange): Promise<boolean> {
     const exec = relayedExec(operation);
     if (exec === undefined) return false;
-    const broken = this.#broken.get(operation.id);
+    const isOfEarlierRun = exec.manager === this.#manager && exec.run !== this.#run;
+    const broken = isOfEarlierRun
+      ? "this manager's daemon has restarted"
+      : this.#broken.get(operation.id)?.message;
     if (broken !== undefined) {
       throw new UnavailableError(
-        `${broken.message}. The command may still run, and its input or output may be incomplete`,
+        `${broken}. The command may still run, and its input or output may be incomplete`,
       );
     }
     await forwardOver(this.#reachExec(operation, exec.taskID), request, response, exec.url);
     return true;
+  }
+
+  get #manager(): string {
+    return this.#context.backend.status().nodeID.slice(0, MARK_LENGTH);
   }
 
   #reachExec({ path, id }: Operation, taskID: string): Duplex {
@@ -138,7 +151,7 @@ export class TaskRelay {
     return task;
   }
 
-  /** The exec's ID gets the task's ID in front, so that each manager finds its node. */
+  /** The exec's ID gets the task's ID in front, so that each manager finds its node. It ends with this daemon's marks. */
   async #createExec({ request, response, operation, snapshot }: Exchange, task: Task) {
     const client = clientOf(request.socket);
     const body = await readBody(request, response);
@@ -151,7 +164,8 @@ export class TaskRelay {
       node: snapshot.get("node", task.nodeID ?? "")?.description?.hostname,
       program: programOf(body),
     });
-    sendJson(response, 201, { Id: `${task.id}.${String(recordOf(jsonOf(answer))["Id"])}` });
+    const id = String(recordOf(jsonOf(answer))["Id"]);
+    sendJson(response, 201, { Id: [task.id, id, this.#manager, this.#run].join(".") });
   }
 
   /**
@@ -188,8 +202,8 @@ export class TaskRelay {
 
 /** Undefined for an exec of the local Engine, whose ID has no dot. */
 function relayedExec(operation: Operation) {
-  const [taskID = "", id] = operation.id.split(".");
-  return id === undefined ? undefined : { taskID, url: urlOf({ ...operation, id }) };
+  const [taskID = "", id, manager, run] = operation.id.split(".");
+  return id === undefined ? undefined : { taskID, manager, run, url: urlOf({ ...operation, id }) };
 }
 
 /** A template of the CLI fails for a field that the JSON lacks, so the usual optional ones get their zero values. */

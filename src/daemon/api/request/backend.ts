@@ -132,6 +132,8 @@ export interface ManagerBackend {
   surveyMesh(what?: KernelQuestion): Promise<MeshSurvey>;
   /** Asks the nodes for the CPU and memory of their tasks. Nodes without a session are missing. */
   surveyUsage(): Promise<ReadonlyMap<string, NodeUsage>>;
+  /** The connections to the tasks' nodes. Absent on a manager that does not lead. */
+  readonly relays?: { reach(taskID: string): Duplex } | undefined;
   /** Asks a node what its kernel does with a packet. */
   traceOn(nodeID: string, packet: TraceQuestion): Promise<NodeTrace>;
   /** Creates a key for the gossip. Rejects with ConflictError while the previous one is still being distributed. */

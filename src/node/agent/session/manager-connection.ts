@@ -78,7 +78,7 @@ export class ManagerConnection {
     this.#client = client;
     this.#stream = client.duplex(Dispatcher.method.session);
     this.logs = new LogPublisher({ client, handler, log });
-    this.relays = new TaskRelays(client, access);
+    this.relays = new TaskRelays({ addr, client, access, log });
     this.pulse = new SessionPulse({
       clock,
       meters,

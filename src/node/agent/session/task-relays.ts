@@ -1,80 +1,89 @@
 /** A node's relayed connections: those to its own tasks, and on a manager those of its API to any task. */
 import type { Duplex } from "node:stream";
-import { NotFoundError, NotImplementedError, UnavailableError } from "../../../base/errors.ts";
+import { messageOf, NotFoundError, UnavailableError } from "../../../base/errors.ts";
+import type { Logger } from "../../../base/logger.ts";
 import type { TaskAccess } from "../../../shared/protocol/assignment.ts";
-import { type AskRelay, Dispatcher } from "../../../shared/protocol/gen/weft_pb.ts";
-import { RelayStream, relayFrame } from "../../../shared/protocol/relay-stream.ts";
+import type { AskRelay } from "../../../shared/protocol/gen/weft_pb.ts";
+import { hasOldRelay, oldRelayError, refuseAskRelay } from "../../../shared/protocol/old-relay.ts";
+import { writeFrame } from "../../../shared/protocol/relay-frames.ts";
+import { RelayStream } from "../../../shared/protocol/relay-stream.ts";
 import type { RpcClient } from "../../../shared/protocol/rpc.ts";
 
-/**
- * Calls at a time. A further request is refused. A connection has room for 1,024 calls, and the session and its logs
- * need some.
- */
-const CALLS_MAX = 700;
+export interface TaskRelaysInit {
+  /** The leader's address and the session's connection to it. */
+  readonly addr: string;
+  readonly client: RpcClient;
+  readonly access: TaskAccess | undefined;
+  readonly log: Logger;
+}
 
-/** Belongs to one session, and uses its connection. HTTP/2's window of 64 KiB limits what a heartbeat waits behind. */
+/** Belongs to one session, and cuts its connections when the session ends. The leader limits their number. */
 export class TaskRelays {
-  readonly #client: RpcClient;
-  readonly #access: TaskAccess | undefined;
-  /** The function that ends each call: by relay ID for this node's tasks, by stream for its API. */
-  readonly #calls = new Map<string | Duplex, () => void>();
+  /** From the leader's welcome. */
+  leaderVersion = "";
+  readonly #init: TaskRelaysInit;
+  /** The function that cuts each connection: by relay ID for this node's tasks, by stream for its API. */
+  readonly #cuts = new Map<string | Duplex, () => void>();
 
-  constructor(client: RpcClient, access: TaskAccess | undefined) {
-    this.#client = client;
-    this.#access = access;
+  constructor(init: TaskRelaysInit) {
+    this.#init = init;
   }
 
   /** Opens a connection to a task on any node. The leader accepts this only from a manager. */
   reach(taskID: string): Duplex {
-    if (this.#calls.size >= CALLS_MAX) throw tooMany();
-    const { stream, close } = this.#open(Dispatcher.method.reachTask, taskID);
-    this.#calls.set(stream, close);
+    const { access, addr } = this.#init;
+    if (access === undefined) throw new UnavailableError("this node relays no commands");
+    if (hasOldRelay(this.leaderVersion)) throw oldRelayError("the leading manager");
+    const stream = new RelayStream("asking", leaderLost);
+    this.#cuts.set(stream, () => stream.cut());
     stream.once("close", () => this.end(stream));
+    access.connect(addr).then(
+      (connection) => {
+        writeFrame(connection, "reach", taskID);
+        stream.attach(connection);
+      },
+      (error: Error) => stream.destroy(error),
+    );
     return stream;
   }
 
   /** Opens the connection that the leader asks for. The leader ends it when the client has read everything. */
   serve({ relayId, taskId }: AskRelay): void {
-    if (this.#access === undefined || this.#calls.has(relayId)) return;
-    const { stream, close } = this.#open(Dispatcher.method.serveTask, relayId);
-    this.#calls.set(relayId, close);
-    const containerID = this.#access.containerOf(taskId);
-    if (this.#calls.size > CALLS_MAX) stream.destroy(tooMany());
-    else if (containerID === undefined) {
-      stream.destroy(new NotFoundError(`task ${taskId} has no container on its node`));
-    } else this.#access.serve(stream, containerID);
+    const { access, addr, client, log } = this.#init;
+    if (access === undefined || this.#cuts.has(relayId)) return;
+    if (hasOldRelay(this.leaderVersion)) {
+      this.#cuts.set(relayId, refuseAskRelay(client, relayId));
+      return;
+    }
+    const stream = new RelayStream("answering", answerCut);
+    this.#cuts.set(relayId, () => stream.cut());
+    access.connect(addr).then(
+      (connection) => {
+        writeFrame(connection, "serve", relayId);
+        if (stream.attach(connection).destroyed) return;
+        const containerID = access.containerOf(taskId);
+        if (containerID !== undefined) access.serve(stream, containerID);
+        else stream.destroy(new NotFoundError(`task ${taskId} has no container on its node`));
+      },
+      (error: unknown) =>
+        log.warn("a manager cannot reach a task", { taskID: taskId, reason: messageOf(error) }),
+    );
   }
 
   end(key: string | Duplex): void {
-    this.#calls.get(key)?.();
-    this.#calls.delete(key);
+    this.#cuts.get(key)?.();
+    this.#cuts.delete(key);
   }
 
   stop(): void {
-    for (const key of this.#calls.keys()) this.end(key);
-  }
-
-  #open(method: typeof Dispatcher.method.reachTask, id: string) {
-    const call = this.#client.duplex(method);
-    call.write(relayFrame({ case: "open", value: id }));
-    const stream = new RelayStream(call, (cause) => this.#lost(cause));
-    const close = () => {
-      stream.destroy(this.#lost());
-      call.cancel();
-    };
-    return { stream, close };
-  }
-
-  #lost(cause?: unknown) {
-    if (cause !== undefined && this.#client.error(cause) instanceof NotImplementedError) {
-      return new NotImplementedError(
-        "the leading manager's version of Weft cannot reach tasks on other nodes: upgrade it, or run the command on the task's node",
-      );
-    }
-    return new UnavailableError("the connection to the leading manager was lost", { cause });
+    for (const key of this.#cuts.keys()) this.end(key);
   }
 }
 
-function tooMany(): UnavailableError {
-  return new UnavailableError(`a node has ${CALLS_MAX} connections to tasks, which is the maximum`);
+function leaderLost(): UnavailableError {
+  return new UnavailableError("the connection to the leading manager was lost");
+}
+
+function answerCut(): UnavailableError {
+  return new UnavailableError("the answer was cut on the task's node");
 }

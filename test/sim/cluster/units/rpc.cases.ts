@@ -67,7 +67,6 @@ async function startPort(files: Files) {
       certificates,
       log: silentLogger,
       dispatcher: {
-        relay: () => {},
         accept: (accepted) => session.resolve(accepted),
         async publishLogs(_identity, requests) {
           for await (const { subscriptionId } of requests) published.push(subscriptionId);
