@@ -107,14 +107,22 @@ test("a session opens only after the store has the states of the other nodes", a
   await eventually("both", () => session.isOpen && stateOfOther() === "ready");
   await session.stop();
   const update = store.update.bind(store);
-  store.update = async (change) => {
-    store.update = update;
-    session.start();
-    // The write takes until the session opens, if it does not wait.
-    for (let turn = 0; turn < 50 && !session.isOpen; turn++) await setTimeout(10);
-    await setTimeout(20);
-    return await update(change);
-  };
+  const unlessDown =
+    <T>(change: (tx: Transaction) => T) =>
+    (tx: Transaction) => {
+      const result = change(tx);
+      assert.notEqual(tx.get("node", other.identity.nodeID)?.status.state, "down");
+      return result;
+    };
+  store.update = (change) =>
+    update(unlessDown(change)).catch(async () => {
+      store.update = update;
+      session.start();
+      // The write of "down" takes until the session opens, if the session does not wait for it.
+      for (let turn = 0; turn < 50 && !session.isOpen; turn++) await setTimeout(10);
+      await setTimeout(20);
+      return await update(change);
+    });
   dispatcher.onMembership(other.identity.nodeID, "dead");
   const seen = await eventually("the session", () => session.isOpen && stateOfOther());
   assert.equal(seen, "down");
