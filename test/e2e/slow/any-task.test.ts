@@ -177,14 +177,14 @@ describe("any task, from a manager", { skip: (await labUnavailable()) ?? false }
   });
 
   it("a dump fails on both managers when the task's daemon ends, and so does the next exec", async () => {
-    const reader = "(head -c 5000000 >/dev/null; touch /tmp/dumps; cat >/dev/null)";
+    const reader = "(head -c 5000000 >/dev/null; touch /run/dumps; cat >/dev/null)";
     const managers = [swarm.manager, follower];
     const dumps = managers.map((host) =>
       host.exec(["bash", "-o", "pipefail", "-c", `docker exec web.1 cat /dev/zero | ${reader}`], {
         env: { DOCKER_HOST: "unix:///run/weft.sock" },
       }),
     );
-    await until(() => managers.every((host) => existsSync(host.path("/tmp/dumps"))), {
+    await until(() => managers.every((host) => existsSync(host.path("/run/dumps"))), {
       what: "the dumps to run",
     });
     await swarm.host(3).killDaemon();
