@@ -16,6 +16,7 @@ import { benchLists } from "./lists/lists.ts";
 import { busyShare, describeMachine } from "./machine.ts";
 import { benchManagers } from "./managers/managers.ts";
 import { benchNames } from "./names/names.ts";
+import { benchNeighbours } from "./neighbours/neighbours.ts";
 import { benchNetworks } from "./networks/networks.ts";
 import { type Options, parseOptions, USAGE } from "./options.ts";
 import { benchOverlays } from "./overlays/overlays.ts";
@@ -62,6 +63,7 @@ async function measure(options: Options): Promise<Report> {
   const overlays = has("overlays") ? await benchOverlays(options, progress) : undefined;
   const scale = has("scale") ? await benchScale(options, progress) : undefined;
   const networks = has("networks") ? await benchNetworks(options, progress) : undefined;
+  const neighbours = has("neighbours") ? await benchNeighbours(options, progress) : undefined;
   const control = has("control") ? await benchControl(options, progress) : undefined;
   const starts = has("starts") ? await benchStarts(options, progress) : undefined;
   const deploys = has("deploys") ? await benchDeploys(options, progress) : undefined;
@@ -87,6 +89,7 @@ async function measure(options: Options): Promise<Report> {
     ...(overlays === undefined ? {} : { overlays }),
     ...(scale === undefined ? {} : { scale }),
     ...(networks === undefined ? {} : { networks }),
+    ...(neighbours === undefined ? {} : { neighbours }),
     ...(control === undefined ? {} : { control }),
     ...(starts === undefined ? {} : { starts }),
     ...(deploys === undefined ? {} : { deploys }),

@@ -23,6 +23,8 @@ import type { ManagersReport } from "./managers/managers.ts";
 import { renderManagers } from "./managers/table.ts";
 import type { NamesReport } from "./names/names.ts";
 import { renderNames } from "./names/table.ts";
+import type { NeighboursReport } from "./neighbours/neighbours.ts";
+import { renderNeighbours } from "./neighbours/table.ts";
 import type { NetworksReport } from "./networks/networks.ts";
 import { renderNetworks } from "./networks/table.ts";
 import { PARTS, type Part } from "./options.ts";
@@ -48,6 +50,7 @@ export interface Report {
   readonly overlays?: PathsReport;
   readonly scale?: ScaleReport;
   readonly networks?: NetworksReport;
+  readonly neighbours?: NeighboursReport;
   readonly control?: ControlReport;
   readonly starts?: StartsReport;
   readonly deploys?: DeploysReport;
@@ -77,6 +80,7 @@ export function renderParts(report: Report, isShort = false): ReadonlyMap<Part, 
     overlays: report.overlays && pathsOf(report.overlays, "Overlays"),
     scale: report.scale && renderScale(report.scale),
     networks: report.networks && renderNetworks(report.networks),
+    neighbours: report.neighbours && renderNeighbours(report.neighbours),
     control: report.control && renderControl(report.control),
     starts: report.starts && renderStarts(report.starts),
     deploys: report.deploys && renderDeploys(report.deploys),

@@ -39,7 +39,8 @@ export async function benchNetworks(
   for (const [index, networks] of sizes.entries()) {
     progress.step(`${networks} networks: containers`);
     const host = lab.host(index + 1);
-    await makeContainers(host, networks);
+    const containers = Array.from({ length: networks }, (_, at) => localContainer(at));
+    await makeContainers(host, containers);
     progress.step(`${networks} networks: apply and change`);
     results.push(await measure(host, networks));
   }
@@ -56,21 +57,26 @@ async function measure(host: Host, networks: number): Promise<NetworksResult> {
 }
 
 /** Creates bridge, port and namespace as the keeper and the Engine do. */
-async function makeContainers(host: Host, count: number): Promise<void> {
-  const containers = Array.from({ length: count }, (_, at) => localContainer(at));
+export async function makeContainers(
+  host: Host,
+  containers: readonly LocalContainer[],
+): Promise<void> {
+  const bridges = [...new Set(containers.map(({ vni }) => bridgeName(vni)))];
+  const lines = [
+    ...bridges.flatMap((bridge) => bridgeCommands(bridge)),
+    ...containers.flatMap(linesOf),
+  ];
   const { code, stderr } = await host.exec(["ip", "-batch", "-"], {
-    stdin: containers.flatMap(linesOf).join("\n"),
+    stdin: lines.join("\n"),
     timeoutMs: WORKER_TIMEOUT_MS,
   });
   if (code !== 0) throw new LabError(`containers of ${host.name}: ${stderr}`);
 }
 
 function linesOf({ vni, link, mac, namespace }: LocalContainer): readonly string[] {
-  const bridge = bridgeName(vni);
   return [
     `netns add ${namespace}`,
-    ...bridgeCommands(bridge),
     `link add ${link} mtu 1450 type veth peer name eth0 address ${mac} mtu 1450 netns ${namespace}`,
-    ...portCommands(link, bridge),
+    ...portCommands(link, bridgeName(vni)),
   ];
 }
