@@ -93,25 +93,12 @@ fetch_module() {
   echo "$locked" >"$target/.locked"
 }
 
-# conda-forge's Node.js, if scripts/setup.sh has installed it here. It has its libraries beside it. Otherwise npm's.
 add_node() {
-  nodejs=$root/node_modules/.nodejs
-  if [ "$architecture" = amd64 ] && [ -x "$nodejs/node" ]; then
-    cp -r "$nodejs/node" "$nodejs/lib" "$nodejs/snapshot.blob" "$lib/"
-    strip_symbols "$lib/node" "$lib/lib"
-    node_license=$nodejs/LICENSES.txt node_origin=" and its libraries, from conda-forge"
-  else
-    nodejs=$(module "node-linux-$cpu")
-    install -m 755 "$nodejs/bin/node" "$lib/node"
-    strip_symbols "$lib/node"
-    node_license=$nodejs/LICENSE node_origin=""
-  fi
-}
-
-# Without its symbols Node.js is a fifth smaller.
-strip_symbols() {
+  nodejs=$(module "node-linux-$cpu")
+  install -m 755 "$nodejs/bin/node" "$lib/node"
+  # Without its symbols Node.js is a fifth smaller.
   [ -z "$draft" ] && command -v "$machine-linux-gnu-strip" >/dev/null || return 0
-  find "$@" -type f -exec "$machine-linux-gnu-strip" --strip-unneeded {} +
+  "$machine-linux-gnu-strip" --strip-unneeded "$lib/node"
 }
 
 # The bundle contains all other npm packages. Koffi's sources in C++ and its library for musl are left out.
@@ -161,8 +148,8 @@ add_shared_files() {
   install -m 644 "$root/LICENSE" "$doc/copyright"
   {
     printf '\n\nThis package contains other programs and libraries, with the licences below.\n'
-    printf '\n--- Node.js%s\n\n' "$node_origin"
-    cat "$node_license"
+    printf '\n--- Node.js\n\n'
+    cat "$nodejs/LICENSE"
     printf '\n--- koffi\n\n'
     cat "$root/node_modules/koffi/LICENSE.txt"
     printf '\n--- etcd\n\n'

@@ -50,12 +50,12 @@ main() {
     release) need_root; install_packages "$required $test $slow $release"; install_docker_cli; install_compose ;;
     soak) need_root; install_packages "$required $soak $(npm_package)"; install_docker_cli; install_proxies ;;
     bench) need_root; install_packages "$required $bench $(npm_package)"; install_proxies ;;
-    deps) install_modules; install_node; return ;;
+    deps) install_modules; link_node; return ;;
     *) fail "unknown argument $1; it takes none, 'test', 'slow', 'release', 'soak', 'bench' or 'deps'" ;;
   esac
   install_etcd
   install_modules
-  install_node
+  link_node
   need_types
   say "Compiling"
   node --run compile
@@ -233,13 +233,10 @@ install_modules() {
   modules_current || fail "npm ci succeeded, but its packages differ from package-lock.json."
 }
 
-# npm's packages have a Node.js. On x86-64 conda-forge's newer one replaces it, where micromamba is installed.
-install_node() {
+# Puts the Node.js of npm's packages on the PATH.
+link_node() {
   local program
-  if [ "$(uname -m)" = x86_64 ]; then
-    scripts/install-node.sh node_modules/.nodejs || say "micromamba could not install Node.js; using npm's"
-  fi
-  for program in node_modules/.nodejs/node node_modules/node-linux-*/bin/node; do
+  for program in node_modules/node-linux-*/bin/node; do
     if [ -x "$program" ]; then ln -sfn "../${program#node_modules/}" node_modules/.bin/node; break; fi
   done
   hash -r # bash remembers the path of the system's Node.js

@@ -9,7 +9,6 @@ import { run } from "node:test";
 import { spec } from "node:test/reporters";
 import { systemClock, within } from "../src/base/clock.ts";
 import { messageOf } from "../src/base/errors.ts";
-import { nodeFlags } from "./support/node-flags.ts";
 import { killRunOf } from "./support/overdue.ts";
 import {
   add,
@@ -36,6 +35,9 @@ interface Suite {
   /** Whether the files of one module run in one process. Starting a process is half of their cost. */
   readonly byModule?: true;
 }
+
+/** A larger young generation saves garbage collections, and takes memory. */
+const HEAP = "--max-semi-space-size=64";
 
 const SUITES: Readonly<Record<string, Suite>> = {
   unit: {
@@ -151,7 +153,6 @@ if (stray !== undefined) {
   process.stderr.write(`${stray} is no test file of a suite. Name files that end in .test.ts.\n`);
   process.exit(2);
 }
-const flags = nodeFlags();
 for (const { name, results, files } of [processes, hosts]) {
   const title = results.map(({ suite }) => suite).join(", ");
   if (files.length > 0) print(`── ${title}: ${files.length} files, ${AT_A_TIME[name]} at a time\n`);
@@ -276,7 +277,7 @@ async function runFile(pool: Pool, file: string): Promise<void> {
   const events = run({
     files: [file],
     timeout: timeoutMs,
-    execArgv: [...flags, "--import", LEFT_OPEN],
+    execArgv: [HEAP, "--import", LEFT_OPEN],
     env: { ...process.env, ...ENVIRONMENTS[pool.name] },
   });
   const failedTests: string[] = [];

@@ -258,12 +258,7 @@ async function fillRoot(root: string, recipe: Recipe): Promise<void> {
   for (const dir of recipe.copied ?? []) cpSync(dir, join(root, dir), LINKS_KEPT);
   if (recipe.applets) await linkApplets(root);
   if (recipe.node === true) {
-    const own = dirname(process.execPath);
-    const libraries = await librariesOf(process.execPath);
-    for (const file of libraries.filter((path) => !path.startsWith(own))) copyInto(root, file);
-    // Weft's Node.js looks for the others beside itself.
-    if (existsSync(join(own, "lib")))
-      cpSync(join(own, "lib"), join(root, "usr/local/bin/lib"), LINKS_KEPT);
+    for (const file of await librariesOf(process.execPath)) copyInto(root, file);
     mkdirSync(join(root, "usr/local/bin"), { recursive: true });
     copyFileSync(process.execPath, join(root, "usr/local/bin/node"));
   }

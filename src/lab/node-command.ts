@@ -1,7 +1,7 @@
 /** The command that starts Node.js for the programs of the lab and of tests. */
 
 /** Flags of test/run.ts. A program with the same flags finds the code that other programs have compiled. */
-const INHERITED = /^--(snapshot-blob|max-semi-space-size)=/;
+const INHERITED = /^--max-semi-space-size=/;
 
 export const NODE: readonly string[] = [
   process.execPath,

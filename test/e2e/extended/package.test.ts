@@ -56,12 +56,8 @@ describe("an installed Weft", { skip: (await labUnavailable()) ?? false }, () =>
   });
 
   it("has a Node.js whose OpenSSL reads its configuration and certificates below /etc", () => {
-    const lib = join(root, "usr/lib/weft");
-    const [openssl = join(lib, "node")] = globSync(join(lib, "lib/libcrypto.so.*"));
-    assert.match(
-      /OPENSSLDIR: "(.*?)"/.exec(readFileSync(openssl, "latin1"))?.[1] ?? "",
-      /^\/etc\//,
-    );
+    const node = join(root, "usr/lib/weft/node");
+    assert.match(/OPENSSLDIR: "(.*?)"/.exec(readFileSync(node, "latin1"))?.[1] ?? "", /^\/etc\//);
   });
 
   it("depends on the packages of all tools that it needs", async () => {
