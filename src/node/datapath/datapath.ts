@@ -57,7 +57,8 @@ export class Datapath {
   readonly #kernel: HostKernel;
   readonly #audit: KernelAudit;
   readonly #queries: KernelQueries;
-  readonly #links: KnownLinks;
+  readonly #links = new KnownLinks();
+  #onLinks: () => void = () => {};
   #view: MeshView | undefined;
   /** Whether clients of reserved ports reach the mesh's rules. See gate.ts. */
   #isOpen = false;
@@ -71,7 +72,6 @@ export class Datapath {
     const mesh = () => ({ view: this.#view, isOpen: this.#isOpen });
     this.#audit = new KernelAudit(this.#parts, this.#kernel, mesh);
     this.#queries = new KernelQueries(this.#parts, this.#kernel, mesh);
-    this.#links = new KnownLinks(this.#parts.clock);
   }
 
   /** Reads Weft's part of the kernel's state, so that the first `apply` changes only what differs. */
@@ -90,6 +90,7 @@ export class Datapath {
     const { firewalls, known, nft, turns } = this.#parts;
     return await turns.take(async () => {
       this.#view = view;
+      this.#onLinks();
       this.#watchPublished(view);
       this.#parts.flows?.follow(view);
       if (known.network === undefined) await this.#kernel.readBack();
@@ -183,6 +184,12 @@ export class Datapath {
   /** A link was added, changed or deleted, so the links have to be listed again. */
   noteLinkEvent(): void {
     this.#links.noteEvent();
+    this.#onLinks();
+  }
+
+  /** Calls back when the result of `lostAddresses` may have changed. */
+  watchLinks(onChange: () => void): void {
+    this.#onLinks = onChange;
   }
 
   /** The number of events about links and their addresses so far. */

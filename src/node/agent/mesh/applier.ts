@@ -67,6 +67,8 @@ export interface MeshDatapath {
   audit(): Promise<unknown>;
   /** Addresses of the view's local tasks whose link is missing. */
   lostAddresses(): Promise<readonly string[]>;
+  /** Calls back when those may have changed. */
+  watchLinks(onChange: () => void): void;
   /** Changes when a link or an address of the host may have changed. Absent if that is not known. */
   readonly linkEvents?: number;
   /** Calls back when the host differs from the result of the last `apply`. */

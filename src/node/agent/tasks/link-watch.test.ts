@@ -31,7 +31,9 @@ async function look(node: FakeNode): Promise<void> {
 
 it("a task whose link was deleted fails with a clear message, and its container is stopped", async () => {
   await withNode(async (node) => {
-    node.datapath.lost = [addressOf("t1")];
+    await look(node);
+    assert.doesNotMatch(JSON.stringify(node.clock.pending()), /link-watch/, "no check at rest");
+    node.datapath.lose([addressOf("t1")]);
     await look(node);
     assert.equal(node.reporter.statesOf("t1").at(-1), "running");
     await look(node);
@@ -48,7 +50,7 @@ it("a task whose link was deleted fails with a clear message, and its container 
 it("a task whose link is missing for a moment continues", async () => {
   await withNode(async (node) => {
     for (const lost of [[addressOf("t1")], [], [addressOf("t1")], []]) {
-      node.datapath.lost = lost;
+      node.datapath.lose(lost);
       await look(node);
     }
     assert.equal(node.reporter.statesOf("t1").at(-1), "running");
@@ -57,7 +59,7 @@ it("a task whose link is missing for a moment continues", async () => {
 
 it("a task that ended by itself is reported as such, although its link disappeared first", async () => {
   await withNode(async (node) => {
-    node.datapath.lost = [addressOf("t1")];
+    node.datapath.lose([addressOf("t1")]);
     await look(node);
     node.runtime.exit("t1", 0);
     await look(node);

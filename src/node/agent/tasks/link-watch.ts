@@ -13,11 +13,12 @@ import { overlayLinkKey } from "../../datapath/index.ts";
 import type { FactsOf } from "../facts.ts";
 import type { MeshDatapath } from "../mesh/applier.ts";
 
+/** A check follows each event after this time, and is repeated while a link is missing. */
 const CHECK_MS = 1_000;
 
 export interface LinkWatchComponents {
   readonly facts: FactsOf<"LinkWatch">;
-  readonly datapath: Pick<MeshDatapath, "lostAddresses">;
+  readonly datapath: Pick<MeshDatapath, "lostAddresses" | "watchLinks">;
   readonly clock: Clock;
 }
 
@@ -34,20 +35,23 @@ export class LinkWatch implements Startable {
   }
 
   start(): void {
-    this.#timer = this.#components.clock.timer("link-watch", CHECK_MS, () => {
-      this.#check = this.#checkOnce()
-        // Links that cannot be listed are listed at the next check.
-        .catch(() => {})
-        .then(() => {
-          if (!this.#stopped) this.start();
-        });
-    });
+    this.#components.datapath.watchLinks(() => this.#checkSoon());
+    this.#checkSoon();
   }
 
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
     await this.#check;
+  }
+
+  #checkSoon(): void {
+    if (this.#stopped) return;
+    this.#timer ??= this.#components.clock.timer("link-watch", CHECK_MS, () => {
+      this.#timer = undefined;
+      // Links that cannot be listed are listed at the next check.
+      this.#check = this.#checkOnce().catch(() => this.#checkSoon());
+    });
   }
 
   async #checkOnce(): Promise<void> {
@@ -58,6 +62,7 @@ export class LinkWatch implements Startable {
     const known = facts.now.lostLinks;
     const isSame = lost.symmetricDifference(known).size === 0;
     if (!isSame) facts.set("lostLinks", lost);
+    if (missing.length > 0) this.#checkSoon();
   }
 }
 

@@ -183,7 +183,8 @@ export class FakeKeeper implements KeeperClient {
 export class FakeDatapath implements MeshDatapath {
   readonly views: MeshView[] = [];
   audits = 0;
-  lost: readonly string[] = [];
+  #lost: readonly string[] = [];
+  #onLinks: () => void = () => {};
   broken = false;
   refused: readonly string[] = [];
   #ipv6 = true;
@@ -232,7 +233,17 @@ export class FakeDatapath implements MeshDatapath {
   }
 
   async lostAddresses(): Promise<readonly string[]> {
-    return this.lost;
+    return this.#lost;
+  }
+
+  watchLinks(onChange: () => void): void {
+    this.#onLinks = onChange;
+  }
+
+  /** From here on, exactly these links are missing. */
+  lose(links: readonly string[]): void {
+    this.#lost = links;
+    this.#onLinks();
   }
 }
 

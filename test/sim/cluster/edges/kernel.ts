@@ -64,4 +64,5 @@ export class Kernel implements MeshDatapath {
   trafficHistory = async () => undefined;
   audit = async () => {};
   lostAddresses = async () => [];
+  watchLinks = () => {};
 }
