@@ -62,6 +62,7 @@ Further differences:
 | \`docker network ls --filter dangling=true\` on a manager | lists all overlay networks | lists the unused ones |
 | \`docker exec\`, \`logs\`, \`cp\`, \`top\`, \`stats\` with the name of a service or task, on a manager | no such container | [reach the task on its node](SERVICES.md#look-into-a-task) |
 | \`docker inspect\` of a service or task, without \`--type\` | shows that object | [adds the fields of a task's container](decisions/0024-a-task-is-reached-through-the-leader.md#docker-inspect-web) |
+| a request with invalid JSON | status 400 and the text of Go's parser | status 400, \`invalid JSON:\` and the cause in other words |
 | a task's error | Docker's text | the same text, then \`\\|\` and [the causes](TROUBLESHOOTING.md). A running task may have one too |
 | a service with the label \`weft.after\` | starts at once | [waits for the named services](SCHEDULING.md#start-order) |
 | service labels \`weft.balance.*\` | have no effect | [choose near tasks, or keep clients with a task](BALANCING.md) |
