@@ -80,6 +80,8 @@ scenario("a returned task continues only if its volume has not moved", THREE, as
     old.host.resume();
     await cluster.world.sleep(10_000);
     for (const { engine } of cluster.nodes) engine.slowness = 1;
+    // An operation that has begun stays slow. A start is the longest.
+    await cluster.world.sleep(300_000);
     await converge();
   }
   assert.equal(old.hasEnded, true);
