@@ -220,8 +220,8 @@ export class NodeFrames {
       stateWriter,
     } = this.#components;
     // Other nodes may have returned together with this one. They must be in the mesh that it gets.
-    await liveness.findReturned(session.nodeID);
-    await stateWriter.idle();
+    const hasSearched = await liveness.findReturned(session.nodeID);
+    if (hasSearched || stateWriter.hasUnwrittenBeside(session.nodeID)) await stateWriter.idle();
     if (await this.#isCopy(session)) return;
     if (session.isEnded) return;
     const known = this.#admit(session, accepted);

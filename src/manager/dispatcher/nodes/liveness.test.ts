@@ -214,11 +214,11 @@ test("after a cut several nodes may return, so the others are probed before they
   assert.deepEqual(absences.splice(0), ["unknown", "unknown"]);
   const last = liveness.findReturned("n3");
   await pass(100);
-  await Promise.all([first, last]);
+  assert.deepEqual([await first, await last], [true, true]);
   assert.deepEqual(absences.splice(0), ["unknown"]);
   assert.deepEqual(liveness.evidence().lost, new Set());
   for (const id of ["n1", "n3"]) liveness.connected(id);
-  await liveness.findReturned("n1");
+  assert.equal(await liveness.findReturned("n1"), false);
   world.answering = new Set();
   await pass(2_400);
   assert.deepEqual(absences.splice(0), ["down", "down"], "n2 has longer to find the way back");
@@ -234,7 +234,7 @@ test("nodes that died at the same time are declared down again, and earlier dead
   await pass(2_400);
   const back = liveness.findReturned("n2");
   await pass(2_100);
-  await back;
+  assert.equal(await back, true);
   assert.deepEqual(absences, ["down", "down", "down", "unknown"]);
   assert.ok(!world.probed.includes("host of n1"));
 });

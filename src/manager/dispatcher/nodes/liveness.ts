@@ -106,17 +106,18 @@ export class NodeLiveness {
 
   /**
    * A node returns. If it was down, this manager may have been cut off, and other nodes may be back as well. They are
-   * probed before any node gets the mesh without them. Resolves afterwards.
+   * probed before any node gets the mesh without them. Resolves afterwards, with false if there were none.
    */
-  async findReturned(nodeID: string): Promise<void> {
+  async findReturned(nodeID: string): Promise<boolean> {
     const node = this.#nodes.get(nodeID);
     const isBack = node?.state.phase === "down";
     if (isBack) this.#probePeers(node);
     const { search } = this.#returning;
-    if (search === undefined) return;
+    if (search === undefined) return false;
     // The store has the node as ready only later. Until then it must stay in the mesh.
     if (isBack) this.#markUnknown(nodeID);
     await search;
+    return true;
   }
 
   /** The node is leaving, or was removed. */

@@ -37,6 +37,11 @@ export class StateWriter {
     }
   }
 
+  /** Whether the store still lacks the state of another node than this one. */
+  hasUnwrittenBeside(nodeID: string): boolean {
+    return this.#unwritten.size > Number(this.#unwritten.has(nodeID));
+  }
+
   /** Resolves when no write is under way. */
   idle(): Promise<void> {
     return this.#writer.idle();
