@@ -78,7 +78,7 @@ export const optionalFlag = v.fallback(v.optional(v.literal(true)), undefined);
 export function textThatIs(what: string, test: (given: string) => boolean) {
   return v.pipe(
     text,
-    v.check(test, ({ input }) => `is ${input} and not ${what}`),
+    v.check(test, ({ input }) => `is "${input}", which is not ${what}`),
   );
 }
 
