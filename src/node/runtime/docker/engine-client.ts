@@ -3,20 +3,16 @@
  * answer is an UnavailableError. Other errors have the class of their status and the Engine's text.
  */
 
-import type {
-  ClientRequest,
-  Agent as HTTPAgent,
-  IncomingHttpHeaders,
-  IncomingMessage,
-} from "node:http";
+import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { Readable } from "node:stream";
 import { recordOf, stringOf } from "../../../base/data/decode.ts";
 import { parseLargeJson } from "../../../base/data/large-json.ts";
 import { messageOf, SystemError, UnavailableError, type WeftError } from "../../../base/errors.ts";
 import { engineSocketOf, type IsEngineStopped } from "../../../base/net/engine-socket.ts";
 import { errorOfStatus } from "../../../base/net/http-status.ts";
-import { Agent, request as httpRequest } from "../../../base/net/node-http.ts";
+import { request as httpRequest } from "../../../base/net/node-http.ts";
 import { decodeInfo, decodeRefusal } from "../../../shared/docker/engine-objects.ts";
+import { KEPT_ONLY, KeptConnections, StaleConnectionError } from "./kept-connections.ts";
 
 /** The newest API version that this code supports. Older Engines get their own version. */
 const NEWEST_API_VERSION = "1.51";
@@ -53,7 +49,7 @@ interface Attempt {
   readonly path: string;
   readonly init: CallInit;
   readonly timeoutMs: number;
-  readonly agent: HTTPAgent | false;
+  readonly agent: KeptConnections | false;
 }
 
 export interface EngineClientInit {
@@ -71,8 +67,8 @@ export class EngineClient {
    * GET requests have connections of their own. Behind the starts of a hundred tasks they would wait so long that the
    * Engine would seem to hang.
    */
-  readonly #questions = new Agent({ keepAlive: true, maxSockets: MAX_CONNECTIONS });
-  readonly #orders = new Agent({ keepAlive: true, maxSockets: MAX_CONNECTIONS });
+  readonly #questions = new KeptConnections(MAX_CONNECTIONS);
+  readonly #orders = new KeptConnections(MAX_CONNECTIONS);
   /** Calls in flight. */
   readonly #requests = new Set<ClientRequest>();
   #isClosed = false;
@@ -175,13 +171,15 @@ export class EngineClient {
   }
 
   async #sendOnce(attempt: Attempt): Promise<IncomingMessage> {
-    const isStopped = hasIdleConnection(attempt.agent) ? undefined : this.#isEngineStopped;
-    if (isStopped === undefined || !(await isStopped())) return await this.#request(attempt);
+    const isStopped = this.#isEngineStopped;
+    if (isStopped === undefined) return await this.#request(attempt);
+    if (attempt.agent && attempt.agent.hasIdle) return await this.#request(attempt, KEPT_ONLY);
+    if (!(await isStopped())) return await this.#request(attempt);
     this.#apiVersion = undefined;
     throw new EngineConnectionError(`the Docker daemon at ${this.#name} is stopped`);
   }
 
-  #request(attempt: Attempt): Promise<IncomingMessage> {
+  #request(attempt: Attempt, limit?: typeof KEPT_ONLY): Promise<IncomingMessage> {
     const { method, path, init } = attempt;
     if (this.#isClosed) return Promise.reject(this.#unavailable(new Error("the client is closed")));
     const body = init.body === undefined ? undefined : JSON.stringify(init.body);
@@ -197,6 +195,7 @@ export class EngineClient {
           agent: attempt.agent,
           timeout: attempt.timeoutMs,
           signal: init.signal,
+          ...limit,
         },
         resolve,
       );
@@ -209,6 +208,7 @@ export class EngineClient {
       request.on("timeout", () => request.destroy(new Error("the Docker Engine does not answer")));
       request.on("error", (error) => {
         if (init.signal?.aborted === true) return reject(error);
+        if (error instanceof StaleConnectionError) return reject(error);
         if (request.reusedSocket && method === "GET") return reject(new StaleConnectionError());
         reject(this.#unavailable(error));
       });
@@ -260,14 +260,6 @@ export class EngineClient {
 
 /** The Engine did not answer, or its connection failed. A 503 of a working Engine is a plain UnavailableError. */
 export class EngineConnectionError extends UnavailableError {}
-
-/** The other end closed a kept connection before the request arrived. */
-class StaleConnectionError extends Error {}
-
-function hasIdleConnection(agent: HTTPAgent | false): boolean {
-  const idle = agent === false ? [] : Object.values(agent.freeSockets).flat();
-  return idle.some((socket) => socket?.destroyed === false);
-}
 
 function queryText(query: Query | undefined): string {
   const parameters = new URLSearchParams();
