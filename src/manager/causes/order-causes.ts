@@ -3,7 +3,11 @@ import { closest } from "../../base/text/typos.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, type ServiceSpec } from "../../shared/cluster/objects.ts";
 import { stackOf } from "../../shared/cluster/start-order.ts";
-import { type Unmet, unmetDependencies, waitingTasks } from "../orchestrator/dependencies.ts";
+import {
+  type Unmet,
+  unmetDependencies,
+  waitingTasks,
+} from "../orchestrator/start-order/dependencies.ts";
 import { type Cause, cause } from "./cause.ts";
 import { concerning, type Subject } from "./subject.ts";
 

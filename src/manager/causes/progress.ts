@@ -2,11 +2,11 @@
 
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, isUnderWay, type Task } from "../../shared/cluster/objects.ts";
-import { isCanary } from "../orchestrator/canary-step.ts";
+import { isBetweenRuns } from "../orchestrator/jobs/scheduled-runs.ts";
 import { isSettled } from "../orchestrator/restart.ts";
 import { hasFailed, isPeriodic } from "../orchestrator/restart-counts.ts";
-import { isBetweenRuns } from "../orchestrator/scheduled-runs.ts";
 import type { Slot } from "../orchestrator/slots.ts";
+import { isCanary } from "../orchestrator/updates/canary-step.ts";
 import type { Condition, Severity } from "./cause.ts";
 import { copyProgress } from "./image-copies.ts";
 import { runsText } from "./schedule-causes.ts";

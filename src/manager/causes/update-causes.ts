@@ -3,10 +3,10 @@
 import { defined } from "../../base/data/defined.ts";
 import { canaryWaitOf } from "../../shared/cluster/canary.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
-import { isCanary } from "../orchestrator/canary-step.ts";
-import { isRefused } from "../orchestrator/drain-handover.ts";
+import { isRefused } from "../orchestrator/placement/drain-handover.ts";
 import { hasFailed } from "../orchestrator/restart-counts.ts";
 import { byAge } from "../orchestrator/slots.ts";
+import { isCanary } from "../orchestrator/updates/canary-step.ts";
 import { type Cause, cause } from "./cause.ts";
 import { listenerProblem } from "./listener-causes.ts";
 import { concerning, type Subject } from "./subject.ts";

@@ -12,7 +12,7 @@ import {
 } from "../../shared/cluster/objects.ts";
 import { isAwayWith, isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
 import { twoWriterWarnings } from "../../shared/cluster/two-writers.ts";
-import { stoppingWritersBefore } from "../orchestrator/volume-guard.ts";
+import { stoppingWritersBefore } from "../orchestrator/placement/volume-guard.ts";
 import { unavailability } from "../scheduler/filters.ts";
 import { AWAITS_HOME } from "../scheduler/plan-schedule.ts";
 import { VolumeHomes } from "../scheduler/volume-homes.ts";

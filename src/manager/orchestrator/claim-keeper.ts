@@ -8,7 +8,7 @@ import type { Task } from "../../shared/cluster/objects.ts";
 import { putClaims } from "../store/queries/volume-claim-writes.ts";
 import { claimsMadeBy } from "../store/queries/volume-claims.ts";
 import type { Change, Store } from "../store/store.ts";
-import { hasJobWritten } from "./job-claims.ts";
+import { hasJobWritten } from "./jobs/job-claims.ts";
 import { isWriting, planClaims } from "./plan-claims.ts";
 
 export interface ClaimKeeperComponents {

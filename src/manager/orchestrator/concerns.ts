@@ -11,8 +11,8 @@ import { sameValue } from "../../shared/cluster/same-value.ts";
 import { isOutOfService, isOver } from "../../shared/cluster/task-lifecycle.ts";
 import { begunMove } from "../store/queries/rebalancing.ts";
 import type { Change, Snapshot } from "../store/store.ts";
-import { isConnecting, isPrepared, isRefused } from "./drain-handover.ts";
-import { isStoppingWriter, mayAwaitWriter } from "./volume-guard.ts";
+import { isConnecting, isPrepared, isRefused } from "./placement/drain-handover.ts";
+import { isStoppingWriter, mayAwaitWriter } from "./placement/volume-guard.ts";
 
 /** The services to plan again after a change. */
 export function servicesConcernedBy(change: Change, snapshot: Snapshot): readonly string[] {

@@ -5,8 +5,8 @@ import { Allocator, type AllocatorComponents } from "../allocator/allocator.ts";
 import { Scheduler } from "../scheduler/scheduler.ts";
 import { ClaimKeeper } from "./claim-keeper.ts";
 import { Orchestrator, type OrchestratorComponents } from "./orchestrator.ts";
-import { PayloadReaper } from "./payload-reaper.ts";
-import { TaskReaper } from "./task-reaper.ts";
+import { PayloadReaper } from "./reapers/payload-reaper.ts";
+import { TaskReaper } from "./reapers/task-reaper.ts";
 
 export function startControlLoops(
   components: AllocatorComponents & OrchestratorComponents,

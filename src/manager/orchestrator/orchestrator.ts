@@ -13,9 +13,9 @@ import { weightOf } from "../store/batches.ts";
 import type { Store, StoreEvent, Transaction } from "../store/store.ts";
 import { isSameState, servicesConcernedBy } from "./concerns.ts";
 import { Delays, type Moment } from "./delays.ts";
-import { dependentsOf } from "./dependencies.ts";
 import { isLarge, planLargeService } from "./large-service.ts";
 import { inWholeSlots, planService } from "./plan-service.ts";
+import { dependentsOf } from "./start-order/dependencies.ts";
 
 export interface OrchestratorComponents {
   readonly store: Store;

@@ -22,7 +22,7 @@ import {
 } from "../store/queries/volume-claims.ts";
 import { markOf } from "../store/queries/volume-moves.ts";
 import type { Snapshot } from "../store/store.ts";
-import { latestJobCopies } from "./job-claims.ts";
+import { latestJobCopies } from "./jobs/job-claims.ts";
 import { isRunning } from "./slots.ts";
 
 /** A task that was given up runs on a node that may not have returned. A dismissed one is about to stop. */

@@ -20,11 +20,9 @@ import { isOneShot } from "../../shared/cluster/one-shot.ts";
 import { DEFAULT_RESTART_DELAY_MS } from "../../shared/cluster/service-defaults.ts";
 import { stopMsMaxOf } from "../../shared/cluster/stop-times.ts";
 import { hasLeft, isSucceededAtOnce, isWanted } from "../../shared/cluster/task-lifecycle.ts";
-import { keptPorts } from "./awaited-ports.ts";
-import { handoverOf, lastToLeave } from "./drain-handover.ts";
-import { atHomeOf, isWaiting } from "./failover.ts";
-import { successorContext } from "./kept-version.ts";
-import { mayFollow, withoutRepeats } from "./one-shot-successors.ts";
+import { mayFollow, withoutRepeats } from "./jobs/one-shot-successors.ts";
+import { handoverOf, lastToLeave } from "./placement/drain-handover.ts";
+import { atHomeOf, isWaiting } from "./placement/failover.ts";
 import { countsAfter, keptCounts } from "./restart-counts.ts";
 import {
   isStopFirst,
@@ -43,7 +41,9 @@ import {
   slotsOf,
   withDesiredState,
 } from "./slots.ts";
-import { isDirty } from "./unavailable-tasks.ts";
+import { keptPorts } from "./updates/awaited-ports.ts";
+import { successorContext } from "./updates/kept-version.ts";
+import { isDirty } from "./updates/unavailable-tasks.ts";
 
 /** A node that has returned reports the state of its tasks within this time. */
 const RETURN_MS_MAX = 60_000;

@@ -2,8 +2,8 @@
 
 import { defined } from "../../../base/data/defined.ts";
 import { ConflictError, InvalidParameterError } from "../../../base/errors.ts";
-import { isCanary } from "../../../manager/orchestrator/canary-step.ts";
 import { isWell } from "../../../manager/orchestrator/slots.ts";
+import { isCanary } from "../../../manager/orchestrator/updates/canary-step.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
 import { canaryWaitOf } from "../../../shared/cluster/canary.ts";
 import { httpRoutesOf } from "../../../shared/cluster/http-labels.ts";

@@ -8,7 +8,7 @@ import {
   hasFailedForGood,
   unmetDependencies,
   waitingTasks,
-} from "../../../manager/orchestrator/dependencies.ts";
+} from "../../../manager/orchestrator/start-order/dependencies.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Service, UpdateStatus } from "../../../shared/cluster/objects.ts";

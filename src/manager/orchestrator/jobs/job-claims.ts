@@ -1,0 +1,37 @@
+/** The claims of jobs on volumes that no replica writes. They return each run to the data of the first one. Pure. */
+import { onceForEach } from "../../../base/data/memo.ts";
+import { followedVolumesOf } from "../../../shared/cluster/local-volumes.ts";
+import type { Service, Task } from "../../../shared/cluster/objects.ts";
+import { isUsable } from "../../../shared/cluster/task-lifecycle.ts";
+import { JOB_SLOT, type PlacedClaim, placeOf } from "../../store/queries/volume-claims.ts";
+import type { Snapshot } from "../../store/store.ts";
+
+/** Whether the task is a job's run that has had a volume to write to. */
+export function hasJobWritten(task: Task): boolean {
+  if (task.jobIteration === undefined || task.status.containerStatus === undefined) return false;
+  return followedVolumesOf(task).some(({ isWritten }) => isWritten);
+}
+
+/** The copies that each job's latest run has written, unless its node is down or drained. */
+export function latestJobCopies(snapshot: Snapshot): readonly PlacedClaim[] {
+  return singleJobs(snapshot.list("service")).flatMap(({ id, spec }) => {
+    const task = runsByAge(snapshot.tasksOfService(id)).at(-1);
+    const node = snapshot.get("node", task?.nodeID ?? "");
+    if (task === undefined || node === undefined || !isUsable(node)) return [];
+    return followedVolumesOf(task)
+      .filter(({ isWritten }) => isWritten)
+      .map(({ name }) => ({
+        claim: { volume: name, service: spec.name, slot: JOB_SLOT },
+        place: placeOf(node),
+      }));
+  });
+}
+
+/** The tasks of a job with several completions spread over the nodes. A damaged service may lack its spec. */
+const singleJobs = onceForEach((services: readonly Service[]) =>
+  services.filter(({ spec }) => spec?.mode?.replicatedJob?.totalCompletions === 1),
+);
+
+const runsByAge = onceForEach((tasks: readonly Task[]) =>
+  tasks.filter(hasJobWritten).toSorted((a, b) => Date.parse(a.createdAt) - Date.parse(b.createdAt)),
+);

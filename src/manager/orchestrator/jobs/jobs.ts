@@ -1,0 +1,154 @@
+/**
+ * Jobs: each slot or node runs one task to its end in each iteration. A change of the service or its schedule's
+ * time begins a new iteration. A job's task has the desired state RUNNING like any other, and users see Docker's COMPLETE.
+ */
+import { isTaskStateAtLeast, isTerminal, type Task } from "../../../shared/cluster/objects.ts";
+import { sameValue } from "../../../shared/cluster/same-value.ts";
+import { isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { failoverStep, isWaiting } from "../placement/failover.ts";
+import { globalRules, isOpen } from "../placement/global.ts";
+import { replicatedRules } from "../placement/replicated.ts";
+import { promoteStep, restartStep, shouldRestart } from "../restart.ts";
+import {
+  NEW_TASKS_MAX,
+  newTask,
+  type PlacementRules,
+  type ServiceContext,
+  type StepInParts,
+} from "../service-context.ts";
+import { byAge } from "../slots.ts";
+import { isDirty } from "../updates/unavailable-tasks.ts";
+import { earlierRuns, mayStart } from "./earlier-runs.ts";
+import { withoutRepeats } from "./one-shot-successors.ts";
+import { allowsOverlap, isBetweenRuns } from "./scheduled-runs.ts";
+
+/** The end of another service's task plans no job again, so a job that waits for one looks this often. */
+const NAMESAKE_LOOK_MS = 500;
+
+/** Plans the tasks of a job. */
+export const jobStep: StepInParts = function* (context, known) {
+  const { spec } = context.service;
+  const isGlobal = spec.mode.globalJob !== undefined;
+  const rules = isGlobal ? globalRules(context, []) : replicatedRules(context);
+  const tasks = yield* failoverStep(context, known, rules);
+  const current = tasks.filter((task) => isCurrent(context, task));
+  const done = current.filter(isComplete);
+  const left = current.filter((task) => !isComplete(task));
+  const mayFinish = (task: Task) =>
+    hasStarted(task) &&
+    !rules.mustLeave(task) &&
+    (allowsOverlap(context.service) || isRepeatedUnchanged(context, task));
+  const past = tasks
+    .filter((task) => !isCurrent(context, task))
+    .map((task) => (mayFinish(task) ? task : retired(task)));
+  const present = withoutRepeats(context, [...done, ...(yield* restartStep(context, left, rules))]);
+  const restarted = [...past, ...present];
+  yield;
+  const begin = isGlobal ? beginOnNodes : beginSlots;
+  const begun = isBetweenRuns(context.service) ? [] : begin(context, restarted);
+  return startStep(context, [...restarted, ...begun], rules);
+};
+
+/** Whether the job was written again without a change, as by a deploy of the same file. That stops no task. */
+function isRepeatedUnchanged(context: ServiceContext, task: Task): boolean {
+  const { spec, previousSpec, jobStatus } = context.service;
+  if (jobStatus?.schedule !== undefined) return false;
+  return sameValue(spec.mode, previousSpec?.mode) && !isDirty(context, task);
+}
+
+/** Keeps new tasks in the desired state READY until earlier runs have ended, and starts the others. */
+function startStep(
+  context: ServiceContext,
+  tasks: readonly Task[],
+  rules: PlacementRules,
+): readonly Task[] {
+  const unstarted = tasks.filter(
+    (task) => isUnstarted(task) || (task.version.index === 0 && isWanted(task)),
+  );
+  if (unstarted.length === 0) return tasks;
+  const earlierOf = earlierRuns(context, tasks);
+  const held = new Set(unstarted.filter((task) => !mayStart(context, task, earlierOf(task))));
+  const isNamesake = ({ serviceID }: Task) => serviceID !== context.service.id;
+  const awaited = new Set([...held].map((task) => earlierOf(task).awaited));
+  if ([...awaited].flat().some(isNamesake)) context.deadlines.planAgainIn(NAMESAKE_LOOK_MS);
+  const free = tasks.filter((task) => !held.has(task));
+  const waiting = [...held].map(
+    (task): Task => (isUnstarted(task) ? task : { ...task, desiredState: "ready" }),
+  );
+  return [...promoteStep(context, free, rules), ...waiting];
+}
+
+/** Creates tasks for slots without one in this iteration, up to the job's limit. */
+function beginSlots(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
+  const { totalCompletions = 0, maxConcurrent = 0 } = context.service.spec.mode.replicatedJob ?? {};
+  const current = tasks.filter((task) => isCurrent(context, task));
+  // A task of an earlier iteration may still run on an absent node.
+  const waiting = tasks.filter((task) => isWaiting(context, task));
+  const taken = new Set([...current, ...waiting].map(({ slot }) => slot));
+  const room = maxConcurrent - current.filter(isUnderWay).length;
+  const begun: Task[] = [];
+  for (
+    let slot = 0;
+    slot < totalCompletions && begun.length < Math.min(room, NEW_TASKS_MAX);
+    slot += 1
+  ) {
+    if (taken.has(slot)) continue;
+    begun.push(newTask(context, { slot }, { desiredState: "running" }));
+  }
+  return begun;
+}
+
+/**
+ * Creates tasks on nodes without one in this iteration, and on nodes whose task was stopped by a reboot or a drain, or
+ * has to be repeated.
+ */
+function beginOnNodes(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
+  const current = tasks.filter((task) => isCurrent(context, task));
+  const last = new Map(current.toSorted(byAge).map((task) => [task.nodeID, task]));
+  const taken = new Set(
+    [...current.filter(isComplete), ...last.values()]
+      .filter((task) => isWanted(task) || hasRun(task))
+      .map(({ nodeID }) => nodeID),
+  );
+  return [...context.nodes.values()]
+    .filter((node) => isOpen(context, node) && !taken.has(node.id))
+    .slice(0, NEW_TASKS_MAX)
+    .map(({ id }) => newTask(context, { nodeID: id }, { desiredState: "running" }));
+}
+
+/**
+ * Whether the task runs, or has run to its end. A stopped task has not, and neither has one that failed on a paused
+ * node and was not repeated.
+ */
+function hasRun(task: Task): boolean {
+  const { state } = task.status;
+  if (!isTerminal(state)) return !isOver(task);
+  return isComplete(task) || (state !== "shutdown" && !shouldRestart(task));
+}
+
+/** Ends a task of an earlier iteration. An ended task becomes history, and a running one is removed. */
+function retired(task: Task): Task {
+  if (!isWanted(task)) return task;
+  return { ...task, desiredState: isTerminal(task.status.state) ? "shutdown" : "remove" };
+}
+
+function isCurrent({ service }: ServiceContext, task: Task): boolean {
+  return task.jobIteration === service.jobStatus?.jobIteration && task.desiredState !== "remove";
+}
+
+function isUnderWay(task: Task): boolean {
+  return isWanted(task) && !isTerminal(task.status.state);
+}
+
+function hasStarted(task: Task): boolean {
+  const isPlaced = isTaskStateAtLeast(task.status.state, "assigned");
+  return isUnderWay(task) && isPlaced && task.desiredState === "running";
+}
+
+function isUnstarted({ desiredState }: Task): boolean {
+  return desiredState === "ready";
+}
+
+function isComplete(task: Task): boolean {
+  return task.status.state === "complete";
+}

@@ -1,0 +1,63 @@
+/**
+ * Decides whether a task may stay after its node has changed. Otherwise it leaves as from a drained node, and keeps its
+ * address and ports until its container is gone.
+ */
+import { onceForEach } from "../../../base/data/memo.ts";
+import { meetsExpressions } from "../../../shared/cluster/constraints.ts";
+import {
+  isTaskStateAtLeast,
+  type Node,
+  type Resources,
+  type Service,
+  type Task,
+} from "../../../shared/cluster/objects.ts";
+import { isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { byAge } from "../slots.ts";
+
+/** `others` returns all tasks of the node. */
+export function mayStay(
+  task: Task,
+  service: Service,
+  node: Node,
+  others: () => readonly Task[],
+): boolean {
+  // A paused node keeps its tasks. A node without a description has not reported its resources yet.
+  if (node.spec.availability !== "active" || node.description === undefined) return true;
+  // A constraint that was removed from the service does not apply any more, though its tasks were not replaced.
+  const placements = [task.spec.placement, service.spec.taskTemplate.placement];
+  if (!placements.some((each) => meetsExpressions(each?.constraints, node))) return false;
+  return !isReserving(task) || !crowdedOut(node)(others()).has(task.id);
+}
+
+/**
+ * If a node has fewer resources than before, the newest tasks leave until the others fit. Computed once for all tasks
+ * of a node.
+ */
+const crowdedOut = onceForEach(({ description }: Node) =>
+  onceForEach((tasks: readonly Task[]): ReadonlySet<string> => {
+    const isHere = (each: Task) =>
+      isWanted(each) && !isOver(each) && isTaskStateAtLeast(each.status.state, "assigned");
+    const here = tasks.filter(isReserving).filter(isHere);
+    const resources = description?.resources ?? {};
+    // If all tasks fit in one order, they fit in any order.
+    if (withoutRoom(here, resources).length === 0) return new Set();
+    return new Set(withoutRoom(here.sort(byAge), resources).map(({ id }) => id));
+  }),
+);
+
+/** The tasks that do not fit after the earlier ones. */
+function withoutRoom(tasks: readonly Task[], resources: Resources): readonly Task[] {
+  const left = { cpus: resources.nanoCPUs ?? 0, memory: resources.memoryBytes ?? 0 };
+  return tasks.filter(({ spec }) => {
+    const { nanoCPUs = 0, memoryBytes = 0 } = spec.resources?.reservations ?? {};
+    if (nanoCPUs > left.cpus || memoryBytes > left.memory) return true;
+    left.cpus -= nanoCPUs;
+    left.memory -= memoryBytes;
+    return false;
+  });
+}
+
+function isReserving({ spec }: Task): boolean {
+  const { nanoCPUs = 0, memoryBytes = 0 } = spec.resources?.reservations ?? {};
+  return nanoCPUs > 0 || memoryBytes > 0;
+}

@@ -1,0 +1,172 @@
+/**
+ * Decides when a task that has to leave its node is stopped. On a live node it continues until its successor runs
+ * elsewhere, if clients would notice otherwise (docs/internals/decisions/0007). On an absent node it is kept too, since the node
+ * may return before the successor runs (docs/internals/decisions/0018).
+ */
+
+import { keepsData } from "../../../shared/cluster/failover.ts";
+import {
+  isJob,
+  isTaskStateAtLeast,
+  type Node,
+  type Task,
+} from "../../../shared/cluster/objects.ts";
+import { targetPortsOf } from "../../../shared/cluster/target-ports.ts";
+import { isDownWith, isUnattended, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import type { PlacementRules, ServiceContext } from "../service-context.ts";
+import { hasEnded, isOutOfReach, isRunning, isServing, type Slot } from "../slots.ts";
+import { mayReclaim } from "./failover.ts";
+
+/** After this the task is stopped, even if its successor does not run. */
+export const HANDOVER_MS_MAX = 60_000;
+/** The limit while the successor's image is pulled. A large image takes minutes, but a drain has to end. */
+export const PULL_MS_MAX = 600_000;
+
+/** The next step for a task that has to leave. */
+export type Handover =
+  /** It stops first, and its successor is created. */
+  | "move"
+  /** It stops: its successor runs, or is not worth waiting for. */
+  | "stop"
+  /** It continues, and its successor is created. */
+  | "begin"
+  /** It continues until its successor runs. */
+  | "wait";
+
+export function handoverOf(
+  context: ServiceContext,
+  task: Task,
+  { wanted }: Slot,
+  { mustLeave }: Pick<PlacementRules, "mustLeave">,
+): Handover {
+  const { nodes, service } = context;
+  const mayComeBack = (each: Task) =>
+    isRunning(each) && isOutOfReach(each, nodes) && !isJob(service.spec);
+  const canGoOn = (each: Task) => canRunTwice(each) && serves(each, nodes.get(each.nodeID ?? ""));
+  // An unhealthy task is about to end anyway.
+  const isSick = ({ status }: Task) => status.unhealthy === true;
+  const staying = wanted.filter((other) => !mustLeave(other) && !isSick(other));
+  if (staying.length === 0) {
+    // If no task of the slot may stay, as when a successor's node is drained too, one is kept and replaced again.
+    const leaving = wanted
+      .filter(mustLeave)
+      .toSorted((a, b) => Number(isSick(a)) - Number(isSick(b)));
+    const original = leaving.find((each) => mayReclaim(context, each));
+    const serving = original ?? leaving.find(canGoOn) ?? leaving.find(mayComeBack);
+    if (task !== (serving ?? leaving[0])) return "stop";
+    return serving === undefined ? "move" : "begin";
+  }
+  if (mayReclaim(context, task)) return "wait";
+  if (staying.some(isRunning)) return "stop";
+  if (mayComeBack(task)) return "wait";
+  if (!canGoOn(task)) return "stop";
+  const coming = staying.filter((other) => mayCome(context, other));
+  return coming.length === 0 || isOverdue(context, task, coming) ? "stop" : "wait";
+}
+
+/**
+ * Whether a leaving task of a global service is the last one that serves. It then continues until a staying task
+ * serves, because it has no successor on another node.
+ */
+export function isLastToServe(
+  context: ServiceContext,
+  task: Task,
+  staying: readonly Task[],
+): boolean {
+  const { nodes } = context;
+  const coming = staying.filter((other) => !isOutOfReach(other, nodes) && !lacksAddress(other));
+  if (coming.length === 0 || coming.some((other) => isServing(other, nodes))) return false;
+  if (!canRunTwice(task) || !serves(task, nodes.get(task.nodeID ?? ""))) return false;
+  return !isOverdue(context, task, coming);
+}
+
+/**
+ * Whether a node may take the task. If a node has changed since the task was refused, the scheduler may still place it.
+ */
+function mayCome(context: ServiceContext, task: Task): boolean {
+  const hasChanged = ({ version }: Node) => version.index > task.version.index;
+  if (!isHopeless(context, task)) return true;
+  return !lacksAddress(task) && [...context.nodes.values()].some(hasChanged);
+}
+
+/**
+ * If all serving tasks have to leave, and none can run beside its successor, one of them continues until another one
+ * serves. This happens when the last of several nodes is drained. Undefined if no task has to be kept.
+ */
+export function lastToLeave(
+  context: ServiceContext,
+  tasks: readonly Task[],
+  { mustLeave }: Pick<PlacementRules, "mustLeave">,
+): Task | undefined {
+  const serves = (task: Task) => isWanted(task) && isServing(task, context.nodes);
+  const last = tasks.find(serves);
+  if (last === undefined || last.networksAttachments.length === 0 || canRunTwice(last)) return;
+  if (tasks.some((task) => serves(task) && !mustLeave(task))) return;
+  if (tasks.some((task) => task !== last && serves(task))) return last;
+  const coming = tasks.filter(
+    (task) => isWanted(task) && !mustLeave(task) && mayCome(context, task),
+  );
+  return coming.length === 0 || isOverdue(context, last, coming) ? undefined : last;
+}
+
+/** Whether the task has waited long enough for these successors. */
+function isOverdue(
+  { nodes, deadlines, service }: ServiceContext,
+  task: Task,
+  coming: readonly Task[],
+): boolean {
+  const isPulling = coming.some(({ status }) => status.state === "preparing");
+  // The earliest known reason to leave. Each later successor has its own time.
+  const reasons = [service.updatedAt, nodes.get(task.nodeID ?? "")?.updatedAt ?? ""];
+  const reasonMs = Math.max(...reasons.map((time) => Date.parse(time) || 0));
+  const times = coming.map((other) => {
+    const { createdAt, updatedAt, status, orchestration } = other;
+    if (hasEnded(other) || orchestration?.origin === "restart") return reasonMs;
+    return Date.parse(isTaskStateAtLeast(status.state, "ready") ? updatedAt : createdAt);
+  });
+  return deadlines.reached(task.id, Math.max(...times), isPulling ? PULL_MS_MAX : HANDOVER_MS_MAX);
+}
+
+/** Whether the task is ready to start and waits only for its predecessor to stop. */
+export function isPrepared(task: Task): boolean {
+  const isReady = task.desiredState === "ready" && isTaskStateAtLeast(task.status.state, "ready");
+  return isReady && !hasEnded(task);
+}
+
+/** Whether the allocator has found no address for the task, or the scheduler no node. */
+export function isRefused(task: Task): boolean {
+  const { state, err } = task.status;
+  return lacksAddress(task) || (state === "pending" && err !== undefined);
+}
+
+function lacksAddress({ status }: Task): boolean {
+  return status.state === "new" && status.fullNetworks !== undefined;
+}
+
+/**
+ * Whether the task cannot start until room is made. A new manager first refuses all tasks, until the nodes have connected. That does
+ * not count.
+ */
+export function isHopeless({ nodes }: Pick<ServiceContext, "nodes">, task: Task): boolean {
+  return isRefused(task) && ![...nodes.values()].some(isConnecting);
+}
+
+export function isConnecting(node: Node): boolean {
+  return node.status.state === "unknown" && !isUnattended(node);
+}
+
+/**
+ * Whether two copies of the task can run at once: clients reach it through the mesh, and it uses neither a port nor
+ * data of its host. A job would do its work twice.
+ */
+function canRunTwice(task: Task): boolean {
+  if (task.jobIteration !== undefined) return false;
+  const { spec } = task;
+  const ports = targetPortsOf(task);
+  const isInMesh = ports.some(({ publishMode }) => publishMode === "ingress");
+  return isInMesh && !ports.some(({ publishMode }) => publishMode === "host") && !keepsData(spec);
+}
+
+function serves(task: Task, node: Node | undefined): boolean {
+  return isRunning(task) && node !== undefined && !isDownWith(task, node);
+}

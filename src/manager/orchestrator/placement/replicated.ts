@@ -1,0 +1,111 @@
+/** Replicated services: as many slots as the spec has replicas, on any node. */
+import type { Task } from "../../../shared/cluster/objects.ts";
+import { isDownWith } from "../../../shared/cluster/task-lifecycle.ts";
+import { claimKeyOf, claimKeysOn, claimsMadeBy } from "../../store/queries/volume-claims.ts";
+import { isSettled } from "../restart.ts";
+import {
+  NEW_TASKS_MAX,
+  newTask,
+  type PlacementRules,
+  type ServiceContext,
+  type StepInParts,
+} from "../service-context.ts";
+import { isServing, type Slot, slotsOf, withDesiredState } from "../slots.ts";
+import { mayStay } from "./constraint-enforcer.ts";
+import { atAbsentHome, atHomeOf, isRefusedAtHome, isWaiting } from "./failover.ts";
+
+/** Creating a task takes longer than examining one. */
+const NEW_TASKS_PER_PART = 500;
+
+/** A task leaves a node that is removed, down, drained or unsuitable, and another one takes its slot. */
+export function replicatedRules(context: ServiceContext): PlacementRules {
+  const { nodes, service, tasksOfNode } = context;
+  return {
+    mustLeave: (task) => {
+      if (task.nodeID === undefined || isWaiting(context, task)) return false;
+      if (task.orchestration?.isDismissed === true) return true;
+      const { nodeID } = task;
+      const node = nodes.get(nodeID);
+      if (node === undefined || isDownWith(task, node)) return true;
+      if (node.spec.availability === "drain" || isRefusedAtHome(context, task, node)) return true;
+      return !mayStay(task, service, node, () => tasksOfNode(nodeID));
+    },
+    mayReplace: () => true,
+  };
+}
+
+/** Creates missing slots, and removes surplus ones. */
+export const scaleStep: StepInParts = function* (context, tasks) {
+  const replicas = context.service.spec.mode.replicated?.replicas ?? 0;
+  const slots = slotsOf(tasks);
+  const live = slots.filter((slot) => slot.wanted.length > 0 || isSettled(slot, context.service));
+  if (live.length === slots.length && live.length === replicas) return tasks;
+  const kept = live.length > replicas ? byWorth(context, live).slice(0, replicas) : live;
+  const missing = missingSlots(kept, replicas - kept.length);
+  // Tasks from before the service shrank.
+  const waiting = new Map(
+    tasks.filter((task) => isWaiting(context, task)).map((task) => [task.slot, task]),
+  );
+  const added: Task[] = [];
+  for (const slot of missing.slice(0, NEW_TASKS_MAX)) {
+    if (added.length % NEW_TASKS_PER_PART === NEW_TASKS_PER_PART - 1) yield;
+    const task = newTask(context, { slot }, { desiredState: "ready" });
+    added.push(atAbsentHome(context, atHomeOf(waiting.get(slot), task)));
+  }
+  const refilled = new Set([...kept.map(numberOf), ...missing]);
+  const removed = new Set(
+    slots.filter((slot) => !refilled.has(numberOf(slot))).flatMap((slot) => slot.tasks),
+  );
+  const left = withDesiredState(tasks, removed, "remove");
+  return added.length === 0 ? left : [...left, ...added];
+};
+
+/** The lowest numbers without a slot. */
+function missingSlots(slots: readonly Slot[], count: number): readonly number[] {
+  if (count <= 0) return [];
+  const taken = new Set(slots.map(numberOf));
+  const missing: number[] = [];
+  for (let number = 1; missing.length < count; number++) {
+    if (!taken.has(number)) missing.push(number);
+  }
+  return missing;
+}
+
+/**
+ * Sorts slots by how worth keeping they are when a service shrinks. Slots with data in a local volume come first, by
+ * their numbers, even if they do not serve at present.
+ */
+function byWorth(context: ServiceContext, slots: readonly Slot[]): readonly Slot[] {
+  const claimed = new Set([...context.nodes.values()].flatMap((node) => [...claimKeysOn(node)]));
+  const hasData = ({ tasks }: Slot) =>
+    tasks.flatMap(claimsMadeBy).some((claim) => claimed.has(claimKeyOf(claim)));
+  const others = slots.filter((slot) => !hasData(slot));
+  return [
+    ...slots.filter(hasData).sort((a, b) => (numberOf(a) ?? 0) - (numberOf(b) ?? 0)),
+    ...bestBalanced(context, others),
+  ];
+}
+
+/**
+ * Serving slots come first, and among them each node's first one, then each node's second, for a balanced rest. Slots
+ * without a node, or with a replacement in progress, come last.
+ */
+function bestBalanced({ nodes }: ServiceContext, slots: readonly Slot[]): readonly Slot[] {
+  const serves = ({ wanted }: Slot) => wanted.some((task) => isServing(task, nodes));
+  const servingFirst = [...slots].sort((a, b) => Number(serves(b)) - Number(serves(a)));
+  const perNode = new Map<string, number>();
+  const ranked = servingFirst.map((slot) => {
+    const nodeID = slot.wanted.length === 1 ? slot.wanted[0]?.nodeID : undefined;
+    const rank = nodeID === undefined ? LAST : (perNode.get(nodeID) ?? 0) + 1;
+    if (nodeID !== undefined) perNode.set(nodeID, rank);
+    return { slot, rank: rank + (serves(slot) ? 0 : LAST) };
+  });
+  return ranked.sort((a, b) => a.rank - b.rank).map(({ slot }) => slot);
+}
+
+/** More than any node has of one service. */
+const LAST = 1_000_000;
+
+function numberOf({ slotOrNode }: Slot): number | undefined {
+  return "slot" in slotOrNode ? slotOrNode.slot : undefined;
+}

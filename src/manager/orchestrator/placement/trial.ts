@@ -1,0 +1,95 @@
+/**
+ * Carries out the move that the rebalancer has begun. The successor starts beside the old task, as in a drain. Unlike a
+ * drain, a move does not have to happen. So the successor is on trial, and the other steps of a plan do not see it.
+ * If the rebalancer gives the move up, the successor is removed, and the slot is as it was before.
+ */
+import { millisecondsOf } from "../../../base/text/duration.ts";
+import type { Task } from "../../../shared/cluster/objects.ts";
+import { DEFAULT_MONITOR_MS } from "../../../shared/cluster/service-defaults.ts";
+import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import type { BegunMove } from "../../store/queries/rebalancing.ts";
+import { moved } from "../restart.ts";
+import { configOf, type PlacementRules, type ServiceContext } from "../service-context.ts";
+import { isServing, withDesiredState } from "../slots.ts";
+import { portsToAwait, REPORT_MS_MAX } from "../updates/awaited-ports.ts";
+import { isDirty } from "../updates/unavailable-tasks.ts";
+
+export interface Trials {
+  /** The tasks for the other steps. */
+  readonly regular: readonly Task[];
+  readonly onTrial: readonly Task[];
+}
+
+export function trialStep(
+  context: ServiceContext,
+  tasks: readonly Task[],
+  move: BegunMove | undefined,
+  rules: Pick<PlacementRules, "mustLeave">,
+): Trials {
+  const isOwn = move?.serviceID === context.service.id;
+  if (!isOwn && !tasks.some(isOnTrial)) return { regular: tasks, onTrial: [] };
+  const isNeeded = (task: Task | undefined): task is Task =>
+    task !== undefined &&
+    isWanted(task) &&
+    isServing(task, context.nodes) &&
+    !rules.mustLeave(task);
+  const replaced = new Set<Task>();
+  const judged = tasks.map((task): Task => {
+    if (!isOnTrial(task)) return task;
+    const old = tasks.find(({ id }) => id === task.orchestration?.onTrialFor);
+    // The slot needs another task anyway. The usual rules for a replacement apply.
+    if (!isNeeded(old)) return withoutTrial(task);
+    if (task.id !== move?.successorID) return { ...task, desiredState: "remove" };
+    const noted = noteRunning(context, task);
+    if (!hasPassed(context, noted)) return noted;
+    replaced.add(old);
+    return withoutTrial(noted);
+  });
+  if (isOwn && !tasks.some(({ id }) => id === move.successorID)) {
+    const old = tasks.find(({ id }) => id === move.taskID);
+    if (isNeeded(old) && !isDirty(context, old))
+      judged.push(successorOf(context, tasks, old, move));
+  }
+  const all = withDesiredState(judged, replaced, "shutdown");
+  return { regular: all.filter((task) => !isOnTrial(task)), onTrial: all.filter(isOnTrial) };
+}
+
+export function isOnTrial(task: Task): boolean {
+  return task.orchestration?.onTrialFor !== undefined && isWanted(task);
+}
+
+function successorOf(
+  context: ServiceContext,
+  tasks: readonly Task[],
+  old: Task,
+  { slot, to, successorID }: BegunMove,
+): Task {
+  const task = moved(context, old, { slotOrNode: { slot } }, "running");
+  const notes = { ...task.orchestration, ...portsToAwait(context, tasks), onTrialFor: old.id };
+  return { ...task, id: successorID, nodeID: to, orchestration: notes };
+}
+
+/** Whether the successor has served for as long as an update would monitor it. */
+function hasPassed(context: ServiceContext, task: Task): boolean {
+  const { service, nodes, deadlines } = context;
+  const { runningAt } = task.orchestration ?? {};
+  const node = nodes.get(task.nodeID ?? "");
+  if (runningAt === undefined || node?.status.state !== "ready") return false;
+  if (!isServing(task, nodes) || isDirty(context, task)) return false;
+  const { monitor } = configOf(service);
+  const monitorMs = monitor === undefined ? DEFAULT_MONITOR_MS : millisecondsOf(monitor);
+  return (
+    deadlines.reached(task.id, Date.parse(runningAt), monitorMs) &&
+    deadlines.hasLasted(node.id, REPORT_MS_MAX)
+  );
+}
+
+function noteRunning({ deadlines }: ServiceContext, task: Task): Task {
+  if (task.status.state !== "running" || task.orchestration?.runningAt !== undefined) return task;
+  return { ...task, orchestration: { ...task.orchestration, runningAt: deadlines.now } };
+}
+
+function withoutTrial(task: Task): Task {
+  const { onTrialFor: _onTrialFor, ...orchestration } = task.orchestration ?? {};
+  return { ...task, orchestration };
+}

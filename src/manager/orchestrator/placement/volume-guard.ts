@@ -1,0 +1,130 @@
+/**
+ * Keeps a task from starting on a volume or a host's directory while a stopping task still writes to it. That task may
+ * belong to any service, as after `docker stack rm`.
+ */
+import { onceForEach } from "../../../base/data/memo.ts";
+import { isShared, isWritable, keepsData } from "../../../shared/cluster/failover.ts";
+import { followedVolumesOf, sourceOf } from "../../../shared/cluster/local-volumes.ts";
+import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
+import { stopMsMaxOf } from "../../../shared/cluster/stop-times.ts";
+import { isDownWith, isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import type { Snapshot } from "../../store/store.ts";
+import type { ServiceContext } from "../service-context.ts";
+import { isOutOfReach } from "../slots.ts";
+
+/** A mount's data, and the node to which it belongs. */
+interface Storage {
+  readonly source: string;
+  readonly isWritten: boolean;
+  readonly isShared: boolean;
+  /** Undefined if all nodes reach it, or if the task has no node yet. */
+  readonly nodeID: string | undefined;
+}
+
+export interface StoppingWriter {
+  readonly task: Task;
+  readonly source: string;
+}
+
+/** Takes back the starts that a plan has ordered too early. The tasks are prepared meanwhile. */
+export function guardStep(
+  context: ServiceContext,
+  snapshot: Snapshot,
+  changed: readonly Task[],
+): readonly Task[] {
+  return changed.flatMap((task) => {
+    // A move on trial has no second chance to start.
+    if (task.desiredState !== "running" || task.orchestration?.onTrialFor !== undefined)
+      return task;
+    if (task.spec.containerSpec.mounts === undefined) return task;
+    if (snapshot.get("task", task.id)?.desiredState === "running") return task;
+    const writers = stoppingWritersBefore(snapshot, task);
+    const mustWait =
+      writers.some((writer) => !hasWaited(context, task, writer.task)) ||
+      mayMeetOriginal(context, snapshot, task);
+    return mustWait ? { ...task, desiredState: "ready" } : task;
+  });
+}
+
+/** Whether a replacement may still be given to the absent node, on which the slot's old task may run. */
+function mayMeetOriginal({ nodes }: ServiceContext, snapshot: Snapshot, task: Task): boolean {
+  if (task.nodeID !== undefined || task.orchestration?.origin !== "move") return false;
+  if (!followedVolumesOf(task).some(({ isWritten }) => isWritten)) return false;
+  return snapshot
+    .tasksOfService(task.serviceID)
+    .some((old) => old.slot === task.slot && !isOver(old) && isOutOfReach(old, nodes));
+}
+
+/** Only the time counts in which the task could have started, and the other one could have stopped. */
+function hasWaited({ deadlines, nodes }: ServiceContext, task: Task, other: Task): boolean {
+  if (!isTaskStateAtLeast(task.status.state, "assigned") || isOutOfReach(task, nodes)) return false;
+  const sinceMs = Math.max(Date.parse(task.updatedAt), Date.parse(other.updatedAt));
+  return (
+    deadlines.reached(task.id, sinceMs, stopMsMaxOf(other)) &&
+    deadlines.hasLasted(other.nodeID ?? "", stopMsMaxOf(other))
+  );
+}
+
+/** The stopping tasks that the task has to wait for. Without a node, it counts those of all nodes. */
+export function stoppingWritersBefore(snapshot: Snapshot, task: Task): readonly StoppingWriter[] {
+  return storagesOf(task).flatMap((storage) => {
+    const writers = snapshot
+      .list("node")
+      .filter(({ id }) => (storage.nodeID ?? id) === id)
+      .flatMap((node) =>
+        // An absent node may return with its writer and take the task. Shared storage has the wait of a failover.
+        stoppingAmong(snapshot.tasksOfNode(node.id)).filter(
+          (other) => !storage.isShared || !isDownWith(other, node),
+        ),
+      )
+      .filter((other) => storagesOf(other).some((it) => it.isWritten && isSame(it, storage)));
+    if (writers.length === 0 || sharesAlready(snapshot, task, storage)) return [];
+    return writers.map((other) => ({ task: other, source: storage.source }));
+  });
+}
+
+/**
+ * Whether the task's service has run on the storage beside its other users. They then share it by design, and one's slow
+ * stop must not keep the other down. `promoteStep` makes the tasks of one slot follow each other.
+ */
+function sharesAlready(snapshot: Snapshot, task: Task, storage: Storage): boolean {
+  if (task.jobIteration !== undefined || task.nodeID === undefined) return false;
+  const hasRun = ({ status, desiredState }: Task) =>
+    desiredState !== "remove" &&
+    (status.state === "running" || status.containerStatus?.exitCode !== undefined);
+  return snapshot
+    .tasksOfService(task.serviceID)
+    .some((own) => hasRun(own) && storagesOf(own).some((it) => isSame(it, storage)));
+}
+
+export function isStoppingWriter(task: Task): boolean {
+  return !isWanted(task) && !isOver(task) && hasMounts(task) && keepsData(task.spec);
+}
+
+/** Whether the task may be waiting for a stopping writer. */
+export function mayAwaitWriter(task: Task): boolean {
+  return task.desiredState === "ready" && hasMounts(task);
+}
+
+/** A damaged task may lack its container. */
+function hasMounts({ spec }: Task): boolean {
+  return spec?.containerSpec?.mounts !== undefined;
+}
+
+const stoppingAmong = onceForEach((tasks: readonly Task[]) => tasks.filter(isStoppingWriter));
+
+/** Cluster volumes have their own access modes, and anonymous ones have one user. */
+const storagesOf = onceForEach((task: Task): readonly Storage[] =>
+  (task.spec.containerSpec.mounts ?? [])
+    .filter(({ type, source = "" }) => (type === "volume" || type === "bind") && source !== "")
+    .map((mount) => ({
+      source: sourceOf(task, mount),
+      isWritten: isWritable(mount),
+      isShared: isShared(mount),
+      nodeID: isShared(mount) ? undefined : task.nodeID,
+    })),
+);
+
+function isSame(a: Storage, b: Storage): boolean {
+  return a.source === b.source && (a.nodeID ?? b.nodeID) === (b.nodeID ?? a.nodeID);
+}

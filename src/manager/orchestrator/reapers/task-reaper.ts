@@ -1,0 +1,190 @@
+/**
+ * Deletes tasks that are not needed any more: ended ones that should be removed, and a slot's oldest ones beyond the
+ * cluster's history limit. A task that may still run is never deleted.
+ */
+
+import type { Clock } from "../../../base/clock.ts";
+import { messageOf } from "../../../base/errors.ts";
+import { type InParts, inTurns } from "../../../base/in-parts.ts";
+import { Reconciler, type Startable } from "../../../base/lifecycle.ts";
+import type { Logger } from "../../../base/logger.ts";
+import { CHANGES_PER_PASS, passBudget } from "../../../base/time-budget.ts";
+import { isTerminal, type Task } from "../../../shared/cluster/objects.ts";
+import { hasLeft, isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { findCluster } from "../../store/queries/finders.ts";
+import { isRebalancingProgress } from "../../store/queries/rebalancing.ts";
+import type { Change, Snapshot, Store, StoreEvent } from "../../store/store.ts";
+import { filtered, type Slot, slotsOf } from "../slots.ts";
+import { isOfUpdateUnderWay } from "../updates/update.ts";
+
+/** Docker's default of `--task-history-limit`. */
+const HISTORY_LIMIT = 5;
+
+export interface TaskReaperComponents {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+export class TaskReaper implements Startable {
+  readonly #store: Store;
+  readonly #log: Logger;
+  readonly #clock: Clock;
+  readonly #reconciler: Reconciler;
+  #dirty = new Set<string>();
+  #isStopped = false;
+  #unsubscribe = () => {};
+
+  constructor(components: TaskReaperComponents) {
+    this.#store = components.store;
+    this.#clock = components.clock;
+    this.#log = components.log.child("task-reaper");
+    this.#reconciler = new Reconciler({
+      clock: components.clock,
+      pass: () => this.#reconcile(),
+      onError: (error) => this.#log.error("reaping failed", { error: messageOf(error) }),
+    });
+  }
+
+  start(): void {
+    this.#unsubscribe = this.#store.subscribe((event) => this.#onEvent(event));
+    this.#markAll();
+  }
+
+  async stop(): Promise<void> {
+    this.#unsubscribe();
+    this.#isStopped = true;
+    await this.#reconciler.stop();
+  }
+
+  #onEvent(event: StoreEvent): void {
+    for (const change of event.changes) {
+      if (isRebalancingProgress(change)) continue;
+      if (change.kind === "cluster") this.#markAll();
+      else for (const serviceID of this.#servicesConcernedBy(change)) this.#dirty.add(serviceID);
+    }
+    if (this.#dirty.size > 0) this.#reconciler.markDirty();
+  }
+
+  #servicesConcernedBy(change: Change): readonly string[] {
+    if (change.kind === "task") return mayBeSurplus(change) ? [change.object.serviceID] : [];
+    if (change.kind !== "node" || !(change.action === "remove" || hasLeft(change.object)))
+      return [];
+    return this.#store
+      .view()
+      .tasksOfNode(change.object.id)
+      .map(({ serviceID }) => serviceID);
+  }
+
+  #markAll(): void {
+    for (const task of this.#store.view().list("task")) this.#dirty.add(task.serviceID);
+    this.#reconciler.markDirty();
+  }
+
+  async #reconcile(): Promise<void> {
+    const serviceIDs = [...this.#dirty];
+    this.#dirty = new Set();
+    let done = 0;
+    try {
+      const { surplus, planned } = await this.#plan(serviceIDs);
+      for (let at = 0; at < surplus.length && !this.#isStopped; at += CHANGES_PER_PASS) {
+        const part = surplus.slice(at, at + CHANGES_PER_PASS);
+        await this.#store.update((tx) => {
+          for (const { id } of part) tx.delete("task", id);
+        });
+      }
+      done = planned;
+    } finally {
+      for (const serviceID of serviceIDs.slice(done)) this.#dirty.add(serviceID);
+    }
+    if (this.#dirty.size > 0) this.#reconciler.markDirty();
+  }
+
+  /** Plans services until the time is used, from a snapshot. A task that is surplus once stays so. */
+  async #plan(serviceIDs: readonly string[]) {
+    const snapshot = this.#store.view();
+    const limit =
+      findCluster(snapshot)?.spec.orchestration.taskHistoryRetentionLimit ?? HISTORY_LIMIT;
+    const isOutOfTime = passBudget(this.#clock);
+    const surplus: Task[] = [];
+    let planned = 0;
+    for (const serviceID of serviceIDs) {
+      if (planned > 0 && (surplus.length >= CHANGES_PER_PASS || isOutOfTime())) break;
+      try {
+        const steps = planReaping(snapshot, serviceID, limit);
+        const tasks = (await inTurns(steps, () => this.#isStopped)) ?? [];
+        for (const task of tasks) surplus.push(task);
+      } catch (error) {
+        // A service whose tasks cannot be read keeps them.
+        this.#log.error("cannot delete old tasks of a service", { serviceID, error });
+      }
+      planned += 1;
+    }
+    return { surplus, planned };
+  }
+}
+
+/**
+ * Whether the change may have left a surplus task: a slot has a new task, or a task has ended or is not wanted any
+ * more.
+ */
+function mayBeSurplus(change: Extract<Change, { readonly kind: "task" }>): boolean {
+  if (change.action === "remove") return false;
+  const { object } = change;
+  if (change.action === "create") return !isWanted(object) || mayHavePredecessor(object);
+  const { old } = change;
+  return object.desiredState !== old.desiredState || isOver(object) !== isOver(old);
+}
+
+/** The first task of a replica has no origin. A job's may follow an earlier iteration, and a node's an earlier drain. */
+function mayHavePredecessor({ orchestration, jobIteration, slot }: Task): boolean {
+  const { origin, canaryPercent } = orchestration ?? {};
+  return (
+    (origin ?? canaryPercent) !== undefined || jobIteration !== undefined || slot === undefined
+  );
+}
+
+/** The service's tasks to delete. A negative limit keeps all history. */
+function* planReaping(
+  snapshot: Snapshot,
+  serviceID: string,
+  limit: number,
+): InParts<readonly Task[]> {
+  const all = snapshot.tasksOfService(serviceID);
+  const isRemoved = (task: Task) =>
+    task.desiredState === "remove" && (isOver(task) || isOrphan(snapshot, task));
+  const removed = [...(yield* filtered(all, isRemoved))];
+  const service = snapshot.get("service", serviceID);
+  const isNeeded = (task: Task) => service !== undefined && isOfUpdateUnderWay(service, task);
+  // The usual slot has one task, which stays.
+  const isCrowded = ({ tasks }: Slot) => tasks.length > 1 || tasks.some((task) => !isWanted(task));
+  for (const { tasks } of yield* filtered(slotsOf(all), isCrowded)) {
+    const last = tasks.at(-1);
+    // Keeps a slot's last task even if its node is gone. Without this record the slot would start again.
+    const isEnd = (task: Task) => task === last && task.slot !== undefined && isOver(task);
+    const isLost = (task: Task) => isOrphan(snapshot, task) && !isEnd(task);
+    // A task that was cancelled before it had a node never ran, so it is no history.
+    const isCancelled = (task: Task) =>
+      task !== last && isOver(task) && !isTerminal(task.status.state);
+    removed.push(...tasks.filter((task) => isLost(task) || isCancelled(task)));
+    if (limit < 0) continue;
+    const kept = tasks.filter((task) => !isLost(task) && !isCancelled(task));
+    removed.push(...surplus(kept, limit).filter((task) => !isNeeded(task)));
+  }
+  return removed;
+}
+
+/** The limit includes the running task. The newest task is always kept, since it records how the slot ended. */
+function surplus(slot: readonly Task[], limit: number): readonly Task[] {
+  const excess = slot.length - Math.max(1, limit);
+  if (excess <= 0) return [];
+  const isHistory = (task: Task) => !isWanted(task) && isOver(task);
+  return slot.slice(0, -1).filter(isHistory).slice(0, excess);
+}
+
+/** Whether an unwanted task's node was removed or has left, so that its end will never be reported. */
+function isOrphan(snapshot: Snapshot, task: Task): boolean {
+  if (isWanted(task) || task.nodeID === undefined) return false;
+  const node = snapshot.get("node", task.nodeID);
+  return node === undefined || hasLeft(node);
+}

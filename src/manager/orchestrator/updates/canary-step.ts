@@ -1,0 +1,182 @@
+/**
+ * The part of an update before `weft promote`. One task of the new version runs beside a slot's old task. The other
+ * steps of a plan do not see it, and plan the service as if it still had its stable version.
+ */
+import type { InParts } from "../../../base/in-parts.ts";
+import { type CanaryWait, canaryPercentOf, canaryWaitOf } from "../../../shared/cluster/canary.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import { isTerminal, type Service, type Task } from "../../../shared/cluster/objects.ts";
+import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isWaiting } from "../placement/failover.ts";
+import { isOpen } from "../placement/global.ts";
+import { isDelayOver, restarted, shouldRestart } from "../restart.ts";
+import {
+  configOf,
+  newTask,
+  type PlacementRules,
+  type ServiceContext,
+  type SlotOrNode,
+} from "../service-context.ts";
+import {
+  byAge,
+  changedTasks,
+  hasEnded,
+  isOutOfReach,
+  isServing,
+  type Slot,
+  slotsOf,
+} from "../slots.ts";
+import { isOverdue, noteAwaitedPorts, portsToAwait } from "./awaited-ports.ts";
+import { isDirty } from "./unavailable-tasks.ts";
+import { afterFailure, type UpdatePlan } from "./update.ts";
+
+export function isCanary(task: Task): boolean {
+  return canaryPercentOf(task) !== undefined;
+}
+
+/** The service as it was before the update, with its present labels and replicas. */
+export function stableService(
+  service: Service,
+  { stableSpec, stableVersion }: CanaryWait,
+): Service {
+  const spec = { ...service.spec, taskTemplate: stableSpec.taskTemplate };
+  return { ...service, spec, specVersion: stableVersion };
+}
+
+/** After the wait a canary becomes the update's first replacement. After a rollback it stops. */
+export function releaseStep(
+  context: ServiceContext,
+  tasks: readonly Task[],
+): InParts<readonly Task[]> {
+  return changedTasks(tasks, (task): Task => {
+    if (!isCanary(task) || !isWanted(task)) return task;
+    if (isDirty(context, task)) return stopped(task);
+    const { canaryPercent: _canaryPercent, ...orchestration } = task.orchestration ?? {};
+    return { ...task, orchestration: { ...orchestration, origin: "update" } };
+  });
+}
+
+export interface CanaryInit {
+  readonly wait: CanaryWait;
+  /** The tasks of the stable version, as planned. */
+  readonly stable: readonly Task[];
+  /** Includes the ended canaries. */
+  readonly canaries: readonly Task[];
+  readonly rules: PlacementRules;
+}
+
+/** Keeps one canary running, and fails the update with it. */
+export function* canaryStep(context: ServiceContext, init: CanaryInit): InParts<UpdatePlan> {
+  const { stable, wait } = init;
+  const noted = yield* noteAwaitedPorts(context, [...stable, ...init.canaries]);
+  const known = noted.slice(stable.length);
+  const service = judged(context, known);
+  const isGoing = canaryWaitOf(service) !== undefined && service.updateStatus?.state !== "paused";
+  const kept = known.map((task) =>
+    !isWanted(task) || (isGoing && mayContinue(context, task, init.rules)) ? task : stopped(task),
+  );
+  const next = isGoing && !kept.some(isWanted) ? nextCanary(context, stable, known) : undefined;
+  const canaries = (next === undefined ? kept : [...kept, next]).map((task) =>
+    isWanted(task) ? withShare(started(context, task), wait.percent) : task,
+  );
+  return {
+    tasks: [...noted.slice(0, stable.length), ...canaries],
+    service: isGoing ? withMessage(context, wait, canaries) : service,
+  };
+}
+
+/** A canary is monitored for as long as it waits. It is the only new task, so one failure has the ratio 1. */
+function judged(context: ServiceContext, canaries: readonly Task[]): Service {
+  const { service, deadlines } = context;
+  const { failureAction, maxFailureRatio = 0 } = configOf(service);
+  const isTolerated = failureAction === "continue" || maxFailureRatio >= 1;
+  if (isTolerated || service.updateStatus?.state === "paused") return service;
+  const failed = canaries.find(
+    (task) => isWanted(task) && !isDirty(context, task) && hasFailed(task),
+  );
+  if (failed === undefined) return service;
+  const { updateStatus = { state: "updating", startedAt: deadlines.now, message: "" } } = service;
+  return afterFailure(context, { ...service, updateStatus }, failed);
+}
+
+/** A task that was stopped from outside, as with its Engine, did not fail. */
+function hasFailed(task: Task): boolean {
+  const { state, unhealthy = false, interrupted = false } = task.status;
+  if (interrupted || state === "shutdown") return false;
+  return isTerminal(state) || unhealthy || isOverdue(task);
+}
+
+/** A canary needs no handover, because the stable tasks take its share. */
+function mayContinue(context: ServiceContext, task: Task, { mustLeave }: PlacementRules): boolean {
+  if (!hasTasks(context.service) || isDirty(context, task) || mustLeave(task)) return false;
+  if (hasEnded(task)) return !isDelayOver(context, task);
+  return !isOutOfReach(task, context.nodes) || isWaiting(context, task);
+}
+
+function hasTasks({ spec }: Service): boolean {
+  return spec.mode.replicated?.replicas !== 0 && LABELS.hold.of(spec.labels) !== "prepared";
+}
+
+/** `known` are the canaries before this plan has stopped any. */
+function nextCanary(
+  context: ServiceContext,
+  stable: readonly Task[],
+  known: readonly Task[],
+): Task | undefined {
+  if (!hasTasks(context.service)) return undefined;
+  const last = known.toSorted(byAge).at(-1);
+  const isOwn = last !== undefined && !isDirty(context, last);
+  if (context.mustWait && !isOwn) return undefined;
+  const slotOrNode = slotFor(context, stable);
+  if (slotOrNode === undefined) return undefined;
+  const awaited = portsToAwait(context, stable);
+  const hasJustFailed = isOwn && hasEnded(last) && hasFailed(last);
+  const isSameAttempt = last?.specVersion.index === context.service.specVersion.index;
+  if (isSameAttempt && hasFailed(last) && !shouldRestart(last)) return undefined;
+  if (hasJustFailed) return restarted(context, last, { slotOrNode });
+  return newTask(context, slotOrNode, { desiredState: "running", orchestration: awaited });
+}
+
+/** The first slot whose task serves and is out of date. A global service may get a canary on a node that is new to it. */
+function slotFor(context: ServiceContext, stable: readonly Task[]): SlotOrNode | undefined {
+  const { nodes, service } = context;
+  const slots = slotsOf(stable).filter(({ slotOrNode, tasks }) =>
+    "nodeID" in slotOrNode
+      ? isOpen(context, nodes.get(slotOrNode.nodeID))
+      : !tasks.some((task) => isWaiting(context, task)),
+  );
+  const isNext = ({ wanted }: Slot) =>
+    wanted.some((task) => isServing(task, nodes) && isDirty(context, task));
+  const slot = slots.find(isNext) ?? slots[0];
+  if (slot !== undefined || service.spec.mode.global === undefined) return slot?.slotOrNode;
+  const node = [...nodes.values()].find((each) => isOpen(context, each));
+  return node && { nodeID: node.id };
+}
+
+function stopped(task: Task): Task {
+  return { ...task, desiredState: "shutdown" };
+}
+
+function started(context: ServiceContext, task: Task): Task {
+  const isDue = task.desiredState === "ready" && isDelayOver(context, task);
+  return isDue ? { ...task, desiredState: "running" } : task;
+}
+
+function withShare(task: Task, canaryPercent: number): Task {
+  if (canaryPercentOf(task) === canaryPercent) return task;
+  return { ...task, orchestration: { ...task.orchestration, canaryPercent } };
+}
+
+function withMessage(
+  { service, nodes, deadlines }: ServiceContext,
+  { percent }: CanaryWait,
+  canaries: readonly Task[],
+): Service {
+  const { spec, updateStatus } = service;
+  const message = canaries.some((task) => isWanted(task) && isServing(task, nodes))
+    ? `the canary gets ${percent}% of new connections: continue with 'weft promote ${spec.name}', or go back with 'docker service rollback ${spec.name}'`
+    : "update in progress: waiting for the canary to run";
+  if (updateStatus?.message === message) return service;
+  const startedAt = updateStatus?.startedAt ?? deadlines.now;
+  return { ...service, updateStatus: { state: "updating", startedAt, message } };
+}
