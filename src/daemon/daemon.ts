@@ -31,7 +31,7 @@ import { EngineClient } from "../node/runtime/docker/engine-client.ts";
 import type { GenericResource } from "../shared/cluster/objects.ts";
 import { systemdSocket } from "./api/server/listeners.ts";
 import { ApiServer, type TlsFiles } from "./api/server/server.ts";
-import { type MetricsAddress, MetricsServer } from "./api/weft/metrics.ts";
+import { type MetricsAddress, MetricsServer } from "./api/weft/reports/metrics.ts";
 import { DockerSocket, DockerSocketGuard } from "./host/docker-socket.ts";
 import { checkEngine, refuseSwarmEngine } from "./host/engine-swarm-mode.ts";
 import { engineUnitCheck } from "./host/engine-unit.ts";

@@ -1,6 +1,6 @@
 /** Encrypted networks as users have them: with services, names, published ports, and nodes that come and go. */
 import assert from "node:assert/strict";
-import type { EncryptionAnswer } from "../../src/daemon/api/weft/encryption.ts";
+import type { EncryptionAnswer } from "../../src/daemon/api/weft/mesh/encryption.ts";
 import { until } from "../../src/lab/until.ts";
 import { get } from "../support/get.ts";
 import { type Swarm, weft } from "../support/swarm.ts";

@@ -1,7 +1,7 @@
 /** A planned move of a floating address between lab hosts. */
 import assert from "node:assert/strict";
-import type { FloatingAnswer } from "../../src/daemon/api/weft/floating-answer.ts";
-import type { GossipAnswer } from "../../src/daemon/api/weft/gossip.ts";
+import type { FloatingAnswer } from "../../src/daemon/api/weft/mesh/floating-answer.ts";
+import type { GossipAnswer } from "../../src/daemon/api/weft/mesh/gossip.ts";
 import type { Host } from "../../src/lab/host.ts";
 import { until } from "../../src/lab/until.ts";
 import { get } from "./get.ts";

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
-import type { MeshAnswer } from "../../src/daemon/api/weft/mesh-answer.ts";
+import type { MeshAnswer } from "../../src/daemon/api/weft/mesh/mesh-answer.ts";
 import { REPOSITORY } from "../../src/lab/directories.ts";
 import type { Host } from "../../src/lab/host.ts";
 import type { ImageName } from "../../src/lab/images.ts";

@@ -4,7 +4,7 @@ import type { IncomingMessage } from "node:http";
 import { text } from "node:stream/consumers";
 import { NotFoundError, UnavailableError } from "../../base/errors.ts";
 import { request } from "../../base/net/node-http.ts";
-import { WARNING_HEADER } from "../../shared/cluster/manager-warning.ts";
+import { WARNING_HEADER } from "../../shared/cluster/nodes/manager-warning.ts";
 import { UsageError } from "./usage-error.ts";
 
 const TIMEOUT_MS = 10_000;

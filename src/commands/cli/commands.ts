@@ -17,7 +17,7 @@ export const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   why: async () => (await import("./reports/why.ts")).whyCommand,
   nodes: async () => (await import("./reports/nodes.ts")).nodesCommand,
   stats: async () => (await import("./reports/stats.ts")).statsCommand,
-  volume: async () => (await import("./reports/volume.ts")).volumeCommand,
+  volume: async () => (await import("./volume/volume.ts")).volumeCommand,
   promote: async () => (await import("./promote.ts")).promoteCommand,
   rebalance: async () => (await import("./rebalance/rebalance.ts")).rebalanceCommand,
   mesh: async () => (await import("./reports/mesh.ts")).meshCommand,

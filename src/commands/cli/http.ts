@@ -1,6 +1,6 @@
 /** `weft http` */
 import { defined } from "../../base/data/defined.ts";
-import type { HttpAnswer } from "../../daemon/api/weft/http-answer.ts";
+import type { HttpAnswer } from "../../daemon/api/weft/http/http-answer.ts";
 import { askDaemon } from "./ask-daemon.ts";
 import type { Command } from "./command.ts";
 import {

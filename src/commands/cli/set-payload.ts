@@ -2,7 +2,7 @@
 import { createReadStream } from "node:fs";
 import { fileFailure } from "../../base/disk/files.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
-import type { SetPayloadAnswer } from "../../daemon/api/weft/set-payload-answer.ts";
+import type { SetPayloadAnswer } from "../../daemon/api/weft/services/set-payload-answer.ts";
 import { PAYLOAD_BYTES_MAX, type PayloadKind } from "../../shared/cluster/objects.ts";
 import { askDaemon } from "./ask-daemon.ts";
 import type { Command } from "./command.ts";

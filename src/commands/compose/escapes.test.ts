@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import fc from "fast-check";
-import { fillIn } from "../../shared/cluster/template.ts";
+import { fillIn } from "../../shared/cluster/tasks/template.ts";
 import { asVariable, formatStack, parseProject } from "./escapes.ts";
 
 const TEXT = fc.string({ unit: fc.constantFrom(...'${}"\\- .a\n\u0085'.split("")), maxLength: 12 });

@@ -1,7 +1,8 @@
 /** Named volumes. Compose has one of each, and a cluster has one on every node where a task has mounted it. Pure. */
-import { isShared } from "../../shared/cluster/failover.ts";
+
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
+import { isShared } from "../../shared/cluster/tasks/failover.ts";
 import { type Project, replicasOf } from "./project.ts";
 import type { Section } from "./section.ts";
 

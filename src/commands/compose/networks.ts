@@ -1,7 +1,7 @@
 /** The project's networks, and how each service joins them: `network_mode`, and the names that become aliases. */
 import type { Json } from "../../base/data/decode.ts";
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
-import { isPredefined } from "../../shared/cluster/predefined-networks.ts";
+import { isPredefined } from "../../shared/cluster/networks/predefined-networks.ts";
 import { adviceFor } from "./advice.ts";
 import { ownName, type Project, stackName } from "./project.ts";
 import { compact, type Section } from "./section.ts";

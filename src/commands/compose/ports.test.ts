@@ -5,7 +5,7 @@ import type { Json } from "../../base/data/decode.ts";
 import { isWithin } from "../../base/net/ip-address.ts";
 import { EVERY_ADDRESS } from "../../shared/cluster/labels/address-values.ts";
 import type { Labels } from "../../shared/cluster/objects.ts";
-import { publishAccess } from "../../shared/cluster/publish-labels.ts";
+import { publishAccess } from "../../shared/cluster/ports/publish-labels.ts";
 import { checkLabels } from "../../shared/cluster/testing/label-checks.ts";
 import { converted } from "./testing/conversion.ts";
 

@@ -6,7 +6,7 @@ import { bytesText } from "../../base/text/byte-size.ts";
 import { shortList } from "../../base/text/short-list.ts";
 import { LEAVE_SWARM_MODE } from "../../daemon/host/engine-swarm-mode.ts";
 import { diskProblems, flowProblems } from "../../node/agent/host/host-checks.ts";
-import { textsOf } from "../../shared/cluster/host-problem-texts.ts";
+import { textsOf } from "../../shared/cluster/nodes/host-problem-texts.ts";
 import { clusterFindings } from "./cluster-checks.ts";
 import { settingFindings } from "./engine-setting-checks.ts";
 import type { HostFacts, KernelFacts } from "./facts.ts";

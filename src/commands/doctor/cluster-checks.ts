@@ -1,8 +1,8 @@
 /** Judges the facts about a host's cluster: its managers, its nodes, and the packets between them. Pure. */
 
 import { SKEW_MS_MAX } from "../../manager/dispatcher/nodes/network-messages.ts";
-import { subnetsOverlap } from "../../shared/cluster/subnet-overlap.ts";
-import { LEFT_MESSAGE } from "../../shared/cluster/task-lifecycle.ts";
+import { subnetsOverlap } from "../../shared/cluster/networks/subnet-overlap.ts";
+import { LEFT_MESSAGE } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { LINK, TABLE, vxlanOverhead } from "../../shared/mesh/kernel-names.ts";
 import type {
   EncryptionFacts,

@@ -1,7 +1,7 @@
 /** The facts about a host. probe.ts collects them, checks.ts judges them. */
 
 import type { DiskSpace } from "../../base/disk/disk-space.ts";
-import type { ManagerWarning } from "../../shared/cluster/manager-warning.ts";
+import type { ManagerWarning } from "../../shared/cluster/nodes/manager-warning.ts";
 import type { HostProblem } from "../../shared/cluster/objects/host-problem.ts";
 import type { ProxyFacts } from "./probe-proxy.ts";
 

@@ -1,5 +1,5 @@
 /** One result of `weft doctor`: a fact, and for a problem its fix. */
-import { textsOf } from "../../shared/cluster/host-problem-texts.ts";
+import { textsOf } from "../../shared/cluster/nodes/host-problem-texts.ts";
 import type { HostProblem } from "../../shared/cluster/objects/host-problem.ts";
 
 const LEVELS = ["ok", "warn", "fail"] as const;

@@ -27,7 +27,7 @@ import { HTTPKeeperClient } from "../../node/keeper/client.ts";
 import { hasSCTP } from "../../node/keeper/ports/sctp-port.ts";
 import { KEEPER_SOCKET, type PortResult } from "../../node/keeper/protocol.ts";
 import { EngineClient } from "../../node/runtime/docker/engine-client.ts";
-import { byReason } from "../../shared/cluster/port-texts.ts";
+import { byReason } from "../../shared/cluster/ports/port-texts.ts";
 import { decodeInfo, type EngineInfo } from "../../shared/docker/engine-objects.ts";
 import type { EngineFacts, HostFacts } from "./facts.ts";
 import { type AskDaemon, readGossip, readMember, readNodes } from "./probe-daemon.ts";

@@ -1,6 +1,6 @@
 /** Finds the services that cannot run in the other cluster yet, before any of them is stopped. Pure. */
 
-import { meetsExpressions } from "../../shared/cluster/constraints.ts";
+import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import type { Node } from "../../shared/cluster/objects.ts";
 import type { SwarmNode, SwarmService } from "../../shared/docker/swarm-objects.ts";
 import { hostsOf, localVolumes } from "./copied-service.ts";

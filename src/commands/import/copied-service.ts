@@ -4,8 +4,8 @@
  */
 
 import type { Json } from "../../base/data/decode.ts";
-import { isWritable } from "../../shared/cluster/failover.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
+import { isWritable } from "../../shared/cluster/tasks/failover.ts";
 import type { SwarmService, SwarmServiceSpec } from "../../shared/docker/swarm-objects.ts";
 import { hostnameOf, hostsByName, type SwarmSnapshot } from "./swarm-snapshot.ts";
 

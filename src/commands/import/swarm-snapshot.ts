@@ -2,7 +2,7 @@
 
 import { type Json, stringOf } from "../../base/data/decode.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
-import { PREDEFINED_NETWORKS } from "../../shared/cluster/predefined-networks.ts";
+import { PREDEFINED_NETWORKS } from "../../shared/cluster/networks/predefined-networks.ts";
 import {
   type DockerNetwork,
   decodeInfo,

@@ -1,5 +1,5 @@
 /** Adds the log lines of `weft why` to the overview, which lacks them because workers may read it. */
-import type { WhyAnswer } from "../../daemon/api/weft/why-answer.ts";
+import type { WhyAnswer } from "../../daemon/api/weft/reports/why-answer.ts";
 import { plainText } from "./task-log.ts";
 import type { UIService } from "./ui-state.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
-import type { OverviewAnswer } from "../../daemon/api/weft/overview-answer.ts";
+import type { OverviewAnswer } from "../../daemon/api/weft/reports/overview-answer.ts";
 import { ClusterFeed, carriedSince } from "./cluster-feed.ts";
 import { aCause, aService } from "./testing/ui-objects.ts";
 import type { FeedMessage } from "./ui-state.ts";

@@ -5,8 +5,8 @@
 
 import type { Clock, Timer } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
-import type { OverviewAnswer } from "../../daemon/api/weft/overview-answer.ts";
-import type { StatsAnswer } from "../../daemon/api/weft/stats-answer.ts";
+import type { OverviewAnswer } from "../../daemon/api/weft/reports/overview-answer.ts";
+import type { StatsAnswer } from "../../daemon/api/weft/reports/stats-answer.ts";
 import { withOutputs } from "./cause-outputs.ts";
 import { countersOf, isRequestKey } from "./request-counts.ts";
 import {

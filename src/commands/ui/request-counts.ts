@@ -1,5 +1,5 @@
 /** The proxies' counts of requests, kept as series beside those of ports. Pure; the server and the page use this file. */
-import type { OverviewAnswer } from "../../daemon/api/weft/overview-answer.ts";
+import type { OverviewAnswer } from "../../daemon/api/weft/reports/overview-answer.ts";
 import { LATENCY_BOUNDS_MS, STATUS_CLASSES } from "../../shared/mesh/route-counts.ts";
 import type { Carried, TrafficStep } from "./ui-state.ts";
 

@@ -5,9 +5,9 @@ import type {
   OverviewNode,
   OverviewService,
   OverviewTask,
-} from "../../daemon/api/weft/overview-answer.ts";
-import type { StatsAnswer, Usage } from "../../daemon/api/weft/stats-answer.ts";
-import type { WhyCause } from "../../daemon/api/weft/why-answer.ts";
+} from "../../daemon/api/weft/reports/overview-answer.ts";
+import type { StatsAnswer, Usage } from "../../daemon/api/weft/reports/stats-answer.ts";
+import type { WhyCause } from "../../daemon/api/weft/reports/why-answer.ts";
 import { HISTORY_STEP_MS, HISTORY_STEPS } from "../../shared/mesh/traffic-history.ts";
 
 export type ByID<T> = Readonly<Record<string, T>>;

@@ -1,10 +1,7 @@
 /** A move as its command holds it. The managers end the move when the renewals stop. */
 import { type Clock, delay } from "../../base/clock.ts";
 import { ConflictError, NotFoundError, UnavailableError } from "../../base/errors.ts";
-import type {
-  MoveEndAnswer,
-  VolumeMoveAnswer,
-} from "../../daemon/api/weft/volume-moves/move-answer.ts";
+import type { MoveEndAnswer, VolumeMoveAnswer } from "../../daemon/api/weft/volumes/move-answer.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import type { MovePhase } from "../../shared/cluster/objects.ts";
 

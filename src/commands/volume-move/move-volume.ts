@@ -1,9 +1,9 @@
 /** The steps of one move, and their output. */
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import { bytesText } from "../../base/text/byte-size.ts";
-import type { VolumeMoveAnswer } from "../../daemon/api/weft/volume-moves/move-answer.ts";
-import type { VolumeMoveRequest } from "../../daemon/api/weft/volume-moves/volume-moves.ts";
-import { removalCommandOf } from "../../shared/cluster/local-volumes.ts";
+import type { VolumeMoveAnswer } from "../../daemon/api/weft/volumes/move-answer.ts";
+import type { VolumeMoveRequest } from "../../daemon/api/weft/volumes/volume-moves.ts";
+import { removalCommandOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import { type LeaseInit, MOVES_PATH, MoveLease } from "./move-lease.ts";
 
 /** Each copy resolves when its data is on the target's disk, and nothing writes there any more. */

@@ -8,7 +8,7 @@ import {
   RSYNC_PORT,
   VOLUMES_PATH,
   type VolumeMoveAnswer,
-} from "../../daemon/api/weft/volume-moves/move-answer.ts";
+} from "../../daemon/api/weft/volumes/move-answer.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { demultiplex } from "../../node/runtime/docker/log-frames.ts";
 import { decodeCreated } from "../../shared/docker/engine-objects.ts";

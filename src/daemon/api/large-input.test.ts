@@ -8,7 +8,7 @@ import type { NetworkID } from "../../base/ids.ts";
 import { processorTime } from "../../base/testing/processor-time.ts";
 import { diagnoser } from "../../manager/causes/diagnosis.ts";
 import { createMemoryStore } from "../../manager/store/testing/memory-store.ts";
-import { publishAccess } from "../../shared/cluster/publish-labels.ts";
+import { publishAccess } from "../../shared/cluster/ports/publish-labels.ts";
 import {
   makeNetwork,
   makeNode,

@@ -54,36 +54,36 @@ import {
   postVolume,
   putVolume,
 } from "./volumes/volumes.ts";
-import { postAcmeDisable, postAcmeEnable, postAcmeRenew, postAcmeRetry } from "./weft/acme.ts";
-import { getAcme } from "./weft/acme-status.ts";
-import { postAcmeDNS } from "./weft/acme-zones.ts";
-import { getBackup } from "./weft/backup.ts";
-import { inspectEncryption, postTunnelKeyRotate } from "./weft/encryption.ts";
-import { listFloating, postFloatingMove } from "./weft/floating.ts";
-import { inspectGossip, postGossipKeyRotate } from "./weft/gossip.ts";
-import { getHttp, postHttp } from "./weft/http-settings.ts";
-import { inspectMesh } from "./weft/mesh.ts";
-import { getMetrics } from "./weft/metrics.ts";
-import { getOverview } from "./weft/overview.ts";
-import { postPromote } from "./weft/promote.ts";
+import { postAcmeDisable, postAcmeEnable, postAcmeRenew, postAcmeRetry } from "./weft/http/acme.ts";
+import { getAcme } from "./weft/http/acme-status.ts";
+import { postAcmeDNS } from "./weft/http/acme-zones.ts";
+import { getHttp, postHttp } from "./weft/http/http-settings.ts";
+import { inspectEncryption, postTunnelKeyRotate } from "./weft/mesh/encryption.ts";
+import { listFloating, postFloatingMove } from "./weft/mesh/floating.ts";
+import { inspectGossip, postGossipKeyRotate } from "./weft/mesh/gossip.ts";
+import { inspectMesh } from "./weft/mesh/mesh.ts";
+import { getBackup } from "./weft/recovery/backup.ts";
+import { postReconnect } from "./weft/recovery/reconnect.ts";
+import { getMetrics } from "./weft/reports/metrics.ts";
+import { getOverview } from "./weft/reports/overview.ts";
+import { getStats } from "./weft/reports/stats.ts";
+import { getWhy } from "./weft/reports/why.ts";
+import { postPromote } from "./weft/services/promote.ts";
 import {
   getRebalance,
   getRebalancePlan,
   postRebalance,
   postRebalanceStop,
-} from "./weft/rebalance.ts";
-import { postReconnect } from "./weft/reconnect.ts";
-import { getStats } from "./weft/stats.ts";
-import { tracePacket } from "./weft/trace.ts";
+} from "./weft/services/rebalance.ts";
+import { tracePacket } from "./weft/trace/trace.ts";
 import {
   deleteVolumeMove,
   inspectVolumeMove,
   listMovableVolumes,
   postVolumeMove,
   postVolumeMovePhase,
-} from "./weft/volume-moves/volume-moves.ts";
-import { listLocalVolumes, postVolumeForget, postVolumeReturn } from "./weft/volumes.ts";
-import { getWhy } from "./weft/why.ts";
+} from "./weft/volumes/volume-moves.ts";
+import { listLocalVolumes, postVolumeForget, postVolumeReturn } from "./weft/volumes/volumes.ts";
 
 export const API_ROUTES: readonly ApiRoute[] = [
   needing(

@@ -9,7 +9,7 @@ import { InvalidParameterError } from "../../base/errors.ts";
 import { withPort } from "../../base/net/host-port.ts";
 import { isWithin } from "../../base/net/ip-address.ts";
 import { type InterfaceAddress, type Interfaces } from "../../node/keeper/own-interfaces.ts";
-import { reachableAddress } from "../../shared/cluster/cidr6.ts";
+import { reachableAddress } from "../../shared/cluster/networks/cidr6.ts";
 import type { NodeState } from "../life/node-state.ts";
 
 export const DEFAULT_MANAGER_PORT = 2377;

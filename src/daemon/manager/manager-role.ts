@@ -21,7 +21,7 @@ import { storeDirectory } from "../../manager/store/open-store.ts";
 import type { Store } from "../../manager/store/store.ts";
 import type { StoreKeys } from "../../manager/store/store-keys.ts";
 import { JOIN_CALL_MS_MAX } from "../../shared/certificates/join.ts";
-import type { ManagerWarning } from "../../shared/cluster/manager-warning.ts";
+import type { ManagerWarning } from "../../shared/cluster/nodes/manager-warning.ts";
 import { NO_LEADER_MESSAGE } from "../../shared/cluster/not-leader.ts";
 import type { Plugins } from "../../shared/plugins/plugins.ts";
 import type { ImageSource } from "../../shared/protocol/image-transfer.ts";

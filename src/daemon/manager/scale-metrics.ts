@@ -1,7 +1,7 @@
 /** Metrics of the services whose replicas follow the load. Only the leader has them. */
 import { type MetricFamily, metric } from "../../base/metrics/metrics.ts";
 import type { Snapshot } from "../../manager/store/store.ts";
-import { scalePolicyOf } from "../../shared/cluster/scale-labels.ts";
+import { scalePolicyOf } from "../../shared/cluster/services/scale-labels.ts";
 
 const OBSTACLES = ["maximum", "no-room", "no-figures"] as const;
 

@@ -1,7 +1,7 @@
 /** Metrics of the jobs with a schedule. Only the leader has them. */
 import { type MetricFamily, metric } from "../../base/metrics/metrics.ts";
 import type { Snapshot } from "../../manager/store/store.ts";
-import { scheduleOf } from "../../shared/cluster/schedule.ts";
+import { scheduleOf } from "../../shared/cluster/services/schedule.ts";
 
 export function scheduleFamilies(snapshot: Snapshot, nowMs: number): readonly MetricFamily[] {
   const jobs = snapshot.list("service").flatMap(({ spec, jobStatus }) => {

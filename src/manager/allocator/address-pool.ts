@@ -2,7 +2,12 @@
  * The addresses of one subnet. They are allocated round robin, so a released address is reused last, when connection
  * tracking has forgotten its old connections.
  */
-import { addressNumber, formatAddress, parseCidr, sizeOf } from "../../shared/cluster/cidr.ts";
+import {
+  addressNumber,
+  formatAddress,
+  parseCidr,
+  sizeOf,
+} from "../../shared/cluster/networks/cidr.ts";
 import type { IPAMConfig } from "../../shared/cluster/objects.ts";
 import type { UsedAddresses } from "./usage.ts";
 

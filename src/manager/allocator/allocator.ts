@@ -8,7 +8,7 @@ import { inTurns } from "../../base/in-parts.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { passBudget } from "../../base/time-budget.ts";
-import { isOver } from "../../shared/cluster/task-lifecycle.ts";
+import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Change, Store, StoreEvent, Transaction } from "../store/store.ts";
 import { ingressWithIPv6 } from "./ingress-ipv6.ts";
 import { type AllocationCursors, planAllocation } from "./plan-allocation.ts";

@@ -1,6 +1,6 @@
 /** Allocates a service's endpoint: its ports and, in vip mode, a virtual IP in each of its networks. */
 
-import { httpRoutesOf } from "../../shared/cluster/http-labels.ts";
+import { isOnHostNetwork } from "../../shared/cluster/networks/predefined-networks.ts";
 import type {
   Endpoint,
   EndpointSpec,
@@ -8,8 +8,8 @@ import type {
   Service,
   VirtualIP,
 } from "../../shared/cluster/objects.ts";
-import { isOnHostNetwork } from "../../shared/cluster/predefined-networks.ts";
-import { haveSameTargets, targetsOfRoutes } from "../../shared/cluster/route-targets.ts";
+import { httpRoutesOf } from "../../shared/cluster/routes/http-labels.ts";
+import { haveSameTargets, targetsOfRoutes } from "../../shared/cluster/routes/route-targets.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
 import { findIngressNetwork } from "../store/queries/finders.ts";
 import { serviceNetworks } from "../store/queries/service-networks.ts";

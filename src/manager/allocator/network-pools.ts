@@ -1,7 +1,7 @@
 /** The free addresses in each of the cluster's networks during one pass. */
 import { byFamily, isWithin } from "../../base/net/ip-address.ts";
-import { addressNumber, parseCidr } from "../../shared/cluster/cidr.ts";
-import { ipv6At, parseCidr6 } from "../../shared/cluster/cidr6.ts";
+import { addressNumber, parseCidr } from "../../shared/cluster/networks/cidr.ts";
+import { ipv6At, parseCidr6 } from "../../shared/cluster/networks/cidr6.ts";
 import type { IPAMConfig, Network } from "../../shared/cluster/objects.ts";
 import type { Snapshot } from "../store/store.ts";
 import { AddressPool, addressRange } from "./address-pool.ts";

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import type { EndpointSpec, PortConfig } from "../../shared/cluster/objects.ts";
-import { isTaskDirty } from "../../shared/cluster/task-dirty.ts";
-import { isOver } from "../../shared/cluster/task-lifecycle.ts";
+import { isTaskDirty } from "../../shared/cluster/tasks/task-dirty.ts";
+import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   makeAttachment,
   makeNetwork,

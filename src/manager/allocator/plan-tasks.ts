@@ -10,10 +10,10 @@ import type {
   Service,
   Task,
 } from "../../shared/cluster/objects.ts";
-import { haveSameTargets } from "../../shared/cluster/route-targets.ts";
+import { haveSameTargets } from "../../shared/cluster/routes/route-targets.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
-import { isTaskDirty } from "../../shared/cluster/task-dirty.ts";
-import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isTaskDirty } from "../../shared/cluster/tasks/task-dirty.ts";
+import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { batchesOf, weightOf } from "../store/batches.ts";
 import { findIngressNetwork } from "../store/queries/finders.ts";
 import {

@@ -4,14 +4,14 @@
  */
 
 import { PORT_MAX } from "../../base/net/host-port.ts";
-import { DYNAMIC_PORT_FIRST, DYNAMIC_PORT_LAST } from "../../shared/cluster/dynamic-ports.ts";
 import {
   PORT_PROTOCOLS,
   type PortConfig,
   type PortProtocol,
   type Service,
 } from "../../shared/cluster/objects.ts";
-import { areApart, portAddresses, SHARERS_MAX } from "../../shared/cluster/shared-ports.ts";
+import { DYNAMIC_PORT_FIRST, DYNAMIC_PORT_LAST } from "../../shared/cluster/ports/dynamic-ports.ts";
+import { areApart, portAddresses, SHARERS_MAX } from "../../shared/cluster/ports/shared-ports.ts";
 import type { Snapshot } from "../store/store.ts";
 import { isIngress, type Publisher, portKey, type UsageView } from "./usage.ts";
 

@@ -5,8 +5,8 @@
 import { messageOf } from "../../base/errors.ts";
 import { atOnce, type InParts } from "../../base/in-parts.ts";
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
-import { addressNumber } from "../../shared/cluster/cidr.ts";
-import { networkConfigsOf } from "../../shared/cluster/network-properties.ts";
+import { addressNumber } from "../../shared/cluster/networks/cidr.ts";
+import { networkConfigsOf } from "../../shared/cluster/networks/network-properties.ts";
 import {
   type Attachment,
   isTerminal,
@@ -15,7 +15,7 @@ import {
   type Service,
   type Task,
 } from "../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Difference } from "../store/persistent-map.ts";
 import { findIngressNetwork } from "../store/queries/finders.ts";
 import type { KeptSnapshot, Kind, ObjectsByKind, Snapshot } from "../store/store.ts";

@@ -16,8 +16,8 @@ import {
   replicasOf,
   scalePolicyOf,
   withReplicas,
-} from "../../shared/cluster/scale-labels.ts";
-import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
+} from "../../shared/cluster/services/scale-labels.ts";
+import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { NodeUsage } from "../../shared/protocol/assignment.ts";
 import { isRunning } from "../orchestrator/slots.ts";
 import type { Snapshot, Store } from "../store/store.ts";

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { defined } from "../../base/data/defined.ts";
 import { UPDATE_STATES } from "../../shared/cluster/objects.ts";
-import { inRange, type ScalePolicy } from "../../shared/cluster/scale-labels.ts";
+import { inRange, type ScalePolicy } from "../../shared/cluster/services/scale-labels.ts";
 import { makeService } from "../../shared/cluster/testing/factories.ts";
 import { decide, pauseOf, SURVEY_MS } from "./decide.ts";
 import { type Load, loadOf, taskLoadOf } from "./task-loads.ts";

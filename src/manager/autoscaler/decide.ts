@@ -1,14 +1,14 @@
 /** Decides a service's number of replicas from its recent loads. Pure. */
 import { defined } from "../../base/data/defined.ts";
-import { canaryWaitOf } from "../../shared/cluster/canary.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { ScaleChange, ScaleObstacle, Service } from "../../shared/cluster/objects.ts";
+import { canaryWaitOf } from "../../shared/cluster/services/canary.ts";
 import {
   inRange,
   replicasOf,
   type ScalePolicy,
   TOLERANCE,
-} from "../../shared/cluster/scale-labels.ts";
+} from "../../shared/cluster/services/scale-labels.ts";
 import type { Load } from "./task-loads.ts";
 
 export const SURVEY_MS = 10_000;

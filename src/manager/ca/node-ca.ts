@@ -11,6 +11,7 @@ import type { Logger } from "../../base/logger.ts";
 import { isOfIPv6 } from "../../base/net/ip-address.ts";
 import type { NodeIdentity } from "../../shared/certificates/identity.ts";
 import { isSameToken } from "../../shared/certificates/join-token.ts";
+import { subnetsOverlap } from "../../shared/cluster/networks/subnet-overlap.ts";
 import {
   type Cluster,
   NODE_AVAILABILITIES,
@@ -18,7 +19,6 @@ import {
   type NodeAvailability,
   type NodeRole,
 } from "../../shared/cluster/objects.ts";
-import { subnetsOverlap } from "../../shared/cluster/subnet-overlap.ts";
 import { refuseOldRelease } from "../../shared/protocol/old-releases.ts";
 import {
   type AnnouncedAddresses,

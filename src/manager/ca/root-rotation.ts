@@ -14,7 +14,7 @@ import { newKeyAndRequest } from "../../shared/certificates/certificate-request.
 import { certificatesIn } from "../../shared/certificates/pem.ts";
 import { type Issuer, isSameIssuer, issuerOf } from "../../shared/certificates/tls-info.ts";
 import type { Cluster, ExternalCASpec, Node, RootRotation } from "../../shared/cluster/objects.ts";
-import { hasLeft } from "../../shared/cluster/task-lifecycle.ts";
+import { hasLeft } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Store } from "../store/store.ts";
 import {
   addCAKey,

@@ -14,7 +14,7 @@ import {
 } from "../../shared/cluster/testing/factories.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { diagnoser } from "./diagnosis.ts";
-import { nodeCauses } from "./node-causes.ts";
+import { nodeCauses } from "./nodes/node-causes.ts";
 import { taskErrors } from "./task-errors.ts";
 
 const GIB = 1024 ** 3;

@@ -8,9 +8,9 @@ import { hasFailed, isPeriodic } from "../orchestrator/restart-counts.ts";
 import type { Slot } from "../orchestrator/slots.ts";
 import { isCanary } from "../orchestrator/updates/canary-step.ts";
 import type { Condition, Severity } from "./cause.ts";
-import { copyProgress } from "./image-copies.ts";
-import { runsText } from "./schedule-causes.ts";
+import { runsText } from "./services/schedule-causes.ts";
 import type { Subject } from "./subject.ts";
+import { copyProgress } from "./tasks/image-copies.ts";
 import { counted } from "./words.ts";
 
 /** Slots of a job's present iteration. Failed ones are not tried again. */

@@ -1,7 +1,7 @@
 /** One service with its tasks, as all finders of causes see it. */
-import { meetsExpressions } from "../../shared/cluster/constraints.ts";
+import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import type { Node, Service, Task } from "../../shared/cluster/objects.ts";
-import { isDownWith, isUsable, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isDownWith, isUsable, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { type Slot, slotsOf } from "../orchestrator/slots.ts";
 import type { Snapshot } from "../store/store.ts";
 import { type Cause, cause } from "./cause.ts";

@@ -3,14 +3,14 @@
 import { onceForEach } from "../../base/data/memo.ts";
 import { shortList } from "../../base/text/short-list.ts";
 import { isTerminal, type Service, type Task } from "../../shared/cluster/objects.ts";
-import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { hasFailed } from "../orchestrator/restart-counts.ts";
 import type { Snapshot } from "../store/store.ts";
 import type { Cause } from "./cause.ts";
 import { diagnoser } from "./diagnosis.ts";
-import { copyProgress } from "./image-copies.ts";
-import { type Failure, failureOf } from "./task-failure.ts";
-import { waitedMs, waitOf } from "./task-waits.ts";
+import { copyProgress } from "./tasks/image-copies.ts";
+import { type Failure, failureOf } from "./tasks/task-failure.ts";
+import { waitedMs, waitOf } from "./tasks/task-waits.ts";
 
 /** Docker's texts contain colons and semicolons themselves. Programs that read `service ps` split its lines at "|". */
 const SEPARATOR = " — ";

@@ -15,9 +15,9 @@ import {
 } from "../../base/errors.ts";
 import { type AttachmentID, type NodeID, newID } from "../../base/ids.ts";
 import { withoutPrefixLength } from "../../base/net/ip-address.ts";
-import { isLocal } from "../../shared/cluster/network-properties.ts";
+import { isLocal } from "../../shared/cluster/networks/network-properties.ts";
 import type { Network, Node } from "../../shared/cluster/objects.ts";
-import { hasLeft } from "../../shared/cluster/task-lifecycle.ts";
+import { hasLeft } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Attach, AttachedSchema, Holder } from "../../shared/protocol/gen/weft_pb.ts";
 import { encodeNetwork } from "../../shared/protocol/wire/objects.ts";
 import { hasEncryption, whyUnableToEncrypt } from "../store/queries/encryption.ts";

@@ -14,7 +14,7 @@ import type { Logger } from "../../base/logger.ts";
 import { type EndpointProbe, tcpEndpointProbe } from "../../base/net/endpoint-probe.ts";
 import type { NodeIdentity } from "../../shared/certificates/identity.ts";
 import { isTaskStateAtLeast, type Task } from "../../shared/cluster/objects.ts";
-import { hasLeft, lacksRuntime } from "../../shared/cluster/task-lifecycle.ts";
+import { hasLeft, lacksRuntime } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
 import { meshOf } from "../../shared/mesh/mesh-table.ts";
 import type { TraceQuestion } from "../../shared/mesh/trace-result.ts";

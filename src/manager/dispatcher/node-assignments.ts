@@ -3,7 +3,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { defined, present } from "../../base/data/defined.ts";
 import type { TaskID } from "../../base/ids.ts";
-import { registryAuthFor } from "../../shared/cluster/canary.ts";
 import {
   type Config,
   isTaskStateAtLeast,
@@ -12,6 +11,7 @@ import {
   type Task,
   type TaskState,
 } from "../../shared/cluster/objects.ts";
+import { registryAuthFor } from "../../shared/cluster/services/canary.ts";
 import {
   mustStop,
   type TaskAssignment,

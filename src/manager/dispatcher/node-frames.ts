@@ -16,7 +16,7 @@ import type { NodeID } from "../../base/ids.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { NodeIdentity } from "../../shared/certificates/identity.ts";
 import type { Node } from "../../shared/cluster/objects.ts";
-import { hasLeft, LEFT_MESSAGE } from "../../shared/cluster/task-lifecycle.ts";
+import { hasLeft, LEFT_MESSAGE } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { STATUSES_PER_REPORT_MAX } from "../../shared/protocol/assignment.ts";
 import type { AgentFrame, Attach, Hello, Report } from "../../shared/protocol/gen/weft_pb.ts";
 import { decodeDescription } from "../../shared/protocol/wire/objects.ts";

@@ -10,7 +10,7 @@ import { InvalidParameterError, messageOf } from "../../base/errors.ts";
 import type { TaskID } from "../../base/ids.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
-import { isAway, lacksRuntime } from "../../shared/cluster/task-lifecycle.ts";
+import { isAway, lacksRuntime } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { TunnelKeys } from "../../shared/protocol/assignment.ts";
 import type { NodeCertificates } from "../../shared/protocol/host-certificates.ts";
 import { concernsCertificates } from "../store/queries/route-certificates.ts";

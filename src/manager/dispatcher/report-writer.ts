@@ -18,7 +18,7 @@ import {
   type Task,
   type TaskStatus,
 } from "../../shared/cluster/objects.ts";
-import { withoutQuotedSecret } from "../../shared/cluster/payload-template.ts";
+import { withoutQuotedSecret } from "../../shared/cluster/tasks/payload-template.ts";
 import { portKey } from "../../shared/mesh/mesh.ts";
 import type { RefusedStatus, TaskStatusUpdate } from "../../shared/protocol/assignment.ts";
 import { batchesOf } from "../store/batches.ts";

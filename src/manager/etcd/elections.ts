@@ -3,7 +3,7 @@ import type { Clock } from "../../base/clock.ts";
 import { InvalidParameterError } from "../../base/errors.ts";
 import type { Count } from "../../base/metrics/metrics.ts";
 import { parseDuration } from "../../base/text/duration.ts";
-import type { ManagerWarning } from "../../shared/cluster/manager-warning.ts";
+import type { ManagerWarning } from "../../shared/cluster/nodes/manager-warning.ts";
 
 /** The default and minimum time without a heartbeat before an election. Raft adds a random time of up to as much. */
 export const ELECTION_MS = 1_000;

@@ -8,7 +8,7 @@ import { type Clock, type Timer } from "../../base/clock.ts";
 import { messageOf, UnavailableError } from "../../base/errors.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
-import { type ManagerWarning, warningText } from "../../shared/cluster/manager-warning.ts";
+import { type ManagerWarning, warningText } from "../../shared/cluster/nodes/manager-warning.ts";
 import type { Change, Kind } from "../store/store.ts";
 import type { EtcdClient } from "./etcd-client.ts";
 import type { StatusResponse } from "./gen/etcd_pb.ts";

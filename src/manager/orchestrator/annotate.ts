@@ -1,6 +1,6 @@
 /** Copies a service's labels for Weft to its tasks. They apply at once and replace no task. */
 import { withServiceLabels } from "../../shared/cluster/labels/label-copies.ts";
-import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { StepInParts } from "./service-context.ts";
 import { changedTasks } from "./slots.ts";
 

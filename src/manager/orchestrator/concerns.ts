@@ -8,7 +8,7 @@ import {
   type Volume,
 } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
-import { isOutOfService, isOver } from "../../shared/cluster/task-lifecycle.ts";
+import { isOutOfService, isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { begunMove } from "../store/queries/rebalancing.ts";
 import type { Change, Snapshot } from "../store/store.ts";
 import { isConnecting, isPrepared, isRefused } from "./placement/drain-handover.ts";

@@ -4,7 +4,7 @@ import { UnavailableError } from "../../base/errors.ts";
 import { silentLogger } from "../../base/logger.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
-import { isWanted, LEFT_MESSAGE } from "../../shared/cluster/task-lifecycle.ts";
+import { isWanted, LEFT_MESSAGE } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   makeNetwork,
   makeNode,

@@ -9,7 +9,7 @@ import { defined } from "../../base/data/defined.ts";
 import { inTurns } from "../../base/in-parts.ts";
 import { CHANGES_PER_PASS } from "../../base/time-budget.ts";
 import type { Node, Service, Task } from "../../shared/cluster/objects.ts";
-import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { KeptSnapshot, Snapshot, Store, Transaction } from "../store/store.ts";
 import { hasMoved, isSameToTasks } from "./concerns.ts";
 import { inWholeSlots, type PlanServiceInit, planSteps, type ServicePlan } from "./plan-service.ts";

@@ -1,7 +1,6 @@
 /** Decides which node has each slot's data, from the running tasks and the nodes' lists of volumes. Pure. */
 import { onceForEach } from "../../base/data/memo.ts";
-import { meetsExpressions } from "../../shared/cluster/constraints.ts";
-import { followedVolumesOf, hasVolume } from "../../shared/cluster/local-volumes.ts";
+import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import {
   isTaskStateAtLeast,
   type Node,
@@ -10,7 +9,8 @@ import {
   type VolumeClaim,
   type VolumePlace,
 } from "../../shared/cluster/objects.ts";
-import { hasLeft, isDownWith, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { hasLeft, isDownWith, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { followedVolumesOf, hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
 import { withLeft } from "../store/queries/volume-claim-writes.ts";
 import {
   claimKeyOf,

@@ -2,10 +2,10 @@
 
 import { defined } from "../../base/data/defined.ts";
 import { atOnce, type InParts } from "../../base/in-parts.ts";
-import { type CanaryWait, canaryWaitOf } from "../../shared/cluster/canary.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, type Node, type Service, type Task } from "../../shared/cluster/objects.ts";
-import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { type CanaryWait, canaryWaitOf } from "../../shared/cluster/services/canary.ts";
+import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { weightOf } from "../store/batches.ts";
 import { findCluster } from "../store/queries/finders.ts";
 import { begunMove } from "../store/queries/rebalancing.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import type { ServiceSpec } from "../../shared/cluster/objects.ts";
-import { isOver } from "../../shared/cluster/task-lifecycle.ts";
+import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { makeNode, makePort } from "../../shared/cluster/testing/factories.ts";
 import { SimulatedCluster } from "./testing/simulated-cluster.ts";
 

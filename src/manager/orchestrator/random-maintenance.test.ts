@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import type { Node, ServiceSpec, Task } from "../../shared/cluster/objects.ts";
-import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { makePort } from "../../shared/cluster/testing/factories.ts";
 import { SimulatedCluster } from "./testing/simulated-cluster.ts";
 

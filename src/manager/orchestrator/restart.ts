@@ -7,7 +7,6 @@ import { unreachable } from "../../base/assert.ts";
 import { defined, present } from "../../base/data/defined.ts";
 import type { InParts } from "../../base/in-parts.ts";
 import { millisecondsOf } from "../../base/text/duration.ts";
-import { keepsData } from "../../shared/cluster/failover.ts";
 import {
   isJob,
   isTerminal,
@@ -16,10 +15,11 @@ import {
   type Task,
   type TaskState,
 } from "../../shared/cluster/objects.ts";
-import { isOneShot } from "../../shared/cluster/one-shot.ts";
-import { DEFAULT_RESTART_DELAY_MS } from "../../shared/cluster/service-defaults.ts";
-import { stopMsMaxOf } from "../../shared/cluster/stop-times.ts";
-import { hasLeft, isSucceededAtOnce, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isOneShot } from "../../shared/cluster/services/one-shot.ts";
+import { DEFAULT_RESTART_DELAY_MS } from "../../shared/cluster/services/service-defaults.ts";
+import { keepsData } from "../../shared/cluster/tasks/failover.ts";
+import { stopMsMaxOf } from "../../shared/cluster/tasks/stop-times.ts";
+import { hasLeft, isSucceededAtOnce, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { mayFollow, withoutRepeats } from "./jobs/one-shot-successors.ts";
 import { handoverOf, lastToLeave } from "./placement/drain-handover.ts";
 import { atHomeOf, isWaiting } from "./placement/failover.ts";

@@ -2,9 +2,14 @@
 import { assert } from "../../base/assert.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import type { InParts } from "../../base/in-parts.ts";
-import { keepsData } from "../../shared/cluster/failover.ts";
 import { isTerminal, type Node, type Task, type TaskState } from "../../shared/cluster/objects.ts";
-import { isAwayWith, isOver, isUnattended, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { keepsData } from "../../shared/cluster/tasks/failover.ts";
+import {
+  isAwayWith,
+  isOver,
+  isUnattended,
+  isWanted,
+} from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { SlotOrNode } from "./service-context.ts";
 
 export interface Slot {

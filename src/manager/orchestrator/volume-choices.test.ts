@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diagnoser } from "../causes/diagnosis.ts";
-import { dataWarnings } from "../causes/volume-causes.ts";
+import { dataWarnings } from "../causes/tasks/volume-causes.ts";
 import { SimulatedCluster } from "./testing/simulated-cluster.ts";
 import {
   claims,

@@ -1,10 +1,10 @@
 /** A user's choice between the copies of a local volume: `weft volume return` and `weft volume forget`. */
 import { ConflictError, NotFoundError } from "../../base/errors.ts";
-import { meetsExpressions } from "../../shared/cluster/constraints.ts";
-import { isOriginal } from "../../shared/cluster/failover.ts";
-import { followedVolumesOf } from "../../shared/cluster/local-volumes.ts";
+import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import type { Node, Service, Task, VolumePlace } from "../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isOriginal } from "../../shared/cluster/tasks/failover.ts";
+import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import { unavailability } from "../scheduler/filters.ts";
 import { dataElsewhere } from "../store/queries/data-elsewhere.ts";
 import { putClaims, withLeft } from "../store/queries/volume-claim-writes.ts";

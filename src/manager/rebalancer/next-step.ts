@@ -8,9 +8,9 @@ import {
   type Rebalancing,
   type Task,
 } from "../../shared/cluster/objects.ts";
-import { isTaskDirty } from "../../shared/cluster/task-dirty.ts";
-import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
-import { failureOf } from "../causes/task-failure.ts";
+import { isTaskDirty } from "../../shared/cluster/tasks/task-dirty.ts";
+import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { failureOf } from "../causes/tasks/task-failure.ts";
 import { nodeName } from "../causes/words.ts";
 import { isConnecting, isHopeless, PULL_MS_MAX } from "../orchestrator/placement/drain-handover.ts";
 import { isOnTrial } from "../orchestrator/placement/trial.ts";

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { atOnce } from "../../base/in-parts.ts";
 import { silentLogger } from "../../base/logger.ts";
 import type { Rebalancing, Service, Task } from "../../shared/cluster/objects.ts";
-import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { makePort, type ServiceInit } from "../../shared/cluster/testing/factories.ts";
 import { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
 import { findCluster } from "../store/queries/finders.ts";

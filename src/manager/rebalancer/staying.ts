@@ -1,14 +1,14 @@
 /** Which tasks a rebalancing must leave where they are. */
 import { defined } from "../../base/data/defined.ts";
-import { containerOptionsOf } from "../../shared/cluster/container-labels.ts";
-import { keepsData } from "../../shared/cluster/failover.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
-import { followsVolumes, isLocalVolume } from "../../shared/cluster/local-volumes.ts";
+import { isOnHostNetwork } from "../../shared/cluster/networks/predefined-networks.ts";
 import { isJob, type Service, type Task } from "../../shared/cluster/objects.ts";
-import { isOneShot } from "../../shared/cluster/one-shot.ts";
-import { isOnHostNetwork } from "../../shared/cluster/predefined-networks.ts";
-import { isTaskDirty } from "../../shared/cluster/task-dirty.ts";
-import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isOneShot } from "../../shared/cluster/services/one-shot.ts";
+import { containerOptionsOf } from "../../shared/cluster/tasks/container-labels.ts";
+import { keepsData } from "../../shared/cluster/tasks/failover.ts";
+import { isTaskDirty } from "../../shared/cluster/tasks/task-dirty.ts";
+import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { followsVolumes, isLocalVolume } from "../../shared/cluster/volumes/local-volumes.ts";
 import { isWell } from "../orchestrator/slots.ts";
 import { unavailability } from "../scheduler/filters.ts";
 import type { Snapshot } from "../store/store.ts";

@@ -1,17 +1,17 @@
 /** The rules for whether a node can take a task, each with Docker's text for refused tasks. */
 
 import { InvalidParameterError } from "../../base/errors.ts";
-import { architectureOf } from "../../shared/cluster/architecture.ts";
+import { architectureOf } from "../../shared/cluster/nodes/architecture.ts";
 import {
   type Constraint,
   nodeMatches,
   parseConstraints,
   unmetExpression,
-} from "../../shared/cluster/constraints.ts";
-import { containerOptionsOf } from "../../shared/cluster/container-labels.ts";
-import { mountedVolumesOf } from "../../shared/cluster/local-volumes.ts";
+} from "../../shared/cluster/nodes/constraints.ts";
 import type { Mount, Node, Placement, Task } from "../../shared/cluster/objects.ts";
 import { isSamePlugin } from "../../shared/cluster/plugin-names.ts";
+import { containerOptionsOf } from "../../shared/cluster/tasks/container-labels.ts";
+import { mountedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import { hasEncryption, whyNotEncrypting } from "../store/queries/encryption.ts";
 import { freezeOf, markAgainst, unusableCopies } from "../store/queries/volume-moves.ts";
 import { devicePathsOf } from "../store/queries/wanted-devices.ts";

@@ -1,7 +1,7 @@
 /** Decides whether the stop of some tasks would make room for another one. After a typing error, no stop helps. Pure. */
 import { onceForEach } from "../../base/data/memo.ts";
-import { staysWithVolumes } from "../../shared/cluster/local-volumes.ts";
 import type { Node, Task } from "../../shared/cluster/objects.ts";
+import { staysWithVolumes } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
 import { NodeInfo, usageOf } from "./node-info.ts";
 import { Pipeline } from "./pipeline.ts";

@@ -1,10 +1,11 @@
 /** How long a pending task waits for the nodes with its volumes, before it starts elsewhere without its data. */
-import { DEFAULT_WAIT, failoverMsOf } from "../../shared/cluster/failover.ts";
+
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
-import { staysWithVolumes } from "../../shared/cluster/local-volumes.ts";
 import type { Node, Task } from "../../shared/cluster/objects.ts";
-import { stopMsMaxOf } from "../../shared/cluster/stop-times.ts";
-import { hasLeft, isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { DEFAULT_WAIT, failoverMsOf } from "../../shared/cluster/tasks/failover.ts";
+import { stopMsMaxOf } from "../../shared/cluster/tasks/stop-times.ts";
+import { hasLeft, isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { staysWithVolumes } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
 
 /** The wait for these nodes, none of which takes the task at present. */

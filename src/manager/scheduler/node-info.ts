@@ -1,6 +1,7 @@
 /** The scheduler's view of a node: its resources and ports, and their use by tasks. */
 import { onceForEach } from "../../base/data/memo.ts";
-import { claimResources } from "../../shared/cluster/generic-resources.ts";
+import { isOnHostNetwork } from "../../shared/cluster/networks/predefined-networks.ts";
+import { claimResources } from "../../shared/cluster/nodes/generic-resources.ts";
 import {
   type GenericResource,
   isTaskStateAtLeast,
@@ -9,8 +10,7 @@ import {
   type Resources,
   type Task,
 } from "../../shared/cluster/objects.ts";
-import { isOnHostNetwork } from "../../shared/cluster/predefined-networks.ts";
-import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 
 /** The resources that a node's tasks use. */
 interface OwnUsage {

@@ -3,8 +3,8 @@ import { test } from "node:test";
 import fc from "fast-check";
 import type { NetworkID, NodeID } from "../../base/ids.ts";
 import { processorTime } from "../../base/testing/processor-time.ts";
-import { meetsExpressions } from "../../shared/cluster/constraints.ts";
-import { parseGenericResources } from "../../shared/cluster/generic-resources.ts";
+import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
+import { parseGenericResources } from "../../shared/cluster/nodes/generic-resources.ts";
 import type { Labels, Task } from "../../shared/cluster/objects.ts";
 import {
   makeNode,

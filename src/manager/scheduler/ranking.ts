@@ -1,5 +1,5 @@
 /** What makes one node better than another for a task. The scheduler and the rebalancer share it. */
-import { attributeOf } from "../../shared/cluster/constraints.ts";
+import { attributeOf } from "../../shared/cluster/nodes/constraints.ts";
 import type { Node, TaskSpec } from "../../shared/cluster/objects.ts";
 import type { NodeInfo } from "./node-info.ts";
 

@@ -1,6 +1,7 @@
 /** Remembers nodes where a service's tasks keep failing, or whose Engine may be stopping. They are used last. */
-import { containerOptionsOf } from "../../shared/cluster/container-labels.ts";
+
 import type { Task } from "../../shared/cluster/objects.ts";
+import { containerOptionsOf } from "../../shared/cluster/tasks/container-labels.ts";
 
 /** A node with this many failures of a service within the window is used only if no other is suitable. */
 export const FAILURES_MAX = 5;

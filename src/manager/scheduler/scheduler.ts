@@ -7,7 +7,7 @@ import type { Logger } from "../../base/logger.ts";
 import { passBudget } from "../../base/time-budget.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
-import { isOver } from "../../shared/cluster/task-lifecycle.ts";
+import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { batchesOf } from "../store/batches.ts";
 import type { Change, Store, StoreEvent } from "../store/store.ts";
 import { HomeWaits } from "./home-waits.ts";

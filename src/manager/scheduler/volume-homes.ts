@@ -1,13 +1,13 @@
 /** Finds the nodes that have a task's local volumes (docs/concepts/volumes.md). */
 import { onceForEach } from "../../base/data/memo.ts";
-import { meetsExpressions } from "../../shared/cluster/constraints.ts";
+import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
+import { isTaskStateAtLeast, type Node, type Task } from "../../shared/cluster/objects.ts";
+import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   followedVolumesOf,
   hasVolume,
   staysWithVolumes,
-} from "../../shared/cluster/local-volumes.ts";
-import { isTaskStateAtLeast, type Node, type Task } from "../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+} from "../../shared/cluster/volumes/local-volumes.ts";
 import {
   claimKeyOf,
   claimKeysOn,

@@ -1,5 +1,5 @@
 /** Chooses cluster volumes for tasks that mount them, from the volumes that are free on a node. */
-import { awaitsNode } from "../../shared/cluster/failover.ts";
+
 import type {
   Mount,
   Node,
@@ -10,8 +10,13 @@ import type {
   VolumeAttachment,
 } from "../../shared/cluster/objects.ts";
 import { isSamePlugin } from "../../shared/cluster/plugin-names.ts";
-import { isDownWith, isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
-import { allowsUse, type VolumeUse, volumeUseOf } from "../../shared/cluster/volume-access.ts";
+import { awaitsNode } from "../../shared/cluster/tasks/failover.ts";
+import { isDownWith, isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import {
+  allowsUse,
+  type VolumeUse,
+  volumeUseOf,
+} from "../../shared/cluster/volumes/volume-access.ts";
 import type { Snapshot } from "../store/store.ts";
 
 /** The beginning of a mount's source that names a group of volumes. */

@@ -12,11 +12,11 @@ import {
   overlaps,
   parseCidr,
   sizeOf,
-} from "../../shared/cluster/cidr.ts";
-import { formatCidr6, ipv6At } from "../../shared/cluster/cidr6.ts";
-import { INGRESS_VNI } from "../../shared/cluster/network-constants.ts";
+} from "../../shared/cluster/networks/cidr.ts";
+import { formatCidr6, ipv6At } from "../../shared/cluster/networks/cidr6.ts";
+import { INGRESS_VNI } from "../../shared/cluster/networks/network-constants.ts";
+import { subnetsOverlap } from "../../shared/cluster/networks/subnet-overlap.ts";
 import type { Cluster, ClusterSpec, IPAMConfig, Network } from "../../shared/cluster/objects.ts";
-import { subnetsOverlap } from "../../shared/cluster/subnet-overlap.ts";
 import type { Draft } from "./store.ts";
 
 const INGRESS_SUBNET = "10.255.0.0/16";

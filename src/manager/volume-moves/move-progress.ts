@@ -1,7 +1,8 @@
 /** What a move needs before its next phase. Pure. */
-import { hasVolume } from "../../shared/cluster/local-volumes.ts";
+
 import { type VolumeMove } from "../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
 import { slotName } from "../causes/words.ts";
 import type { Snapshot } from "../store/store.ts";
 import { isPlaced, usersOn } from "./move-users.ts";

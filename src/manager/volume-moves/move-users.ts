@@ -1,13 +1,17 @@
 /** Finds the tasks and services that a move of local volumes concerns. Pure. */
-import { meetsExpressions } from "../../shared/cluster/constraints.ts";
-import { followedVolumesOf, hasVolume, isLocalVolume } from "../../shared/cluster/local-volumes.ts";
+import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import {
   isTaskStateAtLeast,
   type Node,
   type Service,
   type Task,
 } from "../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import {
+  followedVolumesOf,
+  hasVolume,
+  isLocalVolume,
+} from "../../shared/cluster/volumes/local-volumes.ts";
 import { claimantOf } from "../store/queries/volume-claims.ts";
 import { isCopier, mountsAny } from "../store/queries/volume-moves.ts";
 import type { Snapshot } from "../store/store.ts";

@@ -8,7 +8,7 @@ import {
   type VolumeMove,
   type VolumePlace,
 } from "../../shared/cluster/objects.ts";
-import { isWanted } from "../../shared/cluster/task-lifecycle.ts";
+import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { returnToCopy } from "../orchestrator/volume-choices.ts";
 import { findCluster, findNode } from "../store/queries/finders.ts";
 import { putClaims, withLeft } from "../store/queries/volume-claim-writes.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { NODE_FEATURES } from "../../shared/cluster/node-features.ts";
+import { NODE_FEATURES } from "../../shared/cluster/nodes/node-features.ts";
 import type { NodeDescription, NodeRole, TaskSpec } from "../../shared/cluster/objects.ts";
 import type { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
 import {

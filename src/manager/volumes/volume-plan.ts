@@ -1,7 +1,7 @@
 /** Decides which nodes a volume has to be available to, and the next call to its plugin. Pure. */
 import type { NodeID, VolumeID } from "../../base/ids.ts";
 import type { PublishStatus, Volume } from "../../shared/cluster/objects.ts";
-import { isOver } from "../../shared/cluster/task-lifecycle.ts";
+import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../store/store.ts";
 
 /** A node's part in one volume. */

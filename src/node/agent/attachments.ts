@@ -8,7 +8,7 @@ import { UnavailableError } from "../../base/errors.ts";
 import type { NetworkID } from "../../base/ids.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
-import { shortID } from "../../shared/cluster/task-names.ts";
+import { shortID } from "../../shared/cluster/tasks/task-names.ts";
 import { addressesOf, type MeshEndpoint, overlaysOf } from "../../shared/mesh/mesh.ts";
 import type {
   AssignedAttachment,

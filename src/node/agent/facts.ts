@@ -6,7 +6,7 @@
  * object's identity. Pass the same object on wherever nothing has changed.
  */
 
-import { MTU_ETHERNET } from "../../shared/cluster/network-constants.ts";
+import { MTU_ETHERNET } from "../../shared/cluster/networks/network-constants.ts";
 import type { FloatingStatus } from "../../shared/cluster/objects/floating-status.ts";
 import type { HostProblem } from "../../shared/cluster/objects/host-problem.ts";
 import type { FailingRoute } from "../../shared/cluster/objects/proxy-problem.ts";

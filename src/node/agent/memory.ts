@@ -16,7 +16,7 @@ import { replaceFile } from "../../base/disk/files.ts";
 import { Reconciler } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Task, TaskStatus } from "../../shared/cluster/objects.ts";
-import { withoutQuotedSecret } from "../../shared/cluster/payload-template.ts";
+import { withoutQuotedSecret } from "../../shared/cluster/tasks/payload-template.ts";
 import type { Mesh } from "../../shared/mesh/mesh.ts";
 import type { RuntimeDescription } from "../runtime/runtime.ts";
 import type { FactReader, NodeFacts } from "./facts.ts";

@@ -1,8 +1,8 @@
 /** Ends a node's tasks for good: its host shuts down, or it leaves the cluster. */
 import { type Clock, delay, within } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
-import { DEFAULT_STOP_GRACE_MS } from "../../shared/cluster/service-defaults.ts";
-import { stopGraceMsOf } from "../../shared/cluster/stop-times.ts";
+import { DEFAULT_STOP_GRACE_MS } from "../../shared/cluster/services/service-defaults.ts";
+import { stopGraceMsOf } from "../../shared/cluster/tasks/stop-times.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import type { FactReader, NodeFacts } from "./facts.ts";
 import type { KeeperLink } from "./keeper-link.ts";

@@ -1,7 +1,7 @@
 /** Finds what keeps this node from serving the ports behind each floating address. Pure. */
 import { unreachable } from "../../base/assert.ts";
-import { portsOfRoutes } from "../../shared/cluster/http-labels.ts";
 import type { PortProblem, ProxyProblem } from "../../shared/cluster/objects.ts";
+import { portsOfRoutes } from "../../shared/cluster/routes/http-labels.ts";
 import { keyOfSharer, type MeshService } from "../../shared/mesh/mesh.ts";
 
 /** The part of an address' ports that a node does not serve. */

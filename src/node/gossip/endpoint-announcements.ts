@@ -8,7 +8,7 @@
 import { createHash } from "node:crypto";
 import { PORT_MAX } from "../../base/net/host-port.ts";
 import { addressBytes, addressOfBytes } from "../../base/net/ip-address.ts";
-import { VNI_MAX } from "../../shared/cluster/network-constants.ts";
+import { VNI_MAX } from "../../shared/cluster/networks/network-constants.ts";
 import type { PortProtocol } from "../../shared/cluster/objects/ports.ts";
 import { Fields, NAME_BYTES_MAX, textOfBytes } from "./messages.ts";
 import { DecodeError, type Packed, PackedReader, packFields } from "./msgpack.ts";

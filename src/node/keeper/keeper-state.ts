@@ -14,7 +14,12 @@ import {
 } from "../../base/disk/file-format.ts";
 import { addressBytes } from "../../base/net/ip-address.ts";
 import { isLinkName } from "../../base/net/link-name.ts";
-import { MTU_MAX, MTU_MIN, VNI_MAX, VNI_MIN } from "../../shared/cluster/network-constants.ts";
+import {
+  MTU_MAX,
+  MTU_MIN,
+  VNI_MAX,
+  VNI_MIN,
+} from "../../shared/cluster/networks/network-constants.ts";
 import { PORT_PROTOCOLS } from "../../shared/cluster/objects/ports.ts";
 import {
   addressIPv4,

@@ -3,7 +3,6 @@
 import { isIPv4 } from "node:net";
 import { PORT_MAX } from "../../base/net/host-port.ts";
 import { addressBytes } from "../../base/net/ip-address.ts";
-import { type RouteOptions } from "../../shared/cluster/http-labels.ts";
 import { isRouteHost, isRoutePath } from "../../shared/cluster/labels/http-values.ts";
 import {
   bytesOfHeaders,
@@ -11,6 +10,7 @@ import {
   headerNameProblem,
   isHeaderValue,
 } from "../../shared/cluster/labels/route-option-values.ts";
+import { type RouteOptions } from "../../shared/cluster/routes/http-labels.ts";
 import type { ProxyProblem, ProxyRoute, ProxyServer } from "./proxy.ts";
 
 export interface CheckedRoutes {

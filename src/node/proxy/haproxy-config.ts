@@ -5,7 +5,7 @@
 
 import { join } from "node:path";
 import { HEADER_BYTES_MAX } from "../../shared/cluster/labels/route-option-values.ts";
-import { type ProxySettings } from "../../shared/cluster/proxy-settings.ts";
+import { type ProxySettings } from "../../shared/cluster/routes/proxy-settings.ts";
 import { ROUTE_AWAITED_MS_MAX } from "../../shared/mesh/stop-limits.ts";
 import { accessLogRules } from "./access-log.ts";
 import { ACCEPTED_TABLE, authRules, authScript } from "./auth/auth-rules.ts";

@@ -1,10 +1,10 @@
 /** The node's HTTP proxy, as the agent sees it. */
 
-import { type UserLists } from "../../shared/cluster/htpasswd.ts";
-import { type HttpRoute } from "../../shared/cluster/http-labels.ts";
 import type { FailingRoute } from "../../shared/cluster/objects/proxy-problem.ts";
 import type { ProxyProblem } from "../../shared/cluster/objects.ts";
-import { type ProxySettings } from "../../shared/cluster/proxy-settings.ts";
+import { type UserLists } from "../../shared/cluster/routes/htpasswd.ts";
+import { type HttpRoute } from "../../shared/cluster/routes/http-labels.ts";
+import { type ProxySettings } from "../../shared/cluster/routes/proxy-settings.ts";
 import type { RouteCounts } from "../../shared/mesh/route-counts.ts";
 
 export * from "../../shared/mesh/route-counts.ts";

@@ -4,7 +4,6 @@
  */
 
 import type { DiskSpace } from "../../base/disk/disk-space.ts";
-import type { ContainerOptions } from "../../shared/cluster/container-labels.ts";
 import type {
   DNSConfig,
   FailedCheck,
@@ -17,7 +16,8 @@ import type {
   Resources,
   Ulimit,
 } from "../../shared/cluster/objects.ts";
-import type { ContainerNames } from "../../shared/cluster/task-names.ts";
+import type { ContainerOptions } from "../../shared/cluster/tasks/container-labels.ts";
+import type { ContainerNames } from "../../shared/cluster/tasks/task-names.ts";
 
 /** A restarted runtime answers again within this time. After it, the node works on without the runtime. */
 export const RUNTIME_AWAY_MS = 10_000;

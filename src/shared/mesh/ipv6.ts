@@ -4,7 +4,7 @@
  */
 
 import { ipv6EndingIn, withoutPrefixLength } from "../../base/net/ip-address.ts";
-import { addressNumber } from "../cluster/cidr.ts";
+import { addressNumber } from "../cluster/networks/cidr.ts";
 
 /** The smallest MTU of a link with IPv6 (RFC 8200 §5). */
 export const IPV6_MTU_MIN = 1280;

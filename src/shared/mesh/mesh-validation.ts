@@ -8,16 +8,16 @@ import { isIP, isIPv4 } from "node:net";
 import { isDeepStrictEqual } from "node:util";
 import { defined } from "../../base/data/defined.ts";
 import { PORT_MAX } from "../../base/net/host-port.ts";
-import { contains, formatCidr, parseCidr } from "../cluster/cidr.ts";
-import { formatCidr6, parseCidr6, reachableAddress } from "../cluster/cidr6.ts";
-import type { HttpRoute } from "../cluster/http-labels.ts";
 import { parseNetworks, parseNetworksAndInterfaces } from "../cluster/labels/address-values.ts";
 import { isFloatingAddress } from "../cluster/labels/floating-values.ts";
 import { isRouteHost, isRoutePath } from "../cluster/labels/http-values.ts";
-import { isMTU, VNI_MAX, VNI_MIN } from "../cluster/network-constants.ts";
+import { contains, formatCidr, parseCidr } from "../cluster/networks/cidr.ts";
+import { formatCidr6, parseCidr6, reachableAddress } from "../cluster/networks/cidr6.ts";
+import { isMTU, VNI_MAX, VNI_MIN } from "../cluster/networks/network-constants.ts";
 import { PORT_PROTOCOLS } from "../cluster/objects/ports.ts";
-import { targetsIn } from "../cluster/route-targets.ts";
-import { SHARERS_MAX } from "../cluster/shared-ports.ts";
+import { SHARERS_MAX } from "../cluster/ports/shared-ports.ts";
+import type { HttpRoute } from "../cluster/routes/http-labels.ts";
+import { targetsIn } from "../cluster/routes/route-targets.ts";
 import {
   type EndpointState,
   isPortKey,

@@ -5,12 +5,12 @@
  * Values are never changed in place. An unchanged part is the identical object, so a comparison by reference finds changes.
  */
 
-import type { BalanceLabels } from "../cluster/balance-labels.ts";
-import type { HttpRoute } from "../cluster/http-labels.ts";
 import { PORT_PROTOCOLS, type PortProtocol } from "../cluster/objects/ports.ts";
 import { type RouteTarget } from "../cluster/objects/service.ts";
-import { type ProxySettings } from "../cluster/proxy-settings.ts";
-import type { PublishAccess } from "../cluster/publish-labels.ts";
+import type { BalanceLabels } from "../cluster/ports/balance-labels.ts";
+import type { PublishAccess } from "../cluster/ports/publish-labels.ts";
+import type { HttpRoute } from "../cluster/routes/http-labels.ts";
+import { type ProxySettings } from "../cluster/routes/proxy-settings.ts";
 
 export interface Mesh {
   /**

@@ -1,5 +1,5 @@
 /** The limits of a task's stop that managers, agents and proxies have to agree on. */
-import { DEFAULT_STOP_GRACE_MS } from "../cluster/service-defaults.ts";
+import { DEFAULT_STOP_GRACE_MS } from "../cluster/services/service-defaults.ts";
 
 /**
  * A task stops after this even without all confirmations, so that no node can block an operation. The time is for living

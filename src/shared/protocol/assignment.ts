@@ -17,7 +17,7 @@ import type {
   VolumeAccessMode,
   VolumeSecret,
 } from "../cluster/objects.ts";
-import type { ContainerNames } from "../cluster/task-names.ts";
+import type { ContainerNames } from "../cluster/tasks/task-names.ts";
 import { GOSSIP_PROBLEMS, TUNNEL_PROBLEMS } from "../mesh/gossip-report.ts";
 import type { KernelMesh, KernelQuestion } from "../mesh/kernel-mesh.ts";
 import type { Mesh } from "../mesh/mesh.ts";

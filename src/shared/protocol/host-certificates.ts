@@ -1,5 +1,5 @@
 /** The certificates of host names, as managers send them. A node keeps them in memory only. */
-import { type UserLists } from "../cluster/htpasswd.ts";
+import { type UserLists } from "../cluster/routes/htpasswd.ts";
 
 export interface HostCertificate {
   /** A digest of `pem` in 32 hexadecimal digits. */

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
-import type { StatsAnswer } from "../../../src/daemon/api/weft/stats-answer.ts";
+import type { StatsAnswer } from "../../../src/daemon/api/weft/reports/stats-answer.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";

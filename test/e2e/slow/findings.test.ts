@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import type { WhyCause } from "../../../src/daemon/api/weft/why-answer.ts";
+import type { WhyCause } from "../../../src/daemon/api/weft/reports/why-answer.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { Swarm, weft } from "../../support/swarm.ts";

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import type { Finding } from "../../../src/commands/doctor/finding.ts";
-import type { GossipAnswer, GossipMemberAnswer } from "../../../src/daemon/api/weft/gossip.ts";
+import type { GossipAnswer, GossipMemberAnswer } from "../../../src/daemon/api/weft/mesh/gossip.ts";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";

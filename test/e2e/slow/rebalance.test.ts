@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import type { RebalanceAnswer } from "../../../src/daemon/api/weft/rebalance-answer.ts";
+import type { RebalanceAnswer } from "../../../src/daemon/api/weft/services/rebalance-answer.ts";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
 import { startLoad } from "../../../src/lab/load.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";

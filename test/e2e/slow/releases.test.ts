@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import type { StatsAnswer } from "../../../src/daemon/api/weft/stats-answer.ts";
+import type { StatsAnswer } from "../../../src/daemon/api/weft/reports/stats-answer.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { releaseUnavailable } from "../../../src/lab/releases.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import type { OverviewAnswer } from "../../../src/daemon/api/weft/overview-answer.ts";
+import type { OverviewAnswer } from "../../../src/daemon/api/weft/reports/overview-answer.ts";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
 import { dnsQuery } from "../../../src/lab/dns-query.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";

@@ -8,7 +8,7 @@ import type { Host } from "../../../src/lab/host.ts";
 import { Lab } from "../../../src/lab/lab.ts";
 import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
-import { removalCommandOf } from "../../../src/shared/cluster/local-volumes.ts";
+import { removalCommandOf } from "../../../src/shared/cluster/volumes/local-volumes.ts";
 import { Guide } from "../../support/manual/guide.ts";
 import { Swarm, weft } from "../../support/swarm.ts";
 import { allRowsKept, writtenDatabase } from "../../support/written-database.ts";

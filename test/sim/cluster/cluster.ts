@@ -5,7 +5,7 @@ import { json } from "node:stream/consumers";
 import { messageOf } from "../../../src/base/errors.ts";
 import { API_SOCKET } from "../../../src/base/net/engine-socket.ts";
 import type { Snapshot } from "../../../src/manager/store/store.ts";
-import { WARNING_HEADER } from "../../../src/shared/cluster/manager-warning.ts";
+import { WARNING_HEADER } from "../../../src/shared/cluster/nodes/manager-warning.ts";
 import type { Node } from "../../../src/shared/cluster/objects.ts";
 import type { Program } from "./edges/programs.ts";
 import { SimNode } from "./node.ts";

@@ -1,5 +1,5 @@
 /** Compares `weft why` with the checks: it has to call a service healthy if and only if they pass. */
-import type { WhyAnswer } from "../../../src/daemon/api/weft/why-answer.ts";
+import type { WhyAnswer } from "../../../src/daemon/api/weft/reports/why-answer.ts";
 import type { Host } from "../../../src/lab/host.ts";
 import { get } from "../../support/get.ts";
 import type { Fault } from "./fault.ts";

@@ -1,7 +1,7 @@
 /** `weft volume move` of the database's volume. The checks then look for each committed row. */
 import assert from "node:assert/strict";
 import { until } from "../../../src/lab/until.ts";
-import { removalCommandOf } from "../../../src/shared/cluster/local-volumes.ts";
+import { removalCommandOf } from "../../../src/shared/cluster/volumes/local-volumes.ts";
 import { Swarm } from "../../support/swarm.ts";
 import type { Life } from "../life.ts";
 import type { Operation } from "../operations.ts";

@@ -1,6 +1,10 @@
 /** Reads the advice of `weft why`, and follows it as a user would. */
 import assert from "node:assert/strict";
-import type { WhyAnswer, WhyCause, WhyService } from "../../../src/daemon/api/weft/why-answer.ts";
+import type {
+  WhyAnswer,
+  WhyCause,
+  WhyService,
+} from "../../../src/daemon/api/weft/reports/why-answer.ts";
 import { REPOSITORY } from "../../../src/lab/directories.ts";
 import { until } from "../../../src/lab/until.ts";
 import { get } from "../get.ts";

@@ -1,6 +1,6 @@
 /** Formats the daemon's answer for `weft acme status`. Pure. */
 import { shortList } from "../../../base/text/short-list.ts";
-import type { AcmeAnswer } from "../../../daemon/api/weft/acme-answer.ts";
+import type { AcmeAnswer } from "../../../daemon/api/weft/http/acme-answer.ts";
 import { align } from "../reports/mesh-table.ts";
 
 /** The account, a line for each name, then each problem once. */

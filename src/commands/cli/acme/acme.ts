@@ -1,7 +1,7 @@
 /** `weft acme` */
 
 import { readUserFile, textOfFile } from "../../../base/disk/user-files.ts";
-import type { AcmeAnswer, AcmeEnabledAnswer } from "../../../daemon/api/weft/acme-answer.ts";
+import type { AcmeAnswer, AcmeEnabledAnswer } from "../../../daemon/api/weft/http/acme-answer.ts";
 import { certificatesIn } from "../../../shared/certificates/pem.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";

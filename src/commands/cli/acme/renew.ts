@@ -1,6 +1,6 @@
 /** `weft acme renew`. The leader continues if the command ends early. */
 import { setTimeout as pause } from "node:timers/promises";
-import type { AcmeAnswer, AcmeRenewAnswer } from "../../../daemon/api/weft/acme-answer.ts";
+import type { AcmeAnswer, AcmeRenewAnswer } from "../../../daemon/api/weft/http/acme-answer.ts";
 import { askDaemon } from "../ask-daemon.ts";
 
 const POLL_MS = 1_000;

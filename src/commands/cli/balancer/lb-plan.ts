@@ -3,7 +3,7 @@
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { canonicalAddress, isOfIPv6, isWithin } from "../../../base/net/ip-address.ts";
 import type { Labels } from "../../../shared/cluster/objects.ts";
-import { namesItsAddresses, portAddresses } from "../../../shared/cluster/shared-ports.ts";
+import { namesItsAddresses, portAddresses } from "../../../shared/cluster/ports/shared-ports.ts";
 import { UsageError } from "../usage-error.ts";
 import { configWordOf, isConfigWord } from "./lb-words.ts";
 

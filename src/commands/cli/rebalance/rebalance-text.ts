@@ -1,5 +1,8 @@
 /** The output of `weft rebalance`. Pure. */
-import type { MoveAnswer, RebalanceAnswer } from "../../../daemon/api/weft/rebalance-answer.ts";
+import type {
+  MoveAnswer,
+  RebalanceAnswer,
+} from "../../../daemon/api/weft/services/rebalance-answer.ts";
 import { align } from "../reports/mesh-table.ts";
 
 export function describePlan({ Moves, Staying }: RebalanceAnswer): readonly string[] {

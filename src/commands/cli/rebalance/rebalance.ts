@@ -1,7 +1,7 @@
 /** `weft rebalance` */
 import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf, NotFoundError, UnavailableError } from "../../../base/errors.ts";
-import type { RebalanceAnswer } from "../../../daemon/api/weft/rebalance-answer.ts";
+import type { RebalanceAnswer } from "../../../daemon/api/weft/services/rebalance-answer.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
 import {

@@ -1,6 +1,7 @@
 /** The lines that `weft mesh` and `weft trace` both print. Pure. */
-import type { CauseAnswer } from "../../../daemon/api/weft/cause-answer.ts";
-import type { FloatingAddressAnswer } from "../../../daemon/api/weft/floating-answer.ts";
+
+import type { FloatingAddressAnswer } from "../../../daemon/api/weft/mesh/floating-answer.ts";
+import type { CauseAnswer } from "../../../daemon/api/weft/reports/cause-answer.ts";
 import { describeCause } from "./why-text.ts";
 
 /** The causes as `weft why` prints them. No lines without a cause. */

@@ -1,5 +1,5 @@
 /** Formats the daemon's answer for `weft encryption`. Pure. */
-import type { EncryptionAnswer } from "../../../daemon/api/weft/encryption.ts";
+import type { EncryptionAnswer } from "../../../daemon/api/weft/mesh/encryption.ts";
 import { align } from "./mesh-table.ts";
 
 /** One line for each other node. */

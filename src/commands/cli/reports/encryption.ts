@@ -1,5 +1,5 @@
 /** `weft encryption` */
-import type { EncryptionAnswer } from "../../../daemon/api/weft/encryption.ts";
+import type { EncryptionAnswer } from "../../../daemon/api/weft/mesh/encryption.ts";
 import { describeEncryption } from "./encryption-table.ts";
 import { keyReportCommand } from "./key-report.ts";
 

@@ -3,7 +3,7 @@ import { shortList } from "../../../base/text/short-list.ts";
 import type {
   FloatingAddressAnswer,
   FloatingAnswer,
-} from "../../../daemon/api/weft/floating-answer.ts";
+} from "../../../daemon/api/weft/mesh/floating-answer.ts";
 import { align } from "./mesh-table.ts";
 
 /** A cell names so many nodes or services, and counts the others. */

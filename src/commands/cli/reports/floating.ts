@@ -1,5 +1,5 @@
 /** `weft floating` */
-import type { FloatingAnswer } from "../../../daemon/api/weft/floating-answer.ts";
+import type { FloatingAnswer } from "../../../daemon/api/weft/mesh/floating-answer.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
 import {

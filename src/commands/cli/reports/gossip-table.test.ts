@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { GossipAnswer } from "../../../daemon/api/weft/gossip.ts";
+import type { GossipAnswer } from "../../../daemon/api/weft/mesh/gossip.ts";
 import { describeGossip } from "./gossip-table.ts";
 
 const ANSWER: GossipAnswer = {

@@ -5,7 +5,7 @@ import type {
   GossipAnswer,
   GossipMemberAnswer,
   GossipProblemAnswer,
-} from "../../../daemon/api/weft/gossip.ts";
+} from "../../../daemon/api/weft/mesh/gossip.ts";
 import { align } from "./mesh-table.ts";
 
 /** One line for each member, then problems, keys and counters. */

@@ -1,5 +1,5 @@
 /** `weft gossip` */
-import type { GossipAnswer } from "../../../daemon/api/weft/gossip.ts";
+import type { GossipAnswer } from "../../../daemon/api/weft/mesh/gossip.ts";
 import { describeGossip } from "./gossip-table.ts";
 import { keyReportCommand } from "./key-report.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { MeshAnswer } from "../../../daemon/api/weft/mesh-answer.ts";
+import type { MeshAnswer } from "../../../daemon/api/weft/mesh/mesh-answer.ts";
 import { describeMesh, describeService } from "./mesh-table.ts";
 
 const ANSWER: MeshAnswer = {

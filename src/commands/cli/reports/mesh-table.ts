@@ -8,8 +8,8 @@ import type {
   MeshEndpointAnswer,
   MeshNodeAnswer,
   MeshPortAnswer,
-} from "../../../daemon/api/weft/mesh-answer.ts";
-import { byReason } from "../../../shared/cluster/port-texts.ts";
+} from "../../../daemon/api/weft/mesh/mesh-answer.ts";
+import { byReason } from "../../../shared/cluster/ports/port-texts.ts";
 import { percentText } from "../../../shared/mesh/balance-text.ts";
 import { portKey } from "../../../shared/mesh/mesh.ts";
 import { causeLines, holderLines, ONLY_LOCAL } from "./cause-lines.ts";

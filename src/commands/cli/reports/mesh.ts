@@ -1,7 +1,7 @@
 /** `weft mesh` */
 import { setTimeout as pause } from "node:timers/promises";
 import { messageOf } from "../../../base/errors.ts";
-import type { MeshAnswer } from "../../../daemon/api/weft/mesh-answer.ts";
+import type { MeshAnswer } from "../../../daemon/api/weft/mesh/mesh-answer.ts";
 import type { Command } from "../command.ts";
 import {
   choiceOf,

@@ -1,5 +1,5 @@
 /** Formats the daemon's answer for `weft nodes`. Pure. */
-import type { OverviewNode } from "../../../daemon/api/weft/overview-answer.ts";
+import type { OverviewNode } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import { align } from "./mesh-table.ts";
 
 /** One line for each node. */

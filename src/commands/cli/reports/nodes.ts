@@ -1,5 +1,5 @@
 /** `weft nodes` */
-import type { OverviewAnswer } from "../../../daemon/api/weft/overview-answer.ts";
+import type { OverviewAnswer } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
 import {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { StatsAnswer } from "../../../daemon/api/weft/stats-answer.ts";
+import type { StatsAnswer } from "../../../daemon/api/weft/reports/stats-answer.ts";
 import { describeStats } from "./stats-table.ts";
 
 const USED = { CPUPercent: 12.44, MemoryBytes: 1.5 * 2 ** 20, Restarts: 2 };

@@ -1,6 +1,6 @@
 /** Formats the daemon's answer for `weft stats`. Pure. */
 import { bytesText } from "../../../base/text/byte-size.ts";
-import type { StatsAnswer, Usage } from "../../../daemon/api/weft/stats-answer.ts";
+import type { StatsAnswer, Usage } from "../../../daemon/api/weft/reports/stats-answer.ts";
 import { align } from "./mesh-table.ts";
 
 export const GROUPINGS = ["service", "task", "node"] as const;

@@ -1,5 +1,5 @@
 /** `weft stats` */
-import type { StatsAnswer } from "../../../daemon/api/weft/stats-answer.ts";
+import type { StatsAnswer } from "../../../daemon/api/weft/reports/stats-answer.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
 import {

@@ -6,7 +6,7 @@ import type {
   TraceAnswer,
   TraceHopAnswer,
   TracePathAnswer,
-} from "../../../daemon/api/weft/trace.ts";
+} from "../../../daemon/api/weft/trace/trace.ts";
 import { percentText } from "../../../shared/mesh/balance-text.ts";
 import { REASONS } from "../../../shared/mesh/offload-reasons.ts";
 import { causeLines, holderLines, ONLY_LOCAL } from "./cause-lines.ts";

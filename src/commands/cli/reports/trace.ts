@@ -2,7 +2,7 @@
 import { isIP } from "node:net";
 import { defined } from "../../../base/data/defined.ts";
 import { NotFoundError } from "../../../base/errors.ts";
-import type { ServiceTraceAnswer, TraceAnswer } from "../../../daemon/api/weft/trace.ts";
+import type { ServiceTraceAnswer, TraceAnswer } from "../../../daemon/api/weft/trace/trace.ts";
 import { PORT_PROTOCOLS } from "../../../shared/cluster/objects/ports.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";

@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { WhyAnswer, WhyCause, WhyService } from "../../../daemon/api/weft/why-answer.ts";
+import type {
+  WhyAnswer,
+  WhyCause,
+  WhyService,
+} from "../../../daemon/api/weft/reports/why-answer.ts";
 import { CHECKED, describeCluster, exitStatusOf } from "./why-text.ts";
 
 const CRASH: WhyCause = {

@@ -1,7 +1,11 @@
 /** The text and the exit status of `weft why`. Pure. */
 import { plainText } from "../../../base/text/plain-text.ts";
 import { shortList } from "../../../base/text/short-list.ts";
-import type { WhyAnswer, WhyCause, WhyService } from "../../../daemon/api/weft/why-answer.ts";
+import type {
+  WhyAnswer,
+  WhyCause,
+  WhyService,
+} from "../../../daemon/api/weft/reports/why-answer.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 
 export const EXIT = { well: 0, wrong: 1, unknown: 3, underWay: 4 } as const;

@@ -1,6 +1,6 @@
 /** `weft why` */
 import { messageOf } from "../../../base/errors.ts";
-import type { WhyAnswer } from "../../../daemon/api/weft/why-answer.ts";
+import type { WhyAnswer } from "../../../daemon/api/weft/reports/why-answer.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
 import {

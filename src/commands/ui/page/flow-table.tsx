@@ -5,8 +5,8 @@ import type {
   MeshAnswer,
   MeshEndpointAnswer,
   MeshPortAnswer,
-} from "../../../daemon/api/weft/mesh-answer.ts";
-import type { OverviewService } from "../../../daemon/api/weft/overview-answer.ts";
+} from "../../../daemon/api/weft/mesh/mesh-answer.ts";
+import type { OverviewService } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import { percentText } from "../../../shared/mesh/balance-text.ts";
 import type { UIState } from "../ui-state.ts";
 import { askServer } from "./ask-server.ts";

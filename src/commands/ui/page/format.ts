@@ -1,5 +1,5 @@
 /** Numbers and times as the page writes them. Pure. */
-import type { OverviewService } from "../../../daemon/api/weft/overview-answer.ts";
+import type { OverviewService } from "../../../daemon/api/weft/reports/overview-answer.ts";
 
 const COLLATOR = new Intl.Collator("en", { numeric: true });
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { OverviewTask } from "../../../daemon/api/weft/overview-answer.ts";
+import type { OverviewTask } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import { aCause, aNode, aService, aTask, stateWith } from "../testing/ui-objects.ts";
 import { endedTasks, lookOf, tasksOfService } from "./looks.ts";
 import { mappedNodes } from "./node-list.ts";

@@ -1,5 +1,8 @@
 /** How services and tasks are shown. Each has a word, and a tone with a colour and a shape of its own. Pure. */
-import type { OverviewService, OverviewTask } from "../../../daemon/api/weft/overview-answer.ts";
+import type {
+  OverviewService,
+  OverviewTask,
+} from "../../../daemon/api/weft/reports/overview-answer.ts";
 import { HISTORY_STEP_MS } from "../../../shared/mesh/traffic-history.ts";
 import type { Carried, TrafficStep, UIState } from "../ui-state.ts";
 import { inOrder } from "./format.ts";

@@ -1,6 +1,9 @@
 /** One node: its problems, its host's memory and disk, and its local volumes. */
-import type { OverviewNode } from "../../../daemon/api/weft/overview-answer.ts";
-import type { VolumeCopyAnswer, VolumesAnswer } from "../../../daemon/api/weft/volumes-answer.ts";
+import type { OverviewNode } from "../../../daemon/api/weft/reports/overview-answer.ts";
+import type {
+  VolumeCopyAnswer,
+  VolumesAnswer,
+} from "../../../daemon/api/weft/volumes/volumes-answer.ts";
 import type { ClusterUsage } from "../ui-state.ts";
 import { useAnswer } from "./ask-server.ts";
 import { countText, cpuText, memoryText, spaceText } from "./format.ts";

@@ -1,5 +1,5 @@
 /** The nodes with their tasks, in the order of the map. Pure. */
-import type { OverviewNode } from "../../../daemon/api/weft/overview-answer.ts";
+import type { OverviewNode } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import type { UIState } from "../ui-state.ts";
 import { inOrder } from "./format.ts";
 import { hasEnded, lookOf, type TaskLook, type Tone, taskName, worstFirst } from "./looks.ts";

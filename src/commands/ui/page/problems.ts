@@ -1,7 +1,10 @@
 /** The cluster's problems, and its health as a whole. The managers word each cause. Pure. */
 
-import type { OverviewNode, OverviewService } from "../../../daemon/api/weft/overview-answer.ts";
-import type { WhyCause } from "../../../daemon/api/weft/why-answer.ts";
+import type {
+  OverviewNode,
+  OverviewService,
+} from "../../../daemon/api/weft/reports/overview-answer.ts";
+import type { WhyCause } from "../../../daemon/api/weft/reports/why-answer.ts";
 import type { UIService, UIState } from "../ui-state.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import { countText, inOrder } from "./format.ts";

@@ -1,6 +1,6 @@
 /** The requests for a service's host names at all nodes. The nodes keep no history of them. */
 
-import type { OverviewService } from "../../../daemon/api/weft/overview-answer.ts";
+import type { OverviewService } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import { latencyText, requestKey, statusText } from "../request-counts.ts";
 import type { UIState } from "../ui-state.ts";
 import { rateText } from "./format.ts";

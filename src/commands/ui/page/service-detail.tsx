@@ -1,7 +1,7 @@
 /** One service: its problems, its tasks, its traffic, and which node sends clients to which task. */
 
 import { useState } from "preact/hooks";
-import type { OverviewTask } from "../../../daemon/api/weft/overview-answer.ts";
+import type { OverviewTask } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import type { ClusterUsage, ServiceSetup, UIService, UIState } from "../ui-state.ts";
 import { useAnswer } from "./ask-server.ts";
 import { FlowTable } from "./flow-table.tsx";

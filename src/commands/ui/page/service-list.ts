@@ -1,6 +1,6 @@
 /** Which services the page lists, and in which order. Pure. */
 
-import type { OverviewService } from "../../../daemon/api/weft/overview-answer.ts";
+import type { OverviewService } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import { requestKey } from "../request-counts.ts";
 import type { Carried, ClusterUsage, UIState } from "../ui-state.ts";
 import { inOrder } from "./format.ts";

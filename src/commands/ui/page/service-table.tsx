@@ -1,7 +1,7 @@
 /** The services, grouped by stack. */
 import { memo } from "preact/compat";
 import { useEffect, useRef } from "preact/hooks";
-import type { OverviewService } from "../../../daemon/api/weft/overview-answer.ts";
+import type { OverviewService } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import { HISTORY_STEPS } from "../../../shared/mesh/traffic-history.ts";
 import type { ClusterUsage, UIState } from "../ui-state.ts";
 import { SPARKLINE_HEIGHT, sparklineOf } from "./chart-points.ts";

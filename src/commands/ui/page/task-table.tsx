@@ -1,5 +1,5 @@
 /** A service's tasks, each with a link to its log. */
-import type { OverviewTask } from "../../../daemon/api/weft/overview-answer.ts";
+import type { OverviewTask } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import type { ClusterUsage, UIState } from "../ui-state.ts";
 import { agoText, cpuText, memoryText } from "./format.ts";
 import { hasEnded, hasLog, lookOf, taskName } from "./looks.ts";

@@ -1,7 +1,7 @@
 /** Charts of the last 15 minutes, drawn by uPlot. */
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
-import type { OverviewMark } from "../../../daemon/api/weft/overview-answer.ts";
+import type { OverviewMark } from "../../../daemon/api/weft/reports/overview-answer.ts";
 import { pointsOf, type Series } from "./chart-points.ts";
 import { clockText } from "./format.ts";
 

@@ -1,10 +1,10 @@
 /** Objects of the page's state for tests. They are healthy unless a test changes them. */
-import type { CauseAnswer } from "../../../daemon/api/weft/cause-answer.ts";
+import type { CauseAnswer } from "../../../daemon/api/weft/reports/cause-answer.ts";
 import type {
   OverviewNode,
   OverviewService,
   OverviewTask,
-} from "../../../daemon/api/weft/overview-answer.ts";
+} from "../../../daemon/api/weft/reports/overview-answer.ts";
 import type { UIState } from "../ui-state.ts";
 
 export function aNode(ID: string, change: Partial<OverviewNode> = {}): OverviewNode {

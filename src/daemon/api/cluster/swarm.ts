@@ -11,7 +11,7 @@ import {
 import { SUBNET_SIZE } from "../../../manager/store/initial-objects.ts";
 import { findCluster } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import { parseCidr } from "../../../shared/cluster/cidr.ts";
+import { parseCidr } from "../../../shared/cluster/networks/cidr.ts";
 import { type Cluster, type ClusterSpec, clusterSpec } from "../../../shared/cluster/objects.ts";
 import type { InitRequest } from "../request/backend.ts";
 import {

@@ -2,7 +2,7 @@
 
 import { isRecord, type Json, recordOf } from "../../../base/data/decode.ts";
 import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
-import { hidesIngress } from "../../../shared/cluster/network-properties.ts";
+import { hidesIngress } from "../../../shared/cluster/networks/network-properties.ts";
 import type { PortConfig } from "../../../shared/cluster/objects.ts";
 import { decodeContainer, decodeContainerRows } from "../../../shared/docker/engine-objects.ts";
 import { jsonOf } from "../engine/engine.ts";

@@ -6,10 +6,10 @@ import { auxiliaryAddresses } from "../../../manager/allocator/network-pools.ts"
 import { serviceNetworks } from "../../../manager/store/queries/service-networks.ts";
 import { dataPathAddrOf } from "../../../manager/store/queries/underlay.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import { addressNumber } from "../../../shared/cluster/cidr.ts";
+import { addressNumber } from "../../../shared/cluster/networks/cidr.ts";
 import type { Attachment, Network, Node, Service, Task } from "../../../shared/cluster/objects.ts";
-import { isOver } from "../../../shared/cluster/task-lifecycle.ts";
-import { taskName } from "../../../shared/cluster/task-names.ts";
+import { isOver } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { endpointsOf } from "../../../shared/mesh/mesh.ts";
 import type { MemberBackend, NetworkPeer } from "../request/backend.ts";
 

@@ -2,9 +2,9 @@
 
 import { localNetworks, serviceNetworks } from "../../../manager/store/queries/service-networks.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import { httpRoutesOf } from "../../../shared/cluster/http-labels.ts";
 import type { Attachment, Network, Task } from "../../../shared/cluster/objects.ts";
 import { isTaskStateAtLeast } from "../../../shared/cluster/objects.ts";
+import { httpRoutesOf } from "../../../shared/cluster/routes/http-labels.ts";
 
 /**
  * Returns a function that gives a network's user, or undefined for an unused network. One pass over the services, tasks and

@@ -30,9 +30,9 @@ import {
   MTU_MAX,
   MTU_MIN,
   MTU_OPTION,
-} from "../../../shared/cluster/network-constants.ts";
+} from "../../../shared/cluster/networks/network-constants.ts";
 import type { Network, NetworkSpec } from "../../../shared/cluster/objects.ts";
-import { hasLeft } from "../../../shared/cluster/task-lifecycle.ts";
+import { hasLeft } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { rpcError } from "../request/errors.ts";
 import { checkDefinitionSize, checkObjectCount } from "../request/limits.ts";
 import { checkName, isNamedLike } from "../services/service-names.ts";

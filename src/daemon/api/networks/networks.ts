@@ -13,11 +13,11 @@ import {
 import { parseDuration } from "../../../base/text/duration.ts";
 import { findNetworkAmong } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot, Store, Transaction } from "../../../manager/store/store.ts";
-import { isLocal } from "../../../shared/cluster/network-properties.ts";
+import { isLocal } from "../../../shared/cluster/networks/network-properties.ts";
+import { isPredefined } from "../../../shared/cluster/networks/predefined-networks.ts";
 import { NotLeaderError } from "../../../shared/cluster/not-leader.ts";
 import { decodeValue } from "../../../shared/cluster/objects/schema.ts";
 import type { Network } from "../../../shared/cluster/objects.ts";
-import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
 import {
   type DockerNetwork,
   decodeNetwork,

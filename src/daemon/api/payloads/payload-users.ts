@@ -19,7 +19,7 @@ import {
   type Service,
   type ServiceSpec,
 } from "../../../shared/cluster/objects.ts";
-import { stackOf } from "../../../shared/cluster/start-order.ts";
+import { stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { updateService } from "../services/service-writes.ts";
 
 export interface UpdatedUsers {

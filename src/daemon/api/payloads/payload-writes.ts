@@ -6,7 +6,7 @@
 import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
 import { newID } from "../../../base/ids.ts";
 import { shortList } from "../../../base/text/short-list.ts";
-import { secretProblemText } from "../../../manager/causes/certificate-causes.ts";
+import { secretProblemText } from "../../../manager/causes/routes/certificate-causes.ts";
 import { dnsZonesIn, isAcmeRecord } from "../../../manager/store/queries/acme-records.ts";
 import { findPayload } from "../../../manager/store/queries/finders.ts";
 import {
@@ -34,7 +34,7 @@ import {
   type PayloadKind,
   type PayloadSpec,
 } from "../../../shared/cluster/objects.ts";
-import { checkPayloadTemplate } from "../../../shared/cluster/payload-template.ts";
+import { checkPayloadTemplate } from "../../../shared/cluster/tasks/payload-template.ts";
 import { rpcError } from "../request/errors.ts";
 import { checkDefinitionSize, checkObjectCount } from "../request/limits.ts";
 import { checkSequence } from "../request/sequence.ts";

@@ -14,7 +14,7 @@ import { type Answer, type Handler, param, readRequest } from "../request/call.t
 import { rpcError } from "../request/errors.ts";
 import { parseFilters } from "../request/filters.ts";
 import { requireManager } from "../request/manager.ts";
-import type { SetPayloadAnswer } from "../weft/set-payload-answer.ts";
+import type { SetPayloadAnswer } from "../weft/services/set-payload-answer.ts";
 import { encodeConfig, encodeSecret } from "../wire/payload.ts";
 import { updateUsers } from "./payload-users.ts";
 import {

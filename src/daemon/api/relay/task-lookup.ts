@@ -1,7 +1,7 @@
 /** Finds the task that a client names in place of a container. Pure. */
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { isTerminal, type Service, type Task } from "../../../shared/cluster/objects.ts";
-import { shortTaskName, taskName } from "../../../shared/cluster/task-names.ts";
+import { shortTaskName, taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { isNamedLike } from "../services/service-names.ts";
 
 /** The beginning of a task's or container's ID, at least as long as Docker's CLI prints it. */

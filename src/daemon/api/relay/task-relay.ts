@@ -9,7 +9,7 @@ import { messageOf, NotFoundError, UnavailableError } from "../../../base/errors
 import { newID } from "../../../base/ids.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import type { Service, Task } from "../../../shared/cluster/objects.ts";
-import { taskName } from "../../../shared/cluster/task-names.ts";
+import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { errorHead, jsonOf } from "../engine/engine.ts";
 import type { ApiContext } from "../request/call.ts";
 import { readBody, sendError, sendJson } from "../request/http.ts";

@@ -5,7 +5,7 @@ import type { Duplex } from "node:stream";
 import type { MetricFamily } from "../../../base/metrics/metrics.ts";
 import type { RootChange, RotationPlan } from "../../../manager/ca/root-rotation.ts";
 import type { Store } from "../../../manager/store/store.ts";
-import type { ManagerWarning } from "../../../shared/cluster/manager-warning.ts";
+import type { ManagerWarning } from "../../../shared/cluster/nodes/manager-warning.ts";
 import type {
   ClusterSpec,
   Network,

@@ -5,7 +5,7 @@
 import { InvalidParameterError } from "../../../base/errors.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import type { Labels, PortConfig } from "../../../shared/cluster/objects.ts";
-import { publishAccess } from "../../../shared/cluster/publish-labels.ts";
+import { publishAccess } from "../../../shared/cluster/ports/publish-labels.ts";
 
 /**
  * The size of an object's JSON, without ports and without the data of secrets and configs. SwarmKit has the same

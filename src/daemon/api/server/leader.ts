@@ -7,7 +7,7 @@ import { pipeline } from "node:stream/promises";
 import { delay } from "../../../base/clock.ts";
 import { SystemError, UnavailableError } from "../../../base/errors.ts";
 import { ELECTION_MS } from "../../../manager/etcd/elections.ts";
-import { WARNING_HEADER } from "../../../shared/cluster/manager-warning.ts";
+import { WARNING_HEADER } from "../../../shared/cluster/nodes/manager-warning.ts";
 import { NO_LEADER_MESSAGE, NotLeaderError } from "../../../shared/cluster/not-leader.ts";
 import { jsonOf } from "../engine/engine.ts";
 import type { Answer, ApiCall, ApiRoute } from "../request/call.ts";

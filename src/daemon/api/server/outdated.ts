@@ -1,7 +1,7 @@
 /** Marks the answers of a manager that is behind or cut off, and names a full disk as the cause. */
 import { hostname } from "node:os";
 import { messageOf, UnavailableError } from "../../../base/errors.ts";
-import { WARNING_HEADER, warningText } from "../../../shared/cluster/manager-warning.ts";
+import { WARNING_HEADER, warningText } from "../../../shared/cluster/nodes/manager-warning.ts";
 import { NO_LEADER_MESSAGE } from "../../../shared/cluster/not-leader.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
 import type { LocalNodeStatus } from "../request/backend.ts";

@@ -7,7 +7,6 @@ import {
   usersInSecret,
 } from "../../../manager/store/queries/route-users.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import { httpRoutesOf, keyIn } from "../../../shared/cluster/http-labels.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type {
   Payload,
@@ -15,6 +14,7 @@ import type {
   Service,
   ServiceSpec,
 } from "../../../shared/cluster/objects.ts";
+import { httpRoutesOf, keyIn } from "../../../shared/cluster/routes/http-labels.ts";
 
 export function checkAuthSecrets(
   snapshot: Snapshot,

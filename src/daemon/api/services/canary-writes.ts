@@ -5,15 +5,15 @@ import { ConflictError, InvalidParameterError } from "../../../base/errors.ts";
 import { isWell } from "../../../manager/orchestrator/slots.ts";
 import { isCanary } from "../../../manager/orchestrator/updates/canary-step.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
-import { canaryWaitOf } from "../../../shared/cluster/canary.ts";
-import { httpRoutesOf } from "../../../shared/cluster/http-labels.ts";
 import { canaryObstacleOf } from "../../../shared/cluster/labels/label-rules.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Service, ServiceSpec, Task } from "../../../shared/cluster/objects.ts";
-import { targetFor, targetsOfRoutes } from "../../../shared/cluster/route-targets.ts";
+import { httpRoutesOf } from "../../../shared/cluster/routes/http-labels.ts";
+import { targetFor, targetsOfRoutes } from "../../../shared/cluster/routes/route-targets.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
-import { isSameTemplate, isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
-import { isAwayWith, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
+import { isSameTemplate, isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
+import { isAwayWith, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 
 /**
  * The service after an update, with its canary if it needs one. A version that was not promoted never becomes the

@@ -4,11 +4,11 @@ import { InvalidParameterError } from "../../../base/errors.ts";
 import { isWithin } from "../../../base/net/ip-address.ts";
 import { findIngressNetwork } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import { hasRouteLabels } from "../../../shared/cluster/http-labels.ts";
 import { FLOATING_ADDRESSES_MAX } from "../../../shared/cluster/labels/floating-values.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { ServiceSpec } from "../../../shared/cluster/objects.ts";
-import { hasLeft } from "../../../shared/cluster/task-lifecycle.ts";
+import { hasRouteLabels } from "../../../shared/cluster/routes/http-labels.ts";
+import { hasLeft } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 
 /** Addresses that the stored spec has already are not checked again, so that the service stays updatable. */
 export function checkFloatingAddresses(

@@ -4,8 +4,11 @@
  */
 
 import { defined } from "../../../base/data/defined.ts";
+import {
+  isOnHostNetwork,
+  isPredefined,
+} from "../../../shared/cluster/networks/predefined-networks.ts";
 import type { PortConfig, ServiceSpec } from "../../../shared/cluster/objects.ts";
-import { isOnHostNetwork, isPredefined } from "../../../shared/cluster/predefined-networks.ts";
 
 /** Copies `host` or `bridge` from the older field `Networks` to the task template, where all other modules look. */
 export function withTaskNetworks(spec: ServiceSpec): ServiceSpec {

@@ -20,9 +20,9 @@ import {
   type Task,
 } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
-import { stackOf } from "../../../shared/cluster/start-order.ts";
-import { isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
-import { isOver } from "../../../shared/cluster/task-lifecycle.ts";
+import { stackOf } from "../../../shared/cluster/services/start-order.ts";
+import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
+import { isOver } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { type FoundImage, foundIn, isFromRegistry } from "../engine/image-lookups.ts";
 import { type ApiCall, readRequest } from "../request/call.ts";
 

@@ -9,8 +9,8 @@ import {
   type ServiceSpec,
   type UpdateStatus,
 } from "../../../shared/cluster/objects.ts";
-import { isScheduled } from "../../../shared/cluster/schedule.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isScheduled } from "../../../shared/cluster/services/schedule.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { failedOrderStatus } from "./failed-order.ts";
 
 /** Undefined for a service that is no job. */

@@ -8,7 +8,7 @@ import {
   replicasOf,
   scalePolicyOf,
   withReplicas,
-} from "../../../shared/cluster/scale-labels.ts";
+} from "../../../shared/cluster/services/scale-labels.ts";
 
 /**
  * Tells an edit of an inspected spec from a deploy, for which the API has no flag. Its answers always have `Runtime`. An

@@ -1,7 +1,7 @@
 /** Settings of services that older Docker Engines ignore without an error. Pure. */
 import { InvalidParameterError } from "../../../base/errors.ts";
 import type { ContainerSpec, Mount, Node, ServiceSpec } from "../../../shared/cluster/objects.ts";
-import { hasLeft } from "../../../shared/cluster/task-lifecycle.ts";
+import { hasLeft } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 
 interface Setting {
   readonly name: string;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createMemoryStore } from "../../../manager/store/testing/memory-store.ts";
 import type { Labels, PortConfig, Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
-import { SHARERS_MAX } from "../../../shared/cluster/shared-ports.ts";
+import { SHARERS_MAX } from "../../../shared/cluster/ports/shared-ports.ts";
 import {
   makeNetwork,
   makeNode,

@@ -1,15 +1,15 @@
 /** Checks a service's route, and its use of the proxy's ports, against the other services. Pure. */
 import { InvalidParameterError } from "../../../base/errors.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import type { Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
 import {
   httpRoutesOf,
   OTHER_NAMES,
   portsOfRoute,
   portsTakenFromProxy,
   routeNames,
-} from "../../../shared/cluster/http-labels.ts";
-import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
-import type { Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
+} from "../../../shared/cluster/routes/http-labels.ts";
 import { rpcError } from "../request/errors.ts";
 
 /**

@@ -4,6 +4,7 @@ import { defined } from "../../../base/data/defined.ts";
 import { NANOSECONDS_PER_MILLISECOND } from "../../../base/text/duration.ts";
 import { localNetworks } from "../../../manager/store/queries/service-networks.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
+import { publishedPorts } from "../../../shared/cluster/networks/predefined-networks.ts";
 import {
   endpoint,
   isJob,
@@ -14,13 +15,12 @@ import {
   type TaskState,
   updateStatus,
 } from "../../../shared/cluster/objects.ts";
-import { publishedPorts } from "../../../shared/cluster/predefined-networks.ts";
 import {
   DEFAULT_MONITOR_MS,
   DEFAULT_RESTART_DELAY_MS,
   DEFAULT_STOP_GRACE_MS,
-} from "../../../shared/cluster/service-defaults.ts";
-import { isAwayWith } from "../../../shared/cluster/task-lifecycle.ts";
+} from "../../../shared/cluster/services/service-defaults.ts";
+import { isAwayWith } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { encodeIteration, encodeMeta } from "../wire/meta.ts";
 import { shownUpdateStatus } from "./job-status.ts";
 

@@ -12,9 +12,8 @@ import {
   findService,
 } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
-import { canaryWaitOf } from "../../../shared/cluster/canary.ts";
-import { httpRoutesOf } from "../../../shared/cluster/http-labels.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import { isPredefined } from "../../../shared/cluster/networks/predefined-networks.ts";
 import {
   isJob,
   type NetworkAttachmentConfig,
@@ -23,17 +22,18 @@ import {
   type Task,
   type UpdateStatus,
 } from "../../../shared/cluster/objects.ts";
-import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
+import { httpRoutesOf } from "../../../shared/cluster/routes/http-labels.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
+import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import {
   lastEditOf,
   replicasOf,
   restoredSpec,
   withReplicas,
-} from "../../../shared/cluster/scale-labels.ts";
-import { cycleThrough } from "../../../shared/cluster/start-order.ts";
-import { isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+} from "../../../shared/cluster/services/scale-labels.ts";
+import { cycleThrough } from "../../../shared/cluster/services/start-order.ts";
+import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { FoundImage } from "../engine/image-lookups.ts";
 import { checkReferences } from "../payloads/payload-writes.ts";
 import { rpcError } from "../request/errors.ts";

@@ -3,25 +3,25 @@
 import { defined } from "../../../base/data/defined.ts";
 import { ForbiddenError, InvalidParameterError, SystemError } from "../../../base/errors.ts";
 import { systemRandom } from "../../../base/random.ts";
-import { balanceWarnings } from "../../../manager/causes/balance-causes.ts";
-import { dataWarnings } from "../../../manager/causes/volume-causes.ts";
+import { dataWarnings } from "../../../manager/causes/tasks/volume-causes.ts";
+import { balanceWarnings } from "../../../manager/causes/traffic/balance-causes.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import { httpRoutesOf, publicPortOf } from "../../../shared/cluster/http-labels.ts";
 import { withStoredLabels } from "../../../shared/cluster/labels/label-copies.ts";
 import {
   refuseNewProblems,
   serviceLabelProblems,
 } from "../../../shared/cluster/labels/label-problems.ts";
+import { isPredefined } from "../../../shared/cluster/networks/predefined-networks.ts";
 import {
   type Node,
   type Service,
   type ServiceSpec,
   serviceSpec,
 } from "../../../shared/cluster/objects.ts";
-import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
-import { publishLabelWarnings } from "../../../shared/cluster/publish-labels.ts";
-import { twoWriterWarnings } from "../../../shared/cluster/two-writers.ts";
+import { publishLabelWarnings } from "../../../shared/cluster/ports/publish-labels.ts";
+import { httpRoutesOf, publicPortOf } from "../../../shared/cluster/routes/http-labels.ts";
+import { twoWriterWarnings } from "../../../shared/cluster/volumes/two-writers.ts";
 import { engineNetwork, isPlaceholder } from "../engine/engine-networks.ts";
 import { leftBehindWarnings } from "../payloads/payload-users.ts";
 import {

@@ -6,8 +6,8 @@
 
 import { InvalidParameterError, SystemError } from "../../../base/errors.ts";
 import { NANOSECONDS_PER_MILLISECOND } from "../../../base/text/duration.ts";
-import { parseConstraints } from "../../../shared/cluster/constraints.ts";
 import { TASKS_MAX } from "../../../shared/cluster/labels/scale-values.ts";
+import { parseConstraints } from "../../../shared/cluster/nodes/constraints.ts";
 import {
   type ContainerSpec,
   type EndpointSpec,
@@ -20,7 +20,7 @@ import {
   type TaskSpec,
   type UpdateConfig,
 } from "../../../shared/cluster/objects.ts";
-import { checkTemplates } from "../../../shared/cluster/template.ts";
+import { checkTemplates } from "../../../shared/cluster/tasks/template.ts";
 import { validateReferences } from "../payloads/payload-writes.ts";
 import { rpcError } from "../request/errors.ts";
 import { checkDefinitionSize, checkPortCount } from "../request/limits.ts";

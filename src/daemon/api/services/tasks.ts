@@ -2,12 +2,12 @@
 
 import { SystemError } from "../../../base/errors.ts";
 import { taskErrors } from "../../../manager/causes/task-errors.ts";
-import { waitOf } from "../../../manager/causes/task-waits.ts";
+import { waitOf } from "../../../manager/causes/tasks/task-waits.ts";
 import { findNode, findService, findTask } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { TASK_STATES, type Task, type TaskState } from "../../../shared/cluster/objects.ts";
-import { isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
-import { taskName } from "../../../shared/cluster/task-names.ts";
+import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
+import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { type Answer, type ApiCall, param } from "../request/call.ts";
 import { type Filters, parseFilters } from "../request/filters.ts";
 import { requireManager } from "../request/manager.ts";

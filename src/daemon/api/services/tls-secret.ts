@@ -1,14 +1,14 @@
 /** Checks the secret that an update names in `weft.http.tls`. Pure. */
 import { InvalidParameterError } from "../../../base/errors.ts";
-import { secretProblemText } from "../../../manager/causes/certificate-causes.ts";
+import { secretProblemText } from "../../../manager/causes/routes/certificate-causes.ts";
 import {
   certificateInSecret,
   tlsSecretOf,
 } from "../../../manager/store/queries/route-certificates.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import { httpRoutesOf, keyIn } from "../../../shared/cluster/http-labels.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
+import { httpRoutesOf, keyIn } from "../../../shared/cluster/routes/http-labels.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 
 /** A mistyped name would end the renewals of the present certificate. A service without HTTPS may get its secret later. */

@@ -4,7 +4,7 @@ import { defined, present } from "../../../base/data/defined.ts";
 import { messageOf, UnavailableError } from "../../../base/errors.ts";
 import { findCluster } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import { warningText } from "../../../shared/cluster/manager-warning.ts";
+import { warningText } from "../../../shared/cluster/nodes/manager-warning.ts";
 import { decodeInfo } from "../../../shared/docker/engine-objects.ts";
 import { jsonOf } from "../engine/engine.ts";
 import type { NodeBackend } from "../request/backend.ts";

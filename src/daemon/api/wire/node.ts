@@ -10,7 +10,7 @@ import {
   resources,
   topology,
 } from "../../../shared/cluster/objects.ts";
-import { byReason } from "../../../shared/cluster/port-texts.ts";
+import { byReason } from "../../../shared/cluster/ports/port-texts.ts";
 import { encodeMeta } from "./meta.ts";
 import { encodeNodeTlsInfo } from "./trust-root.ts";
 

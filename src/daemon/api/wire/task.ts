@@ -1,8 +1,7 @@
 /** Tasks and networks as Docker's JSON has them (api/types/swarm/task.go, network.go). */
 import { defined, present } from "../../../base/data/defined.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
-import { awaitsNode } from "../../../shared/cluster/failover.ts";
-import { hidesIngress, isLocal } from "../../../shared/cluster/network-properties.ts";
+import { hidesIngress, isLocal } from "../../../shared/cluster/networks/network-properties.ts";
 import {
   type Codec,
   int,
@@ -29,7 +28,8 @@ import {
   type TaskStatus,
   taskSpec,
 } from "../../../shared/cluster/objects.ts";
-import { isAwayWith, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { awaitsNode } from "../../../shared/cluster/tasks/failover.ts";
+import { isAwayWith, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { encodeIteration, encodeMeta } from "./meta.ts";
 
 const containerStatus = structOf<ContainerStatus>("swarm.ContainerStatus", {

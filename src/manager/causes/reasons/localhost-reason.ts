@@ -1,6 +1,7 @@
 /** Connections to localhost, which in a task is the task itself. */
+
+import { isOnHostNetwork } from "../../../shared/cluster/networks/predefined-networks.ts";
 import { isTerminal, type Service } from "../../../shared/cluster/objects.ts";
-import { isOnHostNetwork } from "../../../shared/cluster/predefined-networks.ts";
 import { someOf } from "../words.ts";
 import {
   type Attempt,

@@ -8,8 +8,8 @@ import {
   type Network,
   type Service,
 } from "../../../shared/cluster/objects.ts";
-import { stackOf } from "../../../shared/cluster/start-order.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { stackOf } from "../../../shared/cluster/services/start-order.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { command, update } from "../commands.ts";
 import { someOf } from "../words.ts";
 import { localhostReason } from "./localhost-reason.ts";

@@ -1,6 +1,7 @@
 /** Programs that end at once. The texts are those of runc, of shells, and of the usual checks of variables. */
-import { architectureOf } from "../../../shared/cluster/architecture.ts";
-import { isOnHostNetwork } from "../../../shared/cluster/predefined-networks.ts";
+
+import { isOnHostNetwork } from "../../../shared/cluster/networks/predefined-networks.ts";
+import { architectureOf } from "../../../shared/cluster/nodes/architecture.ts";
 import { command, update } from "../commands.ts";
 import { nodeOf } from "../subject.ts";
 import { payloadFiles } from "./file-reasons.ts";

@@ -1,7 +1,7 @@
 /** The nodes' addresses and public keys for encrypted tunnels, from the store. Pure. */
 import { isDeepStrictEqual } from "node:util";
 import type { Node } from "../../../shared/cluster/objects.ts";
-import { hasLeft, isOutOfService } from "../../../shared/cluster/task-lifecycle.ts";
+import { hasLeft, isOutOfService } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { KeyedNode } from "../../../shared/mesh/tunnel-peers.ts";
 import type { TunnelKeys } from "../../../shared/protocol/assignment.ts";
 import { wantedGeneration } from "../../store/queries/encryption.ts";

@@ -7,7 +7,7 @@ import {
   isSucceededAtOnce,
   isWanted,
   lacksRuntime,
-} from "../../../shared/cluster/task-lifecycle.ts";
+} from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { OnDamage } from "../damaged-objects.ts";
 
 /** Results of probing the endpoints of nodes whose daemon does not answer. */

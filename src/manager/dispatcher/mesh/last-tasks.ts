@@ -6,7 +6,7 @@
 
 import type { TaskID } from "../../../base/ids.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
-import { isDownWith, isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isDownWith, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { guarded, type OnDamage } from "../damaged-objects.ts";
 import type { EndpointEvidence, LastTasks } from "./endpoint-state.ts";

@@ -7,11 +7,11 @@ import { isIP } from "node:net";
 import { isDeepStrictEqual } from "node:util";
 import { defined } from "../../../base/data/defined.ts";
 import { byFamily } from "../../../base/net/ip-address.ts";
-import { reachableAddress } from "../../../shared/cluster/cidr6.ts";
-import { MTU_OPTION } from "../../../shared/cluster/network-constants.ts";
-import { isLocal } from "../../../shared/cluster/network-properties.ts";
+import { reachableAddress } from "../../../shared/cluster/networks/cidr6.ts";
+import { MTU_OPTION } from "../../../shared/cluster/networks/network-constants.ts";
+import { isLocal } from "../../../shared/cluster/networks/network-properties.ts";
 import type { Network, Node } from "../../../shared/cluster/objects.ts";
-import { hasLeft, isOutOfService } from "../../../shared/cluster/task-lifecycle.ts";
+import { hasLeft, isOutOfService } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   INGRESS,
   type MeshNode,

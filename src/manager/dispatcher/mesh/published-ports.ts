@@ -1,16 +1,19 @@
 /** A service's published ports in the mesh, and the tasks that serve them. Pure. */
 import { defined } from "../../../base/data/defined.ts";
 import {
+  isOnHostNetwork,
+  publishedPorts,
+} from "../../../shared/cluster/networks/predefined-networks.ts";
+import {
   isUnderWay,
   type Node,
   type PortConfig,
   type Service,
   type Task,
 } from "../../../shared/cluster/objects.ts";
-import { isOnHostNetwork, publishedPorts } from "../../../shared/cluster/predefined-networks.ts";
-import { publishAccess } from "../../../shared/cluster/publish-labels.ts";
-import { isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
-import { isAwayWith, isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { publishAccess } from "../../../shared/cluster/ports/publish-labels.ts";
+import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
+import { isAwayWith, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { type MeshPort, type PublishedTask, portKey } from "../../../shared/mesh/mesh.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { type EndpointFacts, endpointState } from "./endpoint-state.ts";

@@ -2,9 +2,9 @@
 
 import type { TaskID } from "../../../base/ids.ts";
 import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
-import { awaitsNode } from "../../../shared/cluster/failover.ts";
 import { isTaskStateAtLeast, type Network, type Task } from "../../../shared/cluster/objects.ts";
-import { isOver } from "../../../shared/cluster/task-lifecycle.ts";
+import { awaitsNode } from "../../../shared/cluster/tasks/failover.ts";
+import { isOver } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { MeshTable } from "../../../shared/mesh/mesh-table.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
 import type { Snapshot } from "../../store/store.ts";

@@ -1,11 +1,11 @@
 /** How nodes choose among a service's tasks, from its labels and its canary. Pure. */
 import { present } from "../../../base/data/defined.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
-import { balanceLabelsOf, preferredValueOf } from "../../../shared/cluster/balance-labels.ts";
-import { canaryPercentOf } from "../../../shared/cluster/canary.ts";
 import { OWN_NODE } from "../../../shared/cluster/labels/balance-values.ts";
 import type { Labels, Node, Service, Task } from "../../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { balanceLabelsOf, preferredValueOf } from "../../../shared/cluster/ports/balance-labels.ts";
+import { canaryPercentOf } from "../../../shared/cluster/services/canary.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { MeshBalance, MeshEndpoint, MeshService } from "../../../shared/mesh/mesh.ts";
 import type { Snapshot } from "../../store/store.ts";
 

@@ -2,23 +2,23 @@
 
 import { present } from "../../../base/data/defined.ts";
 import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
-import { httpRoutesOf, portsTakenFromProxy } from "../../../shared/cluster/http-labels.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import { publishedPorts } from "../../../shared/cluster/networks/predefined-networks.ts";
 import {
   type Node,
   portsOverIPv6,
   type Service,
   type Task,
 } from "../../../shared/cluster/objects.ts";
-import { publishedPorts } from "../../../shared/cluster/predefined-networks.ts";
+import { httpRoutesOf, portsTakenFromProxy } from "../../../shared/cluster/routes/http-labels.ts";
 import {
   haveSameTargets,
   type RouteTargets,
   targetsOfRoutes,
-} from "../../../shared/cluster/route-targets.ts";
-import { lacksRuntime } from "../../../shared/cluster/task-lifecycle.ts";
-import { shortID, taskName } from "../../../shared/cluster/task-names.ts";
-import { expandHostname } from "../../../shared/cluster/template.ts";
+} from "../../../shared/cluster/routes/route-targets.ts";
+import { lacksRuntime } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { shortID, taskName } from "../../../shared/cluster/tasks/task-names.ts";
+import { expandHostname } from "../../../shared/cluster/tasks/template.ts";
 import {
   type EndpointState,
   INGRESS,

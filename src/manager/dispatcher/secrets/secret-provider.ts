@@ -7,7 +7,7 @@ import {
   type Secret,
   type Task,
 } from "../../../shared/cluster/objects.ts";
-import { taskName } from "../../../shared/cluster/task-names.ts";
+import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { decoder, object, text } from "../../../shared/docker/fields.ts";
 import type { Plugins } from "../../../shared/plugins/plugins.ts";
 

@@ -1,8 +1,8 @@
 /** Finds the tasks that must end before a job's task starts, so that two runs do not overlap. Pure. */
 import { onceForEach } from "../../../base/data/memo.ts";
-import { awaitsNode } from "../../../shared/cluster/failover.ts";
 import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { awaitsNode } from "../../../shared/cluster/tasks/failover.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isPrepared } from "../placement/drain-handover.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { hasStopped, isOutOfReach, slotKeyOf } from "../slots.ts";

@@ -1,8 +1,8 @@
 /** The claims of jobs on volumes that no replica writes. They return each run to the data of the first one. Pure. */
 import { onceForEach } from "../../../base/data/memo.ts";
-import { followedVolumesOf } from "../../../shared/cluster/local-volumes.ts";
 import type { Service, Task } from "../../../shared/cluster/objects.ts";
-import { isUsable } from "../../../shared/cluster/task-lifecycle.ts";
+import { isUsable } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { followedVolumesOf } from "../../../shared/cluster/volumes/local-volumes.ts";
 import { JOB_SLOT, type PlacedClaim, placeOf } from "../../store/queries/volume-claims.ts";
 import type { Snapshot } from "../../store/store.ts";
 

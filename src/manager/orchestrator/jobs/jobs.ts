@@ -4,7 +4,7 @@
  */
 import { isTaskStateAtLeast, isTerminal, type Task } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
-import { isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { failoverStep, isWaiting } from "../placement/failover.ts";
 import { globalRules, isOpen } from "../placement/global.ts";
 import { replicatedRules } from "../placement/replicated.ts";

@@ -1,7 +1,7 @@
 /** The successor of a one-shot task whose node was given up. That node may return with the task, or with its result. */
 import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
-import { isOneShot } from "../../../shared/cluster/one-shot.ts";
-import { isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isPrepared } from "../placement/drain-handover.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { isOutOfReach, type Slot, slotsOf, withDesiredState } from "../slots.ts";

@@ -1,8 +1,8 @@
 /** Records the last successful run of a job with a schedule. The tasks cannot show it, because their history is short. */
 import { defined } from "../../../base/data/defined.ts";
 import type { RunSuccess, Service, Task } from "../../../shared/cluster/objects.ts";
-import { scheduleOf } from "../../../shared/cluster/schedule.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { scheduleOf } from "../../../shared/cluster/services/schedule.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isOpen } from "../placement/global.ts";
 import type { ServiceContext } from "../service-context.ts";
 

@@ -3,8 +3,8 @@
  * its time as handled, so another leader neither repeats nor loses it.
  */
 import type { JobStatus, ScheduleStatus, Service, Task } from "../../../shared/cluster/objects.ts";
-import { type Schedule, scheduleOf } from "../../../shared/cluster/schedule.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { type Schedule, scheduleOf } from "../../../shared/cluster/services/schedule.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isWaiting } from "../placement/failover.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { isOutOfReach } from "../slots.ts";

@@ -3,7 +3,7 @@
  * address and ports until its container is gone.
  */
 import { onceForEach } from "../../../base/data/memo.ts";
-import { meetsExpressions } from "../../../shared/cluster/constraints.ts";
+import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import {
   isTaskStateAtLeast,
   type Node,
@@ -11,7 +11,7 @@ import {
   type Service,
   type Task,
 } from "../../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { byAge } from "../slots.ts";
 
 /** `others` returns all tasks of the node. */

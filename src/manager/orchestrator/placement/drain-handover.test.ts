@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { NodeState, Task } from "../../../shared/cluster/objects.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { makeNetwork, makePort } from "../../../shared/cluster/testing/factories.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { HANDOVER_MS_MAX, PULL_MS_MAX } from "./drain-handover.ts";

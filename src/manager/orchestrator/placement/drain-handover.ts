@@ -4,15 +4,19 @@
  * may return before the successor runs (docs/internals/decisions/0018).
  */
 
-import { keepsData } from "../../../shared/cluster/failover.ts";
 import {
   isJob,
   isTaskStateAtLeast,
   type Node,
   type Task,
 } from "../../../shared/cluster/objects.ts";
-import { targetPortsOf } from "../../../shared/cluster/target-ports.ts";
-import { isDownWith, isUnattended, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
+import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
+import {
+  isDownWith,
+  isUnattended,
+  isWanted,
+} from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { PlacementRules, ServiceContext } from "../service-context.ts";
 import { hasEnded, isOutOfReach, isRunning, isServing, type Slot } from "../slots.ts";
 import { mayReclaim } from "./failover.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Mount, ServiceSpec, Task } from "../../../shared/cluster/objects.ts";
-import { isOver } from "../../../shared/cluster/task-lifecycle.ts";
+import { isOver } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
 
 const WAIT_MS = 30_000;

@@ -3,16 +3,16 @@
  * the same node. It takes its slot back from a replacement (docs/internals/decisions/0018).
  */
 import type { InParts } from "../../../base/in-parts.ts";
-import { meetsExpressions } from "../../../shared/cluster/constraints.ts";
+import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
+import type { Node, Orchestration, Task } from "../../../shared/cluster/objects.ts";
 import {
   awaitsDaemon,
   awaitsNode,
   failoverMsOf,
   isOriginal,
   makesHome,
-} from "../../../shared/cluster/failover.ts";
-import type { Node, Orchestration, Task } from "../../../shared/cluster/objects.ts";
-import { isAway, isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+} from "../../../shared/cluster/tasks/failover.ts";
+import { isAway, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { claimsMadeBy, hasClaimOn } from "../../store/queries/volume-claims.ts";
 import type { PlacementRules, ServiceContext } from "../service-context.ts";
 import { changedTasks, isOutOfReach, isRunning, slotsOf, withDesiredState } from "../slots.ts";

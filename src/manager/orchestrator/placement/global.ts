@@ -1,7 +1,7 @@
 /** Global services: one task on each node that is up, not drained, and meets the constraints. */
-import { meetsExpressions } from "../../../shared/cluster/constraints.ts";
+import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import type { Node, Task } from "../../../shared/cluster/objects.ts";
-import { hasLeft, isUsable, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { hasLeft, isUsable, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isSettled } from "../restart.ts";
 import {
   NEW_TASKS_MAX,

@@ -5,8 +5,8 @@
  */
 import { millisecondsOf } from "../../../base/text/duration.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
-import { DEFAULT_MONITOR_MS } from "../../../shared/cluster/service-defaults.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { DEFAULT_MONITOR_MS } from "../../../shared/cluster/services/service-defaults.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { BegunMove } from "../../store/queries/rebalancing.ts";
 import { moved } from "../restart.ts";
 import { configOf, type PlacementRules, type ServiceContext } from "../service-context.ts";

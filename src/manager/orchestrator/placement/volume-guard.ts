@@ -3,11 +3,11 @@
  * belong to any service, as after `docker stack rm`.
  */
 import { onceForEach } from "../../../base/data/memo.ts";
-import { isShared, isWritable, keepsData } from "../../../shared/cluster/failover.ts";
-import { followedVolumesOf, sourceOf } from "../../../shared/cluster/local-volumes.ts";
 import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
-import { stopMsMaxOf } from "../../../shared/cluster/stop-times.ts";
-import { isDownWith, isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isShared, isWritable, keepsData } from "../../../shared/cluster/tasks/failover.ts";
+import { stopMsMaxOf } from "../../../shared/cluster/tasks/stop-times.ts";
+import { isDownWith, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { followedVolumesOf, sourceOf } from "../../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../../store/store.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { isOutOfReach } from "../slots.ts";

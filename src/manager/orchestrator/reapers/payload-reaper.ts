@@ -5,7 +5,7 @@ import { Reconciler, type Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { CHANGES_PER_PASS } from "../../../base/time-budget.ts";
 import type { ContainerSpec, PayloadKind, Service, Task } from "../../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   isCurrent,
   oldVersionsIn,

@@ -10,7 +10,7 @@ import { Reconciler, type Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { CHANGES_PER_PASS, passBudget } from "../../../base/time-budget.ts";
 import { isTerminal, type Task } from "../../../shared/cluster/objects.ts";
-import { hasLeft, isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { hasLeft, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { findCluster } from "../../store/queries/finders.ts";
 import { isRebalancingProgress } from "../../store/queries/rebalancing.ts";
 import type { Change, Snapshot, Store, StoreEvent } from "../../store/store.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { defined } from "../../../base/data/defined.ts";
 import type { Labels, ServiceMode, ServiceSpec, Task } from "../../../shared/cluster/objects.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { diagnoser } from "../../causes/diagnosis.ts";
 import { taskErrors } from "../../causes/task-errors.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";

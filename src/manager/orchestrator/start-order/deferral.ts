@@ -5,9 +5,9 @@
 
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Service, Task } from "../../../shared/cluster/objects.ts";
-import { isScheduled } from "../../../shared/cluster/schedule.ts";
-import { serviceMeant, stackOf } from "../../../shared/cluster/start-order.ts";
-import { isDeferred, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isScheduled } from "../../../shared/cluster/services/schedule.ts";
+import { serviceMeant, stackOf } from "../../../shared/cluster/services/start-order.ts";
+import { isDeferred, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
 import type { Deadlines, ServiceContext, Step } from "../service-context.ts";
 import { slotKeyOf, withDesiredState } from "../slots.ts";

@@ -7,14 +7,14 @@ import {
   type ServiceSpec,
   type Task,
 } from "../../../shared/cluster/objects.ts";
-import { fullNames, serviceMeant } from "../../../shared/cluster/start-order.ts";
-import { isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
+import { fullNames, serviceMeant } from "../../../shared/cluster/services/start-order.ts";
+import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
 import {
   isAwayWith,
   isDeferred,
   isUsable,
   isWanted,
-} from "../../../shared/cluster/task-lifecycle.ts";
+} from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { isSettled } from "../restart.ts";
 import { isWell, type Slot, slotsOf } from "../slots.ts";

@@ -15,9 +15,9 @@ import {
   type Task,
   type TaskState,
 } from "../../../shared/cluster/objects.ts";
-import { commonRanges } from "../../../shared/cluster/port-ranges.ts";
+import { commonRanges } from "../../../shared/cluster/ports/port-ranges.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
-import { isOver, isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   makeCluster,
   makeNetwork,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Listener, Listening, UpdateConfig } from "../../../shared/cluster/objects.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
 
 const SECOND = 1e9;

@@ -15,9 +15,9 @@ import {
   type PortRange,
   type Task,
 } from "../../../shared/cluster/objects.ts";
-import { commonRanges, portCount } from "../../../shared/cluster/port-ranges.ts";
+import { commonRanges, portCount } from "../../../shared/cluster/ports/port-ranges.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { configOf, type ServiceContext } from "../service-context.ts";
 import { changedTasks, isRunning, isServing, isWell } from "../slots.ts";
 

@@ -3,10 +3,14 @@
  * steps of a plan do not see it, and plan the service as if it still had its stable version.
  */
 import type { InParts } from "../../../base/in-parts.ts";
-import { type CanaryWait, canaryPercentOf, canaryWaitOf } from "../../../shared/cluster/canary.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { isTerminal, type Service, type Task } from "../../../shared/cluster/objects.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import {
+  type CanaryWait,
+  canaryPercentOf,
+  canaryWaitOf,
+} from "../../../shared/cluster/services/canary.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isWaiting } from "../placement/failover.ts";
 import { isOpen } from "../placement/global.ts";
 import { isDelayOver, restarted, shouldRestart } from "../restart.ts";

@@ -1,6 +1,6 @@
 /** While an update waits for `weft.after`, a slot keeps its version. The new one may need a migration that has not run. */
 import type { Task } from "../../../shared/cluster/objects.ts";
-import { isDeferred } from "../../../shared/cluster/task-lifecycle.ts";
+import { isDeferred } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { isDirty } from "./unavailable-tasks.ts";
 

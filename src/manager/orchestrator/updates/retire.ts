@@ -1,10 +1,13 @@
 /**
  * Stops the old tasks of a slot when their replacement can take over. `update.ts` creates the replacements.
  */
-import { meetsExpressions } from "../../../shared/cluster/constraints.ts";
-import { followedVolumesOf, staysWithVolumes } from "../../../shared/cluster/local-volumes.ts";
+import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import { isTaskStateAtLeast, isUnderWay, type Task } from "../../../shared/cluster/objects.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import {
+  followedVolumesOf,
+  staysWithVolumes,
+} from "../../../shared/cluster/volumes/local-volumes.ts";
 import { FreedRoom } from "../../scheduler/freed-room.ts";
 import { hasClaimOn } from "../../store/queries/volume-claims.ts";
 import type { Snapshot } from "../../store/store.ts";

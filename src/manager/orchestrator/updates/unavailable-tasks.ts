@@ -3,8 +3,8 @@
  * before the update do not count. Otherwise the update would wait for a node that is away.
  */
 import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
-import { isTaskDirty } from "../../../shared/cluster/task-dirty.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isHopeless } from "../placement/drain-handover.ts";
 import type { ServiceContext } from "../service-context.ts";
 import { isOutOfReach } from "../slots.ts";

@@ -7,7 +7,7 @@ import type {
   TaskState,
   UpdateConfig,
 } from "../../../shared/cluster/objects.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { makePort } from "../../../shared/cluster/testing/factories.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
 

@@ -7,7 +7,7 @@
 import { defined, present } from "../../../base/data/defined.ts";
 import type { InParts } from "../../../base/in-parts.ts";
 import { millisecondsOf } from "../../../base/text/duration.ts";
-import { meetsExpressions } from "../../../shared/cluster/constraints.ts";
+import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import {
   isTaskStateAtLeast,
   isTerminal,
@@ -17,9 +17,9 @@ import {
   type UpdateConfig,
   type UpdateStatus,
 } from "../../../shared/cluster/objects.ts";
-import { restoredSpec } from "../../../shared/cluster/scale-labels.ts";
-import { DEFAULT_MONITOR_MS } from "../../../shared/cluster/service-defaults.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { restoredSpec } from "../../../shared/cluster/services/scale-labels.ts";
+import { DEFAULT_MONITOR_MS } from "../../../shared/cluster/services/service-defaults.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { atHomeOf, isWaiting, mayReclaim } from "../placement/failover.ts";
 import { isSettled, shouldRestart } from "../restart.ts";
 import { configOf, NEW_TASKS_MAX, newTask, type ServiceContext } from "../service-context.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { taskName } from "../../../shared/cluster/task-names.ts";
+import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { makeNode, makeService, makeTask } from "../../../shared/cluster/testing/factories.ts";
 import { createMemoryStore } from "../testing/memory-store.ts";
 import { findNode, findService, findTask } from "./finders.ts";

@@ -12,7 +12,7 @@ import type {
   Task,
   Volume,
 } from "../../../shared/cluster/objects.ts";
-import { taskName } from "../../../shared/cluster/task-names.ts";
+import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import type { Kind, ObjectsByKind, Snapshot } from "../store.ts";
 import { isAcmeRecord } from "./acme-records.ts";
 import { isListed } from "./payload-versions.ts";

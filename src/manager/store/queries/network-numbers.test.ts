@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { overlaps, parseCidr } from "../../../shared/cluster/cidr.ts";
+import { overlaps, parseCidr } from "../../../shared/cluster/networks/cidr.ts";
 import type { Network } from "../../../shared/cluster/objects.ts";
 import {
   makeCluster,

@@ -15,17 +15,17 @@ import {
   overlaps,
   parseCidr,
   sizeOf,
-} from "../../../shared/cluster/cidr.ts";
+} from "../../../shared/cluster/networks/cidr.ts";
 import {
   contains6,
   formatCidr6,
   ipv6At,
   overlaps6,
   parseCidr6,
-} from "../../../shared/cluster/cidr6.ts";
-import { INGRESS_VNI, VNI_MAX } from "../../../shared/cluster/network-constants.ts";
+} from "../../../shared/cluster/networks/cidr6.ts";
+import { INGRESS_VNI, VNI_MAX } from "../../../shared/cluster/networks/network-constants.ts";
+import { subnetsOverlap } from "../../../shared/cluster/networks/subnet-overlap.ts";
 import type { IPAMConfig, Labels } from "../../../shared/cluster/objects.ts";
-import { subnetsOverlap } from "../../../shared/cluster/subnet-overlap.ts";
 import type { Snapshot } from "../store.ts";
 import { findCluster } from "./finders.ts";
 

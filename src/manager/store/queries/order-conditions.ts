@@ -2,9 +2,9 @@
 import { onceForEach } from "../../../base/data/memo.ts";
 import { textOfFile } from "../../../base/disk/user-files.ts";
 import { readEnvFile } from "../../../base/text/env-file.ts";
-import { HTTP_PORT, portsTakenFromProxy } from "../../../shared/cluster/http-labels.ts";
 import { closesPort } from "../../../shared/cluster/objects/proxy-problem.ts";
 import type { Node, Service } from "../../../shared/cluster/objects.ts";
+import { HTTP_PORT, portsTakenFromProxy } from "../../../shared/cluster/routes/http-labels.ts";
 import type { Change, Snapshot } from "../store.ts";
 import type { DNSZone } from "./acme-records.ts";
 import { concernsCertificates, currentSecret } from "./route-certificates.ts";

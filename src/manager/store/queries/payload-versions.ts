@@ -2,13 +2,14 @@
  * Versions of secrets and configs. An object's data never changes. New content is a new object with the same name, and
  * the replaced one stays under its ID as an old version. Pure.
  */
-import { canaryWaitOf } from "../../../shared/cluster/canary.ts";
+
 import type {
   ContainerSpec,
   Payload,
   PayloadKind,
   Service,
 } from "../../../shared/cluster/objects.ts";
+import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import type { Snapshot } from "../store.ts";
 import { isAcmeRecord } from "./acme-records.ts";
 

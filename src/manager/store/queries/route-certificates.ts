@@ -8,9 +8,9 @@ import {
   readServerCertificate,
   type ServerCertificate,
 } from "../../../shared/certificates/server-certificate.ts";
-import { hasRouteLabels, httpRoutesOf } from "../../../shared/cluster/http-labels.ts";
 import type { PayloadSpec, Secret, Service } from "../../../shared/cluster/objects.ts";
-import { fullNames } from "../../../shared/cluster/start-order.ts";
+import { hasRouteLabels, httpRoutesOf } from "../../../shared/cluster/routes/http-labels.ts";
+import { fullNames } from "../../../shared/cluster/services/start-order.ts";
 import type { Change, Snapshot } from "../store.ts";
 import { type DNSZone, dnsZonesIn, type HostRecord, hostRecordsIn } from "./acme-records.ts";
 import { isCurrent } from "./payload-versions.ts";

@@ -1,19 +1,19 @@
 /** The users of the routes with `weft.http.auth`. Pure. */
 import { onceForEach } from "../../../base/data/memo.ts";
 import { textOfFile } from "../../../base/disk/user-files.ts";
+import type { PayloadSpec, Secret, Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
 import {
   readHtpasswd,
   type User,
   type UserLists,
   userListKey,
-} from "../../../shared/cluster/htpasswd.ts";
+} from "../../../shared/cluster/routes/htpasswd.ts";
 import {
   type HttpRoute,
   hasRouteLabels,
   httpRoutesOf,
-} from "../../../shared/cluster/http-labels.ts";
-import type { PayloadSpec, Secret, Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
-import { fullNames } from "../../../shared/cluster/start-order.ts";
+} from "../../../shared/cluster/routes/http-labels.ts";
+import { fullNames } from "../../../shared/cluster/services/start-order.ts";
 import type { Snapshot } from "../store.ts";
 import { currentSecret } from "./route-certificates.ts";
 

@@ -5,13 +5,13 @@ import {
   localNetworkOf,
   type NetworksOfService,
   networkConfigsOf,
-} from "../../../shared/cluster/network-properties.ts";
+} from "../../../shared/cluster/networks/network-properties.ts";
+import { isPredefined } from "../../../shared/cluster/networks/predefined-networks.ts";
 import type {
   LocalNetwork,
   Network,
   NetworkAttachmentConfig,
 } from "../../../shared/cluster/objects.ts";
-import { isPredefined } from "../../../shared/cluster/predefined-networks.ts";
 import type { Snapshot } from "../store.ts";
 
 /** A network of a service, with its options. */

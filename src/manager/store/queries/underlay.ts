@@ -2,7 +2,7 @@
 import { isIP } from "node:net";
 import { defined } from "../../../base/data/defined.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
-import { reachableAddress } from "../../../shared/cluster/cidr6.ts";
+import { reachableAddress } from "../../../shared/cluster/networks/cidr6.ts";
 import type { NodeStatus } from "../../../shared/cluster/objects.ts";
 import type { Snapshot } from "../store.ts";
 

@@ -1,7 +1,7 @@
 /** The records of the nodes on which replicas have their data. */
 import { onceForEach } from "../../../base/data/memo.ts";
-import { followedVolumesOf } from "../../../shared/cluster/local-volumes.ts";
 import type { Node, Task, VolumeClaim, VolumePlace } from "../../../shared/cluster/objects.ts";
+import { followedVolumesOf } from "../../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store.ts";
 import { findCluster } from "./finders.ts";
 

@@ -1,5 +1,5 @@
 /** The moves of local volumes, and the copies that they keep tasks from. */
-import { mountedVolumesOf } from "../../../shared/cluster/local-volumes.ts";
+
 import type {
   MoveRoute,
   Node,
@@ -7,7 +7,8 @@ import type {
   UnusableCopy,
   VolumeMove,
 } from "../../../shared/cluster/objects.ts";
-import { hasLeft } from "../../../shared/cluster/task-lifecycle.ts";
+import { hasLeft } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { mountedVolumesOf } from "../../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store.ts";
 import { findCluster } from "./finders.ts";
 import { hasClaimOn, placeOf } from "./volume-claims.ts";

@@ -1,7 +1,7 @@
 /** The devices that services name. Every node is asked which of them it has, so that no task fails for the lack of one. */
 import { onceForEach } from "../../../base/data/memo.ts";
-import { containerOptionsOf } from "../../../shared/cluster/container-labels.ts";
 import type { Service, TaskSpec } from "../../../shared/cluster/objects.ts";
+import { containerOptionsOf } from "../../../shared/cluster/tasks/container-labels.ts";
 import type { Snapshot } from "../store.ts";
 
 /** The answers must fit into a node's description. A node finds out about further devices when a task starts. */

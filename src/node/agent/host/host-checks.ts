@@ -1,8 +1,8 @@
 /** The checks of a host that both the daemon and `weft doctor` make. Pure. */
 
 import type { DiskSpace } from "../../../base/disk/disk-space.ts";
-import { HTTP_PORT, HTTPS_PORT } from "../../../shared/cluster/http-labels.ts";
 import { FIREWALLS, type HostProblem } from "../../../shared/cluster/objects/host-problem.ts";
+import { HTTP_PORT, HTTPS_PORT } from "../../../shared/cluster/routes/http-labels.ts";
 import type { Forwarding } from "../../datapath/index.ts";
 import type { Connections, FirewallStates } from "./host-probes.ts";
 

@@ -3,9 +3,9 @@
 import type { Clock, Timer } from "../../../base/clock.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { HostProblem } from "../../../shared/cluster/objects/host-problem.ts";
+import { servesSCTP } from "../../../shared/cluster/ports/target-ports.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
-import { servesSCTP } from "../../../shared/cluster/target-ports.ts";
-import { isWanted } from "../../../shared/cluster/task-lifecycle.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { FactsOf } from "../facts.ts";
 import { diskProblems, firewallProblems, flowProblems, forwardingProblems } from "./host-checks.ts";

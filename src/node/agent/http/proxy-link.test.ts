@@ -8,7 +8,7 @@ import { afterEach, beforeEach, test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { metricsPage } from "../../../base/metrics/metrics.ts";
 import { parseMetrics } from "../../../base/testing/parse-metrics.ts";
-import type { HttpRoute } from "../../../shared/cluster/http-labels.ts";
+import type { HttpRoute } from "../../../shared/cluster/routes/http-labels.ts";
 import type { EndpointState, MeshService } from "../../../shared/mesh/mesh.ts";
 import {
   AWAITED_MS_MAX,

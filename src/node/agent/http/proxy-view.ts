@@ -2,14 +2,14 @@
 
 import { defined } from "../../../base/data/defined.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
+import type { ProxyProblem } from "../../../shared/cluster/objects.ts";
 import {
   HTTP_PORT,
   HTTPS_PORT,
   type HttpRoute,
   portsOfRoute,
-} from "../../../shared/cluster/http-labels.ts";
-import type { ProxyProblem } from "../../../shared/cluster/objects.ts";
-import { targetFor } from "../../../shared/cluster/route-targets.ts";
+} from "../../../shared/cluster/routes/http-labels.ts";
+import { targetFor } from "../../../shared/cluster/routes/route-targets.ts";
 import { ingressOf, type MeshService, portKey } from "../../../shared/mesh/mesh.ts";
 import { chooseTasks, sharesOf, slotOf } from "../../../shared/mesh/task-choice.ts";
 import type { NodeCertificates } from "../../../shared/protocol/host-certificates.ts";

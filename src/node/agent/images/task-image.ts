@@ -1,7 +1,7 @@
 /** Chooses and gets a task's image: the registry's, else the pinned one, else the node's own of that name. */
 import { isTemporary, messageOf, NotFoundError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
-import { architectureOf } from "../../../shared/cluster/architecture.ts";
+import { architectureOf } from "../../../shared/cluster/nodes/architecture.ts";
 import type { ImageCopy, PinnedImage } from "../../../shared/cluster/objects.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
 import type { Runtime } from "../../runtime/runtime.ts";

@@ -9,7 +9,7 @@ import { present } from "../../../base/data/defined.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { Reconciler } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
-import { MTU_ETHERNET } from "../../../shared/cluster/network-constants.ts";
+import { MTU_ETHERNET } from "../../../shared/cluster/networks/network-constants.ts";
 import type { PortProblem } from "../../../shared/cluster/objects.ts";
 import type { Mesh } from "../../../shared/mesh/mesh.ts";
 import type {

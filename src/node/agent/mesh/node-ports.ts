@@ -8,9 +8,12 @@ import { defined, present } from "../../../base/data/defined.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
 import { ConflictError, InvalidParameterError } from "../../../base/errors.ts";
 import { type Random, randomBelow } from "../../../base/random.ts";
-import { DYNAMIC_PORT_FIRST, DYNAMIC_PORT_LAST } from "../../../shared/cluster/dynamic-ports.ts";
 import type { PortConfig, PortProblem, Task } from "../../../shared/cluster/objects.ts";
-import { type PublishAccess, publishAccess } from "../../../shared/cluster/publish-labels.ts";
+import {
+  DYNAMIC_PORT_FIRST,
+  DYNAMIC_PORT_LAST,
+} from "../../../shared/cluster/ports/dynamic-ports.ts";
+import { type PublishAccess, publishAccess } from "../../../shared/cluster/ports/publish-labels.ts";
 import { keyOfPort, type MeshPort, portKey } from "../../../shared/mesh/mesh.ts";
 import type { HostPort } from "../../datapath/index.ts";
 import { type PortRequest, type PortResult, reservationKey } from "../../keeper/protocol.ts";

@@ -3,7 +3,11 @@
  * HAProxy has started. The kernel drops new connections meanwhile, so clients repeat them and are not refused.
  */
 import type { Clock, Timer } from "../../../base/clock.ts";
-import { HTTP_PORT, HTTPS_PORT, portsOfRoutes } from "../../../shared/cluster/http-labels.ts";
+import {
+  HTTP_PORT,
+  HTTPS_PORT,
+  portsOfRoutes,
+} from "../../../shared/cluster/routes/http-labels.ts";
 import { type MeshPort, portKey } from "../../../shared/mesh/mesh.ts";
 import type { MeshView } from "../../datapath/index.ts";
 

@@ -1,6 +1,6 @@
 /** Prepares the ports that several services publish at different addresses. Pure. */
 import { onceForEach } from "../../../base/data/memo.ts";
-import { areApart, namesItsAddresses } from "../../../shared/cluster/shared-ports.ts";
+import { areApart, namesItsAddresses } from "../../../shared/cluster/ports/shared-ports.ts";
 import {
   hasSharedPort,
   keyOfPort,

@@ -2,7 +2,7 @@
 import type { Clock, Timer } from "../../../base/clock.ts";
 import { defined } from "../../../base/data/defined.ts";
 import { errorOfCode, SystemError, UnavailableError } from "../../../base/errors.ts";
-import { localNetworkOf } from "../../../shared/cluster/network-properties.ts";
+import { localNetworkOf } from "../../../shared/cluster/networks/network-properties.ts";
 import type { AssignedAttachment } from "../../../shared/protocol/assignment.ts";
 import type { Attached } from "../../../shared/protocol/gen/weft_pb.ts";
 import { decodeNetwork } from "../../../shared/protocol/wire/objects.ts";

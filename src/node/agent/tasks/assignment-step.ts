@@ -4,8 +4,9 @@
  *
  *     to run ──▶ to stop          Each of the two can become "unassigned", and return from there.
  */
+
+import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
-import { targetPortsOf } from "../../../shared/cluster/target-ports.ts";
 import { mustStop, type TaskAssignment } from "../../../shared/protocol/assignment.ts";
 
 export interface AssignmentState {

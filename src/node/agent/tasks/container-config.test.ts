@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Task } from "../../../shared/cluster/objects.ts";
-import { taskName } from "../../../shared/cluster/task-names.ts";
+import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { makeTask } from "../testing/fakes.ts";
 import { containerConfigOf } from "./container-config.ts";
 

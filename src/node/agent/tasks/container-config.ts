@@ -3,18 +3,18 @@
 import { defined, present } from "../../../base/data/defined.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { isOfIPv6, withoutPrefixLength } from "../../../base/net/ip-address.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import { isOnHostNetwork } from "../../../shared/cluster/networks/predefined-networks.ts";
+import { resourceVariables } from "../../../shared/cluster/nodes/generic-resources.ts";
+import type { Labels, Mount, PortConfig, Task } from "../../../shared/cluster/objects.ts";
+import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
 import {
   type ContainerOptions,
   containerOptionsOf,
-} from "../../../shared/cluster/container-labels.ts";
-import { resourceVariables } from "../../../shared/cluster/generic-resources.ts";
-import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
-import type { Labels, Mount, PortConfig, Task } from "../../../shared/cluster/objects.ts";
-import { isOnHostNetwork } from "../../../shared/cluster/predefined-networks.ts";
-import { stopGraceMsOf } from "../../../shared/cluster/stop-times.ts";
-import { targetPortsOf } from "../../../shared/cluster/target-ports.ts";
-import { taskName } from "../../../shared/cluster/task-names.ts";
-import { expandTemplates, type TemplateNode } from "../../../shared/cluster/template.ts";
+} from "../../../shared/cluster/tasks/container-labels.ts";
+import { stopGraceMsOf } from "../../../shared/cluster/tasks/stop-times.ts";
+import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
+import { expandTemplates, type TemplateNode } from "../../../shared/cluster/tasks/template.ts";
 import type { ContainerConfig } from "../../runtime/runtime.ts";
 
 /** The task's address in the ingress network, without prefix length. Undefined if it publishes no port. */

@@ -2,7 +2,7 @@
 
 import { UnavailableError } from "../../../base/errors.ts";
 import type { Mount, StartStep, Task } from "../../../shared/cluster/objects.ts";
-import type { TemplateNode } from "../../../shared/cluster/template.ts";
+import type { TemplateNode } from "../../../shared/cluster/tasks/template.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
 import { hostHasIPv6 } from "../../datapath/index.ts";
 import type { ContainerConfig, Runtime } from "../../runtime/runtime.ts";

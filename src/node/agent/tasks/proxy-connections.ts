@@ -1,7 +1,7 @@
 /** Finds the connections of the nodes' HTTP proxies among those of a stopping task. Pure. */
 
-import { DEFAULT_ROUTES } from "../../../shared/cluster/http-labels.ts";
 import { type RouteTarget } from "../../../shared/cluster/objects/service.ts";
+import { DEFAULT_ROUTES } from "../../../shared/cluster/routes/http-labels.ts";
 import type { MeshNode } from "../../../shared/mesh/mesh.ts";
 import type { Observation } from "./drain-step.ts";
 import { endsOf } from "./task-requests.ts";

@@ -6,7 +6,7 @@
 
 import type { Clock, Timer } from "../../../base/clock.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
-import { targetPortsOf } from "../../../shared/cluster/target-ports.ts";
+import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
 import { mustStop } from "../../../shared/protocol/assignment.ts";
 import type { FactsOf, LocalTask } from "../facts.ts";
 import { isReached } from "./container-config.ts";

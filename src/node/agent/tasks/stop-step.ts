@@ -14,8 +14,8 @@
 
 import { unreachable } from "../../../base/assert.ts";
 import type { Task, TaskStatus } from "../../../shared/cluster/objects.ts";
-import { targetsIn } from "../../../shared/cluster/route-targets.ts";
-import { drainTimeoutMsOf } from "../../../shared/cluster/stop-times.ts";
+import { targetsIn } from "../../../shared/cluster/routes/route-targets.ts";
+import { drainTimeoutMsOf } from "../../../shared/cluster/tasks/stop-times.ts";
 import {
   CONFIRMATION_MS_MAX,
   LATE_CLIENTS_MS_MAX,

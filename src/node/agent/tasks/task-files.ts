@@ -9,8 +9,8 @@ import { InvalidParameterError, UnavailableError } from "../../../base/errors.ts
 import type { Logger } from "../../../base/logger.ts";
 import { Serial } from "../../../base/serial.ts";
 import type { FileTarget, Task } from "../../../shared/cluster/objects.ts";
-import { expandPayload, type ReadPayload } from "../../../shared/cluster/payload-template.ts";
-import type { TemplateNode } from "../../../shared/cluster/template.ts";
+import { expandPayload, type ReadPayload } from "../../../shared/cluster/tasks/payload-template.ts";
+import type { TemplateNode } from "../../../shared/cluster/tasks/template.ts";
 import type { Payloads } from "../../../shared/protocol/assignment.ts";
 import type { ContainerMount, FileOwner, Runtime } from "../../runtime/runtime.ts";
 

@@ -16,7 +16,7 @@ import {
   type TaskState,
   type TaskStatus,
 } from "../../../shared/cluster/objects.ts";
-import { logFieldsOf } from "../../../shared/cluster/task-names.ts";
+import { logFieldsOf } from "../../../shared/cluster/tasks/task-names.ts";
 import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
 import type { KeeperClient } from "../../keeper/protocol.ts";
 import type { ContainerState, Runtime } from "../../runtime/runtime.ts";

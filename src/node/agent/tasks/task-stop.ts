@@ -3,9 +3,9 @@
 import { failHard, unreachable } from "../../../base/assert.ts";
 import { type Clock, delay } from "../../../base/clock.ts";
 import { isTerminal, type TaskStatus } from "../../../shared/cluster/objects.ts";
-import { targetsIn } from "../../../shared/cluster/route-targets.ts";
-import { idleRuleOf, stopGraceMsOf } from "../../../shared/cluster/stop-times.ts";
-import { targetPortsOf } from "../../../shared/cluster/target-ports.ts";
+import { targetPortsOf } from "../../../shared/cluster/ports/target-ports.ts";
+import { targetsIn } from "../../../shared/cluster/routes/route-targets.ts";
+import { idleRuleOf, stopGraceMsOf } from "../../../shared/cluster/tasks/stop-times.ts";
 import type { ContainerState } from "../../runtime/runtime.ts";
 import type { TaskProcessReader } from "./processes.ts";
 import type { TaskView } from "./step.ts";

@@ -7,7 +7,7 @@ import { type Clock, delay } from "../../../base/clock.ts";
 import { addressBytes } from "../../../base/net/ip-address.ts";
 import { type RouteTarget } from "../../../shared/cluster/objects/service.ts";
 import type { PortConfig, PortProtocol, Task } from "../../../shared/cluster/objects.ts";
-import type { IdleRule } from "../../../shared/cluster/stop-times.ts";
+import type { IdleRule } from "../../../shared/cluster/tasks/stop-times.ts";
 import type { FactReader } from "../facts.ts";
 import { isAnswered } from "./connection-use.ts";
 import { isOnOverlay, taskAddress, taskAddress6 } from "./container-config.ts";

@@ -2,7 +2,7 @@
 
 import { defined } from "../../../base/data/defined.ts";
 import type { Route, RoutingRule } from "../../../kernel/routes/network-objects.ts";
-import { MTU_ETHERNET, MTU_MIN } from "../../../shared/cluster/network-constants.ts";
+import { MTU_ETHERNET, MTU_MIN } from "../../../shared/cluster/networks/network-constants.ts";
 import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
 import { LINK, NOWHERE, NOWHERE6, vxlanOverhead } from "../../../shared/mesh/kernel-names.ts";
 import { tunnelAddressOf } from "../../../shared/mesh/mesh.ts";

@@ -1,6 +1,6 @@
 /** The ports at which the mesh and the proxies reach each endpoint. Pure. */
 
-import { targetFor } from "../../../shared/cluster/route-targets.ts";
+import { targetFor } from "../../../shared/cluster/routes/route-targets.ts";
 import { ipv6Of } from "../../../shared/mesh/ipv6.ts";
 import { targetPortOf } from "../../../shared/mesh/mesh.ts";
 import type { MeshView } from "./mesh-view.ts";

@@ -15,7 +15,7 @@ import type { AddressedLink, Link } from "../../../kernel/routes/network-objects
 import { inNetworkNamespace, OWN_NAMESPACE } from "../../../kernel/system/netns.ts";
 import type { PeerChange, WireGuardDevice } from "../../../kernel/wireguard/wireguard-messages.ts";
 import { WireGuardSocket } from "../../../kernel/wireguard/wireguard-socket.ts";
-import { MTU_ETHERNET } from "../../../shared/cluster/network-constants.ts";
+import { MTU_ETHERNET } from "../../../shared/cluster/networks/network-constants.ts";
 import { ROUTE_PROTOCOL } from "../../../shared/mesh/kernel-names.ts";
 import { encryptionOverhead, keyNamespacePath } from "../desired/encrypted-underlay.ts";
 import { ensureKeyNamespace, hasKeyNamespace, removeKeyNamespace } from "../host/key-namespace.ts";

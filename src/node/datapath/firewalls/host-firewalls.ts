@@ -2,7 +2,7 @@
 
 import type { Nft } from "../../../kernel/nft/nft.ts";
 import type { RunTool } from "../../../kernel/system/run.ts";
-import { textsOf } from "../../../shared/cluster/host-problem-texts.ts";
+import { textsOf } from "../../../shared/cluster/nodes/host-problem-texts.ts";
 import type { Drift } from "../plan/drifts.ts";
 import {
   dropsInput6,

@@ -8,7 +8,7 @@ import {
 import type { NetworkEvent } from "../../../kernel/routes/network-events.ts";
 import type { Link } from "../../../kernel/routes/network-objects.ts";
 import { readSysctl } from "../../../kernel/system/sysctl.ts";
-import { MTU_ETHERNET } from "../../../shared/cluster/network-constants.ts";
+import { MTU_ETHERNET } from "../../../shared/cluster/networks/network-constants.ts";
 import { LINK } from "../../../shared/mesh/kernel-names.ts";
 import { leadsNowhere, type NetworkReading } from "./read-network.ts";
 

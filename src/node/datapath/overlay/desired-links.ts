@@ -6,7 +6,7 @@
 
 import { defined } from "../../../base/data/defined.ts";
 import { byFamily, canonicalIPv6, isOfIPv6 } from "../../../base/net/ip-address.ts";
-import { MTU_MAX } from "../../../shared/cluster/network-constants.ts";
+import { MTU_MAX } from "../../../shared/cluster/networks/network-constants.ts";
 import { addressesOf, endpointsOf, type OverlayNetwork } from "../../../shared/mesh/mesh.ts";
 import {
   bridgeName,

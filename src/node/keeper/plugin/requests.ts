@@ -14,7 +14,7 @@ import {
   MTU_OPTION,
   VNI_MAX,
   VNI_MIN,
-} from "../../../shared/cluster/network-constants.ts";
+} from "../../../shared/cluster/networks/network-constants.ts";
 import {
   INTERFACE_OPTION,
   KIND_OPTION,

@@ -5,7 +5,7 @@ import { createServer, type Server, type Socket } from "node:net";
 import { type Clock, delay } from "../../../base/clock.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { Serial } from "../../../base/serial.ts";
-import type { User } from "../../../shared/cluster/htpasswd.ts";
+import type { User } from "../../../shared/cluster/routes/htpasswd.ts";
 import { TOKEN_LENGTH_MAX } from "./auth-rules.ts";
 import { isPassword } from "./password-hashes.ts";
 

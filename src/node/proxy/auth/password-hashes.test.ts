@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 import fc from "fast-check";
-import { readHtpasswd } from "../../../shared/cluster/htpasswd.ts";
+import { readHtpasswd } from "../../../shared/cluster/routes/htpasswd.ts";
 import { isPassword } from "./password-hashes.ts";
 
 test("apr1 agrees with OpenSSL for passwords of any length", async () => {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { onceForEach } from "../../../base/data/memo.ts";
 import { readIfPresent } from "../../../base/disk/files.ts";
-import { type User, type UserLists, userListKey } from "../../../shared/cluster/htpasswd.ts";
+import { type User, type UserLists, userListKey } from "../../../shared/cluster/routes/htpasswd.ts";
 import { write } from "../memory-file.ts";
 import { type ProxyProblem, type ProxyRoute, routeID } from "../proxy.ts";
 import { NO_USERS } from "./auth-rules.ts";

@@ -17,7 +17,7 @@ import {
 } from "../../../base/net/engine-socket.ts";
 import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
 import type { GenericResource, LocalNetwork } from "../../../shared/cluster/objects.ts";
-import type { ContainerNames } from "../../../shared/cluster/task-names.ts";
+import type { ContainerNames } from "../../../shared/cluster/tasks/task-names.ts";
 import {
   type ContainerRow,
   decodeContainer,

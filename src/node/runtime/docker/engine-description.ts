@@ -1,7 +1,7 @@
 /** Converts the Engine's `GET /info` to the node's description. */
 
 import { defined, present } from "../../../base/data/defined.ts";
-import { mergedResources } from "../../../shared/cluster/generic-resources.ts";
+import { mergedResources } from "../../../shared/cluster/nodes/generic-resources.ts";
 import type { GenericResource, NodeDescription } from "../../../shared/cluster/objects.ts";
 import {
   type DockerPlugin,

@@ -1,5 +1,5 @@
 /** The Engine's named volumes on the host's own disks. */
-import { isShared } from "../../../shared/cluster/failover.ts";
+import { isShared } from "../../../shared/cluster/tasks/failover.ts";
 import { decoder, labels, list, object, text } from "../../../shared/docker/fields.ts";
 
 const decodeVolumes = decoder(

@@ -1,7 +1,7 @@
 /** The address that the Engine has for `host-gateway` in `--host NAME:host-gateway`. Its API does not answer it. */
 import { readFile } from "node:fs/promises";
 import { textOfFile } from "../../../base/disk/user-files.ts";
-import { formatAddress, parseCidr } from "../../../shared/cluster/cidr.ts";
+import { formatAddress, parseCidr } from "../../../shared/cluster/networks/cidr.ts";
 import { decodeNetwork } from "../../../shared/docker/engine-objects.ts";
 import { decoder, object, optionalText, texts } from "../../../shared/docker/fields.ts";
 import type { EngineClient } from "./engine-client.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { recordOf } from "../../../base/data/decode.ts";
-import { containerOptionsOf } from "../../../shared/cluster/container-labels.ts";
+import { containerOptionsOf } from "../../../shared/cluster/tasks/container-labels.ts";
 import { createBody } from "./container-create.ts";
 
 it("container options reach the Engine as from docker run, after the spec's own privileges", () => {

@@ -1,7 +1,7 @@
 /** Converts container options to fields of the Engine's HostConfig, as `docker run` does. Pure. */
 import type { Json } from "../../../base/data/decode.ts";
 import { defined } from "../../../base/data/defined.ts";
-import type { ContainerOptions } from "../../../shared/cluster/container-labels.ts";
+import type { ContainerOptions } from "../../../shared/cluster/tasks/container-labels.ts";
 
 /** The Engine does not know this option. Docker's CLI sends empty lists of paths instead. */
 const UNMASKED = "systempaths=unconfined";

@@ -16,7 +16,7 @@ import {
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import { Serial } from "../../../base/serial.ts";
 import { NETWORK_ID_LABEL, NETWORK_LABEL } from "../../../shared/cluster/engine-labels.ts";
-import { MTU_OPTION } from "../../../shared/cluster/network-constants.ts";
+import { MTU_OPTION } from "../../../shared/cluster/networks/network-constants.ts";
 import type { LocalNetwork } from "../../../shared/cluster/objects.ts";
 import {
   type DockerNetwork,

@@ -11,9 +11,9 @@ import {
   SystemError,
   UnavailableError,
 } from "../../../base/errors.ts";
-import { isLocalVolume } from "../../../shared/cluster/local-volumes.ts";
 import type { FailedCheck, LocalNetwork } from "../../../shared/cluster/objects.ts";
-import type { ContainerNames } from "../../../shared/cluster/task-names.ts";
+import type { ContainerNames } from "../../../shared/cluster/tasks/task-names.ts";
+import { isLocalVolume } from "../../../shared/cluster/volumes/local-volumes.ts";
 import type {
   ContainerConfig,
   ContainerEvent,

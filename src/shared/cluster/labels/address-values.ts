@@ -2,8 +2,8 @@
 import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
 import { byFamily } from "../../../base/net/ip-address.ts";
 import { isLinkName } from "../../../base/net/link-name.ts";
-import { type Cidr, contains, formatAddress, formatCidr, parseCidr } from "../cidr.ts";
-import { type Cidr6, contains6, formatCidr6, formatIPv6, parseCidr6 } from "../cidr6.ts";
+import { type Cidr, contains, formatAddress, formatCidr, parseCidr } from "../networks/cidr.ts";
+import { type Cidr6, contains6, formatCidr6, formatIPv6, parseCidr6 } from "../networks/cidr6.ts";
 
 /** Networks in one label. Each one is a set element in every node's kernel. */
 const NETWORKS_MAX = 256;

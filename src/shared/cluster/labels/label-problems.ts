@@ -3,8 +3,8 @@
 import { onceForEach } from "../../../base/data/memo.ts";
 import { InvalidParameterError } from "../../../base/errors.ts";
 import { suggestion } from "../../../base/text/typos.ts";
-import { routeProblemsOf } from "../http-labels.ts";
 import type { Labels, ServiceSpec } from "../objects.ts";
+import { routeProblemsOf } from "../routes/http-labels.ts";
 import { plainOf } from "./label.ts";
 import { CONTAINER_RULES, type Container, type Rules, SERVICE_RULES } from "./label-rules.ts";
 import { CONTAINER_PREFIX, keySyntaxOf, LABELS, labelAt, labelsOn, PREFIX } from "./label-table.ts";

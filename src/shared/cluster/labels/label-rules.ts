@@ -1,9 +1,9 @@
 /** Labels with a valid value that do not fit the rest of their service or container. Pure. */
 
-import { keepsData } from "../failover.ts";
+import { isOnHostNetwork } from "../networks/predefined-networks.ts";
 import { type ContainerSpec, isJob, type ServiceSpec } from "../objects.ts";
-import { isOnHostNetwork } from "../predefined-networks.ts";
-import { noReplicas, unreachableTarget, unscalable } from "../scale-labels.ts";
+import { noReplicas, unreachableTarget, unscalable } from "../services/scale-labels.ts";
+import { keepsData } from "../tasks/failover.ts";
 import { WILDCARDS } from "./address-values.ts";
 import type { Label } from "./label.ts";
 import { LABELS } from "./label-table.ts";

@@ -1,7 +1,7 @@
 /** The cluster's settings, root certificate and join tokens. */
 
 import type { ClusterID } from "../../../base/ids.ts";
-import { type ProxySettings } from "../proxy-settings.ts";
+import { type ProxySettings } from "../routes/proxy-settings.ts";
 import type { ObjectMeta } from "./meta.ts";
 import type { VolumeClaim, VolumePlace } from "./node.ts";
 import type { Rebalancing } from "./rebalancing.ts";

@@ -11,7 +11,7 @@ import {
   type TaskID,
   type VolumeID,
 } from "../../../base/ids.ts";
-import { NODE_FEATURES } from "../node-features.ts";
+import { NODE_FEATURES } from "../nodes/node-features.ts";
 import {
   type Attachment,
   type Cluster,

@@ -8,7 +8,7 @@ import { canonicalAddress } from "../../../base/net/ip-address.ts";
 import { isLinkName } from "../../../base/net/link-name.ts";
 import { parseNetworksAndInterfaces } from "../../cluster/labels/address-values.ts";
 import { FLOATING_ADDRESSES_MAX } from "../../cluster/labels/floating-values.ts";
-import { isMTU } from "../../cluster/network-constants.ts";
+import { isMTU } from "../../cluster/networks/network-constants.ts";
 import { FIREWALLS } from "../../cluster/objects/host-problem.ts";
 import type { Network, NodeDescription, Task } from "../../cluster/objects.ts";
 import { TASK_STATES } from "../../cluster/objects.ts";

@@ -1,8 +1,8 @@
 /** Until an update is promoted, its service has one canary at most, and all other new tasks have the stable version. */
 import { isCanary } from "../../../../src/manager/orchestrator/updates/canary-step.ts";
-import { canaryWaitOf } from "../../../../src/shared/cluster/canary.ts";
-import { isSameTemplate } from "../../../../src/shared/cluster/task-dirty.ts";
-import { isWanted } from "../../../../src/shared/cluster/task-lifecycle.ts";
+import { canaryWaitOf } from "../../../../src/shared/cluster/services/canary.ts";
+import { isSameTemplate } from "../../../../src/shared/cluster/tasks/task-dirty.ts";
+import { isWanted } from "../../../../src/shared/cluster/tasks/task-lifecycle.ts";
 import type { Cluster } from "../cluster.ts";
 import { type Check, Violation } from "./check.ts";
 

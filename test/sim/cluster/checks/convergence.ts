@@ -2,7 +2,7 @@
 
 import { markOf } from "../../../../src/manager/store/queries/volume-moves.ts";
 import type { Snapshot } from "../../../../src/manager/store/store.ts";
-import { meetsExpressions } from "../../../../src/shared/cluster/constraints.ts";
+import { meetsExpressions } from "../../../../src/shared/cluster/nodes/constraints.ts";
 import { isJob, isTerminal, type Service } from "../../../../src/shared/cluster/objects.ts";
 import type { Cluster } from "../cluster.ts";
 import type { SimNode } from "../node.ts";

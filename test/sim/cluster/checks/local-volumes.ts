@@ -1,6 +1,6 @@
 /** The promises of concepts/volumes.md, compared with the programs that really have each host's volumes. */
 import { diagnoser } from "../../../../src/manager/causes/diagnosis.ts";
-import { isWanted } from "../../../../src/shared/cluster/task-lifecycle.ts";
+import { isWanted } from "../../../../src/shared/cluster/tasks/task-lifecycle.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Program } from "../edges/programs.ts";
 import { type Check, Violation } from "./check.ts";

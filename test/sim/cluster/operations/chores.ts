@@ -2,7 +2,7 @@
 
 import { hostOf } from "../../../../src/base/net/host-port.ts";
 import type { Random } from "../../../../src/base/random.ts";
-import { canaryWaitOf } from "../../../../src/shared/cluster/canary.ts";
+import { canaryWaitOf } from "../../../../src/shared/cluster/services/canary.ts";
 import type { Cluster } from "../cluster.ts";
 import type { SimNode } from "../node.ts";
 import { promote } from "./canary.ts";

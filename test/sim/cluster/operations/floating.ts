@@ -1,6 +1,6 @@
 /** The label `weft.publish.floating`, and `weft floating move`. */
 import type { Random } from "../../../../src/base/random.ts";
-import type { FloatingAnswer } from "../../../../src/daemon/api/weft/floating-answer.ts";
+import type { FloatingAnswer } from "../../../../src/daemon/api/weft/mesh/floating-answer.ts";
 import { LABELS } from "../../../../src/shared/cluster/labels/label-table.ts";
 import type { Cluster } from "../cluster.ts";
 import type { SimNode } from "../node.ts";

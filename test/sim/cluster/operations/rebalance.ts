@@ -1,6 +1,6 @@
 /** `weft rebalance --detach`, mostly after a drained node has become active again. */
 import type { Random } from "../../../../src/base/random.ts";
-import type { RebalanceAnswer } from "../../../../src/daemon/api/weft/rebalance-answer.ts";
+import type { RebalanceAnswer } from "../../../../src/daemon/api/weft/services/rebalance-answer.ts";
 import type { Cluster } from "../cluster.ts";
 import { setAvailability } from "./nodes.ts";
 import { anyManager, type Operation } from "./operation.ts";

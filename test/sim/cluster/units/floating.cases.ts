@@ -1,8 +1,8 @@
 /** A floating address in whole clusters: when it moves, how fast, and when it stays. */
 import assert from "node:assert/strict";
 import { describeFloating } from "../../../../src/commands/cli/reports/floating-table.ts";
-import type { FloatingAnswer } from "../../../../src/daemon/api/weft/floating-answer.ts";
-import type { WhyAnswer } from "../../../../src/daemon/api/weft/why-answer.ts";
+import type { FloatingAnswer } from "../../../../src/daemon/api/weft/mesh/floating-answer.ts";
+import type { WhyAnswer } from "../../../../src/daemon/api/weft/reports/why-answer.ts";
 import { LABELS } from "../../../../src/shared/cluster/labels/label-table.ts";
 import { holdersOf } from "../checks/floating.ts";
 import { closedTunnels } from "../edges/tunnel.ts";

@@ -1,7 +1,7 @@
 /** Databases on local volumes, with the nodes' own lists of them. The checks of local-volumes.ts watch too. */
 import assert from "node:assert/strict";
-import type { VolumesAnswer } from "../../../../src/daemon/api/weft/volumes-answer.ts";
-import type { WhyAnswer } from "../../../../src/daemon/api/weft/why-answer.ts";
+import type { WhyAnswer } from "../../../../src/daemon/api/weft/reports/why-answer.ts";
+import type { VolumesAnswer } from "../../../../src/daemon/api/weft/volumes/volumes-answer.ts";
 import type { SimNode } from "../node.ts";
 import { setAvailability } from "../operations/nodes.ts";
 import { create, redeploy, setImage } from "../operations/services.ts";

@@ -1,6 +1,6 @@
 /** Replicas that follow their load in whole clusters. */
 import assert from "node:assert/strict";
-import type { WhyAnswer } from "../../../../src/daemon/api/weft/why-answer.ts";
+import type { WhyAnswer } from "../../../../src/daemon/api/weft/reports/why-answer.ts";
 import { servedPorts } from "../checks/convergence.ts";
 import type { SimNode } from "../node.ts";
 import { promote } from "../operations/canary.ts";

@@ -1,7 +1,7 @@
 /** Moves of a database's volume that meet failures and other commands. checks/moved-data.ts watches the data. */
 import assert from "node:assert/strict";
-import type { VolumesAnswer } from "../../../../src/daemon/api/weft/volumes-answer.ts";
-import type { WhyAnswer } from "../../../../src/daemon/api/weft/why-answer.ts";
+import type { WhyAnswer } from "../../../../src/daemon/api/weft/reports/why-answer.ts";
+import type { VolumesAnswer } from "../../../../src/daemon/api/weft/volumes/volumes-answer.ts";
 import { copiedDataOf } from "../checks/moved-data.ts";
 import type { SimNode } from "../node.ts";
 import { setAvailability } from "../operations/nodes.ts";

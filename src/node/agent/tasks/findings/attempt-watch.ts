@@ -2,8 +2,9 @@
  * Follows a task's attempts to reach others. Its packets show them whichever resolver it asks: a task without an overlay
  * network never asks the keeper. The socket is open only while the kernel's counters leave a doubt.
  */
+
+import { isOnHostNetwork } from "../../../../shared/cluster/networks/predefined-networks.ts";
 import type { Task } from "../../../../shared/cluster/objects.ts";
-import { isOnHostNetwork } from "../../../../shared/cluster/predefined-networks.ts";
 import { observationsIn } from "./attempts.ts";
 import { type Observation, QUIET_MS } from "./symptoms.ts";
 import type { NetworkCounts, TaskProbes } from "./task-probes.ts";

@@ -13,9 +13,9 @@ import {
   type TaskFindings,
   type TaskStatus,
 } from "../../../../shared/cluster/objects.ts";
-import { commonRanges, portCount } from "../../../../shared/cluster/port-ranges.ts";
+import { commonRanges, portCount } from "../../../../shared/cluster/ports/port-ranges.ts";
+import { targetPortsOf } from "../../../../shared/cluster/ports/target-ports.ts";
 import { sameValue } from "../../../../shared/cluster/same-value.ts";
-import { targetPortsOf } from "../../../../shared/cluster/target-ports.ts";
 import { mustStop } from "../../../../shared/protocol/assignment.ts";
 import type { ContainerState } from "../../../runtime/runtime.ts";
 import type { TaskProcessReader } from "../processes.ts";

@@ -1,15 +1,19 @@
 /** Compares a task's listening sockets with the target ports of its published ports. Pure. */
 
 import { defined } from "../../../../base/data/defined.ts";
+import { isOnHostNetwork } from "../../../../shared/cluster/networks/predefined-networks.ts";
 import {
   FINDING_LIMITS,
   type Listener,
   type Listening,
   type Task,
 } from "../../../../shared/cluster/objects.ts";
-import { byProtocolAndPort, type Port, rangesOf } from "../../../../shared/cluster/port-ranges.ts";
-import { isOnHostNetwork } from "../../../../shared/cluster/predefined-networks.ts";
-import { targetPortsOf } from "../../../../shared/cluster/target-ports.ts";
+import {
+  byProtocolAndPort,
+  type Port,
+  rangesOf,
+} from "../../../../shared/cluster/ports/port-ranges.ts";
+import { targetPortsOf } from "../../../../shared/cluster/ports/target-ports.ts";
 import { portKey } from "../../../../shared/mesh/mesh.ts";
 import { RESOLVER_ADDRESS } from "../../../keeper/dns/redirect.ts";
 import { taskAddress } from "../container-config.ts";

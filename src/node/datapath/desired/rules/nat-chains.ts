@@ -3,7 +3,7 @@
 import { FAMILIES, suffixOf } from "../../../../kernel/nft/family.ts";
 import { baseChain, chain } from "../../../../kernel/nft/ruleset.ts";
 import { beginsWith } from "../../../../kernel/nft/sctp-chunks.ts";
-import { SHARERS_MAX } from "../../../../shared/cluster/shared-ports.ts";
+import { SHARERS_MAX } from "../../../../shared/cluster/ports/shared-ports.ts";
 import { ipv6Of } from "../../../../shared/mesh/ipv6.ts";
 import { LINK, TASK_LINKS } from "../../../../shared/mesh/kernel-names.ts";
 import type { Topology } from "../mesh-view.ts";

@@ -9,7 +9,7 @@
 import { FAMILIES, type Family, suffixOf } from "../../../../kernel/nft/family.ts";
 import { chain } from "../../../../kernel/nft/ruleset.ts";
 import { PORT_PROTOCOLS } from "../../../../shared/cluster/objects/ports.ts";
-import { SHARERS_MAX } from "../../../../shared/cluster/shared-ports.ts";
+import { SHARERS_MAX } from "../../../../shared/cluster/ports/shared-ports.ts";
 import { choiceOf, classOf, endpointsMap, FIRST_CHOICE, setTimeouts, toChosen } from "./balance.ts";
 import { limited, type NamedChain, portAndAddress, REFUSAL } from "./chain-parts.ts";
 import { bucketBits } from "./sticky-ports.ts";

@@ -1,0 +1,100 @@
+/** `weft volume move` */
+import { systemClock, TIMEOUT_MS_MAX } from "../../../base/clock.ts";
+import { messageOf } from "../../../base/errors.ts";
+import { IDENTITY_NAME, type MovableAnswer } from "../../../daemon/api/weft/volumes/move-answer.ts";
+import { placeholderCertificate } from "../../../node/proxy/placeholder-certificate.ts";
+import { EngineClient } from "../../../node/runtime/docker/engine-client.ts";
+import { type MoveInit, moveVolume } from "../../volume-move/move-volume.ts";
+import { RsyncCopier } from "../../volume-move/rsync-copier.ts";
+import { rsyncImage } from "../../volume-move/rsync-image.ts";
+import { askDaemon, socketPathOf } from "../ask-daemon.ts";
+import { UsageError } from "../usage-error.ts";
+
+/** Without a terminal, the progress gets a line this often. */
+const PROGRESS_LINE_MS = 10_000;
+
+interface MoveOptions {
+  readonly host: string;
+  readonly from: string | undefined;
+  readonly image: string | undefined;
+}
+
+/** Resolves with the exit status. The failure of one volume does not keep the others from moving. */
+export async function runMove(operands: readonly string[], options: MoveOptions): Promise<number> {
+  const { host, from: From, image } = options;
+  const volumes = await volumesOf(operands, options);
+  if (volumes.length === 0) return 0;
+  const client = new EngineClient({ socketPath: socketPathOf(host) });
+  using cleanup = new DisposableStack();
+  cleanup.defer(() => client.close());
+  // The clock's timers do not keep the process alive.
+  cleanup.use(setInterval(() => {}, TIMEOUT_MS_MAX));
+  const Pin = image === undefined ? await rsyncImage(client) : undefined;
+  // Nodes look a name up in a registry, but never an ID.
+  const request = { From, To: operands.at(-1), Image: image ?? Pin?.id ?? "", Pin };
+  const base = { client, clock: systemClock, signal: interruption(), progress: progressLine() };
+  const init: MoveInit = {
+    ...base,
+    print,
+    copierOf: (move, signal) => new RsyncCopier(move, { ...base, signal }),
+  };
+  let status = 0;
+  for (const Volume of volumes) {
+    if (base.signal.aborted) return 1;
+    try {
+      const Identity = await placeholderCertificate(IDENTITY_NAME);
+      await moveVolume({ ...request, Volume, Identity }, init);
+    } catch (error) {
+      print(`weft volume move: ${messageOf(error)}`, process.stderr);
+      status = 1;
+    }
+  }
+  return status;
+}
+
+/** One volume of each group that has to move. */
+async function volumesOf(
+  operands: readonly string[],
+  { host, from }: MoveOptions,
+): Promise<readonly string[]> {
+  if (operands.length > 2 || operands.includes("") || (operands.length < 2 && !from))
+    throw new UsageError(
+      "expected a volume and a node, as in 'move shop_data n3', or 'move --from n2'",
+    );
+  if (operands.length === 2) {
+    // Fails on a worker before the image is built.
+    await askDaemon(host, "/weft/volumes");
+    return operands.slice(0, 1);
+  }
+  const path = `/weft/volumes/movable?node=${encodeURIComponent(from ?? "")}`;
+  const { Groups, Others } = (await askDaemon(host, path)) as MovableAnswer;
+  if (Others.length > 0)
+    print(`These volumes stay on ${from}, because no task follows them: ${Others.join(", ")}`);
+  if (Groups.length === 0) print(`${from} has no volume to move.`);
+  return Groups.flatMap((group) => group.slice(0, 1)).sort();
+}
+
+/** A second signal ends the process. */
+function interruption(): AbortSignal {
+  const controller = new AbortController();
+  for (const name of ["SIGINT", "SIGTERM"])
+    process.once(name, () => controller.abort(new Error("interrupted")));
+  return controller.signal;
+}
+
+const CLEAR_LINE = "\r\u001b[K";
+
+function print(line: string, stream: NodeJS.WriteStream = process.stdout): void {
+  if (process.stderr.isTTY) process.stderr.write(CLEAR_LINE);
+  stream.write(`${line}\n`);
+}
+
+function progressLine(): (text: string) => void {
+  if (process.stderr.isTTY) return (text) => void process.stderr.write(`${CLEAR_LINE}  ${text}`);
+  let shownMs = performance.now();
+  return (text) => {
+    if (performance.now() - shownMs < PROGRESS_LINE_MS) return;
+    shownMs = performance.now();
+    print(`  ${text}`, process.stderr);
+  };
+}

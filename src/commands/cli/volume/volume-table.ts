@@ -1,0 +1,40 @@
+/** Formats local volumes for `weft volume ls`. Pure. */
+import { shortList } from "../../../base/text/short-list.ts";
+import type {
+  VolumeCopyAnswer,
+  VolumesAnswer,
+} from "../../../daemon/api/weft/volumes/volumes-answer.ts";
+import { align } from "../reports/mesh-table.ts";
+
+/** A cell names so many tasks, and counts the others. */
+const NAMED_MAX = 4;
+
+const some = (names: readonly string[]) => shortList(names, ", ", NAMED_MAX);
+
+export function describeVolumes({ Volumes, Unlisted }: VolumesAnswer): string[] {
+  const table =
+    Volumes.length === 0
+      ? ["no local volumes"]
+      : align([["VOLUME", "NODE", "USERS", "NOTE"], ...Volumes.map(rowOf)]);
+  if (Unlisted.length === 0) return table;
+  const reasons = "Weft 0.3.0, no Engine, or too many volumes";
+  return [...table, "", `only volumes of tasks are known on ${some(Unlisted)}: ${reasons}`];
+}
+
+function rowOf({
+  Name,
+  Hostname,
+  NodeState,
+  Users,
+  KeptFor,
+  LeftBy,
+  Unusable,
+}: VolumeCopyAnswer): string[] {
+  const notes = [
+    ...(Unusable === undefined ? [] : [`${Unusable} copy of a move`]),
+    ...(KeptFor.length === 0 ? [] : [`kept for ${some(KeptFor)}`]),
+    ...(LeftBy.length === 0 ? [] : [`left behind by ${some(LeftBy)}`]),
+  ];
+  const node = NodeState === "ready" ? Hostname : `${Hostname} (${NodeState})`;
+  return [Name, node, some(Users) || "-", notes.join("; ")];
+}

@@ -1,0 +1,87 @@
+/** `weft volume` */
+import type { VolumesAnswer } from "../../../daemon/api/weft/volumes/volumes-answer.ts";
+import { askDaemon } from "../ask-daemon.ts";
+import type { Command } from "../command.ts";
+import { dockerLine } from "../help/unknown-command.ts";
+import {
+  choiceOf,
+  DAEMON_HOST_OPTION,
+  TABLE_FORMAT_OPTION,
+  TABLE_FORMATS,
+} from "../options/common-options.ts";
+import {
+  type OptionTable,
+  type OptionValues,
+  readOptions,
+  splitWords,
+} from "../options/options.ts";
+import { UsageError } from "../usage-error.ts";
+import { runMove } from "./volume-move.ts";
+import { describeVolumes } from "./volume-table.ts";
+
+const OPTIONS = {
+  host: DAEMON_HOST_OPTION,
+  format: TABLE_FORMAT_OPTION,
+  from: { kind: "string", value: "NODE", help: "move: the node that has the data" },
+  image: {
+    kind: "string",
+    value: "IMAGE",
+    help: "move: an image with rsync and socat, instead of this host's programs",
+  },
+  force: { kind: "boolean", help: "return: accept the stale copy that a move has left" },
+} as const satisfies OptionTable;
+
+export const volumeCommand: Command = {
+  summary: "List the local volumes of all nodes, or move them",
+  operands: "[ls | move VOLUME NODE | return VOLUME NODE | forget VOLUME NODE]",
+  operandChoices: ["ls", "move", "return", "forget"],
+  description: [
+    "Lists each node's named local volumes, with the tasks that use them and the replicas that have their data there. Run it on a manager.",
+    "'weft volume move VOLUME NODE' copies the data while its tasks run, stops them for a last copy, and starts them on that node. 'weft volume move --from NODE [TARGET]' moves all volumes that tasks follow there. The old copies stay.",
+    "'weft volume return VOLUME NODE' restarts the tasks that have left that node's copy, on that node. Other replicas stay.",
+    "'weft volume forget VOLUME NODE' gives up that node's copy as a replica's data, and ends the warning about it. It deletes no file.",
+  ],
+  options: OPTIONS,
+  examples: [
+    "weft volume ls",
+    "weft volume move shop_data n3",
+    "weft volume move --from n2",
+    "weft volume return shop_data n2",
+    "weft volume forget shop_data n2",
+  ],
+  async run(words) {
+    const { operands, flags } = splitWords(OPTIONS, words);
+    const options = readOptions(OPTIONS, { words: flags, env: process.env });
+    const format = choiceOf("format", TABLE_FORMATS, options.format);
+    const [verb = "ls", ...rest] = operands;
+    if (verb !== "move" && (options.from ?? options.image) !== undefined)
+      throw new UsageError("only 'move' takes --from and --image");
+    if (verb !== "return" && options.force) throw new UsageError("only 'return' takes --force");
+    if (verb === "move" && format === "json") throw new UsageError("'move' prints no JSON");
+    if (verb === "move") return await runMove(rest, options);
+    if (verb === "forget" || verb === "return") await choose(options, verb, rest);
+    else if (!["ls", "list"].includes(verb) || rest.length > 0) {
+      const docker = dockerLine("volume", operands);
+      throw new UsageError(
+        `expected 'ls', 'move VOLUME NODE', 'return VOLUME NODE' or 'forget VOLUME NODE'. Docker's CLI does the rest:\n  ${docker}`,
+      );
+    }
+    const answer = (await askDaemon(options.host, "/weft/volumes")) as VolumesAnswer;
+    const text =
+      format === "json" ? JSON.stringify(answer, undefined, 2) : describeVolumes(answer).join("\n");
+    process.stdout.write(`${text}\n`);
+    return 0;
+  },
+};
+
+async function choose(
+  { host, force }: OptionValues<typeof OPTIONS>,
+  verb: string,
+  [volume, node, ...rest]: readonly string[],
+): Promise<void> {
+  if (volume === undefined || node === undefined || rest.length > 0) {
+    throw new UsageError(`expected a volume and a node, as in '${verb} shop_data n2'`);
+  }
+  const query = new URLSearchParams({ volume, node, force: String(force) }).toString();
+  await askDaemon(host, `/weft/volumes/${verb}?${query}`, "POST");
+}

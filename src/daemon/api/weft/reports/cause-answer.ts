@@ -1,0 +1,33 @@
+/** A cause in the answers of `/weft/…`. */
+import { defined } from "../../../../base/data/defined.ts";
+import type { Cause, CauseKind, Severity } from "../../../../manager/causes/cause.ts";
+
+export type { Condition } from "../../../../manager/causes/cause.ts";
+
+export interface CauseAnswer {
+  readonly Kind: CauseKind;
+  readonly Severity: Severity;
+  readonly Problem: string;
+  /** Empty if none is known. */
+  readonly Fix: string;
+  /** Without a fix: what was checked. */
+  readonly Checked?: string;
+  readonly TaskIDs: readonly string[];
+  readonly NodeIDs: readonly string[];
+  /** Published ports, as "tcp/8080". */
+  readonly Ports: readonly string[];
+}
+
+/** Leaves out the cause's output, so that every member may read the result. */
+export function encodeCause(cause: Cause): CauseAnswer {
+  return {
+    Kind: cause.kind,
+    Severity: cause.severity,
+    Problem: cause.problem,
+    Fix: cause.fix,
+    ...defined({ Checked: cause.checked }),
+    TaskIDs: cause.taskIDs,
+    NodeIDs: cause.nodeIDs,
+    Ports: cause.ports,
+  };
+}

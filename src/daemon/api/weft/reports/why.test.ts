@@ -1,0 +1,32 @@
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import { makeService, makeTask } from "../../../../shared/cluster/testing/factories.ts";
+import { NODE_ID } from "../../testing/fake-manager.ts";
+import { testApi, textOf } from "../../testing/test-api.ts";
+import { overviewOf } from "./overview.ts";
+
+const api = testApi();
+
+it("shows a failed task's log to users of a manager, and not in the overview", async () => {
+  const task = { restartPolicy: { condition: "none" } } as const;
+  await api.put(makeService({ id: "s1", name: "web", task }));
+  const status = { findings: { logLines: ["password: sesame"] } };
+  const ended = { state: "failed", desiredState: "shutdown", status } as const;
+  await api.backend.store.update((tx) =>
+    tx.put("task", makeTask({ id: "t1", serviceID: "s1", nodeID: NODE_ID, spec: task, ...ended })),
+  );
+  const cause = (await api.get("/weft/why?service=web"))["Services"]?.["0"]?.["Causes"]?.["0"];
+  assert.equal(textOf(cause?.["Where"]), "web.1 on n1");
+  assert.deepEqual(cause?.["Output"], { Of: "log of web.1", Lines: ["password: sesame"] });
+  const overview = overviewOf(api.backend.store.view(), new Map(), Date.parse("2100-01-01"));
+  assert.equal(overview.Services[0]?.Condition, "failing");
+  assert.equal(overview.Tasks[0]?.ID, "t1", "an old task stays while a cause names it");
+  assert.doesNotMatch(JSON.stringify(overview), /sesame/);
+});
+
+it("shows a manager's warnings with its node", async (t) => {
+  const status = { ...api.backend.status(), warnings: [{ problem: "full", fix: "make room" }] };
+  t.mock.method(api.backend, "status", () => status);
+  const cause = (await api.get("/weft/why"))["Nodes"]?.["0"]?.["Causes"]?.["0"];
+  assert.partialDeepStrictEqual(cause, { Problem: "full", Fix: "Make room." });
+});

@@ -1,0 +1,90 @@
+/** `/weft/why`: the causes of services and nodes, with lines of logs. Each manager answers from its own copy. */
+
+import { defined, present } from "../../../../base/data/defined.ts";
+import { NotFoundError } from "../../../../base/errors.ts";
+import { suggestion } from "../../../../base/text/typos.ts";
+import type { Cause } from "../../../../manager/causes/cause.ts";
+import { diagnoser } from "../../../../manager/causes/diagnosis.ts";
+import { managerCause, nodeCauses } from "../../../../manager/causes/nodes/node-causes.ts";
+import { scalingLines } from "../../../../manager/causes/services/scale-causes.ts";
+import { namesOf, nodeName, slotName, someOf } from "../../../../manager/causes/words.ts";
+import { findService } from "../../../../manager/store/queries/finders.ts";
+import type { Snapshot } from "../../../../manager/store/store.ts";
+import { isTerminal, type Node, type Service } from "../../../../shared/cluster/objects.ts";
+import type { Answer, ApiCall } from "../../request/call.ts";
+import { requireManager } from "../../request/manager.ts";
+import { encodeCause } from "./cause-answer.ts";
+import type { WhyAnswer, WhyCause } from "./why-answer.ts";
+
+export function getWhy({ context, query }: ApiCall): Answer {
+  const snapshot = requireManager(context).store.view();
+  const name = query.get("service") ?? undefined;
+  const services =
+    name === undefined ? snapshot.list("service") : [findSuggestedService(snapshot, name)];
+  const diagnose = diagnoser(snapshot, context.clock.now());
+  const encode = (cause: Cause) => whyCause(cause, snapshot);
+  const { nodeID, warnings = [], outdated, diskProblem } = context.backend.status();
+  // Every command prints the warning about an outdated state.
+  const own = warnings.filter(({ problem }) => problem !== outdated?.warning.problem);
+  if (diskProblem) own.push({ problem: diskProblem, fix: "" });
+  const causesOf = (node: Node) => [
+    ...nodeCauses(node),
+    ...(node.id === nodeID ? own.map((warning) => managerCause(node, warning)) : []),
+  ];
+  const body: WhyAnswer = {
+    Services: services
+      .map((service) => {
+        const { condition, summary, restarts, causes, remarks } = diagnose(service);
+        return {
+          ID: service.id,
+          Name: service.spec.name,
+          Condition: condition,
+          Summary: summary,
+          Restarts: restarts,
+          ...defined({ Scaling: scalingLines(service) }),
+          Causes: causes.map(encode),
+          ...present({ Remarks: remarks }),
+        };
+      })
+      .sort((a, b) => a.Name.localeCompare(b.Name)),
+    Nodes: (name === undefined ? snapshot.list("node") : [])
+      .map((node) => ({
+        ID: node.id,
+        Hostname: nodeName(node),
+        Causes: causesOf(node).map(encode),
+      }))
+      .filter(({ Causes }) => Causes.length > 0)
+      .sort((a, b) => a.Hostname.localeCompare(b.Hostname)),
+    Outdated: outdated !== undefined,
+  };
+  return { status: 200, body };
+}
+
+/** As `findService`. The error for an unknown name suggests the nearest one. */
+export function findSuggestedService(snapshot: Snapshot, reference: string): Service {
+  try {
+    return findService(snapshot, reference);
+  } catch (cause) {
+    if (!(cause instanceof NotFoundError)) throw cause;
+    const names = snapshot.list("service").map(({ spec }) => spec.name);
+    throw new NotFoundError(`${cause.message}${suggestion(reference, names)}`, { cause });
+  }
+}
+
+function whyCause(cause: Cause, snapshot: Snapshot): WhyCause {
+  const { output, taskIDs } = cause;
+  const tasks = taskIDs.flatMap((id) => snapshot.get("task", id) ?? []);
+  // The successor of a failed task may be on another node, where nothing has failed yet.
+  const ended = tasks.filter(({ status }) => isTerminal(status.state));
+  const nodes = (ended.length > 0 ? ended : tasks).flatMap(
+    ({ nodeID }) => snapshot.get("node", nodeID ?? "") ?? [],
+  );
+  const names = someOf(tasks.map(slotName));
+  return {
+    ...encodeCause(cause),
+    ...(names === ""
+      ? {}
+      : { Where: nodes.length === 0 ? names : `${names} on ${namesOf(nodes)}` }),
+    ...defined({ Output: output && { Of: output.of, Lines: output.lines } }),
+  };
+}

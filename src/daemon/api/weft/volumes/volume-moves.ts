@@ -1,0 +1,131 @@
+/** `/weft/volumes/moves`: the managers' part of `weft volume move`. The command copies the data. */
+import * as v from "valibot";
+import { InvalidParameterError } from "../../../../base/errors.ts";
+import { newID } from "../../../../base/ids.ts";
+import { slotName } from "../../../../manager/causes/words.ts";
+import { findNode } from "../../../../manager/store/queries/finders.ts";
+import { markOf, unusableCopies } from "../../../../manager/store/queries/volume-moves.ts";
+import type { Snapshot } from "../../../../manager/store/store.ts";
+import { awaitedBy } from "../../../../manager/volume-moves/move-progress.ts";
+import { usersOn, volumeGroupsOn } from "../../../../manager/volume-moves/move-users.ts";
+import {
+  advanceMove,
+  beginMove,
+  endMove,
+  findMove,
+} from "../../../../manager/volume-moves/move-writes.ts";
+import { planMove } from "../../../../manager/volume-moves/plan-move.ts";
+import { decodeValue } from "../../../../shared/cluster/objects/schema.ts";
+import { MOVE_PHASES } from "../../../../shared/cluster/objects.ts";
+import { isWritable } from "../../../../shared/cluster/tasks/failover.ts";
+import { isWanted } from "../../../../shared/cluster/tasks/task-lifecycle.ts";
+import { setChange } from "../../changes/changed-object.ts";
+import { addNetwork } from "../../networks/networks.ts";
+import { type Answer, type ApiCall, bodyOf, param } from "../../request/call.ts";
+import { requireManager } from "../../request/manager.ts";
+import { imagePin } from "../../services/image-pins.ts";
+import { isImageReference } from "../../services/image-reference.ts";
+import { networkCreateRequest } from "../../wire/network-create.ts";
+import type { MovableAnswer, MoveEndAnswer, VolumeMoveAnswer } from "./move-answer.ts";
+import { createParts } from "./move-parts.ts";
+
+/** A key and its certificate take about 700 characters. */
+const IDENTITY_LENGTH_MAX = 10_000;
+
+const moveRequest = v.object({
+  Volume: v.string(),
+  From: v.optional(v.string()),
+  To: v.optional(v.string()),
+  Image: v.pipe(v.string(), v.check(isImageReference)),
+  Identity: v.pipe(v.string(), v.nonEmpty(), v.maxLength(IDENTITY_LENGTH_MAX)),
+  Pin: v.optional(imagePin),
+});
+export type VolumeMoveRequest = v.InferOutput<typeof moveRequest>;
+
+export function listMovableVolumes({ context, query }: ApiCall): Answer {
+  const snapshot = requireManager(context).store.view();
+  const node = findNode(snapshot, query.get("node") ?? "");
+  const Groups = volumeGroupsOn(snapshot, node);
+  const Others = (node.description?.localVolumes ?? []).filter(
+    (name) => !Groups.flat().includes(name) && markOf(snapshot, name, node) === undefined,
+  );
+  return { status: 200, body: { Groups, Others } satisfies MovableAnswer };
+}
+
+export async function postVolumeMove(call: ApiCall): Promise<Answer> {
+  const manager = requireManager(call.context);
+  const parsed = v.safeParse(
+    v.pipe(v.string(), v.parseJson(), moveRequest),
+    String(await bodyOf(call)),
+  );
+  if (!parsed.success)
+    throw new InvalidParameterError(
+      `the move has no valid ${v.getDotPath(parsed.issues[0]) ?? "JSON"}`,
+    );
+  const { Volume, From, To, Image: image, Pin: pin, Identity: identity } = parsed.output;
+  const id = newID();
+  const name = `weft-move-${id.slice(0, 8)}`;
+  const now = new Date(call.context.clock.now()).toISOString();
+  const overlay = decodeValue(networkCreateRequest, {
+    Name: name,
+    Driver: "overlay",
+    Internal: true,
+  });
+  return await manager.store.update((tx) => {
+    const route = planMove(tx, { volume: Volume, from: From, to: To });
+    const network = addNetwork(tx, manager, overlay);
+    const parts = createParts(tx, route, { name, network, identity, image, pin, now });
+    beginMove(tx, { id, ...route, parts });
+    const moved = `${route.volumes.join()} from ${route.from.name} to ${route.to.name}`;
+    setChange(call.response, "volume", { id, spec: { name: moved } }, []);
+    return answerOf(tx, id);
+  });
+}
+
+export function inspectVolumeMove(call: ApiCall): Answer {
+  return answerOf(requireManager(call.context).store.view(), param(call, "id"));
+}
+
+export async function postVolumeMovePhase(call: ApiCall): Promise<Answer> {
+  const phase = MOVE_PHASES.find((each) => each === call.query.get("phase"));
+  if (phase === undefined && call.query.has("phase"))
+    throw new InvalidParameterError(`the phase must be one of ${MOVE_PHASES.join(", ")}`);
+  return await requireManager(call.context).store.update((tx) => {
+    advanceMove(tx, param(call, "id"), phase);
+    return answerOf(tx, param(call, "id"));
+  });
+}
+
+/** Also answers for a move that has ended, because its command may have missed the result. */
+export async function deleteVolumeMove(call: ApiCall): Promise<Answer> {
+  const id = param(call, "id");
+  return await requireManager(call.context).store.update((tx) => {
+    endMove(tx, id);
+    const IsMoved = unusableCopies(tx).some(
+      ({ moveID, state }) => moveID === id && state === "stale",
+    );
+    return { status: 200, body: { IsMoved } satisfies MoveEndAnswer };
+  });
+}
+
+function answerOf(snapshot: Snapshot, id: string): Answer {
+  const move = findMove(snapshot, id);
+  const { phase, volumes, from, to, parts } = move;
+  const users = usersOn(snapshot, (phase === "moved" ? to : from).nodeID, volumes).filter(isWanted);
+  const binds = users
+    .flatMap(({ spec }) => spec.containerSpec.mounts ?? [])
+    .filter((mount) => mount.type === "bind" && isWritable(mount));
+  const body: VolumeMoveAnswer = {
+    ID: id,
+    Phase: phase,
+    Volumes: volumes,
+    From: from.name,
+    To: to.name,
+    Sender: snapshot.tasksOfService(parts.sender)[0]?.id ?? "",
+    Receiver: snapshot.tasksOfService(parts.receiver)[0]?.id ?? "",
+    Tasks: [...new Set(users.map(slotName))].sort(),
+    BindMounts: [...new Set(binds.flatMap(({ source }) => source ?? []))],
+    Awaited: [...awaitedBy(snapshot, move)],
+  };
+  return { status: 200, body };
+}

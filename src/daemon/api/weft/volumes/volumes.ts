@@ -1,0 +1,137 @@
+/** `/weft/volumes`: the nodes' local volumes. Docker's own `/volumes` lists those of one Engine. */
+
+import { defined } from "../../../../base/data/defined.ts";
+import { ConflictError, NotFoundError } from "../../../../base/errors.ts";
+import { nodeName, slotName } from "../../../../manager/causes/words.ts";
+import { forgetCopies } from "../../../../manager/orchestrator/volume-choices.ts";
+import {
+  claimantOf,
+  placedClaims,
+  placeOf,
+} from "../../../../manager/store/queries/volume-claims.ts";
+import { markOf } from "../../../../manager/store/queries/volume-moves.ts";
+import type { Snapshot, Transaction } from "../../../../manager/store/store.ts";
+import { returnToUsableCopy } from "../../../../manager/volume-moves/move-writes.ts";
+import type { Node, Task, VolumePlace } from "../../../../shared/cluster/objects.ts";
+import { isOver } from "../../../../shared/cluster/tasks/task-lifecycle.ts";
+import { expandText } from "../../../../shared/cluster/tasks/template.ts";
+import { hasVolume, isLocalVolume } from "../../../../shared/cluster/volumes/local-volumes.ts";
+import { type Answer, type ApiCall, boolParam } from "../../request/call.ts";
+import { requireManager } from "../../request/manager.ts";
+import type { VolumeCopyAnswer, VolumesAnswer } from "./volumes-answer.ts";
+
+/** One fact about a copy. */
+interface Mention {
+  readonly volume: string;
+  readonly place: VolumePlace;
+  readonly user?: string;
+  readonly keptFor?: string;
+  readonly leftBy?: string;
+}
+
+export function listLocalVolumes({ context }: ApiCall): Answer {
+  const snapshot = requireManager(context).store.view();
+  const copies = Map.groupBy(mentionsIn(snapshot), (it) => `${it.place.nodeID} ${it.volume}`);
+  const body: VolumesAnswer = {
+    Volumes: Array.from(copies.values(), (mentions) => encodeCopy(snapshot, mentions)).sort(
+      (a, b) => a.Name.localeCompare(b.Name) || a.Hostname.localeCompare(b.Hostname),
+    ),
+    Unlisted: snapshot
+      .list("node")
+      .filter(({ description }) => description?.localVolumes === undefined)
+      .map(nodeName)
+      .sort(),
+  };
+  return { status: 200, body };
+}
+
+function mentionsIn(snapshot: Snapshot): readonly Mention[] {
+  const ofNodes = snapshot.list("node").flatMap((node) => {
+    const place = placeOf(node);
+    const listed = (node.description?.localVolumes ?? []).map((volume) => ({ volume, place }));
+    const used = snapshot
+      .tasksOfNode(node.id)
+      .filter((task) => !isOver(task))
+      .flatMap((task) =>
+        volumesOn(node, task).map((volume) => ({ volume, place, user: slotName(task) })),
+      );
+    return [...listed, ...used];
+  });
+  const ofClaims = placedClaims(snapshot).flatMap(({ claim, place }) => {
+    const { volume, left = [] } = claim;
+    const replica = claimantOf(claim);
+    const leftOnes = left.map((each) => ({ volume, place: each, leftBy: replica }));
+    return [{ volume, place, keptFor: replica }, ...leftOnes];
+  });
+  return [...ofNodes, ...ofClaims];
+}
+
+function volumesOn(node: Node, task: Task): readonly string[] {
+  const { id: nodeID, description } = node;
+  if (description === undefined) return [];
+  return (task.spec?.containerSpec?.mounts ?? [])
+    .filter(isLocalVolume)
+    .flatMap(({ source = "" }) => expandText(task, { nodeID, ...description }, source) ?? [])
+    .filter((name) => hasVolume(node, name) !== false);
+}
+
+function encodeCopy(snapshot: Snapshot, mentions: readonly Mention[]): VolumeCopyAnswer {
+  const { volume, place } = mentions[0] as Mention;
+  const names = (field: "user" | "keptFor" | "leftBy") =>
+    new Set(mentions.flatMap((mention) => mention[field] ?? []).sort());
+  const users = names("user");
+  const node = snapshot.get("node", place.nodeID);
+  return {
+    Name: volume,
+    NodeID: place.nodeID,
+    Hostname: place.name,
+    NodeState: node?.status.state ?? "removed",
+    Users: [...users],
+    KeptFor: [...names("keptFor")].filter((name) => !users.has(name)),
+    LeftBy: [...names("leftBy")],
+    ...defined({ Unusable: node && markOf(snapshot, volume, node)?.state }),
+  };
+}
+
+export async function postVolumeForget({ context, query }: ApiCall): Promise<Answer> {
+  const { store } = requireManager(context);
+  await store.update((tx) => forget(tx, query.get("volume") ?? "", query.get("node") ?? ""));
+  return { status: 200, body: {} };
+}
+
+/** Ends the claims on one copy, and the warnings about it. */
+function forget(tx: Transaction, volume: string, node: string): void {
+  const named = mentionsOf(tx, volume, node);
+  const isUsed = (nodeID: string) =>
+    tx.get("node", nodeID)?.status.state === "ready" &&
+    named.some(({ place, user }) => place.nodeID === nodeID && user !== undefined);
+  const unused = new Set(named.map(({ place }) => place.nodeID).filter((id) => !isUsed(id)));
+  if (unused.size === 0) {
+    throw new ConflictError(`a task uses volume ${volume} on ${node}: name the copy to give up`);
+  }
+  forgetCopies(tx, volume, unused);
+}
+
+export async function postVolumeReturn({ context, query }: ApiCall): Promise<Answer> {
+  const { store } = requireManager(context);
+  const volume = query.get("volume") ?? "";
+  await store.update((tx) => {
+    const name = query.get("node") ?? "";
+    const nodes = mentionsOf(tx, volume, name).flatMap(
+      (it) => tx.get("node", it.place.nodeID) ?? [],
+    );
+    const node = nodes.find(({ status }) => status.state === "ready") ?? nodes[0];
+    if (node === undefined) throw new ConflictError(`${name} was removed: let it join again`);
+    returnToUsableCopy(tx, volume, node, boolParam(query, "force"));
+  });
+  return { status: 200, body: {} };
+}
+
+/** A host that has joined again has two nodes of one name. */
+function mentionsOf(snapshot: Snapshot, volume: string, node: string): readonly Mention[] {
+  const named = mentionsIn(snapshot).filter(
+    (it) => it.volume === volume && [it.place.name, it.place.nodeID].includes(node),
+  );
+  if (named.length > 0) return named;
+  throw new NotFoundError(`no node '${node}' has a volume '${volume}': see 'weft volume ls'`);
+}

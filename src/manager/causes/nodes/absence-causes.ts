@@ -1,0 +1,76 @@
+/** Tasks whose node is away. */
+
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import {
+  isJob,
+  isTerminal,
+  type Node,
+  type Service,
+  type Task,
+} from "../../../shared/cluster/objects.ts";
+import {
+  awaitsDaemon,
+  awaitsNode,
+  failoverOf,
+  isOriginal,
+} from "../../../shared/cluster/tasks/failover.ts";
+import { isAwayWith, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { staysWithVolumes } from "../../../shared/cluster/volumes/local-volumes.ts";
+import { hasClaimOn } from "../../store/queries/volume-claims.ts";
+import { type Cause, cause } from "../cause.ts";
+import { concerning, isGlobal, nodeOf, type Subject } from "../subject.ts";
+import { namesOf } from "../words.ts";
+import { returnFix } from "./node-causes.ts";
+
+/** An absence is only a warning while other tasks do the work: a replacement, or the rest of a global service. */
+export function absenceCauses({ snapshot, service, slots, running }: Subject): readonly Cause[] {
+  const away = slots.flatMap(({ tasks }) =>
+    tasks.flatMap((task) => {
+      const node = nodeOf(snapshot, task);
+      if (node === undefined || !isAwayWith(task, node)) return [];
+      const isMissed = awaitsNode(task, node) || (isWanted(task) && !isTerminal(task.status.state));
+      return isMissed ? [{ task, node, wait: waitOf(task, node) }] : [];
+    }),
+  );
+  if (away.length === 0) return [];
+  const served = new Set(running.map(({ slot }) => slot));
+  return Array.from(
+    Map.groupBy(away, ({ wait }) => wait),
+    ([wait, group]) => {
+      const tasks = group.map(({ task }) => task);
+      const nodes = [...new Set(group.map(({ node }) => node))];
+      const isCovered = tasks.every(({ slot }) => served.has(slot));
+      const absence = `${namesOf(nodes)} ${nodes.length === 1 ? "is" : "are"} down`;
+      return cause({
+        kind: "node-down",
+        severity: isCovered ? "warning" : "failing",
+        problem: `${wait} (${absence})`,
+        fix: `${returnFix(nodes[0] as Node)}${wayOut(service)}`,
+        ...concerning(tasks),
+      });
+    },
+  );
+}
+
+function wayOut(service: Service): string {
+  const { spec } = service;
+  if (isGlobal(service)) return "";
+  const waiver = staysWithVolumes(spec.labels)
+    ? " A removed node is not waited for."
+    : " A drained or removed node is not waited for.";
+  if (!isJob(spec) || spec.taskTemplate.restartPolicy?.condition !== "none") return waiver;
+  return `${waiver} With --restart-condition none, only 'docker service update --force ${spec.name}' or its schedule runs the job elsewhere.`;
+}
+
+/** The label comes first, because `docker service ps` shortens errors. */
+function waitOf(task: Task, node: Node): string {
+  if (isOriginal(task, node)) return "its node has the data: the task returns with it";
+  if (awaitsNode(task, node) && awaitsDaemon(task, node))
+    return "the job waits for its node's daemon to report its result";
+  if (!awaitsNode(task, node)) return "its node does not answer";
+  const stays = staysWithVolumes(task.serviceAnnotations.labels) && hasClaimOn(node, task);
+  const label = stays
+    ? `${LABELS.volumes.name}=stay`
+    : `${LABELS.failover.name}=${failoverOf(task).text}`;
+  return `${label}: the task waits for its node`;
+}

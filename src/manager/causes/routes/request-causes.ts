@@ -1,0 +1,78 @@
+/** Routes whose requests fail between the proxy and running tasks. */
+import { onceForEach } from "../../../base/data/memo.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import type { FailingRoute } from "../../../shared/cluster/objects/proxy-problem.ts";
+import type { Node, Service } from "../../../shared/cluster/objects.ts";
+import {
+  type HttpRoute,
+  httpRoutesOf,
+  keyIn,
+  OTHER_NAMES,
+  routeNames,
+} from "../../../shared/cluster/routes/http-labels.ts";
+import { type Cause, cause } from "../cause.ts";
+import { update } from "../commands.ts";
+import type { Subject } from "../subject.ts";
+import { namesOf, someOf } from "../words.ts";
+
+/** By service ID. One pass over the nodes serves all services. */
+const reportsOf = onceForEach((nodes: readonly Node[]) => {
+  const reports = nodes
+    .filter(({ status }) => status.state === "ready")
+    .flatMap((node) => (node.description?.failingRoutes ?? []).map((one) => ({ ...one, node })));
+  return Map.groupBy(reports, ({ serviceID }) => serviceID);
+});
+
+/** Nothing if one of the other causes explains the failures. */
+export function requestCauses(
+  { snapshot, service, running }: Subject,
+  others: readonly Cause[],
+): readonly Cause[] {
+  const reports = reportsOf(snapshot.list("node")).get(service.id);
+  if (reports === undefined || running.length === 0 || others.some(losesRequests)) return [];
+  return httpRoutesOf(service.spec).flatMap((route) => {
+    const own = reports.filter(({ name }) => name === route.name);
+    const names = route.isDefault ? OTHER_NAMES : someOf(routeNames(route));
+    return Array.from(
+      Map.groupBy(own, ({ kind }) => kind),
+      ([kind, group]) => {
+        const nodes = group.map(({ node }) => node);
+        const result =
+          kind === "rejected"
+            ? `400 from the tasks' port ${route.port}`
+            : `502 or 503, because the tasks' port ${route.port} sent no valid response`;
+        return cause({
+          kind: "proxy",
+          severity: kind === "rejected" ? "warning" : "failing",
+          problem: `on ${namesOf(nodes)}: the last requests for ${names} got ${result}`,
+          ...adviceOf(service, route, kind),
+          nodeIDs: nodes.map(({ id }) => id),
+        });
+      },
+    );
+  });
+}
+
+function losesRequests({ kind, isRemark }: Cause): boolean {
+  return !isRemark && ["no-listener", "closed-tunnel", "node-kernel"].includes(kind);
+}
+
+function adviceOf(
+  { spec }: Service,
+  route: HttpRoute,
+  kind: FailingRoute["kind"],
+): Pick<Cause, "fix" | "checked"> {
+  if (kind === "lapsed") return { fix: "", checked: "the same tasks have answered before" };
+  if (route.isDefault) {
+    return {
+      fix: "Make the program accept the PROXY protocol from the network ingress. Traefik needs proxyprotocol.trustedips at each entry point.",
+    };
+  }
+  if (route.scheme === "https" && kind === "rejected")
+    return { fix: "", checked: "the tasks accept TLS" };
+  const [scheme, speech] = route.scheme === "https" ? ["http", "plain HTTP"] : ["https", "HTTPS"];
+  const label = `${keyIn(route, LABELS.httpScheme)}=${scheme}`;
+  return {
+    fix: `If the program speaks ${speech} at that port, run ${update(spec, "--label-add", label)}.`,
+  };
+}

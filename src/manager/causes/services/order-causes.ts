@@ -1,0 +1,63 @@
+/** New tasks and updates that wait for the services in `weft.after`. */
+import { closest } from "../../../base/text/typos.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import { isJob, type ServiceSpec } from "../../../shared/cluster/objects.ts";
+import { stackOf } from "../../../shared/cluster/services/start-order.ts";
+import {
+  type Unmet,
+  unmetDependencies,
+  waitingTasks,
+} from "../../orchestrator/start-order/dependencies.ts";
+import { type Cause, cause } from "../cause.ts";
+import { concerning, type Subject } from "../subject.ts";
+
+export function orderCauses(subject: Subject): readonly Cause[] {
+  const { snapshot, service } = subject;
+  if (!LABELS.after.isSet(service.spec.labels)) return [];
+  const waiting = waitingTasks(snapshot, service);
+  if (waiting === undefined) return [];
+  return unmetDependencies(snapshot, service.spec).map((unmet) => {
+    const { awaited, fix } = wordsOf(subject, unmet);
+    return cause({
+      kind: "start-order",
+      severity: unmet.kind === "failed" ? "failing" : "warning",
+      problem: `${waiting.isUpdate ? "the update" : "the task"} waits for ${awaited}`,
+      fix,
+      ...concerning(waiting.tasks),
+    });
+  });
+}
+
+function wordsOf(subject: Subject, unmet: Unmet): { awaited: string; fix: string } {
+  if (unmet.kind === "missing") {
+    const meant = closest(unmet.name, otherNames(subject));
+    return {
+      awaited: `${unmet.name}, which does not exist${meant === undefined ? "" : ` (did you mean ${meant}?)`}`,
+      fix: `Create that service, or correct the label ${LABELS.after.name}.`,
+    };
+  }
+  const { spec } = unmet.service;
+  const why = `'weft why ${spec.name}' shows its state.`;
+  if (unmet.kind === "failed") {
+    const fix = `${why} Correct it, or start it again with 'docker service update --force ${spec.name}'.`;
+    return { awaited: `${spec.name}, which has failed`, fix };
+  }
+  if (unmet.kind === "incomplete") {
+    const reason = isJob(spec) ? "" : " With --restart-condition none it counts as a job.";
+    return { awaited: `${spec.name} to complete`, fix: `${why}${reason}` };
+  }
+  const task = unmet.service.updateStatus === undefined ? "a running" : "an updated, running";
+  return { awaited: `${task} task of ${spec.name}`, fix: why };
+}
+
+/** The names of the other services, as the label would have them. */
+function otherNames({ snapshot, service }: Subject): readonly string[] {
+  const stack = stackOf(service.spec);
+  const nameOf = (spec: ServiceSpec) =>
+    stack !== undefined && spec.name.startsWith(`${stack}_`)
+      ? spec.name.slice(stack.length + 1)
+      : spec.name;
+  return snapshot
+    .list("service")
+    .flatMap(({ id, spec }) => (id === service.id ? [] : nameOf(spec)));
+}

@@ -1,0 +1,36 @@
+/** The runs of a job with a schedule: the last and the next one, and a time that was skipped. */
+
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import { timeText } from "../../../shared/cluster/labels/schedule-values.ts";
+import { scheduleOf } from "../../../shared/cluster/services/schedule.ts";
+import { type Cause, cause } from "../cause.ts";
+import type { Subject } from "../subject.ts";
+
+/** As "last run 2027-01-01 03:00, next run 2027-01-02 03:00 (UTC)". Undefined without a schedule. */
+export function runsText({ service: { jobStatus, spec }, nowMs }: Subject): string | undefined {
+  if (jobStatus?.schedule === undefined) return undefined;
+  const { run, handledUntil } = jobStatus.schedule;
+  const { zone, nextAfter } = scheduleOf(spec.labels);
+  const nextMs = nextAfter(Math.max(nowMs, Date.parse(handledUntil)));
+  const lastMs = Date.parse(jobStatus.lastExecution);
+  const last = run === "none" ? "no run yet" : `last run ${timeText(lastMs, zone)}`;
+  return `${last}, next run ${timeText(nextMs, zone)} (${zone})`;
+}
+
+const SKIPPED = {
+  overlap: {
+    problem: "the last scheduled run was skipped, because an earlier one had not ended",
+    fix: `Give the job more time between its runs, or change ${LABELS.scheduleOverlap.name}. A failing task is tried again without end unless --restart-max-attempts is set.`,
+  },
+  late: {
+    problem: "the last scheduled run was missed, because no manager led or its clock was set",
+    fix: `Run the job with 'docker service update --force'. A longer ${LABELS.scheduleDeadline.name} makes up such runs.`,
+  },
+} as const;
+
+/** The warning stays until the next run. */
+export function scheduleCauses({ service }: Subject): readonly Cause[] {
+  const skipped = service.jobStatus?.schedule?.skipped;
+  if (skipped === undefined) return [];
+  return [cause({ kind: "skipped-run", severity: "warning", ...SKIPPED[skipped] })];
+}

@@ -1,0 +1,68 @@
+/** Updates that did not reach their end. */
+
+import { defined } from "../../../base/data/defined.ts";
+import type { Task } from "../../../shared/cluster/objects.ts";
+import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
+import { isRefused } from "../../orchestrator/placement/drain-handover.ts";
+import { hasFailed } from "../../orchestrator/restart-counts.ts";
+import { byAge } from "../../orchestrator/slots.ts";
+import { isCanary } from "../../orchestrator/updates/canary-step.ts";
+import { type Cause, cause } from "../cause.ts";
+import { concerning, type Subject } from "../subject.ts";
+import { failureOf } from "../tasks/task-failure.ts";
+import { listenerProblem } from "../traffic/listener-causes.ts";
+
+export function updateCauses(subject: Subject): readonly Cause[] {
+  const { updateStatus, previousSpec, spec } = subject.service;
+  if (updateStatus === undefined) return [];
+  const { state, message: problem } = updateStatus;
+  if (state === "paused" || state === "rollback_paused") {
+    const back =
+      state === "paused" ? `, or go back with 'docker service rollback ${spec.name}'` : "";
+    const fix = `Update the service again with a correction${back}.`;
+    return [cause({ kind: "update-paused", severity: "warning", problem, fix })];
+  }
+  if (canaryWaitOf(subject.service) !== undefined) return withoutRoom(subject);
+  // A rollback by the user keeps the replaced spec.
+  return state.startsWith("rollback_") && previousSpec === undefined ? [rolledBack(subject)] : [];
+}
+
+/** The scheduler's cause names the limit. A canary that runs and waits is no fault. */
+function withoutRoom({ service, wanted }: Subject): readonly Cause[] {
+  const refused = wanted.filter((task) => isCanary(task) && isRefused(task));
+  if (refused.length === 0) return [];
+  return [
+    cause({
+      kind: "canary",
+      severity: "warning",
+      problem: "the update waits for its canary, which needs room beside all old tasks",
+      fix: `Make room for one more task, or update without a canary: 'weft promote --force ${service.spec.name}'.`,
+      ...concerning(refused),
+    }),
+  ];
+}
+
+/** The warning stays until the next update, because the service does not run what was deployed. */
+function rolledBack({ service, slots }: Subject): Cause {
+  const culprit = slots
+    .flatMap(({ tasks }) => tasks)
+    .filter((task) => task.specVersion.index !== service.specVersion.index)
+    .filter((task) => (task.orchestration?.origin === "update" || isCanary(task)) && isBad(task))
+    .sort(byAge)
+    .at(-1);
+  const failure = culprit && hasFailed(culprit) ? failureOf(culprit) : undefined;
+  const reason =
+    failure?.problem ?? (culprit && listenerProblem(culprit)) ?? service.updateStatus?.cause;
+  return cause({
+    kind: "rolled-back",
+    severity: "warning",
+    problem: `the last update was rolled back${reason === undefined ? "" : `: ${reason}`}`,
+    fix: "The service runs its earlier version. Update it again with a correction. Any update ends this warning.",
+    ...defined({ output: failure?.output }),
+    ...concerning(culprit === undefined ? [] : [culprit]),
+  });
+}
+
+function isBad(task: Task): boolean {
+  return hasFailed(task) || listenerProblem(task) !== undefined;
+}

@@ -1,0 +1,150 @@
+/** Tasks that end although they should run: crash loops, and slots that the restart policy has given up. */
+import { present } from "../../../base/data/defined.ts";
+import { millisecondsOf } from "../../../base/text/duration.ts";
+import { isJob, isTerminal, type Task } from "../../../shared/cluster/objects.ts";
+import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
+import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
+import { isSettled } from "../../orchestrator/restart.ts";
+import { dueMsOf, hasFailed } from "../../orchestrator/restart-counts.ts";
+import type { Slot } from "../../orchestrator/slots.ts";
+import { isCanary } from "../../orchestrator/updates/canary-step.ts";
+import { type Cause, cause } from "../cause.ts";
+import { hasUpdate } from "../commands.ts";
+import { concerning, merged, type Subject } from "../subject.ts";
+import { type Failure, failedCheck, failureOf, outOfMemory } from "./task-failure.ts";
+
+/** A series of failures is over when a task has lived this long, and twice as long as the last one that failed. */
+const RECOVERY_MS_MIN = 30_000;
+
+/** Many programs fail their first health checks. That counts only after this time. */
+const WARM_UP_MS_MIN = 15_000;
+/** A start period may last for hours. After this time a failing check is reported nevertheless. */
+const WARM_UP_MS_MAX = 120_000;
+
+const CHECKED =
+  "its output, limits, secrets, mounts and connections to other services show no known cause";
+
+/** A slot whose last task has failed, or has not yet outlived the failures before it. */
+interface FailingSlot {
+  readonly failure: Failure;
+  readonly inRow: number;
+  readonly isGivenUp: boolean;
+  /** The failed task, unless the history has dropped it, and the task that follows it. */
+  readonly tasks: readonly [Task, ...Task[]];
+}
+
+export function failureCauses(subject: Subject): readonly Cause[] {
+  const failing = subject.slots.flatMap((slot) => failingSlot(subject, slot) ?? []);
+  // The Engine's errors contain IDs, so their texts differ between equal failures.
+  const groups = Map.groupBy(failing, ({ failure: { kind, problem, fix }, isGivenUp }) =>
+    [isGivenUp, fix, kind === "cannot-start" ? "" : problem].join(),
+  );
+  return Array.from(groups.values(), (group) => causeOf(subject, group));
+}
+
+function failingSlot({ service, nowMs }: Subject, slot: Slot): FailingSlot | undefined {
+  // A canary is newer than the task beside which it ran. After its rollback, that task speaks for the slot.
+  const isWaiting = canaryWaitOf(service) !== undefined;
+  const last = slot.tasks.findLast((task) => isWaiting || !isCanary(task));
+  if (last === undefined) return undefined;
+  const { inRow = 0, lastLifeMs = 0 } = last.orchestration?.failures ?? {};
+  const isGivenUp = isSettled(slot, service);
+  if (hasFailed(last)) {
+    return { failure: failureOf(last), inRow: inRow + 1, isGivenUp, tasks: [last] };
+  }
+  if (last.status.state === "complete") {
+    const isDead =
+      isGivenUp && last.spec.restartPolicy?.condition === "on-failure" && !isOneShot(last);
+    return isDead ? { failure: ENDED_SERVER, inRow: 1, isGivenUp, tasks: [last] } : undefined;
+  }
+  if (isGivenUp) return { failure: STOPPED, inRow: 1, isGivenUp, tasks: [last] };
+  const hasRecovered =
+    last.status.state === "running" &&
+    nowMs - dueMsOf(last) > Math.max(RECOVERY_MS_MIN, 2 * lastLifeMs);
+  if (inRow === 0 || hasRecovered || isTerminal(last.status.state)) return undefined;
+  const failed = slot.tasks.findLast(hasFailed);
+  return failed === undefined
+    ? { failure: FORGOTTEN, inRow, isGivenUp, tasks: [last] }
+    : { failure: failureOf(failed), inRow, isGivenUp, tasks: [failed, last] };
+}
+
+const STOPPED: Failure = {
+  kind: "crash",
+  problem: "the task was stopped by hand, with its Engine or host, or by a drain",
+  fix: "With --restart-condition any, such a task starts again by itself.",
+};
+
+/** For a task with `on-failure` and a port, a host name or a health check. */
+const ENDED_SERVER: Failure = {
+  kind: "crash",
+  problem: "the server has exited with status 0",
+  fix: "With --restart-condition any, such a task starts again by itself.",
+};
+
+const FORGOTTEN: Failure = {
+  kind: "crash",
+  problem: "the task fails",
+  fix: "To keep failed tasks with their errors and logs, run 'docker swarm update --task-history-limit 5'.",
+};
+
+/** The slot with the most failures speaks for its group. */
+function causeOf(subject: Subject, group: readonly FailingSlot[]): Cause {
+  const worst = group.reduce((a, b) => (b.inRow > a.inRow ? b : a));
+  const { failure, inRow, isGivenUp } = worst;
+  const { spec } = subject.service;
+  const again = `Once the cause is gone, ${isJob(spec) ? "run the job" : "start it"} again with 'docker service update --force ${spec.name}'.`;
+  const hasStarted = failure.kind !== "cannot-start";
+  const isPassing = hasStarted && inRow === 1 && !isGivenUp && subject.running.length > 0;
+  return cause({
+    ...failure,
+    severity: isPassing ? "warning" : "failing",
+    problem: [
+      failure.problem,
+      ...(hasStarted && inRow > 1 ? [`${inRow} times in a row`] : []),
+      ...(isGivenUp ? [policyText(worst.tasks[0])] : []),
+    ].join(", "),
+    ...present({ checked: failure.fix === "" ? CHECKED : "" }),
+    fix: isGivenUp && !hasUpdate(failure.fix) ? `${failure.fix} ${again}`.trim() : failure.fix,
+    ...concerning(group.flatMap(({ tasks }) => tasks)),
+  });
+}
+
+function policyText({ spec, status }: Task): string {
+  const { condition, maxAttempts } = spec.restartPolicy ?? {};
+  const isCondition =
+    condition === "none" || (condition === "on-failure" && status.state === "complete");
+  const setting = isCondition
+    ? `--restart-condition ${condition}`
+    : `--restart-max-attempts ${maxAttempts}`;
+  return `and is not restarted (${setting})`;
+}
+
+/** Tasks that have not ended, and are in trouble: their health checks fail, or the kernel has killed a child process. */
+export function ailingCauses(
+  { wanted, nowMs }: Subject,
+  known: readonly Cause[],
+): readonly Cause[] {
+  const named = new Set(known.flatMap(({ taskIDs }) => taskIDs));
+  const live = wanted.filter(({ id, status }) => !isTerminal(status.state) && !named.has(id));
+  return merged(live, (task) => {
+    if (task.status.findings?.outOfMemory === true) {
+      return { ...outOfMemory(task, "a process of the task was killed"), severity: "warning" };
+    }
+    const check = isWarmingUp(task, nowMs) ? undefined : failedCheck(task);
+    return (
+      check && {
+        ...check,
+        ...present({ checked: check.fix === "" ? CHECKED : "" }),
+        severity: task.status.unhealthy ? "failing" : "warning",
+      }
+    );
+  });
+}
+
+/** Whether the task is starting, and has not had its warm-up time or the start period of its health check. */
+function isWarmingUp(task: Task, nowMs: number): boolean {
+  const startPeriodMs = millisecondsOf(task.spec.containerSpec.healthcheck?.startPeriod ?? 0);
+  const warmUpMs = Math.min(Math.max(WARM_UP_MS_MIN, startPeriodMs), WARM_UP_MS_MAX);
+  const isEarly = nowMs - dueMsOf(task) < warmUpMs;
+  return task.status.state !== "running" && isEarly;
+}

@@ -1,0 +1,273 @@
+/** Tasks for which the scheduler finds no node. The obstacles come from its own filters. */
+
+import { unreachable } from "../../../base/assert.ts";
+import { defined } from "../../../base/data/defined.ts";
+import { onceForEach } from "../../../base/data/memo.ts";
+import { bytesText } from "../../../base/text/byte-size.ts";
+import { closest } from "../../../base/text/typos.ts";
+import { attributeOf, unmetExpression } from "../../../shared/cluster/nodes/constraints.ts";
+import type { Node, Task } from "../../../shared/cluster/objects.ts";
+import {
+  hasLeft,
+  isDownWith,
+  isOver,
+  isWanted,
+} from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import type { Slot } from "../../orchestrator/slots.ts";
+import { type Obstacle, unavailability } from "../../scheduler/filters.ts";
+import { Pipeline } from "../../scheduler/pipeline.ts";
+import { isPending, nodeInfosOf } from "../../scheduler/plan-schedule.ts";
+import { VolumeUses } from "../../scheduler/volume-uses.ts";
+import type { Snapshot } from "../../store/store.ts";
+import { type Cause, cause } from "../cause.ts";
+import { command, update } from "../commands.ts";
+import { returnFix } from "../nodes/node-causes.ts";
+import { isGlobal, nodeOf, type Subject } from "../subject.ts";
+import { namesOf, nodeName } from "../words.ts";
+
+interface Refusal {
+  readonly node: Node;
+  readonly obstacle: Obstacle;
+}
+
+/** Computed only if a task is refused, and then once for all services. */
+const schedulersView = onceForEach((snapshot: Snapshot) => ({
+  infos: nodeInfosOf(snapshot, snapshot.list("task").filter(isPending)),
+  volumes: new VolumeUses(snapshot),
+}));
+
+export function placementCauses(subject: Subject): readonly Cause[] {
+  const { snapshot, service, slots } = subject;
+  if (isGlobal(service) && slots.length === 0) return withoutAnyNode(subject);
+  const refused = slots.flatMap((slot) => refusedTasks(snapshot, slot));
+  const groups = Map.groupBy(refused, (task) => `${task.specVersion.index} ${!task.nodeID}`);
+  return Array.from(groups.values()).flatMap((tasks) => {
+    const refusals = refusalsOf(snapshot, tasks);
+    // The obstacle is gone, and the scheduler is about to place the tasks.
+    if (refusals.length === 0) return [];
+    const subjectText = tasks[0]?.nodeID ? "its node cannot" : "no node can";
+    return cause({
+      ...explained(subject, `${subjectText} take the task`, refusals),
+      ...defined({ fix: orderFix(subject, tasks, refusals) }),
+      severity: "failing",
+      taskIDs: tasks.map(({ id }) => id),
+    });
+  });
+}
+
+/** A task that only waits for its stopping predecessor's port or reservation is not refused. */
+function refusedTasks(snapshot: Snapshot, { tasks, wanted }: Slot): readonly Task[] {
+  const isAway = (task: Task) => isDownWith(task, nodeOf(snapshot, task));
+  const refused = wanted.filter((task) => isPending(task) && task.status.err && !isAway(task));
+  const isStopping = (task: Task) => !isWanted(task) && !isOver(task) && !isAway(task);
+  return refused.length > 0 && tasks.some(isStopping) ? [] : refused;
+}
+
+/** The tasks have one spec. Either all of them are bound to a node, or none is. */
+function refusalsOf(snapshot: Snapshot, tasks: readonly Task[]): readonly Refusal[] {
+  const { infos, volumes } = schedulersView(snapshot);
+  const pipeline = new Pipeline(tasks[0] as Task, snapshot, volumes);
+  const bound = tasks.flatMap(({ nodeID }) => infos.get(nodeID ?? "") ?? []);
+  const candidates = tasks[0]?.nodeID === undefined ? [...infos.values()] : bound;
+  if (bound.length === 0 && candidates.some((info) => pipeline.accepts(info))) return [];
+  return candidates
+    .filter(({ node }) => !hasLeft(node))
+    .flatMap((info) => pipeline.obstacles(info).map((obstacle) => ({ node: info.node, obstacle })));
+}
+
+/** The orchestrator creates no task of a global service for a node that is unavailable or fails a constraint. */
+function withoutAnyNode(subject: Subject): readonly Cause[] {
+  const { snapshot, service } = subject;
+  const { constraints = [] } = service.spec.taskTemplate.placement ?? {};
+  const refusals: Refusal[] = [];
+  for (const node of snapshot.list("node").filter((each) => !hasLeft(each))) {
+    const expression = unmetExpression(constraints, node);
+    const obstacle: Obstacle | undefined =
+      expression === undefined ? unavailability(node) : { kind: "constraint", expression };
+    if (obstacle === undefined) return [];
+    refusals.push({ node, obstacle });
+  }
+  return [
+    cause({ ...explained(subject, "no node can take a task", refusals), severity: "warning" }),
+  ];
+}
+
+/** Undefined unless a `start-first` update waits for what the task's own predecessor has. */
+function orderFix(
+  { service: { spec }, running }: Subject,
+  [task]: readonly Task[],
+  refusals: readonly Refusal[],
+): string | undefined {
+  const old = running.find(({ slot, nodeID }) => (slot ?? nodeID) === (task?.slot ?? task?.nodeID));
+  if (old === undefined || spec.updateConfig?.order !== "start-first") return undefined;
+  const { memoryBytes = 0, nanoCPUs = 0 } = old.spec.resources?.reservations ?? {};
+  const isFreed = ({ obstacle }: Refusal) =>
+    obstacle.kind === "host-port" ||
+    obstacle.kind === "max-replicas" ||
+    (obstacle.kind === "memory" && obstacle.bytes <= memoryBytes) ||
+    (obstacle.kind === "cpu" && obstacle.nanoCPUs <= nanoCPUs);
+  if (!refusals.filter(({ node }) => node.id === old.nodeID).every(isFreed)) return undefined;
+  return `The old task has what the new one needs, and start-first keeps it running. Run ${update(spec, "--update-order", "stop-first")}.`;
+}
+
+/** The node that needs the least change. The user has excluded nodes with an unmet constraint on purpose. */
+function nearestNode(refusals: readonly Refusal[]): Node | undefined {
+  const weightOf = ({ obstacle: { kind } }: Refusal) =>
+    kind === "constraint" ? 100 : kind === "state" || kind === "availability" ? 1 : 2;
+  const costs = Array.from(
+    Map.groupBy(refusals, ({ node }) => node),
+    ([node, own]) => ({ node, cost: own.reduce((sum, one) => sum + weightOf(one), 0) }),
+  );
+  return costs.sort(
+    (a, b) => a.cost - b.cost || nodeName(a.node).localeCompare(nodeName(b.node)),
+  )[0]?.node;
+}
+
+function explained(subject: Subject, beginning: string, refusals: readonly Refusal[]) {
+  const worded = refusals.map(({ node, obstacle }) => ({
+    node,
+    obstacle,
+    ...wordsOf(subject, obstacle, node),
+  }));
+  const nearest = nearestNode(refusals);
+  // A partial copy shows where the user wants the task.
+  const advised = [
+    ...worded.filter(({ node }) => node === nearest),
+    ...worded.filter(
+      ({ obstacle }) => obstacle.kind === "unusable-copy" && obstacle.state === "partial",
+    ),
+  ];
+  const reasons = Array.from(
+    Map.groupBy(worded, ({ reason }) => reason),
+    ([reason, group]) => `${reason} on ${namesOf(group.map(({ node }) => node))}`,
+  );
+  return {
+    kind: "no-suitable-node",
+    problem: `${beginning}: ${reasons.join("; ")}`,
+    fix: [...new Set(advised.map(({ fix }) => fix))].join(" "),
+    nodeIDs: [...new Set(refusals.map(({ node }) => node.id))],
+  } as const;
+}
+
+/** Each reason continues with "on n1, n2". */
+function wordsOf(
+  subject: Subject,
+  obstacle: Obstacle,
+  node: Node,
+): { reason: string; fix: string } {
+  const {
+    service: { spec },
+    running,
+  } = subject;
+  const lower = (option: string) =>
+    `Lower ${option}, stop other services, or add a node. To reserve nothing, run ${update(spec, option, 0)}.`;
+  switch (obstacle.kind) {
+    case "state":
+      return { reason: `the state is ${obstacle.state}`, fix: returnFix(node) };
+    case "availability":
+      return {
+        reason: `the availability is ${obstacle.availability}`,
+        fix: `Run ${command("docker", "node", "update", "--availability", "active", nodeName(node))}.`,
+      };
+    case "memory":
+      return {
+        reason: `less than ${bytesText(obstacle.bytes)} of memory is unreserved`,
+        fix: lower("--reserve-memory"),
+      };
+    case "cpu":
+      return {
+        reason: `less than ${obstacle.nanoCPUs / 1e9} CPUs are unreserved`,
+        fix: lower("--reserve-cpu"),
+      };
+    case "generic":
+      return {
+        reason: `too few of the generic resource ${obstacle.name} are free`,
+        fix: "Lower --generic-resource, stop other services, or add a node.",
+      };
+    case "plugin":
+      return {
+        reason: `the ${obstacle.type.toLowerCase()} driver ${obstacle.name} is missing`,
+        fix: "Correct the driver's name, or install it with 'docker plugin install'.",
+      };
+    case "encryption":
+      return {
+        reason: "its encrypted network is not available",
+        fix: "'weft encryption' says what each node lacks.",
+      };
+    case "constraint":
+      return {
+        reason: `the constraint ${obstacle.expression} is not met`,
+        fix: constraintFix(subject, obstacle.expression, node),
+      };
+    case "platform":
+      return {
+        reason: `the image for ${obstacle.platforms.join(", ")} does not run`,
+        fix: "Build the image for the nodes' platform.",
+      };
+    case "forbidden-options":
+      return {
+        reason: "container options are forbidden",
+        fix: "Remove the labels weft.container.*, or --no-container-options from a node's daemon.",
+      };
+    case "device":
+      return {
+        reason: `the device ${obstacle.path} is missing`,
+        fix: "Connect the device, load its driver, or correct weft.container.devices. Limit a global service to the nodes with the device by a constraint.",
+      };
+    case "host-port":
+      return {
+        reason: `another task has the host-mode port ${obstacle.port}`,
+        fix:
+          running.some(({ nodeID }) => nodeID === node.id) && spec.mode.replicated
+            ? `A host-mode port allows one task on each node. Publish the port in the mesh, or run ${update(spec, "--replicas", running.length)}.`
+            : "Publish another port, or stop the other service that has this one.",
+      };
+    case "max-replicas":
+      return {
+        reason: `--replicas-max-per-node ${obstacle.limit} is reached`,
+        fix: `Use fewer replicas, add a node, or remove the limit with ${update(spec, "--replicas-max-per-node", 0)}.`,
+      };
+    case "unusable-copy":
+      return {
+        reason: `the copy of volume ${obstacle.volume} is ${obstacle.state}`,
+        fix:
+          obstacle.state === "moving"
+            ? "Wait for the end of the move."
+            : `'weft volume ls' shows the node with the data. Let that node take the task, or run ${command("weft", "volume", "move", obstacle.volume, nodeName(node))}.`,
+      };
+    case "volume":
+      return {
+        reason: `a cluster volume cannot be used${obstacle.problems.map((it) => ` (${it})`).join("")}`,
+        fix: "Check the volume's state and access mode with 'docker volume ls --cluster'.",
+      };
+    default:
+      return unreachable(obstacle);
+  }
+}
+
+/** Other systems' words for a manager. */
+const MANAGER_WORDS = /^(?:master|leader|primary|control.?plane)$/i;
+
+/** The role that a wrong word stands for. */
+function meantRole(word: string): string | undefined {
+  const role = MANAGER_WORDS.test(word) ? "manager" : closest(word, ["manager", "worker"]);
+  return role === word.toLowerCase() ? undefined : role;
+}
+
+function constraintFix({ service: { spec } }: Subject, expression: string, node: Node): string {
+  const [key = "", value = ""] = expression.split(/[=!]=/).map((part) => part.trim());
+  if (key.toLowerCase() !== "node.ip" && attributeOf(key, node) === undefined) {
+    return `Correct the unknown key ${key}. Keys are node.labels.NAME, engine.labels.NAME, node.hostname, node.role, node.id, node.ip, node.platform.os and node.platform.arch.`;
+  }
+  const isEquality = expression.includes("==");
+  const role = isEquality && key.toLowerCase() === "node.role" ? meantRole(value) : undefined;
+  if (role !== undefined) {
+    return `The roles are manager and worker. Run ${update(spec, "--constraint-rm", expression, "--constraint-add", `node.role==${role}`)}.`;
+  }
+  const label = isEquality ? /^node\.labels\.(.+)$/.exec(key)?.[1] : undefined;
+  const own = attributeOf(key, node);
+  const others = own ? ` On ${nodeName(node)} the value is ${own}.` : "";
+  return label === undefined
+    ? `Correct the constraint, or remove it with ${update(spec, "--constraint-rm", expression)}.${others}`
+    : `Label a node, as with ${command("docker", "node", "update", "--label-add", `${label}=${value}`, nodeName(node))}, or change the constraint.${others}`;
+}

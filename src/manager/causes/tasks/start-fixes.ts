@@ -1,0 +1,91 @@
+/** The fixes for the errors with which the Engine and runc refuse to start a task. */
+import type { MissingKind, Task } from "../../../shared/cluster/objects.ts";
+import { command, update } from "../commands.ts";
+
+/** `named` is the pattern's first group. */
+type Fix = (task: Task, named: string) => string;
+
+const MISSING_FIXES: Readonly<Record<MissingKind, string>> = {
+  image:
+    "Check the image's name and tag. Build it on a manager and deploy it there, or push it to a registry. Use --with-registry-auth if it is private.",
+  mount: "Create the mount's source on each node that may run the task, or correct its path.",
+  command: "Correct the command or the entrypoint. It must exist in the image and be executable.",
+  device:
+    "Add a constraint that selects the nodes with the device and its driver, or correct its name.",
+};
+
+const FIXES: readonly (readonly [RegExp, Fix])[] = [
+  [
+    /no space left on device/i,
+    () =>
+      `Make room on the node's disk. There, ${command("docker", "system", "df")} shows what Docker uses.`,
+  ],
+  [/and this node is (\w+)/, platformFix],
+  [/no matching manifest for linux\/(\w+)/, platformFix],
+  [
+    /unable to find (user|group)/i,
+    (task, kind) =>
+      task.spec.containerSpec.groups && kind === "group"
+        ? "The image has no such group. Give its number to --group-add."
+        : `The image has no such ${kind}. Name one that it has, or a number: ${changed(task, "--user", "1000:1000")}.`,
+  ],
+  [/failed to initialize logging driver/, logServerFix],
+  [
+    /unknown log opt '([\w-]+)'/,
+    (_, option) => `Remove the option ${option} from --log-opt. The log driver does not have it.`,
+  ],
+  [
+    /minimum memory limit allowed|memory limit too low/i,
+    (task) =>
+      `A limit without a unit is in bytes. Raise it, as with ${changed(task, "--limit-memory", "256M")}.`,
+  ],
+  [
+    /range of CPUs is from [\d.]+ to (\d+)/i,
+    (task, cpus) => `Run ${changed(task, "--limit-cpu", cpus)}.`,
+  ],
+  [
+    /bind source path does not exist: (?!\/dev\/)(\/.*)/,
+    (_, path) =>
+      `${MISSING_FIXES.mount} For a directory, run ${command("mkdir", "-p", path)} there.`,
+  ],
+  [
+    /mount a directory onto a file/,
+    () => "Mount a file onto a file, or a directory onto a directory.",
+  ],
+  [
+    /exec: \\?"-/,
+    () =>
+      "The command begins with an option. Put the options of docker before the image's name, and the program before its own options.",
+  ],
+  [
+    /exec: \\?"[^" ]+ [^"]*": (?:executable|stat)/,
+    () =>
+      "The command and its arguments are one word. Remove the quotes around them, or put sh -c before them.",
+  ],
+  [
+    /address already in use|port is already allocated/,
+    () => "Stop the host's program that has the port, or publish another port.",
+  ],
+];
+
+/** Empty for an unknown error. */
+export function startFix(task: Task): string {
+  const { err = "", findings } = task.status;
+  for (const [pattern, fix] of FIXES) {
+    const match = pattern.exec(err);
+    if (match !== null) return fix(task, match[1] ?? "");
+  }
+  return findings?.missing === undefined ? "" : MISSING_FIXES[findings.missing];
+}
+
+export function logServerFix(task: Task): string {
+  return `Start the log server, or correct its address. The host connects to it, so names of services do not work. To keep the logs on the node, run ${changed(task, "--log-driver", "local")}.`;
+}
+
+function platformFix(_: Task, architecture: string): string {
+  return `Build the image for the node, with docker build --platform linux/${architecture}, and deploy it again.`;
+}
+
+function changed({ serviceAnnotations }: Task, ...options: readonly string[]): string {
+  return update(serviceAnnotations, ...options);
+}

@@ -1,0 +1,86 @@
+/** The waits of a task between its assignment and its start. The allocator and the scheduler name earlier waits. */
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import { SILENT_WAIT_MS, type StartStep, type Task } from "../../../shared/cluster/objects.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { dueMsOf } from "../../orchestrator/restart-counts.ts";
+import type { Cause } from "../cause.ts";
+import { merged, type Subject, type TaskCause } from "../subject.ts";
+import { logServerFix } from "./start-fixes.ts";
+
+const AWAITED: Readonly<Record<StartStep, string>> = {
+  files: "its secrets and configs",
+  volumes: "its cluster volumes",
+  image: "its image",
+  networks: "its networks",
+  container: "the Docker Engine to create its container",
+  ports: "its host-mode ports",
+  start: "the Docker Engine to start its container",
+  route: "its node's route to it",
+};
+
+/** A step without an error is a problem after this time. An image may take any time. */
+const STUCK_MS = 120_000;
+/** The same for a start with a log driver that connects to a server first. */
+const LOG_SERVER_MS = 20_000;
+const CONNECTING_DRIVERS = new Set(["syslog", "fluentd", "gelf", "splunk"]);
+
+/** As "waits for its image". Undefined unless the task has waited for some seconds. */
+export function waitOf(task: Task, nowMs: number): string | undefined {
+  const awaited = isWanted(task) ? awaitedBy(task, nowMs) : undefined;
+  if (awaited === undefined) return undefined;
+  return task.status.findings?.waiting || waitedMs(task, nowMs) >= SILENT_WAIT_MS
+    ? `waits for ${awaited}`
+    : undefined;
+}
+
+export function waitedMs({ status }: Task, nowMs: number): number {
+  return nowMs - Date.parse(status.timestamp);
+}
+
+function awaitedBy(task: Task, nowMs: number): string | undefined {
+  const { state, findings, unchecked } = task.status;
+  const { step, error } = findings?.waiting ?? {};
+  if (step !== undefined) return error === undefined ? AWAITED[step] : `${AWAITED[step]}: ${error}`;
+  if (state === "assigned" || state === "accepted") return "its node";
+  if (state === "starting")
+    return unchecked || findings?.listening ? "its program to listen" : "its health check to pass";
+  if (state !== "ready") return undefined;
+  if (task.desiredState !== "ready") return "its node";
+  if (dueMsOf(task) > nowMs) return "the restart delay";
+  const isHeld = LABELS.hold.of(task.serviceAnnotations.labels) === "prepared";
+  return isHeld ? `the removal of the label ${LABELS.hold.name}` : "an earlier task to stop";
+}
+
+/** Leaves out tasks that another cause names. An ordinary wait is a remark. */
+export function waitCauses({ wanted, nowMs }: Subject, known: readonly Cause[]): readonly Cause[] {
+  const named = new Set(known.flatMap(({ taskIDs, isRemark }) => (isRemark ? [] : taskIDs)));
+  return merged(wanted, (task) => (named.has(task.id) ? undefined : waitCause(task, nowMs)));
+}
+
+function waitCause(task: Task, nowMs: number): TaskCause | undefined {
+  const wait = waitOf(task, nowMs);
+  if (wait === undefined) return undefined;
+  const { step, error } = task.status.findings?.waiting ?? {};
+  const found = {
+    kind: "waiting",
+    severity: "warning",
+    problem: `the task ${wait}`,
+    fix: "",
+  } as const;
+  const ms = waitedMs(task, nowMs);
+  if (error !== undefined) return found;
+  if (
+    step === "start" &&
+    ms > LOG_SERVER_MS &&
+    CONNECTING_DRIVERS.has(task.spec.logDriver?.name ?? "")
+  ) {
+    return {
+      ...found,
+      problem: `${found.problem}, which needs its log server`,
+      fix: logServerFix(task),
+    };
+  }
+  return step !== undefined && step !== "image" && ms > STUCK_MS
+    ? found
+    : { ...found, isRemark: true };
+}

@@ -1,0 +1,155 @@
+/** Published ports that lead to a port on which the task's program does not listen. */
+
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import type {
+  Listener,
+  Listening,
+  PortConfig,
+  PortRange,
+  Task,
+} from "../../../shared/cluster/objects.ts";
+import { keyIn } from "../../../shared/cluster/routes/http-labels.ts";
+import { targetsIn } from "../../../shared/cluster/routes/route-targets.ts";
+import { type Cause, cause } from "../cause.ts";
+import { concerning, merged } from "../subject.ts";
+import { someOf } from "../words.ts";
+import { portKey } from "./port-causes.ts";
+
+const LOOPBACK = /^(?:127\.|::1$)/;
+
+/** Needs only the tasks, so a node can ask without a manager. A task that answers on another port only gets a warning. */
+export function listenerCauses(all: readonly Task[]): readonly Cause[] {
+  return Array.from(Map.groupBy(all, (task) => listenerProblem(task))).flatMap(
+    ([problem, tasks]) => {
+      const [task] = tasks;
+      const listening = task && listeningOf(task);
+      if (problem === undefined || task === undefined || listening === undefined) return [];
+      const ports = (task.endpoint?.ports ?? []).filter(({ protocol, targetPort }) =>
+        listening.unserved.some((range) => includes(range, protocol, targetPort)),
+      );
+      return cause({
+        kind: "no-listener",
+        severity: listening.served.length === 0 ? "failing" : "warning",
+        problem,
+        fix: routeFixOf(listening, task) ?? fixOf(listening, ports, task.serviceAnnotations.name),
+        ports: ports.filter(({ publishedPort }) => publishedPort !== undefined).map(portKey),
+        ...concerning(tasks),
+      });
+    },
+  );
+}
+
+/** Some tools publish each port for both TCP and UDP. */
+export function unusedProtocols(tasks: readonly Task[]): readonly Cause[] {
+  return merged(tasks, ({ status }) => {
+    const listening = status.findings?.listening;
+    const unused = listening?.unserved.filter((range) => isUnusedProtocol(range, listening)) ?? [];
+    if (unused.length === 0) return undefined;
+    const problem = `nothing listens on ${someOf(unused.map(rangeText))}; the task uses the port's other protocol`;
+    return { kind: "no-listener", severity: "warning", problem, fix: "", isRemark: true };
+  });
+}
+
+function listeningOf({ status }: Task): Listening | undefined {
+  const listening = status.findings?.listening;
+  return (
+    listening && {
+      ...listening,
+      unserved: listening.unserved.filter((range) => !isUnusedProtocol(range, listening)),
+    }
+  );
+}
+
+function isUnusedProtocol(range: PortRange, { served, instead }: Listening): boolean {
+  const isHidden = instead.some(({ protocol, port }) => includes(range, protocol, port));
+  return !isHidden && served.some(({ first, last }) => first <= range.first && range.last <= last);
+}
+
+/** Undefined if the task listens on all its target ports, or if its node does not report that. */
+export function listenerProblem(task: Task, listening = listeningOf(task)): string | undefined {
+  if (listening === undefined || listening.unserved.length === 0) return undefined;
+  const hidden = hiddenListeners(listening);
+  if (hidden.length > 0) {
+    const addresses = hidden.map(({ onlyAt = "" }) => onlyAt);
+    // Each replica has another address in a network, and they should have one cause.
+    const where = addresses.map((at) =>
+      LOOPBACK.test(at) || at === "::" ? at : "another network",
+    );
+    return `the task listens only on ${someOf(where)} for ${someOf(hidden.map(listenerText))}`;
+  }
+  const missing = `nothing listens on ${someOf(listening.unserved.map(rangeText))}`;
+  const others = reachable(listening).map(listenerText);
+  return others.length === 0 ? missing : `${missing}; the task listens on ${someOf(others)}`;
+}
+
+/** Undefined unless the label of the service's route names the wrong port. */
+function routeFixOf(
+  listening: Listening,
+  { endpoint, serviceAnnotations }: Task,
+): string | undefined {
+  const unserved = targetsIn(endpoint).find(
+    ({ port }) =>
+      endpoint?.ports.every(({ targetPort }) => targetPort !== port) &&
+      listening.unserved.some((range) => includes(range, "tcp", port)),
+  );
+  if (unserved === undefined || hiddenListeners(listening).length > 0) return undefined;
+  const key = keyIn(unserved, LABELS.httpPort);
+  const general = `Name the port on which the program listens in the label ${key}.`;
+  const [only, ...more] = reachable(listening).filter(({ protocol }) => protocol === "tcp");
+  if (only === undefined)
+    return `${general} If the program only starts slowly, give it a health check.`;
+  if (more.length > 0) return general;
+  return `${general} Run 'docker service update --label-add ${key}=${only.port} ${serviceAnnotations.name}'.`;
+}
+
+function fixOf(listening: Listening, ports: readonly PortConfig[], name: string): string {
+  if (hiddenListeners(listening).length > 0) {
+    return "Make the program listen on 0.0.0.0. Clients of a published port cannot reach another address of the task.";
+  }
+  const others = reachable(listening);
+  if (others.length === 0) {
+    return "Make the program listen on that port, or stop publishing it. If the program only starts slowly, give it a health check.";
+  }
+  const general = "Publish the port on which the program listens: -p takes PUBLISHED:TARGET.";
+  const [port, ...more] = ports;
+  const meant = port && more.length === 0 ? meantPort(port, others) : undefined;
+  if (port === undefined || meant === undefined) return general;
+  const command = `docker service update --publish-rm ${port.targetPort}/${port.protocol} --publish-add ${meant} ${name}`;
+  return `${general} Run '${command}'.`;
+}
+
+/** The value of `-p` that the user has probably meant. */
+function meantPort(port: PortConfig, others: readonly Listener[]): string | undefined {
+  const { publishMode, publishedPort, targetPort, protocol } = port;
+  if (publishMode !== "ingress") return undefined;
+  const byOtherProtocol = others.find((other) => other.port === targetPort);
+  if (byOtherProtocol !== undefined) return `${publishedPort}:${listenerText(byOtherProtocol)}`;
+  const alike = new Set(others.filter((other) => other.protocol === protocol).map((it) => it.port));
+  const isSwapped = publishedPort !== undefined && alike.has(publishedPort);
+  if (isSwapped) return `${targetPort}:${publishedPort}/${protocol}`;
+  return alike.size === 1 ? `${publishedPort}:${[...alike].join()}/${protocol}` : undefined;
+}
+
+/** Sockets with the right port at an address that clients do not reach. */
+function hiddenListeners({ instead, unserved }: Listening): readonly Listener[] {
+  return instead.filter(
+    ({ protocol, port, onlyAt }) =>
+      onlyAt !== undefined && unserved.some((range) => includes(range, protocol, port)),
+  );
+}
+
+function reachable({ instead }: Listening): readonly Listener[] {
+  return instead.filter(({ onlyAt }) => onlyAt === undefined);
+}
+
+function includes(range: PortRange, protocol: string, port: number): boolean {
+  return range.protocol === protocol && range.first <= port && port <= range.last;
+}
+
+function rangeText({ protocol, first, last }: PortRange): string {
+  return `${first === last ? first : `${first}-${last}`}/${protocol}`;
+}
+
+function listenerText({ protocol, port }: Listener): string {
+  return `${port}/${protocol}`;
+}

@@ -1,0 +1,102 @@
+/** Which tasks wait for an absent node, and which have their data there (docs/internals/decisions/0018). */
+import type { Wait } from "../labels/basic-values.ts";
+import { LABELS } from "../labels/label-table.ts";
+import {
+  isTaskStateAtLeast,
+  isTerminal,
+  type Mount,
+  type Node,
+  type Task,
+  type TaskSpec,
+} from "../objects.ts";
+import { isOneShot } from "../services/one-shot.ts";
+import { hasLeft, isOver, isUnattended, isWanted } from "./task-lifecycle.ts";
+
+/** The wait of a task that must not run twice. It outlasts the restart of a switch or of a Docker Engine. */
+export const DEFAULT_WAIT: Wait = { ms: 30_000, text: "30s" };
+const NO_WAIT: Wait = { ms: 0, text: "0" };
+
+const STORING_TYPES: ReadonlySet<Mount["type"]> = new Set(["volume", "bind", "cluster"]);
+/** Managers cannot see a node's files, so they recognize a socket by its name. */
+const SOCKET_ENDINGS = [".sock", ".socket"];
+
+/** Whether the task writes to its host's files or to a volume, which two copies must not do at once. */
+export function keepsData({ containerSpec }: TaskSpec): boolean {
+  return containerSpec.mounts?.some(isWritable) === true;
+}
+
+export function isWritable({ type, readOnly, source = "", target }: Mount): boolean {
+  const isSocket = (path: string) => SOCKET_ENDINGS.some((ending) => path.endsWith(ending));
+  if (type === "bind" && (isSocket(source) || isSocket(target))) return false;
+  return STORING_TYPES.has(type) && readOnly !== true;
+}
+
+/**
+ * Whether a replacement on another node starts without the task's data. A cluster volume follows the replacement, so
+ * the task cannot continue after that.
+ */
+function hasLocalData({ containerSpec }: TaskSpec): boolean {
+  const writable = (containerSpec.mounts ?? []).filter(isWritable);
+  return writable.every(({ type }) => type !== "cluster") && !writable.every(isShared);
+}
+
+/** Whether all nodes reach the volume's storage: it has a plugin, or a network address as with NFS. */
+export function isShared({
+  volumeOptions,
+}: {
+  readonly volumeOptions?: { readonly driverConfig?: object };
+}): boolean {
+  const { name, options } = (volumeOptions?.driverConfig ?? {}) as DriverConfig;
+  const { o = "", device = "" } = options ?? {};
+  const isRemote = o.includes("addr=") || device.includes(":/") || device.startsWith("//");
+  return isRemote || (name !== undefined && name !== "" && name !== "local");
+}
+
+interface DriverConfig {
+  readonly name?: string;
+  readonly options?: Readonly<Record<string, string>>;
+}
+
+/** The task's `weft.failover.after`, or its default. A global service's task is never replaced elsewhere. */
+export function failoverOf(task: Task): Wait {
+  const { serviceAnnotations, spec, slot, status } = task;
+  if (slot === undefined) return NO_WAIT;
+  const mustWait = keepsData(spec) || (isOneShot(task) && !isTerminal(status.state));
+  return LABELS.failover.of(serviceAnnotations.labels) ?? (mustWait ? DEFAULT_WAIT : NO_WAIT);
+}
+
+/** Whether the task's successors belong on its node. A one-shot task only waits, and may be tried again anywhere. */
+export function makesHome(task: Task): boolean {
+  const hasLabel = LABELS.failover.isSet(task.serviceAnnotations.labels);
+  return keepsData(task.spec) || (hasLabel && failoverMsOf(task) > 0);
+}
+
+/** How long the task waits for an absent node. Infinite for `never`. */
+export function failoverMsOf(task: Task): number {
+  return failoverOf(task).ms;
+}
+
+/** Whether the node cannot stop or start the task at present, and no other task may take its slot. */
+export function awaitsNode(task: Task, node: Node | undefined): boolean {
+  if (!isExpected(node) || node.status.state === "ready") return false;
+  if (task.orchestration?.isGivenUp === true || (isOver(task) && !isWanted(task))) return false;
+  return failoverMsOf(task) > 0;
+}
+
+/** Whether a job has begun on a host that still answers. It runs or is done, and only the absent daemon knows which. */
+export function awaitsDaemon({ jobIteration, status }: Task, node: Node | undefined): boolean {
+  const hasBegun = isTaskStateAtLeast(status.state, "starting") && !isTerminal(status.state);
+  return jobIteration !== undefined && hasBegun && node !== undefined && isUnattended(node);
+}
+
+/** Whether the task's wait is over, and it takes its slot back when its node returns with the data. */
+export function isOriginal(task: Task, node: Node | undefined): boolean {
+  const { isGivenUp, isAtHome, isDismissed } = task.orchestration ?? {};
+  if (isGivenUp !== true || isAtHome !== true || task.jobIteration !== undefined) return false;
+  return isDismissed !== true && isWanted(task) && isExpected(node) && hasLocalData(task.spec);
+}
+
+/** Users declare a node as gone by draining or removing it. */
+function isExpected(node: Node | undefined): node is Node {
+  return node !== undefined && !hasLeft(node) && node.spec.availability !== "drain";
+}

@@ -1,0 +1,75 @@
+/** The named volumes that exist separately on each node, and the tasks that follow them (docs/concepts/volumes.md). */
+import { onceForEach } from "../../../base/data/memo.ts";
+import { LABELS } from "../labels/label-table.ts";
+import type { Labels, Mount, Node, Task } from "../objects.ts";
+import { isShared } from "../tasks/failover.ts";
+import { expandText } from "../tasks/template.ts";
+
+export interface LocalVolume {
+  readonly name: string;
+  readonly isWritten: boolean;
+}
+
+/** Stands for every value of a node in a template. No volume can have it in its name. */
+const OF_NODE = "<node>";
+const ANY_NODE = {
+  nodeID: OF_NODE,
+  hostname: OF_NODE,
+  platform: { architecture: OF_NODE, os: OF_NODE },
+};
+
+export function isLocalVolume(mount: Mount): boolean {
+  return mount.type === "volume" && (mount.source ?? "") !== "" && !isShared(mount);
+}
+
+/** The mount's source for this task. On one node, equal results mean equal sources. */
+export function sourceOf(task: Task, { source = "" }: Mount): string {
+  return source.includes("{{") ? (expandText(task, ANY_NODE, source) ?? OF_NODE) : source;
+}
+
+/** Whether the service's tasks wait for the node with their volumes without a limit. */
+export function staysWithVolumes(labels: Labels): boolean {
+  return LABELS.volumes.of(labels) === "stay";
+}
+
+/** A service without a wait for its node declares its volumes as caches. */
+export function followsVolumes(labels: Labels): boolean {
+  return staysWithVolumes(labels) || LABELS.failover.of(labels)?.ms !== 0;
+}
+
+const NONE: readonly LocalVolume[] = [];
+
+/** The volumes that decide the task's node. Those named after a node or a single task have nothing to return to. */
+export function followedVolumesOf(task: Task): readonly LocalVolume[] {
+  // A damaged task may lack its container.
+  const hasMounts = task.spec?.containerSpec?.mounts !== undefined;
+  return hasMounts && task.slot !== undefined ? followedBy(task) : NONE;
+}
+
+const followedBy = onceForEach((task: Task): readonly LocalVolume[] => {
+  if (!followsVolumes(task.serviceAnnotations.labels)) return NONE;
+  const mounts = (task.spec.containerSpec.mounts ?? []).filter(isLocalVolume);
+  return [...Map.groupBy(mounts, (mount) => sourceOf(task, mount))]
+    .filter(([name]) => !name.includes(OF_NODE) && !name.includes(task.id))
+    .map(([name, uses]) => ({ name, isWritten: uses.some(({ readOnly }) => readOnly !== true) }));
+});
+
+/** The names of all its local volumes, whether the task follows them or not. */
+export function mountedVolumesOf(task: Task): readonly string[] {
+  return (task.spec?.containerSpec?.mounts ?? [])
+    .filter(isLocalVolume)
+    .map((mount) => sourceOf(task, mount));
+}
+
+/** Containers of ended tasks keep a volume from being removed. The command fails while one runs. */
+export function removalCommandOf(volume: string): string {
+  return `docker ps -aqf volume=${volume} | xargs -r docker rm && docker volume rm ${volume}`;
+}
+
+/** Whether the node has the volume. Undefined if it does not report its volumes, as with 0.3.0. */
+export function hasVolume({ description }: Node, name: string): boolean | undefined {
+  const names = description?.localVolumes;
+  return names === undefined ? undefined : setOf(names).has(name);
+}
+
+const setOf = onceForEach((names: readonly string[]) => new Set(names));
