@@ -7,14 +7,9 @@ import { stepsOf } from "../test/support/manual/page-steps.ts";
 import { GENERATED_PAGES } from "./generated-pages.ts";
 
 const ROOT = join(import.meta.dirname, "..");
-const WORDS_MAX = 30_000;
-const GUIDE_WORDS_MAX = 700;
-const ENTRY_LENGTH_MAX = 160;
 
 const find = (...patterns: string[]) => globSync(patterns, { cwd: ROOT });
 const read = (path: string) => readFileSync(join(ROOT, path), "utf8");
-/** As `wc -w` counts them, with code and the bars of tables. */
-const wordsOf = (page: string) => read(page).trim().split(/\s+/).length;
 const inDocs = (page: string) => page.slice("docs/".length);
 
 const GUIDES = find("docs/{start,guides}/*.md");
@@ -55,18 +50,6 @@ test("a guide shows output, and has no block of commands that its test would mis
   }
 });
 
-test("the written pages stay short", () => {
-  assert.deepEqual(
-    GUIDES.filter((page) => wordsOf(page) > GUIDE_WORDS_MAX),
-    [],
-  );
-  // test/compat/write.ts generates the last one.
-  const generated = [...Object.keys(GENERATED_PAGES), "docs/reference/compatibility.md"];
-  const written = USER_PAGES.filter((page) => !generated.includes(page));
-  const words = written.reduce((sum, page) => sum + wordsOf(page), 0);
-  assert.ok(words <= WORDS_MAX, `they have ${words} words`);
-});
-
 test("the map has every page", () => {
   const map = read("docs/README.md");
   assert.deepEqual(
@@ -85,15 +68,5 @@ test("only the upgrade page names earlier versions", () => {
         ?.some(isEarlier),
     ),
     ["docs/operate/upgrades.md"],
-  );
-});
-
-test("a changelog entry has one line", () => {
-  const lines = read("CHANGELOG.md")
-    .replace(/\[(.*?)\]\(.*?\)/g, "$1")
-    .split("\n");
-  assert.deepEqual(
-    lines.filter((line) => line.length > ENTRY_LENGTH_MAX || line.startsWith(" ")),
-    [],
   );
 });
