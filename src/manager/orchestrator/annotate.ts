@@ -1,10 +1,10 @@
 /** Copies a service's labels for Weft to its tasks. They apply at once and replace no task. */
 import { withServiceLabels } from "../../shared/cluster/labels/label-copies.ts";
 import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import type { StepInParts } from "./service-context.ts";
+import type { Step } from "./service-context.ts";
 import { changedTasks } from "./slots.ts";
 
-export const annotateStep: StepInParts = ({ service }, tasks) =>
+export const annotateStep: Step = ({ service }, tasks) =>
   changedTasks(tasks, (task) => {
     if (isOver(task) && !isWanted(task)) return task;
     const { serviceAnnotations } = task;

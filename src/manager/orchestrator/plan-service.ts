@@ -1,7 +1,6 @@
 /** Plans the tasks of one service from a snapshot. Each step continues with the previous one's result. */
 
 import { defined } from "../../base/data/defined.ts";
-import { atOnce, type InParts } from "../../base/in-parts.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, type Node, type Service, type Task } from "../../shared/cluster/objects.ts";
 import { type CanaryWait, canaryWaitOf } from "../../shared/cluster/services/canary.ts";
@@ -24,7 +23,7 @@ import { trialStep } from "./placement/trial.ts";
 import { guardStep } from "./placement/volume-guard.ts";
 import { promoteStep, restartStep } from "./restart.ts";
 import { Deadlines, type PlacementRules, type ServiceContext } from "./service-context.ts";
-import { filtered, isRunning, type Slot, slotKeyOf } from "./slots.ts";
+import { isRunning, type Slot, slotKeyOf } from "./slots.ts";
 import { deferStep, discardStep, mustWait } from "./start-order/deferral.ts";
 import { canaryStep, isCanary, releaseStep, stableService } from "./updates/canary-step.ts";
 import { retireStep } from "./updates/retire.ts";
@@ -49,11 +48,6 @@ export interface PlanServiceInit {
 }
 
 export function planService(snapshot: Snapshot, init: PlanServiceInit): ServicePlan {
-  return atOnce(planSteps(snapshot, init));
-}
-
-/** The same in steps, so that a caller can do other work between them. */
-export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<ServicePlan> {
   const before = snapshot.tasksOfService(init.serviceID);
   const service = snapshot.get("service", init.serviceID);
   const hold = LABELS.hold.of(service?.spec.labels);
@@ -65,6 +59,7 @@ export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<S
   const deadlines = new Deadlines(init.moment, init.delays);
   const tasksOfNode = (nodeID: string) => snapshot.tasksOfNode(nodeID);
   const context: ServiceContext = {
+    snapshot,
     service,
     nodes,
     tasksOfNode,
@@ -72,63 +67,58 @@ export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<S
     nextVersion,
     mustWait: mustWait(snapshot, service, deadlines),
   };
-  if (isJob(service.spec)) return yield* planJob(snapshot, context, before);
+  if (isJob(service.spec)) return planJob(snapshot, context, before);
   const wait = canaryWaitOf(service);
   const plan =
     wait === undefined
-      ? yield* planTasks(snapshot, context, yield* releaseStep(context, before))
-      : yield* planWithCanary(snapshot, context, before, wait);
+      ? planTasks(snapshot, context, releaseStep(context, before))
+      : planWithCanary(snapshot, context, before, wait);
   return planOf(snapshot, context, before, plan);
 }
 
-function* planTasks(
+function planTasks(
   snapshot: Snapshot,
   context: ServiceContext,
   before: readonly Task[],
   { isUpdated } = { isUpdated: true },
-): InParts<UpdatePlan> {
+): UpdatePlan {
   const { service } = context;
   const isGlobal = service.spec.mode.global !== undefined;
-  const annotated = yield* annotateStep(context, discardStep(context, before));
+  const annotated = annotateStep(context, discardStep(context, before));
   // Starts new tasks first, since leaving ones may have to wait for them.
   const covered = isGlobal ? coverStep(context, annotated) : annotated;
   const rules = rulesOf(snapshot, context, covered);
   const { regular, onTrial } = trialStep(context, covered, begunMove(findCluster(snapshot)), rules);
   const waited = isGlobal
     ? regular
-    : yield* failoverStep(context, freezeStep(context, snapshot, regular), rules);
-  const restarted = yield* restartStep(context, waited, rules);
-  yield;
-  const counted = isGlobal ? restarted : yield* scaleStep(context, restarted);
-  yield;
+    : failoverStep(context, freezeStep(context, snapshot, regular), rules);
+  const restarted = restartStep(context, waited, rules);
+  const counted = isGlobal ? restarted : scaleStep(context, restarted);
   const retired = retireStep(context, snapshot, counted, rules);
-  yield;
   const updated = isUpdated
-    ? yield* updateStep(context, retired, isGlobal ? isOnOpenNode(context) : () => true)
+    ? updateStep(context, retired, isGlobal ? isOnOpenNode(context) : () => true)
     : { tasks: retired, service };
-  yield;
   const promoted =
     LABELS.hold.of(service.spec.labels) === "prepared"
       ? heldBack(context, updated.tasks)
       : promoteStep(context, updated.tasks, rules);
-  yield;
   const tasks = onTrial.length === 0 ? promoted : [...promoted, ...onTrial];
   return { tasks, service: updated.service };
 }
 
-function* planWithCanary(
+function planWithCanary(
   snapshot: Snapshot,
   context: ServiceContext,
   before: readonly Task[],
   wait: CanaryWait,
-): InParts<UpdatePlan> {
+): UpdatePlan {
   const asStable = { ...context, service: stableService(context.service, wait) };
-  const others = yield* filtered(before, (task) => !isCanary(task));
-  const { tasks: stable } = yield* planTasks(snapshot, asStable, others, { isUpdated: false });
-  const annotated = yield* annotateStep(context, yield* filtered(before, isCanary));
+  const others = before.filter((task) => !isCanary(task));
+  const { tasks: stable } = planTasks(snapshot, asStable, others, { isUpdated: false });
+  const annotated = annotateStep(context, before.filter(isCanary));
   const rules = rulesOf(snapshot, context, []);
-  const canaries = yield* failoverStep(context, annotated, rules);
-  return yield* canaryStep(context, { wait, stable, canaries, rules });
+  const canaries = failoverStep(context, annotated, rules);
+  return canaryStep(context, { wait, stable, canaries, rules });
 }
 
 function rulesOf(
@@ -144,13 +134,13 @@ function rulesOf(
   );
 }
 
-function* planJob(
+function planJob(
   snapshot: Snapshot,
   context: ServiceContext,
   before: readonly Task[],
-): InParts<ServicePlan> {
-  const annotated = yield* annotateStep(context, before);
-  const tasks = yield* jobStep(context, annotated);
+): ServicePlan {
+  const annotated = annotateStep(context, before);
+  const tasks = jobStep(context, annotated);
   const service = successStep(context, before, scheduleStep(context, tasks));
   return planOf(snapshot, context, before, { tasks, service });
 }

@@ -5,7 +5,6 @@
 
 import { unreachable } from "../../base/assert.ts";
 import { defined, present } from "../../base/data/defined.ts";
-import type { InParts } from "../../base/in-parts.ts";
 import { millisecondsOf } from "../../base/text/duration.ts";
 import {
   isJob,
@@ -74,20 +73,19 @@ export function isSettled({ tasks, wanted }: Slot, service: Service): boolean {
 }
 
 /** Stops tasks that have ended or have to leave, and creates their successors. */
-export function* restartStep(
+export function restartStep(
   context: ServiceContext,
   known: readonly Task[],
   rules: PlacementRules,
-): InParts<readonly Task[]> {
-  const tasks = yield* changedTasks(known, (task) => noteAway(context, task));
+): readonly Task[] {
+  const tasks = changedTasks(known, (task) => noteAway(context, task));
   let slots: ReadonlyMap<string, Slot> | undefined;
   const slotOf = (task: Task) => {
     slots ??= new Map(slotsOf(tasks).map((slot) => [slotKeyOf(slot.tasks[0] as Task), slot]));
     return slots.get(slotKeyOf(task));
   };
   const last = lastToLeave(context, tasks, rules);
-  yield;
-  const planned = yield* changedTasks(tasks, (task) => {
+  const planned = changedTasks(tasks, (task) => {
     if (!isWanted(task) || task === last) return task;
     const leaving = rules.mustLeave(task);
     // A task that ended on an absent node is replaced when the node returns.

@@ -2,7 +2,6 @@
 
 import { defined } from "../../base/data/defined.ts";
 import { type NodeID, newID } from "../../base/ids.ts";
-import type { InParts } from "../../base/in-parts.ts";
 import type {
   Node,
   Orchestration,
@@ -10,6 +9,7 @@ import type {
   Task,
   UpdateConfig,
 } from "../../shared/cluster/objects.ts";
+import type { Snapshot } from "../store/store.ts";
 import type { Delays, Moment } from "./delays.ts";
 
 /** New tasks of one service in one plan. Their creation triggers the next plan, which continues. */
@@ -20,13 +20,8 @@ const DEFAULT_CONFIG: UpdateConfig = { parallelism: 1 };
 /** A step receives the service's tasks and returns them as they should be. It writes nothing. */
 export type Step = (context: ServiceContext, tasks: readonly Task[]) => readonly Task[];
 
-/** The same for steps that examine every task each time. */
-export type StepInParts = (
-  context: ServiceContext,
-  tasks: readonly Task[],
-) => InParts<readonly Task[]>;
-
 export interface ServiceContext {
+  readonly snapshot: Snapshot;
   readonly service: Service;
   readonly nodes: ReadonlyMap<string, Node>;
   /** Includes the tasks of other services. */

@@ -1,7 +1,6 @@
 /** Slots: a replica's number or a global task's node. The tasks of a slot follow one another. */
 import { assert } from "../../base/assert.ts";
 import { onceForEach } from "../../base/data/memo.ts";
-import type { InParts } from "../../base/in-parts.ts";
 import { isTerminal, type Node, type Task, type TaskState } from "../../shared/cluster/objects.ts";
 import { keepsData } from "../../shared/cluster/tasks/failover.ts";
 import {
@@ -50,20 +49,16 @@ function slotOf(list: Task[]): Slot {
   return { slotOrNode: slotOrNodeOf(list), tasks: list, wanted };
 }
 
-/** Tasks that a step of a plan examines before other work may run. */
-const TASKS_PER_PART = 5_000;
-
 /**
- * Replaces each task by its successors, which may be itself. Pauses after each part of the list. Returns the same list
+ * Replaces each task by its successors, which may be itself. Returns the same list
  * if no task changes.
  */
-export function* changedTasks(
+export function changedTasks(
   tasks: readonly Task[],
   change: (task: Task) => Task | readonly Task[],
-): InParts<readonly Task[]> {
+): readonly Task[] {
   let changed: Task[] | undefined;
   for (const [at, task] of tasks.entries()) {
-    if (at % TASKS_PER_PART === TASKS_PER_PART - 1) yield;
     const successors = change(task);
     if (successors === task && changed === undefined) continue;
     changed ??= tasks.slice(0, at);
@@ -71,19 +66,6 @@ export function* changedTasks(
     else changed.push(...successors);
   }
   return changed ?? tasks;
-}
-
-/** The accepted items, with the same pauses. */
-export function* filtered<T>(
-  items: readonly T[],
-  accepts: (item: T) => boolean,
-): InParts<readonly T[]> {
-  const accepted: T[] = [];
-  for (const [at, item] of items.entries()) {
-    if (at % TASKS_PER_PART === TASKS_PER_PART - 1) yield;
-    if (accepts(item)) accepted.push(item);
-  }
-  return accepted;
 }
 
 export function slotKeyOf(task: Task): string {

@@ -14,7 +14,7 @@ import {
   newTask,
   type PlacementRules,
   type ServiceContext,
-  type StepInParts,
+  type Step,
 } from "../service-context.ts";
 import { byAge } from "../slots.ts";
 import { isDirty } from "../updates/unavailable-tasks.ts";
@@ -26,11 +26,11 @@ import { allowsOverlap, isBetweenRuns } from "./scheduled-runs.ts";
 const NAMESAKE_LOOK_MS = 500;
 
 /** Plans the tasks of a job. */
-export const jobStep: StepInParts = function* (context, known) {
+export const jobStep: Step = (context, known) => {
   const { spec } = context.service;
   const isGlobal = spec.mode.globalJob !== undefined;
   const rules = isGlobal ? globalRules(context, []) : replicatedRules(context);
-  const tasks = yield* failoverStep(context, known, rules);
+  const tasks = failoverStep(context, known, rules);
   const current = tasks.filter((task) => isCurrent(context, task));
   const done = current.filter(isComplete);
   const left = current.filter((task) => !isComplete(task));
@@ -41,9 +41,8 @@ export const jobStep: StepInParts = function* (context, known) {
   const past = tasks
     .filter((task) => !isCurrent(context, task))
     .map((task) => (mayFinish(task) ? task : retired(task)));
-  const present = withoutRepeats(context, [...done, ...(yield* restartStep(context, left, rules))]);
+  const present = withoutRepeats(context, [...done, ...restartStep(context, left, rules)]);
   const restarted = [...past, ...present];
-  yield;
   const begin = isGlobal ? beginOnNodes : beginSlots;
   const begun = isBetweenRuns(context.service) ? [] : begin(context, restarted);
   return startStep(context, [...restarted, ...begun], rules);

@@ -2,7 +2,6 @@
  * Keeps a slot with its data. A task waits for an absent node before it is replaced elsewhere. Its successors start on
  * the same node. It takes its slot back from a replacement (docs/internals/decisions/0018).
  */
-import type { InParts } from "../../../base/in-parts.ts";
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import type { Node, Orchestration, Task } from "../../../shared/cluster/objects.ts";
 import {
@@ -18,11 +17,11 @@ import type { PlacementRules, ServiceContext } from "../service-context.ts";
 import { changedTasks, isOutOfReach, isRunning, slotsOf, withDesiredState } from "../slots.ts";
 
 /** Gives up tasks whose wait is over, and stops the replacements of tasks that have returned with their data. */
-export function* failoverStep(
+export function failoverStep(
   context: ServiceContext,
   tasks: readonly Task[],
   { mustLeave }: Pick<PlacementRules, "mustLeave">,
-): InParts<readonly Task[]> {
+): readonly Task[] {
   const isBack = (task: Task) =>
     isOriginal(task, nodeOf(context, task)) &&
     !isOutOfReach(task, context.nodes) &&
@@ -32,7 +31,7 @@ export function* failoverStep(
     return original === undefined ? [] : wanted.filter((task) => task !== original);
   });
   const left = withDesiredState(tasks, new Set(replacements), "shutdown");
-  return yield* changedTasks(left, (task) => noteWait(context, noteHome(context, task)));
+  return changedTasks(left, (task) => noteWait(context, noteHome(context, task)));
 }
 
 function noteHome(context: ServiceContext, task: Task): Task {

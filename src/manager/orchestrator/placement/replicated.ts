@@ -8,14 +8,11 @@ import {
   newTask,
   type PlacementRules,
   type ServiceContext,
-  type StepInParts,
+  type Step,
 } from "../service-context.ts";
 import { isServing, type Slot, slotsOf, withDesiredState } from "../slots.ts";
 import { mayStay } from "./constraint-enforcer.ts";
 import { atAbsentHome, atHomeOf, isRefusedAtHome, isWaiting } from "./failover.ts";
-
-/** Creating a task takes longer than examining one. */
-const NEW_TASKS_PER_PART = 500;
 
 /** A task leaves a node that is removed, down, drained or unsuitable, and another one takes its slot. */
 export function replicatedRules(context: ServiceContext): PlacementRules {
@@ -35,7 +32,7 @@ export function replicatedRules(context: ServiceContext): PlacementRules {
 }
 
 /** Creates missing slots, and removes surplus ones. */
-export const scaleStep: StepInParts = function* (context, tasks) {
+export const scaleStep: Step = (context, tasks) => {
   const replicas = context.service.spec.mode.replicated?.replicas ?? 0;
   const slots = slotsOf(tasks);
   const live = slots.filter((slot) => slot.wanted.length > 0 || isSettled(slot, context.service));
@@ -48,7 +45,6 @@ export const scaleStep: StepInParts = function* (context, tasks) {
   );
   const added: Task[] = [];
   for (const slot of missing.slice(0, NEW_TASKS_MAX)) {
-    if (added.length % NEW_TASKS_PER_PART === NEW_TASKS_PER_PART - 1) yield;
     const task = newTask(context, { slot }, { desiredState: "ready" });
     added.push(atAbsentHome(context, atHomeOf(waiting.get(slot), task)));
   }

@@ -5,7 +5,6 @@
 
 import type { Clock } from "../../../base/clock.ts";
 import { messageOf } from "../../../base/errors.ts";
-import { type InParts, inTurns } from "../../../base/in-parts.ts";
 import { Reconciler, type Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { CHANGES_PER_PASS, passBudget } from "../../../base/time-budget.ts";
@@ -14,7 +13,7 @@ import { hasLeft, isOver, isWanted } from "../../../shared/cluster/tasks/task-li
 import { findCluster } from "../../store/queries/finders.ts";
 import { isRebalancingProgress } from "../../store/queries/rebalancing.ts";
 import type { Change, Snapshot, Store, StoreEvent } from "../../store/store.ts";
-import { filtered, type Slot, slotsOf } from "../slots.ts";
+import { type Slot, slotsOf } from "../slots.ts";
 import { isOfUpdateUnderWay } from "../updates/update.ts";
 
 /** Docker's default of `--task-history-limit`. */
@@ -86,7 +85,7 @@ export class TaskReaper implements Startable {
     this.#dirty = new Set();
     let done = 0;
     try {
-      const { surplus, planned } = await this.#plan(serviceIDs);
+      const { surplus, planned } = this.#plan(serviceIDs);
       for (let at = 0; at < surplus.length && !this.#isStopped; at += CHANGES_PER_PASS) {
         const part = surplus.slice(at, at + CHANGES_PER_PASS);
         await this.#store.update((tx) => {
@@ -101,7 +100,7 @@ export class TaskReaper implements Startable {
   }
 
   /** Plans services until the time is used, from a snapshot. A task that is surplus once stays so. */
-  async #plan(serviceIDs: readonly string[]) {
+  #plan(serviceIDs: readonly string[]) {
     const snapshot = this.#store.view();
     const limit =
       findCluster(snapshot)?.spec.orchestration.taskHistoryRetentionLimit ?? HISTORY_LIMIT;
@@ -111,9 +110,7 @@ export class TaskReaper implements Startable {
     for (const serviceID of serviceIDs) {
       if (planned > 0 && (surplus.length >= CHANGES_PER_PASS || isOutOfTime())) break;
       try {
-        const steps = planReaping(snapshot, serviceID, limit);
-        const tasks = (await inTurns(steps, () => this.#isStopped)) ?? [];
-        for (const task of tasks) surplus.push(task);
+        for (const task of planReaping(snapshot, serviceID, limit)) surplus.push(task);
       } catch (error) {
         // A service whose tasks cannot be read keeps them.
         this.#log.error("cannot delete old tasks of a service", { serviceID, error });
@@ -145,20 +142,16 @@ function mayHavePredecessor({ orchestration, jobIteration, slot }: Task): boolea
 }
 
 /** The service's tasks to delete. A negative limit keeps all history. */
-function* planReaping(
-  snapshot: Snapshot,
-  serviceID: string,
-  limit: number,
-): InParts<readonly Task[]> {
+function planReaping(snapshot: Snapshot, serviceID: string, limit: number): readonly Task[] {
   const all = snapshot.tasksOfService(serviceID);
   const isRemoved = (task: Task) =>
     task.desiredState === "remove" && (isOver(task) || isOrphan(snapshot, task));
-  const removed = [...(yield* filtered(all, isRemoved))];
+  const removed = all.filter(isRemoved);
   const service = snapshot.get("service", serviceID);
   const isNeeded = (task: Task) => service !== undefined && isOfUpdateUnderWay(service, task);
   // The usual slot has one task, which stays.
   const isCrowded = ({ tasks }: Slot) => tasks.length > 1 || tasks.some((task) => !isWanted(task));
-  for (const { tasks } of yield* filtered(slotsOf(all), isCrowded)) {
+  for (const { tasks } of slotsOf(all).filter(isCrowded)) {
     const last = tasks.at(-1);
     // Keeps a slot's last task even if its node is gone. Without this record the slot would start again.
     const isEnd = (task: Task) => task === last && task.slot !== undefined && isOver(task);

@@ -4,7 +4,6 @@
  */
 
 import { present } from "../../../base/data/defined.ts";
-import type { InParts } from "../../../base/in-parts.ts";
 import { millisecondsOf } from "../../../base/text/duration.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import {
@@ -71,10 +70,7 @@ export function keptPorts(task: Task | undefined): Pick<Orchestration, "awaitedP
 }
 
 /** Records when each wait begins, fails and ends. */
-export function noteAwaitedPorts(
-  context: ServiceContext,
-  tasks: readonly Task[],
-): InParts<readonly Task[]> {
+export function noteAwaitedPorts(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
   const isUnchecked = configOf(context.service).failureAction === "continue";
   const serves = (task: Task) =>
     isWanted(task) && isServing(task, context.nodes) && !isLacking(task);

@@ -2,7 +2,6 @@
  * The part of an update before `weft promote`. One task of the new version runs beside a slot's old task. The other
  * steps of a plan do not see it, and plan the service as if it still had its stable version.
  */
-import type { InParts } from "../../../base/in-parts.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { isTerminal, type Service, type Task } from "../../../shared/cluster/objects.ts";
 import {
@@ -48,10 +47,7 @@ export function stableService(
 }
 
 /** After the wait a canary becomes the update's first replacement. After a rollback it stops. */
-export function releaseStep(
-  context: ServiceContext,
-  tasks: readonly Task[],
-): InParts<readonly Task[]> {
+export function releaseStep(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
   return changedTasks(tasks, (task): Task => {
     if (!isCanary(task) || !isWanted(task)) return task;
     if (isDirty(context, task)) return stopped(task);
@@ -70,9 +66,9 @@ export interface CanaryInit {
 }
 
 /** Keeps one canary running, and fails the update with it. */
-export function* canaryStep(context: ServiceContext, init: CanaryInit): InParts<UpdatePlan> {
+export function canaryStep(context: ServiceContext, init: CanaryInit): UpdatePlan {
   const { stable, wait } = init;
-  const noted = yield* noteAwaitedPorts(context, [...stable, ...init.canaries]);
+  const noted = noteAwaitedPorts(context, [...stable, ...init.canaries]);
   const known = noted.slice(stable.length);
   const service = judged(context, known);
   const isGoing = canaryWaitOf(service) !== undefined && service.updateStatus?.state !== "paused";

@@ -5,7 +5,6 @@
  */
 
 import { defined, present } from "../../../base/data/defined.ts";
-import type { InParts } from "../../../base/in-parts.ts";
 import { millisecondsOf } from "../../../base/text/duration.ts";
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import {
@@ -25,7 +24,6 @@ import { isSettled, shouldRestart } from "../restart.ts";
 import { configOf, NEW_TASKS_MAX, newTask, type ServiceContext } from "../service-context.ts";
 import {
   changedTasks,
-  filtered,
   isOutOfReach,
   isRunning,
   isServing,
@@ -62,17 +60,17 @@ interface Progress {
 }
 
 /** The next step of the service's update. `mayUpdate` excludes slots that must not change now. */
-export function* updateStep(
+export function updateStep(
   context: ServiceContext,
   tasks: readonly Task[],
   mayUpdate: (slot: Slot) => boolean,
-): InParts<UpdatePlan> {
-  const noted = yield* noteRunning(context, yield* noteAwaitedPorts(context, tasks));
+): UpdatePlan {
+  const noted = noteRunning(context, noteAwaitedPorts(context, tasks));
   const unchanged = { tasks: noted, service: context.service };
   if (isPaused(context.service.updateStatus)) return unchanged;
-  const service = yield* started(context, noted, mayUpdate);
+  const service = started(context, noted, mayUpdate);
   if (service === undefined) return unchanged;
-  const progress = yield* progressOf({ ...context, service }, noted, mayUpdate);
+  const progress = progressOf({ ...context, service }, noted, mayUpdate);
   const judged = judge({ ...context, service }, progress);
   if (judged.updateStatus?.state !== service.updateStatus?.state)
     return { tasks: noted, service: judged };
@@ -102,14 +100,14 @@ function stallOf(
 }
 
 /** The service with an update in progress. Undefined if no task is out of date. */
-function* started(
+function started(
   context: ServiceContext,
   tasks: readonly Task[],
   mayUpdate: (slot: Slot) => boolean,
-): InParts<Service | undefined> {
+): Service | undefined {
   const { service, deadlines } = context;
   if (isUnderWay(service.updateStatus)) return service;
-  const dirty = yield* dirtySlots(context, tasks, mayUpdate);
+  const dirty = dirtySlots(context, tasks, mayUpdate);
   if (dirty.length === 0) return undefined;
   // Tasks that are found out of date after an update are replaced without a new status.
   if (service.updateStatus !== undefined) return service;
@@ -121,16 +119,16 @@ function* started(
   return { ...service, updateStatus };
 }
 
-function* progressOf(
+function progressOf(
   context: ServiceContext,
   tasks: readonly Task[],
   mayUpdate: (slot: Slot) => boolean,
-): InParts<Progress> {
+): Progress {
   return {
     config: configOf(context.service),
-    dirty: yield* dirtySlots(context, tasks, mayUpdate),
-    made: yield* filtered(tasks, (task) => isReplacement(context.service, task)),
-    overdue: yield* filtered(tasks, (task) => hasMissedPorts(context.service, task)),
+    dirty: dirtySlots(context, tasks, mayUpdate),
+    made: tasks.filter((task) => isReplacement(context.service, task)),
+    overdue: tasks.filter((task) => hasMissedPorts(context.service, task)),
   };
 }
 
@@ -315,8 +313,8 @@ function dirtySlots(
   context: ServiceContext,
   tasks: readonly Task[],
   mayUpdate: (slot: Slot) => boolean,
-): InParts<readonly Slot[]> {
-  return filtered(slotsOf(tasks), (slot) => {
+): readonly Slot[] {
+  return slotsOf(tasks).filter((slot) => {
     if (!mayUpdate(slot)) return false;
     const last = slot.tasks.at(-1);
     if (last !== undefined && hasGivenUp(context, last)) return false;
@@ -339,7 +337,7 @@ function hasGivenUp(context: ServiceContext, task: Task): boolean {
 function noteRunning(
   { service, deadlines }: ServiceContext,
   tasks: readonly Task[],
-): InParts<readonly Task[]> {
+): readonly Task[] {
   const isNewlyRunning = (task: Task) =>
     isReplacement(service, task) && isRunning(task) && task.orchestration?.runningAt === undefined;
   const noted = { origin: "update", runningAt: deadlines.now } as const;
