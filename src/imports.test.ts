@@ -22,6 +22,7 @@ const ORDERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
   "src/shared": [["cluster", "docker"], ["mesh"], ["protocol"], ["certificates", "plugins"]],
   "src/manager": [
     ["store"],
+    ["local-volumes"],
     ["allocator", "scheduler", "volumes", "ca", "etcd", "acme"],
     ["orchestrator", "dispatcher"],
     ["autoscaler"],

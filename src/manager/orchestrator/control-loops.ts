@@ -2,8 +2,8 @@
 
 import type { Startable } from "../../base/lifecycle.ts";
 import { Allocator, type AllocatorComponents } from "../allocator/allocator.ts";
+import { ClaimKeeper } from "../local-volumes/claim-keeper.ts";
 import { Scheduler } from "../scheduler/scheduler.ts";
-import { ClaimKeeper } from "./claim-keeper.ts";
 import { Orchestrator, type OrchestratorComponents } from "./orchestrator.ts";
 import { PayloadReaper } from "./reapers/payload-reaper.ts";
 import { TaskReaper } from "./reapers/task-reaper.ts";

@@ -12,8 +12,8 @@ import type { Mount, Node, Placement, Task } from "../../shared/cluster/objects.
 import { isSamePlugin } from "../../shared/cluster/plugin-names.ts";
 import { containerOptionsOf } from "../../shared/cluster/tasks/container-labels.ts";
 import { mountedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import { freezeOf, markAgainst, unusableCopies } from "../local-volumes/move-marks.ts";
 import { hasEncryption, whyNotEncrypting } from "../store/queries/encryption.ts";
-import { freezeOf, markAgainst, unusableCopies } from "../store/queries/volume-moves.ts";
 import { devicePathsOf } from "../store/queries/wanted-devices.ts";
 import type { Snapshot } from "../store/store.ts";
 import { hostPortsOf, type NodeInfo, reservationsOf } from "./node-info.ts";

@@ -2,10 +2,10 @@
 import { onceForEach } from "../../base/data/memo.ts";
 import type { Node, Task } from "../../shared/cluster/objects.ts";
 import { staysWithVolumes } from "../../shared/cluster/volumes/local-volumes.ts";
+import { VolumeHomes } from "../local-volumes/volume-homes.ts";
 import type { Snapshot } from "../store/store.ts";
 import { NodeInfo, usageOf } from "./node-info.ts";
 import { Pipeline } from "./pipeline.ts";
-import { VolumeHomes } from "./volume-homes.ts";
 import { VolumeUses } from "./volume-uses.ts";
 
 /** The cluster's nodes and volumes as they would be with only the tasks that stay. */

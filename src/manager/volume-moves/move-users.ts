@@ -12,8 +12,8 @@ import {
   hasVolume,
   isLocalVolume,
 } from "../../shared/cluster/volumes/local-volumes.ts";
-import { claimantOf } from "../store/queries/volume-claims.ts";
-import { isCopier, mountsAny } from "../store/queries/volume-moves.ts";
+import { isCopier, mountsAny } from "../local-volumes/move-marks.ts";
+import { claimantOf } from "../local-volumes/volume-claims.ts";
 import type { Snapshot } from "../store/store.ts";
 
 /** The node's tasks that mount one of the volumes and have not ended, stopping ones included. */

@@ -9,17 +9,17 @@ import {
   type VolumePlace,
 } from "../../shared/cluster/objects.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { returnToCopy } from "../orchestrator/volume-choices.ts";
-import { findCluster, findNode } from "../store/queries/finders.ts";
-import { putClaims, withLeft } from "../store/queries/volume-claim-writes.ts";
+import { isCopyOn, markOf, unusableCopies, volumeMoves } from "../local-volumes/move-marks.ts";
+import { returnToCopy } from "../local-volumes/volume-choices.ts";
+import { putClaims, withLeft } from "../local-volumes/volume-claim-writes.ts";
 import {
   claimantOf,
   claimsOn,
+  locationOf,
   type PlacedClaim,
   placedClaims,
-  placeOf,
-} from "../store/queries/volume-claims.ts";
-import { isCopyOn, markOf, unusableCopies, volumeMoves } from "../store/queries/volume-moves.ts";
+} from "../local-volumes/volume-claims.ts";
+import { findCluster, findNode } from "../store/queries/finders.ts";
 import type { Snapshot, Transaction } from "../store/store.ts";
 import { awaitedBy, failureOf } from "./move-progress.ts";
 import { usersOn } from "./move-users.ts";
@@ -102,7 +102,7 @@ export function returnToUsableCopy(
   node: Node,
   isForced: boolean,
 ): void {
-  const place = placeOf(node);
+  const place = locationOf(node);
   if (volumeMoves(tx).some(({ volumes }) => volumes.includes(volume)))
     throw new ConflictError(`volume ${volume} is moving: wait for the end of 'weft volume move'`);
   const mark = markOf(tx, volume, node);

@@ -2,9 +2,9 @@
 
 import { SystemError } from "../../../base/errors.ts";
 import { nodeName } from "../../../manager/causes/words.ts";
+import { putClaims } from "../../../manager/local-volumes/volume-claim-writes.ts";
+import { placedClaims } from "../../../manager/local-volumes/volume-claims.ts";
 import { findNode } from "../../../manager/store/queries/finders.ts";
-import { putClaims } from "../../../manager/store/queries/volume-claim-writes.ts";
-import { placedClaims } from "../../../manager/store/queries/volume-claims.ts";
 import type { Transaction } from "../../../manager/store/store.ts";
 import {
   misplacedLabels,

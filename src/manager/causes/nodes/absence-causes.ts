@@ -16,7 +16,7 @@ import {
 } from "../../../shared/cluster/tasks/failover.ts";
 import { isAwayWith, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { staysWithVolumes } from "../../../shared/cluster/volumes/local-volumes.ts";
-import { hasClaimOn } from "../../store/queries/volume-claims.ts";
+import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import { type Cause, cause } from "../cause.ts";
 import { concerning, isGlobal, nodeOf, type Subject } from "../subject.ts";
 import { namesOf } from "../words.ts";

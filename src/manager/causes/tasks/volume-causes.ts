@@ -15,18 +15,18 @@ import {
   staysWithVolumes,
 } from "../../../shared/cluster/volumes/local-volumes.ts";
 import { twoWriterWarnings } from "../../../shared/cluster/volumes/two-writers.ts";
-import { stoppingWritersBefore } from "../../orchestrator/placement/volume-guard.ts";
-import { unavailability } from "../../scheduler/filters.ts";
-import { AWAITS_HOME } from "../../scheduler/plan-schedule.ts";
-import { VolumeHomes } from "../../scheduler/volume-homes.ts";
-import { dataElsewhere } from "../../store/queries/data-elsewhere.ts";
+import { dataElsewhere } from "../../local-volumes/data-elsewhere.ts";
+import { freezeOf } from "../../local-volumes/move-marks.ts";
 import {
   claimantOf,
   claimsMadeBy,
   claimsOn,
   placedClaims,
-} from "../../store/queries/volume-claims.ts";
-import { freezeOf } from "../../store/queries/volume-moves.ts";
+} from "../../local-volumes/volume-claims.ts";
+import { VolumeHomes } from "../../local-volumes/volume-homes.ts";
+import { stoppingWritersBefore } from "../../orchestrator/placement/volume-guard.ts";
+import { unavailability } from "../../scheduler/filters.ts";
+import { AWAITS_HOME } from "../../scheduler/plan-schedule.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { type Cause, cause } from "../cause.ts";
 import { merged, nodeOf, type Subject, type TaskCause } from "../subject.ts";

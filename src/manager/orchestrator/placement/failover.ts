@@ -12,7 +12,7 @@ import {
   makesHome,
 } from "../../../shared/cluster/tasks/failover.ts";
 import { isAway, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { claimsMadeBy, hasClaimOn } from "../../store/queries/volume-claims.ts";
+import { claimsMadeBy, hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import type { PlacementRules, ServiceContext } from "../service-context.ts";
 import { changedTasks, isOutOfReach, isRunning, slotsOf, withDesiredState } from "../slots.ts";
 

@@ -1,7 +1,7 @@
 /** Stops the tasks of a volume for the last copy of `weft volume move`. */
 import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
 import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { freezeOf, volumeMoves } from "../../store/queries/volume-moves.ts";
+import { freezeOf, volumeMoves } from "../../local-volumes/move-marks.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { moved } from "../restart.ts";
 import type { ServiceContext } from "../service-context.ts";

@@ -1,7 +1,7 @@
 /** Replicated services: as many slots as the spec has replicas, on any node. */
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { isDownWith } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { claimKeyOf, claimKeysOn, claimsMadeBy } from "../../store/queries/volume-claims.ts";
+import { claimKeyOf, claimKeysOn, claimsMadeBy } from "../../local-volumes/volume-claims.ts";
 import { isSettled } from "../restart.ts";
 import {
   NEW_TASKS_MAX,

@@ -1,8 +1,8 @@
 /** Services with local volumes in a simulated control plane. */
 import assert from "node:assert/strict";
 import type { Mount, ServiceSpec } from "../../../shared/cluster/objects.ts";
-import { putClaims } from "../../store/queries/volume-claim-writes.ts";
-import { placedClaims } from "../../store/queries/volume-claims.ts";
+import { putClaims } from "../../local-volumes/volume-claim-writes.ts";
+import { placedClaims } from "../../local-volumes/volume-claims.ts";
 import { SimulatedCluster } from "./simulated-cluster.ts";
 
 export const DATA: Mount = { type: "volume", source: "data", target: "/data" };

@@ -8,8 +8,8 @@ import {
   followedVolumesOf,
   staysWithVolumes,
 } from "../../../shared/cluster/volumes/local-volumes.ts";
+import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import { FreedRoom } from "../../scheduler/freed-room.ts";
-import { hasClaimOn } from "../../store/queries/volume-claims.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { isHopeless, isPrepared } from "../placement/drain-handover.ts";
 import { isWaiting } from "../placement/failover.ts";

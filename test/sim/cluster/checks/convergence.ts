@@ -1,6 +1,6 @@
 /** A converged cluster: the managers' objects, the hosts' containers and all kernels agree with the users' specs. */
 
-import { markOf } from "../../../../src/manager/store/queries/volume-moves.ts";
+import { markOf } from "../../../../src/manager/local-volumes/move-marks.ts";
 import type { Snapshot } from "../../../../src/manager/store/store.ts";
 import { meetsExpressions } from "../../../../src/shared/cluster/nodes/constraints.ts";
 import { isJob, isTerminal, type Service } from "../../../../src/shared/cluster/objects.ts";

@@ -3,13 +3,13 @@
 import { defined } from "../../../../base/data/defined.ts";
 import { ConflictError, NotFoundError } from "../../../../base/errors.ts";
 import { nodeName, slotName } from "../../../../manager/causes/words.ts";
-import { forgetCopies } from "../../../../manager/orchestrator/volume-choices.ts";
+import { markOf } from "../../../../manager/local-volumes/move-marks.ts";
+import { forgetCopies } from "../../../../manager/local-volumes/volume-choices.ts";
 import {
   claimantOf,
+  locationOf,
   placedClaims,
-  placeOf,
-} from "../../../../manager/store/queries/volume-claims.ts";
-import { markOf } from "../../../../manager/store/queries/volume-moves.ts";
+} from "../../../../manager/local-volumes/volume-claims.ts";
 import type { Snapshot, Transaction } from "../../../../manager/store/store.ts";
 import { returnToUsableCopy } from "../../../../manager/volume-moves/move-writes.ts";
 import type { Node, Task, VolumePlace } from "../../../../shared/cluster/objects.ts";
@@ -47,7 +47,7 @@ export function listLocalVolumes({ context }: ApiCall): Answer {
 
 function mentionsIn(snapshot: Snapshot): readonly Mention[] {
   const ofNodes = snapshot.list("node").flatMap((node) => {
-    const place = placeOf(node);
+    const place = locationOf(node);
     const listed = (node.description?.localVolumes ?? []).map((volume) => ({ volume, place }));
     const used = snapshot
       .tasksOfNode(node.id)

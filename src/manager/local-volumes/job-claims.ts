@@ -1,10 +1,10 @@
 /** The claims of jobs on volumes that no replica writes. They return each run to the data of the first one. Pure. */
-import { onceForEach } from "../../../base/data/memo.ts";
-import type { Service, Task } from "../../../shared/cluster/objects.ts";
-import { isUsable } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { followedVolumesOf } from "../../../shared/cluster/volumes/local-volumes.ts";
-import { JOB_SLOT, type PlacedClaim, placeOf } from "../../store/queries/volume-claims.ts";
-import type { Snapshot } from "../../store/store.ts";
+import { onceForEach } from "../../base/data/memo.ts";
+import type { Service, Task } from "../../shared/cluster/objects.ts";
+import { isUsable } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import type { Snapshot } from "../store/store.ts";
+import { JOB_SLOT, locationOf, type PlacedClaim } from "./volume-claims.ts";
 
 /** Whether the task is a job's run that has had a volume to write to. */
 export function hasJobWritten(task: Task): boolean {
@@ -22,7 +22,7 @@ export function latestJobCopies(snapshot: Snapshot): readonly PlacedClaim[] {
       .filter(({ isWritten }) => isWritten)
       .map(({ name }) => ({
         claim: { volume: name, service: spec.name, slot: JOB_SLOT },
-        place: placeOf(node),
+        place: locationOf(node),
       }));
   });
 }

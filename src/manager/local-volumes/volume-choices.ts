@@ -5,21 +5,20 @@ import type { Node, Service, Task, VolumePlace } from "../../shared/cluster/obje
 import { isOriginal } from "../../shared/cluster/tasks/failover.ts";
 import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
-import { unavailability } from "../scheduler/filters.ts";
-import { dataElsewhere } from "../store/queries/data-elsewhere.ts";
-import { putClaims, withLeft } from "../store/queries/volume-claim-writes.ts";
+import type { Transaction } from "../store/store.ts";
+import { dataElsewhere } from "./data-elsewhere.ts";
+import { putClaims, withLeft } from "./volume-claim-writes.ts";
 import {
   claimKeyOf,
   claimsMadeBy,
+  locationOf,
   type PlacedClaim,
   placedClaims,
-  placeOf,
-} from "../store/queries/volume-claims.ts";
-import type { Transaction } from "../store/store.ts";
+} from "./volume-claims.ts";
 
 /** Moves the tasks that lack this copy's data to its node. Other replicas stay, and jobs follow with their next run. */
 export function returnToCopy(tx: Transaction, volume: string, node: Node): void {
-  const place = placeOf(node);
+  const place = locationOf(node);
   const isThere = ({ nodeID }: VolumePlace) => nodeID === node.id;
   const users = tx.list("task").filter((task) => isUser(task, volume));
   const lacking = (claims: readonly PlacedClaim[]) =>
@@ -71,8 +70,8 @@ function follows(task: Task, volume: string): boolean {
 
 /** The task would stop for nothing if the node refused its successor. */
 function checkTakes(node: Node, service: Service | undefined): void {
-  const { name } = placeOf(node);
-  if (unavailability(node) !== undefined) {
+  const { name } = locationOf(node);
+  if (node.status.state !== "ready" || node.spec.availability !== "active") {
     throw new ConflictError(
       `${name} takes no tasks: it has to be ready and active in 'docker node ls'`,
     );

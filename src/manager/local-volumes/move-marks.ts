@@ -6,12 +6,12 @@ import type {
   Task,
   UnusableCopy,
   VolumeMove,
-} from "../../../shared/cluster/objects.ts";
-import { hasLeft } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { mountedVolumesOf } from "../../../shared/cluster/volumes/local-volumes.ts";
-import type { Snapshot } from "../store.ts";
-import { findCluster } from "./finders.ts";
-import { hasClaimOn, placeOf } from "./volume-claims.ts";
+} from "../../shared/cluster/objects.ts";
+import { hasLeft } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { mountedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import { findCluster } from "../store/queries/finders.ts";
+import type { Snapshot } from "../store/store.ts";
+import { hasClaimOn, locationOf } from "./volume-claims.ts";
 
 export function volumeMoves(snapshot: Snapshot): readonly VolumeMove[] {
   return findCluster(snapshot)?.volumeMoves ?? [];
@@ -25,7 +25,7 @@ export function unusableCopies(snapshot: Snapshot): readonly UnusableCopy[] {
 export function isCopyOn(snapshot: Snapshot, { place }: UnusableCopy, node: Node): boolean {
   if (place.nodeID === node.id) return true;
   const marked = snapshot.get("node", place.nodeID);
-  return place.name === placeOf(node).name && (marked === undefined || hasLeft(marked));
+  return place.name === locationOf(node).name && (marked === undefined || hasLeft(marked));
 }
 
 export function markOf(snapshot: Snapshot, volume: string, node: Node): UnusableCopy | undefined {

@@ -1,7 +1,7 @@
 /** Writes the claims on local volumes to the nodes, and those of removed nodes to the cluster. */
-import type { VolumeClaim, VolumePlace } from "../../../shared/cluster/objects.ts";
-import type { Transaction } from "../store.ts";
-import { findCluster } from "./finders.ts";
+import type { VolumeClaim, VolumePlace } from "../../shared/cluster/objects.ts";
+import { findCluster } from "../store/queries/finders.ts";
+import type { Transaction } from "../store/store.ts";
 import type { PlacedClaim } from "./volume-claims.ts";
 
 /** Claims of removed nodes that the cluster keeps. The oldest ones are forgotten, and cause no warning. */

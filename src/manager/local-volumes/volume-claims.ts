@@ -1,9 +1,9 @@
 /** The records of the nodes on which replicas have their data. */
-import { onceForEach } from "../../../base/data/memo.ts";
-import type { Node, Task, VolumeClaim, VolumePlace } from "../../../shared/cluster/objects.ts";
-import { followedVolumesOf } from "../../../shared/cluster/volumes/local-volumes.ts";
-import type { Snapshot } from "../store.ts";
-import { findCluster } from "./finders.ts";
+import { onceForEach } from "../../base/data/memo.ts";
+import type { Node, Task, VolumeClaim, VolumePlace } from "../../shared/cluster/objects.ts";
+import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import { findCluster } from "../store/queries/finders.ts";
+import type { Snapshot } from "../store/store.ts";
 
 export interface PlacedClaim {
   readonly claim: VolumeClaim;
@@ -16,13 +16,13 @@ export const JOB_SLOT = 0;
 /** All claims, also those on removed nodes. */
 export function placedClaims(snapshot: Snapshot): readonly PlacedClaim[] {
   const ofNodes = snapshot.list("node").flatMap((node) => {
-    const place = placeOf(node);
+    const place = locationOf(node);
     return (node.volumeClaims ?? []).map((claim) => ({ claim, place }));
   });
   return [...(findCluster(snapshot)?.lostVolumeClaims ?? []), ...ofNodes];
 }
 
-export function placeOf({ id, spec, description }: Node): VolumePlace {
+export function locationOf({ id, spec, description }: Node): VolumePlace {
   return { nodeID: id, name: spec.name ?? description?.hostname ?? id };
 }
 

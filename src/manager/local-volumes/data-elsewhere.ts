@@ -1,9 +1,9 @@
 /** Finds the copies of a local volume that have the data which a task lacks. */
-import { onceForEach } from "../../../base/data/memo.ts";
-import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
-import type { Task, VolumePlace } from "../../../shared/cluster/objects.ts";
-import { isOver } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import type { Snapshot } from "../store.ts";
+import { onceForEach } from "../../base/data/memo.ts";
+import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
+import type { Task, VolumePlace } from "../../shared/cluster/objects.ts";
+import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import type { Snapshot } from "../store/store.ts";
 import { claimKeyOf, claimsMadeBy, type PlacedClaim } from "./volume-claims.ts";
 
 const indexOf = onceForEach((claims: readonly PlacedClaim[]) => ({

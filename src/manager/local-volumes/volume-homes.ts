@@ -8,6 +8,8 @@ import {
   hasVolume,
   staysWithVolumes,
 } from "../../shared/cluster/volumes/local-volumes.ts";
+import type { Snapshot } from "../store/store.ts";
+import { markOf } from "./move-marks.ts";
 import {
   claimKeyOf,
   claimKeysOn,
@@ -15,9 +17,7 @@ import {
   claimsOn,
   hasClaimOn,
   JOB_SLOT,
-} from "../store/queries/volume-claims.ts";
-import { markOf } from "../store/queries/volume-moves.ts";
-import type { Snapshot } from "../store/store.ts";
+} from "./volume-claims.ts";
 
 /** The reasons to choose a node's copy of one volume. Each outweighs the later ones of all volumes of a task. */
 const WEIGHTS = { ownClaim: 1e9, otherClaim: 1e6, jobClaim: 1e4, otherUser: 1e2, exists: 1 };

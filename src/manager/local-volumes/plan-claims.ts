@@ -11,24 +11,25 @@ import {
 } from "../../shared/cluster/objects.ts";
 import { hasLeft, isDownWith, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf, hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
-import { withLeft } from "../store/queries/volume-claim-writes.ts";
+import type { Snapshot } from "../store/store.ts";
+import { latestJobCopies } from "./job-claims.ts";
+import { markOf } from "./move-marks.ts";
+import { withLeft } from "./volume-claim-writes.ts";
 import {
   claimKeyOf,
   claimsMadeBy,
   JOB_SLOT,
+  locationOf,
   type PlacedClaim,
   placedClaims,
-  placeOf,
-} from "../store/queries/volume-claims.ts";
-import { markOf } from "../store/queries/volume-moves.ts";
-import type { Snapshot } from "../store/store.ts";
-import { latestJobCopies } from "./jobs/job-claims.ts";
-import { isRunning } from "./slots.ts";
+} from "./volume-claims.ts";
 
 /** A task that was given up runs on a node that may not have returned. A dismissed one is about to stop. */
 export function isWriting(task: Task): boolean {
   const { isGivenUp, isDismissed } = task.orchestration ?? {};
-  return isRunning(task) && isWanted(task) && isGivenUp !== true && isDismissed !== true;
+  return (
+    task.status.state === "running" && isWanted(task) && isGivenUp !== true && isDismissed !== true
+  );
 }
 
 /** All claims as they should be. A claim ends with its volume, and outlives its service. */
@@ -97,7 +98,7 @@ function withPassedOver(snapshot: Snapshot, { claim, place }: PlacedClaim): Plac
     .filter((node) => node.id !== place.nodeID && hasVolume(node, volume) === true)
     .filter((node) => markOf(snapshot, volume, node) === undefined)
     .filter((node) => meetsExpressions(task?.spec.placement?.constraints, node))
-    .map((node) => ({ ...placeOf(node), isUnknown: true as const }));
+    .map((node) => ({ ...locationOf(node), isUnknown: true as const }));
   return { claim: withLeft(claim, others), place };
 }
 
@@ -121,7 +122,7 @@ function onRejoinedHosts(snapshot: Snapshot, { claim, place }: PlacedClaim): Pla
 const nodesByName = onceForEach((nodes: readonly Node[]) =>
   Map.groupBy(
     nodes.filter((node) => !hasLeft(node)),
-    (node) => placeOf(node).name,
+    (node) => locationOf(node).name,
   ),
 );
 
@@ -130,7 +131,7 @@ function writersOf(snapshot: Snapshot): readonly PlacedClaim[] {
     claimingAmong(snapshot.tasksOfNode(node.id))
       .filter((task) => !isDownWith(task, node))
       .flatMap(claimsMadeBy)
-      .map((claim) => ({ claim, place: placeOf(node) })),
+      .map((claim) => ({ claim, place: locationOf(node) })),
   );
 }
 

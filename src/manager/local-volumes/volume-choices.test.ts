@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diagnoser } from "../causes/diagnosis.ts";
 import { dataWarnings } from "../causes/tasks/volume-causes.ts";
-import { SimulatedCluster } from "./testing/simulated-cluster.ts";
+import { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
 import {
   claims,
   DATA,
@@ -15,7 +15,7 @@ import {
   STAY,
   scale,
   update,
-} from "./testing/volume-clusters.ts";
+} from "../orchestrator/testing/volume-clusters.ts";
 import { forgetCopies, returnToCopy } from "./volume-choices.ts";
 
 function causes(cluster: SimulatedCluster, id = "db") {

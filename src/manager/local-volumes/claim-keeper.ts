@@ -5,11 +5,11 @@ import { messageOf } from "../../base/errors.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
-import { putClaims } from "../store/queries/volume-claim-writes.ts";
-import { claimsMadeBy } from "../store/queries/volume-claims.ts";
 import type { Change, Store } from "../store/store.ts";
-import { hasJobWritten } from "./jobs/job-claims.ts";
+import { hasJobWritten } from "./job-claims.ts";
 import { isWriting, planClaims } from "./plan-claims.ts";
+import { putClaims } from "./volume-claim-writes.ts";
+import { claimsMadeBy } from "./volume-claims.ts";
 
 export interface ClaimKeeperComponents {
   readonly store: Store;
