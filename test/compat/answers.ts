@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { NEWEST_CLI } from "../../src/lab/docker-clis.ts";
 import { labUnavailable } from "../../src/lab/requirements.ts";
-import { compare, documentOf } from "./comparison.ts";
+import { compare, withComparison } from "./comparison.ts";
 import { CLI_20_DIFFERENCES, DIFFERENCES } from "./differences.ts";
 import { playOnWeft } from "./play.ts";
 import { recordedFor } from "./recordings.ts";
@@ -33,7 +33,7 @@ export async function testAnswers(cli: string): Promise<void> {
         new URL("../../docs/reference/compatibility.md", import.meta.url),
         "utf8",
       );
-      assert.equal(documentOf(recorded, compared, DIFFERENCES), page);
+      assert.equal(withComparison(page, recorded, compared, DIFFERENCES), page);
     });
   });
 }

@@ -1,7 +1,7 @@
-/** Runs the steps against Weft and writes docs/reference/compatibility.md: `node test/compat/write.ts`, as root. */
-import { writeFileSync } from "node:fs";
+/** Runs the steps against Weft and writes the last section of docs/reference/compatibility.md: `node test/compat/write.ts`, as root. */
+import { readFileSync, writeFileSync } from "node:fs";
 import { NEWEST_CLI, newestCliUnavailable } from "../../src/lab/docker-clis.ts";
-import { compare, documentOf } from "./comparison.ts";
+import { compare, withComparison } from "./comparison.ts";
 import { DIFFERENCES } from "./differences.ts";
 import { playOnWeft } from "./play.ts";
 import { recordedFor } from "./recordings.ts";
@@ -18,5 +18,5 @@ for (const { command, engine, weft, matches } of compared) {
 }
 if (process.exitCode === undefined) {
   const page = new URL("../../docs/reference/compatibility.md", import.meta.url);
-  writeFileSync(page, documentOf(recorded, compared, DIFFERENCES));
+  writeFileSync(page, withComparison(readFileSync(page, "utf8"), recorded, compared, DIFFERENCES));
 }
