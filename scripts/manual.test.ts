@@ -58,7 +58,7 @@ test("the map has every page", () => {
   );
 });
 
-test("only the upgrade page names earlier versions", () => {
+test("only the upgrade page and the list of what was tested name earlier versions", () => {
   const versions: readonly string[] = read("CHANGELOG.md").match(/(?<=^## ).+/gm) ?? [];
   const isEarlier = (version: string) => versions.indexOf(version) > 0;
   assert.deepEqual(
@@ -66,7 +66,7 @@ test("only the upgrade page names earlier versions", () => {
       read(page)
         .match(/\d+(\.\d+)+/g)
         ?.some(isEarlier),
-    ),
-    ["docs/operate/upgrades.md"],
+    ).toSorted(),
+    ["docs/operate/upgrades.md", "docs/reference/platforms.md"],
   );
 });
