@@ -13,8 +13,8 @@ const execute = promisify(execFile);
 export const FIRST_RELEASE = "39ba123";
 /** Version 0.2.0. This one reads its files, but opens no session with it. */
 export const SECOND_RELEASE = "6144e7a";
-/** Version 0.3.0, the release before this one. */
-export const PREVIOUS_RELEASE = "2c57c053";
+/** Version 0.4.0, the release before this one. */
+export const PREVIOUS_RELEASE = "035c9e99";
 
 export class EarlierVersion implements AsyncDisposable {
   readonly #directory: string;
@@ -77,4 +77,18 @@ export async function createOneOfEach(swarm: Swarm, port: number): Promise<void>
   const uses = ["--secret", "password", "--config", "settings", "--network", "backend"];
   const publish = ["--publish", `${port}:80`, "--replicas", "2"];
   await swarm.create("web", ...uses, ...publish, "--label", "tier=front", "nginx");
+}
+
+/** Creates the service `wiki`, whose path `wiki.test/admin` asks for a password. */
+export async function createProtected(swarm: Swarm): Promise<void> {
+  const stdin = "ada:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
+  await swarm.manager.dockerOk(["secret", "create", "writers", "-"], { stdin });
+  const labels = [
+    "host=wiki.test",
+    "port=80",
+    "tls=off",
+    "admin.path=/admin",
+    "admin.auth=writers",
+  ];
+  await swarm.create("wiki", ...labels.map((end) => `-lweft.http.${end}`), "nginx");
 }

@@ -4,7 +4,11 @@
  */
 import { cp, mkdir, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
-import { createOneOfEach, EarlierVersion } from "../../../test/support/earlier-version.ts";
+import {
+  createOneOfEach,
+  createProtected,
+  EarlierVersion,
+} from "../../../test/support/earlier-version.ts";
 import { Swarm } from "../../../test/support/swarm.ts";
 import { Lab } from "../../lab/lab.ts";
 
@@ -19,6 +23,16 @@ await Promise.all(swarm.hosts.map((host) => host.startDaemon({ program: version.
 await swarm.form();
 await createOneOfEach(swarm, 8080);
 await swarm.answering(8080);
+await createProtected(swarm);
+for (const [name, address] of [
+  ["inner", "127.0.0.2"],
+  ["outer", "127.0.0.3"],
+]) {
+  const port = ["--publish=8081:80", `--label=weft.publish.address=${address}`];
+  await swarm.docker("service", "create", "-d", `--name=${name}`, "--replicas=0", ...port, "nginx");
+}
+await swarm.create("db", "--mount=src=data,dst=/data", "--constraint=node.role==worker", "nginx");
+await swarm.meshApplied();
 const { manager } = swarm;
 await manager.stopDaemon();
 await rm(target, { recursive: true, force: true });

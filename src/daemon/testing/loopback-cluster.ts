@@ -325,7 +325,6 @@ export function describeHost(hostname: string): NodeDescription {
     resources: { nanoCPUs: 2_000_000_000, memoryBytes: 1024 ** 3 },
     engine: { engineVersion: "20.10.24", labels: {}, plugins: [] },
     addresses: ["192.168.99.101"],
-    canManage: true,
   };
 }
 

@@ -14,7 +14,7 @@ import type { MessageInitShape } from "@bufbuild/protobuf";
 import { defined } from "../../base/data/defined.ts";
 import { isLaterKind, type StoredObject, type Write } from "../store/driver.ts";
 import type { Change, Kind, Revision, StoreEvent } from "../store/store.ts";
-import { objectOfStored, storedText } from "../store/stored-form.ts";
+import { objectOfStored } from "../store/stored-form.ts";
 import type { ValueCodec } from "../store/value-codec.ts";
 import {
   Compare_CompareResult,
@@ -71,7 +71,7 @@ export function putSecret(name: string, value: string, codec: ValueCodec): Opera
 
 export function putObject(stored: StoredObject, codec: ValueCodec): Operation {
   const key = keyOfObject(stored.kind, stored.object.id);
-  return put(key, codec.seal(storedText(stored), key));
+  return put(key, codec.seal(JSON.stringify(stored.object), key));
 }
 
 function keyOfObject(kind: string, id: string): string {

@@ -13,7 +13,7 @@ import { isDamage, openError, StoreDamagedError, writeError } from "./sqlite-err
 import { markEncrypted, openStoreFile } from "./sqlite-file.ts";
 import type { Revision, StoreEvent } from "./store.ts";
 import type { StoreSuccessor } from "./store-copy.ts";
-import { objectOfStored, storedText } from "./stored-form.ts";
+import { objectOfStored } from "./stored-form.ts";
 import { PLAIN_VALUES, type ValueCodec } from "./value-codec.ts";
 
 /** Damaged objects that an error names. It counts the others. */
@@ -180,7 +180,7 @@ export class SqliteDriver implements StoreSuccessor {
 
   #put(stored: StoredObject): void {
     const { kind, object } = stored;
-    const text = this.#sealed(storedText(stored), `${kind}/${object.id}`);
+    const text = this.#sealed(JSON.stringify(object), `${kind}/${object.id}`);
     this.#objects.put(kind, object.id, text);
   }
 

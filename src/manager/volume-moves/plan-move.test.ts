@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { NODE_FEATURES } from "../../shared/cluster/nodes/node-features.ts";
 import type { NodeDescription, NodeRole, TaskSpec } from "../../shared/cluster/objects.ts";
 import type { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
 import {
@@ -39,7 +38,6 @@ async function describeNode(
 /** `db` writes the volumes `data` and `log` on n1. */
 async function movable(): Promise<SimulatedCluster> {
   const cluster = await database({}, [DATA, named("log")], NODES);
-  for (const id of NODES) await describeNode(cluster, id, { features: NODE_FEATURES });
   await listVolumes(cluster, { n1: ["data", "index", "log", "spare"], n2: [], n3: [] });
   return cluster;
 }
@@ -108,14 +106,6 @@ test("the volume of a global service stays", async () => {
   await using cluster = await movable();
   await deploy(cluster, "agent", { mode: { global: {} } }, [READ_ONLY]);
   assert.throws(() => plan(cluster), /the global service agent needs the volume/);
-});
-
-test("a manager of 0.3.0 prevents a move, and another worker of that version does not", async () => {
-  await using cluster = await movable();
-  await describeNode(cluster, "n3", { features: [] });
-  assert.equal(plan(cluster), "data,log n1 n2");
-  await describeNode(cluster, "n3", {}, "manager");
-  assert.throws(() => plan(cluster), /upgrade Weft on n3/);
 });
 
 test("a move's own sender is no user of the volume, also before it has a task", async () => {

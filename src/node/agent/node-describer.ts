@@ -195,7 +195,6 @@ export class NodeDescriber implements Startable {
       interfaces: hostInterfaces(found),
       ...present({ publishDefault }),
       ...(uplinkMTU === MTU_ETHERNET ? {} : { uplinkMTU }),
-      canManage: true,
       features: NODE_FEATURES,
       encryption,
       csi,

@@ -3,8 +3,6 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { FLOATING_ADDRESSES_MAX } from "../../shared/cluster/labels/floating-values.ts";
 import { EndpointBook } from "../gossip/endpoint-book.ts";
-import { Fields } from "../gossip/messages.ts";
-import { PackedReader } from "../gossip/msgpack.ts";
 import { decodeClaims, encodeClaims, type NodeClaims } from "./claims.ts";
 
 const CLAIMS: NodeClaims = {
@@ -38,16 +36,10 @@ test("a node's claims on all IPv4 addresses fit into a packet", () => {
   assert.ok(new EndpointBook("n1", 1).setClaims(encodeClaims({ ...CLAIMS, terms })));
 });
 
-test("a node of 0.3.0 finds an address with an obstacle among the failed ones, and reports no obstacles", () => {
-  assert.equal(Fields.read(new PackedReader(encodeClaims(CLAIMS))).list("Failed", 9).length, 2);
-  const { obstacles: _, ...earlier } = CLAIMS;
-  assert.deepEqual(decodeClaims(encodeClaims(earlier)), earlier);
-});
-
 test("the reason of an obstacle arrives as one short line", () => {
   const obstacle = { ports: 1, isTotal: false, reason: `a\n${"b".repeat(999)}` };
   const bytes = encodeClaims({ ...CLAIMS, obstacles: new Map([["10.0.0.1", obstacle]]) });
-  assert.equal(decodeClaims(bytes)?.obstacles?.get("10.0.0.1")?.reason, `a ${"b".repeat(158)}`);
+  assert.equal(decodeClaims(bytes)?.obstacles.get("10.0.0.1")?.reason, `a ${"b".repeat(158)}`);
 });
 
 test("damaged claims are ignored or valid", () => {

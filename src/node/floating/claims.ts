@@ -19,8 +19,8 @@ export interface NodeClaims {
   readonly moves: readonly RequestedMove[];
   /** Addresses that it has just failed to take. Other candidates try first. */
   readonly failed: readonly string[];
-  /** By address. Absent for a node of 0.3.0, which does not report them. */
-  readonly obstacles?: ReadonlyMap<string, Obstacle>;
+  /** By address. */
+  readonly obstacles: ReadonlyMap<string, Obstacle>;
   /** Whether the node can take addresses. */
   readonly isReady: boolean;
   /** Its host shuts down, or it leaves the cluster. */
@@ -53,25 +53,21 @@ export function encodeClaims(claims: NodeClaims): Buffer {
   const { links, terms, moves, failed, obstacles, ...flags } = claims;
   const bytesOf = (address: string) => addressBytes(address) ?? Buffer.alloc(0);
   return packFields({
-    // Nodes of 0.3.0 pass a candidate over only for this list. They must agree with the others on the next holder.
-    Failed: [...new Set([...failed, ...(obstacles?.keys() ?? [])])].map(bytesOf),
     Leaving: flags.isLeaving,
     Links: links.map(({ address, mac }) => {
       const [own = "", length] = address.split("/");
       return [bytesOf(own), Number(length), macBytes(mac)];
     }),
     Moves: moves.map(({ address, from, to }) => [bytesOf(address), from, to]),
-    Obstacles:
-      obstacles &&
-      Array.from(obstacles, ([address, { ports, isTotal, reason }]) => [
-        bytesOf(address),
-        ports,
-        isTotal,
-        Buffer.from(reason).subarray(0, REASON_BYTES_MAX),
-      ]),
+    Obstacles: Array.from(obstacles, ([address, { ports, isTotal, reason }]) => [
+      bytesOf(address),
+      ports,
+      isTotal,
+      Buffer.from(reason).subarray(0, REASON_BYTES_MAX),
+    ]),
     Program: flags.hasProgram,
     Ready: flags.isReady,
-    Retrying: obstacles && failed.map(bytesOf),
+    Retrying: failed.map(bytesOf),
     Terms: Array.from(terms, ([address, term]) => [bytesOf(address), term]),
   });
 }
@@ -81,7 +77,6 @@ export function decodeClaims(bytes: Buffer): NodeClaims | undefined {
   try {
     const fields = Fields.read(new PackedReader(bytes));
     const rows = (name: string) => fields.list(name, LIST_LENGTH_MAX).map(rowOf);
-    const hasObstacles = fields.has("Obstacles");
     return {
       links: rows("Links").map(linkOf),
       terms: new Map(rows("Terms").map(([address, term]) => [addressOf(address), countOf(term)])),
@@ -90,8 +85,8 @@ export function decodeClaims(bytes: Buffer): NodeClaims | undefined {
         from: countOf(from),
         to: countOf(to),
       })),
-      failed: fields.list(hasObstacles ? "Retrying" : "Failed", LIST_LENGTH_MAX).map(addressOf),
-      ...(hasObstacles && { obstacles: new Map(rows("Obstacles").map(obstacleOf)) }),
+      failed: fields.list("Retrying", LIST_LENGTH_MAX).map(addressOf),
+      obstacles: new Map(rows("Obstacles").map(obstacleOf)),
       isReady: fields.flag("Ready"),
       isLeaving: fields.flag("Leaving"),
       hasProgram: fields.flag("Program"),

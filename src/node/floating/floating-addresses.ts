@@ -321,7 +321,7 @@ export class FloatingAddresses implements Startable, FloatingAccess {
     return obstacle && this.#linkFor(address) && obstacle;
   }
 
-  /** The holder alone decides on these, and asks as a user would. So nodes of 0.3.0 follow too. */
+  /** The holder alone decides on these, and asks as a user would. */
   #movesToBetterNodes(): readonly RequestedMove[] {
     const from = this.#elections.self?.index;
     return [...this.#loops].flatMap(([address, { successor: to }]) =>

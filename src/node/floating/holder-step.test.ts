@@ -29,6 +29,7 @@ function member(
     terms: new Map(term === undefined ? [] : [[ADDRESS, term]]),
     moves: [],
     failed: [],
+    obstacles: new Map(),
     isReady: true,
     isLeaving: false,
     hasProgram: false,
@@ -133,7 +134,7 @@ const unserved = (ports: number, isTotal = false) => ({
   obstacles: new Map(ports === 0 ? [] : [[ADDRESS, { ports, isTotal, reason: "" }]]),
 });
 
-test("a holder asks the best node, and one of 0.3.0 only if it serves nothing itself", () => {
+test("a holder asks the node that serves the most ports", () => {
   const asked = (own: Partial<NodeClaims>, ...others: Partial<NodeClaims>[]) => {
     const members = [{ ...own, term: 1 }, ...others].map((one, at) => member(at + 1, "alive", one));
     const election = electionOf(ADDRESS, members);
@@ -148,9 +149,7 @@ test("a holder asks the best node, and one of 0.3.0 only if it serves nothing it
   };
   assert.equal(asked(unserved(3), unserved(2), unserved(1)), 3);
   assert.equal(asked(unserved(1), unserved(1), unserved(2)), undefined);
-  assert.equal(asked(unserved(1), {}), undefined);
-  assert.equal(asked(unserved(1, true), {}), 2);
-  assert.equal(asked(unserved(1, true), {}, unserved(0)), 3);
+  assert.equal(asked(unserved(1, true), unserved(0)), 2);
 });
 
 test("a holder that shuts down passes its address even to a node that serves less", () => {

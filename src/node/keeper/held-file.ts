@@ -38,10 +38,6 @@ export function readHeldFile(path: string): readonly HeldAddress[] {
   }
 }
 
-/**
- * A keeper of 0.3.0 calls the list `addresses`, and must not continue with this one. It would renew an IPv6 address
- * without its route. So the addresses expire after a downgrade, and a node takes them again.
- */
 export function writeHeldFile(path: string, held: readonly HeldAddress[]): void {
   if (held.length === 0) rmSync(path, { force: true });
   else writeFileAtomic(path, JSON.stringify({ held }));

@@ -174,7 +174,6 @@ function isNetworkOrInterface(word: string): boolean {
 
 function inOrder(ports: readonly PortRequest[]): readonly PortRequest[] {
   const byKey = new Map(ports.map((port) => [reservationKey(port), port]));
-  // A keeper up to 0.3.0 takes the last entry of a port, and its daemon knows only the service without a number.
   return [...byKey.values()].sort(
     (a, b) =>
       a.port - b.port || a.protocol.localeCompare(b.protocol) || (b.sharer ?? 0) - (a.sharer ?? 0),

@@ -31,7 +31,7 @@ export interface PortRequest {
   readonly port: number;
   /** The networks and interfaces at whose addresses the port is reserved. All addresses when absent. */
   readonly boundTo?: readonly string[];
-  /** From 1, for further services of the port. Each is reserved or busy on its own. Keepers up to 0.3.0 ignore it. */
+  /** From 1, for further services of the port. Each is reserved or busy on its own. */
   readonly sharer?: number;
 }
 
@@ -111,7 +111,7 @@ export interface KeeperClient {
   expectStop(sandboxKey: string): Promise<void>;
   /**
    * Has the keeper record the signals that tasks get, until the Engine stops. Resolves with those of all containers that
-   * still exist. Call it only while the Engine runs. Keepers up to 0.3.0 refuse the call.
+   * still exist. Call it only while the Engine runs.
    */
   followSignals(): Promise<readonly TaskSignal[]>;
   /** Holds exactly these floating addresses. */

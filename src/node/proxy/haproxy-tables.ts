@@ -17,7 +17,7 @@ export const MAPS = [
   "proxies",
   /** The networks of `ProxySettings.trustProxyProtocol`. */
   "balancers",
-  /** `ROUTE_ID` → the ID of its users. A daemon of 0.3.0 clears flags and reuses indexes, so neither decides this. */
+  /** `ROUTE_ID` → the ID of its users */
   "locks",
   /** `ROUTE_ID` → `optionsEntry` */
   "options",

@@ -321,7 +321,7 @@ export function withoutSharer(key: string): string {
   return end === -1 ? key : key.slice(0, end);
 }
 
-/** Whether a port of the service has a number. Versions up to 0.3.0 must not get these ports. */
+/** Whether a port of the service has a number. */
 export function hasSharedPort({ ports }: Pick<MeshService, "ports">): boolean {
   return ports.some(({ sharer }) => sharer !== undefined);
 }

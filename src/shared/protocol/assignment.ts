@@ -140,11 +140,10 @@ export interface TaskUsage {
   /** 1,000,000,000 is one core. */
   readonly nanoCPUs: number;
   readonly memoryBytes: number;
-  /** The CPU time since the task's start, at a time of its daemon's monotonic clock. Absent from 0.3.0. */
+  /** The CPU time since the task's start, at a time of its daemon's monotonic clock. */
   readonly counter?: { readonly cpuMs: number; readonly atMs: number };
 }
 
-/** Nodes up to 0.3.0 send only the tasks. */
 export interface MeasuredUsage {
   readonly tasks: readonly TaskUsage[];
   /** The host's memory that programs can still get without swapping. */

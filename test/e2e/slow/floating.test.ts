@@ -208,12 +208,8 @@ describe("a floating address", { skip }, () => {
     const logged = n2.daemonLog().length;
     await n2.replaceDaemon(previous.program);
     await swarm.allReady();
-    // The earlier keeper lets the address expire, and a node takes it again.
-    const isTakenAgain = async () => {
-      const kept = await Promise.all(swarm.hosts.map((host) => askKeeper(host, "/addresses")));
-      return [IPV4, IPV6].every((address) => kept.join().includes(`"${address}"`));
-    };
-    await until(isTakenAgain, { what: "the addresses to be taken again", timeoutMs: 180_000 });
+    const kept = await askKeeper(n2, "/addresses");
+    for (const address of [IPV4, IPV6]) assert.ok(kept.includes(`"${address}"`), kept);
     await answered(`http://[${IPV6}]:8081/`);
     for (const host of [swarm.host(3), n2]) {
       await moveTo(host);

@@ -36,9 +36,6 @@ describe("one port at several addresses", { skip }, () => {
     await until(isRight, { what: `${expected ?? "no service"} at ${server}`, timeoutMs: 180_000 });
   }
 
-  const whySays = (text: RegExp) =>
-    until(async () => text.test(await run("why", "outer")), { what: `the cause ${text}` });
-
   before(async () => {
     swarm = await Swarm.create({ hosts: 2, images: ["dns-cache"] });
   });
@@ -101,23 +98,15 @@ describe("one port at several addresses", { skip }, () => {
     );
     await answers(n2.ip, "outer");
     assert.match(await n2.execOk(["ss", "-Hlnu", "sport = :53"]), new RegExp(` ${n2.ip}:53 `));
-    await n2.replaceDaemon(previous.program);
-    await whySays(/Weft on n2 is too old for a port that several services share/);
-    await answers(n2.ip, undefined);
-    await answers(INNER, "inner");
-    await answers(OUTER, "outer");
-    const third = ["-p", "53:53/udp", "--label", `${LABEL}=127.0.0.1`, "dns-cache"];
-    assert.match(await swarm.refused("service", "create", "-d", ...third), /Upgrade or remove n2/);
-
-    await n1.replaceDaemon(previous.program);
-    await until(() => /port '53' is already in use by service 'inner'/.test(n1.daemonLog()), {
-      what: "the manager to report the port",
-    });
-    for (const address of [n1.ip, n2.ip, OUTER]) await answers(address, undefined);
-    await answers(INNER, "inner");
-
-    for (const host of swarm.hosts) await host.replaceDaemon(WEFT);
-    for (const address of [n2.ip, OUTER]) await answers(address, "outer");
+    for (const program of [previous.program, WEFT]) {
+      for (const host of [n2, n1]) {
+        await host.replaceDaemon(program);
+        await swarm.allReady();
+        await swarm.meshApplied();
+        for (const address of [n1.ip, n2.ip, OUTER]) await answers(address, "outer");
+        await answers(INNER, "inner");
+      }
+    }
   });
 
   it("stays with the service that is left", async () => {

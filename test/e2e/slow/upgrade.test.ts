@@ -1,5 +1,6 @@
 /** A running cluster goes from the previous release to this version and back, one node after the other. */
 import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -11,6 +12,7 @@ import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import {
   createOneOfEach,
+  createProtected,
   EarlierVersion,
   PREVIOUS_RELEASE,
 } from "../../support/earlier-version.ts";
@@ -23,13 +25,6 @@ const PORT = 8080;
 const PRESENT = join(REPOSITORY, "bin/weft");
 /** Each task adds its name to a file in its volume. */
 const KEEPS_NAMES = ["busybox", "sh", "-c", "hostname >>/data/names; exec sleep 100000"];
-const PROTECTED = [
-  "host=wiki.test",
-  "port=80",
-  "tls=off",
-  "admin.path=/admin",
-  "admin.auth=writers",
-].map((end) => `weft.http.${end}`);
 
 test("a cluster is upgraded and downgraded without a lost request, object or file", {
   skip,
@@ -55,64 +50,34 @@ test("a cluster is upgraded and downgraded without a lost request, object or fil
       await swarm.docker("service", "scale", "-d", `later=${host === swarm.manager ? 2 : 1}`);
       await swarm.converged("later");
       await replaceWriter(swarm, writers);
-      if (next === program) await protectedPathGets(swarm, "404");
-      await execOnWorker(swarm, host === swarm.manager ? next : undefined);
+      await rewriteProtected(swarm);
+      await execOnWorker(swarm);
     }
     const names = ["backend", "db", "later", "password", "settings", "shop", "web"];
-    assert.deepEqual(
-      await namesOf(swarm),
-      next === program ? [...names, "wiki", "writers"] : names,
-    );
+    assert.deepEqual(await namesOf(swarm), [...names, "wiki", "writers"]);
     for (const host of swarm.hosts) await reservesOwnAddress(host);
     await restoresBackup(swarm, { by: next, with: backupFor });
   };
   await unharmed([swarm.client()], urls, async () => {
     await moveTo(PRESENT, { backupFor: program });
-    await createProtected(swarm);
     await moveTo(program, { backupFor: PRESENT });
   });
   assert.deepEqual(await lasting(), tasks, "no task is replaced");
-  const labelled = [
-    "service",
-    "update",
-    "-d",
-    ...PROTECTED.map((label) => `--label-add=${label}`),
-    "wiki",
-  ];
-  assert.match(await swarm.refused(...labelled), /label weft\.http\.admin/);
-  await swarm.manager.replaceDaemon(PRESENT);
-  await swarm.allReady();
-  await protectedPathGets(swarm, "401", [swarm.manager]);
-  await swarm.meshApplied();
-  await protectedPathGets(swarm, "404", [swarm.host(2)]);
 });
 
-async function createProtected(swarm: Swarm): Promise<void> {
-  await swarm.manager.dockerOk(["secret", "create", "writers", "-"], {
-    stdin: `ada:${"x".repeat(13)}`,
-  });
-  await swarm.create("wiki", ...PROTECTED.map((label) => `-l${label}`), "nginx");
-  await protectedPathGets(swarm, "401");
-}
-
-/** The previous release must not serve the path, also not through the service's route at `/`. */
-async function protectedPathGets(swarm: Swarm, status: string, hosts = swarm.hosts): Promise<void> {
+/** Lets the running manager store the protected service again. Each node then still asks for the password. */
+async function rewriteProtected(swarm: Swarm): Promise<void> {
+  await swarm.docker("service", "update", "-d", `--label-add=write=${randomUUID()}`, "wiki");
+  await swarm.meshApplied();
   const curl = ["curl", "-so/dev/null", "-w%{http_code}", "-HHost: wiki.test"];
-  const seen = new Set<string>();
-  for (const { ip } of hosts) {
-    const matches = async () => {
-      const answer = await swarm.client().execOk([...curl, `${ip}/admin`]);
-      seen.add(answer);
-      return answer === status;
-    };
-    await until(matches, { what: `status ${status} at ${ip}` });
-  }
-  assert.ok(!seen.has("200"));
+  for (const { ip } of swarm.hosts)
+    assert.equal(await swarm.client().execOk([...curl, `${ip}/admin`]), "401", ip);
 }
 
 /** Resolves with the URLs of a published port and of a host name at each node, once all of them answer. */
 async function createServices(swarm: Swarm): Promise<readonly string[]> {
   await createOneOfEach(swarm, PORT);
+  await createProtected(swarm);
   const limit = `weft.publish.address=127.0.0.1,${swarm.hosts.map(({ ip }) => ip).join()}`;
   await swarm.docker("service", "update", "--detach", "--label-add", limit, "web");
   const route = ["host=*.shop.test", "port=80", "tls=off"].map((end) => `-lweft.http.${end}`);
@@ -148,16 +113,10 @@ async function replaceWriter(swarm: Swarm, writers: string[]): Promise<void> {
   await until(hasAll, { what: "the volume to have all names" });
 }
 
-/** A command reaches the worker only if both run one version. `managerAlone` is the program that only the manager runs. */
-async function execOnWorker({ manager }: Swarm, managerAlone: string | undefined): Promise<void> {
-  const old = managerAlone === PRESENT ? "the task's node n2" : "the leading manager";
-  const expected =
-    managerAlone === undefined
-      ? /^reached/
-      : RegExp(`${old} runs Weft 0.3.0, .* finish the upgrade`);
+async function execOnWorker({ manager }: Swarm): Promise<void> {
   const answers = async () => {
     const { stdout, stderr } = await manager.docker(["exec", "db.1", "echo", "reached"]);
-    assert.match(stdout + stderr, expected);
+    assert.match(stdout + stderr, /^reached/);
     return true;
   };
   await until(answers, { what: "the answer of docker exec" });

@@ -31,7 +31,7 @@ export function stopAndStart(life: Life, host: Host): Operation {
 
 /** Replaces all daemons with another version, and returns. */
 export function changeVersion(life: Life, other: string): Operation {
-  const operation = planned("go to the neighbouring version and return", async () => {
+  return planned("go to the neighbouring version and return", async () => {
     const { lab, program } = life.cluster;
     const moveTo = async (next: string) => {
       for (const host of lab.hosts) {
@@ -42,8 +42,6 @@ export function changeVersion(life: Life, other: string): Operation {
     await moveTo(other);
     await moveTo(program);
   });
-  // After a return to 0.3.0, floating addresses have a gap, and a shared port has only one service.
-  return { ...operation, interrupts: life.stacks.addresses };
 }
 
 export function reboot(life: Life, host: Host): Operation {

@@ -78,7 +78,6 @@ const REPORT: Table<void> = {
 const TRAEFIK: Table<void> = {
   // Traefik needs the cluster's API.
   "weft.docker.socket": (random) => maybe(random, "cluster"),
-  // Version 0.3.0 serves none of these routes, so the services under load cannot have them.
   "weft.http.default": () => "80,443",
   "weft.http.open.host": () => EDGE_NAME,
   "weft.http.open.path": () => "/open",

@@ -20,6 +20,6 @@ test("a row says who uses a copy, and whose data it has", () => {
     "data     n1          db.1, web.1",
     "data     n2 (down)   -             kept for db.2; left behind by db.1",
     "",
-    "only volumes of tasks are known on n3: Weft 0.3.0, no Engine, or too many volumes",
+    "only volumes of tasks are known on n3: no Engine, or too many volumes",
   ]);
 });

@@ -17,7 +17,7 @@ export function describeVolumes({ Volumes, Unlisted }: VolumesAnswer): string[] 
       ? ["no local volumes"]
       : align([["VOLUME", "NODE", "USERS", "NOTE"], ...Volumes.map(rowOf)]);
   if (Unlisted.length === 0) return table;
-  const reasons = "Weft 0.3.0, no Engine, or too many volumes";
+  const reasons = "no Engine, or too many volumes";
   return [...table, "", `only volumes of tasks are known on ${some(Unlisted)}: ${reasons}`];
 }
 

@@ -5,7 +5,6 @@ import type { Labels, PortConfig, Service, ServiceSpec } from "../../../shared/c
 import { SHARERS_MAX } from "../../../shared/cluster/ports/shared-ports.ts";
 import {
   makeNetwork,
-  makeNode,
   makePort,
   makeService,
 } from "../../../shared/cluster/testing/factories.ts";
@@ -113,19 +112,6 @@ test("ports in host mode and those that the cluster has chosen are not shared", 
   await assert.rejects(create(dns("next", labels, { publishedPort: 30_000 })), /has chosen/);
   await create(at("inner", "192.168.7.50"));
   await assert.rejects(create(dns("next", labels, { publishMode: "host" })), /in host mode/);
-});
-
-test("a node of an earlier version prevents sharing, but no update of a shared port", async () => {
-  const { store, create, update } = await cluster();
-  await create(at("inner", "192.168.7.50"));
-  await create(at("outer", "192.168.7.51"));
-  const node = makeNode();
-  const description = { ...(node.description ?? assert.fail()), hostname: "old", features: [] };
-  await store.update((tx) => tx.put("node", { ...node, description }));
-  await assert.rejects(create(at("next", "192.168.7.52")), /Upgrade or remove old$/);
-  await update(at("outer", "192.168.7.53"));
-  await store.update((tx) => tx.put("node", node));
-  await create(at("next", "192.168.7.52"));
 });
 
 test("the services of a port are limited", async () => {

@@ -39,7 +39,7 @@ function noLAN(address: string): Cause {
     kind: "floating-address",
     severity: "failing",
     problem: `no node holds the floating address ${address}: none has an interface in its subnet`,
-    fix: `Name a free address of the nodes' LAN in the label ${LABELS.floating.name}. A holder needs Weft 0.3.0 or newer, and in a cloud the option --floating-program.`,
+    fix: `Name a free address of the nodes' LAN in the label ${LABELS.floating.name}. In a cloud, a holder needs the option --floating-program.`,
   });
 }
 

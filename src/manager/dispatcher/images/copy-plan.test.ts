@@ -5,16 +5,15 @@ import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { type ArchivePlan, planArchives } from "./copy-plan.ts";
 
 const IMAGE = { id: "sha256:a", content: "a", architecture: "amd64" };
-type State = "lacks" | "has" | "archived" | "old" | "old provider";
+type State = "lacks" | "has" | "archived";
 
 /** The nodes that are asked in each of three minutes, if none of them writes an archive. */
 async function askedOf(states: readonly State[], image = IMAGE): Promise<string[]> {
   const store = createMemoryStore();
   const nodes = states.map((state, index) => ({
     nodeID: `n${index + 1}`,
-    loaded: new Set(state === "lacks" || state === "old" ? [] : [image.id]),
+    loaded: new Set(state === "lacks" ? [] : [image.id]),
     archived: new Set(state === "archived" ? [image.id] : []),
-    canArchive: !state.startsWith("old"),
   }));
   for (const { nodeID: id } of nodes) await store.update((tx) => tx.put("node", makeNode({ id })));
   let last: ArchivePlan = { asked: new Map(), passed: [] };
@@ -31,11 +30,6 @@ test("two archives are enough, however many nodes have the image", async () => {
 
 test("the nodes take turns until one has written the missing archive", async () => {
   assert.deepEqual(await askedOf(["archived", "lacks", "has"]), ["n3", "n2", "n3"]);
-});
-
-test("a node of version 0.3.0 is the last choice, and its copy does not spread", async () => {
-  assert.equal((await askedOf(["old provider", "old provider", "lacks", "lacks"]))[0], "n3 n4");
-  assert.deepEqual(await askedOf(["archived", "old", "old provider"]), ["n3", "n3", "n3"]);
 });
 
 test("only a provider writes the archive of an image for another architecture", async () => {

@@ -63,7 +63,6 @@ export class ImageProviders {
       answered: answer.question,
       loaded: listed(answer.imageIds),
       archived: listed(answer.archivedIds),
-      canArchive: answer.canArchive,
     });
     // A new image has one copy, and a prune may follow its deploy.
     const isNew = (id: string) => !this.#plans.has(id);
@@ -169,5 +168,5 @@ export class ImageProviders {
 }
 
 function unanswered({ nodeID }: ImageSession): Omit<Inventory, "list" | "question"> {
-  return { nodeID, answered: 0, loaded: new Set(), archived: new Set(), canArchive: false };
+  return { nodeID, answered: 0, loaded: new Set(), archived: new Set() };
 }

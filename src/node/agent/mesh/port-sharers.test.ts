@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { defined } from "../../../base/data/defined.ts";
-import { ingressOf, type MeshService, NO_INGRESS } from "../../../shared/mesh/mesh.ts";
-import { meshOfStored, type StoredMesh, storedMeshText } from "../stored-mesh.ts";
+import type { MeshService } from "../../../shared/mesh/mesh.ts";
 import { withSharers } from "./port-sharers.ts";
 
 function service(name: string, sharer?: number, boundTo?: readonly string[]): MeshService {
@@ -26,12 +25,4 @@ test("each service of a shared port has a number, unless its addresses are not i
   assert.deepEqual(numbersOf(service("a", undefined, ["eth0"]), b), [undefined, 1]);
   assert.deepEqual(numbersOf(a, b, service("c", 2, ["10.0.0.2/31"])), [0, undefined, undefined]);
   assert.deepEqual(numbersOf(a, b, service("c", 1, ["10.0.0.3"])), [0, undefined, undefined]);
-});
-
-test("a node that returns to 0.3.0 finds no numbered port in its stored mesh", () => {
-  const services = [{ ...service("b", 1, ["10.0.0.2"]), floating: ["10.0.0.2"] }];
-  const mesh = { revision: 1, nodes: [], networks: [{ ...NO_INGRESS, services, containers: [] }] };
-  const stored = JSON.parse(storedMeshText(mesh)) as StoredMesh;
-  assert.deepEqual([stored.services[0]?.ports, stored.services[0]?.floating], [[], undefined]);
-  assert.deepEqual(ingressOf(meshOfStored(stored)).services, services);
 });

@@ -62,7 +62,6 @@ export class ManagerSearch {
     const { channel, peers, known, tryManager } = this.#components;
     const peer = this.#oneOf(peers());
     if (peer === undefined) return;
-    // A node of version 0.3.0 does not know the question.
     const answer = await channel.request(peer, Buffer.alloc(0)).catch(() => undefined);
     if (answer === undefined || this.#timer === undefined) return;
     const isNew = (addr: string) => isAddress(addr) && !known().includes(addr);

@@ -126,8 +126,6 @@ export interface NodeDescription {
   /** The smallest MTU of the routes to the other nodes. Absent for Ethernet's 1500, and from earlier versions. */
   readonly uplinkMTU?: number;
   readonly tlsInfo?: TLSInfo;
-  /** Managers of 0.3.0 promote only a node that reports this. */
-  readonly canManage?: true;
   /** Names from `NODE_FEATURES` of the node's version. Absent if it last connected with 0.2.0 or earlier. */
   readonly features?: readonly string[];
   /** The daemon runs with `--no-container-options`. */

@@ -35,7 +35,7 @@ export interface HttpRoute {
   readonly isDefault?: true;
   /** In lower-case ASCII, each once. In `*.example.com` the star stands for one part of a name. */
   readonly hosts: readonly string[];
-  /** As `/api`, which includes `/api/users` but not `/apis`. As `canonicalPath` writes it, except from a manager of 0.3.0. Absent for all paths. */
+  /** As `/api`, which includes `/api/users` but not `/apis`. As `canonicalPath` writes it, except in a mesh that 0.3.0 has stored. Absent for all paths. */
   readonly path?: string;
   /** The tasks' port. Absent for a redirect. */
   readonly port?: number;
@@ -255,17 +255,4 @@ export function portsTakenFromProxy({ endpointSpec }: ServiceSpec): readonly Por
 export function routeNames({ hosts, path = "", isDefault, scheme }: HttpRoute): readonly string[] {
   if (isDefault && scheme === undefined) return [OTHER_NAMES];
   return hosts.map((host) => `${host}${path}`);
-}
-
-/**
- * The route that version 0.3.0 may serve. It knows only the main route, and no option. It would pass the requests of a
- * protected path to the route above that path.
- */
-export function routeForPreviousRelease<
-  Route extends Pick<HttpRoute, "name" | "scheme" | "options">,
->(routes: readonly Route[]): Route | undefined {
-  const main = routes.find(({ name }) => name === undefined);
-  const { redirect, strip, requestHeaders } = main?.options ?? {};
-  const changesRequests = (main?.scheme ?? redirect ?? strip ?? requestHeaders) !== undefined;
-  return changesRequests || routes.some(({ options }) => options?.auth) ? undefined : main;
 }

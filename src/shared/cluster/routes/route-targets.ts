@@ -6,7 +6,7 @@ import type { HttpRoute } from "./http-labels.ts";
 
 /** A part of an endpoint, in the store and in the mesh. */
 export interface RouteTargets {
-  /** The main route's port, if it has plain HTTP. Version 0.3.0 knows only this one. */
+  /** The main route's port, if it has plain HTTP. */
   readonly httpPort?: number;
   /** All others. */
   readonly httpTargets?: readonly RouteTarget[];

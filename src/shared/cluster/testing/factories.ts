@@ -61,7 +61,6 @@ export function makeNode(init: NodeInit = {}): Node {
       resources: { nanoCPUs: 4_000_000_000, memoryBytes: 8 * 1024 ** 3 },
       engine: { engineVersion: "20.10.24", labels: {}, plugins: [] },
       addresses: [],
-      canManage: true,
       features: NODE_FEATURES,
       ...description,
     },

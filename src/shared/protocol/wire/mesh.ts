@@ -10,7 +10,6 @@ import { noOtherField, whole } from "../../../base/data/every-field.ts";
 import {
   addressesOf,
   type EndpointState,
-  hasSharedPort,
   INGRESS,
   type MeshBalance,
   type MeshEndpoint,
@@ -39,7 +38,7 @@ import {
   decodeRoutes,
   decodeSettings,
   decodeTarget,
-  encodeRoutes,
+  encodeRoute,
   encodeSettings,
   encodeTarget,
 } from "./http-route.ts";
@@ -150,7 +149,6 @@ function encodeService(service: SentService) {
   const { ports, published = [], endpoints, interrupted = false, floating = [], ...more } = others;
   const { keptFromProxy = [], routes = [], balance, ...rest } = more;
   noOtherField(rest);
-  const isSharing = hasSharedPort(service);
   return {
     serviceId,
     serviceName,
@@ -158,16 +156,12 @@ function encodeService(service: SentService) {
     endpoints: endpoints.map(encodeEndpoint),
     aliases: [...aliases],
     virtualIps: [...virtualIPs],
-    floating: isSharing ? [] : [...floating],
-    sharedFloating: isSharing ? [...floating] : [],
-    ports: ports
-      .filter((port) => port.leaving !== true && port.sharer === undefined)
-      .map(encodePort),
-    sharedPorts: ports.filter(({ sharer }) => sharer !== undefined).map(encodePort),
+    floating: [...floating],
+    ports: ports.filter(({ leaving }) => leaving !== true).map(encodePort),
     leavingPorts: ports.filter(({ leaving }) => leaving === true).map(encodePort),
     published: published.map(encodePublishedTask),
     keptFromProxy: [...keptFromProxy],
-    ...encodeRoutes(routes),
+    routes: routes.map(encodeRoute),
     ...present({ balance: balance && encodeBalance(balance) }),
   };
 }

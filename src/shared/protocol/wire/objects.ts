@@ -142,7 +142,6 @@ const nodeDescription = v.object({
   tlsInfo: v.exactOptional(
     v.object({ trustRoot: v.string(), certIssuerSubject: base64, certIssuerPublicKey: base64 }),
   ),
-  canManage: v.exactOptional(v.literal(true)),
   features: v.exactOptional(texts),
   forbidsContainerOptions: v.exactOptional(v.literal(true)),
   devices: v.exactOptional(dictionary(v.boolean())),

@@ -86,7 +86,7 @@ function refusalOf(
   }
   const target = Standby.find(({ ID }) => ID === nodeID);
   if (target === undefined) {
-    return "a holder needs an interface in its subnet, and a running daemon of Weft 0.3.0 or newer";
+    return "a holder needs an interface in its subnet, and a running daemon";
   }
   const { Ports = 0, Reason } = target.Unserved ?? {};
   if ([Holder, ...Standby].some(({ Unserved }) => (Unserved?.Ports ?? 0) < Ports)) {
