@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { createLogger } from "../base/logger.ts";
+import { createLogger, silentLogger } from "../base/logger.ts";
 import { pacedClock } from "../base/testing/paced-clock.ts";
 import { openClusterCA } from "../manager/ca/cluster-ca.ts";
 import { openStore } from "../manager/store/open-store.ts";
@@ -20,7 +20,17 @@ import { NodeStateFile } from "./life/node-state.ts";
 /** One directory for each commit that wrote other formats (docs/internals/hacking.md). */
 const RECORDED = new URL("recorded/", import.meta.url).pathname;
 
-for (const commit of readdirSync(RECORDED).filter((name) => /^[0-9a-f]{7}$/.test(name))) {
+const ONE_OF_EACH = ["backend", "ingress", "password", "settings", "web"];
+const CONTENTS = {
+  "39ba123": { names: ONE_OF_EACH, tasks: 2, ports: [8080] },
+  "035c9e99": {
+    names: [...ONE_OF_EACH, "db", "inner", "outer", "wiki", "writers"],
+    tasks: 4,
+    ports: [8080, 8081, 8081],
+  },
+};
+
+for (const [commit, expected] of Object.entries(CONTENTS)) {
   test(`a manager's files of ${commit} are read whole`, async (t) => {
     const dataDir = copied(t, commit);
     const logged: string[] = [];
@@ -37,9 +47,9 @@ for (const commit of readdirSync(RECORDED).filter((name) => /^[0-9a-f]{7}$/.test
     const names = (["service", "secret", "config", "network"] as const).flatMap((kind) =>
       view.list(kind).map(({ spec }) => spec.name),
     );
-    assert.deepEqual(names.sort(), ["backend", "ingress", "password", "settings", "web"]);
+    assert.deepEqual(names.sort(), expected.names.toSorted());
     const running = view.list("task").filter(({ status }) => status.state === "running");
-    assert.equal(running.length, 2);
+    assert.equal(running.length, expected.tasks);
     assert.equal(view.list("node").length, 2);
     assert.ok(openClusterCA(store).certificate.includes("BEGIN CERTIFICATE"));
     await store.close();
@@ -52,11 +62,14 @@ for (const commit of readdirSync(RECORDED).filter((name) => /^[0-9a-f]{7}$/.test
       facts: new FactTable(),
     });
     const known = await memory.read();
-    assert.equal(known?.tasks.length, 1);
+    assert.equal(known?.tasks.length, view.tasksOfNode(nodeID).length);
     assert.ok((known.mesh?.networks[0]?.services.length ?? 0) > 0);
 
     const keeper = await loadState(join(dataDir, "keeper/state.json"), log);
-    assert.deepEqual(keeper.ports, [{ protocol: "tcp", port: 8080 }]);
+    assert.deepEqual(
+      keeper.ports.map(({ protocol, port }) => `${port}/${protocol}`),
+      expected.ports.map((port) => `${port}/tcp`),
+    );
     assert.ok(keeper.endpoints.size > 0 && keeper.networks.size > 0);
     const keeperNames = new NameStore({ clock: pacedClock, log }, join(dataDir, "keeper/names"));
     await keeperNames.load();
@@ -69,6 +82,24 @@ for (const commit of readdirSync(RECORDED).filter((name) => /^[0-9a-f]{7}$/.test
     assert.deepEqual(logged, []);
   });
 }
+
+test("the store of 0.4.0 gives its protected route, shared port and volume claim", async (t) => {
+  const store = await openStore({
+    dataDir: copied(t, "035c9e99"),
+    clock: pacedClock,
+    log: silentLogger,
+  });
+  const view = store.view();
+  await store.close();
+  const service = (name: string) => view.list("service").find(({ spec }) => spec.name === name);
+  assert.equal(service("wiki")?.spec.labels["weft.http.admin.auth"], "writers");
+  assert.equal(service("outer")?.endpoint?.ports[0]?.sharer, 1);
+  const claims = view.list("node").flatMap(({ volumeClaims = [] }) => volumeClaims);
+  assert.deepEqual(
+    claims.map(({ volume }) => volume),
+    ["data"],
+  );
+});
 
 function copied(t: TestContext, commit: string): string {
   const directory = mkdtempSync(join(tmpdir(), "weft-recorded-"));

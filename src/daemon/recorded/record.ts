@@ -42,3 +42,5 @@ for (const name of STATE) {
 }
 for (const path of RUNNING) await cp(manager.path(path), join(target, basename(path)));
 await rm(join(target, "keeper/keeper.log"));
+// The archives are too large for the repository.
+await rm(join(target, "agent/images"), { recursive: true, force: true });

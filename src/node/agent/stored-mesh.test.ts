@@ -19,6 +19,19 @@ test("the mesh of an earlier version is read whole, and is the same after it was
   assert.deepEqual(meshOfStored(JSON.parse(storedMeshText(mesh))), mesh);
 });
 
+test("the mesh of 0.4.0 gives its shared port and its routes", () => {
+  const file = new URL("../../035c9e99/agent/memory.json", RECORDED);
+  const mesh = meshOfStored(JSON.parse(readFileSync(file, "utf8")).mesh);
+  const service = (name: string) =>
+    ingressOf(mesh).services.find(({ serviceName }) => serviceName === name);
+  assert.equal(service("outer")?.ports[0]?.sharer, 1);
+  assert.deepEqual(
+    service("wiki")?.routes?.map(({ options }) => options?.auth),
+    [undefined, "writers"],
+  );
+  assert.deepEqual(meshOfStored(JSON.parse(storedMeshText(mesh))), mesh);
+});
+
 test("a cluster without an ingress network has no tunnel in the file", () => {
   const stored = { revision: 1, nodes: [], services: [] };
   const mesh = meshOfStored(stored);
