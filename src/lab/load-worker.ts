@@ -24,8 +24,6 @@ type Tally = { -readonly [Key in keyof LoadCounts]: LoadCounts[Key] } & {
 const REPORT_MS = 100;
 /** At most this many different first lines of answers are counted separately. With more, they are not task names. */
 const ANSWERS_MAX = 1_000;
-/** Further incidents are counted but not listed. */
-const INCIDENTS_MAX = 10_000;
 
 const ASKINGS: Readonly<Record<string, (plan: LoadPlan) => Asking>> = {
   "http:": httpAsking,
@@ -82,7 +80,6 @@ function note(tally: Tally, request: Incident, { error, firstLine }: Outcome): v
     count(tally.errors, error);
   }
   if (error === undefined && !isDelayed) return;
-  if (tally.failed + tally.delayed > INCIDENTS_MAX) return;
   const incident: Incident = { ...request, ...defined({ error }) };
   process.stdout.write(`${JSON.stringify({ incident })}\n`);
 }

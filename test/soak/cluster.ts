@@ -9,6 +9,9 @@ import { Lab } from "../../src/lab/lab.ts";
 import type { Place } from "../../src/lab/place.ts";
 import { unixHttp } from "../../src/lab/unix-http.ts";
 import { until } from "../../src/lab/until.ts";
+import { findEtcd } from "../../src/manager/etcd/etcd-program.ts";
+import { managerStatuses } from "../support/manager-status.ts";
+import type { Outage, OutageKind } from "./checks/harm.ts";
 import { NewerVersions, type Release } from "./newer-version.ts";
 
 export const WEB_PORT = 8080;
@@ -86,6 +89,7 @@ interface ApiNode {
   readonly Description: { readonly Hostname: string };
   readonly Spec: { readonly Availability: string };
   readonly Status: { readonly State: string };
+  readonly ManagerStatus?: { readonly Reachability: string };
 }
 interface ApiTask {
   readonly NodeID?: string;
@@ -101,6 +105,8 @@ const ENDED = new Set(["complete", "shutdown", "failed", "rejected", "remove", "
 const UNDER_WAY = new Set(["updating", "rollback_started"]);
 
 export interface ClusterInit {
+  /** One by default. */
+  readonly managers?: number;
   readonly ipv6?: boolean;
   /** The version under test; this repository's by default. */
   readonly program?: string;
@@ -115,6 +121,7 @@ export class SoakCluster implements AsyncDisposable {
   readonly services: readonly ServiceName[];
   /** The command of the version under test. */
   readonly program: string;
+  readonly #outages: Outage[] = [];
   #newer: Promise<NewerVersions> | undefined;
 
   private constructor(lab: Lab, services: readonly ServiceName[], program: string) {
@@ -128,6 +135,7 @@ export class SoakCluster implements AsyncDisposable {
     replicas: number,
     services: readonly ServiceName[] = SERVICES,
     {
+      managers = 1,
       ipv6 = false,
       program = PRESENT,
       images: more = [],
@@ -138,7 +146,10 @@ export class SoakCluster implements AsyncDisposable {
     const lab = await Lab.create({ hosts: HOSTS, clients: 1, images, ipv6 });
     const cluster = new SoakCluster(lab, services, program);
     try {
-      await cluster.#form(isUnderSystemd);
+      // Other versions run from directories without an etcd.
+      const flags = managers > 1 ? ["--etcd", findEtcd()] : [];
+      await cluster.#form(isUnderSystemd, flags);
+      await cluster.#promote(managers);
       await cluster.#serve(replicas);
       return cluster;
     } catch (error) {
@@ -147,6 +158,7 @@ export class SoakCluster implements AsyncDisposable {
     }
   }
 
+  /** The manager at which the operator types. Another one may lead. */
   get manager(): Host {
     return this.lab.host(1);
   }
@@ -189,6 +201,22 @@ export class SoakCluster implements AsyncDisposable {
       timeoutMs: SETTLE_MS,
       intervalMs: POLL_MS,
     });
+  }
+
+  /** Runs `work`, which causes a failure and ends it. Requests may be lost only so, within the limits of checks/harm.ts. */
+  async outage<Result>(kind: OutageKind, host: Host, work: () => Promise<Result>): Promise<Result> {
+    const stranded = await this.#servicesOnlyOn(host);
+    const from = Date.now();
+    try {
+      return await work();
+    } finally {
+      this.#outages.push({ kind, host: host.name, from, to: Date.now(), stranded });
+    }
+  }
+
+  /** The outages that have ended after this time. */
+  outagesSince(time: number): readonly Outage[] {
+    return this.#outages.filter(({ to }) => to >= time);
   }
 
   /** A container in the inner service's network. */
@@ -240,7 +268,31 @@ export class SoakCluster implements AsyncDisposable {
     return JSON.parse(body) as Answer;
   }
 
-  async #form(isUnderSystemd: boolean): Promise<void> {
+  async #servicesOnlyOn({ name }: Host): Promise<readonly string[]> {
+    const [node, services, tasks] = await Promise.all([
+      this.#ask<ApiNode>(`/nodes/${name}`),
+      this.#ask<readonly ApiService[]>("/services"),
+      this.#ask<readonly ApiTask[]>("/tasks"),
+    ]);
+    const elsewhere = tasks.filter(
+      ({ NodeID, Status }) => NodeID !== node.ID && Status.State === "running",
+    );
+    return services
+      .filter(({ ID }) => !elsewhere.some(({ ServiceID }) => ServiceID === ID))
+      .map(({ Spec }) => Spec.Name);
+  }
+
+  async #promote(managers: number): Promise<void> {
+    for (const host of this.lab.hosts.slice(1, managers)) {
+      // The command fails if the node reports something at the same time.
+      await until(() => this.docker("node", "promote", host.name), { what: "the promotion" });
+      const isManager = async () =>
+        /Reachable|Leader/.test((await managerStatuses(host))[host.name] ?? "");
+      await until(isManager, { what: `${host.name} to be a manager` });
+    }
+  }
+
+  async #form(isUnderSystemd: boolean, flags: readonly string[]): Promise<void> {
     const ports = `net.ipv4.ip_local_port_range=${CLIENT_PORTS}`;
     // Ports of connections that the client closed are free after a second instead of a minute.
     const settings = [ports, "net.ipv4.tcp_tw_reuse=1"];
@@ -248,7 +300,7 @@ export class SoakCluster implements AsyncDisposable {
     const [first, ...others] = this.lab.hosts as [Host, ...Host[]];
     const tags = this.lab.hosts.map((host) => host.engineOk(["tag", "nginx:latest", NEXT_IMAGE]));
     const unit = isUnderSystemd ? { env: BY_SYSTEMD, hasSocketUnit: true } : {};
-    const start = (host: Host) => host.startDaemon({ program: this.program, ...unit });
+    const start = (host: Host) => host.startDaemon({ program: this.program, flags, ...unit });
     await Promise.all([...tags, ...this.lab.hosts.map(start)]);
     const address = this.lab.lan.ipv6 ? first.ipv6 : first.ip;
     await this.docker("swarm", "init", "--advertise-addr", address);
@@ -305,7 +357,9 @@ function isOpen({ Spec }: ApiNode): boolean {
 
 /** After the manager restarts, a node is not ready until its session is open again. */
 function refuseUnready(nodes: readonly ApiNode[]): void {
-  for (const { Description, Status } of nodes) {
+  for (const { Description, Status, ManagerStatus } of nodes) {
+    if (Status.State === "ready" && ManagerStatus?.Reachability === "unreachable")
+      throw new LabError(`the manager ${Description.Hostname} is unreachable`);
     if (Status.State === "ready" || Status.State === "down") continue;
     throw new LabError(`${Description.Hostname} is ${Status.State}`);
   }

@@ -1,11 +1,14 @@
-/** The stacks on the cluster, with their checks. After each operation it waits until they pass, or records faults. */
+/**
+ * The stacks on the cluster, with their checks. A breach is a fault at first sight, also during an operation. The other
+ * checks have to pass soon after each operation.
+ */
 import { setTimeout as pause } from "node:timers/promises";
 import { messageOf } from "../../src/base/errors.ts";
 import type { Random } from "../../src/base/random.ts";
 import { Checks } from "./checks/checks.ts";
-import type { Fault, Look } from "./checks/fault.ts";
+import { type Fault, faultsSeenBy, type Look } from "./checks/fault.ts";
 import type { Probe } from "./checks/probes.ts";
-import { doubleRuns } from "./checks/runs.ts";
+import { Watch } from "./checks/watch.ts";
 import { askWhy, disagreements, underWay } from "./checks/why.ts";
 import type { SoakCluster } from "./cluster.ts";
 import type { Operation } from "./operations.ts";
@@ -34,7 +37,7 @@ const PAUSE_MS = 1_000;
 /** Starts and updates may take this many times the patience. */
 const SETTLING_FACTOR = 4;
 
-export class Life implements Disposable {
+export class Life implements AsyncDisposable {
   readonly cluster: SoakCluster;
   readonly stacks: Stacks;
   readonly checks: Checks;
@@ -42,13 +45,14 @@ export class Life implements Disposable {
   readonly #found: Fault[] = [];
   /** The expectations that have failed and still do. Each is reported once, and not waited for again. */
   #open = new Set<string>();
-  readonly #doubled = new Set<string>();
+  readonly #watch: Watch;
 
-  private constructor(cluster: SoakCluster, stacks: Stacks, checks: Checks, patienceMs: number) {
+  constructor(cluster: SoakCluster, stacks: Stacks, checks: Checks, patienceMs: number) {
     this.cluster = cluster;
     this.stacks = stacks;
     this.checks = checks;
     this.#patienceMs = patienceMs;
+    this.#watch = new Watch(checks.invariants);
   }
 
   /** Deploys nothing. */
@@ -77,20 +81,17 @@ export class Life implements Disposable {
 
   /** The faults since the last call. */
   takeFaults(): readonly Fault[] {
-    const doubled = doubleRuns(this.checks.reports).filter(
-      ({ expected }) => !this.#doubled.has(expected),
-    );
-    for (const { expected } of doubled) this.#doubled.add(expected);
-    return [...this.#found.splice(0), ...doubled];
+    return [...this.#watch.take(), ...this.#found.splice(0)];
   }
 
   record(faults: readonly Fault[]): void {
     this.#found.push(...faults);
   }
 
-  /** Records the faults that outlast the patience, and this further time. */
+  /** Records each breach, and the other faults that outlast the patience and this further time. */
   async expect(look: Look, furtherMs = 0): Promise<void> {
-    this.record(await lasting(look, this.#patienceMs + furtherMs));
+    const others = async () => this.#watch.keepBreaches(await look());
+    this.record(await lasting(others, this.#patienceMs + furtherMs));
   }
 
   /** Promotes canaries, and waits until no service is starting or being updated. `check` reports one that still is. */
@@ -107,41 +108,26 @@ export class Life implements Disposable {
     );
   }
 
-  /** Records the new faults. Then repairs what it can, so that they hide no later ones. */
+  /** Runs all checks, and records the new faults. */
   async check(damage = NO_DAMAGE): Promise<void> {
-    const look = () => lasting(() => this.#faults(damage), this.#patienceMs, this.#open);
-    const faults = await look();
-    const fresh = faults.filter(({ expected }) => !this.#open.has(expected));
-    this.record(fresh);
+    const faults = await lasting(() => this.#faults(damage), this.#patienceMs, this.#open);
+    this.record(faults.filter(({ expected }) => !this.#open.has(expected)));
     this.#open = new Set(faults.map(({ expected }) => expected));
-    if (fresh.some(({ service }) => service !== undefined)) await this.#repair(fresh);
   }
 
-  [Symbol.dispose](): void {
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#watch[Symbol.asyncDispose]();
     this.stacks[Symbol.dispose]();
   }
 
   async #faults(damage: Damage): Promise<readonly Fault[]> {
     await this.settled();
-    const faults = await this.checks.faults(damage.isExcused);
+    const faults = this.#watch.keepBreaches(await this.checks.faults(damage.isExcused));
     const failing = new Set([
       ...damage.services,
       ...faults.flatMap(({ service }) => service ?? []),
     ]);
     return [...faults, ...disagreements(await askWhy(this.cluster.manager), failing)];
-  }
-
-  /** Begins new flows, and replaces the tasks of Traefik and its site. A new run of a job would count as a second one. */
-  async #repair(faults: readonly Fault[]): Promise<void> {
-    await this.checks.rows.acceptLoss();
-    await this.checks.closeFlows();
-    const isEdge = (service: string) => service.startsWith("edge_");
-    for (const service of new Set(faults.flatMap(({ service }) => service ?? []).filter(isEdge))) {
-      await this.stacks.update(service, "--force");
-    }
-    await this.settled();
-    const left = await lasting(() => this.#faults(NO_DAMAGE), this.#patienceMs, this.#open);
-    this.#open = new Set(left.map(({ expected }) => expected));
   }
 }
 
@@ -154,9 +140,7 @@ async function lasting(
   const deadline = performance.now() + limitMs;
   for (;;) {
     const isLast = performance.now() >= deadline;
-    const faults = await look().catch((error: unknown) => [
-      { expected: "the checks can run", seen: messageOf(error) },
-    ]);
+    const faults = await faultsSeenBy(look);
     if (isLast || faults.every(({ expected }) => known.has(expected))) return faults;
     await pause(PAUSE_MS);
   }

@@ -1,5 +1,5 @@
 /** The loads that run during a soak: each kind of client against all hosts at once. */
-import { withPort } from "../../src/base/net/host-port.ts";
+import { hostOf, withPort } from "../../src/base/net/host-port.ts";
 import {
   type Incident,
   type Load,
@@ -7,6 +7,7 @@ import {
   type LoadInit,
   startLoad,
 } from "../../src/lab/load.ts";
+import type { Harm } from "./checks/harm.ts";
 import {
   ALL_PORT,
   DNS_PORT,
@@ -127,6 +128,20 @@ export class Loads implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([...this.#loads.values()].map((load) => load[Symbol.asyncDispose]()));
   }
+}
+
+export function harmsOf(
+  { lab, manager }: SoakCluster,
+  spans: ReadonlyMap<LoadName, LoadSpan>,
+): readonly Harm[] {
+  return [...spans].flatMap(([load, { incidents }]) =>
+    incidents.map((incident) => {
+      const address = hostOf(new URL(incident.url).host);
+      // The clients of a name run in a container on the manager.
+      const entry = lab.hosts.find(({ ip, ipv6 }) => [ip, ipv6].includes(address)) ?? manager;
+      return { ...incident, load, service: KINDS[load].service, entry: entry.name };
+    }),
+  );
 }
 
 /** Each load finishes this many more requests before a span ends, so that each of its connections is used. */

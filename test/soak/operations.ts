@@ -22,7 +22,8 @@ import {
 export interface Operation {
   readonly name: string;
   /**
-   * Whether a user does this on purpose. Then no request may fail. Failures of tasks and nodes are unplanned.
+   * Whether a user does this on purpose. Then no request may fail. Failures of tasks and nodes are unplanned,
+   * and happen within `cluster.outage`.
    */
   readonly planned: boolean;
   /** Kept connections to these addresses may break. Each case is a documented limit. */
@@ -376,7 +377,7 @@ export function killTask(service: ServiceName): Operation {
     planned: false,
     run: async (cluster) => {
       const { host, container } = await someTask(cluster, service);
-      await host.engineOk(["kill", container]);
+      await cluster.outage("tasks end", host, () => host.engineOk(["kill", container]));
       // The replacement is created when the end of the task is known.
       const isKnown = async () => !(await cluster.isRunning(container));
       await until(isKnown, { what: "the task's end to be known" });
@@ -392,7 +393,9 @@ export function handleTask(service: ServiceName, command: "stop" | "restart" | "
     planned: false,
     run: async (cluster) => {
       const { host, container } = await someTask(cluster, service);
-      await host.engineOk([...command.split(" "), container]);
+      await cluster.outage("tasks end", host, () =>
+        host.engineOk([...command.split(" "), container]),
+      );
       await until(async () => !(await cluster.isRunning(container)), {
         what: "the task's end to be known",
       });
@@ -407,7 +410,9 @@ export function restartEngine(number: number): Operation {
     name: `restart the Engine of n${number}`,
     planned: false,
     run: async (cluster) => {
-      await cluster.lab.host(number).restartEngine();
+      const host = cluster.lab.host(number);
+      await cluster.outage("tasks end", host, () => host.stopEngine());
+      await host.startEngine();
       await cluster.settled();
     },
   };
@@ -429,17 +434,19 @@ export function restartEngineLive(number: number): Operation {
   );
 }
 
-/** A worker loses its power and starts again later. */
+/** A host loses its power and starts again later. */
 export function crashHost(number: number): Operation {
   return {
     name: `crash n${number}`,
     planned: false,
     run: async (cluster) => {
       const host = cluster.lab.host(number);
-      await host.crash();
-      await nodeIs(cluster, `n${number}`, "Down");
-      await cluster.settled();
-      await host.restart();
+      await cluster.outage("host dies", host, async () => {
+        await host.crash();
+        await nodeIs(cluster, `n${number}`, "Down");
+        await cluster.settled();
+        await host.restart();
+      });
       await nodeIs(cluster, `n${number}`, "Ready");
       await cluster.settled();
     },

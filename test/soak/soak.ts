@@ -7,13 +7,14 @@ import { REPOSITORY } from "../../src/lab/directories.ts";
 import { LabError } from "../../src/lab/errors.ts";
 import { chance, fork } from "../sim/cluster/world/chance.ts";
 import { EarlierVersion, PREVIOUS_RELEASE } from "../support/earlier-version.ts";
+import { harmFaults } from "./checks/harm.ts";
 import { PRESENT, SERVICES, SoakCluster } from "./cluster.ts";
 import { LIFE_IMAGES, Life } from "./life.ts";
-import { Loads } from "./loads.ts";
+import { harmsOf, Loads } from "./loads.ts";
 import { drawnOperations, type Operation } from "./operations.ts";
 import { deployAll } from "./operator/deploys.ts";
 import { operatorsOperations } from "./operator/draw.ts";
-import { describeFaults, describeResult, type SoakResult, totalsOf } from "./report.ts";
+import { describeFaults, describeResult, type SoakResult } from "./report.ts";
 import { runOne } from "./run.ts";
 import { ALL_FEATURES, featuresOf } from "./stacks/features.ts";
 
@@ -23,18 +24,23 @@ export const PARTS = ["all", "services", "stacks"] as const;
 export interface SoakInit {
   readonly seed: number;
   readonly part: (typeof PARTS)[number];
+  readonly managers: number;
   readonly ipv6: boolean;
   /** The version under test, in place of this one. */
   readonly commit: string | undefined;
-  /** Selects operations by their names. */
-  readonly only: RegExp;
+  /** Selects operations by their names. The patterns take turns. */
+  readonly only: readonly RegExp[];
   /** No operation begins after this time, or this number of them. */
   readonly minutes: number;
   readonly operations: number;
   readonly patienceMs: number;
+  /** Multiplies the manual's limits for the harm of a failure. */
+  readonly slowness: number;
 }
 
 const REPLICAS = 3;
+/** The part `stacks` has one service under this light load, which shows the harm of its operations. */
+const LIGHT_LOAD = { pace: 15, timeoutMs: 60_000 };
 /** The soak gives up when this many operations in a row are not selected. */
 const SKIPPED_MAX = 10_000;
 
@@ -42,26 +48,33 @@ export async function soak(
   init: SoakInit,
   say: (lines: readonly string[]) => void,
 ): Promise<readonly SoakResult[]> {
-  const { seed, part, ipv6, commit, patienceMs } = init;
+  const { seed, part, ipv6, commit, managers, patienceMs, slowness } = init;
   await using release = await EarlierVersion.extract(commit ?? PREVIOUS_RELEASE);
   const [program, neighbour] =
     commit === undefined ? [PRESENT, release.program] : [release.program, PRESENT];
   const [hasStacks, hasServices] = [part !== "services", part !== "stacks"];
-  const hosts = { ipv6, program, images: hasStacks ? LIFE_IMAGES : [], isUnderSystemd: true };
-  await using cluster = await SoakCluster.create(REPLICAS, hasServices ? SERVICES : [], hosts);
+  const hosts = {
+    ipv6,
+    managers,
+    program,
+    images: hasStacks ? LIFE_IMAGES : [],
+    isUnderSystemd: true,
+  };
+  await using cluster = await SoakCluster.create(REPLICAS, hasServices ? SERVICES : ["web"], hosts);
   const random = seededRandom(seed);
   const features = commit === undefined ? ALL_FEATURES : await featuresOf(commit);
   const lifeInit = { random: fork(random), patienceMs, features };
-  using life = hasStacks ? await Life.prepare(cluster, lifeInit) : undefined;
-  await using loads = await Loads.start(cluster);
+  await using life = hasStacks ? await Life.prepare(cluster, lifeInit) : undefined;
+  await using loads = await Loads.start(cluster, hasServices ? {} : LIGHT_LOAD);
   const results: SoakResult[] = [];
   const run = async (operation: Operation) => {
     const result = await runOne(cluster, loads, life?.checked(operation) ?? operation);
-    const faults = life?.takeFaults() ?? [];
+    const harms = harmsOf(cluster, result.spans);
+    const outages = cluster.outagesSince(Math.min(result.startedAt, ...harms.map(({ at }) => at)));
+    const faults = [...(life?.takeFaults() ?? []), ...harmFaults(harms, outages, slowness)];
     results.push({ ...result, faults });
     say([...describeResult(result), ...describeFaults(faults)]);
-    const hasLost = operation.planned && totalsOf([result]).failed > 0;
-    if (!hasLost && faults.length === 0) return;
+    if (faults.length === 0) return;
     const notes = [
       ...(life?.stacks.describe() ?? []),
       `the machine's load is ${loadavg()[0]} on ${availableParallelism()} processors`,
@@ -73,19 +86,20 @@ export async function soak(
 
   const ofServices = drawnOperations(fork(random));
   const ofStacks = life && operatorsOperations(fork(random), life, neighbour);
-  const draw = (): Operation => {
+  const draw = (only = /./): Operation => {
     for (let skipped = 0; skipped < SKIPPED_MAX; skipped++) {
       const source =
         ofStacks === undefined || (hasServices && chance(random, 0.5)) ? ofServices : ofStacks;
       const operation = source.next().value as Operation;
       // That upgrade would end the test of the earlier version.
       if (commit !== undefined && operation.name.startsWith("upgrade")) continue;
-      if (init.only.test(operation.name)) return operation;
+      if (only.test(operation.name)) return operation;
     }
-    throw new LabError(`no operation's name matches ${init.only}`);
+    throw new LabError(`no operation's name matches ${only}`);
   };
   const over = AbortSignal.timeout(init.minutes * 60_000);
-  for (let count = 0; count < init.operations && !over.aborted; count++) await run(draw());
+  for (let count = 0; count < init.operations && !over.aborted; count++)
+    await run(draw(init.only[count % init.only.length]));
   if (life !== undefined) say([`${life.checks.rows.count} committed rows`]);
   return results;
 }

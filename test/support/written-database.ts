@@ -30,10 +30,12 @@ export async function writtenDatabase(
 /** Waits for a further commit, and looks for all earlier ones. */
 export async function allRowsKept(rows: Rows): Promise<void> {
   const { count } = rows;
-  const isKept = async () => {
+  const isRead = async () => {
     if (rows.count === count) return false;
-    assert.deepEqual(await rows.faults(), []);
-    return true;
+    const faults = await rows.faults();
+    // A lost row ends the wait.
+    if (!faults.some(({ isBreach }) => isBreach)) assert.deepEqual(faults, []);
+    return faults;
   };
-  await until(isKept, { what: "a commit, and all earlier rows", timeoutMs: 240_000 });
+  assert.deepEqual(await until(isRead, { what: "a commit", timeoutMs: 240_000 }), []);
 }

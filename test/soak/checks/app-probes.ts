@@ -4,7 +4,7 @@ import type { FlowRequest, HttpRequest } from "../programs/client.ts";
 import { STRANGER } from "../stacks/places.ts";
 import type { DeployedApp } from "../stacks/stacks.ts";
 import type { Client } from "./clients.ts";
-import { ANSWER_MS, type Probe } from "./probes.ts";
+import { ANSWER_MS, type Probe, wayOf } from "./probes.ts";
 
 export interface Surroundings {
   readonly hosts: readonly Host[];
@@ -19,12 +19,33 @@ type Attempt = readonly [Client, Untimed, boolean];
 
 export function appProbes(app: DeployedApp, surroundings: Surroundings): readonly Probe[] {
   const attempts = [atPorts, asPeer, atName, inNetwork].flatMap((of) => of(app, surroundings));
-  const own = `"service":"${app.name}","version":${app.version},`;
+  const own = signatureOf(app);
   return attempts.map(([client, request, isAdmitted]) => {
     const isOpen = isAdmitted && app.labels["weft.hold"] !== "true";
     const timed = { ...request, timeoutMs: ANSWER_MS };
     return { service: app.name, client, request: timed, answer: isOpen ? own : undefined };
   });
+}
+
+/**
+ * Whether a wrong answer is one that no deploy explains. A task may answer under the labels of its own deploy, or of a
+ * later one. Another service must never answer. `deploys` are those of the probe's service.
+ */
+export function isForbidden(
+  probe: Probe,
+  body: string,
+  deploys: readonly DeployedApp[],
+  surroundings: Surroundings,
+): boolean {
+  const own = deploys.findIndex((app) => body.includes(signatureOf(app)));
+  const way = wayOf(probe);
+  const isClosedIn = (app: DeployedApp) =>
+    appProbes(app, surroundings).some((one) => one.answer === undefined && wayOf(one) === way);
+  return own === -1 || deploys.slice(own).every(isClosedIn);
+}
+
+function signatureOf({ name, version }: DeployedApp): string {
+  return `"service":"${name}","version":${version},`;
 }
 
 export function floatingOf({ labels }: DeployedApp): string | undefined {

@@ -1,18 +1,27 @@
-/** One round of all checks. Only the comparison with `weft why` asks Weft anything. */
+/** All checks of the stacks. Only the comparison with `weft why` asks Weft anything. */
 import type { Lab } from "../../../src/lab/lab.ts";
 import { NODE } from "../../../src/lab/node-command.ts";
 import type { Service } from "../../../src/lab/process.ts";
-import { EDGE_NAME, PROGRAMS, RECORDER_PORT, STRANGER, TRAEFIK_PORT } from "../stacks/places.ts";
+import {
+  EDGE_NAME,
+  PASSWORD,
+  PROGRAMS,
+  RECORDER_PORT,
+  SECURE_NAME,
+  STRANGER,
+  TRAEFIK_PORT,
+} from "../stacks/places.ts";
 import type { Stacks } from "../stacks/stacks.ts";
-import { isolationFaults, stickyFaults } from "./answers.ts";
-import { appProbes, floatingOf, type Surroundings } from "./app-probes.ts";
+import { isPlain, stickyFaults } from "./answers.ts";
+import { appProbes, floatingOf, isForbidden, type Surroundings } from "./app-probes.ts";
 import { Client } from "./clients.ts";
 import type { Fault, Look } from "./fault.ts";
+import { isolationFaults } from "./isolation.ts";
 import { keepConnections } from "./kept-connections.ts";
 import { addressFaults } from "./kernels.ts";
-import { ANSWER_MS, faultsOf, type Probe, send } from "./probes.ts";
+import { ANSWER_MS, faultsOf, type Probe, type Probed, send } from "./probes.ts";
 import { Rows } from "./rows.ts";
-import { missingRuns, parseReports, type Report } from "./runs.ts";
+import { doubleRuns, missingRuns, parseReports, type Report } from "./runs.ts";
 
 export class Checks {
   readonly rows: Rows;
@@ -32,7 +41,9 @@ export class Checks {
     const client = lab.client();
     await client.addAddress(`${STRANGER}/24`);
     const recorder = await client.spawn([...NODE, `${PROGRAMS}/recorder.ts`, `${RECORDER_PORT}`]);
-    return new Checks(lab, stacks, recorder, await Rows.start(lab));
+    const checks = new Checks(lab, stacks, recorder, await Rows.start(lab));
+    await checks.surroundings.lan.call({ requests: [] });
+    return checks;
   }
 
   get reports(): readonly Report[] {
@@ -44,7 +55,19 @@ export class Checks {
     return this.#stacks.apps.flatMap((app) => appProbes(app, this.surroundings));
   }
 
-  /** `isExcused` selects the requests that cannot succeed, because the operator has broken something. */
+  /** The checks of what must never happen. They hold in the middle of any operation. */
+  get invariants(): readonly Look[] {
+    const { lan, inside } = this.surroundings;
+    const looks: readonly Look[] = [
+      ...[lan, ...inside].map((client) => () => this.#tryClosedWays(client)),
+      () => this.#tryIsolation(),
+      () => this.rows.losses(),
+      async () => doubleRuns(this.reports),
+    ];
+    return looks.map((look) => async () => (await look()).filter(({ isBreach }) => isBreach));
+  }
+
+  /** One round of all checks. `isExcused` selects the requests that cannot succeed, because the operator has broken something. */
   async faults(isExcused: (probe: Probe) => boolean): Promise<readonly Fault[]> {
     const { apps, addresses } = this.#stacks;
     const probed = await send(
@@ -60,7 +83,8 @@ export class Checks {
       this.rows.faults(),
     ]);
     return [
-      ...faultsOf(probed),
+      ...this.#faultsOf(probed),
+      ...doubleRuns(this.reports),
       ...apps.flatMap((app) => stickyFaults(app, probed)),
       ...missingRuns(this.reports, this.#stacks.versionOf("data") ?? 0, Date.now()),
       ...found.flat(),
@@ -71,20 +95,38 @@ export class Checks {
   keepConnections(isSelected: (address: string) => boolean): Promise<() => Promise<Look>> {
     const { lan, hosts } = this.surroundings;
     const probes = this.probes.filter(({ client, request, answer }) => {
-      const isPlain =
+      const isAtPort =
         request.kind === "http" && request.host === undefined && request.localAddress === undefined;
       // Only connections from outside the cluster follow a floating address.
       const isLasting = client === lan || !this.#stacks.addresses.includes(request.address);
-      return isLasting && answer !== undefined && isPlain && isSelected(request.address);
+      return isLasting && answer !== undefined && isAtPort && isSelected(request.address);
     });
     return keepConnections(hosts, probes);
   }
 
-  async closeFlows(): Promise<void> {
-    const { lan, inside } = this.surroundings;
-    await Promise.all(
-      [lan, ...inside].map((client) => client.call({ requests: [], close: "flows" })),
+  async #tryClosedWays(from: Client): Promise<readonly Fault[]> {
+    const closed = [...this.probes, ...this.#siteProbes()].filter(
+      ({ client, answer }) => client === from && answer === undefined,
     );
+    return this.#faultsOf(await send(closed, "callIfRunning"));
+  }
+
+  async #tryIsolation(): Promise<readonly Fault[]> {
+    const { apps } = this.#stacks;
+    const open = this.probes.filter(
+      (probe) => probe.answer !== undefined && apps.some((app) => isPlain(app, probe)),
+    );
+    const probed = await send(open);
+    return [...this.#faultsOf(probed), ...(await isolationFaults(apps, probed))];
+  }
+
+  #faultsOf(probed: readonly Probed[]): readonly Fault[] {
+    return faultsOf(probed, (probe, body) => {
+      const deploys = this.#stacks.deploysOf(probe.service);
+      // The closed ways of the other services are the same in every deploy.
+      if (deploys.length === 0) return probe.answer === undefined;
+      return isForbidden(probe, body, deploys, this.surroundings);
+    });
   }
 
   /** Traefik serves the site's latest build at its latest name. The containers also ask the site itself. */
@@ -93,20 +135,22 @@ export class Checks {
     const answer = `${this.#stacks.versionOf("edge")}\n`;
     const http = { kind: "http", timeoutMs: ANSWER_MS } as const;
     const proxied = { ...http, port: TRAEFIK_PORT, host: this.#stacks.siteName };
-    // Traefik is the default service, and has a route without a prefix and one with auth.
+    // Traefik is the default service. Its routes strip a prefix, ask for a password, and have an issued certificate.
     const routes = [
-      [this.#stacks.siteName, "/", answer],
-      [EDGE_NAME, "/open/ping", "OK"],
-      [EDGE_NAME, "/ping", undefined],
+      [{ host: this.#stacks.siteName }, answer],
+      [{ host: EDGE_NAME, path: "/open/ping" }, "OK"],
+      [{ host: EDGE_NAME, path: "/ping" }, undefined],
+      [{ host: EDGE_NAME, path: "/ping", auth: `soak:${PASSWORD}` }, "OK"],
+      [{ host: SECURE_NAME, path: "/ping", port: 443, certificate: this.#stacks.issuerRoot }, "OK"],
     ] as const;
     const routed = this.#stacks.hasDefault ? routes : [];
     const direct = { ...http, address: "edge_site", port: 80 };
     return [
       ...hosts.flatMap(({ ip: address }) =>
-        routed.map(([host, path, expected]) => ({
+        routed.map(([route, expected]) => ({
           service: "edge_traefik",
           client: lan,
-          request: { ...http, address, port: 80, host, path },
+          request: { ...http, address, port: 80, ...route },
           answer: expected,
         })),
       ),

@@ -52,7 +52,19 @@ export class Client {
         intervalMs: 200,
       });
     }
-    const { body } = await unixHttp(socket, {
+    return await this.#post(call);
+  }
+
+  /** Starts nothing. The requests fail while an operation has ended the program or its host. */
+  callIfRunning(call: Call): Promise<readonly Outcome[]> {
+    if (this.kind === "lan") return this.#post(call);
+    return this.#post(call).catch(() =>
+      call.requests.map(() => ({ kind: "failure", error: "the client is away" }) as const),
+    );
+  }
+
+  async #post(call: Call): Promise<readonly Outcome[]> {
+    const { body } = await unixHttp(this.#machine.path(this.#socket), {
       method: "POST",
       path: "/",
       body: JSON.stringify(call),

@@ -3,7 +3,7 @@ import { POSTGRES } from "../../../src/lab/images.ts";
 import type { Lab } from "../../../src/lab/lab.ts";
 import type { Service } from "../../../src/lab/process.ts";
 import { DATABASE_PORT, PASSWORD } from "../stacks/places.ts";
-import type { Fault } from "./fault.ts";
+import { breach, type Fault } from "./fault.ts";
 
 const service = "data_db";
 const ROW = /^[\da-f-]{36}$/gm;
@@ -40,17 +40,21 @@ export class Rows {
     const missing = await this.#missing();
     if (typeof missing === "string")
       return [{ expected: `${service} answers`, seen: missing, service }];
-    if (missing.length > 0) {
-      const seen = `${missing.length} of ${count} are gone`;
-      return [{ expected: `${service} has each committed row`, seen, service }];
-    }
-    return isWriting ? [] : [{ expected: `${service} commits rows`, seen: "no new one", service }];
+    const idle = { expected: `${service} commits rows`, seen: "no new one", service };
+    return [...this.#report(missing), ...(isWriting ? [] : [idle])];
   }
 
-  /** Later checks leave out the rows that are missing now. */
-  async acceptLoss(): Promise<void> {
+  /** Only the breaches. The database may be away. */
+  async losses(): Promise<readonly Fault[]> {
     const missing = await this.#missing();
-    if (typeof missing !== "string") for (const row of missing) this.#lost.add(row);
+    return typeof missing === "string" ? [] : this.#report(missing);
+  }
+
+  #report(missing: readonly string[]): readonly Fault[] {
+    if (missing.length === 0) return [];
+    for (const row of missing) this.#lost.add(row);
+    const seen = `${missing.length} of ${this.count} are gone`;
+    return [breach(`${service} has the committed row ${missing[0]}`, seen)];
   }
 
   #acknowledged(): readonly string[] {
@@ -63,7 +67,8 @@ export class Rows {
     const { code, stdout, stderr } = await this.#lab
       .client()
       .exec([...psql(this.#lab), "-c", "table rows"]);
-    if (code !== 0) return stderr.split("\n")[0] ?? "";
+    // An empty database lacks the table.
+    if (code !== 0 && !stderr.includes('"rows" does not exist')) return stderr.split("\n")[0] ?? "";
     return [
       ...new Set(acknowledged).difference(new Set(stdout.split("\n"))).difference(this.#lost),
     ];
@@ -73,6 +78,6 @@ export class Rows {
 /** The client tries the nodes in turn. */
 function psql({ hosts }: Lab): readonly string[] {
   const server = `host=${hosts.map(({ ip }) => ip).join()} port=${DATABASE_PORT}`;
-  const connection = `${server} user=postgres password=${PASSWORD} connect_timeout=3 tcp_user_timeout=10000`;
+  const connection = `${server} user=postgres password=${PASSWORD} connect_timeout=3 tcp_user_timeout=10000 keepalives_idle=5 keepalives_interval=1`;
   return [`${POSTGRES}/bin/psql`, "-XAtq", "-v", "ON_ERROR_STOP=1", connection];
 }

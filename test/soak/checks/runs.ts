@@ -1,5 +1,5 @@
 /** Judges the events that the jobs and the database have reported to programs/recorder.ts. */
-import type { Fault } from "./fault.ts";
+import { breach, type Fault } from "./fault.ts";
 
 export interface Report {
   readonly at: number;
@@ -53,7 +53,7 @@ export function doubleRuns(reports: readonly Report[]): readonly Fault[] {
     ...overlaps(reports, "migrate"),
     ...repeats(reports),
     ...extraRuns(reports),
-  ];
+  ].map(({ expected, seen }) => breach(expected, seen));
 }
 
 function done(reports: readonly Report[], work: string): readonly Report[] {

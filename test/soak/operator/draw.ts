@@ -39,7 +39,7 @@ export function* operatorsOperations(
       drainNode(between(random, 1, 3)),
       killDaemon(between(random, 1, 3)),
       restartEngine(between(random, 2, 3)),
-      ...[lab.host(1), lab.host(between(random, 2, 3))].map((one) => stopAndStart(life, one)),
+      ...[undefined, host()].map((one) => stopAndStart(life, one)),
       changeVersion(life, neighbour),
       reboot(life, mortal()),
       losePower(life, mortal()),

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import type { Host } from "../../../src/lab/host.ts";
 import { Swarm } from "../../support/swarm.ts";
-import { socketFaults } from "../checks/socket.ts";
+import { hostOfTraefik, socketFaults } from "../checks/socket.ts";
 import { askWhy } from "../checks/why.ts";
 import { OWN_PROGRAMS } from "../cluster.ts";
 import type { Life } from "../life.ts";
@@ -18,15 +18,19 @@ const OWN_DISK = `mount --bind ${ENGINE_DATA} /mnt && mount -t tmpfs -o size=2g 
 const SHRINK = `mount -o remount,size=$(($(df --output=used ${ENGINE_DATA} | tail -n 1) + 1024))k ${ENGINE_DATA}`;
 const COPY_BACK = `find /mnt -mindepth 1 -delete && cp -a ${ENGINE_DATA}/. /mnt`;
 
-export function stopAndStart(life: Life, host: Host): Operation {
-  return planned(`systemctl stop and start weft on ${host.name}`, async () => {
-    await host.stopUnit();
-    await pause(STOPPED_MS);
-    await host.startUnit();
-    await allReady(life);
-    if (host !== life.cluster.manager) return;
-    await life.expect(() => socketFaults(host));
-  });
+export function stopAndStart(life: Life, chosen?: Host): Operation {
+  const { hosts } = life.cluster.lab;
+  return planned(
+    `systemctl stop and start weft on ${chosen?.name ?? "Traefik's node"}`,
+    async () => {
+      const host = chosen ?? (await hostOfTraefik(hosts));
+      await host.stopUnit();
+      await pause(STOPPED_MS);
+      await host.startUnit();
+      await allReady(life);
+      await life.expect(() => socketFaults(hosts));
+    },
+  );
 }
 
 /** Replaces all daemons with another version, and returns. */
@@ -46,17 +50,21 @@ export function changeVersion(life: Life, other: string): Operation {
 
 export function reboot(life: Life, host: Host): Operation {
   return unplanned(`reboot ${host.name}`, async () => {
-    await shutDown(host);
-    await host.crash();
-    await host.restart();
+    await life.cluster.outage("host shuts down", host, async () => {
+      await shutDown(host);
+      await host.crash();
+      await host.restart();
+    });
     await allReady(life);
   });
 }
 
 export function losePower(life: Life, host: Host): Operation {
   return unplanned(`${host.name} loses its power for a moment`, async () => {
-    await host.crash();
-    await host.restart();
+    await life.cluster.outage("host dies", host, async () => {
+      await host.crash();
+      await host.restart();
+    });
     await allReady(life);
   });
 }
@@ -64,11 +72,13 @@ export function losePower(life: Life, host: Host): Operation {
 /** The lab's hosts share a disk. So this one boots with a small one, and later with its own again. */
 export function fillDisk(life: Life, host: Host): Operation {
   return unplanned(`the disk of ${host.name} is full`, async () => {
-    await shutDown(host);
-    await host.crash();
-    await host.restart({ engine: false, daemon: false });
-    await host.execOk(["sh", "-c", OWN_DISK]);
-    await Promise.all([host.startUnit(), host.startEngine()]);
+    await life.cluster.outage("host shuts down", host, async () => {
+      await shutDown(host);
+      await host.crash();
+      await host.restart({ engine: false, daemon: false });
+      await host.execOk(["sh", "-c", OWN_DISK]);
+      await Promise.all([host.startUnit(), host.startEngine()]);
+    });
     await allReady(life);
     await life.settled();
     await host.execOk(["sh", "-c", SHRINK]);
@@ -86,10 +96,12 @@ export function fillDisk(life: Life, host: Host): Operation {
       "-c",
       `rm -f ${ENGINE_DATA}/filler; mount -o remount,size=2g ${ENGINE_DATA}`,
     ]);
-    await shutDown(host);
-    await host.execOk(["sh", "-c", COPY_BACK]);
-    await host.crash();
-    await host.restart();
+    await life.cluster.outage("host shuts down", host, async () => {
+      await shutDown(host);
+      await host.execOk(["sh", "-c", COPY_BACK]);
+      await host.crash();
+      await host.restart();
+    });
     await allReady(life);
   });
 }

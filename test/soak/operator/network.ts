@@ -15,9 +15,10 @@ import { allReady, unplanned } from "./hosts.ts";
 const CUT_MS = 6_000;
 const PROXY_PORTS = [80, 443];
 const NAMED_STACKS = ["edge", "shop", "blog"] as const;
+const nothing = async (): Promise<void> => {};
 
 export function cut(life: Life, host: Host): Operation {
-  return unplanned(`cut ${host.name} off for a moment`, () => cutOff(life, host));
+  return unplanned(`cut ${host.name} off for a moment`, () => cutOff(life, host, nothing));
 }
 
 export function cutMigration(life: Life): Operation {
@@ -26,7 +27,7 @@ export function cutMigration(life: Life): Operation {
     const filter = ["--filter", "label=com.docker.swarm.service.name=data_migrate"];
     for (const host of life.cluster.lab.hosts) {
       if ((await host.engineOk(["ps", "--quiet", ...filter])) !== "")
-        return await cutOff(life, host);
+        return await cutOff(life, host, nothing);
     }
   });
 }
@@ -38,11 +39,9 @@ export function cutHolder(life: Life): Operation {
     const [holder] =
       address === undefined ? [] : (await holdersOf(life.cluster.lab.hosts))(address);
     if (holder === undefined) return;
-    await holder.loss(100);
-    await pause(CUT_MS);
-    const kept = await life.checks.keepConnections((one) => one === address);
-    await holder.loss(0);
-    await allReady(life);
+    const kept = await cutOff(life, holder, () =>
+      life.checks.keepConnections((one) => one === address),
+    );
     await life.check();
     await life.expect(await kept());
   });
@@ -114,11 +113,23 @@ async function listenAt(host: Host, port: number): Promise<Service> {
   return await host.spawn(["busybox", "nc", "-ll", "-p", `${port}`, "-e", "true"]);
 }
 
-async function cutOff(life: Life, host: Host): Promise<void> {
-  await host.loss(100);
-  await pause(CUT_MS);
-  await host.loss(0);
+/** `meanwhile` runs at the end of the cut. */
+async function cutOff<Result>(
+  life: Life,
+  host: Host,
+  meanwhile: () => Promise<Result>,
+): Promise<Result> {
+  const result = await life.cluster.outage("host dies", host, async () => {
+    await host.loss(100);
+    await pause(CUT_MS);
+    try {
+      return await meanwhile();
+    } finally {
+      await host.loss(0);
+    }
+  });
   await allReady(life);
+  return result;
 }
 
 function runningApps({ stacks }: Life): readonly DeployedApp[] {

@@ -4,8 +4,9 @@
  */
 import { createSocket } from "node:dgram";
 import { createServer } from "node:http";
-import { connect } from "node:net";
+import { connect, createServer as createTcpServer } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
+import { text } from "node:stream/consumers";
 
 export interface AppSettings {
   readonly service: string;
@@ -26,8 +27,8 @@ export interface AppAnswer {
 }
 
 const GREETING_MS = 1_000;
-/** A connection that is not open after this time counts as dropped. */
-const CONNECT_MS = 1_000;
+/** A connection without an answer after this time counts as dropped. */
+const CONNECT_MS = 2_000;
 
 const [settings = "", node = ""] = [process.env["SETTINGS"], process.env["NODE"]];
 const { service, version, port, privatePort, peer } = JSON.parse(settings) as AppSettings;
@@ -43,7 +44,7 @@ const answer = JSON.stringify({
   addresses,
 } satisfies AppAnswer);
 
-/** With `?reach=ADDRESS`, the status is 200 only if this task can connect to the private port there. */
+/** With `?reach=ADDRESS`, the response is the answer of the private port there, or 502. */
 const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
   const address = new URLSearchParams(request.url?.split("?")[1]).get("reach");
   if (address === null) return void response.end(answer);
@@ -52,11 +53,13 @@ const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
     port: privatePort,
     signal: AbortSignal.timeout(CONNECT_MS),
   });
-  socket.once("connect", () => socket.destroy(void response.end(answer)));
-  socket.once("error", () => response.writeHead(502).end());
+  text(socket).then(
+    (reached) => response.writeHead(reached === "" ? 502 : 200).end(reached),
+    () => response.writeHead(502).end(),
+  );
 });
 server.listen(port);
-createServer().listen(privatePort);
+createTcpServer((socket) => socket.on("error", () => {}).end(answer)).listen(privatePort);
 
 const datagrams = createSocket("udp4");
 datagrams.on("message", (_question, from) => datagrams.send(answer, from.port, from.address));

@@ -22,8 +22,10 @@ export interface HttpRequest extends Target {
   readonly kind: "http";
   readonly path?: string;
   readonly host?: string;
-  /** Asks for HTTPS, and accepts only this certificate. */
+  /** Asks for HTTPS, and accepts only this certificate or root. */
   readonly certificate?: string;
+  /** `USER:PASSWORD` for basic auth. */
+  readonly auth?: string;
   /** Requests with one key use one connection, while that lasts. */
   readonly keptAs?: string;
 }
@@ -85,7 +87,7 @@ async function outcomeOf(request: Request): Promise<Outcome> {
 }
 
 async function overHttp(request: HttpRequest, signal: AbortSignal): Promise<Outcome> {
-  const { address, port, path, host, certificate, localAddress, keptAs } = request;
+  const { address, port, path, host, certificate, localAddress, keptAs, auth } = request;
   const agent = keptAs === undefined ? false : agentOf(keptAs);
   const headers = host === undefined ? {} : { host };
   // getaddrinfo has few threads, and unanswered names would occupy them all.
@@ -93,7 +95,7 @@ async function overHttp(request: HttpRequest, signal: AbortSignal): Promise<Outc
     isIP(address) === 0
       ? await new Resolver({ timeout: request.timeoutMs, tries: 1 }).resolve4(address)
       : [address];
-  const options = { host: ip, port, path, headers, localAddress, agent, signal };
+  const options = { host: ip, port, path, headers, auth, localAddress, agent, signal };
   const sent =
     certificate === undefined ? get(options) : getSecurely({ ...options, ca: certificate });
   sent.on("error", () => {}); // an error after the response's head also ends its body

@@ -7,11 +7,13 @@ import { EarlierVersion, PREVIOUS_RELEASE } from "../../support/earlier-version.
 import { type SoakInit, soak } from "../soak.ts";
 import { TRAEFIK } from "../stacks/places.ts";
 
-/** A seed draws nothing for these, so a new operation does not change them. */
 const OPERATIONS = [
   "deploy shop with other labels",
+  "drain and activate n2",
   "stack rm data and deploy at once",
-  "systemctl stop and start weft on n1",
+  "systemctl stop and start weft on Traefik's node",
+  "reboot n3",
+  "cut n1 off for a moment",
 ];
 
 const INIT: SoakInit = {
@@ -19,10 +21,13 @@ const INIT: SoakInit = {
   part: "stacks",
   ipv6: false,
   commit: undefined,
-  only: new RegExp(`^(${OPERATIONS.join("|")})$`),
+  only: OPERATIONS.map((name) => new RegExp(`^${name}$`)),
+  managers: 3,
   operations: OPERATIONS.length,
   minutes: 20,
   patienceMs: 180_000,
+  // Other labs run beside this one.
+  slowness: 10,
 };
 
 const skip =
@@ -35,5 +40,5 @@ test("stacks with drawn labels pass all checks after each operation", { skip }, 
   const faults = results.flatMap((result) => result.faults);
   assert.deepEqual(faults, []);
   const [, ...drawn] = results.map(({ operation }) => operation.name);
-  assert.deepEqual(drawn.toSorted(), OPERATIONS);
+  assert.deepEqual(drawn, OPERATIONS);
 });

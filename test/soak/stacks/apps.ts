@@ -16,6 +16,8 @@ export interface App {
   readonly key: string;
   /** The name in the cluster. */
   readonly name: string;
+  /** One service has no label at all, as most services of users. Every client must reach it. */
+  readonly hasLabels: boolean;
   /** Published and target port, for TCP and UDP. */
   readonly port: number;
   /** Whether other services publish this port too. Each then answers only at its own floating address. */
@@ -39,6 +41,7 @@ const SERVICES = [
   ["blog", "web", 0],
   ["blog", "api", 1],
   ["trial", "web", 0.5],
+  ["shop", "plain", 0],
 ] as const;
 const SHARED_PORT = 8200;
 const FIRST_PORT = 8100;
@@ -49,15 +52,17 @@ const FIRST_PEER_PORT = 20_000;
 export function drawApps(random: Random, { sharesPorts }: Features): readonly App[] {
   return SERVICES.map(([stack, key, sharing], index) => {
     const isSharing = chance(random, sharing) && sharesPorts;
+    const hasLabels = key !== "plain";
     return {
       stack,
       key,
       name: `${stack}_${key}`,
       port: isSharing ? SHARED_PORT : FIRST_PORT + index,
+      hasLabels,
       isSharing,
       peerPorts: peerPortsOf(index),
       floating: lanAddress(FIRST_FLOATING + index).ipv4,
-      host: chance(random, 0.7) ? `${stack}-${key}.${DOMAIN}` : undefined,
+      host: hasLabels && chance(random, 0.7) ? `${stack}-${key}.${DOMAIN}` : undefined,
       replicas: between(random, 1, 2),
       keyType: pick(random, ["ec", "rsa"]),
       isWildcard: chance(random, 0.3),

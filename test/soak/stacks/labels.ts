@@ -7,7 +7,7 @@ import { chance, pick } from "../../sim/cluster/world/chance.ts";
 import { namedRandom } from "../named-random.ts";
 import { type App, secretOf } from "./apps.ts";
 import type { Features } from "./features.ts";
-import { ALLOWED, EDGE_NAME } from "./places.ts";
+import { ALLOWED, EDGE_NAME, SECURE_NAME } from "./places.ts";
 
 export type Labels = Readonly<Record<string, string>>;
 
@@ -36,7 +36,7 @@ const APP: Table<App> = {
   "weft.http.host": (_random, { host }) => host,
   "weft.http.port": (_random, { host, port }) => host && `${port}`,
   "weft.http.path": (random, { host }) => host && maybe(random, "/api"),
-  "weft.http.tls": (random, app) => app.host && pick(random, ["off", secretOf(app), secretOf(app)]),
+  "weft.http.tls": (random, app) => app.host && pick(random, ["off", secretOf(app), "auto"]),
   "weft.balance.sticky": (random) => maybe(random, "client", "none"),
   "weft.balance.prefer": (random, _app, above) => {
     if (above["weft.balance.sticky"] === "client") return undefined;
@@ -91,6 +91,7 @@ const TRAEFIK: Table<void> = {
   "weft.http.closed.host": () => EDGE_NAME,
   "weft.http.closed.tls": () => "off",
   "weft.http.closed.auth": () => "users",
+  "weft.http.secure.host": () => SECURE_NAME,
   "weft.http.www.host": () => `www.${EDGE_NAME}`,
   "weft.http.www.tls": () => "off",
   "weft.http.www.redirect": () => EDGE_NAME,
@@ -106,8 +107,8 @@ export class LabelDraws {
     this.features = features;
   }
 
-  app = (app: App): Labels => this.#draw(APP, app);
-  container = (app: App): Labels => this.#draw(CONTAINER, app);
+  app = (app: App): Labels => (app.hasLabels ? this.#draw(APP, app) : {});
+  container = (app: App): Labels => (app.hasLabels ? this.#draw(CONTAINER, app) : {});
   database = (): Labels => this.#draw(DATABASE, undefined);
   migration = (): Labels => this.#draw(MIGRATION, undefined);
   report = (): Labels => this.#draw(REPORT, undefined);

@@ -31,3 +31,5 @@ export const PRIVATE_PORT = 7000;
 export const PASSWORD = "of-the-lab";
 /** Weft's proxy has routes with options for this name. They lead to Traefik's `/ping`. */
 export const EDGE_NAME = `edge.${DOMAIN}`;
+/** This name leads there too, with a certificate from the issuer. */
+export const SECURE_NAME = `secure.${DOMAIN}`;

@@ -10,6 +10,7 @@ import { until } from "../../../src/lab/until.ts";
 import type { SoakCluster } from "../cluster.ts";
 import { type App, drawApps } from "./apps.ts";
 import type { Features } from "./features.ts";
+import { enableIssuer } from "./issuer.ts";
 import { LabelDraws, type Labels } from "./labels.ts";
 import { BACK, DOMAIN, FRONT, PASSWORD, ZONES } from "./places.ts";
 import {
@@ -27,7 +28,7 @@ export const BUILT_LABEL = "soak.built";
 export interface DeployedApp extends App {
   readonly version: number;
   readonly labels: Labels;
-  /** In the PEM format. */
+  /** Its own certificate or the issuer's root, in the PEM format. */
   readonly certificate: string;
 }
 
@@ -39,16 +40,25 @@ interface Deployed {
 const KEYS = { ec: ["ec", "-pkeyopt", "ec_paramgen_curve:P-256"], rsa: ["rsa:2048"] };
 
 export class Stacks implements Disposable {
+  /** The root of the certificates that Weft orders. */
+  readonly issuerRoot: string;
   readonly #cluster: SoakCluster;
   readonly #draws: LabelDraws;
   readonly #apps: readonly App[];
   readonly #deployed = new Map<StackName, Deployed>();
+  readonly #history: DeployedApp[] = [];
   /** Has the secrets' files. The hosts see it at the same path. */
   readonly #directory = mkdtempSync(join(tmpdir(), "weft-soak-"));
   #versions = 0;
   #siteNames = 0;
 
-  private constructor(cluster: SoakCluster, apps: readonly App[], draws: LabelDraws) {
+  private constructor(
+    cluster: SoakCluster,
+    apps: readonly App[],
+    draws: LabelDraws,
+    issuerRoot: string,
+  ) {
+    this.issuerRoot = issuerRoot;
     this.#cluster = cluster;
     this.#apps = apps;
     this.#draws = draws;
@@ -60,6 +70,7 @@ export class Stacks implements Disposable {
       cluster,
       drawApps(random, features),
       new LabelDraws(random, features),
+      features.hasLabel("weft.http.tls") ? await enableIssuer(cluster) : "",
     );
     writeFileSync(stacks.#path("password"), PASSWORD);
     writeFileSync(stacks.#path("users"), `soak:{SHA}${hash("sha1", PASSWORD, "base64")}\n`);
@@ -79,13 +90,12 @@ export class Stacks implements Disposable {
 
   /** The drawn services of the deployed stacks. */
   get apps(): readonly DeployedApp[] {
-    return this.#apps.flatMap((app) => {
-      const { version, file } = this.#deployed.get(app.stack) ?? {};
-      const labels = file?.services[app.key]?.deploy.labels;
-      if (version === undefined || labels === undefined) return [];
-      const certificate = readFileSync(this.#path(`${app.name}.crt`), "utf8");
-      return [{ ...app, version, labels, certificate }];
-    });
+    return this.#history.filter(({ stack, version }) => version === this.versionOf(stack));
+  }
+
+  /** A drawn service in each deploy so far, oldest first. That includes a deploy whose command still runs. */
+  deploysOf(service: string): readonly DeployedApp[] {
+    return this.#history.filter(({ name }) => name === service);
   }
 
   /** False with a version that lacks the label. */
@@ -124,6 +134,7 @@ export class Stacks implements Disposable {
     const file = stackFile(stack, { version, draws, apps, directory, migrationSeconds });
     if (stack === "data" || stack === "edge") await this.#build(LOCAL_IMAGES[stack], version);
     await before();
+    this.#history.push(...this.#appsOf(stack, { version, file }));
     // After `stack rm`, a deploy fails until the stack's own network is gone.
     const command = ["stack", "deploy", "--compose-file", "-", stack];
     await until(() => this.#cluster.manager.dockerOk(command, { stdin: JSON.stringify(file) }), {
@@ -175,6 +186,17 @@ export class Stacks implements Disposable {
 
   [Symbol.dispose](): void {
     rmSync(this.#directory, { recursive: true, force: true });
+  }
+
+  #appsOf(stack: StackName, { version, file }: Deployed): readonly DeployedApp[] {
+    return this.#apps
+      .filter((app) => app.stack === stack)
+      .map((app) => {
+        const labels = file.services[app.key]?.deploy.labels ?? {};
+        const own = readFileSync(this.#path(`${app.name}.crt`), "utf8");
+        const certificate = labels["weft.http.tls"] === "auto" ? this.issuerRoot : own;
+        return { ...app, version, labels, certificate };
+      });
   }
 
   async #build(image: string, version: number): Promise<void> {

@@ -1,0 +1,96 @@
+/** Judges the loads' lost requests by the manual's limits: which clients a failure may harm, and for how long. */
+import type { Incident } from "../../../src/lab/load.ts";
+import { breach, type Fault } from "./fault.ts";
+
+/** The limits of internals/architecture.md. */
+const DEAD_NODE_MS = 3_000;
+const STOPPED_ENDPOINT_MS = 200;
+const REPLACED_MS = 5_000;
+const REJOIN_MS = 5_000;
+/** A stream reports its longest wait as its duration. It may have been open for this much longer. */
+const STREAM_MS_MAX = 4_000;
+
+interface Limits {
+  /** Whether the clients that enter at the host fail until it returns. */
+  readonly isHostAway: boolean;
+  /** Other clients' requests may fail if they begin within this time after the outage's start or end. */
+  readonly others?: { readonly after: "from" | "to"; readonly ms: number };
+}
+
+const LIMITS = {
+  /** A power failure or a network cut. */
+  "host dies": { isHostAway: true, others: { after: "from", ms: DEAD_NODE_MS } },
+  /** The daemon drains the host's tasks first. */
+  "host shuts down": { isHostAway: true },
+  /** They are killed, or their Engine stops. */
+  "tasks end": { isHostAway: false, others: { after: "to", ms: STOPPED_ENDPOINT_MS } },
+} as const satisfies Record<string, Limits>;
+
+export type OutageKind = keyof typeof LIMITS;
+
+/** A failure that an operation has caused. Times are milliseconds since the epoch. */
+export interface Outage {
+  readonly kind: OutageKind;
+  readonly host: string;
+  readonly from: number;
+  readonly to: number;
+  /** The services that had no task on another host. */
+  readonly stranded: readonly string[];
+}
+
+/** A failed or delayed request of a load. */
+export interface Harm extends Incident {
+  readonly load: string;
+  readonly service: string;
+  /** The host at which the client enters the cluster. */
+  readonly entry: string;
+}
+
+/** Without an outage no request may fail. `slowness` multiplies each limit, for a busy machine. */
+export function harmFaults(
+  harms: readonly Harm[],
+  outages: readonly Outage[],
+  slowness: number,
+): readonly Fault[] {
+  // In a planned operation, clients may wait for the successor of a service's only task.
+  const delayMsMax = outages.length === 0 ? Infinity : DEAD_NODE_MS * slowness;
+  const excess = harms
+    .filter(({ error, tookMs }) => error !== undefined || tookMs > delayMsMax)
+    .filter((harm) => !outages.some((outage) => isAllowed(harm, outage, slowness)));
+  const byClient = Map.groupBy(excess, ({ load, entry }) => `${load} at ${entry}`);
+  return [...byClient].map(([client, own]) =>
+    breach(
+      `${client} is served within the manual's limits`,
+      `${own.length} requests were not. The last: ${describe(own.at(-1) as Harm, outages)}`,
+    ),
+  );
+}
+
+function isAllowed(harm: Harm, outage: Outage, slowness: number): boolean {
+  const { isHostAway, others }: Limits = LIMITS[outage.kind];
+  const beganBy = (time: number, limitMs: number) => harm.at <= time + limitMs * slowness;
+  if (harm.at + harm.tookMs + STREAM_MS_MAX < outage.from) return false;
+  if (isHostAway && harm.entry === outage.host) {
+    // A host that has booted refuses clients until it has the mesh. It must not let them hang.
+    const rejoinMs = harm.error === "ECONNREFUSED" ? REJOIN_MS : 0;
+    if (beganBy(outage.to, DEAD_NODE_MS + rejoinMs)) return true;
+  }
+  const lostAt = outage[others?.after ?? "from"];
+  // The replacements may need a new leader first.
+  if (outage.stranded.includes(harm.service)) return beganBy(lostAt, REJOIN_MS + REPLACED_MS);
+  if (!isHostAway && isHanging(harm)) return false;
+  return others !== undefined && beganBy(lostAt, others.ms);
+}
+
+/** A living host resets the connections of an ended task. That reaches no client of UDP, or of a task's own address. */
+function isHanging({ error, url }: Harm): boolean {
+  return error === "timeout" && !url.startsWith("udp:") && !url.includes("//tasks.");
+}
+
+function describe({ at, error = "an answer", tookMs }: Harm, outages: readonly Outage[]): string {
+  const request = `${error} after ${tookMs} ms, begun at ${new Date(at).toISOString()}`;
+  const outage = outages.findLast(({ from }) => from <= at);
+  if (outage === undefined) return request;
+  const { from, to, host } = outage;
+  return `${request}, ${at - from} ms after ${host} failed for ${to - from} ms`;
+}

@@ -1,0 +1,36 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type Harm, harmFaults, type OutageKind } from "../checks/harm.ts";
+
+const REQUEST = { load: "http", service: "web", url: "http://web/", entry: "n1", tookMs: 1, at: 0 };
+const [RESET, REFUSED] = [{ error: "ECONNRESET" }, { error: "ECONNREFUSED" }];
+const HANGING = { error: "timeout", tookMs: 15_000 };
+
+/** n2 fails from 0 to 10 s, and has all tasks of `single`. */
+const CASES: readonly (readonly [OutageKind, string, boolean, Partial<Harm>])[] = [
+  ["host dies", "a reset long before it", false, { ...RESET, at: -9_000 }],
+  ["host dies", "a reset at another node after 2 s", true, { ...RESET, at: 2_000 }],
+  ["host dies", "a reset at another node after 4 s", false, { ...RESET, at: 4_000 }],
+  ["host dies", "a long delay at another node after 4 s", false, { tookMs: 7_000, at: 4_000 }],
+  ["host dies", "a time-out at the dead host", true, { ...HANGING, entry: "n2", at: 9_000 }],
+  ["host dies", "a refusal after its boot", true, { ...REFUSED, entry: "n2", at: 15_000 }],
+  ["host dies", "a time-out after its boot", false, { ...HANGING, entry: "n2", at: 15_000 }],
+  ["host dies", "an only task's gap of 8 s", true, { ...REFUSED, service: "single", at: 8_000 }],
+  ["host dies", "an only task's gap of 12 s", false, { ...REFUSED, service: "single", at: 12_000 }],
+  ["host shuts down", "a reset at another node", false, RESET],
+  ["tasks end", "a reset meanwhile", true, { ...RESET, at: 9_000 }],
+  ["tasks end", "a time-out meanwhile", false, { ...HANGING, at: 9_000 }],
+  ["tasks end", "a reset a second later", false, { ...RESET, entry: "n2", at: 11_000 }],
+];
+
+for (const [kind, what, isAllowed, harm] of CASES) {
+  test(`${kind}: ${what} is ${isAllowed ? "allowed" : "a fault"}`, () => {
+    const outage = { kind, host: "n2", from: 0, to: 10_000, stranded: ["single"] };
+    assert.equal(harmFaults([{ ...REQUEST, ...harm }], [outage], 1).length, isAllowed ? 0 : 1);
+  });
+}
+
+test("without an outage a request may wait, but not fail", () => {
+  assert.deepEqual(harmFaults([{ ...REQUEST, tookMs: 9_000 }], [], 1), []);
+  assert.equal(harmFaults([{ ...REQUEST, ...RESET }], [], 10).length, 1);
+});
