@@ -253,7 +253,10 @@ add chain ip storm forward { type filter hook forward priority 5; }
 ${"add rule ip storm forward ip saddr 10.99.0.1 counter\n".repeat(20)}delete table ip storm
 `;
 const FIGHT_MS = 4_000;
-/** The auditor's pauses leave audits a third of a core at any speed of the machine. Without pauses they take all of it. */
+/**
+ * Audits get a third of a core on the slowest machine, and the daemon also reads the events. Without pauses they take all
+ * of it. auditor.test.ts has the exact shares, in virtual time.
+ */
 const SHARE_MAX = 0.5;
 
 /** Processor time of a daemon and its finished tools. */

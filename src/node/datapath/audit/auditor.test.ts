@@ -147,6 +147,24 @@ describe("the auditor", () => {
     assert.deepEqual(rig.audits, [0, 440, 880]);
   });
 
+  // Users need a repair within a second. Audits take no more of a core than that demands, and never over a third.
+  for (const [tookMs, shareMax, periodMsMax] of [
+    [20, 0.1, 1_000],
+    [200, 0.2, 1_000],
+    [1_000, 1 / 3, 3_000],
+  ] as const) {
+    it(`gives audits of ${tookMs} ms ${Math.round(shareMax * 100)} % of a core under endless damage`, async () => {
+      await using rig = started({ tookMs });
+      for (let step = 0; step < 1_000 && rig.audits.length < 4; step++) {
+        rig.network.onEvent(routeIsGone("weft0"));
+        await rig.pass(20);
+      }
+      const [first = 0, , , fourth = Infinity] = rig.audits;
+      const periodMs = (fourth - first) / 3;
+      assert.ok(tookMs / periodMs <= shareMax && periodMs <= periodMsMax, rig.audits.join());
+    });
+  }
+
   it("polls settings without events, and repeats repairs that do not last less often", async () => {
     await using rig = started();
     await rig.pass(2_000, 200);
