@@ -45,8 +45,13 @@ function member(
   return { node, state, claims: state === undefined ? undefined : claims };
 }
 
-/** Runs a node until it takes or releases the address or changes its term, for two minutes at most. `answers` reply to each probe, and the nodes that are not dead to each count. */
-function run(index: number, members: readonly Member[], answers: readonly string[] = []) {
+/** Runs a node until it takes or releases the address or changes its term, for two minutes at most. `answers` reply to each probe until `silentAt`, and the nodes that are not dead to each count. */
+function run(
+  index: number,
+  members: readonly Member[],
+  answers: readonly string[] = [],
+  silentAt = Infinity,
+) {
   const election = electionOf(ADDRESS, members);
   const self = election.contenders.find(({ node }) => node.index === index) as Contender;
   const facts = { self, election, isWanted: true, mac: macOf(index), returns: 0 };
@@ -64,7 +69,7 @@ function run(index: number, members: readonly Member[], answers: readonly string
     now += PROBE_MS;
     const found =
       action.kind === "probe" ? answers : action.hosts.filter((one) => answers.includes(one));
-    state = afterProbe(state, found, { now, tookMs: PROBE_MS });
+    state = afterProbe(state, now - PROBE_MS > silentAt ? [] : found, { now, tookMs: PROBE_MS });
   }
   return undefined;
 }
@@ -78,19 +83,18 @@ test("nodes that do not gossip take a free address at different times, so the la
   assert.deepEqual(times, [500, 800, 1_100]);
 });
 
-test("of two holders that do not gossip, the higher MAC address gives way earlier", () => {
+test("of two holders that do not gossip, only the one with the higher MAC address gives way", () => {
   const higher = run(
     2,
     [member(1, "dead"), member(2, "alive", { term: 1 }), member(3, "alive")],
     [macOf(1)],
   );
-  const lower = run(
-    1,
-    [member(1, "alive", { term: 1 }), member(2, "dead"), member(3, "alive")],
-    [macOf(2)],
-  );
-  assert.deepEqual([higher?.kind, lower?.kind], ["release", "release"]);
-  assert.ok((lower?.at ?? 0) - (higher?.at ?? 0) >= 1_000);
+  assert.equal(higher?.kind, "release");
+  const members = [member(1, "alive", { term: 1 }), member(2, "dead"), member(3, "alive")];
+  // If both gave way, clients would have no holder. That must not happen when the other one is up to a second late.
+  for (let lateMs = 0; lateMs <= 1_000; lateMs += PROBE_MS)
+    assert.equal(run(1, members, [macOf(2)], higher.at + lateMs), undefined, `${lateMs} ms late`);
+  assert.equal(run(1, members, [macOf(2)])?.kind, "release");
 });
 
 test("a holder keeps its address while a living member still answers for it", () => {
