@@ -33,6 +33,7 @@ export interface Damage {
 }
 
 const NO_DAMAGE: Damage = { isExcused: () => false, services: [] };
+const AWAITED_SHOWN_MAX = 6;
 const PAUSE_MS = 1_000;
 /** Starts and updates may take this many times the patience. */
 const SETTLING_FACTOR = 4;
@@ -45,6 +46,7 @@ export class Life implements AsyncDisposable {
   readonly #found: Fault[] = [];
   /** The expectations that have failed and still do. Each is reported once, and not waited for again. */
   #open = new Set<string>();
+  #awaited: string[] = [];
   readonly #watch: Watch;
 
   constructor(cluster: SoakCluster, stacks: Stacks, checks: Checks, patienceMs: number) {
@@ -84,6 +86,11 @@ export class Life implements AsyncDisposable {
     return [...this.#watch.take(), ...this.#found.splice(0)];
   }
 
+  /** The checks that were the last to pass, if they needed several rounds. */
+  takeAwaited(): readonly string[] {
+    return this.#awaited.splice(0).slice(0, AWAITED_SHOWN_MAX);
+  }
+
   record(faults: readonly Fault[]): void {
     this.#found.push(...faults);
   }
@@ -110,7 +117,17 @@ export class Life implements AsyncDisposable {
 
   /** Runs all checks, and records the new faults. */
   async check(damage = NO_DAMAGE): Promise<void> {
-    const faults = await lasting(() => this.#faults(damage), this.#patienceMs, this.#open);
+    const startedAt = performance.now();
+    const look = async () => {
+      const seconds = Math.round((performance.now() - startedAt) / 1_000);
+      const found = await this.#faults(damage);
+      if (seconds > 0 && found.length > 0)
+        this.#awaited = found.map(
+          ({ expected, seen }) => `awaited after ${seconds} s: ${expected}. Seen: ${seen}`,
+        );
+      return found;
+    };
+    const faults = await lasting(look, this.#patienceMs, this.#open);
     this.record(faults.filter(({ expected }) => !this.#open.has(expected)));
     this.#open = new Set(faults.map(({ expected }) => expected));
   }

@@ -73,7 +73,8 @@ export async function soak(
     const outages = cluster.outagesSince(Math.min(result.startedAt, ...harms.map(({ at }) => at)));
     const faults = [...(life?.takeFaults() ?? []), ...harmFaults(harms, outages, slowness)];
     results.push({ ...result, faults });
-    say([...describeResult(result), ...describeFaults(faults)]);
+    const awaited = (life?.takeAwaited() ?? []).map((line) => `         ${line}`);
+    say([...describeResult(result), ...awaited, ...describeFaults(faults)]);
     if (faults.length === 0) return;
     const notes = [
       ...(life?.stacks.describe() ?? []),
