@@ -153,7 +153,9 @@ for (const family of ["IPv4", "IPv6"] as const) {
       await one.ask({ call: "network" });
     });
 
-    it("a host without WireGuard reports it", { skip: isAble }, async () => {
+    it("a host without WireGuard reports it", {
+      skip: isAble && "this kernel has WireGuard",
+    }, async () => {
       await assert.rejects(one.apply(1, two), /this host's kernel has no WireGuard/);
     });
 

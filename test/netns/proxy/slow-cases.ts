@@ -96,7 +96,7 @@ export function slowCases(root?: string): void {
   });
 
   it("replaces an HAProxy with an outdated library when the daemon restarts", {
-    skip: root !== undefined,
+    skip: root !== undefined && "the test uses this machine's libssl",
   }, async () => {
     await using host = ProxyHost.create();
     const library = join(host.temporary, "libssl.so.3");
