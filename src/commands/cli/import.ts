@@ -78,6 +78,7 @@ export const importCommand: Command = {
     const options = readOptions(OPTIONS, { words: flags, env: process.env });
     const [action, ...names] = operands;
     const [first] = names;
+    if (options["dry-run"]) checkDryRun(action, options);
     const abort = new AbortController();
     for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
       process.once(signal, () => abort.abort(new Error("interrupted")));
@@ -120,6 +121,15 @@ export const importCommand: Command = {
     throw new UsageError("expected 'copy SOURCE', 'host ADDRESS' or 'start NAME...'");
   },
 };
+
+/** Only a copy has a plan to print. `--save` starts a task in the old Swarm, and writes a file. */
+function checkDryRun(action: string | undefined, { save }: ImportOptions): void {
+  if (action === "copy" && save === undefined) return;
+  const step = action === "copy" ? "--save" : "this step";
+  throw new UsageError(
+    `${step} has no dry run, so nothing was done. 'weft import copy SOURCE --dry-run' prints the plan of the whole import`,
+  );
+}
 
 function keptRunning(): Disposable {
   const timer = setInterval(() => {}, 60_000);
