@@ -44,7 +44,7 @@ export const CLUSTER_METRICS = {
     "reason",
   ),
   weft_scale_blocked: gauge(
-    "1 while the replicas cannot follow the load: `maximum`, `no-room` or `no-figures`.",
+    "1 while the replicas cannot follow the load: `maximum`, `no-room`, `no-figures` or `failing-tasks`.",
     "service",
     "reason",
   ),

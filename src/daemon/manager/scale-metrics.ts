@@ -3,7 +3,7 @@ import { type MetricFamily, metric } from "../../base/metrics/metrics.ts";
 import type { Snapshot } from "../../manager/store/store.ts";
 import { scalePolicyOf } from "../../shared/cluster/services/scale-labels.ts";
 
-const OBSTACLES = ["maximum", "no-room", "no-figures"] as const;
+const OBSTACLES = ["maximum", "no-room", "no-figures", "failing-tasks"] as const;
 
 export function scaleFamilies(snapshot: Snapshot): readonly MetricFamily[] {
   const services = snapshot.list("service").filter(({ spec }) => scalePolicyOf(spec) !== undefined);

@@ -3,19 +3,14 @@
 import { assert } from "../../base/assert.ts";
 import { present } from "../../base/data/defined.ts";
 import { CHANGES_PER_PASS, OBJECTS_PER_PASS_MIN } from "../../base/time-budget.ts";
-import type {
-  ContainerSpec,
-  Network,
-  NetworkAttachment,
-  Service,
-  Task,
-} from "../../shared/cluster/objects.ts";
+import type { Network, NetworkAttachment, Service, Task } from "../../shared/cluster/objects.ts";
 import { haveSameTargets } from "../../shared/cluster/routes/route-targets.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
 import { isTaskDirty } from "../../shared/cluster/tasks/task-dirty.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { batchesOf, weightOf } from "../store/batches.ts";
 import { findIngressNetwork } from "../store/queries/finders.ts";
+import { missingPayload } from "../store/queries/payload-versions.ts";
 import {
   localNetworks,
   missingNetwork,
@@ -174,22 +169,12 @@ function allocateTask(
   const local = localNetworks(snapshot, { ...service.spec, taskTemplate: task.spec });
   return {
     ...task,
-    endpoint: result.endpoint,
+    // A task of an earlier version has the ports of that version.
+    endpoint: task.endpoint ?? result.endpoint,
     networksAttachments,
     ...present({ localNetworks: local }),
     status: { timestamp: now, state: "pending", message: "pending task scheduling" },
   };
-}
-
-/** The name of a removed secret or config that the task needs, as after a rollback to an old spec. */
-function missingPayload(
-  snapshot: Snapshot,
-  { secrets = [], configs = [] }: ContainerSpec,
-): string | undefined {
-  const secret = secrets.find(({ secretID }) => snapshot.get("secret", secretID) === undefined);
-  if (secret !== undefined) return `secret ${secret.secretName}`;
-  const config = configs.find(({ configID }) => snapshot.get("config", configID) === undefined);
-  return config === undefined ? undefined : `config ${config.configName}`;
 }
 
 /**

@@ -19,7 +19,7 @@ import {
 } from "../../shared/cluster/services/scale-labels.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { NodeUsage } from "../../shared/protocol/assignment.ts";
-import { isRunning } from "../orchestrator/slots.ts";
+import { isRunning } from "../orchestrator/slots/slots.ts";
 import type { Snapshot, Store } from "../store/store.ts";
 import { type Decision, decide, pauseOf, QUIET_SURVEYS, SURVEY_MS } from "./decide.ts";
 import { roomIn, type TakeRoom } from "./room.ts";

@@ -3,10 +3,9 @@
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, isUnderWay, type Task } from "../../shared/cluster/objects.ts";
 import { isBetweenRuns } from "../orchestrator/jobs/scheduled-runs.ts";
-import { isSettled } from "../orchestrator/restart.ts";
-import { hasFailed, isPeriodic } from "../orchestrator/restart-counts.ts";
-import type { Slot } from "../orchestrator/slots.ts";
-import { isCanary } from "../orchestrator/updates/canary-step.ts";
+import { hasFailed, isPeriodic } from "../orchestrator/slots/restart-counts.ts";
+import { isSettled } from "../orchestrator/slots/restart-policy.ts";
+import { isCanary, type Slot } from "../orchestrator/slots/slots.ts";
 import type { Condition, Severity } from "./cause.ts";
 import { runsText } from "./services/schedule-causes.ts";
 import type { Subject } from "./subject.ts";

@@ -2,7 +2,7 @@
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import type { Node, Service, Task } from "../../shared/cluster/objects.ts";
 import { isDownWith, isUsable, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { type Slot, slotsOf } from "../orchestrator/slots.ts";
+import { type Slot, slotsOf } from "../orchestrator/slots/slots.ts";
 import type { Snapshot } from "../store/store.ts";
 import { type Cause, cause } from "./cause.ts";
 

@@ -4,7 +4,7 @@ import { onceForEach } from "../../base/data/memo.ts";
 import { shortList } from "../../base/text/short-list.ts";
 import { isTerminal, type Service, type Task } from "../../shared/cluster/objects.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { hasFailed } from "../orchestrator/restart-counts.ts";
+import { hasFailed } from "../orchestrator/slots/restart-counts.ts";
 import type { Snapshot } from "../store/store.ts";
 import type { Cause } from "./cause.ts";
 import { diagnoser } from "./diagnosis.ts";

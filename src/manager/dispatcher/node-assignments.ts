@@ -11,7 +11,7 @@ import {
   type Task,
   type TaskState,
 } from "../../shared/cluster/objects.ts";
-import { registryAuthFor } from "../../shared/cluster/services/canary.ts";
+import { registryAuthFor } from "../../shared/cluster/services/registry-auth.ts";
 import {
   mustStop,
   type TaskAssignment,

@@ -13,7 +13,7 @@ import { weightOf } from "../store/batches.ts";
 import type { Store, StoreEvent, Transaction } from "../store/store.ts";
 import { isSameState, servicesConcernedBy } from "./concerns.ts";
 import { Delays, type Moment } from "./delays.ts";
-import { inWholeSlots, planService } from "./plan-service.ts";
+import { firstWholeSlots, planService } from "./plan-service.ts";
 import { dependentsOf } from "./start-order/dependencies.ts";
 
 export interface OrchestratorComponents {
@@ -140,11 +140,11 @@ export class Orchestrator implements Startable {
     room: number,
   ): PlannedService & { readonly changes: number } {
     const moment = this.#moment();
-    const { nextRevision: nextVersion } = tx;
-    const init = { serviceID, nodes, moment, delays: this.#delays, nextVersion };
+    const { nextRevision } = tx;
+    const init = { serviceID, nodes, moment, delays: this.#delays, nextRevision };
     try {
       const plan = planService(tx, init);
-      const [tasks = []] = inWholeSlots(plan.tasks, room);
+      const tasks = firstWholeSlots(plan.tasks, room);
       for (const task of tasks) tx.put("task", task);
       const service = plan.service ?? tx.get("service", serviceID);
       const { problem, ...sound } = service ?? {};

@@ -1,34 +1,42 @@
-/** Plans the tasks of one service from a snapshot. Each step continues with the previous one's result. */
+/** Plans the tasks of one service from a snapshot. The README of this folder describes the phases of a plan. */
 
 import { defined } from "../../base/data/defined.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, type Node, type Service, type Task } from "../../shared/cluster/objects.ts";
-import { type CanaryWait, canaryWaitOf } from "../../shared/cluster/services/canary.ts";
+import { canaryWaitOf } from "../../shared/cluster/services/canary.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { weightOf } from "../store/batches.ts";
 import { findCluster } from "../store/queries/finders.ts";
 import { begunMove } from "../store/queries/rebalancing.ts";
 import type { Snapshot } from "../store/store.ts";
-import { annotateStep } from "./annotate.ts";
-import type { Delays, Moment } from "./delays.ts";
+import { Delays, type Moment } from "./delays.ts";
 import { jobStep } from "./jobs/jobs.ts";
 import { successStep } from "./jobs/run-success.ts";
 import { scheduleStep } from "./jobs/scheduled-runs.ts";
 import { failoverStep } from "./placement/failover.ts";
-import { freezeStep } from "./placement/frozen-volumes.ts";
-import { coverStep, globalRules, isOpen } from "./placement/global.ts";
+import { globalRules, slotsOnNodes } from "./placement/global.ts";
 import { withVolumes } from "./placement/lost-volumes.ts";
-import { replicatedRules, scaleStep } from "./placement/replicated.ts";
-import { trialStep } from "./placement/trial.ts";
+import { atEarlierHomes, replicatedRules, slotsOfReplicas } from "./placement/replicated.ts";
+import { type Trials, trialStep } from "./placement/trial.ts";
 import { guardStep } from "./placement/volume-guard.ts";
-import { promoteStep, restartStep } from "./restart.ts";
-import { Deadlines, type PlacementRules, type ServiceContext } from "./service-context.ts";
-import { isRunning, type Slot, slotKeyOf } from "./slots.ts";
+import {
+  Deadlines,
+  NEW_TASKS_MAX,
+  type PlacementRules,
+  type Planned,
+  type ServiceContext,
+  type SlotOrNode,
+} from "./service-context.ts";
+import { firstTask } from "./slots/new-tasks.ts";
+import { planSlots } from "./slots/plan-slots.ts";
+import { limitsOf } from "./slots/service-limits.ts";
+import { isCanary, isStored, slotsOf } from "./slots/slots.ts";
+import { withNotes } from "./slots/task-notes.ts";
 import { deferStep, discardStep, mustWait } from "./start-order/deferral.ts";
-import { canaryStep, isCanary, releaseStep, stableService } from "./updates/canary-step.ts";
-import { retireStep } from "./updates/retire.ts";
-import { isDirty } from "./updates/unavailable-tasks.ts";
-import { type UpdatePlan, updateStep } from "./updates/update.ts";
+import { canaryStep, releaseStep } from "./updates/canary-step.ts";
+import { stableService } from "./updates/next-version.ts";
+import { inOrderOfTurns } from "./updates/pace.ts";
+import { judgeUpdate } from "./updates/update-status.ts";
 
 export interface ServicePlan {
   /** Changed and new tasks. */
@@ -44,147 +52,125 @@ export interface PlanServiceInit {
   readonly nodes: ReadonlyMap<string, Node>;
   readonly moment: Moment;
   readonly delays: Delays;
-  readonly nextVersion: number;
+  readonly nextRevision: number;
 }
 
 export function planService(snapshot: Snapshot, init: PlanServiceInit): ServicePlan {
   const before = snapshot.tasksOfService(init.serviceID);
   const service = snapshot.get("service", init.serviceID);
   const hold = LABELS.hold.of(service?.spec.labels);
-  const isPrepared = hold === "prepared";
-  if (service === undefined || hold === "true" || (isPrepared && isJob(service.spec))) {
+  if (service === undefined || hold === "true" || (hold === "prepared" && isJob(service.spec))) {
     return { tasks: removed(before) };
   }
-  const { nodes, nextVersion } = init;
   const deadlines = new Deadlines(init.moment, init.delays);
-  const tasksOfNode = (nodeID: string) => snapshot.tasksOfNode(nodeID);
   const context: ServiceContext = {
     snapshot,
     service,
-    nodes,
-    tasksOfNode,
+    nodes: init.nodes,
+    tasksOfNode: (nodeID) => snapshot.tasksOfNode(nodeID),
     deadlines,
-    nextVersion,
+    nextRevision: init.nextRevision,
     mustWait: mustWait(snapshot, service, deadlines),
   };
-  if (isJob(service.spec)) return planJob(snapshot, context, before);
-  const wait = canaryWaitOf(service);
-  const plan =
-    wait === undefined
-      ? planTasks(snapshot, context, releaseStep(context, before))
-      : planWithCanary(snapshot, context, before, wait);
-  return planOf(snapshot, context, before, plan);
+  const plan = isJob(service.spec) ? planJob(context, before) : planLongRunning(context, before);
+  const changed = deferStep(context, before, plan.tasks).filter((task) =>
+    // A plan may cancel a task that it has just made.
+    isStored(task) ? task !== snapshot.get("task", task.id) : isWanted(task),
+  );
+  return {
+    tasks: guardStep(context, snapshot, changed),
+    ...defined({
+      service: plan.service === service ? undefined : plan.service,
+      nextMs: deadlines.nextMs,
+    }),
+  };
 }
 
-function planTasks(
-  snapshot: Snapshot,
-  context: ServiceContext,
-  before: readonly Task[],
-  { isUpdated } = { isUpdated: true },
-): UpdatePlan {
-  const { service } = context;
-  const isGlobal = service.spec.mode.global !== undefined;
-  const annotated = annotateStep(context, discardStep(context, before));
-  // Starts new tasks first, since leaving ones may have to wait for them.
-  const covered = isGlobal ? coverStep(context, annotated) : annotated;
-  const rules = rulesOf(snapshot, context, covered);
-  const { regular, onTrial } = trialStep(context, covered, begunMove(findCluster(snapshot)), rules);
-  const waited = isGlobal
-    ? regular
-    : failoverStep(context, freezeStep(context, snapshot, regular), rules);
-  const restarted = restartStep(context, waited, rules);
-  const counted = isGlobal ? restarted : scaleStep(context, restarted);
-  const retired = retireStep(context, snapshot, counted, rules);
-  const updated = isUpdated
-    ? updateStep(context, retired, isGlobal ? isOnOpenNode(context) : () => true)
-    : { tasks: retired, service };
-  const promoted =
-    LABELS.hold.of(service.spec.labels) === "prepared"
-      ? heldBack(context, updated.tasks)
-      : promoteStep(context, updated.tasks, rules);
-  const tasks = onTrial.length === 0 ? promoted : [...promoted, ...onTrial];
-  return { tasks, service: updated.service };
+function planJob(context: ServiceContext, before: readonly Task[]): Planned {
+  const tasks = jobStep(context, withNotes(context, before));
+  return { tasks, service: successStep(context, before, scheduleStep(context, tasks)) };
 }
 
-function planWithCanary(
-  snapshot: Snapshot,
-  context: ServiceContext,
-  before: readonly Task[],
-  wait: CanaryWait,
-): UpdatePlan {
-  const asStable = { ...context, service: stableService(context.service, wait) };
-  const others = before.filter((task) => !isCanary(task));
-  const { tasks: stable } = planTasks(snapshot, asStable, others, { isUpdated: false });
-  const annotated = annotateStep(context, before.filter(isCanary));
-  const rules = rulesOf(snapshot, context, []);
-  const canaries = failoverStep(context, annotated, rules);
+function planLongRunning(context: ServiceContext, before: readonly Task[]): Planned {
+  const wait = canaryWaitOf(context.service);
+  if (wait === undefined)
+    return planTasks(context, withNotes(context, releaseStep(context, before)), judgeUpdate);
+  const noted = withNotes(context, before);
+  const service = stableService(context.service, wait);
+  const others = noted.filter((task) => !isCanary(task));
+  const { tasks: stable } = planTasks({ ...context, service }, others, () => ({
+    service,
+    turns: 0,
+  }));
+  const rules = rulesOf(context, []);
+  const canaries = failoverStep(context, noted.filter(isCanary), rules);
   return canaryStep(context, { wait, stable, canaries, rules });
 }
 
-function rulesOf(
-  snapshot: Snapshot,
+function planTasks(
+  before: ServiceContext,
+  noted: readonly Task[],
+  judge: typeof judgeUpdate,
+): Planned {
+  const { regular, onTrial } = tasksInSlots(before, discardStep(before, noted));
+  const { kept, vacancies } = isGlobal(before)
+    ? slotsOnNodes(before, regular)
+    : slotsOfReplicas(before, regular);
+  const { service, turns } = judge(before, slotsOf(kept), vacancies.length > 0);
+  // A rollback has changed the latest version. That triggers the next plan.
+  if (service.specVersion !== before.service.specVersion) return { tasks: noted, service };
+  const judged = { ...before, service };
+  const tasks = vacancies.length === 0 ? kept : kept.concat(firstTasks(judged, kept, vacancies));
+  const context = { ...judged, tasks, rules: rulesOf(judged, tasks) };
+  const slots = turns > 0 ? inOrderOfTurns(context, slotsOf(tasks)) : slotsOf(tasks);
+  return { tasks: planSlots(context, slots, limitsOf(context, turns)).concat(onTrial), service };
+}
+
+/** Sets aside a rebalancing's successor, and notes the waits for absent nodes. A global service has neither. */
+function tasksInSlots(context: ServiceContext, tasks: readonly Task[]): Trials {
+  if (isGlobal(context)) return { regular: tasks, onTrial: [] };
+  const rules = rulesOf(context, tasks);
+  const { regular, onTrial } = trialStep(
+    context,
+    tasks,
+    begunMove(findCluster(context.snapshot)),
+    rules,
+  );
+  return { regular: failoverStep(context, regular, rules), onTrial };
+}
+
+function firstTasks(
   context: ServiceContext,
   tasks: readonly Task[],
-): PlacementRules {
-  const isGlobal = context.service.spec.mode.global !== undefined;
-  return withVolumes(
-    context,
-    snapshot,
-    isGlobal ? globalRules(context, tasks) : replicatedRules(context),
-  );
+  vacancies: readonly SlotOrNode[],
+): readonly Task[] {
+  const added = vacancies.slice(0, NEW_TASKS_MAX).map((vacancy) => firstTask(context, vacancy));
+  return isGlobal(context) ? added : atEarlierHomes(context, tasks, added);
 }
 
-function planJob(
-  snapshot: Snapshot,
-  context: ServiceContext,
-  before: readonly Task[],
-): ServicePlan {
-  const annotated = annotateStep(context, before);
-  const tasks = jobStep(context, annotated);
-  const service = successStep(context, before, scheduleStep(context, tasks));
-  return planOf(snapshot, context, before, { tasks, service });
+function rulesOf(context: ServiceContext, tasks: readonly Task[]): PlacementRules {
+  const rules = isGlobal(context) ? globalRules(context, tasks) : replicatedRules(context);
+  return withVolumes(context, context.snapshot, rules);
 }
 
-function planOf(
-  snapshot: Snapshot,
-  context: ServiceContext,
-  before: readonly Task[],
-  { tasks, service }: UpdatePlan,
-): ServicePlan {
-  const changed = changesBetween(before, deferStep(context, before, tasks));
-  const guarded = guardStep(context, snapshot, changed);
-  const { nextMs } = context.deadlines;
-  return {
-    tasks: guarded,
-    ...(service === context.service ? {} : { service }),
-    ...defined({ nextMs }),
-  };
-}
-
-function isOnOpenNode(context: ServiceContext): (slot: Slot) => boolean {
-  return ({ slotOrNode }) =>
-    "nodeID" in slotOrNode && isOpen(context, context.nodes.get(slotOrNode.nodeID));
+function isGlobal({ service }: ServiceContext): boolean {
+  return service.spec.mode.global !== undefined;
 }
 
 /**
- * Splits changes into parts of at most this weight, or one slot. The changes of one slot stay together, since the next plan
+ * The first changes, of at most this weight or of one slot. The changes of one slot stay together, since the next plan
  * starts from what is written.
  */
-export function inWholeSlots(tasks: readonly Task[], room: number): readonly (readonly Task[])[] {
-  if (tasks.length === 0) return [];
-  if (tasks.length <= room && weightOf(tasks) <= room) return [tasks];
-  const parts: Task[][] = [];
-  let left = 0;
-  for (const slot of Map.groupBy(tasks, slotKeyOf).values()) {
-    const weight = weightOf(slot);
-    if (weight > left) {
-      parts.push([]);
-      left = room;
-    }
-    parts.at(-1)?.push(...slot);
-    left -= weight;
+export function firstWholeSlots(tasks: readonly Task[], room: number): readonly Task[] {
+  if (tasks.length <= room && weightOf(tasks) <= room) return tasks;
+  const first: Task[] = [];
+  let left = room;
+  for (const slot of Map.groupBy(tasks, (task) => task.slot ?? task.nodeID).values()) {
+    left -= weightOf(slot);
+    if (left < 0 && first.length > 0) break;
+    first.push(...slot);
   }
-  return parts;
+  return first;
 }
 
 /** The tasks of a service that is gone or held. */
@@ -192,24 +178,4 @@ function removed(tasks: readonly Task[]): readonly Task[] {
   return tasks
     .filter((task) => task.desiredState !== "remove")
     .map((task) => ({ ...task, desiredState: "remove" }));
-}
-
-/** Prepares new tasks without starting them. Tasks of an earlier spec need not wait for their replacements. */
-function heldBack(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
-  return tasks.map((task) => {
-    if (!isWanted(task) || isRunning(task)) return task;
-    if (isDirty(context, task)) return { ...task, desiredState: "shutdown" };
-    const isNew = task.version.index === 0;
-    return isNew && task.desiredState === "running" ? { ...task, desiredState: "ready" } : task;
-  });
-}
-
-function changesBetween(before: readonly Task[], after: readonly Task[]): readonly Task[] {
-  if (after === before) return [];
-  const known = new Map(before.map((task) => [task.id, task]));
-  return after.filter((task) => {
-    const old = known.get(task.id);
-    // A later step has cancelled this new task.
-    return old === undefined ? isWanted(task) : old !== task;
-  });
 }

@@ -1,19 +1,15 @@
 /** The data that each step of a plan needs: the service, the nodes, and the time. */
 
-import { defined } from "../../base/data/defined.ts";
-import { type NodeID, newID } from "../../base/ids.ts";
-import type {
-  Node,
-  Orchestration,
-  Service,
-  Task,
-  UpdateConfig,
-} from "../../shared/cluster/objects.ts";
+import type { NodeID } from "../../base/ids.ts";
+import { CHANGES_PER_PASS } from "../../base/time-budget.ts";
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
+import type { Node, Service, Task, UpdateConfig } from "../../shared/cluster/objects.ts";
+import { isTaskDirty } from "../../shared/cluster/tasks/task-dirty.ts";
 import type { Snapshot } from "../store/store.ts";
 import type { Delays, Moment } from "./delays.ts";
 
 /** New tasks of one service in one plan. Their creation triggers the next plan, which continues. */
-export const NEW_TASKS_MAX = 5_000;
+export const NEW_TASKS_MAX = CHANGES_PER_PASS;
 
 const DEFAULT_CONFIG: UpdateConfig = { parallelism: 1 };
 
@@ -28,9 +24,22 @@ export interface ServiceContext {
   readonly tasksOfNode: (nodeID: string) => readonly Task[];
   readonly deadlines: Deadlines;
   /** The store's revision in which the plan will be written. */
-  readonly nextVersion: number;
+  readonly nextRevision: number;
   /** New tasks and the update wait for the services in `weft.after`. */
   readonly mustWait: boolean;
+}
+
+/** The context of the decisions for single slots. */
+export interface SlotContext extends ServiceContext {
+  /** The service's tasks before these decisions. */
+  readonly tasks: readonly Task[];
+  readonly rules: PlacementRules;
+}
+
+/** A service and all its tasks as they should be. */
+export interface Planned {
+  readonly tasks: readonly Task[];
+  readonly service: Service;
 }
 
 /** Rules for a task's slot or node, which depend on the service's mode. */
@@ -85,28 +94,22 @@ export class Deadlines {
 /** The slot of a replica, or the node of a global task. */
 export type SlotOrNode = { readonly slot: number } | { readonly nodeID: NodeID };
 
-/** A task from the service's present spec. The store adds its version and times. */
-export function newTask(
-  { service, deadlines, nextVersion }: ServiceContext,
-  slotOrNode: SlotOrNode,
-  init: { readonly desiredState: "ready" | "running"; readonly orchestration?: Orchestration },
-): Task {
-  return {
-    id: newID(),
-    version: { index: 0 },
-    createdAt: deadlines.now,
-    updatedAt: deadlines.now,
-    serviceID: service.id,
-    madeAt: nextVersion,
-    ...slotOrNode,
-    ...defined({ jobIteration: service.jobStatus?.jobIteration }),
-    spec: service.spec.taskTemplate,
-    specVersion: service.specVersion,
-    serviceAnnotations: { name: service.spec.name, labels: service.spec.labels },
-    status: { timestamp: deadlines.now, state: "new", message: "created" },
-    networksAttachments: [],
-    ...init,
-  };
+/** The slots that a service should have. */
+export interface WantedSlots {
+  /** The service's tasks. Those of surplus slots are marked for removal. */
+  readonly kept: readonly Task[];
+  /** The slots that need a first task. */
+  readonly vacancies: readonly SlotOrNode[];
+}
+
+/** Whether the task's version differs from the service's latest one. */
+export function isDirty({ service, nodes }: ServiceContext, task: Task): boolean {
+  return isTaskDirty(service, task, nodes.get(task.nodeID ?? ""));
+}
+
+/** Whether the service's new tasks are prepared, and not started. */
+export function isHeldPrepared({ spec }: Service): boolean {
+  return LABELS.hold.of(spec.labels) === "prepared";
 }
 
 /** The settings of the present update or rollback. */
@@ -119,4 +122,9 @@ export function configOf({ spec, updateStatus }: Service): UpdateConfig {
 /** Whether a task starts only after its predecessor has stopped. */
 export function isStopFirst(service: Service): boolean {
   return configOf(service).order !== "start-first";
+}
+
+/** The number of slots that the present update or rollback changes at a time. */
+export function parallelismOf(service: Service): number {
+  return configOf(service).parallelism || Number.POSITIVE_INFINITY;
 }

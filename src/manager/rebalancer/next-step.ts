@@ -1,4 +1,5 @@
 /** Decides whether a planned move begins, and when a begun one is over. Pure, except for new IDs. */
+
 import { newID, type TaskID } from "../../base/ids.ts";
 import {
   isTerminal,
@@ -13,8 +14,7 @@ import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { failureOf } from "../causes/tasks/task-failure.ts";
 import { nodeName } from "../causes/words.ts";
 import { isConnecting, isHopeless, PULL_MS_MAX } from "../orchestrator/placement/drain-handover.ts";
-import { isOnTrial } from "../orchestrator/placement/trial.ts";
-import { hasStopped, isRunning, isServing } from "../orchestrator/slots.ts";
+import { hasStopped, isOnTrial, isRunning, isServing } from "../orchestrator/slots/slots.ts";
 import { unavailability } from "../scheduler/filters.ts";
 import { nodeInfosOf } from "../scheduler/plan-schedule.ts";
 import type { Snapshot } from "../store/store.ts";

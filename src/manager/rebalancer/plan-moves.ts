@@ -4,7 +4,7 @@
  */
 import type { InParts } from "../../base/in-parts.ts";
 import type { Move, Node, Service, Task } from "../../shared/cluster/objects.ts";
-import { slotsOf } from "../orchestrator/slots.ts";
+import { slotsOf } from "../orchestrator/slots/slots.ts";
 import { unavailability } from "../scheduler/filters.ts";
 import type { NodeInfo } from "../scheduler/node-info.ts";
 import { nodeInfosOf } from "../scheduler/plan-schedule.ts";

@@ -1,15 +1,16 @@
 /** Which tasks a rebalancing must leave where they are. */
+
 import { defined } from "../../base/data/defined.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isOnHostNetwork } from "../../shared/cluster/networks/predefined-networks.ts";
-import { isJob, type Service, type Task } from "../../shared/cluster/objects.ts";
+import { isJob, isUnfinished, type Service, type Task } from "../../shared/cluster/objects.ts";
 import { isOneShot } from "../../shared/cluster/services/one-shot.ts";
 import { containerOptionsOf } from "../../shared/cluster/tasks/container-labels.ts";
 import { keepsData } from "../../shared/cluster/tasks/failover.ts";
 import { isTaskDirty } from "../../shared/cluster/tasks/task-dirty.ts";
 import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { followsVolumes, isLocalVolume } from "../../shared/cluster/volumes/local-volumes.ts";
-import { isWell } from "../orchestrator/slots.ts";
+import { isWell } from "../orchestrator/slots/slots.ts";
 import { unavailability } from "../scheduler/filters.ts";
 import type { Snapshot } from "../store/store.ts";
 
@@ -45,7 +46,7 @@ export function whyServiceStays(service: Service): string | undefined {
 
 /** Includes a paused update. */
 export function isUpdating({ updateStatus }: Service): boolean {
-  return updateStatus !== undefined && !updateStatus.state.endsWith("completed");
+  return isUnfinished(updateStatus);
 }
 
 /** The slot's only wanted task, if it is healthy and up to date. A paused node keeps its tasks. */

@@ -1,4 +1,5 @@
 /** Updates with a canary, from the API's writes through the control loops. */
+
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { diagnoser } from "../../../manager/causes/diagnosis.ts";
@@ -6,7 +7,8 @@ import { SimulatedCluster } from "../../../manager/orchestrator/testing/simulate
 import { holdersOf } from "../../../manager/store/queries/payload-versions.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Payload, ServiceSpec, Task, TaskSpec } from "../../../shared/cluster/objects.ts";
-import { canaryPercentOf, registryAuthFor } from "../../../shared/cluster/services/canary.ts";
+import { canaryPercentOf } from "../../../shared/cluster/services/canary.ts";
+import { registryAuthFor } from "../../../shared/cluster/services/registry-auth.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { testApi } from "../testing/test-api.ts";
 import { promoteCanary } from "./canary-writes.ts";

@@ -2,8 +2,7 @@
 
 import { defined } from "../../../base/data/defined.ts";
 import { ConflictError, InvalidParameterError } from "../../../base/errors.ts";
-import { isWell } from "../../../manager/orchestrator/slots.ts";
-import { isCanary } from "../../../manager/orchestrator/updates/canary-step.ts";
+import { isCanary, isWell } from "../../../manager/orchestrator/slots/slots.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
 import { canaryObstacleOf } from "../../../shared/cluster/labels/label-rules.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
@@ -15,34 +14,21 @@ import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import { isSameTemplate, isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
 import { isAwayWith, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 
-/**
- * The service after an update, with its canary if it needs one. A version that was not promoted never becomes the
- * previous spec: a rollback would give it to all tasks.
- */
-export function withCanary(snapshot: Snapshot, before: Service, updated: Service): Service {
+/** The service after an update, with its canary if it needs one. Its previous spec is the stable version. */
+export function withCanary(snapshot: Snapshot, before: Service, service: Service): Service {
   const wait = canaryWaitOf(before);
-  const { spec, specVersion } = updated;
-  const { stableSpec = before.spec, stableVersion = before.specVersion } = wait ?? {};
-  const service = wait === undefined ? updated : withPrevious(updated, before);
+  const { spec, specVersion, previousSpec: stableSpec = before.spec } = service;
+  const stableVersion = wait?.stableVersion ?? before.specVersion;
+  const isRepeated = isSameTemplate(before.spec.taskTemplate, spec.taskTemplate);
   if (LABELS.canary.of(spec.labels) === undefined || canaryObstacleOf(spec) !== undefined)
     return service;
   if (isSameTemplate(stableSpec.taskTemplate, spec.taskTemplate)) return service;
-  if (wait === undefined && !replacesTasks(snapshot, updated)) return service;
+  if (wait === undefined && (isRepeated || !replacesTasks(snapshot, service))) return service;
   checkSamePorts(stableSpec, spec);
   // A repeated deploy changes nothing. It gives a failed canary another attempt.
   const { updateStatus } = before;
-  const goesOn =
-    updateStatus?.state === "updating" &&
-    isSameTemplate(before.spec.taskTemplate, spec.taskTemplate);
+  const goesOn = updateStatus?.state === "updating" && isRepeated;
   return { ...service, canary: { specVersion, stableVersion }, ...(goesOn && { updateStatus }) };
-}
-
-function withPrevious(service: Service, { previousSpec, previousRegistryAuth }: Service): Service {
-  const { previousRegistryAuth: _canarys, ...rest } = service;
-  return {
-    ...rest,
-    ...defined({ previousSpec, previousRegistryAuth }),
-  };
 }
 
 function replacesTasks(snapshot: Snapshot, service: Service): boolean {
@@ -54,14 +40,18 @@ function replacesTasks(snapshot: Snapshot, service: Service): boolean {
 
 /** Ports belong to the whole service. A new task of the stable version would get those of the canary. */
 function checkSamePorts(stable: ServiceSpec, spec: ServiceSpec): void {
+  if (hasSamePorts(stable, spec)) return;
+  throw new InvalidParameterError(
+    `label ${LABELS.canary.name}: the canary and the old tasks must have the same ports. Change the ports in an update of their own while no canary waits, or remove the label`,
+  );
+}
+
+export function hasSamePorts(stable: ServiceSpec, spec: ServiceSpec): boolean {
   const before = targetsOfRoutes(httpRoutesOf(stable));
   const isSameHttpPort = httpRoutesOf(spec).every((route) =>
     sameValue(targetFor(route, before), targetFor(route, {})),
   );
-  if (isSameHttpPort && portsOf(stable) === portsOf(spec)) return;
-  throw new InvalidParameterError(
-    `label ${LABELS.canary.name}: the canary and the old tasks must have the same ports. Change the ports in an update of their own while no canary waits, or remove the label`,
-  );
+  return isSameHttpPort && portsOf(stable) === portsOf(spec);
 }
 
 /** Docker's CLI may change their order. */

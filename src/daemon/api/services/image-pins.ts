@@ -6,8 +6,8 @@
  */
 
 import * as v from "valibot";
-import { isSettled } from "../../../manager/orchestrator/restart.ts";
-import { type Slot, slotsOf } from "../../../manager/orchestrator/slots.ts";
+import { isSettled } from "../../../manager/orchestrator/slots/restart-policy.ts";
+import { type Slot, slotsOf } from "../../../manager/orchestrator/slots/slots.ts";
 import { findService } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import {

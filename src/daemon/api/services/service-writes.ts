@@ -19,12 +19,10 @@ import {
   type NetworkAttachmentConfig,
   type Service,
   type ServiceSpec,
-  type Task,
   type UpdateStatus,
 } from "../../../shared/cluster/objects.ts";
 import { httpRoutesOf } from "../../../shared/cluster/routes/http-labels.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
-import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import {
   lastEditOf,
   replicasOf,
@@ -32,15 +30,12 @@ import {
   withReplicas,
 } from "../../../shared/cluster/services/scale-labels.ts";
 import { cycleThrough } from "../../../shared/cluster/services/start-order.ts";
-import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { FoundImage } from "../engine/image-lookups.ts";
 import { checkReferences } from "../payloads/payload-writes.ts";
 import { rpcError } from "../request/errors.ts";
 import { checkObjectCount } from "../request/limits.ts";
 import { checkSequence } from "../request/sequence.ts";
 import { checkAuthSecrets } from "./auth-secret.ts";
-import { withCanary } from "./canary-writes.ts";
 import { checkFloatingAddresses } from "./floating-addresses.ts";
 import { withHostNetwork } from "./host-network.ts";
 import { pinAfter, withPin } from "./image-pins.ts";
@@ -50,6 +45,7 @@ import { checkPorts } from "./port-conflicts.ts";
 import { checkProxyPorts, checkRoute } from "./route-conflicts.ts";
 import { isNamedLike } from "./service-names.ts";
 import { checkTLSSecret } from "./tls-secret.ts";
+import { afterWrite, isBeingUpdated } from "./unfinished-updates.ts";
 
 export interface ServiceWrite {
   readonly spec: ServiceSpec;
@@ -92,7 +88,7 @@ export interface ServiceUpdate extends ServiceWrite {
   readonly foundImage?: FoundImage | undefined;
 }
 
-/** Replaces a service's spec. The old one becomes the previous spec. */
+/** Replaces a service's spec. */
 export function updateService(tx: Transaction, update: ServiceUpdate): void {
   const service = findService(tx, update.reference);
   const given = withMode(withHostNetwork(withNetworkIDs(tx, update.spec)));
@@ -110,9 +106,7 @@ export function updateService(tx: Transaction, update: ServiceUpdate): void {
   const kept =
     update.registryAuthFrom === "spec" ? service.registryAuth : service.previousRegistryAuth;
   const written = { ...write(update, kept), spec };
-  const goesOn = isScaled(service.spec, spec) && isBeingUpdated(tx, service);
-  if (goesOn) putReplicas(tx, service, written);
-  else tx.put("service", withCanary(tx, service, withSpec(tx, service, written)));
+  tx.put("service", afterWrite(tx, service, withSpec(tx, service, written), update.now));
 }
 
 /**
@@ -125,47 +119,10 @@ function checkNetworksMigrated(before: ServiceSpec, after: ServiceSpec): void {
   throw rpcError("Unimplemented", "networks must be migrated to TaskSpec before being changed");
 }
 
-/** Whether only the number of replicas changes. */
-function isScaled({ mode, ...before }: ServiceSpec, after: ServiceSpec): boolean {
-  const { mode: modeAfter, ...restAfter } = after;
-  return (
-    mode.replicated?.replicas !== modeAfter.replicated?.replicas && sameValue(before, restAfter)
-  );
-}
-
-/** Whether an update is running or about to start. */
-function isBeingUpdated(snapshot: Snapshot, service: Service): boolean {
-  if (canaryWaitOf(service) !== undefined) return true;
-  if (service.updateStatus !== undefined) return service.updateStatus.state === "updating";
-  const nodeOf = ({ nodeID }: Task) => snapshot.get("node", nodeID ?? "");
-  const tasks = snapshot.tasksOfService(service.id);
-  return tasks.some((task) => isWanted(task) && isTaskDirty(service, task, nodeOf(task)));
-}
-
 /** Whether the orchestrator may return the service to its previous spec, which nothing checks then. */
 function mayRollBack(snapshot: Snapshot, service: Service): boolean {
   const isAutomatic = service.spec.updateConfig?.failureAction === "rollback";
   return isAutomatic && isBeingUpdated(snapshot, service);
-}
-
-/**
- * Changes the number of replicas during an update. The update continues, and a rollback keeps the new number
- * (docs/internals/decisions/0017).
- */
-function putReplicas(
-  tx: Transaction,
-  service: Service,
-  { spec, registryAuth }: ServiceWrite,
-): void {
-  const { previousSpec } = service;
-  tx.put("service", {
-    ...service,
-    spec,
-    ...defined({
-      registryAuth,
-      previousSpec: previousSpec && { ...previousSpec, mode: spec.mode },
-    }),
-  });
 }
 
 /** Exchanges the spec and the previous spec. */

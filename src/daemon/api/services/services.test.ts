@@ -282,8 +282,8 @@ describe("services", () => {
     assert.equal(service()?.updateStatus?.state, "updating");
     assert.equal(service()?.specVersion.index, version);
     await write("c", 6);
-    assert.deepEqual(before(), ["b", 5]);
-    assert.equal(service()?.updateStatus, undefined);
+    assert.deepEqual(before(), ["a", 5], "b has never run, so a rollback skips it");
+    assert.notEqual(service()?.specVersion.index, version);
   });
 
   it("is listed by name, ID, label and mode, with its number of tasks", async () => {

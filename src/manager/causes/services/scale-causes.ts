@@ -36,6 +36,12 @@ function changeText({ from, to, at, reason, cores }: NonNullable<Autoscaling["la
 export function scaleCauses({ spec, autoscaling }: Service): readonly Cause[] {
   const obstacle = scalePolicyOf(spec) && autoscaling?.obstacle;
   if (obstacle === undefined || obstacle.kind === "maximum") return [];
+  if (obstacle.kind === "failing-tasks") {
+    const problem =
+      "the replicas cannot follow the load, because the tasks fail before their start is over";
+    const fix = `Remove the cause of the failures. If that is the load, raise the label ${LABELS.scaleMin.name}.`;
+    return [cause({ kind: "scaling", severity: "warning", problem, fix })];
+  }
   const words =
     obstacle.kind === "no-room"
       ? {

@@ -4,9 +4,8 @@ import { defined } from "../../../base/data/defined.ts";
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import { isRefused } from "../../orchestrator/placement/drain-handover.ts";
-import { hasFailed } from "../../orchestrator/restart-counts.ts";
-import { byAge } from "../../orchestrator/slots.ts";
-import { isCanary } from "../../orchestrator/updates/canary-step.ts";
+import { hasFailed } from "../../orchestrator/slots/restart-counts.ts";
+import { byAge, isCanary } from "../../orchestrator/slots/slots.ts";
 import { type Cause, cause } from "../cause.ts";
 import { concerning, type Subject } from "../subject.ts";
 import { failureOf } from "../tasks/task-failure.ts";
@@ -44,10 +43,12 @@ function withoutRoom({ service, wanted }: Subject): readonly Cause[] {
 
 /** The warning stays until the next update, because the service does not run what was deployed. */
 function rolledBack({ service, slots }: Subject): Cause {
-  const culprit = slots
+  const earlier = slots
     .flatMap(({ tasks }) => tasks)
-    .filter((task) => task.specVersion.index !== service.specVersion.index)
-    .filter((task) => (task.orchestration?.origin === "update" || isCanary(task)) && isBad(task))
+    .filter((task) => task.specVersion.index !== service.specVersion.index);
+  const rejected = earlier.reduce((newest, task) => Math.max(newest, task.specVersion.index), 0);
+  const culprit = earlier
+    .filter((task) => task.specVersion.index === rejected && isBad(task))
     .sort(byAge)
     .at(-1);
   const failure = culprit && hasFailed(culprit) ? failureOf(culprit) : undefined;

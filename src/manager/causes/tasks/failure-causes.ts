@@ -1,13 +1,13 @@
 /** Tasks that end although they should run: crash loops, and slots that the restart policy has given up. */
+
 import { present } from "../../../base/data/defined.ts";
 import { millisecondsOf } from "../../../base/text/duration.ts";
 import { isJob, isTerminal, type Task } from "../../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
-import { isSettled } from "../../orchestrator/restart.ts";
-import { dueMsOf, hasFailed } from "../../orchestrator/restart-counts.ts";
-import type { Slot } from "../../orchestrator/slots.ts";
-import { isCanary } from "../../orchestrator/updates/canary-step.ts";
+import { dueMsOf, hasFailed } from "../../orchestrator/slots/restart-counts.ts";
+import { isSettled } from "../../orchestrator/slots/restart-policy.ts";
+import { isCanary, type Slot } from "../../orchestrator/slots/slots.ts";
 import { type Cause, cause } from "../cause.ts";
 import { hasUpdate } from "../commands.ts";
 import { concerning, merged, type Subject } from "../subject.ts";

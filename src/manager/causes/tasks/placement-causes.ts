@@ -13,7 +13,7 @@ import {
   isOver,
   isWanted,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import type { Slot } from "../../orchestrator/slots.ts";
+import type { Slot } from "../../orchestrator/slots/slots.ts";
 import { type Obstacle, unavailability } from "../../scheduler/filters.ts";
 import { Pipeline } from "../../scheduler/pipeline.ts";
 import { isPending, nodeInfosOf } from "../../scheduler/plan-schedule.ts";

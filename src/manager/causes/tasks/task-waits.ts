@@ -2,7 +2,7 @@
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import { SILENT_WAIT_MS, type StartStep, type Task } from "../../../shared/cluster/objects.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { dueMsOf } from "../../orchestrator/restart-counts.ts";
+import { dueMsOf } from "../../orchestrator/slots/restart-counts.ts";
 import type { Cause } from "../cause.ts";
 import { merged, type Subject, type TaskCause } from "../subject.ts";
 import { logServerFix } from "./start-fixes.ts";

@@ -5,7 +5,7 @@ import { awaitsNode } from "../../../shared/cluster/tasks/failover.ts";
 import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isPrepared } from "../placement/drain-handover.ts";
 import type { ServiceContext } from "../service-context.ts";
-import { hasStopped, isOutOfReach, slotKeyOf } from "../slots.ts";
+import { hasStopped, isOutOfReach, slotKeyOf } from "../slots/slots.ts";
 import { allowsOverlap } from "./scheduled-runs.ts";
 
 type JobContext = Pick<ServiceContext, "service" | "nodes" | "tasksOfNode">;

@@ -2,24 +2,26 @@
  * Jobs: each slot or node runs one task to its end in each iteration. A change of the service or its schedule's
  * time begins a new iteration. A job's task has the desired state RUNNING like any other, and users see Docker's COMPLETE.
  */
+
 import { isTaskStateAtLeast, isTerminal, type Task } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { failoverStep, isWaiting } from "../placement/failover.ts";
 import { globalRules, isOpen } from "../placement/global.ts";
 import { replicatedRules } from "../placement/replicated.ts";
-import { promoteStep, restartStep, shouldRestart } from "../restart.ts";
 import {
+  isDirty,
   NEW_TASKS_MAX,
-  newTask,
   type PlacementRules,
   type ServiceContext,
   type Step,
 } from "../service-context.ts";
-import { byAge } from "../slots.ts";
-import { isDirty } from "../updates/unavailable-tasks.ts";
+import { firstTask } from "../slots/new-tasks.ts";
+import { planSlots } from "../slots/plan-slots.ts";
+import { shouldRestart } from "../slots/restart-policy.ts";
+import type { Limits } from "../slots/slot-state.ts";
+import { byAge, slotsOf } from "../slots/slots.ts";
 import { earlierRuns, mayStart } from "./earlier-runs.ts";
-import { withoutRepeats } from "./one-shot-successors.ts";
 import { allowsOverlap, isBetweenRuns } from "./scheduled-runs.ts";
 
 /** The end of another service's task plans no job again, so a job that waits for one looks this often. */
@@ -32,8 +34,6 @@ export const jobStep: Step = (context, known) => {
   const rules = isGlobal ? globalRules(context, []) : replicatedRules(context);
   const tasks = failoverStep(context, known, rules);
   const current = tasks.filter((task) => isCurrent(context, task));
-  const done = current.filter(isComplete);
-  const left = current.filter((task) => !isComplete(task));
   const mayFinish = (task: Task) =>
     hasStarted(task) &&
     !rules.mustLeave(task) &&
@@ -41,11 +41,14 @@ export const jobStep: Step = (context, known) => {
   const past = tasks
     .filter((task) => !isCurrent(context, task))
     .map((task) => (mayFinish(task) ? task : retired(task)));
-  const present = withoutRepeats(context, [...done, ...restartStep(context, left, rules)]);
-  const restarted = [...past, ...present];
+  const isRepair: Limits = ({ kind }) => kind !== "outdated" && kind !== "startable";
+  const repaired = [
+    ...past,
+    ...planSlots({ ...context, tasks: current, rules }, slotsOf(current), isRepair),
+  ];
   const begin = isGlobal ? beginOnNodes : beginSlots;
-  const begun = isBetweenRuns(context.service) ? [] : begin(context, restarted);
-  return startStep(context, [...restarted, ...begun], rules);
+  const begun = isBetweenRuns(context.service) ? [] : begin(context, repaired);
+  return startStep(context, [...repaired, ...begun], rules);
 };
 
 /** Whether the job was written again without a change, as by a deploy of the same file. That stops no task. */
@@ -61,9 +64,7 @@ function startStep(
   tasks: readonly Task[],
   rules: PlacementRules,
 ): readonly Task[] {
-  const unstarted = tasks.filter(
-    (task) => isUnstarted(task) || (task.version.index === 0 && isWanted(task)),
-  );
+  const unstarted = tasks.filter(isUnstarted);
   if (unstarted.length === 0) return tasks;
   const earlierOf = earlierRuns(context, tasks);
   const held = new Set(unstarted.filter((task) => !mayStart(context, task, earlierOf(task))));
@@ -71,10 +72,8 @@ function startStep(
   const awaited = new Set([...held].map((task) => earlierOf(task).awaited));
   if ([...awaited].flat().some(isNamesake)) context.deadlines.planAgainIn(NAMESAKE_LOOK_MS);
   const free = tasks.filter((task) => !held.has(task));
-  const waiting = [...held].map(
-    (task): Task => (isUnstarted(task) ? task : { ...task, desiredState: "ready" }),
-  );
-  return [...promoteStep(context, free, rules), ...waiting];
+  const isStart: Limits = ({ kind }) => kind === "startable";
+  return [...planSlots({ ...context, tasks: free, rules }, slotsOf(free), isStart), ...held];
 }
 
 /** Creates tasks for slots without one in this iteration, up to the job's limit. */
@@ -92,7 +91,7 @@ function beginSlots(context: ServiceContext, tasks: readonly Task[]): readonly T
     slot += 1
   ) {
     if (taken.has(slot)) continue;
-    begun.push(newTask(context, { slot }, { desiredState: "running" }));
+    begun.push(firstTask(context, { slot }));
   }
   return begun;
 }
@@ -112,7 +111,7 @@ function beginOnNodes(context: ServiceContext, tasks: readonly Task[]): readonly
   return [...context.nodes.values()]
     .filter((node) => isOpen(context, node) && !taken.has(node.id))
     .slice(0, NEW_TASKS_MAX)
-    .map(({ id }) => newTask(context, { nodeID: id }, { desiredState: "running" }));
+    .map(({ id }) => firstTask(context, { nodeID: id }));
 }
 
 /**

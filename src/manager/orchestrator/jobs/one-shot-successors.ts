@@ -1,23 +1,22 @@
 /** The successor of a one-shot task whose node was given up. That node may return with the task, or with its result. */
+
 import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isPrepared } from "../placement/drain-handover.ts";
-import type { ServiceContext } from "../service-context.ts";
-import { isOutOfReach, type Slot, slotsOf, withDesiredState } from "../slots.ts";
-import { isDirty } from "../updates/unavailable-tasks.ts";
+import { isDirty, type ServiceContext } from "../service-context.ts";
+import type { SlotState } from "../slots/slot-state.ts";
+import { isOutOfReach, type Slot } from "../slots/slots.ts";
 
-/** Removes waiting and stopped successors whose predecessor has completed after all. The slot then ends with that task. */
-export function withoutRepeats(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
-  if (!tasks.some(isIdleSuccessor)) return tasks;
-  const repeats = slotsOf(tasks).flatMap((slot) => {
-    const last = slot.tasks.findLast((task) => !isIdleSuccessor(task));
-    // A new task has no ports yet, so only its predecessor shows whether it is a server.
-    if (last?.status.state !== "complete" || !isOneShot(last)) return [];
-    const isDone = last.jobIteration !== undefined || !isDirty(context, last);
-    return isDone ? slot.tasks.slice(slot.tasks.indexOf(last) + 1) : [];
-  });
-  return withDesiredState(tasks, new Set(repeats), "remove");
+/** Finds waiting and stopped successors whose predecessor has completed after all. The slot then ends with that task. */
+export function repetitionIn(context: ServiceContext, { tasks }: Slot): SlotState | undefined {
+  const at = tasks.findLastIndex((task) => !isIdleSuccessor(task));
+  const last = tasks[at];
+  // A new task has no ports yet, so only its predecessor shows whether it is a server.
+  if (at === tasks.length - 1 || last?.status.state !== "complete" || !isOneShot(last))
+    return undefined;
+  const isDone = last.jobIteration !== undefined || !isDirty(context, last);
+  return isDone ? { kind: "repeating", tasks: tasks.slice(at + 1) } : undefined;
 }
 
 /**

@@ -7,7 +7,7 @@ import { type Schedule, scheduleOf } from "../../../shared/cluster/services/sche
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isWaiting } from "../placement/failover.ts";
 import type { ServiceContext } from "../service-context.ts";
-import { isOutOfReach } from "../slots.ts";
+import { isOutOfReach } from "../slots/slots.ts";
 
 /** Timers do not follow a step of the clock, so the time of day is read at least this often. */
 const LOOK_MS_MAX = 60_000;

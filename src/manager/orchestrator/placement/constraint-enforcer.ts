@@ -2,9 +2,12 @@
  * Decides whether a task may stay after its node has changed. Otherwise it leaves as from a drained node, and keeps its
  * address and ports until its container is gone.
  */
+
 import { onceForEach } from "../../../base/data/memo.ts";
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
+import { stillOffers } from "../../../shared/cluster/nodes/generic-resources.ts";
 import {
+  type GenericResource,
   isTaskStateAtLeast,
   type Node,
   type Resources,
@@ -12,7 +15,7 @@ import {
   type Task,
 } from "../../../shared/cluster/objects.ts";
 import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { byAge } from "../slots.ts";
+import { byAge } from "../slots/slots.ts";
 
 /** `others` returns all tasks of the node. */
 export function mayStay(
@@ -48,16 +51,19 @@ const crowdedOut = onceForEach(({ description }: Node) =>
 /** The tasks that do not fit after the earlier ones. */
 function withoutRoom(tasks: readonly Task[], resources: Resources): readonly Task[] {
   const left = { cpus: resources.nanoCPUs ?? 0, memory: resources.memoryBytes ?? 0 };
-  return tasks.filter(({ spec }) => {
+  const used: GenericResource[] = [];
+  return tasks.filter(({ spec, assignedGenericResources: assigned = [] }) => {
     const { nanoCPUs = 0, memoryBytes = 0 } = spec.resources?.reservations ?? {};
     if (nanoCPUs > left.cpus || memoryBytes > left.memory) return true;
+    if (!stillOffers(resources.genericResources ?? [], used, assigned)) return true;
+    used.push(...assigned);
     left.cpus -= nanoCPUs;
     left.memory -= memoryBytes;
     return false;
   });
 }
 
-function isReserving({ spec }: Task): boolean {
+function isReserving({ spec, assignedGenericResources = [] }: Task): boolean {
   const { nanoCPUs = 0, memoryBytes = 0 } = spec.resources?.reservations ?? {};
-  return nanoCPUs > 0 || memoryBytes > 0;
+  return nanoCPUs > 0 || memoryBytes > 0 || assignedGenericResources.length > 0;
 }

@@ -3,7 +3,6 @@
  * elsewhere, if clients would notice otherwise (docs/internals/decisions/0007). On an absent node it is kept too, since the node
  * may return before the successor runs (docs/internals/decisions/0018).
  */
-
 import {
   isJob,
   isTaskStateAtLeast,
@@ -18,7 +17,7 @@ import {
   isWanted,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { PlacementRules, ServiceContext } from "../service-context.ts";
-import { hasEnded, isOutOfReach, isRunning, isServing, type Slot } from "../slots.ts";
+import { hasEnded, isOutOfReach, isRunning, isServing } from "../slots/slots.ts";
 import { mayReclaim } from "./failover.ts";
 
 /** After this the task is stopped, even if its successor does not run. */
@@ -37,10 +36,11 @@ export type Handover =
   /** It continues until its successor runs. */
   | "wait";
 
+/** `wanted` has the task, and the tasks of its slot that could take its place. */
 export function handoverOf(
   context: ServiceContext,
   task: Task,
-  { wanted }: Slot,
+  wanted: readonly Task[],
   { mustLeave }: Pick<PlacementRules, "mustLeave">,
 ): Handover {
   const { nodes, service } = context;

@@ -14,7 +14,13 @@ import {
 import { isAway, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { claimsMadeBy, hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import type { PlacementRules, ServiceContext } from "../service-context.ts";
-import { changedTasks, isOutOfReach, isRunning, slotsOf, withDesiredState } from "../slots.ts";
+import {
+  changedTasks,
+  isOutOfReach,
+  isRunning,
+  slotsOf,
+  withDesiredState,
+} from "../slots/slots.ts";
 
 /** Gives up tasks whose wait is over, and stops the replacements of tasks that have returned with their data. */
 export function failoverStep(

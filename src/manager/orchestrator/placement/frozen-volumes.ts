@@ -1,29 +1,29 @@
 /** Stops the tasks of a volume for the last copy of `weft volume move`. */
+import type { NodeID } from "../../../base/ids.ts";
 import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
-import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { freezeOf, volumeMoves } from "../../local-volumes/move-marks.ts";
-import type { Snapshot } from "../../store/store.ts";
-import { moved } from "../restart.ts";
-import type { ServiceContext } from "../service-context.ts";
+import { isOver } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { freezeOf } from "../../local-volumes/move-marks.ts";
+import type { SlotContext } from "../service-context.ts";
+import type { SlotState } from "../slots/slot-state.ts";
+import type { Slot } from "../slots/slots.ts";
+
+export function frozenIn({ snapshot }: SlotContext, { wanted }: Slot): SlotState | undefined {
+  const task = wanted.find(
+    (each) =>
+      each.spec.containerSpec.mounts !== undefined &&
+      each.slot !== undefined &&
+      each.jobIteration === undefined &&
+      isTaskStateAtLeast(each.status.state, "assigned") &&
+      !isOver(each) &&
+      freezeOf(snapshot, each),
+  );
+  return task?.nodeID && { kind: "frozen", task, nodeID: task.nodeID };
+}
 
 /**
- * Each successor is bound to the source, and stays pending during the freeze. So it starts there if the move fails, and
+ * Binds a successor to the source, where it stays pending during the freeze. So it starts there if the move fails, and
  * waits for an absent source as its predecessor would. A complete move binds it to the target.
  */
-export function freezeStep(
-  context: ServiceContext,
-  snapshot: Snapshot,
-  tasks: readonly Task[],
-): readonly Task[] {
-  if (volumeMoves(snapshot).length === 0) return tasks;
-  return tasks.flatMap((task): Task | Task[] => {
-    const { slot, nodeID, status } = task;
-    if (slot === undefined || nodeID === undefined || !isWanted(task) || isOver(task)) return task;
-    if (!isTaskStateAtLeast(status.state, "assigned") || !freezeOf(snapshot, task)) return task;
-    const next = moved(context, task, { slotOrNode: { slot } }, "ready");
-    return [
-      { ...task, desiredState: "shutdown" },
-      { ...next, nodeID, orchestration: { ...next.orchestration, isAtHome: true } },
-    ];
-  });
+export function atSource(task: Task, nodeID: NodeID): Task {
+  return { ...task, nodeID, orchestration: { ...task.orchestration, isAtHome: true } };
 }

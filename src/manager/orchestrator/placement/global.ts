@@ -1,16 +1,11 @@
 /** Global services: one task on each node that is up, not drained, and meets the constraints. */
+
 import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import type { Node, Task } from "../../../shared/cluster/objects.ts";
 import { hasLeft, isUsable, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { isSettled } from "../restart.ts";
-import {
-  NEW_TASKS_MAX,
-  newTask,
-  type PlacementRules,
-  type ServiceContext,
-  type Step,
-} from "../service-context.ts";
-import { slotsOf } from "../slots.ts";
+import type { PlacementRules, ServiceContext, WantedSlots } from "../service-context.ts";
+import { isSettled } from "../slots/restart-policy.ts";
+import { slotsOf } from "../slots/slots.ts";
 import { isLastToServe } from "./drain-handover.ts";
 
 /**
@@ -27,19 +22,18 @@ export function globalRules(context: ServiceContext, tasks: readonly Task[]): Pl
   };
 }
 
-/** Creates a task on each node without one. After a drain that was taken back, the old task has to stop first. */
-export const coverStep: Step = (context, tasks) => {
+/** Finds the nodes that lack a task. */
+export function slotsOnNodes(context: ServiceContext, tasks: readonly Task[]): WantedSlots {
   const covered = new Set(
     slotsOf(tasks)
       .filter((slot) => slot.wanted.length > 0 || isSettled(slot, context.service))
       .map(({ slotOrNode }) => ("nodeID" in slotOrNode ? slotOrNode.nodeID : undefined)),
   );
-  const added = [...context.nodes.values()]
+  const vacancies = [...context.nodes.values()]
     .filter((node) => isOpen(context, node) && !covered.has(node.id))
-    .slice(0, NEW_TASKS_MAX)
-    .map(({ id }) => newTask(context, { nodeID: id }, { desiredState: "ready" }));
-  return added.length === 0 ? tasks : [...tasks, ...added];
-};
+    .map(({ id }) => ({ nodeID: id }));
+  return { kept: tasks, vacancies };
+}
 
 /** Whether an update may replace the node's task. */
 export function isOpen(context: ServiceContext, node: Node | undefined): boolean {

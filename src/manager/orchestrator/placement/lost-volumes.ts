@@ -1,11 +1,11 @@
 /** Finds the tasks that cannot keep a cluster volume: a user has drained it, or it was given away in their absence. */
+
 import type { Task, Volume, VolumeAttachment } from "../../../shared/cluster/objects.ts";
 import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { allowsUse, volumeUseOf } from "../../../shared/cluster/volumes/volume-access.ts";
 import type { Snapshot } from "../../store/store.ts";
-import type { PlacementRules, ServiceContext } from "../service-context.ts";
-import { isOutOfReach, isRunning, slotKeyOf } from "../slots.ts";
-import { isDirty } from "../updates/unavailable-tasks.ts";
+import { isDirty, type PlacementRules, type ServiceContext } from "../service-context.ts";
+import { isOutOfReach, isRunning, slotKeyOf } from "../slots/slots.ts";
 
 interface User {
   readonly task: Task;

@@ -1,16 +1,11 @@
 /** Replicated services: as many slots as the spec has replicas, on any node. */
+
 import type { Task } from "../../../shared/cluster/objects.ts";
 import { isDownWith } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { claimKeyOf, claimKeysOn, claimsMadeBy } from "../../local-volumes/volume-claims.ts";
-import { isSettled } from "../restart.ts";
-import {
-  NEW_TASKS_MAX,
-  newTask,
-  type PlacementRules,
-  type ServiceContext,
-  type Step,
-} from "../service-context.ts";
-import { isServing, type Slot, slotsOf, withDesiredState } from "../slots.ts";
+import type { PlacementRules, ServiceContext, WantedSlots } from "../service-context.ts";
+import { isSettled } from "../slots/restart-policy.ts";
+import { isServing, type Slot, slotsOf, withDesiredState } from "../slots/slots.ts";
 import { mayStay } from "./constraint-enforcer.ts";
 import { atAbsentHome, atHomeOf, isRefusedAtHome, isWaiting } from "./failover.ts";
 
@@ -31,30 +26,33 @@ export function replicatedRules(context: ServiceContext): PlacementRules {
   };
 }
 
-/** Creates missing slots, and removes surplus ones. */
-export const scaleStep: Step = (context, tasks) => {
+/** Finds the missing slots, and removes the surplus ones. */
+export function slotsOfReplicas(context: ServiceContext, tasks: readonly Task[]): WantedSlots {
   const replicas = context.service.spec.mode.replicated?.replicas ?? 0;
   const slots = slotsOf(tasks);
   const live = slots.filter((slot) => slot.wanted.length > 0 || isSettled(slot, context.service));
-  if (live.length === slots.length && live.length === replicas) return tasks;
   const kept = live.length > replicas ? byWorth(context, live).slice(0, replicas) : live;
   const missing = missingSlots(kept, replicas - kept.length);
-  // Tasks from before the service shrank.
-  const waiting = new Map(
-    tasks.filter((task) => isWaiting(context, task)).map((task) => [task.slot, task]),
-  );
-  const added: Task[] = [];
-  for (const slot of missing.slice(0, NEW_TASKS_MAX)) {
-    const task = newTask(context, { slot }, { desiredState: "ready" });
-    added.push(atAbsentHome(context, atHomeOf(waiting.get(slot), task)));
-  }
+  const vacancies = missing.map((slot) => ({ slot }));
+  if (kept.length === slots.length) return { kept: tasks, vacancies };
   const refilled = new Set([...kept.map(numberOf), ...missing]);
   const removed = new Set(
     slots.filter((slot) => !refilled.has(numberOf(slot))).flatMap((slot) => slot.tasks),
   );
-  const left = withDesiredState(tasks, removed, "remove");
-  return added.length === 0 ? left : [...left, ...added];
-};
+  return { kept: withDesiredState(tasks, removed, "remove"), vacancies };
+}
+
+/** Binds the first tasks of slots to the absent nodes that have their data from before the service shrank. */
+export function atEarlierHomes(
+  context: ServiceContext,
+  tasks: readonly Task[],
+  added: readonly Task[],
+): readonly Task[] {
+  const waiting = new Map(
+    tasks.filter((task) => isWaiting(context, task)).map((task) => [task.slot, task]),
+  );
+  return added.map((task) => atAbsentHome(context, atHomeOf(waiting.get(task.slot), task)));
+}
 
 /** The lowest numbers without a slot. */
 function missingSlots(slots: readonly Slot[], count: number): readonly number[] {

@@ -3,16 +3,15 @@
  * drain, a move does not have to happen. So the successor is on trial, and the other steps of a plan do not see it.
  * If the rebalancer gives the move up, the successor is removed, and the slot is as it was before.
  */
-import { millisecondsOf } from "../../../base/text/duration.ts";
+
 import type { Task } from "../../../shared/cluster/objects.ts";
-import { DEFAULT_MONITOR_MS } from "../../../shared/cluster/services/service-defaults.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { BegunMove } from "../../store/queries/rebalancing.ts";
-import { moved } from "../restart.ts";
-import { configOf, type PlacementRules, type ServiceContext } from "../service-context.ts";
-import { isServing, withDesiredState } from "../slots.ts";
+import { isDirty, type PlacementRules, type ServiceContext } from "../service-context.ts";
+import { moved } from "../slots/new-tasks.ts";
+import { isOnTrial, isServing, withDesiredState } from "../slots/slots.ts";
 import { portsToAwait, REPORT_MS_MAX } from "../updates/awaited-ports.ts";
-import { isDirty } from "../updates/unavailable-tasks.ts";
+import { proofOf } from "../updates/proof.ts";
 
 export interface Trials {
   /** The tasks for the other steps. */
@@ -40,10 +39,9 @@ export function trialStep(
     // The slot needs another task anyway. The usual rules for a replacement apply.
     if (!isNeeded(old)) return withoutTrial(task);
     if (task.id !== move?.successorID) return { ...task, desiredState: "remove" };
-    const noted = noteRunning(context, task);
-    if (!hasPassed(context, noted)) return noted;
+    if (!hasPassed(context, task)) return task;
     replaced.add(old);
-    return withoutTrial(noted);
+    return withoutTrial(task);
   });
   if (isOwn && !tasks.some(({ id }) => id === move.successorID)) {
     const old = tasks.find(({ id }) => id === move.taskID);
@@ -52,10 +50,6 @@ export function trialStep(
   }
   const all = withDesiredState(judged, replaced, "shutdown");
   return { regular: all.filter((task) => !isOnTrial(task)), onTrial: all.filter(isOnTrial) };
-}
-
-export function isOnTrial(task: Task): boolean {
-  return task.orchestration?.onTrialFor !== undefined && isWanted(task);
 }
 
 function successorOf(
@@ -71,22 +65,13 @@ function successorOf(
 
 /** Whether the successor has served for as long as an update would monitor it. */
 function hasPassed(context: ServiceContext, task: Task): boolean {
-  const { service, nodes, deadlines } = context;
-  const { runningAt } = task.orchestration ?? {};
+  const { nodes, deadlines } = context;
   const node = nodes.get(task.nodeID ?? "");
-  if (runningAt === undefined || node?.status.state !== "ready") return false;
-  if (!isServing(task, nodes) || isDirty(context, task)) return false;
-  const { monitor } = configOf(service);
-  const monitorMs = monitor === undefined ? DEFAULT_MONITOR_MS : millisecondsOf(monitor);
+  if (node?.status.state !== "ready" || !isServing(task, nodes)) return false;
   return (
-    deadlines.reached(task.id, Date.parse(runningAt), monitorMs) &&
+    proofOf(context, { tasks: [task], wanted: [task] }).kind === "passed" &&
     deadlines.hasLasted(node.id, REPORT_MS_MAX)
   );
-}
-
-function noteRunning({ deadlines }: ServiceContext, task: Task): Task {
-  if (task.status.state !== "running" || task.orchestration?.runningAt !== undefined) return task;
-  return { ...task, orchestration: { ...task.orchestration, runningAt: deadlines.now } };
 }
 
 function withoutTrial(task: Task): Task {

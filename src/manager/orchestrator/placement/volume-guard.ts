@@ -10,7 +10,7 @@ import { isDownWith, isOver, isWanted } from "../../../shared/cluster/tasks/task
 import { followedVolumesOf, sourceOf } from "../../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../../store/store.ts";
 import type { ServiceContext } from "../service-context.ts";
-import { isOutOfReach } from "../slots.ts";
+import { isOutOfReach } from "../slots/slots.ts";
 
 /** A mount's data, and the node to which it belongs. */
 interface Storage {

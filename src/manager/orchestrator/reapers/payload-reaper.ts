@@ -107,7 +107,7 @@ function containersOfService({ spec, previousSpec }: Service): readonly Containe
 
 function containersOfTask(task: Task): readonly ContainerSpec[] {
   const container = task.spec?.containerSpec;
-  // The successor of a service's ended task may get the same spec (kept-version.ts).
+  // The successor of a service's ended task may get the same spec (next-version.ts).
   const isNeeded = !isOver(task) || (isWanted(task) && task.jobIteration === undefined);
   return container === undefined || !isNeeded ? [] : [container];
 }

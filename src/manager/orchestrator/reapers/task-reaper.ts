@@ -8,13 +8,13 @@ import { messageOf } from "../../../base/errors.ts";
 import { Reconciler, type Startable } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { CHANGES_PER_PASS, passBudget } from "../../../base/time-budget.ts";
-import { isTerminal, type Task } from "../../../shared/cluster/objects.ts";
+import { isTerminal, isUnderWay, type Task } from "../../../shared/cluster/objects.ts";
 import { hasLeft, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { findCluster } from "../../store/queries/finders.ts";
 import { isRebalancingProgress } from "../../store/queries/rebalancing.ts";
 import type { Change, Snapshot, Store, StoreEvent } from "../../store/store.ts";
-import { type Slot, slotsOf } from "../slots.ts";
-import { isOfUpdateUnderWay } from "../updates/update.ts";
+import { type Slot, slotsOf } from "../slots/slots.ts";
+import { recordedProofOf } from "../updates/proof.ts";
 
 /** Docker's default of `--task-history-limit`. */
 const HISTORY_LIMIT = 5;
@@ -148,7 +148,7 @@ function planReaping(snapshot: Snapshot, serviceID: string, limit: number): read
     task.desiredState === "remove" && (isOver(task) || isOrphan(snapshot, task));
   const removed = all.filter(isRemoved);
   const service = snapshot.get("service", serviceID);
-  const isNeeded = (task: Task) => service !== undefined && isOfUpdateUnderWay(service, task);
+  const updated = isUnderWay(service?.updateStatus) ? service : undefined;
   // The usual slot has one task, which stays.
   const isCrowded = ({ tasks }: Slot) => tasks.length > 1 || tasks.some((task) => !isWanted(task));
   for (const { tasks } of slotsOf(all).filter(isCrowded)) {
@@ -162,7 +162,8 @@ function planReaping(snapshot: Snapshot, serviceID: string, limit: number): read
     removed.push(...tasks.filter((task) => isLost(task) || isCancelled(task)));
     if (limit < 0) continue;
     const kept = tasks.filter((task) => !isLost(task) && !isCancelled(task));
-    removed.push(...surplus(kept, limit).filter((task) => !isNeeded(task)));
+    const proof = updated && recordedProofOf(updated, tasks);
+    removed.push(...surplus(kept, limit).filter((task) => task !== proof?.task));
   }
   return removed;
 }

@@ -9,9 +9,14 @@ import { isScheduled } from "../../../shared/cluster/services/schedule.ts";
 import { serviceMeant, stackOf } from "../../../shared/cluster/services/start-order.ts";
 import { isDeferred, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
-import type { Deadlines, ServiceContext, Step } from "../service-context.ts";
-import { slotKeyOf, withDesiredState } from "../slots.ts";
-import { isDirty } from "../updates/unavailable-tasks.ts";
+import {
+  type Deadlines,
+  isDirty,
+  isHeldPrepared,
+  type ServiceContext,
+  type Step,
+} from "../service-context.ts";
+import { isComing, slotKeyOf, withDesiredState } from "../slots/slots.ts";
 import { isOfPresentSpec, unmetDependencies } from "./dependencies.ts";
 
 /** A deployment counts as written when no service of its stack has changed for this long. */
@@ -51,9 +56,11 @@ function mayBeDeploying(snapshot: Snapshot, service: Service, deadlines: Deadlin
   return !deadlines.reached(id, changedMs, STACK_QUIET_MS);
 }
 
-/** Removes deferred tasks of an earlier spec, so that it never starts. Later steps fill their slots. */
+/** Removes the tasks of an earlier spec that wait for `weft.after` or a hold, so that this spec never starts. */
 export const discardStep: Step = (context, tasks) => {
-  const outdated = tasks.filter((task) => isDeferred(task) && isDirty(context, task));
+  const isHeld = isHeldPrepared(context.service);
+  const waits = (task: Task) => isDeferred(task) || (isHeld && isComing(task));
+  const outdated = tasks.filter((task) => waits(task) && isDirty(context, task));
   return withDesiredState(tasks, new Set(outdated), "remove");
 };
 

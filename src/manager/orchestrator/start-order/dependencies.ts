@@ -16,8 +16,8 @@ import {
   isWanted,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
-import { isSettled } from "../restart.ts";
-import { isWell, type Slot, slotsOf } from "../slots.ts";
+import { isSettled } from "../slots/restart-policy.ts";
+import { isWell, type Slot, slotsOf } from "../slots/slots.ts";
 
 /** A service that is not ready for those that start after it. */
 export type Unmet =

@@ -30,7 +30,7 @@ import { hostPortsOf } from "../../scheduler/node-info.ts";
 import type { Change, Snapshot, Store } from "../../store/store.ts";
 import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { startControlLoops } from "../control-loops.ts";
-import { isOutOfReach } from "../slots.ts";
+import { isOutOfReach } from "../slots/slots.ts";
 
 /** After this many turns of the event loop without a write, the cluster is at rest. */
 const QUIET_TURNS = 30;

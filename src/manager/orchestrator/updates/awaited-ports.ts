@@ -18,7 +18,7 @@ import { commonRanges, portCount } from "../../../shared/cluster/ports/port-rang
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { configOf, type ServiceContext } from "../service-context.ts";
-import { changedTasks, isRunning, isServing, isWell } from "../slots.ts";
+import { changedTasks, isRunning, isServing, isWell } from "../slots/slots.ts";
 
 /** The shortest wait for a task that listens elsewhere. It may have opened a port for metrics or debugging first. */
 const ELSEWHERE_MS = 30_000;

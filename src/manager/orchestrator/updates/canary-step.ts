@@ -2,8 +2,8 @@
  * The part of an update before `weft promote`. One task of the new version runs beside a slot's old task. The other
  * steps of a plan do not see it, and plan the service as if it still had its stable version.
  */
-import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
-import { isTerminal, type Service, type Task } from "../../../shared/cluster/objects.ts";
+
+import type { Service, Task } from "../../../shared/cluster/objects.ts";
 import {
   type CanaryWait,
   canaryPercentOf,
@@ -12,39 +12,32 @@ import {
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isWaiting } from "../placement/failover.ts";
 import { isOpen } from "../placement/global.ts";
-import { isDelayOver, restarted, shouldRestart } from "../restart.ts";
 import {
   configOf,
-  newTask,
+  isDirty,
+  isHeldPrepared,
   type PlacementRules,
+  type Planned,
   type ServiceContext,
   type SlotOrNode,
 } from "../service-context.ts";
+import { newTask, restarted } from "../slots/new-tasks.ts";
+import { hasFailed } from "../slots/restart-counts.ts";
+import { isDelayOver, shouldRestart } from "../slots/restart-policy.ts";
 import {
   byAge,
   changedTasks,
   hasEnded,
+  isCanary,
   isOutOfReach,
   isServing,
   type Slot,
   slotsOf,
-} from "../slots.ts";
-import { isOverdue, noteAwaitedPorts, portsToAwait } from "./awaited-ports.ts";
-import { isDirty } from "./unavailable-tasks.ts";
-import { afterFailure, type UpdatePlan } from "./update.ts";
-
-export function isCanary(task: Task): boolean {
-  return canaryPercentOf(task) !== undefined;
-}
-
-/** The service as it was before the update, with its present labels and replicas. */
-export function stableService(
-  service: Service,
-  { stableSpec, stableVersion }: CanaryWait,
-): Service {
-  const spec = { ...service.spec, taskTemplate: stableSpec.taskTemplate };
-  return { ...service, spec, specVersion: stableVersion };
-}
+  stopped,
+} from "../slots/slots.ts";
+import { portsToAwait } from "./awaited-ports.ts";
+import { proofOf } from "./proof.ts";
+import { afterFailure, begun } from "./update-status.ts";
 
 /** After the wait a canary becomes the update's first replacement. After a rollback it stops. */
 export function releaseStep(context: ServiceContext, tasks: readonly Task[]): readonly Task[] {
@@ -66,10 +59,8 @@ export interface CanaryInit {
 }
 
 /** Keeps one canary running, and fails the update with it. */
-export function canaryStep(context: ServiceContext, init: CanaryInit): UpdatePlan {
-  const { stable, wait } = init;
-  const noted = noteAwaitedPorts(context, [...stable, ...init.canaries]);
-  const known = noted.slice(stable.length);
+export function canaryStep(context: ServiceContext, init: CanaryInit): Planned {
+  const { stable, wait, canaries: known } = init;
   const service = judged(context, known);
   const isGoing = canaryWaitOf(service) !== undefined && service.updateStatus?.state !== "paused";
   const kept = known.map((task) =>
@@ -80,30 +71,25 @@ export function canaryStep(context: ServiceContext, init: CanaryInit): UpdatePla
     isWanted(task) ? withShare(started(context, task), wait.percent) : task,
   );
   return {
-    tasks: [...noted.slice(0, stable.length), ...canaries],
+    tasks: [...stable, ...canaries],
     service: isGoing ? withMessage(context, wait, canaries) : service,
   };
 }
 
 /** A canary is monitored for as long as it waits. It is the only new task, so one failure has the ratio 1. */
 function judged(context: ServiceContext, canaries: readonly Task[]): Service {
-  const { service, deadlines } = context;
+  const { service } = context;
   const { failureAction, maxFailureRatio = 0 } = configOf(service);
   const isTolerated = failureAction === "continue" || maxFailureRatio >= 1;
   if (isTolerated || service.updateStatus?.state === "paused") return service;
   const failed = canaries.find(
-    (task) => isWanted(task) && !isDirty(context, task) && hasFailed(task),
+    (task) => isWanted(task) && !isDirty(context, task) && hasFailedEarly(context, task),
   );
-  if (failed === undefined) return service;
-  const { updateStatus = { state: "updating", startedAt: deadlines.now, message: "" } } = service;
-  return afterFailure(context, { ...service, updateStatus }, failed);
+  return failed === undefined ? service : afterFailure(context, begun(context), failed);
 }
 
-/** A task that was stopped from outside, as with its Engine, did not fail. */
-function hasFailed(task: Task): boolean {
-  const { state, unhealthy = false, interrupted = false } = task.status;
-  if (interrupted || state === "shutdown") return false;
-  return isTerminal(state) || unhealthy || isOverdue(task);
+function hasFailedEarly(context: ServiceContext, task: Task): boolean {
+  return proofOf(context, { tasks: [task], wanted: [task] }).kind === "failed";
 }
 
 /** A canary needs no handover, because the stable tasks take its share. */
@@ -113,8 +99,8 @@ function mayContinue(context: ServiceContext, task: Task, { mustLeave }: Placeme
   return !isOutOfReach(task, context.nodes) || isWaiting(context, task);
 }
 
-function hasTasks({ spec }: Service): boolean {
-  return spec.mode.replicated?.replicas !== 0 && LABELS.hold.of(spec.labels) !== "prepared";
+function hasTasks(service: Service): boolean {
+  return service.spec.mode.replicated?.replicas !== 0 && !isHeldPrepared(service);
 }
 
 /** `known` are the canaries before this plan has stopped any. */
@@ -130,11 +116,16 @@ function nextCanary(
   const slotOrNode = slotFor(context, stable);
   if (slotOrNode === undefined) return undefined;
   const awaited = portsToAwait(context, stable);
-  const hasJustFailed = isOwn && hasEnded(last) && hasFailed(last);
+  const hasJustFailed = isOwn && hasEnded(last) && hasFailedEarly(context, last);
   const isSameAttempt = last?.specVersion.index === context.service.specVersion.index;
-  if (isSameAttempt && hasFailed(last) && !shouldRestart(last)) return undefined;
+  if (isSameAttempt && (hasJustFailed || hasFailed(last)) && !shouldRestart(last)) return undefined;
   if (hasJustFailed) return restarted(context, last, { slotOrNode });
-  return newTask(context, slotOrNode, { desiredState: "running", orchestration: awaited });
+  return newTask(
+    context,
+    slotOrNode,
+    { kind: "turn" },
+    { desiredState: "running", orchestration: awaited },
+  );
 }
 
 /** The first slot whose task serves and is out of date. A global service may get a canary on a node that is new to it. */
@@ -151,10 +142,6 @@ function slotFor(context: ServiceContext, stable: readonly Task[]): SlotOrNode |
   if (slot !== undefined || service.spec.mode.global === undefined) return slot?.slotOrNode;
   const node = [...nodes.values()].find((each) => isOpen(context, each));
   return node && { nodeID: node.id };
-}
-
-function stopped(task: Task): Task {
-  return { ...task, desiredState: "shutdown" };
 }
 
 function started(context: ServiceContext, task: Task): Task {

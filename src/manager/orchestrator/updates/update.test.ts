@@ -60,7 +60,7 @@ test("a rolling update follows its parallelism and delay, monitors tasks, and co
   assert.equal(images(cluster), "v1:2 v2:2");
   await cluster.advance(1);
   assert.equal(images(cluster), "v2:4");
-  await cluster.advance(2_999);
+  await cluster.advance(9_999);
   assert.equal(status(cluster)?.state, "updating");
   await cluster.advance(1);
   assert.equal(status(cluster)?.state, "completed");
@@ -256,10 +256,10 @@ for (const [name, config, left, state, message] of FAILURES) {
   });
 }
 
-test("a failure counts if it is within the monitoring time after the start", async () => {
+test("a failure counts if it is within the monitoring time or the delay after the start", async () => {
   const rows: readonly (readonly [number, string])[] = [
-    [3_000, "paused"],
-    [3_001, "completed"],
+    [3_500, "paused"],
+    [3_501, "completed"],
   ];
   for (const [afterMs, state] of rows) {
     await using cluster = await clusterWith({ monitor: 3 * SECOND, delay: 3.5 * SECOND }, 2);
@@ -321,7 +321,7 @@ test("a service that was scaled during an update rolls back to the state before 
     .view()
     .tasksOfService("s")
     .filter((task) => task.status.state === "starting");
-  assert.equal(starting.length, 2);
+  assert.deepEqual([starting.length, images(cluster)], [1, "v1:3"]);
   for (const { id } of starting) await cluster.endTask(id, "failed");
   await cluster.advance(5_000);
   await cluster.advance(5_000);
@@ -605,6 +605,8 @@ test("a new version begins with all attempts, also after a drain", async () => {
   await cluster.settle();
   assert.equal(inSlot(2)?.spec.containerSpec.image, "v1");
   await cluster.changeNode(inSlot(2)?.nodeID ?? "", { availability: "drain" });
+  assert.equal(inSlot(2)?.spec.containerSpec.image, "v1");
+  await cluster.advance(600_000);
   assert.equal(inSlot(2)?.spec.containerSpec.image, "v2");
   await cluster.endTask(inSlot(2)?.id ?? "", "failed");
   assert.ok(inSlot(2));

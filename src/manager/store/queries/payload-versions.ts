@@ -96,3 +96,14 @@ export function oldVersionsIn(
     return payload === undefined || isCurrent(payload) ? [] : [payload];
   });
 }
+
+/** The name of a removed secret or config that the task needs, as after a rollback to an old spec. */
+export function missingPayload(
+  snapshot: Snapshot,
+  { secrets = [], configs = [] }: ContainerSpec,
+): string | undefined {
+  const secret = secrets.find(({ secretID }) => snapshot.get("secret", secretID) === undefined);
+  if (secret !== undefined) return `secret ${secret.secretName}`;
+  const config = configs.find(({ configID }) => snapshot.get("config", configID) === undefined);
+  return config === undefined ? undefined : `config ${config.configName}`;
+}

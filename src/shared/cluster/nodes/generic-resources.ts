@@ -65,6 +65,15 @@ export function claimResources(
   return claimed;
 }
 
+/** Whether a node that has changed still has a task's resources, beside those that other tasks use. */
+export function stillOffers(offered: Resources, used: Resources, assigned: Resources): boolean {
+  return assigned.every((resource) =>
+    resource.namedResourceSpec === undefined
+      ? claimResources(offered, used, [resource]) !== undefined
+      : offered.some((each) => textOf(each) === textOf(resource)),
+  );
+}
+
 function claimOf(
   kind: string,
   wanted: number,

@@ -21,5 +21,5 @@ export interface ScaleChange {
 
 /** Why the replicas do not follow the load. `refusal` is the scheduler's text. */
 export type ScaleObstacle =
-  | { readonly kind: "maximum" | "no-figures" }
+  | { readonly kind: "maximum" | "no-figures" | "failing-tasks" }
   | { readonly kind: "no-room"; readonly refusal: string };

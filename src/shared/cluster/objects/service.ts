@@ -264,12 +264,17 @@ export const updateStatus = struct("swarm.UpdateStatus", {
   startedAt: unlessEmpty("StartedAt", text),
   completedAt: unlessEmpty("CompletedAt", text),
   message: omittedWhenEmpty("Message", text, ""),
-  /** Failed replacements in this update. Not shown to users. */
+  /** The first failed task of each slot in this update. Not shown to users. */
   failedTasks: hidden<readonly TaskID[]>(),
   /** Why the update is rolled back, if Docker's text does not say that. It follows the message at the end as well. */
   cause: hidden<string>(),
 });
 export type UpdateStatus = Decoded<typeof updateStatus>;
+
+/** Whether an update or a rollback is under way or paused. */
+export function isUnfinished(status: UpdateStatus | undefined): boolean {
+  return status !== undefined && !status.state.endsWith("completed");
+}
 
 /** Whether an update or a rollback is replacing tasks. */
 export function isUnderWay(status: UpdateStatus | undefined): boolean {
@@ -282,7 +287,7 @@ export interface Service extends ObjectMeta {
   readonly spec: ServiceSpec;
   readonly previousSpec?: ServiceSpec;
   /**
-   * The revision of the last change of `spec` that can replace tasks. Scaling during an update keeps it. Each task has
+   * The revision of the last change of `spec` that can replace tasks. A write that continues an update keeps it. Each task has
    * the value that it was created with.
    */
   readonly specVersion: Version;

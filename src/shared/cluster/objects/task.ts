@@ -125,7 +125,7 @@ export interface Orchestration {
   readonly onTrialFor?: TaskID;
   /** Set on an update's canary until it is promoted: its share of new connections, from 0 to 100. */
   readonly canaryPercent?: number;
-  /** When this replacement was first seen running. */
+  /** When the task was first seen running, if an update or a rebalancing monitors it. */
   readonly runningAt?: string;
   /** Set on an update's new task until it listens on these ports. Its node keeps it `starting` meanwhile. */
   readonly awaitedPorts?: AwaitedPorts;
@@ -157,7 +157,7 @@ export interface Task extends ObjectMeta {
   /** Written by the scheduler, and by the orchestrator for global services and for tasks that stay with their data. */
   readonly nodeID?: NodeID;
   readonly spec: TaskSpec;
-  /** The service's `specVersion` when the task was created. */
+  /** The service's `specVersion` for this `spec`. A successor that keeps its version keeps this too. */
   readonly specVersion: Version;
   /** The job's iteration. Absent in other services. */
   readonly jobIteration?: number;

@@ -29,10 +29,3 @@ export function canaryWaitOf(service: Service): CanaryWait | undefined {
   if (percent === undefined || previousSpec === undefined || isOver) return undefined;
   return { percent, stableSpec: previousSpec, stableVersion: canary.stableVersion };
 }
-
-/** The credentials for the task's image. The canary's image may be in another registry than the stable one. */
-export function registryAuthFor(service: Service | undefined, task: Task): string | undefined {
-  if (service === undefined) return undefined;
-  const isStable = canaryWaitOf(service) !== undefined && canaryPercentOf(task) === undefined;
-  return (isStable ? service.previousRegistryAuth : undefined) ?? service.registryAuth;
-}

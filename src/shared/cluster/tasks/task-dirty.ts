@@ -1,5 +1,6 @@
 /** Whether a task still matches its service's spec, or has to be replaced. */
 
+import { onceForEach } from "../../../base/data/memo.ts";
 import { isOnHostNetwork } from "../networks/predefined-networks.ts";
 import { meetsExpressions } from "../nodes/constraints.ts";
 import {
@@ -22,20 +23,36 @@ import { sameValue } from "../same-value.ts";
  */
 export function isTaskDirty(service: Service, task: Task, node: Node | undefined): boolean {
   if (task.specVersion.index === service.specVersion.index) return false;
-  const { placement: wantedPlacement, ...wanted } = service.spec.taskTemplate;
-  const { placement, ...spec } = task.spec;
-  if (!sameValue(wanted, spec) && !sameValue(inOneForm(wanted), inOneForm(spec))) return true;
-  if (!sameValue(wantedPlacement, placement)) {
+  const { taskTemplate } = service.spec;
+  const difference = differenceOf(taskTemplate, task.spec);
+  if (difference === "container") return true;
+  if (difference === "placement") {
     // A task whose node already meets the new placement does not have to move.
-    if (node === undefined || !meetsExpressions(wantedPlacement?.constraints, node)) return true;
+    if (node === undefined || !meetsExpressions(taskTemplate.placement?.constraints, node))
+      return true;
   }
   return isEndpointDirty(service, task);
 }
 
 /** Whether two specs describe the same tasks. */
 export function isSameTemplate(a: TaskSpec, b: TaskSpec): boolean {
-  return sameValue(inOneForm(a), inOneForm(b));
+  return differenceOf(a, b) === "none";
 }
+
+type Difference = "container" | "placement" | "none";
+
+/** The greatest difference of two specs. It is computed once, because each plan asks for each task. */
+export function differenceOf(wanted: TaskSpec, had: TaskSpec): Difference {
+  return differenceFrom(wanted)(had);
+}
+
+const differenceFrom = onceForEach(({ placement: wantedPlacement, ...rest }: TaskSpec) => {
+  const wanted = inOneForm(rest);
+  return onceForEach(({ placement, ...had }: TaskSpec): Difference => {
+    if (!sameValue(wanted, inOneForm(had))) return "container";
+    return sameValue(wantedPlacement, placement) ? "none" : "placement";
+  });
+});
 
 /**
  * Specs that differ only in their form must not restart tasks. Docker's CLI lists secrets and configs in random order. A

@@ -1,5 +1,6 @@
-/** Until an update is promoted, its service has one canary at most, and all other new tasks have the stable version. */
-import { isCanary } from "../../../../src/manager/orchestrator/updates/canary-step.ts";
+/** Until an update is promoted, its service has one canary at most, and all other new tasks have a version from before the canary. */
+
+import { isCanary } from "../../../../src/manager/orchestrator/slots/slots.ts";
 import { canaryWaitOf } from "../../../../src/shared/cluster/services/canary.ts";
 import { isSameTemplate } from "../../../../src/shared/cluster/tasks/task-dirty.ts";
 import { isWanted } from "../../../../src/shared/cluster/tasks/task-lifecycle.ts";
@@ -21,7 +22,11 @@ export function canaries(cluster: Cluster): Check {
           throw new Violation(`${spec.name} has two canaries`);
         const early = wanted
           .filter((task) => !isCanary(task) && (task.madeAt ?? 0) > specVersion.index)
-          .find((task) => !isSameTemplate(task.spec, stable));
+          .find(
+            (task) =>
+              !isSameTemplate(task.spec, stable) &&
+              task.specVersion.index > (service.canary?.stableVersion.index ?? 0),
+          );
         if (early !== undefined)
           throw new Violation(
             `task ${early.id} of ${spec.name} has a version that is not promoted`,

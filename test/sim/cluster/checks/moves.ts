@@ -1,5 +1,6 @@
 /** A rebalancing has one successor on trial at a time, only for services that may run twice, and it ends. */
-import { isOnTrial } from "../../../../src/manager/orchestrator/placement/trial.ts";
+
+import { isOnTrial } from "../../../../src/manager/orchestrator/slots/slots.ts";
 import { unfinishedRebalancing } from "../../../../src/manager/store/queries/rebalancing.ts";
 import type { Cluster } from "../cluster.ts";
 import { SITE } from "../operations/sites.ts";

@@ -7,7 +7,7 @@ import { defined, present } from "../../../../base/data/defined.ts";
 import { type Diagnosis, diagnoser } from "../../../../manager/causes/diagnosis.ts";
 import { nodeCauses } from "../../../../manager/causes/nodes/node-causes.ts";
 import { scalingLines } from "../../../../manager/causes/services/scale-causes.ts";
-import { restartsOfTask } from "../../../../manager/orchestrator/restart-counts.ts";
+import { restartsOfTask } from "../../../../manager/orchestrator/slots/restart-counts.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import { publishedPorts } from "../../../../shared/cluster/networks/predefined-networks.ts";
 import {

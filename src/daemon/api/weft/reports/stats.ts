@@ -3,7 +3,7 @@ import { defined } from "../../../../base/data/defined.ts";
 import {
   restartsOfService,
   restartsOfTask,
-} from "../../../../manager/orchestrator/restart-counts.ts";
+} from "../../../../manager/orchestrator/slots/restart-counts.ts";
 import { findService } from "../../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import type { Node } from "../../../../shared/cluster/objects.ts";

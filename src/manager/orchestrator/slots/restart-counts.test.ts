@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { diagnoser } from "../causes/diagnosis.ts";
+import { diagnoser } from "../../causes/diagnosis.ts";
+import { SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { restartsOfService } from "./restart-counts.ts";
-import { SimulatedCluster } from "./testing/simulated-cluster.ts";
 
 async function crash(cluster: SimulatedCluster, status = {}): Promise<void> {
   await cluster.endTask(cluster.running("s")[0]?.id ?? "", "failed", status);

@@ -1,15 +1,23 @@
 /** Slots: a replica's number or a global task's node. The tasks of a slot follow one another. */
-import { assert } from "../../base/assert.ts";
-import { onceForEach } from "../../base/data/memo.ts";
-import { isTerminal, type Node, type Task, type TaskState } from "../../shared/cluster/objects.ts";
-import { keepsData } from "../../shared/cluster/tasks/failover.ts";
+
+import { assert } from "../../../base/assert.ts";
+import { onceForEach } from "../../../base/data/memo.ts";
+import {
+  isTaskStateAtLeast,
+  isTerminal,
+  type Node,
+  type Task,
+  type TaskState,
+} from "../../../shared/cluster/objects.ts";
+import { canaryPercentOf } from "../../../shared/cluster/services/canary.ts";
+import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
 import {
   isAwayWith,
   isOver,
   isUnattended,
   isWanted,
-} from "../../shared/cluster/tasks/task-lifecycle.ts";
-import type { SlotOrNode } from "./service-context.ts";
+} from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import type { SlotOrNode } from "../service-context.ts";
 
 export interface Slot {
   readonly slotOrNode: SlotOrNode;
@@ -49,23 +57,13 @@ function slotOf(list: Task[]): Slot {
   return { slotOrNode: slotOrNodeOf(list), tasks: list, wanted };
 }
 
-/**
- * Replaces each task by its successors, which may be itself. Returns the same list
- * if no task changes.
- */
+/** Like `map`, but returns the same list if no task changes. Its slots are then known already. */
 export function changedTasks(
   tasks: readonly Task[],
-  change: (task: Task) => Task | readonly Task[],
+  change: (task: Task) => Task,
 ): readonly Task[] {
-  let changed: Task[] | undefined;
-  for (const [at, task] of tasks.entries()) {
-    const successors = change(task);
-    if (successors === task && changed === undefined) continue;
-    changed ??= tasks.slice(0, at);
-    if ("id" in successors) changed.push(successors);
-    else changed.push(...successors);
-  }
-  return changed ?? tasks;
+  const changed = tasks.map(change);
+  return changed.every((task, at) => task === tasks[at]) ? tasks : changed;
 }
 
 export function slotKeyOf(task: Task): string {
@@ -112,6 +110,34 @@ export function isServing(task: Task, nodes: ReadonlyMap<string, Node>): boolean
 /** Whether the task ended by itself while it should have run. */
 export function hasEnded(task: Task): boolean {
   return isWanted(task) && isTerminal(task.status.state);
+}
+
+/** Whether the task should run, and has not got that far. */
+export function isComing(task: Task): boolean {
+  return isWanted(task) && !isTaskStateAtLeast(task.status.state, "running");
+}
+
+/** A job's complete task keeps its desired state, and has no successor. */
+export function isCompleteJob({ jobIteration, status }: Task): boolean {
+  return jobIteration !== undefined && status.state === "complete";
+}
+
+/** Whether the task is from the store, and not from the present plan. */
+export function isStored({ version }: Task): boolean {
+  return version.index !== 0;
+}
+
+export function isCanary(task: Task): boolean {
+  return canaryPercentOf(task) !== undefined;
+}
+
+/** Whether the task is a rebalancing's successor that has not replaced the old task yet. */
+export function isOnTrial(task: Task): boolean {
+  return task.orchestration?.onTrialFor !== undefined && isWanted(task);
+}
+
+export function stopped(task: Task): Task {
+  return { ...task, desiredState: "shutdown" };
 }
 
 /** Sets the desired state of some of the tasks. */

@@ -1,0 +1,94 @@
+/** Decides what a user's write does to an update that is not finished (docs/internals/decisions/0017). Pure. */
+
+import { defined } from "../../../base/data/defined.ts";
+import { slotsOf } from "../../../manager/orchestrator/slots/slots.ts";
+import { worksEverywhere } from "../../../manager/orchestrator/updates/proof.ts";
+import { updateInProgress } from "../../../manager/orchestrator/updates/update-status.ts";
+import type { Snapshot } from "../../../manager/store/store.ts";
+import {
+  isJob,
+  isUnderWay,
+  isUnfinished,
+  type Service,
+  type ServiceSpec,
+  type Task,
+} from "../../../shared/cluster/objects.ts";
+import { httpRoutesOf } from "../../../shared/cluster/routes/http-labels.ts";
+import { sameValue } from "../../../shared/cluster/same-value.ts";
+import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
+import { isSameTemplate, isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasSamePorts, withCanary } from "./canary-writes.ts";
+
+/**
+ * `written` is the service as in Docker, where each write begins an update and makes the replaced spec the previous one.
+ * During an unfinished update, these rules apply instead:
+ *
+ * 1. A write that needs no other tasks continues the update. It also resumes a paused update, unless it only scales.
+ * 2. A version that does not work everywhere never becomes the previous one. A rollback would give it to all tasks.
+ */
+export function afterWrite(
+  snapshot: Snapshot,
+  before: Service,
+  written: Service,
+  now: string,
+): Service {
+  const isPaused = isUnfinished(before.updateStatus) && !isUnderWay(before.updateStatus);
+  const hasCanary = canaryWaitOf(before) !== undefined;
+  if (isJob(before.spec) || !(isPaused || isBeingUpdated(snapshot, before)))
+    return withCanary(snapshot, before, written);
+  const isProven = !hasCanary && worksEverywhere(snapshot, before, Date.parse(now));
+  const continues =
+    isPaused || hasCanary
+      ? isScaled(before.spec, written.spec) && !isProven
+      : needsSameTasks(before.spec, written.spec);
+  if (continues) return continued(before, written);
+  if (isProven) return withCanary(snapshot, before, written);
+  const service = withCanary(snapshot, before, withPreviousOf(before, written));
+  // The version has to be judged even if all slots have it already, so that none is outdated.
+  const hasTasks = slotsOf(snapshot.tasksOfService(before.id)).length > 0;
+  return hasTasks && !hasCanary ? { ...service, updateStatus: updateInProgress(now) } : service;
+}
+
+/** Whether an update is running or about to start. */
+export function isBeingUpdated(snapshot: Snapshot, service: Service): boolean {
+  if (canaryWaitOf(service) !== undefined) return true;
+  if (service.updateStatus !== undefined) return service.updateStatus.state === "updating";
+  const nodeOf = ({ nodeID }: Task) => snapshot.get("node", nodeID ?? "");
+  const tasks = snapshot.tasksOfService(service.id);
+  return tasks.some((task) => isWanted(task) && isTaskDirty(service, task, nodeOf(task)));
+}
+
+/** Whether only the number of replicas changes. */
+function isScaled(before: ServiceSpec, after: ServiceSpec): boolean {
+  return !sameValue(before.mode, after.mode) && sameValue({ ...before, mode: after.mode }, after);
+}
+
+function needsSameTasks(before: ServiceSpec, after: ServiceSpec): boolean {
+  const hasRoutes = (spec: ServiceSpec) => httpRoutesOf(spec).length > 0;
+  return (
+    isSameTemplate(before.taskTemplate, after.taskTemplate) &&
+    hasSamePorts(before, after) &&
+    hasRoutes(before) === hasRoutes(after)
+  );
+}
+
+/** The update keeps its pace and its count of failures. A rollback keeps a new number of replicas. */
+function continued(before: Service, { spec, registryAuth }: Service): Service {
+  const { mode } = spec;
+  const scaled = sameValue(before.spec.mode, mode) ? undefined : before.previousSpec;
+  return {
+    ...before,
+    spec,
+    ...defined({ registryAuth, previousSpec: scaled && { ...scaled, mode } }),
+  };
+}
+
+function withPreviousOf(
+  { previousSpec, previousRegistryAuth }: Service,
+  written: Service,
+): Service {
+  if (previousSpec === undefined) return written;
+  const { previousRegistryAuth: _unproven, ...rest } = written;
+  return { ...rest, previousSpec, ...defined({ previousRegistryAuth }) };
+}

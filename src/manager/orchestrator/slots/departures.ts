@@ -1,0 +1,104 @@
+/** Reads the state of a slot whose task has ended, or may not stay on its node. */
+
+import { onceForEach } from "../../../base/data/memo.ts";
+import { isJob, isTerminal, type Task, type TaskState } from "../../../shared/cluster/objects.ts";
+import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
+import { hasLeft, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { handoverOf, lastToLeave } from "../placement/drain-handover.ts";
+import { isDirty, type ServiceContext, type SlotContext } from "../service-context.ts";
+import { nextVersionOf } from "../updates/next-version.ts";
+import { takesSlotSoon } from "../updates/takeover.ts";
+import { isDelayOver, policyOf, shouldRestart } from "./restart-policy.ts";
+import type { SlotState } from "./slot-state.ts";
+import { hasEnded, isCompleteJob, isOutOfReach, isStored, isWell, type Slot } from "./slots.ts";
+
+export function departureIn(context: SlotContext, slot: Slot): SlotState | undefined {
+  let state: SlotState | undefined;
+  // The newest task is followed first, because its successor may make those of the older tasks needless.
+  for (const task of slot.wanted) {
+    const found =
+      isStored(task) && !isCompleteJob(task) ? departureOf(context, slot, task) : undefined;
+    if (found?.kind === "unneeded") return found;
+    state = found ?? state;
+  }
+  return state;
+}
+
+function departureOf(context: SlotContext, slot: Slot, task: Task): SlotState | undefined {
+  const { rules, nodes } = context;
+  if (rules.mustLeave(task)) return leavingOf(context, slot, task);
+  // A task that ended on an absent node is replaced when the node returns.
+  if (!hasEnded(task) || isOutOfReach(task, nodes) || !isDelayOver(context, task)) return undefined;
+  const continues = (other: Task) =>
+    !hasEnded(other) && !isOutOfReach(other, nodes) && !rules.mustLeave(other);
+  if (!rules.mayReplace(task) || substitutesFor(context, slot, task).some(continues))
+    return unneeded(task);
+  if (hasEndedWithNode(task)) return { kind: "rebooted", task };
+  return shouldRestart(task) ? { kind: "ended", task } : unneeded(task);
+}
+
+function leavingOf(context: SlotContext, slot: Slot, task: Task): SlotState | undefined {
+  const { rules, nodes } = context;
+  if (keptServing(context).includes(task)) return undefined;
+  if (!rules.mayReplace(task)) return hasEnded(task) ? unneeded(task) : { kind: "closed", task };
+  if (policyOf(task).condition === "none")
+    return mayEndThere(context, task) ? undefined : unneeded(task);
+  if (task.status.state === "complete" && isOneShot(task)) return unneeded(task);
+  const end = isOutOfReach(task, nodes) ? endOfReplacement(slot) : undefined;
+  if (end !== undefined) return end === "complete" ? unneeded(task) : undefined;
+  const handover = handoverOf(context, task, substitutesFor(context, slot, task), rules);
+  if (handover === "wait") return undefined;
+  return handover === "stop"
+    ? unneeded(task)
+    : { kind: handover === "begin" ? "leaving" : "evicted", task };
+}
+
+const keptServing = onceForEach((context: SlotContext) => [
+  lastToLeave(context, context.tasks, context.rules),
+]);
+
+/**
+ * The slot's tasks that are as good as a successor of this one, and the task itself. A task of a newer version is not
+ * among them until it is about to take the slot, because it may never run.
+ */
+function substitutesFor(context: SlotContext, slot: Slot, task: Task): readonly Task[] {
+  if (slot.wanted.length === 1) return slot.wanted;
+  const next = nextVersionOf(context, { kind: "successor", predecessor: task }).specVersion.index;
+  return slot.wanted.filter((other) => {
+    if (other === task || other.specVersion.index === task.specVersion.index) return true;
+    if (next === context.service.specVersion.index) return !isDirty(context, other);
+    if (!isDirty(context, other)) return takesSlotSoon(context, slot, other);
+    return other.specVersion.index <= next || isWell(other);
+  });
+}
+
+function unneeded(task: Task): SlotState {
+  return { kind: "unneeded", tasks: [task] };
+}
+
+/**
+ * Whether the task ended because its host was away. It then starts again at once, and that does not count as an
+ * attempt. A one-shot task that is complete has done its work meanwhile.
+ */
+function hasEndedWithNode(task: Task): boolean {
+  if (task.status.state === "complete" && isOneShot(task)) return false;
+  return task.orchestration?.wasAway === true && policyOf(task).condition !== "none";
+}
+
+/**
+ * The task has no successor, so stopping it gains nothing. It continues after a partition, and a job finishes on a
+ * drained node, as in Docker.
+ */
+function mayEndThere({ nodes, service }: ServiceContext, task: Task): boolean {
+  const node = nodes.get(task.nodeID ?? "");
+  if (hasEnded(task) || node === undefined || hasLeft(node)) return false;
+  return isJob(service.spec) || node.status.state === "down" || isOutOfReach(task, nodes);
+}
+
+/** How the last replacement of a task on an absent node has ended. Undefined while one runs or is about to. */
+function endOfReplacement({ tasks }: Slot): TaskState | undefined {
+  const last = tasks.at(-1);
+  if (last === undefined || isWanted(last) || shouldRestart(last)) return undefined;
+  const { state } = last.status;
+  return isTerminal(state) && state !== "shutdown" ? state : undefined;
+}

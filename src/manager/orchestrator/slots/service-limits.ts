@@ -1,0 +1,47 @@
+/** The limits that a service sets for the actions of all its slots together. */
+
+import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
+import {
+  isDirty,
+  isHeldPrepared,
+  parallelismOf,
+  type ServiceContext,
+  type SlotContext,
+} from "../service-context.ts";
+import { isOverdue } from "../updates/awaited-ports.ts";
+import { isDelayOver } from "./restart-policy.ts";
+import type { Limits } from "./slot-state.ts";
+import { isComing, isOutOfReach, isServing, type Slot, slotsOf } from "./slots.ts";
+
+/** `turns` is the number of outdated slots that may get the latest version in this plan. */
+export function limitsOf(context: SlotContext, turns: number): Limits {
+  const { service, tasks } = context;
+  const isHeld = isHeldPrepared(service);
+  let turnsLeft = turns;
+  let gapsLeft: number | undefined;
+  return (state) => {
+    if (state.kind === "outdated") return turnsLeft-- > 0;
+    if (state.kind === "startable") return !isHeld;
+    if (state.kind !== "obstructing") return true;
+    // Many replacements may become ready together, as when a registry returns.
+    gapsLeft ??=
+      parallelismOf(service) - slotsOf(tasks).filter((slot) => isBetween(context, slot)).length;
+    return gapsLeft-- > 0;
+  };
+}
+
+/**
+ * Whether no task of the slot serves, and one could start at once. Slots with a failed replacement do not count,
+ * because they could delay the update for ever.
+ */
+function isBetween(context: ServiceContext, { tasks, wanted }: Slot): boolean {
+  if (wanted.some((task) => isServing(task, context.nodes))) return false;
+  const hasFailed = (task: Task) => task.status.state === "failed" || isOverdue(task);
+  if (tasks.some((task) => hasFailed(task) && !isDirty(context, task))) return false;
+  const isStarting = (task: Task) =>
+    isComing(task) &&
+    isTaskStateAtLeast(task.status.state, "ready") &&
+    !isOutOfReach(task, context.nodes) &&
+    isDelayOver(context, task);
+  return wanted.some(isStarting);
+}

@@ -1,0 +1,129 @@
+/**
+ * Judges whether a service's latest version has proven itself. Every task of that version counts, whatever made it. In
+ * each slot, the first task that fails early or outlives the monitoring time decides.
+ */
+
+import { onceForEach } from "../../../base/data/memo.ts";
+import { millisecondsOf } from "../../../base/text/duration.ts";
+import {
+  isTerminal,
+  isUnderWay,
+  isUnfinished,
+  type Service,
+  type Task,
+} from "../../../shared/cluster/objects.ts";
+import { DEFAULT_MONITOR_MS } from "../../../shared/cluster/services/service-defaults.ts";
+import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
+import { isAwayWith, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import type { Snapshot } from "../../store/store.ts";
+import { isConnecting } from "../placement/drain-handover.ts";
+import { configOf, isDirty, type ServiceContext } from "../service-context.ts";
+import { failuresBefore } from "../slots/restart-counts.ts";
+import { isSettled } from "../slots/restart-policy.ts";
+import { isCanary, isOnTrial, isServing, isWell, type Slot, slotsOf } from "../slots/slots.ts";
+import { isLacking, isOverdue } from "./awaited-ports.ts";
+
+export type Proof =
+  /** The slot has no task of the latest version. */
+  | { readonly kind: "untried" }
+  /** The task does not serve yet. */
+  | { readonly kind: "starting"; readonly task: Task }
+  /** The task serves, and its monitoring time is not over. */
+  | { readonly kind: "monitored"; readonly task: Task }
+  | { readonly kind: "passed"; readonly task: Task }
+  | { readonly kind: "failed"; readonly task: Task };
+
+const UNTRIED: Proof = { kind: "untried" };
+
+export function proofOf(
+  context: ServiceContext,
+  { tasks, wanted }: Pick<Slot, "tasks" | "wanted">,
+): Proof {
+  const { service, nodes, deadlines } = context;
+  const recorded = recordedProofOf(service, tasks);
+  if (recorded !== undefined) return recorded;
+  const latest = wanted.filter((task) => !isDirty(context, task));
+  const task = latest.find((each) => isServing(each, nodes) && !isLacking(each));
+  if (task === undefined) {
+    const coming = latest.at(-1);
+    if (coming === undefined) return UNTRIED;
+    return { kind: isOverdue(coming) ? "failed" : "starting", task: coming };
+  }
+  const { runningAt } = task.orchestration ?? {};
+  // The task ran before the update began, as those that a rollback leaves alone.
+  if (runningAt === undefined) return { kind: isCanary(task) ? "monitored" : "passed", task };
+  const node = nodes.get(task.nodeID ?? "");
+  // A node without a session cannot report a failure.
+  const hasPassed =
+    deadlines.reached(task.id, Date.parse(runningAt), monitorMsOf(service, task)) &&
+    !(node && isConnecting(node));
+  return { kind: hasPassed ? "passed" : "monitored", task };
+}
+
+/** The proof by a task that has failed or ended. The task history keeps that task until the update is over. */
+export function recordedProofOf(
+  service: Service,
+  tasks: readonly Task[],
+): (Proof & { readonly task: Task }) | undefined {
+  for (const task of tasks) {
+    // A waiting canary outlives repeated deploys. The canaries that ended before the promotion do not count.
+    const counts = isCanary(task)
+      ? isWanted(task)
+      : task.specVersion.index === service.specVersion.index;
+    const kind = counts ? outcomeOf(service, task) : undefined;
+    if (kind !== undefined) return { kind, task };
+  }
+  return undefined;
+}
+
+function outcomeOf(service: Service, task: Task): "passed" | "failed" | undefined {
+  if (countedFailures(service).has(task.id) || isOverdue(task)) return "failed";
+  // An unhealthy task counts before its end, because its stop may take long.
+  const { state, unhealthy = false, interrupted = false } = task.status;
+  if (!isTerminal(state) && !unhealthy) return undefined;
+  const { runningAt, wasAway } = task.orchestration ?? {};
+  // The task has ended with its host, at an unknown time.
+  if (wasAway === true) return undefined;
+  const lifeMs = runningAt === undefined ? 0 : Date.parse(task.updatedAt) - Date.parse(runningAt);
+  if (lifeMs > monitorMsOf(service, task)) return "passed";
+  if (interrupted || state === "shutdown") return undefined;
+  // A failure is counted before its task is replaced. Any other unwanted task has failed while it was stopped.
+  return isWanted(task) || !countsFailures(service) ? "failed" : undefined;
+}
+
+const countedFailures = onceForEach(
+  ({ updateStatus }: Service) => new Set(updateStatus?.failedTasks),
+);
+
+export function countsFailures(service: Service): boolean {
+  return isUnderWay(service.updateStatus) && configOf(service).failureAction !== "continue";
+}
+
+/** An update monitors a task until its next step at least, as Docker does. A rebalancing has no delay. */
+function monitorMsOf(service: Service, task: Task): number {
+  const { monitor, delay = 0 } = configOf(service);
+  const monitorMs = monitor === undefined ? DEFAULT_MONITOR_MS : millisecondsOf(monitor);
+  return isOnTrial(task) ? monitorMs : Math.max(monitorMs, millisecondsOf(delay));
+}
+
+/** Whether the task has to outlive the monitoring time. A resumed update also monitors the attempts from its pause. */
+export function isMonitored(context: ServiceContext, task: Task): boolean {
+  const { service, deadlines } = context;
+  if (!isUnfinished(service.updateStatus)) return false;
+  if (task.specVersion.index === service.specVersion.index) return true;
+  return failuresBefore(task, deadlines.nowMs) > 0 && !isDirty(context, task);
+}
+
+/** Whether each slot runs the latest version without recent failures, or has completed its work with it. */
+export function worksEverywhere(snapshot: Snapshot, service: Service, nowMs: number): boolean {
+  const nodeOf = ({ nodeID }: Task) => snapshot.get("node", nodeID ?? "");
+  const works = (task: Task) =>
+    !isTaskDirty(service, task, nodeOf(task)) &&
+    (isWanted(task)
+      ? isWell(task) && !isLacking(task) && failuresBefore(task, nowMs) === 0
+      : task.status.state === "complete");
+  const tasks = slotsOf(snapshot.tasksOfService(service.id))
+    .flatMap((slot) => (isSettled(slot, service) ? slot.tasks.slice(-1) : slot.wanted))
+    .filter((task) => !isAwayWith(task, nodeOf(task)));
+  return tasks.length > 0 && tasks.every(works);
+}

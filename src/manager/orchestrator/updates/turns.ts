@@ -1,0 +1,144 @@
+/** A slot's turn in an update. It gets a task of the latest version, the replacement, beside its old tasks. */
+
+import { present } from "../../../base/data/defined.ts";
+import { onceForEach } from "../../../base/data/memo.ts";
+import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
+import {
+  isTaskStateAtLeast,
+  isTerminal,
+  isUnderWay,
+  type Service,
+  type Task,
+} from "../../../shared/cluster/objects.ts";
+import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
+import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isRefused } from "../placement/drain-handover.ts";
+import { atHomeOf, isWaiting, mayReclaim } from "../placement/failover.ts";
+import { isOpen } from "../placement/global.ts";
+import {
+  isDirty,
+  isHeldPrepared,
+  isStopFirst,
+  type ServiceContext,
+  type SlotContext,
+} from "../service-context.ts";
+import { newTask } from "../slots/new-tasks.ts";
+import { hasFailed } from "../slots/restart-counts.ts";
+import { isSettled, shouldRestart } from "../slots/restart-policy.ts";
+import type { SlotState } from "../slots/slot-state.ts";
+import {
+  byAge,
+  isComing,
+  isOutOfReach,
+  isRunning,
+  isServing,
+  isStored,
+  type Slot,
+} from "../slots/slots.ts";
+import { portsToAwait } from "./awaited-ports.ts";
+import { replacesUnschedulable } from "./pace.ts";
+
+export function outdatedIn(context: SlotContext, slot: Slot): SlotState | undefined {
+  const isFree = isOutdated(context, slot) && !slot.tasks.some((task) => isWaiting(context, task));
+  return isFree ? { kind: "outdated" } : undefined;
+}
+
+/** Whether the update owes the slot a turn. A global service's slot has none while its node takes no tasks. */
+export function isOutdated(context: ServiceContext, slot: Slot): boolean {
+  const { slotOrNode, wanted, tasks } = slot;
+  if (!wanted.every((task) => isDirty(context, task))) return false;
+  if ("nodeID" in slotOrNode && !isOpen(context, context.nodes.get(slotOrNode.nodeID)))
+    return false;
+  const last =
+    wanted.length === 0 ? tasks.at(-1) : tasks.findLast((task) => !isDirty(context, task));
+  if (last !== undefined && hasGivenUp(context, last))
+    return isTriedAgain(context.service, last, wanted);
+  return (
+    wanted.length > 0 ||
+    (last !== undefined && isSettled(slot, context.service) && isDirty(context, last))
+  );
+}
+
+/**
+ * Whether the task matches the service, has ended, and is not restarted. Its predecessor continues, since another
+ * attempt would end the same way.
+ */
+function hasGivenUp(context: ServiceContext, task: Task): boolean {
+  const { state } = task.status;
+  const hasEnded = !isWanted(task) && isTerminal(state) && state !== "shutdown";
+  return hasEnded && !isDirty(context, task) && !shouldRestart(task);
+}
+
+/** A later or resumed update tries the slot again. Otherwise each repeated deploy would cost one more slot. */
+function isTriedAgain(
+  { specVersion, updateStatus }: Service,
+  last: Task,
+  wanted: readonly Task[],
+): boolean {
+  if (last.specVersion.index === specVersion.index) return false;
+  return (
+    wanted.some((task) => byAge(last, task) < 0) || (isUnderWay(updateStatus) && hasFailed(last))
+  );
+}
+
+export function replacementIn(context: SlotContext, { slotOrNode, wanted }: Slot): Task {
+  // The replacement of a moving task continues the move, so the slot does not wait for its old node again.
+  const isMoving = wanted.some((task) => task.orchestration?.origin === "move" && !isStored(task));
+  const startsAtOnce = !isStopFirst(context.service) && !isHeldPrepared(context.service);
+  const replacement = newTask(
+    context,
+    slotOrNode,
+    { kind: "turn" },
+    {
+      desiredState: startsAtOnce ? "running" : "ready",
+      orchestration: {
+        origin: isMoving ? "move" : "update",
+        ...portsOfOldTasks(context),
+        ...present({ isExcused: replacesUnschedulable(context, wanted) }),
+      },
+    },
+  );
+  return atHomeOf(
+    wanted.find((task) => keepsHome(context, task)),
+    replacement,
+  );
+}
+
+const portsOfOldTasks = onceForEach((context: SlotContext) => portsToAwait(context, context.tasks));
+
+/** The old tasks that stop as soon as the slot has its turn. takeover.ts stops the others. */
+export function idleTasksOf(context: SlotContext, { wanted }: Slot): readonly Task[] {
+  const idle = isStopFirst(context.service)
+    ? wanted.filter((task) => isIdle(context, task, wanted))
+    : supersededEarly(context, wanted);
+  return idle.filter((task) => !mayReclaim(context, task));
+}
+
+/** An update must not separate a task from the data for which it has just waited, unless a constraint requires that. */
+function keepsHome({ nodes, service }: ServiceContext, task: Task): boolean {
+  const node = nodes.get(task.nodeID ?? "");
+  if (node === undefined || isOutOfReach(task, nodes)) return false;
+  if (task.orchestration?.wasAway !== true && isRunning(task)) return false;
+  return meetsExpressions(service.spec.taskTemplate.placement?.constraints, node);
+}
+
+/**
+ * Whether the task can stop before its replacement is prepared. A serving task cannot, because pulling the image may
+ * take minutes. If no task of the slot serves, a task that is about to serve continues as well.
+ */
+function isIdle({ nodes }: ServiceContext, task: Task, wanted: readonly Task[]): boolean {
+  const serves = (each: Task) => isServing(each, nodes);
+  const isNext = isComing(task) && isTaskStateAtLeast(task.status.state, "ready");
+  return !serves(task) && (!isNext || wanted.some(serves));
+}
+
+/**
+ * With start-first, the old tasks that can stop at once. These are tasks that no node takes, and tasks that start beside a
+ * serving one. The replacement may need their room, or the volume of a task without a node.
+ */
+function supersededEarly({ nodes, rules }: SlotContext, wanted: readonly Task[]): readonly Task[] {
+  const isServed = wanted.some((task) => isServing(task, nodes) && !rules.mustLeave(task));
+  const isRival = ({ spec, status }: Task) =>
+    keepsData(spec) && !isTaskStateAtLeast(status.state, "assigned");
+  return wanted.filter((task) => (isServed ? !isRunning(task) : isRefused(task) || isRival(task)));
+}

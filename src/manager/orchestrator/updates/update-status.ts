@@ -1,0 +1,190 @@
+/**
+ * Begins, pauses, rolls back and completes an update, by the proofs of its slots. It changes no task. All state is in the
+ * store, so an update continues under another leader.
+ */
+
+import { defined } from "../../../base/data/defined.ts";
+import {
+  isUnderWay,
+  isUnfinished,
+  type Service,
+  type Task,
+  type UpdateStatus,
+} from "../../../shared/cluster/objects.ts";
+import { restoredSpec } from "../../../shared/cluster/services/scale-labels.ts";
+import { isHopeless } from "../placement/drain-handover.ts";
+import { isWaiting } from "../placement/failover.ts";
+import { configOf, type ServiceContext } from "../service-context.ts";
+import { isComing, isOutOfReach, type Slot } from "../slots/slots.ts";
+import { isOverdue, lackText } from "./awaited-ports.ts";
+import { awaitedIn, freeTurns, type JudgedSlot } from "./pace.ts";
+import { countsFailures, proofOf } from "./proof.ts";
+import { isOutdated } from "./turns.ts";
+
+/** An update pauses after this if it needs a node whose daemon or Engine is away while its task continues. */
+const STALL_MS_MAX = 60_000;
+
+export interface Verdict {
+  readonly service: Service;
+  /** The number of outdated slots that may get the latest version in this plan. */
+  readonly turns: number;
+}
+
+interface Progress {
+  readonly judged: readonly JudgedSlot[];
+  readonly outdated: readonly Slot[];
+}
+
+/** `hasVacancies` means that the service gets further slots in this plan. */
+export function judgeUpdate(
+  before: ServiceContext,
+  slots: readonly Slot[],
+  hasVacancies: boolean,
+): Verdict {
+  const halted = (service: Service) => ({ service, turns: 0 });
+  const known = before.service.updateStatus;
+  if (isUnfinished(known) && !isUnderWay(known)) return halted(before.service);
+  const outdated = slots.filter((slot) => isOutdated(before, slot));
+  if (outdated.length === 0 && !isUnderWay(known)) return halted(before.service);
+  const context = { ...before, service: begun(before) };
+  const judged = slots.map((slot) => ({ slot, proof: proofOf(context, slot) }));
+  // Tasks that are found out of date after an update are replaced without a new status.
+  if (!isUnderWay(context.service.updateStatus))
+    return { service: context.service, turns: freeTurns(context, judged) };
+  const service = withFailures(context, { judged, outdated });
+  if (service.updateStatus?.state !== context.service.updateStatus?.state) return halted(service);
+  const stall = stallOf(context, { judged, outdated });
+  if (stall !== undefined) return halted(paused(service, stall));
+  if (outdated.length > 0) return { service, turns: freeTurns(context, judged) };
+  return halted(hasVacancies ? service : concluded({ ...context, service }, judged));
+}
+
+export function begun({ service, deadlines }: ServiceContext): Service {
+  return service.updateStatus === undefined
+    ? { ...service, updateStatus: updateInProgress(deadlines.now) }
+    : service;
+}
+
+export function updateInProgress(startedAt: string): UpdateStatus {
+  return { state: "updating", startedAt, message: "update in progress" };
+}
+
+/** Counts the failed slots. Above the ratio the update is paused or rolled back. */
+function withFailures(context: ServiceContext, { judged, outdated }: Progress): Service {
+  const { service } = context;
+  const status = service.updateStatus;
+  if (status === undefined || !countsFailures(service)) return service;
+  const known = new Set(status.failedTasks);
+  const fresh = judged.flatMap(({ proof }) =>
+    proof.kind === "failed" && !known.has(proof.task.id) ? proof.task : [],
+  );
+  const latest = fresh.at(-1);
+  if (latest === undefined) return service;
+  const failedTasks = [...known, ...fresh.map(({ id }) => id)];
+  const tried = judged.filter(
+    ({ proof }) => proof.kind !== "untried" && isOfUpdate(service, proof.task),
+  );
+  const ratio = failedTasks.length / Math.max(failedTasks.length, tried.length + outdated.length);
+  const counted = { ...service, updateStatus: { ...status, failedTasks } };
+  return ratio <= (configOf(service).maxFailureRatio ?? 0)
+    ? counted
+    : afterFailure(context, counted, latest);
+}
+
+function isOfUpdate({ specVersion }: Service, task: Task): boolean {
+  return task.specVersion.index === specVersion.index;
+}
+
+/** Why the update cannot continue: each slot in its way has a task with a wait, which runs on a node that cannot stop it. */
+function stallOf(context: ServiceContext, { judged, outdated }: Progress): string | undefined {
+  const { nodes, deadlines } = context;
+  const isStuck = (task: Task) =>
+    isWaiting(context, task) &&
+    !isOutOfReach(task, nodes) &&
+    deadlines.hasLasted(task.nodeID ?? "", STALL_MS_MAX);
+  const starting = judged.filter(({ proof }) => proof.kind === "starting" && isComing(proof.task));
+  const next = starting.length === 0 ? outdated : starting.map(({ slot }) => slot);
+  const stuck = next[0]?.tasks.find(isStuck);
+  if (stuck === undefined || !next.every((slot) => slot.tasks.some(isStuck))) return undefined;
+  const name = nodes.get(stuck.nodeID ?? "")?.description?.hostname ?? stuck.nodeID;
+  return `update paused: node ${name} cannot stop task ${stuck.id}, which must not run twice. Start or unlock the node's daemon and Engine, or drain the node. Then repeat the update`;
+}
+
+/** Completes an update without outdated slots, once its version has been monitored in all of them. */
+function concluded(context: ServiceContext, judged: readonly JudgedSlot[]): Service {
+  const { service, deadlines } = context;
+  const { updateStatus: status, ...withoutStatus } = service;
+  const isUndecided = (each: JudgedSlot) => {
+    const task = awaitedIn(context, each);
+    // A task that had no node before the update may never get one.
+    return (
+      each.proof.kind === "monitored" ||
+      (task !== undefined && (isOfUpdate(service, task) || !isHopeless(context, task)))
+    );
+  };
+  if (status === undefined || judged.some(isUndecided)) return service;
+  const hasRun = judged.some(({ proof }) => proof.kind === "passed" || proof.kind === "failed");
+  if (hasRun || status.state === "rollback_started")
+    return completed(service, status, deadlines.now);
+  // A service without tasks has no update, as in Docker.
+  return judged.some(({ slot }) => slot.wanted.length > 0) ? service : withoutStatus;
+}
+
+function completed(service: Service, status: UpdateStatus, now: string): Service {
+  const isRollback = status.state === "rollback_started";
+  const { failedTasks: _failedTasks, cause, ...shown } = status;
+  return {
+    ...service,
+    updateStatus: {
+      ...shown,
+      state: isRollback ? "rollback_completed" : "completed",
+      message: isRollback ? withCause("rollback completed", cause) : "update completed",
+      completedAt: now,
+    },
+  };
+}
+
+/** The service after this task has failed its update: paused or rolled back. */
+export function afterFailure(context: ServiceContext, service: Service, task: Task): Service {
+  const cause = isOverdue(task) ? lackText(task) : undefined;
+  const dueTo = withCause(`due to failure or early termination of task ${task.id}`, cause);
+  const isRollback = service.updateStatus?.state === "rollback_started";
+  if (configOf(service).failureAction !== "rollback")
+    return paused(service, `update paused ${dueTo}`);
+  if (isRollback) return paused(service, `rollback paused ${dueTo}`);
+  return rolledBack(context, service, dueTo, cause);
+}
+
+/** Docker's text comes first. */
+function withCause(text: string, cause: string | undefined): string {
+  return cause === undefined ? text : `${text}: ${cause}`;
+}
+
+function rolledBack(
+  { nextRevision }: ServiceContext,
+  service: Service,
+  dueTo: string,
+  cause: string | undefined,
+): Service {
+  // The credentials are for the new image's registry.
+  const { previousSpec, previousRegistryAuth, registryAuth: _, updateStatus, ...rest } = service;
+  if (previousSpec === undefined) return paused(service, `update paused ${dueTo}`);
+  const startedAt = updateStatus?.startedAt;
+  return {
+    ...rest,
+    spec: restoredSpec(service.spec, previousSpec),
+    ...defined({ registryAuth: previousRegistryAuth }),
+    specVersion: { index: nextRevision },
+    updateStatus: {
+      state: "rollback_started",
+      message: `update rolled back ${dueTo}`,
+      ...defined({ startedAt, cause }),
+    },
+  };
+}
+
+function paused(service: Service, message: string): Service {
+  const status = service.updateStatus;
+  const state = status?.state === "rollback_started" ? "rollback_paused" : "paused";
+  return { ...service, updateStatus: { ...status, state, message } };
+}
