@@ -2,7 +2,6 @@
  * The autoscaler's loop. It surveys the nodes while a service has `weft.scale.max`, and writes the decisions. The loads
  * stay in memory, so a new leader measures again before it changes anything.
  */
-
 import type { Clock, Timer } from "../../base/clock.ts";
 import { defined } from "../../base/data/defined.ts";
 import { messageOf } from "../../base/errors.ts";
@@ -17,13 +16,14 @@ import {
   scalePolicyOf,
   withReplicas,
 } from "../../shared/cluster/services/scale-labels.ts";
-import { isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { NodeUsage } from "../../shared/protocol/assignment.ts";
+import { failuresBefore } from "../orchestrator/slots/restart-counts.ts";
 import { isRunning } from "../orchestrator/slots/slots.ts";
 import type { Snapshot, Store } from "../store/store.ts";
 import { type Decision, decide, pauseOf, QUIET_SURVEYS, SURVEY_MS } from "./decide.ts";
 import { roomIn, type TakeRoom } from "./room.ts";
-import { type Load, loadOf, type TaskLoad, taskLoadOf } from "./task-loads.ts";
+import { followsShortLife, type Load, loadOf, type TaskLoad, taskLoadOf } from "./task-loads.ts";
 
 export interface AutoscalerComponents {
   readonly store: Store;
@@ -35,7 +35,7 @@ export interface AutoscalerComponents {
 export class Autoscaler implements Startable {
   readonly #components: AutoscalerComponents;
   readonly #reconciler: Reconciler;
-  #tasks = new Map<string, TaskLoad>();
+  readonly #tasks = new Map<string, TaskLoad>();
   /** By service: its recent loads, which are valid for this number of replicas. */
   readonly #histories = new Map<string, { replicas: number; loads: readonly Load[] }>();
   /** Undefined while no service has the labels. */
@@ -84,31 +84,44 @@ export class Autoscaler implements Startable {
     this.#timer = clock.timer("autoscaler", SURVEY_MS, () => this.#reconciler.markDirty());
     const usage = await survey();
     const snapshot = store.view();
-    this.#measure(snapshot, usage);
+    const nowMs = clock.monotonic();
+    this.#measure(snapshot, usage, nowMs);
     const takeRoom = roomIn(snapshot);
     for (const service of snapshot.list("service").filter(isScaled)) {
-      const decision = this.#decide(snapshot, service, takeRoom);
+      const decision = this.#decide(snapshot, service, takeRoom, nowMs);
       if (decision !== undefined) await this.#write(service, decision);
     }
   }
 
-  /** A node's report counts only for its own tasks. */
-  #measure(snapshot: Snapshot, usage: ReadonlyMap<string, NodeUsage>): void {
-    const [before, nowMs] = [this.#tasks, this.#components.clock.monotonic()];
-    this.#tasks = new Map();
+  /** A node's report counts only for its own tasks. A running task without a report keeps its age. */
+  #measure(snapshot: Snapshot, usage: ReadonlyMap<string, NodeUsage>, nowMs: number): void {
+    for (const [id, load] of this.#tasks) {
+      const task = snapshot.get("task", id);
+      if (task !== undefined && !isOver(task)) this.#tasks.set(id, { ...load, cores: undefined });
+      else this.#tasks.delete(id);
+    }
     for (const [nodeID, report] of usage) {
-      for (const task of typeof report === "string" ? [] : report.tasks) {
-        if (snapshot.get("task", task.taskID)?.nodeID !== nodeID) continue;
-        this.#tasks.set(task.taskID, taskLoadOf(before.get(task.taskID), task, nowMs));
+      for (const figures of typeof report === "string" ? [] : report.tasks) {
+        const task = snapshot.get("task", figures.taskID);
+        if (task?.nodeID !== nodeID) continue;
+        const load = taskLoadOf(this.#tasks.get(task.id), figures, nowMs);
+        this.#tasks.set(task.id, { ...load, countsEarly: followsShortLife(task) });
       }
     }
   }
 
-  #decide(snapshot: Snapshot, service: Service, takeRoom: TakeRoom): Decision | undefined {
+  #decide(
+    snapshot: Snapshot,
+    service: Service,
+    takeRoom: TakeRoom,
+    nowMs: number,
+  ): Decision | undefined {
     const { id, spec } = service;
     const [policy, replicas] = [scalePolicyOf(spec), replicasOf(spec)];
-    const running = snapshot.tasksOfService(id).filter(isWanted).filter(isRunning);
-    const [task] = running;
+    const wanted = snapshot.tasksOfService(id).filter(isWanted);
+    const running = wanted.filter(isRunning);
+    const failing = wanted.find((each) => failuresBefore(each, this.#components.clock.now()) > 0);
+    const task = running[0] ?? failing;
     if (policy === undefined || task === undefined || pauseOf(service) !== undefined) {
       this.#histories.delete(id);
       return {};
@@ -116,14 +129,14 @@ export class Autoscaler implements Startable {
     const history = this.#histories.get(id);
     const load = loadOf(
       running.map((each) => this.#tasks.get(each.id)),
-      this.#components.clock.monotonic(),
+      nowMs,
     );
     const loads = [...(history?.replicas === replicas ? history.loads : []), load].slice(
       -QUIET_SURVEYS,
     );
     // A task keeps an earlier placement while its node meets the present one.
     const roomFor = (tasks: number) => takeRoom({ ...task, spec: spec.taskTemplate }, tasks);
-    const decision = decide({ policy, replicas, loads, roomFor });
+    const decision = decide({ policy, replicas, loads, roomFor, isFailing: failing !== undefined });
     // A falling load needs no further five minutes for each step.
     const next = decision?.change?.reason === "quiet" ? decision.change.to : replicas;
     this.#histories.set(id, { replicas: next, loads });

@@ -109,7 +109,7 @@ test("the maximum and a minute without figures are obstacles, and a wrong number
     decide({
       policy: { min: 2, max: 3, cores: 1 },
       replicas,
-      loads: Array.from({ length: 6 }, () => ({ least, most })),
+      loads: Array.from({ length: 6 }, () => ({ least, most, counted: replicas })),
       roomFor,
     });
   assert.deepEqual(after(3, 9, 9), { obstacle: { kind: "maximum" } });

@@ -1,7 +1,13 @@
 /** Decides a service's number of replicas from its recent loads. Pure. */
+
 import { defined } from "../../base/data/defined.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
-import type { ScaleChange, ScaleObstacle, Service } from "../../shared/cluster/objects.ts";
+import {
+  isUnfinished,
+  type ScaleChange,
+  type ScaleObstacle,
+  type Service,
+} from "../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../shared/cluster/services/canary.ts";
 import {
   inRange,
@@ -35,6 +41,8 @@ export interface Situation {
   readonly replicas: number;
   /** One for each survey since the last growth, manual scaling or pause, the newest last. */
   readonly loads: readonly Load[];
+  /** Whether a slot has recent failures. */
+  readonly isFailing?: boolean;
   readonly roomFor: (tasks: number) => Room;
 }
 
@@ -46,9 +54,11 @@ export function decide(situation: Situation): Decision | undefined {
   const lowest = Math.min(...latest(BUSY_SURVEYS, "least"));
   if (inRange(policy, from) !== from)
     return { change: { from, to: inRange(policy, from), reason: "out-of-range", cores: lowest } };
-  if (loads.length >= BUSY_SURVEYS && lowest > from * policy.cores * (1 + TOLERANCE))
-    return growth(situation, lowest);
+  const busy = busyCores(situation);
+  if (busy !== undefined) return growth(situation, busy);
   if (loads.length < SETTLED_SURVEYS) return undefined;
+  if (situation.isFailing && latest(SETTLED_SURVEYS, "counted").every((tasks) => tasks === 0))
+    return { obstacle: { kind: "failing-tasks" } };
   if (!latest(SETTLED_SURVEYS, "most").some(Number.isFinite))
     return { obstacle: { kind: "no-figures" } };
   const cores = Math.max(...latest(QUIET_SURVEYS, "most"));
@@ -56,6 +66,21 @@ export function decide(situation: Situation): Decision | undefined {
   return loads.length >= QUIET_SURVEYS && to < from
     ? { change: { from, to, reason: "quiet", cores } }
     : {};
+}
+
+/**
+ * The lowest load of the last surveys, if all of them exceed the target. Overload makes tasks die and nodes miss surveys.
+ * So a survey with missing tasks is left out, unless the other tasks give a clear answer.
+ */
+function busyCores({ policy, replicas, loads }: Situation): number | undefined {
+  const exceeds = ({ least }: Load, tasks: number) =>
+    least > tasks * policy.cores * (1 + TOLERANCE);
+  const isBusy = (load: Load) => exceeds(load, replicas);
+  const isCalm = (load: Load) => load.counted > 0 && !exceeds(load, load.counted);
+  const clear = loads.filter((load) => isBusy(load) || isCalm(load)).slice(-BUSY_SURVEYS);
+  const isRecent = loads.slice(-SETTLED_SURVEYS).some(isBusy);
+  if (clear.length < BUSY_SURVEYS || !clear.every(isBusy) || !isRecent) return undefined;
+  return Math.min(...clear.map(({ least }) => least));
 }
 
 function growth({ policy, replicas: from, roomFor }: Situation, cores: number): Decision {
@@ -67,13 +92,11 @@ function growth({ policy, replicas: from, roomFor }: Situation, cores: number): 
   });
 }
 
-/** Why the service is left alone. During an update, even a paused one, new tasks would get an unproven version. */
+/** Why the service is left alone. During an update, even a paused one, the load may be the new version's fault. */
 export function pauseOf(service: Service): string | undefined {
   const { spec, updateStatus } = service;
   if (LABELS.hold.of(spec.labels) !== "false") return "the service is held";
   if (replicasOf(spec) === 0) return "the service has 0 replicas";
   if (canaryWaitOf(service) !== undefined) return "a canary waits";
-  return updateStatus?.state.endsWith("completed") === false
-    ? "an update is not complete"
-    : undefined;
+  return isUnfinished(updateStatus) ? "an update is not complete" : undefined;
 }
