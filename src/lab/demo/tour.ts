@@ -1,6 +1,6 @@
 /**
  * The steps of `weft demo`. Three hosts form a cluster and publish a service. Every host answers, also while a task and
- * a daemon are killed. Each step runs a user's command and checks its effect.
+ * a daemon are killed and a bad version is deployed. Each step runs a user's command and checks its effect.
  */
 import { messageOf } from "../../base/errors.ts";
 import type { Host } from "../host.ts";
@@ -39,6 +39,7 @@ export async function runTour(screen: Screen, signal: AbortSignal): Promise<Tour
     () => tour.everyHostAnswers(),
     () => tour.killTask(),
     () => tour.killDaemon(),
+    () => tour.deployBadVersion(),
     () => tour.changeService(),
     () => tour.closedPort(),
   ];
@@ -162,6 +163,32 @@ class Tour {
     await this.#type(this.#manager, ["node", "ls"]);
   }
 
+  async deployBadVersion(): Promise<void> {
+    this.#screen.title("A bad version is deployed, and rolled back");
+    this.#screen.note("The new version never passes its health check.");
+    const inspect = ["service", "inspect", "--format", "{{.UpdateStatus.State}}", SERVICE];
+    let state: string | undefined;
+    const samples = await this.#watch(
+      PORT,
+      2 * STEP_TIMEOUT_MS,
+      async () => {
+        if (state === undefined) {
+          await this.#type(this.#manager, [
+            ...["service", "update", "--detach", "--update-failure-action", "rollback"],
+            ...["--health-cmd", "exit 1", "--health-interval", "1s", SERVICE],
+          ]);
+        }
+        state = (await this.#manager.docker(inspect)).stdout.trim();
+      },
+      () => state === "rollback_completed",
+    );
+    await this.#type(this.#manager, inspect);
+    await this.#type(this.#manager, ["service", "ps", SERVICE]);
+    if (state === "rollback_completed") this.#screen.right("the earlier version runs again");
+    else this.fail(`the update is ${state}, and not rolled back`);
+    this.#check(samples, { failures: 0 });
+  }
+
   async changeService(): Promise<void> {
     this.#screen.title("A second port, and more tasks");
     const publish = `published=${SECOND_PORT},target=80`;
@@ -219,15 +246,20 @@ class Tour {
     throw new Error(`no host runs a task of ${SERVICE}`);
   }
 
-  /** Shows the live view for some seconds, and calls `onSecond` at the end of each. */
-  async #watch(port: number, forMs: number, onSecond?: () => Promise<void>): Promise<Sample[]> {
+  /** Shows the live view for some seconds or until `isOver`, and calls `onSecond` after each second. */
+  async #watch(
+    port: number,
+    forMs: number,
+    onSecond?: () => Promise<void>,
+    isOver = (): boolean => false,
+  ): Promise<Sample[]> {
     const targets = this.#lab.hosts.map((host) => `${host.name}=http://${host.ip}:${port}/`);
     const names = this.#lab.hosts.map((host) => host.name);
     const requests = await Requests.start(this.#lab.client(), targets, REQUEST_INTERVAL_MS);
     const samples: Sample[] = [];
     try {
       const end = performance.now() + forMs;
-      while (performance.now() < end) {
+      while (performance.now() < end && !isOver()) {
         await second(this.#signal);
         samples.push(...requests.newSamples());
         this.#screen.live(table(tally(samples, names)));
