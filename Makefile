@@ -62,9 +62,14 @@ machines: ## the Debian package on two emulated machines with their own kernels,
 check: deps ## what needs no root: format, lint, types, unit tests
 	@node --run check
 
-sim: deps ## whole clusters under random faults in virtual time, for MINUTES=10; SEED=17 replays one
+sim: deps ## whole clusters under random faults in virtual time, for MINUTES=10, then all triples of events; SEED=17 replays one
+ifeq ($(REPLAY)$(SHAPES),)
 	@node test/sim/cluster/main.ts $(if $(SEED),--seed=$(SEED)) $(if $(SIZE),--size=$(SIZE)) \
 	  $(if $(filter-out 0 no false,$(KEEP_ROLES)),--keep-roles) $(if $(MINUTES),--minutes=$(MINUTES))
+endif
+ifeq ($(SEED)$(SIZE)$(KEEP_ROLES)$(MINUTES),)
+	@node test/sim/explorer/main.ts $(if $(REPLAY),--replay $(REPLAY),$(SHAPES))
+endif
 
 sim-gossip: deps ## the gossip alone on a simulated network, thousands of seeds; SEED=17 replays one
 	@SIM_FACTOR=$${SIM_FACTOR:-10} node test/run.ts test/sim/*.test.ts

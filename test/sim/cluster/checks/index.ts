@@ -2,6 +2,7 @@
 
 import type { Cluster } from "../cluster.ts";
 import { MANAGER_CHECKS } from "../managers/checks.ts";
+import { badVersions } from "./bad-versions.ts";
 import { canaries } from "./canaries.ts";
 import { certificates } from "./certificates.ts";
 import type { Check } from "./check.ts";
@@ -27,6 +28,7 @@ export const CHECKS: readonly ((cluster: Cluster) => Check)[] = [
   movedData,
   moves,
   canaries,
+  badVersions,
   floatingHolders,
   floatingReturns,
   startOrder,

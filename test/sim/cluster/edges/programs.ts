@@ -28,7 +28,7 @@ export const IMAGES: Readonly<Record<string, Image>> = {
   "elsewhere:latest": { startMs: 50, stopMs: 20, otherPort: 8000 },
   "once:latest": { startMs: 3_000, stopMs: 20, exitCode: 0 },
   "long:latest": { startMs: 25_000, stopMs: 5_000, exitCode: 0 },
-  "broken:latest": { startMs: 100, stopMs: 20, exitCode: 1 },
+  "broken:latest": { startMs: 3_000, stopMs: 20, exitCode: 1 },
 };
 
 const LISTEN = "0A";

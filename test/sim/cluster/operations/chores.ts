@@ -3,13 +3,14 @@
 import { hostOf } from "../../../../src/base/net/host-port.ts";
 import type { Random } from "../../../../src/base/random.ts";
 import { canaryWaitOf } from "../../../../src/shared/cluster/services/canary.ts";
+import { needsCorrection } from "../checks/bad-versions.ts";
 import type { Cluster } from "../cluster.ts";
 import type { SimNode } from "../node.ts";
 import { promote } from "./canary.ts";
 import { join, reconnect, removeNode } from "./nodes.ts";
 import { setImage } from "./services.ts";
 import { retryChore } from "./sites.ts";
-import { BROKEN_IMAGE, GOOD_IMAGES } from "./specs.ts";
+import { GOOD_IMAGES } from "./specs.ts";
 
 /** Undefined if the cluster needs nothing from its user. */
 export function nextChore(cluster: Cluster, random: Random): (() => Promise<void>) | undefined {
@@ -22,14 +23,7 @@ export function nextChore(cluster: Cluster, random: Random): (() => Promise<void
   if (left !== undefined && !members.has("")) return () => removeNode(cluster, random, left.id);
   const stranded = nodes.find((node) => isStranded(cluster, node));
   if (stranded !== undefined) return () => reconnect(cluster, random, stranded);
-  // An update pauses for good if one of its tasks fails, also by a fault.
-  const stuck = objects
-    .list("service")
-    .find(
-      ({ spec, updateStatus }) =>
-        spec.taskTemplate.containerSpec.image === BROKEN_IMAGE ||
-        updateStatus?.state.endsWith("paused"),
-    );
+  const stuck = objects.list("service").find((service) => needsCorrection(objects, service));
   if (stuck !== undefined) return () => setImage(cluster, random, stuck.spec.name, GOOD_IMAGES[0]);
   const retry = retryChore(cluster, random);
   if (retry !== undefined) return retry;

@@ -42,10 +42,12 @@ export const SERVICE_OPERATIONS: readonly Operation[] = [
   },
   {
     name: "update to a broken image",
-    weight: 1,
+    weight: 3,
     async run(cluster, random) {
       const name = anyService(cluster, random, ["web", "edge"]);
-      cluster.calm?.ports.delete(name);
+      // With stop-first, the slots that get the version may be all that the service has.
+      const { order, failureAction } = serviceNamed(cluster, name)?.spec.updateConfig ?? {};
+      if (order !== "start-first" || failureAction === "continue") cluster.calm?.ports.delete(name);
       await setImage(cluster, random, name, BROKEN_IMAGE);
     },
   },

@@ -1,0 +1,121 @@
+/** A model of the nodes. It pulls images, starts and stops programs, and reports the tasks' states. */
+
+import type { Clock } from "../../../src/base/clock.ts";
+import { present } from "../../../src/base/data/defined.ts";
+import type { Snapshot, Transaction } from "../../../src/manager/store/store.ts";
+import {
+  isTaskStateAtLeast,
+  isTerminal,
+  type Node,
+  type Task,
+  type TaskSpec,
+  type TaskState,
+} from "../../../src/shared/cluster/objects.ts";
+import { isWanted } from "../../../src/shared/cluster/tasks/task-lifecycle.ts";
+import { DATA } from "./shapes.ts";
+
+export const NODE_IDS = ["n1", "n2", "n3"];
+
+const SECONDS = { pull: 2, start: 3, failedCheck: 8, shortLife: 9, job: 12, stop: 1 };
+
+/** `missing` is in no registry, `sick` never passes its health check, and `shortLived` exits after the default monitor. */
+export function isBad(image: string): boolean {
+  return ["missing", "sick", "shortLived"].includes(image);
+}
+
+export function imageOf({ containerSpec }: TaskSpec): string {
+  return containerSpec.image;
+}
+
+export interface NodeChange {
+  readonly availability?: Node["spec"]["availability"];
+  readonly state?: Node["status"]["state"];
+}
+
+export class Hosts {
+  /** The tasks whose program is alive. The store may differ. */
+  readonly programs = new Map<string, Task>();
+  /** The tasks whose program was ended from outside, with its host or its Engine. */
+  readonly interrupted = new Set<string>();
+  /** The nodes that have the volume. */
+  readonly volumes = new Set<string>();
+  readonly #sinceMs = new Map<string, number>();
+  readonly #clock: Clock;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  change(tx: Transaction, id: string, { availability, state }: NodeChange): void {
+    const node = tx.get("node", id);
+    if (node?.description === undefined) throw new Error(`unknown node ${id}`);
+    tx.put("node", {
+      ...node,
+      spec: { ...node.spec, availability: availability ?? node.spec.availability },
+      status: { ...node.status, state: state ?? node.status.state },
+      description: { ...node.description, localVolumes: this.volumes.has(id) ? [DATA.source] : [] },
+    });
+    if (state === "down") this.interrupt(id);
+  }
+
+  interrupt(nodeID: string): void {
+    for (const task of this.programs.values()) {
+      if (task.nodeID !== nodeID) continue;
+      this.programs.delete(task.id);
+      this.interrupted.add(task.id);
+    }
+  }
+
+  hasReports(snapshot: Snapshot): boolean {
+    return snapshot.list("task").some((task) => this.#next(snapshot, task) !== undefined);
+  }
+
+  reportAll(tx: Transaction): void {
+    for (const task of tx.list("task")) {
+      const state = this.#next(tx, task);
+      if (state !== undefined) this.report(tx, task, state);
+    }
+  }
+
+  report(tx: Transaction, task: Task, state: TaskState): void {
+    const { id, nodeID = "" } = task;
+    const interrupted = this.interrupted.has(id);
+    const hasExited = isTerminal(state) && (this.programs.delete(id) || interrupted);
+    const containerStatus = hasExited ? { exitCode: state === "failed" ? 1 : 0 } : undefined;
+    const timestamp = new Date(this.#clock.now()).toISOString();
+    const status = {
+      ...task.status,
+      state,
+      timestamp,
+      ...present({ containerStatus, interrupted }),
+    };
+    tx.put("task", { ...task, status });
+    if (state === "starting") this.programs.set(id, task);
+    if (state === "ready" && task.spec.containerSpec.mounts?.length && !this.volumes.has(nodeID)) {
+      this.volumes.add(nodeID);
+      this.change(tx, nodeID, {});
+    }
+  }
+
+  #next(snapshot: Snapshot, task: Task): TaskState | undefined {
+    const { state } = task.status;
+    if (isTerminal(state) || !isTaskStateAtLeast(state, "assigned")) return undefined;
+    if (snapshot.get("node", task.nodeID ?? "")?.status.state !== "ready") return undefined;
+    if (this.interrupted.has(task.id)) return isWanted(task) ? "failed" : "shutdown";
+    const [key, nowMs] = [`${task.id} ${state} ${isWanted(task)}`, this.#clock.now()];
+    const sinceMs = this.#sinceMs.get(key) ?? nowMs;
+    this.#sinceMs.set(key, sinceMs);
+    const after = (seconds: number, next: TaskState) =>
+      nowMs - sinceMs >= seconds * 1_000 ? next : undefined;
+    const image = imageOf(task.spec);
+    if (!isWanted(task)) return after(this.programs.has(task.id) ? SECONDS.stop : 0, "shutdown");
+    if (state === "assigned") return "preparing";
+    if (state === "preparing")
+      return after(SECONDS.pull, image === "missing" ? "rejected" : "ready");
+    if (state === "ready") return task.desiredState === "running" ? "starting" : undefined;
+    if (image === "sick") return after(SECONDS.failedCheck, "failed");
+    if (state === "starting") return after(SECONDS.start, "running");
+    if (image === "shortLived") return after(SECONDS.shortLife, "failed");
+    return task.jobIteration === undefined ? undefined : after(SECONDS.job, "complete");
+  }
+}

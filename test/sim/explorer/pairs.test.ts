@@ -1,0 +1,12 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { explore } from "./explore.ts";
+import { SHAPES } from "./shapes.ts";
+
+for (const [name, { events }] of Object.entries(SHAPES)) {
+  test(`no event and no pair of events harms a service: ${name}`, async () => {
+    const { played, failures } = await explore(name, 2);
+    assert.equal(failures.length, 0, failures.join("\n"));
+    assert.ok(played > events.length ** 2, `only ${played} sequences could happen`);
+  });
+}
