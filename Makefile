@@ -1,6 +1,6 @@
 # `make demo` and `make test` do their own set-up; everything else is in docs/internals/hacking.md.
 .DEFAULT_GOAL := help
-.PHONY: lint types help setup service deps build deb rpm tarball demo test test-slow hosts release-check machines check sim sim-gossip lab bench kernel soak chaos migration clean
+.PHONY: lint lint-lua types help setup service deps build deb rpm tarball demo test test-slow hosts release-check machines check sim sim-gossip lab bench kernel soak chaos migration clean
 
 # The Node.js that the project pins, and its tools; a shell that became root by su lacks the system's.
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH):/usr/sbin:/sbin
@@ -40,7 +40,7 @@ demo: setup ## three hosts form a cluster, publish a service, and every host ans
 
 test: ## all but the slow tests: format, lint, types, unit tests, kernel tests, real hosts (root)
 	@scripts/setup.sh $(if $(filter slow,$(SUITES)),slow,test)
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync lint types
+	@$(MAKE) --no-print-directory --jobs=2 --output-sync lint lint-lua types
 	@node test/run.ts $(SUITES)
 
 test-slow: ## the slow tests, which CI runs after `make test` (root)
@@ -49,6 +49,9 @@ test-slow: ## the slow tests, which CI runs after `make test` (root)
 
 lint types:
 	@node --run $@
+
+lint-lua:
+	@luacheck --quiet --no-color src
 
 release-check: ## what CI does not run: the packages on Debian 12 and 13 with systemd, npm's ways, and `make machines` (root)
 	@scripts/setup.sh release

@@ -12,6 +12,7 @@ import { commitOf } from "../src/commands/cli/git-commit.ts";
 import { COMPLETIONS } from "../src/commands/cli/help/completion.ts";
 import { manPage } from "../src/commands/cli/help/man-page.ts";
 import { keeperVersion } from "../src/node/keeper/keeper-version.ts";
+import { LUA_SOURCES } from "../src/node/proxy/lua/scripts.ts";
 import { bundledLicenses } from "./bundled-licenses.ts";
 
 const root = resolve(import.meta.dirname, "..");
@@ -34,7 +35,10 @@ const { metafile } = await build({
   mainFields: ["module", "main"],
   // koffi looks for its native library beside itself.
   external: ["koffi"],
-  define: { WEFT_COMMIT: JSON.stringify(await commitOf(root)) },
+  define: {
+    WEFT_COMMIT: JSON.stringify(await commitOf(root)),
+    WEFT_LUA: JSON.stringify(JSON.stringify(LUA_SOURCES)),
+  },
   banner: {
     js: 'import { createRequire } from "node:module"; const require = createRequire(import.meta.url);',
   },

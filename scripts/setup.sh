@@ -30,7 +30,7 @@ required="nft:nftables ip:iproute2 iptables:iptables dockerd:docker.io docker:do
   /usr/lib/python3/dist-packages/docker/__init__.py:python3-docker"
 stream="/usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream"
 # The lab's hosts use the firewalls. This machine's own firewall does not change.
-test="ufw:ufw firewall-cmd:firewalld mmdebstrap:mmdebstrap $stream"
+test="ufw:ufw firewall-cmd:firewalld mmdebstrap:mmdebstrap luacheck:lua-check $stream"
 # Debian 12's docker command has BuildKit built in.
 grep -qs "^VERSION_CODENAME=bookworm$" /etc/os-release ||
   test="$test /usr/libexec/docker/cli-plugins/docker-buildx:docker-buildx"

@@ -10,6 +10,7 @@ import { ROUTE_AWAITED_MS_MAX } from "../../shared/mesh/stop-limits.ts";
 import { accessLogRules } from "./access-log.ts";
 import { ACCEPTED_TABLE, authRules, authScript } from "./auth/auth-rules.ts";
 import { FLAGS, has, isListed, type MapName, mapFile, rootDirectory } from "./haproxy-tables.ts";
+import { luaScript } from "./lua/scripts.ts";
 import { optionRules, optionScript } from "./option-rules.ts";
 import { DECRYPTING, ownTLSAddress, passThroughRules } from "./pass-through.ts";
 import { pathReadings } from "./path-readings.ts";
@@ -241,15 +242,11 @@ ${optionRules(directory, authRules(directory))}
 `;
 }
 
-/** HAProxy has no rule that waits for a server. */
 function awaitTask(directory: string): string {
-  return `local services = Map.new("${mapFile(directory, "services")}", Map._str)
-core.register_action("await-task", { "http-req", "tcp-req" }, function(txn)
-  local index = txn:get_var("txn.index")
-  for _ = 1, ${TASK_WAIT_MS / TASK_POLL_MS} do
-    if not (services:lookup(index) or ""):find("|.*${FLAGS.waiting}") then return end
-    core.msleep(${TASK_POLL_MS})
-  end
-end)
-`;
+  return luaScript("await-task", {
+    SERVICES_MAP: mapFile(directory, "services"),
+    WAITING_FLAG: FLAGS.waiting,
+    POLLS_MAX: TASK_WAIT_MS / TASK_POLL_MS,
+    POLL_MS: TASK_POLL_MS,
+  });
 }

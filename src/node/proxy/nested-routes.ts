@@ -1,4 +1,4 @@
-/** For each service, the paths below its own that belong to other services. path-readings.ts looks them up. Pure. */
+/** For each service, the paths below its own that belong to other services. lua/path-readings.lua looks them up. Pure. */
 import { wildcardOver } from "../../shared/certificates/server-certificate.ts";
 import type { ProxyRoute } from "./proxy.ts";
 

@@ -1,12 +1,13 @@
 /** Applies a route's options. They are one entry of a map, with users' texts in base64, so no text becomes syntax. */
 import type { Header } from "../../shared/cluster/labels/route-option-values.ts";
 import { mapFile } from "./haproxy-tables.ts";
+import { luaScript } from "./lua/scripts.ts";
 import type { ProxyRoute } from "./proxy.ts";
 
 const FIELDS = ["hsts", "redirect", "request", "response"] as const;
 type Field = (typeof FIELDS)[number];
 
-/** HAProxy compares the beginning of a type. Event streams are not among them. */
+/** The content types to compress. HAProxy compares the beginning of a type. Event streams are not among them. */
 export const COMPRESSED_TYPES = [
   ...["html", "css", "plain", "xml", "javascript", "csv", "markdown"].map((type) => `text/${type}`),
   ...[
@@ -26,7 +27,7 @@ export const COMPRESSED_TYPES = [
   "image/svg+xml",
 ];
 
-/** Undefined if these rules have nothing to do. */
+/** A route's entry in the map `options`. Undefined if these rules have nothing to do. */
 export function optionsEntry({ path = "", options }: ProxyRoute): string | undefined {
   if (options === undefined) return undefined;
   const { hsts = "", redirect = "", strip, requestHeaders = [], responseHeaders = [] } = options;
@@ -59,37 +60,9 @@ ${auth}
 `;
 }
 
-/** HAProxy's rules cannot take a header's name from a map. */
 export function optionScript(): string {
-  return String.raw`local function field(txn, at)
-  return txn.sc:b64dec(core.tokenize(txn:get_var("txn.options"), "|")[at])
-end
-
-local function change_headers(http, lines, delete, add)
-  for name, value in lines:gmatch("\n(%S+) ([^\n]*)") do
-    delete(http, name)
-    if value ~= "" then add(http, name, value) end
-  end
-end
-
-core.register_action("change-request", { "http-req" }, function(txn)
-  local text, http = field(txn, ${FIELDS.indexOf("request") + 1}), txn.http
-  -- The client may have escaped letters of the prefix, so only its segments count.
-  local _, segments = text:match("^[^\n]*"):gsub("/", "")
-  if segments > 0 then
-    local rest = txn.sf:path():gsub("/[^/]*", "", segments)
-    http:req_set_path(rest == "" and "/" or rest)
-  end
-  -- CGI and its relatives read "_" and "." as "-", so a client could replace a header by another spelling.
-  local names = text:gsub("[_.]", "-")
-  for name in pairs(http:req_get_headers()) do
-    if names:find("\n" .. name:gsub("[_.]", "-") .. " ", 1, true) then http:req_del_header(name) end
-  end
-  change_headers(http, text, http.req_del_header, http.req_add_header)
-end)
-
-core.register_action("change-response", { "http-res" }, function(txn)
-  change_headers(txn.http, field(txn, ${FIELDS.indexOf("response") + 1}), txn.http.res_del_header, txn.http.res_add_header)
-end)
-`;
+  return luaScript("options", {
+    REQUEST_FIELD: FIELDS.indexOf("request") + 1,
+    RESPONSE_FIELD: FIELDS.indexOf("response") + 1,
+  });
 }

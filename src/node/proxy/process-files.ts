@@ -115,7 +115,7 @@ export function processNumbers(directory: string): readonly number[] {
   return numbers.toSorted((a, b) => a - b);
 }
 
-/** Returns its ID while it ends. HAProxy has no state to save. */
+/** Kills a process, and returns its ID while it ends. HAProxy has no state to save. */
 export function killProcess(directory: string, number: number): number | undefined {
   const file = pidFile(directory, number);
   const pid = Number(readIfPresent(file));
@@ -141,13 +141,13 @@ export async function endProcess(directory: string, number: number): Promise<voi
   rmSync(pidFile(directory, number), { force: true });
 }
 
-/** Its sockets stay open until its last thread has ended. */
+/** Whether the process is gone. Its sockets stay open until its last thread has ended. */
 function hasEnded(pid: number): boolean {
   const status = readOfProcess(pid, "status");
   return status === "" || (status.includes("State:\tZ") && status.includes("Threads:\t1\n"));
 }
 
-/** Empty if there is no such process. */
+/** A process' file in /proc. Empty if there is no such process. */
 function readOfProcess(pid: number, name: string): string {
   try {
     return readFileSync(`/proc/${pid}/${name}`, "utf8");

@@ -2,9 +2,11 @@
  * HAProxy's part of basic auth. Its own user lists cannot change at run time, lack htpasswd's default hash, and would stall
  * a thread for each bcrypt. So it asks the daemon, and remembers the accepted credentials. It never has a hash.
  */
-import { mapFile } from "../haproxy-tables.ts";
 
-/** In HAProxy's root directory. */
+import { mapFile } from "../haproxy-tables.ts";
+import { luaScript } from "../lua/scripts.ts";
+
+/** The daemon's socket for the checks, in HAProxy's root directory. */
 export const CHECK_SOCKET = "passwords.sock";
 /** The value of the map `locks` for a route without users. */
 export const NO_USERS = "none";
@@ -19,7 +21,7 @@ const RETRY_MS = 200;
 export const ACCEPTED_TABLE = `backend accepted
   stick-table type binary len 32 size ${ACCEPTED_MAX} expire 24d`;
 
-/** After a failure of the script there is no verdict, and the request gets 503. */
+/** The rules that ask for a password. After a failure of the script there is no verdict, and the request gets 503. */
 export function authRules(directory: string): string {
   const answer = "http-request return content-type text/plain status";
   const locked = "{ var(txn.list) -m found }";
@@ -35,38 +37,12 @@ export function authRules(directory: string): string {
 }
 
 export function authScript(directory: string): string {
-  return String.raw`local locks = Map.new("${mapFile(directory, "locks")}", Map._str)
-
-local function ask(question)
-  local socket = core.tcp()
-  socket:settimeout(${CHECK_SECONDS})
-  local verdict = socket:connect("unix@/${CHECK_SOCKET}") and socket:send(question) and socket:receive("*l")
-  socket:close()
-  return verdict
-end
-
-local function verdict_of(txn, token)
-  local list = locks:lookup(txn:get_var("txn.id"))
-  -- The key must not record a verdict of another list.
-  if list ~= txn:get_var("txn.list") then txn:unset_var("txn.key") end
-  if list == nil then return "right" end
-  if list == "${NO_USERS}" then return "none" end
-  if token == nil or #token > ${TOKEN_LENGTH_MAX} then return "wrong" end
-  return ask(list .. " " .. token .. " " .. (txn:get_var("txn.client") or txn.sf:src()) .. "\n")
-end
-
-core.register_action("check-password", { "http-req" }, function(txn)
-  local header = txn.f:req_fhdr_cnt("authorization") == 1 and txn.sf:req_fhdr("authorization") or ""
-  local token = header:match("^[Bb][Aa][Ss][Ii][Cc] +([%w+/]+=?=?)$")
-  local deadline = core.now().sec + ${CHECK_SECONDS}
-  repeat
-    local verdict = verdict_of(txn, token)
-    if verdict and verdict ~= "again" then
-      txn:set_var("txn.verdict", verdict)
-      return
-    end
-    core.msleep(${RETRY_MS})
-  until core.now().sec > deadline
-end)
-`;
+  return luaScript("auth", {
+    LOCKS_MAP: mapFile(directory, "locks"),
+    NO_USERS,
+    CHECK_SOCKET,
+    CHECK_SECONDS,
+    RETRY_MS,
+    TOKEN_LENGTH_MAX,
+  });
 }

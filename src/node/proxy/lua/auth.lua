@@ -1,0 +1,37 @@
+-- Asks the daemon whether a request's password is right, and stores the answer in txn.verdict.
+-- ../auth/auth-rules.ts sets the constants.
+-- luacheck: read globals LOCKS_MAP NO_USERS CHECK_SOCKET CHECK_SECONDS RETRY_MS TOKEN_LENGTH_MAX
+
+local locks = Map.new(LOCKS_MAP, Map._str)
+
+local function ask(question)
+  local socket = core.tcp()
+  socket:settimeout(CHECK_SECONDS)
+  local verdict = socket:connect("unix@/" .. CHECK_SOCKET) and socket:send(question) and socket:receive("*l")
+  socket:close()
+  return verdict
+end
+
+local function verdict_of(txn, token)
+  local list = locks:lookup(txn:get_var("txn.id"))
+  -- The key must not record a verdict of another list.
+  if list ~= txn:get_var("txn.list") then txn:unset_var("txn.key") end
+  if list == nil then return "right" end
+  if list == NO_USERS then return "none" end
+  if token == nil or #token > TOKEN_LENGTH_MAX then return "wrong" end
+  return ask(list .. " " .. token .. " " .. (txn:get_var("txn.client") or txn.sf:src()) .. "\n")
+end
+
+core.register_action("check-password", { "http-req" }, function(txn)
+  local header = txn.f:req_fhdr_cnt("authorization") == 1 and txn.sf:req_fhdr("authorization") or ""
+  local token = header:match("^[Bb][Aa][Ss][Ii][Cc] +([%w+/]+=?=?)$")
+  local deadline = core.now().sec + CHECK_SECONDS
+  repeat
+    local verdict = verdict_of(txn, token)
+    if verdict and verdict ~= "again" then
+      txn:set_var("txn.verdict", verdict)
+      return
+    end
+    core.msleep(RETRY_MS)
+  until core.now().sec > deadline
+end)
