@@ -73,6 +73,11 @@ export class CertificateFiles {
     return [...this.#files.values()];
   }
 
+  /** The hosts of the usable certificates. */
+  get hosts(): readonly string[] {
+    return this.usable.flatMap((file) => file.hosts);
+  }
+
   get problems(): readonly ProxyProblem[] {
     const refused = [...this.#refused].map(([pem, message]): ProxyProblem => {
       const hosts = [...this.#wanted.keys()].filter((host) => this.#wanted.get(host) === pem);

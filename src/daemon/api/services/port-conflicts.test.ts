@@ -3,11 +3,7 @@ import { test } from "node:test";
 import { createMemoryStore } from "../../../manager/store/testing/memory-store.ts";
 import type { Labels, PortConfig, Service, ServiceSpec } from "../../../shared/cluster/objects.ts";
 import { SHARERS_MAX } from "../../../shared/cluster/ports/shared-ports.ts";
-import {
-  makeNetwork,
-  makePort,
-  makeService,
-} from "../../../shared/cluster/testing/factories.ts";
+import { makeNetwork, makePort, makeService } from "../../../shared/cluster/testing/factories.ts";
 import { createService, rollBackService, updateService } from "./service-writes.ts";
 
 const now = new Date(0).toISOString();
