@@ -4,7 +4,7 @@ import { type Json, recordOf } from "../../base/data/decode.ts";
 import { jsonInParts } from "../../base/data/large-json.ts";
 import { writeUserFile } from "../../base/disk/user-files.ts";
 import { ConflictError, InvalidParameterError } from "../../base/errors.ts";
-import { expectedNodeLabel } from "../../manager/store/queries/expected-nodes.ts";
+import { expectedNodeLabel } from "../../manager/store/records/expected-nodes.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { decodeSwarm, type SwarmSecret } from "../../shared/docker/swarm-objects.ts";
 import { COPIED_LABEL } from "./copied-mark.ts";

@@ -6,7 +6,7 @@ import {
   messageOf,
   UnavailableError,
 } from "../../base/errors.ts";
-import { expectedHostnames } from "../../manager/store/queries/expected-nodes.ts";
+import { expectedHostnames } from "../../manager/store/records/expected-nodes.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { decodeInfo } from "../../shared/docker/engine-objects.ts";
 import {

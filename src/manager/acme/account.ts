@@ -2,7 +2,7 @@
 import { createHash, createPublicKey, generateKeyPairSync } from "node:crypto";
 import { defined } from "../../base/data/defined.ts";
 import { newID } from "../../base/ids.ts";
-import type { AcmeAccount } from "../store/queries/acme-records.ts";
+import type { AcmeAccount } from "../store/records/acme-records.ts";
 
 export type AccountSettings = Pick<AcmeAccount, "email" | "directory" | "roots" | "bindingID">;
 

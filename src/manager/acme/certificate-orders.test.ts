@@ -4,6 +4,7 @@ import { setImmediate } from "node:timers/promises";
 import { createLogger } from "../../base/logger.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
 import { makeNode, makeService } from "../../shared/cluster/testing/factories.ts";
+import { chooseCertificate } from "../store/queries/certificate-choice.ts";
 import {
   type AcmeAccount,
   acmeAccountIn,
@@ -13,8 +14,7 @@ import {
   keptCertificatesIn,
   putAcmeAccount,
   putDNSZones,
-} from "../store/queries/acme-records.ts";
-import { chooseCertificate } from "../store/queries/certificate-choice.ts";
+} from "../store/records/acme-records.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { accountWith } from "./account.ts";
 import { CertificateOrders } from "./certificate-orders.ts";

@@ -5,6 +5,9 @@ import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { CHANGES_PER_PASS } from "../../base/time-budget.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
+import { certificatesToKeep, choiceTimes } from "../store/queries/certificate-choice.ts";
+import { concernsOrders, orderConditions } from "../store/queries/order-conditions.ts";
+import { hostStatesIn } from "../store/queries/route-certificates.ts";
 import {
   type AcmeAccount,
   acmeAccountIn,
@@ -14,10 +17,7 @@ import {
   hostRecordsIn,
   keptCertificatesIn,
   putKeptCertificates,
-} from "../store/queries/acme-records.ts";
-import { certificatesToKeep, choiceTimes } from "../store/queries/certificate-choice.ts";
-import { concernsOrders, orderConditions } from "../store/queries/order-conditions.ts";
-import { hostStatesIn } from "../store/queries/route-certificates.ts";
+} from "../store/records/acme-records.ts";
 import type { Snapshot, Store } from "../store/store.ts";
 import { renewalCheckOf, revocationsOf } from "./follow-ups.ts";
 import type { Issuer, IssuerAccount } from "./issuer.ts";

@@ -7,19 +7,19 @@ import {
   readServerCertificate,
   wildcardOver,
 } from "../../shared/certificates/server-certificate.ts";
-import {
-  deleteAcmeAccount,
-  putAcmeAccount,
-  putDNSZones,
-  putHostRecord,
-  putKeptCertificates,
-} from "../store/queries/acme-records.ts";
 import { certificatesToKeep, servedCertificates } from "../store/queries/certificate-choice.ts";
 import {
   currentSecret,
   hostStatesIn,
   securedHostsIn,
 } from "../store/queries/route-certificates.ts";
+import {
+  deleteAcmeAccount,
+  putAcmeAccount,
+  putDNSZones,
+  putHostRecord,
+  putKeptCertificates,
+} from "../store/records/acme-records.ts";
 import type { Snapshot, Transaction } from "../store/store.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { accountWith } from "./account.ts";

@@ -5,7 +5,7 @@ import {
   type HostRecord,
   type Issued,
   type Revocation,
-} from "../store/queries/acme-records.ts";
+} from "../store/records/acme-records.ts";
 import { type Issuer, type IssuerAccount, IssuerError } from "./issuer.ts";
 import type { OrderInit } from "./order.ts";
 import { withWindow } from "./schedule.ts";

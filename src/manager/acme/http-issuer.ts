@@ -5,8 +5,8 @@ import acme from "acme-client";
 import * as v from "valibot";
 import { defined, present } from "../../base/data/defined.ts";
 import { loadX509 } from "../../shared/certificates/load-x509.ts";
-import type { OpenOrder } from "../store/queries/acme-records.ts";
 import type { DNSChallenge } from "../store/queries/order-conditions.ts";
+import type { OpenOrder } from "../store/records/acme-records.ts";
 import {
   type Issuer,
   type IssuerAccount,

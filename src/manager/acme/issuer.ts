@@ -1,7 +1,7 @@
 /** The interface of an ACME issuer (RFC 8555), as one account sees it. */
 
-import type { AcmeAccount, Failure, OpenOrder } from "../store/queries/acme-records.ts";
 import type { DNSChallenge } from "../store/queries/order-conditions.ts";
+import type { AcmeAccount, Failure, OpenOrder } from "../store/records/acme-records.ts";
 
 /** All calls reject with IssuerError, or with the signal's reason. */
 export interface Issuer {

@@ -3,14 +3,14 @@
 import { type Clock, delay } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
 import { isValidFor, readServerCertificate } from "../../shared/certificates/server-certificate.ts";
+import type { DNSChallenge, OrderConditions } from "../store/queries/order-conditions.ts";
 import {
   type AcmeAccount,
   changeHostRecord,
   hostRecordsIn,
   type Issued,
   type OpenOrder,
-} from "../store/queries/acme-records.ts";
-import type { DNSChallenge, OrderConditions } from "../store/queries/order-conditions.ts";
+} from "../store/records/acme-records.ts";
 import type { Store } from "../store/store.ts";
 import { newKey } from "./account.ts";
 import { type Issuer, IssuerError } from "./issuer.ts";

@@ -6,7 +6,7 @@ import type {
   Failure,
   HostRecord,
   Issued,
-} from "../store/queries/acme-records.ts";
+} from "../store/records/acme-records.ts";
 import { type IssuerError, NoLegoError, type RenewalWindow } from "./issuer.ts";
 
 const MINUTE_MS = 60_000;

@@ -3,9 +3,9 @@
 import { type Clock, delay } from "../../base/clock.ts";
 import { INGRESS } from "../../shared/mesh/mesh.ts";
 import type { MeshTable } from "../../shared/mesh/mesh-table.ts";
-import { acmeAccountIn } from "../store/queries/acme-records.ts";
 import { answersChallenges } from "../store/queries/order-conditions.ts";
 import { securedHostsIn } from "../store/queries/route-certificates.ts";
+import { acmeAccountIn } from "../store/records/acme-records.ts";
 import type { Snapshot, Store } from "../store/store.ts";
 import type { NodeSession } from "./node-session.ts";
 

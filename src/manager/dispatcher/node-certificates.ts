@@ -4,10 +4,10 @@ import { defined } from "../../base/data/defined.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
 import { diffKeyed, isEmptyDelta } from "../../shared/mesh/keyed-delta.ts";
 import type { HostCertificate, NodeCertificates } from "../../shared/protocol/host-certificates.ts";
-import { acmeAccountIn } from "../store/queries/acme-records.ts";
 import { servedCertificates } from "../store/queries/certificate-choice.ts";
 import { hasHosts } from "../store/queries/route-certificates.ts";
 import { userListsIn } from "../store/queries/route-users.ts";
+import { acmeAccountIn } from "../store/records/acme-records.ts";
 import type { Snapshot } from "../store/store.ts";
 
 /** Undefined until the cluster has a route. Unchanged parts of `before` keep their identity. */

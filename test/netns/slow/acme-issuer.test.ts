@@ -21,7 +21,7 @@ import { openIssuer } from "../../../src/manager/acme/open-issuer.ts";
 import { PEBBLE_ENV, writePebbleFiles } from "../../../src/manager/acme/testing/pebble-files.ts";
 import { routedService } from "../../../src/manager/acme/testing/routed-services.ts";
 import { TestAuthority } from "../../../src/manager/acme/testing/test-authority.ts";
-import { hostRecordsIn, putAcmeAccount } from "../../../src/manager/store/queries/acme-records.ts";
+import { hostRecordsIn, putAcmeAccount } from "../../../src/manager/store/records/acme-records.ts";
 import { createMemoryStore } from "../../../src/manager/store/testing/memory-store.ts";
 import { makeNode } from "../../../src/shared/cluster/testing/factories.ts";
 

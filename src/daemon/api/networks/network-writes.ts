@@ -12,14 +12,14 @@ import {
 } from "../../../base/errors.ts";
 import { type NetworkID, newID } from "../../../base/ids.ts";
 import { shortList } from "../../../base/text/short-list.ts";
-import { isEncrypted, whyUnableToEncrypt } from "../../../manager/store/queries/encryption.ts";
-import { findIngressNetwork } from "../../../manager/store/queries/finders.ts";
 import {
   claimVNI,
   freeVNI,
   type SubnetsRequest,
   subnetsOf,
-} from "../../../manager/store/queries/network-numbers.ts";
+} from "../../../manager/allocator/network-numbers.ts";
+import { isEncrypted, whyUnableToEncrypt } from "../../../manager/store/queries/encryption.ts";
+import { findIngressNetwork } from "../../../manager/store/queries/finders.ts";
 import type { Transaction } from "../../../manager/store/store.ts";
 import {
   misplacedLabels,

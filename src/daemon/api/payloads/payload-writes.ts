@@ -7,7 +7,6 @@ import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
 import { newID } from "../../../base/ids.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import { secretProblemText } from "../../../manager/causes/routes/certificate-causes.ts";
-import { dnsZonesIn, isAcmeRecord } from "../../../manager/store/queries/acme-records.ts";
 import { findPayload } from "../../../manager/store/queries/finders.ts";
 import {
   asOldVersion,
@@ -24,6 +23,7 @@ import {
   tlsUsersOf,
 } from "../../../manager/store/queries/route-certificates.ts";
 import { servicesProtectedBy } from "../../../manager/store/queries/route-users.ts";
+import { dnsZonesIn, isAcmeRecord } from "../../../manager/store/records/acme-records.ts";
 import type { Snapshot, Transaction } from "../../../manager/store/store.ts";
 import { isValidFor } from "../../../shared/certificates/server-certificate.ts";
 import { base64Length } from "../../../shared/cluster/objects/base64.ts";

@@ -1,5 +1,5 @@
 /** A model of an ACME issuer, for unit tests and the simulation. It keeps a list of all orders. */
-import type { OpenOrder } from "../../store/queries/acme-records.ts";
+import type { OpenOrder } from "../../store/records/acme-records.ts";
 import { thumbprintOf } from "../account.ts";
 import {
   type Issuer,

@@ -19,7 +19,7 @@ interface PayloadFile extends FileTarget {
 
 /** The status of a shell or of the Engine for a file that cannot be run. */
 const NOT_EXECUTABLE = 126;
-/** The image of nginx prints that as a question, and continues. */
+/** The error of a write to a read-only mount. With a question mark it is a harmless note of the image nginx. */
 const READ_ONLY = /read-only file system(?!\?)/i;
 
 export function payloadFiles({

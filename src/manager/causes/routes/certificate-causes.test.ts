@@ -9,7 +9,7 @@ import {
   type HostRecord,
   putAcmeAccount,
   putHostRecord,
-} from "../../store/queries/acme-records.ts";
+} from "../../store/records/acme-records.ts";
 import type { Transaction } from "../../store/store.ts";
 import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { diagnoser } from "../diagnosis.ts";

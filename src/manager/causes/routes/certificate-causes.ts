@@ -6,7 +6,6 @@ import { namesIn } from "../../../shared/certificates/server-certificate.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import type { Service } from "../../../shared/cluster/objects.ts";
 import { httpRoutesOf } from "../../../shared/cluster/routes/http-labels.ts";
-import { acmeAccountIn, type Failure } from "../../store/queries/acme-records.ts";
 import {
   type Candidate,
   chooseCertificate,
@@ -20,6 +19,7 @@ import {
   type SecretProblem,
   securedHostsIn,
 } from "../../store/queries/route-certificates.ts";
+import { acmeAccountIn, type Failure } from "../../store/records/acme-records.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { type Cause, cause } from "../cause.ts";
 import type { Subject } from "../subject.ts";

@@ -6,7 +6,7 @@ import {
   makeClusterSpec,
   makeNode,
 } from "../../../shared/cluster/testing/factories.ts";
-import { expectedNodeLabel } from "../../store/queries/expected-nodes.ts";
+import { expectedNodeLabel } from "../../store/records/expected-nodes.ts";
 import { createMemoryStore } from "../../store/testing/memory-store.ts";
 import { setNodeReachable } from "./node-writes.ts";
 

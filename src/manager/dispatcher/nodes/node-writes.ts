@@ -7,8 +7,8 @@ import type {
   NodeState,
   NodeStatus,
 } from "../../../shared/cluster/objects.ts";
-import { withExpected } from "../../store/queries/expected-nodes.ts";
 import type { NodeAddresses } from "../../store/queries/underlay.ts";
+import { withExpected } from "../../store/records/expected-nodes.ts";
 import type { Store } from "../../store/store.ts";
 import { type Absence, DOUBTED } from "./liveness-step.ts";
 

@@ -1,13 +1,13 @@
 /** Chooses the certificate that the nodes serve for each name. A name never changes to a worse one. Pure. */
 import { wildcardOver } from "../../../shared/certificates/server-certificate.ts";
-import type { Snapshot } from "../store.ts";
 import {
   acmeAccountIn,
   hostRecordsIn,
   type Issued,
   type KeptCertificate,
   keptCertificatesIn,
-} from "./acme-records.ts";
+} from "../records/acme-records.ts";
+import type { Snapshot } from "../store.ts";
 import { hostStateOf, securedHostsIn } from "./route-certificates.ts";
 
 /** `owner`: the name itself, or the wildcard over it. */

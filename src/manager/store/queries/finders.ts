@@ -13,8 +13,8 @@ import type {
   Volume,
 } from "../../../shared/cluster/objects.ts";
 import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
+import { isAcmeRecord } from "../records/acme-records.ts";
 import type { Kind, ObjectsByKind, Snapshot } from "../store.ts";
-import { isAcmeRecord } from "./acme-records.ts";
 import { isListed } from "./payload-versions.ts";
 
 export function findService(snapshot: Snapshot, reference: string): Service {

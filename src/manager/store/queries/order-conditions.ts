@@ -5,8 +5,8 @@ import { readEnvFile } from "../../../base/text/env-file.ts";
 import { closesPort } from "../../../shared/cluster/objects/proxy-problem.ts";
 import type { Node, Service } from "../../../shared/cluster/objects.ts";
 import { HTTP_PORT, portsTakenFromProxy } from "../../../shared/cluster/routes/http-labels.ts";
+import type { DNSZone } from "../records/acme-records.ts";
 import type { Change, Snapshot } from "../store.ts";
-import type { DNSZone } from "./acme-records.ts";
 import { concernsCertificates, currentSecret } from "./route-certificates.ts";
 
 export interface OrderConditions {

@@ -10,8 +10,8 @@ import type {
   Service,
 } from "../../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../../shared/cluster/services/canary.ts";
+import { isAcmeRecord } from "../records/acme-records.ts";
 import type { Snapshot } from "../store.ts";
-import { isAcmeRecord } from "./acme-records.ts";
 
 export const PAYLOAD_KINDS: readonly PayloadKind[] = ["secret", "config"];
 

@@ -11,8 +11,13 @@ import {
 import type { PayloadSpec, Secret, Service } from "../../../shared/cluster/objects.ts";
 import { hasRouteLabels, httpRoutesOf } from "../../../shared/cluster/routes/http-labels.ts";
 import { fullNames } from "../../../shared/cluster/services/start-order.ts";
+import {
+  type DNSZone,
+  dnsZonesIn,
+  type HostRecord,
+  hostRecordsIn,
+} from "../records/acme-records.ts";
 import type { Change, Snapshot } from "../store.ts";
-import { type DNSZone, dnsZonesIn, type HostRecord, hostRecordsIn } from "./acme-records.ts";
 import { isCurrent } from "./payload-versions.ts";
 
 /** `indirect`: the secret has a driver or a template, so only a task gets its content. */

@@ -1,9 +1,10 @@
 /** Each certificate is issued once, and all nodes serve it. */
+
+import { securedHostsIn } from "../../../../src/manager/store/queries/route-certificates.ts";
 import {
   acmeAccountIn,
   hostRecordsIn,
-} from "../../../../src/manager/store/queries/acme-records.ts";
-import { securedHostsIn } from "../../../../src/manager/store/queries/route-certificates.ts";
+} from "../../../../src/manager/store/records/acme-records.ts";
 import type { Cluster } from "../cluster.ts";
 import { issuerOf } from "../edges/issuer.ts";
 import { ELSEWHERE, LIFE_MS } from "../operations/sites.ts";

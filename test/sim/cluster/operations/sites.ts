@@ -1,10 +1,10 @@
 /** A service with host names, whose certificates come from the issuer. Other operations leave it alone. */
 import type { Random } from "../../../../src/base/random.ts";
+import { securedHostsIn } from "../../../../src/manager/store/queries/route-certificates.ts";
 import {
   acmeAccountIn,
   hostRecordsIn,
-} from "../../../../src/manager/store/queries/acme-records.ts";
-import { securedHostsIn } from "../../../../src/manager/store/queries/route-certificates.ts";
+} from "../../../../src/manager/store/records/acme-records.ts";
 import type { Cluster } from "../cluster.ts";
 import { issuerOf } from "../edges/issuer.ts";
 import { chance, pick } from "../world/chance.ts";

@@ -5,11 +5,6 @@ import {
   certificateProblem,
   problemText,
 } from "../../../../manager/causes/routes/certificate-causes.ts";
-import {
-  acmeAccountIn,
-  dnsZonesIn,
-  hostRecordsIn,
-} from "../../../../manager/store/queries/acme-records.ts";
 import { chooseCertificate } from "../../../../manager/store/queries/certificate-choice.ts";
 import { orderConditions } from "../../../../manager/store/queries/order-conditions.ts";
 import {
@@ -17,6 +12,11 @@ import {
   hostStateOf,
   securedHostsIn,
 } from "../../../../manager/store/queries/route-certificates.ts";
+import {
+  acmeAccountIn,
+  dnsZonesIn,
+  hostRecordsIn,
+} from "../../../../manager/store/records/acme-records.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import type { Answer, ApiCall } from "../../request/call.ts";
 import { requireManager } from "../../request/manager.ts";

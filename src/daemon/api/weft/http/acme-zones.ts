@@ -7,12 +7,12 @@ import {
   NotFoundError,
 } from "../../../../base/errors.ts";
 import { legoVersion } from "../../../../manager/acme/lego.ts";
+import { orderConditions } from "../../../../manager/store/queries/order-conditions.ts";
 import {
   type DNSZone,
   dnsZonesIn,
   putDNSZones,
-} from "../../../../manager/store/queries/acme-records.ts";
-import { orderConditions } from "../../../../manager/store/queries/order-conditions.ts";
+} from "../../../../manager/store/records/acme-records.ts";
 import { parseHosts } from "../../../../shared/cluster/labels/http-values.ts";
 import { flag, required, struct, text, texts } from "../../../../shared/cluster/objects/schema.ts";
 import { type Answer, type ApiCall, readRequest } from "../../request/call.ts";

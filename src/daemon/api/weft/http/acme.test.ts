@@ -3,13 +3,13 @@ import { test } from "node:test";
 import { accountWith } from "../../../../manager/acme/account.ts";
 import { routedService } from "../../../../manager/acme/testing/routed-services.ts";
 import { TestAuthority } from "../../../../manager/acme/testing/test-authority.ts";
+import { chooseCertificate } from "../../../../manager/store/queries/certificate-choice.ts";
 import {
   acmeAccountIn,
   putAcmeAccount,
   putDNSZones,
   putHostRecord,
-} from "../../../../manager/store/queries/acme-records.ts";
-import { chooseCertificate } from "../../../../manager/store/queries/certificate-choice.ts";
+} from "../../../../manager/store/records/acme-records.ts";
 import { testApi } from "../../testing/test-api.ts";
 
 const api = testApi();

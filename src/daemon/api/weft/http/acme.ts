@@ -9,16 +9,16 @@ import { IssuerError } from "../../../../manager/acme/issuer.ts";
 import { openIssuer } from "../../../../manager/acme/open-issuer.ts";
 import { withRequest } from "../../../../manager/acme/schedule.ts";
 import {
+  type HostState,
+  hostStatesIn,
+} from "../../../../manager/store/queries/route-certificates.ts";
+import {
   type AcmeAccount,
   acmeAccountIn,
   changeHostRecord,
   deleteAcmeAccount,
   putAcmeAccount,
-} from "../../../../manager/store/queries/acme-records.ts";
-import {
-  type HostState,
-  hostStatesIn,
-} from "../../../../manager/store/queries/route-certificates.ts";
+} from "../../../../manager/store/records/acme-records.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import { certificatesIn } from "../../../../shared/certificates/pem.ts";
 import { parseHosts } from "../../../../shared/cluster/labels/http-values.ts";

@@ -4,9 +4,9 @@
  */
 
 import { isIPv4, isIPv6 } from "node:net";
-import { defined } from "../../../base/data/defined.ts";
-import { InvalidParameterError, messageOf } from "../../../base/errors.ts";
-import { byFamily, isOfIPv6 } from "../../../base/net/ip-address.ts";
+import { defined } from "../../base/data/defined.ts";
+import { InvalidParameterError, messageOf } from "../../base/errors.ts";
+import { byFamily, isOfIPv6 } from "../../base/net/ip-address.ts";
 import {
   type Cidr,
   contains,
@@ -15,19 +15,19 @@ import {
   overlaps,
   parseCidr,
   sizeOf,
-} from "../../../shared/cluster/networks/cidr.ts";
+} from "../../shared/cluster/networks/cidr.ts";
 import {
   contains6,
   formatCidr6,
   ipv6At,
   overlaps6,
   parseCidr6,
-} from "../../../shared/cluster/networks/cidr6.ts";
-import { INGRESS_VNI, VNI_MAX } from "../../../shared/cluster/networks/network-constants.ts";
-import { subnetsOverlap } from "../../../shared/cluster/networks/subnet-overlap.ts";
-import type { IPAMConfig, Labels } from "../../../shared/cluster/objects.ts";
-import type { Snapshot } from "../store.ts";
-import { findCluster } from "./finders.ts";
+} from "../../shared/cluster/networks/cidr6.ts";
+import { INGRESS_VNI, VNI_MAX } from "../../shared/cluster/networks/network-constants.ts";
+import { subnetsOverlap } from "../../shared/cluster/networks/subnet-overlap.ts";
+import type { IPAMConfig, Labels } from "../../shared/cluster/objects.ts";
+import { findCluster } from "../store/queries/finders.ts";
+import type { Snapshot } from "../store/store.ts";
 
 /** The smallest subnet with room for a virtual IP and a task beside the network, gateway and broadcast addresses. */
 const PREFIX_LENGTH_MAX = 29;

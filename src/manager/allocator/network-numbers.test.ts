@@ -1,15 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { overlaps, parseCidr } from "../../../shared/cluster/networks/cidr.ts";
-import type { Network } from "../../../shared/cluster/objects.ts";
-import {
-  makeCluster,
-  makeNetwork,
-  makeOverlay,
-} from "../../../shared/cluster/testing/factories.ts";
-import type { Store } from "../store.ts";
-import { createMemoryStore } from "../testing/memory-store.ts";
+import { overlaps, parseCidr } from "../../shared/cluster/networks/cidr.ts";
+import type { Network } from "../../shared/cluster/objects.ts";
+import { makeCluster, makeNetwork, makeOverlay } from "../../shared/cluster/testing/factories.ts";
+import type { Store } from "../store/store.ts";
+import { createMemoryStore } from "../store/testing/memory-store.ts";
 import { claimVNI, freeVNI, type SubnetsRequest, subnetsOf } from "./network-numbers.ts";
 
 async function storeWith(

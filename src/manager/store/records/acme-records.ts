@@ -127,7 +127,7 @@ export function acmeAccountIn(snapshot: Snapshot): AcmeAccount | undefined {
   return secret === undefined ? undefined : (contentOf(secret) as AcmeAccount);
 }
 
-/** By host. */
+/** Each host's certificate and order. */
 export function hostRecordsIn(snapshot: Snapshot): ReadonlyMap<string, HostRecord> {
   return recordsAmong(snapshot.list("secret"));
 }
@@ -137,7 +137,7 @@ export function dnsZonesIn(snapshot: Snapshot): readonly DNSZone[] {
   return secret === undefined ? [] : (contentOf(secret) as DNSZone[]);
 }
 
-/** By host. */
+/** The copies of served certificates, by host. */
 export function keptCertificatesIn(snapshot: Snapshot): ReadonlyMap<string, KeptCertificate> {
   return keptAmong(snapshot.list("secret"));
 }
@@ -146,7 +146,7 @@ export function putDNSZones(tx: Transaction, zones: readonly DNSZone[]): void {
   put(tx, ZONES, zones);
 }
 
-/** Deletes all others. */
+/** Stores these copies of certificates, and deletes all others. */
 export function putKeptCertificates(tx: Transaction, kept: readonly KeptCertificate[]): void {
   const ids = new Set(kept.map(({ id }) => id));
   for (const { id } of keptCertificatesIn(tx).values()) {
@@ -189,7 +189,7 @@ function put(tx: Transaction, name: string, content: object): void {
   tx.put("secret", { id: idOf(name), spec: { name, labels: {}, data } });
 }
 
-/** Only `put` writes this data. */
+/** A record's content. It needs no check, because only `put` writes this data. */
 const contentOf = onceForEach(
   ({ spec }: Secret) => JSON.parse(Buffer.from(spec.data, "base64").toString()) as object,
 );
