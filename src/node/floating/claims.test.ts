@@ -11,7 +11,7 @@ const CLAIMS: NodeClaims = {
     ["192.168.99.50", 0],
     ["fd00:99::50", 70_000],
   ]),
-  moves: [{ address: "192.168.99.50", from: 1, to: 2 }],
+  handovers: [{ address: "192.168.99.50", from: 1, to: 2 }],
   failed: ["192.168.99.51"],
   obstacles: new Map([["fd00:99::50", { ports: 2, isTotal: true, reason: "no proxy" }]]),
   isReady: true,

@@ -15,8 +15,8 @@ export interface NodeClaims {
   readonly links: readonly ClaimedLink[];
   /** By address, the term in which the node holds it. */
   readonly terms: ReadonlyMap<string, number>;
-  /** The moves that a user has asked this node for. */
-  readonly moves: readonly RequestedMove[];
+  /** The handovers that a user has asked this node for. */
+  readonly handovers: readonly RequestedHandover[];
   /** Addresses that it has just failed to take. Other candidates try first. */
   readonly failed: readonly string[];
   /** By address. */
@@ -36,7 +36,7 @@ export interface ClaimedLink {
 }
 
 /** The nodes are given by their indexes. */
-export interface RequestedMove {
+export interface RequestedHandover {
   readonly address: string;
   readonly from: number;
   readonly to: number;
@@ -50,7 +50,7 @@ const MAC_BYTES = 6;
 export const TERM_MAX = 2 ** 32 - 1;
 
 export function encodeClaims(claims: NodeClaims): Buffer {
-  const { links, terms, moves, failed, obstacles, ...flags } = claims;
+  const { links, terms, handovers, failed, obstacles, ...flags } = claims;
   const bytesOf = (address: string) => addressBytes(address) ?? Buffer.alloc(0);
   return packFields({
     Leaving: flags.isLeaving,
@@ -58,7 +58,7 @@ export function encodeClaims(claims: NodeClaims): Buffer {
       const [own = "", length] = address.split("/");
       return [bytesOf(own), Number(length), macBytes(mac)];
     }),
-    Moves: moves.map(({ address, from, to }) => [bytesOf(address), from, to]),
+    Moves: handovers.map(({ address, from, to }) => [bytesOf(address), from, to]),
     Obstacles: Array.from(obstacles, ([address, { ports, isTotal, reason }]) => [
       bytesOf(address),
       ports,
@@ -80,7 +80,7 @@ export function decodeClaims(bytes: Buffer): NodeClaims | undefined {
     return {
       links: rows("Links").map(linkOf),
       terms: new Map(rows("Terms").map(([address, term]) => [addressOf(address), countOf(term)])),
-      moves: rows("Moves").map(([address, from, to]) => ({
+      handovers: rows("Moves").map(([address, from, to]) => ({
         address: addressOf(address),
         from: countOf(from),
         to: countOf(to),

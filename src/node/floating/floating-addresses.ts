@@ -15,7 +15,7 @@ import type { FloatingAccess, FloatingAddressReport } from "../../shared/mesh/fl
 import type { Mesh } from "../../shared/mesh/mesh.ts";
 import type { KeeperClient } from "../keeper/protocol.ts";
 import { AddressLoop } from "./address-loop.ts";
-import type { NodeClaims, RequestedMove } from "./claims.ts";
+import type { NodeClaims, RequestedHandover } from "./claims.ts";
 import { byClaim } from "./election.ts";
 import { Elections, type FloatingGossip } from "./elections.ts";
 import type { FlowHandover } from "./flows/handover.ts";
@@ -33,7 +33,7 @@ const POLL_MS = 1_000;
 const SEND_MS = 5_000;
 /** A node that shuts down or leaves waits so long for other nodes to take its addresses. */
 const PASS_ON_MS_MAX = 7_000;
-/** A requested move is withdrawn after this time, to which the limit of the user's program is added. */
+/** A requested handover is withdrawn after this time, to which the limit of the user's program is added. */
 const MOVE_MS_MAX = 10_000;
 /** The keeper asks so many successors whether they live. */
 const SUCCESSORS_MAX = 3;
@@ -58,7 +58,7 @@ export class FloatingAddresses implements Startable, FloatingAccess {
   readonly #loops = new Map<string, AddressLoop>();
   readonly #poll: Reconciler;
   readonly #events = new EventEmitter<{ change: []; status: [readonly FloatingStatus[]] }>();
-  readonly #moves = new Set<RequestedMove>();
+  readonly #handovers = new Set<RequestedHandover>();
   readonly #taken = new Count();
   #timer: Timer | undefined;
   #sentAt = Number.NEGATIVE_INFINITY;
@@ -162,17 +162,17 @@ export class FloatingAddresses implements Startable, FloatingAccess {
     const from = claimants[0]?.node.index;
     const target = candidates.find(({ node }) => node.nodeID === nodeID);
     if (from === undefined || target === undefined) return false;
-    const move = { address, from, to: target.node.index };
+    const handover = { address, from, to: target.node.index };
     const limitMs = MOVE_MS_MAX + (target.claims?.hasProgram === true ? PROGRAM_MS_MAX : 0);
-    this.#moves.add(move);
+    this.#handovers.add(handover);
     this.#publish();
-    const isMoved = await this.#until(limitMs, () => {
+    const hasArrived = await this.#until(limitMs, () => {
       const [holder, other] = this.#elections.of(address).claimants;
       return holder?.node.nodeID === nodeID && other === undefined;
     });
-    this.#moves.delete(move);
+    this.#handovers.delete(handover);
     this.#publish();
-    return isMoved;
+    return hasArrived;
   }
 
   metrics(): readonly MetricFamily[] {
@@ -301,7 +301,7 @@ export class FloatingAddresses implements Startable, FloatingAccess {
         return Array.from(own, (address) => ({ address, mac: link.mac }));
       }),
       terms,
-      moves: [...this.#moves, ...this.#movesToBetterNodes()],
+      handovers: [...this.#handovers, ...this.#handoversToBetterNodes()],
       failed: [...this.#loops].flatMap(([address, loop]) => (loop.hasJustFailed ? address : [])),
       obstacles: new Map(
         [...this.#loops.keys()].flatMap((address) => {
@@ -322,7 +322,7 @@ export class FloatingAddresses implements Startable, FloatingAccess {
   }
 
   /** The holder alone decides on these, and asks as a user would. */
-  #movesToBetterNodes(): readonly RequestedMove[] {
+  #handoversToBetterNodes(): readonly RequestedHandover[] {
     const from = this.#elections.self?.index;
     return [...this.#loops].flatMap(([address, { successor: to }]) =>
       from === undefined || to === undefined ? [] : { address, from, to },

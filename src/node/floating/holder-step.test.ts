@@ -27,7 +27,7 @@ function member(
   const claims = {
     links: [{ address: `${own}/24`, mac: macOf(index) }],
     terms: new Map(term === undefined ? [] : [[ADDRESS, term]]),
-    moves: [],
+    handovers: [],
     failed: [],
     obstacles: new Map(),
     isReady: true,

@@ -3,7 +3,7 @@ import { connect, createServer, type Socket } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { systemClock } from "../../../src/base/clock.ts";
 import { runTool } from "../../../src/kernel/system/run.ts";
-import type { FlowPeers, Move } from "../../../src/node/floating/flows/handover.ts";
+import type { FlowPeers, Takeover } from "../../../src/node/floating/flows/handover.ts";
 import { HostHandover } from "../../../src/node/floating/flows/host-handover.ts";
 import type { TablesComponents } from "../../../src/node/floating/flows/tables.ts";
 import type { Mesh } from "../../../src/shared/mesh/mesh.ts";
@@ -11,7 +11,7 @@ import type { Mesh } from "../../../src/shared/mesh/mesh.ts";
 export type HandoverCall =
   | { readonly step: "mesh"; readonly nodeID: string; readonly mesh: Mesh }
   /** Answers when the handover calls `hold`. */
-  | { readonly step: "take"; readonly move: Move }
+  | { readonly step: "take"; readonly move: Takeover }
   /** Ends that call, and answers when the handover has ended. */
   | { readonly step: "held"; readonly failure?: string }
   | { readonly step: "release"; readonly address: string; readonly cidr: string }

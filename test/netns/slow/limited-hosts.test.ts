@@ -70,7 +70,7 @@ describe("the tables for a floating address's connections", { skip: whyNot() }, 
       const end = { address, port: 80 };
       const tuples = { client: end, server: end, target: end, replyTo: end };
       return [
-        rules.moveTable(address),
+        rules.handoverTable(address),
         rules.assignment(address, "guarded", ["udp timeout 2s"]),
         ...rules.flowAdditions(address, [
           { ...tuples, id: 1, isStrict: true, zone: 0, protocol: "tcp", phase: "established" },

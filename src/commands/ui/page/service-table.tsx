@@ -72,7 +72,7 @@ export function ServiceTable(props: ServiceTableProps) {
 function Stack(props: ServiceTableProps & StackGroup) {
   const { state, usage, stack, services, chosen, onFold } = props;
   const isFolded = props.folded.has(stack);
-  const troubled = services.filter(hasProblem).length;
+  const problemCount = services.filter(hasProblem).length;
   return (
     <tbody>
       {(stack !== "" || props.stacks.length > 1 || isFolded) && (
@@ -80,7 +80,9 @@ function Stack(props: ServiceTableProps & StackGroup) {
           <th scope="rowgroup">
             <button type="button" aria-expanded={!isFolded} onClick={() => onFold(stack)}>
               {stack || "No stack"} <small>{countText(services.length, "service")}</small>
-              {troubled > 0 && <small class="failing toned">{troubled} with problems</small>}
+              {problemCount > 0 && (
+                <small class="failing toned">{problemCount} with problems</small>
+              )}
             </button>
           </th>
         </tr>

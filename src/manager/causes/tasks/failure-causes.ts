@@ -119,7 +119,7 @@ function policyText({ spec, status }: Task): string {
   return `and is not restarted (${setting})`;
 }
 
-/** Tasks that have not ended, and are in trouble: their health checks fail, or the kernel has killed a child process. */
+/** Tasks that have not ended, and have a problem: their health checks fail, or the kernel has killed a child process. */
 export function ailingCauses(
   { wanted, nowMs }: Subject,
   known: readonly Cause[],

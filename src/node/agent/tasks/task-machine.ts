@@ -39,7 +39,7 @@ import {
 import { ListenerWatch } from "./findings/listener-watch.ts";
 import { MemoryKills } from "./findings/memory-kills.ts";
 import { OutputWatch } from "./findings/output-watch.ts";
-import { SymptomWatch } from "./findings/symptom-watch.ts";
+import { ProblemWatch } from "./findings/problem-watch.ts";
 import type { TaskProbes } from "./findings/task-probes.ts";
 import { WaitWatch } from "./findings/wait-watch.ts";
 import type { Interruptions } from "./interruptions.ts";
@@ -117,7 +117,7 @@ export class TaskMachine {
   readonly #listeners: ListenerWatch;
   readonly #output: OutputWatch;
   readonly #memory: MemoryKills;
-  readonly symptoms: SymptomWatch;
+  readonly problems: ProblemWatch;
   readonly #wait: WaitWatch;
   readonly #stopping: TaskStop;
   /** Aborted when the machine stops. */
@@ -160,7 +160,7 @@ export class TaskMachine {
     this.#listeners = new ListenerWatch({ ...waits, onFound: () => this.reconsider() });
     this.#output = new OutputWatch(waits);
     this.#memory = new MemoryKills(waits);
-    this.symptoms = new SymptomWatch({ ...waits, output: this.#output });
+    this.problems = new ProblemWatch({ ...waits, output: this.#output });
     this.#wait = new WaitWatch(waits);
     this.#stopping = new TaskStop({
       ...waits,
@@ -372,7 +372,7 @@ export class TaskMachine {
     const { hiding, drained } = this.#stopping.check(container);
     this.#ipv6.check(container);
     this.#output.check(container);
-    this.symptoms.check(container);
+    this.problems.check(container);
     if (container?.oomKilled === true) this.noteOutOfMemory();
     return { serving, hiding, drained };
   }
@@ -570,7 +570,7 @@ export class TaskMachine {
     const isKilled = state === "failed" && this.#memory.explains(container, wasSignalled);
     const found = {
       ...(state === "running" && this.#listeners.findings),
-      ...(state === "failed" && this.symptoms.findings),
+      ...(state === "failed" && this.problems.findings),
       ...(isKilled && ({ outOfMemory: true } as const)),
     };
     this.#setStatus(withFindings(reported(this.#status, step, seen), found));

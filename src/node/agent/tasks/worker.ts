@@ -102,9 +102,9 @@ export class Worker implements Startable {
 
   /** This node has refused a request of the process, because it is no manager. */
   noteRefusal(pid: number): void {
-    for (const { task, containerID, symptoms } of this.#machines.values()) {
+    for (const { task, containerID, problems } of this.#machines.values()) {
       if (containerID === undefined || task.spec.containerSpec.mounts === undefined) continue;
-      if (this.#components.processes.runsIn(pid, containerID)) symptoms.noteRefusal();
+      if (this.#components.processes.runsIn(pid, containerID)) problems.noteRefusal();
     }
   }
 

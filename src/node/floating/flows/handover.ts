@@ -1,7 +1,7 @@
 /** The interface by which connections follow a floating address to its next holder. */
 import type { Mesh } from "../../../shared/mesh/mesh.ts";
 
-export interface Move {
+export interface Takeover {
   /** In canonical form, without prefix length. */
   readonly address: string;
   /** The index of the last holder. Undefined if the address has had none. */
@@ -12,15 +12,15 @@ export interface Move {
 
 /** All waits are bounded. A failure costs connections and is logged, but it never keeps an address from moving. */
 export interface FlowHandover {
-  /** Removes what the moves of earlier daemons have left. */
+  /** Removes what the handovers of earlier daemons have left. */
   start(): Promise<void>;
   /**
    * Runs on the new holder, and calls `hold` once. `hold` adds the address, announces it, and sends the claim. Rejects
    * only if `hold` rejects. Resolves when the connections have moved, which may be seconds after `hold`.
    */
-  takeOver(move: Move, hold: () => Promise<void>): Promise<void>;
+  takeOver(move: Takeover, hold: () => Promise<void>): Promise<void>;
   /**
-   * Runs on a node that gives the address up, and calls `drop` once. `drop` removes the address. In a planned move, the node
+   * Runs on a node that gives the address up, and calls `drop` once. `drop` removes the address. In a planned handover, the node
    * calls this after the new holder's claim, and keeps its gossip running until it resolves.
    */
   release(address: string, drop: () => Promise<void>): Promise<void>;

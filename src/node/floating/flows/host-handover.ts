@@ -1,9 +1,9 @@
-/** Handovers on a real kernel. It answers the requests of other nodes, and holds nothing between moves. */
+/** Handovers on a real kernel. It answers the requests of other nodes, and holds nothing between handovers. */
 import { randomInt } from "node:crypto";
 import { unreachable } from "../../../base/assert.ts";
 import { UnavailableError } from "../../../base/errors.ts";
 import type { MeshNode } from "../../../shared/mesh/mesh.ts";
-import type { FlowHandover, FlowPeers, Move } from "./handover.ts";
+import type { FlowHandover, FlowPeers, Takeover } from "./handover.ts";
 import {
   type Answer,
   decodeAnswer,
@@ -23,7 +23,7 @@ export class HostHandover implements FlowHandover {
   readonly #peers: FlowPeers;
   readonly #tables: HandoverTables;
   readonly #oldHolder: OldHolder;
-  /** Moves to this node that are in progress, by address. They never reject. */
+  /** Handovers to this node that are in progress, by address. They never reject. */
   readonly #arriving = new Map<string, Promise<unknown>>();
 
   constructor(components: TablesComponents, peers: FlowPeers) {
@@ -37,7 +37,9 @@ export class HostHandover implements FlowHandover {
 
   async start(): Promise<void> {
     await this.reset().catch((error: unknown) => {
-      this.#components.log.warn("cannot remove the rules of an earlier daemon's moves", { error });
+      this.#components.log.warn("cannot remove the rules of an earlier daemon's handovers", {
+        error,
+      });
     });
   }
 
@@ -51,7 +53,7 @@ export class HostHandover implements FlowHandover {
     await this.#tables.reset();
   }
 
-  async takeOver(taken: Move, hold: () => Promise<void>): Promise<void> {
+  async takeOver(taken: Takeover, hold: () => Promise<void>): Promise<void> {
     const { address } = taken;
     const work = this.#takeOver(taken, hold);
     const settled = Promise.allSettled([work]);
@@ -65,11 +67,14 @@ export class HostHandover implements FlowHandover {
     return this.#oldHolder.release(address, drop);
   }
 
-  async #takeOver({ address, from, isPlanned }: Move, hold: () => Promise<void>): Promise<void> {
+  async #takeOver(
+    { address, from, isPlanned }: Takeover,
+    hold: () => Promise<void>,
+  ): Promise<void> {
     const to = this.#self()?.index;
     if (from === undefined || to === undefined || from === to) {
       this.#oldHolder.keepEntries(address);
-      await this.#tables.endMove(address).catch((error: unknown) => this.#warn(address, error));
+      await this.#tables.endHandover(address).catch((error: unknown) => this.#warn(address, error));
       return await hold();
     }
     await this.#oldHolder.forget(address);
@@ -134,6 +139,6 @@ export class HostHandover implements FlowHandover {
   }
 
   #warn(address: string, error: unknown): void {
-    this.#components.log.warn("cannot remove the rules of an earlier move", { address, error });
+    this.#components.log.warn("cannot remove the rules of an earlier handover", { address, error });
   }
 }

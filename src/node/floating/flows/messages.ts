@@ -24,7 +24,7 @@ const PORT = upTo(65_535);
 const ENDPOINT = v.object({ address: ADDRESS, port: PORT });
 const ID = upTo(2 ** 32 - 1);
 
-/** One move of an address. `from` and `to` are indexes of nodes. */
+/** One handover of an address. `from` and `to` are indexes of nodes. */
 const HANDOVER = v.object({
   id: ID,
   address: ADDRESS,

@@ -20,12 +20,12 @@ const GUARD_UDP = "udp timeout 2s";
 export interface NewHolderComponents {
   /** Also for this node itself. */
   readonly ask: (node: MeshNode, request: Request) => Promise<Answer>;
-  /** The present mesh, which may be newer than that of the move's start. */
+  /** The present mesh, which may be newer than that of the handover's start. */
   readonly mesh: () => Mesh | undefined;
   readonly log: Logger;
 }
 
-/** One move. */
+/** One handover. */
 export class NewHolder {
   readonly #here: HandoverHere;
   readonly #components: NewHolderComponents;
@@ -180,7 +180,7 @@ export class NewHolder {
     return await this.#attempt(request, { node: node.nodeID, request: kind });
   }
 
-  /** A failure costs some connections, and the move continues. */
+  /** A failure costs some connections, and the handover continues. */
   async #attempt<T>(work: () => Promise<T>, fields: object = {}): Promise<T | undefined> {
     try {
       return await work();

@@ -28,7 +28,7 @@ export interface OldHolderComponents {
   readonly log: Logger;
 }
 
-/** A move that the new holder has begun. */
+/** A handover that the new holder has begun. */
 interface Begun {
   readonly ticket: number;
   readonly closed: PromiseWithResolvers<void>;
@@ -115,7 +115,7 @@ export class OldHolder {
   async #listed({ handover, mesh }: HandoverHere): Promise<MovingFlow[]> {
     const { address } = handover;
     const entries = (await listEntries(address)).filter(({ server }) => server.address === address);
-    // During the move, a flow's requests and replies may take different holders.
+    // During the handover, a flow's requests and replies may take different holders.
     await relaxEntries(entries.filter(({ phase }) => phase !== "closed"));
     return listOfHolder(entries, mesh, handover);
   }
@@ -123,7 +123,7 @@ export class OldHolder {
   #begunWith(address: string, ticket: number | undefined): Begun {
     const begun = this.#begun.get(address);
     if (begun === undefined || begun.ticket !== ticket)
-      throw new ForbiddenError(`no move of ${address} has this ticket`);
+      throw new ForbiddenError(`no handover of ${address} has this ticket`);
     return begun;
   }
 }

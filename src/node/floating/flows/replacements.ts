@@ -57,7 +57,7 @@ export class NodeEntries {
     return flows.flatMap((flow) => {
       const old = this.before(flow);
       if (old === undefined || old.phase === "closed") return [];
-      // The packets of a move may have passed this entry by, so the holder's view of the handshake counts.
+      // The packets of a handover may have passed this entry by, so the holder's view of the handshake counts.
       const phase = old.phase === "opening" ? flow.phase : old.phase;
       const { protocol, target, replyTo } = old;
       const tuples = { client: flow.source, server: target, target, replyTo };

@@ -9,7 +9,7 @@ import { bytesOf } from "../../../kernel/packets/raw-packet.ts";
 import { LINK, TASK_LINKS } from "../../../shared/mesh/kernel-names.ts";
 import { FLOWS_MAX } from "./messages.ts";
 
-/** A move's rules end after this time. It includes the time of the user's program in a cloud. */
+/** A handover's rules end after this time. It includes the time of the user's program in a cloud. */
 export const MOVE_S = 120;
 /** Elements in one transaction. In a user namespace, a longer one would not fit into the socket's buffer. */
 const ELEMENTS_MAX = 1_000;
@@ -43,7 +43,7 @@ export function deletion(table: string): string {
  * - `guarded`: protocols whose unknown flows to the address are dropped. A SYN passes.
  * - `closed`: the same, and a SYN is dropped too. It ends with the address, because the host's containers are clients then.
  */
-export function moveTable(address: string): string {
+export function handoverTable(address: string): string {
   const ip = familyOf(address);
   const table = tableOf(address);
   const end = `${addressTypeOf(ip)} . inet_service`;
@@ -83,7 +83,7 @@ export function flowAdditions(address: string, entries: readonly Entry[]): strin
 
 export type SmallSet = "senders" | "guarded" | "closed";
 
-/** Replaces the elements of a small set of the move's table. */
+/** Replaces the elements of a small set of the handover's table. */
 export function assignment(address: string, set: SmallSet, elements: readonly string[]): string {
   const name = `${tableOf(address)} ${set}`;
   return [`flush set ${name}`, ...additions(name, elements)].join("\n");

@@ -33,7 +33,7 @@ export class ZoneServers implements Startable {
   readonly #responder: Responder;
   readonly #servers = new Map<string, DnsServer>();
   #zones: readonly NameIndex[] = [];
-  #complaint = "";
+  #loggedProblem = "";
 
   constructor(components: ZoneServersComponents) {
     this.#components = components;
@@ -87,7 +87,7 @@ export class ZoneServers implements Startable {
     }
     const [first] = failures;
     if (first !== undefined) throw first;
-    this.#complaint = "";
+    this.#loggedProblem = "";
   }
 
   async #listen(address: string): Promise<DnsServer> {
@@ -106,8 +106,8 @@ export class ZoneServers implements Startable {
   /** Logs each reason once, however often the attempt is repeated. */
   #logOnce(error: unknown): void {
     const text = String(error);
-    if (text === this.#complaint) return;
-    this.#complaint = text;
+    if (text === this.#loggedProblem) return;
+    this.#loggedProblem = text;
     this.#components.log.warn("cannot answer names outside of containers", { error });
   }
 }

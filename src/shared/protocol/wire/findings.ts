@@ -63,7 +63,7 @@ export function decodeFindings(message: TaskFindingsMessage): TaskFindings {
     .slice(-FINDING_LIMITS.logLines)
     .map((line) => plainLine(line, FINDING_LIMITS.lineLength));
   return whole<TaskFindings>()({
-    ...decodeSymptoms(message),
+    ...decodeProblems(message),
     ...defined({
       listening: listening && decodeListening(listening),
       outOfMemory: outOfMemory || undefined,
@@ -88,7 +88,7 @@ function decodeWaiting({ waiting }: TaskFindingsMessage): Waiting | undefined {
   return step && whole<Waiting>()({ step, ...defined({ error }) });
 }
 
-function decodeSymptoms({
+function decodeProblems({
   unresolved,
   unreached,
   refusing,

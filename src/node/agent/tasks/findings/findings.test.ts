@@ -14,11 +14,11 @@ import { FakeNode } from "../../testing/fake-node.ts";
 import { makeMesh, makeTask } from "../../testing/fakes.ts";
 import { decodeSockets } from "../task-sockets.ts";
 import { SERVING_MS_MAX } from "../traffic-watch.ts";
-import { observationsIn } from "./attempts.ts";
+import { samplesIn } from "./attempts.ts";
 import { CHANGES_MAX, CONFIRM_MS, STEADY_READ_MS } from "./listener-watch.ts";
 import { FIRST_LOOK_MS } from "./output-watch.ts";
-import { CLOSE_LOOK_MS } from "./symptom-watch.ts";
-import { QUIET_MS } from "./symptoms.ts";
+import { CLOSE_LOOK_MS } from "./problem-watch.ts";
+import { QUIET_MS } from "./task-problems.ts";
 
 let directory: string;
 let node: FakeNode;
@@ -343,12 +343,12 @@ describe("a task's questions", () => {
     const answers = [{ type: "A", name, data: "192.0.2.1" } as const];
     return Buffer.concat([headers, encode({ type: "response", questions: answers, answers })]);
   };
-  let [doubts, packets, open] = [0, 0, 0];
+  let [possibleFailures, packets, open] = [0, 0, 0];
   const queue: Buffer[] = [];
 
   beforeEach(async () => {
-    doubts = packets = open = 0;
-    node.probes.networkCounts = () => ({ doubts, packets });
+    possibleFailures = packets = open = 0;
+    node.probes.networkCounts = () => ({ possibleFailures, packets });
     node.probes.openAttempts = () => {
       open += 1;
       return { read: () => queue.splice(0), close: () => void (open -= 1) };
@@ -358,7 +358,7 @@ describe("a task's questions", () => {
 
   async function send(looks: number, ...sent: readonly Buffer[]): Promise<void> {
     for (let look = 0; look < looks; look += 1) {
-      doubts += sent.length;
+      possibleFailures += sent.length;
       if (open > 0) queue.push(...sent);
       await pass(CLOSE_LOOK_MS);
     }
@@ -405,7 +405,7 @@ describe("a task's questions", () => {
       fc.property(changes, fc.nat(70), (bytes, length) => {
         const packet = answer("db");
         for (const [at, value] of bytes) packet[at] = value;
-        return observationsIn(packet.subarray(0, length), makeTask("t1")).length <= 2;
+        return samplesIn(packet.subarray(0, length), makeTask("t1")).length <= 2;
       }),
     );
   });

@@ -7,7 +7,7 @@ import { throttledPeriods } from "../../../../kernel/system/cgroup.ts";
 export interface NetworkCounts {
   readonly packets: number;
   /** Events that may be failed attempts: refused or repeated SYNs, sent resets, and sent datagrams, as those of DNS. */
-  readonly doubts: number;
+  readonly possibleFailures: number;
 }
 
 /** Each result is undefined if the process has ended, or the kernel lacks the means. */
@@ -17,7 +17,12 @@ export interface TaskProbes {
   throttledPeriods(pid: number, containerID: string): number | undefined;
 }
 
-const DOUBTS = ["Tcp:AttemptFails", "Tcp:RetransSegs", "Tcp:OutRsts", "Udp:OutDatagrams"];
+const POSSIBLE_FAILURES = [
+  "Tcp:AttemptFails",
+  "Tcp:RetransSegs",
+  "Tcp:OutRsts",
+  "Udp:OutDatagrams",
+];
 
 export const taskProbes: TaskProbes = {
   networkCounts: (pid) =>
@@ -38,7 +43,7 @@ function countsIn(snmp: string): NetworkCounts {
   // These include IPv6 for TCP.
   return {
     packets: sum(["Tcp:InSegs", "Udp:InDatagrams", "Udp:OutDatagrams"]),
-    doubts: sum(DOUBTS),
+    possibleFailures: sum(POSSIBLE_FAILURES),
   };
 }
 

@@ -11,10 +11,10 @@ import { AttemptWatch } from "./attempt-watch.ts";
 import { CHANGES_MAX, RESTLESS_MS, STEADY_READ_MS } from "./listener-watch.ts";
 import type { OutputWatch } from "./output-watch.ts";
 import { tcpListenersOf } from "./port-comparison.ts";
-import { findingsOf, has, type Observation, Symptoms } from "./symptoms.ts";
 import type { TaskProbes } from "./task-probes.ts";
+import { findingsOf, has, type Sample, TaskProblems } from "./task-problems.ts";
 
-/** The pause between two looks at a task that is new or has a symptom. */
+/** The pause between two looks at a task that is new or has a problem. */
 export const CLOSE_LOOK_MS = 5_000;
 /** A task is new for so many looks. */
 const FIRST_LOOKS = 4;
@@ -25,7 +25,7 @@ const CPU_PERIOD_MS = 100;
 /** A task counts as throttled if it reaches its limit in this share of all periods. */
 const THROTTLED_SHARE = 0.5;
 
-export interface SymptomWatchComponents {
+export interface ProblemWatchComponents {
   readonly machine: { readonly task: Task; readonly status: TaskStatus };
   readonly probes: TaskProbes;
   readonly processes: Pick<TaskProcessReader, "servers">;
@@ -36,25 +36,25 @@ export interface SymptomWatchComponents {
   readonly setFindings: (change: FindingsChange) => void;
 }
 
-export class SymptomWatch {
-  readonly #components: SymptomWatchComponents;
-  readonly #symptoms = new Symptoms();
+export class ProblemWatch {
+  readonly #components: ProblemWatchComponents;
+  readonly #problems = new TaskProblems();
   #watching: AbortController | undefined;
   #wasRefused = false;
   #throttledPeriods: number | undefined;
-  #complaints: readonly string[] = [];
+  #errorLines: readonly string[] = [];
   #changes = 0;
   #changedAt = 0;
 
-  constructor(components: SymptomWatchComponents) {
+  constructor(components: ProblemWatchComponents) {
     this.#components = components;
   }
 
   /** For the report that the task has failed. Its last problems need not have lasted. */
   get findings(): FindingsChange {
     return findingsOf([
-      ...this.#symptoms.suspected,
-      ...this.#refusals().map(({ symptom }) => symptom),
+      ...this.#problems.suspected,
+      ...this.#refusals().map(({ problem }) => problem),
     ]);
   }
 
@@ -81,30 +81,30 @@ export class SymptomWatch {
     for (let look = 1; ; look += 1) {
       const before = clock.monotonic();
       const isClose =
-        look <= FIRST_LOOKS || attempts.hasBegun || this.#symptoms.suspected.length > 0;
+        look <= FIRST_LOOKS || attempts.hasBegun || this.#problems.suspected.length > 0;
       // The looks at all healthy tasks fall together with those at their listeners.
       const pauseMs = isClose ? CLOSE_LOOK_MS : STEADY_READ_MS - (before % STEADY_READ_MS);
-      await delay(clock, "symptoms", pauseMs, signal).catch(() => {});
+      await delay(clock, "problems", pauseMs, signal).catch(() => {});
       if (signal.aborted) return attempts.close();
       const elapsedMs = clock.monotonic() - before;
-      const observations = [
+      const samples = [
         ...attempts.look(machine.task, pid, elapsedMs),
         ...this.#throttling(pid, containerID, elapsedMs),
         ...(await this.#denials(containerID, look, elapsedMs)),
         ...this.#refusals(),
       ];
       this.#wasRefused = false;
-      this.#symptoms.add(observations, clock.monotonic());
+      this.#problems.add(samples, clock.monotonic());
       const findings = await this.#lastingFindings(pid);
       if (!signal.aborted) this.#report(findings);
     }
   }
 
-  #refusals(): readonly Observation[] {
-    return this.#wasRefused ? [{ symptom: { kind: "needs-manager" }, isPresent: true }] : [];
+  #refusals(): readonly Sample[] {
+    return this.#wasRefused ? [{ problem: { kind: "needs-manager" }, isPresent: true }] : [];
   }
 
-  #throttling(pid: number, containerID: string, elapsedMs: number): readonly Observation[] {
+  #throttling(pid: number, containerID: string, elapsedMs: number): readonly Sample[] {
     const { machine, probes } = this.#components;
     if (!machine.task.spec.resources?.limits?.nanoCPUs) return [];
     const before = this.#throttledPeriods;
@@ -112,38 +112,34 @@ export class SymptomWatch {
     if (before === undefined || this.#throttledPeriods === undefined) return [];
     const throttledMs = (this.#throttledPeriods - before) * CPU_PERIOD_MS;
     return [
-      { symptom: { kind: "throttled" }, isPresent: throttledMs > THROTTLED_SHARE * elapsedMs },
+      { problem: { kind: "throttled" }, isPresent: throttledMs > THROTTLED_SHARE * elapsedMs },
     ];
   }
 
   /** Only for tasks whose settings can deny the access to a file. */
-  async #denials(
-    containerID: string,
-    look: number,
-    elapsedMs: number,
-  ): Promise<readonly Observation[]> {
+  async #denials(containerID: string, look: number, elapsedMs: number): Promise<readonly Sample[]> {
     const { machine, output, clock } = this.#components;
     const { mounts, secrets, configs, readOnly } = machine.task.spec.containerSpec;
-    const isSuspected = has(this.#symptoms.suspected, "denied");
+    const isSuspected = has(this.#problems.suspected, "denied");
     if (!(mounts || secrets || configs || readOnly) || !(isSuspected || LOG_LOOKS.includes(look)))
       return [];
     const lines = await output.linesSince(containerID, isSuspected ? clock.now() - elapsedMs : 0);
-    const complaints = lines.filter((line) => ACCESS_ERROR.test(line));
-    if (complaints.length === 0) return [];
+    const errorLines = lines.filter((line) => ACCESS_ERROR.test(line));
+    if (errorLines.length === 0) return [];
     // Later lines differ in their times, and each would be stored.
-    if (!has(this.#symptoms.lasting, "denied")) this.#complaints = [...new Set(complaints)];
-    return [{ symptom: { kind: "denied" }, isPresent: true }];
+    if (!has(this.#problems.lasting, "denied")) this.#errorLines = [...new Set(errorLines)];
+    return [{ problem: { kind: "denied" }, isPresent: true }];
   }
 
   async #lastingFindings(pid: number): Promise<FindingsChange> {
-    const { lasting } = this.#symptoms;
+    const { lasting } = this.#problems;
     const servers = has(lasting, "refusing")
       ? await this.#components.processes.servers(pid)
       : undefined;
     return {
       ...findingsOf(lasting),
       refusing: servers && { listeners: tcpListenersOf(servers.listeners) },
-      logLines: has(lasting, "denied") ? this.#complaints : undefined,
+      logLines: has(lasting, "denied") ? this.#errorLines : undefined,
     };
   }
 
