@@ -6,7 +6,9 @@ import type { Round } from "./worker.ts";
 
 const KINDS = [
   ["idle", "without connections"],
-  ["connected", "with a connection"],
+  ["connected", "clients of another service"],
+  ["tcp", "TCP clients of the task"],
+  ["udp", "UDP clients of the task"],
 ] as const;
 const TITLES = ["CPU, start", "for each", "CPU, stop", "for each", "endpoint out of use"];
 

@@ -7,7 +7,7 @@ import { type LocalContainer, localContainer, networksView } from "../networks/v
 
 const SUBNET = "10.0.0.0/16";
 /** The number of the service that starts and stops. It is higher than that of any neighbour. */
-const CHANGING = 999;
+export const CHANGING = 999;
 
 export interface NeighboursInit {
   readonly neighbours: number;
@@ -49,12 +49,16 @@ function serviceOf(at: number, nodeIndex: number, states: readonly EndpointState
     serviceID: name,
     serviceName: name,
     ports: [],
-    virtualIPs: [addressOf(2 * at)],
+    virtualIPs: [virtualIPOf(at)],
     endpoints: states.map((state) => ({ taskID: name, taskName: name, address, nodeIndex, state })),
   };
 }
 
-function taskAddressOf(service: number): string {
+export function virtualIPOf(service: number): string {
+  return addressOf(2 * service);
+}
+
+export function taskAddressOf(service: number): string {
   return addressOf(2 * service + 1);
 }
 

@@ -7,13 +7,19 @@ import { systemClock } from "../../src/base/clock.ts";
 import { CLOSE_AFTER_MS } from "../../src/kernel/nft/libnftables.ts";
 import { NftSocket } from "../../src/kernel/nft/nft-socket.ts";
 import { inNetworkNamespace } from "../../src/kernel/system/netns.ts";
-import { runOk } from "../../src/lab/process.ts";
 import { timed } from "../../src/lab/timed.ts";
 import { Datapath } from "../../src/node/datapath/datapath.ts";
 import type { MeshView } from "../../src/node/datapath/desired/mesh-view.ts";
 import { openHostKernel } from "../host-kernel.ts";
-import type { LocalContainer } from "../networks/view.ts";
-import { type NeighboursInit, neighboursOf, neighboursView, withService } from "./view.ts";
+import { Client } from "./clients.ts";
+import {
+  CHANGING,
+  type NeighboursInit,
+  neighboursOf,
+  neighboursView,
+  virtualIPOf,
+  withService,
+} from "./view.ts";
 
 export interface NeighboursWork extends NeighboursInit {
   readonly rounds: number;
@@ -31,8 +37,11 @@ export interface Round {
 
 export interface NeighboursTimes {
   readonly idle: readonly Round[];
-  /** Each container has an entry in conntrack. */
+  /** Each container has a connection to another service. */
   readonly connected: readonly Round[];
+  /** Each one also has a connection to the task, which is open when the task leaves. */
+  readonly tcp: readonly Round[];
+  readonly udp: readonly Round[];
 }
 
 /** The precision of `outOfUseMs`. */
@@ -48,28 +57,36 @@ async function main(plan: NeighboursWork): Promise<void> {
   const sockets = containers.map(({ sandbox }) =>
     inNetworkNamespace(sandbox, () => new NftSocket()),
   );
-  const measure = async () => {
+  const clients: Client[] = [];
+  for (const container of containers) clients.push(await Client.in(container));
+  const measure = async (use: (client: Client) => Promise<void> = async () => {}) => {
     const rounds: Round[] = [];
-    while (rounds.length < plan.rounds) rounds.push(await roundOf(datapath, view, sockets));
+    const useTask = () => Promise.all(clients.map(use));
+    while (rounds.length < plan.rounds)
+      rounds.push(await roundOf(datapath, view, sockets, useTask));
     return rounds;
   };
   const idle = await measure();
-  for (const container of containers) await addConnection(container);
-  const times: NeighboursTimes = { idle, connected: await measure() };
-  process.stdout.write(JSON.stringify(times));
-  components.nft.close();
+  await Promise.all(clients.map((client, at) => client.connect(virtualIPOf(at))));
+  const connected = await measure();
+  const udp = await measure(async (client) => client.sendDatagram(virtualIPOf(CHANGING)));
+  const tcp = await measure((client) => client.connect(virtualIPOf(CHANGING)));
+  const times: NeighboursTimes = { idle, connected, tcp, udp };
+  process.stdout.write(JSON.stringify(times), () => process.exit(0));
 }
 
 async function roundOf(
   datapath: Datapath,
   view: MeshView,
   sockets: readonly NftSocket[],
+  useTask: () => Promise<unknown>,
 ): Promise<Round> {
   await cpuMsOf(() => datapath.apply(view));
   const startCPUMs = await cpuMsOf(async () => {
     await datapath.apply(withService(view, "starting"));
     await datapath.apply(withService(view, "live"));
   });
+  await useTask();
   let outOfUseMs = 0;
   const stopCPUMs = await cpuMsOf(async () => {
     [outOfUseMs] = await Promise.all([
@@ -95,14 +112,6 @@ async function cpuMsOf(action: () => Promise<unknown>): Promise<number> {
   await pause(2 * CLOSE_AFTER_MS);
   const { user, system } = process.cpuUsage(before);
   return (user + system) / 1_000;
-}
-
-async function addConnection({ namespace, address }: LocalContainer): Promise<void> {
-  await runOk([
-    ...["ip", "netns", "exec", namespace, "conntrack", "--create", "--proto", "tcp"],
-    ...["--src", address, "--dst", "10.0.0.9", "--sport", "40000", "--dport", "5432"],
-    ...["--state", "ESTABLISHED", "--timeout", "3600"],
-  ]);
 }
 
 if (import.meta.main) await main(JSON.parse(process.argv[2] ?? "{}") as NeighboursWork);

@@ -40,10 +40,11 @@ export class EarlierVersion implements AsyncDisposable {
     return (await execute("git", ["-C", REPOSITORY, ...grep])).stdout;
   }
 
-  static async extract(commit: string): Promise<EarlierVersion> {
+  /** `more`: directories besides the program's. */
+  static async extract(commit: string, ...more: readonly string[]): Promise<EarlierVersion> {
     const directory = await mkdtemp(join(tmpdir(), "weft-earlier-"));
     const archive = join(directory, "archive.tar");
-    const paths = ["bin", "src", "package.json"];
+    const paths = ["bin", "src", "package.json", ...more];
     await execute("git", ["-C", REPOSITORY, "archive", "-o", archive, commit, ...paths]);
     await execute("tar", ["-C", directory, "-xf", archive]);
     await rm(archive);
@@ -52,7 +53,11 @@ export class EarlierVersion implements AsyncDisposable {
   }
 
   get program(): string {
-    return join(this.#directory, "bin/weft");
+    return this.pathOf("bin/weft");
+  }
+
+  pathOf(file: string): string {
+    return join(this.#directory, file);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -14,14 +14,21 @@ import { SystemError } from "../../base/errors.ts";
 import { byFamily } from "../../base/net/ip-address.ts";
 import { Serial } from "../../base/serial.ts";
 import { answerTo, errnosOf } from "../netlink/answers.ts";
-import { NETLINK_NETFILTER, openNetlinkSocket } from "../netlink/netlink-socket.ts";
-import { sendRawPackets } from "../packets/raw-packet.ts";
+import type { Span } from "../netlink/message.ts";
+import { closeAside, NETLINK_NETFILTER, openNetlinkSocket } from "../netlink/netlink-socket.ts";
+import { type SocketEnds, sendRawPackets } from "../packets/raw-packet.ts";
 import { abortOf } from "../packets/sctp-packet.ts";
 import { type Libc, libc } from "../system/libc.ts";
 import { inNetworkNamespace, type Within } from "../system/netns.ts";
 import type { TransportProtocol } from "../system/sockets.ts";
 import { AF_INET6, AF_UNSPEC, MSG_DONTWAIT } from "../system/sockets.ts";
-import { allTo, type Conntrack, type Forget, type UDPScope, type UDPVerdict } from "./conntrack.ts";
+import {
+  allTo,
+  type ClientConntrack,
+  type Forget,
+  type UDPScope,
+  type UDPVerdict,
+} from "./conntrack.ts";
 import {
   candidatesMessage,
   countMessage,
@@ -36,9 +43,11 @@ import {
   listTranslatedMessage,
   matcherOf,
 } from "./ctnetlink-messages.ts";
-import type { Entry } from "./entries.ts";
+import { type Entry, lookupMessage } from "./entries.ts";
 import {
   type DecodeFlow,
+  type Destination,
+  destinationOf,
   type Flow,
   flowCountIn,
   type ListedFlow,
@@ -70,6 +79,8 @@ const WAKE_MAX = 10_000;
  */
 const CHANGES_MAX = 32;
 const FLOWS_A_WALK = 4_000;
+/** More lookups of single entries take longer than a walk. */
+const LOOKUPS_MAX = 256;
 const { EEXIST, ENOENT, ENOMEM } = constants.errno;
 const NO_CONNTRACK =
   "the kernel's conntrack does not answer through netlink. Run 'modprobe nf_conntrack_netlink' as root; for a container, on its host";
@@ -83,7 +94,10 @@ const NOTHING: Forget = { kind: "half-open-to", address: "0.0.0.0" };
  * Throws if the kernel does not support it. `namespace`: the file of another network namespace. `flowsAWalk`: how many
  * flows can be copied in the time of one walk over the table.
  */
-export function openConntrack(namespace?: string, flowsAWalk = FLOWS_A_WALK): Promise<Conntrack> {
+export function openConntrack(
+  namespace?: string,
+  flowsAWalk = FLOWS_A_WALK,
+): Promise<ClientConntrack> {
   return open(namespace, flowsAWalk);
 }
 
@@ -110,7 +124,7 @@ async function open(namespace: string | undefined, flowsAWalk: number): Promise<
   return conntrack;
 }
 
-class ConntrackSocket implements Conntrack {
+class ConntrackSocket implements ClientConntrack {
   readonly #libc: Libc;
   readonly #fd: number;
   readonly #within: Within;
@@ -159,6 +173,30 @@ class ConntrackSocket implements Conntrack {
     return open.length;
   }
 
+  async releaseSockets(
+    sockets: readonly SocketEnds[],
+    addresses: readonly string[],
+  ): Promise<void> {
+    if (sockets.length > LOOKUPS_MAX) return void (await this.release(addresses));
+    const isGone = ({ answersFrom }: ListedFlow) => addresses.includes(answersFrom);
+    const open = await this.#requests.run(() =>
+      this.#releaseAmong(this.#entriesOf(sockets), isGone),
+    );
+    sendRawPackets(this.#libc, open.map(questionOf), this.#within);
+  }
+
+  async destinations(): Promise<readonly Destination[]> {
+    return await this.#requests.run(async () => {
+      if ((await this.#count()) === 0) return [];
+      const found = new Map<string, Destination>();
+      const list = listEverythingMessage(this.#nextSequence());
+      for await (const part of this.#parts(list, destinationOf)) {
+        for (const one of part) found.set(`${one.protocol} ${one.server} ${one.target}`, one);
+      }
+      return [...found.values()];
+    });
+  }
+
   async reviewUDP(scope: UDPScope, verdictOn: (flow: Flow) => UDPVerdict): Promise<void> {
     await this.#requests.run(async () => {
       const changes = new Map<string, { entry: Entry; messages: readonly MessageOf[] }>();
@@ -188,7 +226,7 @@ class ConntrackSocket implements Conntrack {
 
   async close(): Promise<void> {
     await this.#requests.idle();
-    this.#libc.close(this.#fd);
+    closeAside(this.#fd);
   }
 
   /** `count`: number of flows in the namespace. */
@@ -233,20 +271,29 @@ class ConntrackSocket implements Conntrack {
 
   /** Deletes and returns flows from the same list. Their clients have to be woken. */
   async #releaseListed(forget: readonly Forget[]): Promise<readonly Flow[]> {
-    const isForgotten = matcherOf(forget);
-    const decoders = [openFlowOf("tcp"), openFlowOf("sctp")];
-    const decode: DecodeFlow<{ readonly listed: ListedFlow; readonly open: readonly Flow[] }> = (
-      bytes,
-      flow,
-    ) =>
-      listedFlow(bytes, flow).map((listed) => ({
-        listed,
-        open: decoders.flatMap((openFlow) => openFlow(bytes, flow)),
-      }));
     const list = candidatesMessage(forget, AF_UNSPEC, this.#nextSequence());
+    return await this.#releaseAmong(this.#parts(list, candidateOf), matcherOf(forget));
+  }
+
+  async *#entriesOf(sockets: readonly SocketEnds[]): AsyncGenerator<readonly Candidate[]> {
+    for (let done = 0; done < sockets.length; done += CHANGES_MAX) {
+      const part = sockets.slice(done, done + CHANGES_MAX);
+      const sequence = this.#nextSequence();
+      await this.#send(
+        Buffer.concat(part.map(({ local, remote }) => lookupMessage(local, remote, sequence))),
+      );
+      const decode = (answer: Buffer) => listPartOf(answer, sequence, candidateOf).flows;
+      yield part.flatMap(() => answerTo(this.#libc, this.#fd, decode));
+    }
+  }
+
+  async #releaseAmong(
+    candidates: AsyncIterable<readonly Candidate[]>,
+    isForgotten: (flow: ListedFlow) => boolean,
+  ): Promise<readonly Flow[]> {
     const left: ListedFlow[] = [];
     const open: Flow[] = [];
-    for await (const part of this.#parts(list, decode)) {
+    for await (const part of candidates) {
       for (const { listed, open: flows } of part.filter(({ listed }) => isForgotten(listed))) {
         left.push(listed);
         if (open.length < WAKE_MAX) open.push(...flows);
@@ -358,6 +405,19 @@ class ConntrackSocket implements Conntrack {
     }
     return clashed;
   }
+}
+
+/** An entry that may be released. `open` is empty unless its client would have to be woken. */
+interface Candidate {
+  readonly listed: ListedFlow;
+  readonly open: readonly Flow[];
+}
+
+const OPEN_FLOWS = [openFlowOf("tcp"), openFlowOf("sctp")];
+
+function candidateOf(bytes: Buffer, flow: Span): readonly Candidate[] {
+  const open = OPEN_FLOWS.flatMap((openFlow) => openFlow(bytes, flow));
+  return listedFlow(bytes, flow).map((listed) => ({ listed, open }));
 }
 
 /**

@@ -1,5 +1,6 @@
 /** The interface to conntrack, and the kinds of entries that it deletes. */
-import type { Flow } from "./listed-flows.ts";
+import type { SocketEnds } from "../packets/raw-packet.ts";
+import type { Destination, Flow } from "./listed-flows.ts";
 
 /** Deletes conntrack entries. */
 export interface Conntrack {
@@ -14,6 +15,14 @@ export interface Conntrack {
   /** Resolves when the kernel has carried out the verdict on each UDP entry of the scope. */
   reviewUDP(scope: UDPScope, verdictOn: (flow: Flow) => UDPVerdict): Promise<void>;
   close(): Promise<void>;
+}
+
+/** For a namespace whose own programs are the clients. */
+export interface ClientConntrack extends Conntrack {
+  /** Like `release`, for the TCP connections of these sockets. A few of them need no walk over the table. */
+  releaseSockets(sockets: readonly SocketEnds[], addresses: readonly string[]): Promise<void>;
+  /** The different destinations of all entries. */
+  destinations(): Promise<readonly Destination[]>;
 }
 
 /** The entries that a review has to see. It may see more. */

@@ -135,6 +135,12 @@ export function removalMessage(
   return ct.message(ct.IPCTNL_MSG_CT_DELETE, NLM_F_ACK, sequence, attributes, family);
 }
 
+/** Asks for the entry of a TCP connection. The kernel answers with it, or with ENOENT. */
+export function lookupMessage(client: Endpoint, server: Endpoint, sequence: number): Buffer {
+  const original = nested(ct.CTA_TUPLE_ORIG, tupleOf("tcp", client, server));
+  return ct.message(ct.IPCTNL_MSG_CT_GET, 0, sequence, [original], familyOf(client.address));
+}
+
 /** Ends the checks of a TCP connection's sequence numbers. */
 export function relaxingMessage({ protocol, target, replyTo }: Entry, sequence: number): Buffer {
   const attributes = [

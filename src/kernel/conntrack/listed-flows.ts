@@ -107,6 +107,24 @@ export function listedFlow(bytes: Buffer, flow: Span): ListedFlow[] {
   ];
 }
 
+/** The address to which a flow of any protocol was sent, and the one at which it arrives. */
+export interface Destination {
+  readonly protocol: number;
+  readonly server: string;
+  readonly target: string;
+}
+
+export function destinationOf(bytes: Buffer, flow: Span): Destination[] {
+  const request = find(bytes, find(bytes, flow, CTA_TUPLE_ORIG), CTA_TUPLE_IP);
+  const server = addressIn(bytes, request, IP_DESTINATION);
+  if (server === undefined) return [];
+  return listedFlow(bytes, flow).map(({ protocol, answersFrom: target }) => ({
+    protocol,
+    server,
+    target,
+  }));
+}
+
 /** The number of flows in the answer to that question. Undefined for other answers. */
 export function flowCountIn(answer: Buffer, sequence: number): number | undefined {
   for (const one of answersIn(answer)) {

@@ -1,5 +1,6 @@
 /** Opens netlink sockets. */
 
+import { close } from "node:fs";
 import { constants } from "node:os";
 import { SystemError } from "../../base/errors.ts";
 import { writeU16, writeU32 } from "../system/byte-order.ts";
@@ -22,6 +23,11 @@ export function openNetlinkSocket({ socket }: Libc, protocol: number): number {
   }
   if (fd < 0) throw new CallError("no netlink socket", fd);
   return fd;
+}
+
+/** Closes a netfilter socket on another thread. That call waits for the kernel's clean-up after any transaction. */
+export function closeAside(fd: number): void {
+  close(fd, () => {});
 }
 
 /** Port 0 lets the kernel choose one. `groups`: a bit for each group of events. Returns 0 or a negative errno. */

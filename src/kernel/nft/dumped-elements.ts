@@ -5,15 +5,17 @@
 import { addressOfBytes } from "../../base/net/ip-address.ts";
 import { aligned, find, messagesIn, type Span } from "../netlink/message.ts";
 import { TRANSPORT_PROTOCOLS } from "../system/sockets.ts";
+import {
+  NFTA_DATA_VALUE,
+  NFTA_DATA_VERDICT,
+  NFTA_LIST_ELEM,
+  NFTA_SET_ELEM_DATA,
+  NFTA_SET_ELEM_KEY,
+  NFTA_SET_ELEM_KEY_END,
+  NFTA_SET_ELEM_LIST_ELEMENTS,
+  NFTA_VERDICT_CHAIN,
+} from "./nfnetlink.ts";
 
-const NFTA_SET_ELEM_LIST_ELEMENTS = 3;
-const NFTA_LIST_ELEM = 1;
-const NFTA_SET_ELEM_KEY = 1;
-const NFTA_SET_ELEM_DATA = 2;
-const NFTA_SET_ELEM_KEY_END = 10;
-const NFTA_DATA_VALUE = 1;
-const NFTA_DATA_VERDICT = 2;
-const NFTA_VERDICT_CHAIN = 2;
 /** struct nfgenmsg. */
 const GENERIC_BYTES = 4;
 

@@ -15,7 +15,12 @@ import {
   u8,
   uintOf,
 } from "../netlink/message.ts";
-import { NETLINK_NETFILTER, openNetlinkSocket, SOL_NETLINK } from "../netlink/netlink-socket.ts";
+import {
+  closeAside,
+  NETLINK_NETFILTER,
+  openNetlinkSocket,
+  SOL_NETLINK,
+} from "../netlink/netlink-socket.ts";
 import { type Libc, libc } from "../system/libc.ts";
 import type { Within } from "../system/netns.ts";
 import { MSG_DONTWAIT, SO_RCVBUFFORCE, SOL_SOCKET } from "../system/sockets.ts";
@@ -44,6 +49,8 @@ const MESSAGE_BYTES_MAX = 66_000;
 const MESSAGE_BYTES_MIN = 128;
 
 const NOTHING = { at: 0, end: 0 };
+/** Shared by the logs of all namespaces. */
+const answer = Buffer.alloc(MESSAGE_BYTES_MAX);
 
 export interface LoggedPacket {
   /** From the IP header on. */
@@ -83,7 +90,6 @@ export class PacketLog {
   /** Packets since the last call, in their order. */
   take(): LoggedPacket[] {
     const packets: LoggedPacket[] = [];
-    const answer = Buffer.alloc(MESSAGE_BYTES_MAX);
     for (;;) {
       const length = this.#libc.recv(this.#fd, answer, MSG_DONTWAIT);
       if (length <= 0) return packets;
@@ -104,7 +110,7 @@ export class PacketLog {
   }
 
   close(): void {
-    this.#libc.close(this.#fd);
+    closeAside(this.#fd);
   }
 
   #configure(group: number, steps: readonly (readonly Buffer[])[]): void {

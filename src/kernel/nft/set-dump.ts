@@ -8,11 +8,14 @@ import { dumpAside } from "../netlink/dump.ts";
 import { attribute, NLM_F_DUMP, request } from "../netlink/message.ts";
 import { NETLINK_NETFILTER, openNetlinkSocket } from "../netlink/netlink-socket.ts";
 import { CallError, libc } from "../system/libc.ts";
-import { NFNL_SUBSYS_NFTABLES, NFPROTO_INET } from "./nfnetlink.ts";
+import {
+  NFNL_SUBSYS_NFTABLES,
+  NFPROTO_INET,
+  NFT_MSG_GETSETELEM,
+  NFTA_SET_ELEM_LIST_SET,
+  NFTA_SET_ELEM_LIST_TABLE,
+} from "./nfnetlink.ts";
 
-const NFT_MSG_GETSETELEM = 13;
-const NFTA_SET_ELEM_LIST_TABLE = 1;
-const NFTA_SET_ELEM_LIST_SET = 2;
 /** Other programs may change rules during a list. */
 const ATTEMPTS_MAX = 5;
 

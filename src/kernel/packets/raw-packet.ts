@@ -27,6 +27,12 @@ export interface Endpoint {
   readonly port: number;
 }
 
+/** The addresses of a socket as its packets have them. */
+export interface SocketEnds {
+  readonly local: Endpoint;
+  readonly remote: Endpoint;
+}
+
 export interface RawPacket {
   readonly family: typeof AF_INET | typeof AF_INET6;
   /** The packet from its IP header on. For IPv4 the kernel writes length, identification and header checksum. */

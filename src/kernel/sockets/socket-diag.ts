@@ -3,7 +3,9 @@
  * namespace with their state, and closes one. Pure.
  */
 
-import { aligned, attribute, find, request, type Span } from "../netlink/message.ts";
+import { addressOfBytes } from "../../base/net/ip-address.ts";
+import { aligned, attribute, find, NLM_F_DUMP, request, type Span } from "../netlink/message.ts";
+import type { Endpoint, SocketEnds } from "../packets/raw-packet.ts";
 import { readU32, readU64, writeU32 } from "../system/byte-order.ts";
 import { AF_INET6, IPPROTO_TCP } from "../system/sockets.ts";
 
@@ -15,6 +17,10 @@ const INET_DIAG_SK_BPF_STORAGES = 20;
 const SK_DIAG_BPF_STORAGE = 1;
 const SK_DIAG_BPF_STORAGE_MAP_VALUE = 3;
 const TCP_ESTABLISHED = 1;
+/** A bit for each of ESTABLISHED, SYN_SENT, FIN_WAIT1, FIN_WAIT2, CLOSE_WAIT, LAST_ACK and CLOSING. */
+const OPEN_STATES = [1, 2, 4, 5, 8, 9, 11].reduce((bits, state) => bits | (1 << state), 0);
+/** The start of an IPv4 address in an IPv6 socket. */
+const MAPPED_PREFIX = Buffer.from("00000000000000000000ffff", "hex");
 
 /** Offsets in struct inet_diag_req_v2 and inet_diag_msg. The socket's identity is equal in both. */
 export const REQUEST_BYTES = 56;
@@ -23,6 +29,7 @@ const IDENTITY_IN_REQUEST = 8;
 const IDENTITY_IN_ANSWER = 4;
 const IDENTITY_BYTES = 48;
 /** In the identity. */
+const LOCAL_ADDRESS_AT = 4;
 const REMOTE_ADDRESS_AT = 20;
 const RQUEUE_AT = 56;
 const WQUEUE_AT = 60;
@@ -73,6 +80,30 @@ export function listMessage(family: number, sequence: number, flags: number): Bu
   // Without names of maps, the kernel adds the values of all maps.
   const values = attribute(INET_DIAG_REQ_SK_BPF_STORAGES, Buffer.alloc(0));
   return request(SOCK_DIAG_BY_FAMILY, flags, sequence, [body, values]);
+}
+
+/** Asks for the addresses of all connections that have not ended. */
+export function listOpenMessage(family: number, sequence: number): Buffer {
+  const body = identified(family, Buffer.alloc(0));
+  writeU32(body, OPEN_STATES, STATES_AT);
+  return request(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, sequence, [body]);
+}
+
+/** Decodes the body of an answer, if its socket is connected to one of these addresses. */
+export function socketTo(remotes: readonly Buffer[], bytes: Buffer, { at }: Span): SocketEnds[] {
+  const identity = bytes.subarray(at + IDENTITY_IN_ANSWER);
+  const addressAt = (start: number) => {
+    if (bytes.readUInt8(at) !== AF_INET6) return identity.subarray(start, start + 4);
+    const ipv4At = start + MAPPED_PREFIX.length;
+    const isMapped = MAPPED_PREFIX.equals(identity.subarray(start, ipv4At));
+    return identity.subarray(isMapped ? ipv4At : start, start + 16);
+  };
+  const remote = addressAt(REMOTE_ADDRESS_AT);
+  if (!remotes.some((address) => address.equals(remote))) return [];
+  const endOf = (address: Buffer, portAt: number): Endpoint => {
+    return { address: addressOfBytes(address) ?? "", port: identity.readUInt16BE(portAt) };
+  };
+  return [{ local: endOf(addressAt(LOCAL_ADDRESS_AT), 0), remote: endOf(remote, 2) }];
 }
 
 /** Asks for the present state of one connection, without its record. */

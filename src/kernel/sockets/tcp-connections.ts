@@ -4,13 +4,16 @@ import { answerTo, errnosOf } from "../netlink/answers.ts";
 import { dumpAside } from "../netlink/dump.ts";
 import { errnoOf, messagesIn, NLM_F_ACK, NLM_F_DUMP } from "../netlink/message.ts";
 import { NETLINK_SOCK_DIAG, openNetlinkSocket } from "../netlink/netlink-socket.ts";
+import { bytesOf, type SocketEnds } from "../packets/raw-packet.ts";
 import { libc } from "../system/libc.ts";
 import { inNetworkNamespace } from "../system/netns.ts";
 import { AF_INET, AF_INET6 } from "../system/sockets.ts";
 import {
   connectionIn,
   listMessage,
+  listOpenMessage,
   resetMessage,
+  socketTo,
   stateMessage,
   type TCPConnection,
 } from "./socket-diag.ts";
@@ -20,6 +23,25 @@ export async function tcpConnections(namespace: string): Promise<readonly TCPCon
   return await withSocket(namespace, async (fd) => {
     const found: TCPConnection[] = [];
     for (const family of [AF_INET, AF_INET6]) found.push(...(await listed(fd, family)));
+    return found;
+  });
+}
+
+/** The sockets of a network namespace that are connected to these addresses, or try to connect. */
+export async function tcpSocketsTo(
+  namespace: string,
+  addresses: readonly string[],
+): Promise<readonly SocketEnds[]> {
+  const remotes = [...new Set(addresses)].map(bytesOf);
+  return await withSocket(namespace, async (fd) => {
+    const found: SocketEnds[] = [];
+    // An IPv6 socket may have an IPv4 connection.
+    for (const family of [AF_INET, AF_INET6]) {
+      const asked = { message: listOpenMessage(family, family), what: "connections" };
+      for await (const { bytes, bodies } of dumpAside(fd, asked)) {
+        found.push(...bodies.flatMap((body) => socketTo(remotes, bytes, body)));
+      }
+    }
     return found;
   });
 }

@@ -8,7 +8,7 @@ import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve as resolvePath } from "node:path";
 import { createInterface } from "node:readline";
 import type { ReasonCount } from "../../../src/base/metrics/meters.ts";
 import { runTool } from "../../../src/kernel/system/run.ts";
@@ -56,7 +56,7 @@ class LineProcess {
   readonly child: ChildProcess;
   readonly #waiting: ((line: string | undefined) => void)[] = [];
   constructor(namespace: string, script: string, args: readonly string[]) {
-    const path = join(import.meta.dirname, script);
+    const path = resolvePath(import.meta.dirname, script);
     const command = ["netns", "exec", namespace, ...NODE, path, ...args];
     this.child = spawn("ip", command, { stdio: ["pipe", "pipe", "inherit"] });
     if (this.child.stdout === null) throw new Error("no stdout");
@@ -167,8 +167,9 @@ export class Host {
   startDaemon(
     engine: "iptables" | "nftables" = "iptables",
     hook: "newest" | "clsact" | "none" = "newest",
+    script = "daemon.ts",
   ): void {
-    this.#daemon = new LineProcess(this.namespace, "daemon.ts", [this.#memo, engine, hook]);
+    this.#daemon = new LineProcess(this.namespace, script, [this.#memo, engine, hook]);
   }
 
   /** The process that holds its datapath. */

@@ -20,6 +20,9 @@ import { desiredLinks } from "../../../src/node/datapath/overlay/desired-links.t
 import { overlayChanges } from "../../../src/node/datapath/overlay/overlay-command.ts";
 import { planLinks } from "../../../src/node/datapath/overlay/overlay-plan.ts";
 import { decodeLinks } from "../../../src/node/datapath/overlay/read-links.ts";
+import { sandboxAccess } from "../../../src/node/datapath/overlay/sandbox-access.ts";
+import { Sandboxes } from "../../../src/node/datapath/overlay/sandboxes.ts";
+import type { VirtualIP } from "../../../src/node/datapath/overlay/virtual-ips.ts";
 import {
   local,
   makeEndpoint,
@@ -40,6 +43,13 @@ const tunnels = new EncryptedTunnels({
   kernel: openKeyKernel(nftIn(undefined), () => 1_500),
   clock: systemClock,
   log: silentLogger,
+});
+
+const sandboxes = new Sandboxes({
+  access: sandboxAccess(systemClock),
+  clock: systemClock,
+  log: silentLogger,
+  keepsUnanswered: false,
 });
 
 async function ip(...lines: readonly string[]): Promise<void> {
@@ -122,7 +132,16 @@ class Capture {
 }
 
 interface Request {
-  readonly call: "container" | "network" | "keys" | "audit" | "capture" | "ping" | "run";
+  readonly call:
+    | "container"
+    | "network"
+    | "keys"
+    | "audit"
+    | "capture"
+    | "ping"
+    | "run"
+    | "balance";
+  readonly virtualIPs?: readonly VirtualIP[];
   readonly encrypted?: boolean;
   readonly mtu?: number;
   readonly text?: string;
@@ -146,6 +165,8 @@ async function answer(request: Request): Promise<unknown> {
       const others = request.other ? [{ ...request.other, keys: new Map(request.other.keys) }] : [];
       return await tunnels.apply({ generation, address, port: 4_789, others });
     }
+    case "balance":
+      return await sandboxes.apply(new Map([["/run/netns/c", request.virtualIPs ?? []]]));
     case "audit":
       return await tunnels.audit();
     case "capture":

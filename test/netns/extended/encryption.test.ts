@@ -185,6 +185,23 @@ for (const family of ["IPv4", "IPv6"] as const) {
       assert.ok(frames >= 12 && frames < 18, `${frames} frames`);
     });
 
+    it("a flow to a virtual IP is encrypted, and ends with its endpoint", {
+      skip: without,
+    }, async () => {
+      const serve = (...live: readonly string[]) =>
+        one.ask({ call: "balance", virtualIPs: [{ address: "10.0.1.2", live, draining: [] }] });
+      const run = (command: string) =>
+        one.ask<ToolResult>({ call: "run", argv: `ip netns exec c ${command}`.split(" ") });
+      const flows = async () => (await run("conntrack -L --orig-dst 10.0.1.2")).stdout;
+      await serve("10.0.1.12");
+      await run("sysctl net.netfilter.nf_conntrack_icmp_timeout=600");
+      assert.equal((await run(`ping -c 1 -W 9 -p ${PATTERN} 10.0.1.2`)).status, 0);
+      assert.equal((await two.captured()).readable, 0);
+      assert.match(await flows(), /src=10\.0\.1\.12 /);
+      await serve();
+      assert.equal(await flows(), "");
+    });
+
     it("weft doctor's ping finds a port that was closed later", { skip: without }, async () => {
       assert.equal(await one.ask({ call: "ping" }), true);
       await two.ask({ call: "run", argv: ["nft", "flush", "chain", "inet", "host", "input"] });

@@ -1,43 +1,69 @@
 /** Access to containers' network namespaces. */
 import type { Clock, Timer } from "../../../base/clock.ts";
-import type { Conntrack } from "../../../kernel/conntrack/conntrack.ts";
+import type { ClientConntrack } from "../../../kernel/conntrack/conntrack.ts";
 import { openConntrack } from "../../../kernel/conntrack/conntrack-socket.ts";
-import { CLOSE_AFTER_MS } from "../../../kernel/nft/libnftables.ts";
-import type { Nft } from "../../../kernel/nft/nft.ts";
+import { commit } from "../../../kernel/nft/commit.ts";
+import { decodeTable } from "../../../kernel/nft/decode.ts";
+import { ElementSocket } from "../../../kernel/nft/element-socket.ts";
 import { nftIn } from "../../../kernel/nft/open-nft.ts";
+import type { Table } from "../../../kernel/nft/ruleset.ts";
+import type { SocketEnds } from "../../../kernel/packets/raw-packet.ts";
+import { tcpSocketsTo } from "../../../kernel/sockets/tcp-connections.ts";
 import { isNamespace, whenNamespace } from "../../../kernel/system/namespace-file.ts";
 import { type Unanswered, unansweredIn } from "../unanswered/unanswered.ts";
+import type { NoteLookup, SandboxStep } from "./sandbox-messages.ts";
+import { SANDBOX_TABLE } from "./sandbox-rules.ts";
 
 export interface SandboxAccess {
   /** Whether the namespace exists. */
   isThere(path: string): boolean;
   /** Calls back once, when the namespace exists. */
   whenThere(path: string, onThere: () => void): Timer;
-  nft(path: string): Nft;
-  /** Must be closed. */
-  conntrack(path: string): Promise<Conntrack>;
+  kernel(path: string): SandboxKernel;
   /** Must be closed. Throws if the kernel does not support it. */
   unanswered(path: string): Pick<Unanswered, "askAgain" | "close">;
+}
+
+/** One namespace, for one call at a time. Its sockets are opened on first use. */
+export interface SandboxKernel {
+  /** Undefined if Weft's table is missing. */
+  read(): Promise<Table | undefined>;
+  commit(step: SandboxStep): Promise<void>;
+  has(lookup: NoteLookup): boolean;
+  conntrack(): Promise<Omit<ClientConntrack, "close">>;
+  tcpSocketsTo(addresses: readonly string[]): Promise<readonly SocketEnds[]>;
+  closeSockets(): void;
 }
 
 export function sandboxAccess(clock: Clock): SandboxAccess {
   return {
     isThere: isNamespace,
     whenThere: (path, onThere) => whenNamespace(clock, path, onThere),
-    nft: nftIn,
+    kernel: kernelOf,
     unanswered: unansweredIn,
-    conntrack: async (path) => closedLater(await openConntrack(path), clock),
   };
 }
 
-/** Closing right after a transaction would block. */
-function closedLater(conntrack: Conntrack, clock: Clock): Conntrack {
+function kernelOf(path: string): SandboxKernel {
+  const nft = nftIn(path);
+  let socket: ElementSocket | undefined;
+  let conntrack: ClientConntrack | undefined;
+  const elements = () => (socket ??= new ElementSocket(path));
   return {
-    forget: (forget) => conntrack.forget(forget),
-    release: (addresses) => conntrack.release(addresses),
-    reviewUDP: (scope, verdictOn) => conntrack.reviewUDP(scope, verdictOn),
-    close: async () => {
-      clock.timer("conntrack socket", CLOSE_AFTER_MS, () => void conntrack.close());
+    async read() {
+      const listing = await nft.list(`table ${SANDBOX_TABLE}`);
+      return listing === undefined ? undefined : decodeTable(listing);
+    },
+    commit: ({ transaction, batch }) =>
+      batch === undefined ? commit(nft, transaction) : elements().commit(batch),
+    has: ({ message }) => elements().has(message),
+    conntrack: async () => (conntrack ??= await openConntrack(path)),
+    tcpSocketsTo: (addresses) => tcpSocketsTo(path, addresses),
+    closeSockets() {
+      socket?.close();
+      void conntrack?.close();
+      socket = undefined;
+      conntrack = undefined;
     },
   };
 }

@@ -1,94 +1,75 @@
-/** Decides which conntrack entries of a container to delete when the endpoints of its virtual IPs change. Pure. */
+/** Decides from a container's notes which of its conntrack entries have to go. Pure. */
 
-import { byFamily } from "../../../base/net/ip-address.ts";
-import { type Forget } from "../../../kernel/conntrack/conntrack.ts";
-import type { Ruleset } from "../../../kernel/nft/ruleset.ts";
-import { knownOf } from "./sandbox-rules.ts";
+import type { Destination } from "../../../kernel/conntrack/listed-flows.ts";
+import { IPPROTO_UDP } from "../../../kernel/system/sockets.ts";
+import { type FlowNote, TRANSLATED_KINDS } from "./flow-notes.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
 
-/** The known state of a container's kernel. */
-export interface ActualRules {
-  /** Undefined after reading back. */
-  readonly virtualIPs: readonly VirtualIP[] | undefined;
-  readonly rules: Ruleset;
-  readonly endpoints: ReadonlyMap<string, "live" | "draining">;
+/** A note whose flows cannot stay. */
+export interface OutdatedNote extends FlowNote {
+  /**
+   * - forget: the flows began before their virtual IP had rules.
+   * - release: the endpoint is gone. Its flows are deleted, and their clients are woken.
+   * - retire: UDP flows leave an endpoint that is not live, and still get its late answers.
+   */
+  readonly action: "forget" | "release" | "retire";
 }
-
-export const NO_RULES: ActualRules = {
-  virtualIPs: undefined,
-  rules: new Map(),
-  endpoints: new Map(),
-};
-
-/** All endpoints of the virtual IPs. */
-export function endpointsOf(
-  virtualIPs: readonly VirtualIP[],
-): ReadonlyMap<string, "live" | "draining"> {
-  const endpoints = new Map<string, "live" | "draining">();
-  for (const { draining } of virtualIPs) for (const one of draining) endpoints.set(one, "draining");
-  for (const { live } of virtualIPs) for (const one of live) endpoints.set(one, "live");
-  return endpoints;
-}
-
-export interface ChangedFlows {
-  /** Flows to a virtual IP that began before its rules, and half-open connections of a removed virtual IP. */
-  readonly forget: readonly Forget[];
-  readonly gone: readonly string[];
-}
-
-export function changedFlows(
-  before: ActualRules,
-  after: Omit<ActualRules, "virtualIPs">,
-): ChangedFlows {
-  const addresses = [...before.endpoints.keys()];
-  const away = addresses.filter((address) => !after.endpoints.has(address));
-  const kept = endpointsOfKept(before, after.rules);
-  const gone = away.filter((address) => kept.has(address));
-  const forget = away
-    .filter((address) => !kept.has(address))
-    .map((address): Forget => ({ kind: "half-open-to", address }));
-  const known = new Set(knownOf(before.rules));
-  for (const address of knownOf(after.rules)) {
-    if (!known.has(address)) forget.push({ kind: "unforwarded-to", address });
-  }
-  // IPv4 comes first, so that a refused IPv6 deletion does not prevent it.
-  const { ipv4, ipv6 } = byFamily(forget, (one) => ("address" in one ? one.address : ""));
-  return { forget: [...ipv4, ...ipv6], gone };
-}
-
-/** The live endpoints of each virtual IP. */
-export type LiveEndpoints = ReadonlyMap<string, ReadonlySet<string>>;
 
 /**
- * The state for a review of the container's UDP flows, with the removed virtual IPs. Undefined if no flow can have lost its
- * reason. `reviewed`: the virtual IPs of the last change, if it is known. `before`: the rules that were found.
+ * The endpoints of a removed virtual IP are not gone. They may still run, as after `--endpoint-mode dnsrr` or while a
+ * removed service drains, so their connections continue.
  */
-export function udpReviewOf(
-  reviewed: readonly VirtualIP[] | undefined,
-  before: Ruleset,
+export function outdatedAmong(
+  notes: readonly FlowNote[],
   wanted: readonly VirtualIP[],
-): LiveEndpoints | undefined {
-  const removed = [...knownOf(before), ...(reviewed ?? []).map(({ address }) => address)];
-  const now = new Map([
-    ...removed.map((address) => [address, new Set<string>()] as const),
+): readonly OutdatedNote[] {
+  const liveOf = liveEndpoints(wanted);
+  const reached = new Set(wanted.flatMap(({ live, draining }) => [...live, ...draining]));
+  return notes.flatMap((note): OutdatedNote[] => {
+    const { kind, virtualIP, endpoint } = note;
+    const live = liveOf.get(virtualIP);
+    if (live !== undefined && endpoint === virtualIP) return [{ ...note, action: "forget" }];
+    if (live !== undefined && !reached.has(endpoint)) return [{ ...note, action: "release" }];
+    return kind === "udp" && !live?.has(endpoint) ? [{ ...note, action: "retire" }] : [];
+  });
+}
+
+/** The live endpoints of each virtual IP. The removed virtual IPs among `notes` have none. */
+export function liveEndpoints(
+  wanted: readonly VirtualIP[],
+  notes: readonly FlowNote[] = [],
+): ReadonlyMap<string, ReadonlySet<string>> {
+  return new Map([
+    ...notes.map(({ virtualIP }) => [virtualIP, new Set<string>()] as const),
     ...wanted.map(({ address, live }) => [address, new Set(live)] as const),
   ]);
-  const keepsFlows = reviewed?.every(({ address, live }) =>
-    live.every((endpoint) => now.get(address)?.has(endpoint)),
-  );
-  return keepsFlows === true ? undefined : now;
 }
 
-/**
- * Earlier endpoints, without those of removed virtual IPs. The latter may still run, as after `--endpoint-mode dnsrr`
- * or while a removed service drains, so their connections continue.
- */
-function endpointsOfKept(
-  { rules, virtualIPs, endpoints }: ActualRules,
-  now: Ruleset,
-): ReadonlySet<string> {
-  const known = new Set(knownOf(now));
-  if (knownOf(rules).every((address) => known.has(address))) return new Set(endpoints.keys());
-  const left = (virtualIPs ?? []).filter(({ address }) => known.has(address));
-  return new Set(left.flatMap(({ live, draining }) => [...live, ...draining]));
+/** All notes that flows to these virtual IPs can have. UDP flows have left the draining endpoints. */
+export function possibleNotes(virtualIPs: readonly VirtualIP[]): readonly FlowNote[] {
+  return virtualIPs.flatMap(({ address: virtualIP, live, draining }) =>
+    TRANSLATED_KINDS.flatMap((kind) =>
+      (kind === "udp" ? live : [...live, ...draining]).map((endpoint) => ({
+        kind,
+        virtualIP,
+        endpoint,
+      })),
+    ),
+  );
+}
+
+export function directNote(address: string): FlowNote {
+  return { kind: "direct", virtualIP: address, endpoint: address };
+}
+
+/** The notes of flows that began before the rules. Conntrack does not tell whether a connection has a socket. */
+export function notesOfFlows(
+  destinations: readonly Destination[],
+  virtualIPs: ReadonlySet<string>,
+): readonly FlowNote[] {
+  return destinations.flatMap(({ protocol, server, target }): FlowNote[] => {
+    if (server === target) return [directNote(server)];
+    const kind = protocol === IPPROTO_UDP ? "udp" : "other";
+    return virtualIPs.has(server) ? [{ kind, virtualIP: server, endpoint: target }] : [];
+  });
 }

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as fc from "fast-check";
-import { endpointsOf, NO_RULES } from "./sandbox-flows.ts";
-import { planSandbox, planSandboxSince, type SandboxPlan } from "./sandbox-plan.ts";
-import { awaitedOf, knownOf } from "./sandbox-rules.ts";
+import { possibleNotes } from "./sandbox-flows.ts";
+import { NO_RULES, planSandbox, planSandboxSince, type SandboxPlan } from "./sandbox-plan.ts";
+import { knownOf } from "./sandbox-rules.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
 
 const FACTS = { path: "/run/docker/netns/a1", keepsUnanswered: true };
@@ -29,11 +29,12 @@ const anyChange = fc
   .chain((address) => fc.tuple(fc.constant(address), fc.option(anyVirtualIP(address))));
 
 /** The effects of a plan, without the order of its commands and addresses. */
-function effectsOf({ steps, flows, before, after }: SandboxPlan) {
+function effectsOf({ steps, lookups, isAwaiting, endsWait }: SandboxPlan) {
   const sorted = (list: readonly unknown[]) => list.map((one) => JSON.stringify(one)).sort();
   return {
-    steps: steps.map(sorted),
-    lists: [flows.forget, flows.gone, awaitedOf(before), awaitedOf(after)].map(sorted),
+    steps: steps.map(({ transaction }) => sorted(transaction)),
+    lookups: sorted(lookups.map(({ note }) => note)),
+    waits: [isAwaiting, endsWait],
   };
 }
 
@@ -48,9 +49,9 @@ test("a plan for the changed virtual IPs is the plan for all", () => {
       for (const changes of life) {
         for (const [address, virtualIP] of changes) present.set(address, virtualIP);
         const wanted = [...present.values()].filter((one) => one !== null);
-        const actual = { virtualIPs, rules: whole.after, endpoints: endpointsOf(virtualIPs) };
+        const actual = { rules: whole.applied.rules, notes: possibleNotes(virtualIPs) };
         whole = planSandbox(FACTS, actual, wanted);
-        narrow = planSandboxSince(FACTS, { virtualIPs, rules: narrow.after }, wanted);
+        narrow = planSandboxSince(FACTS, narrow.applied, wanted);
         assert.deepEqual(effectsOf(narrow), effectsOf(whole));
         virtualIPs = wanted;
       }
@@ -61,8 +62,8 @@ test("a plan for the changed virtual IPs is the plan for all", () => {
 
 test("unchanged virtual IPs are not planned", () => {
   const virtualIPs = ADDRESSES.map((address) => ({ address, live: [`${address}0`], draining: [] }));
-  const { after: rules } = planSandbox(FACTS, NO_RULES, virtualIPs);
+  const { applied } = planSandbox(FACTS, NO_RULES, virtualIPs);
   const wanted = virtualIPs.map((one, at) => (at === 1 ? { ...one, live: [] } : one));
-  const { before, after } = planSandboxSince(FACTS, { virtualIPs, rules }, wanted);
-  assert.deepEqual([knownOf(before), knownOf(after)], [["10.0.1.3"], ["10.0.1.3"]]);
+  const { rules } = planSandboxSince(FACTS, applied, wanted).applied;
+  assert.deepEqual(knownOf(rules), ["10.0.1.3"]);
 });

@@ -1,10 +1,11 @@
 /** Plans one change of a container's rules and flows. Pure. */
 import { planTransaction } from "../../../kernel/nft/nft-plan.ts";
 import type { Ruleset } from "../../../kernel/nft/ruleset.ts";
-import type { NftTransaction } from "../../../kernel/nft/transaction.ts";
+import type { FlowNote } from "./flow-notes.ts";
 import { narrowVirtualIPs } from "./narrow-virtual-ips.ts";
-import { type ActualRules, type ChangedFlows, changedFlows, endpointsOf } from "./sandbox-flows.ts";
-import { sandboxRules, withNewChains } from "./sandbox-rules.ts";
+import { directNote, outdatedAmong, possibleNotes } from "./sandbox-flows.ts";
+import { type NoteLookup, noteLookup, type SandboxStep, stepOf } from "./sandbox-messages.ts";
+import { awaitedOf, knownOf, sandboxRules, withNewChains } from "./sandbox-rules.ts";
 import { asSeenFrom, type VirtualIP } from "./virtual-ips.ts";
 
 export interface SandboxFacts {
@@ -13,35 +14,53 @@ export interface SandboxFacts {
   readonly keepsUnanswered: boolean;
 }
 
+/** The state of a container before a change. */
+export interface ActualRules {
+  readonly rules: Ruleset;
+  /** The notes that it may have. Undefined if only conntrack knows all of its flows. */
+  readonly notes: readonly FlowNote[] | undefined;
+}
+
+export const NO_RULES: ActualRules = { rules: new Map(), notes: undefined };
+
 /** The state of a container after a change. */
 export interface AppliedRules {
   readonly virtualIPs: readonly VirtualIP[];
   /** All chains. The sets may lack the elements of virtual IPs that the change did not concern. */
   readonly rules: Ruleset;
+  /** The names of the chains and sets. They depend on the container's earlier virtual IPs. */
+  readonly outline: string;
 }
 
 export interface SandboxPlan {
-  /** The rules that the plan compares. Both have all awaited virtual IPs, and all that are added or removed. */
-  readonly before: Ruleset;
-  readonly after: Ruleset;
-  readonly steps: readonly NftTransaction[];
-  readonly flows: ChangedFlows;
+  readonly applied: AppliedRules;
+  readonly steps: readonly SandboxStep[];
+  /** The notes that need an action if the container has them. */
+  readonly lookups: readonly NoteLookup[];
+  /** Whether clients wait for a task after the change. */
+  readonly isAwaiting: boolean;
+  /** Whether the change ends the wait at a virtual IP. */
+  readonly endsWait: boolean;
 }
 
 /** Compares everything. */
 export function planSandbox(
   { path, keepsUnanswered }: SandboxFacts,
-  actual: ActualRules,
+  { rules: before, notes }: ActualRules,
   wanted: readonly VirtualIP[],
 ): SandboxPlan {
-  const before = actual.rules;
   const after = sandboxRules(asSeenFrom(path, wanted), before, keepsUnanswered);
   const prepared = withNewChains(before, after);
+  const steps = [planTransaction(before, prepared), planTransaction(prepared, after)];
+  const added = new Set(knownOf(after)).difference(new Set(knownOf(before)));
+  const possible = notes === undefined ? [] : [...notes, ...Array.from(added, directNote)];
+  const awaited = new Set(awaitedOf(after));
   return {
-    before,
-    after,
-    steps: [planTransaction(before, prepared), planTransaction(prepared, after)],
-    flows: changedFlows(actual, { rules: after, endpoints: endpointsOf(wanted) }),
+    applied: { virtualIPs: wanted, rules: after, outline: outlineOf(after) },
+    steps: steps.filter(({ length }) => length > 0).map(stepOf),
+    lookups: outdatedAmong(possible, wanted).map(noteLookup),
+    isAwaiting: awaited.size > 0,
+    endsWait: awaitedOf(before).some((address) => !awaited.has(address)),
   };
 }
 
@@ -53,5 +72,14 @@ export function planSandboxSince(
 ): SandboxPlan {
   const { before, after } = narrowVirtualIPs(applied.virtualIPs, wanted);
   const rules = sandboxRules(asSeenFrom(facts.path, before), applied.rules, facts.keepsUnanswered);
-  return planSandbox(facts, { virtualIPs: before, rules, endpoints: endpointsOf(before) }, after);
+  const plan = planSandbox(facts, { rules, notes: possibleNotes(before) }, after);
+  return { ...plan, applied: { ...plan.applied, virtualIPs: wanted } };
+}
+
+function outlineOf(rules: Ruleset): string {
+  const names = [...rules.values()].flatMap(({ chains, sets }) => [
+    ...chains.keys(),
+    ...sets.keys(),
+  ]);
+  return names.sort().join();
 }

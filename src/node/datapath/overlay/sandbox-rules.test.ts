@@ -12,7 +12,7 @@ import {
   makeNetwork,
   makeService,
 } from "../testing/overlay-views.ts";
-import { knownOf, reachedOf, SANDBOX_TABLE, sandboxRules, withNewChains } from "./sandbox-rules.ts";
+import { knownOf, SANDBOX_TABLE, sandboxRules, withNewChains } from "./sandbox-rules.ts";
 import { virtualIPsOf } from "./virtual-ips.ts";
 
 const ENDPOINTS = [
@@ -60,7 +60,10 @@ describe("virtual IPs", () => {
       ["meta priority set numgen random mod 2 offset 2469920768 goto ip_to_chosen"],
     );
     assert.deepEqual(knownOf(rules), ["10.0.1.2", "10.0.1.3", "fd00:1::2"]);
-    assert.deepEqual(reachedOf(rules).slice(0, 3), ["10.0.1.11", "10.0.1.12", "10.0.1.13"]);
+    assert.deepEqual(
+      [...(table?.sets.get("reached")?.elements.keys() ?? [])],
+      ["10.0.1.11", "10.0.1.12", "10.0.1.13"],
+    );
   });
 
   const anyList = fc.array(
@@ -104,11 +107,11 @@ it("get the present timeouts in containers that ran before an upgrade", () => {
   assert(table !== undefined);
   const sets = [...table.sets].map(([name, set]): [string, ElementSet] =>
     set.kind === "ct timeout"
-      ? [name.replace("led_tcp", "kept"), { ...set, type: "as it was" }]
+      ? [name.replace("syn3_tcp", "kept"), { ...set, type: "as it was" }]
       : [name, set],
   );
   const chains = [...table.chains].map(([name, { base, rules }]): [string, Chain] => {
-    const texts = rules.map(({ text }) => text.replace("led_tcp", "kept"));
+    const texts = rules.map(({ text }) => text.replace("syn3_tcp", "kept"));
     return [name, base === undefined ? chain(texts) : { base, rules }];
   });
   const found = new Map([[SANDBOX_TABLE, { sets: new Map(sets), chains: new Map(chains) }]]);

@@ -1,6 +1,7 @@
 /**
  * The rules in a container's own network namespace. The container's kernel forwards connections to a virtual IP to a
- * live endpoint, for any protocol and without changing ports. The host has no rules for it.
+ * live endpoint, for any protocol and without changing ports. That includes the flows which the container routes for
+ * others. The host has no rules for it.
  */
 
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
@@ -26,9 +27,18 @@ import {
 import { LOG_UNANSWERED } from "../desired/rules/chain-parts.ts";
 import { PRIORITY } from "../desired/rules/priorities.ts";
 import { ANSWER_MARK } from "../tasks/task-answers.ts";
+import { addNote, NOTE_CHAINS, NOTE_SETS } from "./flow-notes.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
 
 export const SANDBOX_TABLE = "inet weft_vip";
+
+/**
+ * Conntrack forgets an unanswered SYN after this time. A client that has given up leaves no socket by which to find the
+ * entry, and its next connection from that port would go to the same endpoint.
+ */
+const SYN_SENT_S = 3;
+/** A new chain needs libnftables in each container. So the chains for this many numbers of endpoints are made together. */
+const CHOOSERS_AT_ONCE = 8;
 
 /**
  * Keeps the chains of `found` that have no canary, since a packet may be in one. `keepsUnanswered`: whether rules may
@@ -39,16 +49,16 @@ export function sandboxRules(
   found: Ruleset,
   keepsUnanswered = false,
 ): Ruleset {
-  const sets: (readonly [string, ElementSet])[] = [];
-  const unanswered = chain([...(keepsUnanswered ? LOG_UNANSWERED : []), "drop"]);
-  const chains: [string, Chain][] = [["unanswered", unanswered], ...BASE_CHAINS];
+  const sets: (readonly [string, ElementSet])[] = [...NOTE_SETS];
+  const unanswered = chain([NO_OLD_CONNECTION, ...(keepsUnanswered ? LOG_UNANSWERED : []), "drop"]);
+  const chains = [["unanswered", unanswered] as const, ...BASE_CHAINS, ...NOTE_CHAINS];
   for (const family of FAMILIES) {
     const ofFamily = virtualIPs.filter(({ address }) => isOfIPv6(address) === (family === "ip6"));
-    sets.push(...setsOf(family, ofFamily));
+    sets.push(...setsOf(family, ofFamily), ...earlierTimeouts(family, found));
     const [balance, forwarder] = [balanceOf(family), `${family}_to_chosen`];
     chains.push([
       forwarder,
-      chain([`meta l4proto tcp ${setTimeouts(family)}`, ...toChosen(balance)]),
+      chain([`meta l4proto tcp ${setTimeouts(family, SYN_SENT_S)}`, ...toChosen(balance)]),
     ]);
     for (const [name, chooser] of choosersOf(family, ofFamily, found))
       chains.push([name, chain(oneOf(balance, chooser, forwarder))]);
@@ -77,9 +87,9 @@ function emptied(set: ElementSet): ElementSet {
   return { ...set, elements: new Map() };
 }
 
-/** Endpoints that may still have connections, from rules that were read back. */
-export function reachedOf(rules: Ruleset): readonly string[] {
-  return FAMILIES.flatMap((family) => elementsOf(rules, `reached${suffixOf(family)}`));
+/** Connections that began under version 0.4.0 would lose their timeouts with its object. */
+function earlierTimeouts(family: Family, found: Ruleset): (readonly [string, ElementSet])[] {
+  return [timeoutObject(family)].filter(([name]) => found.get(SANDBOX_TABLE)?.sets.has(name));
 }
 
 /** The virtual IPs in the rules. */
@@ -106,12 +116,20 @@ const NOT_TO_ITSELF = `${beginsWith("heartbeat")} fib daddr type local drop`;
 const TO_MESH_CLIENT = `meta mark ${ANSWER_MARK} accept`;
 
 /** Most packets need no other rule: those of published ports, answers, and packets to live or draining endpoints. */
-const USUAL_OUTPUT = [
+const USUAL_PACKETS = [
   "ct state untracked accept",
   "ct direction reply accept",
   ...FAMILIES.map((family) => `${family} daddr @reached${suffixOf(family)} accept`),
   TO_MESH_CLIENT,
 ];
+
+const GUARD = [...USUAL_PACKETS, ...FAMILIES.flatMap(guard)];
+
+/** Only new connections wait for the next task. The woken client of a dead task sends one packet, and needs its reset. */
+const NO_OLD_CONNECTION = "tcp flags & syn == 0 goto refuse";
+
+/** For a flow whose entry is about to be deleted. A repeated SYN or datagram is balanced again. */
+const OUTDATED = ["meta l4proto != udp ct state established goto refuse", "drop"];
 
 const BASE_CHAINS: readonly [string, Chain][] = [
   [
@@ -122,10 +140,10 @@ const BASE_CHAINS: readonly [string, Chain][] = [
       ...FAMILIES.map(toOneOf),
     ]),
   ],
-  [
-    "guard_output",
-    baseChain("filter", "output", PRIORITY.filter, [...USUAL_OUTPUT, ...FAMILIES.flatMap(guard)]),
-  ],
+  ["nat_prerouting", baseChain("nat", "prerouting", PRIORITY.dstnat, FAMILIES.map(toOneOf))],
+  ["guard_output", baseChain("filter", "output", PRIORITY.filter, GUARD)],
+  ["guard_forward", baseChain("filter", "forward", PRIORITY.filter, GUARD)],
+  ["outdated", chain(OUTDATED)],
   ["refuse", chain(refuse())],
   // After conntrack, so that the client's next SYN counts as a new connection.
   ["refused_prerouting", baseChain("filter", "prerouting", PRIORITY.mangle, refused())],
@@ -138,14 +156,15 @@ function toOneOf(family: Family): string {
 
 /**
  * Packets that still have a virtual IP as destination found no live endpoint. They are dropped if a task is starting,
- * else refused. Connections to a removed endpoint are refused too.
+ * else refused. Flows from before the virtual IP, and flows to a removed endpoint, are outdated.
  */
 function guard(family: Family): string[] {
   const suffix = suffixOf(family);
   return [
+    `${family} daddr @known${suffix} ct status confirmed ${addNote("other", family)} goto outdated`,
     `ct state new ${family} daddr @awaited${suffix} goto unanswered`,
     `${family} daddr @known${suffix} jump refuse`,
-    `ct direction original ct status dnat ct original ${family} daddr @known${suffix} jump refuse`,
+    `ct direction original ct status dnat ct original ${family} daddr @known${suffix} goto outdated`,
   ];
 }
 
@@ -205,7 +224,7 @@ function setsOf(
     [`awaited${suffix}`, setOf(type, awaited)],
     [`reached${suffix}`, setOf(type, reached)],
     [`refusals${suffix}`, recentRefusals(`${type} . inet_service`, REFUSALS_MAX)],
-    timeoutObject(family),
+    timeoutObject(family, SYN_SENT_S),
   ];
 }
 
@@ -226,6 +245,12 @@ function isBalancing(chainName: string): boolean {
   return parseChooserName(chainName) !== undefined || chainName.endsWith("_to_chosen");
 }
 
+/** From 1 to 8, from 9 to 16, and so on. */
+function choosersAround(count: number): readonly Chooser[] {
+  const last = Math.ceil(Math.max(count, 1) / CHOOSERS_AT_ONCE) * CHOOSERS_AT_ONCE;
+  return Array.from({ length: CHOOSERS_AT_ONCE }, (_, below) => ({ count: last - below }));
+}
+
 /** The choosers that need a chain or keep one, by its name. */
 function choosersOf(
   family: Family,
@@ -233,6 +258,8 @@ function choosersOf(
   found: Ruleset,
 ): ReadonlyMap<string, Chooser> {
   const needed = virtualIPs.filter(({ live }) => live.length > 0).map(chooserOf);
+  const counts = new Set(virtualIPs.map((one) => chooserOf(one).count));
+  needed.push(...[...counts].flatMap(choosersAround));
   const choosers = new Map(needed.map((chooser) => [chainOf(family, chooser), chooser]));
   for (const name of found.get(SANDBOX_TABLE)?.chains.keys() ?? []) {
     const count = parseChooserName(name)?.count;

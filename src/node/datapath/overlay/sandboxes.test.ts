@@ -1,229 +1,172 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { setImmediate } from "node:timers/promises";
+import * as fc from "fast-check";
 import { silentLogger } from "../../../base/logger.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
-import type { Conntrack, Forget } from "../../../kernel/conntrack/conntrack.ts";
-import type { Flow } from "../../../kernel/conntrack/listed-flows.ts";
+import { IPPROTO_UDP } from "../../../kernel/system/sockets.ts";
+import { runTransaction } from "../testing/fake-nft.ts";
+import { type FakeFlow, FakeSandbox } from "../testing/fake-sandbox.ts";
+import { type FlowNote, TRANSLATED_KINDS } from "./flow-notes.ts";
+import { directNote } from "./sandbox-flows.ts";
+import { SANDBOX_TABLE } from "./sandbox-rules.ts";
 import { Sandboxes } from "./sandboxes.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
 
 const PATH = "/run/docker/netns/a1";
 const OTHER = "/run/docker/netns/b2";
+const [VIP, ONE, TWO] = ["10.0.1.2", "10.0.1.11", "10.0.1.12"] as const;
+const AWAITED: readonly VirtualIP[] = [{ address: VIP, live: [], draining: [], awaited: true }];
 
 function virtualIP(
   live: readonly string[],
   draining: readonly string[] = [],
 ): readonly VirtualIP[] {
-  return [{ address: "10.0.1.2", live, draining }];
+  return [{ address: VIP, live, draining }];
 }
 
-/** Fake namespaces. They record transactions and conntrack deletions. */
+function flowTo(endpoint: string, kind: FlowNote["kind"]): FlowNote {
+  return { kind, virtualIP: VIP, endpoint };
+}
+
+/** Refuses this number of calls. */
+function refusing(refused: string, times: number): FakeSandbox["onCall"] {
+  let left = times;
+  return (call) => {
+    if (call === refused && left-- > 0) throw new Error("refused");
+  };
+}
+
 class Namespaces {
-  readonly there = new Set<string>([PATH]);
+  readonly missing = new Set<string>();
   /** Callbacks that wait for a namespace. */
   readonly waiting = new Map<string, () => void>();
-  readonly transactions: string[] = [];
-  readonly forgotten: Forget[] = [];
-  /** Removed endpoints, as reported to conntrack. */
-  readonly released: string[] = [];
-  /** The rule of each review of UDP flows. */
-  readonly reviews: Parameters<Conntrack["reviewUDP"]>[1][] = [];
   /** Calls about kept packets. */
   readonly unanswered: string[] = [];
-  /** Number of transactions that will be refused. */
-  refusals = 0;
-  listing: unknown;
-  onReview = (): unknown => undefined;
-  readonly clock = new FakeClock();
-  readonly sandboxes: Sandboxes;
+  readonly #kernels = new Map<string, FakeSandbox>();
+  readonly #clock = new FakeClock();
+  sandboxes = this.newDaemon();
 
-  constructor() {
-    const nft = (path: string) => ({
-      run: async (transaction: string) => {
-        if (this.refusals-- > 0) throw new Error("refused");
-        this.transactions.push(`${path}: ${transaction}`);
-      },
-      list: async () => this.listing,
-    });
-    const conntrack = async () => ({
-      forget: async (forget: readonly Forget[]) => void this.forgotten.push(...forget),
-      reviewUDP: async (...[, verdictOn]: Parameters<Conntrack["reviewUDP"]>) => {
-        this.reviews.push(verdictOn);
-        this.onReview();
-      },
-      release: async (addresses: readonly string[]) => this.released.push(...addresses),
-      close: async () => {},
-    });
-    const unanswered = (path: string) => {
-      const note = (what: string) => void this.unanswered.push(`${what} ${path}`);
-      note("keep");
-      return { askAgain: () => (note("repeat"), 1), close: () => note("close") };
+  newDaemon(): Sandboxes {
+    const unanswered = () => {
+      this.unanswered.push("keep");
+      return {
+        askAgain: () => this.unanswered.push("repeat"),
+        close: () => void this.unanswered.push("close"),
+      };
     };
     const whenThere = (path: string, onThere: () => void) => {
       this.waiting.set(path, onThere);
       return { cancel: () => void this.waiting.delete(path) };
     };
-    this.sandboxes = new Sandboxes({
-      access: { isThere: (path) => this.there.has(path), whenThere, nft, conntrack, unanswered },
+    const isThere = (path: string) => !this.missing.has(path);
+    return new Sandboxes({
+      access: { isThere, whenThere, kernel: (path) => this.at(path), unanswered },
       keepsUnanswered: true,
-      clock: this.clock,
+      clock: this.#clock,
       log: silentLogger,
     });
   }
 
-  /** The namespace of each transaction. */
-  get changed(): readonly string[] {
-    return this.transactions.map((text) => text.slice(0, text.indexOf(":")));
+  at(path: string): FakeSandbox {
+    const kernel = this.#kernels.get(path) ?? new FakeSandbox();
+    this.#kernels.set(path, kernel);
+    return kernel;
   }
 
   async apply(list: readonly VirtualIP[], ...paths: readonly string[]): Promise<void> {
     await this.sandboxes.apply(new Map(paths.map((path) => [path, list])));
   }
+
+  async passMinute(): Promise<void> {
+    this.#clock.advance(60_000);
+    await setImmediate();
+  }
+
+  async audit(): Promise<readonly string[]> {
+    await this.passMinute();
+    return (await this.sandboxes.audit()).map(({ text }) => text);
+  }
 }
 
 describe("containers' virtual IPs", () => {
-  it("are written once, and then only changes", async () => {
+  it("change by one message for all containers, also with another number of endpoints", async () => {
     const namespaces = new Namespaces();
-    const list = virtualIP(["10.0.1.11"]);
+    const list = virtualIP([ONE]);
     await namespaces.apply(list, PATH);
-    await namespaces.apply(list, PATH);
-    assert.equal(namespaces.transactions.length, 1);
-    assert.match(namespaces.transactions[0] ?? "", /add table inet weft_vip/);
-    await namespaces.apply(virtualIP(["10.0.1.11", "10.0.1.12"]), PATH);
-    const [, chains, elements, ...rest] = namespaces.transactions;
-    assert.match(chains ?? "", /add chain inet weft_vip ip_one_of_2\n/);
-    assert.doesNotMatch(`${chains}${elements}`, /ip6_|add table/);
-    assert.match(elements ?? "", /10\.0\.1\.2 : goto ip_one_of_2/);
-    assert.deepEqual(rest, []);
+    await namespaces.apply(list, PATH, OTHER);
+    const [first, second] = [namespaces.at(PATH).steps, namespaces.at(OTHER).steps];
+    for (const steps of [first, second]) steps.splice(0);
+    await namespaces.apply(list, PATH, OTHER);
+    await namespaces.apply(virtualIP([ONE, TWO]), PATH, OTHER);
+    assert.deepEqual([first.length, second.length], [1, 1]);
+    assert.ok(first[0]?.batch);
+    assert.equal(first[0].batch, second[0]?.batch);
   });
 
   it("keep packets while the next task is starting, and repeat them when it serves", async () => {
     const namespaces = new Namespaces();
-    await namespaces.apply(virtualIP(["10.0.1.11"]), PATH);
+    await namespaces.apply(virtualIP([ONE]), PATH);
     assert.deepEqual(namespaces.unanswered, []);
-    const awaited = virtualIP([]).map((one) => ({ ...one, awaited: true as const }));
-    await namespaces.apply(awaited, PATH);
-    assert.deepEqual(namespaces.unanswered, [`keep ${PATH}`]);
-    await namespaces.apply(virtualIP(["10.0.1.12"]), PATH);
-    const all = ["keep", "repeat", "close"].map((what) => `${what} ${PATH}`);
-    assert.deepEqual(namespaces.unanswered, all);
+    await namespaces.apply(AWAITED, PATH);
+    await namespaces.passMinute();
+    assert.deepEqual(namespaces.unanswered, ["keep"]);
+    await namespaces.apply(virtualIP([TWO]), PATH);
+    assert.deepEqual(namespaces.unanswered, ["keep", "repeat"]);
+    await namespaces.passMinute();
+    assert.deepEqual(namespaces.unanswered, ["keep", "repeat", "close"]);
   });
 
   it("keep no packets for a container that ends while they are read back", async () => {
     const namespaces = new Namespaces();
-    Object.defineProperty(namespaces, "listing", { get: () => void namespaces.apply([]) });
-    await namespaces.apply(
-      virtualIP([]).map((one) => ({ ...one, awaited: true as const })),
-      PATH,
-    );
+    namespaces.at(PATH).onCall = () => namespaces.apply([]);
+    await namespaces.apply(AWAITED, PATH);
     assert.deepEqual(namespaces.unanswered, []);
+  });
+
+  it("keep no namespace alive by a socket", async () => {
+    const namespaces = new Namespaces();
+    const open = () => [PATH, OTHER].filter((path) => namespaces.at(path).hasOpenSockets);
+    await namespaces.apply(virtualIP([ONE]), PATH, OTHER);
+    await namespaces.apply(virtualIP([TWO]), PATH);
+    assert.deepEqual(open(), [PATH]);
+    await namespaces.passMinute();
+    assert.deepEqual(open(), []);
   });
 
   it("are written as soon as the Engine has made the namespace", async () => {
     const namespaces = new Namespaces();
-    const list = virtualIP(["10.0.1.11"]);
-    await namespaces.apply(list, OTHER);
-    assert.deepEqual(namespaces.transactions, []);
-    namespaces.there.add(OTHER);
-    namespaces.waiting.get(OTHER)?.();
-    await namespaces.apply(list, OTHER);
-    assert.deepEqual(namespaces.changed, [OTHER]);
+    namespaces.missing.add(PATH);
+    await namespaces.apply(virtualIP([ONE]), PATH);
+    assert.deepEqual(namespaces.at(PATH).steps, []);
+    namespaces.missing.clear();
+    namespaces.waiting.get(PATH)?.();
+    await setImmediate();
+    assert.ok(namespaces.at(PATH).elements("reached").has(ONE));
   });
 
   it("do not wait for a container that was removed or never starts", async () => {
     const namespaces = new Namespaces();
+    namespaces.missing.add(OTHER);
     await namespaces.apply(virtualIP([]), PATH, OTHER);
     await namespaces.apply(virtualIP([]));
     assert.equal(namespaces.waiting.size, 0);
     await namespaces.sandboxes.stop();
-    assert.deepEqual(namespaces.changed, [PATH]);
-  });
-
-  it("need deletions of flows to removed endpoints, and of earlier flows", async () => {
-    const namespaces = new Namespaces();
-    await namespaces.apply(virtualIP(["10.0.1.11", "10.0.1.12"]), PATH);
-    assert.deepEqual(namespaces.forgotten.splice(0), [
-      { kind: "unforwarded-to", address: "10.0.1.2" },
-    ]);
-    await namespaces.apply(virtualIP(["10.0.1.11"], ["10.0.1.12"]), PATH);
-    assert.deepEqual(namespaces.forgotten.splice(0), []);
-    assert.deepEqual(namespaces.released, [], "who drains still serves");
-    await namespaces.apply(virtualIP([]), PATH);
-    assert.deepEqual(namespaces.released, ["10.0.1.12", "10.0.1.11"]);
-    assert.deepEqual(namespaces.forgotten, []);
-  });
-
-  it("may be removed without ending TCP connections, but half-open ones are deleted", async () => {
-    const namespaces = new Namespaces();
-    const other = { address: "10.0.1.3", live: ["10.0.1.13"], draining: ["10.0.1.14"] };
-    await namespaces.apply([...virtualIP(["10.0.1.11"], ["10.0.1.12"]), other], PATH);
-    namespaces.forgotten.splice(0);
-    await namespaces.apply([{ ...other, draining: [] }], PATH);
-    assert.deepEqual(namespaces.released, ["10.0.1.14"]);
-    const left = ["10.0.1.12", "10.0.1.11"].flatMap((address): Forget[] => [
-      { kind: "half-open-to", address },
-    ]);
-    assert.deepEqual(namespaces.forgotten, left);
-    await namespaces.apply([], PATH);
-    assert.deepEqual(namespaces.released, ["10.0.1.14"]);
-  });
-
-  it("have their UDP flows reviewed when an endpoint stops being live, and only then", async () => {
-    const namespaces = new Namespaces();
-    const [one, two, client] = ["10.0.1.11", "10.0.1.12", { address: "10.0.1.50", port: 4000 }];
-    const flow = (server: string, target: string): Flow => ({
-      client,
-      replyTo: client,
-      server: { address: server, port: 53 },
-      target: { address: target, port: 53 },
-    });
-    const flows = [
-      flow("10.0.1.2", one),
-      flow("10.0.1.2", two),
-      flow(two, two),
-      flow("127.0.0.11", "127.0.0.1"),
-    ];
-    const verdictsAfter = async (list: readonly VirtualIP[]) => {
-      await namespaces.apply(list, PATH);
-      return namespaces.reviews.splice(0).flatMap((verdictOn) => flows.map(verdictOn));
-    };
-    await verdictsAfter(virtualIP([one]));
-    assert.deepEqual(await verdictsAfter(virtualIP([one, two])), []);
-    const other = { address: "10.0.1.3", live: [two], draining: [] };
-    assert.deepEqual(await verdictsAfter([...virtualIP([one]), other]), [
-      "keep",
-      "retire",
-      "keep",
-      "keep",
-    ]);
-    assert.deepEqual(await verdictsAfter([other]), ["retire", "retire", "keep", "keep"]);
-  });
-
-  it("change in all containers before the UDP flows of a draining endpoint are reviewed", async () => {
-    const namespaces = new Namespaces();
-    const paths = Array.from({ length: 30 }, (_, at) => `${OTHER}${at}`);
-    for (const path of paths) namespaces.there.add(path);
-    await namespaces.apply(virtualIP(["10.0.1.11"]), ...paths);
-    namespaces.transactions.splice(0);
-    const changedAtReview: number[] = [];
-    namespaces.onReview = () => changedAtReview.push(namespaces.changed.length);
-    await namespaces.apply(virtualIP([], ["10.0.1.11"]), ...paths);
-    assert.equal(changedAtReview.length, paths.length);
-    // The last eight transactions may still run.
-    assert.ok(Math.min(...changedAtReview) >= paths.length - 8, changedAtReview.join());
+    assert.deepEqual(namespaces.at(OTHER).steps, []);
   });
 
   it("are read back and written again after a failure, and one container does not delay others", async () => {
     const namespaces = new Namespaces();
-    namespaces.refusals = 1;
-    await namespaces.apply(virtualIP([]), PATH);
-    assert.deepEqual(namespaces.changed, [PATH]);
-    namespaces.refusals = 2;
-    namespaces.there.add(OTHER);
-    await namespaces.apply(virtualIP(["10.0.1.11"]), PATH);
-    assert.deepEqual(namespaces.changed, [PATH]);
-    await namespaces.apply(virtualIP(["10.0.1.11"]), PATH, OTHER);
-    assert.deepEqual(namespaces.changed, [PATH, PATH, OTHER]);
+    const served = () =>
+      [PATH, OTHER].filter((path) => namespaces.at(path).elements("reached").has(ONE));
+    await namespaces.apply(virtualIP([]), PATH, OTHER);
+    namespaces.at(PATH).onCall = refusing("commit", 2);
+    namespaces.at(OTHER).onCall = refusing("commit", 1);
+    const list = virtualIP([ONE]);
+    await namespaces.apply(list, PATH, OTHER);
+    assert.deepEqual(served(), [OTHER]);
+    await namespaces.apply(list, PATH, OTHER);
+    assert.deepEqual(served(), [PATH, OTHER]);
   });
 
   it("are a problem of the node while a container lacks them", async () => {
@@ -231,26 +174,191 @@ describe("containers' virtual IPs", () => {
     const { sandboxes } = namespaces;
     const seen: (readonly string[])[] = [];
     sandboxes.watchProblems(() => seen.push(sandboxes.problems));
-    namespaces.refusals = Number.POSITIVE_INFINITY;
+    namespaces.at(PATH).onCall = refusing("commit", 4);
     const list = virtualIP([]);
-    await namespaces.apply(list, PATH);
-    await namespaces.apply(list, PATH);
-    namespaces.refusals = 0;
-    await namespaces.apply(list, PATH);
+    for (let times = 0; times < 3; times++) await namespaces.apply(list, PATH);
     assert.deepEqual(seen, [["1 container reaches no virtual IP: refused"], []]);
   });
 
   it("are restored after a deletion", async () => {
     const namespaces = new Namespaces();
-    await namespaces.apply(virtualIP(["10.0.1.11"]), PATH);
-    assert.deepEqual(
-      await namespaces.sandboxes.audit(),
-      [],
-      "read back so lately, it is not read again",
-    );
-    namespaces.clock.advance(60_000);
-    const drifts = await namespaces.sandboxes.audit();
-    assert.match(drifts[0]?.text ?? "", /in the container .*a1: table inet weft_vip was missing/);
-    assert.equal(namespaces.transactions.length, 2);
+    await namespaces.apply(virtualIP([ONE]), PATH);
+    namespaces.at(PATH).rules = new Map();
+    assert.deepEqual(await namespaces.sandboxes.audit(), [], "it has just been read");
+    assert.deepEqual(await namespaces.audit(), [
+      `in the container ${PATH}: table inet weft_vip was missing`,
+    ]);
+    assert.deepEqual(await namespaces.audit(), []);
   });
 });
+
+describe("containers' flows", () => {
+  it("cost a walk only in the containers that have used the endpoint without a TCP socket", async () => {
+    const namespaces = new Namespaces();
+    const paths = ["bystander", ...TRANSLATED_KINDS];
+    await namespaces.apply(virtualIP([ONE, TWO]), ...paths);
+    for (const kind of TRANSLATED_KINDS) {
+      namespaces.at("bystander").begin(flowTo(TWO, kind));
+      namespaces.at(kind).begin(flowTo(ONE, kind));
+    }
+    namespaces.sandboxes = namespaces.newDaemon();
+    await namespaces.apply(virtualIP([TWO], [ONE]), ...paths);
+    await namespaces.apply(
+      [...virtualIP([TWO]), { address: "10.0.1.3", live: [], draining: [] }],
+      ...paths,
+    );
+    assert.deepEqual(
+      paths.map((path) => namespaces.at(path).walks),
+      [0, 0, 1, 1],
+    );
+    assert.deepEqual(
+      paths.map((path) => namespaces.at(path).flows.length),
+      [3, 0, 0, 0],
+    );
+  });
+
+  it("are deleted after the rules of all containers have changed", async () => {
+    const namespaces = new Namespaces();
+    const paths = Array.from({ length: 30 }, (_, at) => `${OTHER}${at}`);
+    await namespaces.apply(virtualIP([ONE]), ...paths);
+    const calls: string[] = [];
+    for (const path of paths) {
+      namespaces.at(path).begin(flowTo(ONE, "udp"));
+      namespaces.at(path).onCall = (call) => calls.push(call);
+    }
+    await namespaces.apply(virtualIP([]), ...paths);
+    assert.equal(calls.indexOf("conntrack"), paths.length);
+  });
+
+  const MISHAPS: Readonly<Record<string, (kernel: FakeSandbox) => void>> = {
+    "its socket is closed": (kernel) => kernel.begin(flowTo(ONE, "tcp"), false),
+    "conntrack has failed": (kernel) => {
+      kernel.begin(flowTo(ONE, "udp"));
+      kernel.onCall = refusing("conntrack", 2);
+    },
+    "a program has removed the rules for notes": (kernel) => {
+      const flush = {
+        kind: "chain.flush",
+        table: SANDBOX_TABLE,
+        name: "note_postrouting",
+      } as const;
+      kernel.rules = runTransaction(kernel.rules, [flush]);
+      kernel.begin(flowTo(ONE, "tcp"));
+    },
+  };
+  for (const [reason, happen] of Object.entries(MISHAPS)) {
+    it(`lose an entry in the next audit if ${reason}`, async () => {
+      const namespaces = new Namespaces();
+      const kernel = namespaces.at(PATH);
+      await namespaces.apply(virtualIP([ONE]), PATH);
+      happen(kernel);
+      await namespaces.apply(virtualIP([TWO]), PATH);
+      assert.equal(kernel.flows.length, 1);
+      await namespaces.audit();
+      assert.deepEqual(kernel.flows, []);
+      assert.deepEqual(
+        TRANSLATED_KINDS.map((kind) => kernel.elements(`${kind}_notes`).size),
+        [0, 0, 0],
+      );
+    });
+  }
+
+  it("end if and only if they have lost their endpoint, whatever happens to daemon and rules", async () => {
+    const addresses = [VIP, "10.0.1.3", "fd00::2"];
+    const anyStep = fc.record({
+      change: fc
+        .constantFrom(...addresses)
+        .chain((one) => fc.tuple(fc.constant(one), fc.option(anyVirtualIP(one)))),
+      kinds: fc.subarray([...TRANSLATED_KINDS]),
+      event: fc.constantFrom("none", "none", "none", "restart", "upgrade", "failure"),
+    });
+    const property = fc.asyncProperty(
+      fc.array(anyStep, { minLength: 6, maxLength: 12 }),
+      async (steps) => {
+        const namespaces = new Namespaces();
+        const kernels = [namespaces.at(PATH), namespaces.at(OTHER)] as const;
+        const present = new Map<string, VirtualIP | null>();
+        for (const { change, kinds, event } of steps) {
+          if (event === "restart" || event === "upgrade")
+            namespaces.sandboxes = namespaces.newDaemon();
+          if (event === "upgrade") kernels[0].rules = withoutNoteRules(kernels[0].rules);
+          kernels[0].onCall = refusing("commit", event === "failure" ? 1 : 0);
+          present.set(...change);
+          const wanted = [...present.values()].filter((one) => one !== null);
+          const staying = kernels.map(({ flows }) =>
+            flows.filter((flow) => mayStay(flow, present.get(flow.server))),
+          );
+          await namespaces.apply(wanted, PATH, OTHER);
+          assert.deepEqual(
+            kernels.map(({ flows }) => flows),
+            staying,
+          );
+          for (const kernel of kernels) {
+            // The tasks of a removed service close their connections.
+            kernel.flows = kernel.flows.filter(
+              ({ server, target }) => server === target || present.get(server),
+            );
+            beginFlows(kernel, addresses, kinds);
+          }
+        }
+        assert.deepEqual(
+          await namespaces.audit(),
+          [],
+          "shared plans give each container its own rules",
+        );
+      },
+    );
+    await fc.assert(property, { numRuns: 30 });
+  });
+});
+
+function anyVirtualIP(address: string): fc.Arbitrary<VirtualIP> {
+  const some = fc.subarray([1, 2, 3].map((last) => `${address}${last}`));
+  const kind = fc.constantFrom("plain", "sticky", "near", "canary");
+  return fc.tuple(some, some, kind).map(([live, others, is]): VirtualIP => {
+    const plain = { address, live, draining: others.filter((one) => !live.includes(one)) };
+    const [first, second] = live;
+    if (first === undefined || second === undefined || is === "plain") return plain;
+    if (is === "sticky")
+      return {
+        ...plain,
+        chosenBy: new Map([
+          [PATH, first],
+          [OTHER, second],
+        ]),
+      };
+    return is === "near"
+      ? { ...plain, chosen: [second] }
+      : { ...plain, chosen: live, canaryPercent: 5 };
+  });
+}
+
+/** To each endpoint that the rules can choose, and directly to the addresses that are no virtual IP. */
+function beginFlows(
+  kernel: FakeSandbox,
+  addresses: readonly string[],
+  kinds: readonly FlowNote["kind"][],
+): void {
+  for (const [key, endpoint] of [...kernel.elements("choices"), ...kernel.elements("choices6")]) {
+    for (const kind of kinds) kernel.begin({ kind, virtualIP: key.split(" ")[0] ?? "", endpoint });
+  }
+  const known = new Map([...kernel.elements("known"), ...kernel.elements("known6")]);
+  for (const address of addresses) if (!known.has(address)) kernel.begin(directNote(address));
+}
+
+/** TCP connections outlive a removed virtual IP. */
+function mayStay({ protocol, target }: FakeFlow, to: VirtualIP | null | undefined): boolean {
+  if (protocol === IPPROTO_UDP) return to?.live.includes(target) === true;
+  return !to || [...to.live, ...to.draining].includes(target);
+}
+
+function withoutNoteRules(rules: FakeSandbox["rules"]): FakeSandbox["rules"] {
+  const others = <T>(all: ReadonlyMap<string, T>) =>
+    new Map([...all].filter(([name]) => !/note|guard/.test(name)));
+  return new Map(
+    [...rules].map(([name, { sets, chains }]) => [
+      name,
+      { sets: others(sets), chains: others(chains) },
+    ]),
+  );
+}

@@ -7,28 +7,23 @@
 import type { Clock, Timer } from "../../../base/clock.ts";
 import { messageOf } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
-import { commit } from "../../../kernel/nft/commit.ts";
-import { decodeTable } from "../../../kernel/nft/decode.ts";
 import type { NftTransaction } from "../../../kernel/nft/transaction.ts";
 import type { Drift } from "../plan/drifts.ts";
 import { driftsOf } from "../plan/drifts.ts";
-import { verdictInContainer } from "../plan/udp-verdict.ts";
-import type { SandboxAccess } from "./sandbox-access.ts";
+import { cleanUpAfterChange, cleanUpByWalks, noteEarlierFlows } from "./flow-cleanup.ts";
+import { notesIn, withoutNotes } from "./flow-notes.ts";
+import type { SandboxAccess, SandboxKernel } from "./sandbox-access.ts";
+import { type OutdatedNote, outdatedAmong } from "./sandbox-flows.ts";
 import {
   type ActualRules,
-  type ChangedFlows,
-  endpointsOf,
-  type LiveEndpoints,
-  NO_RULES,
-  udpReviewOf,
-} from "./sandbox-flows.ts";
-import {
   type AppliedRules,
+  NO_RULES,
   planSandbox,
-  planSandboxSince,
+  type SandboxFacts,
   type SandboxPlan,
 } from "./sandbox-plan.ts";
-import { awaitedOf, reachedOf, SANDBOX_TABLE } from "./sandbox-rules.ts";
+import { awaitedOf, knownOf, SANDBOX_TABLE } from "./sandbox-rules.ts";
+import { SharedPlans } from "./shared-plans.ts";
 import type { VirtualIP } from "./virtual-ips.ts";
 
 /** Number of namespaces that are changed at the same time. */
@@ -37,6 +32,8 @@ const AT_ONCE_MAX = 8;
 const AUDITED_AT_ONCE_MAX = 4;
 /** A namespace that was read within this time is not read again. */
 const AUDIT_MS = 30_000;
+/** Sockets stay open this long for further changes. Each keeps its namespace alive, with the namespace's links. */
+const SOCKETS_MS = 5_000;
 
 export interface SandboxesComponents {
   readonly access: SandboxAccess;
@@ -49,17 +46,16 @@ export interface SandboxesComponents {
 /** The desired and the known state of one namespace. */
 interface Sandbox {
   readonly path: string;
+  readonly kernel: SandboxKernel;
   wanted: readonly VirtualIP[];
   /** Undefined when the state must be read back. */
   actual: AppliedRules | undefined;
-  /** The virtual IPs that all UDP flows agree with. Undefined before the first change. */
-  reviewed: readonly VirtualIP[] | undefined;
   /** Whether the namespace was missing at first. Then it has nothing of Weft's yet. */
   isNew: boolean;
   readAt: number;
   /** The error of the last change, if it failed. */
   problem?: string | undefined;
-  /** Exists while a virtual IP has no task and the next one is starting. */
+  /** Exists at least while a virtual IP has no task and the next one is starting. */
   unanswered: ReturnType<SandboxAccess["unanswered"]> | undefined;
   turn: Promise<unknown>;
   /** Exists until the namespace does. */
@@ -72,6 +68,7 @@ export class Sandboxes {
   #free = AT_ONCE_MAX;
   readonly #waiting: (() => void)[] = [];
   #onProblems: () => void = () => {};
+  #socketsTimer: Timer | undefined;
 
   constructor(components: SandboxesComponents) {
     this.#components = components;
@@ -95,12 +92,13 @@ export class Sandboxes {
     for (const [path, sandbox] of this.#sandboxes) {
       if (!wanted.has(path)) this.#drop(sandbox);
     }
+    const plans = new SharedPlans();
     const changes: Promise<unknown>[] = [];
     for (const [path, virtualIPs] of wanted) {
       const sandbox = this.#sandboxes.get(path) ?? this.#add(path, virtualIPs);
       sandbox.wanted = virtualIPs;
       if (sandbox.actual?.virtualIPs === virtualIPs || sandbox.wait !== undefined) continue;
-      changes.push(this.#apply(sandbox));
+      changes.push(this.#apply(sandbox, plans));
     }
     await Promise.all(changes);
   }
@@ -121,6 +119,8 @@ export class Sandboxes {
     const sandboxes = [...this.#sandboxes.values()];
     for (const sandbox of sandboxes) this.#drop(sandbox);
     await Promise.all(sandboxes.map(({ turn }) => turn));
+    this.#socketsTimer?.cancel();
+    this.#socketsTimer = undefined;
   }
 
   #add(path: string, wanted: readonly VirtualIP[]): Sandbox {
@@ -131,7 +131,7 @@ export class Sandboxes {
       path,
       wanted,
       actual,
-      reviewed: undefined,
+      kernel: this.#components.access.kernel(path),
       isNew: false,
       readAt,
       turn,
@@ -141,10 +141,9 @@ export class Sandboxes {
     this.#sandboxes.set(path, sandbox);
     if (!this.#isThere(sandbox)) {
       sandbox.isNew = true;
-      sandbox.reviewed = [];
       sandbox.wait = this.#components.access.whenThere(path, () => {
         sandbox.wait = undefined;
-        void this.#apply(sandbox);
+        void this.#apply(sandbox, new SharedPlans());
       });
     }
     return sandbox;
@@ -152,9 +151,26 @@ export class Sandboxes {
 
   #drop(sandbox: Sandbox): void {
     sandbox.wait?.cancel();
-    sandbox.unanswered?.close();
-    sandbox.unanswered = undefined;
     this.#sandboxes.delete(sandbox.path);
+    this.#closeSockets(sandbox);
+  }
+
+  /** Waits for the namespace's turn. The log stays open while clients wait for a task. */
+  #closeSockets(sandbox: Sandbox): void {
+    sandbox.turn = sandbox.turn.then(() => {
+      const { kernel, unanswered, actual } = sandbox;
+      kernel.closeSockets();
+      if (actual && awaitedOf(actual.rules).length > 0 && this.#isLive(sandbox)) return;
+      unanswered?.close();
+      sandbox.unanswered = undefined;
+    });
+  }
+
+  #closeSocketsLater(): void {
+    this.#socketsTimer ??= this.#components.clock.timer("containers' sockets", SOCKETS_MS, () => {
+      this.#socketsTimer = undefined;
+      for (const sandbox of this.#sandboxes.values()) this.#closeSockets(sandbox);
+    });
   }
 
   #isThere({ path }: Sandbox): boolean {
@@ -162,30 +178,29 @@ export class Sandboxes {
   }
 
   /** Changes of one namespace run one after another. Each applies the state that is desired at its start. */
-  #apply(sandbox: Sandbox): Promise<void> {
+  #apply(sandbox: Sandbox, plans: SharedPlans): Promise<void> {
     return this.#inTurn(sandbox, async () => {
-      const { wanted } = sandbox;
-      if (sandbox.actual?.virtualIPs === wanted) return;
+      const { actual, wanted } = sandbox;
+      if (actual?.virtualIPs === wanted) return;
       try {
-        await this.#change(sandbox, wanted);
+        if (actual === undefined) await this.#reconcile(sandbox);
+        else await this.#change(sandbox, plans.planOf(this.#factsOf(sandbox), actual, wanted));
       } catch (error) {
         sandbox.actual = undefined;
         if (!this.#isLive(sandbox)) return;
         // Another program, or one in the container, may have changed the rules. Read back and try once more.
         this.#components.log.debug("a container's rules are read back", { error });
-        await this.#change(sandbox, wanted);
+        await this.#reconcile(sandbox);
       }
     });
   }
 
   async #audit(sandbox: Sandbox): Promise<readonly Drift[]> {
-    let drifts: readonly Drift[] = [];
+    let repairs: NftTransaction = [];
     await this.#inTurn(sandbox, async () => {
-      const found = await this.#read(sandbox);
-      const endpoints = sandbox.actual ? endpointsOf(sandbox.actual.virtualIPs) : found.endpoints;
-      drifts = await this.#change(sandbox, sandbox.wanted, { ...found, endpoints });
+      repairs = await this.#reconcile(sandbox);
     });
-    return drifts;
+    return driftsIn(sandbox.path, repairs);
   }
 
   /** The namespace may disappear with its container. That is no failure. */
@@ -206,6 +221,7 @@ export class Sandboxes {
         this.#setProblem(sandbox, reason.split("\n", 1)[0]);
       } finally {
         this.#leave();
+        this.#closeSocketsLater();
       }
     });
     sandbox.turn = turn;
@@ -222,41 +238,62 @@ export class Sandboxes {
     return this.#sandboxes.get(sandbox.path) === sandbox && this.#isThere(sandbox);
   }
 
-  /** `found`: the state that an audit has read. */
-  async #change(
-    sandbox: Sandbox,
-    wanted: readonly VirtualIP[],
-    found?: ActualRules,
-  ): Promise<readonly Drift[]> {
-    const { before, after, steps, flows } = await this.#plan(sandbox, wanted, found);
-    const awaited = awaitedOf(after);
-    if (awaited.length > 0) this.#keepUnanswered(sandbox);
-    sandbox.actual = undefined;
-    const nft = this.#components.access.nft(sandbox.path);
-    for (const step of steps) await commit(nft, step);
-    // A new daemon that finds its rules unchanged makes the kernel walk no table.
-    const isUnchanged = steps.every(({ length }) => length === 0);
-    sandbox.reviewed ??= isUnchanged ? wanted : undefined;
-    const review = udpReviewOf(sandbox.reviewed, before, wanted);
-    if (await this.#forget(sandbox, flows, review)) sandbox.reviewed = wanted;
-    const isServed = awaitedOf(before).some((address) => !awaited.includes(address));
-    // After a change that failed halfway, the rules may already be complete.
-    if (isServed || awaited.length === 0) this.#askAgain(sandbox, awaited.length > 0);
-    sandbox.actual = { virtualIPs: wanted, rules: after };
-    sandbox.isNew = false;
-    return driftsIn(sandbox.path, steps.flat());
+  #factsOf({ path }: Sandbox): SandboxFacts {
+    return { path, keepsUnanswered: this.#components.keepsUnanswered };
   }
 
-  async #plan(
-    sandbox: Sandbox,
-    wanted: readonly VirtualIP[],
-    found: ActualRules | undefined,
-  ): Promise<SandboxPlan> {
-    const { path, actual, isNew } = sandbox;
-    const facts = { path, keepsUnanswered: this.#components.keepsUnanswered };
-    if (found !== undefined) return planSandbox(facts, found, wanted);
-    if (actual !== undefined) return planSandboxSince(facts, actual, wanted);
-    return planSandbox(facts, isNew ? NO_RULES : await this.#read(sandbox), wanted);
+  /** Changes a namespace whose state is known. */
+  async #change(sandbox: Sandbox, plan: SandboxPlan): Promise<void> {
+    await this.#commit(sandbox, plan);
+    if (plan.endsWait) this.#askAgain(sandbox);
+    if (plan.lookups.length > 0) {
+      await this.#letOthersCommit();
+      await cleanUpAfterChange(sandbox.kernel, outdatedIn(sandbox, plan), plan.applied.virtualIPs);
+    }
+    sandbox.actual = plan.applied;
+  }
+
+  /** Compares all rules and notes of a namespace, and returns the commands that it needed. */
+  async #reconcile(sandbox: Sandbox): Promise<NftTransaction> {
+    const { path, kernel, wanted, isNew } = sandbox;
+    // A failed call may have left answers in them.
+    kernel.closeSockets();
+    sandbox.isNew = false;
+    const found = isNew ? NO_RULES : await this.#read(sandbox);
+    const plan = planSandbox(this.#factsOf(sandbox), found, wanted);
+    await this.#commit(sandbox, plan);
+    // After a change that failed halfway, the rules may already be complete.
+    if (plan.endsWait || !plan.isAwaiting) this.#askAgain(sandbox);
+    await this.#letOthersCommit();
+    try {
+      const known = [found.rules, plan.applied.rules].flatMap(knownOf);
+      const outdated =
+        found.notes === undefined
+          ? outdatedAmong(await noteEarlierFlows(kernel, known), wanted)
+          : outdatedIn(sandbox, plan);
+      await cleanUpByWalks(kernel, outdated, wanted);
+      sandbox.actual = plan.applied;
+    } catch (error) {
+      // The container has its virtual IPs. The next change or audit reads it back, and tries again.
+      if (this.#isLive(sandbox))
+        this.#components.log.warn("cannot delete conntrack entries of a container", {
+          path,
+          error,
+        });
+    }
+    return plan.steps.flatMap(({ transaction }) => transaction);
+  }
+
+  async #commit(sandbox: Sandbox, { steps, isAwaiting }: SandboxPlan): Promise<void> {
+    if (isAwaiting) this.#keepUnanswered(sandbox);
+    sandbox.actual = undefined;
+    for (const step of steps) await sandbox.kernel.commit(step);
+  }
+
+  /** No container gets its rules later because of a walk. A packet that has just been balanced can leave its note. */
+  async #letOthersCommit(): Promise<void> {
+    this.#leave();
+    await this.#enter();
   }
 
   /** Must run before the rules drop packets. Clients whose packets are not kept retransmit on their own. */
@@ -273,8 +310,7 @@ export class Sandboxes {
     }
   }
 
-  #askAgain(sandbox: Sandbox, isStillNeeded: boolean): void {
-    const { path, unanswered } = sandbox;
+  #askAgain({ path, unanswered }: Sandbox): void {
     try {
       unanswered?.askAgain();
     } catch (error) {
@@ -283,50 +319,13 @@ export class Sandboxes {
         error,
       });
     }
-    if (isStillNeeded) return;
-    unanswered?.close();
-    sandbox.unanswered = undefined;
   }
 
   async #read(sandbox: Sandbox): Promise<ActualRules> {
-    const listing = await this.#components.access.nft(sandbox.path).list(`table ${SANDBOX_TABLE}`);
+    const table = await sandbox.kernel.read();
     sandbox.readAt = this.#components.clock.monotonic();
-    if (listing === undefined) return NO_RULES;
-    const rules = new Map([[SANDBOX_TABLE, decodeTable(listing)]]);
-    const endpoints = new Map(reachedOf(rules).map((address) => [address, "live" as const]));
-    return { virtualIPs: undefined, rules, endpoints };
-  }
-
-  /** Returns whether it has succeeded. A failure is not fatal: a connection ends later, and an audit repeats the review. */
-  async #forget(
-    sandbox: Sandbox,
-    { forget, gone }: ChangedFlows,
-    live: LiveEndpoints | undefined,
-  ): Promise<boolean> {
-    if (forget.length + gone.length === 0) {
-      if (live === undefined) return true;
-      // The review walks the kernel's table, so the other containers get their rules first. Deletions cannot wait,
-      // because the new rules refuse the packets of those flows.
-      this.#leave();
-      await this.#enter();
-      if (!this.#isLive(sandbox)) return false;
-    }
-    const { path } = sandbox;
-    try {
-      const conntrack = await this.#components.access.conntrack(path);
-      try {
-        if (live !== undefined)
-          await conntrack.reviewUDP("all", (flow) => verdictInContainer(flow, live));
-        await conntrack.forget(forget);
-        await conntrack.release(gone);
-      } finally {
-        await conntrack.close();
-      }
-      return true;
-    } catch (error) {
-      this.#components.log.warn("cannot delete conntrack entries of a container", { path, error });
-      return false;
-    }
+    if (table === undefined) return NO_RULES;
+    return { rules: new Map([[SANDBOX_TABLE, withoutNotes(table)]]), notes: notesIn(table) };
   }
 
   async #enter(): Promise<void> {
@@ -339,6 +338,10 @@ export class Sandboxes {
     if (next === undefined) this.#free += 1;
     else next();
   }
+}
+
+function outdatedIn({ kernel }: Sandbox, { lookups }: SandboxPlan): readonly OutdatedNote[] {
+  return lookups.filter((lookup) => kernel.has(lookup)).map(({ note }) => note);
 }
 
 function driftsIn(path: string, transaction: NftTransaction): readonly Drift[] {

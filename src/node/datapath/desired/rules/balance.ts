@@ -113,21 +113,28 @@ export function endpointsType(key: string, target: string): string {
  */
 export const TCP_TIMEOUTS_S = { established: 432_000, closeWait: 3_600, close: 1 } as const;
 
-/** The object with these timeouts. Hosts and containers keep an existing object unchanged, so other values need another name. */
-export function timeoutObject(family: Family): [name: string, timeout: ElementSet] {
+/**
+ * The object with these timeouts, and with one for unanswered SYNs if it is given. Hosts and containers keep an existing
+ * object unchanged, so other values need another name.
+ */
+export function timeoutObject(
+  family: Family,
+  synSentS?: number,
+): [name: string, timeout: ElementSet] {
   const { established, closeWait, close } = TCP_TIMEOUTS_S;
-  const type = `protocol tcp; l3proto ${family}; policy = { established : ${established}, close_wait : ${closeWait}, close : ${close} }`;
-  return [timeoutName(family), { kind: "ct timeout", type, elements: new Map() }];
+  const opening = synSentS === undefined ? "" : `syn_sent : ${synSentS}, `;
+  const type = `protocol tcp; l3proto ${family}; policy = { ${opening}established : ${established}, close_wait : ${closeWait}, close : ${close} }`;
+  return [timeoutName(family, synSentS), { kind: "ct timeout", type, elements: new Map() }];
 }
 
 /** The statement that applies these timeouts. */
-export function setTimeouts(family: Family): string {
-  return `ct timeout set "${timeoutName(family)}"`;
+export function setTimeouts(family: Family, synSentS?: number): string {
+  return `ct timeout set "${timeoutName(family, synSentS)}"`;
 }
 
 /** Open connections refer to the object that earlier versions made, and would lose their timeouts with it. So the name stays. */
-function timeoutName(family: Family): string {
-  return `led_tcp${suffixOf(family)}`;
+function timeoutName(family: Family, synSentS: number | undefined): string {
+  return `${synSentS === undefined ? "led" : `syn${synSentS}`}_tcp${suffixOf(family)}`;
 }
 
 /** The answer to a SYN on a closed port has sequence number 0 (RFC 9293 §3.10.7.1). */

@@ -44,7 +44,7 @@ export function fixedSets(view: Topology): [string, ElementSet][] {
     ...bothFamilies("peers", ["ipv4_addr"], view.peers.map(tunnelAddressOf)),
     zoneMap(view),
     ...bothFamilies("own_hosts", ["ipv4_addr", "ipv4_addr"], ownHosts(view)),
-    ...FAMILIES.map(timeoutObject),
+    ...FAMILIES.map((family) => timeoutObject(family)),
     ...FAMILIES.map((family): [string, ElementSet] => [
       `refusals${suffixOf(family)}`,
       refusals(family),
