@@ -145,7 +145,7 @@ describe("a container's connection", { skip: whyNot() }, () => {
       return child;
     };
     serving = await start(pair.server, SERVE, 1);
-    await requests.observe(serving.pid ?? 0, []);
+    await requests.observe(serving.pid ?? 0, { addresses: [], ports: [] });
     await start(pair.client, CONNECT, CASES.length);
   });
   after(() => {

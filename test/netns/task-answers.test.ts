@@ -15,7 +15,14 @@ const MESH = ["10.255.0.9", "fd5a::9"] as const;
 const TASK = ["10.0.1.3", "fd00:1::3"] as const;
 const PEER = ["10.0.1.77", "fd00:1::77"] as const;
 const VIP = ["10.0.1.2", "fd00:1::2"] as const;
+/** In a network with its own router, as a macvlan has one. */
+const WIRED = ["192.168.5.9", "fd00:5::9"] as const;
+const ROUTER = ["192.168.5.1", "fd00:5::1"] as const;
+const BEHIND_ROUTER = ["192.168.6.7", "fd00:6::7"] as const;
 const PORT = 80;
+const PORTS = (["tcp", "udp"] as const).map((protocol) => ({ protocol, targetPort: PORT }));
+const SIDECAR_FIREWALL = `table inet sidecar { chain input { type filter hook input priority 0; policy drop;
+  ct state established,related accept; meta l4proto ipv6-icmp accept; th dport ${PORT} accept; }; }`;
 
 describe("a task in an overlay network, with a user namespace", { skip: whyNot() }, () => {
   const problems: string[] = [];
@@ -26,13 +33,15 @@ describe("a task in an overlay network, with a user namespace", { skip: whyNot()
   let task: Place;
   let outside: Place;
   let peer: Place;
+  let router: Place;
 
   before(async () => {
     lab = await Lab.make([]);
-    [task, outside, peer] = await Promise.all([
+    [task, outside, peer, router] = await Promise.all([
       lab.place("task", true),
       lab.place("outside"),
       lab.place("peer"),
+      lab.place("router"),
     ]);
     await connect(
       "mesh0",
@@ -46,6 +55,12 @@ describe("a task in an overlay network, with a user namespace", { skip: whyNot()
       [`${TASK[0]}/24`, `${TASK[1]}/64`],
       [`${PEER[0]}/24`, `${PEER[1]}/64`],
     );
+    await connect(
+      "eth1",
+      router,
+      [`${WIRED[0]}/24`, `${WIRED[1]}/64`],
+      [`${ROUTER[0]}/24`, `${ROUTER[1]}/64`],
+    );
     await ip(task, "route add 169.254.1.1 dev mesh0", "route add default via 169.254.1.1");
     await ip(task, "route add ::/0 via fe80::1 dev mesh0");
     await inNamespace(task.namespace, ["sysctl", "-qw", "net.ipv4.conf.all.rp_filter=1"]);
@@ -54,7 +69,8 @@ describe("a task in an overlay network, with a user namespace", { skip: whyNot()
     await peer.call({ call: "serve", name: "peer", port: PORT });
     // The second call is that of a daemon after a restart.
     for (let daemon = 1; daemon <= 2; daemon++) {
-      await requests.routeAnswers(task.pid, { addresses: MESH, hasUDP: true });
+      const gateways = { [WIRED[0]]: ROUTER[0], [WIRED[1]]: ROUTER[1] };
+      await requests.routeAnswers(task.pid, { addresses: MESH, hasUDP: true, gateways });
     }
   });
   after(async () => await lab[Symbol.asyncDispose]());
@@ -65,7 +81,7 @@ describe("a task in an overlay network, with a user namespace", { skip: whyNot()
   });
 
   it("does so too if it leaves published ports out of conntrack", async () => {
-    await leaveUntracked(nftOf(task), MESH);
+    await leaveUntracked(nftOf(task), { addresses: MESH, ports: PORTS });
     await assertClients();
   });
 
@@ -79,6 +95,36 @@ describe("a task in an overlay network, with a user namespace", { skip: whyNot()
         assert.equal(await peer.ask(ask), `task ${PEER[family]}`);
       }
     }
+  });
+
+  it("answers the clients behind another network's router through that router", async () => {
+    await leaveUntracked(nftOf(task), { addresses: MESH, ports: [] });
+    await ip(
+      router,
+      `addr add ${BEHIND_ROUTER[0]} dev lo`,
+      `addr add ${BEHIND_ROUTER[1]} dev lo nodad`,
+    );
+    for (const family of [0, 1] as const) {
+      for (const { protocol } of PORTS) {
+        for (const source of [ROUTER[family], BEHIND_ROUTER[family]]) {
+          const answer = await router.ask({ protocol, address: WIRED[family], port: PORT, source });
+          assert.equal(answer, `task ${source}`, protocol);
+        }
+      }
+    }
+  });
+
+  it("connects outwards, and answers its clients, behind a sidecar's stateful firewall", async () => {
+    await leaveUntracked(nftOf(task), { addresses: MESH, ports: PORTS });
+    await inNamespace(task.namespace, ["nft", SIDECAR_FIREWALL]);
+    await outside.call({ call: "serve", name: "outside", port: PORT });
+    await ip(outside, `route replace ${MESH[0]} dev eth0 src 169.254.1.1`);
+    for (const { protocol } of PORTS)
+      assert.equal(
+        await task.ask({ protocol, address: "169.254.1.1", port: PORT }),
+        `outside ${MESH[0]}`,
+      );
+    await assertClients();
   });
 
   async function assertClients(): Promise<void> {

@@ -36,7 +36,13 @@ describe("a container with a published port", { skip: whyNot() }, () => {
     const child = spawn("ip", argv, { stdio: ["ignore", "pipe", "inherit"] });
     children.push(child);
     await once(child.stdout, "data");
-    await requests.observe(child.pid ?? 0, [ADDRESS, "fd5a::2"]);
+    await requests.observe(child.pid ?? 0, {
+      addresses: [ADDRESS, "fd5a::2"],
+      ports: [
+        { protocol: "tcp", targetPort: PORT },
+        { protocol: "sctp", targetPort: 9 },
+      ],
+    });
     assert.equal(ip("netns", "exec", pair.client, process.execPath, "-e", ASK), "hello\n");
     const tracked = ip("netns", "exec", pair.server, "conntrack", "-L", "-p", "tcp");
     child.kill("SIGKILL");

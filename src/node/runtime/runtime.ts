@@ -121,6 +121,8 @@ export interface ContainerState {
   readonly pid?: number;
   /** The file of a running container's network namespace. */
   readonly sandboxKey?: string;
+  /** The gateway of each address that has one, for a running container in several networks. */
+  readonly gateways?: Readonly<Record<string, string>>;
   /** As "SIGTERM" or "15". The runtime's default when absent. */
   readonly stopSignal?: string;
   /** Ports that the image exposes, as "tcp/80". */

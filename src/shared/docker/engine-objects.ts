@@ -54,6 +54,8 @@ const endpoint = object({
   IPPrefixLen: optionalNumber,
   GlobalIPv6Address: text,
   GlobalIPv6PrefixLen: optionalNumber,
+  Gateway: text,
+  IPv6Gateway: text,
   IPAMConfig: object({ IPv4Address: optionalText, IPv6Address: text }),
   Aliases: texts,
   DNSNames: texts,

@@ -511,7 +511,7 @@ export class TaskMachine {
     if (pid === undefined || pid === this.#observedPid) return;
     this.#observedPid = pid;
     if (this.task.networksAttachments.length === 0) return;
-    this.#observing = this.#components.traffic.observe(pid, this.task);
+    this.#observing = this.#components.traffic.observe(pid, this.task, this.#seen?.gateways);
   }
 
   #isToStop(): boolean {

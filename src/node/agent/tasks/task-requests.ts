@@ -7,7 +7,6 @@ import { nftIn } from "../../../kernel/nft/open-nft.ts";
 import { resetConnections } from "../../../kernel/sockets/tcp-connections.ts";
 import {
   type AnsweringTask,
-  answerThroughMesh,
   type Connection,
   type ConnectionState,
   closeAfterAnswers,
@@ -15,6 +14,8 @@ import {
   followRequests,
   leaveUntracked,
   mayTranslate,
+  type PublishingTask,
+  routeAnswers,
 } from "../../datapath/index.ts";
 import { clientOf } from "./task-sockets.ts";
 
@@ -24,10 +25,10 @@ export type ConnectionKey = string;
 export interface TaskRequests {
   /**
    * Prepares the kernel for the connections of a task that starts, given its first process. It counts the requests, and
-   * tracks no connections of `addresses`, which are the task's own for published ports.
+   * tracks no connections to published ports.
    */
-  observe(pid: number, addresses: readonly string[]): Promise<void>;
-  /** Makes a task with other networks answer the clients of its published ports through the mesh. */
+  observe(pid: number, task: PublishingTask): Promise<void>;
+  /** Makes a task with other networks answer each client by the link of its request. */
   routeAnswers(pid: number, task: AnsweringTask): Promise<void>;
   /** Makes the clients of a stopping task close their HTTP/1 connections after the next response. */
   closeAfterAnswers(pid: number): Promise<void>;
@@ -79,18 +80,18 @@ export function taskRequests(log: Logger): TaskRequests {
       return [];
     });
   return {
-    observe: async (pid, addresses) => {
+    observe: async (pid, task) => {
       await attach(pid, followRequests);
-      if (addresses.length === 0) return;
+      if (task.addresses.length === 0) return;
       await attach(pid, async (namespace) => {
         if (await mayTranslate(pid)) return;
-        await leaveUntracked(nftIn(namespace), addresses);
+        await leaveUntracked(nftIn(namespace), task);
       });
     },
     routeAnswers: async (pid, task) => {
       const namespace = namespaceOf(pid);
       try {
-        await answerThroughMesh(namespace, task);
+        await routeAnswers(namespace, task);
       } catch (error) {
         // The process may have ended.
         if (!existsSync(namespace)) return;

@@ -93,13 +93,20 @@ export class TrafficWatch {
   }
 
   /** Prepares the kernel for a task's connections. Its responses show later which connections are idle. */
-  async observe(pid: number, task: Task): Promise<void> {
+  async observe(
+    pid: number,
+    task: Task,
+    gateways: Readonly<Record<string, string>> = {},
+  ): Promise<void> {
     const addresses = [taskAddress(task), taskAddress6(task)].filter((one) => one !== undefined);
-    await this.#requests.observe(pid, addresses);
-    const hasOtherNetworks = isOnOverlay(task) || (task.localNetworks ?? []).length > 0;
+    const ports = task.endpoint?.ports ?? [];
+    // UDP answers to the clients of a macvlan start with the mesh's address, and need conntrack to get the right one.
+    const hasLocalNetworks = (task.localNetworks ?? []).length > 0;
+    await this.#requests.observe(pid, { addresses, ports: hasLocalNetworks ? [] : ports });
+    const hasOtherNetworks = isOnOverlay(task) || hasLocalNetworks;
     if (addresses.length === 0 || !hasOtherNetworks) return;
-    const hasUDP = (task.endpoint?.ports ?? []).some(({ protocol }) => protocol === "udp");
-    await this.#requests.routeAnswers(pid, { addresses, hasUDP });
+    const hasUDP = ports.some(({ protocol }) => protocol === "udp");
+    await this.#requests.routeAnswers(pid, { addresses, hasUDP, gateways });
   }
 
   /** Resolves when the task listens on its published ports, or at once if the sockets cannot be read. */

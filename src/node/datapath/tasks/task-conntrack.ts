@@ -5,6 +5,7 @@
 import { readFile } from "node:fs/promises";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
 import type { Nft } from "../../../kernel/nft/nft.ts";
+import type { TransportProtocol } from "../../../kernel/system/sockets.ts";
 
 const TABLE = "weft_task";
 /** Before conntrack. */
@@ -12,22 +13,35 @@ const PRIORITY = -300;
 /** Of capabilities(7). */
 const CAP_NET_ADMIN = 12n;
 
-/** Makes the kernel of a container track no connections of these addresses. */
-export async function leaveUntracked(nft: Nft, addresses: readonly string[]): Promise<void> {
-  // A table for each family, so that no packet passes rules of the other one.
-  await nft.run(`${addresses.flatMap(tableFor).join("\n")}\n`);
+export interface PublishingTask {
+  /** Its addresses in the mesh. */
+  readonly addresses: readonly string[];
+  readonly ports: readonly { readonly protocol: TransportProtocol; readonly targetPort: number }[];
 }
 
-function tableFor(address: string): readonly string[] {
+/** Makes the kernel of a container track no connections to its target ports. A sidecar's firewall may need all others. */
+export async function leaveUntracked(
+  nft: Nft,
+  { addresses, ports }: PublishingTask,
+): Promise<void> {
+  // A table for each family, so that no packet passes rules of the other one.
+  await nft.run(`${addresses.flatMap((address) => tableFor(address, ports)).join("\n")}\n`);
+}
+
+function tableFor(address: string, ports: PublishingTask["ports"]): readonly string[] {
   const family = isOfIPv6(address) ? "ip6" : "ip";
   const table = `${family} ${TABLE}`;
-  const chain = (hook: string, end: string) => [
+  const byProtocol = [...Map.groupBy(ports, ({ protocol }) => protocol)];
+  const chain = (hook: string, end: "s" | "d") => [
     `add chain ${table} ${hook} { type filter hook ${hook} priority ${PRIORITY}; }`,
-    `add rule ${table} ${hook} ${family} ${end} ${address} notrack`,
+    ...byProtocol.map(([protocol, own]) => {
+      const numbers = [...new Set(own.map(({ targetPort }) => targetPort))].join(", ");
+      return `add rule ${table} ${hook} ${family} ${end}addr ${address} ${protocol} ${end}port { ${numbers} } notrack`;
+    }),
   ];
   // An earlier daemon may have made the table.
   const anew = [`add table ${table}`, `delete table ${table}`, `add table ${table}`];
-  return [...anew, ...chain("prerouting", "daddr"), ...chain("output", "saddr")];
+  return [...anew, ...chain("prerouting", "d"), ...chain("output", "s")];
 }
 
 /** Whether programs of this process' container may translate addresses themselves, which needs conntrack. */

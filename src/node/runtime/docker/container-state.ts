@@ -3,7 +3,11 @@
 import type { Json } from "../../../base/data/decode.ts";
 import { defined } from "../../../base/data/defined.ts";
 import { TASK_LABEL } from "../../../shared/cluster/engine-labels.ts";
-import { type ContainerRow, decodeContainer } from "../../../shared/docker/engine-objects.ts";
+import {
+  type ContainerRow,
+  type DockerEndpoint,
+  decodeContainer,
+} from "../../../shared/docker/engine-objects.ts";
 import type { ContainerHealth, ContainerPhase, ContainerState } from "../runtime.ts";
 
 /**
@@ -35,6 +39,8 @@ export function containerStateOf(inspected: unknown): ContainerState | undefined
       failedCheck: checkCode ? { exitCode: checkCode, output } : undefined,
       pid: phase === "running" ? State.Pid : undefined,
       sandboxKey: (phase === "running" && NetworkSettings.SandboxKey) || undefined,
+      gateways:
+        phase === "running" ? gatewaysOf(Object.values(NetworkSettings.Networks)) : undefined,
       stopSignal: Config.StopSignal || undefined,
       exposedPorts: exposedOf(Config.ExposedPorts),
       exitCode: hasEnded ? State.ExitCode : undefined,
@@ -42,6 +48,15 @@ export function containerStateOf(inspected: unknown): ContainerState | undefined
       oomKilled: State.OOMKilled || undefined,
     }),
   };
+}
+
+function gatewaysOf(endpoints: readonly DockerEndpoint[]): ContainerState["gateways"] {
+  if (endpoints.length < 2) return undefined;
+  const pairs = endpoints.flatMap(({ IPAddress = "", Gateway, GlobalIPv6Address, IPv6Gateway }) => [
+    [IPAddress, Gateway] as const,
+    [GlobalIPv6Address, IPv6Gateway] as const,
+  ]);
+  return Object.fromEntries(pairs.filter((pair) => !pair.includes("")));
 }
 
 function isOfTask(error: string): boolean {
