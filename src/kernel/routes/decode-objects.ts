@@ -32,7 +32,6 @@ export interface Exits {
 /** The size of struct rtnexthop and of struct nexthop_grp. */
 const HOP_BYTES = 8;
 const ARPHRD_ETHER = 1;
-const FIB_RULE_INVERT = 2;
 const IFA_F = { secondary: 0x01, deprecated: 0x20, tentative: 0x40, permanent: 0x80 };
 const NETCONFA_IFINDEX = 1;
 /** The indexes −1 and −2, without sign. */
@@ -199,6 +198,8 @@ export function decodeRule(bytes: Buffer, body: Span): ListedRule {
   const number = (type: number) => numberIn(bytes, find(bytes, attributes, type));
   const protocol = find(bytes, attributes, rt.FRA_PROTOCOL);
   const any = familyOf(bytes, body) === AF_INET6 ? "::" : "0.0.0.0";
+  const isInverted = (readU32(bytes, body.at + 8) & rt.FIB_RULE_INVERT) !== 0;
+  const othersGoTo = isInverted ? number(rt.FRA_GOTO) : 0;
   return {
     priority: number(rt.FRA_PRIORITY),
     from: `${addressIn(bytes, find(bytes, attributes, rt.FRA_SRC)) ?? any}/${bytes[body.at + 2]}`,
@@ -206,7 +207,8 @@ export function decodeRule(bytes: Buffer, body: Span): ListedRule {
     mask: number(rt.FRA_FWMASK),
     table: tableOf(number(rt.FRA_TABLE)),
     protocol: protocol === undefined ? 0 : bytes.readUInt8(protocol.at),
-    isInverted: (readU32(bytes, body.at + 8) & FIB_RULE_INVERT) !== 0,
+    isInverted,
+    ...defined({ othersGoTo: othersGoTo || undefined }),
   };
 }
 

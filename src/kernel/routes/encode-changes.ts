@@ -27,7 +27,7 @@ import type {
   NetlinkChange,
   RouteMatch,
 } from "./network-change.ts";
-import { LOCAL_TABLE, type RoutingRule } from "./network-objects.ts";
+import { LOCAL_TABLE, NO_TABLE, type RoutingRule } from "./network-objects.ts";
 import * as rt from "./rtnetlink.ts";
 
 /** The kernel's index of a link. Throws if the link does not exist. */
@@ -42,6 +42,8 @@ const RTA_PREFSRC = 7;
 const RTA_EXPIRES = 23;
 const RTNH_F_ONLINK = 4;
 const FR_ACT_TO_TBL = 1;
+const FR_ACT_GOTO = 2;
+const FR_ACT_NOP = 3;
 const NTF_SELF = 2;
 const NTF_MASTER = 4;
 
@@ -238,15 +240,18 @@ function lockedMTU(mtu: number): Buffer {
 }
 
 /** struct fib_rule_hdr. */
-function ruleBody({ priority, from, mark, mask, table }: RoutingRule): Body {
+function ruleBody({ priority, from, mark, mask, table, othersGoTo }: RoutingRule): Body {
   const { family, bytes, length } = prefixOf(from);
   const structure = Buffer.alloc(rt.OBJECTS.rule.structureBytes);
-  structure.set([family, 0, length, 0, 0, 0, 0, FR_ACT_TO_TBL]);
+  const withoutTable = othersGoTo === undefined ? FR_ACT_NOP : FR_ACT_GOTO;
+  structure.set([family, 0, length, 0, 0, 0, 0, table === NO_TABLE ? withoutTable : FR_ACT_TO_TBL]);
+  writeU32(structure, othersGoTo === undefined ? 0 : rt.FIB_RULE_INVERT, 8);
   return [
     "rule",
     structure,
     hostU32(rt.FRA_PRIORITY, priority),
     hostU32(rt.FRA_TABLE, numberOfTable(table)),
+    ...ifDefined(othersGoTo, (target) => hostU32(rt.FRA_GOTO, target)),
     ...(length === 0 ? [] : [attribute(rt.FRA_SRC, bytes)]),
     ...(mask === 0 ? [] : [hostU32(rt.FRA_FWMARK, mark), hostU32(rt.FRA_FWMASK, mask)]),
   ];

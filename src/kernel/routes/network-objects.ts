@@ -103,8 +103,13 @@ export interface RoutingRule {
   readonly from: string;
   readonly mark: number;
   readonly mask: number;
+  /** A rule with `NO_TABLE` does nothing, unless it has `othersGoTo`. */
   readonly table: string;
+  /** Packets that do not match continue at this priority. The kernel ignores that while no rule has the priority. */
+  readonly othersGoTo?: number;
 }
+
+export const NO_TABLE = "0";
 
 export interface ListedRule extends RoutingRule {
   readonly protocol: number;

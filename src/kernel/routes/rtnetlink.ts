@@ -69,7 +69,9 @@ export const NHA_ID = 1;
 export const NHA_GROUP = 2;
 export const NHA_OIF = 5;
 
+export const FIB_RULE_INVERT = 2;
 export const FRA_SRC = 2;
+export const FRA_GOTO = 4;
 export const FRA_PRIORITY = 6;
 export const FRA_FWMARK = 10;
 export const FRA_TABLE = 15;

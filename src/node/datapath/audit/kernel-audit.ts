@@ -158,10 +158,10 @@ export class KernelAudit {
     return { repairs, damage, wanted };
   }
 
-  /** Changes that follow the host's addresses, bridges, users or firewall are not damage. */
+  /** Changes that follow the host's addresses, bridges, routing rules, users or firewall are not damage. */
   #factsBefore({ facts }: ViewOnHost): ViewOnHost["facts"] {
-    const { interfaces, dropsInput6, innerBridges, isOurForwarding4, proxyUID } =
+    const { interfaces, dropsInput6, innerBridges, isOurForwarding4, proxyUID, mayJump } =
       this.#parts.known.appliedFacts ?? facts;
-    return { ...facts, interfaces, dropsInput6, innerBridges, isOurForwarding4, proxyUID };
+    return { ...facts, interfaces, dropsInput6, innerBridges, isOurForwarding4, proxyUID, mayJump };
   }
 }

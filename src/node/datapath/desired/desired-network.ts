@@ -23,7 +23,7 @@ import type { NetworkState, TaskLink, VxlanLink } from "./network-state.ts";
 import { routeKey, ruleKey } from "./network-state.ts";
 import type { NextHops } from "./reachable-endpoints.ts";
 import { endpointsByAddress } from "./reachable-endpoints.ts";
-import { replyRoute, replyRule } from "./reply-routes.ts";
+import { JUMP_PEERS_MIN, jumpRules, replyRoute, replyRule } from "./reply-routes.ts";
 import type { MarkLayout } from "./rules/mark.ts";
 
 export function desiredNetwork(
@@ -43,7 +43,7 @@ export function desiredNetwork(
     taskLinks: new Map(linksOf(view, facts).map((link) => [link, gateways(link)])),
     addresses: new Map(ownAddresses(view).map((address) => [`${LINK} ${address}`, true])),
     routes: routes(view, hops, narrowerPeers(view, facts)),
-    rules: new Map(replyRules(view, mark).map((rule) => [ruleKey(rule), rule])),
+    rules: new Map(replyRules(view, facts, mark).map((rule) => [ruleKey(rule), rule])),
     neighbours: new Map(neighbours(view)),
     fdb: new Map(view.peers.map((peer) => [macOf(peer.overlayAddress), tunnelAddressOf(peer)])),
     sysctls: sysctls(view, facts),
@@ -174,10 +174,14 @@ function routes6(view: MeshView, subnet6: string, hops: NextHops, mtus: PeerMTUs
 }
 
 /** A host without tasks needs no routing rule, and the kernel evaluates each rule for every routed packet. */
-function replyRules(view: MeshView, mark: MarkLayout): RoutingRule[] {
+function replyRules(view: MeshView, facts: HostFacts, mark: MarkLayout): RoutingRule[] {
   if (view.localLinks.length === 0) return [];
   const subnets = [view.subnet, ...(view.subnet6 === undefined ? [] : [view.subnet6])];
-  return subnets.flatMap((subnet) => view.peers.map(({ index }) => replyRule(index, subnet, mark)));
+  const jumps = view.peers.length >= JUMP_PEERS_MIN && facts.mayJump;
+  return subnets.flatMap((subnet) => [
+    ...(jumps ? jumpRules(subnet) : []),
+    ...view.peers.map(({ index }) => replyRule(index, subnet, mark)),
+  ]);
 }
 
 /** Links of local tasks that exist. */

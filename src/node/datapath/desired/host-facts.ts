@@ -24,6 +24,8 @@ export interface HostFacts {
   readonly isOurForwarding4: boolean;
   /** Bridges of containers and virtual machines on this host. Their packets are always forwarded. */
   readonly innerBridges: readonly string[];
+  /** Whether a jump over Weft's routing rules would skip no rule of another program. */
+  readonly mayJump: boolean;
   /** The user of the proxy's connections. Undefined on a host without HAProxy. */
   readonly proxyUID: number | undefined;
   /** Whether the host's firewall filters IPv6 packets by reverse path, as firewalld's IPv6_rpfilter does. */

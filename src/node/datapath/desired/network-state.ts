@@ -2,7 +2,12 @@
 
 import { present } from "../../../base/data/defined.ts";
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
-import type { Link, Route, RoutingRule } from "../../../kernel/routes/network-objects.ts";
+import {
+  type Link,
+  NO_TABLE,
+  type Route,
+  type RoutingRule,
+} from "../../../kernel/routes/network-objects.ts";
 
 export interface VxlanLink {
   readonly vni: number;
@@ -61,8 +66,9 @@ export const EMPTY_NETWORK: NetworkState = {
 };
 
 /** A table has one rule for each address family. */
-export function ruleKey({ table, from }: RoutingRule): string {
-  return isOfIPv6(from) ? `${table} ipv6` : table;
+export function ruleKey({ table, from, priority }: RoutingRule): string {
+  const name = table === NO_TABLE ? `priority ${priority}` : table;
+  return isOfIPv6(from) ? `${name} ipv6` : name;
 }
 
 /** Endpoints have a route in the main table each. Their address is the key, and needs no copy. */

@@ -4,7 +4,12 @@
  */
 
 import { isOfIPv6 } from "../../../base/net/ip-address.ts";
-import type { ListedRule, Route, RoutingRule } from "../../../kernel/routes/network-objects.ts";
+import {
+  type ListedRule,
+  NO_TABLE,
+  type Route,
+  type RoutingRule,
+} from "../../../kernel/routes/network-objects.ts";
 import { LINK, ROUTE_PROTOCOL } from "../../../shared/mesh/kernel-names.ts";
 import { NODE_INDEX_MAX } from "../../../shared/mesh/mesh.ts";
 import { type MarkLayout, replyMark } from "./rules/mark.ts";
@@ -16,6 +21,10 @@ import { type MarkLayout, replyMark } from "./rules/mark.ts";
 export const REPLY_RULE_PRIORITY = 999;
 /** The protocol "kernel". systemd-networkd deletes foreign routing rules of all other protocols. */
 export const REPLY_RULE_PROTOCOL = 2;
+const JUMP_PRIORITY = REPLY_RULE_PRIORITY - 1;
+const LANDING_PRIORITY = REPLY_RULE_PRIORITY + 1;
+/** The rules for fewer nodes cost a packet too little to measure. */
+export const JUMP_PEERS_MIN = 16;
 /** A node's table has this number plus the node's index. */
 const TABLE_BASE = 93_380_000;
 
@@ -36,10 +45,33 @@ export function replyRule(nodeIndex: number, subnet: string, mark: MarkLayout): 
   };
 }
 
-/** Whether a routing rule of the host's listing is Weft's. The rule of version 0.2.0 has the protocol of Weft's routes. */
-export function isOwnRule({ protocol, table, priority }: ListedRule): boolean {
-  if (protocol === ROUTE_PROTOCOL) return true;
-  return isReplyTable(table) && priority === REPLY_RULE_PRIORITY;
+/**
+ * Lets all packets but those of tasks skip the nodes' rules. The jump does not test the mark, because version 0.4.0 would
+ * pause flow offload for such a rule.
+ */
+export function jumpRules(subnet: string): readonly RoutingRule[] {
+  const ofTasks = { from: subnet, mark: 0, mask: 0, table: NO_TABLE };
+  return [
+    { ...ofTasks, priority: LANDING_PRIORITY },
+    { ...ofTasks, priority: JUMP_PRIORITY, othersGoTo: LANDING_PRIORITY },
+  ];
+}
+
+/** Whether the jump could skip this rule of another program. */
+export function preventsJump(rule: ListedRule): boolean {
+  return rule.priority >= JUMP_PRIORITY && rule.priority < LANDING_PRIORITY && !isOwnRule(rule);
+}
+
+/** The kernel's own rule for VRFs has the same priority and protocol, and no source. */
+function isOfJump({ priority, protocol, table, from }: ListedRule): boolean {
+  const isAtEnd = priority === JUMP_PRIORITY || priority === LANDING_PRIORITY;
+  return isAtEnd && protocol === REPLY_RULE_PROTOCOL && table === NO_TABLE && !from.endsWith("/0");
+}
+
+/** Whether a routing rule of the host's listing is Weft's. */
+export function isOwnRule(rule: ListedRule): boolean {
+  if (rule.protocol === ROUTE_PROTOCOL) return true;
+  return isOfJump(rule) || (isReplyTable(rule.table) && rule.priority === REPLY_RULE_PRIORITY);
 }
 
 export function isReplyTable(table: string): boolean {

@@ -23,6 +23,7 @@ it("logs a problem of the host once, and its end", () => {
       bridges: new Set(),
       innerBridges: new Set(),
       markRules: [],
+      mayJump: true,
       taskMTUs: new Map(),
     });
     host.reportHostProblems(view, makeFacts(view));

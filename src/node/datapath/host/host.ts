@@ -51,7 +51,14 @@ export interface HostComponents {
 /** The part of the state that concerns the host's other links. */
 type HostReading = Pick<
   NetworkReading,
-  "owners" | "addresses" | "outer" | "bridges" | "innerBridges" | "markRules" | "taskMTUs"
+  | "owners"
+  | "addresses"
+  | "outer"
+  | "bridges"
+  | "innerBridges"
+  | "markRules"
+  | "mayJump"
+  | "taskMTUs"
 >;
 
 export class Host {
@@ -64,6 +71,7 @@ export class Host {
     bridges: new Set(),
     innerBridges: new Set(),
     markRules: [],
+    mayJump: false,
     taskMTUs: new Map(),
   };
   #hostProblems: readonly string[] = [];
@@ -125,7 +133,7 @@ export class Host {
   ): Promise<HostFacts> {
     const { settings, firewalls, mayForward, isOffloading, keepsUnanswered, isForwardingLeft } =
       this.#components;
-    const { owners, innerBridges } = this.#read;
+    const { owners, innerBridges, mayJump } = this.#read;
     const tunnel = network.links.get(LINK);
     const localAddress = await addressBehindNAT(view, (one) => owners.has(one));
     const address = localAddress ?? tunnelAddressOf(view.self);
@@ -155,6 +163,7 @@ export class Host {
       ...ipv6,
       isOurForwarding4: isForwardingLeft() && (await settings.isOurForwarding4()),
       innerBridges: [...innerBridges].sort(),
+      mayJump,
       filtersPaths6: firewalls.filtersPaths6,
       dropsInput6: firewalls.dropsInput6,
       interfaces: this.addressesOf(published),

@@ -1,6 +1,6 @@
 /** Finds Weft's network state and the host's properties in a listing. Pure. */
 
-import { present } from "../../../base/data/defined.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import { withoutPrefixLength } from "../../../base/net/ip-address.ts";
 import type {
   AddressedLink,
@@ -19,7 +19,7 @@ import {
 import { BRIDGE_PREFIX } from "../../../shared/mesh/overlay-links.ts";
 import type { NetworkState, TaskLink, VxlanLink } from "../desired/network-state.ts";
 import { routeKey, ruleKey, tunnelOf } from "../desired/network-state.ts";
-import { isOwnRule } from "../desired/reply-routes.ts";
+import { isOwnRule, preventsJump } from "../desired/reply-routes.ts";
 import { isEngineBridge } from "../desired/rules/engine-bridges.ts";
 import { markRulesOf } from "./mark-rules.ts";
 
@@ -46,6 +46,7 @@ export interface NetworkReading {
   readonly innerBridges: ReadonlySet<string>;
   /** Priorities of the host's routing rules that depend on a packet's mark. */
   readonly markRules: readonly number[];
+  readonly mayJump: boolean;
   /** The MTU of each task's link. */
   readonly taskMTUs: ReadonlyMap<string, number>;
 }
@@ -70,6 +71,7 @@ export function decodeNetwork(listing: NetworkListing): NetworkReading {
     bridges: new Set(others.filter(({ kind }) => kind === "bridge").map(({ name }) => name)),
     innerBridges: innerBridgesOf(others),
     markRules: markRulesOf(rules.filter((rule) => !isOwnRule(rule))),
+    mayJump: !rules.some(preventsJump),
     taskMTUs: new Map(tasks.map(({ name, mtu }) => [name, mtu])),
   };
 }
@@ -157,6 +159,13 @@ function routesByKey(routes: readonly Route[]): Map<string, Route> {
   return byKey;
 }
 
-export function routingRule({ priority, from, mark, mask, table }: ListedRule): RoutingRule {
-  return { priority, from, mark, mask, table };
+export function routingRule({
+  priority,
+  from,
+  mark,
+  mask,
+  table,
+  othersGoTo,
+}: ListedRule): RoutingRule {
+  return { priority, from, mark, mask, table, ...defined({ othersGoTo }) };
 }

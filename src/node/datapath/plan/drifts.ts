@@ -3,7 +3,7 @@
 import { unreachable } from "../../../base/assert.ts";
 import { shortList } from "../../../base/text/short-list.ts";
 import type { NftCommand } from "../../../kernel/nft/transaction.ts";
-import type { Route } from "../../../kernel/routes/network-objects.ts";
+import { NO_TABLE, type Route, type RoutingRule } from "../../../kernel/routes/network-objects.ts";
 import { LINK, TASK_GATEWAY, TASK_GATEWAY6 } from "../../../shared/mesh/kernel-names.ts";
 import type { TaskLink } from "../desired/network-state.ts";
 import type { Plan } from "./kernel-plan.ts";
@@ -67,9 +67,9 @@ function describeNetwork(command: NetworkCommand): string {
     case "route.delete":
       return `route ${textOf(command.route)} was unexpected`;
     case "rule.add":
-      return `routing rule for table ${command.rule.table} was missing or different`;
+      return `routing rule ${nameOf(command.rule)} was missing or different`;
     case "rule.delete":
-      return `routing rule for table ${command.rule.table} was unexpected or different`;
+      return `routing rule ${nameOf(command.rule)} was unexpected or different`;
     case "neighbour.replace":
       return `neighbour ${command.address} was missing or different`;
     case "neighbour.delete":
@@ -83,6 +83,10 @@ function describeNetwork(command: NetworkCommand): string {
     default:
       return unreachable(command);
   }
+}
+
+function nameOf({ table, priority }: RoutingRule): string {
+  return table === NO_TABLE ? `with priority ${priority}` : `for table ${table}`;
 }
 
 function problem(from: TaskLink | undefined): string {

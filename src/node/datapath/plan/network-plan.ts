@@ -202,5 +202,6 @@ const sameRule = sameFields<RoutingRule>({
   mark: "compared",
   mask: "compared",
   table: "compared",
+  othersGoTo: "compared",
   priority: "ignored",
 });

@@ -80,6 +80,7 @@ export function makeFacts(view: MeshView): HostFacts {
     isOurForwarding6: true,
     isOurForwarding4: false,
     innerBridges: ["docker0"],
+    mayJump: true,
     proxyUID: 104,
     filtersPaths6: true,
     dropsInput6: true,

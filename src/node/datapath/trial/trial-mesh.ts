@@ -61,6 +61,7 @@ export const TRIAL_FACTS: HostFacts = {
   isOurForwarding4: true,
   isOurForwarding6: true,
   innerBridges: [],
+  mayJump: true,
   proxyUID: 0,
   filtersPaths6: true,
   dropsInput6: true,
