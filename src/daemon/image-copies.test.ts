@@ -44,7 +44,7 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     log,
     sessions,
     nodeID: "n1",
-    source: stores.n1,
+    source: { save: async (...asked) => await nodes.get("n1")?.save(...asked) },
   });
   const service = makeService({ task: SPEC });
   const nodes = new Map<string, NodeImages>();
@@ -63,7 +63,7 @@ async function cluster(t: TestContext, ...holders: readonly string[]) {
     images.setLeader(async () => connect((port.address() as AddressInfo).port, "127.0.0.1"));
     const session: ImageSession = {
       nodeID,
-      askImage: (transferID, imageID) => images.send(transferID, imageID),
+      askImage: (...asked) => images.send(...asked),
       keepImages: (question, list) =>
         images.keep(list, (held) =>
           broker.providers.onAnswer(
@@ -175,7 +175,8 @@ test("a node gets the pinned image from the leader or from a worker, and reports
     assert.equal(await start("n3"), IMAGE.id);
     const sizeBytes = IMAGE.id.length;
     const [none, all] = [0, sizeBytes].map((receivedBytes) => ({ receivedBytes, sizeBytes }));
-    assert.deepEqual(copies, [none, all, undefined]);
+    // The wait for the archive may bring a periodic report in between.
+    assert.deepEqual([copies[0], ...copies.slice(-2)], [none, all, undefined]);
     assert.deepEqual(notes, []);
   }
 });
@@ -206,6 +207,28 @@ test("several tasks on one node share one transfer", async (t) => {
   assert.equal(n1.saves, 1);
 });
 
+test("an image is saved once for its archive and for all receivers, also for a late one", async (t) => {
+  for (const [holder, late] of [
+    ["n1", "n2"],
+    ["n2", "n1"],
+  ] as const) {
+    const { n1, n2, n3, n4, start, until, broker } = await cluster(t, holder);
+    await Promise.all([start("n3"), start("n4")]);
+    await until(() => broker.providers.archivers(IMAGE.id).length > 0);
+    await start(late);
+    assert.equal(n1.saves + n2.saves + n3.saves + n4.saves, 1);
+  }
+});
+
+test("a holder with a damaged archive sends the image from its Engine", async (t) => {
+  for (const holder of ["n1", "n2"]) {
+    const { start, directories, filesOf } = await cluster(t, holder);
+    writeFileSync(join(directories.get(holder) ?? "", `${"a".repeat(64)}.tar`), "damaged");
+    assert.equal(await start("n3"), IMAGE.id);
+    assert.equal(filesOf(holder).length, 1);
+  }
+});
+
 test("after a broken transfer and a wrong image, the next holder sends it", async (t) => {
   const { n1, n2, n3, start } = await cluster(t, "n1", "n2", "n3");
   n1.archiveOf = () =>
@@ -216,7 +239,7 @@ test("after a broken transfer and a wrong image, the next holder sends it", asyn
     });
   n2.archiveOf = () => Readable.from([OTHER.id]);
   assert.equal(await start("n4"), IMAGE.id);
-  assert.deepEqual([n1.saves, n2.saves, n3.saves], [1, 1, 1]);
+  assert.deepEqual([n1.saves, n2.saves, n3.saves], [2, 1, 1]);
 });
 
 test("a transfer ends with its holder's session", async (t) => {
@@ -230,8 +253,12 @@ test("a transfer ends with its holder's session", async (t) => {
   assert.deepEqual([n2.saves, n3.saves], [1, 1]);
 });
 
-test("a receiver that does not read stops the holder", async (t) => {
-  const { n2, n3, start, until } = await cluster(t, "n2");
+test("a receiver that does not read stops a holder that has no room for an archive", async (t) => {
+  const { n2, n3, start, until, copies } = await cluster(t, "n2");
+  t.mock.method(ImageArchives.prototype, "write", async () => {
+    await until(() => copies.length > 0);
+    throw new Error("no space left on device");
+  });
   let sentMiB = 0;
   const chunk = Buffer.alloc(2 ** 20);
   n2.archiveOf = () =>
@@ -240,7 +267,8 @@ test("a receiver that does not read stops the holder", async (t) => {
         this.push(++sentMiB > 200 ? null : chunk);
       },
     });
-  n3.load = async ({ id }) => {
+  n3.load = async ({ id }, archive) => {
+    await archive[Symbol.asyncIterator]().next();
     let [seen, idleTurns] = [0, 0];
     await until(() => {
       [seen, idleTurns] = [sentMiB, sentMiB === seen ? idleTurns + 1 : 0];

@@ -117,7 +117,7 @@ export class MemberRole implements Startable {
   readonly #components: MemberComponents;
   readonly #init: MemberInit;
   readonly agent: Agent;
-  readonly #images: NodeImages;
+  readonly images: NodeImages;
   readonly membership: NodeGossip;
   readonly #flows: FlowHandover;
   readonly floating: FloatingAddresses;
@@ -182,13 +182,13 @@ export class MemberRole implements Startable {
     });
     const { imageStore: store } = components;
     const archives = new ImageArchives(join(init.dataDir, "agent", "images"));
-    this.#images = new NodeImages({ store, archives, clock, log: log.child("images") });
+    this.images = new NodeImages({ store, archives, clock, log: log.child("images") });
     this.agent = new Agent(
       {
         ...components,
         gossip: this.membership,
         floating: this.floating,
-        images: this.#images,
+        images: this.images,
         proxy: components.openProxy(),
       },
       {
@@ -227,7 +227,7 @@ export class MemberRole implements Startable {
         {
           certificates: this.#init.certificates,
           handler: this.agent,
-          images: this.#images,
+          images: this.images,
           access: {
             connect: (addr) => connectForRelay(addr, this.#init.certificates),
             containerOf: (taskID) => this.agent.containerOf(taskID),
@@ -269,7 +269,7 @@ export class MemberRole implements Startable {
           onConnected: (isConnected, addr) => {
             const connect = () =>
               connectToManager({ addr }, IMAGE_PROTOCOL, this.#init.certificates);
-            this.#images.setLeader(isConnected ? connect : undefined);
+            this.images.setLeader(isConnected ? connect : undefined);
             this.membership.endpoints.setConnected(isConnected);
             if (!isConnected) return this.#search.start();
             this.#search.stop();
@@ -330,7 +330,7 @@ export class MemberRole implements Startable {
     await stopAll([
       () => this.#session?.stop(),
       () => this.#search.stop(),
-      () => this.#images.stop(),
+      () => this.images.stop(),
       () => this.#diagnosis.stop(),
       () => this.floating.stop(),
       () => this.#flows.stop(),
@@ -389,7 +389,7 @@ export class MemberRole implements Startable {
     await this.#session?.leave();
     await this.#gossipKeys.forget();
     await this.agent.clear();
-    await this.#images.clear();
+    await this.images.clear();
     await this.stop();
     await this.#flows.reset();
     await this.#components.datapath.reset();

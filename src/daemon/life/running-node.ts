@@ -1,4 +1,5 @@
 /** The components of a node from its start as a member of a cluster until it stops. */
+
 import type { TLSSocket } from "node:tls";
 import { stopAll } from "../../base/lifecycle.ts";
 import type { DriverStore } from "../../manager/store/driver-store.ts";
@@ -7,6 +8,7 @@ import type { ZoneInit } from "../../node/agent/mesh/answered-names.ts";
 import type { NodeCertificates } from "../../shared/certificates/node-certificates.ts";
 import type { NodeRole } from "../../shared/cluster/objects.ts";
 import type { TaskAccess } from "../../shared/protocol/assignment.ts";
+import type { ImageSource } from "../../shared/protocol/image-transfer.ts";
 import { addressProblem, hostOf, listenHostOf, natOf } from "../host/advertised-address.ts";
 import { OwnAddress } from "../host/own-address.ts";
 import type { ManagerComponents, ManagerRole } from "../manager/manager-role.ts";
@@ -128,18 +130,24 @@ export class RunningNode {
     const { certificates, dataDir, etcd, electionMs, onApiConnection, events } = init;
     // Loaded on demand. Workers need no memory for the modules that sign certificates.
     const { ManagerRole } = await import("../manager/manager-role.ts");
-    const manager = new ManagerRole(components, {
-      ...beginning,
-      dataDir,
-      etcd,
-      certificates,
-      listenAddr: init.state.listenAddr,
-      electionMs,
-      onApiConnection,
-      failedMembers: () => running?.failedMembers() ?? [],
-      goneTasks: (nodeID) => running?.member.membership.goneTasks(nodeID) ?? [],
-      onStale: () => events.onStale(),
-    });
+    const imageStore: ImageSource = {
+      save: async (...asked) => await running?.member.images.save(...asked),
+    };
+    const manager = new ManagerRole(
+      { ...components, imageStore },
+      {
+        ...beginning,
+        dataDir,
+        etcd,
+        certificates,
+        listenAddr: init.state.listenAddr,
+        electionMs,
+        onApiConnection,
+        failedMembers: () => running?.failedMembers() ?? [],
+        goneTasks: (nodeID) => running?.member.membership.goneTasks(nodeID) ?? [],
+        onStale: () => events.onStale(),
+      },
+    );
     let running: RunningNode | undefined;
     await manager.start();
     running = new RunningNode(components, init, manager);

@@ -223,8 +223,8 @@ export class NodeSession {
     this.#send({ case: "keepImages", value: { question, images: [...images] } });
   }
 
-  askImage(transferId: string, imageId: string): void {
-    this.#send({ case: "askImage", value: { transferId, imageId } });
+  askImage(transferId: string, imageId: string, prefersArchive: boolean): void {
+    this.#send({ case: "askImage", value: { transferId, imageId, prefersArchive } });
   }
 
   askUsage(question: number): void {

@@ -21,8 +21,12 @@ export interface ImageArchive {
 }
 
 export interface ImageSource {
-  /** Undefined if the Engine lacks the image. */
-  save(imageID: string, signal: AbortSignal): Promise<ImageArchive | undefined>;
+  /** Undefined if the source lacks the image. `prefersArchive`: a node reads its archive instead of its Engine. */
+  save(
+    imageID: string,
+    signal: AbortSignal,
+    prefersArchive?: boolean,
+  ): Promise<ImageArchive | undefined>;
 }
 
 export interface KeptImage extends PinnedImage {
@@ -41,7 +45,7 @@ export interface ImageHandler {
   /** Replaces the list of the images that services need. `report` gets those that the node has, at each change. */
   keep(images: readonly KeptImage[], report: (held: ImageReport) => void): void;
   /** Sends an image to the leader, which passes it on. */
-  send(transferID: string, imageID: string): void;
+  send(transferID: string, imageID: string, prefersArchive: boolean): void;
 }
 
 /** Zero if the header is absent or invalid. */

@@ -1,4 +1,4 @@
-/** Answers a node's request for an image: from the leader's own Engine, or with the stream of a node that has it. */
+/** Answers a node's request for an image: from the leader's own node, or with the stream of a node that has it. */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { pipeline } from "node:stream/promises";
@@ -38,7 +38,7 @@ export interface ImageBrokerComponents {
   readonly clock: Clock;
   readonly log: Logger;
   readonly sessions: ReadonlyMap<string, ImageSession>;
-  /** The leader's own node and Engine. */
+  /** The leader's own node, and its images. */
   readonly nodeID: string | undefined;
   readonly source: ImageSource;
 }
@@ -46,6 +46,8 @@ export interface ImageBrokerComponents {
 interface Transfer {
   readonly imageID: string;
   readonly receiverID: string;
+  /** The number of the receiver's failed attempts. */
+  readonly attempt: number;
   /** Aborted when the receiver's connection has closed. */
   readonly signal: AbortSignal;
   /** Set while another node is asked for the image. */
@@ -110,9 +112,9 @@ export class ImageBroker {
     try {
       this.#authorize(receiverID, imageID);
       if (this.#isBusy(receiverID)) return void response.writeHead(BUSY_STATUS).end();
-      const transfer = { imageID, receiverID, signal: closed.signal };
+      const transfer = { imageID, receiverID, attempt, signal: closed.signal };
       this.#transfers.set(transferID, transfer);
-      const { stream, sizeBytes } = await this.#open(transferID, transfer, attempt);
+      const { stream, sizeBytes } = await this.#open(transferID, transfer);
       response.writeHead(200, { [SIZE_HEADER]: sizeBytes }).flushHeaders();
       await pipeline(stream, response);
     } catch (error) {
@@ -136,19 +138,29 @@ export class ImageBroker {
     return this.#transfers.size >= TRANSFERS_MAX || own.length >= TRANSFERS_PER_NODE_MAX;
   }
 
-  /** The first attempt prefers the leader's Engine, which saves a hop. Each further one takes the next node. */
-  async #open(transferID: string, transfer: Transfer, attempt: number): Promise<ImageArchive> {
+  /**
+   * The first attempt takes a node with an archive, so that no Engine saves the image again. Further ones take all providers
+   * in turn. The leader comes first, which saves a hop.
+   */
+  async #open(transferID: string, transfer: Transfer): Promise<ImageArchive> {
     const { nodeID: leaderID, source } = this.#components;
-    const { imageID, receiverID, signal } = transfer;
-    const providers = this.providers.of(imageID).filter(({ nodeID }) => nodeID !== receiverID);
-    const others = providers.filter(({ nodeID }) => nodeID !== leaderID);
-    const turn = attempt % (others.length + 1);
-    const own = turn === 0 ? await source.save(imageID, signal).catch(() => undefined) : undefined;
-    if (own !== undefined) return own;
-    // The leader's node sends its archive as any other. Without one, its turn goes to the last node.
-    const leader = turn === 0 ? providers.find(({ nodeID }) => nodeID === leaderID) : undefined;
-    const provider = leader ?? others.at(turn - 1);
+    const { imageID, receiverID, attempt, signal } = transfer;
+    const isSender = ({ nodeID }: ImageSession) => nodeID !== receiverID;
+    const isOther = ({ nodeID }: ImageSession) => nodeID !== leaderID;
+    const archivers = attempt === 0 ? this.providers.archivers(imageID).filter(isSender) : [];
+    const archiver = archivers.every(isOther) ? archivers.at(-1) : undefined;
+    if (archiver !== undefined) return await this.#ask(archiver, transferID, transfer);
+    const others = this.providers.of(imageID).filter(isSender).filter(isOther);
+    const turn = Math.max(attempt - 1, 0) % (others.length + 1);
+    if (turn === 0 && receiverID !== leaderID) {
+      const own = await source.save(imageID, signal, attempt === 0).catch(() => undefined);
+      if (own !== undefined) return own;
+    }
+    // If the leader lacks the image, its turn goes to the last node.
+    const provider = others.at(turn - 1);
     if (provider !== undefined) return await this.#ask(provider, transferID, transfer);
+    if (this.providers.of(imageID).some(isSender))
+      throw new UnavailableError("the leading manager cannot read the image");
     if (this.providers.isIncomplete)
       throw new UnavailableError("a node has not reported its images");
     throw new NotFoundError("no registry and no reachable node has it");
@@ -161,7 +173,7 @@ export class ImageBroker {
   ): Promise<ImageArchive> {
     const { promise, resolve } = Promise.withResolvers<ImageArchive>();
     transfer.asked = { nodeID: provider.nodeID, resolve };
-    provider.askImage(transferID, transfer.imageID);
+    provider.askImage(transferID, transfer.imageID, transfer.attempt === 0);
     if (await within(this.#components.clock, ANSWER_MS_MAX, promise)) return await promise;
     throw new UnavailableError("the node with the image does not answer");
   }

@@ -78,6 +78,17 @@ export class ImageProviders {
     );
   }
 
+  /** The providers that have an archive, or else those that are writing one. */
+  archivers(imageID: string): readonly ImageSession[] {
+    const providers = this.of(imageID);
+    const done = providers.filter((session) =>
+      this.#inventories.get(session)?.archived.has(imageID),
+    );
+    return done.length > 0
+      ? done
+      : providers.filter(({ nodeID }) => this.isKeeper(nodeID, imageID));
+  }
+
   /** Whether the node was asked for an archive. */
   isKeeper(nodeID: string, imageID: string): boolean {
     return this.#plans.get(imageID)?.asked.has(nodeID) === true;

@@ -9,6 +9,8 @@ import type { ImageArchive } from "../../../shared/protocol/image-transfer.ts";
 
 /** An archive that would leave less free space is not written. A manager's store is on the same disk. */
 const FREE_BYTES_MIN = 512 * 2 ** 20;
+/** Each read costs a turn of another thread, so the default of 64 KiB would be slow. */
+const READ_BYTES = 2 ** 20;
 const IMAGE_ID = /^sha256:([0-9a-f]{64})$/;
 const FILE_NAME = /^([0-9a-f]{64})\.tar$/;
 
@@ -32,13 +34,20 @@ export class ImageArchives {
     return retained;
   }
 
+  has(imageID: string): boolean {
+    return existsSync(join(this.#directory, fileNameOf(imageID)));
+  }
+
   /** Undefined if the node has no archive of the image. */
   async read(imageID: string): Promise<ImageArchive | undefined> {
     const path = join(this.#directory, fileNameOf(imageID));
     if (!existsSync(path)) return undefined;
     const { size } = await stat(path);
     // A reader may fail before it begins. The stream must then not report its errors to nobody.
-    return { stream: createReadStream(path).on("error", () => {}), sizeBytes: size };
+    return {
+      stream: createReadStream(path, { highWaterMark: READ_BYTES }).on("error", () => {}),
+      sizeBytes: size,
+    };
   }
 
   /** The archive is complete and on the disk when it resolves. */

@@ -1,11 +1,16 @@
 /** Follows the leader's list of images: reports the node's images, writes the archives that it asks for, and removes the rest. */
 import { type Clock, within } from "../../../base/clock.ts";
-import { messageOf, NotFoundError } from "../../../base/errors.ts";
+import { messageOf } from "../../../base/errors.ts";
 import { Reconciler } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import type { PinnedImage } from "../../../shared/cluster/objects.ts";
-import type { ImageReport, KeptImage } from "../../../shared/protocol/image-transfer.ts";
+import type {
+  ImageArchive,
+  ImageReport,
+  KeptImage,
+} from "../../../shared/protocol/image-transfer.ts";
 import type { ImageStore } from "../../runtime/image-store.ts";
+import { ArchiveWrites } from "./archive-writes.ts";
 import type { ImageArchives } from "./image-archives.ts";
 
 /** The pause before another attempt to remove an image that containers still use. */
@@ -32,17 +37,25 @@ interface Wanted {
 export class KeptImages {
   readonly #components: KeptImagesComponents;
   readonly #loop: Reconciler;
+  readonly #writes: ArchiveWrites;
   /** The leader's last list. Nothing is removed before the first one. */
   #wanted: Wanted | undefined;
   /** Ends the reading of the runtime's events. */
   #watching: AbortController | undefined;
-  /** One archive is written at a time. */
+  /** The leader's requests for archives are served one at a time. */
   #archiving: { readonly imageID: string; readonly abort: AbortController } | undefined;
   #isStopped = false;
 
   constructor(components: KeptImagesComponents) {
     const { clock, log } = components;
     this.#components = components;
+    this.#writes = new ArchiveWrites({
+      ...components,
+      onWritten: (imageID) => {
+        log.info("an archive of an image was written", { imageID });
+        this.markDirty();
+      },
+    });
     this.#loop = new Reconciler({
       clock,
       retryMs: RELEASE_AGAIN_MS,
@@ -55,9 +68,15 @@ export class KeptImages {
     if (this.#isStopped) return;
     this.#wanted = { images, report, failed: new Set() };
     if (!this.#isNeeded(this.#archiving?.imageID)) this.#archiving?.abort.abort();
+    this.#writes.retain((id) => this.#isNeeded(id));
     if (images.length === 0) this.#unwatch();
     else if (this.#watching === undefined) void this.#watch();
     this.markDirty();
+  }
+
+  /** The image's archive, which is written first if only the runtime has the image. */
+  read(imageID: string): Promise<ImageArchive | undefined> {
+    return this.#writes.read(imageID);
   }
 
   markDirty(): void {
@@ -75,6 +94,7 @@ export class KeptImages {
     this.#isStopped = true;
     this.#unwatch();
     this.#archiving?.abort.abort();
+    this.#writes.retain(() => false);
     void this.#loop.stop();
   }
 
@@ -101,15 +121,13 @@ export class KeptImages {
 
   /** The archive comes from the node's own runtime, which has checked a fetched image. */
   async #archive(image: PinnedImage, failed: Set<string>): Promise<void> {
-    const { store, archives, log, fetch } = this.#components;
+    const { store, log, fetch } = this.#components;
     const [imageID, abort] = [image.id, new AbortController()];
     this.#archiving = { imageID, abort };
     try {
       if ((await store.find(imageID)) === undefined) await fetch(image, abort.signal);
-      const archive = await store.save(imageID, abort.signal);
-      if (archive === undefined) throw new NotFoundError("the image was removed");
-      await archives.write(imageID, archive);
-      log.info("an archive of an image was written", { imageID });
+      abort.signal.throwIfAborted();
+      await this.#writes.ensure(imageID);
     } catch (error) {
       if (abort.signal.aborted) return;
       failed.add(imageID);

@@ -4,8 +4,10 @@ import { pipeline } from "node:stream/promises";
 import { isTemporary, messageOf } from "../../../base/errors.ts";
 import type { ImageCopy, PinnedImage } from "../../../shared/cluster/objects.ts";
 import {
+  type ImageArchive,
   type ImageHandler,
   type ImageReport,
+  type ImageSource,
   type KeptImage,
   SIZE_HEADER,
 } from "../../../shared/protocol/image-transfer.ts";
@@ -21,7 +23,7 @@ interface Fetch {
   readonly waiting: Set<ImageFetchInit>;
 }
 
-export class NodeImages implements ImageHandler {
+export class NodeImages implements ImageHandler, ImageSource {
   readonly #components: NodeImagesComponents;
   readonly #kept: KeptImages;
   /** By the image's ID. */
@@ -74,13 +76,24 @@ export class NodeImages implements ImageHandler {
     this.#kept.keep(images, report);
   }
 
-  send(transferID: string, imageID: string): void {
-    this.#send(transferID, imageID).catch((error: unknown) => {
+  /** All receivers share one archive. It may be damaged, or the disk full, so a repeated attempt asks the Engine. */
+  async save(
+    imageID: string,
+    signal: AbortSignal,
+    prefersArchive = false,
+  ): Promise<ImageArchive | undefined> {
+    if (prefersArchive) return await this.#kept.read(imageID);
+    const { store, archives } = this.#components;
+    return (await store.save(imageID, signal)) ?? (await archives.read(imageID));
+  }
+
+  send(transferID: string, imageID: string, prefersArchive: boolean): void {
+    this.#send(transferID, imageID, prefersArchive).catch((error: unknown) => {
       this.#components.log.info("an image was not sent", { imageID, reason: messageOf(error) });
     });
   }
 
-  async #send(transferID: string, imageID: string): Promise<void> {
+  async #send(transferID: string, imageID: string, prefersArchive: boolean): Promise<void> {
     if (this.#leader === undefined) return;
     const { connect, signal } = this.#leader;
     const socket = await connect();
@@ -88,8 +101,7 @@ export class NodeImages implements ImageHandler {
     try {
       const request = requestOn(socket, "PUT", `/${transferID}`, signal);
       request.once("close", () => closed.abort());
-      const { store, archives } = this.#components;
-      const archive = (await store.save(imageID, closed.signal)) ?? (await archives.read(imageID));
+      const archive = await this.save(imageID, closed.signal, prefersArchive);
       // Without an archive the body is empty, and the receiver turns to another node.
       request.setHeader(SIZE_HEADER, archive?.sizeBytes ?? 0).flushHeaders();
       await Promise.all([once(request, "response"), pipeline(archive?.stream ?? [], request)]);
