@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { decodeNetwork } from "../../shared/docker/engine-objects.ts";
 import { decodeSecrets, decodeService } from "../../shared/docker/swarm-objects.ts";
 import { copiedService, hostsOf } from "./copied-service.ts";
-import { copyPlan, groupsOf, hostOrder, registriesOf } from "./copy-plan.ts";
+import { copyPlan, groupsOf, hostAccessNotes, hostOrder, registriesOf } from "./copy-plan.ts";
 import { withIDs } from "./copy-swarm.ts";
 import { managerAddress } from "./host-step.ts";
 import { decodeSnapshot, encodeSnapshot, type SwarmSnapshot } from "./swarm-snapshot.ts";
@@ -63,6 +63,17 @@ const GIVEN = {
 const SWARM = decodeSnapshot(GIVEN);
 const swarmWith = (changes: object) => decodeSnapshot({ ...GIVEN, ...changes });
 const NOTHING = { network: new Map(), config: new Map(), secret: new Map(), service: new Map() };
+
+test("the plan names the services that will reach their host from another subnet", () => {
+  const web = service("web", {}, { EndpointSpec: { Ports: [{ TargetPort: 80 }] } });
+  const notesOf = (...services: readonly object[]) =>
+    hostAccessNotes(decodeSnapshot({ ...GIVEN, services }));
+  assert.deepEqual(notesOf(service("db")), []);
+  assert.match(
+    notesOf(web, service("db")).join("\n"),
+    /ingress: web\n.*allow from 10\.255\.0\.0\/16/,
+  );
+});
 
 test("a saved Swarm has Docker's objects as they came", () => {
   assert.deepEqual(encodeSnapshot(SWARM), GIVEN);

@@ -2,6 +2,7 @@
 
 import { type Json, stringOf } from "../../base/data/decode.ts";
 import { messageOf } from "../../base/errors.ts";
+import { shortList } from "../../base/text/short-list.ts";
 import { validateNetwork } from "../../daemon/api/networks/network-writes.ts";
 import { validateServiceSpec } from "../../daemon/api/services/spec.ts";
 import { networkCreateRequest } from "../../daemon/api/wire/network-create.ts";
@@ -75,6 +76,18 @@ export function copyPlan(
     ...swarm.configs.filter(({ ID }) => isUsed(ID)).map((config) => configRow(config, existing)),
     ...swarm.secrets.filter(({ ID }) => isUsed(ID)).map((secret) => secretRow(secret, existing)),
     ...services.map((service) => serviceRow(service, swarm, existing, isHeld)),
+  ];
+}
+
+/** In Docker Swarm such tasks come from docker_gwbridge, whose range many hosts admit to their own servers. */
+export function hostAccessNotes({ services }: SwarmSnapshot): readonly string[] {
+  const names = services.flatMap(({ Spec }) =>
+    Spec.EndpointSpec.Ports.length > 0 ? Spec.Name : [],
+  );
+  if (names.length === 0) return [];
+  return [
+    `Services with a published port will reach their host from the subnet of the network ingress: ${shortList(names)}`,
+    "  Where a host admits 172.16.0.0/12, admit that subnet too. Usually: ufw allow from 10.255.0.0/16 to any port PORT",
   ];
 }
 

@@ -8,7 +8,14 @@ import { expectedNodeLabel } from "../../manager/store/records/expected-nodes.ts
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { decodeSwarm, type SwarmSecret } from "../../shared/docker/swarm-objects.ts";
 import { COPIED_LABEL } from "./copied-mark.ts";
-import { type CopyRow, copyPlan, groupsOf, hostOrder, registriesOf } from "./copy-plan.ts";
+import {
+  type CopyRow,
+  copyPlan,
+  groupsOf,
+  hostAccessNotes,
+  hostOrder,
+  registriesOf,
+} from "./copy-plan.ts";
 import { copySwarm, readExisting } from "./copy-swarm.ts";
 import { keepAtHome } from "./keep-at-home.ts";
 import { readSecrets } from "./secret-reader.ts";
@@ -203,6 +210,7 @@ function printPlan(
   print: (line: string) => void,
 ): number {
   for (const row of plan) print(lineOf(row, false));
+  for (const line of hostAccessNotes(swarm)) print(line);
   for (const names of groupsOf(swarm)) {
     print(`Start together, as they share a network: ${names.join(", ")}`);
   }
