@@ -7,13 +7,18 @@ import { diagnoser } from "../causes/diagnosis.ts";
 import { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
 import { Autoscaler } from "./autoscaler.ts";
 
-/** One task uses four times its target for `busy` seconds, and fails after `life` seconds. */
-async function after(seconds: number, { life = 1_000, busy = 1_000, missedSurvey = 1_000 }) {
+/** Each task uses a core for `busy` seconds, and fails after `life` seconds. Replicas fail in turn. */
+async function after(
+  seconds: number,
+  { life = 1_000, busy = 1_000, missedSurvey = 1_000, replicas = 1, target = "0.25" },
+) {
   await using cluster = await SimulatedCluster.of(["n1"]);
   const { store, clock } = cluster;
-  const labels = { "weft.scale.max": "2", "weft.scale.cpu": "0.25" };
-  await cluster.createService({ id: "s", replicas: 1, spec: { labels } });
-  const ages = new Map<string, number>();
+  const labels = { "weft.scale.max": `${replicas + 1}`, "weft.scale.cpu": target };
+  await cluster.createService({ id: "s", replicas, spec: { labels } });
+  const ages = new Map<string, number>(
+    cluster.running("s").map(({ id }, at) => [id, (at * life) / replicas]),
+  );
   let surveys = 0;
   const survey = async () => {
     const tasks = cluster.running("s").map(({ id }) => ({
@@ -44,6 +49,16 @@ async function after(seconds: number, { life = 1_000, busy = 1_000, missedSurvey
 for (const life of [30, 40, 50]) {
   test(`a service whose busy task dies every ${life} s grows`, async () => {
     assert.equal((await after(120, { life })).replicas, 2);
+  });
+}
+
+for (const [replicas, life] of [
+  [4, 40],
+  [2, 60],
+  [3, 90],
+] as const) {
+  test(`${replicas} busy replicas that die in turn, each after ${life} s, get another one`, async () => {
+    assert.equal((await after(180, { replicas, life, target: "0.7" })).replicas, replicas + 1);
   });
 }
 

@@ -120,8 +120,8 @@ export class Autoscaler implements Startable {
     const [policy, replicas] = [scalePolicyOf(spec), replicasOf(spec)];
     const wanted = snapshot.tasksOfService(id).filter(isWanted);
     const running = wanted.filter(isRunning);
-    const failing = wanted.find((each) => failuresBefore(each, this.#components.clock.now()) > 0);
-    const task = running[0] ?? failing;
+    const failing = wanted.filter((each) => failuresBefore(each, this.#components.clock.now()) > 0);
+    const task = running[0] ?? failing[0];
     if (policy === undefined || task === undefined || pauseOf(service) !== undefined) {
       this.#histories.delete(id);
       return {};
@@ -136,7 +136,7 @@ export class Autoscaler implements Startable {
     );
     // A task keeps an earlier placement while its node meets the present one.
     const roomFor = (tasks: number) => takeRoom({ ...task, spec: spec.taskTemplate }, tasks);
-    const decision = decide({ policy, replicas, loads, roomFor, isFailing: failing !== undefined });
+    const decision = decide({ policy, replicas, loads, roomFor, failing: failing.length });
     // A falling load needs no further five minutes for each step.
     const next = decision?.change?.reason === "quiet" ? decision.change.to : replicas;
     this.#histories.set(id, { replicas: next, loads });

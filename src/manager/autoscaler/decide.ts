@@ -41,8 +41,8 @@ export interface Situation {
   readonly replicas: number;
   /** One for each survey since the last growth, manual scaling or pause, the newest last. */
   readonly loads: readonly Load[];
-  /** Whether a slot has recent failures. */
-  readonly isFailing?: boolean;
+  /** The number of slots with recent failures. */
+  readonly failing?: number;
   readonly roomFor: (tasks: number) => Room;
 }
 
@@ -57,7 +57,7 @@ export function decide(situation: Situation): Decision | undefined {
   const busy = busyCores(situation);
   if (busy !== undefined) return growth(situation, busy);
   if (loads.length < SETTLED_SURVEYS) return undefined;
-  if (situation.isFailing && latest(SETTLED_SURVEYS, "counted").every((tasks) => tasks === 0))
+  if (situation.failing && latest(SETTLED_SURVEYS, "counted").every((tasks) => tasks === 0))
     return { obstacle: { kind: "failing-tasks" } };
   if (!latest(SETTLED_SURVEYS, "most").some(Number.isFinite))
     return { obstacle: { kind: "no-figures" } };
@@ -72,7 +72,19 @@ export function decide(situation: Situation): Decision | undefined {
  * The lowest load of the last surveys, if all of them exceed the target. Overload makes tasks die and nodes miss surveys.
  * So a survey with missing tasks is left out, unless the other tasks give a clear answer.
  */
-function busyCores({ policy, replicas, loads }: Situation): number | undefined {
+function busyCores({
+  policy,
+  replicas,
+  loads: measured,
+  failing = 0,
+}: Situation): number | undefined {
+  // Among several dying tasks, one is always starting. It counts like the average of the others.
+  const loads = measured.map((load) => {
+    const counted = Math.min(replicas, load.counted + failing);
+    return load.counted === 0 || counted <= load.counted
+      ? load
+      : { ...load, counted, least: (load.least / load.counted) * counted };
+  });
   const exceeds = ({ least }: Load, tasks: number) =>
     least > tasks * policy.cores * (1 + TOLERANCE);
   const isBusy = (load: Load) => exceeds(load, replicas);
