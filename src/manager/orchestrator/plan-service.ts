@@ -35,7 +35,7 @@ import { withNotes } from "./slots/task-notes.ts";
 import { deferStep, discardStep, mustWait } from "./start-order/deferral.ts";
 import { canaryStep, releaseStep } from "./updates/canary-step.ts";
 import { stableService } from "./updates/next-version.ts";
-import { inOrderOfTurns } from "./updates/pace.ts";
+import { inOrderOfTurns, postponesVacancies } from "./updates/pace.ts";
 import { judgeUpdate } from "./updates/update-status.ts";
 
 export interface ServicePlan {
@@ -120,7 +120,8 @@ function planTasks(
   // A rollback has changed the latest version. That triggers the next plan.
   if (service.specVersion !== before.service.specVersion) return { tasks: noted, service };
   const judged = { ...before, service };
-  const tasks = vacancies.length === 0 ? kept : kept.concat(firstTasks(judged, kept, vacancies));
+  const isComplete = vacancies.length === 0 || postponesVacancies(judged, kept);
+  const tasks = isComplete ? kept : kept.concat(firstTasks(judged, kept, vacancies));
   const context = { ...judged, tasks, rules: rulesOf(judged, tasks) };
   const slots = turns > 0 ? inOrderOfTurns(context, slotsOf(tasks)) : slotsOf(tasks);
   return { tasks: planSlots(context, slots, limitsOf(context, turns)).concat(onTrial), service };

@@ -18,7 +18,9 @@ import { isAwayWith, isWanted } from "../../../shared/cluster/tasks/task-lifecyc
 export function withCanary(snapshot: Snapshot, before: Service, service: Service): Service {
   const wait = canaryWaitOf(before);
   const { spec, specVersion, previousSpec: stableSpec = before.spec } = service;
-  const stableVersion = wait?.stableVersion ?? before.specVersion;
+  // If the replaced version was skipped, its tasks must not pass for stable ones.
+  const index = before.specVersion.index - (stableSpec === before.spec ? 0 : 1);
+  const stableVersion = wait?.stableVersion ?? { index };
   const isRepeated = isSameTemplate(before.spec.taskTemplate, spec.taskTemplate);
   if (LABELS.canary.of(spec.labels) === undefined || canaryObstacleOf(spec) !== undefined)
     return service;

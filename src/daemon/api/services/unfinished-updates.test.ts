@@ -1,6 +1,7 @@
 /** The ways to resume and repair an update, and the version that new tasks get meanwhile. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { defined } from "../../../base/data/defined.ts";
 import type { SecretID } from "../../../base/ids.ts";
 import { SimulatedCluster } from "../../../manager/orchestrator/testing/simulated-cluster.ts";
 import type { ServiceSpec, TaskSpec } from "../../../shared/cluster/objects.ts";
@@ -27,6 +28,7 @@ async function web(task: Partial<TaskSpec> = {}, spec: Partial<ServiceSpec> = {}
     task: { containerSpec: { image: "v1" }, ...task },
     spec,
   });
+  const kept = defined({ mounts: task.containerSpec?.mounts });
   const service = () => store.view().get("service", "web") ?? assert.fail();
   const request = () =>
     ({
@@ -50,7 +52,10 @@ async function web(task: Partial<TaskSpec> = {}, spec: Partial<ServiceSpec> = {}
     update,
     deploy: (image: string, changes: Partial<ServiceSpec> = {}) =>
       update(
-        { taskTemplate: { ...service().spec.taskTemplate, containerSpec: { image } }, ...changes },
+        {
+          taskTemplate: { ...service().spec.taskTemplate, containerSpec: { ...kept, image } },
+          ...changes,
+        },
         { registryAuth: `for ${image}` },
       ),
     rollBack: () => write((tx) => rollBackService(tx, request())),
@@ -136,11 +141,12 @@ test("slots that keep crashing get a working version before their turn", async (
   assert.equal(it.shown(), "updating: v3 v3 v3");
 });
 
-test("a version that has long worked in all slots counts as stable, although its update is still paused", async () => {
+test("a version that has recovered in all slots counts as stable, although its update is still paused", async () => {
   await using it = await web({}, replicas(1));
   await it.deploy("v2");
   it.cluster.fates.clear();
-  await it.cluster.advance(3_600_000);
+  await it.cluster.advance(5_000);
+  await it.cluster.advance(60_000);
   assert.equal(it.shown(), "paused: v2");
   await it.update(replicas(2));
   assert.equal(it.shown(), "undefined: v2 v2");
@@ -152,5 +158,82 @@ test("a rollback does not wait for the failed task's restart delay", async () =>
     { updateConfig: { parallelism: 2, failureAction: "rollback" } },
   );
   await it.deploy("v2");
+  assert.equal(it.shown(), "rollback_completed: v1 v1 v1");
+});
+
+const WITH_DATA = {
+  containerSpec: { image: "v1", mounts: [{ type: "volume", source: "data", target: "/data" }] },
+} as const;
+const SLOW_ROLLBACK = { parallelism: 1, delay: 600e9, failureAction: "rollback" } as const;
+
+test("a database that is stopped and started during a pause does not return to its old version", async () => {
+  await using it = await web(WITH_DATA, replicas(1));
+  await it.deploy("v2");
+  await it.update(replicas(0));
+  it.cluster.fates.clear();
+  await it.update(replicas(1));
+  assert.equal(it.shown(), "paused: v2");
+});
+
+test("each node of a global service with data has its own version again after a drain", async () => {
+  await using it = await web(WITH_DATA, { mode: { global: {} }, updateConfig: SLOW_ROLLBACK });
+  await it.deploy("v3");
+  await it.cluster.changeNode("n1", { availability: "drain" });
+  await it.cluster.changeNode("n3", { availability: "drain" });
+  for (const id of ["n1", "n3"]) await it.cluster.changeNode(id, { availability: "active" });
+  assert.match(it.shown(), /^updating: v3 v\d v1$/);
+});
+
+test("a version that the user has rolled back is no target after that rollback's pause", async () => {
+  await using it = await web({}, { rollbackConfig: SLOW_ROLLBACK });
+  await it.deploy("v3");
+  await it.rollBack();
+  await it.cluster.endTask(it.cluster.running("web")[0]?.id ?? "", "failed");
+  assert.equal(it.shown(), "rollback_paused: v3 v3");
+  await it.deploy("v2");
+  assert.equal(it.service().previousSpec?.taskTemplate.containerSpec.image, "v1");
+});
+
+test("a version within a long monitoring time is no target of a rollback", async () => {
+  await using it = await web({}, { ...replicas(1), updateConfig: SLOW_ROLLBACK });
+  await it.deploy("v3");
+  await it.deploy("v2");
+  assert.equal(it.shown(), "rollback_completed: v1");
+});
+
+test("with start-first, added replicas leave a node for the replacement", async () => {
+  const updateConfig = { parallelism: 1, order: "start-first" } as const;
+  await using it = await web({ placement: { maxReplicas: 1 } }, { ...replicas(1), updateConfig });
+  await it.deploy("v3", replicas(3));
+  assert.equal(it.shown(), "completed: v3 v3 v3");
+});
+
+for (const restartPolicy of [{ condition: "none" }, { delay: 100e9 }] as const) {
+  test(`work that ends with 0 within the delay is no failure: ${JSON.stringify(restartPolicy)}`, async () => {
+    await using it = await web(
+      { restartPolicy },
+      { ...replicas(1), updateConfig: SLOW_ROLLBACK, endpointSpec: { mode: "vip", ports: [] } },
+    );
+    await it.deploy("v3");
+    await it.cluster.endTask(it.cluster.running("web")[0]?.id ?? "", "complete");
+    assert.equal(it.shown(), "completed: ");
+  });
+}
+
+test("a slot keeps the version of an unfinished update while a later canary waits", async () => {
+  await using it = await web({}, { updateConfig: SLOW_ROLLBACK });
+  await it.deploy("v3");
+  await it.deploy("v4", { labels: { "weft.update.canary": "5%" } });
+  const task = it.cluster.running("web").find(({ spec }) => spec.containerSpec.image === "v3");
+  await it.cluster.endTask(task?.id ?? "", "failed");
+  await it.cluster.advance(5_000);
+  assert.match(it.shown(), /v3/);
+});
+
+test("a rollback does not bring back a hold that was lifted during the update", async () => {
+  await using it = await web({}, { updateConfig: SLOW_ROLLBACK });
+  await it.update({ labels: { "weft.hold": "prepared" } });
+  await it.deploy("v2");
+  await it.update({ labels: {} });
   assert.equal(it.shown(), "rollback_completed: v1 v1 v1");
 });

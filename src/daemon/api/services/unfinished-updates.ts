@@ -5,6 +5,7 @@ import { slotsOf } from "../../../manager/orchestrator/slots/slots.ts";
 import { worksEverywhere } from "../../../manager/orchestrator/updates/proof.ts";
 import { updateInProgress } from "../../../manager/orchestrator/updates/update-status.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
+import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
 import {
   isJob,
   isUnderWay,
@@ -44,7 +45,13 @@ export function afterWrite(
       : needsSameTasks(before.spec, written.spec);
   if (continues) return continued(before, written);
   if (isProven) return withCanary(snapshot, before, written);
-  const service = withCanary(snapshot, before, withPreviousOf(before, written));
+  // After a rollback, the previous spec is the one that the user has rejected.
+  const isRollback = before.updateStatus?.state === "rollback_paused";
+  const service = withCanary(
+    snapshot,
+    before,
+    isRollback ? written : withPreviousOf(before, written),
+  );
   // The version has to be judged even if all slots have it already, so that none is outdated.
   const hasTasks = slotsOf(snapshot.tasksOfService(before.id)).length > 0;
   return hasTasks && !hasCanary ? { ...service, updateStatus: updateInProgress(now) } : service;
@@ -75,13 +82,18 @@ function needsSameTasks(before: ServiceSpec, after: ServiceSpec): boolean {
 
 /** The update keeps its pace and its count of failures. A rollback keeps a new number of replicas. */
 function continued(before: Service, { spec, registryAuth }: Service): Service {
-  const { mode } = spec;
-  const scaled = sameValue(before.spec.mode, mode) ? undefined : before.previousSpec;
-  return {
-    ...before,
-    spec,
-    ...defined({ registryAuth, previousSpec: scaled && { ...scaled, mode } }),
-  };
+  const scaled = sameValue(before.spec.mode, spec.mode) ? undefined : { mode: spec.mode };
+  const previousSpec =
+    before.previousSpec && withHoldOf(spec, { ...before.previousSpec, ...scaled });
+  return { ...before, spec, ...defined({ registryAuth, previousSpec }) };
+}
+
+/** A rollback must not bring back a hold that the user has lifted during the update. */
+function withHoldOf(spec: ServiceSpec, previous: ServiceSpec): ServiceSpec {
+  if (LABELS.hold.of(spec.labels) !== "false" || LABELS.hold.of(previous.labels) === "false")
+    return previous;
+  const others = Object.entries(previous.labels).filter(([key]) => key !== LABELS.hold.name);
+  return { ...previous, labels: Object.fromEntries(others) };
 }
 
 function withPreviousOf(
@@ -90,5 +102,9 @@ function withPreviousOf(
 ): Service {
   if (previousSpec === undefined) return written;
   const { previousRegistryAuth: _unproven, ...rest } = written;
-  return { ...rest, previousSpec, ...defined({ previousRegistryAuth }) };
+  return {
+    ...rest,
+    previousSpec: withHoldOf(written.spec, previousSpec),
+    ...defined({ previousRegistryAuth }),
+  };
 }

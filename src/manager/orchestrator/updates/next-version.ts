@@ -6,6 +6,7 @@ import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import { isJob, isUnfinished, type Service, type Task } from "../../../shared/cluster/objects.ts";
 import type { CanaryWait } from "../../../shared/cluster/services/canary.ts";
 import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
+import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
 import { differenceOf, isSameTemplate } from "../../../shared/cluster/tasks/task-dirty.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { missingPayload } from "../../store/queries/payload-versions.ts";
@@ -18,7 +19,8 @@ import {
 } from "../service-context.ts";
 import { failuresBefore, hasFailed } from "../slots/restart-counts.ts";
 import { byAge, isWell } from "../slots/slots.ts";
-import { worksEverywhere } from "./proof.ts";
+import { needsSpareNodes } from "./pace.ts";
+import { isSteady } from "./proof.ts";
 
 /** The fields of a task that make its version. An earlier version keeps its ports, because the update may change those too. */
 export type TaskVersion = Pick<Task, "spec" | "specVersion" | "endpoint">;
@@ -37,7 +39,7 @@ const CRASH_LOOP_FAILURES = 3;
 /**
  * 1. Without an unfinished update, and at its turn in one, a slot gets the latest version.
  * 2. Otherwise a successor gets its predecessor's version, unless that version is broken and the latest one is better.
- * 3. A vacant slot gets the stable version.
+ * 3. A vacant slot gets the stable version, unless that could harm its data or repeat its work.
  * 4. An earlier version that cannot start any more, as without its secret, gives way to the latest one.
  */
 export function nextVersionOf(context: ServiceContext, occasion: Occasion): TaskVersion {
@@ -80,34 +82,44 @@ function keptVersion(context: ServiceContext, task: Task): TaskVersion | undefin
 
 function stableVersion(context: ServiceContext, slotOrNode: SlotOrNode): TaskVersion | undefined {
   const { service, nodes, mustWait } = context;
+  const spec = service.spec.taskTemplate;
   // A deferred task starts later. A one-shot task would repeat the work of the earlier version.
-  const isWork = isOneShot({
-    spec: service.spec.taskTemplate,
-    ...defined({ endpoint: service.endpoint }),
-  });
-  if (mustWait || isWork) return undefined;
+  if (mustWait || isOneShot({ spec, ...defined({ endpoint: service.endpoint }) })) return undefined;
+  if (keepsData(spec) && mayHaveNewerData(context, slotOrNode)) return undefined;
+  // The slot has waited until all others were updated. Its own replacement would find no node.
+  if (needsSpareNodes(service)) return undefined;
   const { stable } = versionsInUse(context);
   const node = "nodeID" in slotOrNode ? nodes.get(slotOrNode.nodeID) : undefined;
-  return node === undefined || meetsExpressions(stable?.spec.placement?.constraints, node)
-    ? stable
-    : undefined;
+  const isAllowed =
+    node === undefined || meetsExpressions(stable?.spec.placement?.constraints, node);
+  return isAllowed ? stable : undefined;
+}
+
+/** An earlier version must not open data that the latest one has migrated. A removed replica leaves no record of that. */
+function mayHaveNewerData(context: ServiceContext, slotOrNode: SlotOrNode): boolean {
+  if ("slot" in slotOrNode) return true;
+  const hasStarted = ({ serviceID, status }: Task) =>
+    serviceID === context.service.id && status.containerStatus !== undefined;
+  return context
+    .tasksOfNode(slotOrNode.nodeID)
+    .some((task) => hasStarted(task) && !isDirty(context, task));
 }
 
 const versionsInUse = onceForEach((context: ServiceContext) => {
   const { snapshot, service, deadlines } = context;
   const tasks = snapshot.tasksOfService(service.id);
-  const serving = tasks.filter((task) => isWanted(task) && isWell(task));
-  const isLatestSteady = serving.some(
-    (task) => !isDirty(context, task) && failuresBefore(task, deadlines.nowMs) === 0,
+  const wanted = tasks.filter(isWanted);
+  const isLatestSteady = wanted.some(
+    (task) => !isDirty(context, task) && isSteady(service, task, deadlines.nowMs),
   );
+  const earlier = wanted.find((task) => isWell(task) && isDirty(context, task));
   const state = service.updateStatus?.state;
   // After a rollback the previous spec is the rejected one.
   if (state === "rollback_paused")
-    return { isLatestSteady, stable: serving.find((task) => isDirty(context, task)) };
+    return { isLatestSteady, stable: isLatestSteady ? undefined : earlier };
   // An update stays paused after a passing failure, even if all slots work with its version.
-  const isLatestStable =
-    state === "rollback_started" ||
-    (state === "paused" && worksEverywhere(snapshot, service, deadlines.nowMs));
+  const hasRecovered = state === "paused" && isLatestSteady && earlier === undefined;
+  const isLatestStable = state === "rollback_started" || hasRecovered || wanted.length === 0;
   return { isLatestSteady, stable: isLatestStable ? undefined : previousVersion(service, tasks) };
 });
 

@@ -1,7 +1,7 @@
 /** An update's pace: how many outdated slots get their turn, and in which order. */
 
 import { millisecondsOf } from "../../../base/text/duration.ts";
-import { isTaskStateAtLeast, type Task } from "../../../shared/cluster/objects.ts";
+import { isTaskStateAtLeast, type Service, type Task } from "../../../shared/cluster/objects.ts";
 import { isSameTemplate } from "../../../shared/cluster/tasks/task-dirty.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isHopeless } from "../placement/drain-handover.ts";
@@ -9,6 +9,7 @@ import { isWaiting } from "../placement/failover.ts";
 import {
   configOf,
   isDirty,
+  isStopFirst,
   parallelismOf,
   type ServiceContext,
   type SlotContext,
@@ -120,4 +121,29 @@ export function inOrderOfTurns(
     return wanted.every(({ spec }) => isSameTemplate(stable, spec)) ? "proven" : "unproven";
   });
   return broken.concat(unproven, proven);
+}
+
+/**
+ * Whether new slots have to wait until the old tasks are replaced. With start-first, a service with a limit for each
+ * node needs a free node for that, and the new slots could take the last one.
+ */
+export function postponesVacancies(context: ServiceContext, tasks: readonly Task[]): boolean {
+  return (
+    needsSpareNodes(context.service) &&
+    tasks.some((task) => isWanted(task) && isDirty(context, task))
+  );
+}
+
+export function needsSpareNodes(service: Service): boolean {
+  const { mode, taskTemplate, endpointSpec } = service.spec;
+  if (
+    mode.global !== undefined ||
+    isStopFirst(service) ||
+    service.updateStatus?.state !== "updating"
+  )
+    return false;
+  const hasHostPort = endpointSpec?.ports.some(
+    ({ publishMode, publishedPort }) => publishMode === "host" && publishedPort,
+  );
+  return hasHostPort === true || Boolean(taskTemplate.placement?.maxReplicas);
 }

@@ -12,14 +12,15 @@ import {
   type Service,
   type Task,
 } from "../../../shared/cluster/objects.ts";
+import { isOneShot } from "../../../shared/cluster/services/one-shot.ts";
 import { DEFAULT_MONITOR_MS } from "../../../shared/cluster/services/service-defaults.ts";
 import { isTaskDirty } from "../../../shared/cluster/tasks/task-dirty.ts";
 import { isAwayWith, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { isConnecting } from "../placement/drain-handover.ts";
 import { configOf, isDirty, type ServiceContext } from "../service-context.ts";
-import { failuresBefore } from "../slots/restart-counts.ts";
-import { isSettled } from "../slots/restart-policy.ts";
+import { dueMsOf, failuresBefore, isPeriodic } from "../slots/restart-counts.ts";
+import { isSettled, shouldRestart } from "../slots/restart-policy.ts";
 import { isCanary, isOnTrial, isServing, isWell, type Slot, slotsOf } from "../slots/slots.ts";
 import { isLacking, isOverdue } from "./awaited-ports.ts";
 
@@ -85,7 +86,9 @@ function outcomeOf(service: Service, task: Task): "passed" | "failed" | undefine
   // The task has ended with its host, at an unknown time.
   if (wasAway === true) return undefined;
   const lifeMs = runningAt === undefined ? 0 : Date.parse(task.updatedAt) - Date.parse(runningAt);
-  if (lifeMs > monitorMsOf(service, task)) return "passed";
+  const isPeriodOver =
+    state === "complete" && isPeriodic(task.spec) && shouldRestart(task) && !isCanary(task);
+  if (isPeriodOver || lifeMs > monitorMsOf(service, task)) return "passed";
   if (interrupted || state === "shutdown") return undefined;
   // A failure is counted before its task is replaced. Any other unwanted task has failed while it was stopped.
   return isWanted(task) || !countsFailures(service) ? "failed" : undefined;
@@ -99,11 +102,12 @@ export function countsFailures(service: Service): boolean {
   return isUnderWay(service.updateStatus) && configOf(service).failureAction !== "continue";
 }
 
-/** An update monitors a task until its next step at least, as Docker does. A rebalancing has no delay. */
+/** An update monitors a task until its next step at least, as Docker does. The delay does not count for a rebalancing, or for finished work. */
 function monitorMsOf(service: Service, task: Task): number {
   const { monitor, delay = 0 } = configOf(service);
   const monitorMs = monitor === undefined ? DEFAULT_MONITOR_MS : millisecondsOf(monitor);
-  return isOnTrial(task) ? monitorMs : Math.max(monitorMs, millisecondsOf(delay));
+  const isDone = task.status.state === "complete" && isOneShot(task);
+  return isOnTrial(task) || isDone ? monitorMs : Math.max(monitorMs, millisecondsOf(delay));
 }
 
 /** Whether the task has to outlive the monitoring time. A resumed update also monitors the attempts from its pause. */
@@ -114,16 +118,34 @@ export function isMonitored(context: ServiceContext, task: Task): boolean {
   return failuresBefore(task, deadlines.nowMs) > 0 && !isDirty(context, task);
 }
 
-/** Whether each slot runs the latest version without recent failures, or has completed its work with it. */
+/** Whether the task serves. After a failure in its slot, it also has to outlive the monitoring time twice. */
+export function isSteady(service: Service, task: Task, nowMs: number): boolean {
+  if (!isWell(task) || isLacking(task)) return false;
+  return (
+    task.orchestration?.failures === undefined ||
+    runMsOf(task, nowMs) > 2 * monitorMsOf(service, task)
+  );
+}
+
+function runMsOf(task: Task, nowMs: number): number {
+  const { runningAt } = task.orchestration ?? {};
+  return nowMs - (runningAt === undefined ? dueMsOf(task) : Date.parse(runningAt));
+}
+
+/**
+ * Whether each slot runs the latest version, or has completed its work with it. If the user has asked for a longer
+ * monitoring time, one task has to have outlived it (docs/internals/decisions/0017).
+ */
 export function worksEverywhere(snapshot: Snapshot, service: Service, nowMs: number): boolean {
   const nodeOf = ({ nodeID }: Task) => snapshot.get("node", nodeID ?? "");
   const works = (task: Task) =>
     !isTaskDirty(service, task, nodeOf(task)) &&
-    (isWanted(task)
-      ? isWell(task) && !isLacking(task) && failuresBefore(task, nowMs) === 0
-      : task.status.state === "complete");
+    (isWanted(task) ? isSteady(service, task, nowMs) : task.status.state === "complete");
+  const isOldEnough = (task: Task) =>
+    monitorMsOf(service, task) <= DEFAULT_MONITOR_MS ||
+    runMsOf(task, nowMs) >= monitorMsOf(service, task);
   const tasks = slotsOf(snapshot.tasksOfService(service.id))
     .flatMap((slot) => (isSettled(slot, service) ? slot.tasks.slice(-1) : slot.wanted))
     .filter((task) => !isAwayWith(task, nodeOf(task)));
-  return tasks.length > 0 && tasks.every(works);
+  return tasks.some(isOldEnough) && tasks.every(works);
 }

@@ -24,8 +24,7 @@ export function canaries(cluster: Cluster): Check {
           .filter((task) => !isCanary(task) && (task.madeAt ?? 0) > specVersion.index)
           .find(
             (task) =>
-              !isSameTemplate(task.spec, stable) &&
-              task.specVersion.index > (service.canary?.stableVersion.index ?? 0),
+              !isSameTemplate(task.spec, stable) && task.specVersion.index >= specVersion.index,
           );
         if (early !== undefined)
           throw new Violation(
