@@ -33,7 +33,7 @@ import { createClusterCA } from "../ca/cluster-ca.ts";
 import { NodeCA } from "../ca/node-ca.ts";
 import { type RootCA, verifyRequest } from "../ca/root-ca.ts";
 import { createMemoryStore } from "../store/testing/memory-store.ts";
-import { ManagerServer, type ManagerServerInit } from "./manager-server.ts";
+import { type ManagerProtocol, ManagerServer, type ManagerServerInit } from "./manager-server.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -139,6 +139,39 @@ test("a certificate of another CA is refused, and the reason is logged once", as
   const refusals = () => cluster.logged.filter((line) => line.includes("certificate refused"));
   await eventually("refused again", () => refusals().length === 2);
   assert.equal(refusals().filter((line) => line.includes("level=warn")).length, 1);
+});
+
+test("only a valid certificate reaches a further protocol, such as etcd's", async (t) => {
+  await using cluster = await LoopbackCluster.start();
+  const { rootCA } = await createClusterCA(createMemoryStore(), pacedClock);
+  const { identity } = await cluster.join("n1");
+  const further = t.mock.fn<ManagerProtocol>(() => false);
+  const server = await serverOf(cluster, { port: 0 }, { further });
+  const { address: host, port } = server.address;
+  const calls: number[] = [];
+  for (const { key, certificate: cert } of [
+    await materialFrom(cluster, rootCA, { identity }),
+    await materialFrom(cluster, cluster.rootCA, { identity, now: Date.now() - 2 * HOUR_MS }),
+    await materialFrom(cluster, cluster.rootCA, { identity }),
+  ]) {
+    const socket = connectTLS({
+      host,
+      port,
+      key,
+      cert,
+      ALPNProtocols: ["further"],
+      rejectUnauthorized: false,
+    });
+    await new Promise((resolve) =>
+      socket
+        .on("error", () => {})
+        .once("close", resolve)
+        .resume(),
+    );
+    calls.push(further.mock.callCount());
+  }
+  await server.stop();
+  assert.deepEqual(calls, [0, 0, 1]);
 });
 
 test("an invalid certificate is never renewed, whatever name it has", async () => {
@@ -313,9 +346,10 @@ test("a port in use is reported clearly", async () => {
 async function serverOf(
   { store, certificates, log, dispatcher }: LoopbackCluster,
   init: Omit<ManagerServerInit, "host">,
+  protocols: Readonly<Record<string, ManagerProtocol>> = {},
 ): Promise<ManagerServer> {
   const nodeCA = new NodeCA({ store, clock: pacedClock, log });
-  const components = { dispatcher, nodeCA, certificates, log };
+  const components = { dispatcher, nodeCA, certificates, log, protocols };
   const server = new ManagerServer(components, { host: "127.0.0.1", ...init });
   await server.start();
   return server;

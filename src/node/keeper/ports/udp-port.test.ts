@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import type { BoundSocket } from "./binder.ts";
 import { OpenFiles } from "./open-files.ts";
-import { adoptUDP, UDP_IDLE_MS } from "./udp-port.ts";
+import { adoptUDP, bindUDP, UDP_IDLE_MS } from "./udp-port.ts";
 
 /**
  * A reserved port without its IPv4 socket, so that a test server can use the same port at 127.0.0.1. On a real
@@ -101,4 +101,15 @@ test("without a free file, a new client replaces the one that was idle longest",
   assert.notEqual(await rig.ask(first, "three"), before);
   rig.clock.advance(2 * UDP_IDLE_MS);
   assert.deepEqual([rig.files.allow(1), rig.files.allow(2)], [true, false]);
+});
+
+test("a program keeps its port even if it has set SO_REUSEADDR, as name servers do", async () => {
+  await using program = createSocket({ type: "udp4", reuseAddr: true });
+  await once(program.bind(0, "127.0.0.1"), "listening");
+  const components = { clock: new FakeClock(), files: new OpenFiles(8) };
+  const reserving = bindUDP(program.address().port, "127.0.0.1", components);
+  await assert.rejects(
+    reserving.then((taken) => taken.close()),
+    { code: "EADDRINUSE" },
+  );
 });
