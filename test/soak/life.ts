@@ -35,6 +35,7 @@ export interface Damage {
 const NO_DAMAGE: Damage = { isExcused: () => false, services: [] };
 const AWAITED_SHOWN_MAX = 6;
 const PAUSE_MS = 1_000;
+const PAUSE_MS_MAX = 8_000;
 /** Starts and updates may take this many times the patience. */
 const SETTLING_FACTOR = 4;
 
@@ -156,9 +157,11 @@ async function lasting(
 ): Promise<readonly Fault[]> {
   const deadline = performance.now() + limitMs;
   for (;;) {
-    const isLast = performance.now() >= deadline;
+    const startedAt = performance.now();
+    const isLast = startedAt >= deadline;
     const faults = await faultsSeenBy(look);
     if (isLast || faults.every(({ expected }) => known.has(expected))) return faults;
-    await pause(PAUSE_MS);
+    // Starved servers need time for the requests that have timed out.
+    await pause(Math.min(Math.max(PAUSE_MS, performance.now() - startedAt), PAUSE_MS_MAX));
   }
 }

@@ -40,7 +40,7 @@ export interface SoakInit {
 
 const REPLICAS = 3;
 /** The part `stacks` has one service under this light load, which shows the harm of its operations. */
-const LIGHT_LOAD = { pace: 15, timeoutMs: 60_000 };
+const LIGHT_LOAD = { pace: 30, timeoutMs: 60_000 };
 /** The soak gives up when this many operations in a row are not selected. */
 const SKIPPED_MAX = 10_000;
 

@@ -23,11 +23,15 @@ import { ANSWER_MS, faultsOf, type Probe, type Probed, send } from "./probes.ts"
 import { Rows } from "./rows.ts";
 import { doubleRuns, missingRuns, parseReports, type Report } from "./runs.ts";
 
+/** HTTPS requests take turns during operations. All their handshakes at once would starve Traefik on a busy machine. */
+const HANDSHAKES_PER_LOOK = 3;
+
 export class Checks {
   readonly rows: Rows;
   readonly surroundings: Surroundings;
   readonly #stacks: Stacks;
   readonly #recorder: Service;
+  #nextHandshake = 0;
 
   private constructor(lab: Lab, stacks: Stacks, recorder: Service, rows: Rows) {
     this.surroundings = { hosts: lab.hosts, ...Client.allOf(lab) };
@@ -108,7 +112,13 @@ export class Checks {
     const closed = [...this.probes, ...this.#siteProbes()].filter(
       ({ client, answer }) => client === from && answer === undefined,
     );
-    return this.#faultsOf(await send(closed, "callIfRunning"));
+    const { secure = [], plain = [] } = Object.groupBy(closed, ({ request }) =>
+      "certificate" in request ? "secure" : "plain",
+    );
+    const due = secure
+      .slice(0, HANDSHAKES_PER_LOOK)
+      .flatMap(() => secure[this.#nextHandshake++ % secure.length] ?? []);
+    return this.#faultsOf(await send([...plain, ...due], "callIfRunning"));
   }
 
   async #tryIsolation(): Promise<readonly Fault[]> {

@@ -2,7 +2,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { type Fault, faultsSeenBy, type Look } from "./fault.ts";
 
-const PAUSE_MS = 2_000;
+const PAUSE_MS = 3_000;
 
 export class Watch implements AsyncDisposable {
   readonly #stop = new AbortController();
