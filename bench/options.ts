@@ -24,6 +24,7 @@ export const PARTS = [
   "growth",
   "managers",
   "swarm",
+  "wear",
 ] as const;
 export type Part = (typeof PARTS)[number];
 
@@ -62,6 +63,7 @@ Measures Weft on hosts of the lab. Needs root. Parts:
   managers    three managers with 1,000 simulated nodes and 20,000 tasks
   growth      a manager with ten times as many services, nodes, ports, ...
   swarm       instructions for a request, compared with Docker Swarm, on emulated kernels of Debian 12 and 13
+  wear        memory, descriptors, files and kernel objects over 3,000 starts of tasks
 
 Options:
       --only PART      Measure this part; may be given more than once (default all)

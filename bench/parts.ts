@@ -21,6 +21,7 @@ import { benchStarts } from "./starts/starts.ts";
 import { benchSwarm } from "./swarm/swarm.ts";
 import { benchUpdates } from "./updates/updates.ts";
 import { benchVolumes } from "./volumes/volumes.ts";
+import { benchWear } from "./wear/wear.ts";
 
 export const ALL_PARTS: Parts = {
   paths: benchPaths,
@@ -44,4 +45,5 @@ export const ALL_PARTS: Parts = {
   growth: benchGrowth,
   managers: benchManagers,
   swarm: (_options, progress) => benchSwarm(progress),
+  wear: benchWear,
 };

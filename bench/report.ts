@@ -43,6 +43,8 @@ import { renderUpdates } from "./updates/table.ts";
 import type { UpdatesReport } from "./updates/updates.ts";
 import { renderVolumes } from "./volumes/table.ts";
 import type { VolumesReport } from "./volumes/volumes.ts";
+import { renderWear } from "./wear/table.ts";
+import type { WearReport } from "./wear/wear.ts";
 
 export interface Report {
   readonly startedAt: string;
@@ -70,6 +72,7 @@ export interface Report {
   readonly growth?: GrowthReport;
   readonly managers?: ManagersReport;
   readonly swarm?: SwarmReport;
+  readonly wear?: WearReport;
 }
 
 /** The report warns when other programs used more than this share of the cores. */
@@ -101,6 +104,7 @@ export function renderParts(report: Report, isShort = false): ReadonlyMap<Part, 
     managers: report.managers && renderManagers(report.managers),
     growth: report.growth && renderGrowth(report.growth),
     swarm: report.swarm && renderSwarm(report.swarm),
+    wear: report.wear && renderWear(report.wear),
   } satisfies Record<Part, string | undefined>;
   return new Map(
     PARTS.flatMap((part) => {
