@@ -107,6 +107,7 @@ const UNDER_WAY = new Set(["updating", "rollback_started"]);
 export interface ClusterInit {
   /** One by default. */
   readonly managers?: number;
+  readonly electionSeconds?: number;
   readonly ipv6?: boolean;
   /** The version under test; this repository's by default. */
   readonly program?: string;
@@ -136,6 +137,7 @@ export class SoakCluster implements AsyncDisposable {
     services: readonly ServiceName[] = SERVICES,
     {
       managers = 1,
+      electionSeconds = 1,
       ipv6 = false,
       program = PRESENT,
       images: more = [],
@@ -147,7 +149,8 @@ export class SoakCluster implements AsyncDisposable {
     const cluster = new SoakCluster(lab, services, program);
     try {
       // Other versions run from directories without an etcd.
-      const flags = managers > 1 ? ["--etcd", findEtcd()] : [];
+      const flags =
+        managers > 1 ? ["--etcd", findEtcd(), "--election-timeout", `${electionSeconds}s`] : [];
       await cluster.#form(isUnderSystemd, flags);
       await cluster.#promote(managers);
       await cluster.#serve(replicas);

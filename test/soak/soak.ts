@@ -53,9 +53,12 @@ export async function soak(
   const [program, neighbour] =
     commit === undefined ? [PRESENT, release.program] : [release.program, PRESENT];
   const [hasStacks, hasServices] = [part !== "services", part !== "stacks"];
+  // The manual advises a longer election timeout for slow managers. Weft accepts up to 10 s.
+  const electionSeconds = Math.min(Math.ceil(slowness / 4), 10);
   const hosts = {
     ipv6,
     managers,
+    electionSeconds,
     program,
     images: hasStacks ? LIFE_IMAGES : [],
     isUnderSystemd: true,
