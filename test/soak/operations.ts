@@ -89,6 +89,28 @@ export function failUpdate(service: ServiceName, order: Order): Operation {
   });
 }
 
+/** Deploys a version that never gets healthy. Before it fails, the deploy is repeated and a node is drained. */
+export function failUpdateInDrain(service: ServiceName, number: number, order: Order): Operation {
+  return planned(
+    `deploy a sick ${service} twice and drain n${number}, ${order}`,
+    async (cluster) => {
+      const sick = [
+        "--health-cmd",
+        "exit 1",
+        "--health-interval",
+        "4s",
+        "--update-parallelism",
+        "1",
+      ];
+      const flags = [...sick, "--update-failure-action", "rollback", ...orderFlags(order)];
+      for (let deploys = 0; deploys < 2; deploys++) await cluster.update(service, ...flags);
+      await setAvailability(cluster, "drain", [`n${number}`]);
+      await rolledBack(cluster, service);
+      await setAvailability(cluster, "active", [`n${number}`]);
+    },
+  );
+}
+
 /** Rolls back in the middle of an update. */
 export function rollbackEarly(order: Order): Operation {
   return planned(`rollback during an update, ${order}`, async (cluster) => {
@@ -466,6 +488,7 @@ export function* drawnOperations(random: Random): Generator<Operation> {
     () => changeImage(order()),
     () => rollbackEarly(order()),
     () => failUpdate(service(), order()),
+    () => failUpdateInDrain("web", number(), order()),
     () => changeTwice(service(), order()),
     () => scaleDuringUpdate(replicated(), 8, order()),
     () => scale(replicated(), pick(random, [1, 2]), 12, 2 + randomBelow(random, 4)),

@@ -1,6 +1,5 @@
 /** The control loops of this version and of the previous release continue each other's updates. */
 import assert from "node:assert/strict";
-import { join } from "node:path";
 import { test } from "node:test";
 import { startControlLoops } from "../../../src/manager/orchestrator/control-loops.ts";
 import { EarlierVersion, PREVIOUS_RELEASE } from "../../support/earlier-version.ts";
@@ -11,9 +10,7 @@ const skip = (await EarlierVersion.unavailable(PREVIOUS_RELEASE)) ?? false;
 
 test("an update continues when the leader's release changes at any second", { skip }, async () => {
   await using earlier = await EarlierVersion.extract(PREVIOUS_RELEASE);
-  const old = await import(
-    join(earlier.program, "../../src/manager/orchestrator/control-loops.ts")
-  );
+  const old = await import(earlier.pathOf("src/manager/orchestrator/control-loops.ts"));
   const both = [startControlLoops, old.startControlLoops];
   for (const leaders of [both, both.toReversed()])
     for (const name of ["piled", "startFirst", "pause", "global", "canary"])
