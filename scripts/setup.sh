@@ -31,6 +31,8 @@ required="nft:nftables ip:iproute2 iptables:iptables dockerd:docker.io docker:do
 stream="/usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream"
 # The lab's hosts use the firewalls. This machine's own firewall does not change.
 test="ufw:ufw firewall-cmd:firewalld mmdebstrap:mmdebstrap luacheck:lua-check $stream"
+# For the completions and the man page.
+test="$test fish:fish zsh:zsh groff:groff-base"
 # Debian 12's docker command has BuildKit built in.
 grep -qs "^VERSION_CODENAME=bookworm$" /etc/os-release ||
   test="$test /usr/libexec/docker/cli-plugins/docker-buildx:docker-buildx"

@@ -9,6 +9,7 @@ import { run } from "node:test";
 import { spec } from "node:test/reporters";
 import { systemClock, within } from "../src/base/clock.ts";
 import { messageOf } from "../src/base/errors.ts";
+import { isForbiddenSkip } from "./support/allowed-skips.ts";
 import { killRunOf } from "./support/overdue.ts";
 import {
   add,
@@ -295,11 +296,13 @@ async function runFile(pool: Pool, file: string): Promise<void> {
     if (!("failureType" in error && error.failureType === "subtestsFailed"))
       failedTests.push(`${name}: ${messageOf(cause).split("\n")[0]}`);
   });
-  events.on("test:pass", ({ skip, file: of }) => {
+  const forbiddenSkips: string[] = [];
+  events.on("test:pass", ({ name, skip }) => {
     if (skip === undefined || skip === false) return;
     const reason = skip === true || skip === "" ? "no reason given" : skip;
-    const skips = suiteOf.get(relative(process.cwd(), of ?? ""))?.skips;
+    const skips = suiteOf.get(file)?.skips;
     skips?.set(reason, (skips.get(reason) ?? 0) + 1);
+    if (isForbiddenSkip(reason)) forbiddenSkips.push(`${name}: CI allows no such skip: ${reason}`);
   });
   events.on("test:summary", ({ file: of, counts, duration_ms: durationMs }) => {
     if (of !== undefined) byFile.set(file, countsOf(counts, durationMs));
@@ -315,6 +318,9 @@ async function runFile(pool: Pool, file: string): Promise<void> {
     text += `✖ ${failedTests.at(-1)}\n`;
   }
   print(`\n── ${file}\n${text.replaceAll(TOTALS, "")}`);
+  const counts = byFile.get(file) ?? NOTHING;
+  byFile.set(file, { ...counts, failed: counts.failed + forbiddenSkips.length });
+  failedTests.push(...forbiddenSkips);
   if (hasFailed(byFile.get(file) ?? NOTHING)) suiteOf.get(file)?.failures.set(file, failedTests);
 }
 
