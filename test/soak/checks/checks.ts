@@ -149,8 +149,8 @@ export class Checks {
     const routes = [
       [{ host: this.#stacks.siteName }, answer],
       [{ host: EDGE_NAME, path: "/open/ping" }, "OK"],
-      [{ host: EDGE_NAME, path: "/ping" }, undefined],
-      [{ host: EDGE_NAME, path: "/ping", auth: `soak:${PASSWORD}` }, "OK"],
+      [{ host: EDGE_NAME, path: "/closed/ping" }, undefined],
+      [{ host: EDGE_NAME, path: "/closed/ping", auth: `soak:${PASSWORD}` }, "OK"],
       [{ host: SECURE_NAME, path: "/ping", port: 443, certificate: this.#stacks.issuerRoot }, "OK"],
     ] as const;
     const routed = this.#stacks.hasDefault ? routes : [];
