@@ -108,6 +108,7 @@ const LONGEST_FIRST = [
     "guides",
     "tutorial",
     "volume-move",
+    "patch-day",
     "task-choice",
     "gossip",
     "same-as-swarm",

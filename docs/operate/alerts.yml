@@ -25,9 +25,11 @@ groups:
         expr: max by (service) (weft_service_problems{kind="data-elsewhere"})
         for: 1m
         annotations:
-          {
-            summary: "{{ $labels.service }} runs without its data. 'weft why' says where the data is.",
-          }
+          summary: "{{ $labels.service }} runs without its data. 'weft why' says where the data is."
+          description: >-
+            {{ range printf "weft_volume_diverged_timestamp_seconds{service=%q}" $labels.service | query | sortByLabel "use" | sortByLabel "node" -}}
+            {{ .Labels.volume }} on {{ .Labels.node }}: {{ .Labels.use }} use at {{ humanizeTimestamp .Value }}.
+            {{ end }}
       # Allow more time if a run takes longer.
       - alert: WeftJobOverdue
         expr: max by (service) (weft_job_overdue_seconds) > 2 * 3600

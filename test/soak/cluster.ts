@@ -37,7 +37,7 @@ export const NEXT_IMAGE = "nginx:next";
 export const PRESENT = join(REPOSITORY, "bin/weft");
 /** A daemon asks `systemctl` whether its host shuts down. A program in this directory gives the answer. */
 export const OWN_PROGRAMS = "/opt";
-const BY_SYSTEMD = {
+export const BY_SYSTEMD = {
   PATH: `${OWN_PROGRAMS}:/usr/sbin:/usr/bin:/sbin:/bin`,
   NOTIFY_SOCKET: "/run/nobody",
 };

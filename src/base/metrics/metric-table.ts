@@ -33,6 +33,13 @@ export const CLUSTER_METRICS = {
     "kind",
     "severity",
   ),
+  weft_volume_diverged_timestamp_seconds: gauge(
+    "The `first` and `last` use of each copy, if a replica has written several copies of a local volume.",
+    "service",
+    "volume",
+    "node",
+    "use",
+  ),
   weft_scale_last_change_timestamp_seconds: gauge(
     "The autoscaler's last change: `busy`, `quiet` or `out-of-range`.",
     "service",

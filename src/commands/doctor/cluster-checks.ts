@@ -3,6 +3,7 @@
 import { SKEW_MS_MAX } from "../../manager/dispatcher/nodes/network-messages.ts";
 import { subnetsOverlap } from "../../shared/cluster/networks/subnet-overlap.ts";
 import { LEFT_MESSAGE } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { riskText, STAY_ADVICE } from "../../shared/cluster/volumes/local-volumes.ts";
 import { LINK, TABLE, vxlanOverhead } from "../../shared/mesh/kernel-names.ts";
 import type {
   EncryptionFacts,
@@ -26,11 +27,23 @@ export function clusterFindings(facts: HostFacts): Finding[] {
     ...facts.managers.flatMap(manager),
     ...facts.nodes.filter(({ message }) => !isOwnWarning(message, facts)).flatMap(node),
     ...severalManagers(facts),
+    ...volumes(facts),
     ...(facts.gossip === undefined
       ? []
       : [...gossip(facts.gossip, facts.mesh), ...checksums(facts.gossip)]),
     ...(facts.mesh === undefined ? noMesh(facts) : mesh(facts.mesh, facts)),
     ...(facts.encryption === undefined ? [] : encryption(facts.encryption, facts.mesh)),
+  ];
+}
+
+function volumes({ servicesAtRisk = [] }: HostFacts): Finding[] {
+  if (servicesAtRisk.length === 0) return [];
+  return [
+    warn(
+      "volumes",
+      riskText(servicesAtRisk),
+      `${STAY_ADVICE}. The policy 'leave' accepts the risk`,
+    ),
   ];
 }
 

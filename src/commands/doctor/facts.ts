@@ -145,6 +145,8 @@ export interface HostFacts {
   readonly isEtcdNamed: boolean;
   /** The cluster's nodes, on a manager. */
   readonly nodes: readonly NodeFacts[];
+  /** On a manager: the services with local volumes, while the cluster has no policy for them. */
+  readonly servicesAtRisk?: readonly string[];
   readonly mesh: MeshFacts | undefined;
   /** Undefined on a host that is in no cluster. */
   readonly gossip: GossipFacts | undefined;

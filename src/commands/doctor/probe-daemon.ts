@@ -4,7 +4,15 @@
  */
 
 import { hostOf } from "../../base/net/host-port.ts";
-import { decoder, flag, list, object, optionalText, text } from "../../shared/docker/fields.ts";
+import {
+  decoder,
+  flag,
+  list,
+  object,
+  optionalText,
+  text,
+  texts,
+} from "../../shared/docker/fields.ts";
 import { decodeNodes } from "../../shared/docker/swarm-objects.ts";
 import type { GossipFacts, MemberFacts, NodeFacts } from "./facts.ts";
 
@@ -41,6 +49,12 @@ export async function readMember(ask: AskDaemon): Promise<MemberFacts | undefine
     address: swarm.NodeAddr,
     managers: swarm.RemoteManagers.flatMap(({ Addr }) => Addr ?? []),
   };
+}
+
+const decodePolicy = decoder(object({ AtRisk: texts }));
+
+export async function readServicesAtRisk(ask: AskDaemon): Promise<readonly string[]> {
+  return decodePolicy((await answerOf(ask, "/weft/volumes/policy")) ?? {}).AtRisk;
 }
 
 /** Undefined when the node has just left its cluster, or its daemon has no such call. */

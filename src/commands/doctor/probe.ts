@@ -30,7 +30,13 @@ import { EngineClient } from "../../node/runtime/docker/engine-client.ts";
 import { byReason } from "../../shared/cluster/ports/port-texts.ts";
 import { decodeInfo, type EngineInfo } from "../../shared/docker/engine-objects.ts";
 import type { EngineFacts, HostFacts } from "./facts.ts";
-import { type AskDaemon, readGossip, readMember, readNodes } from "./probe-daemon.ts";
+import {
+  type AskDaemon,
+  readGossip,
+  readMember,
+  readNodes,
+  readServicesAtRisk,
+} from "./probe-daemon.ts";
 import { probeEncryption } from "./probe-encryption.ts";
 import { probeKernel } from "./probe-kernel.ts";
 import { probeManager } from "./probe-manager.ts";
@@ -94,6 +100,7 @@ export async function probeHost({ engineSocket, askDaemon, etcd }: ProbeInit): P
     gossip,
     encryption,
     nodes,
+    servicesAtRisk: member?.isManager === true ? await readServicesAtRisk(askDaemon) : [],
     proxy: await probeProxy(isRoot),
     etcdProblem: await etcdProblem(etcd),
     isEtcdNamed: etcd !== undefined,

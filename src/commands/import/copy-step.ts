@@ -6,8 +6,10 @@ import { writeUserFile } from "../../base/disk/user-files.ts";
 import { ConflictError, InvalidParameterError } from "../../base/errors.ts";
 import { expectedNodeLabel } from "../../manager/store/records/expected-nodes.ts";
 import type { EngineClient } from "../../node/runtime/docker/engine-client.ts";
+import { STAY_ADVICE } from "../../shared/cluster/volumes/local-volumes.ts";
 import { decodeSwarm, type SwarmSecret } from "../../shared/docker/swarm-objects.ts";
 import { COPIED_LABEL } from "./copied-mark.ts";
+import { localVolumes } from "./copied-service.ts";
 import {
   type CopyRow,
   copyPlan,
@@ -70,6 +72,7 @@ export async function copyStep(
     await expectNodes(weft, swarm);
     if (options["advertise-addr"] !== undefined) await labelFirstNode(weft, swarm);
     printRegistries(swarm, context.print);
+    printVolumePolicy(swarm, context.print);
     if (refused.length > 0) {
       context.print(`${refused.length} not made: ${refused.map(({ name }) => name).join(", ")}`);
     } else if (options.only.length === 0 && "client" in source) {
@@ -223,6 +226,7 @@ function printPlan(
   });
   print(`Move the hosts in this order: ${hosts.join(", ")}`);
   printRegistries(swarm, print);
+  printVolumePolicy(swarm, print);
   const refused = plan.filter(({ action }) => action === "refuse").length;
   print(`Nothing was made.${refused === 0 ? "" : ` ${refused} cannot be made.`}`);
   return refused === 0 ? 0 : 1;
@@ -242,4 +246,9 @@ function lineOf({ kind, name, action, notes }: CopyRow, isDone: boolean): string
     action
   ];
   return `${kind.padEnd(9)}${name.padEnd(24)} ${[verb, notes.join("; ")].filter(Boolean).join(" ")}`.trimEnd();
+}
+
+function printVolumePolicy({ services }: SwarmSnapshot, print: (line: string) => void): void {
+  if (services.some((service) => localVolumes(service).length > 0))
+    print(`After the move, ${STAY_ADVICE}.`);
 }

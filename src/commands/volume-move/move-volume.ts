@@ -27,23 +27,33 @@ export async function moveVolume(body: VolumeMoveRequest, init: MoveInit): Promi
   print(`Moving ${Volumes.join(", ")} from ${From} to ${To}.`);
   for (const path of move.BindMounts) print(`The bind mount ${path} is not copied.`);
   const lease = new MoveLease(move.ID, init);
+  let isChecked = false;
   try {
-    await takeSteps(lease, init);
+    const copier = init.copierOf(await lease.completed("preparing"), lease.signal);
+    const bytes = await copier.check();
+    isChecked = true;
+    await takeSteps(lease, copier, bytes, init);
   } catch (error) {
     const reason = messageOf(lease.signal.reason ?? error);
-    throw new UnavailableError(`${reason}\n${outcomeOf(move, await lease.end())}`, {
-      cause: error,
-    });
+    const isMoved = await lease.end();
+    const outcome = isChecked
+      ? outcomeOf(move, isMoved)
+      : `The data stays on ${From}. Nothing was copied to ${To}.`;
+    throw new UnavailableError(`${reason}\n${outcome}`, { cause: error });
   }
   await lease.end();
   print(`The old copy stays on ${From}, and no task starts on it. To delete it, run there:`);
   for (const volume of Volumes) print(`  ${removalCommandOf(volume)}`);
 }
 
-async function takeSteps(lease: MoveLease, { copierOf, clock, print }: MoveInit): Promise<void> {
+async function takeSteps(
+  lease: MoveLease,
+  copier: Copier,
+  bytes: number,
+  { clock, print }: MoveInit,
+): Promise<void> {
   const since = (ms: number) => `${((clock.monotonic() - ms) / 1_000).toFixed(1)} s`;
-  const copier = copierOf(await lease.enter("copying"), lease.signal);
-  const bytes = await copier.check();
+  await lease.enter("copying");
   const begunMs = clock.monotonic();
   await copier.copyRunning();
   print(`Copied ${bytesText(bytes)} in ${since(begunMs)}.`);

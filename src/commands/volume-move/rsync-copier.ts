@@ -15,6 +15,7 @@ import { decodeCreated } from "../../shared/docker/engine-objects.ts";
 import { decoder, flag, object, optionalNumber } from "../../shared/docker/fields.ts";
 import type { LeaseInit } from "./move-lease.ts";
 import type { Copier } from "./move-volume.ts";
+import { FileSizes, workingBytes } from "./needed-space.ts";
 
 const SOURCE = `rsync://127.0.0.1:${RSYNC_PORT}/volumes`;
 /** SELinux labels belong to the host. Any such filter replaces the default one for `system.*`. */
@@ -22,7 +23,7 @@ const RSYNC = [
   "rsync",
   "-aHAXS",
   "--numeric-ids",
-  "--delete",
+  "--delete-before",
   "--filter=-x security.selinux",
   "--filter=-x system.*",
   "--info=progress2",
@@ -69,12 +70,28 @@ export class RsyncCopier implements Copier {
     const free =
       1024 *
       Number(/ (\d+) +\d+% /.exec(await this.#run(Receiver, ["df", "-Pk", ...this.#paths]))?.[1]);
-    if (size - copied > free)
+    // A list of all files is long, and twice the size is always enough.
+    const working = 2 * size <= free ? 0 : await this.#workingBytes();
+    const needed = size - copied + working;
+    if (needed > free) {
+      const reason =
+        working === 0 ? "" : `, of which ${bytesText(working)} are for rewriting changed files`;
       throw new ConflictError(
-        `${To} has ${bytesText(free)} free, and the copy needs ${bytesText(size - copied)}`,
+        `${To} has ${bytesText(free)} free, and the copy needs ${bytesText(needed)}${reason}`,
       );
+    }
     await this.#connect();
     return size;
+  }
+
+  async #workingBytes(): Promise<number> {
+    const { Sender, Receiver, Tasks } = this.#move;
+    const sizesIn = async (task: string) => {
+      const sizes = new FileSizes();
+      await this.#run(task, ["du", "-ak", ...this.#paths], [1], (_end, added) => sizes.add(added));
+      return sizes;
+    };
+    return workingBytes(await sizesIn(Sender), await sizesIn(Receiver), Tasks.length > 0);
   }
 
   /** The second pass takes the changes made during the first. It also finds lasting errors before any task stops. */
@@ -163,7 +180,7 @@ export class RsyncCopier implements Copier {
     task: string,
     Cmd: readonly string[],
     harmless: readonly number[] = [],
-    onOutput?: (output: string) => void,
+    onOutput?: (end: string, added: string) => void,
   ): Promise<string> {
     const { client, signal } = this.#init;
     const body = { AttachStdout: true, AttachStderr: true, Cmd };
@@ -178,7 +195,7 @@ export class RsyncCopier implements Copier {
       const text = Buffer.from(data).toString();
       if (stream === "stderr") errors = (errors + text).slice(0, OUTPUT_LENGTH_MAX);
       else output = (output + text).slice(-OUTPUT_LENGTH_MAX);
-      onOutput?.(output);
+      if (stream !== "stderr") onOutput?.(output, text);
     }
     const { Running, ExitCode } = decodeExec(
       await client.call("GET", `/exec/${Id}/json`, { signal }),

@@ -258,6 +258,7 @@ const WITHOUT_BODY = [
   "/weft/rebalance/stop",
   "/weft/gossip/rotate-key",
   "/weft/floating/move",
+  "/weft/volumes/policy",
   "/weft/volumes/forget",
   "/weft/volumes/return",
   "/weft/volumes/moves/:id",

@@ -76,6 +76,7 @@ import {
   postRebalanceStop,
 } from "./weft/services/rebalance.ts";
 import { tracePacket } from "./weft/trace/trace.ts";
+import { getVolumePolicy, postVolumePolicy } from "./weft/volumes/policy.ts";
 import {
   deleteVolumeMove,
   inspectVolumeMove,
@@ -316,6 +317,13 @@ export const API_ROUTES: readonly ApiRoute[] = [
     ),
   ),
   weft("GET", "/weft/volumes", listLocalVolumes, "lists the local volumes of all nodes"),
+  weft("GET", "/weft/volumes/policy", getVolumePolicy, "shows the cluster's volume policy"),
+  change(
+    "POST",
+    "/weft/volumes/policy",
+    postVolumePolicy,
+    "sets that policy to `name`: stay or leave",
+  ),
   change(
     "POST",
     "/weft/volumes/forget",

@@ -10,6 +10,7 @@ import { statusOfService } from "../api/services/service-view.ts";
 import { hostCertificateFamilies } from "./host-certificate-metrics.ts";
 import { scaleFamilies } from "./scale-metrics.ts";
 import { scheduleFamilies } from "./schedule-metrics.ts";
+import { volumeFamilies } from "./volume-metrics.ts";
 
 const NODE_STATES: readonly NodeState[] = ["ready", "unknown", "disconnected", "down"];
 
@@ -41,6 +42,7 @@ export async function clusterFamilies(
     ...scheduleFamilies(snapshot, nowMs),
     ...scaleFamilies(snapshot),
     ...nodeFamilies(snapshot),
+    ...volumeFamilies(snapshot, nowMs),
     ...hostCertificateFamilies(snapshot, nowMs),
   ];
 }

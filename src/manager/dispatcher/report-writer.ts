@@ -23,7 +23,7 @@ import { portKey } from "../../shared/mesh/mesh.ts";
 import type { RefusedStatus, TaskStatusUpdate } from "../../shared/protocol/assignment.ts";
 import { batchesOf } from "../store/batches.ts";
 import type { Store, Transaction } from "../store/store.ts";
-import { statusOfReachable } from "./nodes/node-writes.ts";
+import { statusOfReachable, withDescription } from "./nodes/node-writes.ts";
 
 /** A transaction with this many statuses takes no further node. The others follow in the next one. */
 const STATUSES_PER_TRANSACTION_MAX = 2_000;
@@ -262,8 +262,8 @@ function writeReport(tx: Transaction, report: NodeReport): void {
   const { portProblems, description } = report;
   if (node !== undefined && (portProblems !== undefined || description !== undefined)) {
     const reported = {
-      ...node,
-      ...defined({ portProblems, description }),
+      ...withDescription(node, description),
+      ...defined({ portProblems }),
     };
     // The status changes only with the runtime's problem. The node may have left or died since its report.
     const { runtimeProblem } = node.description ?? {};

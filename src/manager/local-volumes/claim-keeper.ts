@@ -1,15 +1,17 @@
 /** Keeps each slot's claim on a local volume with the task that writes it. The scheduler returns new tasks there. */
 
 import type { Clock } from "../../base/clock.ts";
+import { onceForEach } from "../../base/data/memo.ts";
 import { messageOf } from "../../base/errors.ts";
 import { Reconciler, type Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Task } from "../../shared/cluster/objects.ts";
-import type { Change, Store } from "../store/store.ts";
+import { mountedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import type { Change, Store, Transaction } from "../store/store.ts";
+import { withRequiredVolumes } from "./closed-copies.ts";
 import { hasJobWritten } from "./job-claims.ts";
-import { isWriting, planClaims } from "./plan-claims.ts";
+import { isOnItsWay, isUsing, isWriting, planClaims } from "./plan-claims.ts";
 import { putClaims } from "./volume-claim-writes.ts";
-import { claimsMadeBy } from "./volume-claims.ts";
 
 export interface ClaimKeeperComponents {
   readonly store: Store;
@@ -21,7 +23,6 @@ export class ClaimKeeper implements Startable {
   readonly #store: Store;
   readonly #reconciler: Reconciler;
   #unsubscribe = () => {};
-  /** The first pass finds the tasks of an earlier version, whose users know which copy they run on. */
   #isFirst = true;
 
   constructor({ store, clock, log }: ClaimKeeperComponents) {
@@ -29,7 +30,11 @@ export class ClaimKeeper implements Startable {
     this.#reconciler = new Reconciler({
       clock,
       pass: async () => {
-        await store.update((tx) => putClaims(tx, planClaims(tx, { isFirst: this.#isFirst })));
+        await store.update((tx) => {
+          const now = new Date(clock.now()).toISOString();
+          putClaims(tx, planClaims(tx, { isFirst: this.#isFirst, now }));
+          updateRequiredVolumes(tx);
+        });
         this.#isFirst = false;
       },
       onError: (error) => log.error("cannot record where volumes are", { error: messageOf(error) }),
@@ -49,10 +54,29 @@ export class ClaimKeeper implements Startable {
   }
 }
 
+/** A task that waits on its node starts when the user gives up the copy, or changes the policy. */
+function updateRequiredVolumes(tx: Transaction): void {
+  const changed = tx.list("node").flatMap((node) =>
+    startingAmong(tx.tasksOfNode(node.id)).flatMap((task) => {
+      const next = withRequiredVolumes(tx, task, node);
+      return next === task ? [] : next;
+    }),
+  );
+  for (const task of changed) tx.put("task", task);
+}
+
+const startingAmong = onceForEach((tasks: readonly Task[]) => tasks.filter(isOnItsWay));
+
 function concerns(change: Change): boolean {
-  if (change.kind === "node") return true;
+  if (change.kind === "node" || change.kind === "cluster") return true;
+  if (change.kind === "service") {
+    const { spec } = change.action === "update" ? change.old : change.object;
+    // A damaged service may lack its spec.
+    return spec?.taskTemplate?.containerSpec?.mounts !== undefined;
+  }
   if (change.kind !== "task" || change.action !== "update") return false;
-  const isClaiming = (task: Task) =>
-    (claimsMadeBy(task).length > 0 && isWriting(task)) || hasJobWritten(task);
-  return isClaiming(change.object) !== isClaiming(change.old);
+  if (mountedVolumesOf(change.object).length === 0) return false;
+  return [isOnItsWay, isUsing, isWriting, hasJobWritten].some(
+    (is) => is(change.object) !== is(change.old),
+  );
 }

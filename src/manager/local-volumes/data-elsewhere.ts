@@ -3,8 +3,9 @@ import { onceForEach } from "../../base/data/memo.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import type { Task, VolumePlace } from "../../shared/cluster/objects.ts";
 import { isOver } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
-import { claimKeyOf, claimsMadeBy, type PlacedClaim } from "./volume-claims.ts";
+import { claimKeyOf, claimsMadeBy, leftCopiesOf, type PlacedClaim } from "./volume-claims.ts";
 
 const indexOf = onceForEach((claims: readonly PlacedClaim[]) => ({
   byKey: new Map(claims.map((each) => [claimKeyOf(each.claim), each])),
@@ -22,12 +23,15 @@ export function dataElsewhere(
   const isHere = ({ place }: PlacedClaim) => place.nodeID === task.nodeID;
   const made = claimsMadeBy(task).find((claim) => claim.volume === volume);
   const own = made && byKey.get(claimKeyOf(made));
-  if (own !== undefined && !isHere(own)) {
-    const { left = [] } = own.claim;
-    const back = left.findIndex(({ nodeID }) => nodeID === task.nodeID);
-    return back === -1 ? [...left, own.place] : left.slice(0, back);
+  const exists = ({ place }: PlacedClaim) => {
+    const node = snapshot.get("node", place.nodeID);
+    return node === undefined || hasVolume(node, volume) !== false;
+  };
+  if (own !== undefined) {
+    const written = [...leftCopiesOf(own.claim), ...(exists(own) ? [own.place] : [])];
+    const elsewhere = written.filter(({ nodeID }) => nodeID !== task.nodeID);
+    if (elsewhere.length > 0) return elsewhere;
   }
-  if (own?.claim.left !== undefined) return own.claim.left;
   const { name } = task.serviceAnnotations;
   const all = byVolume.get(volume) ?? [];
   // Replicas of a writer have copies of their own.
@@ -47,5 +51,8 @@ export function dataElsewhere(
     const node = snapshot.get("node", nodeID);
     return node === undefined || meetsExpressions(task.spec.placement?.constraints, node);
   };
-  return others.map(({ place }) => place).filter(isAllowed);
+  return others
+    .filter(exists)
+    .map(({ place }) => place)
+    .filter(isAllowed);
 }

@@ -1,6 +1,6 @@
 /** The claims of jobs on volumes that no replica writes. They return each run to the data of the first one. Pure. */
 import { onceForEach } from "../../base/data/memo.ts";
-import type { Service, Task } from "../../shared/cluster/objects.ts";
+import type { Service, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
 import { isUsable } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -14,17 +14,19 @@ export function hasJobWritten(task: Task): boolean {
 
 /** The copies that each job's latest run has written, unless its node is down or drained. */
 export function latestJobCopies(snapshot: Snapshot): readonly PlacedClaim[] {
-  return singleJobs(snapshot.list("service")).flatMap(({ id, spec }) => {
+  return singleJobs(snapshot.list("service")).flatMap(({ id }) => {
     const task = runsByAge(snapshot.tasksOfService(id)).at(-1);
     const node = snapshot.get("node", task?.nodeID ?? "");
     if (task === undefined || node === undefined || !isUsable(node)) return [];
-    return followedVolumesOf(task)
-      .filter(({ isWritten }) => isWritten)
-      .map(({ name }) => ({
-        claim: { volume: name, service: spec.name, slot: JOB_SLOT },
-        place: locationOf(node),
-      }));
+    return jobClaimsOf(task).map((claim) => ({ claim, place: locationOf(node) }));
   });
+}
+
+export function jobClaimsOf(task: Task): readonly VolumeClaim[] {
+  if (task.jobIteration === undefined) return [];
+  return followedVolumesOf(task)
+    .filter(({ isWritten }) => isWritten)
+    .map(({ name }) => ({ volume: name, service: task.serviceAnnotations.name, slot: JOB_SLOT }));
 }
 
 /** The tasks of a job with several completions spread over the nodes. A damaged service may lack its spec. */

@@ -1,20 +1,26 @@
 /** Decides which node has each slot's data, from the running tasks and the nodes' lists of volumes. Pure. */
+
+import { defined, present } from "../../base/data/defined.ts";
 import { onceForEach } from "../../base/data/memo.ts";
 import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import {
   isTaskStateAtLeast,
   type Node,
-  type Service,
   type Task,
   type VolumeClaim,
   type VolumePlace,
 } from "../../shared/cluster/objects.ts";
 import { hasLeft, isDownWith, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { followedVolumesOf, hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
+import {
+  followedVolumesOf,
+  hasVolume,
+  isLocalVolume,
+  mountedVolumesOf,
+} from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Snapshot } from "../store/store.ts";
-import { latestJobCopies } from "./job-claims.ts";
+import { jobClaimsOf, latestJobCopies } from "./job-claims.ts";
 import { markOf } from "./move-marks.ts";
-import { withLeft } from "./volume-claim-writes.ts";
+import { claimOn, withLeft, withoutOwnCopy } from "./volume-claim-writes.ts";
 import {
   claimKeyOf,
   claimsMadeBy,
@@ -22,7 +28,9 @@ import {
   locationOf,
   type PlacedClaim,
   placedClaims,
+  serviceOf,
 } from "./volume-claims.ts";
+import { staysWithVolumes } from "./volume-policy.ts";
 
 /** A task that was given up runs on a node that may not have returned. A dismissed one is about to stop. */
 export function isWriting(task: Task): boolean {
@@ -32,49 +40,121 @@ export function isWriting(task: Task): boolean {
   );
 }
 
-/** All claims as they should be. A claim ends with its volume, and outlives its service. */
+/** A node reports the removal of a volume within this time, so a quick deploy can arrive before the report. */
+const REMOVAL_REPORT_MS = 3_000;
+
+export interface ClaimsInit {
+  /** The first pass finds the tasks of an earlier version, whose users know which copy they run on. */
+  readonly isFirst: boolean;
+  readonly now: string;
+}
+
+/** All claims as they should be. A claim ends when first its service and then its volume is removed. */
 export function planClaims(
   snapshot: Snapshot,
-  { isFirst }: { readonly isFirst: boolean },
+  { isFirst, now }: ClaimsInit,
 ): readonly PlacedClaim[] {
-  const exists = (volume: string, { nodeID }: VolumePlace) => {
-    const node = snapshot.get("node", nodeID);
-    return node === undefined || hasVolume(node, volume) !== false;
-  };
-  const writers = writersOf(snapshot).filter(({ claim, place }) => exists(claim.volume, place));
-  const replicas = replicasByName(snapshot.list("service"));
-  const known = placedClaims(snapshot).map((each) => onRejoinedHosts(snapshot, each));
-  const kept = withoutSucceeded(known, writers, replicas).filter(({ claim, place }) =>
-    exists(claim.volume, place),
-  );
+  const exists = ({ claim, place }: PlacedClaim) =>
+    isListedAt(snapshot, claim.volume, place) !== false;
+  const uses = usesOf(snapshot, now).filter(exists);
+  const writers = uses.filter(({ task }) => task.jobIteration === undefined && isWriting(task));
+  const kept = placedClaims(snapshot)
+    .map((each) => onRejoinedHosts(snapshot, each))
+    .flatMap((each) =>
+      exists(each) || isMissed(snapshot, each.claim, now) ? each : withoutOwnCopy(each.claim),
+    );
   const claims = new Map(kept.map((each) => [claimKeyOf(each.claim), each]));
-  const taken = new Set(
-    kept.filter(({ claim }) => claim.slot <= (replicas.get(claim.service) ?? 0)).map(replicaCopyOf),
-  );
+  const isOfReplica = ({ claim }: PlacedClaim) =>
+    claim.slot <= (serviceOf(snapshot, claim)?.spec.mode?.replicated?.replicas ?? 0);
+  // A replica that was moved to another replica's copy keeps its claim, and returns with the next update.
+  const taken = new Set(kept.filter(isOfReplica).map(replicaCopyOf));
   for (const [key, ofSlot] of Map.groupBy(writers, ({ claim }) => claimKeyOf(claim))) {
-    const [writer] = ofSlot as [PlacedClaim];
+    const [writer] = ofSlot as [Use];
     const held = claims.get(key);
-    if (held === undefined) claims.set(key, isFirst ? writer : withPassedOver(snapshot, writer));
+    const first = claimOn(writer.place, writer.claim);
+    if (held === undefined) claims.set(key, isFirst ? first : withPassedOver(snapshot, first));
     else if (ofSlot.some(({ place }) => place.nodeID === held.place.nodeID)) continue;
-    // A replica that was moved to another replica's copy keeps its claim, and returns with the next update.
-    else if (!taken.has(replicaCopyOf(writer))) claims.set(key, movedTo(writer.place, held));
+    else if (!taken.has(replicaCopyOf(writer))) claims.set(key, movedTo(writer.place, held, now));
   }
-  for (const each of latestJobCopies(snapshot)) {
+  for (const each of latestJobCopies(snapshot).filter(exists)) {
     const key = claimKeyOf(each.claim);
-    if (!claims.has(key) && exists(each.claim.volume, each.place)) claims.set(key, each);
+    const held = claims.get(key);
+    if (held === undefined) claims.set(key, claimOn({ ...each.place, firstUse: now }, each.claim));
+    else if (!exists(held)) claims.set(key, movedTo(each.place, held, now));
   }
-  const all = withoutFollowingJobs([...claims.values()]);
+  for (const use of uses.filter((each) => !taken.has(replicaCopyOf(each)))) {
+    const key = claimKeyOf(use.claim);
+    const held = claims.get(key);
+    if (held !== undefined) claims.set(key, withOtherUse(held, use, now));
+  }
+  const all = withoutFollowingJobs(withoutSucceeded(snapshot, [...claims.values()], writers));
   const claimed = new Set(all.map(copyOf));
-  const isLeft = (claim: VolumeClaim, place: VolumePlace) =>
-    exists(claim.volume, place) &&
-    !(place.isUnknown === true && claimed.has(copyOf({ claim, place })));
-  return all.map(({ claim, place }) => ({
-    claim: withLeft(
-      claim,
-      claim.left?.filter((each) => isLeft(claim, each)),
-    ),
-    place,
-  }));
+  return all.map((each) => asListed(snapshot, each, claimed));
+}
+
+/** Undefined if the node was removed, or reports no list. */
+function isListedAt(
+  snapshot: Snapshot,
+  volume: string,
+  { nodeID }: VolumePlace,
+): boolean | undefined {
+  const node = snapshot.get("node", nodeID);
+  return node && hasVolume(node, volume);
+}
+
+/** Whether a volume has vanished under its service. A user who removes the service first wants a fresh start. */
+function isMissed(snapshot: Snapshot, claim: VolumeClaim, now: string): boolean {
+  const service = serviceOf(snapshot, claim);
+  if (claim.wasListed !== true) return false;
+  if (service === undefined) return claim.isAwaited === true;
+  const isMounted = (service.spec.taskTemplate?.containerSpec?.mounts ?? [])
+    .filter(isLocalVolume)
+    .some(({ source = "" }) => source === claim.volume || source.includes("{{"));
+  const tasks = snapshot.tasksOfService(service.id);
+  const isJustDeployed =
+    Math.abs(Date.parse(now) - Date.parse(service.createdAt)) < REMOVAL_REPORT_MS &&
+    service.previousSpec === undefined &&
+    !tasks.some(({ status }) => isTaskStateAtLeast(status.state, "running"));
+  return isMounted && (claim.isAwaited === true || !isJustDeployed);
+}
+
+/** Notes which of the claim's copies their nodes list. */
+function asListed(
+  snapshot: Snapshot,
+  { claim, place }: PlacedClaim,
+  claimed: ReadonlySet<string>,
+): PlacedClaim {
+  const { volume, left = [] } = claim;
+  const mounts = (task: Task) => isOnItsWay(task) && mountedVolumesOf(task).includes(volume);
+  const others = left.flatMap(({ isMissing, ...other }): VolumePlace | [] => {
+    const exists = isListedAt(snapshot, volume, other) ?? isMissing !== true;
+    if (other.nodeID === place.nodeID) return [];
+    if (other.isUnknown === true)
+      return exists && !claimed.has(copyOf({ claim, place: other })) ? other : [];
+    if (exists) return other;
+    // The volume that a new task creates there is another copy.
+    const mayReturn =
+      snapshot.get("node", other.nodeID) !== undefined &&
+      !snapshot.tasksOfNode(other.nodeID).some(mounts);
+    return mayReturn ? { ...other, isMissing: true } : [];
+  });
+  return { claim: withLeft(withOwnListing(snapshot, { claim, place }), others), place };
+}
+
+function withOwnListing(snapshot: Snapshot, { claim, place }: PlacedClaim): VolumeClaim {
+  const isListed = isListedAt(snapshot, claim.volume, place);
+  const { isAwaited: _before, ...rest } = claim;
+  if (isListed === true) return { ...rest, wasListed: true };
+  const labels = serviceOf(snapshot, claim)?.spec.labels;
+  if (isListed === undefined || labels === undefined) return claim;
+  return { ...rest, ...present({ isAwaited: staysWithVolumes(snapshot, labels) }) };
+}
+
+/** Whether the task has a local volume and a node, and does not run yet. */
+export function isOnItsWay(task: Task): boolean {
+  const { state } = task.status;
+  const isStarting = isTaskStateAtLeast(state, "assigned") && !isTaskStateAtLeast(state, "running");
+  return isStarting && mountedVolumesOf(task).length > 0;
 }
 
 /** A job follows the replicas that write its volume. */
@@ -90,7 +170,7 @@ function withPassedOver(snapshot: Snapshot, { claim, place }: PlacedClaim): Plac
   const isClaimed = (node: Node | undefined) =>
     node?.volumeClaims?.some((other) => other.volume === volume && other.service !== service);
   if (isClaimed(snapshot.get("node", place.nodeID)) === true) return { claim, place };
-  const task = claimingAmong(snapshot.tasksOfNode(place.nodeID)).find(
+  const task = usersAmong(snapshot.tasksOfNode(place.nodeID)).find(
     ({ serviceAnnotations }) => serviceAnnotations.name === service,
   );
   const others = snapshot
@@ -107,7 +187,7 @@ function onRejoinedHosts(snapshot: Snapshot, { claim, place }: PlacedClaim): Pla
   const hasMade = (task: Task) =>
     isTaskStateAtLeast(task.status.state, "preparing") &&
     followedVolumesOf(task).some(({ name }) => name === claim.volume);
-  const present = (old: VolumePlace): VolumePlace => {
+  const rejoined = (old: VolumePlace): VolumePlace => {
     const node = snapshot.get("node", old.nodeID);
     if (node !== undefined && !hasLeft(node)) return old;
     const again = nodesByName(snapshot.list("node"))
@@ -116,7 +196,7 @@ function onRejoinedHosts(snapshot: Snapshot, { claim, place }: PlacedClaim): Pla
     if (again === undefined || snapshot.tasksOfNode(again.id).some(hasMade)) return old;
     return { ...old, nodeID: again.id };
   };
-  return { claim: withLeft(claim, claim.left?.map(present)), place: present(place) };
+  return { claim: withLeft(claim, claim.left?.map(rejoined)), place: rejoined(place) };
 }
 
 const nodesByName = onceForEach((nodes: readonly Node[]) =>
@@ -126,40 +206,84 @@ const nodesByName = onceForEach((nodes: readonly Node[]) =>
   ),
 );
 
-function writersOf(snapshot: Snapshot): readonly PlacedClaim[] {
+/** A running task on a copy that it may write. */
+interface Use extends PlacedClaim {
+  readonly task: Task;
+}
+
+function usesOf(snapshot: Snapshot, firstUse: string): readonly Use[] {
   return snapshot.list("node").flatMap((node) =>
-    claimingAmong(snapshot.tasksOfNode(node.id))
+    usersAmong(snapshot.tasksOfNode(node.id))
       .filter((task) => !isDownWith(task, node))
-      .flatMap(claimsMadeBy)
-      .map((claim) => ({ claim, place: locationOf(node) })),
+      .flatMap((task) =>
+        [...claimsMadeBy(task), ...jobClaimsOf(task)].map((claim) => ({
+          task,
+          claim,
+          place: { ...locationOf(node), firstUse },
+        })),
+      ),
   );
 }
 
-const claimingAmong = onceForEach((tasks: readonly Task[]) =>
-  tasks.filter((task) => claimsMadeBy(task).length > 0 && isWriting(task)),
-);
-
-/** A damaged service may lack its spec. */
-const replicasByName = onceForEach(
-  (services: readonly Service[]): ReadonlyMap<string, number> =>
-    new Map(services.map(({ spec }) => [spec?.name, spec?.mode?.replicated?.replicas ?? 0])),
-);
-
-/** Leaves out the claims of removed services on copies that another service writes. They would only pile up. */
-function withoutSucceeded(
-  claims: readonly PlacedClaim[],
-  writers: readonly PlacedClaim[],
-  services: ReadonlyMap<string, number>,
-): readonly PlacedClaim[] {
-  const written = new Set(writers.filter(({ claim }) => services.has(claim.service)).map(copyOf));
-  return claims.filter((each) => services.has(each.claim.service) || !written.has(copyOf(each)));
+/** A stopping task still writes. A user has given up the writes of a dismissed one. */
+export function isUsing(task: Task): boolean {
+  const mayWrite = task.status.state === "running" && task.orchestration?.isDismissed !== true;
+  return mayWrite && followedVolumesOf(task).some(({ isWritten }) => isWritten);
 }
 
-/** The claim remembers the copies that it has left. A return to one of them ends that part of its way. */
-function movedTo(place: VolumePlace, { claim, place: from }: PlacedClaim): PlacedClaim {
-  const way = [...(claim.left ?? []), from];
-  const back = way.findIndex(({ nodeID }) => nodeID === place.nodeID);
-  return { claim: withLeft(claim, back === -1 ? way : way.slice(0, back)), place };
+const usersAmong = onceForEach((tasks: readonly Task[]) => tasks.filter(isUsing));
+
+/** A service that writes the copy of a removed one replaces its claim, and inherits the copies that it has left. */
+function withoutSucceeded(
+  snapshot: Snapshot,
+  claims: readonly PlacedClaim[],
+  writers: readonly PlacedClaim[],
+): readonly PlacedClaim[] {
+  const hasService = ({ claim }: PlacedClaim) => serviceOf(snapshot, claim) !== undefined;
+  const written = new Set(writers.filter(hasService).map(copyOf));
+  const isSucceeded = (each: PlacedClaim) => !hasService(each) && written.has(copyOf(each));
+  const succeeded = Map.groupBy(claims.filter(isSucceeded), copyOf);
+  return claims
+    .filter((each) => !isSucceeded(each))
+    .map((each) => {
+      const left = [...(succeeded.get(copyOf(each)) ?? []), each].flatMap(
+        ({ claim }) => claim.left ?? [],
+      );
+      const byNode = new Map(left.map((other) => [other.nodeID, other]));
+      return { ...each, claim: withLeft(each.claim, [...byNode.values()]) };
+    });
+}
+
+/** The claim remembers each copy that it leaves, also when it returns to an earlier one. */
+function movedTo(to: VolumePlace, { claim, place }: PlacedClaim, now: string): PlacedClaim {
+  const way = [
+    ...(claim.left ?? []),
+    { ...place, ...defined({ firstUse: claim.firstUse }), lastUse: now },
+  ];
+  const isTarget = ({ nodeID }: VolumePlace) => nodeID === to.nodeID;
+  const back = way.findIndex((each) => isTarget(each) && !each.isUnknown && !each.isMissing);
+  const left = way.map((each, at) => ({
+    ...each,
+    ...present({ isLater: back !== -1 && at > back }),
+  }));
+  return claimOn(
+    way[back] ?? to,
+    claim,
+    left.filter((each) => !isTarget(each)),
+  );
+}
+
+/** Records writes that do not move the claim: those of a job's run, or of a slot's second task. */
+function withOtherUse(held: PlacedClaim, { place, task }: Use, now: string): PlacedClaim {
+  if (place.nodeID === held.place.nodeID) return held;
+  const { left = [] } = held.claim;
+  const known = left.find(({ nodeID, isUnknown }) => nodeID === place.nodeID && isUnknown !== true);
+  if (known !== undefined && (known.lastUse ?? "") >= task.createdAt) return held;
+  // The task may come from a leader whose clock is ahead.
+  const lastUse = now > task.createdAt ? now : task.createdAt;
+  const used: VolumePlace = { ...(known ?? { ...place, isLater: true }), lastUse };
+  const others = left.filter(({ nodeID }) => nodeID !== place.nodeID);
+  return { ...held, claim: withLeft(held.claim, [...others, used]) };
 }
 
 function copyOf({ claim, place }: PlacedClaim): string {

@@ -1,6 +1,7 @@
 /** Each test makes a task run without its data, and follows the advice of `weft why`. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { LEFT_MESSAGE } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { diagnoser } from "../causes/diagnosis.ts";
 import { dataWarnings } from "../causes/tasks/volume-causes.ts";
 import { SimulatedCluster } from "../orchestrator/testing/simulated-cluster.ts";
@@ -11,6 +12,7 @@ import {
   deploy,
   listVolumes,
   READ_ONLY,
+  remove,
   removeNode,
   STAY,
   scale,
@@ -200,6 +202,8 @@ test("a job's run without its own volume is reported, and the next one returns",
     task: { placement: { constraints: ["node.id==n1"] } },
   });
   await runAgain();
+  assert.match(causes(cluster, "cron")[0]?.problem ?? "", /different writes of cron on n2, n1/);
+  await follow(cluster, "forget", "cron");
   assert.deepEqual([places(cluster, "cron"), causes(cluster, "cron")], [["n1"], []]);
 });
 
@@ -216,4 +220,78 @@ test("a task that stays names that label while its node is down", async () => {
   const { problem, fix } = causes(cluster)[0] ?? assert.fail();
   assert.match(problem, /^weft.volumes=stay: the task waits/);
   assert.doesNotMatch(fix, /drained/);
+});
+
+/** `db` has written on n1, for a minute on n2, and runs on n1 again. */
+async function diverged(): Promise<SimulatedCluster> {
+  const cluster = await database();
+  for (const node of ["n1", "n2"]) {
+    await cluster.advance(60_000);
+    await drainForAMoment(cluster, node);
+  }
+  await listVolumes(cluster, { n1: ["data"], n2: ["data"] });
+  return cluster;
+}
+
+for (const [verb, node] of [
+  ["return", "n2"],
+  ["forget", "n1"],
+] as const) {
+  test(`after a round of drains, both copies are named with their times until '${verb}' chooses ${node}`, async () => {
+    await using cluster = await diverged();
+    assert.match(
+      causes(cluster)[0]?.fix ?? "",
+      /on n2 from \S+ 22:14:20 UTC to \S+ 22:15:20 UTC, and on n1 since \S+ 22:13:20 UTC/,
+    );
+    await follow(cluster, verb);
+    assert.deepEqual([places(cluster), causes(cluster)], [[node], []]);
+  });
+}
+
+test("a diverged copy stays known without its disk, without a task, and under another service", async () => {
+  await using cluster = await diverged();
+  await listVolumes(cluster, { n2: [] });
+  assert.deepEqual(causes(cluster), []);
+  await listVolumes(cluster, { n2: ["data"] });
+  await scale(cluster, "db", 0);
+  assert.match(causes(cluster)[0]?.problem ?? "", /different writes of db.1 on n2, n1/);
+  await remove(cluster, "db");
+  await deploy(cluster, "renamed");
+  assert.deepEqual(claims(cluster), ["data renamed.1 n1 left n2"]);
+});
+
+test("no task creates the vanished volume of a service that stays, until the user gives it up", async () => {
+  await using cluster = await database({ labels: STAY }, [DATA], ["n1"]);
+  await listVolumes(cluster, { n1: ["data"] });
+  await cluster.changeNode("n1", { availability: "drain" });
+  await listVolumes(cluster, { n1: [] });
+  await cluster.changeNode("n1", { availability: "active" });
+  await deploy(cluster, "web", {}, [READ_ONLY]);
+  await deploy(cluster, "agent", { mode: { global: {} } });
+  await cluster.advance(3_600_000);
+  const running = () => ["db", "web", "agent"].flatMap((id) => places(cluster, id));
+  assert.deepEqual(running(), []);
+  assert.deepEqual(
+    causes(cluster).map(({ problem }) => problem),
+    ["the task waits for its data: volume data is missing on n1"],
+  );
+  await follow(cluster, "forget");
+  assert.deepEqual(running(), ["n1", "n1", "n1"]);
+});
+
+test("the advice for an unmet constraint names the node with the data", async () => {
+  await using cluster = await SimulatedCluster.of(["n1", "n2"]);
+  await cluster.changeNode("n2", { labels: { db: "true" } });
+  const task = {
+    containerSpec: { image: "v1", mounts: [DATA] },
+    placement: { constraints: ["node.labels.db==true"] },
+  };
+  await cluster.createService({ id: "db", spec: { name: "db" }, task });
+  await cluster.changeNode("n2", { labels: {} });
+  assert.match(causes(cluster)[0]?.fix ?? "", /--label-add db=true n2'/);
+  await cluster.store.update((tx) => {
+    const node = tx.get("node", "n2") ?? assert.fail();
+    tx.put("node", { ...node, status: { ...node.status, state: "down", message: LEFT_MESSAGE } });
+  });
+  assert.match(causes(cluster)[0]?.fix ?? "", /^Let n2 join again[^']*$/);
 });

@@ -4,10 +4,11 @@ import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
 import type { Node, Service, Task, VolumePlace } from "../../shared/cluster/objects.ts";
 import { isOriginal } from "../../shared/cluster/tasks/failover.ts";
 import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
-import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import { followedVolumesOf, hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
 import type { Transaction } from "../store/store.ts";
 import { dataElsewhere } from "./data-elsewhere.ts";
-import { putClaims, withLeft } from "./volume-claim-writes.ts";
+import { isUsing } from "./plan-claims.ts";
+import { claimOn, putClaims, withLeft, withoutOwnCopy } from "./volume-claim-writes.ts";
 import {
   claimKeyOf,
   claimsMadeBy,
@@ -19,6 +20,8 @@ import {
 /** Moves the tasks that lack this copy's data to its node. Other replicas stay, and jobs follow with their next run. */
 export function returnToCopy(tx: Transaction, volume: string, node: Node): void {
   const place = locationOf(node);
+  if (hasVolume(node, volume) === false)
+    throw new ConflictError(`volume ${volume} is missing on ${place.name}: see 'weft volume ls'`);
   const isThere = ({ nodeID }: VolumePlace) => nodeID === node.id;
   const users = tx.list("task").filter((task) => isUser(task, volume));
   const lacking = (claims: readonly PlacedClaim[]) =>
@@ -31,7 +34,7 @@ export function returnToCopy(tx: Transaction, volume: string, node: Node): void 
       ? claim.left?.some(isThere) === true || ofLacking.has(claimKeyOf(claim))
       : claim.left?.some(isThere) === true && ofLacking.has(claimKeyOf({ ...claim, volume }));
   const claims = before.map((each) =>
-    returns(each) ? { claim: withLeft(each.claim), place } : each,
+    returns(each) ? claimOn({ ...each.claim.left?.find(isThere), ...place }, each.claim) : each,
   );
   const moving = lacking(claims);
   if (moving.length === 0 && !before.some(returns)) {
@@ -41,20 +44,42 @@ export function returnToCopy(tx: Transaction, volume: string, node: Node): void 
   }
   for (const task of moving) checkTakes(node, tx.get("service", task.serviceID));
   putClaims(tx, claims);
-  for (const task of moving) dismiss(tx, task);
+  // A task that is still stopping would be recorded as the writer of another copy.
+  const returned = new Set(before.filter(returns).map(({ claim }) => claimKeyOf(claim)));
+  const stopping = tx
+    .list("task")
+    .filter((task) => isUsing(task) && !isWanted(task))
+    .filter((task) => claimsMadeBy(task).some((claim) => returned.has(claimKeyOf(claim))));
+  for (const task of [...moving, ...stopping]) dismiss(tx, task);
 }
 
-/** Ends the claims on these nodes' copies. A task on an absent one of them no longer takes its slot back. */
+/** Ends the claims on these nodes' copies. A task on an absent one of them does not take its slot back. */
 export function forgetCopies(tx: Transaction, volume: string, nodeIDs: ReadonlySet<string>): void {
+  forgetLeftCopies(tx, volume, nodeIDs);
+  const claims = placedClaims(tx).flatMap((each) =>
+    each.claim.volume === volume && nodeIDs.has(each.place.nodeID)
+      ? withoutOwnCopy(each.claim)
+      : each,
+  );
+  putClaims(tx, claims);
+}
+
+/** Gives up the writes of the replicas that have left these copies. Other tasks may continue to use them. */
+export function forgetLeftCopies(
+  tx: Transaction,
+  volume: string,
+  nodeIDs: ReadonlySet<string>,
+): void {
   const isKept = ({ nodeID }: VolumePlace) => !nodeIDs.has(nodeID);
-  const claims = placedClaims(tx).flatMap(({ claim, place }) => {
-    if (claim.volume !== volume) return { claim, place };
-    return isKept(place) ? { claim: withLeft(claim, claim.left?.filter(isKept)), place } : [];
-  });
+  const claims = placedClaims(tx).map(({ claim, place }) => ({
+    claim: claim.volume === volume ? withLeft(claim, claim.left?.filter(isKept)) : claim,
+    place,
+  }));
   putClaims(tx, claims);
   for (const nodeID of nodeIDs) {
-    for (const task of tx.tasksOfNode(nodeID)) {
-      if (isOriginal(task, tx.get("node", nodeID)) && follows(task, volume)) dismiss(tx, task);
+    for (const task of tx.tasksOfNode(nodeID).filter((each) => follows(each, volume))) {
+      if (isOriginal(task, tx.get("node", nodeID)) || (isUsing(task) && !isWanted(task)))
+        dismiss(tx, task);
     }
   }
 }

@@ -1,8 +1,11 @@
 /** Writes the claims on local volumes to the nodes, and those of removed nodes to the cluster. */
+
+import { defined } from "../../base/data/defined.ts";
 import type { VolumeClaim, VolumePlace } from "../../shared/cluster/objects.ts";
 import { findCluster } from "../store/queries/finders.ts";
 import type { Transaction } from "../store/store.ts";
 import type { PlacedClaim } from "./volume-claims.ts";
+import { leftCopiesOf } from "./volume-claims.ts";
 
 /** Claims of removed nodes that the cluster keeps. The oldest ones are forgotten, and cause no warning. */
 const LOST_CLAIMS_MAX = 1_000;
@@ -27,4 +30,22 @@ export function putClaims(tx: Transaction, claims: readonly PlacedClaim[]): void
 export function withLeft(before: VolumeClaim, left: readonly VolumePlace[] = []): VolumeClaim {
   const { left: _left, ...claim } = before;
   return left.length === 0 ? claim : { ...claim, left };
+}
+
+/** The claim on another copy, with these copies beside it. */
+export function claimOn(
+  { nodeID, name, firstUse }: VolumePlace,
+  { volume, service, slot }: VolumeClaim,
+  left: readonly VolumePlace[] = [],
+): PlacedClaim {
+  return {
+    claim: withLeft({ volume, service, slot, ...defined({ firstUse }) }, left),
+    place: { nodeID, name },
+  };
+}
+
+/** Ends a claim. The copy that its replica has written before takes over, so that it is not forgotten. */
+export function withoutOwnCopy(claim: VolumeClaim): readonly PlacedClaim[] {
+  const written = leftCopiesOf(claim).filter(({ isUnknown }) => isUnknown !== true);
+  return written.slice(-1).map((last) => claimOn(last, claim, written.slice(0, -1)));
 }

@@ -1,7 +1,13 @@
 /** The records of the nodes on which replicas have their data. */
 import { onceForEach } from "../../base/data/memo.ts";
-import type { Node, Task, VolumeClaim, VolumePlace } from "../../shared/cluster/objects.ts";
-import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import type {
+  Node,
+  Service,
+  Task,
+  VolumeClaim,
+  VolumePlace,
+} from "../../shared/cluster/objects.ts";
+import { followedVolumesOf, hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
 import { findCluster } from "../store/queries/finders.ts";
 import type { Snapshot } from "../store/store.ts";
 
@@ -13,13 +19,44 @@ export interface PlacedClaim {
 /** The slot in a job's claim. Those of replicas begin with 1. */
 export const JOB_SLOT = 0;
 
-/** All claims, also those on removed nodes. */
+const NONE: readonly PlacedClaim[] = [];
+
+/** All claims, also those on removed nodes. The list stays the same while no node or claim changes. */
 export function placedClaims(snapshot: Snapshot): readonly PlacedClaim[] {
-  const ofNodes = snapshot.list("node").flatMap((node) => {
-    const place = locationOf(node);
-    return (node.volumeClaims ?? []).map((claim) => ({ claim, place }));
-  });
-  return [...(findCluster(snapshot)?.lostVolumeClaims ?? []), ...ofNodes];
+  return claimsOf(snapshot.list("node"))(findCluster(snapshot)?.lostVolumeClaims ?? NONE);
+}
+
+const claimsOf = onceForEach((nodes: readonly Node[]) =>
+  onceForEach((lost: readonly PlacedClaim[]): readonly PlacedClaim[] => [
+    ...lost,
+    ...nodes.flatMap((node) =>
+      (node.volumeClaims ?? []).map((claim) => ({ claim, place: locationOf(node) })),
+    ),
+  ]),
+);
+
+/** All claims by their service's name. */
+export function claimantsIn(snapshot: Snapshot): ReadonlyMap<string, readonly PlacedClaim[]> {
+  return byService(placedClaims(snapshot));
+}
+
+const byService = onceForEach((claims: readonly PlacedClaim[]) =>
+  Map.groupBy(claims, ({ claim }) => claim.service),
+);
+
+/** Undefined while the claim's service is removed. */
+export function serviceOf(snapshot: Snapshot, { service }: VolumeClaim): Service | undefined {
+  return byName(snapshot.list("service")).get(service);
+}
+
+/** A damaged service may lack its spec. */
+const byName = onceForEach(
+  (services: readonly Service[]) => new Map(services.map((each) => [each.spec?.name, each])),
+);
+
+/** The other copies of a claim that still exist, as far as the managers know. */
+export function leftCopiesOf({ left = [] }: VolumeClaim): readonly VolumePlace[] {
+  return left.filter(({ isMissing }) => isMissing !== true);
 }
 
 export function locationOf({ id, spec, description }: Node): VolumePlace {
@@ -47,7 +84,9 @@ export function claimsMadeBy(task: Task): readonly VolumeClaim[] {
 
 /** Whether the task's slot has data on the node. */
 export function hasClaimOn(node: Node, task: Task): boolean {
-  return claimsMadeBy(task).some((claim) => claimKeysOn(node).has(claimKeyOf(claim)));
+  return claimsMadeBy(task).some(
+    (claim) => claimKeysOn(node).has(claimKeyOf(claim)) && hasVolume(node, claim.volume) !== false,
+  );
 }
 
 export const claimKeysOn = onceForEach(

@@ -187,7 +187,7 @@ test("the claim follows a failover, and returns with its node", async () => {
   assert.deepEqual(claims(cluster), ["data db.1 n2 left n1"]);
   await cluster.changeNode("n1", { state: "ready" });
   await update(cluster, "db");
-  assert.deepEqual([claims(cluster), places(cluster, "db")], [["data db.1 n1"], ["n1"]]);
+  assert.deepEqual([claims(cluster), places(cluster, "db")], [["data db.1 n1 left n2"], ["n1"]]);
 });
 
 test("a stack that is deployed while its node is away returns to that node", async () => {
@@ -198,7 +198,7 @@ test("a stack that is deployed while its node is away returns to that node", asy
   await cluster.advance(WAIT_MS);
   assert.deepEqual(places(cluster, "db"), ["n2"]);
   await cluster.changeNode("n1", { state: "ready" });
-  assert.deepEqual([claims(cluster), places(cluster, "db")], [["data db.1 n1"], ["n1"]]);
+  assert.deepEqual([claims(cluster), places(cluster, "db")], [["data db.1 n1 left n2"], ["n1"]]);
 });
 
 test("an update's prepared task keeps its node through a short absence", async () => {

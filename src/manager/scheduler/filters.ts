@@ -12,7 +12,8 @@ import type { Mount, Node, Placement, Task } from "../../shared/cluster/objects.
 import { isSamePlugin } from "../../shared/cluster/plugin-names.ts";
 import { containerOptionsOf } from "../../shared/cluster/tasks/container-labels.ts";
 import { mountedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
-import { freezeOf, markAgainst, unusableCopies } from "../local-volumes/move-marks.ts";
+import type { ClosedCopy } from "../local-volumes/closed-copies.ts";
+import { closedCopyOn } from "../local-volumes/closed-copies.ts";
 import { hasEncryption, whyNotEncrypting } from "../store/queries/encryption.ts";
 import { devicePathsOf } from "../store/queries/wanted-devices.ts";
 import type { Snapshot } from "../store/store.ts";
@@ -34,7 +35,7 @@ export type Obstacle =
   | { readonly kind: "device"; readonly path: string }
   | { readonly kind: "host-port"; readonly port: string }
   | { readonly kind: "max-replicas"; readonly limit: number }
-  | { readonly kind: "unusable-copy"; readonly volume: string; readonly state: string }
+  | ({ readonly kind: "unusable-copy" } & ClosedCopy)
   | { readonly kind: "volume"; readonly problems: readonly string[] };
 
 export interface Filter {
@@ -217,21 +218,17 @@ const clusterVolumes: FilterFactory = (task, _snapshot, volumes) => {
   };
 };
 
-/** No task starts on a copy that `weft volume move` fills, has frozen, or has left behind. */
+/** No task starts on a copy that `weft volume move` fills, has frozen or has left behind, or creates one that is missed. */
 const usableCopies: FilterFactory = (task, snapshot) => {
-  if (unusableCopies(snapshot).length === 0 || mountedVolumesOf(task).length === 0)
-    return undefined;
+  if (mountedVolumesOf(task).length === 0) return undefined;
   const obstacles = ({ node }: NodeInfo): readonly Obstacle[] => {
-    const mark = markAgainst(snapshot, task, node);
-    const volume = mark?.volume ?? freezeOf(snapshot, task, node.id)?.volumes[0];
-    return volume === undefined
-      ? []
-      : [{ kind: "unusable-copy", volume, state: mark?.state ?? "moving" }];
+    const closed = closedCopyOn(snapshot, task, node);
+    return closed === undefined ? [] : [{ kind: "unusable-copy", ...closed }];
   };
   return {
     accepts: (info) => obstacles(info).length === 0,
     obstacles,
-    explain: (nodes) => `unusable copy of a moved volume on ${count(nodes)}`,
+    explain: (nodes) => `unusable copy of a volume on ${count(nodes)}`,
   };
 };
 

@@ -1,8 +1,7 @@
 /** Decides whether the stop of some tasks would make room for another one. After a typing error, no stop helps. Pure. */
 import { onceForEach } from "../../base/data/memo.ts";
 import type { Node, Task } from "../../shared/cluster/objects.ts";
-import { staysWithVolumes } from "../../shared/cluster/volumes/local-volumes.ts";
-import { VolumeHomes } from "../local-volumes/volume-homes.ts";
+import { placeOf } from "../local-volumes/task-place.ts";
 import type { Snapshot } from "../store/store.ts";
 import { NodeInfo, usageOf } from "./node-info.ts";
 import { Pipeline } from "./pipeline.ts";
@@ -30,8 +29,9 @@ export class FreedRoom {
   #nodesFor(task: Task): readonly Node[] {
     const own = this.#snapshot.get("node", task.nodeID ?? "");
     if (own !== undefined) return [own];
-    const isBound = staysWithVolumes(task.serviceAnnotations.labels);
-    const [homes] = isBound ? new VolumeHomes(this.#snapshot).of(task) : [];
-    return homes ?? this.#snapshot.list("node");
+    const place = placeOf(this.#snapshot, task);
+    if (place.kind === "wait" && place.reason === "missing") return [];
+    const isBound = place.kind === "run" && !Number.isFinite(place.waitMs);
+    return isBound ? place.nodes : this.#snapshot.list("node");
   }
 }

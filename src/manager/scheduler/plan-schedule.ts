@@ -8,13 +8,14 @@ import type { Node, Task } from "../../shared/cluster/objects.ts";
 import { sameValue } from "../../shared/cluster/same-value.ts";
 import { isDeferred, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
-import { freezeOf } from "../local-volumes/move-marks.ts";
+import { withRequiredVolumes } from "../local-volumes/closed-copies.ts";
+import { NewUsers } from "../local-volumes/copy-ranking.ts";
+import { placeOf, type TaskPlace } from "../local-volumes/task-place.ts";
 import { hasClaimOn } from "../local-volumes/volume-claims.ts";
-import { VolumeHomes } from "../local-volumes/volume-homes.ts";
 import type { Snapshot } from "../store/store.ts";
 import { Candidates } from "./candidates.ts";
 import { awaitsDeviceReports } from "./device-reports.ts";
-import { type HomeWaits, homeWaitMsOf } from "./home-waits.ts";
+import type { HomeWaits } from "./home-waits.ts";
 import { NodeInfo, reservationsOf, usageOf } from "./node-info.ts";
 import { Pipeline } from "./pipeline.ts";
 import { FAILURES_MAX, type RecentFailures } from "./recent-failures.ts";
@@ -23,6 +24,7 @@ import { needsVolumes, VolumeUses } from "./volume-uses.ts";
 const PENDING_MESSAGE = "pending task scheduling";
 /** Begins the error of a task that waits for the node with its local volumes. */
 export const AWAITS_HOME = "waiting for the node with its volume";
+const AWAITS_VOLUME = "waiting for its missing volume";
 
 export interface SchedulePlan {
   /** Tasks with a new node or a new reason why they have none. */
@@ -65,7 +67,7 @@ export function planSchedule(
   const now = new Date(init.nowMs).toISOString();
   const infos = nodeInfosOf(snapshot, pending);
   const volumes = new VolumeUses(snapshot);
-  const homes = new VolumeHomes(snapshot);
+  const newUsers = new NewUsers();
   const changed: Task[] = [];
   let group: ServiceGroup | undefined;
   let examined = 0;
@@ -75,7 +77,7 @@ export function planSchedule(
     let placed: Task;
     try {
       if (group?.includes(task) !== true)
-        group = new ServiceGroup(task, infos, { ...init, snapshot, volumes, homes });
+        group = new ServiceGroup(task, infos, { ...init, snapshot, volumes, newUsers });
       placed = group.place(task, now);
     } catch (error) {
       init.onFailure(task, error);
@@ -90,7 +92,7 @@ export function planSchedule(
 interface GroupInit extends ScheduleInit {
   readonly snapshot: Snapshot;
   readonly volumes: VolumeUses;
-  readonly homes: VolumeHomes;
+  readonly newUsers: NewUsers;
 }
 
 /** Adjacent tasks of one service with the same needs. */
@@ -134,10 +136,13 @@ class ServiceGroup {
 
   place(task: Task, now: string): Task {
     // A refusal would begin the wait after which a task starts elsewhere.
-    if (this.#awaitsReports || freezeOf(this.#init.snapshot, task) !== undefined) return task;
+    if (this.#awaitsReports) return task;
+    const place = placeOf(this.#init.snapshot, task, this.#init.newUsers);
+    if (place.kind === "wait")
+      return place.reason === "move" ? task : refused(task, AWAITS_VOLUME, now);
     if (task.nodeID !== undefined) return this.#confirm(task, task.nodeID, now);
     const assign = (info: NodeInfo) => this.#assigned(task, info, now);
-    const atHome = this.#placeAtHome(task, assign, now);
+    const atHome = place.kind === "run" ? this.#placeAtHome(task, place, now) : undefined;
     if (atHome !== undefined) return atHome;
     this.#candidates ??= this.#candidatesAmong((info) => !this.#lacksDevice(info));
     const placed = this.#candidates.place(assign);
@@ -150,9 +155,10 @@ class ServiceGroup {
   }
 
   /** Puts the task on a node with its local volumes, or lets it wait for one. Undefined if any node will do. */
-  #placeAtHome(task: Task, assign: (info: NodeInfo) => Task, now: string): Task | undefined {
-    const { homes, waits, snapshot, monotonicMs } = this.#init;
-    for (const [rank, nodes] of homes.of(task).entries()) {
+  #placeAtHome(task: Task, place: TaskPlace & { kind: "run" }, now: string): Task | undefined {
+    const { waits, monotonicMs } = this.#init;
+    const assign = (info: NodeInfo) => this.#assigned(task, info, now);
+    for (const [rank, nodes] of [place.nodes, ...place.fallbacks].entries()) {
       const infos = new Set(nodes.flatMap(({ id }) => this.#infos.get(id) ?? []));
       // A task that has lacked a device there has left an empty volume.
       const isUseful = (info: NodeInfo) => !this.#lacksDevice(info) || hasClaimOn(info.node, task);
@@ -161,8 +167,7 @@ class ServiceGroup {
         assign,
       );
       if (placed !== undefined) return placed;
-      if (rank > 0 || waits.isOver(task.id, homeWaitMsOf(snapshot, task, nodes), monotonicMs))
-        continue;
+      if (rank > 0 || waits.isOver(task.id, place.waitMs, monotonicMs)) continue;
       const reason = this.#pipeline.explain([...infos]);
       return refused(task, `${AWAITS_HOME}: ${reason}`, now);
     }
@@ -189,8 +194,8 @@ class ServiceGroup {
   }
 
   #assigned(task: Task, info: NodeInfo, now: string): Task {
-    const placed = assigned(task, info, now);
-    this.#init.homes.add(placed);
+    const placed = withRequiredVolumes(this.#init.snapshot, assigned(task, info, now), info.node);
+    this.#init.newUsers.add(placed);
     const volumes = this.#init.volumes.choose(task, info.node) ?? [];
     if (volumes.length === 0) return placed;
     const withVolumes = { ...placed, volumes };

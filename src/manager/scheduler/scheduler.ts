@@ -144,7 +144,8 @@ export class Scheduler implements Startable {
 /** Whether a task became pending or got other labels, a node or a volume changed, or a task released its resources. */
 function concerns(change: Change): boolean {
   if (change.kind === "node" || change.kind === "volume") return true;
-  if (change.kind === "cluster") return change.object.unusableCopies !== undefined;
+  if (change.kind === "cluster")
+    return (change.object.unusableCopies ?? change.object.volumePolicy) !== undefined;
   if (change.kind !== "task") return false;
   if (change.action !== "update") return true;
   const { object, old } = change;

@@ -87,8 +87,8 @@ export class MoveReaper implements Startable {
 
 /** Only a leader of 0.3.0 starts a task on a stale copy. That copy then has the newest writes, and `weft why` warns. */
 function isObsolete(snapshot: Snapshot, copy: UnusableCopy): boolean {
-  const { volume, moveID, state } = copy;
-  if (volumeMoves(snapshot).some(({ id }) => id === moveID)) return false;
+  const { volume, state } = copy;
+  if (volumeMoves(snapshot).some(({ volumes }) => volumes.includes(volume))) return false;
   return snapshot.list("node").some((node) => {
     if (!isCopyOn(snapshot, copy, node)) return false;
     if (state === "stale" && claimsOn(node).has(volume)) return true;

@@ -34,11 +34,17 @@ export function findMove(snapshot: Snapshot, id: string): VolumeMove {
 
 export function beginMove(tx: Transaction, begun: Omit<VolumeMove, "phase" | "renewals">): void {
   const move = { ...begun, phase: "preparing", renewals: 0 } as const;
-  const partial = move.volumes.map(
-    (volume): UnusableCopy => ({ volume, place: move.to, state: "partial", moveID: move.id }),
+  // The receiver creates an empty volume. An earlier move's copy keeps its state until the first write.
+  const target = findNode(tx, move.to.nodeID);
+  const created = partialCopies(move).filter(
+    ({ volume }) => markOf(tx, volume, target) === undefined,
   );
-  putMarks(tx, [...marksBesideTarget(tx, move), ...partial]);
+  putMarks(tx, [...unusableCopies(tx), ...created]);
   putMoves(tx, [...volumeMoves(tx), move]);
+}
+
+function partialCopies({ id, volumes, to }: VolumeMove): readonly UnusableCopy[] {
+  return volumes.map((volume) => ({ volume, place: to, state: "partial", moveID: id }));
 }
 
 /** Renews the move. It also enters `wanted`, if that is the next phase and nothing is awaited. */
@@ -50,6 +56,8 @@ export function advanceMove(tx: Transaction, id: string, wanted?: MovePhase): vo
   const isNext =
     wanted !== undefined && wanted === MOVE_PHASES[MOVE_PHASES.indexOf(move.phase) + 1];
   const phase = isNext && awaited === undefined ? wanted : move.phase;
+  if (phase === "copying" && move.phase !== "copying")
+    putMarks(tx, [...marksBesideTarget(tx, move), ...partialCopies(move)]);
   if (phase === "moved" && move.phase !== "moved") exchangeCopies(tx, move);
   const renewed = { ...move, phase, renewals: move.renewals + 1 };
   putMoves(

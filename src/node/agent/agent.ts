@@ -29,7 +29,7 @@ import type {
 import type { NodeCertificates } from "../../shared/protocol/host-certificates.ts";
 import type { NodeNAT } from "../datapath/index.ts";
 import type { FloatingAddresses } from "../floating/floating-addresses.ts";
-import { type Interfaces } from "../keeper/own-interfaces.ts";
+import type { Interfaces } from "../keeper/own-interfaces.ts";
 import type { KeeperClient } from "../keeper/protocol.ts";
 import type { HttpProxy } from "../proxy/proxy.ts";
 import type { Runtime } from "../runtime/runtime.ts";
@@ -234,7 +234,13 @@ export class Agent implements Startable, SessionHandler {
     });
     this.#logs = new TaskLogs({ nodeID, runtime, worker });
     this.queries = new NodeQueries({ ...shared, datapath, proxy: this.#proxy, ports });
-    this.departure = new NodeDeparture({ ...shared, link, applier, worker, silent: this.#silent });
+    this.departure = new NodeDeparture({
+      ...sharedWith("NodeDeparture"),
+      link,
+      applier,
+      worker,
+      silent: this.#silent,
+    });
     facts.watch(["description"], () => this.#described.resolve());
     const { floating } = components;
     facts.watch(["applied"], () => facts.now.applied && floating.setMesh(facts.now.applied.mesh));

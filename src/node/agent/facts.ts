@@ -41,6 +41,8 @@ export interface NodeFacts {
   readonly runtime: RuntimeAnswers;
   /** How often the runtime has reported a new or removed volume. */
   readonly volumeEvents: number;
+  /** The host shuts down in order. */
+  readonly isShuttingDown: boolean;
   /** Announced by the nodes themselves, which is newer than the managers' mesh. */
   readonly announced: EndpointOverrides;
   /** Endpoints that the keeper has made for containers. Undefined until it has answered once. */
@@ -163,6 +165,7 @@ export interface Writers {
     | "tunnelBroken"
     | "certificates";
   Worker: "tasks" | "runtime" | "volumeEvents";
+  NodeDeparture: "isShuttingDown";
   KeeperLink: "endpoints" | "portResults";
   NodePorts: "claims";
   SilentTasks: "silent";
@@ -205,6 +208,7 @@ const NOTHING_KNOWN: NodeFacts = {
   tasks: new Map(),
   runtime: { state: "unknown" },
   volumeEvents: 0,
+  isShuttingDown: false,
   announced: new Map(),
   endpoints: undefined,
   portResults: new Map(),

@@ -4,7 +4,7 @@ import type { Logger } from "../../base/logger.ts";
 import { DEFAULT_STOP_GRACE_MS } from "../../shared/cluster/services/service-defaults.ts";
 import { stopGraceMsOf } from "../../shared/cluster/tasks/stop-times.ts";
 import type { Runtime } from "../runtime/runtime.ts";
-import type { FactReader, NodeFacts } from "./facts.ts";
+import type { FactsOf, NodeFacts } from "./facts.ts";
 import type { KeeperLink } from "./keeper-link.ts";
 import type { MeshApplier } from "./mesh/applier.ts";
 import type { SilentTasks } from "./tasks/silent-tasks.ts";
@@ -20,7 +20,7 @@ const LEFT_MESH_MS_MAX = 2_000;
 const ANNOUNCED_MS = 500;
 
 export interface NodeDepartureComponents {
-  readonly facts: FactReader;
+  readonly facts: FactsOf<"NodeDeparture">;
   readonly runtime: Runtime;
   readonly worker: Worker;
   readonly silent: SilentTasks;
@@ -39,10 +39,11 @@ export class NodeDeparture {
 
   /**
    * The host shuts down. First the other nodes stop forwarding to tasks here. Then all tasks end. Managers learn of each
-   * end and start the successors elsewhere at once.
+   * end and start the successors elsewhere at once. Tasks with local data wait for the reboot.
    */
   async endTasks(): Promise<void> {
     const { facts, worker, silent, applier, clock } = this.#components;
+    facts.set("isShuttingDown", true);
     const served = servedElsewhere(facts.now);
     silent.giveUp(({ serviceID }) => served.has(serviceID));
     await this.#interrupt(liveTasksHere(facts.now, served));

@@ -1,6 +1,6 @@
 /** This node's description: the runtime's own and the host's addresses. Both are read again at intervals. */
 
-import { type Clock, type Timer } from "../../base/clock.ts";
+import type { Clock, Timer } from "../../base/clock.ts";
 import { defined, present } from "../../base/data/defined.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -77,6 +77,7 @@ export class NodeDescriber implements Startable {
         "failingRoutes",
         "hostProblems",
         "floating",
+        "isShuttingDown",
       ],
       () => this.#check(),
     );
@@ -200,7 +201,7 @@ export class NodeDescriber implements Startable {
       csi,
       ...present({ volumes }),
       ...(Object.keys(devices).length === 0 ? {} : { devices }),
-      ...present({ floating }),
+      ...present({ floating, isShuttingDown: facts.now.isShuttingDown }),
       ...defined({ runtimeProblem, survivingTasks, localVolumes: this.#localVolumes.names }),
       ...present({ failingRoutes, hostProblems, kernelProblems, proxyProblems }),
     };

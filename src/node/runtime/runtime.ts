@@ -149,6 +149,12 @@ export type RuntimeEvent =
   /** A named volume was created or removed. */
   | { readonly kind: "volume" };
 
+export interface RuntimeVolume {
+  readonly driver: string;
+  readonly options: Readonly<Record<string, string | undefined>>;
+  readonly labels: Readonly<Record<string, string | undefined>>;
+}
+
 export interface EnsureImageInit {
   /** The CLI's X-Registry-Auth: base64url of JSON. */
   readonly registryAuth?: string | undefined;
@@ -197,6 +203,8 @@ export interface Runtime {
   hasOtherPlugins(): Promise<boolean>;
   /** The sorted names of the volumes on the host's own disks, without anonymous ones. */
   localVolumes(): Promise<readonly string[]>;
+  /** Undefined if no volume has this name. */
+  inspectVolume(name: string): Promise<RuntimeVolume | undefined>;
   /** The file system with images, containers and volumes. Known after `describe`, and also while the runtime is away. */
   disk(): Promise<DiskSpace | undefined>;
   /** The host's IDs of root in containers. Their other users and groups count from there. */

@@ -16,6 +16,8 @@ interface Situation {
   readonly series: Readonly<Record<string, string | number>>;
   /** The alerts that fire in minute 20, with their labels. No others may. */
   readonly firing: readonly string[];
+  /** The only alert's labels and texts. */
+  readonly notice?: { readonly exp_labels: object; readonly exp_annotations: object };
 }
 
 const SITUATIONS: Readonly<Record<string, Situation>> = {
@@ -71,8 +73,18 @@ const SITUATIONS: Readonly<Record<string, Situation>> = {
     series: {
       ...service("db", 1, "warning"),
       'weft_service_problems{service="db",kind="data-elsewhere",severity="warning"}': 1,
+      'weft_volume_diverged_timestamp_seconds{service="db",volume="data",node="n2",use="last"}': 60,
+      'weft_volume_diverged_timestamp_seconds{service="db",volume="data",node="n3",use="first"}': 120,
     },
     firing: ['WeftDataElsewhere service="db"'],
+    notice: {
+      exp_labels: { service: "db" },
+      exp_annotations: {
+        summary: "db runs without its data. 'weft why' says where the data is.",
+        description:
+          "data on n2: last use at 1970-01-01 00:01:00 +0000 UTC. data on n3: first use at 1970-01-01 00:02:00 +0000 UTC. ",
+      },
+    },
   },
   "scheduled jobs that wait, run, or have not succeeded for hours": {
     series: {
@@ -146,7 +158,7 @@ describe("the manual's alerts", { skip }, () => {
   });
 });
 
-function check({ series, firing }: Situation): void {
+function check({ series, firing, notice }: Situation): void {
   const input = Object.entries({ weft_manager_leader: 1, ...series }).map(([selector, values]) => ({
     series: scraped(selector),
     values: typeof values === "number" ? `${values}x20` : values,
@@ -156,7 +168,11 @@ function check({ series, firing }: Situation): void {
     return { labels: `ALERTS{alertname="${name}",alertstate="firing",${labels}}`, value: 1 };
   });
   const query = { expr: 'ALERTS{alertstate="firing"}', eval_time: "20m", exp_samples: samples };
-  const tests = [{ interval: "1m", input_series: input, promql_expr_test: [query] }];
+  const alertname = firing[0]?.split(" ")[0];
+  const texts = notice && [{ eval_time: "20m", alertname, exp_alerts: [notice] }];
+  const tests = [
+    { interval: "1m", input_series: input, promql_expr_test: [query], alert_rule_test: texts },
+  ];
   using directory = mkdtempDisposableSync(join(tmpdir(), "weft-alerts-"));
   const { path: cwd } = directory;
   writeFileSync(join(cwd, "rules.yml"), RULES);

@@ -5,6 +5,7 @@ import { labUnavailable } from "../../../src/lab/requirements.ts";
 import { until } from "../../../src/lab/until.ts";
 import { type RunningTask, Swarm, weft } from "../../support/swarm.ts";
 
+const VOLUMES = "/var/lib/docker/volumes";
 const WAIT_MS = 240_000;
 /** Each task notes its start and its end. After its stop signal it continues until the file `go` exists. */
 const DATABASE = [
@@ -75,8 +76,17 @@ test("a database stays with its volume, has one writer, and reports a move", {
   await inside(second, "touch /data/go");
   await swarm.docker("node", "update", "--availability", "drain", "n2");
   await shows(/without its data: volume shop_data has it on n2/, "why", "shop_db");
-  await shows(/n1 +shop_db\.1\nshop_data +n2 +- +left behind by shop_db\.1/, "volume", "ls");
+  await shows(
+    /n1 +shop_db\.1 +used since .*\nshop_data +n2 +- +left behind by shop_db\.1; used from /,
+    "volume",
+    "ls",
+  );
   assert.match(await swarm.ps("shop_db"), /without its data/);
+  assert.match(
+    await swarm.docker("node", "inspect", "--pretty", "n2"),
+    /n2 is drained, and has data of shop_db/,
+  );
+  assert.match((await n1.docker(["info"])).stderr, /WARNING: node n2 is drained/);
   await inside(await database(), "touch /data/go");
 
   await swarm.docker("node", "update", "--availability", "active", "n2");
@@ -94,4 +104,31 @@ test("a database stays with its volume, has one writer, and reports a move", {
   await n2.engineOk(["volume", "rm", "shop_data"]);
   await shows(/^VOLUME.*\nshop_data +n1 +shop_db\.1\n$/, "volume", "ls");
   assert.doesNotMatch((await weft(n1, "why", "shop_db")).stdout, /without its data/);
+
+  const risk = /can start shop_db on an empty volume[^]*weft volume policy stay/;
+  for (const command of ["why", "doctor"]) assert.match((await weft(n1, command)).stdout, risk);
+  assert.match((await weft(n1, "volume", "policy", "stay")).stdout, /^stay/);
+  assert.doesNotMatch((await weft(n1, "why")).stdout, risk);
+
+  // The host boots without the disk of its volumes, and gets it back.
+  await inside(await database(), "echo row >/data/rows");
+  await n1.crash();
+  await n1.restart({ engine: false, daemon: false });
+  await n1.execOk(["mount", "-t", "tmpfs", "empty", VOLUMES]);
+  await Promise.all([n1.startUnit(), n1.startEngine()]);
+  await shows(
+    /volume shop_data is missing on n1[^]*weft volume forget shop_data n1/,
+    "why",
+    "shop_db",
+  );
+  assert.equal((await n1.engineOk(["volume", "ls", "-q"])).trim(), "");
+  await n1.stopEngine();
+  await n1.execOk(["umount", VOLUMES]);
+  await n1.startEngine();
+  assert.equal((await inside(await database(), "cat /data/rows")).trim(), "row");
+
+  await n1.engineOk(["volume", "create", "files"]);
+  const mount = "src=files,dst=/files,volume-opt=type=tmpfs,volume-opt=device=tmpfs";
+  await swarm.create("site", "--init", "--mount", mount, "busybox", "sleep", "9999");
+  await shows(/volume files on n1 has other driver options/, "why", "site");
 });

@@ -109,6 +109,12 @@ describe("weft volume move", { skip: (await labUnavailable()) ?? false }, () => 
       .replace("user:55", `user:${MAPPED_ROOT + 55}`);
     assert.equal(await inFiles(n2, LISTING), mapped);
     assert.equal(await inFiles(n1, LISTING), original);
+    await n2.engineOk(
+      "run -d --name plain --network none -v files:/files postgres sleep 9999".split(" "),
+    );
+    assert.match(await move(1, "files", "n1"), /Nothing was copied to n1/);
+    await n2.engineOk(["rm", "-f", "plain"]);
+    assert.match((await weft(n1, "volume", "ls")).stdout, /n1 +- +stale copy/);
     // Neither the size nor the time shows this change.
     await inFiles(
       n1,

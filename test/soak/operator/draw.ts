@@ -5,6 +5,7 @@ import type { Life } from "../life.ts";
 import { namedRandom } from "../named-random.ts";
 import { drainNode, killDaemon, type Operation, restartEngine } from "../operations.ts";
 import { deploy, deployDuringMigration, prune, removeAndDeploy, tryStack } from "./deploys.ts";
+import { drainRound } from "./drain-round.ts";
 import { changeVersion, fillDisk, losePower, reboot, stopAndStart } from "./hosts.ts";
 import {
   cut,
@@ -35,6 +36,7 @@ export function* operatorsOperations(
       tryStack(life),
       deployDuringMigration(life),
       prune(life),
+      ...(["stay", "leave"] as const).map((policy) => drainRound(life, policy)),
       moveVolume(life, seed < 0.5),
       drainNode(between(random, 1, 3)),
       killDaemon(between(random, 1, 3)),

@@ -107,7 +107,7 @@ export function fillDisk(life: Life, host: Host): Operation {
 }
 
 /** Stops the units in systemd's order. */
-async function shutDown(host: Host): Promise<void> {
+export async function shutDown(host: Host): Promise<void> {
   writeFileSync(host.path(`${OWN_PROGRAMS}/systemctl`), "#!/bin/sh\necho stopping\n", {
     mode: 0o755,
   });

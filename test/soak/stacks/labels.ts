@@ -57,7 +57,7 @@ const CONTAINER: Table<App> = {
 };
 
 const DATABASE: Table<void> = {
-  // With `leave`, a drain loses the rows by design.
+  // With `leave`, a drain leaves the rows behind. operator/drain-round.ts tries both policies.
   "weft.volumes": () => "stay",
   "weft.failover.after": (random) => maybe(random, "2m", "never"),
   "weft.drain.timeout": (random) => maybe(random, "0", "2s"),

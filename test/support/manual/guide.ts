@@ -12,6 +12,8 @@ import { type CommandStep, isAsShown, type Step, stepsOf } from "./page-steps.ts
 export interface GuideOptions {
   /** Texts of the page, and the lab's values for them. A function is called when its text is reached. */
   readonly replace?: Readonly<Record<string, string | (() => Promise<string>)>>;
+  /** Machines of the page, and the ones that type their commands. */
+  readonly machines?: Readonly<Record<string, string>>;
   /** Commands that cannot run in a lab. */
   readonly skip?: RegExp;
   /** Further commands that are repeated until they print what the page shows. */
@@ -88,7 +90,9 @@ export class Guide {
 
   /** The command must print what the page shows. If the page shows nothing, it must succeed. */
   async #type({ machine: name, text, output }: CommandStep): Promise<true> {
-    const machine = this.#machines().find((each) => each.name === name);
+    const machine = this.#machines().find(
+      (each) => each.name === (this.#options.machines?.[name] ?? name),
+    );
     assert.ok(machine, `the lab has no machine ${name}`);
     const script = [
       `mkdir -p ${this.directory}; cd ${this.directory}; exec 2>&1`,

@@ -7,6 +7,7 @@ import type {
   WhyService,
 } from "../../../daemon/api/weft/reports/why-answer.ts";
 import { LABELS } from "../../../shared/cluster/labels/label-table.ts";
+import { riskText, STAY_ADVICE } from "../../../shared/cluster/volumes/local-volumes.ts";
 
 export const EXIT = { well: 0, wrong: 1, unknown: 3, underWay: 4 } as const;
 
@@ -41,9 +42,9 @@ export function describeCluster({ Services, Nodes }: WhyAnswer): readonly string
     ...shown.map(describeService),
   ];
   const services = `${well} ${shown.length === 0 ? "" : "other "}service${well === 1 ? "" : "s"}`;
-  const held = describeHolds(Services);
-  if (blocks.length === 0) return [`No problem in the nodes and ${services}.`, ...held, CHECKED];
-  const rest = well === 0 ? [] : [[`No problem in ${services}.`, ...held]];
+  const notes = [...describeHolds(Services), ...describeRisks(Services)];
+  if (blocks.length === 0) return [`No problem in the nodes and ${services}.`, ...notes, CHECKED];
+  const rest = well === 0 ? [] : [[`No problem in ${services}.`, ...notes]];
   return [...blocks, ...rest].flatMap((block) => ["", ...block]).slice(1);
 }
 
@@ -51,6 +52,11 @@ export function describeCluster({ Services, Nodes }: WhyAnswer): readonly string
 function describeHolds(services: readonly WhyService[]): readonly string[] {
   const names = services.filter(({ Condition }) => Condition === "held").map(({ Name }) => Name);
   return names.length === 0 ? [] : [`Held by the label ${LABELS.hold.name}: ${shortList(names)}`];
+}
+
+function describeRisks(services: readonly WhyService[]): readonly string[] {
+  const names = services.filter(({ IsDataAtRisk }) => IsDataAtRisk).map(({ Name }) => Name);
+  return names.length === 0 ? [] : [`Remark: ${riskText(names)}: ${STAY_ADVICE}`];
 }
 
 /** The lines begin with an empty one. */

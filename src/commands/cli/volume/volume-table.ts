@@ -2,8 +2,10 @@
 import { shortList } from "../../../base/text/short-list.ts";
 import type {
   VolumeCopyAnswer,
+  VolumePolicyAnswer,
   VolumesAnswer,
 } from "../../../daemon/api/weft/volumes/volumes-answer.ts";
+import { useText } from "../../../shared/cluster/volumes/local-volumes.ts";
 import { align } from "../reports/mesh-table.ts";
 
 /** A cell names so many tasks, and counts the others. */
@@ -29,12 +31,29 @@ function rowOf({
   KeptFor,
   LeftBy,
   Unusable,
+  IsMissing,
+  FirstUse,
+  LastUse,
 }: VolumeCopyAnswer): string[] {
+  const use = useText(FirstUse, LastUse);
   const notes = [
+    ...(IsMissing ? ["missing"] : []),
     ...(Unusable === undefined ? [] : [`${Unusable} copy of a move`]),
     ...(KeptFor.length === 0 ? [] : [`kept for ${some(KeptFor)}`]),
     ...(LeftBy.length === 0 ? [] : [`left behind by ${some(LeftBy)}`]),
+    ...(use === "" ? [] : [`used ${use}`]),
   ];
   const node = NodeState === "ready" ? Hostname : `${Hostname} (${NodeState})`;
   return [Name, node, some(Users) || "-", notes.join("; ")];
+}
+
+export function describePolicy({ Policy, IsChosen, AtRisk }: VolumePolicyAnswer): string[] {
+  if (Policy === "stay") return ["stay: a task waits for the node with its data"];
+  return [
+    "leave: a task starts without its data if that node cannot take it",
+    ...(IsChosen
+      ? []
+      : ["This is the default. To keep tasks with their data, run 'weft volume policy stay'."]),
+    ...(AtRisk.length === 0 ? [] : [`Services at risk: ${AtRisk.join(", ")}`]),
+  ];
 }

@@ -1,5 +1,8 @@
 /** `weft volume` */
-import type { VolumesAnswer } from "../../../daemon/api/weft/volumes/volumes-answer.ts";
+import type {
+  VolumePolicyAnswer,
+  VolumesAnswer,
+} from "../../../daemon/api/weft/volumes/volumes-answer.ts";
 import { askDaemon } from "../ask-daemon.ts";
 import type { Command } from "../command.ts";
 import { dockerLine } from "../help/unknown-command.ts";
@@ -17,7 +20,7 @@ import {
 } from "../options/options.ts";
 import { UsageError } from "../usage-error.ts";
 import { runMove } from "./volume-move.ts";
-import { describeVolumes } from "./volume-table.ts";
+import { describePolicy, describeVolumes } from "./volume-table.ts";
 
 const OPTIONS = {
   host: DAEMON_HOST_OPTION,
@@ -33,17 +36,19 @@ const OPTIONS = {
 
 export const volumeCommand: Command = {
   summary: "List the local volumes of all nodes, or move them",
-  operands: "[ls | move VOLUME NODE | return VOLUME NODE | forget VOLUME NODE]",
-  operandChoices: ["ls", "move", "return", "forget"],
+  operands: "[ls | policy [stay|leave] | (move|return|forget) VOLUME NODE]",
+  operandChoices: ["ls", "policy", "move", "return", "forget"],
   description: [
     "Lists each node's named local volumes, with the tasks that use them and the replicas that have their data there. Run it on a manager.",
+    "'weft volume policy stay' lets tasks wait for the node with their data. With 'leave' they start elsewhere without it, as in Docker Swarm. A service's own labels win. Without a value, the command shows the policy.",
     "'weft volume move VOLUME NODE' copies the data while its tasks run, stops them for a last copy, and starts them on that node. 'weft volume move --from NODE [TARGET]' moves all volumes that tasks follow there. The old copies stay.",
     "'weft volume return VOLUME NODE' restarts the tasks that have left that node's copy, on that node. Other replicas stay.",
-    "'weft volume forget VOLUME NODE' gives up that node's copy as a replica's data, and ends the warning about it. It deletes no file.",
+    "'weft volume forget VOLUME NODE' gives up that node's copy as a replica's data, and ends the warning about it. It deletes no file. A task that waits for a missing volume then starts on an empty one.",
   ],
   options: OPTIONS,
   examples: [
     "weft volume ls",
+    "weft volume policy stay",
     "weft volume move shop_data n3",
     "weft volume move --from n2",
     "weft volume return shop_data n2",
@@ -59,20 +64,37 @@ export const volumeCommand: Command = {
     if (verb !== "return" && options.force) throw new UsageError("only 'return' takes --force");
     if (verb === "move" && format === "json") throw new UsageError("'move' prints no JSON");
     if (verb === "move") return await runMove(rest, options);
+    const print = <T>(answer: T, describe: (answer: T) => readonly string[]) => {
+      const text =
+        format === "json" ? JSON.stringify(answer, undefined, 2) : describe(answer).join("\n");
+      process.stdout.write(`${text}\n`);
+      return 0;
+    };
+    if (verb === "policy") return print(await askPolicy(options, rest), describePolicy);
     if (verb === "forget" || verb === "return") await choose(options, verb, rest);
     else if (!["ls", "list"].includes(verb) || rest.length > 0) {
       const docker = dockerLine("volume", operands);
       throw new UsageError(
-        `expected 'ls', 'move VOLUME NODE', 'return VOLUME NODE' or 'forget VOLUME NODE'. Docker's CLI does the rest:\n  ${docker}`,
+        `expected 'ls', 'policy', 'move VOLUME NODE', 'return VOLUME NODE' or 'forget VOLUME NODE'. Docker's CLI does the rest:\n  ${docker}`,
       );
     }
-    const answer = (await askDaemon(options.host, "/weft/volumes")) as VolumesAnswer;
-    const text =
-      format === "json" ? JSON.stringify(answer, undefined, 2) : describeVolumes(answer).join("\n");
-    process.stdout.write(`${text}\n`);
-    return 0;
+    return print(
+      (await askDaemon(options.host, "/weft/volumes")) as VolumesAnswer,
+      describeVolumes,
+    );
   },
 };
+
+async function askPolicy(
+  { host }: OptionValues<typeof OPTIONS>,
+  [name, ...rest]: readonly string[],
+): Promise<VolumePolicyAnswer> {
+  const path = "/weft/volumes/policy";
+  if (name === undefined) return (await askDaemon(host, path)) as VolumePolicyAnswer;
+  if (!["stay", "leave"].includes(name) || rest.length > 0)
+    throw new UsageError("expected 'policy stay' or 'policy leave'");
+  return (await askDaemon(host, `${path}?name=${name}`, "POST")) as VolumePolicyAnswer;
+}
 
 async function choose(
   { host, force }: OptionValues<typeof OPTIONS>,

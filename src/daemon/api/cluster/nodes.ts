@@ -1,6 +1,8 @@
 /** `/nodes`: the cluster's members. */
 
+import { present } from "../../../base/data/defined.ts";
 import { SystemError } from "../../../base/errors.ts";
+import { drainWarningOf } from "../../../manager/causes/nodes/drain-warnings.ts";
 import { nodeName } from "../../../manager/causes/words.ts";
 import { putClaims } from "../../../manager/local-volumes/volume-claim-writes.ts";
 import { placedClaims } from "../../../manager/local-volumes/volume-claims.ts";
@@ -43,7 +45,9 @@ export function listNodes(call: ApiCall): Answer {
 export function inspectNode(call: ApiCall): Answer {
   const snapshot = requireManager(call.context).store.view();
   const node = findNode(snapshot, param(call, "id"));
-  return { status: 200, body: encodeNode(asKnown(node, call.context.backend.status())) };
+  const body = encodeNode(asKnown(node, call.context.backend.status()));
+  const Message = [body.Status.Message, drainWarningOf(snapshot, node)].filter(Boolean).join("; ");
+  return { status: 200, body: { ...body, Status: { ...body.Status, ...present({ Message }) } } };
 }
 
 export async function postNodeUpdate(call: ApiCall): Promise<Answer> {

@@ -2,6 +2,7 @@
 import { hostname } from "node:os";
 import { defined, present } from "../../../base/data/defined.ts";
 import { messageOf, UnavailableError } from "../../../base/errors.ts";
+import { drainWarningOf } from "../../../manager/causes/nodes/drain-warnings.ts";
 import { findCluster } from "../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../manager/store/store.ts";
 import { warningText } from "../../../shared/cluster/nodes/manager-warning.ts";
@@ -86,6 +87,9 @@ function encodeSwarm(backend: NodeBackend) {
   const warnings = [
     ...(status.warnings ?? []).map((warning) => `WARNING: ${warningText(warning)}`),
     ...(snapshot !== undefined && countManagers(snapshot) === 2 ? [TWO_MANAGERS] : []),
+    ...(snapshot?.list("node").flatMap((node) => drainWarningOf(snapshot, node) ?? []) ?? []).map(
+      (text) => `WARNING: ${text}`,
+    ),
   ];
   return {
     NodeID: status.nodeID,

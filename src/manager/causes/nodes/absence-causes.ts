@@ -15,8 +15,10 @@ import {
   isOriginal,
 } from "../../../shared/cluster/tasks/failover.ts";
 import { isAwayWith, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { staysWithVolumes } from "../../../shared/cluster/volumes/local-volumes.ts";
+
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
+import { policyOf, staysWithVolumes } from "../../local-volumes/volume-policy.ts";
+import type { Snapshot } from "../../store/store.ts";
 import { type Cause, cause } from "../cause.ts";
 import { concerning, isGlobal, nodeOf, type Subject } from "../subject.ts";
 import { namesOf } from "../words.ts";
@@ -29,7 +31,7 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
       const node = nodeOf(snapshot, task);
       if (node === undefined || !isAwayWith(task, node)) return [];
       const isMissed = awaitsNode(task, node) || (isWanted(task) && !isTerminal(task.status.state));
-      return isMissed ? [{ task, node, wait: waitOf(task, node) }] : [];
+      return isMissed ? [{ task, node, wait: waitOf(snapshot, task, node) }] : [];
     }),
   );
   if (away.length === 0) return [];
@@ -45,17 +47,22 @@ export function absenceCauses({ snapshot, service, slots, running }: Subject): r
         kind: "node-down",
         severity: isCovered ? "warning" : "failing",
         problem: `${wait} (${absence})`,
-        fix: `${returnFix(nodes[0] as Node)}${wayOut(service)}`,
+        fix: `${returnFix(nodes[0] as Node)}${wayOut(snapshot, service, nodes)}`,
         ...concerning(tasks),
       });
     },
   );
 }
 
-function wayOut(service: Service): string {
+function wayOut(snapshot: Snapshot, service: Service, nodes: readonly Node[]): string {
   const { spec } = service;
   if (isGlobal(service)) return "";
-  const waiver = staysWithVolumes(spec.labels)
+  // The end of the wait would lead the task away from its data.
+  const hasData = nodes.some(({ volumeClaims }) =>
+    volumeClaims?.some((claim) => claim.service === spec.name),
+  );
+  if (hasData && !isJob(spec)) return "";
+  const waiver = staysWithVolumes(snapshot, spec.labels)
     ? " A removed node is not waited for."
     : " A drained or removed node is not waited for.";
   if (!isJob(spec) || spec.taskTemplate.restartPolicy?.condition !== "none") return waiver;
@@ -63,14 +70,15 @@ function wayOut(service: Service): string {
 }
 
 /** The label comes first, because `docker service ps` shortens errors. */
-function waitOf(task: Task, node: Node): string {
+function waitOf(snapshot: Snapshot, task: Task, node: Node): string {
   if (isOriginal(task, node)) return "its node has the data: the task returns with it";
   if (awaitsNode(task, node) && awaitsDaemon(task, node))
     return "the job waits for its node's daemon to report its result";
   if (!awaitsNode(task, node)) return "its node does not answer";
-  const stays = staysWithVolumes(task.serviceAnnotations.labels) && hasClaimOn(node, task);
+  const stays =
+    policyOf(snapshot, task.serviceAnnotations.labels) === "stay" && hasClaimOn(node, task);
   const label = stays
     ? `${LABELS.volumes.name}=stay`
-    : `${LABELS.failover.name}=${failoverOf(task).text}`;
+    : `${LABELS.failover.name}=${failoverOf(task, node).text}`;
   return `${label}: the task waits for its node`;
 }

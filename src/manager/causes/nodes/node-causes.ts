@@ -7,7 +7,7 @@ import { hasLeft, lacksRuntime } from "../../../shared/cluster/tasks/task-lifecy
 import { isTunnelProblem } from "../../dispatcher/nodes/network-messages.ts";
 import { type Cause, cause } from "../cause.ts";
 import { proxyCauses } from "../routes/proxy-causes.ts";
-import { nodeName } from "../words.ts";
+import { nodeName, someOf } from "../words.ts";
 import { causesOfHost } from "./host-causes.ts";
 
 /** The problems do not name the node, because they are shown with it. */
@@ -44,10 +44,15 @@ export function managerCause({ id }: Node, { problem, fix }: ManagerWarning): Ca
 /** The fix for a node that is not ready. */
 export function returnFix(node: Node): string {
   const name = nodeName(node);
-  if (hasLeft(node)) return `Remove it with 'docker node rm ${name}'.`;
+  const volumes = someOf((node.volumeClaims ?? []).map(({ volume }) => volume));
+  const removal = `Remove the node only if the data of volume ${volumes} is lost for good: its tasks then start without it.`;
+  if (hasLeft(node) && volumes !== "") return `Let ${name} join again under its name. ${removal}`;
+  // A host that has joined again has two nodes of one name.
+  if (hasLeft(node)) return `Remove it with 'docker node rm ${node.id}'.`;
   if (lacksRuntime(node)) return `Start the Docker Engine on ${name}.`;
   if (node.status.state !== "down") {
     return `Run 'weft doctor' on ${name}. Its daemon may be stopped or locked, or 2377/tcp closed.`;
   }
+  if (volumes !== "") return `Start ${name}, or run 'weft doctor' there. ${removal}`;
   return `Start ${name}, or run 'weft doctor' there. If it is gone for good, run 'docker node rm --force ${name}'.`;
 }

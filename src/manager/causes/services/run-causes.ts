@@ -49,7 +49,7 @@ export function runCauses(subject: Subject): readonly Cause[] {
 function wordsOf({ service }: Subject, task: Task, node: Node): { state: string; fix: string } {
   if (node.status.state !== "ready") {
     const limit = isAwayWith(task, node)
-      ? ` (${LABELS.failover.name}=${failoverOf(task).text})`
+      ? ` (${LABELS.failover.name}=${failoverOf(task, node).text})`
       : "";
     return {
       state: `whose node cannot report its end${limit}`,

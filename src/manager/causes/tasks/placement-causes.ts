@@ -13,6 +13,7 @@ import {
   isOver,
   isWanted,
 } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { placeOf } from "../../local-volumes/task-place.ts";
 import type { Slot } from "../../orchestrator/slots/slots.ts";
 import { type Obstacle, unavailability } from "../../scheduler/filters.ts";
 import { Pipeline } from "../../scheduler/pipeline.ts";
@@ -24,6 +25,7 @@ import { command, update } from "../commands.ts";
 import { returnFix } from "../nodes/node-causes.ts";
 import { isGlobal, nodeOf, type Subject } from "../subject.ts";
 import { namesOf, nodeName } from "../words.ts";
+import { missingFix } from "./volume-causes.ts";
 
 interface Refusal {
   readonly node: Node;
@@ -47,7 +49,12 @@ export function placementCauses(subject: Subject): readonly Cause[] {
     if (refusals.length === 0) return [];
     const subjectText = tasks[0]?.nodeID ? "its node cannot" : "no node can";
     return cause({
-      ...explained(subject, `${subjectText} take the task`, refusals),
+      ...explained(
+        subject,
+        `${subjectText} take the task`,
+        refusals,
+        dataNodesOf(snapshot, tasks[0] as Task),
+      ),
       ...defined({ fix: orderFix(subject, tasks, refusals) }),
       severity: "failing",
       taskIDs: tasks.map(({ id }) => id),
@@ -58,7 +65,9 @@ export function placementCauses(subject: Subject): readonly Cause[] {
 /** A task that only waits for its stopping predecessor's port or reservation is not refused. */
 function refusedTasks(snapshot: Snapshot, { tasks, wanted }: Slot): readonly Task[] {
   const isAway = (task: Task) => isDownWith(task, nodeOf(snapshot, task));
-  const refused = wanted.filter((task) => isPending(task) && task.status.err && !isAway(task));
+  const refused = wanted
+    .filter((task) => isPending(task) && task.status.err && !isAway(task))
+    .filter((task) => placeOf(snapshot, task).kind !== "wait");
   const isStopping = (task: Task) => !isWanted(task) && !isOver(task) && !isAway(task);
   return refused.length > 0 && tasks.some(isStopping) ? [] : refused;
 }
@@ -110,6 +119,12 @@ function orderFix(
   return `The old task has what the new one needs, and start-first keeps it running. Run ${update(spec, "--update-order", "stop-first")}.`;
 }
 
+/** The nodes with the task's data, also if a constraint excludes them. */
+function dataNodesOf(snapshot: Snapshot, task: Task): readonly Node[] {
+  const place = placeOf(snapshot, { ...task, spec: { ...task.spec, placement: {} } });
+  return place.kind === "run" ? place.nodes : [];
+}
+
 /** The node that needs the least change. The user has excluded nodes with an unmet constraint on purpose. */
 function nearestNode(refusals: readonly Refusal[]): Node | undefined {
   const weightOf = ({ obstacle: { kind } }: Refusal) =>
@@ -123,15 +138,24 @@ function nearestNode(refusals: readonly Refusal[]): Node | undefined {
   )[0]?.node;
 }
 
-function explained(subject: Subject, beginning: string, refusals: readonly Refusal[]) {
+function explained(
+  subject: Subject,
+  beginning: string,
+  refusals: readonly Refusal[],
+  dataNodes: readonly Node[] = [],
+) {
   const worded = refusals.map(({ node, obstacle }) => ({
     node,
     obstacle,
     ...wordsOf(subject, obstacle, node),
   }));
-  const nearest = nearestNode(refusals);
+  // Advice that opens another node would start the task without its data.
+  const departed = dataNodes.filter(hasLeft).map((node) => ({ fix: returnFix(node) }));
+  const atData = refusals.filter(({ node }) => dataNodes.some(({ id }) => id === node.id));
+  const nearest = nearestNode(atData.length + departed.length > 0 ? atData : refusals);
   // A partial copy shows where the user wants the task.
   const advised = [
+    ...(nearest === undefined ? departed : []),
     ...worded.filter(({ node }) => node === nearest),
     ...worded.filter(
       ({ obstacle }) => obstacle.kind === "unusable-copy" && obstacle.state === "partial",
@@ -233,7 +257,9 @@ function wordsOf(
         fix:
           obstacle.state === "moving"
             ? "Wait for the end of the move."
-            : `'weft volume ls' shows the node with the data. Let that node take the task, or run ${command("weft", "volume", "move", obstacle.volume, nodeName(node))}.`,
+            : obstacle.state === "missing"
+              ? missingFix(obstacle.volume, nodeName(node))
+              : `'weft volume ls' shows the node with the data. Let that node take the task, or run ${command("weft", "volume", "move", obstacle.volume, nodeName(node))}.`,
       };
     case "volume":
       return {

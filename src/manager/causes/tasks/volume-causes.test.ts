@@ -52,12 +52,15 @@ for (const [what, move, where] of [
   });
 }
 
-test("the warning ends when the task returns to its data", async () => {
+test("the warning names the newer copy when the task returns to its first one", async () => {
   await using cluster = await database();
   await cluster.changeNode("n1", { availability: "drain" });
   await cluster.changeNode("n1", { availability: "active" });
   await cluster.changeNode("n2", { availability: "drain" });
-  assert.deepEqual([cluster.spread("db"), problems(cluster)], ["n1:1", []]);
+  assert.deepEqual(
+    [cluster.spread("db"), problems(cluster)],
+    ["n1:1", [`the task lacks a part of its data: volume data has other writes on n2 ${DRAINED}`]],
+  );
 });
 
 test("replicas have no warning until one runs on another one's copy", async () => {

@@ -1,5 +1,5 @@
 /** Writes a node's state, addresses and description to the store. */
-import { defined } from "../../../base/data/defined.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import { elsewhere, hostOf } from "../../../base/net/host-port.ts";
 import type {
   Node,
@@ -40,11 +40,19 @@ export async function setNodeReachable(
     const node = tx.get("node", nodeID);
     if (node === undefined) return;
     const isFirst = node.description === undefined && description !== undefined;
-    const known = description === undefined ? node : { ...node, description };
+    const known = withDescription(node, description);
     const described = isFirst ? withExpected(tx, known) : known;
     const status = statusOfReachable(described, addresses);
     tx.put("node", { ...described, status, ...defined({ managerStatus: movedTo(node, status) }) });
   });
+}
+
+/** A reboot lasts until the runtime answers, which may be long after the daemon's start. */
+export function withDescription(node: Node, description: NodeDescription | undefined): Node {
+  if (description === undefined) return node;
+  const isShuttingDown =
+    node.description?.isShuttingDown === true && description.runtimeProblem !== undefined;
+  return { ...node, description: { ...description, ...present({ isShuttingDown }) } };
 }
 
 /** A manager's address follows its host. Otherwise nodes could not join there, or find the manager again. */

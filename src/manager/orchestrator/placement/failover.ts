@@ -12,7 +12,8 @@ import {
   makesHome,
 } from "../../../shared/cluster/tasks/failover.ts";
 import { isAway, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import { claimsMadeBy, hasClaimOn } from "../../local-volumes/volume-claims.ts";
+import { homesOf } from "../../local-volumes/task-place.ts";
+import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
 import type { PlacementRules, ServiceContext } from "../service-context.ts";
 import {
   changedTasks,
@@ -62,7 +63,8 @@ function noteWait({ nodes, deadlines }: ServiceContext, task: Task): Task {
   const isWaitOver =
     hasNoData ||
     !awaitsNode(task, nodes.get(nodeID)) ||
-    (!awaitsDaemon(task, nodes.get(nodeID)) && deadlines.hasLasted(nodeID, failoverMsOf(task)));
+    (!awaitsDaemon(task, nodes.get(nodeID)) &&
+      deadlines.hasLasted(nodeID, failoverMsOf(task, nodes.get(nodeID))));
   return isWaitOver ? noted(task, { isGivenUp: true }) : task;
 }
 
@@ -75,9 +77,9 @@ export function atHomeOf(predecessor: Task | undefined, task: Task): Task {
 }
 
 /** Binds a new slot's task to an absent node with its data. It then takes the slot back when that node returns. */
-export function atAbsentHome({ nodes }: ServiceContext, task: Task): Task {
-  if (task.nodeID !== undefined || claimsMadeBy(task).length === 0) return task;
-  const home = [...nodes.values()].find((node) => isAway(node) && hasClaimOn(node, task));
+export function atAbsentHome({ snapshot }: ServiceContext, task: Task): Task {
+  if (task.nodeID !== undefined) return task;
+  const home = homesOf(snapshot, task).find(isAway);
   if (home === undefined || !meetsExpressions(task.spec.placement?.constraints, home)) return task;
   return noted({ ...task, nodeID: home.id }, { isAtHome: true });
 }

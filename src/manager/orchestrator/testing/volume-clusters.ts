@@ -1,8 +1,8 @@
 /** Services with local volumes in a simulated control plane. */
 import assert from "node:assert/strict";
-import type { Mount, ServiceSpec } from "../../../shared/cluster/objects.ts";
+import type { Mount, ServiceSpec, VolumePolicy } from "../../../shared/cluster/objects.ts";
 import { putClaims } from "../../local-volumes/volume-claim-writes.ts";
-import { placedClaims } from "../../local-volumes/volume-claims.ts";
+import { leftCopiesOf, placedClaims } from "../../local-volumes/volume-claims.ts";
 import { SimulatedCluster } from "./simulated-cluster.ts";
 
 export const DATA: Mount = { type: "volume", source: "data", target: "/data" };
@@ -79,7 +79,29 @@ export async function listVolumes(
 /** Each as "data db.1 n2 left n1". */
 export function claims(cluster: SimulatedCluster): readonly string[] {
   return placedClaims(cluster.store.view()).map(({ claim, place }) => {
-    const left = (claim.left ?? []).map(({ name }) => ` left ${name}`).join("");
+    const left = leftCopiesOf(claim)
+      .map(({ name }) => ` left ${name}`)
+      .join("");
     return `${claim.volume} ${claim.service}.${claim.slot} ${place.name}${left}`;
   });
+}
+
+export async function setPolicy(
+  cluster: SimulatedCluster,
+  volumePolicy: VolumePolicy,
+): Promise<void> {
+  await cluster.store.update((tx) => {
+    for (const each of tx.list("cluster")) tx.put("cluster", { ...each, volumePolicy });
+  });
+  await cluster.settle();
+}
+
+/** The node announces its shutdown, and is then down. */
+export async function shutDown(cluster: SimulatedCluster, id: string): Promise<void> {
+  await cluster.store.update((tx) => {
+    const node = tx.get("node", id);
+    assert.ok(node?.description);
+    tx.put("node", { ...node, description: { ...node.description, isShuttingDown: true } });
+  });
+  await cluster.changeNode(id, { state: "down" });
 }

@@ -5,11 +5,9 @@ import { meetsExpressions } from "../../../shared/cluster/nodes/constraints.ts";
 import { isTaskStateAtLeast, isUnderWay, type Task } from "../../../shared/cluster/objects.ts";
 import { keepsData } from "../../../shared/cluster/tasks/failover.ts";
 import { isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
-import {
-  followedVolumesOf,
-  staysWithVolumes,
-} from "../../../shared/cluster/volumes/local-volumes.ts";
+import { followedVolumesOf } from "../../../shared/cluster/volumes/local-volumes.ts";
 import { hasClaimOn } from "../../local-volumes/volume-claims.ts";
+import { staysWithVolumes } from "../../local-volumes/volume-policy.ts";
 import { FreedRoom } from "../../scheduler/freed-room.ts";
 import { isHopeless, isPrepared } from "../placement/drain-handover.ts";
 import { isWaiting } from "../placement/failover.ts";
@@ -146,9 +144,13 @@ function wouldFit({ deadlines }: ServiceContext, replacement: Task, freed: Freed
 }
 
 /** Whether the replacement waits for the old task's node, and stopping that task would not open the node. */
-function awaitsClosedHome({ nodes }: ServiceContext, task: Task, wanted: readonly Task[]): boolean {
+function awaitsClosedHome(
+  { nodes, snapshot }: ServiceContext,
+  task: Task,
+  wanted: readonly Task[],
+): boolean {
   if (task.status.state !== "pending" || followedVolumesOf(task).length === 0) return false;
-  const stays = staysWithVolumes(task.serviceAnnotations.labels);
+  const stays = staysWithVolumes(snapshot, task.serviceAnnotations.labels);
   return wanted.some((old) => {
     const node = nodes.get(old.nodeID ?? "");
     if (node === undefined || !isRunning(old)) return false;

@@ -57,6 +57,7 @@ import {
 } from "./task-status.ts";
 import { TaskStop } from "./task-stop.ts";
 import type { TrafficWatch } from "./traffic-watch.ts";
+import { outdatedVolumeOf, requireVolumes } from "./volume-checks.ts";
 
 /**
  * Errors of a start after which the container must be created again. Either its network was pruned, which a container
@@ -428,18 +429,31 @@ export class TaskMachine {
   async #prepare(): Promise<void> {
     this.#preparing = new AbortController();
     const { signal } = this.#preparing;
+    await this.#requireVolumes();
     const config = await this.#preparation.prepare(this.#wanted.assignment, signal);
     signal.throwIfAborted();
     this.#wait.begin("container");
+    const outdatedVolume = await outdatedVolumeOf(this.#runtime, config.mounts);
+    if (outdatedVolume !== this.#status.findings?.outdatedVolume)
+      this.#setFindings({ outdatedVolume });
+    // The volume may have vanished during the pull.
+    await requireVolumes(this.#runtime, this.task);
     // A container whose network was pruned is removed only now: a starting task without a container counts as failed.
     await this.#remove();
     this.#containerID = await this.#runtime.create(config);
+  }
+
+  async #requireVolumes(): Promise<void> {
+    if (this.task.requiredVolumes === undefined) return;
+    this.#wait.begin("container");
+    await requireVolumes(this.#runtime, this.task);
   }
 
   async #start(): Promise<void> {
     const containerID = this.#containerID;
     if (containerID === undefined) return;
     const { ports } = this.#components;
+    await this.#requireVolumes();
     this.#wait.begin("files");
     // The files are gone if the host was switched off after the container was created.
     await this.#preparation.provideFiles(this.task);

@@ -38,6 +38,7 @@ import type {
   RuntimeDescription,
   RuntimeEvent,
   RuntimeNetwork,
+  RuntimeVolume,
 } from "../runtime.ts";
 import { createBody, endpointConfigOf, inOrder } from "./container-create.ts";
 import { ContainerEvents } from "./container-events.ts";
@@ -52,7 +53,7 @@ import { type CallInit, EngineClient } from "./engine-client.ts";
 import { descriptionOf } from "./engine-description.ts";
 import { EngineImages } from "./engine-images.ts";
 import { containerRootOf, type EngineSettings, settingsOf } from "./engine-settings.ts";
-import { localVolumesOf } from "./engine-volumes.ts";
+import { inspectVolume, localVolumesOf } from "./engine-volumes.ts";
 import { hostGatewayOf } from "./host-gateway.ts";
 import { isHostsPath, needsHostGateway, needsHostsFile } from "./hosts-file.ts";
 import { HostsFiles } from "./hosts-files.ts";
@@ -153,6 +154,10 @@ export class DockerRuntime implements Runtime {
 
   async localVolumes(): Promise<readonly string[]> {
     return localVolumesOf(await this.#client.call("GET", "/volumes"));
+  }
+
+  inspectVolume(name: string): Promise<RuntimeVolume | undefined> {
+    return inspectVolume(this.#client, name);
   }
 
   disk(): Promise<DiskSpace | undefined> {

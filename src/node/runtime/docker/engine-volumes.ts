@@ -1,6 +1,10 @@
 /** The Engine's named volumes on the host's own disks. */
+
+import { NotFoundError } from "../../../base/errors.ts";
 import { isShared } from "../../../shared/cluster/tasks/failover.ts";
 import { decoder, labels, list, object, text } from "../../../shared/docker/fields.ts";
+import type { RuntimeVolume } from "../runtime.ts";
+import type { EngineClient } from "./engine-client.ts";
 
 const decodeVolumes = decoder(
   object({ Volumes: list(object({ Name: text, Driver: text, Options: labels })) }),
@@ -21,4 +25,21 @@ export function localVolumesOf(answer: unknown): readonly string[] {
     .map(({ Name }) => Name)
     .filter((name) => !isAnonymous(name))
     .sort();
+}
+
+const decodeVolume = decoder(object({ Driver: text, Options: labels, Labels: labels }));
+
+export async function inspectVolume(
+  client: EngineClient,
+  name: string,
+): Promise<RuntimeVolume | undefined> {
+  try {
+    const { Driver, Options, Labels } = decodeVolume(
+      await client.call("GET", `/volumes/${encodeURIComponent(name)}`),
+    );
+    return { driver: Driver, options: Options, labels: Labels };
+  } catch (error) {
+    if (error instanceof NotFoundError) return undefined;
+    throw error;
+  }
 }

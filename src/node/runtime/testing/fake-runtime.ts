@@ -27,6 +27,7 @@ import type {
   RuntimeDescription,
   RuntimeEvent,
   RuntimeNetwork,
+  RuntimeVolume,
 } from "../runtime.ts";
 import { FakeEvents } from "./fake-events.ts";
 import { readFakeLog } from "./fake-log.ts";
@@ -125,6 +126,11 @@ export class FakeRuntime implements Runtime {
   async localVolumes(): Promise<readonly string[]> {
     this.#check();
     return [...this.#volumes].sort();
+  }
+
+  async inspectVolume(name: string): Promise<RuntimeVolume | undefined> {
+    this.#check();
+    return this.#volumes.has(name) ? { driver: "local", options: {}, labels: {} } : undefined;
   }
 
   async disk(): Promise<DiskSpace | undefined> {
@@ -296,6 +302,10 @@ export class FakeRuntime implements Runtime {
 
   containerOf(taskID: string): FakeContainer | undefined {
     return [...this.containers.values()].find((container) => container.config.taskID === taskID);
+  }
+
+  hasVolume(name: string): boolean {
+    return this.#volumes.has(name);
   }
 
   createVolume(name: string): void {

@@ -1,2 +1,7 @@
-/** The features that a node lists in its description. Every node has them, but managers of 0.4.0 ask for them. */
-export const NODE_FEATURES: readonly string[] = ["symptoms", "shared-ports", "volume-moves"];
+/** The features that a node lists in its description. Every node has the first three, but managers of 0.4.0 ask for them. */
+export const NODE_FEATURES: readonly string[] = [
+  "symptoms",
+  "shared-ports",
+  "volume-moves",
+  "volume-policy",
+];

@@ -1,7 +1,7 @@
 /** The cluster's settings, root certificate and join tokens. */
 
 import type { ClusterID } from "../../../base/ids.ts";
-import { type ProxySettings } from "../routes/proxy-settings.ts";
+import type { ProxySettings } from "../routes/proxy-settings.ts";
 import type { ObjectMeta } from "./meta.ts";
 import type { VolumeClaim, VolumePlace } from "./node.ts";
 import type { Rebalancing } from "./rebalancing.ts";
@@ -148,6 +148,9 @@ export interface RootRotation {
   readonly crossSigned: string;
 }
 
+export const VOLUME_POLICIES = ["stay", "leave"] as const;
+export type VolumePolicy = (typeof VOLUME_POLICIES)[number];
+
 export interface Cluster extends ObjectMeta {
   readonly id: ClusterID;
   readonly spec: ClusterSpec;
@@ -174,6 +177,8 @@ export interface Cluster extends ObjectMeta {
   };
   /** The latest rebalancing. It is no object of its own kind, because managers of 0.2.0 could not read one. */
   readonly rebalancing?: Rebalancing;
+  /** The default of the label `weft.volumes`. Absent until the operator has chosen. */
+  readonly volumePolicy?: VolumePolicy;
   readonly volumeMoves?: readonly VolumeMove[];
   readonly unusableCopies?: readonly UnusableCopy[];
   /** The claims of removed nodes. Each is kept until its replica runs elsewhere, which causes a warning. */

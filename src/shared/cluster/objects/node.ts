@@ -143,6 +143,8 @@ export interface NodeDescription {
    * if the Engine has too many or has not listed them.
    */
   readonly localVolumes?: readonly string[];
+  /** The host shuts down in order, as for a reboot. Managers keep this until the node can run tasks again. */
+  readonly isShuttingDown?: true;
   /** Its part in each floating address. `addresses` and `interfaces` never have these. */
   readonly floating?: readonly FloatingStatus[];
   /** Why the node cannot run tasks, for example without its Docker Engine. Its status is then down. */
@@ -187,6 +189,13 @@ export interface VolumePlace {
   readonly name: string;
   /** The copy was there before the replica's first start. It may have the data, or be empty. */
   readonly isUnknown?: true;
+  /** The replica has returned from this copy to an earlier one. */
+  readonly isLater?: true;
+  /** The node does not list the copy. The record stays, because a disk may only be unmounted. */
+  readonly isMissing?: true;
+  /** When the replica first and last ran on the copy. Leaders of 0.4.0 record neither. */
+  readonly firstUse?: string;
+  readonly lastUse?: string;
 }
 
 /** The record that a replica has its data in a node's copy of a local volume. */
@@ -196,7 +205,13 @@ export interface VolumeClaim {
   readonly service: string;
   /** 0 for a job. */
   readonly slot: number;
-  /** The copies that the replica had to leave, oldest first. */
+  /** When the replica first ran on this copy. */
+  readonly firstUse?: string;
+  /** The node has listed the volume. It never lists one with a plugin or a network address. */
+  readonly wasListed?: true;
+  /** The volume has vanished under a service that stays. A removal of the service then gives no fresh start. */
+  readonly isAwaited?: true;
+  /** The other copies that the replica has written, in the order in which it left them. */
   readonly left?: readonly VolumePlace[];
 }
 
@@ -212,7 +227,7 @@ export interface Node extends ObjectMeta {
   readonly portProblems?: readonly PortProblem[];
   /** The node's problems on the network. Written by the dispatcher, from the reports of all nodes. */
   readonly networkProblems?: readonly string[];
-  /** Written by the orchestrator, and by the API when a user gives up a copy. */
+  /** Written by local-volumes, and by the API when a user gives up a copy. */
   readonly volumeClaims?: readonly VolumeClaim[];
   readonly managerStatus?: {
     readonly leader: boolean;

@@ -125,6 +125,8 @@ export interface TaskFindings {
   readonly unreached?: readonly Destination[];
   /** Set while clients keep trying a closed port of the task. Only loopback addresses count for `onlyAt`. */
   readonly refusing?: { readonly listeners: readonly Listener[] };
+  /** A volume that exists with other driver options than its mount has. The options stay on the node: they may hold a password. */
+  readonly outdatedVolume?: string;
   /** The task is at its CPU limit most of the time. */
   readonly throttled?: true;
   /** The task asks its worker's API for what only managers answer. */

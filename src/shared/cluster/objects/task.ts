@@ -177,6 +177,8 @@ export interface Task extends ObjectMeta {
   readonly localNetworks?: readonly LocalNetwork[];
   /** The node's generic resources that the task has. Written by the scheduler. */
   readonly assignedGenericResources?: readonly GenericResource[];
+  /** The local volumes that its node must not create anew. The scheduler sets them, and local-volumes updates them until the start. */
+  readonly requiredVolumes?: readonly string[];
   /** The cluster volumes for its mounts. Written by the scheduler. */
   readonly volumes?: readonly VolumeAttachment[];
 }

@@ -6,7 +6,11 @@ import type { Service, ServiceSpec } from "../objects.ts";
 /** `docker stack deploy` sets it on each service. */
 const STACK_LABEL = "com.docker.stack.namespace";
 
-export function stackOf({ labels }: ServiceSpec): string | undefined {
+export function stackOf({
+  labels,
+}: {
+  readonly labels: Partial<ServiceSpec["labels"]>;
+}): string | undefined {
   return labels[STACK_LABEL];
 }
 

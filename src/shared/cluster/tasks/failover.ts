@@ -13,7 +13,9 @@ import { isOneShot } from "../services/one-shot.ts";
 import { hasLeft, isOver, isUnattended, isWanted } from "./task-lifecycle.ts";
 
 /** The wait of a task that must not run twice. It outlasts the restart of a switch or of a Docker Engine. */
-export const DEFAULT_WAIT: Wait = { ms: 30_000, text: "30s" };
+const DEFAULT_WAIT: Wait = { ms: 30_000, text: "30s" };
+/** The wait for a host with local data that has shut down in order. A server's firmware alone can take minutes. */
+const REBOOT_WAIT: Wait = { ms: 600_000, text: "10m" };
 const NO_WAIT: Wait = { ms: 0, text: "0" };
 
 const STORING_TYPES: ReadonlySet<Mount["type"]> = new Set(["volume", "bind", "cluster"]);
@@ -57,12 +59,23 @@ interface DriverConfig {
   readonly options?: Readonly<Record<string, string>>;
 }
 
-/** The task's `weft.failover.after`, or its default. A global service's task is never replaced elsewhere. */
-export function failoverOf(task: Task): Wait {
+/** The default wait for a node that has a task's data. */
+export function dataWaitOf(node: Node | undefined): Wait {
+  return node?.description?.isShuttingDown === true ? REBOOT_WAIT : DEFAULT_WAIT;
+}
+
+/** An anonymous volume ends with its task, so a reboot does not bring it back. */
+function outlastsReboot(mount: Mount): boolean {
+  return isWritable(mount) && !isShared(mount) && mount.type !== "cluster" && Boolean(mount.source);
+}
+
+/** The task's `weft.failover.after`, or its default for this node. A global service's task is never replaced elsewhere. */
+export function failoverOf(task: Task, node?: Node): Wait {
   const { serviceAnnotations, spec, slot, status } = task;
   if (slot === undefined) return NO_WAIT;
   const mustWait = keepsData(spec) || (isOneShot(task) && !isTerminal(status.state));
-  return LABELS.failover.of(serviceAnnotations.labels) ?? (mustWait ? DEFAULT_WAIT : NO_WAIT);
+  const wait = spec.containerSpec.mounts?.some(outlastsReboot) ? dataWaitOf(node) : DEFAULT_WAIT;
+  return LABELS.failover.of(serviceAnnotations.labels) ?? (mustWait ? wait : NO_WAIT);
 }
 
 /** Whether the task's successors belong on its node. A one-shot task only waits, and may be tried again anywhere. */
@@ -72,8 +85,8 @@ export function makesHome(task: Task): boolean {
 }
 
 /** How long the task waits for an absent node. Infinite for `never`. */
-export function failoverMsOf(task: Task): number {
-  return failoverOf(task).ms;
+export function failoverMsOf(task: Task, node?: Node): number {
+  return failoverOf(task, node).ms;
 }
 
 /** Whether the node cannot stop or start the task at present, and no other task may take its slot. */
@@ -97,6 +110,6 @@ export function isOriginal(task: Task, node: Node | undefined): boolean {
 }
 
 /** Users declare a node as gone by draining or removing it. */
-function isExpected(node: Node | undefined): node is Node {
+export function isExpected(node: Node | undefined): node is Node {
   return node !== undefined && !hasLeft(node) && node.spec.availability !== "drain";
 }

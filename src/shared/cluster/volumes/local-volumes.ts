@@ -27,14 +27,9 @@ export function sourceOf(task: Task, { source = "" }: Mount): string {
   return source.includes("{{") ? (expandText(task, ANY_NODE, source) ?? OF_NODE) : source;
 }
 
-/** Whether the service's tasks wait for the node with their volumes without a limit. */
-export function staysWithVolumes(labels: Labels): boolean {
-  return LABELS.volumes.of(labels) === "stay";
-}
-
 /** A service without a wait for its node declares its volumes as caches. */
 export function followsVolumes(labels: Labels): boolean {
-  return staysWithVolumes(labels) || LABELS.failover.of(labels)?.ms !== 0;
+  return LABELS.volumes.of(labels) === "stay" || LABELS.failover.of(labels)?.ms !== 0;
 }
 
 const NONE: readonly LocalVolume[] = [];
@@ -73,3 +68,17 @@ export function hasVolume({ description }: Node, name: string): boolean | undefi
 }
 
 const setOf = onceForEach((names: readonly string[]) => new Set(names));
+
+/** The time in which a copy was used, as "since 2026-03-01 08:15:00 UTC". Empty if it is unknown. */
+export function useText(firstUse: string | undefined, lastUse: string | undefined): string {
+  const at = (time: string) => `${time.slice(0, 19).replace("T", " ")} UTC`;
+  if (lastUse === undefined) return firstUse === undefined ? "" : `since ${at(firstUse)}`;
+  return firstUse === undefined ? `until ${at(lastUse)}` : `from ${at(firstUse)} to ${at(lastUse)}`;
+}
+
+export const STAY_ADVICE = "run 'weft volume policy stay', so that tasks wait for their data";
+
+/** For the services of a cluster that has not chosen its policy. */
+export function riskText(services: readonly string[]): string {
+  return `a drain or a node's failure can start ${services.join(", ")} on an empty volume`;
+}

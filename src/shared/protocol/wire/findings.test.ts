@@ -37,6 +37,7 @@ test("findings come as they were sent", () => {
     refusing: { listeners: [] },
     throttled: true,
     needsManager: true,
+    outdatedVolume: "site_files",
   };
   assert.deepEqual(received(findings), findings);
   assert.deepEqual(received({ missing: "image" }), { missing: "image" });

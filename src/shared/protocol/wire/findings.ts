@@ -77,6 +77,7 @@ export function decodeFindings(message: TaskFindingsMessage): TaskFindings {
         sizeBytes: Number(imageCopy.sizeBytes),
       },
       missing: MISSING_KINDS.find((known) => known === missing),
+      outdatedVolume: /^\w[\w.-]{0,254}$/.exec(message.outdatedVolume)?.[0],
       waiting: decodeWaiting(message),
     }),
   });

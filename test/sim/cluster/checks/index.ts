@@ -12,9 +12,10 @@ import { endlessWrites } from "./endless-writes.ts";
 import { floatingHolders } from "./floating.ts";
 import { floatingReturns } from "./floating-return.ts";
 import { jobRuns } from "./job-runs.ts";
-import { noSilentLoss, oneLocalWriter } from "./local-volumes.ts";
+import { oneLocalWriter } from "./local-volumes.ts";
 import { movedData } from "./moved-data.ts";
 import { moves } from "./moves.ts";
+import { keptRows } from "./rows.ts";
 import { singleWriter } from "./single-writer.ts";
 import { oneRunForEachTime, startOrder } from "./timing.ts";
 import { uniqueness } from "./uniqueness.ts";
@@ -24,7 +25,7 @@ export const CHECKS: readonly ((cluster: Cluster) => Check)[] = [
   connections,
   singleWriter,
   oneLocalWriter,
-  noSilentLoss,
+  keptRows,
   movedData,
   moves,
   canaries,

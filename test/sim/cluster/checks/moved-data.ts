@@ -6,8 +6,6 @@ import { type Check, Violation } from "./check.ts";
 
 /** What the simulated rsync has done. A copy is named as "files on n1". */
 class CopiedData {
-  /** By copy, the copies whose data it has received. */
-  readonly origins = new Map<string, readonly string[]>();
   readonly #uses = new Map<string, number>();
   /** The reason why a copy must not be used. */
   readonly #faults = new Map<string, string>();
@@ -25,7 +23,6 @@ class CopiedData {
     return () => {
       this.#faults.delete(target);
       this.#filled.set(target, { source, uses });
-      this.origins.set(target, [source, ...(this.origins.get(source) ?? [])]);
     };
   }
 

@@ -12,6 +12,7 @@ import { SERVICE_OPERATIONS } from "./services.ts";
 import { SITES } from "./sites.ts";
 import { TIMING_OPERATIONS } from "./timing.ts";
 import { MOVE_VOLUME } from "./volume-move.ts";
+import { CHOOSE_STAY } from "./volume-policy.ts";
 
 /** Two users at once work in different areas. Within one they could take down two managers, or undo each other's work. */
 export const AREAS: readonly (readonly Operation[])[] = [
@@ -24,6 +25,7 @@ export const AREAS: readonly (readonly Operation[])[] = [
     CANARY,
     RUSH,
     MOVE_VOLUME,
+    CHOOSE_STAY,
   ],
   [...NODE_OPERATIONS, ...ROLE_OPERATIONS, REBALANCE],
   CLUSTER_OPERATIONS,

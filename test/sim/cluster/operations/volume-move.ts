@@ -4,6 +4,7 @@ import { errorOfStatus } from "../../../../src/base/net/http-status.ts";
 import { type MoveInit, moveVolume } from "../../../../src/commands/volume-move/move-volume.ts";
 import { Violation } from "../checks/check.ts";
 import { copiedDataOf } from "../checks/moved-data.ts";
+import { ledgerOf } from "../checks/rows.ts";
 import { type Cluster, CommandError } from "../cluster.ts";
 import type { SimNode } from "../node.ts";
 import { chance, pick } from "../world/chance.ts";
@@ -91,6 +92,7 @@ export async function move(
       await world.sleep(COPY_MS);
       checkTasks();
       complete();
+      ledgerOf(cluster).copy(`${volume} on ${From}`, `${volume} on ${To}`);
     };
     return {
       check: async () => 0,

@@ -2,10 +2,12 @@
 import assert from "node:assert/strict";
 import type { WhyAnswer } from "../../../../src/daemon/api/weft/reports/why-answer.ts";
 import type { VolumesAnswer } from "../../../../src/daemon/api/weft/volumes/volumes-answer.ts";
+import { ledgerOf } from "../checks/rows.ts";
 import type { SimNode } from "../node.ts";
 import { setAvailability } from "../operations/nodes.ts";
 import { create, redeploy, setImage } from "../operations/services.ts";
 import { KINDS, webSpec } from "../operations/specs.ts";
+import { CHOOSE_STAY } from "../operations/volume-policy.ts";
 import type { Stage } from "../run.ts";
 import { scenario } from "../scenario.ts";
 
@@ -88,6 +90,84 @@ scenario(
     const { Volumes } = await cluster.ask<VolumesAnswer>(first, "GET", "/weft/volumes");
     const copies = Volumes.map(({ Hostname, Users }) => [Hostname, ...Users]);
     assert.deepEqual(copies, [[nodeOf(stage, "files1").name, "files1.1"]]);
+    assert.deepEqual(await problems(stage, first), []);
+  },
+);
+
+async function reboot(
+  { cluster }: Stage,
+  node: SimNode,
+  offMs: number,
+  meanwhile = () => {},
+): Promise<void> {
+  await node.stopDaemon({ isHostStopping: true });
+  node.powerOff();
+  await cluster.world.sleep(offMs);
+  meanwhile();
+  node.powerOn();
+}
+
+for (const policy of ["leave", "stay"]) {
+  scenario(
+    `a local volume's rows survive a round of drains and reboots with ${policy}`,
+    THREE,
+    async (stage) => {
+      const { cluster, random, converge } = stage;
+      const [first, home] = await database(stage);
+      await cluster.ask(first, "POST", `/weft/volumes/policy?name=${policy}`);
+      for (const node of new Set([home, ...cluster.nodes])) {
+        await setAvailability(cluster, random, node, "drain");
+        await cluster.world.sleep(20_000);
+        await reboot(stage, node, 5_000);
+        await converge();
+        await setAvailability(cluster, random, node, "active");
+      }
+      await converge();
+      assert.equal(nodeOf(stage, "files1").name, home.name);
+      assert.match(
+        (await problems(stage, first)).join(),
+        policy === "stay" ? /^$/ : /has other writes on n/,
+      );
+    },
+  );
+}
+
+scenario(
+  "a local volume's task waits for the slow reboot of the leader",
+  { nodes: 3, managers: 3 },
+  async (stage) => {
+    const { cluster, random, converge } = stage;
+    await converge();
+    const home = cluster.leader as SimNode;
+    const others = cluster.nodes.filter((node) => node !== home);
+    for (const node of others) await setAvailability(cluster, random, node, "pause");
+    await create(cluster, random, { Name: "files1", ...KINDS.files(random) });
+    await converge();
+    for (const node of others) await setAvailability(cluster, random, node, "active");
+    await reboot(stage, home, 90_000);
+    await converge();
+    assert.deepEqual(
+      others.map(({ engine }) => engine.hasVolume("files")),
+      [false, false],
+    );
+  },
+);
+
+scenario(
+  "a local volume that is gone after a reboot keeps its task waiting",
+  THREE,
+  async (stage) => {
+    const { cluster, random, converge } = stage;
+    const [first, home] = await database(stage);
+    await CHOOSE_STAY.run(cluster, random);
+    await reboot(stage, home, 5_000, () => home.engine.removeVolume("files"));
+    await cluster.world.sleep(60_000);
+    assert.deepEqual(await problems(stage, first), [
+      `the task waits for its data: volume files is missing on ${home.name}`,
+    ]);
+    ledgerOf(cluster).choose("files", home);
+    await cluster.ask(first, "POST", `/weft/volumes/forget?volume=files&node=${home.name}`);
+    await converge();
     assert.deepEqual(await problems(stage, first), []);
   },
 );

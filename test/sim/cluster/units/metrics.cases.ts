@@ -13,11 +13,11 @@ import { type Program, TARGET_PORT } from "../edges/programs.ts";
 import { Keyspace } from "../etcd/keyspace.ts";
 import type { SimNode } from "../node.ts";
 import { floatingAddress } from "../operations/floating.ts";
-import { join, LISTEN_ADDR, rotateRoot } from "../operations/nodes.ts";
+import { join, LISTEN_ADDR, rotateRoot, setAvailability } from "../operations/nodes.ts";
 import { update } from "../operations/operation.ts";
 import { SCALED, work } from "../operations/scaling.ts";
 import { create, scale } from "../operations/services.ts";
-import { BROKEN_IMAGE, type ServiceSpec, webSpec } from "../operations/specs.ts";
+import { BROKEN_IMAGE, KINDS, type ServiceSpec, webSpec } from "../operations/specs.ts";
 import { deployReport } from "../operations/timing.ts";
 import { createSocket } from "../platform/dgram.ts";
 import { fork } from "../world/chance.ts";
@@ -64,6 +64,7 @@ test("every metric moves, and docs/reference/metrics.md has each with its labels
       hostNames,
       schedule,
       scaling,
+      divergedVolume,
       lostNode,
       severalManagers,
     ]) {
@@ -242,6 +243,19 @@ async function scaling({ cluster, random, proofs, nodes: [n1] }: Stage) {
     'weft_scale_blocked{service="busy",reason="no-room"}': 1,
   });
   await cluster.ask(n1, "DELETE", "/services/busy");
+}
+
+async function divergedVolume({ cluster, random, proofs, nodes: [n1] }: Stage) {
+  await create(cluster, random, { Name: "files1", ...KINDS.files(random) });
+  await cluster.world.sleep(30_000);
+  const { host } = cluster.programs.find(({ service }) => service === "files1") ?? assert.fail();
+  const home = cluster.nodes.find((node) => node.host === host) ?? assert.fail();
+  await proofs.after(() => setAvailability(cluster, random, home, "drain"), n1, {
+    [`weft_volume_diverged_timestamp_seconds{service="files1",volume="files",node="${home.name}",use="last"}`]:
+      "more",
+  });
+  await setAvailability(cluster, random, home, "active");
+  await cluster.ask(n1, "DELETE", "/services/files1");
 }
 
 async function lostNode({ proofs, nodes: [n1, , n3] }: Stage) {

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import type { WhyAnswer } from "../../../../src/daemon/api/weft/reports/why-answer.ts";
 import type { VolumesAnswer } from "../../../../src/daemon/api/weft/volumes/volumes-answer.ts";
 import { copiedDataOf } from "../checks/moved-data.ts";
+import { ledgerOf } from "../checks/rows.ts";
 import type { SimNode } from "../node.ts";
 import { setAvailability } from "../operations/nodes.ts";
 import { create, redeploy, setImage } from "../operations/services.ts";
@@ -199,6 +200,7 @@ scenario(
     await assert.rejects(back(stale, false), /is stale.*add --force/);
     copiedDataOf(cluster).accept(`files on ${stale.name}`);
     await back(stale, true);
+    ledgerOf(cluster).choose("files", stale);
     await cluster.world.sleep(5_000);
     assert.equal(db.nodeOf()?.name, stale.name);
     target.powerOn();
@@ -237,6 +239,7 @@ scenario(
     assert.match(await db.why(), /return first, delete the new copy, run 'weft volume move --from/);
     await setAvailability(cluster, random, source, "active");
     await db.ask("POST", `/weft/volumes/return?volume=files&node=${source.name}`);
+    ledgerOf(cluster).choose("files", source);
     await cluster.world.sleep(5_000);
     empty.services.post(0, () => empty.engine.removeVolume("files"));
     await cluster.world.sleep(1_000);

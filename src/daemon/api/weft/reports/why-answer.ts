@@ -24,6 +24,8 @@ export interface WhyService {
   readonly Causes: readonly WhyCause[];
   /** Facts that may be intended or may pass. They are no problems. */
   readonly Remarks?: readonly string[];
+  /** The service has a local volume, and neither it nor the cluster has chosen a policy. */
+  readonly IsDataAtRisk?: true;
 }
 
 export interface WhyNode {

@@ -8,6 +8,7 @@ import { diagnoser } from "../../../../manager/causes/diagnosis.ts";
 import { managerCause, nodeCauses } from "../../../../manager/causes/nodes/node-causes.ts";
 import { scalingLines } from "../../../../manager/causes/services/scale-causes.ts";
 import { namesOf, nodeName, slotName, someOf } from "../../../../manager/causes/words.ts";
+import { isAtRisk } from "../../../../manager/local-volumes/volume-policy.ts";
 import { findService } from "../../../../manager/store/queries/finders.ts";
 import type { Snapshot } from "../../../../manager/store/store.ts";
 import { isTerminal, type Node, type Service } from "../../../../shared/cluster/objects.ts";
@@ -43,7 +44,7 @@ export function getWhy({ context, query }: ApiCall): Answer {
           Restarts: restarts,
           ...defined({ Scaling: scalingLines(service) }),
           Causes: causes.map(encode),
-          ...present({ Remarks: remarks }),
+          ...present({ Remarks: remarks, IsDataAtRisk: isAtRisk(snapshot, service) }),
         };
       })
       .sort((a, b) => a.Name.localeCompare(b.Name)),

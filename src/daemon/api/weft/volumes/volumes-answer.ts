@@ -15,6 +15,11 @@ export interface VolumeCopyAnswer {
   readonly LeftBy: readonly string[];
   /** No task starts on the target of an incomplete move, or on the source of a complete one. */
   readonly Unusable?: "partial" | "stale";
+  /** A replica has its data in the copy, and the node does not list the volume. */
+  readonly IsMissing?: true;
+  /** Set if a replica has written several copies. Its present one has no `LastUse`. */
+  readonly FirstUse?: string;
+  readonly LastUse?: string;
 }
 
 export interface VolumesAnswer {
@@ -22,4 +27,11 @@ export interface VolumesAnswer {
   readonly Volumes: readonly VolumeCopyAnswer[];
   /** Nodes that report no list. Only the volumes of their tasks are known. */
   readonly Unlisted: readonly string[];
+}
+
+export interface VolumePolicyAnswer {
+  readonly Policy: "stay" | "leave";
+  readonly IsChosen: boolean;
+  /** Until the operator has chosen: the services that a drain would start on an empty volume. */
+  readonly AtRisk: readonly string[];
 }

@@ -1,12 +1,16 @@
 /** `/weft/volumes`: the nodes' local volumes. Docker's own `/volumes` lists those of one Engine. */
 
-import { defined } from "../../../../base/data/defined.ts";
+import { defined, present } from "../../../../base/data/defined.ts";
 import { ConflictError, NotFoundError } from "../../../../base/errors.ts";
 import { nodeName, slotName } from "../../../../manager/causes/words.ts";
-import { markOf } from "../../../../manager/local-volumes/move-marks.ts";
-import { forgetCopies } from "../../../../manager/local-volumes/volume-choices.ts";
+import { copyOn, divergedCopiesOf, isUnusable } from "../../../../manager/local-volumes/copies.ts";
+import {
+  forgetCopies,
+  forgetLeftCopies,
+} from "../../../../manager/local-volumes/volume-choices.ts";
 import {
   claimantOf,
+  leftCopiesOf,
   locationOf,
   placedClaims,
 } from "../../../../manager/local-volumes/volume-claims.ts";
@@ -25,8 +29,6 @@ interface Mention {
   readonly volume: string;
   readonly place: VolumePlace;
   readonly user?: string;
-  readonly keptFor?: string;
-  readonly leftBy?: string;
 }
 
 export function listLocalVolumes({ context }: ApiCall): Answer {
@@ -57,12 +59,9 @@ function mentionsIn(snapshot: Snapshot): readonly Mention[] {
       );
     return [...listed, ...used];
   });
-  const ofClaims = placedClaims(snapshot).flatMap(({ claim, place }) => {
-    const { volume, left = [] } = claim;
-    const replica = claimantOf(claim);
-    const leftOnes = left.map((each) => ({ volume, place: each, leftBy: replica }));
-    return [{ volume, place, keptFor: replica }, ...leftOnes];
-  });
+  const ofClaims = placedClaims(snapshot).flatMap(({ claim, place }) =>
+    [place, ...leftCopiesOf(claim)].map((each) => ({ volume: claim.volume, place: each })),
+  );
   return [...ofNodes, ...ofClaims];
 }
 
@@ -77,9 +76,16 @@ function volumesOn(node: Node, task: Task): readonly string[] {
 
 function encodeCopy(snapshot: Snapshot, mentions: readonly Mention[]): VolumeCopyAnswer {
   const { volume, place } = mentions[0] as Mention;
-  const names = (field: "user" | "keptFor" | "leftBy") =>
-    new Set(mentions.flatMap((mention) => mention[field] ?? []).sort());
-  const users = names("user");
+  const users = new Set(mentions.flatMap(({ user }) => user ?? []).sort());
+  const {
+    state = "unclaimed",
+    claims = [],
+    leftBy = [],
+  } = copyOn(snapshot, volume, place.nodeID) ?? {};
+  const diverged = [
+    ...claims.flatMap((claim) => divergedCopiesOf({ claim, place }).slice(-1)),
+    ...leftBy.map((each) => each.place),
+  ];
   const node = snapshot.get("node", place.nodeID);
   return {
     Name: volume,
@@ -87,9 +93,17 @@ function encodeCopy(snapshot: Snapshot, mentions: readonly Mention[]): VolumeCop
     Hostname: place.name,
     NodeState: node?.status.state ?? "removed",
     Users: [...users],
-    KeptFor: [...names("keptFor")].filter((name) => !users.has(name)),
-    LeftBy: [...names("leftBy")],
-    ...defined({ Unusable: node && markOf(snapshot, volume, node)?.state }),
+    KeptFor: claims
+      .map(claimantOf)
+      .filter((name) => !users.has(name))
+      .sort(),
+    LeftBy: leftBy.map(({ claim }) => claimantOf(claim)).sort(),
+    ...present({ IsMissing: state === "missing" }),
+    ...defined({
+      Unusable: isUnusable(state) ? state : undefined,
+      FirstUse: diverged[0]?.firstUse,
+      LastUse: diverged[0]?.lastUse,
+    }),
   };
 }
 
@@ -105,11 +119,12 @@ function forget(tx: Transaction, volume: string, node: string): void {
   const isUsed = (nodeID: string) =>
     tx.get("node", nodeID)?.status.state === "ready" &&
     named.some(({ place, user }) => place.nodeID === nodeID && user !== undefined);
-  const unused = new Set(named.map(({ place }) => place.nodeID).filter((id) => !isUsed(id)));
-  if (unused.size === 0) {
+  const nodeIDs = named.map(({ place }) => place.nodeID);
+  const unused = nodeIDs.filter((id) => !isUsed(id));
+  if (unused.length > 0) return forgetCopies(tx, volume, new Set(unused));
+  if (!nodeIDs.some((id) => copyOn(tx, volume, id)?.leftBy.length))
     throw new ConflictError(`a task uses volume ${volume} on ${node}: name the copy to give up`);
-  }
-  forgetCopies(tx, volume, unused);
+  forgetLeftCopies(tx, volume, new Set(nodeIDs));
 }
 
 export async function postVolumeReturn({ context, query }: ApiCall): Promise<Answer> {

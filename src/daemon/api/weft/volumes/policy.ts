@@ -1,0 +1,45 @@
+/** `/weft/volumes/policy`: the cluster's default of the label `weft.volumes`. */
+
+import { ConflictError, InvalidParameterError } from "../../../../base/errors.ts";
+import { namesOf } from "../../../../manager/causes/words.ts";
+import { chosenPolicy, isAtRisk } from "../../../../manager/local-volumes/volume-policy.ts";
+import type { Snapshot } from "../../../../manager/store/store.ts";
+import { VOLUME_POLICIES } from "../../../../shared/cluster/objects.ts";
+import type { Answer, ApiCall } from "../../request/call.ts";
+import { requireManager } from "../../request/manager.ts";
+import type { VolumePolicyAnswer } from "./volumes-answer.ts";
+
+export function getVolumePolicy({ context }: ApiCall): Answer {
+  return answerOf(requireManager(context).store.view());
+}
+
+export async function postVolumePolicy({ context, query }: ApiCall): Promise<Answer> {
+  const volumePolicy = VOLUME_POLICIES.find((each) => each === query.get("name"));
+  if (volumePolicy === undefined)
+    throw new InvalidParameterError("the policy must be stay or leave");
+  return await requireManager(context).store.update((tx) => {
+    const old = tx
+      .list("node")
+      .filter(
+        ({ spec, description }) =>
+          spec.role === "manager" && description?.features?.includes("volume-policy") === false,
+      );
+    if (volumePolicy === "stay" && old.length > 0)
+      throw new ConflictError(
+        `upgrade Weft on ${namesOf(old)} first: an earlier version ignores the policy when it leads`,
+      );
+    for (const cluster of tx.list("cluster")) tx.put("cluster", { ...cluster, volumePolicy });
+    return answerOf(tx);
+  });
+}
+
+function answerOf(snapshot: Snapshot): Answer {
+  const chosen = chosenPolicy(snapshot);
+  const atRisk = snapshot.list("service").filter((service) => isAtRisk(snapshot, service));
+  const body: VolumePolicyAnswer = {
+    Policy: chosen ?? "leave",
+    IsChosen: chosen !== undefined,
+    AtRisk: atRisk.map(({ spec }) => spec.name).sort(),
+  };
+  return { status: 200, body };
+}

@@ -1,0 +1,48 @@
+/** Settings of a service that put the data of its volumes at risk, or have no effect. */
+import { isTaskStateAtLeast, type Service } from "../../../shared/cluster/objects.ts";
+import { riskText, STAY_ADVICE } from "../../../shared/cluster/volumes/local-volumes.ts";
+import { twoWriterWarnings } from "../../../shared/cluster/volumes/two-writers.ts";
+import { isAtRisk } from "../../local-volumes/volume-policy.ts";
+import { type Cause, cause } from "../cause.ts";
+import { merged, nodeOf, type Subject } from "../subject.ts";
+import { nodeName } from "../words.ts";
+
+export function volumeSettingCauses(subject: Subject): readonly Cause[] {
+  return [
+    ...twoWriterCauses(subject.service),
+    ...otherOptionCauses(subject),
+    ...riskRemarks(subject),
+  ];
+}
+
+/** `docker stack deploy` prints a service's warnings only when it updates it. Until then this one is a cause. */
+function twoWriterCauses({ spec, previousSpec }: Service): readonly Cause[] {
+  if (previousSpec !== undefined) return [];
+  return twoWriterWarnings(spec).map(({ problem, fix }) =>
+    cause({ kind: "volume", severity: "warning", problem, fix }),
+  );
+}
+
+/** Each slot's last prepared task counts, because the old options may have made it fail. */
+function otherOptionCauses({ snapshot, slots }: Subject): readonly Cause[] {
+  const tasks = slots.flatMap(
+    (slot) => slot.tasks.findLast(({ status }) => isTaskStateAtLeast(status.state, "ready")) ?? [],
+  );
+  return merged(tasks, (task) => {
+    const volume = task.status.findings?.outdatedVolume;
+    const node = nodeOf(snapshot, task);
+    if (volume === undefined || node === undefined) return undefined;
+    return {
+      kind: "volume",
+      severity: "warning",
+      problem: `volume ${volume} on ${nodeName(node)} has other driver options than the service, and the task uses those of the volume`,
+      fix: `The Engine never changes a volume's options: 'docker volume inspect ${volume}' shows them there. To apply the service's options, give the volume a new name. No data is copied.`,
+    };
+  });
+}
+
+function riskRemarks({ snapshot, service }: Subject): readonly Cause[] {
+  if (!isAtRisk(snapshot, service)) return [];
+  const problem = `${riskText([service.spec.name])}: ${STAY_ADVICE}`;
+  return [cause({ kind: "volume", severity: "warning", problem, fix: "", isRemark: true })];
+}

@@ -1,0 +1,45 @@
+/** The copies that no task may use or create, whether it follows its volumes or not. Pure. */
+
+import { present } from "../../base/data/defined.ts";
+import type { Node, Task, VolumeClaim } from "../../shared/cluster/objects.ts";
+import { sameValue } from "../../shared/cluster/same-value.ts";
+import { hasVolume, mountedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import type { Snapshot } from "../store/store.ts";
+import { freezeOf, isCopier, markAgainst } from "./move-marks.ts";
+import { claimsOn, serviceOf } from "./volume-claims.ts";
+import { staysWithVolumes } from "./volume-policy.ts";
+
+export interface ClosedCopy {
+  readonly volume: string;
+  readonly state: "stale" | "partial" | "moving" | "missing";
+}
+
+/** The copy that keeps the task from this node. */
+export function closedCopyOn(snapshot: Snapshot, task: Task, node: Node): ClosedCopy | undefined {
+  const mark = markAgainst(snapshot, task, node);
+  if (mark !== undefined) return { volume: mark.volume, state: mark.state };
+  const frozen = freezeOf(snapshot, task, node.id)?.volumes[0];
+  if (frozen !== undefined) return { volume: frozen, state: "moving" };
+  const volume = requiredVolumesOn(snapshot, task, node).find(
+    (name) => hasVolume(node, name) === false,
+  );
+  return volume === undefined ? undefined : { volume, state: "missing" };
+}
+
+/** The node checks these volumes itself. One may vanish after the task's assignment, as in a reboot. */
+export function withRequiredVolumes(snapshot: Snapshot, task: Task, node: Node): Task {
+  const requiredVolumes = requiredVolumesOn(snapshot, task, node);
+  if (sameValue(requiredVolumes, task.requiredVolumes ?? [])) return task;
+  const { requiredVolumes: _before, ...rest } = task;
+  return { ...rest, ...present({ requiredVolumes }) };
+}
+
+/** The Engine creates a missing volume for any container. A service that stays would take that for its data. */
+function requiredVolumesOn(snapshot: Snapshot, task: Task, node: Node): readonly string[] {
+  if (node.volumeClaims === undefined || isCopier(snapshot, task)) return [];
+  const stays = (claim: VolumeClaim) => {
+    const labels = serviceOf(snapshot, claim)?.spec.labels;
+    return claim.wasListed === true && labels !== undefined && staysWithVolumes(snapshot, labels);
+  };
+  return mountedVolumesOf(task).filter((name) => claimsOn(node).get(name)?.some(stays));
+}

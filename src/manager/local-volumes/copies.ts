@@ -1,0 +1,104 @@
+/** The state of each copy of a local volume. README.md has the rules. Pure. */
+
+import { defined } from "../../base/data/defined.ts";
+import { onceForEach } from "../../base/data/memo.ts";
+import type { Node, VolumeClaim, VolumePlace } from "../../shared/cluster/objects.ts";
+import { hasVolume } from "../../shared/cluster/volumes/local-volumes.ts";
+import type { Snapshot } from "../store/store.ts";
+import { markOf } from "./move-marks.ts";
+import { leftCopiesOf, locationOf, type PlacedClaim, placedClaims } from "./volume-claims.ts";
+
+export type CopyState =
+  /** A replica has its data here. */
+  | "current"
+  /** A replica has written it, and uses another copy. */
+  | "diverged"
+  /** A replica has its data here, and the node does not list the volume. */
+  | "missing"
+  /** A replica has its data here, and the node was removed. */
+  | "lost"
+  /** The source of a complete move. */
+  | "stale"
+  /** The target of an incomplete move. */
+  | "partial"
+  /** The node lists it, and no replica is known to have written it. */
+  | "unclaimed";
+
+export interface Copy {
+  readonly volume: string;
+  readonly place: VolumePlace;
+  /** Undefined if it was removed. */
+  readonly node: Node | undefined;
+  readonly state: CopyState;
+  /** The replicas that have their data here. */
+  readonly claims: readonly VolumeClaim[];
+  /** The replicas that have left it or passed it over. Each place has the times of that replica's use. */
+  readonly leftBy: readonly PlacedClaim[];
+}
+
+export function copiesOf(snapshot: Snapshot, volume: string): readonly Copy[] {
+  const records = recordsOf(placedClaims(snapshot)).get(volume) ?? new Map<string, Records>();
+  const unrecorded = snapshot
+    .list("node")
+    .filter((node) => !records.has(node.id))
+    .filter(
+      (node) => hasVolume(node, volume) === true || markOf(snapshot, volume, node) !== undefined,
+    )
+    .map((node): Records => ({ place: locationOf(node), claims: [], leftBy: [] }));
+  return [...records.values(), ...unrecorded].map((each) => {
+    const copy = { ...each, volume, node: snapshot.get("node", each.place.nodeID) };
+    return { ...copy, state: stateOf(snapshot, copy) };
+  });
+}
+
+export function copyOn(snapshot: Snapshot, volume: string, nodeID: string): Copy | undefined {
+  return copiesOf(snapshot, volume).find(({ place }) => place.nodeID === nodeID);
+}
+
+function stateOf(
+  snapshot: Snapshot,
+  { volume, node, claims, leftBy }: Omit<Copy, "state">,
+): CopyState {
+  const mark = node && markOf(snapshot, volume, node);
+  if (mark !== undefined) return mark.state;
+  if (claims.length === 0)
+    return leftBy.some(({ place }) => place.isUnknown !== true) ? "diverged" : "unclaimed";
+  if (node === undefined) return "lost";
+  return hasVolume(node, volume) === false ? "missing" : "current";
+}
+
+/** Whether a move keeps tasks from the copy. */
+export function isUnusable(state: CopyState | undefined): state is "stale" | "partial" {
+  return state === "stale" || state === "partial";
+}
+
+/** All copies with writes of the claim's replica, the present one last. Empty unless it has left one. */
+export function divergedCopiesOf({ claim, place }: PlacedClaim): readonly VolumePlace[] {
+  const others = leftCopiesOf(claim).filter(({ isUnknown }) => isUnknown !== true);
+  return others.length === 0
+    ? []
+    : [...others, { ...place, ...defined({ firstUse: claim.firstUse }) }];
+}
+
+interface Records {
+  readonly place: VolumePlace;
+  readonly claims: VolumeClaim[];
+  readonly leftBy: PlacedClaim[];
+}
+
+/** By volume and node ID. */
+const recordsOf = onceForEach((claims: readonly PlacedClaim[]) => {
+  const volumes = new Map<string, Map<string, Records>>();
+  const at = (volume: string, { nodeID, name }: VolumePlace): Records => {
+    const nodes = volumes.get(volume) ?? new Map<string, Records>();
+    const records = nodes.get(nodeID) ?? { place: { nodeID, name }, claims: [], leftBy: [] };
+    volumes.set(volume, nodes.set(nodeID, records));
+    return records;
+  };
+  for (const { claim, place } of claims) {
+    at(claim.volume, place).claims.push(claim);
+    for (const left of leftCopiesOf(claim))
+      at(claim.volume, left).leftBy.push({ claim, place: left });
+  }
+  return volumes;
+});

@@ -1,0 +1,99 @@
+/** Where a task with local volumes may run. README.md has the rules. Pure. */
+
+import { LABELS } from "../../shared/cluster/labels/label-table.ts";
+import { meetsExpressions } from "../../shared/cluster/nodes/constraints.ts";
+import type { Node, Task, VolumeMove } from "../../shared/cluster/objects.ts";
+import { dataWaitOf, failoverMsOf, isExpected } from "../../shared/cluster/tasks/failover.ts";
+import { stopMsMaxOf } from "../../shared/cluster/tasks/stop-times.ts";
+import { isOver, isWanted } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { followedVolumesOf } from "../../shared/cluster/volumes/local-volumes.ts";
+import type { Snapshot } from "../store/store.ts";
+import { type Copy, copiesOf } from "./copies.ts";
+import { type NewUsers, rankedNodes } from "./copy-ranking.ts";
+import { freezeOf } from "./move-marks.ts";
+import { claimKeyOf, claimKeysOn, claimsMadeBy, hasClaimOn } from "./volume-claims.ts";
+import { policyOf } from "./volume-policy.ts";
+
+export type TaskPlace =
+  /** No volume binds the task. */
+  | { readonly kind: "free" }
+  | { readonly kind: "wait"; readonly reason: "move"; readonly move: VolumeMove }
+  | { readonly kind: "wait"; readonly reason: "missing"; readonly copy: Copy }
+  | {
+      readonly kind: "run";
+      /** The nodes with the data. They are equally good. */
+      readonly nodes: readonly Node[];
+      /** How long the task waits while none of them takes it. Infinite if it stays. */
+      readonly waitMs: number;
+      /** The nodes with other copies, for the time after the wait. The best come first. */
+      readonly fallbacks: readonly (readonly Node[])[];
+    };
+
+const FREE: TaskPlace = { kind: "free" };
+
+export function placeOf(snapshot: Snapshot, task: Task, newUsers?: NewUsers): TaskPlace {
+  const move = freezeOf(snapshot, task);
+  if (move !== undefined) return { kind: "wait", reason: "move", move };
+  if (followedVolumesOf(task).length === 0) return FREE;
+  const policy = policyOf(snapshot, task.serviceAnnotations.labels);
+  const copy = policy === "leave" ? undefined : missingCopyOf(snapshot, task);
+  if (copy !== undefined) return { kind: "wait", reason: "missing", copy };
+  const allowed = snapshot
+    .list("node")
+    .filter((node) => isAllowed(task, node) || (policy !== "leave" && hasClaimOn(node, task)));
+  const [nodes, ...fallbacks] = rankedNodes(snapshot, task, allowed, newUsers);
+  if (nodes === undefined) return FREE;
+  const isDown = (node: Node) => node.status.state !== "ready" && isExpected(node);
+  const mayLeave = policy === "leave" || (policy === "stay-unless-down" && nodes.every(isDown));
+  const waitMs = mayLeave ? waitMsOf(snapshot, task, nodes) : Number.POSITIVE_INFINITY;
+  return { kind: "run", nodes, waitMs, fallbacks };
+}
+
+/** The nodes on which the task's slot has written, whether the task may run there or not. */
+export function homesOf(snapshot: Snapshot, task: Task): readonly Node[] {
+  return claimsMadeBy(task).length === 0
+    ? []
+    : snapshot.list("node").filter((node) => hasClaimOn(node, task));
+}
+
+/** The vanished copy with the task's data. A reader, a job or a new service needs that of a writer. */
+function missingCopyOf(snapshot: Snapshot, task: Task): Copy | undefined {
+  for (const { name } of followedVolumesOf(task)) {
+    const claimed = copiesOf(snapshot, name).filter(({ claims }) => claims.length > 0);
+    const made = claimsMadeBy(task).find(({ volume }) => volume === name);
+    const own = claimed.filter(
+      ({ node }) => made && node && claimKeysOn(node).has(claimKeyOf(made)),
+    );
+    const isOfWriter = ({ node, claims }: Copy) =>
+      node !== undefined &&
+      isAllowed(task, node) &&
+      claims.some(({ service }) => service !== made?.service);
+    const needed = own.length > 0 ? own : claimed.filter(isOfWriter);
+    // A move may be filling the missing copy again.
+    if (
+      needed.length > 0 &&
+      needed.every(({ state }) => state === "missing" || state === "partial")
+    )
+      return needed[0];
+  }
+  return undefined;
+}
+
+function isAllowed({ spec }: Task, node: Node): boolean {
+  return meetsExpressions(spec.placement?.constraints, node);
+}
+
+function waitMsOf(snapshot: Snapshot, task: Task, homes: readonly Node[]): number {
+  const expected = homes.filter(isExpected);
+  if (expected.length === 0) return 0;
+  // A stopping task may hold the port or the memory that this one needs.
+  const stopMs = expected
+    .filter(({ status, spec }) => status.state === "ready" && spec.availability === "active")
+    .flatMap(({ id }) => snapshot.tasksOfNode(id))
+    .filter((other) => !isWanted(other) && !isOver(other))
+    .reduce((longest, other) => Math.max(longest, stopMsMaxOf(other)), 0);
+  // The orchestrator has waited before it moved the slot.
+  if (task.orchestration?.origin === "move" && failoverMsOf(task) > 0) return stopMs;
+  const own = LABELS.failover.of(task.serviceAnnotations.labels);
+  return Math.max(stopMs, ...expected.map((node) => (own ?? dataWaitOf(node)).ms));
+}

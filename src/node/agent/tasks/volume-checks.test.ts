@@ -1,0 +1,20 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { outdatedVolumeOf } from "./volume-checks.ts";
+
+const OLD = { type: "nfs", o: "addr=old" };
+const STACK = { "com.docker.stack.namespace": "site" };
+
+for (const [what, volumeOptions, labels, expected] of [
+  ["another server", { driverConfig: { options: { ...OLD, o: "addr=new" } } }, {}, "files"],
+  ["the same options", { driverConfig: { options: { o: OLD.o, type: "nfs" } } }, {}, undefined],
+  ["options that its stack has removed", { labels: STACK }, STACK, "files"],
+  ["no options for a volume that the user has made", { labels: STACK }, {}, undefined],
+  ["an external volume", {}, STACK, undefined],
+] as const) {
+  test(`a mount with ${what} is ${expected ? "reported" : "accepted"}`, async () => {
+    const runtime = { inspectVolume: async () => ({ driver: "local", options: OLD, labels }) };
+    const mount = { type: "volume", source: "files", target: "/files", volumeOptions } as const;
+    assert.equal(await outdatedVolumeOf(runtime, [mount]), expected);
+  });
+}

@@ -1,0 +1,42 @@
+/** Compares a task's named volumes with those of the Engine, which creates a missing one and ignores changed options. */
+
+import { UnavailableError } from "../../../base/errors.ts";
+import type { Mount, Task } from "../../../shared/cluster/objects.ts";
+import { sameValue } from "../../../shared/cluster/same-value.ts";
+import { stackOf } from "../../../shared/cluster/services/start-order.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+
+type Volumes = Pick<Runtime, "inspectVolume">;
+
+/** The error is temporary, so the task waits and uses no restart attempt. */
+export async function requireVolumes(
+  runtime: Volumes,
+  { requiredVolumes = [] }: Pick<Task, "requiredVolumes">,
+): Promise<void> {
+  for (const name of requiredVolumes) {
+    if ((await runtime.inspectVolume(name)) === undefined)
+      throw new UnavailableError(`volume ${name} is missing`);
+  }
+}
+
+/** The first volume that exists with other driver options than its mount has. */
+export async function outdatedVolumeOf(
+  runtime: Volumes,
+  mounts: readonly Mount[],
+): Promise<string | undefined> {
+  for (const { type, source, volumeOptions } of mounts) {
+    if (type !== "volume" || !source || volumeOptions === undefined) continue;
+    const { name, options = {} } = volumeOptions.driverConfig ?? {};
+    // The Engine does not know the options of a plugin's volume that another node has created.
+    if (name && name !== "local") continue;
+    // The creation of the container reports an Engine that fails.
+    const volume = await runtime.inspectVolume(source).catch(() => undefined);
+    if (volume?.driver !== "local") continue;
+    // A mount without options accepts any volume, unless its own stack has created that with some.
+    const stack = stackOf({ labels: volumeOptions.labels ?? {} });
+    const isDefined =
+      Object.keys(options).length > 0 || (stack !== undefined && stack === stackOf(volume));
+    if (isDefined && !sameValue(options, volume.options)) return source;
+  }
+  return undefined;
+}

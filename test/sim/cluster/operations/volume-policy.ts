@@ -1,0 +1,26 @@
+/** `weft volume policy stay`. Until this operation, a cluster has the policy `leave`. */
+import type { Service } from "../../../../src/shared/cluster/objects.ts";
+import type { Cluster } from "../cluster.ts";
+import type { SimNode } from "../node.ts";
+import { anyManager, type Operation } from "./operation.ts";
+
+export const CHOOSE_STAY: Operation = {
+  name: "choose the volume policy stay",
+  weight: 2,
+  async run(cluster, random) {
+    cluster.note("weft volume policy stay");
+    await cluster.ask(anyManager(cluster, random), "POST", "/weft/volumes/policy?name=stay");
+  },
+};
+
+export function hasChosenStay({ objects }: Cluster): boolean {
+  return objects?.list("cluster")[0]?.volumePolicy === "stay";
+}
+
+/** Whether the service waits on purpose, because a drained node has its volume. */
+export function awaitsDrainedNode(cluster: Cluster, { spec }: Service): boolean {
+  const volume = spec.taskTemplate.containerSpec.mounts?.[0]?.source ?? "";
+  const hasIt = (node: SimNode) =>
+    cluster.objectOf(node)?.spec.availability === "drain" && node.engine.hasVolume(volume);
+  return hasChosenStay(cluster) && cluster.nodes.some(hasIt);
+}
