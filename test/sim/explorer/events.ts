@@ -127,6 +127,31 @@ const TABLE = {
   load(cluster): void {
     cluster.load = need(cluster.load === 0 && 1.4);
   },
+  reboot(cluster, tx): void {
+    const id = oldNode(cluster, tx);
+    need(tx.get("node", id)?.status.state === "ready");
+    cluster.hosts.reboot(tx, id);
+  },
+  /** The host boots without the disk of its volumes. */
+  loseDisk(cluster, tx): void {
+    const id = oldNode(cluster, tx);
+    TABLE.reboot(cluster, tx);
+    need(cluster.hosts.volumes.delete(id));
+  },
+  /** Removes each copy that no program uses. */
+  prune({ hosts }, tx): void {
+    const used = new Set(Array.from(hosts.programs.values(), ({ nodeID }) => nodeID));
+    const pruned = tx
+      .list("node")
+      .filter(
+        ({ id, status }) => status.state === "ready" && hosts.volumes.has(id) && !used.has(id),
+      );
+    need(pruned.length > 0);
+    for (const { id } of pruned) {
+      hosts.volumes.delete(id);
+      hosts.change(tx, id, {});
+    }
+  },
   moveVolume: beginVolumeMove,
 } satisfies Record<string, Event>;
 

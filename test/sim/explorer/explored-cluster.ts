@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import { inspect } from "node:util";
+import { defined } from "../../../src/base/data/defined.ts";
 import type { Startable } from "../../../src/base/lifecycle.ts";
 import { type Logger, silentLogger } from "../../../src/base/logger.ts";
 import { FakeClock } from "../../../src/base/testing/fake-clock.ts";
@@ -41,6 +42,7 @@ export class ExploredCluster {
   deploys = 1;
   /** The cores that the clients' requests need. */
   load = 0;
+  onSecond = () => {};
   #loops: readonly Startable[] = [];
 
   readonly #leaders: Leader[];
@@ -53,9 +55,9 @@ export class ExploredCluster {
     return new Date(this.clock.now()).toISOString();
   }
 
-  async begin({ spec, isPiled }: Shape): Promise<void> {
+  async begin({ spec, isPiled, volumePolicy }: Shape): Promise<void> {
     await this.store.update((tx) => {
-      tx.put("cluster", makeCluster());
+      tx.put("cluster", { ...makeCluster(), ...defined({ volumePolicy }) });
       tx.put("network", makeNetwork());
       for (const id of NODE_IDS) {
         const availability = isPiled && id !== NODE_IDS[0] ? "pause" : "active";
@@ -125,12 +127,13 @@ export class ExploredCluster {
       this.clock.advance(1_000);
       // Nodes find a new leader one after the other.
       for (const { id, status } of this.store.view().list("node")) {
-        if (status.state !== "unknown") continue;
+        if (status.state !== "unknown" && !this.hosts.hasBooted(id)) continue;
         await this.store.update((tx) => this.hosts.change(tx, id, { state: "ready" }));
         await this.#settle();
       }
       if (this.second % 2 === 0) await continueVolumeMoves(this);
       await this.#settle();
+      this.onSecond();
     }
   }
 

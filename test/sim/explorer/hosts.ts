@@ -16,7 +16,7 @@ import { DATA } from "./shapes.ts";
 
 export const NODE_IDS = ["n1", "n2", "n3"];
 
-const SECONDS = { pull: 2, start: 3, failedCheck: 8, shortLife: 9, job: 12, stop: 1 };
+const SECONDS = { pull: 2, start: 3, failedCheck: 8, shortLife: 9, job: 12, stop: 1, reboot: 60 };
 
 /** `missing` is in no registry, `sick` never passes its health check, and `shortLived` exits after the default monitor. */
 export function isBad(image: string): boolean {
@@ -37,8 +37,10 @@ export class Hosts {
   readonly programs = new Map<string, Task>();
   /** The tasks whose program was ended from outside, with its host or its Engine. */
   readonly interrupted = new Set<string>();
-  /** The nodes that have the volume. */
-  readonly volumes = new Set<string>();
+  /** The rows in each node's copy of the volume. */
+  readonly volumes = new Map<string, Set<number>>();
+  /** The time at which each rebooting host is back. */
+  readonly reboots = new Map<string, number>();
   readonly #sinceMs = new Map<string, number>();
   readonly #clock: Clock;
 
@@ -49,13 +51,33 @@ export class Hosts {
   change(tx: Transaction, id: string, { availability, state }: NodeChange): void {
     const node = tx.get("node", id);
     if (node?.description === undefined) throw new Error(`unknown node ${id}`);
+    if (state === "ready") this.reboots.delete(id);
+    const { isShuttingDown: _before, ...description } = node.description;
+    const isSilent = (state ?? node.status.state) === "down";
+    const localVolumes = this.volumes.has(id) ? [DATA.source] : [];
     tx.put("node", {
       ...node,
       spec: { ...node.spec, availability: availability ?? node.spec.availability },
       status: { ...node.status, state: state ?? node.status.state },
-      description: { ...node.description, localVolumes: this.volumes.has(id) ? [DATA.source] : [] },
+      description: {
+        ...description,
+        ...(isSilent ? {} : { localVolumes }),
+        ...present({ isShuttingDown: this.reboots.has(id) }),
+      },
     });
     if (state === "down") this.interrupt(id);
+  }
+
+  /** The daemon reports the end of its tasks before the host is down. */
+  reboot(tx: Transaction, id: string): void {
+    this.reboots.set(id, this.#clock.now() + SECONDS.reboot * 1_000);
+    const ending = tx.tasksOfNode(id).filter((task) => this.programs.has(task.id));
+    this.change(tx, id, { state: "down" });
+    for (const task of ending) this.report(tx, task, isWanted(task) ? "failed" : "shutdown");
+  }
+
+  hasBooted(id: string): boolean {
+    return (this.reboots.get(id) ?? Number.POSITIVE_INFINITY) <= this.#clock.now();
   }
 
   interrupt(nodeID: string): void {
@@ -91,8 +113,9 @@ export class Hosts {
     };
     tx.put("task", { ...task, status });
     if (state === "starting") this.programs.set(id, task);
-    if (state === "ready" && task.spec.containerSpec.mounts?.length && !this.volumes.has(nodeID)) {
-      this.volumes.add(nodeID);
+    const hasContainer = state === "ready" || state === "starting";
+    if (hasContainer && task.spec.containerSpec.mounts?.length && !this.volumes.has(nodeID)) {
+      this.volumes.set(nodeID, new Set());
       this.change(tx, nodeID, {});
     }
   }
@@ -110,6 +133,8 @@ export class Hosts {
     const image = imageOf(task.spec);
     if (!isWanted(task)) return after(this.programs.has(task.id) ? SECONDS.stop : 0, "shutdown");
     if (state === "assigned") return "preparing";
+    if (task.requiredVolumes !== undefined && !this.volumes.has(task.nodeID ?? ""))
+      return undefined;
     if (state === "preparing")
       return after(SECONDS.pull, image === "missing" ? "rejected" : "ready");
     if (state === "ready") return task.desiredState === "running" ? "starting" : undefined;

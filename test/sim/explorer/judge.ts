@@ -9,11 +9,13 @@ import { isWanted } from "../../../src/shared/cluster/tasks/task-lifecycle.ts";
 import { type EventName, isOpen } from "./events.ts";
 import { type ExploredCluster, slotOf } from "./explored-cluster.ts";
 import { imageOf, isBad } from "./hosts.ts";
+import { Rows } from "./rows.ts";
 import { SERVICE_NAME } from "./shapes.ts";
 
 export class Judge {
   readonly faults = new Set<string>();
   readonly #cluster: ExploredCluster;
+  readonly #rows: Rows;
   readonly #imagesThatRan = new Set<string>();
   readonly #crashedImages = new Set<string>();
   readonly #completeRuns = new Set<string>();
@@ -24,6 +26,11 @@ export class Judge {
 
   constructor(cluster: ExploredCluster) {
     this.#cluster = cluster;
+    this.#rows = new Rows(cluster);
+    cluster.onSecond = () => {
+      const fault = this.#rows.commit();
+      if (fault !== undefined) this.faults.add(fault);
+    };
     cluster.store.subscribe(({ changes }) => this.#onCommit(changes));
   }
 
@@ -33,6 +40,7 @@ export class Judge {
     const [before, serving] = [cluster.service(snapshot), cluster.serving(snapshot)];
     if (name === "crash" && serving[0]) this.#crashedImages.add(imageOf(serving[0].spec));
     happen();
+    if (name === "prune") this.#rows.notePrune(snapshot);
     const after = cluster.service(snapshot);
     const isNew = before.id !== after.id || deployed(before) !== deployed(after);
     const isFirst = isNew && !snapshot.tasksOfService(after.id).some(isWanted);
@@ -132,12 +140,7 @@ export class Judge {
       const isDone = this.#completeRuns.has(`${service.id} ${service.jobStatus?.jobIteration}`);
       return isDone ? undefined : "the job does not complete";
     }
-    const isAtClosedNode = (id: string) => !isOpen(snapshot.get("node", id));
-    if (
-      service.spec.labels["weft.volumes"] === "stay" &&
-      [...cluster.hosts.volumes].some(isAtClosedNode)
-    )
-      return undefined;
+    if (this.#rows.areOutOfReach) return undefined;
     const images = cluster
       .serving()
       .filter((task) => !isCanary(task))

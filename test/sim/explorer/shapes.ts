@@ -8,6 +8,7 @@ export interface Shape {
   readonly events: readonly EventName[];
   /** All tasks begin on the first node. */
   readonly isPiled?: true;
+  readonly volumePolicy?: "stay";
 }
 
 export const SERVICE_NAME = "app";
@@ -43,7 +44,7 @@ const NODES = ["drainOld", "drainNew", "activate", "dieOld", "dieNew", "revive"]
 const JOB = [...WRITES, ...NODES, "crash", "interrupt", "leader"] as const;
 const ANY = [...JOB, "missing", "sick"] as const;
 const WEB = [...ANY, "unplaceable", "up", "down", "rebalance"] as const;
-const DATABASE = [...ANY, "zero", "one", "moveVolume"] as const;
+const DATABASE = [...ANY, "zero", "one", "moveVolume", "reboot", "loseDisk", "prune"] as const;
 
 const PAUSE = { failureAction: "pause" } as const;
 const START_FIRST = { order: "start-first" } as const;
@@ -70,10 +71,7 @@ export const SHAPES: Readonly<Record<string, Shape>> = {
     events: [...ANY, "up", "load"],
   },
   database: { spec: service(1, WITH_DATA), events: DATABASE },
-  stayingDatabase: {
-    spec: service(1, { ...WITH_DATA, labels: { "weft.volumes": "stay" } }),
-    events: DATABASE,
-  },
+  stayingDatabase: { spec: service(1, WITH_DATA), events: DATABASE, volumePolicy: "stay" },
   job: {
     spec: service(
       { replicatedJob: {} },
