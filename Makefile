@@ -62,7 +62,7 @@ machines: ## the Debian package on two emulated machines with their own kernels,
 	@scripts/setup.sh machines
 	@WEFT_LAB_PATIENCE=10 node --test test/machines/machines.test.ts
 
-check: deps ## what needs no root: format, lint, types, unit tests
+check: deps ## what needs no root: format, lint, types and npm test
 	@node --run check
 
 sim: deps ## whole clusters under random faults in virtual time, for MINUTES=10, then all triples of events; SEED=17 replays one

@@ -37,6 +37,8 @@ function compileArchive(): void {
     const compiled = {
       ...manifest,
       dependencies,
+      // The sources install anywhere, for lint and types.
+      os: ["linux"],
       man: ["dist/share/man/man8/weft.8"],
       scripts: {},
     };

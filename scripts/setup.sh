@@ -50,13 +50,13 @@ bench="$soak keepalived:keepalived wrk:wrk iperf3:iperf3 dnsperf:dnsperf caddy:c
 
 main() {
   case "${1:-}" in
-    "") need_root; install_packages "$required $(npm_package)" ;;
-    test) need_root; install_packages "$required $test $(npm_package)"; install_docker_cli ;;
-    slow) need_root; install_packages "$required $test $slow"; install_docker_cli; install_tools ;;
-    release) need_root; install_packages "$required $test $slow $release"; install_docker_cli; install_tools ;;
-    machines) need_root; install_packages "$required $machines $(npm_package)" ;;
-    soak) need_root; install_packages "$required $soak $(npm_package)"; install_docker_cli; install_proxies ;;
-    bench) need_root; install_packages "$required $bench $(npm_package)"; install_proxies ;;
+    "") need_lab; install_packages "$required $(npm_package)" ;;
+    test) need_lab; install_packages "$required $test $(npm_package)"; install_docker_cli ;;
+    slow) need_lab; install_packages "$required $test $slow"; install_docker_cli; install_tools ;;
+    release) need_lab; install_packages "$required $test $slow $release"; install_docker_cli; install_tools ;;
+    machines) need_lab; install_packages "$required $machines $(npm_package)" ;;
+    soak) need_lab; install_packages "$required $soak $(npm_package)"; install_docker_cli; install_proxies ;;
+    bench) need_lab; install_packages "$required $bench $(npm_package)"; install_proxies ;;
     deps) install_modules; link_node; return ;;
     *) fail "unknown argument $1; it takes none, 'test', 'slow', 'release', 'machines', 'soak', 'bench' or 'deps'" ;;
   esac
@@ -70,9 +70,27 @@ main() {
   node --disable-warning=ExperimentalWarning src/lab/check.ts
 }
 
-need_root() {
-  [ "$(id -u)" = 0 ] || fail "needs root: it installs Debian packages, and the lab's hosts are network
-namespaces with a Docker Engine each. Run it as root ('sudo make …'); 'make check' works without."
+# Stops on a machine that cannot have the lab's hosts, before anything is installed. src/lab/check.ts checks the rest later.
+need_lab() {
+  [ "$(uname -s)" = Linux ] || no_lab "they need Linux."
+  [ "$(id -u)" = 0 ] || no_lab "they need root. Run this as root ('sudo make …'). It installs Debian packages."
+  need_kernel namespaces true
+  need_kernel "overlay mounts" mount -t overlay -o lowerdir=/etc:/opt weft-check /mnt
+  grep -qE ' /sys/fs/cgroup[^ ]* cgroup2? rw' /proc/mounts || no_lab "/sys/fs/cgroup has no writable control groups."
+  command -v ip >/dev/null || return 0
+  need_kernel "veth links" ip link add weft0 type veth peer name weft1
+  need_kernel "VXLAN links" ip link add weft0 type vxlan id 1 dstport 4789
+}
+
+# need_kernel FEATURE COMMAND…: tries the command in temporary namespaces.
+need_kernel() {
+  local error
+  error=$(unshare --net --mount "${@:2}" 2>&1) || no_lab "the kernel or the container allows no $1 ($error)."
+}
+
+no_lab() {
+  fail "the lab's hosts cannot run here: $1
+Nothing was installed. 'npm ci && npm test' needs no root, and also runs in an unprivileged container."
 }
 
 # Weft brings Node.js for x86-64 and ARM64 only.
@@ -267,7 +285,7 @@ modules_current() {
     let have;
     try { have = packages("node_modules/.package-lock.json"); } catch { process.exit(1); }
     const wanted = Object.entries(packages("package-lock.json")).filter(([path]) => path !== "");
-    const nodejs = `node_modules/node-linux-${process.arch}`;
+    const nodejs = `node_modules/node-${process.platform}-${process.arch}`;
     const lacks = ([path, { version, optional }]) =>
       have[path] === undefined ? !optional || path === nodejs : have[path].version !== version;
     process.exit(wanted.some(lacks) ? 1 : 0);

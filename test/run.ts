@@ -1,6 +1,7 @@
 /**
  * Runs test suites and summarizes the results: `node test/run.ts unit netns e2e`, or single files. Without arguments it
- * runs all suites but `slow`. Each file runs once, even if another one fails. Skipped tests are listed with their reasons.
+ * runs all suites but `slow`, and `--except` leaves out the named ones too.
+ * Each file runs once, even if another one fails. Skipped tests are listed with their reasons.
  */
 import { existsSync, globSync, mkdirSync, statSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
@@ -43,13 +44,21 @@ const HEAP = "--max-semi-space-size=64";
 /** The pool "processes" gets a fifth of a core beside the hosts, so its files have longer limits. */
 const SUITES: Readonly<Record<string, Suite>> = {
   unit: {
-    pattern: "{src,bench,scripts}/**/*.test.ts",
+    pattern: "{src,bench,scripts}/**/!(*.root).test.ts",
     pool: "processes",
     timeoutMs: 1_800_000,
     byModule: true,
   },
+  /** A short simulation of whole clusters. `npm test` runs it with the units. */
+  seeds: { pattern: "test/sim/**/seeds.test.ts", pool: "processes", timeoutMs: 1_800_000 },
+  /** Units that need root, for example to mount something. */
+  root: {
+    pattern: "{src,bench,scripts}/**/*.root.test.ts",
+    pool: "processes",
+    timeoutMs: 1_800_000,
+  },
   /** Simulations with many seeds. `make sim` and `make sim-gossip` run more. */
-  sim: { pattern: "test/sim/**/*.test.ts", pool: "processes", timeoutMs: 1_800_000 },
+  sim: { pattern: "test/sim/**/!(seeds).test.ts", pool: "processes", timeoutMs: 1_800_000 },
   netns: { pattern: "test/netns/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
   /** The functions that most users need. */
   e2e: { pattern: "test/e2e/*.test.ts", pool: "hosts", timeoutMs: 600_000 },
@@ -130,7 +139,8 @@ const LONGEST_FIRST = [
 const MODULE_FILES = ".weft-lab/modules";
 /** Ends a test file that left something open. */
 const LEFT_OPEN = resolve("test/support/left-open.ts");
-const RANDOM_VALUES = "test/support/random-values.ts";
+const RANDOM_VALUES = resolve("test/support/random-values.ts");
+const FILE_SUITES = resolve("test/support/file-suites.ts");
 /** The totals that Node's runner prints after each run. The summary replaces them. */
 const TOTALS = /^ℹ (tests|suites|pass|fail|cancelled|skipped|todo|duration_ms) [\d.]+\n/gm;
 interface Pool {
@@ -145,12 +155,16 @@ interface Pool {
 /** A cancelled file is killed after this further time. */
 const CANCELLING_MS = 30_000;
 
-const args = process.argv.slice(2);
+const isExcept = process.argv[2] === "--except";
+const args = process.argv.slice(isExcept ? 3 : 2);
 const askedFiles = args.filter(existsSync).map((file) => relative(process.cwd(), resolve(file)));
 const asked = args.filter((arg) => !existsSync(arg));
-const names = args.length === 0 ? DEFAULT_SUITES : asked;
-if (names.some((name) => !(name in SUITES))) {
-  process.stderr.write(`usage: node test/run.ts [${Object.keys(SUITES).join("|")}|FILE]…\n`);
+const names =
+  isExcept || args.length === 0 ? DEFAULT_SUITES.filter((suite) => !asked.includes(suite)) : asked;
+if (asked.some((name) => !(name in SUITES))) {
+  process.stderr.write(
+    `usage: node test/run.ts [--except] [${Object.keys(SUITES).join("|")}|FILE]…\n`,
+  );
   process.exit(2);
 }
 const startedAt = performance.now();
@@ -163,9 +177,9 @@ if (stray !== undefined) {
   process.stderr.write(`${stray} is no test file of a suite. Name files that end in .test.ts.\n`);
   process.exit(2);
 }
-for (const { name, results, files } of [processes, hosts]) {
+for (const { results, files } of [processes, hosts]) {
   const title = results.map(({ suite }) => suite).join(", ");
-  if (files.length > 0) print(`── ${title}: ${files.length} files, ${AT_A_TIME[name]} at a time\n`);
+  if (files.length > 0) print(`── ${title}: ${files.length} files\n`);
 }
 const [ofProcesses, ofHosts] = [[...processes.files], [...hosts.files]];
 await Promise.all([
@@ -235,10 +249,12 @@ function moduleFiles(files: readonly string[]): readonly string[] {
   const byModule = Map.groupBy(together, (file) => moduleOf(file));
   return [...byModule].map(([room, tests]) => {
     const file = join(MODULE_FILES, `${room}.test.ts`);
-    const lines = [RANDOM_VALUES, ...tests].map(
-      (test) => `import ${JSON.stringify(resolve(test))};\n`,
-    );
-    writeFileSync(file, lines.join(""));
+    const lines = [
+      `import ${JSON.stringify(RANDOM_VALUES)};`,
+      `import { describeFiles } from ${JSON.stringify(FILE_SUITES)};`,
+      `describeFiles(${JSON.stringify(tests)});`,
+    ];
+    writeFileSync(file, lines.join("\n"));
     return file;
   });
 }
@@ -318,6 +334,9 @@ async function runFile(pool: Pool, file: string): Promise<void> {
     failedTests.push(`the file did not end within ${timeoutMs / 1_000} s, and was killed`);
     text += `✖ ${failedTests.at(-1)}\n`;
   }
+  // Node counts only tests. It leaves out a suite that fails while it loads, or in its last hook.
+  const counted = byFile.get(file) ?? NOTHING;
+  if (!hasFailed(counted)) byFile.set(file, { ...counted, failed: failedTests.length });
   print(`\n── ${file}\n${text.replaceAll(TOTALS, "")}`);
   const counts = byFile.get(file) ?? NOTHING;
   byFile.set(file, { ...counts, failed: counts.failed + forbiddenSkips.length });

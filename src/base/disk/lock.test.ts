@@ -65,21 +65,3 @@ test("a name in the network namespace is refused to a second process", async () 
   await assert.rejects(lockNetworkNamespace(name, "taken"), /taken/);
   first.release();
 });
-
-test("a name taken by a user without rights is no lock", {
-  skip: process.getuid?.() === 0 ? false : "only root can be another user",
-}, async () => {
-  const name = `weft-test-nobody-${process.pid}`;
-  const taker = spawn(
-    process.execPath,
-    ["-e", `require("net").createServer().listen("\\0${name}", () => console.log("taken"))`],
-    { stdio: ["ignore", "pipe", "inherit"], uid: 65_534, gid: 65_534, cwd: "/" },
-  );
-  try {
-    await once(taker.stdout, "data");
-    const lock = await lockNetworkNamespace(name, "taken");
-    lock.release();
-  } finally {
-    taker.kill("SIGKILL");
-  }
-});

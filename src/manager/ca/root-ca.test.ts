@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { ClusterID, NodeID } from "../../base/ids.ts";
+import { NEEDS_OPENSSL } from "../../base/testing/openssl.ts";
 import { newKeyAndRequest } from "../../shared/certificates/certificate-request.ts";
 import { identityOfCertificate, type NodeIdentity } from "../../shared/certificates/identity.ts";
 import { createRootCA, RootCA, verifyRequest } from "./root-ca.ts";
@@ -62,7 +63,7 @@ test("a node's certificate has its identity, its usage and its validity", async 
   }
 });
 
-test("OpenSSL accepts the chain and the request", async (context) => {
+test("OpenSSL accepts the chain and the request", NEEDS_OPENSSL, async (context) => {
   const directory = mkdtempSync(join(tmpdir(), "weft-ca-"));
   context.after(() => rmSync(directory, { recursive: true }));
   const openssl = (...args: string[]) =>

@@ -8,6 +8,7 @@ import { type TestContext, test } from "node:test";
 import type { Clock } from "../../base/clock.ts";
 import { systemRandom } from "../../base/random.ts";
 import { FakeClock } from "../../base/testing/fake-clock.ts";
+import { NEEDS_OPENSSL } from "../../base/testing/openssl.ts";
 import { pacedClock } from "../../base/testing/paced-clock.ts";
 import {
   endpointState,
@@ -242,34 +243,38 @@ test("an expiring root is replaced in time, and no session ends", async (context
   assert.ok(!agent.logged.some((line) => line.includes("session lost")));
 });
 
-test("an external authority signs for its root, and the managers can take over again", async (context) => {
-  const { cluster, rotate, startNode, isOver } = await rotatable(context);
-  startNode(await cluster.join("n1"));
-  const own = ownRoot(context, ["-newkey", "rsa:2048"]);
-  await using server = await CfsslServer.start(own);
-  const external = { protocol: "cfssl", url: server.url, caCert: own.certificate } as const;
-  const change = { forceRotate: 1, signingCACert: own.certificate, externalCAs: [external] };
-  server.refusal = "not today";
-  await assert.rejects(rotate(change), { message: /reachable external CA .*: not today$/ });
-  server.refusal = undefined;
-  const elsewhere = { ...external, url: "http://127.0.0.1:1/" };
-  await rotate({ ...change, externalCAs: [elsewhere, external] });
-  await eventually("external", isOver(own.certificate));
-  await eventually("the managers have no key", () => keysOf(cluster) === 0);
-  const signed = server.signed;
-  startNode(await cluster.join("n2"));
-  assert.equal(server.signed, signed + 1);
-  await assert.rejects(rotate({ forceRotate: 1 }), { message: /at least one valid, reachable/ });
-  // The external authority signs the next root, so that nodes accept it.
-  await rotate({ forceRotate: 2, externalCAs: [external] });
-  await eventually("own root again", () => {
-    const { rootRotation, rootCACertificate } = cluster.cluster;
-    return rootRotation === undefined && rootCACertificate !== own.certificate;
-  });
-  assert.equal(keysOf(cluster), 1);
-});
+test(
+  "an external authority signs for its root, and the managers can take over again",
+  NEEDS_OPENSSL,
+  async (context) => {
+    const { cluster, rotate, startNode, isOver } = await rotatable(context);
+    startNode(await cluster.join("n1"));
+    const own = ownRoot(context, ["-newkey", "rsa:2048"]);
+    await using server = await CfsslServer.start(own);
+    const external = { protocol: "cfssl", url: server.url, caCert: own.certificate } as const;
+    const change = { forceRotate: 1, signingCACert: own.certificate, externalCAs: [external] };
+    server.refusal = "not today";
+    await assert.rejects(rotate(change), { message: /reachable external CA .*: not today$/ });
+    server.refusal = undefined;
+    const elsewhere = { ...external, url: "http://127.0.0.1:1/" };
+    await rotate({ ...change, externalCAs: [elsewhere, external] });
+    await eventually("external", isOver(own.certificate));
+    await eventually("the managers have no key", () => keysOf(cluster) === 0);
+    const signed = server.signed;
+    startNode(await cluster.join("n2"));
+    assert.equal(server.signed, signed + 1);
+    await assert.rejects(rotate({ forceRotate: 1 }), { message: /at least one valid, reachable/ });
+    // The external authority signs the next root, so that nodes accept it.
+    await rotate({ forceRotate: 2, externalCAs: [external] });
+    await eventually("own root again", () => {
+      const { rootRotation, rootCACertificate } = cluster.cluster;
+      return rootRotation === undefined && rootCACertificate !== own.certificate;
+    });
+    assert.equal(keysOf(cluster), 1);
+  },
+);
 
-test("an external authority's wrong certificates are refused", async (context) => {
+test("an external authority's wrong certificates are refused", NEEDS_OPENSSL, async (context) => {
   const [own, other] = [
     ownRoot(context, ["-newkey", "rsa:2048"]),
     ownRoot(context, ["-newkey", "rsa:2048"]),
@@ -290,7 +295,7 @@ test("an external authority's wrong certificates are refused", async (context) =
   assert.deepEqual(identityOfCertificate(issued), identity);
 });
 
-test("an unsuitable root is refused, and nothing has changed", async (context) => {
+test("an unsuitable root is refused, and nothing has changed", NEEDS_OPENSSL, async (context) => {
   const { cluster, rotate } = await rotatable(context);
   // Keeps the rotation from ending too early.
   await cluster.join("away");

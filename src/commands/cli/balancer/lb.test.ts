@@ -1,45 +1,19 @@
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
-import { existsSync } from "node:fs";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { after, before, describe, test } from "node:test";
-import { promisify } from "node:util";
+import { test } from "node:test";
 import { haproxyConfiguration } from "./lb-haproxy.ts";
 import { nginxConfiguration } from "./lb-nginx.ts";
+import { balancerPlan } from "./lb-plan.ts";
 import {
-  type BalancerOptions,
-  balancerPlan,
-  type NodeAnswer,
-  type ServiceAnswer,
-} from "./lb-plan.ts";
-
-const run = promisify(execFile);
-
-const NODES: readonly NodeAnswer[] = [
-  { ID: "b", Description: { Hostname: "n2" }, Status: { Addr: "192.168.99.101" } },
-  { ID: "a", Description: { Hostname: "n1" }, Status: { Addr: "192.168.99.100" } },
-  { ID: "c", Description: { Hostname: "n2" }, Status: { Addr: "192.168.99.102" } },
-  { ID: "d", Description: { Hostname: "unknown" }, Status: {} },
-];
-const OPTIONS: BalancerOptions = {
-  http: false,
-  resolvers: ["192.168.99.100:53", "127.0.0.1:9353"],
-  zone: "weft",
-  slots: 10,
-};
-
-type Port = NonNullable<NonNullable<ServiceAnswer["Endpoint"]>["Ports"]>[number];
-const web: Port = { Protocol: "tcp", TargetPort: 80, PublishedPort: 8080, PublishMode: "ingress" };
-const dns: Port = { Protocol: "udp", TargetPort: 53, PublishedPort: 5353, PublishMode: "ingress" };
-const fixed: Port = { Protocol: "tcp", TargetPort: 81, PublishedPort: 8081, PublishMode: "host" };
-const random: Port = { Protocol: "tcp", TargetPort: 82, PublishMode: "host" };
-
-function planOf(ports: readonly Port[], options: Partial<BalancerOptions> = {}, nodes = NODES) {
-  const service = { Spec: { Name: "my-web" }, Endpoint: { Ports: ports } };
-  return balancerPlan(service, nodes, { ...OPTIONS, ...options });
-}
+  dns,
+  fixed,
+  HOSTNAMES,
+  NODES,
+  ODD_NODES,
+  OPTIONS,
+  planOf,
+  random,
+  web,
+} from "./testing/plans.ts";
 
 test("every node is a server of the mesh, with a unique name", () => {
   const { way, servers, ports } = planOf([web, fixed]);
@@ -73,23 +47,6 @@ test("a service with addresses of its own is balanced only to those", () => {
   ]);
   assert.throws(() => addressesOf(elsewhere), /not answered at the address of any node/);
 });
-
-/** Hostnames that a worker can choose for itself. */
-const HOSTNAMES = [
-  "x 10.6.6.6:80 check #",
-  "büro-pc",
-  "bob's-laptop",
-  "a\\",
-  '"',
-  "",
-  "-b",
-  "x;}{",
-];
-const ODD_NODES: readonly NodeAnswer[] = HOSTNAMES.map((Hostname, index) => ({
-  ID: `id${index}`,
-  Description: { Hostname },
-  Status: { Addr: `192.168.99.${index}` },
-}));
 
 test("a hostname cannot add a server to the configuration", () => {
   const text = haproxyConfiguration(planOf([web], {}, ODD_NODES));
@@ -144,58 +101,4 @@ test("with IPv6 nodes, the balancer listens on IPv6 and looks up IPv6 addresses"
   assert.match(names, /^ +listen \[::\]:81 ipv6only=off;$/m);
   assert.doesNotMatch(names, /ipv6=off/);
   assert.match(nginxConfiguration(planOf([fixed])), /^ +resolver .* ipv6=off;$/m);
-});
-
-const VARIANTS = [
-  ["the mesh", { ports: [web] }],
-  ["the mesh by HTTP", { ports: [web, fixed], options: { http: true } }],
-  ["nodes with odd hostnames", { ports: [web], nodes: ODD_NODES }],
-  ["two ports", { ports: [web, { ...web, TargetPort: 443, PublishedPort: 8443 }, dns] }],
-  ["a port that is published twice", { ports: [web, { ...web, PublishedPort: 9090 }] }],
-  ["a port of both protocols", { ports: [{ ...dns, Protocol: "tcp" }, dns] }],
-  ["names", { ports: [fixed] }],
-  ["names by HTTP", { ports: [fixed], options: { http: true } }],
-  ["names of the mesh", { ports: [web], options: { way: "names" } }],
-] as const satisfies readonly (readonly [
-  string,
-  {
-    readonly ports: readonly Port[];
-    readonly options?: Partial<BalancerOptions>;
-    readonly nodes?: readonly NodeAnswer[];
-  },
-])[];
-
-const hasStreams = existsSync("/usr/lib/nginx/modules/ngx_stream_module.so");
-
-describe("HAProxy and nginx accept the configuration", () => {
-  let directory: string;
-  before(async () => {
-    directory = await mkdtemp(join(tmpdir(), "weft-lb-"));
-  });
-  after(async () => await rm(directory, { recursive: true }));
-
-  for (const [name, variant] of VARIANTS) {
-    const options = "options" in variant ? variant.options : {};
-    const http = "http" in options;
-    const plan = planOf(variant.ports, options, "nodes" in variant ? variant.nodes : NODES);
-    const noHAProxy = existsSync("/usr/sbin/haproxy") ? false : "haproxy is not installed";
-    test(`HAProxy: ${name}`, { skip: noHAProxy }, async () => {
-      const path = join(directory, "haproxy.cfg");
-      await writeFile(path, haproxyConfiguration(plan));
-      const { stdout, stderr } = await run("haproxy", ["-c", "-f", path]);
-      assert.doesNotMatch(stdout + stderr, /WARNING|ALERT/);
-    });
-    const noNginx =
-      existsSync("/usr/sbin/nginx") && (http || hasStreams)
-        ? false
-        : "nginx or its stream module is not installed";
-    test(`nginx: ${name}`, { skip: noNginx }, async () => {
-      const path = join(directory, "nginx.conf");
-      await writeFile(path, nginxConfiguration(plan));
-      const elsewhere = `pid ${join(directory, "nginx.pid")}; error_log stderr;`;
-      const { stderr } = await run("nginx", ["-t", "-c", path, "-g", elsewhere]);
-      assert.match(stderr, /test is successful/);
-      assert.doesNotMatch(stderr, /\[warn\]/);
-    });
-  }
 });

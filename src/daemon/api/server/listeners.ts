@@ -20,6 +20,8 @@ import type { Logger } from "../../../base/logger.ts";
 import type { HostAddress } from "./address.ts";
 
 const SOCKET_MODE = 0o660;
+/** See chown(2). */
+const SAME_OWNER = -1;
 const SOCKET_GROUP = "docker";
 const STOP_UNITS = "systemctl stop weft weft.socket weft-discovery.socket";
 
@@ -33,7 +35,12 @@ export async function listenUnix(server: Server, path: string, log: Logger): Pro
   if (gid === undefined) {
     log.info("the host has no group docker, so only root can use the API socket", { path });
   } else {
-    chownSync(path, 0, gid);
+    try {
+      chownSync(path, SAME_OWNER, gid);
+    } catch (error) {
+      // The process is not root, or its user namespace lacks the group.
+      log.warn("cannot give the API socket to the group docker", { path, error });
+    }
   }
   chmodSync(path, SOCKET_MODE);
 }

@@ -2,10 +2,11 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 import fc from "fast-check";
+import { NEEDS_OPENSSL } from "../../../base/testing/openssl.ts";
 import { readHtpasswd } from "../../../shared/cluster/routes/htpasswd.ts";
 import { isPassword } from "./password-hashes.ts";
 
-test("apr1 agrees with OpenSSL for passwords of any length", async () => {
+test("apr1 agrees with OpenSSL for passwords of any length", NEEDS_OPENSSL, async () => {
   const passwords = fc.sample(fc.stringMatching(/^[ -~äß€]{1,70}$/, { size: "max" }), 30);
   const input = `${passwords.join("\n")}\n`;
   const hashes = String(execFileSync("openssl", ["passwd", "-apr1", "-stdin"], { input })).split(

@@ -1,3 +1,4 @@
+/** `HostFirewalls` reads the names of the kernel's legacy tables, which only root may do. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { Nft } from "../../../kernel/nft/nft.ts";

@@ -1,0 +1,18 @@
+#!/bin/sh
+# `npm test`: the tests that need no root, and no package of the system.
+set -eu
+cd "$(dirname "$0")/.."
+if [ "$(uname -s)" != Linux ]; then
+  echo "The tests need Linux, and a container is enough: see CONTRIBUTING.md. 'npm run lint' and 'npm run types' work here." >&2
+  exit 1
+fi
+# npm alone does not always link the pinned Node.js.
+scripts/setup.sh deps
+status=0
+PATH=$PWD/node_modules/.bin:$PATH node test/run.ts unit seeds || status=$?
+cat <<'END'
+
+These were the unit tests and a short simulation. The tests with a real kernel and real Docker Engines need root:
+  sudo make test    on Debian 12 or 13. It installs Docker and other packages, so prefer a virtual machine.
+END
+exit "$status"
