@@ -1,4 +1,4 @@
-/** The records of `weft volume move`. They are fields of the cluster, which managers of 0.3.0 keep. */
+/** The records of `weft volume move`. They are fields of the cluster. */
 import type { VolumePlace } from "./node.ts";
 
 /** In their order. The volumes are frozen while their tasks are stopping or stopped. */
