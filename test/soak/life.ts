@@ -66,10 +66,9 @@ export class Life implements AsyncDisposable {
 
   /** The operation, followed by all checks. Its failure is a fault too. */
   checked(operation: Operation): Operation {
-    const isLasting = (address: string) => operation.interrupts?.includes(address) !== true;
     const run = async (cluster: SoakCluster) => {
       try {
-        const kept = operation.planned ? await this.checks.keepConnections(isLasting) : undefined;
+        const kept = operation.planned ? await this.checks.keepConnections(() => true) : undefined;
         await operation.run(cluster);
         await this.settled();
         if (kept !== undefined) await this.expect(await kept());

@@ -26,8 +26,6 @@ export interface Operation {
    * and happen within `cluster.outage`.
    */
   readonly planned: boolean;
-  /** Kept connections to these addresses may break. Each case is a documented limit. */
-  readonly interrupts?: readonly string[];
   run(cluster: SoakCluster): Promise<void>;
 }
 
