@@ -82,10 +82,11 @@ function Volumes({ node }: Pick<NodeDetailProps, "node">) {
   );
 }
 
-function usersText({ Users, KeptFor, LeftBy, Unusable }: VolumeCopyAnswer): string {
+function usersText({ Users, KeptFor, LeftBy, Unusable, IsMissing }: VolumeCopyAnswer): string {
   const parts = Object.entries({ "used by": Users, "kept for": KeptFor, "left by": LeftBy })
     .filter(([, tasks]) => tasks.length > 0)
     .map(([words, tasks]) => `${words} ${tasks.join(", ")}`);
   if (Unusable !== undefined) parts.unshift(`${Unusable} copy of a move`);
+  if (IsMissing) parts.unshift("missing");
   return parts.join("\n") || "no task uses it";
 }
