@@ -51,6 +51,8 @@ describe("weft why", { skip: (await labUnavailable()) ?? false }, () => {
   }
 
   it("names each mistake, and its fix works", { concurrency: SIDE_BY_SIDE }, async (t) => {
+    // Without a chosen policy, the services with volumes would get a remark.
+    assert.equal((await weft(swarm.manager, "volume", "policy", "leave")).code, 0);
     await shell(swarm, `${SHARED.join("; ")}; ${CREATE} --name innocent ${INNOCENT}`);
     await Promise.all(
       Object.entries(MISTAKES).map(([name, mistake]) =>
