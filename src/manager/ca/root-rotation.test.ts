@@ -213,7 +213,7 @@ const OWN_ROOTS = {
 };
 
 for (const [name, keyOptions] of Object.entries(OWN_ROOTS)) {
-  test(`a root of the user's own: ${name}`, async (context) => {
+  test(`a root of the user's own: ${name}`, NEEDS_OPENSSL, async (context) => {
     const { cluster, rotate, startNode, isOver } = await rotatable(context);
     const agent = startNode(await cluster.join("n1"));
     await eventually("session", () => agent.mesh !== undefined);
@@ -226,22 +226,28 @@ for (const [name, keyOptions] of Object.entries(OWN_ROOTS)) {
   });
 }
 
-test("an expiring root is replaced in time, and no session ends", async (context) => {
-  const clock = new FakeClock(Date.now());
-  const { cluster, rotate, startNode, isOver } = await rotatable(context, clock);
-  const agent = startNode(await cluster.join("n1"));
-  await eventually("session", () => agent.mesh !== undefined);
-  const own = ownRoot(context, ["-newkey", "rsa:2048", "-days", "400"]);
-  await rotate({ forceRotate: 1, signingCACert: own.certificate, signingCAKey: own.key });
-  await eventually("rotated", isOver(own.certificate));
-  clock.advance(320 * DAY_MS);
-  const next = await eventually("rotated again", () => {
-    const { rootCACertificate, rootRotation } = cluster.cluster;
-    return rootRotation === undefined && rootCACertificate !== own.certificate && rootCACertificate;
-  });
-  assert.ok(Date.parse(new X509Certificate(next).validTo) > Date.now() + 5_000 * DAY_MS);
-  assert.ok(!agent.logged.some((line) => line.includes("session lost")));
-});
+test(
+  "an expiring root is replaced in time, and no session ends",
+  NEEDS_OPENSSL,
+  async (context) => {
+    const clock = new FakeClock(Date.now());
+    const { cluster, rotate, startNode, isOver } = await rotatable(context, clock);
+    const agent = startNode(await cluster.join("n1"));
+    await eventually("session", () => agent.mesh !== undefined);
+    const own = ownRoot(context, ["-newkey", "rsa:2048", "-days", "400"]);
+    await rotate({ forceRotate: 1, signingCACert: own.certificate, signingCAKey: own.key });
+    await eventually("rotated", isOver(own.certificate));
+    clock.advance(320 * DAY_MS);
+    const next = await eventually("rotated again", () => {
+      const { rootCACertificate, rootRotation } = cluster.cluster;
+      return (
+        rootRotation === undefined && rootCACertificate !== own.certificate && rootCACertificate
+      );
+    });
+    assert.ok(Date.parse(new X509Certificate(next).validTo) > Date.now() + 5_000 * DAY_MS);
+    assert.ok(!agent.logged.some((line) => line.includes("session lost")));
+  },
+);
 
 test(
   "an external authority signs for its root, and the managers can take over again",
