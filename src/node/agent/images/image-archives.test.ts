@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync, statfsSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PassThrough, Readable } from "node:stream";
@@ -50,4 +50,18 @@ test("an archive that would fill the disk is refused, and so is a path in place 
   await assert.rejects(archives.write(ID, huge), /has .* free, and needs/);
   await assert.rejects(archives.read("sha256:../node"), /is no image ID/);
   assert.deepEqual(files(), []);
+});
+
+test("archives that are written at the same time share the free space", async (t) => {
+  const { archives, directory } = archivesOf(t);
+  const { bavail, bsize } = statfsSync(directory);
+  const sizeBytes = ((bavail * bsize - 512 * 2 ** 20) * 2) / 3;
+  const writeSecond = () =>
+    archives.write(`sha256:${"b".repeat(64)}`, { stream: Readable.from(["image"]), sizeBytes });
+  const stream = new PassThrough();
+  const first = archives.write(ID, { stream, sizeBytes });
+  await assert.rejects(writeSecond(), /has .* free, and needs/);
+  stream.end("image");
+  await first;
+  await assert.doesNotReject(writeSecond());
 });

@@ -16,8 +16,8 @@ const FILE_NAME = /^([0-9a-f]{64})\.tar$/;
 
 export class ImageArchives {
   readonly #directory: string;
-  /** The names of the files that are being written. */
-  readonly #unfinished = new Set<string>();
+  /** The expected sizes of the files that are being written, by their names. */
+  readonly #unfinished = new Map<string, number>();
 
   constructor(directory: string) {
     this.#directory = directory;
@@ -55,9 +55,9 @@ export class ImageArchives {
     const name = fileNameOf(imageID);
     const path = join(this.#directory, name);
     makePrivateDirectory(this.#directory);
-    await this.#checkRoom(sizeBytes);
-    this.#unfinished.add(`${name}.new`);
+    this.#unfinished.set(`${name}.new`, sizeBytes);
     try {
+      await this.#checkRoom();
       await writeFile(`${path}.new`, stream, { mode: 0o600, flush: true });
       await rename(`${path}.new`, path);
       await using directory = await open(this.#directory);
@@ -68,9 +68,11 @@ export class ImageArchives {
     }
   }
 
-  async #checkRoom(sizeBytes: number): Promise<void> {
+  /** The disk needs room for all unfinished archives together. */
+  async #checkRoom(): Promise<void> {
+    const needed = [...this.#unfinished.values()].reduce((sum, one) => sum + one, FREE_BYTES_MIN);
     const { bavail, bsize } = await statfs(this.#directory);
-    const [free, needed] = [bavail * bsize, sizeBytes + FREE_BYTES_MIN];
+    const free = bavail * bsize;
     if (free >= needed) return;
     throw new SystemError(
       `the disk of ${this.#directory} has ${bytesText(free)} free, and needs ${bytesText(needed)}`,
