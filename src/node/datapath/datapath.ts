@@ -90,7 +90,9 @@ export class Datapath {
       this.#onLinks();
       this.#watchPublished(view);
       this.#parts.flows?.follow(view);
-      if (known.network === undefined) await this.#kernel.readBack();
+      // An Engine that has turned forwarding on since then has closed the firewall too.
+      if (known.network === undefined || known.appliedFacts?.forwarding === false)
+        await this.#kernel.readBack();
       if (!firewalls.isRepaired) await this.#kernel.repairFirewalls();
       const report = await this.#applyWithRetry(view);
       if (!this.#isOpen) await nft.run(OPEN_GATE);

@@ -17,6 +17,7 @@ import {
 } from "../../../shared/mesh/kernel-names.ts";
 import type { MeshView } from "../desired/mesh-view.ts";
 import { type NetworkState, ruleKey } from "../desired/network-state.ts";
+import { type InterfaceAddresses } from "../desired/publish-interfaces.ts";
 import { isOwnRule, isReplyTable, preventsJump } from "../desired/reply-routes.ts";
 import { markRulesOf } from "../host/mark-rules.ts";
 import { routingRule, vxlanLink } from "../host/read-network.ts";
@@ -30,6 +31,8 @@ export interface Applied {
   /** At least the networks that the events are about. */
   readonly overlays: OverlayState;
   readonly uplink: Uplink;
+  /** The addresses that the rules have for the interfaces in `uplink.published`. */
+  readonly interfaces?: InterfaceAddresses | undefined;
   /** The present value of a setting. Undefined if its link is gone. */
   readonly readSetting: (path: string) => string | undefined;
 }
@@ -72,10 +75,14 @@ export function contradicts(event: NetworkEvent, applied: Applied): boolean {
 }
 
 /** The keeper renews such an address every few seconds, and the rules have it in advance. */
-function isFloating({ device, address }: EventOf<"address">, { view, uplink }: Applied): boolean {
+function isFloating(
+  { device, address, isDeleted }: EventOf<"address">,
+  { view, uplink, interfaces }: Applied,
+): boolean {
   const bare = withoutPrefixLength(address);
   // The ports of other services are answered at all addresses of an interface that they name.
-  if (uplink.published.has(device)) return false;
+  const isRenewal = !isDeleted && interfaces?.get(device)?.includes(bare) === true;
+  if (uplink.published.has(device) && !isRenewal) return false;
   return view.services.some(({ floating }) => floating?.includes(bare) === true);
 }
 

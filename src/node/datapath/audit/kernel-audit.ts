@@ -1,5 +1,6 @@
 /** Compares the kernel with the view that was applied, and repairs differences. `auditor.ts` decides when. */
 import { isDeepStrictEqual } from "node:util";
+import { Serial } from "../../../base/serial.ts";
 import { readSysctl, readSysctls } from "../../../kernel/system/sysctl.ts";
 import { OPEN_GATE } from "../../../shared/mesh/gate.ts";
 import { TABLE, TABLE_NAME } from "../../../shared/mesh/kernel-names.ts";
@@ -29,6 +30,7 @@ export class KernelAudit {
   readonly #kernel: HostKernel;
   readonly #driftLog: DriftLog;
   readonly #settings = new PolledSettings();
+  readonly #audits = new Serial();
   readonly #mesh: () => KeptMesh;
   #onHostChange: () => void = () => {};
 
@@ -65,6 +67,7 @@ export class KernelAudit {
       network: known.network ?? EMPTY_NETWORK,
       overlays: overlays.appliedAt(new Set(events.map(deviceOf))),
       uplink,
+      interfaces: known.appliedFacts?.interfaces,
       readSetting: readSysctl,
     };
     const isContradicted = events.some((event) =>
@@ -75,8 +78,12 @@ export class KernelAudit {
     return host.isOtherMTU(ofNetwork, known.appliedFacts.uplinkMTU);
   }
 
-  /** Returns the repaired differences. */
-  async run(): Promise<Drift[]> {
+  /** Returns the repaired differences. Audits run one at a time, because each makes the readings of the others obsolete. */
+  run(): Promise<Drift[]> {
+    return this.#audits.run(() => this.#run());
+  }
+
+  async #run(): Promise<Drift[]> {
     const { log, turns } = this.#parts;
     if (this.#mesh().view === undefined) return [];
     const woken = await this.#wakeTable();
@@ -160,8 +167,24 @@ export class KernelAudit {
 
   /** Changes that follow the host's addresses, bridges, routing rules, users or firewall are not damage. */
   #factsBefore({ facts }: ViewOnHost): ViewOnHost["facts"] {
-    const { interfaces, dropsInput6, innerBridges, isOurForwarding4, proxyUID, mayJump } =
-      this.#parts.known.appliedFacts ?? facts;
-    return { ...facts, interfaces, dropsInput6, innerBridges, isOurForwarding4, proxyUID, mayJump };
+    const {
+      forwarding,
+      interfaces,
+      dropsInput6,
+      innerBridges,
+      isOurForwarding4,
+      proxyUID,
+      mayJump,
+    } = this.#parts.known.appliedFacts ?? facts;
+    return {
+      ...facts,
+      forwarding,
+      interfaces,
+      dropsInput6,
+      innerBridges,
+      isOurForwarding4,
+      proxyUID,
+      mayJump,
+    };
   }
 }

@@ -82,8 +82,17 @@ function endpointStates(view: MeshView, hops: NextHops): KernelState["endpoints"
 
 /** The view with the addresses of named interfaces, and without IPv6 if the host has none. */
 export function onHost(meshView: MeshView, facts: HostFacts): MeshView {
-  const view = atAddresses(meshView, facts.interfaces);
+  const view = atAddresses(facts.forwarding ? meshView : refusing(meshView), facts.interfaces);
   return facts.ipv6 ? view : withoutIPv6(view);
+}
+
+/** After a boot the kernel would drop clients silently until it forwards. Refused ones can turn to another node. */
+function refusing(view: MeshView): MeshView {
+  const services = view.services.map(({ awaited: _awaited, ...service }) => ({
+    ...service,
+    endpoints: service.endpoints.map((endpoint) => ({ ...endpoint, state: "draining" as const })),
+  }));
+  return { ...view, services };
 }
 
 function withoutIPv6({ subnet6: _none, ...view }: MeshView): MeshView {

@@ -103,8 +103,21 @@ describe("without an Engine's chains", () => {
 
   it("IPv4 stays closed, and that is a problem", () => {
     const closed = tableOf({ FORWARD: [], INPUT: [] });
-    assert.deepEqual(repairOf(closed, FLAG).lines, []);
+    assert.deepEqual(repairOf(closed, FLAG).lines, [
+      "-A INPUT -i weft0 -p tcp -m tcp --dport 1 -j ACCEPT",
+    ]);
     assert.equal(dropsWithoutEngine(closed), true);
     assert.equal(dropsWithoutEngine(tableOf({ FORWARD: [], "DOCKER-USER": [] })), false);
   });
+});
+
+it("the mesh's packets pass while a starting Engine has set its policy, and has no DOCKER-USER yet", () => {
+  const starting = parseTable("iptables-nft", "-P FORWARD DROP\n-N DOCKER\n");
+  const { lines } = repairOf(starting, FLAG);
+  assert.ok(
+    lines.includes("-A FORWARD -j WEFT-FORWARD") &&
+      lines.includes("-A WEFT-FORWARD -o weft0 -j ACCEPT"),
+  );
+  assert.doesNotMatch(lines.join(), /DOCKER-USER/);
+  assert.equal(dropsWithoutEngine(starting), false);
 });

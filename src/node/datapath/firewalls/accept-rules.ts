@@ -5,6 +5,7 @@
  * accepts its packets in their table, behind the user's rules. Whatever closes a port of `docker run` closes Weft's too.
  */
 
+import { PROBE_PORT } from "../../../base/net/endpoint-probe.ts";
 import { LINK, TASK_LINK_PREFIX } from "../../../shared/mesh/kernel-names.ts";
 import { BRIDGE_PREFIX } from "../../../shared/mesh/overlay-links.ts";
 import { type FilterTable, USER_CHAIN } from "./filter-table.ts";
@@ -39,11 +40,11 @@ export interface TableRepair {
 
 /** `relayedFlag`: the mark's bit for IPv6 clients that the keeper relays. */
 export function repairOf(table: FilterTable, relayedFlag: number): TableRepair {
-  const relayed = acceptRelayed(relayedFlag);
+  const incoming = acceptIncoming(table, relayedFlag);
   const repairs = [
     ...forwardRepairs(table),
-    ...(dropsInput6(table) || rulesOf(table, INPUT).includes(relayed)
-      ? [placed(INPUT, rulesOf(table, INPUT), relayed)]
+    ...(table.chains.get(INPUT)?.drops === true || rulesOf(table, INPUT).includes(incoming)
+      ? [placed(INPUT, rulesOf(table, INPUT), incoming)]
       : []),
   ];
   return {
@@ -62,7 +63,7 @@ export function removalOf(table: FilterTable, relayedFlag: number): readonly str
   return [
     ...deletions(table, USER_CHAIN, (rule) => rule === ACCEPT_FRAMES || isOldInUser(rule)),
     ...deletions(table, FORWARD, (rule) => rule === JUMP || OLD_IN_FORWARD.has(rule)),
-    ...deletions(table, INPUT, (rule) => rule === acceptRelayed(relayedFlag)),
+    ...deletions(table, INPUT, (rule) => rule === acceptIncoming(table, relayedFlag)),
     ...(table.chains.has(OWN_CHAIN) ? [`-F ${OWN_CHAIN}`, `-X ${OWN_CHAIN}`] : []),
   ];
 }
@@ -74,13 +75,18 @@ export function dropsInput6({ isIPv6, chains }: FilterTable): boolean {
 
 /** Whether the table drops forwarded IPv4 packets, although no Engine uses it. Weft leaves such a policy alone. */
 export function dropsWithoutEngine({ isIPv6, chains }: FilterTable): boolean {
-  return !isIPv6 && chains.get(FORWARD)?.drops === true && !chains.has(USER_CHAIN);
+  return !isIPv6 && chains.get(FORWARD)?.drops === true && !hasEngine(chains);
+}
+
+/** A starting Engine makes its own chain and sets the policy at once. DOCKER-USER follows after it has loaded all containers. */
+function hasEngine(chains: FilterTable["chains"]): boolean {
+  return chains.has(USER_CHAIN) || chains.has("DOCKER");
 }
 
 /** Many Engines have no chains for IPv6. Rules stay while ufw is disabled, so that its next start loses no packet. */
 export function needsForward(table: FilterTable): boolean {
   const { isIPv6, chains } = table;
-  if (chains.has(USER_CHAIN)) return true;
+  if (isIPv6 ? chains.has(USER_CHAIN) : hasEngine(chains)) return true;
   const hasOwn =
     chains.has(OWN_CHAIN) || rulesOf(table, FORWARD).some((r) => OLD_IN_FORWARD.has(r));
   return isIPv6 && (hasOwn || chains.get(FORWARD)?.drops === true);
@@ -174,7 +180,9 @@ function placed(chain: string, rules: readonly string[], own: string): TableRepa
 
 const NO_REPAIR: TableRepair = { lines: [], lacks: [] };
 
-function acceptRelayed(flag: number): string {
+/** The keeper's clients: other nodes that probe it through the tunnel, and the IPv6 clients that it relays. */
+function acceptIncoming({ isIPv6 }: FilterTable, flag: number): string {
+  if (!isIPv6) return `-i ${LINK} -p tcp -m tcp --dport ${PROBE_PORT} -j ACCEPT`;
   const bits = `0x${flag.toString(16)}`;
   return `-m mark --mark ${bits}/${bits} -j ACCEPT`;
 }
