@@ -7,7 +7,12 @@ import { connect } from "node:net";
 export interface EndpointProbe {
   /** Whether anything at this address of the ingress network answers. Never rejects. */
   answers(address: string): Promise<boolean>;
+  /** Asks the program that listens at a node's own address in that network. Never rejects. */
+  askProgram(address: string, waitMs: number, signal?: AbortSignal): Promise<ProgramAnswer>;
 }
+
+/** `ignored`: the kernel has accepted the connection, and no program has closed it. `refused`: no program listens. */
+export type ProgramAnswer = "answered" | "ignored" | "refused" | "unreached";
 
 /** No service publishes this port, so no task sees the probe. The task's kernel answers with a reset. */
 export const PROBE_PORT = 1;
@@ -23,7 +28,36 @@ export const tcpEndpointProbe: EndpointProbe = {
     const tries = Array.from({ length: PROBE_TRIES }, () => probe(address));
     return (await Promise.all(tries)).includes(true);
   },
+  askProgram: (address, waitMs, signal) =>
+    new Promise((resolve) => {
+      const socket = connect({ host: address, port: PROBE_PORT, timeout: PROBE_TIMEOUT_MS });
+      const end = (answer: ProgramAnswer) => {
+        signal?.removeEventListener("abort", abort);
+        socket.destroy();
+        resolve(answer);
+      };
+      const abort = () => end("unreached");
+      signal?.addEventListener("abort", abort);
+      // Another program may have the port. At the end of its input it closes the connection too.
+      socket.once("connect", () => socket.setTimeout(waitMs).end());
+      socket.once("data", () => end("answered")).once("end", () => end("answered"));
+      socket.once("timeout", () => {
+        const answer = socket.connecting ? "unreached" : "ignored";
+        setImmediate(() => end(answer));
+      });
+      socket.on("error", ({ code }: NodeJS.ErrnoException) =>
+        end(code === "ECONNREFUSED" ? "refused" : "unreached"),
+      );
+    }),
 };
+
+/**
+ * Whether a host that was away has returned with its containers. After a boot its kernel answers too, but its keeper
+ * listens only when the node has a session or a container again.
+ */
+export async function hasResumed(probe: EndpointProbe, address: string): Promise<boolean> {
+  return (await probe.askProgram(address, PROBE_TIMEOUT_MS)) === "answered";
+}
 
 function probe(address: string): Promise<boolean> {
   return new Promise((resolve) => {

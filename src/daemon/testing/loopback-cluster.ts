@@ -162,7 +162,10 @@ export class LoopbackCluster {
       store,
       clock,
       log,
-      probe: { answers: async (address) => this.#init.answers?.(address) ?? false },
+      probe: {
+        answers: async (address) => this.#init.answers?.(address) ?? false,
+        askProgram: async (address) => (this.#init.answers?.(address) ? "answered" : "unreached"),
+      },
       ...defined({ plugins: this.#init.plugins }),
     });
     const nodeCA = new NodeCA({ store, clock, log });

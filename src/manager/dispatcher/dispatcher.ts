@@ -13,8 +13,9 @@ import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { type EndpointProbe, tcpEndpointProbe } from "../../base/net/endpoint-probe.ts";
 import type { NodeIdentity } from "../../shared/certificates/identity.ts";
+import { KEEPER_PROBES } from "../../shared/cluster/nodes/node-features.ts";
 import { isTaskStateAtLeast, type Task } from "../../shared/cluster/objects.ts";
-import { hasLeft, lacksRuntime } from "../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasLeft, isHung, lacksRuntime } from "../../shared/cluster/tasks/task-lifecycle.ts";
 import type { KernelQuestion } from "../../shared/mesh/kernel-mesh.ts";
 import { meshOf } from "../../shared/mesh/mesh-table.ts";
 import type { TraceQuestion } from "../../shared/mesh/trace-result.ts";
@@ -120,6 +121,8 @@ export class Dispatcher implements Startable {
       endpoints: (nodeID) => runningEndpoints(store.view(), nodeID),
       goneTasks: components.goneTasks ?? (() => []),
       hostAddress: (nodeID) => store.view().get("node", nodeID as NodeID)?.ingressAddress,
+      hasKeeperProbes: (nodeID) =>
+        store.view().get("node", nodeID)?.description?.features?.includes(KEEPER_PROBES) === true,
       hasMesh: () =>
         managersIn(store.view()).some(
           ({ nodeId = "" }) => (sessions.get(nodeId)?.applied ?? 0) > 0,
@@ -182,7 +185,7 @@ export class Dispatcher implements Startable {
       if (isElected && status.state === "ready") this.#liveness.remember(id, "ready");
       else if (status.state !== "down" || lacksRuntime(node))
         this.#liveness.remember(id, "awaited");
-      else if (!hasLeft(node)) this.#liveness.remember(id, "down");
+      else if (!hasLeft(node)) this.#liveness.remember(id, isHung(node) ? "hung" : "down");
     }
     this.#unsubscribe = this.#store.subscribe((event) => this.#onEvent(event));
     try {

@@ -295,7 +295,7 @@ export class NodeFrames {
   }
 
   async #onReport(session: NodeSession, report: Report): Promise<void> {
-    const { diagnosis, reports, updates } = this.#components;
+    const { diagnosis, liveness, reports, updates } = this.#components;
     session.unacknowledged += 1;
     if (session.unacknowledged > REPORTS_UNACKNOWLEDGED_MAX) {
       throw new InvalidParameterError("more reports than a node may send unacknowledged");
@@ -322,6 +322,10 @@ export class NodeFrames {
         description: description && { ...decodeDescription(description), version: session.version },
       }),
     });
+    // A node sends its waiting statuses before it confirms a mesh.
+    const isComplete =
+      report.appliedRevision !== undefined && report.statuses.length < STATUSES_PER_REPORT_MAX;
+    if (isComplete) liveness.reported(session.nodeID);
     session.acknowledge(report.sequence);
   }
 

@@ -45,7 +45,7 @@ test("a node's confirmation causes no pass over all sessions while no task stops
   let passes = 0;
   const evidence = () => {
     passes += 1;
-    return { lost: new Set<never>(), answering: new Set<never>() };
+    return { suspicions: new Map(), lost: new Set<never>(), answering: new Set<never>() };
   };
   const updates = updatesWith({ store, evidence });
   updates.markAll();
@@ -63,7 +63,7 @@ function updatesWith({
   store,
   clock = new FakeClock(),
   sessions = new Map(),
-  evidence = () => ({ lost: new Set<never>(), answering: new Set<never>() }),
+  evidence = () => ({ suspicions: new Map(), lost: new Set<never>(), answering: new Set<never>() }),
 }: Pick<NodeUpdatesComponents, "store"> &
   Partial<Pick<NodeUpdatesComponents, "clock" | "sessions">> & {
     readonly evidence?: NodeUpdatesComponents["liveness"]["evidence"];

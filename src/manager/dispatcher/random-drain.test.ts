@@ -36,7 +36,7 @@ const SERVICES: Readonly<Record<string, ServiceInit>> = {
     task: { containerSpec: { image: "db", mounts: [{ type: "volume", target: "/data" }] } },
   },
 };
-const NO_EVIDENCE = { lost: new Set<never>(), answering: new Set<never>() };
+const NO_EVIDENCE = { suspicions: new Map(), lost: new Set<never>(), answering: new Set<never>() };
 
 const operation = fc.record({
   kind: fc.constantFrom(

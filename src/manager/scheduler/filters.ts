@@ -63,9 +63,14 @@ const ready: FilterFactory = () => ({
 });
 
 /** Undefined for a node that takes new tasks. */
-export function unavailability({ status: { state }, spec }: Node): Obstacle | undefined {
+export function unavailability({
+  status: { state },
+  spec,
+  description,
+}: Node): Obstacle | undefined {
   const { availability } = spec;
   if (state !== "ready") return { kind: "state", state };
+  if (description?.isEngineStopping) return { kind: "state", state: "Engine stopping" };
   return availability === "active" ? undefined : { kind: "availability", availability };
 }
 

@@ -39,6 +39,8 @@ export interface NodeFacts {
   readonly tasks: ReadonlyMap<string, LocalTask>;
   /** Whether the runtime answers. */
   readonly runtime: RuntimeAnswers;
+  /** From the first container that a stopping Engine signals, until the next Engine answers. */
+  readonly isEngineStopping: boolean;
   /** How often the runtime has reported a new or removed volume. */
   readonly volumeEvents: number;
   /** The host shuts down in order. */
@@ -164,7 +166,7 @@ export interface Writers {
     | "tunnelKeys"
     | "tunnelBroken"
     | "certificates";
-  Worker: "tasks" | "runtime" | "volumeEvents";
+  Worker: "tasks" | "runtime" | "isEngineStopping" | "volumeEvents";
   NodeDeparture: "isShuttingDown";
   KeeperLink: "endpoints" | "portResults";
   NodePorts: "claims";
@@ -207,6 +209,7 @@ const NOTHING_KNOWN: NodeFacts = {
   last: { statuses: {}, drainingSince: {} },
   tasks: new Map(),
   runtime: { state: "unknown" },
+  isEngineStopping: false,
   volumeEvents: 0,
   isShuttingDown: false,
   announced: new Map(),

@@ -5,6 +5,7 @@
 
 import { type Clock, delay } from "../../base/clock.ts";
 import { onceForEach } from "../../base/data/memo.ts";
+import { isTemporary } from "../../base/errors.ts";
 import type { Startable } from "../../base/lifecycle.ts";
 import type { Logger } from "../../base/logger.ts";
 import { Serial } from "../../base/serial.ts";
@@ -32,6 +33,8 @@ export class KeeperLink implements Startable {
   #following: Promise<void> | undefined;
   /** The last request to the running keeper, as sorted keys. Undefined for a keeper that has had none. */
   #requested: string | undefined;
+  /** The last address for probes that the running keeper has got. */
+  #probes: { readonly address: string | undefined } | undefined;
   readonly #portCalls = new Serial();
   readonly #names: NamePublisher;
   readonly #nameCalls = new Serial();
@@ -65,6 +68,17 @@ export class KeeperLink implements Startable {
     return this.#nameCalls.run(() => this.#names.publish(sets()));
   }
 
+  /** Never rejects. Without that listener the node works as before, and never counts as hung. */
+  async answerProbes(address: string | undefined): Promise<void> {
+    const { keeper, log } = this.#components;
+    if (this.#probes !== undefined && this.#probes.address === address) return;
+    this.#probes = { address };
+    await keeper.answerProbes(address).catch((error: unknown) => {
+      if (isTemporary(error)) this.#probes = undefined;
+      else log.warn("other nodes cannot notice if this host hangs", { error });
+    });
+  }
+
   async #reserve(ports: readonly PortRequest[]): Promise<PortResults> {
     const { facts, keeper } = this.#components;
     const requested = requestText(ports);
@@ -92,6 +106,7 @@ export class KeeperLink implements Startable {
       }
       // The next keeper may lack the last requests.
       this.#requested = undefined;
+      this.#probes = undefined;
       this.#names.forget();
       await delay(clock, "keeper-retry", backoff.next(), signal).catch(() => {});
     }

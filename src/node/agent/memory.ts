@@ -35,7 +35,7 @@ export interface AgentMemory {
   /** When tasks began to drain, by task ID, in milliseconds since 1970. Absent in files of earlier versions. */
   readonly drainingSince?: Readonly<Record<string, number>>;
   readonly mesh?: Mesh;
-  /** Tasks of the mesh that this node knows to be gone. Without a manager, the mesh keeps them. */
+  /** Tasks of the mesh that this node knows or suspects to be gone. Without a manager, the mesh keeps them. */
   readonly hidden?: readonly string[];
   /** The runtime's description of this node. */
   readonly runtime?: RuntimeDescription;
@@ -235,7 +235,9 @@ function memoryOf({ assigned, tasks, last, mesh, engine }: NodeFacts): AgentMemo
 }
 
 function hiddenIn({ announced }: NodeFacts): readonly string[] {
-  return [...announced].flatMap(([taskID, { state }]) => (state === "gone" ? [taskID] : []));
+  return [...announced].flatMap(([taskID, { state }]) =>
+    state === "gone" || state === "suspect" ? [taskID] : [],
+  );
 }
 
 function decode(value: object, nodeID: string): Kept | undefined {

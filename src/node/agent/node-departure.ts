@@ -81,6 +81,7 @@ export class NodeDeparture {
     if (!isRemoved) log.warn("the node leaves the cluster and some containers are not removed");
     // Otherwise a last pass would publish the names again.
     await applier.stop();
+    await link.answerProbes(undefined);
     await link
       .publishNames(() => [])
       .catch((error: unknown) => {

@@ -73,6 +73,7 @@ export class NodeDescriber implements Startable {
         "devices",
         "uplinkMTU",
         "surviving",
+        "isEngineStopping",
         "proxyProblems",
         "failingRoutes",
         "hostProblems",
@@ -202,6 +203,7 @@ export class NodeDescriber implements Startable {
       ...present({ volumes }),
       ...(Object.keys(devices).length === 0 ? {} : { devices }),
       ...present({ floating, isShuttingDown: facts.now.isShuttingDown }),
+      ...present({ isEngineStopping: facts.now.isEngineStopping }),
       ...defined({ runtimeProblem, survivingTasks, localVolumes: this.#localVolumes.names }),
       ...present({ failingRoutes, hostProblems, kernelProblems, proxyProblems }),
     };

@@ -193,8 +193,11 @@ function standBy(before: HolderState, situation: Situation): Step {
   if (pauseMs > 0) return { state, action: { kind: "wait", ms: pauseMs } };
   if (self.claims?.hasProgram !== true) return { state, action: { kind: "probe" } };
   const isOverdue = now - state.vacantSince > HOLDER_AWAY_MS_MAX;
+  // The kernel of a hung holder answers, although managers have found it down.
+  const mayHold = (other: Contender) =>
+    other === last && other.state !== "alive" && other.node.down !== true;
   const hosts = election.contenders
-    .filter((other) => other.state === undefined || (other === last && other.state !== "alive"))
+    .filter((other) => other.state === undefined || mayHold(other))
     .map(({ node }) => node.underlayAddress);
   return { state, action: { kind: "probe-hosts", hosts: isOverdue ? [] : hosts } };
 }

@@ -1,6 +1,6 @@
 /**
  * Holds the floating addresses that the daemon has taken. Each has a lifetime that the keeper renews. So an address
- * expires when the keeper is gone, or is replaced by a version that does not know it.
+ * expires when the keeper hangs, is gone, or is replaced by a version that does not know it.
  */
 import { connect } from "node:net";
 import { isDeepStrictEqual } from "node:util";
@@ -8,12 +8,10 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
 import { Serial } from "../../base/serial.ts";
 import { GOSSIP_PORT } from "../../shared/mesh/gossip-limits.ts";
-import { addAddress, hasAddress, LIFETIME_S, removeAddress } from "./address-on-link.ts";
+import { addAddress, hasAddress, RENEW_MS, removeAddress } from "./address-on-link.ts";
 import { readHeldFile, writeHeldFile } from "./held-file.ts";
 import { type HeldAddress, HOLDER_AWAY_MS_MAX } from "./protocol.ts";
 
-/** The keeper may stall for two thirds of an address' lifetime. */
-const RENEW_MS = (LIFETIME_S * 1_000) / 3;
 /** A successor's daemon that has not accepted a connection after this time counts as away. */
 const CONNECT_MS_MAX = 1_000;
 

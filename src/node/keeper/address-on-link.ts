@@ -12,10 +12,13 @@ import { changeNetwork, removeFromNetwork } from "../../kernel/routes/change-net
 import { type NetworkChange, NetworkChangeError } from "../../kernel/routes/network-change.ts";
 import { type ListedAddress, RTPROT_KERNEL } from "../../kernel/routes/network-objects.ts";
 import { thisHost } from "../../kernel/routes/this-host.ts";
+import { HUNG_MS } from "../../shared/mesh/node-states.ts";
 import type { HeldAddress } from "./protocol.ts";
 
-/** The kernel removes an address that is not renewed for this time. */
-export const LIFETIME_S = 30;
+/** The keeper renews its addresses at this interval. */
+export const RENEW_MS = 2_000;
+/** The kernel removes an address that is not renewed for this time. So a hung host releases it for another node. */
+export const LIFETIME_S = (RENEW_MS + HUNG_MS) / 1_000;
 /** The kernel adds an IPv6 address' route a moment after the address. If it takes longer, the next renewal deletes it. */
 const ROUTE_WAIT = { tries: 50, pauseMs: 2 };
 const RTPROT = { kernel: RTPROT_KERNEL, static: 4 };
@@ -23,8 +26,8 @@ const RTPROT = { kernel: RTPROT_KERNEL, static: 4 };
 export type AddressOnLink = Pick<HeldAddress, "address" | "link">;
 
 /** Adds the address, or renews its lifetime. */
-export async function addAddress(held: AddressOnLink): Promise<void> {
-  await (isOfIPv6(held.address) ? addIPv6(held) : addIPv4(held));
+export async function addAddress(held: AddressOnLink, lifetimeS = LIFETIME_S): Promise<void> {
+  await (isOfIPv6(held.address) ? addIPv6(held, lifetimeS) : addIPv4(held, lifetimeS));
 }
 
 export async function removeAddress(held: AddressOnLink): Promise<void> {
@@ -47,7 +50,7 @@ export async function hasAddress(held: AddressOnLink): Promise<boolean> {
  * A secondary address' route has the primary address as its source, and expires with the address. An address outside of
  * the host's subnets becomes secondary by naming one of them as its peer.
  */
-async function addIPv4(held: AddressOnLink): Promise<void> {
+async function addIPv4(held: AddressOnLink, lifetimeS: number): Promise<void> {
   const { copies, own } = await withoutPromoted(held);
   const primaries = own.filter(({ isSecondary }) => !isSecondary);
   const inSubnet = primaries.find(({ address, peer }) => !peer && isWithin(held.address, address));
@@ -61,7 +64,7 @@ async function addIPv4(held: AddressOnLink): Promise<void> {
       scope: primary?.scope,
     }),
   };
-  await changeNetwork([{ kind: "address.replace", ...wanted, lifetimeS: LIFETIME_S }]);
+  await changeNetwork([{ kind: "address.replace", ...wanted, lifetimeS }]);
   // Version 0.3.0 adds it with the prefix length 32.
   const outdated = copies.filter(
     (one) => one.address !== wanted.address || one.peer !== wanted.peer,
@@ -83,16 +86,16 @@ async function withoutPromoted(held: AddressOnLink) {
 }
 
 /** IPv6 has no secondary addresses, and no route can precede the kernel's. So one with the same lifetime replaces it. */
-async function addIPv6(held: AddressOnLink): Promise<void> {
+async function addIPv6(held: AddressOnLink, lifetimeS: number): Promise<void> {
   const { address, link: device } = held;
   const { copies, own } = addressesOn(held);
   const global = own.filter(({ scope }) => scope === undefined);
   // For IPv6, the flag "secondary" marks temporary addresses.
   const lasting = global.toSorted((a, b) => Number(a.isSecondary) - Number(b.isSecondary));
   const source = lasting.find((one) => isWithin(address, one.address)) ?? lasting[0];
-  const route = { device, address, protocol: RTPROT.static, lifetimeS: LIFETIME_S };
+  const route = { device, address, protocol: RTPROT.static, lifetimeS };
   await changeNetwork([
-    { kind: "address.replace", device, address: `${address}/128`, lifetimeS: LIFETIME_S },
+    { kind: "address.replace", device, address: `${address}/128`, lifetimeS },
     {
       kind: "local-route.replace",
       ...route,

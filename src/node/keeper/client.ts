@@ -83,6 +83,10 @@ export class HTTPKeeperClient implements KeeperClient {
     return decodeSignals(await this.#call({ method: "POST", path: "/signals", body }));
   }
 
+  async answerProbes(address: string | undefined): Promise<void> {
+    await this.#call({ method: "PUT", path: "/probes", body: { address } });
+  }
+
   async holdAddresses(addresses: readonly HeldAddress[]): Promise<void> {
     await this.#call({ method: "PUT", path: "/addresses", body: { addresses } });
   }

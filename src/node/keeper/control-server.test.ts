@@ -51,6 +51,7 @@ class Rig implements AsyncDisposable {
     keepNames: async (sets) => void this.kept.push(sets),
     addresses: { held: [], hold: async () => {} },
     expectStop: () => {},
+    probes: { listenAt: async () => {} },
     signals: { follow: async () => [] },
     handOver: async (command) => void this.commands.push(command),
     stop: () => {

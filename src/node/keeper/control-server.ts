@@ -1,6 +1,7 @@
 /** The keeper's server for the daemon: HTTP with JSON on a unix socket. protocol.ts describes the calls. */
 
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
+import { isIPv4 } from "node:net";
 import { type Json } from "../../base/data/decode.ts";
 import { InvalidParameterError, NotFoundError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
@@ -10,8 +11,18 @@ import type { AddressHolder } from "./address-holder.ts";
 import { decodeNameSetChange, type NameSetChange, nameSetID } from "./dns/name-sets.ts";
 import { decodeHeldAddresses } from "./held-file.ts";
 import { errorBody, readBody, sendJSON } from "./http-body.ts";
-import { anyText, decode, list, parseObject, text } from "./json-fields.ts";
+import {
+  anyText,
+  decode,
+  list,
+  object,
+  parseObject,
+  text,
+  textThatIs,
+  unlessEmpty,
+} from "./json-fields.ts";
 import { decodePorts } from "./keeper-state.ts";
+import { type ProbeListener } from "./probe-listener.ts";
 import type { KeeperEvent, KeeperStatus, PortRequest, PortResult } from "./protocol.ts";
 import type { SignalLog } from "./signal-log.ts";
 
@@ -29,6 +40,7 @@ export interface ControlServerComponents {
   readonly changeNames: (change: NameSetChange) => Promise<void>;
   readonly keepNames: (sets: readonly string[]) => Promise<void>;
   readonly expectStop: (sandboxKey: string) => void;
+  readonly probes: Pick<ProbeListener, "listenAt">;
   readonly signals: Pick<SignalLog, "follow">;
   readonly addresses: Pick<AddressHolder, "held" | "hold">;
   /** Resolves when another keeper, started with this command, has taken over. */
@@ -36,6 +48,8 @@ export interface ControlServerComponents {
   /** Sends the answer first, then stops the keeper. */
   readonly stop: () => void;
 }
+
+const probes = object({ address: unlessEmpty(textThatIs("an IPv4 address", isIPv4)) });
 
 type Handler = (body: Json, response: ServerResponse) => Promise<void> | void;
 
@@ -58,6 +72,10 @@ export class ControlServer {
     },
     "POST /expected-stop": (body, response) => {
       this.#components.expectStop(decode(text, body["sandboxKey"], "sandboxKey"));
+      sendJSON(response, 200, {});
+    },
+    "PUT /probes": async (body, response) => {
+      await this.#components.probes.listenAt(decode(probes, body).address);
       sendJSON(response, 200, {});
     },
     "POST /signals": async (body, response) => {

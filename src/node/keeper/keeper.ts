@@ -32,6 +32,7 @@ import { OpenFiles } from "./ports/open-files.ts";
 import { PortReserver } from "./ports/port-reserver.ts";
 import { systemBinder } from "./ports/system-binder.ts";
 import { ProxiedConnections } from "./ports/tcp-port.ts";
+import { ProbeListener } from "./probe-listener.ts";
 import {
   HELD_FILE,
   KEEPER_SOCKET,
@@ -80,6 +81,7 @@ export class Keeper implements Startable {
   readonly #containerNames: ContainerNames;
   readonly #addresses: AddressHolder;
   readonly #signals: SignalLog;
+  readonly #probes = new ProbeListener();
   readonly #control: ControlServer;
   readonly #plugin: Server;
   readonly #lock = createServer((socket) => socket.destroy());
@@ -139,6 +141,7 @@ export class Keeper implements Startable {
         if (endpoints.some((one) => one.sandboxKey === sandboxKey))
           lastBytes.expectStop(sandboxKey);
       },
+      probes: this.#probes,
       signals: this.#signals,
       addresses: this.#addresses,
       handOver: (command) => this.#handOver(command),
@@ -189,6 +192,7 @@ export class Keeper implements Startable {
   }
 
   async stop(): Promise<void> {
+    this.#probes.close();
     await this.#signals.stop();
     if (this.#handover === "done") return this.#stopHandedOver();
     await this.#addresses.stop({ handedOver: false });

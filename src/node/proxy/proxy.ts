@@ -60,6 +60,8 @@ export interface ProxyRoute extends Pick<HttpRoute, "name" | "isDefault" | "opti
   readonly servers: readonly ProxyServer[];
   /** The next task is about to start. While no server has a share, requests wait for it. */
   readonly awaited?: true;
+  /** The nodes of all live servers may have failed. Requests wait, because they would use up their retries. */
+  readonly suspect?: true;
 }
 
 /** The service's ID, and after a dot the name of a further route. */

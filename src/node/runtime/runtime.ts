@@ -199,6 +199,8 @@ export interface RuntimeDescription extends Omit<NodeDescription, "addresses"> {
 export interface Runtime {
   /** Describes the node. Throws UnavailableError if the runtime does not answer. */
   describe(): Promise<RuntimeDescription>;
+  /** False while the runtime stops, although it may still answer other calls. Never rejects. */
+  acceptsClients(): Promise<boolean>;
   /** Whether plugins were installed, enabled or removed since the last description. */
   hasOtherPlugins(): Promise<boolean>;
   /** The sorted names of the volumes on the host's own disks, without anonymous ones. */

@@ -175,6 +175,11 @@ export interface MeshEndpoint {
   readonly httpTargets?: readonly RouteTarget[];
   /** The node sets it for a draining endpoint that may be dead. Half-open connections are moved to another one. */
   readonly silent?: true;
+  /**
+   * The endpoint would be live, but its node may have failed. Managers send it as draining. The node makes it live while
+   * its service has no other.
+   */
+  readonly suspect?: true;
   /** The task's slot, if its service is sticky and not global. */
   readonly slot?: number;
   /** The task is a canary that waits for its promotion. */
@@ -267,6 +272,11 @@ export function withTunnelOf(before: Mesh | undefined, mesh: Mesh): Mesh {
 /** All endpoints of a network: of services, and users' own containers. */
 export function endpointsOf({ services, containers }: NetworkMembers): readonly MeshEndpoint[] {
   return [...services.flatMap(({ endpoints }) => endpoints), ...containers];
+}
+
+/** Whether the service's new clients go to endpoints that may not answer, because it has no others. */
+export function usesLastResort({ endpoints }: Pick<MeshService, "endpoints">): boolean {
+  return endpoints.some(({ state, suspect }) => suspect === true && state === "live");
 }
 
 /** The endpoint's addresses, IPv4 first. */

@@ -33,3 +33,6 @@ export const LATE_REQUESTS_MS_MAX = 30_000;
 
 /** Requests for a route wait this long for the next task, because the last one may finish long requests first. */
 export const ROUTE_AWAITED_MS_MAX = LATE_REQUESTS_MS_MAX + AWAITED_MS_MAX;
+
+/** New connections wait this long after a task has ended with its Engine, which first stops all others and then starts. */
+export const INTERRUPTED_MS_MAX = 30_000;

@@ -140,6 +140,7 @@ const ENDPOINT = {
   nodeIndex: 1,
   slot: 4,
   canary: true,
+  suspect: true,
 } as const;
 const IN_INGRESS: Required<
   Omit<MeshEndpoint, "addresses6" | "taskName" | "aliases" | "begun" | "silent">

@@ -225,7 +225,7 @@ describe("gossip between nodes", { skip }, () => {
 
   test("a host that is cut off is down, keeps serving what it reaches, and ends replaced tasks when it returns", async (t) => {
     const name = "hosted";
-    // With the heartbeat alone it would be down after more than two minutes.
+    // With the heartbeat alone it would be ready for more than two minutes.
     await swarm.docker("swarm", "update", "--dispatcher-heartbeat", "300s");
     const publish = ["--publish", "mode=host,published=8090,target=80"];
     const [task] = await swarm.create(
@@ -235,6 +235,9 @@ describe("gossip between nodes", { skip }, () => {
     const { host } = task;
     const cutAt = performance.now();
     await host.cut();
+    await until(async () => (await swarm.readyNodes()) === 2, { what: "the gossip's verdict" });
+    // The long period would also delay the replacement.
+    await swarm.docker("swarm", "update", "--dispatcher-heartbeat", "5s");
     const isElsewhere = async () =>
       (await swarm.running(name)).some((other) => other.host !== host && other.id !== task.id);
     await until(isElsewhere, { what: "a successor on the other worker" });
@@ -261,7 +264,6 @@ describe("gossip between nodes", { skip }, () => {
     };
     await until(isOnce, { what: "one container of it on all hosts" });
     t.diagnostic(`surplus gone after ${Math.round(performance.now() - restoredAt)} ms`);
-    await swarm.docker("swarm", "update", "--dispatcher-heartbeat", "5s");
     await swarm.remove(name);
     await swarm.converged("web");
     await swarm.answering(8080);

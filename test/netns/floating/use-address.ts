@@ -1,5 +1,9 @@
 /** Runs a function of the keeper in this process' network namespace: `use-address.ts add|remove ADDRESS`. */
 import { addAddress, removeAddress } from "../../../src/node/keeper/address-on-link.ts";
 
+/** No keeper renews the address. */
+const LIFETIME_S = 300;
+
 const [verb, address = ""] = process.argv.slice(2);
-await (verb === "add" ? addAddress : removeAddress)({ address, link: "eth0" });
+const held = { address, link: "eth0" };
+await (verb === "add" ? addAddress(held, LIFETIME_S) : removeAddress(held));

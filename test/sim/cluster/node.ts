@@ -13,6 +13,8 @@ import { fakeHostParts } from "../../../src/daemon/testing/fake-host.ts";
 import { WITHOUT_API } from "../../../src/daemon/testing/lone-parts.ts";
 import { FakeKeeper } from "../../../src/node/agent/testing/fakes.ts";
 import type { Datapath } from "../../../src/node/datapath/datapath.ts";
+import { LIFETIME_S } from "../../../src/node/keeper/address-on-link.ts";
+import { ProbeListener } from "../../../src/node/keeper/probe-listener.ts";
 import type { HttpProxy } from "../../../src/node/proxy/proxy.ts";
 import { FakeProxy } from "../../../src/node/proxy/testing/fake-proxy.ts";
 import { ENGINE_SOCKET, Engine } from "./edges/engine.ts";
@@ -97,22 +99,41 @@ export class SimNode {
     return problem;
   }
 
+  /** Stops all programs while the kernel lives. Returns the function that lets them continue. */
+  hang(): () => void {
+    const { host, keeper, services } = this;
+    const processes = [...host.processes];
+    for (const process of processes) process.pause();
+    // The kernel removes the floating addresses that the keeper does not renew.
+    const expiry = host.world.at(LIFETIME_S * 1_000, () => {
+      if (services.isAlive) keeper.held = [];
+    });
+    return () => {
+      expiry.cancel();
+      for (const process of processes) process.resume();
+    };
+  }
+
   powerOff(): void {
     this.host.powerOff();
   }
 
-  powerOn(): void {
+  /** `engineMs`: the time until the Engine answers. */
+  powerOn(engineMs = 0): void {
     if (this.host.isUp) return;
     this.host.powerOn();
-    this.services = this.#boot();
+    this.services = this.#boot(engineMs);
   }
 
-  #boot(): SimProcess {
+  #boot(engineMs = 0): SimProcess {
     const proc = this.host.disk.filesAt("/proc");
     proc.mkdir("/proc/net", { recursive: true });
     for (const table of ["tcp", "dev"]) proc.writeFile(`/proc/net/${table}`, "heading\n");
+    const probes = new ProbeListener();
+    this.keeper.onProbeAddress = (address) => probes.listenAt(address);
     const services = this.host.spawn("engine", async () => {
-      this.engine.setAvailable(true);
+      this.engine.setAvailable(engineMs === 0);
+      if (engineMs > 0) services.post(engineMs, () => this.engine.setAvailable(true));
       this.engine.listen();
       await serveStorage(this.host);
     });

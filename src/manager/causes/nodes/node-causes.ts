@@ -3,7 +3,12 @@
 import type { ManagerWarning } from "../../../shared/cluster/nodes/manager-warning.ts";
 import type { Node } from "../../../shared/cluster/objects.ts";
 import { byReason } from "../../../shared/cluster/ports/port-texts.ts";
-import { hasLeft, lacksRuntime } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import {
+  hasLeft,
+  isHung,
+  isSpared,
+  lacksRuntime,
+} from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { isTunnelProblem } from "../../dispatcher/nodes/network-messages.ts";
 import { type Cause, cause } from "../cause.ts";
 import { proxyCauses } from "../routes/proxy-causes.ts";
@@ -50,7 +55,10 @@ export function returnFix(node: Node): string {
   // A host that has joined again has two nodes of one name.
   if (hasLeft(node)) return `Remove it with 'docker node rm ${node.id}'.`;
   if (lacksRuntime(node)) return `Start the Docker Engine on ${name}.`;
-  if (node.status.state !== "down") {
+  if (node.status.state === "ready" && node.description?.isEngineStopping)
+    return `Wait for the Docker Engine on ${name}.`;
+  if (isHung(node)) return `Check the disks and the memory of ${name}, or reboot it.`;
+  if (node.status.state !== "down" && !isSpared(node)) {
     return `Run 'weft doctor' on ${name}. Its daemon may be stopped or locked, or 2377/tcp closed.`;
   }
   if (volumes !== "") return `Start ${name}, or run 'weft doctor' there. ${removal}`;

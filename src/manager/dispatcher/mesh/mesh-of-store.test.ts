@@ -38,7 +38,12 @@ import { NO_CLUSTER_MESH, updateMesh } from "./mesh-of-store.ts";
 
 const INGRESS = "ingress-id" as NetworkID;
 const OVERLAY = "overlay-id" as NetworkID;
-const NO_EVIDENCE: EndpointFacts = { lost: new Set(), answering: new Set(), last: new Map() };
+const NO_EVIDENCE: EndpointFacts = {
+  suspicions: new Map(),
+  lost: new Set(),
+  answering: new Set(),
+  last: new Map(),
+};
 
 function endpointOf(...ports: PortConfig[]): Endpoint {
   return { spec: { mode: "vip", ports }, ports, virtualIPs: [] };
@@ -375,7 +380,7 @@ test("a task that is about to end with its host gets no new clients, which wait 
 });
 
 test("a successor that comes later or never is not waited for", async () => {
-  for (const restartPolicy of [{ condition: "none" }, { delay: 5e9 }] as const) {
+  for (const restartPolicy of [{ condition: "none" }, { delay: 60e9 }] as const) {
     const store = await storeWithMesh();
     const task = meshTask({ id: "t1", state: "failed", status: { interrupted: true } });
     await store.update((tx) => tx.put("task", { ...task, spec: { ...task.spec, restartPolicy } }));

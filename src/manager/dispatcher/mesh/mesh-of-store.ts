@@ -11,7 +11,7 @@ import { reachableAddress } from "../../../shared/cluster/networks/cidr6.ts";
 import { MTU_OPTION } from "../../../shared/cluster/networks/network-constants.ts";
 import { isLocal } from "../../../shared/cluster/networks/network-properties.ts";
 import type { Network, Node } from "../../../shared/cluster/objects.ts";
-import { hasLeft, isOutOfService } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { hasLeft, isOutOfService, isSpared } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import {
   INGRESS,
   type MeshNode,
@@ -232,7 +232,7 @@ function meshNodeOf(node: Node | undefined, family: 4 | 6 | undefined): MeshNode
       publishDefault,
       interfaces,
       uplinkMTU,
-      down: isOutOfService(node) ? (true as const) : undefined,
+      down: isOutOfService(node) || isSpared(node) ? (true as const) : undefined,
       drained: node.spec.availability === "drain" ? (true as const) : undefined,
     }),
   };

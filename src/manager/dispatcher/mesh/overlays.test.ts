@@ -38,7 +38,12 @@ import { meshFrames, NOTHING_SENT, type SentMesh } from "./frames.ts";
 import { NO_CLUSTER_MESH, updateMesh } from "./mesh-of-store.ts";
 
 const LAN = "lan-id" as NetworkID;
-const NO_EVIDENCE = { lost: new Set<TaskID>(), answering: new Set<TaskID>(), last: new Map() };
+const NO_EVIDENCE = {
+  suspicions: new Map(),
+  lost: new Set<TaskID>(),
+  answering: new Set<TaskID>(),
+  last: new Map(),
+};
 
 function lanTask(id: string, nodeID: string, serviceID = "web", at = 5): Task {
   const network = { id: LAN, name: "lan" };
@@ -172,7 +177,12 @@ test("a change of one service is sent as a change of that service", async () => 
       tx.put("service", makeService({ id: `s${at}`, name: `s${at}`, task: { networks } }));
     }
   });
-  const none = { lost: new Set<never>(), answering: new Set<never>(), last: new Map() };
+  const none = {
+    suspicions: new Map(),
+    lost: new Set<never>(),
+    answering: new Set<never>(),
+    last: new Map(),
+  };
   const before = updateMesh(NO_CLUSTER_MESH, store.view(), none, "all");
   await store.update((tx) => {
     tx.put(
@@ -312,7 +322,12 @@ test("a user's container is listed while its host answers, also without its daem
   });
   const isThere = (lost: readonly string[], answering: readonly string[]) => {
     const [gone, there] = [lost, answering].map((ids) => new Set(ids as readonly TaskID[]));
-    const evidence = { lost: gone ?? new Set(), answering: there ?? new Set(), last: new Map() };
+    const evidence = {
+      suspicions: new Map(),
+      lost: gone ?? new Set(),
+      answering: there ?? new Set(),
+      last: new Map(),
+    };
     const { networks } = updateMesh(NO_CLUSTER_MESH, store.view(), evidence, "all");
     return networks.get(LAN)?.containers.has("mine");
   };

@@ -72,7 +72,7 @@ export function publishedTasks(
     const node = snapshot.get("node", task.nodeID ?? "");
     if (node?.index === undefined) return [];
     const nodeIndex = node.index;
-    if (endpointState(task, node, facts) !== "live") return [];
+    if (endpointState(task, node, facts, tasks)?.state !== "live") return [];
     return ports.flatMap(({ protocol, publishMode, publishedPort, targetPort }) => {
       if (publishMode !== "host" || publishedPort === undefined) return [];
       const { boundTo } = publishAccess(labels, publishedPort);

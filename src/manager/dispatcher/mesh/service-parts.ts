@@ -28,12 +28,7 @@ import {
 import { serviceNetworks } from "../../store/queries/service-networks.ts";
 import type { Snapshot } from "../../store/store.ts";
 import { attachmentsOfNetwork } from "../attachment-index.ts";
-import {
-  asEndpoint,
-  type EndpointFacts,
-  interruptionOf,
-  startingOrState,
-} from "./endpoint-state.ts";
+import { asEndpoint, type EndpointFacts, endpointState, interruptionOf } from "./endpoint-state.ts";
 import { meshPorts, portTargetsOf, publishedTasks, routedPorts } from "./published-ports.ts";
 import { endpointBalance, serviceBalance } from "./service-balance.ts";
 
@@ -82,8 +77,8 @@ export function serviceParts(
   }
   for (const task of tasks) {
     const node = snapshot.get("node", task.nodeID ?? "");
-    const state = node && startingOrState(task, node, facts);
-    if (node?.index === undefined || state === undefined) continue;
+    const use = node && endpointState(task, node, facts, tasks);
+    if (node?.index === undefined || use === undefined) continue;
     for (const { network, addresses } of task.networksAttachments) {
       const isIngress = snapshot.get("network", network.id)?.spec.ingress;
       const [address, ...addresses6] = addresses.map(withoutPrefixLength);
@@ -92,7 +87,7 @@ export function serviceParts(
         taskID: task.id,
         address,
         nodeIndex: node.index,
-        state,
+        ...use,
         ...(balanced.balance && endpointBalance(balanced.balance, task)),
         ...(isIngress
           ? present({
@@ -105,7 +100,7 @@ export function serviceParts(
               ...present({
                 addresses6,
                 aliases: namesOf(task, node),
-                begun: hasBegun(task, state),
+                begun: hasBegun(task, use.state),
               }),
             }),
       });
@@ -145,7 +140,7 @@ function namesOf(task: Task, { id: nodeID, description }: Node): readonly string
 
 /**
  * Users' own containers, by attachment. Managers do not know whether such a container runs. Nothing replaces it elsewhere,
- * so it stays while its host answers.
+ * so it stays until its host is lost.
  */
 export function containersOfNetwork(
   snapshot: Snapshot,
@@ -158,9 +153,10 @@ export function containersOfNetwork(
     const node = snapshot.get("node", nodeID);
     const [address, ...addresses6] = attachment.addresses.map(withoutPrefixLength);
     const endpoint = asEndpoint(id);
-    if (address === undefined || node?.index === undefined || facts.lost.has(endpoint)) continue;
+    if (address === undefined || node?.index === undefined) continue;
     const isThere = facts.answering.has(endpoint) || lacksRuntime(node);
-    if (node.status.state === "down" && !isThere) continue;
+    const isAway = facts.lost.has(endpoint) || (node.status.state === "down" && !isThere);
+    if (isAway && !facts.suspicions.has(endpoint)) continue;
     const names = [...aliases, ...(containerID === undefined ? [] : [shortID(containerID)])];
     containers.set(id, {
       taskID: id,

@@ -53,7 +53,12 @@ test("a node behind a cut cable is down after its grace period and ready after t
   const ready = await eventually("ready again", nodeIs("ready"));
   assert.equal(ready.status.message, undefined);
   await eventually("the mesh", () => sent.length > 0);
-  assert.deepEqual([...new Set(sent)], ["live"], "or it would reset its own clients");
+  await eventually("its task to get clients", () => sent.includes("live"));
+  assert.deepEqual(
+    [...new Set(sent)],
+    ["draining", "live"],
+    "without the task it would reset its own clients",
+  );
 });
 
 for (const restarts of [false, true])

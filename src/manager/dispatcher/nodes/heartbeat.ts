@@ -16,6 +16,8 @@ export interface HeartbeatTiming {
   readonly graceMs: number;
   /** Docker's grace period. After it, nothing waits for a silent daemon, and its tasks that do not answer are replaced. */
   readonly patienceMs: number;
+  /** A failed node keeps its tasks for this time. It is Docker's grace period if the user has raised that, and else 0. */
+  readonly downAfterMs: number;
 }
 
 const DEFAULT_HEARTBEAT_MS = 5_000;
@@ -40,10 +42,12 @@ export function heartbeatTiming(spec: ClusterSpec | undefined): HeartbeatTiming 
   const heartbeatMs = asked > 0 ? asked : DEFAULT_HEARTBEAT_MS;
   const wantedMs = heartbeatMs / PERIODS_PER_SETTING;
   const periodMs = Math.min(Math.max(wantedMs, PERIOD_MS_MIN), PERIOD_MS_MAX);
+  const patienceMs = periodMs * PERIODS_PER_SETTING * PATIENCE_SETTINGS;
   return {
     periodMs,
     graceMs: periodMs * GRACE_PERIODS,
-    patienceMs: periodMs * PERIODS_PER_SETTING * PATIENCE_SETTINGS,
+    patienceMs,
+    downAfterMs: heartbeatMs > DEFAULT_HEARTBEAT_MS ? patienceMs : 0,
   };
 }
 

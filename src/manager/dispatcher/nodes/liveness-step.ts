@@ -1,12 +1,12 @@
 /**
  * Decides whether one node is alive, as a pure function from state and event to the next state and effects. If no heartbeat
- * arrives within the grace period, the manager probes the node's endpoints. If none answers, the node is down. Otherwise only
- * its daemon is away, and the node keeps its tasks for as long as they answer.
+ * arrives within the grace period, the manager probes the node's endpoints. If none answers, the node is down. So is a node
+ * whose keeper hangs. Otherwise only its daemon is away, and the node keeps its tasks for as long as they answer.
  *
  *     alive ── no frame for graceMs, or dead in the gossip and no heartbeat on request ──▶ silent
  *     awaited ── no frame for patienceMs, or dead in the gossip ──▶ silent
  *     silent ── an endpoint answers ──▶ unknown
- *     silent, unknown ── no endpoint answers ──▶ down
+ *     silent, unknown ── no endpoint answers or the keeper hangs, and downAfterMs is over ──▶ down
  *     down ── its host answers again ──▶ awaited
  *     any ── a frame arrives ──▶ alive
  *
@@ -16,10 +16,14 @@ import { isDeepStrictEqual } from "node:util";
 import { unreachable } from "../../../base/assert.ts";
 import type { TaskID } from "../../../base/ids.ts";
 import { PROBE_TIMEOUT_MS } from "../../../base/net/endpoint-probe.ts";
+import { HUNG_MESSAGE, SPARED_MESSAGE } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { SUSPICION_MS_MIN } from "../../../shared/mesh/gossip-limits.ts";
+import { NODE_STATES } from "../../../shared/mesh/node-states.ts";
 import { REJOIN_MS_MAX } from "../drain.ts";
 import type { EndpointEvidence } from "../mesh/endpoint-state.ts";
 import type { HeartbeatTiming } from "./heartbeat.ts";
+import { type ProbeAnswers } from "./probe-round.ts";
+import { nextExpiry, withoutEnded, withoutExpired, withSuspected } from "./suspicions.ts";
 
 /** A live node answers a heartbeat request within this time, even if a TCP segment is lost and repeated. */
 const HEARTBEAT_ANSWER_MS = 500;
@@ -34,6 +38,8 @@ const FRESH_MS = 900;
 const DEAD_RECONNECT_MS = 2_000;
 /** A heartbeat is late after this many periods, since a busy host may delay it. */
 const LATE_PERIODS = 1.25;
+/** Clients depend on the probes of a silent node, so a long heartbeat period does not delay these. */
+const PROBE_PAUSE_MS_MAX = 1_000;
 const NEVER = Number.POSITIVE_INFINITY;
 
 export type Absence =
@@ -58,6 +64,8 @@ export interface Liveness extends EndpointEvidence {
   /** A node that is down is probed until then, and for as long as tasks wait for it. */
   readonly retryUntil: number;
   readonly round: Round | undefined;
+  /** The keeper has ignored its last question, so the kernel's answers do not count. */
+  readonly isHung: boolean;
 }
 
 /** Probes of all of a node's endpoints. */
@@ -65,7 +73,7 @@ interface Round {
   readonly startedAt: number;
   /** The round began at a suspicion. Its answers are kept, and count only if the node becomes silent. */
   readonly isEarly: boolean;
-  readonly answers?: EndpointEvidence;
+  readonly answers?: ProbeAnswers;
 }
 
 export interface LivenessWorld {
@@ -86,12 +94,15 @@ export type LivenessEvent =
   | { readonly kind: "closed" }
   /** Another node has connected, so this manager may have been cut off itself. */
   | { readonly kind: "peer connected" }
-  | { readonly kind: "probed"; readonly startedAt: number; readonly answers: EndpointEvidence };
+  /** The store has the states of the node's tasks from its present session. */
+  | { readonly kind: "reported" }
+  | { readonly kind: "keeper asked"; readonly isHung: boolean }
+  | { readonly kind: "probed"; readonly startedAt: number; readonly answers: ProbeAnswers };
 
 export type LivenessEffect =
   | { readonly kind: "request heartbeat" }
   | { readonly kind: "probe"; readonly startedAt: number }
-  /** `lost` or `answering` has changed. */
+  /** The `EndpointEvidence` has changed. */
   | { readonly kind: "evidence" }
   | { readonly kind: "absence"; readonly absence: Absence }
   /** The node is down, and answers again. The `lost` endpoints do not, as after a boot. */
@@ -103,18 +114,26 @@ export interface LivenessStep {
 }
 
 /** `ready` is an awaited node that the previous leader has stored as ready. */
-export type Beginning = "alive" | "awaited" | "ready" | "down";
+export type Beginning = "alive" | "awaited" | "ready" | "down" | "hung";
+
+const FIRST_PHASE = {
+  alive: "alive",
+  awaited: "awaited",
+  ready: "awaited",
+  down: "down",
+  hung: "down",
+} as const;
 
 const NOTHING: ReadonlySet<TaskID> = new Set();
 
 export function begin(
   beginning: Beginning,
   { now, timing }: Pick<LivenessWorld, "now" | "timing">,
-  answering = NOTHING,
-  lost = NOTHING,
+  { answering = NOTHING, lost = NOTHING, suspicions = new Map() }: Partial<EndpointEvidence> = {},
 ): Liveness {
   return {
-    phase: beginning === "ready" ? "awaited" : beginning,
+    phase: FIRST_PHASE[beginning],
+    isHung: beginning === "hung",
     lastFrameAt: now,
     closedAt: -NEVER,
     requestedAt: NEVER,
@@ -125,18 +144,32 @@ export function begin(
     round: undefined,
     lost,
     answering,
+    suspicions,
   };
 }
 
 /** An alive node has sent a frame, which ends all suspicions. No deadline becomes earlier. */
 export function afterFrame(state: Liveness, now: number): Liveness {
   const round = state.round?.isEarly === true ? undefined : state.round;
-  return { ...state, lastFrameAt: now, requestedAt: NEVER, deadAt: NEVER, probeAt: NEVER, round };
+  return {
+    ...state,
+    lastFrameAt: now,
+    requestedAt: NEVER,
+    deadAt: NEVER,
+    probeAt: NEVER,
+    round,
+    isHung: false,
+  };
 }
 
 /** The time of the next `tick`. Infinite if only another event can change the state. */
 export function nextDeadline(state: Liveness, timing: HeartbeatTiming): number {
-  return Math.min(silentAt(state, timing), state.doubtAt, state.probeAt);
+  return Math.min(
+    silentAt(state, timing),
+    state.doubtAt,
+    state.probeAt,
+    nextExpiry(state.suspicions),
+  );
 }
 
 function isUnsuspected({ phase, requestedAt }: Liveness): boolean {
@@ -147,21 +180,27 @@ export function isLate(state: Liveness, now: number, { periodMs }: HeartbeatTimi
   return state.phase !== "alive" || now - state.lastFrameAt > periodMs * LATE_PERIODS;
 }
 
-/** The time until which the node may return, which is later while its host answers. Undefined if it is down. */
+/** The time until which the node may return, which is later while its host answers. Undefined if it has failed. */
 export function expectedUntil(
-  { phase, lastFrameAt, closedAt }: Liveness,
+  state: Liveness,
   { patienceMs }: HeartbeatTiming,
   rejoinMs: number,
 ): number | undefined {
-  if (phase === "down") return undefined;
+  const { phase, lastFrameAt, closedAt } = state;
+  if (phase === "down" || (phase === "unknown" && isHostAway(state))) return undefined;
   const rejoinAt = Math.max(lastFrameAt, closedAt) + rejoinMs;
   // An awaited node may be in the longest pause between two attempts, and the next one may call another manager.
   return phase === "alive" ? rejoinAt : Math.max(rejoinAt, lastFrameAt + patienceMs);
 }
 
+/** Whether nothing of the node has answered the last probes. */
+export function isHostAway({ phase, lost, answering }: Liveness): boolean {
+  return phase === "down" || (lost.size > 0 && answering.size === 0);
+}
+
 /** Whether the node has probes that `peer connected` discards. */
-export function hasDoubtfulProbes({ phase, round, lost }: Liveness): boolean {
-  return phase === "awaited" && (round !== undefined || lost.size > 0);
+export function hasDoubtfulProbes({ phase, round, lost, isHung }: Liveness): boolean {
+  return phase === "awaited" && !isHung && (round !== undefined || lost.size > 0);
 }
 
 /** Whether the node is down, and fell silent at about the same time as the other one. */
@@ -183,7 +222,14 @@ export function step(state: Liveness, event: LivenessEvent, world: LivenessWorld
       return probe({ ...state, closedAt: world.now }, world.now);
     case "peer connected":
       if (!hasDoubtfulProbes(state)) return only(state);
-      return withEvidence({ ...state, round: undefined }, { ...state, lost: NOTHING });
+      return withEvidence({ ...state, round: undefined }, { lost: NOTHING });
+    case "reported":
+      return state.phase === "alive" && state.lost.size === 0
+        ? withEvidence(state, { suspicions: new Map() })
+        : only(state);
+    case "keeper asked":
+      if (event.isHung === state.isHung) return only(state);
+      return probe({ ...state, isHung: event.isHung }, world.now, state.phase === "alive");
     case "probed":
       if (state.round?.startedAt !== event.startedAt) return only(state);
       if (!state.round.isEarly) return receiveAnswers(state, event.answers, world);
@@ -200,6 +246,8 @@ function silentAt({ phase, lastFrameAt, deadAt }: Liveness, timing: HeartbeatTim
 
 function tick(state: Liveness, world: LivenessWorld): LivenessStep {
   const { now, timing } = world;
+  if (now >= nextExpiry(state.suspicions))
+    return withEvidence(state, { suspicions: withoutExpired(state.suspicions, now) });
   if (now >= silentAt(state, timing)) return becomeSilent(state, world);
   if (now >= state.doubtAt) {
     return {
@@ -210,7 +258,7 @@ function tick(state: Liveness, world: LivenessWorld): LivenessStep {
   if (now < state.probeAt) return only(state);
   if (state.phase === "awaited") {
     // The node may still return, but its endpoints must not get clients if they are gone.
-    const waiting = { ...state, probeAt: now + timing.periodMs };
+    const waiting = { ...state, probeAt: now + Math.min(timing.periodMs, PROBE_PAUSE_MS_MAX) };
     return world.hasMesh() ? probe(waiting, now) : only(waiting);
   }
   const due = { ...state, probeAt: NEVER };
@@ -256,38 +304,65 @@ function probe(state: Liveness, now: number, isEarly = false): LivenessStep {
 
 function receiveAnswers(
   known: Liveness,
-  answers: EndpointEvidence,
+  probed: ProbeAnswers,
   { now, timing }: LivenessWorld,
 ): LivenessStep {
-  const { phase, lastFrameAt } = known;
+  const { phase, lastFrameAt, isHung } = known;
+  const failure = isHung ? "hung" : "unreachable";
+  const answers = evidenceOf(known, probed, failure, now);
   const done = { ...known, round: undefined };
   if (phase === "alive" || phase === "awaited") return withEvidence(done, answers);
-  const again = { ...done, probeAt: now + timing.periodMs };
+  const again = { ...done, probeAt: now + Math.min(timing.periodMs, PROBE_PAUSE_MS_MAX) };
   const isThere = answers.answering.size > 0;
   if (phase === "down") {
     return { state: again, effects: isThere ? [{ kind: "returned", lost: answers.lost }] : [] };
   }
   const { state, effects } = withEvidence(again, answers);
   const isPatienceOver = now - lastFrameAt >= timing.patienceMs;
-  if (isThere) {
+  if (NODE_STATES[isThere ? "daemon away" : failure].tasks === "kept") {
     const absence = isPatienceOver ? { ...UNKNOWN, lostTasks: [...answers.lost].sort() } : UNKNOWN;
     return {
       state: { ...state, phase: "unknown" },
       effects: [...effects, { kind: "absence", absence }],
     };
   }
+  if (now - lastFrameAt < timing.downAfterMs) {
+    return {
+      state: { ...state, phase: "unknown" },
+      effects: [
+        ...effects,
+        { kind: "absence", absence: { kind: "unknown", message: SPARED_MESSAGE } },
+      ],
+    };
+  }
   // A node without a daemon cannot correct its state if only the probes were lost.
   const retryUntil = phase === "unknown" ? now + timing.patienceMs : now;
-  const message = isPatienceOver ? FAILURE_WHILE_UNKNOWN : FAILURE;
+  const silence = isPatienceOver ? FAILURE_WHILE_UNKNOWN : FAILURE;
+  const message = isHung ? HUNG_MESSAGE : silence;
   return {
     state: { ...state, phase: "down", retryUntil },
     effects: [...effects, { kind: "absence", absence: { kind: "down", message } }],
   };
 }
 
-function withEvidence(state: Liveness, { lost, answering }: EndpointEvidence): LivenessStep {
-  if (isDeepStrictEqual([lost, answering], [state.lost, state.answering])) return only(state);
-  return { state: { ...state, lost, answering }, effects: [{ kind: "evidence" }] };
+function evidenceOf(
+  known: Liveness,
+  probed: ProbeAnswers,
+  failure: "hung" | "unreachable",
+  now: number,
+): EndpointEvidence {
+  const lost = failure === "hung" ? probed.lost.union(probed.answering) : probed.lost;
+  const suspected = withSuspected(known.suspicions, lost.difference(known.lost), failure, now);
+  return {
+    lost,
+    answering: probed.answering.difference(lost),
+    suspicions: withoutEnded(suspected, probed.ended),
+  };
+}
+
+function withEvidence(known: Liveness, change: Partial<EndpointEvidence>): LivenessStep {
+  const state = { ...known, ...change };
+  return isDeepStrictEqual(state, known) ? only(known) : { state, effects: [{ kind: "evidence" }] };
 }
 
 function only(state: Liveness): LivenessStep {

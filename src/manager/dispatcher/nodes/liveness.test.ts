@@ -36,6 +36,7 @@ function setUp(init: Partial<Pick<NodeLivenessComponents, "timing">> = {}) {
     clock,
     timing: init.timing ?? (() => TIMING),
     probe: {
+      askProgram: async () => "refused",
       answers: async (address) => {
         world.probed.push(address);
         await world.answered;
@@ -46,6 +47,7 @@ function setUp(init: Partial<Pick<NodeLivenessComponents, "timing">> = {}) {
       world.endpoints.map((id) => ({ taskID: id as TaskID, address: world.addresses[id] ?? id })),
     goneTasks: () => world.gone,
     hostAddress: (nodeID) => `host of ${nodeID}`,
+    hasKeeperProbes: () => false,
     hasMesh: () => world.hasMesh,
     isWaitedFor: () => world.isWaitedFor,
     onAbsence: (_nodeID, absence) => {
@@ -69,12 +71,13 @@ function setUp(init: Partial<Pick<NodeLivenessComponents, "timing">> = {}) {
 }
 
 test("by default a node sends a heartbeat each second and is probed after 2.25 s; the user's setting scales both", () => {
-  assert.deepEqual(TIMING, { periodMs: 1_000, graceMs: 2_250, patienceMs: 15_000 });
+  assert.deepEqual(TIMING, { periodMs: 1_000, graceMs: 2_250, patienceMs: 15_000, downAfterMs: 0 });
   const slow = makeClusterSpec({ dispatcher: { heartbeatPeriod: 20_000_000_000 } });
   assert.deepEqual(heartbeatTiming(slow), {
     periodMs: 4_000,
     graceMs: 9_000,
     patienceMs: 60_000,
+    downAfterMs: 60_000,
   });
   const pauses = Array.from({ length: 100 }, (_, index) => nextHeartbeatMs(TIMING, `n${index}`));
   assert.ok(pauses.every((pause) => pause > 749 && pause <= 1_000));

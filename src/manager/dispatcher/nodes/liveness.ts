@@ -1,6 +1,8 @@
 /** Runs `liveness-step.ts` for each node: feeds it events, keeps its timer, and carries out its effects. */
 import { unreachable } from "../../../base/assert.ts";
 import { type Timer } from "../../../base/clock.ts";
+import { defined } from "../../../base/data/defined.ts";
+import { KeeperWatch } from "../../../shared/mesh/keeper-watch.ts";
 import type { EndpointEvidence } from "../mesh/endpoint-state.ts";
 import type { HeartbeatTiming } from "./heartbeat.ts";
 import {
@@ -11,6 +13,7 @@ import {
   expectedUntil,
   hasDoubtfulProbes,
   isDownTogether,
+  isHostAway,
   isLate,
   type Liveness,
   type LivenessEffect,
@@ -19,11 +22,12 @@ import {
   step,
   UNKNOWN,
 } from "./liveness-step.ts";
-import { type ProbeRoundComponents, probeRound } from "./probe-round.ts";
+import { probeRound } from "./probe-round.ts";
 import { ReturningHosts, type ReturningHostsComponents } from "./returning-hosts.ts";
 import { StallMeter } from "./stall-meter.ts";
+import { withSuspected } from "./suspicions.ts";
 
-export interface NodeLivenessComponents extends ProbeRoundComponents, ReturningHostsComponents {
+export interface NodeLivenessComponents extends ReturningHostsComponents {
   /** The heartbeats of one node, or those of most nodes. */
   readonly timing: (nodeID?: string) => HeartbeatTiming;
   /** Whether this manager's kernel has the mesh, and so a route to endpoints. */
@@ -41,6 +45,8 @@ interface Watched {
   readonly nodeID: string;
   state: Liveness;
   timer: Timer | undefined;
+  /** Present from the first probe to the next frame. */
+  keeper?: KeeperWatch | undefined;
 }
 
 export class NodeLiveness {
@@ -55,9 +61,9 @@ export class NodeLiveness {
     this.#returning = new ReturningHosts(components);
   }
 
-  /** The node has a new session. Earlier suspicions are dropped. */
+  /** The node has a new session. Its lost endpoints stay suspect until it has `reported`, because it may have booted. */
   connected(nodeID: string): void {
-    this.#watch(nodeID, "alive");
+    this.#watch(nodeID, "alive", this.#returned(nodeID));
     for (const node of this.#nodes.values()) {
       if (hasDoubtfulProbes(node.state)) this.#feed(node, { kind: "peer connected" });
     }
@@ -72,7 +78,15 @@ export class NodeLiveness {
     }
     // The timer is renewed only when it fires, which keeps frames cheap.
     node.state = afterFrame(node.state, this.#now());
+    node.keeper?.stop();
+    node.keeper = undefined;
     return false;
+  }
+
+  /** The store has the states of all tasks that the node has reported. */
+  reported(nodeID: string): void {
+    const node = this.#nodes.get(nodeID);
+    if (node?.state.suspicions.size !== 0) this.#feed(node, { kind: "reported" });
   }
 
   /**
@@ -115,7 +129,7 @@ export class NodeLiveness {
     const { search } = this.#returning;
     if (search === undefined) return false;
     // The store has the node as ready only later. Until then it must stay in the mesh.
-    if (isBack) this.#markUnknown(nodeID);
+    if (isBack) this.#markUnknown(nodeID, this.#returned(nodeID));
     await search;
     return true;
   }
@@ -123,6 +137,7 @@ export class NodeLiveness {
   /** The node is leaving, or was removed. */
   forget(nodeID: string): void {
     this.#nodes.get(nodeID)?.timer?.cancel();
+    this.#nodes.get(nodeID)?.keeper?.stop();
     this.#nodes.delete(nodeID);
   }
 
@@ -146,6 +161,7 @@ export class NodeLiveness {
     return {
       lost: new Set(all.flatMap(({ state }) => [...state.lost])),
       answering: new Set(all.flatMap(({ state }) => [...state.answering])),
+      suspicions: new Map(all.flatMap(({ state }) => [...state.suspicions])),
     };
   }
 
@@ -158,12 +174,22 @@ export class NodeLiveness {
     return this.#components.clock.monotonic() - this.#stalls.lostMs();
   }
 
+  /** The suspicions about a node that has sent a frame. */
+  #returned(nodeID: string): Partial<EndpointEvidence> {
+    const state = this.#nodes.get(nodeID)?.state;
+    if (state === undefined) return {};
+    // This manager has no probes of a node that was down before it began to lead.
+    const all = state.phase === "down" ? this.#components.endpoints(nodeID) : [];
+    const taskIDs = [...state.lost, ...all.map(({ taskID }) => taskID)];
+    return { suspicions: withSuspected(state.suspicions, taskIDs, "returning", this.#now()) };
+  }
+
   /** Endpoints that have answered count until the store has the node as ready. Otherwise their clients would be cut off. */
-  #watch(nodeID: string, beginning: Beginning, lost?: Liveness["lost"]): void {
-    const answering = this.#nodes.get(nodeID)?.state.answering;
+  #watch(nodeID: string, beginning: Beginning, evidence?: Partial<EndpointEvidence>): void {
+    const { answering, suspicions } = this.#nodes.get(nodeID)?.state ?? {};
     this.forget(nodeID);
     const world = { now: this.#now(), timing: this.#components.timing() };
-    const state = begin(beginning, world, answering, lost);
+    const state = begin(beginning, world, { ...defined({ answering, suspicions }), ...evidence });
     const node: Watched = { nodeID, state, timer: undefined };
     this.#nodes.set(nodeID, node);
     this.#arm(node);
@@ -206,7 +232,8 @@ export class NodeLiveness {
       case "request heartbeat":
         return this.#components.requestHeartbeat(nodeID);
       case "probe":
-        return void probeRound(this.#components, nodeID).then((answers) => {
+        this.#askKeeper(node);
+        return void probeRound(this.#components, nodeID, isHostAway(node.state)).then((answers) => {
           this.#feed(node, { kind: "probed", startedAt: effect.startedAt, answers });
         });
       case "evidence":
@@ -215,10 +242,19 @@ export class NodeLiveness {
         return this.#components.onAbsence(nodeID, effect.absence);
       case "returned":
         this.#probePeers(node);
-        return this.#markUnknown(nodeID, effect.lost);
+        return this.#markUnknown(nodeID, { lost: effect.lost });
       default:
         return unreachable(effect);
     }
+  }
+
+  #askKeeper(node: Watched): void {
+    const { probe, hostAddress } = this.#components;
+    const address = hostAddress(node.nodeID);
+    node.keeper ??= new KeeperWatch(probe, (isHung) =>
+      this.#feed(node, { kind: "keeper asked", isHung }),
+    );
+    if (address !== undefined) node.keeper.ask(address);
   }
 
   /** Probes the hosts that went down together with this one. */
@@ -237,8 +273,8 @@ export class NodeLiveness {
   }
 
   /** Marks a node that was down as unknown. It has time to reconnect, and all but the `lost` tasks get traffic again. */
-  #markUnknown(nodeID: string, lost?: Liveness["lost"]): void {
-    this.#watch(nodeID, "awaited", lost);
+  #markUnknown(nodeID: string, evidence?: Partial<EndpointEvidence>): void {
+    this.#watch(nodeID, "awaited", evidence);
     const { onAbsence, onEvidence } = this.#components;
     onAbsence(nodeID, UNKNOWN);
     onEvidence(nodeID);

@@ -1,11 +1,20 @@
 /** Finds out which endpoints of a node answer. */
 import type { TaskID } from "../../../base/ids.ts";
-import { type EndpointProbe, PROBES_PER_ROUND_MAX } from "../../../base/net/endpoint-probe.ts";
+import {
+  type EndpointProbe,
+  hasResumed,
+  PROBES_PER_ROUND_MAX,
+} from "../../../base/net/endpoint-probe.ts";
 import type { EndpointEvidence } from "../mesh/endpoint-state.ts";
 
 export interface ProbeTarget {
   readonly taskID: TaskID;
   readonly address: string;
+}
+
+export interface ProbeAnswers extends Pick<EndpointEvidence, "lost" | "answering"> {
+  /** Tasks that are known to have ended. */
+  readonly ended: ReadonlySet<string>;
 }
 
 export interface ProbeRoundComponents {
@@ -14,18 +23,37 @@ export interface ProbeRoundComponents {
   readonly endpoints: (nodeID: string) => readonly ProbeTarget[];
   /** Tasks that the node has announced as gone. A locked node has no session, and still gossips. */
   readonly goneTasks: (nodeID: string) => readonly string[];
+  /** The host's address in the ingress network. A node that is down has no endpoints, but its host may answer. */
+  readonly hostAddress: (nodeID: string) => string | undefined;
+  /** Whether the node's version has a keeper that answers probes. */
+  readonly hasKeeperProbes: (nodeID: string) => boolean;
+}
+
+/** Whether a host that was away is back, and has not booted meanwhile. */
+export function isHostBack(
+  { probe, hasKeeperProbes }: ProbeRoundComponents,
+  nodeID: string,
+  address: string,
+): Promise<boolean> {
+  return hasKeeperProbes(nodeID) ? hasResumed(probe, address) : probe.answers(address);
 }
 
 /** Probes each address once. Addresses beyond the limit count as answering if any other does. Never rejects. */
 export async function probeRound(
-  { probe, endpoints, goneTasks }: ProbeRoundComponents,
+  components: ProbeRoundComponents,
   nodeID: string,
-): Promise<EndpointEvidence> {
+  wasAway: boolean,
+): Promise<ProbeAnswers> {
+  const { probe, endpoints, goneTasks, hostAddress } = components;
+  const ask = (address: string) =>
+    wasAway && address === hostAddress(nodeID)
+      ? isHostBack(components, nodeID, address)
+      : probe.answers(address);
   const all = endpoints(nodeID);
   // Several endpoints may share an address: the host answers for tasks without a published port.
   const addresses = [...new Set(all.map(({ address }) => address))];
   const probed = addresses.slice(0, PROBES_PER_ROUND_MAX);
-  const answers = await Promise.all(probed.map((address) => probe.answers(address)));
+  const answers = await Promise.all(probed.map(ask));
   const found = probed.filter((_, at) => answers[at]);
   const rest = found.length > 0 ? addresses.slice(PROBES_PER_ROUND_MAX) : [];
   const reached = new Set([...found, ...rest]);
@@ -34,5 +62,5 @@ export async function probeRound(
   for (const { taskID, address } of all) {
     (reached.has(address) && !gone.has(taskID) ? answering : lost).add(taskID);
   }
-  return { lost, answering };
+  return { lost, answering, ended: gone };
 }

@@ -3,17 +3,14 @@
  * of them may be back.
  */
 import { type Clock, delay } from "../../../base/clock.ts";
-import type { EndpointProbe } from "../../../base/net/endpoint-probe.ts";
+import { isHostBack, type ProbeRoundComponents } from "./probe-round.ts";
 
 /** A host that has not answered by then stays down. The kernel retries neighbour discovery once a second. */
 const RETURN_MS_MAX = 2_000;
 const RETURN_PAUSE_MS = 100;
 
-export interface ReturningHostsComponents {
+export interface ReturningHostsComponents extends ProbeRoundComponents {
   readonly clock: Clock;
-  readonly probe: EndpointProbe;
-  /** The host's address in the ingress network. A node that is down has no endpoints, but its host may answer. */
-  readonly hostAddress: (nodeID: string) => string | undefined;
 }
 
 export interface DownHost {
@@ -45,12 +42,12 @@ export class ReturningHosts {
 
   /** Never rejects. */
   async #probe({ nodeID, isDown, onAnswer }: DownHost): Promise<void> {
-    const { probe, hostAddress, clock } = this.#components;
+    const { hostAddress, clock } = this.#components;
     const endsAt = clock.monotonic() + RETURN_MS_MAX;
     while (isDown() && clock.monotonic() < endsAt) {
       const address = hostAddress(nodeID);
       if (address === undefined) return;
-      if (await probe.answers(address)) {
+      if (await isHostBack(this.#components, nodeID, address)) {
         if (isDown()) onAnswer();
         return;
       }

@@ -2,9 +2,14 @@
 
 import { defined, present } from "../../../base/data/defined.ts";
 import { newID } from "../../../base/ids.ts";
-import { isUnfinished, type Orchestration, type Task } from "../../../shared/cluster/objects.ts";
+import {
+  isTaskStateAtLeast,
+  isUnfinished,
+  type Orchestration,
+  type Task,
+} from "../../../shared/cluster/objects.ts";
 import { isSameTemplate } from "../../../shared/cluster/tasks/task-dirty.ts";
-import { isSucceededAtOnce } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import { isSucceededSoon } from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import type { ServiceContext, SlotOrNode } from "../service-context.ts";
 import { keptPorts } from "../updates/awaited-ports.ts";
 import { nextVersionOf, type Occasion } from "../updates/next-version.ts";
@@ -75,9 +80,15 @@ export function restarted(
     ...keptPorts(predecessor),
     // More recorded attempts would not change the result.
     ...defined({ restarts: maxAttempts > 0 ? attempts.slice(-maxAttempts) : undefined }),
-    ...present({ isAwaited: isSucceededAtOnce(predecessor) }),
+    ...present({ isAwaited: isSucceededSoon(predecessor) }),
   };
   return { ...task, orchestration };
+}
+
+/** Clients also continue to wait if the task that they wait for moves before it has run. */
+function isAwaitedAfter(task: Task): boolean {
+  const hasRun = isTaskStateAtLeast(task.status.state, "running");
+  return hasRun ? isSucceededSoon(task) : task.orchestration?.isAwaited === true;
 }
 
 /** The successor of a task that has to leave its node. This does not count as an attempt. */
@@ -98,6 +109,7 @@ export function moved(
     ...keptCounts(predecessor, task),
     ...keptPorts(predecessor),
     ...defined({ notBefore }),
+    ...present({ isAwaited: isAwaitedAfter(predecessor) }),
   };
   return { ...task, orchestration };
 }

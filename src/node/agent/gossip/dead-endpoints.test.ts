@@ -16,6 +16,7 @@ test("endpoints that answer are asked rarely after a while, and often again once
     suspects: () => [suspect],
     onRound: () => {},
     probe: {
+      askProgram: async () => "refused",
       answers: async () => {
         asked.push(clock.monotonic());
         return answers;

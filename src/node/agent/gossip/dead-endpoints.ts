@@ -1,7 +1,7 @@
 /**
  * Probes the endpoints of nodes that the gossip declares dead, because only the node's daemon may be gone. An endpoint
- * that is silent twice in a row gets no new connections from this node. Probes begin when a node becomes suspect, so
- * that their result is known when it is declared dead.
+ * that is silent twice in a row gets no new connections from this node, and neither do those of a hung node. Probes begin
+ * when a node becomes suspect, so that their result is known when it is declared dead.
  */
 
 import type { Clock, Timer } from "../../../base/clock.ts";
@@ -9,10 +9,13 @@ import { Reconciler } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
 import {
   type EndpointProbe,
+  hasResumed,
   PROBES_PER_ROUND_MAX,
   tcpEndpointProbe,
 } from "../../../base/net/endpoint-probe.ts";
+import { KeeperWatch } from "../../../shared/mesh/keeper-watch.ts";
 import type { MeshEndpoint } from "../../../shared/mesh/mesh.ts";
+import { lostAfterMs } from "../../../shared/mesh/node-states.ts";
 
 /**
  * The pause between two rounds. It doubles while all endpoints answer, because only the gossip of their node may be
@@ -32,6 +35,15 @@ export interface Suspect {
   readonly inner: readonly string[];
   /** Whether this node has declared it dead. Endpoints of a node that is only suspect are probed and not hidden. */
   readonly isDead: boolean;
+  /** Whether other nodes reach its daemon, so that it neither hangs nor has booted. */
+  readonly isOutOfReach?: boolean;
+}
+
+interface Silence {
+  /** Missing answers in a row. */
+  readonly rounds: number;
+  /** The end of the suspicion, in monotonic milliseconds. */
+  readonly lostAt: number;
 }
 
 export interface DeadEndpointsComponents {
@@ -47,8 +59,11 @@ export interface DeadEndpointsComponents {
 export class DeadEndpoints {
   readonly #components: DeadEndpointsComponents;
   readonly #loop: Reconciler;
-  /** By task: missing answers in a row. */
-  #silent: ReadonlyMap<string, number> = new Map();
+  /** By task. */
+  #silent: ReadonlyMap<string, Silence> = new Map();
+  /** Both by the node's address. */
+  readonly #keepers = new Map<string, KeeperWatch>();
+  readonly #hung = new Set<string>();
   #intervalMs = PROBE_INTERVAL_MS;
   #timer: Timer | undefined;
   #stopped = false;
@@ -65,11 +80,12 @@ export class DeadEndpoints {
     this.#stopped = true;
     this.#timer?.cancel();
     await this.#loop.stop();
+    this.#askKeepers([]);
   }
 
   /** Counts these tasks as silent until a probe gets an answer. */
   assumeSilent(taskIDs: readonly string[]): void {
-    this.#silent = new Map(taskIDs.map((taskID) => [taskID, SILENT_ROUNDS]));
+    this.#silent = new Map(taskIDs.map((taskID) => [taskID, { rounds: SILENT_ROUNDS, lostAt: 0 }]));
   }
 
   /** The set of dead nodes may have changed. */
@@ -83,17 +99,24 @@ export class DeadEndpoints {
     return this.#components
       .suspects()
       .filter(({ isDead }) => isDead)
-      .flatMap(({ endpoints, inner }) => [...endpoints.map(({ taskID }) => taskID), ...inner])
-      .filter((taskID) => (this.#silent.get(taskID) ?? 0) >= SILENT_ROUNDS);
+      .flatMap(tasksOf)
+      .filter(this.#isSilent);
   }
+
+  /** Whether a silent task has been so for longer than a suspicion lasts. */
+  isLost(taskID: string): boolean {
+    return this.#components.clock.monotonic() >= (this.#silent.get(taskID)?.lostAt ?? Infinity);
+  }
+
+  readonly #isSilent = (taskID: string): boolean =>
+    (this.#silent.get(taskID)?.rounds ?? 0) >= SILENT_ROUNDS;
 
   async #round(): Promise<void> {
     const { clock, suspects, onRound } = this.#components;
     const asked = suspects();
-    const rounds = await Promise.all(asked.map((suspect) => this.#silentOf(suspect)));
-    this.#silent = new Map(
-      rounds.flat().map((taskID) => [taskID, (this.#silent.get(taskID) ?? 0) + 1]),
-    );
+    this.#askKeepers(asked.filter(({ isOutOfReach }) => isOutOfReach !== true));
+    const silences = await Promise.all(asked.map((suspect) => this.#silencesOf(suspect)));
+    this.#silent = new Map(silences.flat());
     onRound();
     this.#timer?.cancel();
     if (this.#stopped || asked.length === 0) return;
@@ -102,13 +125,58 @@ export class DeadEndpoints {
     this.#intervalMs = Math.min(this.#intervalMs * 2, PROBE_INTERVAL_MS_MAX);
   }
 
-  async #silentOf({ endpoints, inner, overlayAddress }: Suspect): Promise<readonly string[]> {
+  /** Forgets the answers of all other nodes. */
+  #askKeepers(suspects: readonly Suspect[]): void {
+    const { probe = tcpEndpointProbe } = this.#components;
+    const addresses = new Set(suspects.map(({ overlayAddress }) => overlayAddress));
+    for (const [address, keeper] of this.#keepers) {
+      if (addresses.has(address)) continue;
+      keeper.stop();
+      this.#keepers.delete(address);
+      this.#hung.delete(address);
+    }
+    for (const address of addresses) {
+      const keeper =
+        this.#keepers.get(address) ??
+        new KeeperWatch(probe, (isHung) => this.#setHung(address, isHung));
+      this.#keepers.set(address, keeper);
+      keeper.ask(address);
+    }
+  }
+
+  #setHung(address: string, isHung: boolean): void {
+    if (isHung === this.#hung.has(address)) return;
+    if (isHung) this.#hung.add(address);
+    else this.#hung.delete(address);
+    this.markDirty();
+  }
+
+  async #silencesOf(suspect: Suspect): Promise<readonly (readonly [string, Silence])[]> {
+    const isHung = this.#hung.has(suspect.overlayAddress);
+    const silent = isHung ? tasksOf(suspect) : await this.#silentOf(suspect);
+    const lostAt =
+      this.#components.clock.monotonic() + lostAfterMs(isHung ? "hung" : "unreachable");
+    return silent.map((taskID) => {
+      const known = this.#silent.get(taskID) ?? { rounds: 0, lostAt };
+      return [taskID, { ...known, rounds: known.rounds + 1 }];
+    });
+  }
+
+  async #silentOf(suspect: Suspect): Promise<readonly string[]> {
+    const { endpoints, inner, overlayAddress, isOutOfReach } = suspect;
     const { probe = tcpEndpointProbe } = this.#components;
     const asked = endpoints.slice(0, PROBES_PER_ROUND_MAX);
-    const host = inner.length > 0 && probe.answers(overlayAddress);
+    const mayHaveBooted = isOutOfReach !== true && tasksOf(suspect).every(this.#isSilent);
+    const host =
+      inner.length > 0 &&
+      (mayHaveBooted ? hasResumed(probe, overlayAddress) : probe.answers(overlayAddress));
     const answers = await Promise.all(asked.map(({ address }) => probe.answers(address)));
     const rest = answers.includes(true) ? [] : endpoints.slice(PROBES_PER_ROUND_MAX);
     const silent = [...asked.filter((_, at) => answers[at] !== true), ...rest];
     return [...silent.map(({ taskID }) => taskID), ...((await host) ? [] : inner)];
   }
+}
+
+function tasksOf({ endpoints, inner }: Suspect): readonly string[] {
+  return [...endpoints.map(({ taskID }) => taskID), ...inner];
 }

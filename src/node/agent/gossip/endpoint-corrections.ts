@@ -205,7 +205,7 @@ export class EndpointCorrections {
         ({ taskID, state }) => state !== "starting" || this.#ready.has(taskID),
       );
       const isDead = isOutOfReach || (isActing && DEAD.has(state));
-      return [{ endpoints, inner: known.inner, overlayAddress, isDead }];
+      return [{ endpoints, inner: known.inner, overlayAddress, isDead, isOutOfReach }];
     });
   }
 
@@ -257,9 +257,12 @@ export class EndpointCorrections {
    * keep their connections, and get new ones if their service has no others.
    */
   #silent(overrides: EndpointOverrides): EndpointOverrides {
-    const silent = new Map<string, EndpointOverride>(
-      this.#dead.silent().map((taskID) => [taskID, { state: "gone" }]),
-    );
+    const overrideOf = (taskID: string): EndpointOverride => {
+      const announced = overrides.get(taskID)?.state ?? "ready";
+      if (this.#dead.isLost(taskID)) return { state: "gone" };
+      return { state: announced === "ready" ? "suspect" : announced };
+    };
+    const silent = new Map(this.#dead.silent().map((taskID) => [taskID, overrideOf(taskID)]));
     const cutOff = (this.#mesh?.nodes ?? []).filter((node) => this.#isOutOfReach(node));
     if (this.#mesh === undefined || silent.size === 0 || cutOff.length === 0) return silent;
     const isServing = (taskID: string) =>

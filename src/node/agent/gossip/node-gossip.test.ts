@@ -85,6 +85,7 @@ class Nodes implements AsyncDisposable {
       timings: this.#timings,
       transport: (bind) => this.network.transport(bind),
       probe: {
+        askProgram: async (address) => (this.answering.has(address) ? "answered" : "unreached"),
         answers: async (address) => this.answering.has(address) && !this.silentTo(nodeID, address),
       },
     });

@@ -1,6 +1,6 @@
 /** Derives the HTTP proxy's input from the mesh that the kernel has. Pure. */
 
-import { defined } from "../../../base/data/defined.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
 import type { ProxyProblem } from "../../../shared/cluster/objects.ts";
 import {
@@ -10,7 +10,7 @@ import {
   portsOfRoute,
 } from "../../../shared/cluster/routes/http-labels.ts";
 import { targetFor } from "../../../shared/cluster/routes/route-targets.ts";
-import { ingressOf, type MeshService, portKey } from "../../../shared/mesh/mesh.ts";
+import { ingressOf, type MeshService, portKey, usesLastResort } from "../../../shared/mesh/mesh.ts";
 import { chooseTasks, sharesOf, slotOf } from "../../../shared/mesh/task-choice.ts";
 import type { NodeCertificates } from "../../../shared/protocol/host-certificates.ts";
 import {
@@ -106,6 +106,7 @@ function routeOf(service: RoutedService, facts: ProxyFacts): ProxyRoute {
       boundTo: limit && addressesAt(limit, facts.interfaces),
       awaited,
     }),
+    ...present({ suspect: usesLastResort(service) }),
   };
 }
 

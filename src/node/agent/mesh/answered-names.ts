@@ -15,7 +15,9 @@ import {
   type MeshService,
   type OverlayNetwork,
   type PublishedTask,
+  usesLastResort,
 } from "../../../shared/mesh/mesh.ts";
+import { NODE_STATES } from "../../../shared/mesh/node-states.ts";
 import {
   isDomainName,
   type NamedPort,
@@ -85,11 +87,14 @@ const overlayServiceGroups = onceForEach((service: MeshService): readonly NameGr
   const live = addressesIn("live", endpoints);
   const begun = addressesIn("starting", endpoints.filter(hasBegun));
   // Without a ready task, the names resolve to starting ones: members of a cluster look for each other before they listen,
-  // and some look only once. While a service waits for its next task, that one need not have begun. Clients wait for a
-  // connection, but would not wait for the name.
+  // and some look only once. While a service waits for its next task, that one need not have begun.
   const next = awaited ? addressesIn("starting", endpoints) : begun;
-  const found =
-    live.length === 0 ? { addresses: next } : { addresses: live, ...present({ peers: begun }) };
+  const found = {
+    ...(live.length === 0
+      ? { addresses: next }
+      : { addresses: live, ...present({ peers: begun }) }),
+    ...delayOf(service),
+  };
   const own: NameEntry =
     virtualIPs.length === 0
       ? { names: lower(names), ...found }
@@ -120,6 +125,13 @@ const overlayServiceGroups = onceForEach((service: MeshService): readonly NameGr
     })),
   ];
 });
+
+/** A client cannot wait at a task's own address as it does at a virtual IP. So it waits for the name. */
+function delayOf(service: MeshService): Pick<NameEntry, "delayed" | "members"> {
+  const usual = usesLastResort(service) ? "unreachable" : "ready";
+  if (NODE_STATES[service.awaited ? "Engine stopping" : usual].names !== "delayed") return {};
+  return { delayed: true, ...present({ members: service.endpoints.flatMap(addressesOf) }) };
+}
 
 function hasBegun({ begun }: MeshEndpoint): boolean {
   return begun === true;

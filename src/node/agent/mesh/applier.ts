@@ -9,6 +9,7 @@ import { present } from "../../../base/data/defined.ts";
 import { messageOf } from "../../../base/errors.ts";
 import { Reconciler } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
+import { PROBE_PORT } from "../../../base/net/endpoint-probe.ts";
 import { MTU_ETHERNET } from "../../../shared/cluster/networks/network-constants.ts";
 import type { PortProblem } from "../../../shared/cluster/objects.ts";
 import type { Mesh } from "../../../shared/mesh/mesh.ts";
@@ -104,6 +105,7 @@ export class MeshApplier {
   #hostPorts: readonly HostPort[] = [];
   /** The keeper's endpoints that have a link. */
   #joined: readonly KeeperEndpoint[] | undefined;
+  #hasHadSession = false;
 
   constructor(components: MeshApplierComponents) {
     const { facts, clock, datapath, log } = components;
@@ -127,6 +129,11 @@ export class MeshApplier {
     });
     facts.watch(["tasks"], () => {
       if (!isDeepStrictEqual(components.ports.hostPorts(), this.#hostPorts)) this.markDirty();
+    });
+    facts.watch(["assigned"], () => {
+      if (this.#hasHadSession || !facts.now.assigned.isCurrent) return;
+      this.#hasHadSession = true;
+      this.markDirty();
     });
     facts.watch(["runtime"], () => {
       if (facts.now.runtime.state === "answers") void this.#audit();
@@ -164,8 +171,10 @@ export class MeshApplier {
   }
 
   async #pass(): Promise<void> {
-    const { facts, ports } = this.#components;
+    const { facts, link, ports } = this.#components;
     if (facts.now.mesh === undefined || facts.now.endpoints === undefined) return;
+    const isProbePortPublished = ports.wanted().some(isProbePort);
+    if (isProbePortPublished) await link.answerProbes(undefined);
     // The kernel gets the rules of new ports first. The keeper listens on a reserved port and would accept clients itself.
     const free = await this.#freePorts();
     if (free.length > 0 && !(await this.#apply(free))) return;
@@ -179,6 +188,14 @@ export class MeshApplier {
     if (!(await this.#apply())) return;
     if (reserved.status === "rejected") throw reserved.reason;
     await ports.settle(applied);
+    if (!isProbePortPublished) await this.#answerProbes();
+  }
+
+  /** After a boot the managers have to learn first that the tasks have ended: see `hasResumed`. */
+  async #answerProbes(): Promise<void> {
+    const { facts, link } = this.#components;
+    if (this.#hasHadSession || (this.#joined?.length ?? 0) > 0)
+      await link.answerProbes(facts.now.applied?.view.self.overlayAddress);
   }
 
   /** Keys of new TCP ports that no process of the host has. */
@@ -258,4 +275,8 @@ export class MeshApplier {
     if (isDeepStrictEqual(problems, facts.now.portProblems)) return;
     facts.set("portProblems", problems);
   }
+}
+
+function isProbePort({ protocol, port }: PortRequest): boolean {
+  return protocol === "tcp" && port === PROBE_PORT;
 }

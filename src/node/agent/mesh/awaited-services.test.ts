@@ -72,7 +72,6 @@ test("a service is awaited if its last task ended with its Engine, according to 
 test("the first task, a replacement after a failure, and tasks that will not come are not awaited", () => {
   const { clock, isAwaited } = awaiting();
   assert.equal(isAwaited(mesh("starting")), false);
-  assert.equal(isAwaited(mesh("live", "starting"), { t0: "gone" }), false);
   assert.equal(isAwaited(mesh("draining")), false);
   assert.deepEqual(clock.pending(), []);
 });
@@ -83,6 +82,15 @@ test("clients keep waiting when the daemon restarts between the last task and th
   assert.equal(isAwaited(mesh("starting")), true);
   assert.equal(isAwaited(mesh("live")), false);
   assert.equal(isAwaited(mesh("starting")), false, "a replacement after a failure");
+});
+
+test("after a task's announced end, clients wait for the managers' decision, and only briefly without one", () => {
+  const { clock, isAwaited } = awaiting();
+  assert.equal(isAwaited(mesh("live"), { t0: "gone" }), true);
+  assert.equal(isAwaited(mesh("starting")), false, "the task has failed");
+  assert.equal(isAwaited(mesh("live"), { t0: "gone" }), true);
+  clock.advance(10_000);
+  assert.equal(isAwaited(mesh("live"), { t0: "gone" }), false);
 });
 
 test("waiting is limited in time", () => {

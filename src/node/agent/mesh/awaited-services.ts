@@ -1,15 +1,25 @@
 /**
  * Marks services without a serving task whose next task is about to start: the last task was stopped first, or was
  * ended with its Engine. New connections wait until the next task serves. Clients of a service that never served, or
- * whose task has failed, are refused at once.
+ * whose task has failed, are refused.
  */
 import type { Clock, Timer } from "../../../base/clock.ts";
 import { onceForEach } from "../../../base/data/memo.ts";
 import type { Mesh, MeshNetwork, MeshService } from "../../../shared/mesh/mesh.ts";
-import { AWAITED_MS_MAX, ROUTE_AWAITED_MS_MAX } from "../../../shared/mesh/stop-limits.ts";
+import { usesLastResort } from "../../../shared/mesh/mesh.ts";
+import {
+  AWAITED_MS_MAX,
+  INTERRUPTED_MS_MAX,
+  ROUTE_AWAITED_MS_MAX,
+} from "../../../shared/mesh/stop-limits.ts";
 import { type EndpointOverrides, stateOf } from "./corrected-mesh.ts";
 
+/** A task's end may be announced before managers say whether a successor follows. Its clients wait this long for that. */
+const UNDECIDED_MS_MAX = 10_000;
+
 interface Succession {
+  /** Whether managers know that the task has stopped serving. */
+  readonly isDecided: boolean;
   /** Fires at the end of the wait. */
   readonly timer: Timer;
   isOverdue: boolean;
@@ -37,12 +47,19 @@ export class AwaitedServices {
       const { serviceID, interrupted } = service;
       const states = service.endpoints.map((endpoint) => stateOf(endpoint, overrides));
       if (states.includes("live") || !(interrupted || states.includes("starting"))) continue;
-      const known = this.#successions.get(serviceID) ?? now.get(serviceID);
+      const known = now.get(serviceID) ?? this.#successions.get(serviceID);
       const hasPredecessor = interrupted || states.includes("draining") || this.#isFirstMesh;
-      if (known !== undefined || hasPredecessor) now.set(serviceID, known ?? this.#begin(service));
+      if (known?.isDecided) now.set(serviceID, known);
+      else if (hasPredecessor) now.set(serviceID, this.#begin(service, true));
+    }
+    for (const service of justEnded(received, overrides)) {
+      const { serviceID } = service;
+      if (!now.has(serviceID))
+        now.set(serviceID, this.#successions.get(serviceID) ?? this.#begin(service, false));
     }
     this.#isFirstMesh = false;
-    for (const [id, { timer }] of this.#successions) if (!now.has(id)) timer.cancel();
+    for (const [id, { timer }] of this.#successions)
+      if (now.get(id)?.timer !== timer) timer.cancel();
     this.#successions = now;
     const awaited = [...now].filter(([, { isOverdue }]) => !isOverdue).map(([id]) => id);
     const isSame = awaited.length === this.#awaited.size && awaited.every(this.#isAwaited);
@@ -57,15 +74,36 @@ export class AwaitedServices {
 
   readonly #isAwaited = (serviceID: string): boolean => this.#awaited.has(serviceID);
 
-  #begin({ serviceID, routes }: MeshService): Succession {
-    const waitMs = routes === undefined ? AWAITED_MS_MAX : ROUTE_AWAITED_MS_MAX;
+  #begin(service: MeshService, isDecided: boolean): Succession {
+    const { serviceID } = service;
+    const waitMs = isDecided ? waitMsOf(service) : UNDECIDED_MS_MAX;
     const timer = this.#clock.timer("awaited service", waitMs, () => {
       const succession = this.#successions.get(serviceID);
       if (succession !== undefined) succession.isOverdue = true;
       this.#onOverdue();
     });
-    return { timer, isOverdue: false };
+    return { timer, isDecided, isOverdue: false };
   }
+}
+
+function waitMsOf({ routes, interrupted }: MeshService): number {
+  if (routes !== undefined) return ROUTE_AWAITED_MS_MAX;
+  return interrupted ? INTERRUPTED_MS_MAX : AWAITED_MS_MAX;
+}
+
+/** Services that managers know as served, although the nodes have announced the end of all their tasks. */
+function justEnded({ networks }: Mesh, overrides: EndpointOverrides): readonly MeshService[] {
+  const hasEnded = (taskID: string) =>
+    ["gone", "draining"].includes(overrides.get(taskID)?.state ?? "");
+  if (![...overrides.keys()].some(hasEnded)) return [];
+  return networks
+    .flatMap(({ services }) => services)
+    .filter(
+      ({ endpoints }) =>
+        endpoints.some(
+          ({ taskID, state, suspect }) => (state === "live" || suspect) && hasEnded(taskID),
+        ) && !endpoints.some((endpoint) => stateOf(endpoint, overrides) === "live"),
+    );
 }
 
 /** Searched once in each mesh, since few services have a starting task. */
@@ -82,7 +120,9 @@ const markedIn = onceForEach((awaited: ReadonlySet<string>) =>
   onceForEach((network: MeshNetwork): MeshNetwork => {
     if (!network.services.some(({ serviceID }) => awaited.has(serviceID))) return network;
     const services = network.services.map((service) =>
-      awaited.has(service.serviceID) ? { ...service, awaited: true as const } : service,
+      awaited.has(service.serviceID) && !usesLastResort(service)
+        ? { ...service, awaited: true as const }
+        : service,
     );
     return { ...network, services };
   }),

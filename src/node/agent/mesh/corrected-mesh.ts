@@ -13,8 +13,11 @@ import type { AnnouncedState, EndpointPort } from "../../gossip/endpoint-announc
 
 /** An announcement that replaces the managers' state of an endpoint. */
 export interface EndpointOverride {
-  /** `ready` makes an endpoint live that managers still know as starting. Later states from managers take precedence. */
-  readonly state: AnnouncedState;
+  /**
+   * `ready` makes an endpoint live that managers still know as starting. Later states from managers take precedence.
+   * `suspect` is this node's own finding about an unreachable or hung node.
+   */
+  readonly state: AnnouncedState | "suspect";
   /** The host-mode ports of a ready task. */
   readonly ports?: readonly EndpointPort[];
   /** Target ports that a ready task also serves over IPv6. */
@@ -24,8 +27,10 @@ export interface EndpointOverride {
 export type EndpointOverrides = ReadonlyMap<string, EndpointOverride>;
 
 export function correctedMesh(mesh: Mesh, overrides: EndpointOverrides): Mesh {
-  if (overrides.size === 0) return mesh;
-  return { ...mesh, networks: mesh.networks.map(networkBy(overrides)) };
+  const networks = mesh.networks.map(networkBy(overrides));
+  return networks.every((network, at) => network === mesh.networks[at])
+    ? mesh
+    : { ...mesh, networks };
 }
 
 /** The nodes' announcements, and local tasks that stopped serving while the runtime does not answer. */
@@ -47,14 +52,14 @@ const withSilent = onceForEach((announced: EndpointOverrides) =>
   }),
 );
 
-/** The endpoint's present state. Undefined if it is gone. */
+/** The endpoint's present state, before suspects serve as a last resort. Undefined if it is gone. */
 export function stateOf(
   { taskID, state }: Pick<MeshEndpoint, "taskID" | "state">,
   overrides: EndpointOverrides,
 ): EndpointState | undefined {
   const announced = overrides.get(taskID)?.state;
   if (announced === "gone") return undefined;
-  if (announced === "draining") return "draining";
+  if (announced === "draining" || announced === "suspect") return "draining";
   return announced === "ready" && state === "starting" ? "live" : state;
 }
 
@@ -62,7 +67,7 @@ const networkBy = onceForEach((overrides: EndpointOverrides) => {
   const serviceBy = onceForEach((service: MeshService) => correctedService(service, overrides));
   return onceForEach((network: MeshNetwork): MeshNetwork => {
     const services = network.services.map(serviceBy);
-    const containers = correctedEndpoints(network.containers, overrides);
+    const containers = withSuspects(correctedEndpoints(network.containers, overrides), true);
     const isSame =
       containers === network.containers &&
       services.every((service, at) => service === network.services[at]);
@@ -72,7 +77,8 @@ const networkBy = onceForEach((overrides: EndpointOverrides) => {
 
 /** Returns the same service if there are no announcements about it. */
 function correctedService(service: MeshService, overrides: EndpointOverrides): MeshService {
-  const endpoints = correctedEndpoints(service.endpoints, overrides);
+  const corrected = correctedEndpoints(service.endpoints, overrides);
+  const endpoints = withSuspects(corrected, !corrected.some(({ state }) => state === "live"));
   const isHidden = ({ taskID }: PublishedTask) =>
     (overrides.get(taskID)?.state ?? "ready") !== "ready";
   const { published = [], ...rest } = service;
@@ -97,7 +103,20 @@ function correctedEndpoints(
     const { ipv6Ports } = endpoint.state === "starting" ? (announced ?? {}) : {};
     // The endpoint stopped listening, is unhealthy or is out of reach. It does not drain on purpose.
     const silent = announced?.state === "draining";
-    return [{ ...endpoint, state, ...present({ ipv6Ports, silent }) }];
+    const suspect = announced?.state === "suspect" && endpoint.state !== "draining";
+    return [{ ...endpoint, state, ...present({ ipv6Ports, silent, suspect }) }];
+  });
+}
+
+/** A suspicion never hides an endpoint without a substitute. Returns the same list if it has no suspects. */
+function withSuspects(
+  endpoints: readonly MeshEndpoint[],
+  areNeeded: boolean,
+): readonly MeshEndpoint[] {
+  if (!endpoints.some(({ suspect }) => suspect)) return endpoints;
+  return endpoints.map((endpoint) => {
+    if (endpoint.suspect !== true || endpoint.silent === true) return endpoint;
+    return areNeeded ? { ...endpoint, state: "live" } : { ...endpoint, silent: true };
   });
 }
 

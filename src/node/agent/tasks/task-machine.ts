@@ -5,7 +5,7 @@
 
 import { AssertionFault, failHard, unreachable } from "../../../base/assert.ts";
 import type { Clock, Timer } from "../../../base/clock.ts";
-import { defined } from "../../../base/data/defined.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import { isTemporary, messageOf, SystemError, UnavailableError } from "../../../base/errors.ts";
 import { Reconciler } from "../../../base/lifecycle.ts";
 import type { Logger } from "../../../base/logger.ts";
@@ -36,6 +36,7 @@ import {
   ContainerPreparation,
   type ContainerPreparationComponents,
 } from "./container-preparation.ts";
+import { type EngineStop } from "./engine-stop.ts";
 import { ListenerWatch } from "./findings/listener-watch.ts";
 import { MemoryKills } from "./findings/memory-kills.ts";
 import { OutputWatch } from "./findings/output-watch.ts";
@@ -70,6 +71,7 @@ export interface TaskMachineComponents extends ContainerPreparationComponents {
   readonly ports: NodePorts;
   readonly keeper: Pick<KeeperClient, "expectStop">;
   readonly interruptions: Pick<Interruptions, "has">;
+  readonly engineStop: Pick<EngineStop, "check" | "isStopping">;
   readonly traffic: TrafficWatch;
   readonly mask: Pick<SecretMask, "status" | "text">;
   readonly probes: TaskProbes;
@@ -110,6 +112,7 @@ export class TaskMachine {
   /** Resolved and replaced with each step. */
   #changed = Promise.withResolvers<void>();
   #stopCause: StopCause | undefined;
+  #isHostStopping = false;
   /** When the container got its last signal of any kind. */
   #signalledAt: number | undefined;
   readonly #preparation: ContainerPreparation;
@@ -142,6 +145,15 @@ export class TaskMachine {
     this.#status = newerStatus(status, statuses[id]);
     this.#containerID = container?.containerID;
     this.#ranBefore = container?.phase === "running";
+    // After a boot, the session's first report has to include the task's end.
+    if (
+      this.#status.state === "running" &&
+      container?.phase === "exited" &&
+      container.exitCode !== undefined
+    ) {
+      this.#seen = container;
+      this.#mustInspect = false;
+    }
     this.#loop = new Reconciler({ pass: () => this.#pass(), onError: failHard });
     this.#preparation = new ContainerPreparation(components, {
       onPullFailed: (reason) => this.#setStatus(withLocalImage(this.#status, reason)),
@@ -232,8 +244,11 @@ export class TaskMachine {
 
   /** The container got a signal. Its source is unknown, and not every signal ends a program. */
   noteSignal(signal: string | undefined): void {
-    if (signal !== undefined && isStopSignal(signal, this.#seen?.stopSignal))
+    if (signal !== undefined && isStopSignal(signal, this.#seen?.stopSignal)) {
+      if (!this.#isToStop()) this.#components.engineStop.check();
       this.#stopCause ??= "signal";
+      this.noteEngine();
+    }
     this.#signalledAt = this.#clock.monotonic();
     this.#components.onChange();
   }
@@ -245,7 +260,33 @@ export class TaskMachine {
 
   /** Reports that the task is about to end with its host. */
   interrupt(): void {
-    if (this.#status.state === "running") this.#setStatus({ ...this.#status, interrupted: true });
+    this.#isHostStopping = true;
+    this.#setInterrupted(true);
+  }
+
+  /** Reports at once that the task ends with its Engine, so that its clients wait. An inspection may need the next Engine. */
+  noteEngine(): void {
+    if (this.#isEnding()) this.#setInterrupted(true);
+    else if (
+      this.#failure !== undefined ||
+      (this.#status.state === "running" && this.#status.interrupted)
+    )
+      this.markDirty();
+  }
+
+  /** An Engine that was killed sends no events, and stops its containers when it starts again. */
+  #isEnding(): boolean {
+    const { isEngineStopping, runtime, silent, engine } = this.#components.facts.now;
+    if (this.#isHostStopping || (isEngineStopping && this.#stopCause === "signal")) return true;
+    return (
+      runtime.state === "silent" && engine?.keepsContainers !== true && silent.has(this.task.id)
+    );
+  }
+
+  #setInterrupted(interrupted: boolean): void {
+    const { interrupted: before = false, ...status } = this.#status;
+    if (status.state === "running" && interrupted !== before)
+      this.#setStatus({ ...status, ...present({ interrupted }) });
   }
 
   /** Ends the task because its host shuts down, while the daemon can still report it. The Engine would end it a moment later. */
@@ -387,7 +428,8 @@ export class TaskMachine {
       container,
       stopCause: this.#stopCause ?? (isInterrupted ? "signal" : undefined),
       isJob: this.task.jobIteration !== undefined,
-      cutOff: this.#hasLostLink(),
+      // A stopping Engine removes the link before it shows the container as exited.
+      cutOff: this.#hasLostLink() && !this.#isEnding(),
       reachable: this.#isReachable(),
       unhealthy: this.#status.unhealthy === true,
     };
@@ -398,6 +440,9 @@ export class TaskMachine {
    * step is repeated.
    */
   async #act(step: Exclude<TaskStep, { kind: "wait" | "done" | "report" }>): Promise<void> {
+    const isBeginning = step.kind === "prepare" || step.kind === "start";
+    if (isBeginning && (await this.#components.engineStop.isStopping()))
+      throw new UnavailableError("the Docker Engine is being stopped");
     switch (step.kind) {
       case "prepare":
         return this.#orReport("rejected", () => this.#prepare());
@@ -516,6 +561,7 @@ export class TaskMachine {
     const id = this.#containerID;
     this.#mustInspect = false;
     this.#seen = id === undefined ? undefined : await this.#runtime.inspect(id);
+    if (this.#seen?.phase === "running" && !this.#isEnding()) this.#setInterrupted(false);
     this.#observe(this.#seen?.pid);
     return this.#seen;
   }

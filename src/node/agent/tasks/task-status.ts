@@ -44,6 +44,7 @@ export function reported(
   const {
     err: _before,
     unhealthy: _unhealthy,
+    interrupted: _expected,
     renewed: _last,
     unchecked: _start,
     ...kept

@@ -14,6 +14,7 @@ import type { TaskAssignment } from "../../../shared/protocol/assignment.ts";
 import { type ContainerState, RUNTIME_AWAY_MS, type RuntimeEvent } from "../../runtime/runtime.ts";
 import { Backoff } from "../backoff.ts";
 import type { FactsOf } from "../facts.ts";
+import { EngineStop } from "./engine-stop.ts";
 import { Interruptions, type InterruptionsComponents } from "./interruptions.ts";
 import { TaskMachine, type TaskMachineComponents } from "./task-machine.ts";
 import { newerStatus, usesPorts } from "./task-status.ts";
@@ -30,7 +31,7 @@ const LIST_MS_MAX = 15_000;
 const WAITING_STATES: ReadonlySet<TaskState> = new Set(["preparing", "starting"]);
 
 export interface WorkerComponents
-  extends Omit<TaskMachineComponents, "interruptions" | "onChange" | "onDone"> {
+  extends Omit<TaskMachineComponents, "engineStop" | "interruptions" | "onChange" | "onDone"> {
   readonly keeper: TaskMachineComponents["keeper"] & InterruptionsComponents["keeper"];
   readonly facts: FactsOf<"Worker">;
 }
@@ -40,6 +41,7 @@ export class Worker implements Startable {
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #interruptions: Interruptions;
+  readonly #engineStop: EngineStop;
   readonly #machines = new Map<string, TaskMachine>();
   readonly #stopping = new AbortController();
   #watching: Promise<void> | undefined;
@@ -64,7 +66,11 @@ export class Worker implements Startable {
     this.#clock = components.clock;
     this.#log = components.log;
     this.#interruptions = new Interruptions(components);
+    this.#engineStop = new EngineStop(components, this.#stopping.signal);
     const { facts } = components;
+    facts.watch(["isEngineStopping", "silent", "runtime"], () => {
+      for (const machine of this.#machines.values()) machine.noteEngine();
+    });
     facts.watch(["assigned"], () => this.#onAssigned());
     facts.watch(["mesh", "reachable", "description"], () => this.#reconsiderWaiting());
     facts.watch(["lostLinks"], () => {
@@ -169,6 +175,7 @@ export class Worker implements Startable {
 
   #noteAnswer(): void {
     const { facts } = this.#components;
+    if (facts.now.isEngineStopping) this.#engineStop.check();
     if (facts.now.runtime.state !== "answers") facts.set("runtime", { state: "answers" });
   }
 
@@ -295,6 +302,7 @@ export class Worker implements Startable {
     const machine = new TaskMachine(
       {
         ...this.#components,
+        engineStop: this.#engineStop,
         interruptions: this.#interruptions,
         onChange: () => this.#publish(id),
         onDone: () => this.#onDone(id),
@@ -305,7 +313,7 @@ export class Worker implements Startable {
     this.#machines.set(id, machine);
     this.#publish(id);
     this.#notify();
-    machine.markDirty();
+    machine.reconsider();
   }
 
   #onDone(taskID: string): void {

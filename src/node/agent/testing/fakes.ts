@@ -73,6 +73,14 @@ export class FakeKeeper implements KeeperClient {
     return this.#available;
   }
 
+  /** Gets the address at which the keeper has to answer probes. */
+  onProbeAddress: (address: string | undefined) => Promise<void> = async () => {};
+
+  async answerProbes(address: string | undefined): Promise<void> {
+    this.#check();
+    await this.onProbeAddress(address);
+  }
+
   held: readonly HeldAddress[] = [];
 
   async holdAddresses(addresses: readonly HeldAddress[]): Promise<void> {

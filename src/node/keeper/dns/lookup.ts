@@ -29,6 +29,8 @@ export type Lookup =
       readonly kind: "data";
       readonly answers: readonly AnswerRecord[];
       readonly additionals: readonly AnswerRecord[];
+      /** A task is expected. Until then the name has no address, or one that may not serve. */
+      readonly interim?: "empty" | "doubtful";
     }
   | { readonly kind: "nothing" }
   | { readonly kind: "foreign" };
@@ -46,7 +48,9 @@ export interface SearchScope {
 }
 
 const NOTHING_YET: Found = { addresses: [], ports: [], isIdle: false };
-const NO_DATA: Lookup = { kind: "data", answers: [], additionals: [] };
+type Data = Extract<Lookup, { readonly kind: "data" }>;
+
+const NO_DATA: Data = { kind: "data", answers: [], additionals: [] };
 const FOREIGN: Lookup = { kind: "foreign" };
 const NOTHING: Lookup = { kind: "nothing" };
 
@@ -56,7 +60,8 @@ export function lookUp(scope: SearchScope, question: Question, random: Random): 
     const address = addressOfReverse(name);
     if (address !== undefined) return lookUpAddress(scope, question, address);
   }
-  let known: Lookup | undefined;
+  let known: Data | undefined;
+  let isDelayed = false;
   let idle: Found | undefined;
   for (const set of scope.sets) {
     const found = findIn(set, name, scope);
@@ -66,10 +71,12 @@ export function lookUp(scope: SearchScope, question: Question, random: Random): 
     if (idle !== undefined && (idle.owner === undefined || found.owner !== idle.owner)) continue;
     const isEmpty = found.addresses.length + found.ports.length === 0;
     const data = isEmpty ? NO_DATA : dataOf(set, question, found, random);
-    if (!isEmpty && !found.isIdle) return data;
+    if (!isEmpty && !found.isIdle) return found.isDelayed ? { ...data, interim: "doubtful" } : data;
+    isDelayed ||= found.isDelayed === true;
     if (known === undefined || known === NO_DATA) known = data;
     if (!isEmpty) idle ??= found;
   }
+  if (known === NO_DATA && isDelayed) return { ...known, interim: "empty" };
   if (known !== undefined) return known;
   return scope.zone && scope.sets.some(({ suffix }) => isBelow(name, suffix)) ? NOTHING : FOREIGN;
 }
@@ -111,7 +118,7 @@ function isBelow(name: string, suffix: string): boolean {
   );
 }
 
-function dataOf(set: NameIndex, question: Question, found: Found, random: Random): Lookup {
+function dataOf(set: NameIndex, question: Question, found: Found, random: Random): Data {
   const { name, type } = question;
   if (type === "SRV") return portsOf(set, name, found, random);
   const answers = shuffled(found.addresses, random)
@@ -121,7 +128,7 @@ function dataOf(set: NameIndex, question: Question, found: Found, random: Random
 }
 
 /** Includes the hosts' addresses, which saves the client further questions. */
-function portsOf(set: NameIndex, name: string, found: Found, random: Random): Lookup {
+function portsOf(set: NameIndex, name: string, found: Found, random: Random): Data {
   const hosts = new Set<string>();
   const answers = shuffled(found.ports, random).map(({ host, port }): AnswerRecord => {
     hosts.add(host);

@@ -1,7 +1,7 @@
 /** A set of names, indexed by name and by address. A change takes time in proportion to its own size only. */
 
 import { BlockList, isIP } from "node:net";
-import { defined } from "../../../base/data/defined.ts";
+import { defined, present } from "../../../base/data/defined.ts";
 import type { NamedPort, NameEntry, NameGroup, NameSetChange } from "./name-sets.ts";
 
 /** Host names may refer to other host names up to this depth. */
@@ -13,6 +13,8 @@ export interface Found {
   readonly ports: readonly NamedPort[];
   /** None of the addresses has a live task now. */
   readonly isIdle: boolean;
+  /** This client should wait for a better answer. */
+  readonly isDelayed?: true;
   /** The reverse name of the only entry with this name. Absent if several entries share it. */
   readonly owner?: string;
 }
@@ -65,7 +67,7 @@ export class NameIndex {
     return {
       addresses: this.#addressesOf(entries, HOST_DEPTH_MAX, client),
       ports: ports.length === 0 ? ports : ports.flatMap((port) => this.#spread(port)),
-      ...holdersOf(entries),
+      ...holdersOf(entries, client),
     };
   }
 
@@ -78,7 +80,7 @@ export class NameIndex {
     const addresses = this.#addressesOf(entries, HOST_DEPTH_MAX, client);
     const hosts = new Set(addresses.map((address) => this.#reverse.get(address)?.[0] ?? name));
     const ports = [...hosts].map((host) => ({ host, port }));
-    return { addresses: [], ports, ...holdersOf(entries) };
+    return { addresses: [], ports, ...holdersOf(entries, client) };
   }
 
   /** Names of this address, without suffix. Undefined if the address is outside this set's networks. */
@@ -143,10 +145,16 @@ function addressesFor(
   return all.some((address) => client.has(address)) ? all : addresses;
 }
 
-function holdersOf(entries: readonly NameEntry[]): Pick<Found, "isIdle" | "owner"> {
+function holdersOf(
+  entries: readonly NameEntry[],
+  client: ClientAddresses,
+): Pick<Found, "isIdle" | "isDelayed" | "owner"> {
   const owner = entries.length === 1 ? entries[0]?.reverse : undefined;
   const isIdle = entries.every(({ idle }) => idle === true);
-  return { isIdle, ...defined({ owner }) };
+  const isDelayed = entries.every(
+    ({ delayed, members = [] }) => delayed === true && !members.some((one) => client.has(one)),
+  );
+  return { isIdle, ...present({ owner, isDelayed }) };
 }
 
 /** Changes the list in place, because thousands of tasks may share a name. */

@@ -44,6 +44,9 @@ export interface NameEntry {
   readonly reverse?: string;
   /** No task serves behind these addresses now. The same service in another network is preferred. */
   readonly idle?: true;
+  /** No task is known to serve, and one is expected. Queries wait for it, except those from the addresses in `members`. */
+  readonly delayed?: true;
+  readonly members?: readonly string[];
 }
 
 export interface NameGroup {
@@ -98,6 +101,8 @@ const entry = object({
   ports: optionalList(object({ host: name, port: integer(1, 65_535) })),
   reverse: unlessEmpty(name),
   idle: optionalFlag,
+  delayed: optionalFlag,
+  members: addresses,
 });
 const group = object({ id: text, entries: list(entry) });
 const change = object({

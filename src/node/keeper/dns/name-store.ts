@@ -11,6 +11,7 @@ import { DiskRefusedError, writeFailure } from "../../../base/disk/files.ts";
 import { ConflictError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
 import { Serial } from "../../../base/serial.ts";
+import { DelayedAnswers } from "./delayed-answers.ts";
 import { NameIndex } from "./name-index.ts";
 import { decodeNameSetChange, type NameSetChange, nameSetID } from "./name-sets.ts";
 
@@ -35,6 +36,7 @@ interface NameSet {
 }
 
 export class NameStore {
+  readonly delays: DelayedAnswers;
   readonly #directory: string;
   readonly #log: Logger;
   readonly #sets = new Map<string, NameSet>();
@@ -50,6 +52,7 @@ export class NameStore {
   constructor({ clock, log }: { readonly clock: Clock; readonly log: Logger }, directory: string) {
     this.#directory = directory;
     this.#clock = clock;
+    this.delays = new DelayedAnswers(clock);
     this.#log = log;
   }
 
@@ -75,6 +78,7 @@ export class NameStore {
     }
     this.#coming.delete(set);
     this.#sets.set(set, { index: next, revision });
+    this.delays.noteChange();
     this.#write(set);
   }
 

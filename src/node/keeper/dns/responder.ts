@@ -1,8 +1,9 @@
 /**
- * Turns the bytes of a query into those of its answer. Names of the cluster are answered at once, others by the
+ * Turns the bytes of a query into those of its answer. Names of the cluster are answered here, others by the
  * upstream resolver if there is one.
  */
 import type { Random } from "../../../base/random.ts";
+import { type DelayedAnswers } from "./delayed-answers.ts";
 import { lookUp, type SearchScope } from "./lookup.ts";
 import {
   decodeQuery,
@@ -26,6 +27,8 @@ export interface ResponderComponents {
   readonly random: Random;
   /** Without it, external names are refused. */
   readonly upstream?: Upstream;
+  /** Without it, no query waits for a task. */
+  readonly delays?: DelayedAnswers;
 }
 
 export class Responder {
@@ -35,9 +38,9 @@ export class Responder {
     this.#components = components;
   }
 
-  /** Returns undefined for packets that get no answer, and a promise only for queries that go upstream. */
+  /** Returns undefined for packets that get no answer, and a promise only for queries that wait or go upstream. */
   respond(data: Buffer, transport: Transport): Buffer | undefined | Promise<Buffer | undefined> {
-    const { scope, random, upstream } = this.#components;
+    const { scope, random, upstream, delays } = this.#components;
     const query = decodeQuery(data);
     if (query === undefined) return undefined;
     const { question, refusal } = query;
@@ -50,6 +53,11 @@ export class Responder {
         .exchange(data.subarray(0, QUERY_BYTES_MAX), transport)
         .catch(() => encodeRefusal(query, "SERVFAIL"));
     }
-    return encodeLookup(query, lookup, transport === "tcp" ? STREAM_BYTES_MAX : query.datagramMax);
+    const bytesMax = transport === "tcp" ? STREAM_BYTES_MAX : query.datagramMax;
+    const delayed = delays?.after(lookup, () => lookUp(scope(), question, random));
+    return (
+      delayed?.then((later) => encodeLookup(query, later, bytesMax)) ??
+      encodeLookup(query, lookup, bytesMax)
+    );
   }
 }

@@ -11,6 +11,7 @@ import type { Logger } from "../../../base/logger.ts";
 import type { Random } from "../../../base/random.ts";
 import { noLookup } from "../no-lookup.ts";
 import { ContainerNamespace } from "./container-namespace.ts";
+import { type DelayedAnswers } from "./delayed-answers.ts";
 import { DnsServer } from "./dns-server.ts";
 import { EngineUpstream, PENDING_MAX } from "./engine-upstream.ts";
 import type { SearchScope } from "./lookup.ts";
@@ -34,6 +35,7 @@ export interface SandboxResolverComponents {
   readonly random: Random;
   readonly log: Logger;
   /** The names that the container may see now. */
+  readonly delays: DelayedAnswers;
   readonly scope: () => SearchScope;
 }
 
@@ -60,7 +62,7 @@ export class SandboxResolver {
    */
   static async open(
     path: string,
-    { clock, random, log, scope }: SandboxResolverComponents,
+    { clock, random, log, scope, delays }: SandboxResolverComponents,
   ): Promise<SandboxResolver> {
     const namespace = new ContainerNamespace(path);
     const serving = namespace.serving(RESOLVER_ADDRESS, portsOf(path));
@@ -78,7 +80,7 @@ export class SandboxResolver {
         });
       },
     });
-    const responder = new Responder({ scope, random, upstream });
+    const responder = new Responder({ scope, random, upstream, delays });
     const datagrams = await adoptDatagrams(serving.datagrams);
     const streams = createServer().listen({ fd: serving.streams });
     await once(streams, "listening");

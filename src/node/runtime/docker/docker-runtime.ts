@@ -65,6 +65,8 @@ import { EngineNetworks } from "./runtime-networks.ts";
 const STOP_MARGIN_MS = 120_000;
 /** Containers that cannot be inspected within this have the state from the Engine's list. */
 const INSPECT_TIMEOUT_MS = 5_000;
+/** A new connection without an answer in this time waits in systemd's socket for the next Engine. */
+const ACCEPT_MS_MAX = 2_000;
 /** Length of the ID that the Engine gives a container as its hostname. */
 const HOSTNAME_CHARACTERS = 12;
 /** An Engine that shuts down has ended within this time. A later error of this kind is the task's failure. */
@@ -142,6 +144,14 @@ export class DockerRuntime implements Runtime {
     this.#dataRoot = settingsOf(decodeInfo(info)).dataRoot;
     const description = descriptionOf(info, managed, this.#genericResources);
     return this.#forbidsOptions ? { ...description, forbidsContainerOptions: true } : description;
+  }
+
+  /** A stopping Engine closes its listener before it signals its containers. Version 20.10 still serves kept connections. */
+  acceptsClients(): Promise<boolean> {
+    return this.#client.ping({ ownConnection: true, timeoutMs: ACCEPT_MS_MAX }).then(
+      () => true,
+      () => false,
+    );
   }
 
   async hasOtherPlugins(): Promise<boolean> {

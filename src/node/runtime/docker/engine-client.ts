@@ -44,6 +44,8 @@ export interface CallInit {
   readonly bodyBytesMax?: number;
 }
 
+type PingInit = Pick<CallInit, "signal" | "timeoutMs" | "ownConnection">;
+
 interface Attempt {
   readonly method: Method;
   readonly path: string;
@@ -116,7 +118,7 @@ export class EngineClient {
   }
 
   /** Resolves with the Engine's API version. `/version` and `/info` have it too, but start two programs each. */
-  async ping(init: Pick<CallInit, "signal" | "timeoutMs"> = {}): Promise<string | undefined> {
+  async ping(init: PingInit = {}): Promise<string | undefined> {
     return stringOf((await this.#ping(init))["api-version"]);
   }
 
@@ -127,9 +129,9 @@ export class EngineClient {
     return decodeInfo(await this.call("GET", "/info")).Swarm.LocalNodeState || "inactive";
   }
 
-  async #ping(init: Pick<CallInit, "signal" | "timeoutMs">): Promise<IncomingHttpHeaders> {
+  async #ping(init: PingInit): Promise<IncomingHttpHeaders> {
     const timeoutMs = init.timeoutMs ?? CALL_TIMEOUT_MS;
-    const agent = this.#questions;
+    const agent = init.ownConnection === true ? false : this.#questions;
     const attempt = { method: "GET", path: "/_ping", init, timeoutMs, agent } as const;
     const response = await this.#send(attempt);
     const text = await this.#textOf(response);

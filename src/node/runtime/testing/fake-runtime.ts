@@ -202,6 +202,13 @@ export class FakeRuntime implements Runtime {
     return containerID;
   }
 
+  /** As an Engine that stops its containers, and still answers on open connections. */
+  isStopping = false;
+
+  async acceptsClients(): Promise<boolean> {
+    return this.#available && !this.isStopping;
+  }
+
   async start(containerID: string): Promise<void> {
     const { config } = this.#get(containerID);
     await this.#init.before?.("start", config.taskID);
@@ -351,6 +358,7 @@ export class FakeRuntime implements Runtime {
 
   /** False makes every call and event stream fail, as during a restart of the Engine. */
   setAvailable(available: boolean): void {
+    this.isStopping = false;
     this.#available = available;
     if (!available) this.#events.interrupt();
   }

@@ -151,6 +151,8 @@ export interface NodeDescription {
   readonly runtimeProblem?: string;
   /** With `runtimeProblem` and the Engine's `live-restore`: the tasks that still run. They keep their slots and clients. */
   readonly survivingTasks?: readonly string[];
+  /** The Engine stops or restarts, so the node gets no new tasks. */
+  readonly isEngineStopping?: true;
   readonly hostProblems?: readonly HostProblem[];
   /** Rules of the mesh that the node's kernel refuses, one sentence each. */
   readonly kernelProblems?: readonly string[];

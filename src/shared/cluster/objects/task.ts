@@ -109,7 +109,7 @@ export interface Orchestration {
   readonly isDismissed?: true;
   /** No node had room for the task that this one replaces. The update does not wait for it. */
   readonly isExcused?: true;
-  /** The predecessor was interrupted. This task starts without a delay, since clients wait for it. */
+  /** The predecessor was interrupted. This task starts soon, and clients wait for it. */
   readonly isAwaited?: true;
   /** The task waits for the services in `weft.after`. The scheduler leaves it pending. */
   readonly isDeferred?: true;

@@ -26,6 +26,15 @@ export function isSucceededAtOnce({ status, spec }: Task): boolean {
   return status.interrupted === true && condition !== "none" && delay === 0;
 }
 
+/** Clients wait through a restart delay of up to 10 s. Docker's CLI sets 5 s together with any other restart option. */
+const AWAITED_DELAY_NS_MAX = 10e9;
+
+/** Whether the clients of a task that was stopped from outside wait for its successor. */
+export function isSucceededSoon({ status, spec }: Task): boolean {
+  const { condition, delay = 0 } = spec.restartPolicy ?? {};
+  return status.interrupted === true && condition !== "none" && delay <= AWAITED_DELAY_NS_MAX;
+}
+
 /** Whether the node can run new tasks. Down, unattended and drained nodes cannot. */
 export function isUsable(node: Node | undefined): node is Node {
   if (node === undefined || node.status.state === "down" || isUnattended(node)) return false;
@@ -81,4 +90,18 @@ export const LEFT_MESSAGE = "the node left the swarm";
 
 export function hasLeft({ status }: Node): boolean {
   return status.state === "down" && status.message === LEFT_MESSAGE;
+}
+
+export const HUNG_MESSAGE = "the node hangs: its kernel answers, its programs do not";
+
+export function isHung({ status }: Node): boolean {
+  return status.state === "down" && status.message === HUNG_MESSAGE;
+}
+
+export const SPARED_MESSAGE =
+  "the node does not answer, and keeps its tasks for three heartbeat periods";
+
+/** Whether the node has failed, and only a raised `--dispatcher-heartbeat` keeps it from being down. */
+export function isSpared({ status }: Node): boolean {
+  return status.state === "unknown" && status.message === SPARED_MESSAGE;
 }

@@ -215,7 +215,7 @@ function encodeEndpoint(endpoint: SentEndpoint) {
     ...others
   } = endpoint;
   const { addresses6: _addresses6, begun, ipv6Ports = [], portTargets = [], ...more } = others;
-  const { httpPort = 0, httpTargets = [], slot, canary, ...rest } = more;
+  const { httpPort = 0, httpTargets = [], slot, canary, suspect, ...rest } = more;
   noOtherField(rest);
   return {
     taskId,
@@ -232,7 +232,7 @@ function encodeEndpoint(endpoint: SentEndpoint) {
     portTargets: [...portTargets],
     httpPort,
     httpTargets: httpTargets.map(encodeTarget),
-    ...present({ slot, canary }),
+    ...present({ slot, canary, suspect }),
   };
 }
 
@@ -259,7 +259,7 @@ function decodeEndpoint(
     ...present({ httpPort: message.httpPort || undefined }),
     ...present({ httpTargets: message.httpTargets?.map(decodeTarget) }),
     ...present({ begun, portTargets }),
-    ...present({ slot: message.slot, canary: message.canary }),
+    ...present({ slot: message.slot, canary: message.canary, suspect: message.suspect }),
   });
 }
 

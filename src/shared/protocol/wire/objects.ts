@@ -151,6 +151,7 @@ const nodeDescription = v.object({
   localVolumes: v.exactOptional(texts),
   isShuttingDown: v.exactOptional(v.literal(true)),
   runtimeProblem: v.exactOptional(text),
+  isEngineStopping: v.exactOptional(v.literal(true)),
   survivingTasks: v.exactOptional(texts),
   hostProblems: v.exactOptional(hostProblems),
   kernelProblems: v.exactOptional(texts),

@@ -1,10 +1,13 @@
 /** Faults of containers and of the Docker Engine. */
 import type { Random } from "../../../../src/base/random.ts";
+import { DEFAULT_STOP_GRACE_MS } from "../../../../src/shared/cluster/services/service-defaults.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Engine } from "../edges/engine.ts";
 import type { SimNode } from "../node.ts";
 import { between, pick } from "../world/chance.ts";
 import { type Fault, lasting, victim } from "./fault.ts";
+
+const ENGINE_START_MS = 7_000;
 
 export const ENGINE_FAULTS: readonly Fault[] = [
   {
@@ -34,6 +37,11 @@ export const ENGINE_FAULTS: readonly Fault[] = [
     },
   },
   {
+    name: "an Engine stops slowly",
+    weight: 1,
+    inject: (cluster, random) => restartSlowly(cluster, victim(cluster, random)),
+  },
+  {
     name: "an Engine is slow",
     weight: 1,
     async inject(cluster, random) {
@@ -49,11 +57,29 @@ export const ENGINE_FAULTS: readonly Fault[] = [
 export function stopEngine({ engine, services }: SimNode): void {
   services.post(0, () => {
     engine.setAvailable(false);
-    for (const taskID of engine.programs.keys()) {
-      engine.signal(taskID);
-      engine.exit(taskID, 0);
-    }
+    endPrograms(engine);
   });
+}
+
+/** One container ignores its stop signal. Until it is killed, the Engine still serves its open connections. */
+export async function restartSlowly(cluster: Cluster, node: SimNode): Promise<void> {
+  const { engine, services, name } = node;
+  cluster.note(`FAULT: the Engine of ${name} restarts slowly`);
+  services.post(0, () => {
+    engine.isStopping = true;
+    endPrograms(engine);
+  });
+  await cluster.world.sleep(DEFAULT_STOP_GRACE_MS);
+  if (services.isAlive) stopEngine(node);
+  await cluster.world.sleep(ENGINE_START_MS);
+  services.post(0, () => engine.setAvailable(true));
+}
+
+function endPrograms(engine: Engine): void {
+  for (const taskID of engine.programs.keys()) {
+    engine.signal(taskID);
+    engine.exit(taskID, 0);
+  }
 }
 
 function strike(

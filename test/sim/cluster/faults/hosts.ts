@@ -1,9 +1,14 @@
 /** Faults of hosts and daemons: crashes, pauses and steps of the clock. */
+
+import { type Cluster } from "../cluster.ts";
+import { type SimNode } from "../node.ts";
 import { chance, duration } from "../world/chance.ts";
 import { type Fault, lasting, victim } from "./fault.ts";
 
 /** Certificates allow for a day. */
 const CLOCK_STEP_MS = { min: 1_000, max: 6 * 3_600_000 };
+const STALLS = 6;
+const RUNS_MS = 100;
 
 export const HOST_FAULTS: readonly Fault[] = [
   {
@@ -23,7 +28,7 @@ export const HOST_FAULTS: readonly Fault[] = [
       const node = victim(cluster, random);
       node.powerOff();
       await lasting(cluster, random, `${node.name} has no power`);
-      node.powerOn();
+      node.powerOn(duration(random, 10, 15_000));
     },
   },
   {
@@ -72,6 +77,22 @@ export const HOST_FAULTS: readonly Fault[] = [
     },
   },
   {
+    name: "a host hangs",
+    weight: 2,
+    async inject(cluster, random) {
+      const node = victim(cluster, random);
+      const resume = node.hang();
+      await lasting(cluster, random, `the programs of ${node.name} hang`);
+      resume();
+    },
+  },
+  {
+    name: "a host swaps",
+    weight: 1,
+    inject: (cluster, random) =>
+      swap(cluster, victim(cluster, random), duration(random, 500, 8_000)),
+  },
+  {
     name: "a clock steps",
     weight: 2,
     async inject(cluster, random) {
@@ -84,3 +105,14 @@ export const HOST_FAULTS: readonly Fault[] = [
     },
   },
 ];
+
+/** The host's programs run only for moments between stalls, as under memory pressure. */
+export async function swap(cluster: Cluster, node: SimNode, stallMs: number): Promise<void> {
+  cluster.note(`FAULT: ${node.name} stalls ${STALLS} times for ${Math.round(stallMs)} ms`);
+  for (let left = STALLS; left > 0; left--) {
+    const resume = node.hang();
+    await cluster.world.sleep(stallMs);
+    resume();
+    await cluster.world.sleep(RUNS_MS);
+  }
+}

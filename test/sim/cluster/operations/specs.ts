@@ -22,6 +22,7 @@ export interface ServiceSpec {
     };
     readonly Networks?: readonly object[];
     readonly Placement?: object;
+    readonly RestartPolicy?: object;
     readonly ForceUpdate?: number;
   };
   readonly Mode: {
