@@ -1,5 +1,6 @@
 /** The three limits of internals/architecture.md. Each is measured with a single failure in a converged cluster. */
 import type { Random } from "../../../../src/base/random.ts";
+import { usesLastResort } from "../../../../src/shared/mesh/mesh.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Program } from "../edges/programs.ts";
 import { victim } from "../faults/fault.ts";
@@ -64,7 +65,10 @@ function requireUnused(cluster: Cluster, dead: readonly Program[], when: string)
     // Without another task behind the same port it does not matter where the clients fail.
     if (!served.has(service) || kindOf(service) === "probe") continue;
     const user = cluster.nodes.find(
-      ({ kernel }) => kernel.state.endpoints.get(meshAddress) === "live",
+      ({ kernel }) =>
+        kernel.state.endpoints.get(meshAddress) === "live" &&
+        // The only other task may be a replacement that is still starting.
+        !kernel.view?.services.some((one) => one.serviceName === service && usesLastResort(one)),
     );
     if (user) throw new Violation(`${user.name} sends new clients to ${config.name} ${when}`);
   }
