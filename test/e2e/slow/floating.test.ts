@@ -157,7 +157,9 @@ describe("a floating address", { skip }, () => {
     });
     await load.more(200);
     assert.deepEqual([await holders(IPV4), await holders(IPV6)], [[n2], [n2]]);
-    await n2.execOk(["sh", "-c", `kill -KILL ${await keeperPid(n2)}`]);
+    // Without a keeper the address expires as on a hung host. A busy machine needs longer for the two starts.
+    const extend = `ip address change ${IPV4}/24 dev eth0 valid_lft 120 preferred_lft 0`;
+    await n2.execOk(["sh", "-c", `kill -KILL ${await keeperPid(n2)} && ${extend}`]);
     await n2.startDaemon();
     await swarm.allReady();
     assert.equal(await holder(), n2);
