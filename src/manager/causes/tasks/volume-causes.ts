@@ -8,9 +8,14 @@ import {
   type Task,
   type VolumePlace,
 } from "../../../shared/cluster/objects.ts";
-import { isAwayWith, isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
+import {
+  hasLeft,
+  isAwayWith,
+  isOver,
+  isWanted,
+} from "../../../shared/cluster/tasks/task-lifecycle.ts";
 import { followedVolumesOf, useText } from "../../../shared/cluster/volumes/local-volumes.ts";
-import { type Copy, divergedCopiesOf } from "../../local-volumes/copies.ts";
+import { type Copy, copiesOf, divergedCopiesOf } from "../../local-volumes/copies.ts";
 import { dataElsewhere } from "../../local-volumes/data-elsewhere.ts";
 import { placeOf, type TaskPlace } from "../../local-volumes/task-place.ts";
 import {
@@ -48,15 +53,24 @@ function awaitingPlace(snapshot: Snapshot, task: Task): TaskCause | undefined {
   const place = placeOf(snapshot, task);
   if (place.kind === "free") return undefined;
   if (place.kind === "run") return awaitingHome(snapshot, task, place);
-  return place.reason === "move" ? awaitingMove(task, place.move) : awaitingVolume(place.copy);
+  return place.reason === "move"
+    ? awaitingMove(task, place.move)
+    : awaitingVolume(snapshot, place.copy);
 }
 
-function awaitingVolume({ volume, place }: Copy): TaskCause {
+function awaitingVolume(snapshot: Snapshot, { volume, place }: Copy): TaskCause {
+  const others = copiesOf(snapshot, volume)
+    .filter(({ state }) => state === "diverged" || state === "unclaimed")
+    .flatMap(({ node }) => node ?? []);
+  const caveat =
+    others.length === 0
+      ? ""
+      : ` The task may then start on the copy on ${namesOf(others)} instead, unless you remove that first.`;
   return {
     kind: "volume",
     severity: "failing",
     problem: `the task waits for its data: volume ${volume} is missing on ${place.name}`,
-    fix: missingFix(volume, place.name),
+    fix: `${missingFix(volume, place.name)}${caveat}`,
   };
 }
 
@@ -110,8 +124,17 @@ function awaitingHome(
     kind: "volume",
     severity: "failing",
     problem: `the task waits for ${namesOf(homes)}, which has its volume ${volumes} and cannot take it${drainRemark(homes[0])}`,
-    fix: `The node has to be ready and active, have room, and meet the constraints.${drainAdvice(homes[0], "activate the node")} ${later}`,
+    fix:
+      rejoinFix(homes) ??
+      `The node has to be ready and active, have room, and meet the constraints.${drainAdvice(homes[0], "activate the node")} ${later}`,
   };
+}
+
+/** A node that has left never becomes ready. The command has its ID, because a new node may have its name. */
+function rejoinFix(homes: readonly Node[]): string | undefined {
+  const [home] = homes;
+  if (home === undefined || !homes.every(hasLeft)) return undefined;
+  return `That node has left the cluster. The task starts when ${nodeName(home)} has joined again under its name, with its data disk mounted. Only if the data is lost for good, run ${command("docker", "node", "rm", home.id)}.`;
 }
 
 /** The warnings of an update, whose progress in Docker's CLI shows no errors of running tasks. */
