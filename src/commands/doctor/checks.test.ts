@@ -434,6 +434,7 @@ describe("weft doctor", () => {
     const { cure = "" } =
       findingsOf({ ...well, nodes }).find(({ found }) => found === message) ?? {};
     assert.match(cure, /docker node rm/);
+    assert.match(cure, /volume ls' shows data there, let the host join again/);
   });
   it("prints columns, each fix below its finding, and the counts", () => {
     const text = renderFindings(findingsOf({ ...fresh, engine: undefined }));

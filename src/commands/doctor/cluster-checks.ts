@@ -85,7 +85,7 @@ function isOwnWarning(message: string, { member }: HostFacts): boolean {
 function node({ hostname, state, message }: NodeFacts): Finding[] {
   const fix =
     message === LEFT_MESSAGE
-      ? "remove it from the list: 'docker node rm' with its ID"
+      ? "if 'weft volume ls' shows data there, let the host join again. Otherwise remove it from the list: 'docker node rm' with its ID"
       : "run 'weft doctor' on that host too";
   if (message !== "") return [warn(`node ${hostname}`, message, fix)];
   return state === "ready" ? [] : [warn(`node ${hostname}`, `it is ${state}`, fix)];
