@@ -103,7 +103,7 @@ export class Dispatcher implements Startable {
     this.#store = store;
     this.#clock = clock;
     this.#log = log;
-    this.#heartbeats = new Heartbeats(store, components.nodeID);
+    this.#heartbeats = new Heartbeats(store, components.nodeID, sessions);
     this.#reports = new ReportWriter({ store, clock, log });
     this.#survey = new KernelSurvey(clock);
     this.#diagnosis = new NetworkDiagnosis({ store, clock, log });

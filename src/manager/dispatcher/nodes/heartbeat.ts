@@ -35,6 +35,8 @@ const PERIOD_MS_MAX = 60_000;
 const OWN_PERIODS = 10;
 /** Each node has a pause of its own in the last quarter of the period, so that nodes do not send at the same moment. */
 const JITTER = 0.25;
+/** Each heartbeat costs the leader CPU time. So the period is at least this long for each session, up to Docker's default. */
+const PERIOD_MS_PER_SESSION = 5;
 
 /** By default 1 s, 2.25 s and 15 s. */
 export function heartbeatTiming(spec: ClusterSpec | undefined): HeartbeatTiming {
@@ -56,19 +58,32 @@ export function nextHeartbeatMs(timing: HeartbeatTiming, nodeID: string): number
   return Math.round(timing.periodMs * (1 - (JITTER * crc32(nodeID)) / 2 ** 32));
 }
 
-/** The heartbeats that the cluster's present spec wants. */
+/** The heartbeats that the cluster's present spec and size want. */
 export class Heartbeats {
   readonly #store: Store;
   readonly #self: string | undefined;
+  readonly #sessions: { readonly size: number };
+  /** It never falls, because the nodes keep a longer period until their next heartbeat. */
+  #mostSessions = 0;
 
   /** `self`: this manager's own node. */
-  constructor(store: Store, self?: string) {
+  constructor(store: Store, self?: string, sessions: { readonly size: number } = { size: 0 }) {
     this.#store = store;
     this.#self = self;
+    this.#sessions = sessions;
   }
 
-  /** For this node. */
+  /** For this node. The grace period grows by as much as the period. */
   timing(nodeID?: string): HeartbeatTiming {
+    const timing = this.#timingOfSpec(nodeID);
+    this.#mostSessions = Math.max(this.#mostSessions, this.#sessions.size);
+    const longestMs = Math.min(timing.periodMs * PERIODS_PER_SETTING, DEFAULT_HEARTBEAT_MS);
+    const periodMs = Math.min(this.#mostSessions * PERIOD_MS_PER_SESSION, longestMs);
+    if (periodMs <= timing.periodMs) return timing;
+    return { ...timing, periodMs, graceMs: timing.graceMs + periodMs - timing.periodMs };
+  }
+
+  #timingOfSpec(nodeID: string | undefined): HeartbeatTiming {
     const timing = heartbeatTiming(findCluster(this.#store.view())?.spec);
     if (nodeID === undefined || nodeID !== this.#self) return timing;
     const { periodMs, graceMs } = timing;
@@ -77,10 +92,10 @@ export class Heartbeats {
 
   /** The times for the answer to a heartbeat of this node. */
   answer(nodeID: string): { readonly nextMs: number; readonly graceMs: number } {
-    const timing = this.timing(nodeID);
     return {
-      nextMs: nextHeartbeatMs(timing, nodeID),
-      graceMs: Math.round(timing.graceMs),
+      nextMs: nextHeartbeatMs(this.timing(nodeID), nodeID),
+      // The node counts this from its heartbeat on, so it need not grow with the cluster.
+      graceMs: Math.round(this.#timingOfSpec(nodeID).graceMs),
     };
   }
 }
