@@ -4,6 +4,7 @@ import { breach, type Fault } from "./fault.ts";
 
 /** The limits of internals/architecture.md. */
 const DEAD_NODE_MS = 3_000;
+const HUNG_NODE_MS = 10_000;
 const STOPPED_ENDPOINT_MS = 200;
 const REPLACED_MS = 5_000;
 const REJOIN_MS = 5_000;
@@ -20,6 +21,9 @@ interface Limits {
 const LIMITS = {
   /** A power failure or a network cut. */
   "host dies": { isHostAway: true, others: { after: "from", ms: DEAD_NODE_MS } },
+  "host hangs": { isHostAway: true, others: { after: "from", ms: HUNG_NODE_MS } },
+  /** Its tasks may stall while its daemon answers, so they keep their clients. */
+  "host is slow": { isHostAway: true, others: { after: "to", ms: DEAD_NODE_MS } },
   /** The daemon drains the host's tasks first. */
   "host shuts down": { isHostAway: true },
   /** They are killed, or their Engine stops. */
@@ -77,7 +81,8 @@ function isAllowed(harm: Harm, outage: Outage, slowness: number): boolean {
   }
   const lostAt = outage[others?.after ?? "from"];
   // The replacements may need a new leader first.
-  if (outage.stranded.includes(harm.service)) return beganBy(lostAt, REJOIN_MS + REPLACED_MS);
+  if (outage.stranded.includes(harm.service))
+    return beganBy(lostAt, Math.max(REJOIN_MS, others?.ms ?? 0) + REPLACED_MS);
   if (!isHostAway && isHanging(harm)) return false;
   return others !== undefined && beganBy(lostAt, others.ms);
 }

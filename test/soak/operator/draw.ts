@@ -6,6 +6,7 @@ import { namedRandom } from "../named-random.ts";
 import { drainNode, killDaemon, type Operation, restartEngine } from "../operations.ts";
 import { deploy, deployDuringMigration, prune, removeAndDeploy, tryStack } from "./deploys.ts";
 import { drainRound } from "./drain-round.ts";
+import { halfDead } from "./half-dead.ts";
 import { changeVersion, fillDisk, losePower, reboot, stopAndStart } from "./hosts.ts";
 import {
   cut,
@@ -26,7 +27,8 @@ export function* operatorsOperations(
   const { lab, services } = life.cluster;
   const host = () => lab.host(between(random, 1, 3));
   // Some loads run in a container on the manager, and would end with it.
-  const mortal = () => lab.host(between(random, services.includes("inner") ? 2 : 1, 3));
+  const mortal = (source = random) =>
+    lab.host(between(source, services.includes("inner") ? 2 : 1, 3));
   const apps = () => pick(random, ["shop", "blog"] as const);
   for (;;) {
     const seed = random.next();
@@ -52,6 +54,7 @@ export function* operatorsOperations(
       moveAddresses(life, host()),
       takePort(life, host()),
       takeProxyPorts(life),
+      ...halfDead(life, mortal(namedRandom(seed, "half dead"))),
     ];
     const placeOf = ({ name }: Operation) => namedRandom(seed, name).next();
     yield* round.sort((a, b) => placeOf(a) - placeOf(b));
