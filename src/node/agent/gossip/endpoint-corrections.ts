@@ -259,7 +259,7 @@ export class EndpointCorrections {
   #silent(overrides: EndpointOverrides): EndpointOverrides {
     const overrideOf = (taskID: string): EndpointOverride => {
       const announced = overrides.get(taskID)?.state ?? "ready";
-      if (this.#dead.isLost(taskID)) return { state: "gone" };
+      if (this.#dead.isLost(taskID)) return { state: "gone", isLost: true };
       return { state: announced === "ready" ? "suspect" : announced };
     };
     const silent = new Map(this.#dead.silent().map((taskID) => [taskID, overrideOf(taskID)]));

@@ -234,7 +234,7 @@ test("a daemon that restarts without managers hides dead nodes' endpoints from i
   for (const node of nodes.nodes.values()) await node.stop();
   nodes.answering.clear();
   const restarted = nodes.start("n1", mesh(), pacedClock, ["t2"]);
-  assert.deepEqual([...restarted.endpoints.overrides()], [["t2", { state: "gone" }]]);
+  assert.deepEqual([...restarted.endpoints.overrides()], [["t2", { state: "gone", isLost: true }]]);
   // The third node has died while no daemon ran here.
   await nodes.until(() => restarted.endpoints.overrides().size !== 1);
   assert.deepEqual([...restarted.endpoints.overrides().keys()], ["t2", "t3"]);

@@ -93,8 +93,10 @@ function waitMsOf({ routes, interrupted }: MeshService): number {
 
 /** Services that managers know as served, although the nodes have announced the end of all their tasks. */
 function justEnded({ networks }: Mesh, overrides: EndpointOverrides): readonly MeshService[] {
-  const hasEnded = (taskID: string) =>
-    ["gone", "draining"].includes(overrides.get(taskID)?.state ?? "");
+  const hasEnded = (taskID: string) => {
+    const { state, isLost } = overrides.get(taskID) ?? {};
+    return state === "draining" || (state === "gone" && isLost !== true);
+  };
   if (![...overrides.keys()].some(hasEnded)) return [];
   return networks
     .flatMap(({ services }) => services)

@@ -18,6 +18,8 @@ export interface EndpointOverride {
    * `suspect` is this node's own finding about an unreachable or hung node.
    */
   readonly state: AnnouncedState | "suspect";
+  /** It is gone because a suspicion has expired. Its clients have waited already. */
+  readonly isLost?: true;
   /** The host-mode ports of a ready task. */
   readonly ports?: readonly EndpointPort[];
   /** Target ports that a ready task also serves over IPv6. */

@@ -267,3 +267,13 @@ scenario(
     assert.equal(replicasElsewhere(), 3);
   },
 );
+
+scenario("without a manager, the clients of a lost only task are refused", ONE, async (stage) => {
+  const { cluster, node, upTo } = await setUp(stage, worker);
+  const [manager, entry] = cluster.nodes as [SimNode, SimNode];
+  await manager.stopDaemon();
+  node.powerOff();
+  await upTo(31);
+  const kinds = Array.from(allArrivals(cluster, entry, ONLY_PORT), ({ kind }) => kind);
+  assert.deepEqual([...new Set(kinds)], ["refused"]);
+});
