@@ -185,7 +185,10 @@ export class Dispatcher implements Startable {
       if (isElected && status.state === "ready") this.#liveness.remember(id, "ready");
       else if (status.state !== "down" || lacksRuntime(node))
         this.#liveness.remember(id, "awaited");
-      else if (!hasLeft(node)) this.#liveness.remember(id, isHung(node) ? "hung" : "down");
+      else if (!hasLeft(node)) {
+        const downMs = Math.max(0, this.#clock.now() - Date.parse(node.updatedAt));
+        this.#liveness.remember(id, isHung(node) ? "hung" : "down", downMs);
+      }
     }
     this.#unsubscribe = this.#store.subscribe((event) => this.#onEvent(event));
     try {

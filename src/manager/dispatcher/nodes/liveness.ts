@@ -3,6 +3,7 @@ import { unreachable } from "../../../base/assert.ts";
 import { type Timer } from "../../../base/clock.ts";
 import { defined } from "../../../base/data/defined.ts";
 import { KeeperWatch } from "../../../shared/mesh/keeper-watch.ts";
+import { lostAfterMs } from "../../../shared/mesh/node-states.ts";
 import type { EndpointEvidence } from "../mesh/endpoint-state.ts";
 import type { HeartbeatTiming } from "./heartbeat.ts";
 import {
@@ -114,8 +115,19 @@ export class NodeLiveness {
   }
 
   /** A member from before this manager became the leader. Several that are down may have been cut off together: see `findReturned`. */
-  remember(nodeID: string, stored: Exclude<Beginning, "alive">): void {
-    if (!this.#nodes.has(nodeID)) this.#watch(nodeID, stored);
+  remember(
+    nodeID: string,
+    stored: Exclude<Beginning, "alive">,
+    downMs = Number.POSITIVE_INFINITY,
+  ): void {
+    if (this.#nodes.has(nodeID)) return;
+    const condition = stored === "hung" ? stored : "unreachable";
+    // The previous leader's suspicions continue, so a paused node keeps its connections through an election.
+    const suspects = downMs < lostAfterMs(condition) ? this.#components.endpoints(nodeID) : [];
+    const taskIDs = suspects.map(({ taskID }) => taskID);
+    this.#watch(nodeID, stored, {
+      suspicions: withSuspected(new Map(), taskIDs, condition, this.#now() - downMs),
+    });
   }
 
   /**

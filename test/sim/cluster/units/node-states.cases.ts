@@ -277,3 +277,19 @@ scenario("without a manager, the clients of a lost only task are refused", ONE, 
   const kinds = Array.from(allArrivals(cluster, entry, ONLY_PORT), ({ kind }) => kind);
   assert.deepEqual([...new Set(kinds)], ["refused"]);
 });
+
+scenario(
+  "a paused node's only task keeps its clients while the manager restarts",
+  ONE,
+  async (stage) => {
+    const { node, others, upTo, keepsOnly } = await setUp(stage, worker);
+    const [manager, client] = others as [SimNode, SimNode];
+    node.host.pause();
+    await upTo(6);
+    await manager.stopDaemon();
+    manager.startDaemon();
+    await upTo(15, () => keepsOnly(client));
+    node.host.resume();
+    await upTo(35, () => keepsOnly(client));
+  },
+);
