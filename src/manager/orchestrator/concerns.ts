@@ -77,7 +77,7 @@ function isOnEveryNode({ global, globalJob }: ServiceMode): boolean {
  * Whether the change matters to the orchestrator. Other components handle the steps before a task runs, except where
  * its predecessor waits for it.
  */
-function hasMoved(task: Task, old: Task): boolean {
+export function hasMoved(task: Task, old: Task): boolean {
   if (task.desiredState !== old.desiredState) return true;
   if (task.orchestration?.isDismissed !== old.orchestration?.isDismissed) return true;
   if (isRefused(task) !== isRefused(old) || isPrepared(task) !== isPrepared(old)) return true;
@@ -99,7 +99,7 @@ export function isSameState(node: Node, old: Node): boolean {
 }
 
 /** Whether a node's change matters to no task. */
-function isSameToTasks(node: Node, old: Node): boolean {
+export function isSameToTasks(node: Node, old: Node): boolean {
   return (
     isSameState(node, old) &&
     node.status.addr === old.status.addr &&

@@ -6,30 +6,32 @@ import { SimulatedCluster } from "./testing/simulated-cluster.ts";
 
 const REPLICAS = 30;
 
-test("the loops write large tasks in transactions of a few MB", async () => {
-  await using cluster = await SimulatedCluster.of(["n1", "n2"]);
-  let largest = 0;
-  cluster.store.subscribe(({ changes }) => {
-    // The simulated agents report all tasks in one transaction.
-    const isReport = changes.some(
-      (change) =>
-        change.kind === "task" &&
-        change.action === "update" &&
-        change.old.nodeID !== undefined &&
-        change.old.status !== change.object.status,
+for (const plansInTurns of [false, true]) {
+  test(`the loops write large tasks in transactions of a few MB (in turns: ${plansInTurns})`, async () => {
+    await using cluster = await SimulatedCluster.of(["n1", "n2"], { plansInTurns });
+    let largest = 0;
+    cluster.store.subscribe(({ changes }) => {
+      // The simulated agents report all tasks in one transaction.
+      const isReport = changes.some(
+        (change) =>
+          change.kind === "task" &&
+          change.action === "update" &&
+          change.old.nodeID !== undefined &&
+          change.old.status !== change.object.status,
+      );
+      if (!isReport) largest = Math.max(largest, jsonBytesOf(writtenObjects(changes)));
+    });
+    const task = { containerSpec: { image: "web", env: ["A".repeat(1_000_000)] } };
+    await cluster.createService({ id: "web", replicas: REPLICAS, task, ports: [makePort()] });
+    await cluster.updateService("web", (spec) => ({
+      ...spec,
+      endpointSpec: { mode: "vip", ports: [makePort({ publishedPort: 8081 })] },
+    }));
+    const tasks = (await cluster.settle()).tasksOfService("web");
+    assert.deepEqual(
+      tasks.map(({ status, endpoint }) => [status.state, endpoint?.ports[0]?.publishedPort]),
+      Array.from({ length: REPLICAS }, () => ["running", 8081]),
     );
-    if (!isReport) largest = Math.max(largest, jsonBytesOf(writtenObjects(changes)));
+    assert.ok(largest < 2 * BATCH_BYTES, `${largest} bytes`);
   });
-  const task = { containerSpec: { image: "web", env: ["A".repeat(1_000_000)] } };
-  await cluster.createService({ id: "web", replicas: REPLICAS, task, ports: [makePort()] });
-  await cluster.updateService("web", (spec) => ({
-    ...spec,
-    endpointSpec: { mode: "vip", ports: [makePort({ publishedPort: 8081 })] },
-  }));
-  const tasks = (await cluster.settle()).tasksOfService("web");
-  assert.deepEqual(
-    tasks.map(({ status, endpoint }) => [status.state, endpoint?.ports[0]?.publishedPort]),
-    Array.from({ length: REPLICAS }, () => ["running", 8081]),
-  );
-  assert.ok(largest < 2 * BATCH_BYTES, `${largest} bytes`);
-});
+}

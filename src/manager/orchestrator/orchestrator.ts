@@ -13,19 +13,25 @@ import { weightOf } from "../store/batches.ts";
 import type { Store, StoreEvent, Transaction } from "../store/store.ts";
 import { isSameState, servicesConcernedBy } from "./concerns.ts";
 import { Delays, type Moment } from "./delays.ts";
-import { firstWholeSlots, planService } from "./plan-service.ts";
+import { isLarge, planLargeService } from "./large-service.ts";
+import { inWholeSlots, planService } from "./plan-service.ts";
 import { dependentsOf } from "./start-order/dependencies.ts";
 
 export interface OrchestratorComponents {
   readonly store: Store;
   readonly clock: Clock;
   readonly log: Logger;
+  /** TASKS_AT_ONCE_MAX if absent. */
+  readonly tasksAtOnceMax?: number;
 }
 
 /** Services that one pass takes from the queue. */
 const SERVICES_PER_PASS = 100;
 /** A service that could not be planned is tried again after this, and whenever something changes. */
 const FAILED_AGAIN_MS = 60_000;
+
+/** A service with more tasks is planned in several turns of the event loop. */
+const TASKS_AT_ONCE_MAX = 2_000;
 
 interface PlannedService {
   readonly serviceID: string;
@@ -43,6 +49,8 @@ export class Orchestrator implements Startable {
   readonly #dirty = new Set<string>();
   readonly #deadlines = new Map<string, number>();
   readonly #delays = new Delays();
+  readonly #tasksAtOnceMax: number;
+  #isStopped = false;
   #timer: Timer | undefined;
   #unsubscribe = () => {};
 
@@ -50,6 +58,7 @@ export class Orchestrator implements Startable {
     this.#store = components.store;
     this.#clock = components.clock;
     this.#log = components.log.child("orchestrator");
+    this.#tasksAtOnceMax = components.tasksAtOnceMax ?? TASKS_AT_ONCE_MAX;
     this.#reconciler = new Reconciler({
       clock: components.clock,
       pass: () => this.#reconcile(),
@@ -68,6 +77,7 @@ export class Orchestrator implements Startable {
 
   async stop(): Promise<void> {
     this.#unsubscribe();
+    this.#isStopped = true;
     this.#timer?.cancel();
     await this.#reconciler.stop();
     this.#timer?.cancel();
@@ -91,17 +101,40 @@ export class Orchestrator implements Startable {
   }
 
   async #reconcile(): Promise<void> {
+    const snapshot = this.#store.view();
+    const next = [...this.#dirty].slice(0, SERVICES_PER_PASS);
+    const large = next.filter((id) => isLarge(snapshot, id, this.#tasksAtOnceMax));
+    const [first] = large;
+    const others = next.filter((id) => !large.includes(id));
     try {
-      await this.#pass([...this.#dirty].slice(0, SERVICES_PER_PASS));
+      if (others.length > 0) await this.#reconcileSmall(others);
+      if (first !== undefined) await this.#reconcileLarge(first);
     } finally {
       this.#armTimer();
     }
     if (this.#dirty.size > 0) this.#reconciler.markDirty();
   }
 
+  async #reconcileLarge(serviceID: string): Promise<void> {
+    this.#dirty.delete(serviceID);
+    const moment = this.#moment();
+    const isStopped = () => this.#isStopped;
+    const init = { store: this.#store, serviceID, moment, delays: this.#delays, isStopped };
+    let isDone = false;
+    try {
+      const result = await planLargeService(init);
+      if (result.kind === "failed") {
+        await this.#store.update((tx) => this.#onFailure(tx, serviceID, result.error));
+        this.#setDeadline(serviceID, moment.monotonicMs + FAILED_AGAIN_MS);
+      } else this.#setDeadline(serviceID, result.nextMs);
+      isDone = result.kind !== "outdated";
+    } finally {
+      if (!isDone) this.#dirty.add(serviceID);
+    }
+  }
+
   /** Plans services until the pass has used its time or written enough. The others follow in the next pass. */
-  async #pass(serviceIDs: readonly string[]): Promise<void> {
-    if (serviceIDs.length === 0) return;
+  async #reconcileSmall(serviceIDs: readonly string[]): Promise<void> {
     for (const serviceID of serviceIDs) this.#dirty.delete(serviceID);
     let left: readonly string[] = serviceIDs;
     try {
@@ -144,7 +177,7 @@ export class Orchestrator implements Startable {
     const init = { serviceID, nodes, moment, delays: this.#delays, nextRevision };
     try {
       const plan = planService(tx, init);
-      const tasks = firstWholeSlots(plan.tasks, room);
+      const [tasks = []] = inWholeSlots(plan.tasks, room);
       for (const task of tasks) tx.put("task", task);
       const service = plan.service ?? tx.get("service", serviceID);
       const { problem, ...sound } = service ?? {};

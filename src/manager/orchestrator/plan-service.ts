@@ -1,6 +1,7 @@
 /** Plans the tasks of one service from a snapshot. The README of this folder describes the phases of a plan. */
 
 import { defined } from "../../base/data/defined.ts";
+import { atOnce, type InParts } from "../../base/in-parts.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import { isJob, type Node, type Service, type Task } from "../../shared/cluster/objects.ts";
 import { canaryWaitOf } from "../../shared/cluster/services/canary.ts";
@@ -30,7 +31,7 @@ import {
 import { firstTask } from "./slots/new-tasks.ts";
 import { planSlots } from "./slots/plan-slots.ts";
 import { limitsOf } from "./slots/service-limits.ts";
-import { isCanary, isStored, slotsOf } from "./slots/slots.ts";
+import { isCanary, isStored, slotKeyOf, slotsOf } from "./slots/slots.ts";
 import { withNotes } from "./slots/task-notes.ts";
 import { deferStep, discardStep, mustWait } from "./start-order/deferral.ts";
 import { canaryStep, releaseStep } from "./updates/canary-step.ts";
@@ -56,6 +57,11 @@ export interface PlanServiceInit {
 }
 
 export function planService(snapshot: Snapshot, init: PlanServiceInit): ServicePlan {
+  return atOnce(planSteps(snapshot, init));
+}
+
+/** The same with a pause after each phase, so that a caller can do other work meanwhile. */
+export function* planSteps(snapshot: Snapshot, init: PlanServiceInit): InParts<ServicePlan> {
   const before = snapshot.tasksOfService(init.serviceID);
   const service = snapshot.get("service", init.serviceID);
   const hold = LABELS.hold.of(service?.spec.labels);
@@ -72,7 +78,10 @@ export function planService(snapshot: Snapshot, init: PlanServiceInit): ServiceP
     nextRevision: init.nextRevision,
     mustWait: mustWait(snapshot, service, deadlines),
   };
-  const plan = isJob(service.spec) ? planJob(context, before) : planLongRunning(context, before);
+  const plan = isJob(service.spec)
+    ? yield* planJob(context, before)
+    : yield* planLongRunning(context, before);
+  yield;
   const changed = deferStep(context, before, plan.tasks).filter((task) =>
     // A plan may cancel a task that it has just made.
     isStored(task) ? task !== snapshot.get("task", task.id) : isWanted(task),
@@ -86,19 +95,21 @@ export function planService(snapshot: Snapshot, init: PlanServiceInit): ServiceP
   };
 }
 
-function planJob(context: ServiceContext, before: readonly Task[]): Planned {
-  const tasks = jobStep(context, withNotes(context, before));
+function* planJob(context: ServiceContext, before: readonly Task[]): InParts<Planned> {
+  const noted = withNotes(context, before);
+  yield;
+  const tasks = yield* jobStep(context, noted);
   return { tasks, service: successStep(context, before, scheduleStep(context, tasks)) };
 }
 
-function planLongRunning(context: ServiceContext, before: readonly Task[]): Planned {
+function* planLongRunning(context: ServiceContext, before: readonly Task[]): InParts<Planned> {
   const wait = canaryWaitOf(context.service);
   if (wait === undefined)
-    return planTasks(context, withNotes(context, releaseStep(context, before)), judgeUpdate);
+    return yield* planTasks(context, withNotes(context, releaseStep(context, before)), judgeUpdate);
   const noted = withNotes(context, before);
   const service = stableService(context.service, wait);
   const others = noted.filter((task) => !isCanary(task));
-  const { tasks: stable } = planTasks({ ...context, service }, others, () => ({
+  const { tasks: stable } = yield* planTasks({ ...context, service }, others, () => ({
     service,
     turns: 0,
   }));
@@ -107,23 +118,28 @@ function planLongRunning(context: ServiceContext, before: readonly Task[]): Plan
   return canaryStep(context, { wait, stable, canaries, rules });
 }
 
-function planTasks(
+function* planTasks(
   before: ServiceContext,
   noted: readonly Task[],
   judge: typeof judgeUpdate,
-): Planned {
+): InParts<Planned> {
+  yield;
   const { regular, onTrial } = tasksInSlots(before, discardStep(before, noted));
+  yield;
   const { kept, vacancies } = isGlobal(before)
     ? slotsOnNodes(before, regular)
     : slotsOfReplicas(before, regular);
+  yield;
   const { service, turns } = judge(before, slotsOf(kept), vacancies.length > 0);
   // A rollback has changed the latest version. That triggers the next plan.
   if (service.specVersion !== before.service.specVersion) return { tasks: noted, service };
+  yield;
   const judged = { ...before, service };
-  const isComplete = vacancies.length === 0 || postponesVacancies(judged, kept);
-  const tasks = isComplete ? kept : kept.concat(firstTasks(judged, kept, vacancies));
+  const addsNone = vacancies.length === 0 || postponesVacancies(judged, kept);
+  const tasks = addsNone ? kept : kept.concat(firstTasks(judged, kept, vacancies));
   const context = { ...judged, tasks, rules: rulesOf(judged, tasks) };
   const slots = turns > 0 ? inOrderOfTurns(context, slotsOf(tasks)) : slotsOf(tasks);
+  yield;
   return { tasks: planSlots(context, slots, limitsOf(context, turns)).concat(onTrial), service };
 }
 
@@ -159,19 +175,24 @@ function isGlobal({ service }: ServiceContext): boolean {
 }
 
 /**
- * The first changes, of at most this weight or of one slot. The changes of one slot stay together, since the next plan
+ * Splits changes into parts of at most this weight, or one slot. The changes of one slot stay together, since the next plan
  * starts from what is written.
  */
-export function firstWholeSlots(tasks: readonly Task[], room: number): readonly Task[] {
-  if (tasks.length <= room && weightOf(tasks) <= room) return tasks;
-  const first: Task[] = [];
-  let left = room;
-  for (const slot of Map.groupBy(tasks, (task) => task.slot ?? task.nodeID).values()) {
-    left -= weightOf(slot);
-    if (left < 0 && first.length > 0) break;
-    first.push(...slot);
+export function inWholeSlots(tasks: readonly Task[], room: number): readonly (readonly Task[])[] {
+  if (tasks.length === 0) return [];
+  if (tasks.length <= room && weightOf(tasks) <= room) return [tasks];
+  const parts: Task[][] = [];
+  let left = 0;
+  for (const slot of Map.groupBy(tasks, slotKeyOf).values()) {
+    const weight = weightOf(slot);
+    if (weight > left) {
+      parts.push([]);
+      left = room;
+    }
+    parts.at(-1)?.push(...slot);
+    left -= weight;
   }
-  return first;
+  return parts;
 }
 
 /** The tasks of a service that is gone or held. */

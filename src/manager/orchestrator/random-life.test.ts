@@ -52,22 +52,26 @@ type Operation = { readonly kind: string; readonly pick: number; readonly amount
 
 test("after any sequence of failures and repairs, every service is as requested", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(operation, { maxLength: 25 }), async (operations) => {
-      await using cluster = await SimulatedCluster.of(["n1", "n2", "n3"]);
-      cluster.fates.set(BROKEN, "failed");
-      for (const [number, each] of operations.entries()) {
-        cluster.turnsMax = each.turnsMax;
-        await apply(cluster, each, number);
-        await cluster.settle();
-      }
-      cluster.turnsMax = undefined;
-      await heal(cluster);
-      assertHealthy(cluster);
-      await cluster.store.update((tx) => {
-        for (const service of tx.list("service")) tx.delete("service", service.id);
-      });
-      assert.deepEqual((await cluster.settle()).list("task"), [], "nothing is left behind");
-    }),
+    fc.asyncProperty(
+      fc.array(operation, { maxLength: 25 }),
+      fc.boolean(),
+      async (operations, plansInTurns) => {
+        await using cluster = await SimulatedCluster.of(["n1", "n2", "n3"], { plansInTurns });
+        cluster.fates.set(BROKEN, "failed");
+        for (const [number, each] of operations.entries()) {
+          cluster.turnsMax = each.turnsMax;
+          await apply(cluster, each, number);
+          await cluster.settle();
+        }
+        cluster.turnsMax = undefined;
+        await heal(cluster);
+        assertHealthy(cluster);
+        await cluster.store.update((tx) => {
+          for (const service of tx.list("service")) tx.delete("service", service.id);
+        });
+        assert.deepEqual((await cluster.settle()).list("task"), [], "nothing is left behind");
+      },
+    ),
     { numRuns: 60 },
   );
 });

@@ -35,23 +35,29 @@ for (const [order, missing] of [
 ] as const)
   test(`${order}, no operation costs more than ${missing} serving tasks of a service at once`, async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(operation, { maxLength: 14 }), async (operations) => {
-        await using cluster = await SimulatedCluster.of(["n1", "n2", "n3", "n4"]);
-        const config = { parallelism: 1, order, failureAction: "continue" } as const;
-        const spec = { updateConfig: config, rollbackConfig: config };
-        const task = { placement: { constraints: ["node.labels.closed!=yes"] } };
-        const ports = [makePort()];
-        await cluster.createService({ id: "s", replicas: REPLICAS, ports, spec, task });
-        const watch = new Watch(cluster);
-        cluster.store.subscribe(() => watch.onEvent());
-        for (const [number, each] of operations.entries()) {
-          cluster.turnsMax = each.turnsMax;
-          await apply(cluster, each, number);
-          await cluster.settle();
-        }
-        assert.ok(watch.most <= missing, `${watch.most} were missing`);
-      }),
-      { numRuns: 80, examples: [[FAILS_WHILE_SCALED]] },
+      fc.asyncProperty(
+        fc.array(operation, { maxLength: 14 }),
+        fc.boolean(),
+        async (operations, plansInTurns) => {
+          await using cluster = await SimulatedCluster.of(["n1", "n2", "n3", "n4"], {
+            plansInTurns,
+          });
+          const config = { parallelism: 1, order, failureAction: "continue" } as const;
+          const spec = { updateConfig: config, rollbackConfig: config };
+          const task = { placement: { constraints: ["node.labels.closed!=yes"] } };
+          const ports = [makePort()];
+          await cluster.createService({ id: "s", replicas: REPLICAS, ports, spec, task });
+          const watch = new Watch(cluster);
+          cluster.store.subscribe(() => watch.onEvent());
+          for (const [number, each] of operations.entries()) {
+            cluster.turnsMax = each.turnsMax;
+            await apply(cluster, each, number);
+            await cluster.settle();
+          }
+          assert.ok(watch.most <= missing, `${watch.most} were missing`);
+        },
+      ),
+      { numRuns: 80, examples: [[FAILS_WHILE_SCALED, true]] },
     );
   });
 

@@ -32,36 +32,40 @@ const BACK_AND_FORTH: readonly Operation[] = [
 
 test("stop-first never runs two tasks of a slot at once, and the last available image runs in the end", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(operation, { maxLength: 14 }), async (operations) => {
-      await using cluster = await SimulatedCluster.of(NODES);
-      const config = { parallelism: 1, order: "stop-first", failureAction: "continue" } as const;
-      await cluster.createService({
-        id: "s",
-        replicas: REPLICAS,
-        ports: [makePort()],
-        spec: { updateConfig: config, rollbackConfig: config },
-        task: { containerSpec: { image: "v0" } },
-      });
-      let most = 0;
-      cluster.store.subscribe(() => {
-        const tasks = cluster.store.view().tasksOfService("s");
-        const running = tasks.filter(({ status }) => status.state === "running");
-        most = Math.max(most, running.length - new Set(running.map(({ slot }) => slot)).size);
-      });
-      for (const each of operations) {
-        cluster.turnsMax = each.turnsMax;
-        await apply(cluster, each);
+    fc.asyncProperty(
+      fc.array(operation, { maxLength: 14 }),
+      fc.boolean(),
+      async (operations, plansInTurns) => {
+        await using cluster = await SimulatedCluster.of(NODES, { plansInTurns });
+        const config = { parallelism: 1, order: "stop-first", failureAction: "continue" } as const;
+        await cluster.createService({
+          id: "s",
+          replicas: REPLICAS,
+          ports: [makePort()],
+          spec: { updateConfig: config, rollbackConfig: config },
+          task: { containerSpec: { image: "v0" } },
+        });
+        let most = 0;
+        cluster.store.subscribe(() => {
+          const tasks = cluster.store.view().tasksOfService("s");
+          const running = tasks.filter(({ status }) => status.state === "running");
+          most = Math.max(most, running.length - new Set(running.map(({ slot }) => slot)).size);
+        });
+        for (const each of operations) {
+          cluster.turnsMax = each.turnsMax;
+          await apply(cluster, each);
+          await cluster.settle();
+        }
+        cluster.turnsMax = undefined;
+        for (const obstacles of [cluster.slow, cluster.pulled, cluster.missing]) obstacles.clear();
         await cluster.settle();
-      }
-      cluster.turnsMax = undefined;
-      for (const obstacles of [cluster.slow, cluster.pulled, cluster.missing]) obstacles.clear();
-      await cluster.settle();
-      for (let waits = 0; waits < 4; waits++) await cluster.advance(5_000);
-      const wanted = cluster.store.view().get("service", "s")?.spec.taskTemplate.containerSpec;
-      const images = cluster.running("s").map(({ spec }) => spec.containerSpec.image);
-      assert.deepEqual([images, most], [Array(REPLICAS).fill(wanted?.image), 0]);
-    }),
-    { numRuns: 60, examples: [[BACK_AND_FORTH.slice()]] },
+        for (let waits = 0; waits < 4; waits++) await cluster.advance(5_000);
+        const wanted = cluster.store.view().get("service", "s")?.spec.taskTemplate.containerSpec;
+        const images = cluster.running("s").map(({ spec }) => spec.containerSpec.image);
+        assert.deepEqual([images, most], [Array(REPLICAS).fill(wanted?.image), 0]);
+      },
+    ),
+    { numRuns: 60, examples: [false, true].map((each) => [BACK_AND_FORTH.slice(), each]) },
   );
 });
 

@@ -1,7 +1,6 @@
 /** The data that each step of a plan needs: the service, the nodes, and the time. */
 
 import type { NodeID } from "../../base/ids.ts";
-import { CHANGES_PER_PASS } from "../../base/time-budget.ts";
 import { LABELS } from "../../shared/cluster/labels/label-table.ts";
 import type { Node, Service, Task, UpdateConfig } from "../../shared/cluster/objects.ts";
 import { isTaskDirty } from "../../shared/cluster/tasks/task-dirty.ts";
@@ -9,7 +8,7 @@ import type { Snapshot } from "../store/store.ts";
 import type { Delays, Moment } from "./delays.ts";
 
 /** New tasks of one service in one plan. Their creation triggers the next plan, which continues. */
-export const NEW_TASKS_MAX = CHANGES_PER_PASS;
+export const NEW_TASKS_MAX = 5_000;
 
 const DEFAULT_CONFIG: UpdateConfig = { parallelism: 1 };
 

@@ -36,8 +36,8 @@ class Piled {
     });
   }
 
-  static async of(init: ServiceInit = {}): Promise<Piled> {
-    const cluster = await SimulatedCluster.of(["n1", "n2"]);
+  static async of(init: ServiceInit = {}, plansInTurns = false): Promise<Piled> {
+    const cluster = await SimulatedCluster.of(["n1", "n2"], { plansInTurns });
     await cluster.changeNode("n2", { availability: "drain" });
     await cluster.createService({ replicas: 4, ports: [makePort()], ...init, id: "s" });
     const piled = new Piled(cluster);
@@ -95,12 +95,13 @@ class Piled {
   }
 }
 
-for (const [name, init] of [
-  ["a published service", {}],
-  ["a service without ports", { ports: [] }],
+for (const [name, init, plansInTurns] of [
+  ["a published service", {}, false],
+  ["a service without ports", { ports: [] }, false],
+  ["a large service", {}, true],
 ] as const) {
   test(`the tasks of ${name} move one at a time, successor first`, async () => {
-    await using piled = await Piled.of(init);
+    await using piled = await Piled.of(init, plansInTurns);
     await piled.begin();
     assert.equal(piled.cluster.spread("s"), "n1:4 n2:1");
     await piled.finish();

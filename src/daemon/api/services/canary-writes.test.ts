@@ -27,8 +27,12 @@ const onFailure = (failureAction: "rollback" | "continue") => ({
 const V1 = "v1 v1 v1";
 
 /** Three tasks of the image v1 on three nodes. */
-async function web(spec: Partial<ServiceSpec> = {}, task: Partial<TaskSpec> = {}) {
-  const cluster = await SimulatedCluster.of(["n1", "n2", "n3"]);
+async function web(
+  spec: Partial<ServiceSpec> = {},
+  task: Partial<TaskSpec> = {},
+  plansInTurns = false,
+) {
+  const cluster = await SimulatedCluster.of(["n1", "n2", "n3"], { plansInTurns });
   await cluster.createService({
     id: "web",
     name: "web",
@@ -90,7 +94,7 @@ for (const order of ["stop-first", "start-first"] as const) {
   for (const mode of [replicas(3).mode, { global: {} }]) {
     test(`an update waits after one more task until it is promoted: ${Object.keys(mode).join()}, ${order}`, async () => {
       const spec = { mode, updateConfig: { parallelism: 1, order } };
-      await using it = await web(spec);
+      await using it = await web(spec, {}, order === "start-first");
       await it.setImage("v2");
       const [before, canary] = [it.ids(), it.canary()];
       await it.cluster.restart();

@@ -2,7 +2,7 @@
  * Jobs: each slot or node runs one task to its end in each iteration. A change of the service or its schedule's
  * time begins a new iteration. A job's task has the desired state RUNNING like any other, and users see Docker's COMPLETE.
  */
-
+import type { InParts } from "../../../base/in-parts.ts";
 import { isTaskStateAtLeast, isTerminal, type Task } from "../../../shared/cluster/objects.ts";
 import { sameValue } from "../../../shared/cluster/same-value.ts";
 import { isOver, isWanted } from "../../../shared/cluster/tasks/task-lifecycle.ts";
@@ -14,7 +14,6 @@ import {
   NEW_TASKS_MAX,
   type PlacementRules,
   type ServiceContext,
-  type Step,
 } from "../service-context.ts";
 import { firstTask } from "../slots/new-tasks.ts";
 import { planSlots } from "../slots/plan-slots.ts";
@@ -28,7 +27,10 @@ import { allowsOverlap, isBetweenRuns } from "./scheduled-runs.ts";
 const NAMESAKE_LOOK_MS = 500;
 
 /** Plans the tasks of a job. */
-export const jobStep: Step = (context, known) => {
+export function* jobStep(
+  context: ServiceContext,
+  known: readonly Task[],
+): InParts<readonly Task[]> {
   const { spec } = context.service;
   const isGlobal = spec.mode.globalJob !== undefined;
   const rules = isGlobal ? globalRules(context, []) : replicatedRules(context);
@@ -41,15 +43,17 @@ export const jobStep: Step = (context, known) => {
   const past = tasks
     .filter((task) => !isCurrent(context, task))
     .map((task) => (mayFinish(task) ? task : retired(task)));
+  yield;
   const isRepair: Limits = ({ kind }) => kind !== "outdated" && kind !== "startable";
   const repaired = [
     ...past,
     ...planSlots({ ...context, tasks: current, rules }, slotsOf(current), isRepair),
   ];
+  yield;
   const begin = isGlobal ? beginOnNodes : beginSlots;
   const begun = isBetweenRuns(context.service) ? [] : begin(context, repaired);
   return startStep(context, [...repaired, ...begun], rules);
-};
+}
 
 /** Whether the job was written again without a change, as by a deploy of the same file. That stops no task. */
 function isRepeatedUnchanged(context: ServiceContext, task: Task): boolean {

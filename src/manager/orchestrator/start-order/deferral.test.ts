@@ -70,7 +70,7 @@ for (const [mode, count] of [
   [{ globalJob: {} }, 2],
 ] as const) {
   test(`the tasks of ${Object.keys(mode).join()} wait for a service and a job`, async () => {
-    await using cluster = await SimulatedCluster.of(NODES);
+    await using cluster = await SimulatedCluster.of(NODES, { plansInTurns: count === 3 });
     await create(cluster, "app", { after: "db, migrate", mode });
     await create(cluster, "migrate", { mode: JOB });
     assert.equal(

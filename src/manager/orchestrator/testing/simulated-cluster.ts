@@ -59,10 +59,13 @@ export class SimulatedCluster {
   beforeTurn: () => void = () => {};
   /** `settle` ends after this many turns, even with work in progress. */
   turnsMax: number | undefined;
+  readonly #plansInTurns: boolean;
   #loops: Startable;
   readonly #unsubscribe: () => void;
 
-  constructor() {
+  /** With `plansInTurns`, every service is planned like a large one. */
+  constructor({ plansInTurns = false } = {}) {
+    this.#plansInTurns = plansInTurns;
     this.#loops = this.#start();
     this.#unsubscribe = this.store.subscribe((event) => {
       for (const change of event.changes) checkChange(change);
@@ -70,8 +73,11 @@ export class SimulatedCluster {
     });
   }
 
-  static async of(nodes: readonly string[]): Promise<SimulatedCluster> {
-    const cluster = new SimulatedCluster();
+  static async of(
+    nodes: readonly string[],
+    init: ConstructorParameters<typeof SimulatedCluster>[0] = {},
+  ): Promise<SimulatedCluster> {
+    const cluster = new SimulatedCluster(init);
     await cluster.store.update((tx) => {
       tx.put("cluster", makeCluster());
       tx.put("network", makeNetwork());
@@ -223,6 +229,7 @@ export class SimulatedCluster {
       clock: this.clock,
       log: silentLogger,
       hostRoutes: () => [],
+      ...(this.#plansInTurns ? { tasksAtOnceMax: 0 } : {}),
     });
   }
 
