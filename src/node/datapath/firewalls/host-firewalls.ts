@@ -13,7 +13,7 @@ import {
   repairOf,
 } from "./accept-rules.ts";
 import { type EngineRules, type Forwarding, readEngineRules } from "./engine-firewall.ts";
-import { changeTable, type FilterTable, FilterTables } from "./filter-table.ts";
+import { changeTable, type FilterTable, FilterTables, USER_CHAIN } from "./filter-table.ts";
 import type { Firewalld } from "./firewalld.ts";
 import { readFirewalld, trustLinks, untrustLinks } from "./firewalld.ts";
 import { LegacyTables } from "./legacy-tables.ts";
@@ -140,9 +140,13 @@ export class HostFirewalls {
   }
 }
 
-/** A table has two scopes that need Weft's rules independently: incoming and forwarded packets. */
-function scopeOf({ program }: FilterTable, chain: string): string {
-  return `${program} ${chain === "INPUT" ? "input" : "forward"}`;
+/**
+ * A table has two scopes that need Weft's rules independently: incoming and forwarded packets. A starting Engine makes
+ * DOCKER-USER late. That begins a new scope, because the rules for this chain were never there.
+ */
+function scopeOf({ program, chains }: FilterTable, chain: string): string {
+  if (chain === "INPUT") return `${program} input`;
+  return `${program} ${chains.has(USER_CHAIN) ? USER_CHAIN : "forward"}`;
 }
 
 function scopesOf(table: FilterTable): readonly string[] {
