@@ -106,6 +106,7 @@ const LONGEST_FIRST = [
   "test/soak/slow/seed.test.ts",
   ...[
     "floating",
+    "patch-day",
     "images",
     "host-names",
     "any-task",
@@ -133,6 +134,7 @@ const LONGEST_FIRST = [
   ".weft-lab/modules/dispatcher.test.ts",
   ".weft-lab/modules/agent.test.ts",
   "test/sim/cluster/seeds.test.ts",
+  "test/sim/explorer/pairs.test.ts",
   "test/sim/cluster/units/units.test.ts",
 ];
 /** The directory for the generated files that import a module's tests. */
