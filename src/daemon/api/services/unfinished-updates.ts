@@ -26,7 +26,7 @@ import { hasSamePorts, withCanary } from "./canary-writes.ts";
  * During an unfinished update, these rules apply instead:
  *
  * 1. A write that needs no other tasks continues the update. It also resumes a paused update, unless it only scales.
- * 2. A version that does not work everywhere never becomes the previous one. A rollback would give it to all tasks.
+ * 2. An unproven version does not become the previous one if a rollback to it could do harm: see `isSkipped`.
  */
 export function afterWrite(
   snapshot: Snapshot,
@@ -45,16 +45,30 @@ export function afterWrite(
       : needsSameTasks(before.spec, written.spec);
   if (continues) return continued(before, written);
   if (isProven) return withCanary(snapshot, before, written);
-  // After a rollback, the previous spec is the one that the user has rejected.
-  const isRollback = before.updateStatus?.state === "rollback_paused";
-  const service = withCanary(
-    snapshot,
-    before,
-    isRollback ? written : withPreviousOf(before, written),
-  );
+  const target = isSkipped(before, written.spec) ? withPreviousOf(before, written) : written;
+  const service = withCanary(snapshot, before, target);
   // The version has to be judged even if all slots have it already, so that none is outdated.
   const hasTasks = slotsOf(snapshot.tasksOfService(before.id)).length > 0;
   return hasTasks && !hasCanary ? { ...service, updateStatus: updateInProgress(now) } : service;
+}
+
+/**
+ * Whether a rollback has to skip the unproven version that `next` replaces. That holds if the version has failed or is
+ * repeated, or if Weft would return to it by itself. Otherwise a rollback undoes one deploy, as scripts expect.
+ */
+function isSkipped(before: Service, next: ServiceSpec): boolean {
+  const { state, failedTasks } = before.updateStatus ?? {};
+  // After a rollback, the previous spec is the one that the user has rejected.
+  if (state === "rollback_paused") return false;
+  if (
+    state === "paused" ||
+    failedTasks !== undefined ||
+    isSameTemplate(before.spec.taskTemplate, next.taskTemplate)
+  )
+    return true;
+  const hasCanary =
+    canaryWaitOf(before) !== undefined || LABELS.canary.of(next.labels) !== undefined;
+  return hasCanary || next.updateConfig?.failureAction === "rollback";
 }
 
 /** Whether an update is running or about to start. */

@@ -18,7 +18,7 @@ import {
   type SlotOrNode,
 } from "../service-context.ts";
 import { failuresBefore, hasFailed } from "../slots/restart-counts.ts";
-import { byAge, isWell } from "../slots/slots.ts";
+import { byAge, isServing, isWell } from "../slots/slots.ts";
 import { needsSpareNodes } from "./pace.ts";
 import { isSteady } from "./proof.ts";
 
@@ -70,6 +70,10 @@ export function stableService(
   };
 }
 
+function isStableService({ snapshot, service }: ServiceContext): boolean {
+  return snapshot.get("service", service.id)?.specVersion.index !== service.specVersion.index;
+}
+
 function keptVersion(context: ServiceContext, task: Task): TaskVersion | undefined {
   const { service, deadlines, mustWait } = context;
   if (!isDirty(context, task)) return undefined;
@@ -112,15 +116,22 @@ const versionsInUse = onceForEach((context: ServiceContext) => {
   const isLatestSteady = wanted.some(
     (task) => !isDirty(context, task) && isSteady(service, task, deadlines.nowMs),
   );
-  const earlier = wanted.find((task) => isWell(task) && isDirty(context, task));
+  // The previous spec may be that of an abandoned update. The oldest version that still serves is the best proven one.
+  const [earlier] = wanted
+    .filter((task) => isServing(task, context.nodes) && isDirty(context, task))
+    .sort((a, b) => a.specVersion.index - b.specVersion.index);
   const state = service.updateStatus?.state;
   // After a rollback the previous spec is the rejected one.
   if (state === "rollback_paused")
     return { isLatestSteady, stable: isLatestSteady ? undefined : earlier };
   // An update stays paused after a passing failure, even if all slots work with its version.
   const hasRecovered = state === "paused" && isLatestSteady && earlier === undefined;
-  const isLatestStable = state === "rollback_started" || hasRecovered || wanted.length === 0;
-  return { isLatestSteady, stable: isLatestStable ? undefined : previousVersion(service, tasks) };
+  const isLatestStable =
+    state === "rollback_started" || hasRecovered || wanted.length === 0 || isStableService(context);
+  return {
+    isLatestSteady,
+    stable: isLatestStable ? undefined : (earlier ?? previousVersion(service, tasks)),
+  };
 });
 
 function previousVersion(

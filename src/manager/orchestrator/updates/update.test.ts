@@ -634,7 +634,7 @@ test("replacements in progress still count after scaling, so no more tasks stop 
     const mode = { replicated: { replicas: count } };
     await cluster.updateService("s", (spec) => ({ ...spec, mode }));
     await cluster.settle();
-    assert.equal(cluster.running("s").length, replicas - 1);
+    assert.equal(images(cluster), `v1:${count - 1}`);
   }
 });
 
