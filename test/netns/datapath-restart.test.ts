@@ -444,7 +444,7 @@ describe("a running mesh", { skip: whyNot() }, () => {
     const host = lab.host("h3");
     const rules = await host.run("iptables-save", "-t", "filter");
     await host.run("iptables", "-F");
-    await host.run("iptables", "-X", "DOCKER-USER");
+    for (const chain of ["DOCKER", "DOCKER-USER"]) await host.run("iptables", "-X", chain);
     await host.audit();
     const { problems } = await host.apply(mesh.view(host));
     assert.match(problems.join(), /FORWARD policy DROP.*start the Docker Engine again/);
