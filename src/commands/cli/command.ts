@@ -18,5 +18,5 @@ export interface Command {
   run(words: readonly string[], loadCommands: LoadCommands): Promise<number>;
 }
 
-export type NamedCommand = readonly [name: string, command: Command];
+export type NamedCommand = readonly [name: string, command: Command, group: string];
 export type LoadCommands = () => Promise<readonly NamedCommand[]>;

@@ -1,13 +1,15 @@
 /** docs/reference/commands.md: every command with its help text. */
 import type { NamedCommand } from "../command.ts";
-import { commandHelp } from "./help.ts";
+import { commandHelp, inGroups } from "./help.ts";
 import { code, GENERATED, table } from "./markdown.ts";
 
 export function commandsDocument(commands: readonly NamedCommand[]): string {
-  const rows = commands.map(([name, { summary }]) => [
-    `[${code(`weft ${name}`)}](#weft-${name})`,
-    summary,
-  ]);
+  const tables = inGroups(commands).map(([group, members]) =>
+    table(
+      [group, "Purpose"],
+      members.map(([name, { summary }]) => [`[${code(`weft ${name}`)}](#weft-${name})`, summary]),
+    ),
+  );
   const sections = commands.map(
     ([name, command]) => `## weft ${name}\n\n\`\`\`text\n${commandHelp(name, command)}\`\`\`\n`,
   );
@@ -15,7 +17,7 @@ export function commandsDocument(commands: readonly NamedCommand[]): string {
 
 ${GENERATED} Services, stacks, nodes and networks are managed with Docker's own CLI.
 
-${table(["Command", "Purpose"], rows)}
+${tables.join("\n\n")}
 
 ${sections.join("\n")}`;
 }

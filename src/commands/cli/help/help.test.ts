@@ -33,7 +33,17 @@ test("a command's help has its usage, options, exit statuses and examples", () =
 
 test("all help texts fit a terminal of 100 columns", async () => {
   const commands = await loadCommands();
-  const texts = [overviewHelp(commands), ...commands.map((command) => commandHelp(...command))];
+  const texts = [
+    overviewHelp(commands),
+    ...commands.map(([name, command]) => commandHelp(name, command)),
+  ];
   const wide = texts.flatMap((text) => text.split("\n")).filter((line) => line.length > 100);
   assert.deepEqual(wide, []);
+});
+
+test("the overview begins with the daily commands, and lists each command once", async () => {
+  const commands = await loadCommands();
+  const text = overviewHelp(commands);
+  assert.match(text, /\[OPTIONS\]\n\nDaily work:\n {2}why /);
+  for (const [name] of commands) assert.equal(text.split(`\n  ${name}  `).length, 2, name);
 });

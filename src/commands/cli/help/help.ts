@@ -5,17 +5,19 @@ import { type OptionSpec, type OptionTable, variableNotes } from "../options/opt
 /** No line is longer than this. */
 const COLUMNS = 100;
 
-export const INTRODUCTION = "Weft publishes a service's port on every node of a cluster.";
+export const INTRODUCTION = "Weft runs Docker's services and stacks on a cluster of hosts.";
 
 export function overviewHelp(commands: readonly NamedCommand[]): string {
   const width = Math.max(...commands.map(([name]) => name.length)) + 2;
-  const rows = commands.map(([name, { summary }]) => `  ${name.padEnd(width)}${summary}`);
+  const groups = inGroups(commands).map(([group, members]) => {
+    const rows = members.map(([name, { summary }]) => `  ${name.padEnd(width)}${summary}`);
+    return [`${group}:`, ...rows].join("\n");
+  });
   return `${INTRODUCTION}
 
 Usage: weft COMMAND [OPTIONS]
 
-Commands:
-${rows.join("\n")}
+${groups.join("\n\n")}
 
 Services, nodes and networks are managed with Docker's own CLI:
   docker -H unix:///run/weft.sock swarm init
@@ -23,6 +25,12 @@ Services, nodes and networks are managed with Docker's own CLI:
 
 'weft COMMAND --help' describes a command.
 `;
+}
+
+export function inGroups(
+  commands: readonly NamedCommand[],
+): readonly (readonly [group: string, members: readonly NamedCommand[]])[] {
+  return [...Map.groupBy(commands, ([, , group]) => group)];
 }
 
 export function commandHelp(name: string, command: Command): string {

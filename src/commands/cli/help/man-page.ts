@@ -1,7 +1,7 @@
 /** The manual page weft(8), from the same tables as the help texts. Pure. */
 import type { Command, NamedCommand } from "../command.ts";
 import { type OptionTable, variableNotes } from "../options/options.ts";
-import { INTRODUCTION, optionSyntax, usageOf } from "./help.ts";
+import { INTRODUCTION, inGroups, optionSyntax, usageOf } from "./help.ts";
 
 const FILES: Readonly<Record<string, string>> = {
   "/etc/weft/config.json": "The daemon's options, as one JSON object.",
@@ -10,7 +10,10 @@ const FILES: Readonly<Record<string, string>> = {
 };
 
 export function manPage(commands: readonly NamedCommand[], version: string): string {
-  const names = commands.map(([name, { summary }]) => tagged(bold(`weft ${name}`), summary));
+  const names = inGroups(commands).flatMap(([group, members]) => [
+    `.SS ${group}`,
+    ...members.map(([name, { summary }]) => tagged(bold(`weft ${name}`), summary)),
+  ]);
   const files = Object.entries(FILES).map(([path, meaning]) => tagged(bold(path), meaning));
   return [
     `.TH WEFT 8 "" "Weft ${version}" "System Administration"`,
