@@ -60,6 +60,7 @@ main() {
     deps) install_modules; link_node; return ;;
     *) fail "unknown argument $1; it takes none, 'test', 'slow', 'release', 'machines', 'soak', 'bench' or 'deps'" ;;
   esac
+  case "${1:-}" in test | slow | release | soak) install_new_engine ;; esac
   install_etcd
   install_modules
   link_node
@@ -191,6 +192,14 @@ install_etcd() {
   say "Fetching etcd for clusters with several managers (11 MB)"
   scripts/fetch-etcd.sh "$(dpkg --print-architecture)" .weft-lab ||
     say "etcd could not be fetched. Without it this host can be the only manager, or a worker. Run this again"
+}
+
+# --- Debian's newest Docker Engine -----------------------------------------
+
+install_new_engine() {
+  local directory
+  directory=$(scripts/new-engine.sh) || fail "Debian's newest Docker Engine could not be fetched; the output is above."
+  say "Some hosts of the tests run $("$directory/dockerd" --version)"
 }
 
 # --- Docker's newest CLI ---------------------------------------------------

@@ -1,6 +1,7 @@
 /** A host of the lab: a machine with a Docker Engine and a Weft daemon, both with their default settings. */
-import { createReadStream } from "node:fs";
-import { join } from "node:path";
+import { createReadStream, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { recordOf } from "../base/data/decode.ts";
 import { ConflictError } from "../base/errors.ts";
 import { REPOSITORY } from "./directories.ts";
 import { DOCKER_CLIS } from "./docker-clis.ts";
@@ -10,7 +11,13 @@ import { type ImageName, imageArchive } from "./images.ts";
 import { Machine } from "./machine.ts";
 import { PATIENCE } from "./patience.ts";
 import { NetworkOf, type Place } from "./place.ts";
-import { lastLines, type RunOptions, type RunResult, type Service } from "./process.ts";
+import {
+  labEnvironment,
+  lastLines,
+  type RunOptions,
+  type RunResult,
+  type Service,
+} from "./process.ts";
 import { SocketUnit } from "./socket-unit.ts";
 import { traced } from "./trace.ts";
 import { underUnit } from "./under-unit.ts";
@@ -91,6 +98,11 @@ export class Host extends Machine {
     return parseJson(await this.engineOk(args, options));
   }
 
+  /** Whether the host runs the new Engine, with containerd's image store (engines.ts). */
+  get hasNewEngine(): boolean {
+    return this.init.newEngine !== undefined;
+  }
+
   get engineRunning(): boolean {
     return this.#engine?.running === true;
   }
@@ -107,8 +119,9 @@ export class Host extends Machine {
   async startEngine(): Promise<void> {
     if (this.engineRunning) throw new ConflictError(`the Engine of ${this.name} already runs`);
     await traced(`${this.name}: Engine up`, async () => {
-      const argv = ["dockerd", ...(PATIENCE > 1 ? await this.#startContainerd() : [])];
-      const engine = await this.spawn(argv, { name: "engine" });
+      const hasService = this.hasNewEngine || PATIENCE > 1;
+      const argv = ["dockerd", ...(hasService ? await this.#startContainerd() : [])];
+      const engine = await this.spawn(argv, { name: "engine", env: this.#engineEnv() });
       this.#engine = engine;
       await answering("dockerd", engine, this.engineSocket, ENGINE_START_MS);
     });
@@ -117,12 +130,34 @@ export class Host extends Machine {
   /** Starts containerd as Debian's unit does. The Engine gives a containerd of its own only 15 s to start. */
   async #startContainerd(): Promise<readonly string[]> {
     if (this.#containerd?.running !== true) {
-      const containerd = await this.spawn(["containerd"], { name: "containerd" });
+      // The log also has the lines of earlier boots.
+      const earlier = this.#containerd?.output().length ?? 0;
+      const containerd = await this.spawn(["containerd"], {
+        name: "containerd",
+        env: this.#engineEnv(),
+      });
       this.#containerd = containerd;
-      const isUp = () => !containerd.running || containerd.output().includes("successfully booted");
-      await until(isUp, { what: `containerd of ${this.name} to start` });
+      const isUp = () =>
+        !containerd.running || containerd.output().includes("successfully booted", earlier);
+      await until(isUp, {
+        what: `containerd of ${this.name} to start`,
+        timeoutMs: ENGINE_START_MS,
+      });
     }
     return ["--containerd", CONTAINERD_SOCKET];
+  }
+
+  #engineEnv(): Readonly<Record<string, string>> {
+    const { newEngine } = this.init;
+    return newEngine === undefined ? {} : { PATH: `${newEngine}:${labEnvironment()["PATH"]}` };
+  }
+
+  /** Adds settings to the Engine's daemon.json. They apply from its next start or reload. */
+  configureEngine(settings: Readonly<Record<string, unknown>>): void {
+    const file = this.path("/etc/docker/daemon.json");
+    const present = existsSync(file) ? recordOf(JSON.parse(readFileSync(file, "utf8"))) : {};
+    if (!existsSync(dirname(file))) mkdirSync(dirname(file));
+    writeFileSync(file, JSON.stringify({ ...present, ...settings }));
   }
 
   /** Stops the Engine as an init system does. The Engine stops its containers first. */
@@ -147,7 +182,7 @@ export class Host extends Machine {
     const archives = await Promise.all(names.map(imageArchive));
     const dataDir = join(this.init.dataDir, "docker");
     const stock = stockOf(archives, this.init.root);
-    await takeStock(stock, dataDir);
+    if (!this.hasNewEngine) await takeStock(stock, dataDir);
     await this.startEngine();
     await this.loadImages(names);
     await keepStock(stock, dataDir);

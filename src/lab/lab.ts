@@ -5,6 +5,7 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { InvalidParameterError, NotFoundError } from "../base/errors.ts";
 import { type LabDirectories, makeDirectories } from "./directories.ts";
+import { type Engines, enginesInTurn, NEW_ENGINE_CONFIG, NEW_ENGINE_ETC } from "./engines.ts";
 import { cleanUpAtExit } from "./exit.ts";
 import { Host } from "./host.ts";
 import type { ImageName } from "./images.ts";
@@ -25,6 +26,8 @@ export interface LabInit {
   readonly ipv6?: boolean;
   /** The Debian releases of the hosts, in turn (releases.ts); this machine's by default. */
   readonly releases?: readonly Release[];
+  /** The hosts' Docker Engines (engines.ts). A host of another release always has that release's. */
+  readonly engines?: Engines;
   /** Whether the hosts are fresh systems of these releases that can boot, and see none of this machine's files. */
   readonly isFresh?: boolean;
   /** Whether each host has a user namespace, as an unprivileged LXC container does. */
@@ -75,9 +78,11 @@ export class Lab implements AsyncDisposable {
       init.releases?.map((release) => rootOf(release, { isFresh: init.isFresh === true })) ??
         releasesAskedFor().map((release) => rootOf(release, { hasTestPrograms: true })),
     );
+    const newEngines = await enginesInTurn(init.engines);
     const directories = makeDirectories();
     const lan = await Lan.create(join(directories.runDir, "lan.log"), { ipv6: init.ipv6 === true });
-    const lab = new Lab(directories, lan, makeMachines(directories, lan, { ...init, roots }));
+    const machines = makeMachines(directories, lan, { ...init, roots, newEngines });
+    const lab = new Lab(directories, lan, machines);
     try {
       await traced(`start lab ${lab.id}`, () => lab.#boot(init));
       return lab;
@@ -151,32 +156,37 @@ interface LabMachines {
 
 interface MachinesInit extends LabInit {
   readonly roots: readonly (string | undefined)[];
+  readonly newEngines: readonly (string | undefined)[];
 }
 
 function makeMachines(directories: LabDirectories, lan: Lan, init: MachinesInit): LabMachines {
   const hosts = named("n", init.hosts ?? 3, FIRST_HOST);
   const clients = named("c", init.clients ?? 1, FIRST_CLIENT);
   const neighbours = [...hosts, ...clients];
-  const machineInit = (machine: Neighbour): MachineInit => {
+  const machineInit = (machine: Neighbour, isNew = false): MachineInit => {
     const runDir = join(directories.runDir, machine.name);
     const dataDir = join(directories.dataDir, machine.name);
     mkdirSync(runDir, { recursive: true });
     mkdirSync(dataDir, { recursive: true });
     const engineConfig = {
       ...(init.registry === undefined ? {} : REGISTRY_ENGINE_CONFIG),
+      ...(isNew ? NEW_ENGINE_CONFIG : {}),
       ...init.engineConfig,
     };
     const etc =
       Object.keys(engineConfig).length === 0
         ? {}
-        : { "docker/daemon.json": JSON.stringify(engineConfig) };
+        : { "docker/daemon.json": JSON.stringify(engineConfig), ...(isNew ? NEW_ENGINE_ETC : {}) };
     return { ...machine, labId: directories.id, runDir, dataDir, lan, neighbours, etc };
   };
   return {
     hosts: hosts.map((host, at) => {
       const root = init.roots[at % init.roots.length];
       const { isFresh: isIsolated, isUnprivileged } = init;
-      return new Host({ ...machineInit(host), root, isIsolated, isUnprivileged });
+      const newEngine =
+        root === undefined ? init.newEngines[at % init.newEngines.length] : undefined;
+      const machine = machineInit(host, newEngine !== undefined);
+      return new Host({ ...machine, root, newEngine, isIsolated, isUnprivileged });
     }),
     clients: clients.map((client) => new Machine(machineInit(client))),
   };

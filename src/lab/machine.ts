@@ -29,6 +29,8 @@ export interface MachineInit {
   readonly neighbours: readonly Neighbour[];
   /** A root file system in place of this machine's files. */
   readonly root?: string | undefined;
+  /** The directory of the new Engine's programs (engines.ts), if the machine runs that one. */
+  readonly newEngine?: string | undefined;
   /** With `root`: whether the lab's machine sees no files of the real one. */
   readonly isIsolated?: boolean | undefined;
   /** Whether the machine has a user namespace, as an unprivileged LXC container does. */
@@ -184,6 +186,7 @@ export class Machine implements Place {
       runDir: join(own, "run"),
       layersDir: join(own, "layers"),
       dockerDir: join(dataDir, "docker"),
+      containerdDir: join(dataDir, "containerd"),
       weftDir: join(dataDir, "weft"),
     };
     rmSync(dirs.runDir, { recursive: true, force: true });

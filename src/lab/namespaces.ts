@@ -38,8 +38,8 @@ exec unshare --user sh -c 'until grep -q . /proc/self/uid_map; do sleep 0.01; do
 `;
 
 /**
- * The holder's second part, inside the new namespaces. Arguments: host name; the machine's run, docker and weft
- * directories; a directory for the overlay layers; a root file system or ""; the number of shared directories, and
+ * The holder's second part, inside the new namespaces. Arguments: host name; the machine's run, docker, containerd and
+ * weft directories; a directory for the overlay layers; a root file system or ""; the number of shared directories, and
  * their paths; then the pairs as above.
  * A machine's changes to /etc, /opt, /var/lib and /var/log stay in an overlay. With a root file system, the overlay
  * covers all files.
@@ -51,9 +51,9 @@ set -eu
 mount() { busybox mount "$@"; }
 umount() { busybox umount "$@"; }
 mkdir() { busybox mkdir "$@"; }
-hostname "$1"; run=$2 docker=$3 weft=$4 layers=$5 system=$6 shared=$7; shift 7
+hostname "$1"; run=$2 docker=$3 containerd=$4 weft=$5 layers=$6 system=$7 shared=$8; shift 8
 mount -t tmpfs -o mode=755 lab "$layers"
-mkdir "$layers/docker" "$layers/weft" "$layers/cgroup" "$layers/work"
+mkdir "$layers/docker" "$layers/containerd" "$layers/weft" "$layers/cgroup" "$layers/work"
 root=""
 if [ -n "$system" ]; then
   root=$layers/root
@@ -69,6 +69,7 @@ count=$(($# / 2)) cgroups=""; i=0
 while [ "$i" -lt "$count" ]; do i=$((i + 1)); cgroups="$cgroups $layers/cgroup/$i"; done
 [ -z "$cgroups" ] || mkdir $cgroups
 mount --bind "$docker" "$layers/docker"
+mount --bind "$containerd" "$layers/containerd"
 mount --bind "$weft" "$layers/weft"
 for cgroup in $cgroups; do
   # Version 2 lets no process stay in a group that hands controllers down: the holder steps aside.
@@ -92,8 +93,9 @@ if [ -z "$root" ]; then
     mount -t overlay -o "lowerdir=$path,upperdir=$layers/$name,workdir=$layers/work/$name" lab "$path"
   done
 fi
-mkdir -p "$root/var/lib/docker" "$root/var/lib/weft"
+mkdir -p "$root/var/lib/docker" "$root/var/lib/containerd" "$root/var/lib/weft"
 mount --move "$layers/docker" "$root/var/lib/docker"
+mount --move "$layers/containerd" "$root/var/lib/containerd"
 mount --move "$layers/weft" "$root/var/lib/weft"
 [ -n "$root" ] || umount -l "$layers"
 # A user namespace may only cover the mounts that it has inherited.
@@ -121,6 +123,7 @@ export interface NamespacesInit {
   readonly hostname: string;
   readonly runDir: string;
   readonly dockerDir: string;
+  readonly containerdDir: string;
   readonly weftDir: string;
   readonly layersDir: string;
   readonly cgroups: readonly { readonly from: string; readonly at: string }[];
@@ -152,7 +155,8 @@ export class Namespaces {
     const joining = ["sh", "-c", JOIN_CGROUPS, "join-cgroups", ...binds, "--"];
     const shared = init.root === undefined || init.isIsolated === true ? [] : SHARED;
     const system = [init.root ?? "", `${shared.length}`, ...shared];
-    const dirs = [init.runDir, init.dockerDir, init.weftDir, init.layersDir, ...system];
+    const data = [init.dockerDir, init.containerdDir, init.weftDir];
+    const dirs = [init.runDir, ...data, init.layersDir, ...system];
     const file = join(dirname(init.logFile), "set-up.sh");
     writeFileSync(file, SET_UP);
     const script = ["sh", file, init.hostname, ...dirs, ...binds];

@@ -189,7 +189,7 @@ async function aptSettings(): Promise<string> {
 }
 
 /** For programs that download from the mirror. */
-function mirrorOptions(): RunOptions {
+export function mirrorOptions(): RunOptions {
   const { http_proxy: proxy } = process.env;
   return { timeoutMs: BUILD_MS, env: proxy === undefined ? {} : { http_proxy: proxy } };
 }

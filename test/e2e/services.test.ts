@@ -33,7 +33,11 @@ describe("services", { skip: (await labUnavailable()) ?? false }, () => {
 
   before(async () => {
     const mixed = await mixedReleases();
-    const lab = await Lab.create({ ...mixed, images: ["nginx", "busybox", "dns-cache"] });
+    const lab = await Lab.create({
+      ...mixed,
+      images: ["nginx", "busybox", "dns-cache"],
+      engines: "mixed",
+    });
     swarm = new Swarm(lab);
     // The Engine creates rules with its first container. They are not Weft's.
     const first = ["run", "--rm", "busybox", "true"];

@@ -444,8 +444,8 @@ export function restartEngineLive(number: number): Operation {
     `restart the Engine of n${number}, which leaves its containers alone`,
     async (cluster) => {
       const host = cluster.lab.host(number);
-      const config = `mkdir -p /etc/docker && echo '{"live-restore":true}' > /etc/docker/daemon.json`;
-      await host.execOk(["sh", "-c", `${config} && kill -HUP $(cat /var/run/docker.pid)`]);
+      host.configureEngine({ "live-restore": true });
+      process.kill(host.enginePid(), "SIGHUP");
       const isLive = async () =>
         (await host.engineOk(["info", "--format", "{{.LiveRestoreEnabled}}"])).trim() === "true";
       await until(isLive, { what: "the Engine to keep its containers" });

@@ -8,6 +8,7 @@ import { cpSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { MeshAnswer } from "../../src/daemon/api/weft/mesh/mesh-answer.ts";
 import { REPOSITORY } from "../../src/lab/directories.ts";
+import type { Engines } from "../../src/lab/engines.ts";
 import type { Host } from "../../src/lab/host.ts";
 import type { ImageName } from "../../src/lab/images.ts";
 import { Lab } from "../../src/lab/lab.ts";
@@ -25,6 +26,7 @@ export interface SwarmInit {
   readonly images?: readonly ImageName[];
   /** The Debian releases of the hosts, in turn. By default this machine's own. */
   readonly releases?: readonly Release[];
+  readonly engines?: Engines;
   /** Whether the LAN has IPv6 too. */
   readonly ipv6?: boolean;
 }
