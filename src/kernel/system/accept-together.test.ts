@@ -25,7 +25,7 @@ test("clients that connect at the same time are served in the same few turns", a
     rmSync(directory, { recursive: true });
   });
   await once(server, "listening");
-  acceptTogether(server, () => {});
+  acceptTogether(server);
   const clients = Array.from({ length: CLIENTS }, () => {
     const client = connect(path);
     client.end("GET / HTTP/1.0\r\n\r\n");

@@ -9,11 +9,8 @@ import { SOCK_CLOEXEC, SOCK_NONBLOCK } from "./sockets.ts";
 /** The others wait for the next turn, in which earlier connections are served too. */
 const AT_ONCE_MAX = 256;
 
-/**
- * `server` already listens. `onAccepted` gets the connections that Node.js does not count, so `server.close` does not wait
- * for them.
- */
-export function acceptTogether(server: Server, onAccepted: (socket: Socket) => void): void {
+/** `server` already listens. Node.js does not count the further connections, so `server.close` does not wait for them. */
+export function acceptTogether(server: Server): void {
   let isAccepting = false;
   server.on("connection", () => {
     const listening = (server as { readonly _handle?: { readonly fd?: number } })._handle?.fd;
@@ -24,7 +21,6 @@ export function acceptTogether(server: Server, onAccepted: (socket: Socket) => v
       if (fd < 0) break;
       const socket = new Socket({ fd, allowHalfOpen: true });
       socket.setNoDelay();
-      onAccepted(socket);
       server.emit("connection", socket);
     }
     isAccepting = false;

@@ -8,6 +8,7 @@ import { defined } from "../../../base/data/defined.ts";
 import type { LogFields, Logger } from "../../../base/logger.ts";
 import { peerOf } from "../../../kernel/system/peer-credentials.ts";
 import { clientOf } from "../relay/exec-record.ts";
+import { clientSocketOf } from "../request/client-socket.ts";
 import { unversioned } from "../server/router.ts";
 import { changeOf } from "./changed-object.ts";
 
@@ -22,6 +23,8 @@ const LOGGED_PARAMETER =
   /^(name|service|node|volume|address|force|rollback|rotate\w+)=(?!false$|none$)/;
 /** The login UID of a process that no login has started. */
 const NO_LOGIN = "4294967295";
+
+type Request = Pick<IncomingMessage, "method" | "url" | "socket">;
 
 export function logChanges(server: Server, log: Logger, clock: Clock): void {
   const isRepeated = repeatCheck(clock);
@@ -39,6 +42,11 @@ export function logChanges(server: Server, log: Logger, clock: Clock): void {
   };
   server.prependListener("request", onRequest).prependListener("checkContinue", onRequest);
   server.prependListener("upgrade", (request) => log.info("stream", describe(request)));
+  // A build makes hundreds of calls to the same few methods.
+  server.on("grpc", (call: Request) => {
+    const fields = describe(call);
+    if (!isRepeated(JSON.stringify(fields))) log.info("stream", fields);
+  });
 }
 
 function repeatCheck(clock: Clock): (line: string) => boolean {
@@ -51,8 +59,9 @@ function repeatCheck(clock: Clock): (line: string) => boolean {
   };
 }
 
-function describe(request: IncomingMessage): LogFields {
-  const { method, socket } = request;
+function describe(request: Request): LogFields {
+  const { method } = request;
+  const socket = clientSocketOf(request);
   const { path, query } = targetOf(request);
   const parameters = query.split("&").filter((parameter) => LOGGED_PARAMETER.test(parameter));
   return {
@@ -62,7 +71,7 @@ function describe(request: IncomingMessage): LogFields {
   };
 }
 
-function targetOf({ url = "/" }: IncomingMessage): {
+function targetOf({ url = "/" }: Request): {
   readonly path: string;
   readonly query: string;
 } {

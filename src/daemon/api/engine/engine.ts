@@ -9,7 +9,7 @@ import type {
   ServerResponse,
 } from "node:http";
 
-import type { Socket } from "node:net";
+import { Socket } from "node:net";
 import { type Duplex, type Readable, Transform } from "node:stream";
 import { messageOf, UnavailableError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/logger.ts";
@@ -91,7 +91,7 @@ export class Engine {
 
   /** Joins an upgraded connection with a new connection to the Engine. */
   splice(request: IncomingMessage, client: Duplex, head: Buffer, url = request.url ?? "/"): void {
-    const engine = this.#connect();
+    const engine = this.connect(new UpgradedSocket());
     this.#track(client, engine);
     engine.once("connect", () => pipeUpgraded(request, client, head, engine, url));
     engine.on("error", (error) => {
@@ -173,11 +173,12 @@ export class Engine {
     });
   }
 
-  #connect(): Socket {
+  /** Opens a connection for another protocol than HTTP/1. The caller closes it. */
+  connect(socket: Socket = new Socket()): Socket {
     const address = this.#address;
     return address.kind === "unix"
-      ? new UpgradedSocket().connect({ path: engineSocketOf(address.path) })
-      : new UpgradedSocket().connect({ host: address.host, port: address.port });
+      ? socket.connect({ path: engineSocketOf(address.path) })
+      : socket.connect({ host: address.host, port: address.port });
   }
 
   #track(client: Duplex, engine: Duplex): void {

@@ -12,6 +12,7 @@ import type { Service, Task } from "../../../shared/cluster/objects.ts";
 import { taskName } from "../../../shared/cluster/tasks/task-names.ts";
 import { errorHead, jsonOf } from "../engine/engine.ts";
 import type { ApiContext } from "../request/call.ts";
+import { clientSocketOf } from "../request/client-socket.ts";
 import { readBody, sendError, sendJson } from "../request/http.ts";
 import { encodeService, withDefaults } from "../services/service-view.ts";
 import { describeTask } from "../services/tasks.ts";
@@ -153,7 +154,7 @@ export class TaskRelay {
 
   /** The exec's ID gets the task's ID in front, so that each manager finds its node. It ends with this daemon's marks. */
   async #createExec({ request, response, operation, snapshot }: Exchange, task: Task) {
-    const client = clientOf(request.socket);
+    const client = clientOf(clientSocketOf(request));
     const body = await readBody(request, response);
     const answer = await askOver(this.#context.backend.reachTask(task.id), urlOf(operation), body);
     if (answer.status !== 201) return send(response, answer);

@@ -3,6 +3,7 @@ import type { IncomingMessage } from "node:http";
 import { messageOf } from "../../../base/errors.ts";
 import { peerOf } from "../../../kernel/system/peer-credentials.ts";
 import type { ApiContext } from "../request/call.ts";
+import { clientSocketOf } from "../request/client-socket.ts";
 import { WORKERS_REFUSAL } from "../request/manager.ts";
 
 export function noteRefusedTask(
@@ -10,6 +11,7 @@ export function noteRefusedTask(
   request: IncomingMessage,
   error: unknown,
 ): void {
-  const pid = messageOf(error) === WORKERS_REFUSAL ? peerOf(request.socket)?.pid : undefined;
+  const pid =
+    messageOf(error) === WORKERS_REFUSAL ? peerOf(clientSocketOf(request))?.pid : undefined;
   if (pid) backend.member()?.agent.worker.noteRefusal(pid);
 }

@@ -4,12 +4,14 @@ import assert from "node:assert/strict";
 import { webcrypto } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
+import { connect } from "node:http2";
 import { request } from "node:https";
 import { createServer as createNetServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
+import { connect as connectTls } from "node:tls";
 import {
   BasicConstraintsExtension,
   ExtendedKeyUsage,
@@ -18,7 +20,7 @@ import {
   X509Certificate,
   X509CertificateGenerator,
 } from "@peculiar/x509";
-import { silentLogger } from "../../../base/logger.ts";
+import { createLogger } from "../../../base/logger.ts";
 import { withPort } from "../../../base/net/host-port.ts";
 import { FakeClock } from "../../../base/testing/fake-clock.ts";
 import { freeAddress } from "../../../base/testing/free-address.ts";
@@ -65,6 +67,7 @@ async function makeIdentity(name: string, issuer?: Identity): Promise<Identity> 
 }
 
 const clock = new FakeClock();
+const logged: string[] = [];
 let directory: string;
 let server: ApiServer;
 let ca: Identity;
@@ -81,7 +84,7 @@ before(async () => {
     dockerHost: `unix://${directory}/engine.sock`,
     backend,
     clock,
-    log: silentLogger,
+    log: createLogger({ write: (line) => void logged.push(line) }),
     version: "0.0.0",
   });
   await server.start();
@@ -127,6 +130,47 @@ test("of clients that connect at the same time, only those with a certificate ar
 test("a client with another CA's certificate is refused", async () => {
   const stranger = await makeIdentity("client", await makeIdentity("ca"));
   await assert.rejects(ask(stranger), /unknown ca|alert|ECONNRESET|EPIPE|socket hang up/);
+});
+
+/** Resolves with the status, or with undefined if the connection ends without one. */
+function askByHttp2({ cert, key }: Partial<Identity>): Promise<number | undefined> {
+  const session = connect(`https://${withPort(address.host, address.port)}`, {
+    ca: ca.cert,
+    cert,
+    key,
+  });
+  const stream = session
+    .on("error", () => {})
+    .request({ ":method": "DELETE", ":path": "/services/no" });
+  let status: number | undefined;
+  stream.on("error", () => {}).on("response", (headers) => (status = headers[":status"]));
+  return new Promise((resolve) => {
+    stream.resume().once("close", () => {
+      session.destroy();
+      resolve(status);
+    });
+  });
+}
+
+test("HTTP/2 needs a certificate of the CA too, and the log of changes names it", async () => {
+  assert.equal(await askByHttp2({}), undefined);
+  assert.equal(await askByHttp2(await makeIdentity("eve", await makeIdentity("ca"))), undefined);
+  assert.equal(await askByHttp2(await makeIdentity("alice", ca)), 404);
+  assert.match(logged.join(""), /client="alice at 127.* request="DELETE \/services\/no"/);
+});
+
+test("a client that offers both protocols gets the one that can upgrade", async () => {
+  const { cert, key } = await makeIdentity("client", ca);
+  const socket = connectTls({
+    ...address,
+    ca: ca.cert,
+    cert,
+    key,
+    ALPNProtocols: ["h2", "http/1.1"],
+  });
+  await once(socket, "secureConnect");
+  assert.equal(socket.alpnProtocol, "http/1.1");
+  socket.destroy();
 });
 
 test("an answer of the Engine at the time limit does not end the daemon", async () => {

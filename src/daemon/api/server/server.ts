@@ -11,7 +11,6 @@ import type {
   ServerOptions,
   ServerResponse,
 } from "node:http";
-import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { AssertionFault, failHard } from "../../../base/assert.ts";
 import { type Clock, systemClock, within } from "../../../base/clock.ts";
@@ -34,6 +33,8 @@ import { Engine } from "../engine/engine.ts";
 import { checkClientVersion, EngineVersionCache } from "../engine/engine-version.ts";
 import { ImageLookups } from "../engine/image-lookups.ts";
 import { ImagePorts } from "../engine/image-ports.ts";
+import { Http2Sessions } from "../http2/http2-sessions.ts";
+import { ALPN_PROTOCOLS } from "../http2/protocol-choice.ts";
 import { TaskRelay } from "../relay/task-relay.ts";
 import { TaskServer } from "../relay/task-server.ts";
 import type { NodeBackend } from "../request/backend.ts";
@@ -94,12 +95,13 @@ export class ApiServer implements Startable {
   readonly #context: ApiContext;
   readonly #relay: TaskRelay;
   readonly #tasks: TaskServer;
+  readonly #http2: Http2Sessions;
   readonly #router = new Router(API_ROUTES.map(namingChanges));
   readonly #servers: Server[] = [];
   #connections = 0;
   /** HTTP servers for other nodes, by role. They do not listen: their connections arrive on the managers' port. */
   readonly #relayed = new Map<"manager" | "member", Server>();
-  /** Open connections that `Server.close` does not wait for: those from other nodes, and those of `acceptTogether`. */
+  /** The connections of clients and other nodes. A `Server` neither awaits nor closes all of these. */
   readonly #adopted = new Set<Duplex>();
   readonly #changes = new ChangesInProgress();
   #isStopping = false;
@@ -120,6 +122,11 @@ export class ApiServer implements Startable {
     };
     this.#relay = new TaskRelay(this.#context);
     this.#tasks = new TaskServer(this.#context, this.#engineVersion);
+    this.#http2 = new Http2Sessions({
+      connectToEngine: () => this.#engine.connect(),
+      count: (connection) => this.#count(connection),
+      log: this.#log,
+    });
   }
 
   async start(): Promise<void> {
@@ -162,6 +169,7 @@ export class ApiServer implements Startable {
   /** Waits for changes in progress. Other requests get only ANSWERED_MS_MAX, because some are endless streams. */
   async stop(): Promise<void> {
     this.#isStopping = true;
+    this.#http2.close();
     const servers = this.#servers.splice(0);
     const closing = servers.map((server) => {
       const closed = new Promise<void>((resolve) => server.close(() => resolve()));
@@ -188,9 +196,10 @@ export class ApiServer implements Startable {
       tls === undefined || address.kind === "unix" ? this.#httpServer() : this.#tlsServer(tls);
     this.#servers.push(server);
     logChanges(server, this.#init.log.child("changes"), this.#init.clock);
+    server.on("connection", (connection: Duplex) => this.#adopt(connection));
     if (address.kind === "unix") await listenUnix(server, address.path, this.#log);
     else await listenTcp(server, address);
-    acceptTogether(server, (connection) => this.#adopt(connection));
+    acceptTogether(server);
     this.#log.info("the API listens", { host });
   }
 
@@ -204,7 +213,7 @@ export class ApiServer implements Startable {
   }
 
   #httpServer(): Server {
-    return this.#wire(createServer(this.#serverOptions()));
+    return this.#wire(this.#http2.acceptAt(createServer(this.#serverOptions())));
   }
 
   #tlsServer(tls: NonNullable<ApiServerInit["tls"]>): Server {
@@ -215,8 +224,9 @@ export class ApiServer implements Startable {
       requestCert: true,
       rejectUnauthorized: true,
       minVersion: "TLSv1.2",
+      ALPNProtocols: [...ALPN_PROTOCOLS],
     });
-    return this.#wire(server);
+    return this.#wire(this.#http2.acceptAt(server));
   }
 
   #serverOptions(): ServerOptions {
@@ -237,16 +247,18 @@ export class ApiServer implements Startable {
     server.on("request", listener);
     // Node.js would answer "100 Continue" to every request. The handler or the Engine decides instead.
     server.on("checkContinue", listener);
-    server.on("connection", (socket: Socket) => {
-      this.#connections += 1;
-      socket.once("close", () => {
-        this.#connections -= 1;
-      });
-    });
+    server.on("connection", (connection: Duplex) => this.#count(connection));
     server.on("upgrade", (request: IncomingMessage, socket: Duplex, head: Buffer) => {
       if (!this.#relay.splice(request, socket, head)) this.#engine.splice(request, socket, head);
     });
     return server;
+  }
+
+  #count(connection: Duplex): void {
+    this.#connections += 1;
+    connection.once("close", () => {
+      this.#connections -= 1;
+    });
   }
 
   /** Whether this host's Engine does not get the request. */
